@@ -59,6 +59,7 @@ skep_library(skep_cli
     common/deploy_plan.c
     common/deploy_warnings.c
     common/deployment.c
+    common/deployment_set.c
     common/image_upload.c
     common/input.c
     common/lines.c
@@ -138,6 +139,7 @@ skep_library(skep_cli
     packages/conda.c
     packages/debian.c
     packages/layer_cache.c
+    packages/lock_names.c
     packages/npm.c
     packages/packages.c
     packages/pip.c

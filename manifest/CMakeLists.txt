@@ -5,5 +5,5 @@ skep_library(skep_manifest
 
 # Reads the file.
 skep_library(skep_manifest_load
-  SOURCES load.c
+  SOURCES defaults.c load.c
   LINK skep_manifest skep_function_files skep_formats skep_common)

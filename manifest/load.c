@@ -4,6 +4,7 @@
 #include "common/function/zone_file.h"
 #include "common/nearest.h"
 #include "manifest/check.h"
+#include "manifest/defaults.h"
 #include "manifest/packages.h"
 #include "manifest/web.h"
 
@@ -58,6 +59,9 @@ static struct status section_check(const struct loader *l, const struct manifest
     for (const struct yamlnode *n = map->first; n != NULL; n = n->next) {
         struct nearest near = nearest_to(n->key);
         const struct manifest_key *k = keys;
+        if (map->parent == NULL) {
+            nearest_offer(&near, "functions");
+        }
         for (; k->path != NULL; k++) {
             if (strncmp(k->path, prefix, size) != 0 || (k->flags & KEY_DERIVED) != 0) {
                 continue;
@@ -399,21 +403,72 @@ static struct status spec_load(const struct loader *l, struct function_spec *spe
     return yamldoc_blame(l->doc, key, manifest_check(spec, MANIFEST_NEW, key, l->msg), l->msg);
 }
 
-static struct status document_take(struct yamldoc *d, struct arena *a, struct function_spec *out,
-                                   struct errmsg *msg)
+static struct status function_load(const struct loader *l, const struct yamlnode *n,
+                                   struct function_spec *spec)
 {
-    struct function_spec spec = {0};
-    struct status s = spec_load(&(struct loader){.doc = d, .arena = a, .msg = msg}, &spec);
+    if (n->kind != YAMLNODE_MAP) {
+        return REFUSE(l, n, "must be a mapping, such as {handler: main.py:handle}");
+    }
+    if (node_at(n, "name", strlen("name")) != NULL) {
+        return REFUSE(l, n, "has a name, but the key in functions is the name");
+    }
+    struct yamldoc merged = *l->doc;
+    merged.root = manifest_defaults_apply(n, l->arena);
+    if (merged.root == NULL) {
+        return status_of(STATUS_NOMEM);
+    }
+    const struct status s = spec_load(&(struct loader){&merged, l->arena, l->msg}, spec);
+    if (!status_is_ok(s) && strstr(l->msg->text, ": functions.") == NULL) {
+        const size_t used = strlen(l->msg->text);
+        (void)snprintf(l->msg->text + used, sizeof l->msg->text - used, " (function %s)", n->key);
+    }
+    return s;
+}
+
+static struct status functions_load(const struct loader *l, struct manifest_functions *m)
+{
+    const struct yamlnode *all = yamldoc_find(l->doc, "functions");
+    m->several = all != NULL;
+    m->count = m->several ? all->count : 1;
+    if (m->several && (all->kind != YAMLNODE_MAP || m->count == 0)) {
+        return REFUSE(l, all, "must be a mapping of names to settings");
+    }
+    if (m->count > MANIFEST_FUNCTIONS_MAX) {
+        return REFUSE(l, all, "has %zu entries; at most %d are allowed", m->count,
+                      MANIFEST_FUNCTIONS_MAX);
+    }
+    if (m->several && yamldoc_find(l->doc, "name") != NULL) {
+        return REFUSE(l, yamldoc_find(l->doc, "name"),
+                      "cannot be combined with functions, whose keys are the names");
+    }
+    m->specs = arena_zalloc(l->arena, m->count, sizeof *m->specs);
+    if (m->specs == NULL) {
+        return status_of(STATUS_NOMEM);
+    }
+    for (const struct yamlnode *n = m->several ? all->first : NULL; n != NULL; n = n->next) {
+        TRY(function_load(l, n, &m->specs[n->index]));
+    }
+    return m->several ? status_ok() : spec_load(l, m->specs);
+}
+
+static struct status document_take(struct yamldoc *d, struct arena *a,
+                                   struct manifest_functions *out, struct errmsg *msg)
+{
+    struct manifest_functions m = {0};
+    struct errmsg why = {.text = ""};
+    struct status s = functions_load(&(struct loader){.doc = d, .arena = a, .msg = &why}, &m);
     if (status_is_ok(s)) {
-        *out = spec;
+        *out = m;
     } else if (s.code == STATUS_NOMEM) {
         (void)status_fail(msg, STATUS_NOMEM, "%s: out of memory", d->name);
+    } else {
+        (void)status_fail(msg, s.code, "%s", why.text);
     }
     yamldoc_close(d);
     return s;
 }
 
-struct status manifest_load(const char *path, struct arena *a, struct function_spec *out,
+struct status manifest_load(const char *path, struct arena *a, struct manifest_functions *out,
                             struct errmsg *msg)
 {
     struct yamldoc *d;
@@ -421,10 +476,22 @@ struct status manifest_load(const char *path, struct arena *a, struct function_s
     return document_take(d, a, out, msg);
 }
 
-struct status manifest_parse(const char *name, struct bytes text, struct arena *a,
-                             struct function_spec *out, struct errmsg *msg)
+struct status manifest_parse_all(const char *name, struct bytes text, struct arena *a,
+                                 struct manifest_functions *out, struct errmsg *msg)
 {
     struct yamldoc *d;
     TRY(yamldoc_parse(&d, name, text, msg));
     return document_take(d, a, out, msg);
+}
+
+struct status manifest_parse(const char *name, struct bytes text, struct arena *a,
+                             struct function_spec *out, struct errmsg *msg)
+{
+    struct manifest_functions m = {0};
+    TRY(manifest_parse_all(name, text, a, &m, msg));
+    if (m.count != 1) {
+        return status_fail(msg, STATUS_INVALID, "%s: must have exactly one function", name);
+    }
+    *out = m.specs[0];
+    return status_ok();
 }

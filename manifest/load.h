@@ -11,12 +11,23 @@
 /* The file's name in a function's directory. */
 #define MANIFEST_FILE "skep.yaml"
 
+enum { MANIFEST_FUNCTIONS_MAX = 64 };
+
+struct manifest_functions {
+    struct function_spec *specs; /* in the order of the file */
+    size_t count;
+    bool several; /* the file has the key `functions`, perhaps with one entry */
+};
+
 /* Fills everything but the package, with defaults for missing keys; no text is NULL. *out is
  * written only on success, and its texts and lists are in the arena. NOT_FOUND, DENIED, IO,
  * INVALID, LIMIT, UNSUPPORTED, NOMEM. */
-NODISCARD struct status manifest_load(const char *path, struct arena *a, struct function_spec *out,
-                                      struct errmsg *msg);
+NODISCARD struct status manifest_load(const char *path, struct arena *a,
+                                      struct manifest_functions *out, struct errmsg *msg);
 /* The same from memory; name stands for the file in messages. */
+NODISCARD struct status manifest_parse_all(const char *name, struct bytes text, struct arena *a,
+                                           struct manifest_functions *out, struct errmsg *msg);
+/* The same for a manifest that must have exactly one function. */
 NODISCARD struct status manifest_parse(const char *name, struct bytes text, struct arena *a,
                                        struct function_spec *out, struct errmsg *msg);
 

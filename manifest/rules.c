@@ -317,6 +317,15 @@ static struct status python_rules(const struct manifest_checker *c, const struct
     if (key != NULL && !is(s->runtime, "python")) {
         return REFUSE(c, key, "requires runtime: python");
     }
+    if (s->web && (batches || !is(s->arguments, ""))) {
+        return REFUSE(c, batches ? "batch" : "arguments",
+                      "cannot be combined with web: a web function gets HTTP requests");
+    }
+    if (batches && s->calls_count > 0) {
+        return REFUSE(c, "batch",
+                      "cannot be combined with calls: a child belongs to one invocation, and a "
+                      "batch has several");
+    }
     if (batches && s->batch_max == 0) {
         return REFUSE(c, "batch.max", "is missing");
     }

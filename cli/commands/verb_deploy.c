@@ -1,8 +1,7 @@
 /* skep deploy: deploys a directory and waits for the first instance, or prints a plan. */
 #include "cli/common/cli.h"
 #include "cli/common/deploy_plan.h"
-#include "cli/common/deploy_warnings.h"
-#include "cli/common/deployment.h"
+#include "cli/common/deployment_set.h"
 #include "cli/common/start_wait.h"
 #include "cli/packages/packages.h"
 
@@ -36,7 +35,7 @@ static struct status index_check(const struct deployment *d, const struct record
                              d->spec.name, index, wanted);
 }
 
-static int plan(struct deployment *d)
+static int function_plan(struct deployment *d, json_t *plans)
 {
     int code = CLI_DONE;
     struct arena a = {0};
@@ -47,7 +46,7 @@ static int plan(struct deployment *d)
         struct errmsg msg = {.text = ""};
         const struct record *now = known(&answer, d->spec.name);
         struct status s = index_check(d, now, &msg);
-        code = status_is_ok(s) ? deploy_plan(d, now) : cli_fail(s, msg.text);
+        code = status_is_ok(s) ? deploy_plan(d, now, plans) : cli_fail(s, msg.text);
         (void)fflush(stdout);
         deployment_warn_of_overrides(d);
     }
@@ -55,41 +54,93 @@ static int plan(struct deployment *d)
     return code;
 }
 
+/* Takes the rows. They are printed as a list if the command is about all of `functions`. */
+static int rows_print(const struct deployment *d, json_t *rows)
+{
+    const bool list = d->manifest.several && d->cli->options.function == NULL;
+    const int code =
+        d->cli->json && json_array_size(rows) > 0
+            ? output_json(stdout, json_incref(list ? rows : json_array_get(rows, 0)), 0)
+            : CLI_DONE;
+    json_decref(rows);
+    (void)fflush(stdout);
+    return code;
+}
+
+static int plan(struct deployment *d)
+{
+    int code = CLI_DONE;
+    json_t *plans = json_array();
+    for (size_t i = 0; i < d->functions_count && code == CLI_DONE; i++) {
+        deployment_select(d, i);
+        code = function_plan(d, plans);
+    }
+    if (code == CLI_DONE && !d->cli->json) {
+        deploy_plan_files(&d->files);
+    }
+    const int printed = rows_print(d, plans);
+    return code == CLI_DONE ? printed : code;
+}
+
+static bool commit(struct deployment *d, json_t *rows, int *code)
+{
+    const long long check = d->cli->options.check_index;
+    if (!deployment_send(d, check > 0 ? (uint64_t)check : check == 0 ? CHECK_INDEX_NEW : 0, code)) {
+        return false;
+    }
+    (void)json_array_append_new(rows, json_pack("{s:s, s:s, s:I}", "name", d->spec.name, "revision",
+                                                d->revision, "index", (json_int_t)d->index));
+    if (!d->cli->json) {
+        (void)printf("%s is deployed: revision %.12s, index %" PRIu64 "\n", d->spec.name,
+                     d->revision, d->index);
+        (void)fflush(stdout);
+    }
+    deployment_warn_of_overrides(d);
+    return true;
+}
+
+/* All functions are committed before the first wait, so their instances start together. */
 static int deploy(struct deployment *d)
 {
     int code = CLI_DONE;
-    long long check = d->cli->options.check_index;
-    if (!deployment_send(d,
-                         check > 0    ? (uint64_t)check
-                         : check == 0 ? CHECK_INDEX_NEW
-                                      : 0,
-                         &code)) {
+    if (d->functions_count > 1 && !deployment_each(d, deployment_try, &code)) {
+        (void)fprintf(stderr, "skep: nothing was deployed, because %s cannot be\n", d->spec.name);
         return code;
     }
-    if (d->cli->json) {
-        (void)output_json(stdout,
-                          json_pack("{s:s, s:s, s:I}", "name", d->spec.name, "revision",
-                                    d->revision, "index", (json_int_t)d->index),
-                          0);
-    } else {
-        (void)printf("%s is deployed: revision %.12s, index %" PRIu64 "\n", d->spec.name,
-                     d->revision, d->index);
+    json_t *rows = json_array();
+    size_t count = 0;
+    for (; count < d->functions_count; count++) {
+        deployment_select(d, count);
+        if (!commit(d, rows, &code)) {
+            break;
+        }
     }
-    (void)fflush(stdout);
-    deployment_warn_of_overrides(d);
-    return d->cli->options.at_once != 0 ? CLI_DONE
-                                        : start_wait(d->client, d->spec.name, d->revision);
+    (void)rows_print(d, rows);
+    if (count > 0 && count < d->functions_count) {
+        (void)fprintf(stderr, "skep: the deploy stopped at %s, after %zu of %zu functions\n",
+                      d->spec.name, count, d->functions_count);
+    }
+    const bool waits = code == CLI_DONE && d->cli->options.at_once == 0;
+    for (size_t i = 0; i < count && waits; i++) {
+        deployment_select(d, i);
+        const int started = start_wait(d->client, d->spec.name, d->revision);
+        code = code == CLI_DONE ? started : code;
+    }
+    return code;
 }
 
 int verb_deploy(struct cli *cli)
 {
     struct deployment d;
     int code = CLI_DONE;
-    if (!deployment_open(&d, cli, cli->args[0], &code)) {
+    const struct deployment_choice choice = {.function = cli->options.function};
+    if (!deployment_open(&d, cli, cli->args[0], choice, &code)) {
         return code;
     }
-    deploy_warnings_print(stderr, &d.spec, &d.files);
-    if (deployment_connect(&d, &code) && packages_build(&d, &code)) {
+    deployment_warn(&d);
+    if (d.functions_count > 1 && cli->options.check_index >= 0) {
+        code = cli_usage("--check-index is about one function; choose it with --function");
+    } else if (deployment_connect(&d, &code) && deployment_each(&d, packages_build, &code)) {
         code = cli->options.plan != 0 ? plan(&d) : deploy(&d);
     }
     deployment_close(&d);

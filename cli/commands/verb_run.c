@@ -6,7 +6,7 @@
  * is nothing to roll back to. That run waits for the calls of the runs before it. */
 #include "cli/common/cli.h"
 #include "cli/common/deploy_plan.h"
-#include "cli/common/deploy_warnings.h"
+#include "cli/common/deployment_set.h"
 #include "cli/common/printed.h"
 #include "cli/common/source_stamp.h"
 #include "cli/common/start_wait.h"
@@ -132,6 +132,26 @@ static bool deploy_alone(struct deployment *d, int locks, int *code)
            function_lock(locks, d->spec.name, DEPLOYING, F_UNLCK, code);
 }
 
+/* Deploys the function and its callees, and selects the function. All runs take their locks in the
+ * order of the names, so no two wait for each other. */
+static int deploy_all(struct deployment *d, int locks)
+{
+    int code = CLI_DONE;
+    size_t named = 0;
+    deployment_sort(d);
+    for (size_t i = 0; i < d->functions_count && code == CLI_DONE; i++) {
+        deployment_select(d, i);
+        (void)deploy_alone(d, locks, &code);
+    }
+    for (size_t i = 0; i < d->functions_count && code == CLI_DONE; i++) {
+        deployment_select(d, i);
+        named = d->functions[i].place == d->named ? i : named;
+        code = start_wait(d->client, d->spec.name, d->revision);
+    }
+    deployment_select(d, named);
+    return code;
+}
+
 /* skep deploy, given the contexts of this cluster, does not take the locks. */
 static int still_alone(const struct deployment *d)
 {
@@ -231,7 +251,6 @@ static int call_locked(const struct run *r, struct deployment *d, const struct c
                        int64_t *took_ms)
 {
     char path[CONFIG_PATH_BYTES_MAX + 1];
-    int code = CLI_DONE;
     run_cluster_path(&r->cluster, "functions", path);
     AUTO_CLOSE int locks = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
     if (locks < 0) {
@@ -239,8 +258,8 @@ static int call_locked(const struct run *r, struct deployment *d, const struct c
         return cli_fail(status_fail(&msg, STATUS_IO, "%s: %s", path, strerror(errno)), msg.text);
     }
     struct printed printed;
-    printed_init(&printed, r->cli, d->spec.name);
-    code = deploy_alone(d, locks, &code) ? start_wait(d->client, d->spec.name, d->revision) : code;
+    printed_init(&printed, r->cli, d->manifest.specs[d->named].name);
+    int code = deploy_all(d, locks);
     if (code != CLI_DONE) {
         printed_close(&printed);
         return code;
@@ -314,26 +333,39 @@ static int image_check(const struct run *r, const struct deployment *d)
     return there ? CLI_DONE : CLI_FAILED;
 }
 
+/* Fits the selected function to the private cluster. */
+static void function_fit(const struct run *r, struct deployment *d)
+{
+    d->spec.schedules_count = 0; /* They would fire until the cluster stops. */
+    if (strchr(d->spec.name, '/') != NULL) {
+        /* It may be there already; where it is not, the deploy says so. */
+        struct name space;
+        qname_namespace(d->spec.name, &space);
+        (void)run_cluster_command(
+            &r->cluster, (const char *[]){"namespace", "create", space.text, NULL}, NOWHERE);
+    }
+}
+
 static int run_once(const struct run *r)
 {
     struct deployment d;
     int code = CLI_DONE;
-    if (!deployment_open(&d, r->cli, r->folder, &code)) {
+    const struct deployment_choice choice = {.function = r->cli->options.function, .to_call = true};
+    if (!deployment_open(&d, r->cli, r->folder, choice, &code)) {
         return code;
     }
-    deploy_warnings_print(stderr, &d.spec, &d.files);
-    d.spec.schedules_count = 0; /* They would fire until the cluster stops. */
-    if (strchr(d.spec.name, '/') != NULL) {
-        /* It may be there already; where it is not, the deploy says so. */
-        struct name space;
-        qname_namespace(d.spec.name, &space);
-        (void)run_cluster_command(
-            &r->cluster, (const char *[]){"namespace", "create", space.text, NULL}, NOWHERE);
+    deployment_warn(&d);
+    for (size_t i = 0; i < d.functions_count; i++) {
+        deployment_select(&d, i);
+        function_fit(r, &d);
     }
     if (deployment_connect(&d, &code)) {
-        code = secrets_check(r, &d);
-        code = code == CLI_DONE ? image_check(r, &d) : code;
-        if (code == CLI_DONE && packages_build(&d, &code)) {
+        for (size_t i = 0; i < d.functions_count && code == CLI_DONE; i++) {
+            deployment_select(&d, i);
+            code = secrets_check(r, &d);
+            code = code == CLI_DONE ? image_check(r, &d) : code;
+        }
+        if (code == CLI_DONE && deployment_each(&d, packages_build, &code)) {
             code = deploy_and_call(r, &d);
         }
     }

@@ -292,7 +292,7 @@ static void layers_print(const struct deployment *d)
     }
 }
 
-static int json_print(const struct plan *p, json_t *missing_secrets)
+static json_t *plan_json(const struct plan *p, json_t *missing_secrets)
 {
     const struct function_spec *s = &p->spec;
     json_t *changes = p->unknown.text[0] == '\0' ? json_array() : json_null();
@@ -313,7 +313,7 @@ static int json_print(const struct plan *p, json_t *missing_secrets)
         p->revision, "changed", p->changed, "changes", changes, "files",
         files_json(&p->deployment->files), "missing_secrets", missing_secrets, "fits", p->fits);
     (void)json_object_set_new(plan, "layers", layers_json(p->deployment));
-    return output_json(stdout, plan, 0);
+    return plan;
 }
 
 static void change_print(const struct plan *p, const struct manifest_change *c)
@@ -373,7 +373,7 @@ static void text_print(const struct plan *p)
     }
 }
 
-static void files_print(const struct package_list *files)
+void deploy_plan_files(const struct package_list *files)
 {
     (void)puts("files:");
     for (size_t i = 0; i < files->count; i++) {
@@ -396,7 +396,7 @@ struct status deploy_plan_revision(const struct deployment *d, char out[DIGEST_S
     return s;
 }
 
-int deploy_plan(const struct deployment *d, const struct record *current)
+int deploy_plan(const struct deployment *d, const struct record *current, json_t *plans)
 {
     struct plan p = {.deployment = d, .spec = d->spec, .current = current};
     struct status s = plan_make(&p);
@@ -406,11 +406,10 @@ int deploy_plan(const struct deployment *d, const struct record *current)
     if (!status_is_ok(s)) {
         code = cli_fail(s, status_text(s.code));
     } else if (d->cli->json) {
-        code = json_print(&p, missing_secrets);
+        (void)json_array_append_new(plans, plan_json(&p, missing_secrets));
     } else {
         text_print(&p);
         layers_print(d);
-        files_print(&d->files);
     }
     json_decref(missing_secrets);
     arena_close(&p.arena);

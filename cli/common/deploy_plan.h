@@ -6,9 +6,12 @@
 
 #include "cli/common/deployment.h"
 
-/* Prints the plan and returns the exit code. current: the function's row of the query "functions",
- * or NULL for a new function. */
-int deploy_plan(const struct deployment *d, const struct record *current);
+#include <jansson.h>
+
+/* Prints the selected function's plan, or with -o json appends it to `plans`, and returns the exit
+ * code. current: the function's row of the query "functions", or NULL for a new function. */
+int deploy_plan(const struct deployment *d, const struct record *current, json_t *plans);
+void deploy_plan_files(const struct package_list *files);
 /* The revision that deployment_send would create. NOMEM. */
 NODISCARD struct status deploy_plan_revision(const struct deployment *d,
                                              char out[DIGEST_STRING_BYTES]);

@@ -187,6 +187,14 @@ void deploy_warnings_print(FILE *to, const struct function_spec *spec,
     }
     warn_of_secret_files(to, files);
     warn_of_links(to, files);
+    if (spec != NULL) {
+        deploy_warnings_of_function(to, spec, files);
+    }
+}
+
+void deploy_warnings_of_function(FILE *to, const struct function_spec *spec,
+                                 const struct package_list *files)
+{
     warn_of_requirements(to, spec, files);
     warn_of_env(to, spec, files);
     warn_of_tmp(to, spec);

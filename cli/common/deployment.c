@@ -1,6 +1,7 @@
 #include "cli/common/deployment.h"
 
 #include "cli/common/chunk_upload.h"
+#include "cli/common/deployment_set.h"
 #include "cli/common/image_upload.h"
 #include "common/clock.h"
 #include "common/function/zone.h"
@@ -15,6 +16,7 @@
 #include <unistd.h>
 
 enum { ZONE_EXCEPTIONS_VERSION = 7 }; /* of the cluster: proto/since.h */
+enum { DRY_RUN_VERSION = 9 };
 
 /* ---- The directory ---- */
 
@@ -136,7 +138,9 @@ struct status deployment_pack(struct deployment *d, struct errmsg *msg)
     chunk_list_close(&d->chunks);
     buffer_close(&d->inventory);
     TRY(package_list_open(&d->files, d->folder, d->manifest_packed ? NULL : MANIFEST_FILE, msg));
-    TRY(entry_is_packed(&d->spec, &d->files, msg));
+    for (size_t i = 0; i < d->functions_count; i++) {
+        TRY(entry_is_packed(&d->functions[i].spec, &d->files, msg));
+    }
     TRY(package_pack(&d->package, &d->files, msg));
     TRY(inventory_make(d));
     TRY(chunk_list_of_package(&d->package, &d->chunks, msg));
@@ -145,31 +149,39 @@ struct status deployment_pack(struct deployment *d, struct errmsg *msg)
     return status_ok();
 }
 
-static struct status prepare(struct deployment *d, const char *folder, struct errmsg *msg)
+static struct status prepare(struct deployment *d, const char *folder,
+                             struct deployment_choice choice, struct errmsg *msg)
 {
     char path[CONFIG_PATH_BYTES_MAX + 1];
     int used = snprintf(path, sizeof path, "%s/%s", folder, MANIFEST_FILE);
     if (used < 0 || (size_t)used >= sizeof path) {
         return status_fail(msg, STATUS_INVALID, "the path of the directory is too long");
     }
-    struct status s = manifest_load(path, &d->arena, &d->spec, msg);
+    struct status s = manifest_load(path, &d->arena, &d->manifest, msg);
     if (!status_is_ok(s)) {
         /* A value beyond its limits is as wrong as any other. */
         return s.code == STATUS_LIMIT ? status_of(STATUS_INVALID) : s;
     }
-    if (d->cli->options.in != NULL) {
+    for (size_t i = 0; i < d->manifest.count && d->cli->options.in != NULL; i++) {
+        d->spec = d->manifest.specs[i];
         TRY(name_move(d, d->cli->options.in, msg));
+        d->manifest.specs[i] = d->spec;
     }
-    TRY(entry_check(&d->spec, folder, msg));
-    d->manifest_packed = !has_secrets(&d->spec);
+    TRY(deployment_choose(d, choice, msg));
+    for (size_t i = 0; i < d->functions_count; i++) {
+        TRY(entry_check(&d->functions[i].spec, folder, msg));
+    }
+    /* With the manifest among the files, a change of one function's keys would change them all. */
+    d->manifest_packed = !d->manifest.several && !has_secrets(&d->spec);
     return deployment_pack(d, msg);
 }
 
-bool deployment_open(struct deployment *d, struct cli *cli, const char *folder, int *code)
+bool deployment_open(struct deployment *d, struct cli *cli, const char *folder,
+                     struct deployment_choice choice, int *code)
 {
     struct errmsg msg = {.text = ""};
     *d = (struct deployment){.cli = cli, .folder = folder};
-    struct status s = prepare(d, folder, &msg);
+    struct status s = prepare(d, folder, choice, &msg);
     if (!status_is_ok(s)) {
         *code = cli_fail(s, msg.text);
         *code = *code == CLI_DENIED ? CLI_FAILED : *code;
@@ -283,15 +295,18 @@ static bool leader_knows(const struct deployment *d, int *code)
     return false;
 }
 
-bool deployment_connect(struct deployment *d, int *code)
+static bool spec_fit(struct deployment *d, int *code)
 {
-    d->client = cli_connect(d->cli, code);
-    if (d->client == NULL || !cli_leader_find(d->client, CLIENT_REQUEST_MS, code)) {
-        return false;
-    }
     zones_fit(d);
     d->spec.idle_auto = d->spec.idle_auto && client_leader_reads(d->client) >= IDLE_AUTO_VERSION;
     return leader_knows(d, code);
+}
+
+bool deployment_connect(struct deployment *d, int *code)
+{
+    d->client = cli_connect(d->cli, code);
+    return d->client != NULL && cli_leader_find(d->client, CLIENT_REQUEST_MS, code) &&
+           deployment_each(d, spec_fit, code);
 }
 
 bool deployment_lacks_secret(const struct deployment *d, const struct secret_use *use,
@@ -380,10 +395,32 @@ static bool layer_upload(const struct deployment *d, const struct deployment_lay
     return sent;
 }
 
+/* Whether this command has put the layer into the function's namespace, for any function. */
+static bool layer_was_put(const struct deployment *d, const struct deployment_layer *layer)
+{
+    struct name own, other;
+    bool put = false;
+    qname_namespace(d->spec.name, &own);
+    for (const struct deployment_function *f = d->functions; f < d->functions + d->functions_count;
+         f++) {
+        qname_namespace(f->spec.name, &other);
+        for (size_t i = 0; i < f->layers_count && strcmp(own.text, other.text) == 0; i++) {
+            put = put || (f->layers[i].put && strcmp(f->layers[i].pin, layer->pin) == 0);
+        }
+    }
+    return put;
+}
+
+struct sending {
+    struct deployment *deployment;
+    bool again; /* the leader has refused the deploy for missing chunks */
+};
+
 /* Chunks go to the leader: the connection has followed it there. */
 static bool upload(void *data, int *code)
 {
-    struct deployment *d = data;
+    struct sending *sending = data;
+    struct deployment *d = sending->deployment;
     struct arena a = {0};
     struct message answer;
     const struct message ask = {
@@ -401,22 +438,27 @@ static bool upload(void *data, int *code)
     }
     /* After the question about the code, which may refuse the function's data class. */
     for (size_t i = 0; i < d->layers_count && ok; i++) {
-        ok = layer_is_in_use(d, &d->layers[i]) || layer_upload(d, &d->layers[i], code);
+        struct deployment_layer *layer = &d->layers[i];
+        ok = layer->put = (!sending->again && layer_was_put(d, layer)) ||
+                          layer_is_in_use(d, layer) || layer_upload(d, layer, code);
     }
+    sending->again = true;
     arena_close(&a);
     return ok;
 }
 
-bool deployment_send(struct deployment *d, uint64_t check_index, int *code)
+static bool spec_send(struct deployment *d, uint64_t check_index, bool dry_run, int *code)
 {
+    struct sending sending = {.deployment = d};
     struct arena a = {0};
     struct message answer;
     const struct message m = {
         .type = MESSAGE_DEPLOY,
         .deploy = {.spec = &d->spec,
                    .check_index = check_index,
+                   .dry_run = dry_run,
                    .inventory = bytes_of(d->inventory.data, d->inventory.size)}};
-    bool sent = cli_upload(d->client, upload, d, &m, CLIENT_REQUEST_MS, &a, &answer, code);
+    bool sent = cli_upload(d->client, upload, &sending, &m, CLIENT_REQUEST_MS, &a, &answer, code);
     if (sent && answer.type == MESSAGE_REPLY && answer.reply.detail.size == DIGEST_BYTES) {
         struct digest revision;
         memcpy(revision.v, answer.reply.detail.data, DIGEST_BYTES);
@@ -425,4 +467,14 @@ bool deployment_send(struct deployment *d, uint64_t check_index, int *code)
     }
     arena_close(&a);
     return sent;
+}
+
+bool deployment_send(struct deployment *d, uint64_t check_index, int *code)
+{
+    return spec_send(d, check_index, false, code);
+}
+
+bool deployment_try(struct deployment *d, int *code)
+{
+    return client_leader_reads(d->client) < DRY_RUN_VERSION || spec_send(d, 0, true, code);
 }

@@ -13,6 +13,7 @@
 #include "cli/common/cli.h"
 #include "common/function/package.h"
 #include "common/store/chunks.h"
+#include "manifest/load.h"
 
 #define DEPLOYMENT_LAYER_IMAGE "image"
 #define DEPLOYMENT_LAYER_INVENTORY "inventory"
@@ -25,14 +26,35 @@ struct deployment_layer {
     const char *folder;     /* holds the file DEPLOYMENT_LAYER_IMAGE; NULL: only planned */
     struct digest digest;   /* zero if only planned */
     const char *name, *pin; /* of its image: NAME, and NAME@sha256:DIGEST */
+    bool put;               /* this command has put it into the function's namespace */
+};
+
+/* What a deployment keeps of each function while another function is selected. */
+struct deployment_function {
+    size_t place; /* in the manifest */
+    struct function_spec spec;
+    struct deployment_layer layers[DEPLOYMENT_LAYERS_MAX];
+    size_t layers_count;
+    char revision[DIGEST_STRING_BYTES];
+    uint64_t index;
+};
+
+struct deployment_choice {
+    const char *function; /* NULL: all functions of the manifest */
+    bool to_call;         /* exactly one function, and those that it calls */
 };
 
 struct deployment {
     struct cli *cli;
     const char *folder;
     struct client *client;
+    struct manifest_functions manifest;    /* as in the file, after --in */
+    struct deployment_function *functions; /* the chosen functions: deployment_set.h */
+    size_t functions_count;
+    size_t at;                 /* of the selected function, in `functions` */
+    size_t named;              /* of the function that the choice names, in the manifest */
     struct function_spec spec; /* in the arena */
-    bool manifest_packed;      /* false: skep.yaml has sensitive values and is left out */
+    bool manifest_packed;      /* false: skep.yaml has sensitive values or several functions */
     struct package_list files;
     struct package package;
     struct chunk_list chunks;
@@ -45,13 +67,17 @@ struct deployment {
 };
 
 /* Reads and packs the directory. After a failure there is nothing to close. */
-bool deployment_open(struct deployment *d, struct cli *cli, const char *folder, int *code);
+bool deployment_open(struct deployment *d, struct cli *cli, const char *folder,
+                     struct deployment_choice choice, int *code);
 /* Packs the directory again, after its files have changed. */
 NODISCARD struct status deployment_pack(struct deployment *d, struct errmsg *msg);
-/* Connects to the leader, and checks that the leader understands the specification. */
+/* Connects to the leader, and checks that the leader understands each specification. */
 bool deployment_connect(struct deployment *d, int *code);
 /* check_index: as in the message deploy. */
 bool deployment_send(struct deployment *d, uint64_t check_index, int *code);
+/* Uploads, and fails as deployment_send would, but commits nothing. A leader that reads less than
+ * version 9 is not asked. */
+bool deployment_try(struct deployment *d, int *code);
 void deployment_close(struct deployment *d);
 
 bool deployment_cluster_is_older(const struct deployment *d, uint32_t version);

@@ -131,7 +131,7 @@ static struct status deploy(struct cli *cli, struct trial *t, uint32_t nodes, st
     const char *folder = trial_text(t, "%s/share/skep/probe", dirname(dirname(program)));
     struct deployment d;
     int code = CLI_DONE;
-    if (!deployment_open(&d, cli, folder, &code)) {
+    if (!deployment_open(&d, cli, folder, (struct deployment_choice){0}, &code)) {
         return status_fail(msg, STATUS_IO, "cannot read the probe function in %s", folder);
     }
     bool intact = d.spec.env_count == 1 && strcmp(d.spec.name, PROBE_FUNCTION) == 0;

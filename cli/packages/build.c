@@ -90,17 +90,6 @@ void build_input(struct build *b, const char *text)
     (void)mem_must(status_is_ok(buffer_append(&b->inputs, text, strlen(text) + 1)) ? b : NULL);
 }
 
-const char *build_lock_name(struct build *b, const char *fallback)
-{
-    if (b->file == NULL) {
-        return fallback;
-    }
-    const char *dot = strrchr(b->file, '.');
-    const bool cut = dot != NULL && strchr(dot, '/') == NULL && strcmp(dot, ".lock") != 0;
-    return build_text(b, "%.*s.lock", (int)(cut ? (size_t)(dot - b->file) : strlen(b->file)),
-                      b->file);
-}
-
 const char *build_python_version(struct build *b, const char *text)
 {
     const size_t minor =

@@ -35,12 +35,12 @@ struct project {
 struct build {
     struct project *project;
     struct errmsg *msg;
-    const char *file;   /* that the manifest names; NULL: it lists packages */
-    struct words named; /* the packages of the manifest's list */
+    const char *file;      /* that the manifest names; NULL: it lists packages */
+    struct words named;    /* the packages of the manifest's list */
+    const char *lock_name; /* relative to the function's directory */
 
     /* Set by ecosystem.inputs. */
     struct buffer inputs;         /* a change of these bytes makes the lock file stale */
-    const char *lock_name;        /* relative to the function's directory */
     bool unstable;                /* the inputs include a directory, so no result can be reused */
     struct words wanted, options; /* what the ecosystem keeps for its install */
     const char *program;
@@ -74,8 +74,6 @@ char *words_join(struct build *b, const struct words *w);
 struct words build_lines(struct build *b, const char *text);
 /* Adds a text to b->inputs. */
 void build_input(struct build *b, const char *text);
-/* FILE with its extension replaced by .lock, or the fallback for a list. */
-const char *build_lock_name(struct build *b, const char *fallback);
 /* MAJOR.MINOR of a text that begins with a version; NULL for any other text. */
 const char *build_python_version(struct build *b, const char *text);
 

@@ -72,7 +72,6 @@ static struct status conda_inputs(struct build *b)
     }
     build_input(b, words_join(b, &b->options));
     build_input(b, words_join(b, &b->wanted));
-    b->lock_name = build_lock_name(b, "environment.lock");
     return status_ok();
 }
 

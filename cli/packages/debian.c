@@ -53,7 +53,6 @@ static struct status debian_inputs(struct build *b)
     }
     build_input(b, own_suite(b) != NULL ? own_suite(b) : SUITE_DEFAULT);
     build_input(b, words_join(b, &b->wanted));
-    b->lock_name = build_lock_name(b, "debian.lock");
     return status_ok();
 }
 
@@ -116,7 +115,8 @@ static struct status lock_of_status(struct build *b, const char *path)
     return status_ok();
 }
 
-static struct status bootstrap(struct build *b, const struct words *packages)
+/* log: NULL, or the file that gets the output of a dry run. */
+static struct status bootstrap(struct build *b, const struct words *packages, const char *log)
 {
     struct words command = {0};
     const char *suite = own_suite(b);
@@ -127,6 +127,9 @@ static struct status bootstrap(struct build *b, const struct words *packages)
               "--dpkgopt=path-exclude=/usr/share/man/man*/*",
               "--dpkgopt=path-exclude=/usr/share/locale/*/*", cleanup_hook,
               "--customize-hook=download /var/lib/dpkg/status status");
+    if (log != NULL) {
+        WORDS_ADD(b, &command, "--dry-run", build_text(b, "--logfile=%s", log));
+    }
     apt_options_add(b, &command);
     for (size_t i = 0; i < packages->count; i++) {
         words_add(b, &command, build_text(b, "--include=%s", packages->items[i]));
@@ -136,6 +139,17 @@ static struct status bootstrap(struct build *b, const struct words *packages)
         mirrors_add(b, suite, &command);
     }
     return build_run(b, "mmdebstrap", b->work, &command);
+}
+
+/* Debian's mirrors drop a version once it is replaced. A failed download, a full disk or a failed
+ * script is no reason to change the lock file. mmdebstrap runs apt in the C locale. */
+static bool pins_are_gone(struct build *b, const struct words *pins)
+{
+    char *text;
+    const char *log = build_text(b, "%s/dry-run.log", b->work);
+    return !status_is_ok(bootstrap(b, pins, log)) && status_is_ok(build_read(b, log, &text)) &&
+           (strstr(text, "E: Version '") != NULL ||
+            strstr(text, "E: Unable to locate package ") != NULL);
 }
 
 static struct status debian_install(struct build *b)
@@ -149,16 +163,16 @@ static struct status debian_install(struct build *b)
     b->tree = build_text(b, "%s/root.tar", b->work);
     if (b->lock != NULL) {
         const struct words pins = build_lines(b, b->lock);
-        const struct status pinned = bootstrap(b, &pins);
-        if (status_is_ok(pinned) || b->project->locked) {
+        const struct status pinned = bootstrap(b, &pins, NULL);
+        const struct errmsg why = *b->msg;
+        if (status_is_ok(pinned) || b->project->locked || !pins_are_gone(b, &pins)) {
+            *b->msg = why;
             return pinned;
         }
-        /* Debian's mirrors drop a version once it is replaced. */
-        (void)fprintf(stderr,
-                      "packages.debian: cannot install the versions of %s; resolving again\n",
+        (void)fprintf(stderr, "packages.debian: the mirrors lack versions of %s; resolving again\n",
                       b->lock_name);
     }
-    TRY(bootstrap(b, &b->wanted));
+    TRY(bootstrap(b, &b->wanted, NULL));
     return lock_of_status(b, build_text(b, "%s/status", b->work));
 }
 

@@ -62,7 +62,6 @@ static struct status npm_inputs(struct build *b)
     b->unstable = b->options.count > 0;
     words_add(b, &b->wanted, text);
     build_input(b, text);
-    b->lock_name = b->file != NULL ? build_text(b, "%spackage-lock.json", home_of(b)) : "npm.lock";
     return status_ok();
 }
 

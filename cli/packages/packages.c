@@ -1,6 +1,7 @@
 #include "cli/packages/packages.h"
 
 #include "cli/packages/layer_cache.h"
+#include "cli/packages/lock_names.h"
 #include "common/function/image_ref.h"
 #include "common/mem.h"
 #include "manifest/packages.h"
@@ -152,33 +153,51 @@ static void layer_add(struct deployment *d, struct deployment_layer layer)
     }
 }
 
+/* Takes the layers of an earlier function with the same packages. False: there is none. */
+static bool layers_share(struct deployment *d)
+{
+    const struct function_spec *specs = d->manifest.specs, *own = &specs[d->functions[d->at].place];
+    for (const struct deployment_function *f = d->functions; f < d->functions + d->at; f++) {
+        bool same = true;
+        for (enum package_set set = 0; set < PACKAGE_SETS; set++) {
+            same = same && package_set_equals(&specs[f->place], own, set);
+        }
+        for (size_t i = 0; same && i < f->layers_count; i++) {
+            layer_add(d, f->layers[i]);
+        }
+        if (same) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static struct status all_build(struct deployment *d, struct project *p, struct errmsg *msg)
 {
     const struct function_spec *s = &d->spec;
-    /* Debian and conda decide which Python pip installs for. */
-    struct job jobs[DEPLOYMENT_LAYERS_MAX] = {
-        {.ecosystem = &ecosystem_debian,
-         .list = s->packages_debian,
-         .count = s->packages_debian_count},
-        {.ecosystem = &ecosystem_conda,
-         .list = s->packages_conda,
-         .count = s->packages_conda_count},
-        {.ecosystem = &ecosystem_pip,
-         .list = s->packages_python,
-         .count = s->packages_python_count},
-        {.ecosystem = &ecosystem_npm, .list = s->packages_npm, .count = s->packages_npm_count}};
+    struct job jobs[PACKAGE_SETS] = {[SET_DEBIAN] = {.ecosystem = &ecosystem_debian},
+                                     [SET_CONDA] = {.ecosystem = &ecosystem_conda},
+                                     [SET_PIP] = {.ecosystem = &ecosystem_pip},
+                                     [SET_NPM] = {.ecosystem = &ecosystem_npm}};
+    _Static_assert((int)PACKAGE_SETS == (int)DEPLOYMENT_LAYERS_MAX, "each set is a layer");
     const bool plan = d->cli->options.plan != 0;
     bool written = false;
     if (s->image[0] != '\0') {
         image_python_find(d, &(struct build){.project = p});
     }
     d->spec.layers = mem_must(arena_zalloc(&d->arena, LAYER_KINDS, sizeof *d->spec.layers));
+    if (layers_share(d)) {
+        return status_ok();
+    }
     for (struct job *j = jobs; j < jobs + DEPLOYMENT_LAYERS_MAX; j++) {
         struct deployment_layer layer = {0};
+        const enum package_set set = (enum package_set)(j - jobs);
+        j->list = package_set_list(s, set, &j->count);
         if (j->count == 0 && (j->ecosystem != &ecosystem_pip || p->conda_pip.count == 0)) {
             continue;
         }
         j->build = (struct build){.project = p, .msg = msg};
+        j->build.lock_name = lock_name_of(&j->build, &d->manifest, d->functions[d->at].place, set);
         const struct status got = layer_get(j, plan, &layer);
         buffer_close(&j->build.inputs);
         TRY(status_prefix(msg, got, "packages.%s", j->ecosystem->name));
@@ -213,6 +232,7 @@ bool packages_build(struct deployment *d, int *code)
     }
     arena_close(&p.arena);
     if (!status_is_ok(s)) {
+        s = d->manifest.several ? status_prefix(&msg, s, "functions.%s", d->spec.name) : s;
         *code = cli_fail(s, msg.text);
         *code = *code == CLI_DENIED ? CLI_FAILED : *code;
     }

@@ -162,7 +162,6 @@ static struct status pip_inputs(struct build *b)
     TRY(version_choose(b));
     build_input(b, p->python_version);
     build_input(b, p->conda_lock != NULL ? p->conda_lock : "");
-    b->lock_name = build_lock_name(b, "requirements.lock");
     return status_ok();
 }
 

@@ -11,27 +11,32 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+static void spec_check(const struct function_spec *m, struct arena *a)
 {
-    struct arena a = {0};
-    struct function_spec m;
-    struct errmsg msg = {""};
-    struct status s = manifest_parse("f", bytes_of(data, size), &a, &m, &msg);
-    if (!status_is_ok(s)) {
-        CHECK(strncmp(msg.text, "f:", 2) == 0);
-        CHECK(strpbrk(msg.text, "\n\r\x1b") == NULL);
-        arena_close(&a);
-        return 0;
-    }
     char key[MANIFEST_KEY_BYTES];
+    struct errmsg msg = {""};
     struct digest revision;
     struct manifest_setting *settings;
     struct manifest_change *changes;
-    CHECK(status_is_ok(manifest_check(&m, MANIFEST_NEW, key, &msg)));
-    CHECK(status_is_ok(manifest_check(&m, MANIFEST_STORED, key, &msg)));
-    CHECK(status_is_ok(manifest_revision(&m, &revision)));
-    CHECK(status_is_ok(manifest_settings(&m, &a, &settings)));
-    CHECK(status_is_ok(manifest_diff(settings, settings, &a, &changes)) && changes == NULL);
+    CHECK(status_is_ok(manifest_check(m, MANIFEST_NEW, key, &msg)));
+    CHECK(status_is_ok(manifest_check(m, MANIFEST_STORED, key, &msg)));
+    CHECK(status_is_ok(manifest_revision(m, &revision)));
+    CHECK(status_is_ok(manifest_settings(m, a, &settings)));
+    CHECK(status_is_ok(manifest_diff(settings, settings, a, &changes)) && changes == NULL);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    struct arena a = {.bytes_max = SIZE_MAX / 2};
+    struct manifest_functions m = {0};
+    struct errmsg msg = {""};
+    if (!status_is_ok(manifest_parse_all("f", bytes_of(data, size), &a, &m, &msg))) {
+        CHECK(strncmp(msg.text, "f:", 2) == 0);
+        CHECK(strpbrk(msg.text, "\n\r\x1b") == NULL);
+    }
+    for (size_t i = 0; i < m.count; i++) {
+        spec_check(&m.specs[i], &a);
+    }
     arena_close(&a);
     return 0;
 }

@@ -17,8 +17,8 @@
 static struct status load_manifest(const char *path, struct errmsg *msg)
 {
     struct arena a = {0};
-    struct function_spec spec;
-    struct status s = manifest_load(path, &a, &spec, msg);
+    struct manifest_functions all;
+    struct status s = manifest_load(path, &a, &all, msg);
     arena_close(&a);
     return s;
 }

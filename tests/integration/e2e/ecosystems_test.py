@@ -17,6 +17,10 @@ dependencies:
   - pip:
       - top
 """
+FAILING_MMDEBSTRAP = """#!/bin/sh
+for word; do case $word in --logfile=*) echo "$APT_SAYS" >"${word#*=}" ;; esac; done
+exit 1
+"""
 
 
 class Ecosystems(ProjectCase):
@@ -44,6 +48,13 @@ class Ecosystems(ProjectCase):
         self.deploy(folder, "--locked")
         self.fails(FAILED, "deploy", self.project("unknown", "{debian: [no-such-package]}"), timeout=120,
                    says="(?s)Unable to locate package no-such-package.*packages.debian: mmdebstrap failed")
+
+    def test_debian_is_resolved_again_only_if_a_version_is_gone(self):
+        folder = self.project("pins", "{debian: [jq]}", {"bin/mmdebstrap": FAILING_MMDEBSTRAP, "debian.lock": "jq=0\n"})
+        os.chmod(f"{folder}/bin/mmdebstrap", 0o755)
+        for log, again in (("E: Failed to fetch", False), ("E: Version '0' for 'jq' was not found", True)):
+            environ = {**self.cluster.environ, "PATH": f"{folder}/bin:{os.environ['PATH']}", "APT_SAYS": log}
+            self.assertEqual("resolving again" in self.fails(FAILED, "deploy", folder, env=environ, says="mmdebstrap failed"), again)
 
     def test_npm_packages_and_their_programs_are_found(self):
         self.cluster.environ["npm_config_cache"] = os.path.join(self.cluster.folder, "npm")

@@ -105,6 +105,14 @@ class TriedOut(unittest.TestCase):
         self.write("skep.yaml", "name: greet\nruntime: cobol\n")
         self.assertEqual(self.skep_run(self.code).returncode, USAGE)
 
+    def test_one_of_several_functions_runs_with_its_callees(self):
+        self.write("skep.yaml", "runtime: python\nfunctions:\n  ask: {handler: 'greet.py:ask', calls: [tell]}\n"
+                                "  tell: {handler: 'greet.py:tell'}\n  unbuilt: {command: [./missing]}\n")
+        self.write("greet.py", "import skep\ndef ask(n):\n    return skep.call('tell', n)\ndef tell(n):\n    return n + 1\n")
+        self.assertIn(b"choose with --function: ask, tell, unbuilt", self.skep_run(self.code).stderr)
+        answer = self.skep_run(self.code, "--function", "ask", "--data", "1")
+        self.assertEqual((answer.returncode, answer.stdout), (0, b"2"), answer.stderr)
+
     def test_what_the_function_prints_is_shown_while_it_runs_and_once(self) -> None:
         self.write("greet.py", "import time\nprint('loaded')\ndef handle(seconds):\n    print('for', seconds)\n    time.sleep(seconds)\n    return b'up'\n")
         path = pathlib.Path(self.folder, "errors")

@@ -523,7 +523,7 @@ static void wrong_gpus_are_refused_by_their_key(void **state)
 static void a_missing_file_is_not_found(void **state)
 {
     (void)state;
-    struct function_spec m;
+    struct manifest_functions m;
     struct errmsg msg = {""};
     assert_int_equal(manifest_load("/nonexistent/skep.yaml", &arena, &m, &msg).code,
                      STATUS_NOT_FOUND);
@@ -535,7 +535,7 @@ static void a_fifo_is_refused_without_waiting(void **state)
     struct folder f;
     char path[PATH_BYTES];
     char expected[PATH_BYTES + 64];
-    struct function_spec m;
+    struct manifest_functions m;
     struct errmsg msg = {""};
     (void)state;
     folder_open(&f);
@@ -552,7 +552,7 @@ static void a_file_over_the_limit_is_refused(void **state)
     struct folder f;
     char path[PATH_BYTES];
     char expected[PATH_BYTES + 64];
-    struct function_spec m;
+    struct manifest_functions m;
     struct errmsg msg = {""};
     (void)state;
     char *text = malloc(BYTES);

@@ -28,11 +28,12 @@ static void pins_make(struct world *w, const char *path, struct buffer *out)
 {
     static const struct digest chunk = {{1}};
     struct arena arena = {0};
-    struct function_spec spec;
+    struct manifest_functions all;
     struct errmsg msg = {""};
-    if (!status_is_ok(manifest_load(path, &arena, &spec, &msg))) {
+    if (!status_is_ok(manifest_load(path, &arena, &all, &msg))) {
         fail_msg("%s", msg.text);
     }
+    struct function_spec spec = all.specs[0];
     spec.chunks = bytes_of(chunk.v, DIGEST_BYTES);
     spec.package_bytes = 1000;
 

@@ -1,0 +1,123 @@
+#include "cli/packages/lock_names.h"
+
+#include "manifest/packages.h"
+
+#include <string.h>
+
+const struct text *package_set_list(const struct function_spec *s, enum package_set set,
+                                    size_t *count)
+{
+    const size_t counts[] = {s->packages_debian_count, s->packages_conda_count,
+                             s->packages_python_count, s->packages_npm_count};
+    const struct text *const lists[] = {s->packages_debian, s->packages_conda, s->packages_python,
+                                        s->packages_npm};
+    *count = counts[set];
+    return lists[set];
+}
+
+static bool runs_python(const struct function_spec *s)
+{
+    return strcmp(s->runtime, "python") == 0;
+}
+
+bool package_set_equals(const struct function_spec *x, const struct function_spec *y,
+                        enum package_set set)
+{
+    size_t count, other;
+    const struct text *a = package_set_list(x, set, &count), *b = package_set_list(y, set, &other);
+    bool same = count == other;
+    for (size_t i = 0; i < count && same; i++) {
+        same = strcmp(a[i].text, b[i].text) == 0;
+    }
+    if (set == SET_PIP) {
+        return same && strcmp(x->image, y->image) == 0 && package_set_equals(x, y, SET_DEBIAN) &&
+               package_set_equals(x, y, SET_CONDA);
+    }
+    /* Debian and conda add Python and pip where the function needs them. */
+    return same && (set == SET_NPM || count == 0 ||
+                    (runs_python(x) == runs_python(y) &&
+                     (x->packages_python_count > 0) == (y->packages_python_count > 0) &&
+                     (x->packages_conda_count > 0) == (y->packages_conda_count > 0)));
+}
+
+/* NULL: the set is a list. */
+static const char *file_of(const struct function_spec *s, enum package_set set)
+{
+    size_t count;
+    const struct text *list = package_set_list(s, set, &count);
+    return packages_file(list, count);
+}
+
+/* A conda environment may have a pip section. */
+static bool may_be_built(const struct function_spec *s, enum package_set set)
+{
+    size_t count;
+    (void)package_set_list(s, set, &count);
+    return count > 0 || (set == SET_PIP && file_of(s, SET_CONDA) != NULL);
+}
+
+static int folder_size(const char *path)
+{
+    const char *slash = strrchr(path, '/');
+    return slash != NULL ? (int)(slash + 1 - path) : 0;
+}
+
+static const char *usual_name(struct build *b, const char *file, enum package_set set)
+{
+    static const char *const of_lists[] = {"debian.lock", "environment.lock", "requirements.lock",
+                                           "npm.lock"};
+    if (file == NULL) {
+        return of_lists[set];
+    }
+    if (set == SET_NPM) {
+        return build_text(b, "%.*spackage-lock.json", folder_size(file), file);
+    }
+    const char *dot = strrchr(file, '.');
+    const bool cut = dot != NULL && strchr(dot, '/') == NULL && strcmp(dot, ".lock") != 0;
+    return build_text(b, "%.*s.lock", (int)(cut ? (size_t)(dot - file) : strlen(file)), file);
+}
+
+/* The sets of a manifest are numbered by function, then by kind. names has those before `at`. */
+static const char *name_choose(struct build *b, const struct manifest_functions *m,
+                               const char *const *names, size_t at)
+{
+    const struct function_spec *s = &m->specs[at / PACKAGE_SETS];
+    const enum package_set set = (enum package_set)(at % PACKAGE_SETS);
+    const char *file = file_of(s, set), *name = usual_name(b, file, set);
+    for (size_t i = set; i < at; i += PACKAGE_SETS) {
+        if (names[i] != NULL && package_set_equals(&m->specs[i / PACKAGE_SETS], s, set)) {
+            return names[i];
+        }
+    }
+    for (size_t i = 0; i < at;) {
+        if (names[i] == NULL || strcmp(names[i], name) != 0) {
+            i++;
+            continue;
+        }
+        const char *taken_by =
+            file_of(&m->specs[i / PACKAGE_SETS], (enum package_set)(i % PACKAGE_SETS));
+        const char *whole = file != NULL ? build_text(b, "%s.lock", file) : name;
+        if (strlen(whole) > strlen(name) && (taken_by == NULL || strcmp(taken_by, file) != 0)) {
+            name = whole;
+        } else {
+            const char *slash = strchr(s->name, '/');
+            name = build_text(b, "%.*s%s.%s", folder_size(name), name,
+                              slash != NULL ? slash + 1 : s->name, name + folder_size(name));
+        }
+        i = 0; /* The name has grown, so the search ends. */
+    }
+    return name;
+}
+
+const char *lock_name_of(struct build *b, const struct manifest_functions *m, size_t place,
+                         enum package_set set)
+{
+    const char *names[MANIFEST_FUNCTIONS_MAX * PACKAGE_SETS] = {NULL};
+    const size_t wanted = place * PACKAGE_SETS + set;
+    for (size_t at = 0; at < wanted; at++) {
+        if (may_be_built(&m->specs[at / PACKAGE_SETS], (enum package_set)(at % PACKAGE_SETS))) {
+            names[at] = name_choose(b, m, names, at);
+        }
+    }
+    return name_choose(b, m, names, wanted);
+}

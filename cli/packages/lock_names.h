@@ -1,0 +1,28 @@
+/* Names the lock files of a manifest. Sets of packages that resolve alike share a lock file. If two
+ * other sets would get the same name, the first set in the manifest keeps it:
+ *
+ *     deps.lock           the usual name for deps.txt
+ *     deps.txt.lock       if another file, such as deps.yml, has that name
+ *     train.deps.lock     if the function train installs the same file, or a list, differently
+ *
+ * Thread: any; no I/O. */
+#ifndef CLI_PACKAGES_LOCK_NAMES_H
+#define CLI_PACKAGES_LOCK_NAMES_H
+
+#include "cli/packages/build.h"
+#include "manifest/load.h"
+
+/* In the order of their builds: Debian and conda decide which Python pip installs for. */
+enum package_set { SET_DEBIAN, SET_CONDA, SET_PIP, SET_NPM, PACKAGE_SETS };
+
+/* The manifest's entries of a set. */
+const struct text *package_set_list(const struct function_spec *spec, enum package_set set,
+                                    size_t *count);
+/* Whether the set gives both functions the same layer. */
+bool package_set_equals(const struct function_spec *x, const struct function_spec *y,
+                        enum package_set set);
+/* The lock file of a set of m->specs[place], relative to the directory, in the project's arena. */
+const char *lock_name_of(struct build *b, const struct manifest_functions *m, size_t place,
+                         enum package_set set);
+
+#endif

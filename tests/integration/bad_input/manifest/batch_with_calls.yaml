@@ -1,0 +1,6 @@
+# FILE:5: batch: cannot be combined with calls: a child belongs to one invocation, and a batch has several
+name: f
+runtime: python
+handler: f.py:run
+batch: {max: 8}
+calls: [g]

@@ -1,0 +1,2 @@
+# FILE:2: functions.a: has a name, but the key in functions is the name
+functions: {a: {name: b}}

@@ -1,0 +1,2 @@
+# FILE:2: function: unknown key; did you mean functions?
+function: {a: {}}

@@ -1,0 +1,59 @@
+"""A manifest with several functions, from the command line to classes, named arguments and batches in cells."""
+
+import json
+import os
+
+from cluster import FAILED, USAGE
+from projects import ProjectCase, write_files
+
+CODE = """
+import skep
+
+class Model:
+    def __init__(self):
+        import top
+        self.version = top.VERSION
+
+    def predict(self, text, n=1):
+        return [[t * k, len(text), self.version] for t, k in zip(text, n)]
+
+def front(texts):
+    return list(skep.map("model", [{"text": text, "n": 2} for text in texts]))
+"""
+MANIFEST = """
+runtime: python
+arguments: named
+packages: {python: [top]}
+scaling: {max: 1}
+functions:
+  front: {handler: "main.py:front", calls: [model]}
+  model: {handler: "main.py:Model.predict", batch: {max: 2, wait: 1m}}
+"""
+
+
+class Functions(ProjectCase):
+    def write(self, manifest):
+        folder = os.path.join(self.cluster.folder, "app")
+        write_files(folder, {"main.py": CODE, "skep.yaml": manifest})
+        return folder
+
+    def test_functions_are_checked_together_and_share_one_build(self):
+        c = self.cluster
+        folder = self.write(MANIFEST + "  last: {command: [cat], arguments: named}\n")
+        self.fails(USAGE, "deploy", folder, says=r"arguments: requires runtime: python \(function last\)")
+        self.write(MANIFEST + "  last: {handler: 'main.py:front', secrets: [absent]}\n")
+        said = self.fails(FAILED, "deploy", folder, says="(?s)no secret absent.*nothing was deployed")
+        self.assertEqual([said.count(text) for text in ("packing the layer", "packages.python: uploaded", "uploaded 1 chunk")], [1, 1, 1])
+        self.assertEqual(c.rows("function", "list"), [])
+
+        self.write(MANIFEST)
+        self.assertEqual([row["name"] for row in c.rows("deploy", folder)], ["model", "front"])
+        self.assertEqual(json.loads(c.call("front", '{"texts": ["a", "b"]}')), [["aa", 2, "1.0"], ["bb", 2, "1.0"]])
+        self.fails(FAILED, "call", "model", "--data", '{"txt": "a"}', says='unknown key "txt"')
+
+        self.write(MANIFEST.replace("wait: 1m", "wait: 1ms"))
+        self.assertEqual({row["name"]: row["changed"] for row in c.rows("deploy", folder, "--plan")}, {"front": False, "model": True})
+        self.fails(USAGE, "deploy", folder, "--check-index", "0", says="choose it with --function")
+        self.fails(USAGE, "deploy", folder, "--function", "nobody", says="front, model")
+        self.assertEqual([row["name"] for row in c.rows("deploy", folder, "--function", "model")], ["model"])
+        self.assertEqual(json.loads(c.call("model", '{"text": "a"}')), ["a", 1, "1.0"])

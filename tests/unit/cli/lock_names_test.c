@@ -1,0 +1,74 @@
+/* The names of lock files. */
+#include "cli/packages/lock_names.h"
+#include "tests/unit/config/folder.h"
+
+/* expected: the lock files of each function's sets, with "| " after each function. */
+static void expect_names(const char *manifest, const char *expected)
+{
+    struct project p = {.arena = {0}};
+    struct build b = {.project = &p};
+    struct manifest_functions m = {0};
+    struct errmsg msg = {""};
+    const char *names = "",
+               *text = build_text(&b, "runtime: python\nhandler: m.py:h\n%s", manifest);
+    if (!status_is_ok(manifest_parse_all("f", bytes_of(text, strlen(text)), &p.arena, &m, &msg))) {
+        fail_msg("%s", msg.text);
+    }
+    for (size_t place = 0; place < m.count; place++) {
+        for (enum package_set set = 0; set < PACKAGE_SETS; set++) {
+            size_t count;
+            (void)package_set_list(&m.specs[place], set, &count);
+            if (count > 0) {
+                names = build_text(&b, "%s%s ", names, lock_name_of(&b, &m, place, set));
+            }
+        }
+        names = build_text(&b, "%s| ", names);
+    }
+    assert_string_equal(names, expected);
+    arena_close(&p.arena);
+}
+
+static void a_lock_file_is_named_after_its_file(void **state)
+{
+    (void)state;
+    expect_names("name: f\npackages: {debian: [a], conda: [b], python: [c], npm: [d]}",
+                 "debian.lock environment.lock requirements.lock npm.lock | ");
+    expect_names(
+        "name: f\npackages: {debian: a.d/list, conda: requirements.yml, npm: w/package.json}",
+        "a.d/list.lock requirements.lock w/package-lock.json | ");
+}
+
+static void files_with_one_stem_get_two_lock_files(void **state)
+{
+    (void)state;
+    expect_names("name: f\npackages: {conda: deps.yml, python: deps.txt}",
+                 "deps.lock deps.txt.lock | ");
+    expect_names("name: f\npackages: {debian: [a], python: debian.txt}",
+                 "debian.lock debian.txt.lock | ");
+    expect_names("name: f\npackages: {conda: requirements.yml, python: [a]}",
+                 "requirements.lock f.requirements.lock | ");
+}
+
+static void functions_share_a_lock_file_only_if_they_resolve_alike(void **state)
+{
+    (void)state;
+    expect_names("packages: {python: d/r.txt}\n"
+                 "functions:\n"
+                 "  a: {}\n"
+                 "  b: {packages: {npm: [x]}}\n"
+                 "  shop/c: {packages: {conda: [x]}}\n"
+                 "  d: {packages: {conda: [x]}}\n"
+                 "  c: {packages: {conda: [y]}}\n",
+                 "d/r.lock | d/r.lock npm.lock | environment.lock d/c.r.lock | "
+                 "environment.lock d/c.r.lock | c.environment.lock d/c.c.r.lock | ");
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_lock_file_is_named_after_its_file),
+        cmocka_unit_test(files_with_one_stem_get_two_lock_files),
+        cmocka_unit_test(functions_share_a_lock_file_only_if_they_resolve_alike),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
