@@ -241,6 +241,14 @@ static void snapshot_gone(void *data, const struct digest *revision)
     }
 }
 
+static void snapshot_came(void *data, const struct digest *revision)
+{
+    struct agent *a = data;
+    if (a->instances != NULL) {
+        instance_table_snapshot_came(a->instances, revision);
+    }
+}
+
 static struct status open_snapshots(struct agent *a, struct errmsg *msg)
 {
     if (a->paths->checkpoint == NULL || a->config->snapshot_memory_max == 0) {
@@ -260,6 +268,7 @@ static struct status open_snapshots(struct agent *a, struct errmsg *msg)
         .look_later = true,
         .gone_data = a,
         .gone = snapshot_gone,
+        .came = snapshot_came,
     };
     struct status s = snapshots_open(&a->snapshots, &config, msg);
     if (s.code == STATUS_LIMIT) {

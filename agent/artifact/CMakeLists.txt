@@ -4,7 +4,9 @@ skep_library(agent_artifact
     code_store.c
     disk_encryption.c
     ephemeral_fs.c
+    image_fetch.c
     image_file.c
+    image_sharing.c
     image_store.c
     loop_device.c
     vault.c

@@ -4,7 +4,7 @@
 
 #include <stdint.h>
 
-/* Both count whole chunks, so they may exceed the exact size by part of a chunk. */
+/* For code, both count whole chunks, so they may exceed the exact size by part of a chunk. */
 struct fetch_progress {
     uint64_t done_bytes, bytes;
 };

@@ -4,13 +4,10 @@
 #include "common/check.h"
 #include "common/cleanup.h"
 #include "common/function/image_ref.h"
-#include "common/mem.h"
-#include "common/store/chunks.h"
 
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <openssl/evp.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/mount.h>
@@ -35,14 +32,28 @@ static struct status fail(const char *path, const char *what, int error, struct 
 
 /* ---- The file ---- */
 
-static struct status chunk_read(int fd, uint64_t bytes, uint32_t index, struct buffer *out)
+bool image_file_name_is(const char *name, const char *suffix, struct digest *image)
 {
-    uint64_t at = (uint64_t)index * IMAGE_CHUNK_BYTES;
-    size_t size = bytes - at < IMAGE_CHUNK_BYTES ? (size_t)(bytes - at) : IMAGE_CHUNK_BYTES;
+    char hex[DIGEST_STRING_BYTES];
+    (void)snprintf(hex, sizeof hex, "%s", name);
+    return strlen(name) > sizeof hex && name[sizeof hex - 1] == '.' &&
+           strcmp(name + sizeof hex, suffix) == 0 && status_is_ok(digest_parse(hex, image, NULL));
+}
+
+static int file_open(const char *folder, const struct digest *image, const char *suffix, int flags)
+{
+    char path[IMAGE_FILE_PATH_BYTES];
+    image_file_path(folder, image, suffix, path);
+    return open(path, flags | O_NOFOLLOW | O_CLOEXEC);
+}
+
+static struct status range_read(int fd, uint64_t offset, size_t size, struct buffer *out)
+{
     out->size = 0;
     TRY(buffer_reserve(out, size));
     while (out->size < size) {
-        ssize_t got = pread(fd, out->data + out->size, size - out->size, (off_t)(at + out->size));
+        ssize_t got =
+            pread(fd, out->data + out->size, size - out->size, (off_t)(offset + out->size));
         if (got == 0 || (got < 0 && errno != EINTR)) {
             return status_of(STATUS_IO);
         }
@@ -51,90 +62,94 @@ static struct status chunk_read(int fd, uint64_t bytes, uint32_t index, struct b
     return status_ok();
 }
 
-/* A chunk that cannot be read is one to be fetched. */
-static struct status chunks_check(int fd, uint64_t bytes, const struct digest *chunks,
-                                  uint32_t count, bool *missing)
+static void evicted_remove(const char *folder)
 {
-    struct buffer chunk = {0};
-    struct status s = status_ok();
-    for (uint32_t i = 0; i < count && status_is_ok(s); i++) {
-        struct digest actual;
-        struct status got = chunk_read(fd, bytes, i, &chunk);
-        const struct bytes part = bytes_of(chunk.data, chunk.size);
-        missing[i] = true;
-        if (status_is_ok(got)) {
-            s = digest_of(&part, 1, &actual);
-            missing[i] = !status_is_ok(s) || digest_compare(&actual, &chunks[i]) != 0;
-        } else if (got.code == STATUS_NOMEM) {
-            s = got;
+    DIR *dir = opendir(folder);
+    if (dir == NULL) {
+        return;
+    }
+    for (const struct dirent *e = readdir(dir); e != NULL; e = readdir(dir)) {
+        struct digest image;
+        if (image_file_name_is(e->d_name, "gone", &image)) {
+            (void)unlinkat(dirfd(dir), e->d_name, 0);
         }
     }
-    buffer_close(&chunk);
-    return s;
+    (void)closedir(dir);
 }
 
-struct status image_file_scan(const char *folder, const struct digest *image, uint64_t bytes,
-                              const struct digest *chunks, uint32_t chunks_count, bool *missing,
-                              struct errmsg *msg)
+struct status image_file_prepare(const char *folder, const struct digest *image, uint64_t bytes,
+                                 bool *resumed, struct errmsg *msg)
 {
     char part[IMAGE_FILE_PATH_BYTES];
     char whole[IMAGE_FILE_PATH_BYTES];
     image_file_path(folder, image, "part", part);
     image_file_path(folder, image, "erofs", whole);
+    evicted_remove(folder);
     (void)rename(whole, part);
     AUTO_CLOSE int fd = open(part, O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
     struct stat st;
     if (fd < 0 || fstat(fd, &st) != 0) {
         return fail(part, "open", errno, msg);
     }
-    bool fresh = (uint64_t)st.st_size != bytes;
-    int error = fresh && ftruncate(fd, 0) != 0 ? errno : 0;
-    error = fresh && error == 0 ? posix_fallocate(fd, 0, (off_t)bytes) : error;
+    *resumed = (uint64_t)st.st_size == bytes;
+    int error = !*resumed && ftruncate(fd, 0) != 0 ? errno : 0;
+    error = !*resumed && error == 0 ? posix_fallocate(fd, 0, (off_t)bytes) : error;
     if (error != 0) {
         (void)unlink(part);
         return fail(part, "make", error, msg);
     }
-    if (fresh) {
-        memset(missing, true, chunks_count * sizeof *missing);
-        return status_ok();
-    }
-    struct status s = chunks_check(fd, bytes, chunks, chunks_count, missing);
-    return status_is_ok(s) ? s : status_fail(msg, s.code, "out of memory");
+    return status_ok();
 }
 
-struct status image_file_read(const char *folder, const struct digest *image, uint32_t index,
-                              struct buffer *out)
+static struct status chunk_check(const struct image_chunk *chunk, struct bytes data)
 {
-    char whole[IMAGE_FILE_PATH_BYTES];
-    image_file_path(folder, image, "erofs", whole);
-    AUTO_CLOSE int fd = open(whole, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
+    struct digest actual;
+    TRY(digest_of(&data, 1, &actual));
+    return status_of(data.size == chunk->size && digest_compare(&actual, &chunk->digest) == 0
+                         ? STATUS_OK
+                         : STATUS_CORRUPT);
+}
+
+bool image_file_part_has(const char *folder, const struct digest *image,
+                         const struct image_chunk *chunk, struct buffer *scratch)
+{
+    AUTO_CLOSE int fd = file_open(folder, image, "part", O_RDONLY);
+    return fd >= 0 && status_is_ok(range_read(fd, chunk->offset, (size_t)chunk->size, scratch)) &&
+           status_is_ok(chunk_check(chunk, bytes_of(scratch->data, scratch->size)));
+}
+
+struct status image_file_read(const char *folder, const struct digest *image, uint64_t offset,
+                              size_t size, struct buffer *out)
+{
+    AUTO_CLOSE int fd = file_open(folder, image, "erofs", O_RDONLY);
     struct stat st;
     if (fd < 0 || fstat(fd, &st) != 0) {
         return status_of(errno == ENOENT ? STATUS_NOT_FOUND : STATUS_IO);
     }
-    return (uint64_t)index * IMAGE_CHUNK_BYTES < (uint64_t)st.st_size
-               ? chunk_read(fd, (uint64_t)st.st_size, index, out)
-               : status_of(STATUS_NOT_FOUND);
+    if (offset >= (uint64_t)st.st_size || size > IMAGE_CHUNK_BYTES) {
+        return status_of(size > IMAGE_CHUNK_BYTES ? STATUS_INVALID : STATUS_NOT_FOUND);
+    }
+    const uint64_t left = (uint64_t)st.st_size - offset;
+    return range_read(fd, offset, left < size ? (size_t)left : size, out);
 }
 
-struct status image_file_put(const char *folder, const struct digest *image, uint32_t index,
-                             const struct digest *chunk, struct bytes data, struct errmsg *msg)
+struct status image_file_put(const char *folder, const struct digest *image,
+                             const struct image_chunk *chunk, struct bytes data, struct errmsg *msg)
 {
     char part[IMAGE_FILE_PATH_BYTES];
-    struct digest actual;
     image_file_path(folder, image, "part", part);
-    TRY(digest_of(&data, 1, &actual));
-    if (data.size > IMAGE_CHUNK_BYTES || digest_compare(&actual, chunk) != 0) {
-        return status_fail(msg, STATUS_CORRUPT, "chunk %u of the image has the wrong digest",
-                           index);
+    const struct status checked = chunk_check(chunk, data);
+    if (!status_is_ok(checked)) {
+        return status_fail(msg, checked.code, "the image's chunk at %llu has the wrong digest",
+                           (unsigned long long)chunk->offset);
     }
     AUTO_CLOSE int fd = open(part, O_WRONLY | O_NOFOLLOW | O_CLOEXEC);
     if (fd < 0) {
         return fail(part, "open", errno, msg);
     }
     for (size_t done = 0; done < data.size;) {
-        ssize_t wrote = pwrite(fd, data.data + done, data.size - done,
-                               (off_t)index * IMAGE_CHUNK_BYTES + (off_t)done);
+        ssize_t wrote =
+            pwrite(fd, data.data + done, data.size - done, (off_t)(chunk->offset + done));
         if (wrote < 0 && errno != EINTR) {
             return fail(part, "write", errno, msg);
         }
@@ -143,46 +158,67 @@ struct status image_file_put(const char *folder, const struct digest *image, uin
     return status_ok();
 }
 
-static struct status whole_digest(int fd, struct digest *out)
+static struct status range_hash(int fd, uint64_t from, uint64_t to, struct digester *d,
+                                struct errmsg *msg)
 {
-    EVP_MD_CTX *ctx = EVP_MD_CTX_new();
-    uint8_t *data = mem_alloc(IMAGE_CHUNK_BYTES);
-    bool good = ctx != NULL && data != NULL && EVP_DigestInit_ex(ctx, EVP_sha256(), NULL) == 1;
-    struct status s = status_of(good ? STATUS_OK : STATUS_NOMEM);
-    for (off_t at = 0; status_is_ok(s);) {
-        ssize_t got = pread(fd, data, IMAGE_CHUNK_BYTES, at);
-        if (got == 0) {
-            (void)EVP_DigestFinal_ex(ctx, out->v, NULL);
-            break;
-        }
-        if (got < 0) {
-            s = status_of(STATUS_IO);
-        } else {
-            (void)EVP_DigestUpdate(ctx, data, (size_t)got);
-            at += got;
-        }
+    struct buffer piece = {0};
+    struct status s = status_of(fd >= 0 ? STATUS_OK : status_from_errno(errno));
+    for (uint64_t at = from; at < to && status_is_ok(s); at += piece.size) {
+        s = range_read(fd, at, to - at < IMAGE_CHUNK_BYTES ? (size_t)(to - at) : IMAGE_CHUNK_BYTES,
+                       &piece);
+        s = status_is_ok(s) ? digester_add(d, bytes_of(piece.data, piece.size)) : s;
     }
-    EVP_MD_CTX_free(ctx);
-    mem_free(data);
-    return s;
+    buffer_close(&piece);
+    return status_is_ok(s) ? s : status_fail(msg, s.code, "read the file: %s", status_text(s.code));
 }
 
-struct status image_file_finish(const char *folder, const struct digest *image, struct errmsg *msg)
+/* After a failed write the page cache holds what the disk lacks, and the next fetch would take the
+ * file for good. */
+static struct status part_lose(const char *part, int error, struct errmsg *msg)
+{
+    (void)unlink(part);
+    return fail(part, "write", error, msg);
+}
+
+/* Waiting for the range before keeps the unwritten data small: the last fsync is short, and a disk
+ * that fills up is noticed early. */
+struct status image_file_hash_part(const char *folder, const struct digest *image, uint64_t from,
+                                   uint64_t to, struct digester *d, struct errmsg *msg)
+{
+    AUTO_CLOSE int fd = file_open(folder, image, "part", O_RDONLY);
+    TRY(range_hash(fd, from, to, d, msg));
+    if (from > 0 && sync_file_range(fd, 0, (off_t)from, SYNC_FILE_RANGE_WAIT_BEFORE) != 0 &&
+        (errno == EIO || errno == ENOSPC)) {
+        const int error = errno;
+        char part[IMAGE_FILE_PATH_BYTES];
+        image_file_path(folder, image, "part", part);
+        return part_lose(part, error, msg);
+    }
+    (void)sync_file_range(fd, (off_t)from, (off_t)(to - from), SYNC_FILE_RANGE_WRITE);
+    return status_ok();
+}
+
+struct status image_file_hash(const char *folder, const struct digest *image, uint64_t from,
+                              uint64_t to, struct digester *d, struct errmsg *msg)
+{
+    AUTO_CLOSE int fd = file_open(folder, image, "erofs", O_RDONLY);
+    TRY(range_hash(fd, from, to, d, msg));
+    (void)posix_fadvise(fd, (off_t)from, (off_t)(to - from), POSIX_FADV_DONTNEED);
+    return status_ok();
+}
+
+struct status image_file_finish(const char *folder, const struct digest *image,
+                                const struct digest *actual, struct errmsg *msg)
 {
     char part[IMAGE_FILE_PATH_BYTES];
     char whole[IMAGE_FILE_PATH_BYTES];
-    struct digest actual;
     image_file_path(folder, image, "part", part);
     image_file_path(folder, image, "erofs", whole);
     AUTO_CLOSE int fd = open(part, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
     if (fd < 0 || fsync(fd) != 0) {
-        return fail(part, "finish", errno, msg);
+        return part_lose(part, errno, msg);
     }
-    struct status s = whole_digest(fd, &actual);
-    if (!status_is_ok(s)) {
-        return status_fail(msg, s.code, "read %s: %s", part, status_text(s.code));
-    }
-    if (digest_compare(&actual, image) != 0) {
+    if (digest_compare(actual, image) != 0) {
         (void)unlink(part);
         return status_fail(msg, STATUS_CORRUPT,
                            "the image's digest is wrong although its chunks are intact: it was not "
@@ -195,12 +231,15 @@ struct status image_file_finish(const char *folder, const struct digest *image, 
     return status_ok();
 }
 
-void image_file_remove(const char *folder, const struct digest *image)
+void image_file_evict(const char *folder, const struct digest *image)
 {
-    char path[IMAGE_FILE_PATH_BYTES];
+    char path[IMAGE_FILE_PATH_BYTES], gone[IMAGE_FILE_PATH_BYTES];
+    image_file_path(folder, image, "gone", gone);
     image_file_path(folder, image, "erofs", path);
-    (void)unlink(path);
+    (void)rename(path, gone);
     image_file_path(folder, image, "part", path);
+    (void)rename(path, gone);
+    image_file_path(folder, image, "chunks", path);
     (void)unlink(path);
 }
 
@@ -298,12 +337,8 @@ struct status image_files_unmount_all(const char *data, size_t *count, struct er
         return errno == ENOENT ? status_ok() : fail(folder, "open", errno, msg);
     }
     for (const struct dirent *e = readdir(dir); e != NULL; e = readdir(dir)) {
-        char hex[DIGEST_STRING_BYTES];
         struct digest image;
-        (void)snprintf(hex, sizeof hex, "%s", e->d_name);
-        if (strlen(e->d_name) == sizeof hex - 1 + strlen(".mnt") &&
-            strcmp(e->d_name + sizeof hex - 1, ".mnt") == 0 &&
-            status_is_ok(digest_parse(hex, &image, NULL))) {
+        if (image_file_name_is(e->d_name, "mnt", &image)) {
             struct status s = image_file_unmount(folder, &image, status_is_ok(first) ? msg : NULL);
             *count += status_is_ok(s);
             first = status_is_ok(first) ? s : first;

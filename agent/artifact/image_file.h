@@ -1,7 +1,9 @@
 /* The files of images on a node, and their mounts.
  *
  *     DATA/images/DIGEST.part     being fetched, or to be checked before it is used again
- *     DATA/images/DIGEST.erofs    complete and checked by this agent
+ *     DATA/images/DIGEST.erofs    complete, and checked before it got this name
+ *     DATA/images/DIGEST.chunks   see image_sharing.h
+ *     DATA/images/DIGEST.gone     evicted; the next fetch removes it
  *     DATA/images/DIGEST.mnt/     where it is mounted, read-only, nodev, nosuid; one mount an image
  *
  * Thread: any, blocking; no shared state. */
@@ -11,6 +13,8 @@
 #include "common/buffer.h"
 #include "common/ids.h"
 #include "common/status.h"
+#include "common/store/digest.h"
+#include "common/store/image_map.h"
 
 #include <stdint.h>
 
@@ -20,24 +24,36 @@ enum { IMAGE_FILE_PATH_BYTES = 4096 };
 void image_file_path(const char *folder, const struct digest *image, const char *suffix,
                      char out[IMAGE_FILE_PATH_BYTES]);
 
-/* Makes the part file, also out of a complete file, of the given size, and lists the chunks that it
- * lacks. IO, LIMIT (the disk is full), NOMEM. */
-NODISCARD struct status image_file_scan(const char *folder, const struct digest *image,
-                                        uint64_t bytes, const struct digest *chunks,
-                                        uint32_t chunks_count, bool *missing, struct errmsg *msg);
-/* Writes one chunk. CORRUPT when its bytes have another digest. */
+/* Whether a name in the folder is DIGEST.SUFFIX. */
+bool image_file_name_is(const char *name, const char *suffix, struct digest *image);
+
+/* Removes evicted files, and makes the part file of the given size, also out of a complete file.
+ * *resumed: there was such a file, which may have chunks. IO, LIMIT (the disk is full). */
+NODISCARD struct status image_file_prepare(const char *folder, const struct digest *image,
+                                           uint64_t bytes, bool *resumed, struct errmsg *msg);
+bool image_file_part_has(const char *folder, const struct digest *image,
+                         const struct image_chunk *chunk, struct buffer *scratch);
+/* Writes one chunk. CORRUPT when its bytes have another digest or size. */
 NODISCARD struct status image_file_put(const char *folder, const struct digest *image,
-                                       uint32_t index, const struct digest *chunk,
-                                       struct bytes data, struct errmsg *msg);
-/* Checks the whole file once all chunks are there, and gives it its name; the file is on disk then.
+                                       const struct image_chunk *chunk, struct bytes data,
+                                       struct errmsg *msg);
+/* Adds a range of the part file to the digester, and has the disk write that range. IO, NOMEM. */
+NODISCARD struct status image_file_hash_part(const char *folder, const struct digest *image,
+                                             uint64_t from, uint64_t to, struct digester *d,
+                                             struct errmsg *msg);
+/* The same of the complete file, which it leaves out of the page cache. Also NOT_FOUND. */
+NODISCARD struct status image_file_hash(const char *folder, const struct digest *image,
+                                        uint64_t from, uint64_t to, struct digester *d,
+                                        struct errmsg *msg);
+/* Gives the part file its name if `actual`, its digest, is the image's; the file is on disk then.
  * CORRUPT (the part is removed), IO. */
 NODISCARD struct status image_file_finish(const char *folder, const struct digest *image,
-                                          struct errmsg *msg);
+                                          const struct digest *actual, struct errmsg *msg);
 
-/* Replaces what out holds by a chunk of the complete file. NOT_FOUND (the file, or the chunk), IO,
- * NOMEM. */
+/* Replaces what out holds by up to size bytes of the complete file; fewer at its end. NOT_FOUND
+ * (the file, or the offset), INVALID (more than a chunk), IO, NOMEM. */
 NODISCARD struct status image_file_read(const char *folder, const struct digest *image,
-                                        uint32_t index, struct buffer *out);
+                                        uint64_t offset, size_t size, struct buffer *out);
 
 /* Whether this process can mount images at all: UNSUPPORTED with the reason, which image_file_mount
  * would give too. Loads the kernel's erofs where that is a module. */
@@ -51,8 +67,8 @@ NODISCARD struct status image_file_mount(const char *folder, const struct digest
 NODISCARD struct status image_file_unmount(const char *folder, const struct digest *image,
                                            struct errmsg *msg);
 bool image_file_mounted(const char *folder, const struct digest *image);
-/* Removes the file, whole or part. */
-void image_file_remove(const char *folder, const struct digest *image);
+/* Marks the file, whole or part, for removal. Unlike a removal, this is quick for any size. */
+void image_file_evict(const char *folder, const struct digest *image);
 
 /* Unmounts all images below the data folder of an agent that has ended. IO for the first that could
  * not be. *count: how many. */

@@ -1,18 +1,18 @@
 #include "agent/artifact/image_store.h"
 
-#include "agent/artifact/ephemeral_fs.h"
+#include "agent/artifact/image_fetch.h"
 #include "agent/artifact/image_file.h"
 #include "common/check.h"
 #include "common/config/config.h"
 #include "common/log.h"
 #include "common/mem.h"
-#include "common/store/chunks.h"
 
 #include <dirent.h>
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 
 #define HASH_NONFATAL_OOM 1
 #define uthash_malloc(size) mem_alloc(size)
@@ -20,39 +20,35 @@
 #include <uthash.h>
 #include <utlist.h>
 
-/* KEPT (a file, not mounted) -> FETCHING -> MOUNTED -> UNMOUNTING -> KEPT.
- * KEPT and checked -> MOUNTING -> MOUNTED. A failure of either leads back to KEPT. */
+enum { SCRUB_SLICE_BYTES = 16 << 20, DISK_MARGIN_BYTES = 256 << 20 };
+
+/* KEPT (a file, not mounted) -> FETCHING -> MOUNTING -> MOUNTED -> UNMOUNTING -> KEPT.
+ * A complete file is not fetched. A failure leads back to KEPT. */
 enum image_state { IMAGE_KEPT, IMAGE_FETCHING, IMAGE_MOUNTING, IMAGE_MOUNTED, IMAGE_UNMOUNTING };
 
-enum work_kind { WORK_SCAN, WORK_PUT, WORK_FINISH, WORK_MOUNT, WORK_UNMOUNT };
+/* What is known of the file. An earlier agent's file is FOUND, and SCRUBBING from its first use. */
+enum file_state { FILE_INCOMPLETE, FILE_FOUND, FILE_SCRUBBING, FILE_CHECKED, FILE_DAMAGED };
+
+enum work_kind { WORK_MOUNT, WORK_UNMOUNT, WORK_SCRUB };
 
 struct image {
     struct digest id;
     struct image_store *store;
     enum image_state state;
-    bool checked; /* the file is complete, and this agent has seen that */
+    enum file_state file;
     uint64_t bytes;
-    uint32_t refs;
+    uint32_t refs; /* A damaged image may be held while it is not mounted. */
     struct image_wait *waits;
-    struct digest lists[IMAGE_LISTS_MAX];
-    uint32_t lists_count;
-    uint32_t lists_left;             /* without an answer yet */
-    char source[NAME_BYTES_MAX + 1]; /* the agent that is asked first; "": none */
+    /* From the last start that waited for it; lists is empty before. */
+    struct buffer lists;
+    uint32_t content_chunks;
+    char source[NAME_BYTES_MAX + 1];
     char address[CONFIG_ADDRESS_BYTES_MAX + 1];
-    struct digest *chunks;
-    bool *missing;  /* of each chunk, after the scan */
-    bool *by_agent; /* of each chunk: it was asked of the source */
-    uint32_t given; /* by the source */
-    uint32_t chunks_count;
-    uint32_t next;  /* to be asked for */
-    uint32_t asked; /* without an answer yet, lists too */
-    uint32_t works; /* that run */
-    uint32_t tries; /* questions that failed */
-    bool scanned, finishing;
+    struct image_fetch *fetch;
+    uint64_t number; /* of the fetch */
     bool again;      /* the file was here, and could not be mounted */
-    uint64_t number; /* of this fetch: answers to older ones are dropped */
-    struct status failed;
-    char message[ERRMSG_BYTES_MAX];
+    uint64_t scrub_since_ms, scrub_bytes, scrubbed_bytes;
+    struct digester scrub;
     UT_hash_handle hh;
 };
 
@@ -60,11 +56,9 @@ struct work {
     uv_work_t work;
     enum work_kind kind;
     struct image *image;
-    struct image_store *store;
-    uint32_t index; /* PUT: of the chunk */
+    uint64_t until; /* SCRUB: the end of its slice */
     struct status status;
     struct errmsg msg;
-    struct buffer data; /* PUT: the chunk */
 };
 
 struct image_store {
@@ -75,14 +69,13 @@ struct image_store {
     char data_folder[IMAGE_STORE_PATH_BYTES], vault_folder[IMAGE_STORE_PATH_BYTES];
     uint64_t bytes_max;
     struct image *images; /* the longest unused first */
-    uint32_t works;
+    uint32_t works;       /* on the pool, and fetches */
     uint64_t number_last;
+    struct image *scrubbed; /* a slice of it is on the pool */
+    bool starting;
+    struct image_watcher watcher;
     bool closing;
 };
-
-/* A ticket: the fetch's number, then the chunk's index; lists have theirs behind all chunks. */
-enum { TICKET_INDEX_BITS = 20, TICKET_LISTS = 1 << 19 };
-_Static_assert((int)IMAGE_CHUNKS_MAX < (int)TICKET_LISTS, "a ticket holds a chunk's index");
 
 void image_store_root(const struct image_store *s, const struct digest *image,
                       char out[IMAGE_STORE_PATH_BYTES])
@@ -103,7 +96,7 @@ static struct image *image_new(struct image_store *s, const struct digest *id, u
     if (i == NULL) {
         return NULL;
     }
-    *i = (struct image){.id = *id, .store = s, .bytes = bytes, .failed = status_ok()};
+    *i = (struct image){.id = *id, .store = s, .bytes = bytes};
     HASH_ADD(hh, s->images, id, sizeof i->id, i);
     if (i->hh.tbl == NULL) {
         mem_free(i);
@@ -112,27 +105,19 @@ static struct image *image_new(struct image_store *s, const struct digest *id, u
     return i;
 }
 
-static void fetch_clear(struct image *i)
-{
-    mem_free(i->chunks);
-    mem_free(i->missing);
-    mem_free(i->by_agent);
-    i->chunks = NULL;
-    i->missing = i->by_agent = NULL;
-    i->source[0] = '\0';
-    i->failed = status_ok();
-    i->chunks_count = i->next = i->asked = i->tries = i->lists_left = i->given = 0;
-    i->scanned = i->finishing = i->again = false;
-    i->number = 0;
-}
-
 static void image_free(struct image *i)
 {
-    CHECK(i->works == 0);
+    CHECK(i->fetch == NULL && i != i->store->scrubbed);
     CHECK(i->waits == NULL);
-    fetch_clear(i);
+    buffer_close(&i->lists);
+    digester_close(&i->scrub);
     HASH_DEL(i->store->images, i);
     mem_free(i);
+}
+
+static bool is_complete(const struct image *i)
+{
+    return i->file != FILE_INCOMPLETE && i->file != FILE_DAMAGED;
 }
 
 static void images_free(struct image_store *s)
@@ -153,47 +138,33 @@ static void free_all(struct image_store *s)
 
 /* ---- On the thread pool ---- */
 
-/* In the vault a file's space is not reserved on the disk. Checks the space for all missing
- * chunks after the scan, and for a window of chunks before each write. */
-static struct status room_check(struct work *w)
+static struct status slice_scrub(struct work *w)
 {
-    const struct image *i = w->image;
-    const struct image_store *s = w->store;
-    uint64_t count = w->kind == WORK_PUT ? IMAGE_STORE_WINDOW : 0;
-    for (uint32_t k = 0; w->kind == WORK_SCAN && k < i->chunks_count; k++) {
-        count += i->missing[k];
+    struct image *i = w->image;
+    struct digest actual;
+    TRY(image_file_hash(i->store->folder, &i->id, i->scrubbed_bytes, w->until, &i->scrub, &w->msg));
+    if (w->until < i->scrub_bytes) {
+        return status_ok();
     }
-    return s->folder == s->vault_folder && count > 0
-               ? ephemeral_fs_room(s->data_folder, count * IMAGE_CHUNK_BYTES, &w->msg)
-               : status_ok();
+    TRY(digester_finish(&i->scrub, &actual));
+    return digest_compare(&actual, &i->id) == 0
+               ? status_ok()
+               : status_fail(&w->msg, STATUS_CORRUPT, "the file has the wrong digest");
 }
 
 static void on_work(uv_work_t *work)
 {
     struct work *w = work->data;
-    struct image *i = w->image;
-    const char *folder = w->store->folder;
+    const struct image *i = w->image;
     switch (w->kind) {
-    case WORK_SCAN:
-        w->status = image_file_scan(folder, &i->id, i->bytes, i->chunks, i->chunks_count,
-                                    i->missing, &w->msg);
-        w->status = status_is_ok(w->status) ? room_check(w) : w->status;
-        break;
-    case WORK_PUT:
-        w->status = room_check(w);
-        if (status_is_ok(w->status)) {
-            w->status = image_file_put(folder, &i->id, w->index, &i->chunks[w->index],
-                                       bytes_of(w->data.data, w->data.size), &w->msg);
-        }
-        break;
-    case WORK_FINISH:
-        w->status = image_file_finish(folder, &i->id, &w->msg);
-        break;
     case WORK_MOUNT:
-        w->status = image_file_mount(folder, &i->id, &w->msg);
+        w->status = image_file_mount(i->store->folder, &i->id, &w->msg);
         break;
     case WORK_UNMOUNT:
-        w->status = image_file_unmount(folder, &i->id, &w->msg);
+        w->status = image_file_unmount(i->store->folder, &i->id, &w->msg);
+        break;
+    case WORK_SCRUB:
+        w->status = slice_scrub(w);
         break;
     }
 }
@@ -202,375 +173,332 @@ static void on_work(uv_work_t *work)
 
 static void on_work_done(uv_work_t *work, int status);
 
-static struct status work_start(struct image *i, enum work_kind kind, uint32_t index,
-                                struct bytes data)
+static struct status work_start(struct image *i, enum work_kind kind, uint64_t until)
 {
     struct work *w = mem_zalloc(1, sizeof *w);
     if (w == NULL) {
         return status_of(STATUS_NOMEM);
     }
-    *w = (struct work){.kind = kind, .image = i, .store = i->store, .index = index};
+    *w = (struct work){.kind = kind, .image = i, .until = until};
     w->work.data = w;
-    struct status s = buffer_append(&w->data, data.data, data.size);
-    if (!status_is_ok(s)) {
-        mem_free(w);
-        return s;
-    }
-    int rc = uv_queue_work(i->store->loop, &w->work, on_work, on_work_done);
-    CHECK(rc == 0);
-    i->works++;
+    CHECK(uv_queue_work(i->store->loop, &w->work, on_work, on_work_done) == 0);
     i->store->works++;
     return status_ok();
 }
 
-static void tell(struct image_wait *waits, struct status s, const char *message)
+/* False when the store is closing; it may be freed then. */
+static bool work_end(struct image_store *s)
 {
-    struct image_wait *w;
-    struct image_wait *next;
+    const bool closing = s->closing;
+    if (--s->works == 0 && closing) {
+        free_all(s);
+    }
+    return !closing;
+}
+
+static void tell(struct image *i, struct status s, const char *message)
+{
+    struct image_wait *waits = i->waits, *w, *next;
+    i->waits = NULL;
+    i->again = false;
     DL_FOREACH_SAFE(waits, w, next) {
         DL_DELETE(waits, w);
         w->done(w->data, s, message);
     }
 }
 
-/* Nothing of it is under way any more. */
 static void back_to_kept(struct image *i, struct status why, const char *message)
 {
-    struct image_wait *waits = i->waits;
     char text[ERRMSG_BYTES_MAX];
     (void)snprintf(text, sizeof text, "image: %s", message);
-    i->waits = NULL;
     i->state = IMAGE_KEPT;
-    fetch_clear(i);
-    tell(waits, why, text);
+    tell(i, why, text);
 }
 
-static void mount_start(struct image *i)
+static void on_fetched(void *data, struct status s, const char *message);
+
+static struct status fetch_start(struct image *i, struct errmsg *msg)
 {
+    struct image_store *s = i->store;
+    const struct pair source = {.key = i->source, .value = i->address};
+    const struct image_wanted wanted = {
+        .digest = i->id,
+        .lists = {i->bytes, i->content_chunks, bytes_of(i->lists.data, i->lists.size)},
+        .source = &source};
+    i->number = ++s->number_last;
+    const struct image_fetch_config config = {.loop = s->loop,
+                                              .env = s->env,
+                                              .folder = s->folder,
+                                              .disk = s->folder == s->vault_folder ? s->data_folder
+                                                                                   : NULL,
+                                              .number = i->number,
+                                              .data = i,
+                                              .done = on_fetched};
+    TRY(image_fetch_start(&i->fetch, &config, &wanted, msg));
+    s->works++;
+    i->file = FILE_INCOMPLETE;
+    i->state = IMAGE_FETCHING;
+    return status_ok();
+}
+
+/* Mounts a complete file, and fetches any other. */
+static struct status provide(struct image *i, struct errmsg *msg)
+{
+    if (!is_complete(i)) {
+        return fetch_start(i, msg);
+    }
+    if (!status_is_ok(work_start(i, WORK_MOUNT, 0))) {
+        return status_fail(msg, STATUS_NOMEM, "out of memory");
+    }
     i->state = IMAGE_MOUNTING;
-    struct status s = work_start(i, WORK_MOUNT, 0, (struct bytes){0});
+    return status_ok();
+}
+
+static void provide_or_tell(struct image *i)
+{
+    struct errmsg msg = {.text = ""};
+    const struct status s = provide(i, &msg);
     if (!status_is_ok(s)) {
-        back_to_kept(i, s, "out of memory");
+        back_to_kept(i, s, msg.text);
     }
 }
 
-static void fetch_start(struct image *i);
+static void on_fetched(void *data, struct status s, const char *message)
+{
+    struct image *i = data;
+    i->fetch = NULL;
+    if (!work_end(i->store)) {
+        return;
+    }
+    if (status_is_ok(s)) {
+        i->file = FILE_CHECKED;
+        provide_or_tell(i);
+    } else {
+        back_to_kept(i, s, message);
+    }
+}
 
-/* Without anybody who holds or wants it any more, it is unmounted. */
+/* Unmounts an image that nobody holds, or that is damaged. */
 static void maybe_unmount(struct image *i)
 {
-    if (i->state == IMAGE_MOUNTED && i->refs == 0 && !i->store->closing &&
-        status_is_ok(work_start(i, WORK_UNMOUNT, 0, (struct bytes){0}))) {
+    if (i->state == IMAGE_MOUNTED && (i->refs == 0 || i->file == FILE_DAMAGED) &&
+        !i->store->closing && status_is_ok(work_start(i, WORK_UNMOUNT, 0))) {
         i->state = IMAGE_UNMOUNTING;
     }
 }
 
-static void mounted(struct image *i)
+static void mount_ended(struct image *i, const struct work *w)
 {
-    struct image_wait *waits = i->waits;
-    struct image_wait *w;
-    i->waits = NULL;
-    i->state = IMAGE_MOUNTED;
-    fetch_clear(i);
-    DL_FOREACH(waits, w) {
-        i->refs++;
-    }
-    tell(waits, status_ok(), "");
-    maybe_unmount(i);
-}
-
-static void unmounted(struct image *i, const struct work *w)
-{
-    if (!status_is_ok(w->status)) {
-        LOG_WARN("cannot unmount an image", LOG_STR("why", w->msg.text));
-    }
-    i->state = IMAGE_KEPT;
-    if (i->waits != NULL) {
-        if (i->checked) {
-            mount_start(i);
-        } else {
-            fetch_start(i);
+    if (status_is_ok(w->status)) {
+        i->state = IMAGE_MOUNTED;
+        if (i->file != FILE_DAMAGED) {
+            for (const struct image_wait *k = i->waits; k != NULL; k = k->next) {
+                i->refs++;
+            }
+            tell(i, status_ok(), "");
         }
-    }
-}
-
-static void fetch_fail(struct image *i, struct status s, const char *message)
-{
-    if (status_is_ok(i->failed)) {
-        i->failed = s;
-        (void)snprintf(i->message, sizeof i->message, "%s", message);
-    }
-}
-
-static void ask(struct image *i, const struct digest *digest, uint32_t index)
-{
-    struct image_store *st = i->store;
-    uint64_t ticket = i->number << TICKET_INDEX_BITS | index;
-    if (index < TICKET_LISTS && i->source[0] != '\0') {
-        const struct pair source = {.key = i->source, .value = i->address};
-        i->by_agent[index] =
-            status_is_ok(st->env.ask_agent(st->env.data, &source, &i->id, index, ticket));
-        if (i->by_agent[index]) {
-            i->asked++;
-            return;
-        }
-    }
-    struct status s = st->env.ask(st->env.data, digest, ticket, i->tries);
-    if (status_is_ok(s)) {
-        i->asked++;
+        maybe_unmount(i);
+    } else if (w->status.code != STATUS_UNSUPPORTED && !i->again) {
+        /* The file is lost or damaged. It is fetched once more. */
+        LOG_WARN("fetching an image again", LOG_STR("why", w->msg.text));
+        i->file = FILE_INCOMPLETE;
+        i->again = true;
+        provide_or_tell(i);
     } else {
-        fetch_fail(i, s, "no scheduler to fetch the image from");
+        back_to_kept(i, w->status, w->msg.text);
     }
 }
 
-static void ask_more(struct image *i)
+static void kept(struct image *i)
 {
-    while (i->scanned && status_is_ok(i->failed) && i->asked + i->works < IMAGE_STORE_WINDOW &&
-           i->next < i->chunks_count) {
-        uint32_t index = i->next++;
-        if (i->missing[index]) {
-            ask(i, &i->chunks[index], index);
-        }
-    }
-}
-
-/* Goes on with a fetch. Last touch. */
-static void fetch_next(struct image *i)
-{
-    ask_more(i);
-    if (!status_is_ok(i->failed)) {
-        if (i->works == 0) {
-            char message[ERRMSG_BYTES_MAX];
-            memcpy(message, i->message, sizeof message);
-            back_to_kept(i, i->failed, message);
-        }
-        return;
-    }
-    if (i->scanned && i->next == i->chunks_count && i->asked == 0 && i->works == 0 &&
-        !i->finishing) {
-        i->finishing = true;
-        struct status s = work_start(i, WORK_FINISH, 0, (struct bytes){0});
-        if (!status_is_ok(s)) {
-            fetch_fail(i, s, "out of memory");
-            fetch_next(i);
-        }
-    }
-}
-
-static void fetch_start(struct image *i)
-{
-    struct image_store *st = i->store;
-    i->state = IMAGE_FETCHING;
-    i->number = ++st->number_last;
-    i->chunks_count = image_chunks_count(i->bytes);
-    i->chunks = mem_zalloc(i->chunks_count, sizeof i->chunks[0]);
-    i->missing = mem_zalloc(i->chunks_count, sizeof i->missing[0]);
-    i->by_agent = mem_zalloc(i->chunks_count, sizeof i->by_agent[0]);
-    if (i->chunks == NULL || i->missing == NULL || i->by_agent == NULL) {
-        fetch_fail(i, status_of(STATUS_NOMEM), "out of memory");
-    }
-    i->lists_left = i->lists_count;
-    for (uint32_t k = 0; k < i->lists_count && status_is_ok(i->failed); k++) {
-        ask(i, &i->lists[k], TICKET_LISTS + k);
-    }
-    fetch_next(i);
-}
-
-/* The answer did not help: another scheduler is asked, after an agent the first one. */
-static void ask_again(struct image *i, const struct digest *digest, uint32_t index,
-                      struct status why, const char *message)
-{
-    if (index < TICKET_LISTS && i->by_agent[index]) {
-        i->by_agent[index] = false;
-        if (i->source[0] != '\0') {
-            LOG_WARN("cannot fetch an image from another agent; trying the schedulers",
-                     LOG_STR("node", i->source), LOG_STR("why", message));
-            i->source[0] = '\0';
-        }
-    } else if (++i->tries > IMAGE_STORE_TRIES_MAX) {
-        fetch_fail(i, why, message);
-        return;
-    }
-    ask(i, digest, index);
-}
-
-static void list_take(struct image *i, uint32_t k, struct bytes data)
-{
-    struct digest actual;
-    uint32_t at = k * IMAGE_LIST_CHUNKS;
-    uint32_t count = i->chunks_count - at;
-    count = count < IMAGE_LIST_CHUNKS ? count : (uint32_t)IMAGE_LIST_CHUNKS;
-    if (!status_is_ok(digest_of(&data, 1, &actual)) || digest_compare(&actual, &i->lists[k]) != 0) {
-        ask_again(i, &i->lists[k], TICKET_LISTS + k, status_of(STATUS_CORRUPT),
-                  "a chunk list of the image has the wrong digest");
-        return;
-    }
-    if (data.size != (size_t)count * DIGEST_BYTES) {
-        fetch_fail(i, status_of(STATUS_CORRUPT), "a chunk list does not match the image's size");
-        return;
-    }
-    memcpy(&i->chunks[at], data.data, data.size);
-    if (--i->lists_left == 0) {
-        struct status s = work_start(i, WORK_SCAN, 0, (struct bytes){0});
-        if (!status_is_ok(s)) {
-            fetch_fail(i, s, "out of memory");
-        }
+    i->state = IMAGE_KEPT;
+    if (i->waits != NULL || (i->file == FILE_DAMAGED && i->lists.size > 0)) {
+        provide_or_tell(i);
     }
 }
 
 void image_store_chunk(struct image_store *s, uint64_t ticket, struct status status,
                        struct bytes data, const char *message)
 {
-    uint64_t number = ticket >> TICKET_INDEX_BITS;
-    uint32_t index = (uint32_t)(ticket & ((1 << TICKET_INDEX_BITS) - 1));
-    struct image *i = s->images;
-    while (i != NULL && (i->state != IMAGE_FETCHING || i->number != number)) {
-        i = i->hh.next;
-    }
-    bool list = index >= TICKET_LISTS;
-    if (i == NULL || i->asked == 0 ||
-        (list ? index - TICKET_LISTS >= i->lists_count : index >= i->chunks_count)) {
-        return;
-    }
-    i->asked--;
-    if (!status_is_ok(i->failed)) {
-        fetch_next(i);
-        return;
-    }
-    const struct digest *digest = list ? &i->lists[index - TICKET_LISTS] : &i->chunks[index];
-    if (!status_is_ok(status)) {
-        ask_again(i, digest, index, status, message);
-    } else if (list) {
-        list_take(i, index - TICKET_LISTS, data);
-    } else {
-        struct status started = work_start(i, WORK_PUT, index, data);
-        if (!status_is_ok(started)) {
-            fetch_fail(i, started, "out of memory");
+    for (struct image *i = s->images; i != NULL; i = i->hh.next) {
+        if (i->fetch != NULL && i->number == image_fetch_number(ticket)) {
+            image_fetch_answer(i->fetch, ticket, status, data, message);
+            return;
         }
     }
-    fetch_next(i);
 }
 
-static void fetch_worked(struct image *i, const struct work *w)
+/* ---- Scrubbing ---- */
+
+static void scrub_want(struct image *i)
 {
-    if (w->kind == WORK_PUT && w->status.code == STATUS_CORRUPT && status_is_ok(i->failed)) {
-        ask_again(i, &i->chunks[w->index], w->index, w->status, w->msg.text);
-    } else if (!status_is_ok(w->status)) {
-        fetch_fail(i, w->status, w->msg.text);
-    } else if (w->kind == WORK_PUT) {
-        i->given += i->by_agent[w->index];
-    } else if (w->kind == WORK_SCAN) {
-        i->scanned = true;
-    } else if (w->kind == WORK_FINISH) {
-        char hex[DIGEST_STRING_BYTES];
-        digest_format(&i->id, hex);
-        LOG_INFO("image fetched", LOG_STR("digest", hex), LOG_UINT("chunks", i->chunks_count),
-                 LOG_UINT("from_agents", i->given));
-        i->checked = true;
-        mount_start(i);
-        return;
+    if (i->file == FILE_FOUND) {
+        i->file = FILE_SCRUBBING;
+        i->scrub_bytes = i->bytes;
+        i->scrub_since_ms = uv_now(i->store->loop);
     }
-    fetch_next(i);
 }
 
-/* The file is lost or damaged: what of it is not as it should be is fetched, once. */
-static void mount_again(struct image *i, const char *why)
+static void scrub_next(struct image_store *s)
 {
-    LOG_WARN("fetching an image again", LOG_STR("why", why));
-    fetch_clear(i); /* This very fetch may have brought the file. */
-    i->checked = false;
-    i->again = true;
-    fetch_start(i);
+    for (struct image *i = s->images; i != NULL && s->scrubbed == NULL; i = i->hh.next) {
+        if (i->file != FILE_SCRUBBING ||
+            (s->starting && uv_now(s->loop) - i->scrub_since_ms < IMAGE_STORE_YIELD_MS_MAX)) {
+            continue;
+        }
+        const uint64_t until = i->scrubbed_bytes + SCRUB_SLICE_BYTES;
+        if (status_is_ok(
+                work_start(i, WORK_SCRUB, until < i->scrub_bytes ? until : i->scrub_bytes))) {
+            s->scrubbed = i;
+        }
+    }
+}
+
+static void damage_found(struct image *i, const char *hex, const char *why)
+{
+    const struct image_watcher *watcher = &i->store->watcher;
+    LOG_ERROR("an image is damaged on the disk; its instances end, and it is fetched again",
+              LOG_STR("digest", hex), LOG_STR("why", why));
+    i->file = FILE_DAMAGED;
+    watcher->damaged(watcher->data, &i->id);
+    if (i->state == IMAGE_KEPT) {
+        kept(i);
+    } else {
+        maybe_unmount(i);
+    }
+}
+
+static void slice_ended(struct image *i, const struct work *w)
+{
+    char hex[DIGEST_STRING_BYTES];
+    const enum status_code code = w->status.code;
+    digest_format(&i->id, hex);
+    if (i->file != FILE_SCRUBBING) {
+        /* A fetch has taken the file over. */
+    } else if (code == STATUS_CORRUPT || code == STATUS_IO) {
+        damage_found(i, hex, w->msg.text);
+    } else if (code == STATUS_NOT_FOUND) {
+        i->file = FILE_INCOMPLETE; /* A mount keeps the file that was removed. */
+    } else if (code != STATUS_OK) {
+        digester_close(&i->scrub);
+        i->scrubbed_bytes = 0;
+        return; /* The next tick begins again. */
+    } else if (w->until == i->scrub_bytes) {
+        LOG_INFO("image scrubbed", LOG_STR("digest", hex));
+        i->file = FILE_CHECKED;
+    }
+    i->scrubbed_bytes = w->until;
+    scrub_next(i->store);
+}
+
+void image_store_tick(struct image_store *s, bool starting, struct image_watcher watcher)
+{
+    s->starting = starting;
+    s->watcher = watcher;
+    scrub_next(s);
+}
+
+bool image_store_is_scrubbing(const struct image_store *s, const struct digest *image)
+{
+    const struct image *i = image_find(s, image);
+    return i != NULL && i->file == FILE_SCRUBBING;
 }
 
 static void on_work_done(uv_work_t *work, int status)
 {
-    struct work *w = work->data;
-    struct image_store *s = w->store;
-    struct image *i = w->image;
+    const struct work w = *(struct work *)work->data;
+    struct image *i = w.image;
     (void)status;
-    s->works--;
-    i->works--;
-    if (s->closing) {
-        if (s->works == 0) {
-            free_all(s);
-        }
-    } else if (w->kind == WORK_MOUNT && status_is_ok(w->status)) {
-        mounted(i);
-    } else if (w->kind == WORK_MOUNT && w->status.code != STATUS_UNSUPPORTED && !i->again) {
-        mount_again(i, w->msg.text);
-    } else if (w->kind == WORK_MOUNT) {
-        back_to_kept(i, w->status, w->msg.text);
-    } else if (w->kind == WORK_UNMOUNT) {
-        unmounted(i, w);
-    } else {
-        fetch_worked(i, w);
+    mem_free(work->data);
+    if (w.kind == WORK_SCRUB) {
+        i->store->scrubbed = NULL;
     }
-    buffer_close(&w->data);
-    mem_free(w);
+    if (!work_end(i->store)) {
+        return;
+    }
+    if (w.kind == WORK_SCRUB) {
+        slice_ended(i, &w);
+    } else if (w.kind == WORK_MOUNT) {
+        mount_ended(i, &w);
+    } else {
+        if (!status_is_ok(w.status)) {
+            LOG_WARN("cannot unmount an image", LOG_STR("why", w.msg.text));
+        }
+        kept(i);
+    }
 }
 
 /* ---- Room ---- */
 
-/* Removes files that nothing uses, the longest unused first, until so much fits. */
-static bool preemption_make(struct image_store *s, uint64_t need)
+static bool is_unused(const struct image *i)
 {
-    uint64_t bytes = image_store_stats(s).bytes;
-    struct image *i;
-    struct image *next;
-    HASH_ITER(hh, s->images, i, next) {
-        if (bytes + need <= s->bytes_max) {
-            break;
-        }
-        if (i->state == IMAGE_KEPT && i->works == 0) {
-            bytes -= i->bytes;
-            image_file_remove(s->folder, &i->id);
-            image_free(i);
-        }
-    }
-    return bytes + need <= s->bytes_max;
+    return i->state == IMAGE_KEPT && i->refs == 0 && i != i->store->scrubbed;
 }
 
-static struct status wanted_check(const struct image_wanted *w, struct errmsg *msg)
+/* How many bytes must go for so many more to fit the disk. */
+static uint64_t disk_excess(const struct image_store *s, uint64_t need)
 {
-    if (w->bytes == 0 || w->bytes > IMAGE_FIXED_BYTES_MAX ||
-        w->lists.size != (size_t)image_lists_count(w->bytes) * DIGEST_BYTES) {
-        return status_fail(msg, STATUS_INVALID,
-                           "image: the scheduler sent an invalid size or chunk list");
+    struct statvfs disk;
+    if (statvfs(s->data_folder, &disk) != 0) {
+        return 0;
     }
-    return status_ok();
+    const uint64_t free_bytes = (uint64_t)disk.f_bavail * disk.f_frsize;
+    return need + DISK_MARGIN_BYTES > free_bytes ? need + DISK_MARGIN_BYTES - free_bytes : 0;
 }
 
-static struct status image_add(struct image_store *s, const struct image_wanted *w,
-                               struct image **out, struct errmsg *msg)
+/* Evicts unused images, the longest unused first, until one more fits the quota, the table and, if
+ * possible, the disk. */
+static struct status room_make(struct image_store *s, uint64_t need, struct errmsg *msg)
 {
-    if (!preemption_make(s, w->bytes)) {
+    uint64_t all = 0, unused = 0, evicted = 0;
+    struct image *i, *next;
+    for (i = s->images; i != NULL; i = i->hh.next) {
+        all += i->bytes;
+        unused += is_unused(i) ? i->bytes : 0;
+    }
+    if (all - unused + need > s->bytes_max) {
         return status_fail(msg, STATUS_LIMIT,
                            "image: %llu bytes do not fit beside the images in use; the agent's "
                            "limits.images allows %llu",
-                           (unsigned long long)w->bytes, (unsigned long long)s->bytes_max);
+                           (unsigned long long)need, (unsigned long long)s->bytes_max);
     }
-    if (HASH_COUNT(s->images) >= IMAGE_STORE_IMAGES_MAX) {
-        return status_fail(msg, STATUS_LIMIT, "image: the node already holds %d images",
-                           IMAGE_STORE_IMAGES_MAX);
+    const uint64_t excess = disk_excess(s, need);
+    HASH_ITER(hh, s->images, i, next) {
+        if (is_unused(i) && (all - evicted + need > s->bytes_max || evicted < excess ||
+                             HASH_COUNT(s->images) >= IMAGE_STORE_IMAGES_MAX)) {
+            evicted += i->bytes;
+            image_file_evict(s->folder, &i->id);
+            image_free(i);
+        }
     }
-    *out = image_new(s, &w->digest, w->bytes);
-    return *out != NULL ? status_ok() : status_fail(msg, STATUS_NOMEM, "image: out of memory");
+    return HASH_COUNT(s->images) < IMAGE_STORE_IMAGES_MAX
+               ? status_ok()
+               : status_fail(msg, STATUS_LIMIT, "image: the node already holds %d images",
+                             IMAGE_STORE_IMAGES_MAX);
 }
 
-static void source_keep(struct image *i, const struct pair *source)
+/* ---- Holding ---- */
+
+static struct status wanted_keep(struct image *i, const struct image_wanted *w)
 {
-    if (source != NULL && strlen(source->key) < sizeof i->source &&
-        strlen(source->value) < sizeof i->address) {
-        memcpy(i->source, source->key, strlen(source->key) + 1);
-        memcpy(i->address, source->value, strlen(source->value) + 1);
+    const struct pair *source = w->source;
+    const bool fits = source != NULL && strlen(source->key) < sizeof i->source &&
+                      strlen(source->value) < sizeof i->address;
+    (void)snprintf(i->source, sizeof i->source, "%s", fits ? source->key : "");
+    (void)snprintf(i->address, sizeof i->address, "%s", fits ? source->value : "");
+    if (i->bytes != w->lists.bytes && i->file == FILE_FOUND) {
+        i->file = FILE_INCOMPLETE;
     }
+    i->bytes = w->lists.bytes;
+    i->content_chunks = w->lists.content_chunks;
+    i->lists.size = 0;
+    return buffer_append(&i->lists, w->lists.digests.data, w->lists.digests.size);
 }
 
 bool image_store_has(const struct image_store *s, const struct digest *image)
 {
     const struct image *i = image_find(s, image);
-    return i != NULL && (i->state == IMAGE_MOUNTED || i->checked);
+    return i != NULL && is_complete(i);
 }
 
 const char *image_store_folder(const struct image_store *s)
@@ -581,43 +509,32 @@ const char *image_store_folder(const struct image_store *s)
 struct status image_store_get(struct image_store *s, const struct image_wanted *w,
                               struct image_wait *wait, bool *here, struct errmsg *msg)
 {
-    TRY(wanted_check(w, msg));
+    if (!status_is_ok(image_lists_check(&w->lists, NULL))) {
+        return status_fail(msg, STATUS_INVALID,
+                           "image: the scheduler sent an invalid size or chunk list");
+    }
     struct image *i = image_find(s, &w->digest);
-    *here = false;
-    if (i != NULL && i->state == IMAGE_MOUNTED) {
+    *here = i != NULL && i->state == IMAGE_MOUNTED && i->file != FILE_DAMAGED;
+    if (*here) {
         i->refs++;
-        *here = true;
+        scrub_want(i);
         return status_ok();
     }
     if (i == NULL) {
-        TRY(image_add(s, w, &i, msg));
+        TRY(room_make(s, w->lists.bytes, msg));
+        i = image_new(s, &w->digest, w->lists.bytes);
+    }
+    if (i == NULL || !status_is_ok(wanted_keep(i, w))) {
+        return status_fail(msg, STATUS_NOMEM, "image: out of memory");
     }
     HASH_DEL(s->images, i); /* Used last: behind all others. */
     HASH_ADD(hh, s->images, id, sizeof i->id, i);
     CHECK(i->hh.tbl != NULL);
-    bool start = i->state == IMAGE_KEPT;
-    if (start || i->state == IMAGE_UNMOUNTING) { /* It may have to be fetched after that. */
-        i->bytes = w->bytes;
-        i->lists_count = image_lists_count(w->bytes);
-        memcpy(i->lists, w->lists.data, w->lists.size);
-        source_keep(i, w->source);
+    scrub_want(i);
+    if (i->state == IMAGE_KEPT) {
+        TRY(status_prefix(msg, provide(i, msg), "image"));
     }
-    if (start) {
-        /* Whatever fails from here on is told from the loop: both begin on the thread pool or with
-         * an ask. */
-        struct status can =
-            i->checked ? work_start(i, WORK_MOUNT, 0, (struct bytes){0}) : status_ok();
-        if (!status_is_ok(can)) {
-            return status_fail(msg, can.code, "image: out of memory");
-        }
-        i->state = i->checked ? IMAGE_MOUNTING : IMAGE_FETCHING;
-        if (!i->checked) {
-            fetch_start(i);
-            if (i->state == IMAGE_KEPT) {
-                return status_fail(msg, STATUS_UNAVAILABLE, "image: no scheduler to fetch it from");
-            }
-        }
-    }
+    maybe_unmount(i);
     DL_APPEND(i->waits, wait);
     return status_ok();
 }
@@ -628,10 +545,9 @@ struct fetch_progress image_store_progress(const struct image_store *s, const st
     if (i == NULL) {
         return (struct fetch_progress){0};
     }
-    uint32_t open = i->asked + i->works;
-    uint64_t count = image_chunks_count(i->bytes);
-    uint64_t done = i->checked ? count : i->next > open ? i->next - open : 0;
-    return (struct fetch_progress){done * IMAGE_CHUNK_BYTES, count * IMAGE_CHUNK_BYTES};
+    const uint64_t done = i->fetch != NULL ? image_fetch_done_bytes(i->fetch) : 0;
+    /* Progress must not go back, and a complete file may yet fail to mount. */
+    return (struct fetch_progress){i->file == FILE_CHECKED ? i->bytes : done, i->bytes};
 }
 
 void image_store_forget(struct image_store *s, const struct digest *image, struct image_wait *wait)
@@ -649,6 +565,7 @@ struct status image_store_hold(struct image_store *s, const struct digest *image
         return status_of(STATUS_NOT_FOUND);
     }
     i->refs++;
+    scrub_want(i);
     return status_ok();
 }
 
@@ -684,17 +601,14 @@ struct image_store_stats image_store_stats(const struct image_store *s)
 /* A name of the folder: DIGEST.erofs or DIGEST.part becomes a file that is kept, mounted or not. */
 static struct status name_take(struct image_store *s, const char *name, struct errmsg *msg)
 {
-    char hex[DIGEST_STRING_BYTES];
     char path[IMAGE_STORE_PATH_BYTES];
     struct digest id;
     struct stat st;
-    (void)snprintf(hex, sizeof hex, "%s", name);
-    const char *suffix = strlen(name) < sizeof hex ? "" : name + sizeof hex - 1;
-    bool whole = strcmp(suffix, ".erofs") == 0;
-    if ((!whole && strcmp(suffix, ".part") != 0) || !status_is_ok(digest_parse(hex, &id, NULL))) {
+    const bool whole = image_file_name_is(name, "erofs", &id);
+    if (!whole && !image_file_name_is(name, "part", &id)) {
         return status_ok();
     }
-    image_file_path(s->folder, &id, suffix + 1, path);
+    image_file_path(s->folder, &id, whole ? "erofs" : "part", path);
     if (lstat(path, &st) != 0 || image_find(s, &id) != NULL) {
         return status_ok();
     }
@@ -702,6 +616,7 @@ static struct status name_take(struct image_store *s, const char *name, struct e
     if (i == NULL) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
+    i->file = whole ? FILE_FOUND : FILE_INCOMPLETE;
     i->state = whole && image_file_mounted(s->folder, &id) ? IMAGE_MOUNTED : IMAGE_KEPT;
     return status_ok();
 }
@@ -774,7 +689,11 @@ void image_store_close(struct image_store *s)
         return;
     }
     s->closing = true;
-    if (s->works == 0) {
-        free_all(s);
+    s->works++; /* A fetch may end at once. */
+    for (struct image *i = s->images; i != NULL; i = i->hh.next) {
+        if (i->fetch != NULL) {
+            image_fetch_cancel(i->fetch);
+        }
     }
+    (void)work_end(s);
 }

@@ -1,16 +1,13 @@
 /* The images of this node: fetched in chunks from another agent or from the schedulers, checked,
  * mounted once, shared by all instances that hold them.
  *
- *     get: lists of chunks -> what the file has already -> missing chunks, a few at a time, each
- *          checked -> the whole checked -> mounted -> all who wait are told
+ *     get: fetched (image_fetch.h) -> mounted -> all who wait are told
  *     the last one lets go -> unmounted; the file stays until room is needed (the one not used for
  *     longest goes first)
  *
- * The lists come from schedulers. The first chunk that the other agent does not give, or gives
- * wrong, is the last one it is asked for: schedulers have the rest. A chunk that one scheduler does
- * not have or that does not fit its digest is asked of another one.
- * After the agent's restart mounted images are taken over as they are; others are checked, chunk by
- * chunk, before they are mounted again, and damaged chunks are fetched again.
+ * A file that an earlier agent process left is mounted at once, or taken over as it is mounted,
+ * and then scrubbed: read in the background and compared with its digest. If it is damaged, its
+ * holders are told, it is unmounted, and the damaged chunks are fetched again.
  *
  * Thread: the loop's; files are worked on by libuv's thread pool. Callbacks come from the loop. */
 #ifndef AGENT_ARTIFACT_IMAGE_STORE_H
@@ -21,13 +18,15 @@
 #include "common/function/image_ref.h"
 #include "common/ids.h"
 #include "common/status.h"
+#include "common/store/image_map.h"
 #include "proto/message.h"
 
 #include <uv.h>
 
 enum {
-    IMAGE_STORE_WINDOW = 8,     /* chunks asked for or written at a time, of one image */
-    IMAGE_STORE_TRIES_MAX = 16, /* failed questions of one fetch */
+    IMAGE_STORE_WINDOW = 8,               /* chunks asked for or written at a time, of one image */
+    IMAGE_STORE_TRIES_MAX = 16,           /* failed questions in a row, of one fetch */
+    IMAGE_STORE_YIELD_MS_MAX = 60 * 1000, /* for which a scrub leaves the disk to starts */
     IMAGE_STORE_IMAGES_MAX = 1024,
     IMAGE_STORE_PATH_BYTES = 4096,
 };
@@ -36,12 +35,12 @@ struct image_store;
 
 struct image_env {
     void *data;
-    /* Asks a scheduler for one chunk; image_store_chunk answers it, later. turn: how
-     * many questions to schedulers have failed; another one each time. UNAVAILABLE without any. */
+    /* Asks a scheduler for one chunk; image_store_chunk answers it, later. turn: 0, or
+     * changes with each failed question; another scheduler each time. UNAVAILABLE without any. */
     struct status (*ask)(void *data, const struct digest *digest, uint64_t ticket, uint32_t turn);
     /* The same of another agent: source has its name and address. UNAVAILABLE: not now. */
-    struct status (*ask_agent)(void *data, const struct pair *source, const struct digest *image,
-                               uint32_t index, uint64_t ticket);
+    struct status (*ask_agent)(void *data, const struct pair *source,
+                               const struct image_get *question, uint64_t ticket);
 };
 
 /* A start that waits for an image. Stays in place until `done` is called, or until
@@ -55,8 +54,7 @@ struct image_wait {
 /* The image to get, as struct start names it. */
 struct image_wanted {
     struct digest digest;
-    uint64_t bytes;
-    struct bytes lists;
+    struct image_lists lists;
     const struct pair *source; /* an agent that has the image; NULL: none is known */
 };
 
@@ -96,6 +94,16 @@ NODISCARD struct status image_store_hold(struct image_store *s, const struct dig
 void image_store_put(struct image_store *s, const struct digest *image);
 /* Unmounts images that nobody holds. Call it once all adopted instances hold theirs. */
 void image_store_settle(struct image_store *s);
+
+/* Goes on with the scrubs; call it about once a second. starting: instances are starting. `damaged`
+ * is called from the loop, and must end whatever runs on the image; its holds are put as usual. */
+struct image_watcher {
+    void *data;
+    void (*damaged)(void *data, const struct digest *image);
+};
+void image_store_tick(struct image_store *s, bool starting, struct image_watcher watcher);
+/* Whether the image's file may still turn out to be damaged. */
+bool image_store_is_scrubbing(const struct image_store *s, const struct digest *image);
 
 /* Answers an `ask` with a chunk, or with a status that says why there is none. */
 void image_store_chunk(struct image_store *s, uint64_t ticket, struct status status,

@@ -92,10 +92,10 @@ struct status chunk_sources_image(void *data, const struct digest *digest, uint6
     return chunk_ask(from->uplink, peer, digest, ticket, image_came, from);
 }
 
-struct status chunk_sources_agent(void *data, const struct pair *source, const struct digest *image,
-                                  uint32_t index, uint64_t ticket)
+struct status chunk_sources_agent(void *data, const struct pair *source,
+                                  const struct image_get *question, uint64_t ticket)
 {
     const struct chunk_sources *from = data;
-    return from->fetcher != NULL ? image_fetcher_ask(from->fetcher, source, image, index, ticket)
+    return from->fetcher != NULL ? image_fetcher_ask(from->fetcher, source, question, ticket)
                                  : status_of(STATUS_UNAVAILABLE);
 }

@@ -26,7 +26,7 @@ struct status chunk_sources_code(void *data, const struct digest *digest, uint64
 /* The `ask` of image_env. */
 struct status chunk_sources_image(void *data, const struct digest *digest, uint64_t ticket,
                                   uint32_t turn);
-struct status chunk_sources_agent(void *data, const struct pair *source, const struct digest *image,
-                                  uint32_t index, uint64_t ticket);
+struct status chunk_sources_agent(void *data, const struct pair *source,
+                                  const struct image_get *question, uint64_t ticket);
 
 #endif

@@ -183,7 +183,7 @@ static struct status dial(struct image_fetcher *f, const struct pair *source)
 }
 
 struct status image_fetcher_ask(struct image_fetcher *f, const struct pair *source,
-                                const struct digest *image, uint32_t index, uint64_t ticket)
+                                const struct image_get *question, uint64_t ticket)
 {
     bool other = strcmp(source->value, f->address) != 0;
     if (f->closing || f->count == IMAGE_STORE_WINDOW || (other && f->count > 0)) {
@@ -195,7 +195,7 @@ struct status image_fetcher_ask(struct image_fetcher *f, const struct pair *sour
             return status_of(STATUS_UNAVAILABLE);
         }
     }
-    const struct asked q = {ticket, {.image = *image, .chunk = index}};
+    const struct asked q = {ticket, *question};
     if (f->link != NULL && !question_send(f, &q)) {
         return status_of(STATUS_UNAVAILABLE);
     }

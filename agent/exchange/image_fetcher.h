@@ -48,8 +48,7 @@ void image_fetcher_close(struct image_fetcher *f, void (*closed)(void *data), vo
 /* Asks the source for a chunk; `came` is called once, later. UNAVAILABLE, and `came` is not called:
  * another agent is being asked, or too many questions are open. */
 NODISCARD struct status image_fetcher_ask(struct image_fetcher *f, const struct pair *source,
-                                          const struct digest *image, uint32_t index,
-                                          uint64_t ticket);
+                                          const struct image_get *question, uint64_t ticket);
 
 /* Closes the connection if its peer has been revoked. */
 void image_fetcher_revoke(struct image_fetcher *f);

@@ -109,8 +109,10 @@ static void on_give(uv_work_t *work)
     const struct snapshot_get *q = &g->question;
     struct errmsg msg = {""};
     if (g->image) {
-        g->status = image_file_read(g->images, &g->image_question.image, g->image_question.chunk,
-                                    &g->bytes);
+        const struct image_get *k = &g->image_question;
+        const uint64_t offset = k->size > 0 ? k->offset : (uint64_t)k->chunk * IMAGE_CHUNK_BYTES;
+        g->status = image_file_read(g->images, &k->image, offset,
+                                    k->size > 0 ? k->size : IMAGE_CHUNK_BYTES, &g->bytes);
         return;
     }
     if (q->count > 0) {

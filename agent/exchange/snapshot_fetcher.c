@@ -13,7 +13,8 @@
 #include <utlist.h>
 
 /* IDLE -> NEXT -> DIALS -> ASKS -> WORKS -> ASKS ... -> WORKS -> ENDS -> IDLE. What goes wrong with
- * a source leads to NEXT, which takes another one, or to ENDS. */
+ * a source leads to NEXT, which takes another one, or to ENDS. While the pool WORKS on chunks, the
+ * next ones are asked for. */
 enum fetcher_phase {
     FETCHER_IDLE,
     FETCHER_NEXT,
@@ -28,10 +29,17 @@ struct wanted {
     struct arena arena;
     struct start start;
     struct digest name;
-    uint64_t due_ms;
-    size_t sources; /* that were tried */
+    size_t sources; /* that were tried in this round */
+    bool advanced;  /* chunks were stored in this round */
     bool missed;    /* somebody would have made one here */
     struct wanted *prev, *next;
+};
+
+/* A request and its answer: the manifest, or chunks one behind the other. */
+struct batch {
+    uint32_t first, count;
+    struct buffer bytes;
+    uint32_t sizes[SNAPSHOT_FETCHER_CHUNKS];
 };
 
 struct snapshot_fetcher {
@@ -43,17 +51,20 @@ struct snapshot_fetcher {
     enum fetcher_phase phase;
     uv_timer_t deadline;
     uint64_t begun_ms;
-    uint64_t bytes; /* that came */
+    uint64_t bytes;    /* that came */
+    uint32_t furthest; /* all chunks before this one have been here */
     bool arrived;
-    bool lost; /* the connection, while the thread pool works */
+    struct batch asked;
+    bool ahead, ahead_came; /* `asked` was sent while the thread pool works; its answer is here */
+    /* why the source failed while the thread pool works; NULL: it did not */
+    const char *lost;
     char why[SNAPSHOT_TEXT_BYTES];
     /* Owned by the thread pool while work runs there, else by the loop. */
     uv_work_t work;
     struct snapshot_fetch *fetch; /* NULL: the manifest is not here yet */
     struct snapshot_fetch *older; /* of the source before: what came stays until the next is open */
-    struct buffer received;       /* the manifest, or chunks one behind the other */
-    uint32_t sizes[SNAPSHOT_FETCHER_CHUNKS];
-    uint32_t first, count; /* chunks that are asked for, or came; 0: all are here */
+    struct batch taken;
+    uint32_t first, count; /* the next missing chunks; 0: all are here */
     struct status status;
     struct errmsg msg;
     bool closing;
@@ -89,7 +100,8 @@ static void maybe_closed(struct snapshot_fetcher *f)
         wanted_free(k);
     }
     fetches_close(f);
-    buffer_close(&f->received);
+    buffer_close(&f->asked.bytes);
+    buffer_close(&f->taken.bytes);
     mem_free(f);
     closed(data);
 }
@@ -98,13 +110,10 @@ static void maybe_closed(struct snapshot_fetcher *f)
 
 static void on_deadline(uv_timer_t *timer);
 
-/* This phase has so long, and the whole no longer than it may. */
 static void phase_begin(struct snapshot_fetcher *f, enum fetcher_phase phase, uint64_t ms)
 {
-    uint64_t now = uv_now(f->loop);
-    uint64_t left = f->wanted->due_ms > now ? f->wanted->due_ms - now : 0;
     f->phase = phase;
-    (void)uv_timer_start(&f->deadline, on_deadline, ms < left ? ms : left, 0);
+    (void)uv_timer_start(&f->deadline, on_deadline, ms, 0);
 }
 
 static void on_work(uv_work_t *work);
@@ -141,27 +150,54 @@ static void source_over(struct snapshot_fetcher *f, const char *why)
     phase_begin(f, FETCHER_NEXT, 0);
 }
 
-static void ask(struct snapshot_fetcher *f, uint32_t first, uint32_t count)
+static bool question_send(struct snapshot_fetcher *f, uint32_t first, uint32_t count)
 {
     const struct snapshot_get question = {.name = f->wanted->name, .first = first, .count = count};
-    phase_begin(f, FETCHER_ASKS, SNAPSHOT_FETCHER_ANSWER_MS);
-    if (!f->env.ask(f->env.data, &question)) {
+    f->asked.first = first;
+    f->asked.count = count;
+    return f->env.ask(f->env.data, &question);
+}
+
+static void ask(struct snapshot_fetcher *f, uint32_t first, uint32_t count)
+{
+    phase_begin(f, FETCHER_ASKS,
+                count > 0 ? SNAPSHOT_FETCHER_CHUNKS_MS : SNAPSHOT_FETCHER_ANSWER_MS);
+    if (!question_send(f, first, count)) {
         source_over(f, "cannot send it a request");
     }
+}
+
+/* Gives the answer to the pool, and asks for the chunks behind it. */
+static void answer_work(struct snapshot_fetcher *f)
+{
+    const struct buffer spare = f->taken.bytes;
+    f->taken = f->asked;
+    f->asked.bytes = spare;
+    f->asked.bytes.size = 0;
+    uint32_t first = f->taken.first + f->taken.count;
+    const uint32_t count =
+        f->fetch == NULL ? 0 : snapshot_fetch_after(f->fetch, SNAPSHOT_FETCHER_CHUNKS, &first);
+    f->ahead_came = false;
+    f->ahead = count > 0 && question_send(f, first, count);
+    work_begin(f, FETCHER_WORKS);
 }
 
 static void source_next(struct snapshot_fetcher *f)
 {
     struct wanted *k = f->wanted;
     struct errmsg msg = {""};
-    if (k->sources == k->start.sources_count || k->sources == SNAPSHOT_SOURCES_MAX ||
-        uv_now(f->loop) >= k->due_ms) {
-        work_begin(f, FETCHER_ENDS);
-        return;
+    if (k->sources == k->start.sources_count || k->sources == SNAPSHOT_SOURCES_MAX) {
+        if (!k->advanced) {
+            work_begin(f, FETCHER_ENDS);
+            return;
+        }
+        k->sources = 0;
+        k->advanced = false;
     }
     const struct pair *source = &k->start.sources[k->sources++];
-    f->received.size = 0;
-    f->lost = false;
+    f->asked.bytes.size = 0;
+    f->ahead = false;
+    f->lost = NULL;
     phase_begin(f, FETCHER_DIALS, SNAPSHOT_FETCHER_ANSWER_MS);
     if (!status_is_ok(f->env.dial(f->env.data, source->key, source->value, &msg))) {
         source_over(f, msg.text);
@@ -184,7 +220,7 @@ static void take_next(struct snapshot_fetcher *f)
         f->begun_ms = uv_now(f->loop);
         f->bytes = 0;
         f->arrived = false;
-        (void)snprintf(f->why, sizeof f->why, "the fetch timed out");
+        f->furthest = 0;
         phase_begin(f, FETCHER_NEXT, 0);
     }
 }
@@ -201,7 +237,8 @@ static void take_over(struct snapshot_fetcher *f)
     } else {
         snapshots_not_fetched(f->snapshots, &k->start.revision, f->why);
     }
-    buffer_close(&f->received);
+    buffer_close(&f->asked.bytes);
+    buffer_close(&f->taken.bytes);
     DL_DELETE(f->wanted, k);
     f->wanted_count--;
     f->phase = FETCHER_IDLE;
@@ -217,7 +254,7 @@ static void take_over(struct snapshot_fetcher *f)
 /* The first that comes of a source is the manifest; then come the chunks that were asked for. */
 static struct status received_take(struct snapshot_fetcher *f)
 {
-    struct bytes all = bytes_of(f->received.data, f->received.size);
+    struct bytes all = bytes_of(f->taken.bytes.data, f->taken.bytes.size);
     if (f->fetch == NULL) {
         TRY(snapshot_fetch_open(&f->fetch, snapshots_store(f->snapshots), all, &f->msg));
         snapshot_fetch_close(f->older);
@@ -226,9 +263,10 @@ static struct status received_take(struct snapshot_fetcher *f)
                    ? status_ok()
                    : status_fail(&f->msg, STATUS_CORRUPT, "it sent a different snapshot");
     }
-    for (uint32_t i = 0; i < f->count; i++) {
-        TRY(snapshot_fetch_put(f->fetch, f->first + i, bytes_of(all.data, f->sizes[i]), &f->msg));
-        all.data += f->sizes[i];
+    for (uint32_t i = 0; i < f->taken.count; i++) {
+        const struct bytes chunk = bytes_of(all.data, f->taken.sizes[i]);
+        TRY(snapshot_fetch_put(f->fetch, f->taken.first + i, chunk, &f->msg));
+        all.data += chunk.size;
     }
     return status_ok();
 }
@@ -249,6 +287,25 @@ static void on_work(uv_work_t *work)
     }
 }
 
+/* Only new ground counts as progress: sources with different snapshots could undo each other's
+ * work for ever. */
+static void fetch_go_on(struct snapshot_fetcher *f)
+{
+    if (f->taken.count > 0 && f->first > f->furthest) {
+        f->furthest = f->first;
+        f->wanted->advanced = true;
+    }
+    if (f->lost != NULL) {
+        source_over(f, f->lost);
+    } else if (!f->ahead) {
+        ask(f, f->first, f->count);
+    } else if (f->ahead_came) {
+        answer_work(f);
+    } else {
+        phase_begin(f, FETCHER_ASKS, SNAPSHOT_FETCHER_CHUNKS_MS);
+    }
+}
+
 static void on_work_done(uv_work_t *work, int status)
 {
     struct snapshot_fetcher *f = work->data;
@@ -264,11 +321,8 @@ static void on_work_done(uv_work_t *work, int status)
         work_begin(f, FETCHER_ENDS);
     } else if (!status_is_ok(f->status)) {
         source_over(f, f->msg.text);
-    } else if (f->lost) {
-        source_over(f, "the connection was lost");
     } else {
-        f->received.size = 0;
-        ask(f, f->first, f->count);
+        fetch_go_on(f);
     }
 }
 
@@ -283,7 +337,7 @@ void snapshot_fetcher_connected(struct snapshot_fetcher *f)
 
 void snapshot_fetcher_lost(struct snapshot_fetcher *f, const char *why)
 {
-    f->lost = true;
+    f->lost = "the connection was lost";
     if ((f->phase == FETCHER_DIALS || f->phase == FETCHER_ASKS) && !f->closing) {
         source_over(f, why);
     }
@@ -293,49 +347,55 @@ void snapshot_fetcher_lost(struct snapshot_fetcher *f, const char *why)
 static struct status manifest_take(struct snapshot_fetcher *f, const struct snapshot_data *a)
 {
     if (a->pieces_count != 1 || a->pieces[0].data.size == 0 ||
-        a->total > SNAPSHOT_MANIFEST_BYTES_MAX || f->received.size > a->total ||
-        a->pieces[0].data.size > a->total - f->received.size) {
+        a->total > SNAPSHOT_MANIFEST_BYTES_MAX || f->asked.bytes.size > a->total ||
+        a->pieces[0].data.size > a->total - f->asked.bytes.size) {
         return status_of(STATUS_CORRUPT);
     }
-    TRY(buffer_append(&f->received, a->pieces[0].data.data, a->pieces[0].data.size));
-    if (f->received.size < a->total) {
-        ask(f, (uint32_t)f->received.size, 0);
+    TRY(buffer_append(&f->asked.bytes, a->pieces[0].data.data, a->pieces[0].data.size));
+    if (f->asked.bytes.size < a->total) {
+        ask(f, (uint32_t)f->asked.bytes.size, 0);
     } else {
-        work_begin(f, FETCHER_WORKS);
+        answer_work(f);
     }
     return status_ok();
 }
 
 static struct status chunks_take(struct snapshot_fetcher *f, const struct snapshot_data *a)
 {
-    if (a->pieces_count != f->count) {
+    if (a->pieces_count != f->asked.count) {
         return status_of(STATUS_CORRUPT);
     }
-    for (uint32_t i = 0; i < f->count; i++) {
+    for (uint32_t i = 0; i < f->asked.count; i++) {
         struct bytes chunk = a->pieces[i].data;
         if (chunk.size > CHUNK_SEALED_BYTES_MAX) {
             return status_of(STATUS_CORRUPT);
         }
-        TRY(buffer_append(&f->received, chunk.data, chunk.size));
-        f->sizes[i] = (uint32_t)chunk.size;
+        TRY(buffer_append(&f->asked.bytes, chunk.data, chunk.size));
+        f->asked.sizes[i] = (uint32_t)chunk.size;
     }
-    work_begin(f, FETCHER_WORKS);
+    if (f->phase == FETCHER_ASKS) {
+        answer_work(f);
+    }
     return status_ok();
 }
 
 void snapshot_fetcher_answer(struct snapshot_fetcher *f, const struct snapshot_data *answer)
 {
-    if (f->phase != FETCHER_ASKS || f->closing) {
+    const bool early = f->phase == FETCHER_WORKS && f->ahead && !f->ahead_came;
+    if ((f->phase != FETCHER_ASKS && !early) || f->closing) {
         return;
     }
+    f->ahead_came = early;
     struct status s = status_of(status_from_wire(answer->code));
     if (status_is_ok(s)) {
         for (size_t i = 0; i < answer->pieces_count; i++) {
             f->bytes += answer->pieces[i].data.size;
         }
-        s = f->fetch == NULL ? manifest_take(f, answer) : chunks_take(f, answer);
+        s = f->asked.count == 0 ? manifest_take(f, answer) : chunks_take(f, answer);
     }
-    if (!status_is_ok(s)) {
+    if (!status_is_ok(s) && early) {
+        f->lost = status_text(s.code);
+    } else if (!status_is_ok(s)) {
         source_over(f, status_text(s.code));
     }
 }
@@ -359,7 +419,6 @@ void snapshot_fetcher_consider(struct snapshot_fetcher *f, const struct start *s
         wanted_free(k);
         return;
     }
-    k->due_ms = uv_now(f->loop) + SNAPSHOT_FETCHER_MS_MAX;
     DL_APPEND(f->wanted, k);
     f->wanted_count++;
     take_next(f);

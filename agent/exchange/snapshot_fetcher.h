@@ -3,9 +3,10 @@
  *
  *     a start names other nodes with a snapshot of the revision, and there is none here
  *         -> the first of them is dialled -> its manifest -> the chunks that are missing here
- *         -> the next start restores
+ *         -> the next start restores, and those that are still loading switch to it
  *     it is not there, or late, lacks it, sends something else, goes away -> the next one; what has
  *         come stays, where both have their snapshot from the same node
+ *     none is left, but chunks have come -> the same nodes are asked again: a fetch has no deadline
  *     none is left -> one is made here, if an instance has become ready meanwhile
  *
  * Who is asked, and how, is the environment's: the fetcher knows no network.
@@ -21,8 +22,8 @@
 enum {
     SNAPSHOT_FETCHER_WANTED_MAX = 8, /* that wait for their turn */
     SNAPSHOT_FETCHER_CHUNKS = 16,
-    SNAPSHOT_FETCHER_ANSWER_MS = 5 * 1000,   /* to connect, and for each answer */
-    SNAPSHOT_FETCHER_MS_MAX = 2 * 60 * 1000, /* from the start that asked */
+    SNAPSHOT_FETCHER_ANSWER_MS = 5 * 1000,  /* to connect, and for a piece of the manifest */
+    SNAPSHOT_FETCHER_CHUNKS_MS = 30 * 1000, /* for an answer with chunks */
 };
 
 struct snapshot_fetcher_env {

@@ -21,6 +21,7 @@ skep_library(agent_instance
     instance_standby.c
     instance_start.c
     instance_streams.c
+    instance_switch.c
     instance_table.c
     instance_turn.c
     instance_usages.c

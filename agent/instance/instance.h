@@ -89,7 +89,9 @@ struct instance {
     bool snapshot_waiting;
     struct arena arena;
     struct start start;
-    bool again;  /* the restored cell failed: a cold start follows */
+    bool snapshot_came; /* from another node, after it began to start cold */
+    /* Another cell follows this one: restored if `files` are open, else cold. */
+    bool again;
     bool served; /* an invocation has ended in it; of restored ones only */
     bool stop_asked;
     const char *origin;
@@ -219,6 +221,8 @@ void instance_images_forget(struct instance *i);
 /* For an adopted instance. NOT_FOUND if an image is not mounted; then none is held. */
 NODISCARD struct status instance_images_hold(struct instance *i);
 void instance_images_put(struct instance *i);
+/* Lets the image store scrub, and ends the instances of an image that it finds damaged. */
+void instance_images_tick(struct instance_table *t);
 /* Called when the code or an image has arrived, or cannot be fetched. */
 void instance_part_fetched(struct instance *i, struct status s, const char *message);
 
@@ -238,6 +242,12 @@ NODISCARD struct status instance_volumes_place(struct instance *i, const struct 
 NODISCARD struct status instance_volumes_hold(struct instance *i);
 void instance_volumes_forget(struct instance *i);
 void instance_volumes_put(struct instance *i);
+
+/* ---- instance_switch.c ---- */
+/* Switches the cold starts that are due. Returns whether others are due later. */
+bool instance_switches_look(struct instance_table *t);
+/* Whether it has neither become ready nor ended. */
+bool instance_is_starting(const struct instance *i);
 
 /* ---- instance_spans.c ---- */
 /* Called with the cell's HELLO. */
@@ -303,8 +313,8 @@ void instance_restore_failed(struct instance *i, const char *why);
 void instance_restore_stale(struct instance *i);
 /* The same after the function's restore hook has failed: the snapshot may stay in use. */
 void instance_hook_failed(struct instance *i, const char *why);
-/* Starts the instance cold, once the restored cell is gone and all handles are closed. */
-void instance_cold_start(struct instance *i);
+/* Starts the instance's next cell, once the one before is gone and all handles are closed. */
+void instance_start_again(struct instance *i);
 /* Describes a native cell without devices for pre-warming (prewarm.h), as
  * instance_files.c writes it. */
 NODISCARD struct status instance_blank_describe(void *data, const struct prewarm_kind *kind,

@@ -28,7 +28,7 @@ static struct fetch_progress progress_of(struct instance *i)
 static void on_fetches(uv_timer_t *timer)
 {
     struct instance_table *t = timer->data;
-    bool some = false;
+    bool some = instance_switches_look(t);
     for (struct instance *i = t->all; i != NULL; i = i->hh.next) {
         if (!i->own && (i->code_waiting || i->image_waiting)) {
             tell(i, progress_of(i));
@@ -37,6 +37,17 @@ static void on_fetches(uv_timer_t *timer)
     }
     if (some) {
         (void)uv_timer_start(timer, on_fetches, FETCH_REPORT_MS, 0);
+    }
+}
+
+void instance_table_snapshot_came(struct instance_table *t, const struct digest *revision)
+{
+    for (struct instance *i = t->all; i != NULL && !t->closing; i = i->hh.next) {
+        if (!i->own && !i->restoring && !i->again && i->start.spec != NULL &&
+            i->start.gpus_count == 0 && digest_compare(&i->start.revision, revision) == 0) {
+            i->snapshot_came = true;
+            (void)uv_timer_start(&t->fetches, on_fetches, 0, 0);
+        }
     }
 }
 

@@ -72,16 +72,16 @@ struct status instance_images_get(struct instance *i, const struct start *s, str
 {
     if (!digest_is_zero(&i->meta.image)) {
         const struct image_wanted root = {
-            .bytes = s->image_bytes,
-            .lists = s->image_lists,
+            .lists = image_lists_stored(s->image_bytes, s->image_lists, s->image_content_lists,
+                                        s->image_content_chunks),
             .source = s->image_sources_count > 0 ? &s->image_sources[0] : NULL};
         TRY(image_get(i, LAYER_KINDS, root, msg));
     }
     for (size_t k = 0; k < s->layers_count; k++) {
         const struct pair *source = &s->layer_sources[k];
         const struct image_wanted layer = {
-            .bytes = s->layers[k].bytes,
-            .lists = s->layers[k].lists,
+            .lists = image_lists_stored(s->layers[k].bytes, s->layers[k].lists,
+                                        s->layers[k].content_lists, s->layers[k].content_chunks),
             .source = source->key != NULL && source->key[0] != '\0' ? source : NULL};
         TRY(image_get(i, layer_kind_find(s->spec->layers[k].key), layer, msg));
     }
@@ -138,4 +138,62 @@ void instance_images_put(struct instance *i)
             i->images[slot].held = false;
         }
     }
+}
+
+/* ---- Scrubbing ---- */
+
+static bool holds(const struct instance *i, const struct digest *image)
+{
+    for (size_t slot = 0; slot < INSTANCE_IMAGES; slot++) {
+        if (i->images[slot].held && digest_compare(digest_in(i, slot), image) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* UNAVAILABLE does not count against the revision. A pre-warmed cell keeps the old mount, with
+ * whatever the kernel has cached of it. */
+static void on_damaged(void *data, const struct digest *image)
+{
+    struct instance_table *t = data;
+    char root[IMAGE_STORE_PATH_BYTES];
+    if (t->closing) {
+        return;
+    }
+    image_store_root(t->config.images, image, root);
+    prewarm_drop(t->prewarm, root);
+    for (struct instance *i = t->all; i != NULL; i = i->hh.next) {
+        if (holds(i, image)) {
+            i->again = i->restoring = false;
+            instance_waits_forget(i);
+            instance_end_soon(i, STATUS_UNAVAILABLE,
+                              "its image was damaged on the node's disk, and is fetched again");
+            instance_signal(i, true);
+        }
+    }
+}
+
+void instance_images_tick(struct instance_table *t)
+{
+    bool starting = false;
+    for (const struct instance *i = t->all; i != NULL && !starting; i = i->hh.next) {
+        starting = !i->own && instance_is_starting(i);
+    }
+    if (t->config.images != NULL && !t->closing) {
+        image_store_tick(t->config.images, starting, (struct image_watcher){t, on_damaged});
+    }
+}
+
+bool instance_table_is_scrubbing(const struct instance_table *t, const struct start *s)
+{
+    struct instance_meta meta;
+    instance_meta_of(s, "", &meta);
+    for (size_t slot = 0; slot < INSTANCE_IMAGES; slot++) {
+        const struct digest *image = slot < LAYER_KINDS ? &meta.layers[slot] : &meta.image;
+        if (!digest_is_zero(image) && image_store_is_scrubbing(t->config.images, image)) {
+            return true;
+        }
+    }
+    return false;
 }

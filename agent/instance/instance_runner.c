@@ -118,7 +118,8 @@ static void ready_take(struct instance *i, uint64_t offered, uint64_t version, u
 {
     uint32_t known;
     uint64_t startup_us;
-    if (attempt_file_ready(&i->attempts, &known, &startup_us) || i->phase != PHASE_RUNNING) {
+    if (attempt_file_ready(&i->attempts, &known, &startup_us) || i->phase != PHASE_RUNNING ||
+        i->again) {
         return;
     }
     if (!i->own && !instance_quota_set(i)) {

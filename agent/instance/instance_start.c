@@ -16,12 +16,19 @@
 
 /* ---- Starting ---- */
 
+static void on_snapshot(void *data);
+
 void instance_part_came(struct instance *i, struct status s, const char *message)
 {
     struct errmsg msg = {{0}};
     if (status_is_ok(s)) {
         if (i->code_waiting || i->image_waiting || i->net_waiting || i->snapshot_waiting ||
             i->volumes_waiting || i->phase != PHASE_FETCHING) {
+            return;
+        }
+        if (i->snapshot_came) {
+            i->snapshot_came = false;
+            on_snapshot(i);
             return;
         }
         s = instance_launch_in_turn(i, &msg);
@@ -337,8 +344,6 @@ static struct status parts_get(struct instance *i, const struct start *s, bool *
 
 /* ---- From a snapshot ---- */
 
-static void on_snapshot(void *data);
-
 /* Asks for the revision's snapshot: restoring is set while there is hope for one. */
 static void snapshot_ask(struct instance *i)
 {
@@ -393,7 +398,7 @@ static struct status gpus_get(const struct instance_table *t, const struct start
                : agent_gpus_inject(t->config.gpus, s, t->config.root == NULL && !image, out, msg);
 }
 
-static struct status spec_write_cold(struct instance *i, struct errmsg *msg)
+static struct status spec_rewrite(struct instance *i, struct errmsg *msg)
 {
     char code[CODE_STORE_PATH_BYTES_MAX];
     struct gpu_edits gpu;
@@ -417,8 +422,8 @@ static void on_snapshot(void *data)
     if (i->snapshot_waiting) {
         return;
     }
-    if (!i->restoring) {
-        s = spec_write_cold(i, &msg);
+    if (i->restoring != i->meta.restored) {
+        s = spec_rewrite(i, &msg);
     }
     instance_part_came(i, s, msg.text);
 }
@@ -494,7 +499,7 @@ void instance_restore_stale(struct instance *i)
     restore_give_up(i, FAILURE_STALE, "a file that it has open or mapped in a volume has changed");
 }
 
-/* The cold one waits for another network: runsc has taken the addresses off the link of this one
+/* The next cell waits for another network: runsc has taken the addresses off the link of this one
  * (agent/gvisor/network.h). */
 static struct status net_renew(struct instance *i, struct errmsg *msg)
 {
@@ -504,8 +509,20 @@ static struct status net_renew(struct instance *i, struct errmsg *msg)
     return net_begin(i, i->start.spec, msg);
 }
 
-/* The restored cell is gone, and another one takes its place. */
-void instance_cold_start(struct instance *i)
+/* The time of the cold cell counts as a wait for the snapshot, and startup_timeout begins anew. */
+static void switch_begin(struct instance *i)
+{
+    const struct instance_table_config *config = &i->table->config;
+    i->restoring = true;
+    i->origin = "restored";
+    (void)snprintf(i->origin_why, sizeof i->origin_why, "its snapshot arrived during a cold start");
+    i->fetch_us = instance_now_us() - i->begun_us - i->line_us;
+    if (config->turn != NULL) {
+        config->turn(config->turn_data, i->id, TURN_RUNS);
+    }
+}
+
+void instance_start_again(struct instance *i)
 {
     struct errmsg msg = {{0}};
     i->again = false;
@@ -514,7 +531,10 @@ void instance_cold_start(struct instance *i)
         instance_end_soon(i, STATUS_OK, "stopped before it was started");
         return;
     }
-    struct status s = spec_write_cold(i, &msg);
+    if (i->files.state_fd >= 0) {
+        switch_begin(i);
+    }
+    struct status s = spec_rewrite(i, &msg);
     if (status_is_ok(s)) {
         s = i->gvisor && i->has_net ? net_renew(i, &msg) : instance_launch_in_turn(i, &msg);
     }

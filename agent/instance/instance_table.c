@@ -157,7 +157,7 @@ void instance_settle(struct instance *i)
         if (i->process_gone || i->pidfd < 0) {
             instance_let_go(i);
             if (i->handles == 0) {
-                instance_cold_start(i);
+                instance_start_again(i);
             }
         }
         return;
@@ -353,6 +353,7 @@ void instance_table_secrets(struct instance_table *t, const struct agent_secrets
 
 void instance_table_tick(struct instance_table *t)
 {
+    instance_images_tick(t);
     instance_logs_look(t);
 }
 

@@ -236,6 +236,10 @@ void instance_table_secrets(struct instance_table *t, const struct agent_secrets
 void instance_table_update_secrets(struct instance_table *t, const struct secrets_update *m);
 /* Removes logs that have been kept for long enough. Call it about once a second. */
 void instance_table_tick(struct instance_table *t);
+/* Whether an image or a layer of that start may still turn out to be damaged. */
+bool instance_table_is_scrubbing(const struct instance_table *t, const struct start *s);
+/* The revision's snapshot has come from another node: its cold starts switch to it. */
+void instance_table_snapshot_came(struct instance_table *t, const struct digest *revision);
 /* Calls fn for each instance with a cell, with the path of its control group ("" without). */
 void instance_table_cells(const struct instance_table *t,
                           void (*fn)(void *arg, struct id128 instance, const char *cgroup),

@@ -243,6 +243,21 @@ bool prewarm_take(struct prewarm *p, const struct prewarm_kind *kind, struct pre
     return false;
 }
 
+void prewarm_drop(struct prewarm *p, const char *root)
+{
+    for (size_t i = p->count; i > 0; i--) {
+        if (strcmp(p->cells[i - 1].root, root) == 0) {
+            prewarmed_cell_end(&p->cells[i - 1]);
+            cell_remove(p, i - 1);
+        }
+    }
+    if (strcmp(p->root, root) == 0) {
+        (void)snprintf(p->root, sizeof p->root, "%s", p->config.root);
+        p->resolves = false;
+    }
+    refill_soon(p, PREWARM_REFILL_MS);
+}
+
 bool prewarm_has_uid(const struct prewarm *p, uint32_t uid)
 {
     for (size_t i = 0; i < p->count; i++) {

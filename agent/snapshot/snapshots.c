@@ -208,6 +208,12 @@ static void put_done(struct entry *e, struct snapshot_work *w)
         LOG_WARN("a snapshot is not on the disk", LOG_STR("function", e->function.text),
                  LOG_STR("why", w->msg.text));
     }
+    if (w->status.code == STATUS_LIMIT && e->state == SNAPSHOT_OFFERED) {
+        char why[SNAPSHOT_TEXT_BYTES];
+        (void)snprintf(why, sizeof why, "its %llu MiB are only in memory: %.190s",
+                       (unsigned long long)e->memory_bytes >> 20, w->msg.text);
+        snapshots_state_set(e, SNAPSHOT_OFFERED, why);
+    }
     if (w->status.code == STATUS_CONFLICT) {
         snapshots_stale(e->table, &e->revision, w->msg.text);
         e->table->look_ms = 0;
@@ -583,7 +589,7 @@ struct status snapshots_put(struct snapshots *t, const struct start *s, const ch
     if ((uint64_t)st.st_blocks * BLOCK_BYTES > t->config.memory_bytes_max) {
         return status_fail(msg, STATUS_LIMIT,
                            "it takes %llu MiB of memory, limits.snapshot_memory "
-                           "is %llu",
+                           "is %llu MiB",
                            (unsigned long long)st.st_blocks * BLOCK_BYTES >> 20,
                            (unsigned long long)t->config.memory_bytes_max >> 20);
     }
@@ -668,6 +674,9 @@ bool snapshots_fetched(struct snapshots *t, const struct digest *revision,
         return false;
     }
     (void)snapshots_open_begin(e);
+    if (t->config.came != NULL) {
+        t->config.came(t->config.gone_data, revision);
+    }
     return true;
 }
 

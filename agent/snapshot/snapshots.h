@@ -59,6 +59,8 @@ struct snapshots_config {
     /* Called when the snapshot of that revision is gone or replaced: do not use instances made from
      * it. May be called from inside any function here. */
     void (*gone)(void *data, const struct digest *revision);
+    /* Called with gone_data when a snapshot from another node is offered. May be NULL. */
+    void (*came)(void *data, const struct digest *revision);
 };
 
 /* Opens the module, and looks at the node for the first time, which blocks unless look_later says

@@ -1,6 +1,7 @@
 #include "agent/warm/snapshot_maker.h"
 
 #include "agent/gpu/parked.h"
+#include "agent/snapshot/format/refusal.h"
 #include "common/arena.h"
 #include "common/check.h"
 #include "common/cleanup.h"
@@ -13,6 +14,7 @@
 #include <fcntl.h>
 #include <limits.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <unistd.h>
@@ -53,7 +55,8 @@ struct snapshot_maker {
     bool process_alive;
     uv_timer_t deadline;
     uint64_t begun_us;
-    uint64_t gpus_after_ms; /* no GPUs are taken before */
+    uint64_t held_bytes, bytes_max; /* of the frozen instance, and of its snapshot */
+    uint64_t gpus_after_ms;         /* no GPUs are taken before */
     bool written, good, refused;
     bool wanted_secret; /* the code has looked for a secret before the snapshot */
     bool yielded;       /* its GPUs went to an instance: it has its turn again */
@@ -227,6 +230,24 @@ static void said_read(const struct snapshot_maker *m, char *out, size_t size)
     out[strcspn(out, "\n")] = '\0';
 }
 
+/* The checkpoint programs know their limit, but not where it comes from. Under gVisor the limit is
+ * the size of a tmpfs. */
+static void size_explain(const struct snapshot_maker *m, char said[SNAPSHOT_TEXT_BYTES])
+{
+    if (strstr(said, SNAPSHOT_TOO_LARGE) == NULL &&
+        !(spec_is_gvisors(m->jobs->start.spec) && strcasestr(said, strerror(ENOSPC)) != NULL)) {
+        return;
+    }
+    const bool known = m->held_bytes > m->bytes_max;
+    (void)snprintf(said, SNAPSHOT_TEXT_BYTES,
+                   SNAPSHOT_TOO_LARGE ": the instance holds %s%llu MiB, and %s allows %llu MiB",
+                   known ? "" : "over ",
+                   (unsigned long long)(known ? m->held_bytes : m->bytes_max) >> 20,
+                   m->bytes_max == m->config.memory_bytes_max ? "the agent's limits.snapshot_memory"
+                                                              : "resources.memory",
+                   (unsigned long long)m->bytes_max >> 20);
+}
+
 static struct status files_seal(const struct cell_restore *files)
 {
     const int seals = F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_WRITE | F_SEAL_SEAL;
@@ -275,6 +296,7 @@ static void on_written(uv_process_t *process, int64_t exit_status, int signal)
     if (exit_status != 0 || signal != 0) {
         char said[SNAPSHOT_TEXT_BYTES];
         said_read(m, said, sizeof said);
+        size_explain(m, said);
         m->refused = exit_status == EXIT_REFUSED;
         give_up(m, said[0] != '\0' ? said : "the checkpoint was killed");
         return;
@@ -316,6 +338,16 @@ static int program_start(struct snapshot_maker *m, char *pid, const uv_process_o
     return uv_spawn(m->config.loop, &m->process, &options);
 }
 
+/* 0: not known. */
+static uint64_t resident_bytes(int pid)
+{
+    char path[32], text[128] = "";
+    (void)snprintf(path, sizeof path, "/proc/%d/statm", pid);
+    AUTO_CLOSE int fd = open(path, O_RDONLY | O_CLOEXEC);
+    const char *second = fd >= 0 && read(fd, text, sizeof text - 1) > 0 ? strchr(text, ' ') : NULL;
+    return second == NULL ? 0 : strtoull(second, NULL, 10) * (uint64_t)sysconf(_SC_PAGESIZE);
+}
+
 static void checkpoint_begin(struct snapshot_maker *m, int pid)
 {
     char pid_text[16];
@@ -327,6 +359,8 @@ static void checkpoint_begin(struct snapshot_maker *m, int pid)
     /* Its own memory, and the programs and libraries that it maps. */
     uint64_t bytes = m->jobs->start.spec->memory_bytes + SNAPSHOT_PROGRAM_BYTES_MAX;
     bytes = bytes < m->config.memory_bytes_max ? bytes : m->config.memory_bytes_max;
+    m->bytes_max = bytes;
+    m->held_bytes = resident_bytes(pid);
     (void)snprintf(mib_text, sizeof mib_text, "%llu", (unsigned long long)bytes >> 20);
     if (!status_is_ok(files_make(m))) {
         give_up(m, "cannot create memory files");
@@ -368,7 +402,7 @@ static void checkpoint_begin(struct snapshot_maker *m, int pid)
     int rc = program_start(m, pid_text, &options);
     m->handles++;
     m->process_alive = true;
-    phase_begin(m, MAKER_WRITES, SNAPSHOT_CHECKPOINT_MS_MAX);
+    phase_begin(m, MAKER_WRITES, SNAPSHOT_CHECKPOINT_MS_MAX + (bytes >> 30) * SNAPSHOT_GIB_MS_MAX);
     if (rc != 0) {
         uv_close((uv_handle_t *)&m->process, on_process_closed);
         give_up(m, "the checkpoint cannot be started");
@@ -404,6 +438,9 @@ static bool job_choose(struct snapshot_maker *m)
     struct job *j;
     waiting_drop(m, SNAPSHOT_MAKER_QUEUE_MAX);
     DL_FOREACH(m->jobs, j) {
+        if (instance_table_is_scrubbing(m->config.instances, &j->start)) {
+            continue; /* A snapshot would keep the image's damage, and spread it to other nodes. */
+        }
         if (j->start.gpus_count == 0 || (may_take && spare_gpus_take(m->config.spare, &j->start))) {
             DL_DELETE(m->jobs, j);
             DL_PREPEND(m->jobs, j);

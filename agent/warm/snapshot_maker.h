@@ -20,6 +20,7 @@
 enum {
     SNAPSHOT_MAKER_QUEUE_MAX = 32,
     SNAPSHOT_CHECKPOINT_MS_MAX = 120 * 1000,
+    SNAPSHOT_GIB_MS_MAX = 10 * 1000, /* more, for each GiB that the snapshot may have */
     SNAPSHOT_TRY_MS_MAX = GVISOR_RESTORE_MS_MAX + 10 * 1000,
 };
 

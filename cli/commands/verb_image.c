@@ -85,7 +85,7 @@ int verb_image_import(struct cli *cli)
     struct image_built image;
     int code = CLI_DONE;
     struct status s = name_take(cli, &ref, &msg);
-    s = status_is_ok(s) ? image_build(cli->args[1], &image, &msg) : s;
+    s = status_is_ok(s) ? image_build(cli->args[1], IMAGE_TAILS_APART, &image, &msg) : s;
     if (!status_is_ok(s)) {
         code = cli_fail(s, msg.text);
         return code == CLI_DENIED ? CLI_FAILED : code;

@@ -389,7 +389,7 @@ static bool layer_upload(const struct deployment *d, const struct deployment_lay
         *code = cli_fail(s, msg.text);
     } else if (sent && to.sent > 0) {
         (void)fprintf(stderr, "packages.%s: uploaded %u of %u chunks\n", layer->kind, to.sent,
-                      image.chunks_count);
+                      to.chunks);
     }
     image_built_close(&image);
     return sent;

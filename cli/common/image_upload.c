@@ -1,19 +1,25 @@
 #include "cli/common/image_upload.h"
 
 #include "cli/common/chunk_upload.h"
+#include "common/mem.h"
 #include "common/store/chunks.h"
 
 #include <inttypes.h>
 #include <string.h>
 #include <unistd.h>
 
-enum { QUERY_CHUNKS = 1024 /* asked about at once */, PUT_MS = 30 * 60 * 1000 };
+enum {
+    QUERY_CHUNKS = 1024, /* asked about at once */
+    /* For the leader to verify and replicate the image. It gives up itself without progress. */
+    PUT_MS = 6 * 3600 * 1000,
+};
 
 struct transfer {
     struct image_upload *to;
     const struct image_built *image;
     const char *owner; /* a name in the namespace that the chunks count against; may be empty */
-    struct digest lists[IMAGE_LISTS_MAX];
+    const struct image_map *stored; /* the form that the cluster gets */
+    struct digest fixed_lists[IMAGE_LISTS_MAX], content_lists[IMAGE_CONTENT_LISTS_MAX];
     uint32_t next; /* where the search for a missing chunk goes on */
 };
 
@@ -34,9 +40,9 @@ static struct status chunk_read(void *data, const struct digest *digest, struct 
 {
     struct transfer *im = data;
     /* The scheduler lists missing chunks in the order of the question. */
-    for (; im->next < im->image->chunks_count; im->next++) {
-        if (digest_compare(&im->image->chunks[im->next], digest) == 0) {
-            return image_built_chunk(im->image, im->next++, out, msg);
+    for (; im->next < im->stored->count; im->next++) {
+        if (digest_compare(&im->stored->chunks[im->next].digest, digest) == 0) {
+            return image_built_chunk(im->image, &im->stored->chunks[im->next++], out, msg);
         }
     }
     return status_fail(msg, STATUS_INTERNAL,
@@ -51,7 +57,7 @@ static void chunk_stored(void *data, size_t count, size_t all)
     im->to->sent++;
     if (isatty(STDERR_FILENO) != 0) {
         (void)fprintf(stderr, "\rupload %" PRIu32 " of at most %" PRIu32 " chunks", im->to->sent,
-                      im->image->chunks_count);
+                      im->stored->count);
     }
 }
 
@@ -60,7 +66,10 @@ static bool put_some(struct transfer *im, uint32_t first, uint32_t count, int *c
 {
     struct arena a = {0};
     struct message answer;
-    const struct digest *chunks = &im->image->chunks[first];
+    struct digest chunks[QUERY_CHUNKS];
+    for (uint32_t i = 0; i < count; i++) {
+        chunks[i] = im->stored->chunks[first + i].digest;
+    }
     const struct message ask = {
         .type = MESSAGE_CHUNK_QUERY,
         .chunk_query = {.digests = bytes_of(chunks, (size_t)count * DIGEST_BYTES)}};
@@ -78,39 +87,88 @@ static bool put_some(struct transfer *im, uint32_t first, uint32_t count, int *c
     return ok;
 }
 
+static struct bytes lists_digest(const struct image_map *m, struct digest *out)
+{
+    struct buffer list = {0};
+    for (uint32_t i = 0; i < image_map_lists(m); i++) {
+        const bool good =
+            status_is_ok(image_map_list(m, i, &list)) &&
+            status_is_ok(digest_of(&(struct bytes){list.data, list.size}, 1, &out[i]));
+        (void)mem_must(good ? out : NULL);
+    }
+    buffer_close(&list);
+    return bytes_of(out, (size_t)image_map_lists(m) * DIGEST_BYTES);
+}
+
+static bool lists_put(struct transfer *im, const struct image_map *m, const struct digest *digests,
+                      int *code)
+{
+    struct buffer list = {0};
+    bool ok = true;
+    for (uint32_t i = 0; i < image_map_lists(m) && ok; i++) {
+        (void)mem_must(status_is_ok(image_map_list(m, i, &list)) ? &list : NULL);
+        ok = put(im, &digests[i], bytes_of(list.data, list.size), code);
+    }
+    buffer_close(&list);
+    return ok;
+}
+
 static bool upload(void *data, int *code)
 {
     struct transfer *im = data;
     bool ok = true;
-    for (uint32_t at = 0; at < im->image->chunks_count && ok; at += QUERY_CHUNKS) {
-        uint32_t left = im->image->chunks_count - at;
+    for (uint32_t at = 0; at < im->stored->count && ok; at += QUERY_CHUNKS) {
+        uint32_t left = im->stored->count - at;
         ok = put_some(im, at, left < QUERY_CHUNKS ? left : QUERY_CHUNKS, code);
     }
     if (im->to->sent > 0 && isatty(STDERR_FILENO) != 0) {
         (void)fputc('\n', stderr);
     }
-    for (uint32_t i = 0; i < image_lists_count(im->image->bytes) && ok; i++) {
-        ok = put(im, &im->lists[i], image_built_list(im->image, i), code);
-    }
-    return ok;
+    return ok && lists_put(im, &im->image->fixed, im->fixed_lists, code) &&
+           (!im->stored->by_content || lists_put(im, im->stored, im->content_lists, code));
 }
 
-/* Sends the record ahead of the chunks, so that a lack of permission or quota shows before a long
- * upload. *done: the leader has all chunks already. */
-static bool record_try(const struct transfer *im, const struct message *m, bool *done, int *code)
+/* Sends the record ahead of the chunks, so that a lack of permission, quota or cluster version
+ * shows before a long upload. OK: the leader has all chunks already. CONFLICT: it lacks some. */
+static struct status record_try(const struct transfer *im, const struct message *m,
+                                struct errmsg *msg)
 {
     struct arena a = {0};
     struct message answer;
-    struct errmsg msg = {.text = ""};
-    const char *text = msg.text, *leader;
-    struct status s = client_ask(im->to->client, m, PUT_MS, &a, &answer, &msg);
-    s = status_is_ok(s) ? client_answer_status(&answer, &text, &leader) : s;
-    *done = status_is_ok(s);
-    if (!*done && s.code != STATUS_CONFLICT) {
-        *code = cli_fail(s, text);
+    const char *text, *leader;
+    struct status s = client_ask(im->to->client, m, PUT_MS, &a, &answer, msg);
+    if (status_is_ok(s)) {
+        s = client_answer_status(&answer, &text, &leader);
+        (void)snprintf(msg->text, sizeof msg->text, "%s", status_is_ok(s) ? "" : text);
     }
     arena_close(&a);
-    return *done || s.code == STATUS_CONFLICT;
+    return s;
+}
+
+/* As record_try, with the form that the cluster can store. A leader of an earlier build would
+ * overlook the content-defined lists. */
+static struct status form_choose(struct transfer *im, const struct message *m, struct errmsg *msg)
+{
+    struct image_spec *spec = m->image_put.spec;
+    spec->lists = lists_digest(&im->image->fixed, im->fixed_lists);
+    if (client_leader_reads(im->to->client) >= IMAGE_CONTENT_VERSION) {
+        im->stored = &im->image->content;
+        spec->content_lists = lists_digest(im->stored, im->content_lists);
+        spec->content_chunks = im->stored->count;
+        const struct status s = record_try(im, m, msg);
+        if (s.code != STATUS_UNSUPPORTED) {
+            return s;
+        }
+    }
+    im->stored = &im->image->fixed;
+    spec->content_lists = bytes_of(NULL, 0);
+    spec->content_chunks = 0;
+    return im->image->bytes <= IMAGE_FIXED_BYTES_MAX
+               ? record_try(im, m, msg)
+               : status_fail(msg, STATUS_UNSUPPORTED,
+                             "the image has %" PRIu64 " bytes, and more than 4 GiB needs cluster "
+                             "version %d; see skep cluster finalize",
+                             im->image->bytes, IMAGE_CONTENT_VERSION);
 }
 
 bool image_upload_run(struct image_upload *to, int *code)
@@ -122,15 +180,6 @@ bool image_upload_run(struct image_upload *to, int *code)
     }
     struct transfer im = {
         .to = to, .image = to->image, .owner = to->function != NULL ? to->function : owner};
-    const uint32_t lists = image_lists_count(im.image->bytes);
-    for (uint32_t i = 0; i < lists; i++) {
-        const struct bytes list = image_built_list(im.image, i);
-        const struct status s = digest_of(&list, 1, &im.lists[i]);
-        if (!status_is_ok(s)) {
-            *code = cli_fail(s, "out of memory");
-            return false;
-        }
-    }
     const struct oci_config *c = &im.image->config;
     struct text env[IMAGE_ENV_MAX], entrypoint[IMAGE_WORDS_MAX];
     for (size_t i = 0; i < c->env_count; i++) {
@@ -143,7 +192,6 @@ bool image_upload_run(struct image_upload *to, int *code)
                               .space = to->space,
                               .digest = im.image->digest,
                               .bytes = im.image->bytes,
-                              .lists = bytes_of(im.lists, (size_t)lists * DIGEST_BYTES),
                               .env = env,
                               .env_count = c->env_count,
                               .workdir = c->workdir,
@@ -154,13 +202,17 @@ bool image_upload_run(struct image_upload *to, int *code)
         .image_put = {.spec = &spec,
                       .function = to->function,
                       .inventory = bytes_of(to->image->inventory.data, to->image->inventory.size)}};
-    bool done = false;
-    if (owned && !record_try(&im, &m, &done, code)) {
+    struct errmsg msg = {.text = ""};
+    const struct status tried = form_choose(&im, &m, &msg);
+    to->chunks = im.stored->count;
+    if (!status_is_ok(tried) && tried.code != STATUS_CONFLICT) {
+        *code = cli_fail(tried, msg.text);
         return false;
     }
     struct arena a = {0};
     struct message answer;
-    done = done || cli_upload(to->client, upload, &im, &m, PUT_MS, &a, &answer, code);
+    const bool done =
+        status_is_ok(tried) || cli_upload(to->client, upload, &im, &m, PUT_MS, &a, &answer, code);
     arena_close(&a);
     return done;
 }

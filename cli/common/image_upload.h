@@ -13,7 +13,7 @@ struct image_upload {
     const struct image_built *image;
     const char *space, *name; /* space is empty for a shared image */
     const char *function;     /* that a layer is for; NULL for an imported image */
-    uint32_t sent;            /* chunks; set by image_upload_run */
+    uint32_t sent, chunks;    /* set by image_upload_run: it sent so many of all chunks */
 };
 
 /* On failure it has printed the reason and set *code. */

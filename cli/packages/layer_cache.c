@@ -134,7 +134,8 @@ struct status layer_cache_put(struct build *b, const char *entry, bool keep_tree
     struct image_built image;
     struct deployment_layer other;
     const char *fresh = build_text(b, "%s/entry", b->work);
-    TRY(image_build(b->tree, &image, b->msg));
+    /* A layer's digest is part of the revision, which must not change with Skep's version. */
+    TRY(image_build(b->tree, IMAGE_TAILS_INLINE, &image, b->msg));
     const struct status stored = image_store(b, &image, fresh);
     image_built_close(&image);
     TRY(stored);

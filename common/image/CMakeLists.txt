@@ -4,6 +4,7 @@ skep_library(skep_image
     beneath.c
     bytecode.c
     image.c
+    image_cutting.c
     layout.c
     oci.c
     packed.c

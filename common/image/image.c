@@ -1,10 +1,10 @@
 #include "common/image/image.h"
 
-#include "common/check.h"
 #include "common/cleanup.h"
 #include "common/formats/archive_lib.h"
 #include "common/image/beneath.h"
 #include "common/image/bytecode.h"
+#include "common/image/image_cutting.h"
 #include "common/image/layout.h"
 #include "common/image/unpack.h"
 #include "common/mem.h"
@@ -35,6 +35,7 @@ enum { FILES_DATE_S = 315619200, PATH_BYTES = 4096 };
 struct build {
     struct image_built out;
     const char *source;
+    enum image_tails tails;
     char folder[PATH_BYTES]; /* temporary */
     char root[PATH_BYTES + 8], layout[PATH_BYTES + 8 + NAME_MAX], file[PATH_BYTES + 8];
     int layout_fd; /* the layout's folder */
@@ -226,39 +227,31 @@ static struct status process_run(const char *const *args, struct errmsg *msg)
                : status_fail(msg, STATUS_FAILED, "%s failed; see its output above", args[0]);
 }
 
-static struct status chunks_digest(struct image_built *b, struct errmsg *msg)
-{
-    b->chunks_count = image_chunks_count(b->bytes);
-    b->chunks = mem_zalloc(b->chunks_count, sizeof b->chunks[0]);
-    struct buffer chunk = {0};
-    struct status s = status_of(b->chunks == NULL ? STATUS_NOMEM : STATUS_OK);
-    for (uint32_t i = 0; i < b->chunks_count && status_is_ok(s); i++) {
-        s = image_built_chunk(b, i, &chunk, msg);
-        const struct bytes part = bytes_of(chunk.data, chunk.size);
-        s = status_is_ok(s) ? digest_of(&part, 1, &b->chunks[i]) : s;
-    }
-    buffer_close(&chunk);
-    return s.code == STATUS_NOMEM ? status_fail(msg, STATUS_NOMEM, "out of memory") : s;
-}
-
 static struct status file_take(struct image_built *b, const char *path, struct errmsg *msg)
 {
+    struct stat st;
     b->fd = open(path, O_RDONLY | O_CLOEXEC);
-    if (b->fd < 0) {
+    if (b->fd < 0 || fstat(b->fd, &st) != 0) {
         return status_fail(msg, status_from_errno(errno), "%s: %s", path, strerror(errno));
     }
-    TRY(layout_digest(b->fd, &b->digest, &b->bytes, msg));
-    if (b->bytes > IMAGE_FIXED_BYTES_MAX) {
-        return status_fail(msg, STATUS_LIMIT, "the image has %llu bytes, at most %llu are allowed",
-                           (unsigned long long)b->bytes, (unsigned long long)IMAGE_FIXED_BYTES_MAX);
+    b->bytes = (uint64_t)st.st_size;
+    if (b->bytes > IMAGE_BYTES_MAX) {
+        return status_fail(msg, STATUS_LIMIT, "the image has %llu bytes, and the limit is %llu GiB",
+                           (unsigned long long)b->bytes, (unsigned long long)IMAGE_BYTES_MAX >> 30);
     }
-    return chunks_digest(b, msg);
+    return image_cutting_run(b, msg);
 }
 
 static struct status pack(struct build *b, struct errmsg *msg)
 {
-    const char *const args[] = {"mkfs.erofs", "--quiet",    "-x-1",  files_date, "-U",
-                                erofs_uuid,   "--all-root", b->file, b->root,    NULL};
+    const char *args[11] = {"mkfs.erofs", "--quiet",  "-x-1",      files_date,
+                            "-U",         erofs_uuid, "--all-root"};
+    size_t count = 7;
+    if (b->tails == IMAGE_TAILS_APART) {
+        args[count++] = "-Enoinline_data";
+    }
+    args[count++] = b->file;
+    args[count] = b->root;
     TRY(process_run(args, msg));
     return file_take(&b->out, b->file, msg);
 }
@@ -300,14 +293,15 @@ static struct status folder_make(struct build *b, struct errmsg *msg)
     return status_ok();
 }
 
-struct status image_build(const char *source, struct image_built *out, struct errmsg *msg)
+struct status image_build(const char *source, enum image_tails tails, struct image_built *out,
+                          struct errmsg *msg)
 {
     TRY(archive_load(msg));
     struct build *b = mem_zalloc(1, sizeof *b);
     if (b == NULL) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
-    *b = (struct build){.source = source, .layout_fd = -1};
+    *b = (struct build){.source = source, .tails = tails, .layout_fd = -1};
     b->out.fd = -1;
     b->out.config.workdir = "";
     /* libarchive reads names by the thread's locale; they are bytes to us, mostly UTF-8. */
@@ -353,38 +347,15 @@ void image_built_close(struct image_built *b)
     if (b->fd >= 0) {
         (void)close(b->fd);
     }
-    mem_free(b->chunks);
+    image_map_close(&b->content);
+    image_map_close(&b->fixed);
     buffer_close(&b->inventory);
     arena_close(&b->arena);
     *b = (struct image_built){.fd = -1};
 }
 
-struct status image_built_chunk(const struct image_built *b, uint32_t index, struct buffer *out,
-                                struct errmsg *msg)
+struct status image_built_chunk(const struct image_built *b, const struct image_chunk *c,
+                                struct buffer *out, struct errmsg *msg)
 {
-    CHECK(index < b->chunks_count);
-    uint64_t at = (uint64_t)index * IMAGE_CHUNK_BYTES;
-    size_t size =
-        b->bytes - at < IMAGE_CHUNK_BYTES ? (size_t)(b->bytes - at) : (size_t)IMAGE_CHUNK_BYTES;
-    out->size = 0;
-    TRY(buffer_reserve(out, size));
-    while (out->size < size) {
-        ssize_t got =
-            pread(b->fd, out->data + out->size, size - out->size, (off_t)(at + out->size));
-        if (got == 0 || (got < 0 && errno != EINTR)) {
-            return status_fail(msg, STATUS_IO, "read the image: %s",
-                               got == 0 ? "cut" : strerror(errno));
-        }
-        out->size += got > 0 ? (size_t)got : 0;
-    }
-    return status_ok();
-}
-
-struct bytes image_built_list(const struct image_built *b, uint32_t index)
-{
-    uint32_t at = index * IMAGE_LIST_CHUNKS;
-    CHECK(at < b->chunks_count);
-    uint32_t count = b->chunks_count - at;
-    count = count < IMAGE_LIST_CHUNKS ? count : (uint32_t)IMAGE_LIST_CHUNKS;
-    return bytes_of(&b->chunks[at], (size_t)count * DIGEST_BYTES);
+    return image_cutting_read(b->fd, c->offset, (size_t)c->size, out, msg);
 }

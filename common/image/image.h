@@ -16,6 +16,7 @@
 #include "common/buffer.h"
 #include "common/image/oci.h"
 #include "common/status.h"
+#include "common/store/image_map.h"
 
 #include <stdint.h>
 
@@ -23,27 +24,29 @@ struct image_built {
     int fd; /* of the erofs file, which has no name any more */
     uint64_t bytes;
     struct digest digest;
-    struct digest *chunks; /* of each IMAGE_CHUNK_BYTES of it */
-    uint32_t chunks_count;
+    struct image_map content;
+    struct image_map fixed;   /* without chunks for an image over IMAGE_FIXED_BYTES_MAX */
     struct oci_config config; /* in arena; empty for a folder */
     struct arena arena;
     struct buffer inventory;   /* common/vuln/package_inventory.h; empty after image_built_open */
     uint64_t entries, skipped; /* skipped: device nodes, pipes, sockets */
 };
 
+/* Where the last, partial block of a file goes. Among the inodes it takes less space. In a block of
+ * its own, it stays the same when other files change, so that versions share far more chunks. */
+enum image_tails { IMAGE_TAILS_INLINE, IMAGE_TAILS_APART };
+
 /* NOT_FOUND, DENIED, INVALID, UNSUPPORTED, CORRUPT (a digest does not fit), LIMIT, IO, NOMEM; the
  * message names the file and what is wrong. *out is written only on success. */
-NODISCARD struct status image_build(const char *source, struct image_built *out,
-                                    struct errmsg *msg);
+NODISCARD struct status image_build(const char *source, enum image_tails tails,
+                                    struct image_built *out, struct errmsg *msg);
 /* The same of an erofs file that image_build made earlier; it has no configuration. */
 NODISCARD struct status image_built_open(const char *path, struct image_built *out,
                                          struct errmsg *msg);
 void image_built_close(struct image_built *b);
 
-/* Replaces what out holds by chunk number index, or by the list of digests number index. IO,
- * NOMEM. */
-NODISCARD struct status image_built_chunk(const struct image_built *b, uint32_t index,
+/* Replaces what out holds by a chunk of one of its maps. IO, NOMEM. */
+NODISCARD struct status image_built_chunk(const struct image_built *b, const struct image_chunk *c,
                                           struct buffer *out, struct errmsg *msg);
-struct bytes image_built_list(const struct image_built *b, uint32_t index);
 
 #endif

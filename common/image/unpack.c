@@ -279,7 +279,8 @@ static struct status file_make(struct unpack_entry *x, struct errmsg *msg)
     int64_t size = archive_entry_size_is_set(x->e) ? archive_entry_size(x->e) : -1;
     if (size < 0 || (uint64_t)size > u->bytes_max - u->bytes) {
         return fail_path(msg, size < 0 ? STATUS_CORRUPT : STATUS_LIMIT, x->path,
-                         size < 0 ? "has no size" : "makes the image too large");
+                         size < 0 ? "has no size"
+                                  : "makes the image too large: the limit is 64 GiB unpacked");
     }
     u->bytes += (uint64_t)size;
     bool there;

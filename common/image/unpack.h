@@ -27,7 +27,7 @@ enum {
     IMAGE_DEPTH_MAX = 100,
 };
 /* What all files of all layers hold together. */
-#define IMAGE_UNPACKED_BYTES_MAX (UINT64_C(8) << 30)
+#define IMAGE_UNPACKED_BYTES_MAX (UINT64_C(64) << 30)
 
 struct image_unpack {
     int root; /* the folder; the owner's */

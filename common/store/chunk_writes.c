@@ -74,8 +74,8 @@ static struct status reserve(struct chunk_store *s, struct draft *d)
     CHECK(pthread_mutex_unlock(&s->lock) == 0);
     return fits ? status_ok()
                 : status_fail(&d->write->msg, STATUS_LIMIT,
-                              "%s: the chunk store is full; it may hold %llu bytes", s->path,
-                              (unsigned long long)s->bytes_max);
+                              "%s: the chunk store is full; it may hold %llu bytes (limits.chunks)",
+                              s->path, (unsigned long long)s->bytes_max);
 }
 
 static struct status file_write(struct chunk_store *s, struct draft *d, struct bytes data)

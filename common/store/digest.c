@@ -18,3 +18,30 @@ struct status digest_of(const struct bytes *parts, size_t count, struct digest *
     *out = d;
     return status_ok();
 }
+
+struct status digester_add(struct digester *d, struct bytes part)
+{
+    if (d->sha == NULL) {
+        d->sha = EVP_MD_CTX_new();
+        if (d->sha == NULL || EVP_DigestInit_ex(d->sha, EVP_sha256(), NULL) != 1) {
+            digester_close(d);
+            return status_of(STATUS_NOMEM);
+        }
+    }
+    return status_of(EVP_DigestUpdate(d->sha, part.data, part.size) == 1 ? STATUS_OK
+                                                                         : STATUS_NOMEM);
+}
+
+struct status digester_finish(struct digester *d, struct digest *out)
+{
+    TRY(digester_add(d, bytes_of("", 0)));
+    const bool good = EVP_DigestFinal_ex(d->sha, out->v, NULL) == 1;
+    digester_close(d);
+    return status_of(good ? STATUS_OK : STATUS_NOMEM);
+}
+
+void digester_close(struct digester *d)
+{
+    EVP_MD_CTX_free(d->sha);
+    d->sha = NULL;
+}

@@ -172,6 +172,7 @@ static void follow(struct core *c, struct core_time now, struct function_state *
     }
     /* Also without a change: a state that was loaded has the same revision elsewhere in memory. */
     struct digest image;
+    fleet_group_need_version(f->group, r == NULL ? 0 : node_images_version(c, &r->spec));
     fleet_group_ask(c->fleet, f->group, r == NULL ? NULL : &r->spec, &f->side->id,
                     r != NULL && node_image_of(&r->spec, &image) ? &image : NULL);
     if (r != NULL) {

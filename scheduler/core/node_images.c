@@ -2,6 +2,7 @@
  * image. A node may have more, and may have lost one since; whoever asks it hears that. */
 #include "scheduler/core/node_images.h"
 
+#include "common/store/image_map.h"
 #include "scheduler/core/core_internal.h"
 #include "scheduler/core/nodes.h"
 
@@ -20,6 +21,17 @@ static bool digest_of_pin(const char *pin, struct digest *out)
 bool node_image_of(const struct function_spec *spec, struct digest *out)
 {
     return digest_of_pin(spec->layers_count > 0 ? spec->layers[0].value : spec->image, out);
+}
+
+uint32_t node_images_version(const struct core *c, const struct function_spec *spec)
+{
+    struct catalog_image *images[SPEC_IMAGES_MAX];
+    for (size_t k = images_of_spec(&c->catalog.images, spec, images); k > 0; k--) {
+        if (images[k - 1]->spec.bytes > IMAGE_FIXED_BYTES_MAX) {
+            return IMAGE_CONTENT_VERSION;
+        }
+    }
+    return 0;
 }
 
 static bool has(const struct node *n, const struct digest *image)

@@ -51,6 +51,9 @@ static void start_send(struct core *c, struct instance *i, struct text *gpus)
                   .namespace_ms = namespace_created_ms(c, spec.name),
                   .image_lists = image == NULL ? (struct bytes){0} : image->spec.lists,
                   .image_bytes = image == NULL ? 0 : image->spec.bytes,
+                  .image_content_lists =
+                      image == NULL ? (struct bytes){0} : image->spec.content_lists,
+                  .image_content_chunks = image == NULL ? 0 : image->spec.content_chunks,
                   .image_env = image == NULL ? NULL : image->spec.env,
                   .image_env_count = image == NULL ? 0 : image->spec.env_count,
                   .image_workdir = runs_image ? image->spec.workdir : "",

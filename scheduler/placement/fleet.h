@@ -89,6 +89,8 @@ void fleet_group_free(struct fleet *f, struct fleet_group *g);
  * is not read again; NULL: the function starts none. image: NULL without one. */
 void fleet_group_ask(struct fleet *f, struct fleet_group *g, const struct function_spec *spec,
                      const struct digest *revision, const struct digest *image);
+/* From the next fleet_group_ask on, agents need at least this version, whatever the spec says. */
+void fleet_group_need_version(struct fleet_group *g, uint32_t version);
 /* The node has refused to start what the group asks for: until then all others come first, and of
  * such nodes the one whose time ends first. 0: forgets it. Another revision forgets all. */
 void fleet_group_avoid(struct fleet *f, struct fleet_group *g, struct fleet_node *n,

@@ -219,6 +219,7 @@ void fleet_group_ask(struct fleet *f, struct fleet_group *g, const struct functi
         return;
     }
     struct ask ask = ask_of(&f->tags, spec, revision, image);
+    ask.version = ask.version > g->version_min ? ask.version : g->version_min;
     ask.volumes = volume_needs_new(&f->tags, tag_text(g->name), spec);
     struct ask old = g->ask;
     const bool other_shuns = shuns_put(f, g, spec->anti_affinity, spec->anti_affinity_count);
@@ -235,6 +236,11 @@ void fleet_group_ask(struct fleet *f, struct fleet_group *g, const struct functi
         g->ask = ask;
     }
     ask_close(&f->tags, &old);
+}
+
+void fleet_group_need_version(struct fleet_group *g, uint32_t version)
+{
+    g->version_min = version;
 }
 
 void fleet_group_avoid(struct fleet *f, struct fleet_group *g, struct fleet_node *n,

@@ -129,6 +129,7 @@ struct fleet_group {
     bool asks;
     bool arrived;                /* the packer has counted its next instance */
     uint64_t floor, floor_since; /* see fleet_choose.c */
+    uint32_t version_min;        /* of agents, beside what the spec needs */
     struct ask ask;
     struct tag *name;
     struct tag_list shuns; /* anti_affinity; it outlasts the asking, as the instances do */

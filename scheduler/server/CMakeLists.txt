@@ -16,6 +16,7 @@ skep_library(scheduler_server
     backups.c
     ca_key.c
     chunk_encryption.c
+    chunk_pull.c
     chunk_queue.c
     chunk_service.c
     core_env.c
@@ -26,6 +27,7 @@ skep_library(scheduler_server
     forwards.c
     function_metrics.c
     namespace_metrics.c
+    fixed_chunks.c
     image_chunks.c
     image_proof.c
     joins.c
@@ -45,6 +47,7 @@ skep_library(scheduler_server
     own_requests.c
     payload_adapter.c
     pool_metrics.c
+    proof_queue.c
     relay_logs.c
     relay_metrics.c
     relays.c

@@ -88,6 +88,7 @@ static void on_done(void *data)
     }
     chunks_report(q->server);
     chunk_queue_tick(q->server);
+    chunk_pull_continue(q->server);
 }
 
 void chunk_queue_tick(struct server *s)

@@ -117,7 +117,14 @@ static void answer_get(struct server *s, struct session *from, const struct mess
 {
     struct buffer data = {0};
     struct errmsg msg = {.text = ""};
-    struct status got = chunk_store_get(s->chunks, &m->chunk_get.digest, &data, &msg);
+    const struct digest *digest = &m->chunk_get.digest;
+    const bool older = from->who.role == ROLE_AGENT && from->speaks.max < IMAGE_CONTENT_VERSION;
+    struct status got = status_of(STATUS_NOT_FOUND);
+    if (older && !chunk_store_has(s->chunks, digest)) {
+        got = fixed_chunks_get(&s->fixed_chunks, s->chunks, &core_catalog(s->core)->images, digest,
+                               &data);
+    }
+    got = status_is_ok(got) ? got : chunk_store_get(s->chunks, digest, &data, &msg);
     if (got.code == STATUS_CORRUPT) {
         LOG_ERROR("a stored chunk was corrupt and is fetched again", LOG_STR("why", msg.text));
     }
@@ -136,6 +143,7 @@ static void take_data(struct server *s, const struct message *m)
     if (m->chunk_data.code == STATUS_OK) { /* Otherwise the next pull asks another scheduler. */
         chunk_queue_put(s, 0, 0, &m->chunk_data.digest, m->chunk_data.data);
     }
+    chunk_pull_answered(s);
 }
 
 void chunks_receive(struct server *s, struct session *from, const struct message *m)
@@ -154,81 +162,5 @@ void chunks_receive(struct server *s, struct session *from, const struct message
         CHECK(m->type == MESSAGE_CHUNK_DATA);
         take_data(s, m);
         break;
-    }
-}
-
-/* ---- Catching up ---- */
-
-static struct session *somebody_else(const struct server *s, uint64_t turn)
-{
-    for (size_t i = 0; i < OUTBOUND_MAX; i++) {
-        const struct outbound *o = &s->outbound[(i + turn) % OUTBOUND_MAX];
-        if (o->used && o->sessions[1] != NULL && o->sessions[1]->hello) {
-            return o->sessions[1];
-        }
-    }
-    return NULL;
-}
-
-/* False once as many are asked for as may be. */
-static bool pull_one(struct server *s, const struct digest *d, size_t *asked)
-{
-    if (chunk_store_has(s->chunks, d)) {
-        return true;
-    }
-    struct session *to = *asked < PULL_CHUNKS_MAX ? somebody_else(s, s->pull_turn++) : NULL;
-    if (to == NULL) {
-        return false;
-    }
-    const struct message get = {
-        .type = MESSAGE_CHUNK_GET, .request = ++s->request_last, .chunk_get = {.digest = *d}};
-    session_send(s, to, &get);
-    (*asked)++;
-    return true;
-}
-
-static bool pull_image(struct server *s, const struct image_spec *spec, size_t *asked)
-{
-    size_t before = *asked;
-    for (size_t i = 0; i < spec->lists.size / DIGEST_BYTES; i++) {
-        if (!pull_one(s, digest_at(spec->lists, i), asked)) {
-            return false;
-        }
-    }
-    struct digests all = {.count = 0};
-    bool more = true;
-    if (*asked == before && !status_is_ok(image_digests(s->chunks, spec, &all, NULL))) {
-        (*asked)++; /* A damaged list is gone now, and asked for next time. */
-    }
-    for (size_t i = 0; i < all.count && more; i++) {
-        more = pull_one(s, &all.items[i], asked);
-    }
-    digests_close(&all);
-    return more;
-}
-
-/* Only current revisions and those that history keeps, and images: all that the catalog names.
- * What it named when all was there is looked at again only after a chunk was missed. */
-void chunks_pull(struct server *s)
-{
-    const struct catalog *c = core_catalog(s->core);
-    uint64_t misses = chunk_store_misses(s->chunks);
-    if (s->pulled_index == c->chunks_index && s->pulled_misses == misses) {
-        return; /* All was there, and since then nothing more was named or found missing. */
-    }
-    size_t asked = 0;
-    struct digests code = {.count = 0};
-    uint64_t after_index = s->pulled_misses == misses ? s->pulled_index : 0;
-    bool more = status_is_ok(code_digests(c, after_index, &code));
-    for (size_t i = 0; i < code.count && more; i++) {
-        more = pull_one(s, &code.items[i], &asked);
-    }
-    for (const struct catalog_image *i = c->images.images; i != NULL && more; i = i->hh.next) {
-        more = (after_index != 0 && i->index <= after_index) || pull_image(s, &i->spec, &asked);
-    }
-    digests_close(&code);
-    if (more && asked == 0) {
-        s->pulled_index = c->chunks_index;
-        s->pulled_misses = misses;
     }
 }

@@ -1,6 +1,6 @@
 /* The scheduler's chunk store as a service: clients upload chunks, agents and other schedulers
  * download them, and a scheduler that was away catches up by pulling what its catalog names.
- * server_internal.h declares the entry points, chunks_receive and chunks_pull.
+ * server_internal.h declares the entry point, chunks_receive.
  *
  * Thread: the loop's. */
 #ifndef SCHEDULER_SERVER_CHUNK_SERVICE_H

@@ -2,7 +2,7 @@
  * then it sends deploy. The leader makes sure that a majority of the voters has every chunk (it
  * asks each scheduler with chunk_query and sends what is missing) and only then proposes the
  * revision: a committed revision's code survives what the commit survives. Schedulers that were
- * away pull the chunks later (chunk_service.c). */
+ * away pull the chunks later (chunk_pull.c). */
 #include "common/mem.h"
 #include "common/vuln/package_inventory.h"
 #include "manifest/keys.h"
@@ -28,7 +28,6 @@
 static void job_free(struct server *s, struct deploy_job *job)
 {
     HASH_DEL(s->deploys, job);
-    image_proof_free(job->proof);
     digests_close(&job->digests);
     arena_close(&job->arena);
     mem_free(job);
@@ -164,9 +163,6 @@ static uint64_t namespace_created_ms(const struct server *s, const struct name *
 
 static void job_submit(struct server *s, struct deploy_job *job)
 {
-    if (job->proof != NULL) {
-        return;
-    }
     /* The deploy was authorized when it arrived. A new namespace of that name is another team's. */
     if (job->space_ms != namespace_created_ms(s, &job->space)) {
         job_fail(s, job, STATUS_CONFLICT, "the namespace was deleted or created during the deploy");
@@ -188,18 +184,9 @@ static void job_submit(struct server *s, struct deploy_job *job)
     core_submit(s->core, server_now(s), &cmd, on_deployed, job);
 }
 
-/* Takes the chunks' digests, and starts: they must be here already. */
-static void job_start(struct server *s, struct session *from, uint64_t request,
-                      struct deploy_job *job)
+static void job_replicate(struct server *s, struct deploy_job *job)
 {
-    job->server = s;
-    job->id = ++s->request_last;
-    job->client = from->handle;
-    job->request = request;
     job->deadline_us = server_now(s).mono_us + (uint64_t)DEPLOY_TIMEOUT_MS * 1000;
-    session_who(from, job->by);
-    HASH_ADD(hh, s->deploys, id, sizeof job->id, job);
-    s->collection.named_index = UINT64_MAX; /* A collection under way must spare its chunks. */
     if (majority_has(s, job)) {
         job_submit(s, job);
     } else {
@@ -207,20 +194,51 @@ static void job_start(struct server *s, struct session *from, uint64_t request,
     }
 }
 
+static void on_proved(void *data, struct status status, const char *message)
+{
+    struct deploy_job *job = data;
+    struct server *s = job->server;
+    if (!status_is_ok(status)) {
+        job_fail(s, job, status.code, message);
+    } else if (s->closing || !core_is_leader(s->core)) {
+        job_fail(s, job, STATUS_NOT_LEADER, "this scheduler is no longer the leader");
+    } else {
+        job_replicate(s, job);
+    }
+}
+
+/* From here on no collection removes the job's chunks. */
+static void job_start(struct server *s, struct session *from, uint64_t request,
+                      struct deploy_job *job)
+{
+    job->server = s;
+    job->id = ++s->request_last;
+    job->client = from->handle;
+    job->request = request;
+    session_who(from, job->by);
+    HASH_ADD(hh, s->deploys, id, sizeof job->id, job);
+    s->collection.named_index = UINT64_MAX; /* A collection under way must spare its chunks. */
+    if (job->check.proof == NULL) {
+        job_replicate(s, job);
+        return;
+    }
+    job->check = (struct proof_entry){
+        .proof = job->check.proof, .space = &job->space, .done = on_proved, .data = job};
+    proof_queue_add(&s->proofs, s->loop, s->chunks, &job->check);
+}
+
 static struct status job_complete(struct server *s, const struct session *from,
-                                  const struct deploy_job *job, const char *function,
-                                  struct errmsg *msg)
+                                  const struct deploy_job *job, struct errmsg *msg)
 {
     struct buffer missing = {0};
     struct status status =
-        chunks_missing(s, from, function,
+        chunks_missing(s, from, job->spec.name,
                        bytes_of(job->digests.items, job->digests.count * DIGEST_BYTES), &missing);
     bool complete = status_is_ok(status) && missing.size == 0;
     buffer_close(&missing);
     return complete
                ? status_ok()
-               : status_fail(msg, STATUS_CONFLICT, "not all chunks of the %s have been uploaded",
-                             job->is_image ? "image" : "code");
+               : status_fail(msg, STATUS_CONFLICT, "not all chunks of the code have been uploaded");
 }
 
 /* In a cluster of an earlier version the leader looks itself whether a function is new. */
@@ -305,26 +323,38 @@ static struct status deploy_fill(struct server *s, const struct session *from,
         TRY(digests_add(&job->digests, digest_at(job->spec.chunks, i)));
     }
     TRY(check_index_take(s, deploy, &job->check_index, msg));
-    TRY(job_complete(s, from, job, job->spec.name, msg));
+    TRY(job_complete(s, from, job, msg));
     return package_bytes_check(s, job, msg);
 }
 
-static struct status image_fill(struct server *s, const struct session *from,
-                                struct deploy_job *job, const struct image_put *put,
-                                struct errmsg *msg)
+/* Also a known version is verified: it may be deleted before this command is applied. */
+static struct status image_fill(struct server *s, struct deploy_job *job,
+                                const struct image_put *put, struct errmsg *msg)
 {
     job->is_image = true;
     TRY(image_spec_check(put->spec, msg));
+    if (put->spec->content_chunks > 0 && core_cluster_version(s->core) < IMAGE_CONTENT_VERSION) {
+        return status_fail(msg, STATUS_UNSUPPORTED,
+                           "content-defined chunks need cluster version %d", IMAGE_CONTENT_VERSION);
+    }
     TRY(image_quota_check(core_catalog(s->core), put->spec, msg));
     TRY(image_spec_copy(&job->arena, put->spec, &job->image));
-    struct status listed = image_digests(s->chunks, &job->image, &job->digests, msg);
-    if (listed.code == STATUS_NOT_FOUND || listed.code == STATUS_CORRUPT) {
-        return status_fail(msg, STATUS_CONFLICT, "not all chunks of the image have been uploaded");
+    TRY(image_list_digests(&job->image, &job->digests));
+    /* A client asks before it uploads, and a failed read would make chunks_pull look at all. */
+    struct status listed = status_ok();
+    for (; job->digests.count > 0; job->digests.count--) {
+        const bool has = chunk_store_has(s->chunks, &job->digests.items[job->digests.count - 1]);
+        listed = has ? listed : status_of(STATUS_NOT_FOUND);
     }
-    TRY(listed);
-    TRY(job_complete(s, from, job, put->function, msg));
-    /* Also a known version is verified: it may be deleted before this command is applied. */
-    return image_is_owned(&job->image) ? image_proof_new(&job->image, &job->proof) : status_ok();
+    if (status_is_ok(listed)) {
+        listed = image_digests(s->chunks, &job->image, &job->digests, msg);
+    }
+    if (status_is_ok(listed)) {
+        listed = image_proof_new(s->chunks, &job->image, &job->check.proof, msg);
+    }
+    return listed.code == STATUS_NOT_FOUND || listed.code == STATUS_CORRUPT
+               ? status_fail(msg, STATUS_CONFLICT, "not all chunks of the image have been uploaded")
+               : listed;
 }
 
 /* An older cluster cannot store an inventory, and a very large manifest leaves no space for it in
@@ -386,7 +416,7 @@ static void job_receive(struct server *s, struct session *from, const struct mes
     struct status status = job == NULL ? status_of(STATUS_NOMEM) : job_admit(s, m, job, &msg);
     if (status_is_ok(status)) {
         status = m->type == MESSAGE_DEPLOY ? deploy_fill(s, from, job, &m->deploy, &msg)
-                                           : image_fill(s, from, job, &m->image_put, &msg);
+                                           : image_fill(s, job, &m->image_put, &msg);
     }
     if (status_is_ok(status)) {
         status = inventory_fill(s, job,
@@ -405,6 +435,7 @@ static void job_receive(struct server *s, struct session *from, const struct mes
     session_reply(s, from, m->request, status.code,
                   status.code == STATUS_NOMEM ? "out of memory" : msg.text);
     if (job != NULL) {
+        image_proof_free(job->check.proof);
         digests_close(&job->digests);
         arena_close(&job->arena);
         mem_free(job);
@@ -424,35 +455,11 @@ void image_put_receive(struct server *s, struct session *from, const struct mess
     job_receive(s, from, m);
 }
 
-/* One step a tick, for the image with the least left, so that a large image delays no small one. */
-static void proofs_step(struct server *s)
-{
-    struct deploy_job *job = NULL;
-    struct errmsg msg = {.text = ""};
-    for (struct deploy_job *j = s->deploys; j != NULL; j = j->hh.next) {
-        if (j->proof != NULL && (job == NULL || image_proof_left_bytes(j->proof) <
-                                                    image_proof_left_bytes(job->proof))) {
-            job = j;
-        }
-    }
-    if (job == NULL) {
-        return;
-    }
-    const struct status status = image_proof_step(job->proof, s->chunks, &msg);
-    if (!status_is_ok(status)) {
-        job_fail(s, job, status.code, msg.text);
-    } else if (image_proof_left_bytes(job->proof) == 0) {
-        image_proof_free(job->proof);
-        job->proof = NULL;
-    }
-}
-
 void deploys_tick(struct server *s, uint64_t now_us)
 {
     struct deploy_job *job, *next;
-    proofs_step(s);
     HASH_ITER(hh, s->deploys, job, next) {
-        if (job->submitted) {
+        if (job->submitted || job->check.proof != NULL) {
             continue;
         }
         if (!core_is_leader(s->core)) {

@@ -3,6 +3,7 @@
 
 #include "common/function/image_ref.h"
 #include "common/log.h"
+#include "scheduler/server/chunk_service.h"
 #include "scheduler/state/function_spec.h"
 
 #include <string.h>
@@ -10,29 +11,57 @@
 /* Looked at in one turn of the loop, and at most one folder more. */
 enum { COLLECT_CHUNKS = 256 };
 
+static struct status lists_take(struct chunk_store *chunks, struct bytes digests,
+                                struct image_map *m, struct buffer *list, struct errmsg *msg)
+{
+    bool fit = true;
+    for (uint32_t i = 0; i < image_map_lists(m) && fit; i++) {
+        TRY(chunk_store_get(chunks, digest_at(digests, i), list, msg));
+        fit = status_is_ok(image_map_take_list(m, i, bytes_of(list->data, list->size)));
+    }
+    return fit && status_is_ok(image_map_finish(m))
+               ? status_ok()
+               : status_fail(msg, STATUS_INVALID, "the image's chunk lists do not fit its size");
+}
+
+struct status image_map_load(struct chunk_store *chunks, struct image_lists lists,
+                             struct image_map *out, struct errmsg *msg)
+{
+    struct image_map m;
+    struct buffer list = {0};
+    TRY(image_map_open(&m, &lists));
+    const struct status s = lists_take(chunks, lists.digests, &m, &list, msg);
+    buffer_close(&list);
+    if (status_is_ok(s)) {
+        *out = m;
+    } else {
+        image_map_close(&m);
+    }
+    return s;
+}
+
+struct status image_list_digests(const struct image_spec *spec, struct digests *out)
+{
+    const struct bytes forms[] = {spec->lists, spec->content_lists};
+    for (size_t k = 0; k < sizeof forms / sizeof forms[0]; k++) {
+        for (size_t i = 0; i < forms[k].size / DIGEST_BYTES; i++) {
+            TRY(digests_add(out, digest_at(forms[k], i)));
+        }
+    }
+    return status_ok();
+}
+
 struct status image_digests(struct chunk_store *chunks, const struct image_spec *spec,
                             struct digests *out, struct errmsg *msg)
 {
-    struct buffer list = {0};
+    struct image_map m;
+    TRY(image_list_digests(spec, out));
+    TRY(image_map_load(chunks, image_spec_stored(spec), &m, msg));
     struct status s = status_ok();
-    uint32_t left = image_chunks_count(spec->bytes);
-    for (size_t i = 0; i < spec->lists.size / DIGEST_BYTES && status_is_ok(s); i++) {
-        struct digest d;
-        memcpy(d.v, spec->lists.data + i * DIGEST_BYTES, DIGEST_BYTES);
-        s = chunk_store_get(chunks, &d, &list, msg);
-        size_t count = left < IMAGE_LIST_CHUNKS ? left : IMAGE_LIST_CHUNKS;
-        if (status_is_ok(s) && list.size != count * DIGEST_BYTES) {
-            s = status_fail(msg, STATUS_INVALID, "image %s: a list of its chunks does not fit",
-                            spec->name);
-        }
-        s = status_is_ok(s) ? digests_add(out, &d) : s;
-        for (size_t k = 0; k < count && status_is_ok(s); k++) {
-            memcpy(d.v, list.data + k * DIGEST_BYTES, DIGEST_BYTES);
-            s = digests_add(out, &d);
-        }
-        left -= (uint32_t)count;
+    for (uint32_t i = 0; i < m.count && status_is_ok(s); i++) {
+        s = digests_add(out, &m.chunks[i].digest);
     }
-    buffer_close(&list);
+    image_map_close(&m);
     return s;
 }
 
@@ -52,12 +81,31 @@ struct status code_digests(const struct catalog *c, uint64_t after_index, struct
     return status_ok();
 }
 
+static void duplicates_remove(struct digests *l)
+{
+    size_t kept = 0;
+    digests_sort(l);
+    for (size_t i = 0; i < l->count; i++) {
+        if (kept == 0 || digest_compare(&l->items[kept - 1], &l->items[i]) != 0) {
+            l->items[kept++] = l->items[i];
+        }
+    }
+    l->count = kept;
+}
+
+/* Versions of an image share most chunks, so only without duplicates does the store's size bound
+ * the list. */
 struct status named_digests(struct chunk_store *chunks, const struct catalog *c,
                             struct digests *out, struct errmsg *msg)
 {
+    size_t distinct = IMAGE_CONTENT_CHUNKS_MAX / 2;
     TRY(code_digests(c, 0, out));
     for (const struct catalog_image *i = c->images.images; i != NULL; i = i->hh.next) {
         TRY(image_digests(chunks, &i->spec, out, msg));
+        if (out->count > 2 * distinct) {
+            duplicates_remove(out);
+            distinct = out->count > distinct ? out->count : distinct;
+        }
     }
     return status_ok();
 }

@@ -6,9 +6,15 @@
 
 #include "common/digests.h"
 #include "scheduler/server/server_internal.h"
+#include "scheduler/state/image_forms.h"
 
-/* Adds an image's chunks: each list, and the chunks that it lists. NOT_FOUND or CORRUPT for a list
- * that the store does not have; INVALID for a list of another length; NOMEM. */
+/* Reads one form of an image from its lists. NOT_FOUND or CORRUPT for a list that the store does
+ * not have; INVALID for lists that do not fit the image's size; NOMEM. */
+NODISCARD struct status image_map_load(struct chunk_store *chunks, struct image_lists lists,
+                                       struct image_map *out, struct errmsg *msg);
+/* Adds the list chunks of both forms. NOMEM. */
+NODISCARD struct status image_list_digests(const struct image_spec *spec, struct digests *out);
+/* Adds the list chunks, and the chunks that the image is stored in. As image_map_load. */
 NODISCARD struct status image_digests(struct chunk_store *chunks, const struct image_spec *spec,
                                       struct digests *out, struct errmsg *msg);
 /* Adds the chunks of the revisions that were deployed after that index; 0: of all. NOMEM. */

@@ -1,32 +1,37 @@
 #include "scheduler/server/image_proof.h"
 
-#include "common/function/image_ref.h"
 #include "common/mem.h"
+#include "scheduler/server/image_chunks.h"
 
-#include <openssl/evp.h>
-#include <string.h>
-
-enum { STEP_BYTES = 2 << 20 };
+enum { STEP_LOOKUPS = 4096, STEP_READS = 128 };
 
 struct image_proof {
     const struct image_spec *spec;
-    EVP_MD_CTX *sha;
-    uint64_t left_bytes;
-    struct buffer list, chunk;
-    size_t lists_read, list_at; /* in bytes of spec->lists, and of list */
+    struct image_map stored;
+    struct image_map fixed;      /* empty unless the image has both forms */
+    uint32_t found, hashed;      /* chunks of stored, from the first on */
+    uint32_t fixed_hashed;       /* the same of fixed */
+    struct digester whole, part; /* part: of the next fixed-size chunk */
+    struct buffer chunk;
 };
 
-struct status image_proof_new(const struct image_spec *spec, struct image_proof **out)
+struct status image_proof_new(struct chunk_store *chunks, const struct image_spec *spec,
+                              struct image_proof **out, struct errmsg *msg)
 {
     struct image_proof *p = mem_zalloc(1, sizeof *p);
     if (p == NULL) {
         return status_of(STATUS_NOMEM);
     }
-    *p = (struct image_proof){.spec = spec, .sha = EVP_MD_CTX_new(), .left_bytes = spec->bytes};
-    if (p->sha == NULL || EVP_DigestInit_ex(p->sha, EVP_sha256(), NULL) != 1) {
-        image_proof_free(p);
-        return status_of(STATUS_NOMEM);
+    p->spec = spec;
+    struct status s = image_map_load(chunks, image_spec_stored(spec), &p->stored, msg);
+    if (status_is_ok(s) && image_spec_has_both_forms(spec)) {
+        s = image_map_load(chunks, image_spec_fixed(spec), &p->fixed, msg);
     }
+    if (!status_is_ok(s)) {
+        image_proof_free(p);
+        return s;
+    }
+    p->hashed = image_is_owned(spec) ? 0 : p->stored.count;
     *out = p;
     return status_ok();
 }
@@ -34,59 +39,79 @@ struct status image_proof_new(const struct image_spec *spec, struct image_proof 
 void image_proof_free(struct image_proof *p)
 {
     if (p != NULL) {
-        EVP_MD_CTX_free(p->sha);
-        buffer_close(&p->list);
+        image_map_close(&p->stored);
+        image_map_close(&p->fixed);
+        digester_close(&p->whole);
+        digester_close(&p->part);
         buffer_close(&p->chunk);
         mem_free(p);
     }
 }
 
-uint64_t image_proof_left_bytes(const struct image_proof *p)
+bool image_proof_is_complete(const struct image_proof *p)
 {
-    return p->left_bytes;
+    return p->found == p->stored.count && p->hashed == p->stored.count;
 }
 
-static struct status differs(const struct image_proof *p, struct errmsg *msg)
+const struct digest *image_proof_chunk(const struct image_proof *p)
 {
-    return status_fail(msg, STATUS_INVALID, "image %s: its chunks do not have its digest and size",
-                       p->spec->name);
+    return &p->stored.chunks[p->found < p->stored.count ? p->found : p->hashed].digest;
 }
 
-static struct status chunk_next(struct image_proof *p, struct chunk_store *chunks,
-                                struct errmsg *msg)
+static struct status digest_expect(struct digester *d, const struct digest *expected)
 {
-    struct digest d;
-    while (p->list_at + DIGEST_BYTES > p->list.size) {
-        if (p->lists_read == p->spec->lists.size) {
-            return differs(p, msg);
-        }
-        memcpy(d.v, p->spec->lists.data + p->lists_read, DIGEST_BYTES);
-        TRY(chunk_store_get(chunks, &d, &p->list, msg));
-        p->lists_read += DIGEST_BYTES;
-        p->list_at = 0;
-    }
-    memcpy(d.v, p->list.data + p->list_at, DIGEST_BYTES);
-    p->list_at += DIGEST_BYTES;
-    return chunk_store_get(chunks, &d, &p->chunk, msg);
+    struct digest actual;
+    TRY(digester_finish(d, &actual));
+    return status_of(digest_compare(&actual, expected) == 0 ? STATUS_OK : STATUS_INVALID);
 }
 
-struct status image_proof_step(struct image_proof *p, struct chunk_store *chunks,
-                               struct errmsg *msg)
+static struct status fixed_add(struct image_proof *p, uint64_t offset, struct bytes data)
 {
-    for (size_t read = 0; read < STEP_BYTES && p->left_bytes > 0; read += p->chunk.size) {
-        struct digest whole;
-        TRY(chunk_next(p, chunks, msg));
-        const bool last = p->chunk.size >= p->left_bytes;
-        if (EVP_DigestUpdate(p->sha, p->chunk.data, p->chunk.size) != 1 ||
-            (last && EVP_DigestFinal_ex(p->sha, whole.v, NULL) != 1)) {
-            return status_fail(msg, STATUS_NOMEM, "out of memory");
+    while (p->fixed.count > 0 && data.size > 0) {
+        const struct image_chunk *c = &p->fixed.chunks[p->fixed_hashed];
+        const size_t left = (size_t)(c->offset + c->size - offset);
+        const size_t size = left < data.size ? left : data.size;
+        TRY(digester_add(&p->part, bytes_of(data.data, size)));
+        if (size == left) {
+            TRY(digest_expect(&p->part, &c->digest));
+            p->fixed_hashed++;
         }
-        /* Nodes write each chunk at a multiple of IMAGE_CHUNK_BYTES. */
-        if (p->chunk.size != (last ? p->left_bytes : IMAGE_CHUNK_BYTES) ||
-            (last && digest_compare(&whole, &p->spec->digest) != 0)) {
-            return differs(p, msg);
-        }
-        p->left_bytes -= p->chunk.size;
+        data = bytes_of(data.data + size, data.size - size);
+        offset += size;
     }
     return status_ok();
+}
+
+static struct status chunk_hash(struct image_proof *p, const struct chunk_store *chunks,
+                                struct errmsg *msg)
+{
+    const struct image_chunk *c = &p->stored.chunks[p->hashed];
+    TRY(chunk_store_read(chunks, &c->digest, &p->chunk, msg));
+    const struct bytes data = bytes_of(p->chunk.data, p->chunk.size);
+    TRY(data.size == c->size ? digester_add(&p->whole, data) : status_of(STATUS_INVALID));
+    TRY(fixed_add(p, c->offset, data));
+    TRY(p->hashed + 1 < p->stored.count ? status_ok() : digest_expect(&p->whole, &p->spec->digest));
+    p->hashed++;
+    return status_ok();
+}
+
+struct status image_proof_step(struct image_proof *p, const struct chunk_store *chunks,
+                               struct errmsg *msg)
+{
+    for (unsigned n = 0; p->found < p->stored.count; n++, p->found++) {
+        if (n == STEP_LOOKUPS) {
+            return status_ok();
+        }
+        if (!chunk_store_has(chunks, image_proof_chunk(p))) {
+            return status_of(STATUS_NOT_FOUND);
+        }
+    }
+    struct status s = status_ok();
+    for (unsigned n = 0; n < STEP_READS && p->hashed < p->stored.count && status_is_ok(s); n++) {
+        s = chunk_hash(p, chunks, msg);
+    }
+    return s.code != STATUS_INVALID
+               ? s
+               : status_fail(msg, s.code, "image %s: its chunks do not have its digest and size",
+                             p->spec->name);
 }

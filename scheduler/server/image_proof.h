@@ -1,7 +1,8 @@
-/* Verifies that an image's chunks are the file that its digest and size name. Nodes keep images by
- * digest, so a namespace that could claim a digest would get another namespace's files.
+/* Verifies that the store has all chunks of an image and, for an image of a namespace, that they
+ * are the file that its digest and size name. Nodes keep images by digest, so a namespace that
+ * could claim a digest would get another namespace's files.
  *
- * Thread: the loop's. Each step reads a few chunks. */
+ * Thread: the loop's, but a step may run on any thread. */
 #ifndef SCHEDULER_SERVER_IMAGE_PROOF_H
 #define SCHEDULER_SERVER_IMAGE_PROOF_H
 
@@ -10,14 +11,17 @@
 
 struct image_proof;
 
-/* The spec must outlive the proof. NOMEM. */
-NODISCARD struct status image_proof_new(const struct image_spec *spec, struct image_proof **out);
+/* The spec must outlive the proof. Errors as of image_map_load. */
+NODISCARD struct status image_proof_new(struct chunk_store *chunks, const struct image_spec *spec,
+                                        struct image_proof **out, struct errmsg *msg);
 void image_proof_free(struct image_proof *p); /* NULL is fine */
 
-/* 0: the image is verified. */
-uint64_t image_proof_left_bytes(const struct image_proof *p);
-/* INVALID: the chunks are another file. NOT_FOUND, CORRUPT, IO, NOMEM. */
-NODISCARD struct status image_proof_step(struct image_proof *p, struct chunk_store *chunks,
+bool image_proof_is_complete(const struct image_proof *p);
+/* Goes on for some tens of milliseconds. INVALID: the chunks are another file. NOT_FOUND or
+ * CORRUPT: see image_proof_chunk. IO, NOMEM. */
+NODISCARD struct status image_proof_step(struct image_proof *p, const struct chunk_store *chunks,
                                          struct errmsg *msg);
+/* The chunk that the last step found missing or damaged. */
+const struct digest *image_proof_chunk(const struct image_proof *p);
 
 #endif

@@ -218,6 +218,8 @@ static void server_free(struct server *s)
     surveys_close(s);
     seals_close(s);
     digests_close(&s->collection.named);
+    chunk_pull_close(&s->pull);
+    fixed_chunks_close(&s->fixed_chunks);
     chunk_store_close(s->chunks);
     chunk_queue_close(s);
     chunk_encryption_close(s);
@@ -321,14 +323,19 @@ static void stop_conversion(struct server *s)
     chunk_encryption_stop(s, close_replica);
 }
 
-static void stop_chunk_queue(struct server *s)
+static void stop_chunk_queue(void *data)
 {
-    chunk_queue_stop(s, stop_conversion);
+    chunk_queue_stop(data, stop_conversion);
+}
+
+static void stop_proofs(struct server *s)
+{
+    proof_queue_stop(&s->proofs, stop_chunk_queue, s);
 }
 
 static void stop_surveys(struct server *s)
 {
-    surveys_stop(s, stop_chunk_queue);
+    surveys_stop(s, stop_proofs);
 }
 
 static void stop_audit(struct server *s)

@@ -20,6 +20,9 @@
 #include "scheduler/replica/log_origin.h"
 #include "scheduler/replica/replica.h"
 #include "scheduler/server/answer_queue.h"
+#include "scheduler/server/chunk_pull.h"
+#include "scheduler/server/fixed_chunks.h"
+#include "scheduler/server/proof_queue.h"
 #include "scheduler/server/server.h"
 #include "scheduler/state/catalog.h"
 #include "scheduler/state/share.h"
@@ -125,9 +128,9 @@ struct deploy_job {
     struct function_spec spec; /* of a deploy */
     struct image_spec image;   /* of an image */
     bool is_image;
-    struct image_proof *proof; /* NULL: none is needed, or it is complete */
-    struct name space;         /* empty for a shared image */
-    uint64_t space_ms;         /* when that namespace was created */
+    struct proof_entry check; /* its proof is NULL when none is needed, or it is complete */
+    struct name space;        /* empty for a shared image */
+    uint64_t space_ms;        /* when that namespace was created */
     struct digest revision;
     uint64_t check_index;
     uint64_t deadline_us;
@@ -210,6 +213,9 @@ struct server {
     uint64_t renewed_check_us;
     uint64_t pulled_index, pulled_misses; /* when all chunks were there: see chunks_pull */
     uint64_t pull_turn;
+    struct chunk_pull pull;
+    struct proof_queue proofs;
+    struct fixed_chunks fixed_chunks;
     struct collection collection;
     char leader_address[CONFIG_ADDRESS_BYTES_MAX + 1];
     struct server_metrics *own_metrics;

@@ -1,5 +1,6 @@
 #include "scheduler/state/image_quota.h"
 
+#include "common/store/image_map.h"
 #include "scheduler/state/settings.h"
 
 #include <inttypes.h>
@@ -13,9 +14,11 @@ static uint64_t quota_bytes(const struct catalog *c, const char *space)
     const char *value =
         catalog_setting_find(c, key, catalog_setting_find(c, NAMESPACES_SETTINGS "images", ""));
     uint64_t bytes;
-    return status_is_ok(unit_parse(UNIT_BYTES, value, strlen(value), &bytes, NULL))
-               ? bytes
-               : IMAGE_QUOTA_BYTES_DEFAULT;
+    if (status_is_ok(unit_parse(UNIT_BYTES, value, strlen(value), &bytes, NULL))) {
+        return bytes;
+    }
+    return catalog_cluster_version(c) >= IMAGE_CONTENT_VERSION ? IMAGE_QUOTA_BYTES_DEFAULT
+                                                               : IMAGE_QUOTA_SMALL_BYTES_DEFAULT;
 }
 
 struct stored_use image_quota_use(const struct catalog *c, const char *space)

@@ -6,8 +6,10 @@
 
 #include "scheduler/state/namespace_limits.h"
 
-/* Without the settings namespace.NAME.images and namespaces.images. */
-#define IMAGE_QUOTA_BYTES_DEFAULT (UINT64_C(32) << 30)
+/* Without the settings namespace.NAME.images and namespaces.images: the largest image and its
+ * successor. The second is the same before cluster version 9. */
+#define IMAGE_QUOTA_BYTES_DEFAULT (UINT64_C(64) << 30)
+#define IMAGE_QUOTA_SMALL_BYTES_DEFAULT (UINT64_C(32) << 30)
 
 enum {
     OWNED_IMAGES_MAX = 2000,               /* versions in all namespaces, by share_fits */

@@ -2,6 +2,7 @@
 
 #include "common/check.h"
 #include "scheduler/state/catalog.h"
+#include "scheduler/state/image_forms.h"
 #include "scheduler/state/image_quota.h"
 
 #include <inttypes.h>
@@ -49,6 +50,18 @@ static struct status plain_name_check(const char *text, struct errmsg *msg)
     return name_parse("the image's name", text, strcspn(text, "@"), &name, msg);
 }
 
+static struct status forms_check(const struct image_spec *s, struct errmsg *msg)
+{
+    const struct image_lists stored = image_spec_stored(s), fixed = image_spec_fixed(s);
+    TRY(image_lists_check(&stored, msg));
+    if (image_spec_has_both_forms(s)) {
+        return image_lists_check(&fixed, msg);
+    }
+    return (s->content_chunks > 0 ? s->lists : s->content_lists).size == 0
+               ? status_ok()
+               : status_fail(msg, STATUS_INVALID, "lists: of a form that the image does not have");
+}
+
 struct status image_spec_check(const struct image_spec *s, struct errmsg *msg)
 {
     struct image_ref ref;
@@ -60,14 +73,7 @@ struct status image_spec_check(const struct image_spec *s, struct errmsg *msg)
     if (ref.pinned) {
         return status_fail(msg, STATUS_INVALID, "name: holds a digest");
     }
-    if (s->bytes == 0 || s->bytes > IMAGE_FIXED_BYTES_MAX) {
-        return status_fail(msg, STATUS_LIMIT, "bytes: %" PRIu64 " is not between 1 and %" PRIu64,
-                           s->bytes, IMAGE_FIXED_BYTES_MAX);
-    }
-    if (s->lists.size != (size_t)image_lists_count(s->bytes) * DIGEST_BYTES) {
-        return status_fail(msg, STATUS_INVALID, "lists: %zu bytes do not fit %" PRIu64 " bytes",
-                           s->lists.size, s->bytes);
-    }
+    TRY(forms_check(s, msg));
     const struct text workdir = {.text = s->workdir};
     TRY(check_texts("workdir", &workdir, 1, 1, msg));
     TRY(check_texts("env", s->env, s->env_count, IMAGE_ENV_MAX, msg));
@@ -256,6 +262,18 @@ static struct status count_check(const struct image_table *t, bool owned, struct
                                      max);
 }
 
+/* A version that an older client or cluster stored in fixed-size chunks takes the newer form, which
+ * its successors can share chunks with. */
+static void form_renew(struct catalog_image *i, const struct image_spec *spec)
+{
+    if (i->spec.content_chunks == 0 && spec->content_chunks > 0 && i->spec.bytes == spec->bytes) {
+        const struct bytes lists = spec->content_lists;
+        i->spec.content_lists = bytes_of(
+            mem_must(arena_text(&i->arena, (const char *)lists.data, lists.size)), lists.size);
+        i->spec.content_chunks = spec->content_chunks;
+    }
+}
+
 static struct status image_add(struct image_table *t, const struct image_spec *spec, uint64_t index,
                                uint64_t time_ms, struct errmsg *msg)
 {
@@ -267,6 +285,7 @@ static struct status image_add(struct image_table *t, const struct image_spec *s
     TRY(i == NULL ? count_check(t, image_is_owned(spec), msg) : status_ok());
     if (i != NULL) {
         HASH_DEL(t->images, i); /* Put again: it becomes the newest. */
+        form_renew(i, spec);
     } else {
         i = mem_must(mem_zalloc(1, sizeof *i));
         memcpy(i->ref, ref, sizeof i->ref);

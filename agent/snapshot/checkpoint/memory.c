@@ -1,6 +1,7 @@
 #include "agent/snapshot/checkpoint/memory.h"
 
 #include "agent/snapshot/format/layout.h"
+#include "agent/snapshot/format/refusal.h"
 #include "common/check.h"
 #include "common/mem.h"
 
@@ -43,7 +44,7 @@ static struct status limits_check(const struct memory *m, size_t size, struct er
 {
     return size <= m->left && m->used <= m->most
                ? status_ok()
-               : status_fail(msg, STATUS_UNSUPPORTED, "more memory than a snapshot may have");
+               : status_fail(msg, STATUS_UNSUPPORTED, SNAPSHOT_TOO_LARGE);
 }
 
 struct status memory_put(struct memory *m, const void *data, size_t size, uint64_t offset,

@@ -277,6 +277,18 @@ struct status pack_begin(struct chunk_files *f, const struct file_id *id, struct
     return status_ok();
 }
 
+/* Has the disk write a long pack while it grows, and drops what is written from the page cache. It
+ * does not wait, so the fsync still sees every error. */
+static void write_behind(const struct pack *p, size_t size)
+{
+    const uint64_t step = 16 << 20, cached = 4 * step;
+    const uint64_t at = (p->end + disk_bytes(size)) / step * step;
+    if (at > p->end && at > cached) {
+        (void)sync_file_range(p->fd, (off_t)(at - step), (off_t)step, SYNC_FILE_RANGE_WRITE);
+        (void)posix_fadvise(p->fd, 0, (off_t)(at - cached), POSIX_FADV_DONTNEED);
+    }
+}
+
 struct status pack_write(const struct chunk_files *f, const struct pack *p, struct bytes sealed,
                          struct errmsg *msg)
 {
@@ -289,6 +301,7 @@ struct status pack_write(const struct chunk_files *f, const struct pack *p, stru
         }
         done += wrote > 0 ? (size_t)wrote : 0;
     }
+    write_behind(p, sealed.size);
     return status_ok();
 }
 

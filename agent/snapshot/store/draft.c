@@ -53,9 +53,10 @@ struct status draft_write(struct draft *d, size_t row, struct bytes sealed, stru
     CHECK(d->chunks[row] == NULL);
     /* One that is too large may not drive out all others before it fails. */
     if (d->bytes + disk_bytes(sealed.size) > s->bytes_max / 2) {
-        return status_fail(msg, STATUS_LIMIT,
-                           "the snapshot takes more than half of the %llu MiB of %s",
-                           (unsigned long long)(s->bytes_max >> 20), s->path);
+        return status_fail(
+            msg, STATUS_LIMIT,
+            "the snapshot takes more than half of the %llu MiB of %s (limits.snapshots)",
+            (unsigned long long)(s->bytes_max >> 20), s->path);
     }
     TRY(store_make_room(s, disk_bytes(sealed.size), msg));
     if (d->pack == NULL) {

@@ -20,25 +20,44 @@ struct status snapshot_store_manifest(struct snapshot_store *s, const struct dig
     return st;
 }
 
+/* Where a chunk lies does not change while a snapshot refers to it, so no lock is needed. */
+static struct status chunk_give(const struct reading *r, const struct chunk *k, struct buffer *out,
+                                struct errmsg *msg)
+{
+    struct file_id pack = k->pack->id;
+    const struct reading one = {.store = r->store, .manifest = {.packs = &pack, .packs_count = 1}};
+    const struct stored_chunk c = {.offset = k->offset, .size = k->size};
+    if (!status_is_ok(buffer_reserve(out, c.size))) {
+        return status_fail(msg, STATUS_NOMEM, "out of memory");
+    }
+    AUTO_CLOSE int fd = pack_open(&one, 0);
+    TRY(sealed_read(&one, fd, &c, out->data + out->size, msg));
+    out->size += c.size;
+    return status_ok();
+}
+
 struct status snapshot_store_chunks(struct snapshot_store *s, const struct digest *name,
                                     uint32_t first, uint32_t count, struct buffer *out,
                                     uint32_t *sizes, struct errmsg *msg)
 {
     struct reading r;
     size_t before = out->size;
-    TRY(reading_begin(s, name, &r, msg));
+    TRY(reading_hold(s, name, &r, msg));
+    const struct snapshot *p = r.snapshot;
     struct status st = status_ok();
-    if (first >= r.manifest.chunks_count || count > r.manifest.chunks_count - first) {
-        st = status_fail(msg, STATUS_NOT_FOUND, "the snapshot has no chunk %u", first + count - 1);
+    if (p->chunks == NULL) { /* Its manifest is damaged, and reading it says how. */
+        reading_end(&r, false);
+        TRY(reading_begin(s, name, &r, msg));
+        p = r.snapshot;
+    }
+    if (p->chunks == NULL || first >= p->chunks_count || count > p->chunks_count - first) {
+        reading_end(&r, false);
+        return status_fail(msg, STATUS_NOT_FOUND, "the snapshot has no chunk %u",
+                           first + count - 1);
     }
     for (uint32_t i = 0; i < count && status_is_ok(st); i++) {
-        const struct stored_chunk *c = &r.manifest.chunks[first + i];
-        AUTO_CLOSE int fd = pack_open(&r, c->pack);
-        st = buffer_reserve(out, c->size);
-        st = status_is_ok(st) ? sealed_read(&r, fd, c, out->data + out->size, msg)
-                              : status_fail(msg, st.code, "out of memory");
-        out->size += c->size;
-        sizes[i] = c->size;
+        st = chunk_give(&r, p->chunks[first + i], out, msg);
+        sizes[i] = p->chunks[first + i]->size;
     }
     reading_end(&r, false);
     out->size = status_is_ok(st) ? out->size : before;
@@ -49,7 +68,7 @@ struct status snapshot_store_chunks(struct snapshot_store *s, const struct diges
 
 struct snapshot_fetch {
     struct draft draft;
-    size_t next; /* rows before it are here */
+    uint32_t next; /* rows before it are here */
     struct chunk_sealer *sealer;
     uint8_t *content;
 };
@@ -117,17 +136,23 @@ const struct snapshot_info *snapshot_fetch_info(const struct snapshot_fetch *f)
     return &f->draft.manifest.info;
 }
 
-uint32_t snapshot_fetch_next(struct snapshot_fetch *f, uint32_t max, uint32_t *first)
+uint32_t snapshot_fetch_after(struct snapshot_fetch *f, uint32_t max, uint32_t *first)
 {
     size_t all = f->draft.manifest.chunks_count;
-    while (f->next < all && draft_has(&f->draft, f->next)) {
-        f->next++;
+    while (*first < all && draft_has(&f->draft, *first)) {
+        (*first)++;
     }
     uint32_t count = 0;
-    while (count < max && f->next + count < all && !draft_has(&f->draft, f->next + count)) {
+    while (count < max && *first + count < all && !draft_has(&f->draft, *first + count)) {
         count++;
     }
-    *first = (uint32_t)f->next;
+    return count;
+}
+
+uint32_t snapshot_fetch_next(struct snapshot_fetch *f, uint32_t max, uint32_t *first)
+{
+    const uint32_t count = snapshot_fetch_after(f, max, &f->next);
+    *first = f->next;
     return count;
 }
 

@@ -36,6 +36,8 @@ const struct snapshot_info *snapshot_fetch_info(const struct snapshot_fetch *f);
 /* Returns the next missing chunks: how many, at most max, that follow one another from *first on;
  * 0: none is missing. Chunks that the store has stay in it until the fetch is closed. */
 uint32_t snapshot_fetch_next(struct snapshot_fetch *f, uint32_t max, uint32_t *first);
+/* The same from the chunk *first on. */
+uint32_t snapshot_fetch_after(struct snapshot_fetch *f, uint32_t max, uint32_t *first);
 /* Stores a chunk that was asked for. CORRUPT (changed, another chunk, or the other agent has
  * replaced the snapshot), INVALID (no such number), LIMIT (no room), IO, NOMEM. */
 NODISCARD struct status snapshot_fetch_put(struct snapshot_fetch *f, uint32_t number,

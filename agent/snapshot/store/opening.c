@@ -1,6 +1,9 @@
 /* Getting a snapshot from the disk. Its chunks are dealt out in runs to a few threads; each reads,
  * opens and unpacks one at a time into a buffer of its own, and writes what is not zero to its
- * place in the memory file: written pages cost a fraction of what mapped and touched ones do. */
+ * place in the memory file: written pages cost a fraction of what mapped and touched ones do.
+ *
+ * A large snapshot is read past the page cache, which would hold it a second time. Nothing reads
+ * ahead then, so more threads keep the disk busy. */
 #include "agent/snapshot/store/store_internal.h"
 
 #include "common/check.h"
@@ -34,7 +37,9 @@ struct lane {
     struct opening *opening;
     pthread_t thread;
     struct chunk_sealer *sealer;
-    uint8_t *sealed;  /* CHUNK_SEALED_BYTES_MAX */
+    uint8_t *block;
+    uint8_t *sealed; /* in block, aligned for direct reads of the largest chunk */
+    bool direct;
     uint8_t *content; /* SNAPSHOT_CHUNK_BYTES */
     int packs[PACKS_OPEN];
     uint32_t numbers[PACKS_OPEN];
@@ -42,14 +47,20 @@ struct lane {
     struct errmsg msg;
 };
 
+static bool is_large(const struct reading *r)
+{
+    return r->manifest.info.stored_bytes > SNAPSHOT_STORE_LARGE_BYTES;
+}
+
 static struct status lane_open(struct lane *l, struct opening *o)
 {
-    *l = (struct lane){.opening = o};
+    *l = (struct lane){.opening = o, .direct = is_large(o->reading)};
     for (size_t i = 0; i < PACKS_OPEN; i++) {
         l->packs[i] = -1;
     }
     l->sealer = chunk_sealer_new();
-    l->sealed = mem_alloc(CHUNK_SEALED_BYTES_MAX);
+    l->block = mem_alloc(disk_bytes(CHUNK_SEALED_BYTES_MAX) + CHUNK_ALIGN);
+    l->sealed = l->block == NULL ? NULL : l->block + -(uintptr_t)l->block % CHUNK_ALIGN;
     l->content = mem_alloc(SNAPSHOT_CHUNK_BYTES);
     bool made = l->sealer != NULL && l->sealed != NULL && l->content != NULL;
     return status_of(made ? STATUS_OK : STATUS_NOMEM);
@@ -65,7 +76,7 @@ static void lane_close(struct lane *l)
         mem_wipe(l->content, SNAPSHOT_CHUNK_BYTES);
     }
     mem_free(l->content);
-    mem_free(l->sealed);
+    mem_free(l->block);
 }
 
 /* ---- One chunk ---- */
@@ -114,8 +125,30 @@ static int lane_pack(struct lane *l, uint32_t number)
         cleanup_close(&l->packs[at]);
         l->packs[at] = pack_open(l->opening->reading, number);
         l->numbers[at] = number;
+        if (l->direct && l->packs[at] >= 0) {
+            (void)fcntl(l->packs[at], F_SETFL, O_DIRECT); /* A filesystem may refuse. */
+        }
     }
     return l->packs[at];
+}
+
+/* After any failure of a direct read the lane goes on with ordinary reads, which tell what is
+ * wrong. */
+static struct status lane_read(struct lane *l, const struct stored_chunk *c)
+{
+    if (l->direct) {
+        const int fd = lane_pack(l, c->pack);
+        if (fd >= 0 &&
+            pread(fd, l->sealed, disk_bytes(c->size), (off_t)c->offset) >= (ssize_t)c->size) {
+            return status_ok();
+        }
+        l->direct = false;
+        for (size_t i = 0; i < PACKS_OPEN; i++) {
+            cleanup_close(&l->packs[i]);
+            l->packs[i] = -1;
+        }
+    }
+    return sealed_read(l->opening->reading, lane_pack(l, c->pack), c, l->sealed, &l->msg);
 }
 
 static bool is_zero_page(const uint8_t *page)
@@ -153,7 +186,7 @@ static struct status lane_content(struct lane *l, const struct stored_chunk *c, 
 {
     const struct opening *o = l->opening;
     const struct reading *r = o->reading;
-    TRY(sealed_read(r, lane_pack(l, c->pack), c, l->sealed, &l->msg));
+    TRY(lane_read(l, c));
     struct status s =
         chunk_open(l->sealer, &c->name, bytes_of(l->sealed, c->size), l->content, size);
     if (!status_is_ok(s)) {
@@ -226,7 +259,7 @@ static void *lane_run(void *arg)
 /* The disk reads ahead while the first chunks are opened. */
 static void packs_expect(const struct reading *r)
 {
-    for (uint32_t i = 0; i < r->manifest.packs_count && i < PACKS_OPEN; i++) {
+    for (uint32_t i = 0; i < r->manifest.packs_count && i < PACKS_OPEN && !is_large(r); i++) {
         AUTO_CLOSE int fd = pack_open(r, i);
         if (fd >= 0) {
             (void)posix_fadvise(fd, 0, 0, POSIX_FADV_WILLNEED);
@@ -238,7 +271,8 @@ static void packs_expect(const struct reading *r)
 static struct status opening_run(struct opening *o, struct errmsg *msg)
 {
     struct lane lanes[SNAPSHOT_STORE_THREADS_MAX];
-    unsigned wanted = o->reading->store->threads;
+    unsigned wanted =
+        is_large(o->reading) ? SNAPSHOT_STORE_THREADS_MAX : o->reading->store->threads;
     unsigned made = 0;
     unsigned started = 1;
     struct status s = status_ok();

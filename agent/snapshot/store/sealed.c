@@ -14,6 +14,8 @@ enum {
     /* Level 1 opens fastest of all and packs within a few percent of level 3, in half its time. */
     ZSTD_LEVEL = 1,
     SAVED_MIN = 16, /* a sixteenth of the content must be saved, or it stays plain */
+    SAMPLES = 4,
+    SAMPLE_BYTES = 4096,
 };
 
 struct chunk_sealer {
@@ -126,6 +128,23 @@ static struct bytes aad_of(const struct digest *id, uint8_t out[AAD_BYTES])
     return bytes_of(out, AAD_BYTES);
 }
 
+/* Floating-point weights shrink by 7 to 22 %, and unpacking them takes longer than reading them
+ * whole. A chunk is packed only if a sample of it shrinks by a third. */
+static bool packing_pays(struct chunk_sealer *c, struct bytes content)
+{
+    if (content.size < SNAPSHOT_CHUNK_BYTES) {
+        return true;
+    }
+    for (size_t i = 0; i < SAMPLES; i++) {
+        const uint8_t *sample = content.data + i * (content.size - SAMPLE_BYTES) / (SAMPLES - 1);
+        if (!ZSTD_isError(ZSTD_compressCCtx(c->pack, c->packed.data, SAMPLE_BYTES * 2 / 3, sample,
+                                            SAMPLE_BYTES, ZSTD_LEVEL))) {
+            return true;
+        }
+    }
+    return false;
+}
+
 struct status chunk_seal(struct chunk_sealer *c, const struct chunk_name *name,
                          struct bytes content, struct buffer *out)
 {
@@ -135,9 +154,11 @@ struct status chunk_seal(struct chunk_sealer *c, const struct chunk_name *name,
     /* Too little room for what would not pay is zstd's way to give up early. */
     size_t room = content.size - content.size / SAVED_MIN;
     size_t size =
-        ZSTD_compressCCtx(c->pack, packed + 1, room, content.data, content.size, ZSTD_LEVEL);
+        packing_pays(c, content)
+            ? ZSTD_compressCCtx(c->pack, packed + 1, room, content.data, content.size, ZSTD_LEVEL)
+            : 0;
     packed[0] = METHOD_ZSTD;
-    if (ZSTD_isError(size)) {
+    if (size == 0 || ZSTD_isError(size)) {
         packed[0] = METHOD_PLAIN;
         size = content.size;
         memcpy(packed + 1, content.data, size);

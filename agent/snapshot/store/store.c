@@ -256,10 +256,10 @@ struct status store_make_room(struct snapshot_store *s, uint64_t size, struct er
     pthread_mutex_unlock(&s->lock);
     pthread_mutex_unlock(&s->changes);
     return room ? status_ok()
-                : status_fail(
-                      msg, STATUS_LIMIT,
-                      "%s: no free space for the snapshot; the limit for all snapshots is %llu MiB",
-                      s->path, (unsigned long long)(s->bytes_max >> 20));
+                : status_fail(msg, STATUS_LIMIT,
+                              "%s: no free space for the snapshot; the limit for all snapshots is "
+                              "%llu MiB (limits.snapshots)",
+                              s->path, (unsigned long long)(s->bytes_max >> 20));
 }
 
 /* ---- Publishing ---- */
@@ -715,8 +715,8 @@ void snapshot_store_touch(struct snapshot_store *s, const struct digest *name)
 
 /* ---- Reading ---- */
 
-struct status reading_begin(struct snapshot_store *s, const struct digest *name,
-                            struct reading *out, struct errmsg *msg)
+struct status reading_hold(struct snapshot_store *s, const struct digest *name, struct reading *out,
+                           struct errmsg *msg)
 {
     pthread_mutex_lock(&s->lock);
     struct snapshot *p = find(s, name);
@@ -730,11 +730,19 @@ struct status reading_begin(struct snapshot_store *s, const struct digest *name,
     }
     pthread_mutex_unlock(&s->lock);
     TRY(st);
+    *out = (struct reading){.store = s, .snapshot = p};
+    return st;
+}
+
+struct status reading_begin(struct snapshot_store *s, const struct digest *name,
+                            struct reading *out, struct errmsg *msg)
+{
     char file_name[STORE_NAME_BYTES];
     struct buffer file = {0};
-    *out = (struct reading){.store = s, .snapshot = p};
+    TRY(reading_hold(s, name, out, msg));
+    const struct snapshot *p = out->snapshot;
     store_file_name(&p->id, MANIFEST_SUFFIX, file_name);
-    st = store_read(s, file_name, SNAPSHOT_MANIFEST_BYTES_MAX, &file, msg);
+    struct status st = store_read(s, file_name, SNAPSHOT_MANIFEST_BYTES_MAX, &file, msg);
     if (status_is_ok(st)) {
         st = snapshot_manifest_open(store_secret(s), &p->id, bytes_of(file.data, file.size),
                                     &out->manifest, msg);

@@ -47,6 +47,7 @@ enum {
     SNAPSHOT_STORE_RECORDS_MAX = 1024, /* records of quarantined ones included */
     SNAPSHOT_REASON_BYTES = 256,
     SNAPSHOT_STORE_THREADS_MAX = 8,
+    SNAPSHOT_STORE_LARGE_BYTES = 64 << 20, /* A larger snapshot bypasses the page cache. */
     SNAPSHOT_SECRET_ID_BYTES = 64,
 };
 

@@ -77,6 +77,9 @@ struct reading {
  * not needed then. */
 NODISCARD struct status reading_begin(struct snapshot_store *s, const struct digest *name,
                                       struct reading *out, struct errmsg *msg);
+/* The same without reading the manifest, which is megabytes long for a large snapshot. */
+NODISCARD struct status reading_hold(struct snapshot_store *s, const struct digest *name,
+                                     struct reading *out, struct errmsg *msg);
 void reading_end(struct reading *r, bool used);
 /* Reads the working set, which is only advice; NULL when there is none that can be used. The caller
  * frees it with mem_free. */

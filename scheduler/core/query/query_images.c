@@ -1,5 +1,6 @@
 /* skep image list and skep image show. */
 #include "scheduler/core/query/query_internal.h"
+#include "scheduler/state/image_forms.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -78,7 +79,8 @@ struct status ask_image(const struct core *c, const struct query *q, struct tabl
         return images_unknown(q->name, msg);
     }
     image_row(c, t, i);
-    put_number(t, "chunks", image_chunks_count(i->spec.bytes));
+    const struct image_lists stored = image_spec_stored(&i->spec);
+    put_number(t, "chunks", image_lists_chunks(&stored));
     put_texts(t, "env", i->spec.env, i->spec.env_count);
     put(t, "workdir", VALUE_TEXT, i->spec.workdir);
     put_texts(t, "entrypoint", i->spec.entrypoint, i->spec.entrypoint_count);

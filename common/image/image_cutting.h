@@ -1,0 +1,16 @@
+/* Reads an image file once, for its digest and its chunks in both forms.
+ *
+ * Thread: any, blocking; no shared state. */
+#ifndef COMMON_IMAGE_IMAGE_CUTTING_H
+#define COMMON_IMAGE_IMAGE_CUTTING_H
+
+#include "common/image/image.h"
+
+/* Fills digest, content and fixed from fd and bytes. IO, NOMEM; the caller closes the maps, also
+ * after a failure. */
+NODISCARD struct status image_cutting_run(struct image_built *b, struct errmsg *msg);
+/* Replaces what out holds by that part of the file. IO, NOMEM. */
+NODISCARD struct status image_cutting_read(int fd, uint64_t offset, size_t size, struct buffer *out,
+                                           struct errmsg *msg);
+
+#endif
