@@ -10,6 +10,7 @@
 #include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
+#include <strings.h>
 #include <unistd.h>
 
 enum {
@@ -22,6 +23,10 @@ enum {
     HTTP_NOT_IMPLEMENTED = 501,
     HTTP_OK = 200,
     FREE_CHECK_BYTES = 32 << 20,
+    PART_BYTES = 512 << 20, /* S3 takes 10,000 parts. */
+    PART_TRIES_MAX = 3,
+    ETAG_BYTES = 128,
+    MD5_BYTES = 16,
 };
 
 /* The SHA-256 of no bytes. */
@@ -46,7 +51,7 @@ struct s3 {
 /* What a PUT reads. */
 struct body {
     int fd;
-    uint64_t at, size;
+    uint64_t offset, at, size; /* at counts from offset */
 };
 
 struct status s3_open(struct s3 **out, const struct config_backup *config,
@@ -122,7 +127,7 @@ static size_t on_body(char *into, size_t one, size_t size, void *arg)
     struct body *b = arg;
     uint64_t left = b->size - b->at;
     size_t want = one * size < left ? one * size : (size_t)left;
-    ssize_t got = want == 0 ? 0 : pread(b->fd, into, want, (off_t)b->at);
+    ssize_t got = want == 0 ? 0 : pread(b->fd, into, want, (off_t)(b->offset + b->at));
     if (got < 0 || (got == 0 && want > 0)) {
         return CURL_READFUNC_ABORT;
     }
@@ -303,31 +308,44 @@ struct status s3_list(struct s3 *s, const struct name *cluster, struct target_li
     return status_fail(msg, STATUS_LIMIT, "the bucket's list has over %d pages", PAGES_MAX);
 }
 
-static struct status body_digest(const struct s3 *s3, int fd, uint64_t size, struct digest *out,
-                                 struct errmsg *msg)
+/* out has the size of that kind of digest. */
+static struct status body_digest(const struct s3 *s3, const struct body *b, const EVP_MD *kind,
+                                 uint8_t *out, struct errmsg *msg)
 {
     EVP_MD_CTX *sha = EVP_MD_CTX_new();
     uint8_t *piece = mem_alloc(HASH_BYTES);
-    bool good = sha != NULL && piece != NULL && EVP_DigestInit_ex(sha, EVP_sha256(), NULL) == 1;
+    bool good = sha != NULL && piece != NULL && EVP_DigestInit_ex(sha, kind, NULL) == 1;
     struct status s = good ? status_ok() : status_fail(msg, STATUS_NOMEM, "out of memory");
-    for (uint64_t at = 0; status_is_ok(s) && at < size;) {
+    for (uint64_t at = 0; status_is_ok(s) && at < b->size;) {
         if (atomic_load(s3->canceled)) {
             s = status_fail(msg, STATUS_CANCELED, "the scheduler is stopping");
             break;
         }
-        size_t want = size - at < HASH_BYTES ? (size_t)(size - at) : HASH_BYTES;
-        ssize_t got = pread(fd, piece, want, (off_t)at);
+        size_t want = b->size - at < HASH_BYTES ? (size_t)(b->size - at) : HASH_BYTES;
+        ssize_t got = pread(b->fd, piece, want, (off_t)(b->offset + at));
         if (got <= 0 || EVP_DigestUpdate(sha, piece, (size_t)got) != 1) {
             s = status_fail(msg, STATUS_IO, "the backup cannot be read again");
         }
         at += got > 0 ? (uint64_t)got : 0;
     }
-    if (status_is_ok(s) && EVP_DigestFinal_ex(sha, out->v, NULL) != 1) {
+    if (status_is_ok(s) && EVP_DigestFinal_ex(sha, out, NULL) != 1) {
         s = status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     EVP_MD_CTX_free(sha);
     mem_free(piece);
     return s;
+}
+
+static void prepare_put(struct s3 *s, const char *url, struct body *body)
+{
+    prepare(s, url);
+    body->at = 0;
+    (void)curl_lib.easy_setopt(s->curl, CURLOPT_UPLOAD, 1L);
+    (void)curl_lib.easy_setopt(s->curl, CURLOPT_INFILESIZE_LARGE, (curl_off_t)body->size);
+    (void)curl_lib.easy_setopt(s->curl, CURLOPT_READFUNCTION, on_body);
+    (void)curl_lib.easy_setopt(s->curl, CURLOPT_READDATA, body);
+    (void)curl_lib.easy_setopt(s->curl, CURLOPT_SEEKFUNCTION, on_seek);
+    (void)curl_lib.easy_setopt(s->curl, CURLOPT_SEEKDATA, body);
 }
 
 /* Buckets that keep objects for a time (Object Lock) take none without a checksum of its own,
@@ -348,26 +366,149 @@ static struct status body_put(struct s3 *s, const char *name, int fd, uint64_t b
         header_add(&headers, line);
     }
     struct body body = {.fd = fd, .size = bytes};
-    prepare(s, url);
-    (void)curl_lib.easy_setopt(s->curl, CURLOPT_UPLOAD, 1L);
-    (void)curl_lib.easy_setopt(s->curl, CURLOPT_INFILESIZE_LARGE, (curl_off_t)bytes);
-    (void)curl_lib.easy_setopt(s->curl, CURLOPT_READFUNCTION, on_body);
-    (void)curl_lib.easy_setopt(s->curl, CURLOPT_READDATA, &body);
-    (void)curl_lib.easy_setopt(s->curl, CURLOPT_SEEKFUNCTION, on_seek);
-    (void)curl_lib.easy_setopt(s->curl, CURLOPT_SEEKDATA, &body);
+    prepare_put(s, url, &body);
     (void)snprintf(what, sizeof what, "PUT %s", name);
     return perform(s, what, hex, headers, msg);
 }
 
+/* ---- Multipart uploads ---- */
+
+struct multipart {
+    const char *name;
+    char *id;              /* escaped for a URL; NULL: the upload has not begun */
+    struct buffer listing; /* of the parts, for the request that completes the upload */
+    char etag[ETAG_BYTES]; /* of the last part */
+};
+
+static size_t on_header(char *line, size_t one, size_t size, void *arg)
+{
+    static const char key[] = "etag:";
+    struct multipart *u = arg;
+    size_t used = 0;
+    (void)one;
+    if (size >= sizeof key && strncasecmp(line, key, sizeof key - 1) == 0) {
+        for (size_t i = sizeof key - 1; i < size && used + 1 < sizeof u->etag; i++) {
+            if (line[i] > ' ' && line[i] != '<' && line[i] != '&') {
+                u->etag[used++] = line[i];
+            }
+        }
+        u->etag[used] = '\0';
+    }
+    return size;
+}
+
+/* A bucket may answer with HTTP 200 and an error. */
+static struct status post(struct s3 *s, const char *url, const char *what, struct bytes body,
+                          struct errmsg *msg)
+{
+    char hex[DIGEST_STRING_BYTES], error[64];
+    struct digest digest;
+    struct curl_slist *headers = NULL;
+    TRY(digest_of(&body, 1, &digest));
+    digest_format(&digest, hex);
+    prepare(s, url);
+    header_add(&headers, body.size > 0 ? "Content-Type: application/xml"
+                                       : "Content-Type: application/octet-stream");
+    (void)curl_lib.easy_setopt(s->curl, CURLOPT_POSTFIELDSIZE_LARGE, (curl_off_t)body.size);
+    (void)curl_lib.easy_setopt(s->curl, CURLOPT_POSTFIELDS, body.data);
+    (void)curl_lib.easy_setopt(s->curl, CURLOPT_LOW_SPEED_TIME, (long)SLOW_S * 30);
+    TRY(perform(s, what, hex, headers, msg));
+    s3_element(bytes_of(s->answer.data, s->answer.size), "Code", error, sizeof error);
+    return error[0] == '\0'
+               ? status_ok()
+               : status_fail(msg, STATUS_UNAVAILABLE, "%s: the bucket returned %s", what, error);
+}
+
+/* Object Lock requires a checksum of each part, and every bucket knows Content-MD5. */
+static struct status part_put(struct s3 *s, struct multipart *u, unsigned number, struct body *body,
+                              struct errmsg *msg)
+{
+    char url[URL_BYTES], hex[DIGEST_STRING_BYTES], what[TARGET_NAME_BYTES + 32];
+    char line[ETAG_BYTES + 96] = "Content-MD5: ";
+    struct digest digest;
+    uint8_t md5[MD5_BYTES];
+    TRY(body_digest(s, body, EVP_sha256(), digest.v, msg));
+    TRY(body_digest(s, body, EVP_md5(), md5, msg));
+    digest_format(&digest, hex);
+    (void)EVP_EncodeBlock((unsigned char *)line + strlen(line), md5, sizeof md5);
+    (void)snprintf(url, sizeof url, "%s/%s%s?partNumber=%u&uploadId=%s", s->base, s->prefix,
+                   u->name, number, u->id);
+    (void)snprintf(what, sizeof what, "PUT %s, part %u", u->name, number);
+    struct status st = status_of(STATUS_UNAVAILABLE);
+    for (unsigned tries = 0; st.code == STATUS_UNAVAILABLE && tries < PART_TRIES_MAX; tries++) {
+        struct curl_slist *headers = NULL;
+        header_add(&headers, line);
+        prepare_put(s, url, body);
+        u->etag[0] = '\0';
+        (void)curl_lib.easy_setopt(s->curl, CURLOPT_HEADERFUNCTION, on_header);
+        (void)curl_lib.easy_setopt(s->curl, CURLOPT_HEADERDATA, u);
+        st = perform(s, what, hex, headers, msg);
+    }
+    TRY(st);
+    (void)snprintf(line, sizeof line, "<Part><PartNumber>%u</PartNumber><ETag>%s</ETag></Part>",
+                   number, u->etag);
+    return buffer_append(&u->listing, line, strlen(line));
+}
+
+static struct status parts_put(struct s3 *s, struct multipart *u, struct body all,
+                               uint64_t part_bytes, struct errmsg *msg)
+{
+    static const char head[] = "<CompleteMultipartUpload>", tail[] = "</CompleteMultipartUpload>";
+    char url[URL_BYTES], id[S3_TOKEN_BYTES_MAX];
+    (void)snprintf(url, sizeof url, "%s/%s%s?uploads=", s->base, s->prefix, u->name);
+    TRY(post(s, url, "begin a multipart upload", bytes_of("", 0), msg));
+    s3_element(bytes_of(s->answer.data, s->answer.size), "UploadId", id, sizeof id);
+    unescape(id);
+    u->id = id[0] != '\0' ? curl_lib.easy_escape(s->curl, id, 0) : NULL;
+    if (u->id == NULL) {
+        return status_fail(msg, STATUS_CORRUPT, "the bucket gave the multipart upload no ID");
+    }
+    TRY(buffer_append(&u->listing, head, sizeof head - 1));
+    for (uint64_t at = 0; at < all.size; at += part_bytes) {
+        struct body part = {.fd = all.fd,
+                            .offset = at,
+                            .size = all.size - at < part_bytes ? all.size - at : part_bytes};
+        TRY(part_put(s, u, (unsigned)(at / part_bytes) + 1, &part, msg));
+    }
+    TRY(buffer_append(&u->listing, tail, sizeof tail - 1));
+    (void)snprintf(url, sizeof url, "%s/%s%s?uploadId=%s", s->base, s->prefix, u->name, u->id);
+    return post(s, url, "complete a multipart upload", bytes_of(u->listing.data, u->listing.size),
+                msg);
+}
+
+struct status s3_put_parts(struct s3 *s, const char *name, int fd, uint64_t bytes,
+                           uint64_t part_bytes, struct errmsg *msg)
+{
+    struct multipart u = {.name = name};
+    const struct status st =
+        parts_put(s, &u, (struct body){.fd = fd, .size = bytes}, part_bytes, msg);
+    if (!status_is_ok(st) && u.id != NULL) {
+        char url[URL_BYTES];
+        (void)snprintf(url, sizeof url, "%s/%s%s?uploadId=%s", s->base, s->prefix, name, u.id);
+        prepare(s, url);
+        (void)curl_lib.easy_setopt(s->curl, CURLOPT_CUSTOMREQUEST, "DELETE");
+        /* Also a scheduler that stops aborts the upload, since the bucket charges for the parts. */
+        (void)curl_lib.easy_setopt(s->curl, CURLOPT_NOPROGRESS, 1L);
+        (void)curl_lib.easy_setopt(s->curl, CURLOPT_TIMEOUT, (long)CONNECT_S);
+        (void)!status_is_ok(perform(s, "abort a multipart upload", nothing_digest, NULL, NULL));
+    }
+    curl_lib.free(u.id);
+    buffer_close(&u.listing);
+    return st;
+}
+
 struct status s3_put(struct s3 *s, const char *name, int fd, uint64_t bytes, struct errmsg *msg)
 {
-    if (bytes > S3_PUT_BYTES_MAX) {
+    if (bytes > S3_OBJECT_BYTES_MAX) {
         return status_fail(msg, STATUS_LIMIT,
                            "the backup has %llu bytes; the limit of a bucket upload is %llu",
-                           (unsigned long long)bytes, (unsigned long long)S3_PUT_BYTES_MAX);
+                           (unsigned long long)bytes, (unsigned long long)S3_OBJECT_BYTES_MAX);
+    }
+    if (bytes > S3_PUT_BYTES_MAX) {
+        return s3_put_parts(s, name, fd, bytes, PART_BYTES, msg);
     }
     struct digest digest;
-    TRY(body_digest(s, fd, bytes, &digest, msg));
+    TRY(body_digest(s, &(struct body){.fd = fd, .size = bytes}, EVP_sha256(), digest.v, msg));
     struct status st = body_put(s, name, fd, bytes, &digest, msg);
     long http = 0;
     (void)curl_lib.easy_getinfo(s->curl, CURLINFO_RESPONSE_CODE, &http);
@@ -395,7 +536,7 @@ static size_t on_download(char *data, size_t one, size_t size, void *arg)
     if (http != HTTP_OK) {
         return on_answer(data, one, size, d->s3);
     }
-    if (size > S3_PUT_BYTES_MAX - d->bytes) {
+    if (size > S3_OBJECT_BYTES_MAX - d->bytes) {
         d->failure = "the object is larger than any backup";
     } else if (d->bytes >= d->check_at) {
         d->check_at = d->bytes + FREE_CHECK_BYTES;

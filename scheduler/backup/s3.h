@@ -10,6 +10,7 @@
 
 #define S3_REGION_DEFAULT "us-east-1"
 #define S3_PUT_BYTES_MAX (UINT64_C(5) << 30) /* of one PUT: S3's own limit */
+#define S3_OBJECT_BYTES_MAX (UINT64_C(4) << 40)
 enum { S3_ANSWER_BYTES_MAX = 8 << 20, S3_TOKEN_BYTES_MAX = 2048 };
 
 struct s3;
@@ -21,6 +22,9 @@ NODISCARD struct status s3_list(struct s3 *s, const struct name *cluster, struct
                                 struct errmsg *msg);
 NODISCARD struct status s3_put(struct s3 *s, const char *name, int fd, uint64_t bytes,
                                struct errmsg *msg);
+/* What s3_put does above S3_PUT_BYTES_MAX: a multipart upload, which is aborted after a failure. */
+NODISCARD struct status s3_put_parts(struct s3 *s, const char *name, int fd, uint64_t bytes,
+                                     uint64_t part_bytes, struct errmsg *msg);
 NODISCARD struct status s3_get(struct s3 *s, const char *name, int fd, struct errmsg *msg);
 NODISCARD struct status s3_remove(struct s3 *s, const char *name, struct errmsg *msg);
 

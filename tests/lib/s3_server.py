@@ -4,6 +4,7 @@ docs.aws.amazon.com/AmazonS3/latest/API/sig-v4-header-based-auth.html describes 
     with Bucket("name", "key", "secret") as bucket:
         bucket.endpoint     # http://127.0.0.1:PORT
         bucket.objects      # key: bytes
+        bucket.uploads      # multipart uploads that are neither complete nor aborted
         bucket.refused      # why requests were refused
         bucket.token = "x"  # of temporary credentials: requests must bring it
         bucket.checksums = "required"   # as with Object Lock; "unknown": such a header is refused, as by older services
@@ -17,6 +18,7 @@ import hmac
 import http.server
 import threading
 import urllib.parse
+from xml.etree import ElementTree
 from xml.sax.saxutils import escape
 
 PAGE = 2  # objects in one answer to a list, so that there are several
@@ -40,8 +42,10 @@ class _Handler(http.server.BaseHTTPRequestHandler):
     def log_message(self, *_):
         pass
 
-    def _answer(self, status, body=b"", content="application/xml"):
+    def _answer(self, status, body=b"", content="application/xml", etag=None):
         self.send_response(status)
+        if etag:
+            self.send_header("ETag", etag)
         self.send_header("Content-Length", str(len(body)))
         if body:
             self.send_header("Content-Type", content)
@@ -107,6 +111,8 @@ class _Handler(http.server.BaseHTTPRequestHandler):
         with bucket.lock:
             if bucket.failing:
                 self._answer(503, b"<Error><Code>SlowDown</Code><Message>busy</Message></Error>")
+            elif "upload" in query:
+                self._multipart(key, dict(urllib.parse.parse_qsl(query, keep_blank_values=True)), body)
             elif self.command == "PUT":
                 refusal = self._checksum_refusal(body)
                 if refusal is None:
@@ -122,6 +128,36 @@ class _Handler(http.server.BaseHTTPRequestHandler):
             else:
                 self._answer(404, b"<Error><Code>NoSuchKey</Code></Error>")
 
+    def _multipart(self, key, query, body):
+        bucket = self.server.bucket
+        parts = bucket.uploads.get(query.get("uploadId"))
+        if self.command == "POST" and "uploads" in query:
+            upload = f"a+b/&{len(bucket.uploads)}"
+            bucket.uploads[upload] = {}
+            self._answer(200, f"<InitiateMultipartUploadResult><UploadId>{escape(upload)}</UploadId></InitiateMultipartUploadResult>".encode())
+        elif parts is None:
+            self._answer(404, b"<Error><Code>NoSuchUpload</Code></Error>")
+        elif self.command == "PUT" and bucket.failing_parts > 0:
+            bucket.failing_parts -= 1
+            self._answer(503, b"<Error><Code>SlowDown</Code></Error>")
+        elif self.command == "PUT":
+            md5 = hashlib.md5(body)
+            if base64.b64decode(self.headers.get("Content-MD5", "")) != md5.digest():
+                self._answer(400, b"<Error><Code>BadDigest</Code></Error>")
+                return
+            parts[query["partNumber"], f'"{md5.hexdigest()}"'] = body
+            self._answer(200, etag=f'"{md5.hexdigest()}"')
+        elif self.command == "DELETE":
+            del bucket.uploads[query["uploadId"]]
+            self._answer(204)
+        elif bucket.failing_completion:
+            self._answer(200, b"<Error><Code>InternalError</Code></Error>")
+        else:
+            listed = [(part.findtext("PartNumber"), part.findtext("ETag")) for part in ElementTree.fromstring(body)]
+            bucket.objects[key] = b"".join(parts[part] for part in listed)
+            del bucket.uploads[query["uploadId"]]
+            self._answer(200, b"<CompleteMultipartUploadResult/>")
+
     def _list(self, query):
         if query.get("list-type") != "2":
             return b"<Error/>"
@@ -133,13 +169,14 @@ class _Handler(http.server.BaseHTTPRequestHandler):
         return (f"<?xml version='1.0'?><ListBucketResult><IsTruncated>{str(more).lower()}</IsTruncated>{token}{rows}"
                 "</ListBucketResult>").encode()
 
-    do_GET = do_PUT = do_DELETE = _handle
+    do_GET = do_POST = do_PUT = do_DELETE = _handle
 
 
 class Bucket:
     def __init__(self, name, access_key, secret_key, region="us-east-1", address="127.0.0.1"):
         self.name, self.access_key, self.secret_key, self.region = name, access_key, secret_key, region
         self.objects, self.refused, self.failing = {}, [], False
+        self.uploads, self.failing_parts, self.failing_completion = {}, 0, False
         self.token, self.checksums = "", ""
         self.lock = threading.Lock()
         self._server = http.server.ThreadingHTTPServer((address, 0), _Handler)
