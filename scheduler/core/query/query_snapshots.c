@@ -195,6 +195,8 @@ struct status ask_snapshot_why(const struct core *c, const struct query *q, stru
             (void)snprintf(why, sizeof why, "the node accepts no instances now");
         } else if (!offers) {
             explain_cold(n, r, why, sizeof why);
+        } else {
+            (void)snprintf(why, sizeof why, "%s", node_snapshot_find(n, &r->id)->why);
         }
         if (quotes(node_snapshot_find(n, &r->id))) {
             gate_cut_words(c, f->name, why);
