@@ -24,10 +24,11 @@ skep_library(skep_http_response
   SOURCES header.c response.c
   LINK skep_common llhttp)
 
+skep_library(skep_http_certificate SOURCES certificate.c LINK skep_common PkgConfig::openssl)
+
 skep_library(skep_http
   SOURCES
     conn.c
-    context.c
     exchange.c
     h1.c
     h2.c
@@ -35,4 +36,4 @@ skep_library(skep_http
     session.c
     target.c
     words.c
-  LINK skep_http_response skep_common skep_net PkgConfig::libuv PkgConfig::openssl PkgConfig::libnghttp2 llhttp)
+  LINK skep_http_certificate skep_http_response skep_common skep_net PkgConfig::libuv PkgConfig::openssl PkgConfig::libnghttp2 llhttp)

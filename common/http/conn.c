@@ -450,9 +450,9 @@ struct http_conn *http_conn_accept(struct http_listener *li)
     http_queue_put(c, HTTP_QUEUE_ALL);
     http_queue_put(c, HTTP_QUEUE_HALF_OPEN);
     if (uv_accept((uv_stream_t *)&li->tcp, stream_of(c)) != 0 || !address_read(c) ||
-        !(c->secure
-              ? status_is_ok(tls_conn_open(&c->tls, server->context, true, &(struct tls_check){0}))
-              : session_begin(c))) {
+        !(c->secure ? status_is_ok(tls_conn_open(&c->tls, server->certificate->context, true,
+                                                 &(struct tls_check){0}))
+                    : session_begin(c))) {
         http_conn_close(c);
     }
     reading_update(c);

@@ -173,6 +173,8 @@ struct http_refusal {
     const char *text; /* one line of ASCII that names the cause, without quotes or backslashes */
 };
 
+struct http_certificate;
+
 struct http_config {
     struct http_limits limits;
     const struct http_header *headers; /* of every answer; borrowed for the server's life */
@@ -192,6 +194,9 @@ struct http_config {
      * constant. NULL, as the function or as its result: the line as text/plain. */
     const char *(*refusal_format)(void *data, const struct http_refusal *refusal,
                                   struct buffer *body);
+    /* Chooses a certificate (certificate.h) by the name in a client's handshake, which may be any
+     * text. NULL, as the function or as its result: the server's own. */
+    const struct http_certificate *(*certificate_find)(void *data, const char *name);
 };
 
 struct http_stats {
@@ -224,8 +229,9 @@ NODISCARD struct status http_server_certificate_put(struct http_server *s, const
 int64_t http_server_certificate_expiry_s(const struct http_server *s);
 
 enum http_transport {
-    HTTP_TLS,   /* needs a certificate first */
-    HTTP_PLAIN, /* HTTP/1.1; INVALID unless the address is of loopback */
+    HTTP_TLS,          /* needs a certificate first */
+    HTTP_PLAIN,        /* HTTP/1.1; INVALID unless the address is of loopback */
+    HTTP_PLAIN_PUBLIC, /* HTTP/1.1 on any address, for a server that takes no credentials */
 };
 
 /* address: "HOST:PORT" or "[IPV6]:PORT"; a name is resolved here, which blocks. Port 0 takes a free

@@ -175,7 +175,7 @@ void http_server_handle_closed(struct http_server *s)
         if (s->done != NULL) {
             s->done(s->shared.config.data);
         }
-        SSL_CTX_free(s->context);
+        http_certificate_free(s->certificate);
         mem_free(s);
     }
 }
@@ -293,14 +293,34 @@ struct status http_server_new(uv_loop_t *loop, const struct http_config *config,
     return status_ok();
 }
 
+static int on_server_name(SSL *ssl, int *alert, void *data)
+{
+    const struct http_config *config = &((struct http_server *)data)->shared.config;
+    const char *name = SSL_get_servername(ssl, TLSEXT_NAMETYPE_host_name);
+    const struct http_certificate *found = name != NULL && config->certificate_find != NULL
+                                               ? config->certificate_find(config->data, name)
+                                               : NULL;
+    *alert = SSL_AD_INTERNAL_ERROR;
+    return found == NULL || SSL_set_SSL_CTX(ssl, found->context) != NULL
+               ? SSL_TLSEXT_ERR_OK
+               : SSL_TLSEXT_ERR_ALERT_FATAL;
+}
+
 struct status http_server_certificate_put(struct http_server *s, const char *chain_pem,
                                           const char *key_pem, struct errmsg *msg)
 {
-    SSL_CTX *context = NULL;
-    TRY(http_context_new(chain_pem, key_pem, &context, msg));
-    SSL_CTX_free(s->context); /* Each connection has a reference of its own. */
-    s->context = context;
+    struct http_certificate *c = NULL;
+    TRY(http_certificate_new(chain_pem, key_pem, &c, msg));
+    (void)SSL_CTX_set_tlsext_servername_callback(c->context, on_server_name);
+    (void)SSL_CTX_set_tlsext_servername_arg(c->context, s);
+    http_certificate_free(s->certificate);
+    s->certificate = c;
     return status_ok();
+}
+
+int64_t http_server_certificate_expiry_s(const struct http_server *s)
+{
+    return s->certificate != NULL ? http_certificate_expiry_s(s->certificate) : 0;
 }
 
 const struct http_limits *http_server_limits(const struct http_server *s)
@@ -385,13 +405,14 @@ static struct status socket_listen(union socket_address *a, socklen_t size, int 
     return status_ok();
 }
 
-static struct status listener_add(struct http_server *s, const char *address, bool secure,
-                                  uint16_t *port, struct errmsg *msg)
+static struct status listener_add(struct http_server *s, const char *address,
+                                  enum http_transport transport, uint16_t *port, struct errmsg *msg)
 {
+    const bool secure = transport == HTTP_TLS;
     if (s->listeners_count == HTTP_LISTENERS_MAX) {
         return status_fail(msg, STATUS_LIMIT, "more than %d listeners", HTTP_LISTENERS_MAX);
     }
-    if (secure && s->context == NULL) {
+    if (secure && s->certificate == NULL) {
         return status_fail(msg, STATUS_INVALID, "there is no certificate");
     }
     struct addrinfo *found = NULL;
@@ -401,7 +422,7 @@ static struct status listener_add(struct http_server *s, const char *address, bo
     CHECK(size <= sizeof a);
     memcpy(&a, found->ai_addr, size);
     freeaddrinfo(found);
-    if (!secure && !is_loopback(&a)) {
+    if (transport == HTTP_PLAIN && !is_loopback(&a)) {
         return status_fail(msg, STATUS_INVALID, "HTTP without TLS is for loopback only");
     }
     int fd = -1;
@@ -432,6 +453,6 @@ struct status http_server_listen(struct http_server *s, const char *address,
                                  enum http_transport transport, uint16_t *port, struct errmsg *msg)
 {
     CHECK(s->state == HTTP_SERVER_RUNNING);
-    struct status status = listener_add(s, address, transport == HTTP_TLS, port, msg);
+    struct status status = listener_add(s, address, transport, port, msg);
     return status_is_ok(status) ? status : status_prefix(msg, status, "listen on %.300s", address);
 }

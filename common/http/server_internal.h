@@ -7,6 +7,7 @@
 #ifndef COMMON_HTTP_SERVER_INTERNAL_H
 #define COMMON_HTTP_SERVER_INTERNAL_H
 
+#include "common/http/certificate.h"
 #include "common/http/session.h"
 #include "common/net/tls_conn.h"
 
@@ -72,7 +73,7 @@ struct http_server {
     struct http_shared shared;
     uv_loop_t *loop;
     enum http_server_state state;
-    SSL_CTX *context;
+    struct http_certificate *certificate;
     struct http_listener *listeners[HTTP_LISTENERS_MAX];
     size_t listeners_count;
     struct http_conn *queues[HTTP_QUEUE_MAX_];
@@ -109,9 +110,5 @@ void http_conn_stop(struct http_conn *c);
 void http_conn_close(struct http_conn *c);
 /* The same, counted. */
 void http_conn_refuse(struct http_conn *c, enum http_cause cause, const char *reason);
-
-/* INVALID with the reason, NOMEM. */
-NODISCARD struct status http_context_new(const char *chain_pem, const char *key_pem, SSL_CTX **out,
-                                         struct errmsg *msg);
 
 #endif

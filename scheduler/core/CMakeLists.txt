@@ -27,6 +27,7 @@ skep_library(scheduler_core
     crash_loops.c
     decisions.c
     demands.c
+    domain_requests.c
     dispatch.c
     drain.c
     durable.c
@@ -41,6 +42,7 @@ skep_library(scheduler_core
     function_names.c
     functions.c
     gate.c
+    gateways.c
     idle_cpu.c
     instance_watch.c
     instances.c
@@ -85,6 +87,7 @@ skep_library(scheduler_core
     preemption.c
     preemption_plan.c
     preemption_search.c
+    public_calls.c
     query/job_search.c
     query/query.c
     query/query_access.c
@@ -108,6 +111,7 @@ skep_library(scheduler_core
     query/query_secrets.c
     query/query_snapshots.c
     query/query_vulns.c
+    query/query_web.c
     query/query_why.c
     quotas.c
     quotes.c
@@ -142,6 +146,7 @@ skep_library(scheduler_core
     upgrade.c
     uploads.c
     usage.c
+    web_usage.c
     victims.c
     vuln_requests.c
     waves.c

@@ -17,6 +17,8 @@
  *     SCOPE        in the scope that a query names; without a name, or for cluster, as SOMEWHERE
  *     SPEC         at the function of a deploy
  *     IMAGE        in the cluster; for an image of a namespace, function.deploy there is enough
+ *     DOMAIN       in the cluster; to replace a certificate, function.publish in the domain's
+ *                  namespace is enough
  *     ROLLBACK     at the function, with what a deploy of the chosen revision needs
  *     CACHE        in the namespace of the cache that the request names
  *     SCALE        at the function; a raised priority takes placement.priority, too
@@ -93,6 +95,7 @@
     A("schedules", FUNCTION_READ, NAMED, NONE, QUERY(ask_schedules))                               \
     A("secrets", FUNCTION_READ, NAMED, NONE, QUERY(ask_secrets))                                   \
     A("secret_status", FUNCTION_READ, NAMED, NONE, QUERY(ask_secret_status))                       \
+    A("domains", FUNCTION_READ, SOMEWHERE, NONE, QUERY(ask_domains))                               \
     A("images", FUNCTION_READ, SOMEWHERE, NONE, QUERY(ask_images))                                 \
     A("image", FUNCTION_READ, SOMEWHERE, NONE, QUERY(ask_image))                                   \
     A("nodes", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_nodes))                                      \
@@ -153,6 +156,8 @@
     A("invocation.release", INVOCATION_CHANGE, OWN, APPLIED, CORE(admin_release))                  \
     A("dead.purge", INVOCATION_CHANGE, INVOCATION, APPLIED, CORE(admin_purge))                     \
     A("secret.delete", SECRET_WRITE, NAMED, APPLIED, COMMAND(make_secret_delete))                  \
+    A("domain.add", SETTING_CHANGE, DOMAIN, APPLIED, CHECKED(domain_check_add, make_domain_add))   \
+    A("domain.remove", SETTING_CHANGE, CLUSTER, APPLIED, COMMAND(make_domain_remove))              \
     A("image.delete", IMAGE_CHANGE, IMAGE, APPLIED, COMMAND(make_image_delete))                    \
     A("image.gc", IMAGE_CHANGE, CLUSTER, APPLIED, COMMAND(make_image_gc))                          \
     A("node.cordon", NODE_CHANGE, CLUSTER, APPLIED, COMMAND(make_node_cordon))                     \
@@ -258,6 +263,7 @@ enum access_object {
     OBJECT_SPEC,
     OBJECT_IMAGE,
     OBJECT_CACHE,
+    OBJECT_DOMAIN,
     OBJECT_ROLLBACK,
     OBJECT_SCALE,
     OBJECT_INVOCATION,

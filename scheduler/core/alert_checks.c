@@ -4,6 +4,7 @@
 #include "scheduler/core/alerts.h"
 #include "scheduler/core/conflicts.h"
 #include "scheduler/core/core_internal.h"
+#include "scheduler/core/domain_requests.h"
 #include "scheduler/core/exercise_runs.h"
 #include "scheduler/core/functions.h"
 #include "scheduler/core/memory_room.h"
@@ -131,6 +132,7 @@ void alert_check_cluster(struct core *c, struct core_time now)
     pool_alerts_raise(c, now);
     exercise_alerts(c, now);
     vuln_alerts(c, now);
+    certificate_alerts(c, now);
 }
 
 /* ---- Nodes ---- */

@@ -397,6 +397,13 @@ struct status core_restore_judge(const struct core *c, const struct command_rest
             msg, STATUS_INVALID,
             "the backup has secrets, and this cluster has no cluster key to encrypt them");
     }
+    for (size_t i = 0; read && i < from.domains_count && status_is_ok(s); i++) {
+        if (from.domains[i].key[0] != '\0' && c->catalog.keys.count == 0) {
+            s = status_fail(msg, STATUS_INVALID,
+                            "the backup has the key of a domain, and this cluster has no cluster "
+                            "key to encrypt it");
+        }
+    }
     for (size_t i = 0; read && i < from.functions_count && status_is_ok(s); i++) {
         s = function_judge(&from.functions[i], msg);
     }

@@ -14,6 +14,7 @@
 #include "scheduler/core/exercise_runs.h"
 #include "scheduler/core/former_calls.h"
 #include "scheduler/core/functions.h"
+#include "scheduler/core/gateways.h"
 #include "scheduler/core/instances.h"
 #include "scheduler/core/isolation.h"
 #include "scheduler/core/namespace_deletions.h"
@@ -22,6 +23,7 @@
 #include "scheduler/core/nested_waits.h"
 #include "scheduler/core/nodes.h"
 #include "scheduler/core/outcomes.h"
+#include "scheduler/core/payload_parts.h"
 #include "scheduler/core/pool_rounds.h"
 #include "scheduler/core/pool_states.h"
 #include "scheduler/core/quotes.h"
@@ -34,7 +36,6 @@
 #include "scheduler/core/uploads.h"
 #include "scheduler/core/vuln_requests.h"
 #include "scheduler/state/audit_rows.h"
-#include "scheduler/core/payload_parts.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -83,6 +84,9 @@ void core_free(struct core *c)
     durable_role_lost(c, (struct core_time){0});
     snapshot_orders_forget_peer(c, 0);
     nested_close(c);
+    while (c->gateways != NULL) {
+        gateways_forget(c, c->gateways->peer);
+    }
     instances_clear(c);
     function_states_clear(c);
     pool_states_clear(c);
@@ -186,6 +190,9 @@ void core_peer_close(struct core *c, struct core_time now, uint64_t peer)
         nested_waits_forget(c, peer, 0);
         snapshot_orders_forget_peer(c, peer);
     }
+    if (p->who.role == ROLE_WEB) {
+        gateways_forget(c, peer);
+    }
     audit_forget(c, peer, 0);
     former_calls_peer_close(c, peer);
     if (p->calls > 0) {
@@ -269,6 +276,10 @@ static void route(struct core *c, struct core_time now, uint64_t peer, const str
         }
         break;
     }
+    case MESSAGE_WEB_LIST_GET:
+    case MESSAGE_WEB_REPORT:
+        gateways_receive(c, now, peer, m);
+        break;
     case MESSAGE_SECRET_PUT:
         secret_updates_put(c, now, peer, m);
         break;
@@ -304,8 +315,8 @@ void core_receive(struct core *c, struct core_time now, uint64_t peer, const str
     const struct peer *p = peer_find(c, peer);
     c->gate.now = now;
     c->gate.asker = p != NULL && p->who.role == ROLE_USER ? p : NULL;
-    if (m->type != MESSAGE_SPAWN && m->type != MESSAGE_PART_PUT && message_caller(m) != NULL && p != NULL &&
-        p->who.role == ROLE_AGENT) {
+    if (m->type != MESSAGE_SPAWN && m->type != MESSAGE_PART_PUT && message_caller(m) != NULL &&
+        p != NULL && p->who.role == ROLE_AGENT) {
         nested_receive(c, now, peer, m);
     } else {
         route(c, now, peer, m);
@@ -382,6 +393,7 @@ struct status core_apply(struct core *c, struct core_time now, uint64_t index,
         pool_rounds_applied(c, now, cmd);
         exercise_runs_applied(c, now, cmd);
         encryption_applied(c, cmd);
+        gateways_tick(c, now); /* before the reply to a deploy, whose URL must work then */
     }
     if (cmd->type == COMMAND_NAMESPACE_END && status_is_ok(s)) {
         decisions_forget(c, cmd->command_namespace_end.name);
@@ -447,6 +459,7 @@ void core_role(struct core *c, struct core_time now, bool leader, uint64_t term,
     if (c->leader) {
         c->leader = false;
         alerts_clear(c);
+        gateways_forget(c, 0);
         pool_states_clear(c);
         dispatch_fail_all(c, now);
         durable_role_lost(c, now);
@@ -500,6 +513,7 @@ void core_tick(struct core *c, struct core_time now)
     nested_tick(c, now);
     rounds_tick(c, now);
     usage_tick(c, now);
+    gateways_tick(c, now);
     uploads_tick(c, now);
 }
 

@@ -3,9 +3,11 @@
 #include "proto/nested.h"
 #include "scheduler/core/access_rows.h"
 #include "scheduler/core/bulk.h"
+#include "scheduler/core/domain_requests.h"
 #include "scheduler/core/log_owners.h"
 #include "scheduler/core/revision_rights.h"
 #include "scheduler/state/access_holders.h"
+#include "scheduler/state/domains.h"
 #include "scheduler/state/exercises.h"
 #include "scheduler/state/settings.h"
 
@@ -257,6 +259,21 @@ static void demand_exercise(const struct core *c, const struct admin *a, struct 
     }
 }
 
+/* A refusal names the cluster, so that it does not tell who has the domain. */
+static void demand_domain(const struct core *c, const struct asker *k, const struct admin *a,
+                          struct request *r)
+{
+    const struct domain *d = domain_renewed_by(&c->catalog, a);
+    struct access_scope space;
+    (void)snprintf(space.text, sizeof space.text, "%s", d != NULL ? d->record.space : "");
+    if (d != NULL && (rights_in(k, &space) & MAY(FUNCTION_PUBLISH)) != 0) {
+        demand(r, MAY(FUNCTION_PUBLISH), &space);
+    } else {
+        demand(r, r->row->rights, &access_cluster);
+    }
+    r->object = a->name;
+}
+
 /* For a layer, function.deploy at its function is enough, although the namespace owns it. */
 static void demand_image(const struct asker *k, const struct message *m, struct request *r)
 {
@@ -314,6 +331,9 @@ void demands_fill(const struct core *c, const struct peer *p, const struct asker
         break;
     case OBJECT_CACHE:
         demand_cache(r, m->admin.name);
+        break;
+    case OBJECT_DOMAIN:
+        demand_domain(c, k, &m->admin, r);
         break;
     case OBJECT_ROLLBACK:
         demand_rollback(c, k, &m->admin, r);

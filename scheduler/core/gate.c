@@ -7,6 +7,7 @@
 #include "scheduler/core/access_rows.h"
 #include "scheduler/core/audit.h"
 #include "scheduler/core/demands.h"
+#include "scheduler/core/public_calls.h"
 #include "scheduler/state/access_holders.h"
 #include "scheduler/state/sso.h"
 
@@ -371,6 +372,9 @@ static bool judge(struct core *c, uint64_t peer, const struct message *m, bool r
     struct peer *p = peer_find(c, peer);
     if (p == NULL) {
         return false;
+    }
+    if (peer_is_public(p)) {
+        return public_calls_admit(c, p, m);
     }
     struct request r = {.row = access_row_of(m)};
     if (r.row == NULL) {

@@ -2,6 +2,7 @@
 
 #include "scheduler/core/core_internal.h"
 #include "scheduler/core/functions.h"
+#include "scheduler/core/web_usage.h"
 #include "scheduler/state/share.h"
 
 #include <string.h>
@@ -73,6 +74,7 @@ static void usage_free(struct usages *all, struct usage *u)
         mem_free(u->named);
     }
     u->function->usage = NULL;
+    mem_free(u->web);
     mem_free(u->steps);
     mem_free(u);
 }
@@ -242,6 +244,17 @@ void usage_started(struct core *c, struct core_time now, struct function_state *
     }
 }
 
+void usage_requests(struct core *c, struct core_time now, struct function_state *f,
+                    const struct web_count *count)
+{
+    struct usage *u = step_now(&c->usages, now, f) != NULL ? f->usage : NULL;
+    if (u == NULL || (u->web == NULL && (u->web = mem_zalloc(1, sizeof *u->web)) == NULL)) {
+        return;
+    }
+    web_usage_add(u->web, u->steps->last, count);
+    web_totals_add(u->named != NULL ? &u->web->totals : &c->usages.others_web, count);
+}
+
 void usage_look(struct core *c, struct core_time now, struct function_state *f)
 {
     uint64_t waiting = f->queued + f->jobs->waiting;
@@ -265,6 +278,7 @@ unsigned usage_rows(const struct core *c, struct usage_row out[USAGE_ROWS_MAX])
 {
     const struct usage *const lists[] = {c->usages.active, c->usages.quiet};
     struct usage_row others = {.function = USAGE_OTHERS, .totals = c->usages.others};
+    others.web = c->usages.others_web.statuses[0].status != 0 ? &c->usages.others_web : NULL;
     unsigned count = 0;
     for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
         for (const struct usage *u = lists[i]; u != NULL; u = u->next) {
@@ -272,6 +286,7 @@ unsigned usage_rows(const struct core *c, struct usage_row out[USAGE_ROWS_MAX])
             struct usage_row *row = u->named != NULL ? &out[count++] : &others;
             if (u->named != NULL) {
                 *row = (struct usage_row){.function = f->name, .totals = u->totals};
+                row->web = u->web != NULL ? &u->web->totals : NULL;
             }
             row->calls_queued += f->queued;
             row->durable_queued += f->jobs->waiting;

@@ -21,6 +21,7 @@ skep_library(scheduler_server
     chunk_service.c
     core_env.c
     deploys.c
+    domain_check.c
     drills.c
     egress_notices.c
     exercise_metrics.c
@@ -64,5 +65,5 @@ skep_library(scheduler_server
     surveys.c
     vuln_metrics.c
   LINK scheduler_core scheduler_payloads scheduler_replica scheduler_backup scheduler_sso skep_audit skep_backup skep_proto skep_net skep_pki skep_seal skep_store
-    skep_injector skep_config skep_common
+    skep_http_certificate skep_injector skep_config skep_common
     PkgConfig::jansson PkgConfig::libuv PkgConfig::openssl)

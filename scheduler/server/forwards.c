@@ -7,6 +7,7 @@
  * link carries other people. */
 #include "common/mem.h"
 #include "common/store/digest.h"
+#include "proto/public_caller.h"
 #include "proto/token_refusal.h"
 #include "scheduler/core/audit.h"
 #include "scheduler/core/shutdown.h"
@@ -18,12 +19,11 @@
 #include <string.h>
 
 static struct session *carried_open(struct server *s, struct session *carrier,
-                                    const struct access_token *k)
+                                    const struct digest *hash, const char *user)
 {
     struct session *p;
-    HASH_FIND(by_token, carrier->carried, &k->hash, sizeof k->hash, p);
-    if (p != NULL &&
-        strcmp(p->who.name.text, k->user) != 0) { /* Its text was given another name. */
+    HASH_FIND(by_token, carrier->carried, hash, sizeof *hash, p);
+    if (p != NULL && strcmp(p->who.name.text, user) != 0) { /* Its text was given another name. */
         session_free(s, p);
         p = NULL;
     }
@@ -34,10 +34,10 @@ static struct session *carried_open(struct server *s, struct session *carrier,
                           .link = carrier->link,
                           .who = {.cluster = carrier->who.cluster, .role = ROLE_USER},
                           .carrier = carrier,
-                          .token = k->hash,
+                          .token = *hash,
                           .hello = true,
                           .speaks = carrier->speaks};
-    memcpy(p->who.name.text, k->user, sizeof k->user);
+    (void)snprintf(p->who.name.text, sizeof p->who.name.text, "%s", user);
     HASH_ADD(hh, s->sessions, handle, sizeof p->handle, p);
     HASH_ADD(by_token, carrier->carried, token, sizeof p->token, p);
     core_token_open(s->core, p->handle, &p->who, &p->token);
@@ -91,7 +91,11 @@ void forwards_receive(struct server *s, struct session *from, const struct messa
                                        ? NULL
                                        : access_token_shown(&core_catalog(s->core)->access, &hash,
                                                             core_wall_ms(s->core, server_now(s)));
-    if (status_is_ok(status) && k == NULL) {
+    const size_t mark = strlen(PUBLIC_CREDENTIAL);
+    const bool anonymous =
+        strncmp(m->forward.credential, PUBLIC_CREDENTIAL, mark) == 0 &&
+        access_has_namespace(&core_catalog(s->core)->access, m->forward.credential + mark);
+    if (status_is_ok(status) && k == NULL && !anonymous) {
         refusal_count(s, from, &hash);
         const struct message refusal = token_refusal(m->request);
         session_send(s, from, &refusal);
@@ -105,7 +109,9 @@ void forwards_receive(struct server *s, struct session *from, const struct messa
         status = status_fail(&msg, STATUS_DENIED, "%s cannot be forwarded",
                              message_type_name(inner.type));
     }
-    struct session *p = status_is_ok(status) ? carried_open(s, from, k) : NULL;
+    struct session *p = status_is_ok(status)
+                            ? carried_open(s, from, &hash, anonymous ? PUBLIC_USER : k->user)
+                            : NULL;
     if (p == NULL) {
         session_reply(s, from, m->request, status_is_ok(status) ? STATUS_NOMEM : status.code,
                       msg.text);

@@ -58,13 +58,13 @@ struct bounds {
     char texts[USAGE_BOUNDS + 1][16];
 };
 
-static struct status print_durations(const struct usage_row *row, const struct bounds *bounds,
-                                     struct buffer *out)
+static struct status print_durations(const char *name, const struct usage_row *row,
+                                     const uint64_t counts[USAGE_BOUNDS + 1], uint64_t us,
+                                     const struct bounds *bounds, struct buffer *out)
 {
-    const char *name = durations.name;
-    uint64_t count = 0, us = row->totals.duration_us;
+    uint64_t count = 0;
     for (size_t i = 0; i <= USAGE_BOUNDS; i++) {
-        count += row->totals.durations[i];
+        count += counts[i];
         TRY(buffer_printf(out, "%s_bucket{function=\"%s\",le=\"%s\"} %" PRIu64 "\n", name,
                           row->function, bounds->texts[i], count));
     }
@@ -72,6 +72,48 @@ static struct status print_durations(const struct usage_row *row, const struct b
                       row->function, us / 1000000, us % 1000000));
     return buffer_printf(out, "%s_count{function=\"%s\"} %" PRIu64 "\n", name, row->function,
                          count);
+}
+
+static const struct family requests = {"skep_function_http_requests_total",
+                                       "Finished HTTP requests." /* by status */, "counter", 0, 0};
+static const struct family latencies = {"skep_function_http_latency_seconds",
+                                        "Time from an HTTP request's head to its response's head.",
+                                        "histogram", 0, 0};
+
+static struct status print_statuses(const struct usage_row *row, struct buffer *out)
+{
+    const struct web_totals *t = row->web;
+    for (size_t i = 0; i < USAGE_STATUSES_MAX && t->statuses[i].status != 0; i++) {
+        TRY(buffer_printf(out, "%s{function=\"%s\",status=\"%" PRIu32 "\"} %" PRIu64 "\n",
+                          requests.name, row->function, t->statuses[i].status,
+                          t->statuses[i].count));
+    }
+    return t->other_statuses == 0
+               ? status_ok()
+               : buffer_printf(out, "%s{function=\"%s\",status=\"other\"} %" PRIu64 "\n",
+                               requests.name, row->function, t->other_statuses);
+}
+
+static struct status print_requests(const struct usage_row *rows, unsigned count,
+                                    const struct bounds *bounds, struct buffer *out)
+{
+    bool any = false;
+    for (unsigned i = 0; i < count; i++) {
+        if (rows[i].web != NULL) {
+            TRY(any ? status_ok() : print_head(&requests, out));
+            TRY(print_statuses(&rows[i], out));
+            any = true;
+        }
+    }
+    TRY(any ? print_head(&latencies, out) : status_ok());
+    for (unsigned i = 0; i < count; i++) {
+        const struct web_totals *t = rows[i].web;
+        if (t != NULL) {
+            TRY(print_durations(latencies.name, &rows[i], t->durations, t->duration_us, bounds,
+                                out));
+        }
+    }
+    return status_ok();
 }
 
 static struct status print_rows(const struct usage_row *rows, unsigned count, struct buffer *out)
@@ -89,9 +131,10 @@ static struct status print_rows(const struct usage_row *rows, unsigned count, st
     }
     TRY(print_head(&durations, out));
     for (unsigned i = 0; i < count; i++) {
-        TRY(print_durations(&rows[i], &bounds, out));
+        const struct usage_totals *t = &rows[i].totals;
+        TRY(print_durations(durations.name, &rows[i], t->durations, t->duration_us, &bounds, out));
     }
-    return status_ok();
+    return print_requests(rows, count, &bounds, out);
 }
 
 static const struct family alerts = {"skep_function_alert",

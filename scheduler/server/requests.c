@@ -184,6 +184,8 @@ static void route(struct server *s, struct session *from, const struct message *
         [MESSAGE_ITEMS] = on_stream,
         [MESSAGE_CREDIT] = on_stream,
         [MESSAGE_FORWARD] = on_forward,
+        [MESSAGE_WEB_LIST_GET] = to_core,
+        [MESSAGE_WEB_REPORT] = to_core,
         [MESSAGE_CHUNK_QUERY] = chunks_receive,
         [MESSAGE_CHUNK_MISSING] = deploys_receive_missing,
         [MESSAGE_CHUNK_PUT] = chunks_receive,
@@ -240,8 +242,9 @@ static bool is_admitted(struct server *s, const struct session *from, const stru
     if (from->who.role == ROLE_USER) {
         return core_admit(s->core, server_now(s), from->handle, m);
     }
-    const bool nested = m->type == MESSAGE_CALL || m->type == MESSAGE_SPAWN || m->type == MESSAGE_PART_PUT ||
-                        m->type == MESSAGE_OUTCOME_QUERY || m->type == MESSAGE_CHILD_CHANGE;
+    const bool nested = m->type == MESSAGE_CALL || m->type == MESSAGE_SPAWN ||
+                        m->type == MESSAGE_PART_PUT || m->type == MESSAGE_OUTCOME_QUERY ||
+                        m->type == MESSAGE_CHILD_CHANGE;
     return !nested || core_admit_nested(s->core, server_now(s), from->handle, m);
 }
 

@@ -192,6 +192,8 @@ static void take_hello(struct server *s, struct session *p, const struct message
     } else if (who->role == ROLE_USER) {
         core_peer_open(s->core, server_now(s), p->handle, who);
         core_user_speaks(s->core, p->handle, p->speaks.max);
+    } else if (who->role == ROLE_WEB) {
+        core_peer_open(s->core, server_now(s), p->handle, who);
     }
 }
 

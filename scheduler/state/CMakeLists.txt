@@ -20,6 +20,7 @@ skep_library(scheduler_state
     catalog_access.c
     catalog_digest.c
     catalog_snapshot.c
+    domains.c
     exercises.c
     findings.c
     function_spec.c

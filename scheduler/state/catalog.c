@@ -5,8 +5,10 @@
 #include "scheduler/state/access_private.h"
 #include "scheduler/state/access_reviews.h"
 #include "scheduler/state/backup_spec.h"
+#include "scheduler/state/domains.h"
 #include "scheduler/state/exercises.h"
 #include "scheduler/state/function_spec.h"
+#include "scheduler/state/jobs_uploads.h"
 #include "scheduler/state/namespace_limits.h"
 #include "scheduler/state/node_labels.h"
 #include "scheduler/state/pool_certificates.h"
@@ -14,7 +16,6 @@
 #include "scheduler/state/revision_history.h"
 #include "scheduler/state/settings.h"
 #include "scheduler/state/vulns.h"
-#include "scheduler/state/jobs_uploads.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -118,6 +119,7 @@ void catalog_close(struct catalog *c)
     pools_close(c);
     exercises_close(c);
     vulns_close(c);
+    domains_close(c);
     for (struct catalog_node *n = c->nodes; n != NULL; n = n->hh.next) {
         node_labels_clear(c, n);
     }
@@ -171,6 +173,10 @@ void catalog_revision_put(struct catalog *c, struct catalog_function *f, const s
 static void revision_use(struct catalog *c, struct catalog_function *f, struct catalog_revision *r)
 {
     bool back = r->index != c->index && digest_compare(&f->current, &r->id) != 0;
+    const struct catalog_revision *before = catalog_revision_find(f, &f->current);
+    if (r->spec.web || (before == NULL ? f->index != 0 : before->spec.web)) {
+        c->routes_index = c->index;
+    }
     revision_history_use(c, f, r);
     f->current = r->id;
     f->index = c->index;
@@ -250,6 +256,7 @@ struct status catalog_deploy_check(const struct catalog *c, const struct command
     TRY(images_are_there(&c->images, d->spec, msg));
     TRY(secrets_are_there(&c->secrets, d->spec, msg));
     TRY(access_gvisor_check(&c->access, d->spec, msg));
+    TRY(domains_check_routes(c, d->spec, msg));
     if (f == NULL || catalog_revision_find(f, &d->revision) == NULL) {
         TRY(revision_fits(c, f, d->spec, space.text, msg));
     }
@@ -310,6 +317,7 @@ static struct status apply_function_delete(struct catalog *c, const struct comma
     jobs_schedules_keep(&c->jobs, f->name, NULL);
     jobs_uploads_forget_function(&c->jobs, f->name);
     exercises_forget_function(c, f->name);
+    c->routes_index = catalog_current(f)->spec.web ? c->index : c->routes_index;
     function_remove(c, f);
     return status_ok();
 }
@@ -330,6 +338,7 @@ static struct status apply_function_rollback(struct catalog *c, const struct com
     TRY(images_are_there(&c->images, &to->spec, msg));
     TRY(secrets_are_there(&c->secrets, &to->spec, msg));
     TRY(access_gvisor_check(&c->access, &to->spec, msg));
+    TRY(domains_check_routes(c, &to->spec, msg));
     revision_use(c, f, to);
     return status_ok();
 }
@@ -502,6 +511,7 @@ static struct status apply_namespace_end(struct catalog *c, const struct command
 {
     TRY(access_apply(c, cmd, msg));
     images_namespace_end(c, cmd->command_namespace_end.name);
+    domains_namespace_end(c, cmd->command_namespace_end.name);
     struct catalog_setting *s, *next;
     HASH_ITER(hh, c->settings, s, next) {
         struct name space;
@@ -687,6 +697,8 @@ struct status catalog_apply(struct catalog *c, uint64_t index, const struct comm
         [COMMAND_IMAGE_DELETE] = apply_image_delete,
         [COMMAND_IMAGE_GC] = apply_image_gc,
         [COMMAND_BACKUP_SCHEDULE] = backup_spec_apply,
+        [COMMAND_DOMAIN_PUT] = domains_apply_put,
+        [COMMAND_DOMAIN_DELETE] = domains_apply_delete,
         [COMMAND_SECRET_PUT] = secrets_put,
         [COMMAND_SECRET_DELETE] = secrets_delete,
         [COMMAND_CLUSTER_VERSION] = apply_cluster_version,

@@ -4,13 +4,14 @@
 #include "common/function/labels.h"
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/backup_spec.h"
+#include "scheduler/state/domains.h"
 #include "scheduler/state/exercises.h"
+#include "scheduler/state/jobs_uploads.h"
 #include "scheduler/state/pool_certificates.h"
 #include "scheduler/state/pools_internal.h"
 #include "scheduler/state/revision_history.h"
 #include "scheduler/state/state_hash.h"
 #include "scheduler/state/vulns.h"
-#include "scheduler/state/jobs_uploads.h"
 
 #include <string.h>
 
@@ -153,7 +154,7 @@ uint64_t catalog_digest(const struct catalog *c)
         h = digest_state_exercise(h, &e->record);
     }
     h = access_digest(h, &c->access);
-    h = secrets_digest(&c->secrets, h);
+    h = domains_digest(c, secrets_digest(&c->secrets, h));
     h = hash_count(backup_spec_digest(c, h), c->schedulers_most);
     h = state_hash(h, &c->keys.count, sizeof c->keys.count);
     for (size_t i = 0; i < c->keys.count; i++) {

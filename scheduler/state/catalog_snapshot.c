@@ -3,13 +3,14 @@
 
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/backup_spec.h"
+#include "scheduler/state/domains.h"
 #include "scheduler/state/exercises.h"
+#include "scheduler/state/jobs_uploads.h"
 #include "scheduler/state/node_labels.h"
 #include "scheduler/state/pool_certificates.h"
 #include "scheduler/state/pools_internal.h"
 #include "scheduler/state/revision_history.h"
 #include "scheduler/state/vulns.h"
-#include "scheduler/state/jobs_uploads.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -131,6 +132,7 @@ struct status catalog_export(const struct catalog *c, struct arena *a, struct st
     TRY(access_export(&c->access, a, out));
     TRY(images_export(&c->images, a, out));
     TRY(secrets_export(&c->secrets, a, out));
+    TRY(domains_export(c, a, out));
     TRY(pools_export(c, a, out));
     TRY(exercises_export(c, a, out));
     TRY(vulns_export(c, a, out));
@@ -267,6 +269,7 @@ static struct status import_all(struct catalog *c, const struct state *s, struct
     TRY(images_import(&c->images, s, msg));
     TRY(access_import(&c->access, s, msg));
     TRY(secrets_import(&c->secrets, s, msg));
+    TRY(domains_import(c, s, msg));
     TRY(pools_import(c, s, msg));
     TRY(exercises_import(c, s, msg));
     TRY(vulns_import(c, s, msg));
@@ -346,6 +349,7 @@ void catalog_adopt(struct catalog *c, const struct state *s)
     }
     c->time_ms = s->time_ms > c->time_ms ? s->time_ms : c->time_ms;
     c->chunks_index = c->index;
+    domains_adopt(c, s);
     pools_adopt(c, s);
     exercises_adopt(c, s);
     vulns_adopt(c, s);

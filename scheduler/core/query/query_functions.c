@@ -122,6 +122,7 @@ struct status ask_function(const struct core *c, const struct query *q, struct t
     put_number(t, "package_bytes", s->package_bytes);
     struct buffer text = {0};
     const struct access_scope scope = access_scope_of(f->name);
+    put_url(c, t, s, gate_reads_code(c, &scope));
     struct status shown = put_keys(t, s, gate_reads_code(c, &scope), &text);
     buffer_close(&text);
     return shown;

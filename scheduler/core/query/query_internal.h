@@ -53,6 +53,11 @@ void why_directories(struct line *l, const struct node *n, const struct function
                      bool down);
 void why_disk(struct line *l, const struct node *n, bool share);
 
+/* query_web.c: the field url of a web function, which is empty without a URL; and rows of `why` for
+ * a missing URL and for hosts that are not served. */
+void put_url(const struct core *c, struct table *t, const struct function_spec *spec, bool whole);
+void why_no_url(const struct core *c, const char *function, struct table *t);
+
 /* query_scale.c */
 void put_scale_bounds(const struct core *c, struct table *t, const struct catalog_function *f);
 void why_scale_overrides(const struct core *c, const char *function, const char *subject,

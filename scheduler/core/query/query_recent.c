@@ -4,6 +4,7 @@
 #include "scheduler/core/gate.h"
 #include "scheduler/core/query/query_internal.h"
 #include "scheduler/core/usage.h"
+#include "scheduler/core/web_usage.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -63,6 +64,17 @@ static void sums_add(struct sum sums[USAGE_STEPS], const struct usage_steps *ste
     }
 }
 
+static void put_requests(struct table *t, const struct web_usage *web, unsigned ago)
+{
+    const struct web_step step = web_usage_step(web, t->now.mono_us / USAGE_STEP_US - ago);
+    put_number(t, "http_2xx", step.requests[WEB_2XX]);
+    put_number(t, "http_3xx", step.requests[WEB_3XX]);
+    put_number(t, "http_4xx", step.requests[WEB_4XX]);
+    put_number(t, "http_5xx", step.requests[WEB_5XX]);
+    put_number(t, "http_p50_us", step.p50_us);
+    put_number(t, "http_p99_us", step.p99_us);
+}
+
 /* The last 15 minutes step by step, of one function or of all. */
 struct status ask_recent(const struct core *c, const struct query *q, struct table *t,
                          struct errmsg *msg)
@@ -95,6 +107,9 @@ struct status ask_recent(const struct core *c, const struct query *q, struct tab
         put_number(t, "instances", sums[ago].instances);
         put_number(t, "cold_starts", sums[ago].cold_starts);
         put_percentiles(t, &sums[ago]);
+        if (one != NULL && one->current != NULL && one->current->spec.web) {
+            put_requests(t, one->usage != NULL ? one->usage->web : NULL, ago);
+        }
     }
     return status_ok();
 }

@@ -10,13 +10,13 @@
 #include "scheduler/core/instances.h"
 #include "scheduler/core/keep_warm.h"
 #include "scheduler/core/nodes.h"
+#include "scheduler/core/payload_parts.h"
 #include "scheduler/core/query/query_internal.h"
 #include "scheduler/core/schedules.h"
 #include "scheduler/core/start_phases.h"
 #include "scheduler/core/trials.h"
 #include "scheduler/core/unstored.h"
 #include "scheduler/state/access_private.h"
-#include "scheduler/core/payload_parts.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -337,6 +337,7 @@ struct status ask_why(const struct core *c, const struct query *q, struct table 
     why_decided(c, q, t);
     if (shows) {
         why_no_snapshot(c, q->name, t);
+        why_no_url(c, q->name, t);
         why_exercise(c, q->name, t);
     }
     if (all) {

@@ -1,9 +1,15 @@
 /* What OpenSSL is told for HTTPS. tls_context_new does not fit: it demands a certificate of the
  * client and an identity of Skep in ours, which a public CA does not give. */
-#include "common/http/server_internal.h"
+#include "common/http/certificate.h"
+
+#include "common/mem.h"
 
 #include <openssl/err.h>
 #include <openssl/pem.h>
+#include <openssl/ssl.h>
+#include <openssl/x509v3.h>
+#include <string.h>
+#include <time.h>
 
 enum { CHAIN_CERTIFICATES_MAX = 8 };
 
@@ -99,29 +105,50 @@ static struct status context_fill(SSL_CTX *ctx, BIO *chain, BIO *key, struct err
     return key_load(ctx, key, msg);
 }
 
-struct status http_context_new(const char *chain_pem, const char *key_pem, SSL_CTX **out,
-                               struct errmsg *msg)
+struct status http_certificate_new(const char *chain_pem, const char *key_pem,
+                                   struct http_certificate **out, struct errmsg *msg)
 {
+    struct http_certificate *c = mem_zalloc(1, sizeof *c);
+    if (c == NULL) {
+        return status_fail(msg, STATUS_NOMEM, "out of memory");
+    }
     ERR_clear_error();
-    SSL_CTX *ctx = SSL_CTX_new(TLS_server_method());
+    c->context = SSL_CTX_new(TLS_server_method());
     BIO *chain = BIO_new_mem_buf(chain_pem, -1), *key = BIO_new_mem_buf(key_pem, -1);
-    struct status s = context_fill(ctx, chain, key, msg);
+    struct status s = context_fill(c->context, chain, key, msg);
     BIO_free(chain);
     BIO_free(key);
     ERR_clear_error();
     if (status_is_ok(s)) {
-        *out = ctx;
+        *out = c;
     } else {
-        SSL_CTX_free(ctx);
+        http_certificate_free(c);
     }
     return s;
 }
 
-int64_t http_server_certificate_expiry_s(const struct http_server *s)
+void http_certificate_free(struct http_certificate *c)
 {
-    const X509 *certificate = s->context != NULL ? SSL_CTX_get0_certificate(s->context) : NULL;
+    if (c != NULL) {
+        SSL_CTX_free(c->context); /* Each connection has a reference of its own. */
+        mem_free(c);
+    }
+}
+
+/* To OpenSSL, a name that begins with a dot stands for any name below it. */
+bool http_certificate_covers(const struct http_certificate *c, const char *host)
+{
+    const unsigned flags = X509_CHECK_FLAG_NEVER_CHECK_SUBJECT |
+                           X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS |
+                           (host[0] == '*' ? X509_CHECK_FLAG_NO_WILDCARDS : 0);
+    return host[0] != '.' && host[0] != '\0' &&
+           X509_check_host(SSL_CTX_get0_certificate(c->context), host, 0, flags, NULL) == 1;
+}
+
+int64_t http_certificate_expiry_s(const struct http_certificate *c)
+{
     struct tm end;
-    return certificate != NULL && ASN1_TIME_to_tm(X509_get0_notAfter(certificate), &end) == 1
+    return ASN1_TIME_to_tm(X509_get0_notAfter(SSL_CTX_get0_certificate(c->context)), &end) == 1
                ? (int64_t)timegm(&end)
                : 0;
 }

@@ -1,0 +1,54 @@
+#include "scheduler/core/public_calls.h"
+
+#include "common/runner/item_kind.h"
+#include "manifest/web.h"
+#include "proto/public_caller.h"
+#include "scheduler/core/core_internal.h"
+#include "scheduler/core/functions.h"
+
+#include <string.h>
+
+bool peer_is_public(const struct peer *p)
+{
+    return p->by_token && strcmp(p->who.name.text, PUBLIC_USER) == 0;
+}
+
+/* The revision before the current one serves until the rollout has finished. It may rely on the
+ * token for its protection. */
+static bool private_code_serves(const struct core *c, const struct catalog_function *f)
+{
+    const struct function_state *soft = function_state_find(c, f->name);
+    if (soft == NULL || soft->handover.finished || digest_is_zero(&soft->handover.revision)) {
+        return false;
+    }
+    const struct catalog_revision *old = catalog_revision_find(f, &soft->handover.revision);
+    return old == NULL || !spec_is_public(&old->spec);
+}
+
+bool public_calls_admit(struct core *c, const struct peer *p, const struct message *m)
+{
+    if (m->type == MESSAGE_CALL_CANCEL) {
+        return true;
+    }
+    if (!c->leader) {
+        send_not_leader(c, p->handle, m);
+        return false;
+    }
+    const bool http =
+        m->type == MESSAGE_CALL && m->call.kind == ITEM_KIND_HTTP && m->call.caller_count == 0;
+    const struct catalog_function *f =
+        http ? catalog_function_find(&c->catalog, m->call.function) : NULL;
+    if (f == NULL || !spec_is_public(&catalog_current(f)->spec)) {
+        c->stats.access_denied[PERMISSION_FUNCTION_CALL]++;
+        audit_count(c, p->by, message_type_name(m->type), f != NULL ? f->name : "", STATUS_DENIED);
+        gate_refuse(c, p->handle, m, STATUS_DENIED, "this request needs a token");
+        return false;
+    }
+    if (private_code_serves(c, f)) {
+        gate_refuse(c, p->handle, m, STATUS_UNAVAILABLE,
+                    "the function becomes public when its rollout has finished");
+        return false;
+    }
+    audit_count(c, p->by, "call", f->name, STATUS_OK);
+    return true;
+}

@@ -1,0 +1,171 @@
+/* Questions about web endpoints: a function's URL, why it has none, and the domains. No answer
+ * holds a key. */
+#include "manifest/web.h"
+#include "scheduler/core/gateways.h"
+#include "scheduler/core/query/query_internal.h"
+#include "scheduler/state/domains.h"
+
+#include <stdio.h>
+#include <string.h>
+
+enum { HTTPS_PORT = 443 };
+
+/* ---- URLs ---- */
+
+static bool host_is_served(const struct core *c, const char *function, const char *host)
+{
+    return domains_grant(&c->catalog, function, host) && gateways_reserving(c, host) == NULL;
+}
+
+/* The first skep-web with a functions.domain, else the first of all. */
+static const struct gateway *gateway_for_urls(const struct core *c)
+{
+    const struct gateway *g = c->gateways;
+    while (g != NULL && g->said.domain[0] == '\0') {
+        g = g->next;
+    }
+    return g != NULL ? g : c->gateways;
+}
+
+/* A custom host comes first, but on a development cluster, whose default hosts need no DNS. */
+static void url_say(const struct core *c, const struct function_spec *spec, struct line *l)
+{
+    const struct gateway *g = gateway_for_urls(c);
+    char label[WEB_LABEL_BYTES_MAX + 1];
+    if (g == NULL || !status_is_ok(web_label_of(spec->name, label))) {
+        return;
+    }
+    const struct web_gateway *said = &g->said;
+    const bool local = said->local_port != 0 && web_host_is_within(said->domain, "localhost");
+    for (size_t i = 0; i < spec->web_hosts_count && l->used == 0 && !local; i++) {
+        if (host_is_served(c, spec->name, spec->web_hosts[i].text)) {
+            line_say(l, "https://%s", spec->web_hosts[i].text);
+        }
+    }
+    if (l->used == 0 && said->domain[0] != '\0') {
+        line_say(l, "%s://%s.%s", local ? "http" : "https", label, said->domain);
+    }
+    if (l->used == 0) {
+        return;
+    }
+    if (local || said->port != HTTPS_PORT) {
+        line_say(l, ":%u", local ? said->local_port : said->port);
+    }
+    size_t count;
+    line_say(l, "%s", spec_web_paths(spec, &count)[0].text);
+}
+
+void put_url(const struct core *c, struct table *t, const struct function_spec *spec, bool whole)
+{
+    if (spec->web) {
+        struct line url = {.used = 0};
+        url_say(c, spec, &url);
+        put(t, "url", VALUE_TEXT, whole ? url.text : "(private)");
+    }
+}
+
+/* ---- Why ---- */
+
+static void why_host(const struct core *c, const char *function, const char *host, struct table *t)
+{
+    struct line l = {.used = 0};
+    struct name space;
+    qname_namespace(function, &space);
+    const struct gateway *g = gateways_reserving(c, host);
+    line_say(&l, "the host %s is not served: ", host);
+    if (g != NULL) {
+        line_say(&l, "skep-web %s has it as a name of the API or below its functions.domain",
+                 g->name.text);
+    } else if (domains_covering(&c->catalog, host) != NULL) {
+        line_say(&l, "it belongs to another namespace");
+    } else {
+        line_say(&l,
+                 "no domain covers it; an operator can add the domain: skep domain add %s --in %s",
+                 host, space.text);
+    }
+    line_row(t, function, "no_url", &l);
+}
+
+void why_no_url(const struct core *c, const char *function, struct table *t)
+{
+    const struct catalog_function *f = catalog_function_find(&c->catalog, function);
+    const struct function_spec *spec = f != NULL ? &catalog_current(f)->spec : NULL;
+    const struct access_scope scope = access_scope_of(function);
+    if (spec == NULL || !spec->web) {
+        return;
+    }
+    struct line l = {.used = 0};
+    url_say(c, spec, &l);
+    if (l.used == 0) {
+        line_say(&l, "%s has no URL: %s", function,
+                 c->gateways == NULL
+                     ? "no skep-web that serves functions is connected; start or upgrade skep-web"
+                     : "no skep-web has a domain for default hosts; set functions.domain in "
+                       "web.yaml, or use web.hosts");
+        line_row(t, function, "no_url", &l);
+    }
+    for (size_t i = 0; i < spec->web_hosts_count && gate_reads_code(c, &scope); i++) {
+        if (!host_is_served(c, function, spec->web_hosts[i].text)) {
+            why_host(c, function, spec->web_hosts[i].text, t);
+        }
+    }
+}
+
+/* ---- Domains ---- */
+
+struct domain_use {
+    const struct domain *domain;
+    const struct catalog_function *last;
+    uint32_t functions;
+    UT_hash_handle hh;
+};
+
+static void uses_count(const struct catalog *k, struct domain_use *uses)
+{
+    for (const struct catalog_function *f = k->functions; f != NULL; f = f->hh.next) {
+        const struct function_spec *spec = &catalog_current(f)->spec;
+        for (size_t i = 0; i < spec->web_hosts_count; i++) {
+            const struct domain *d = domains_covering(k, spec->web_hosts[i].text);
+            struct domain_use *use;
+            HASH_FIND_PTR(uses, &d, use);
+            if (use != NULL && use->last != f &&
+                domains_grant(k, f->name, spec->web_hosts[i].text)) {
+                use->functions++;
+                use->last = f;
+            }
+        }
+    }
+}
+
+struct status ask_domains(const struct core *c, const struct query *q, struct table *t,
+                          struct errmsg *msg)
+{
+    (void)q;
+    struct domain_use *uses = NULL;
+    struct domain_use *use =
+        arena_zalloc(&t->arena, HASH_COUNT(c->catalog.domains) + 1, sizeof *use);
+    if (use == NULL) {
+        return status_fail(msg, STATUS_NOMEM, "out of memory");
+    }
+    for (const struct domain *d = c->catalog.domains; d != NULL; d = d->hh.next, use++) {
+        use->domain = d;
+        HASH_ADD_PTR(uses, domain, use);
+    }
+    uses_count(&c->catalog, uses);
+    for (use = uses; use != NULL; use = use->hh.next) {
+        const struct state_domain *r = &use->domain->record;
+        struct access_scope space;
+        (void)snprintf(space.text, sizeof space.text, "%s", r->space);
+        if (gate_may(c, MAY(FUNCTION_READ) | MAY(CLUSTER_READ), &space)) {
+            row_begin(t);
+            put(t, "name", VALUE_TEXT, r->host);
+            put(t, "namespace", VALUE_TEXT, r->space);
+            put_number(t, "functions", use->functions);
+            put_bool(t, "certificate", r->certificate[0] != '\0');
+            put_number(t, "expires_ms", r->expires_ms);
+            put_number(t, "changed_ms", r->time_ms);
+        }
+    }
+    HASH_CLEAR(hh, uses);
+    return status_ok();
+}
