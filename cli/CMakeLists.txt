@@ -23,6 +23,7 @@ skep_library(skep_cli
     commands/verb_context.c
     commands/verb_dashboard.c
     commands/verb_deploy.c
+    commands/verb_domain.c
     commands/verb_drain.c
     commands/verb_evidence.c
     commands/verb_exercise.c
@@ -88,6 +89,8 @@ skep_library(skep_cli
     dev/dev_users.c
     dev/dev_walls.c
     dev/dev_web.c
+    dev/function_url.c
+    dev/run_preview.c
     dev/run_cluster.c
     evidence/bundle.c
     evidence/bundle_index.c

@@ -3,7 +3,10 @@
 #include "cli/common/deploy_plan.h"
 #include "cli/common/deployment_set.h"
 #include "cli/common/start_wait.h"
+#include "cli/dev/function_url.h"
 #include "cli/packages/packages.h"
+
+#include "manifest/web.h"
 
 #include <inttypes.h>
 #include <jansson.h>
@@ -82,18 +85,38 @@ static int plan(struct deployment *d)
     return code == CLI_DONE ? printed : code;
 }
 
+static void url_print(const struct deployment *d, const char *url)
+{
+    char opened[FUNCTION_URL_BYTES];
+    function_url_open(d->cli, url, spec_is_public(&d->spec), opened);
+    (void)fputs("url: ", stdout);
+    output_text(stdout, opened);
+    (void)putchar('\n');
+}
+
 static bool commit(struct deployment *d, json_t *rows, int *code)
 {
     const long long check = d->cli->options.check_index;
     if (!deployment_send(d, check > 0 ? (uint64_t)check : check == 0 ? CHECK_INDEX_NEW : 0, code)) {
         return false;
     }
-    (void)json_array_append_new(rows, json_pack("{s:s, s:s, s:I}", "name", d->spec.name, "revision",
-                                                d->revision, "index", (json_int_t)d->index));
+    char url[FUNCTION_URL_BYTES] = "";
+    if (d->spec.web) {
+        function_url_ask(d->cli, d->client, d->spec.name, url);
+    }
+    (void)json_array_append_new(
+        rows, json_pack("{s:s, s:s, s:I, s:s*}", "name", d->spec.name, "revision", d->revision,
+                        "index", (json_int_t)d->index, "url", d->spec.web ? url : NULL));
     if (!d->cli->json) {
         (void)printf("%s is deployed: revision %.12s, index %" PRIu64 "\n", d->spec.name,
                      d->revision, d->index);
+        if (url[0] != '\0') {
+            url_print(d, url);
+        }
         (void)fflush(stdout);
+    }
+    if (d->spec.web && (url[0] == '\0' || d->spec.web_hosts_count > 0)) {
+        function_url_warn(d->client, d->spec.name);
     }
     deployment_warn_of_overrides(d);
     return true;

@@ -1,8 +1,30 @@
-/* skep function rollback and delete. */
+/* skep function show, rollback and delete. */
 #include "cli/common/cli.h"
 #include "cli/common/start_wait.h"
+#include "cli/dev/function_url.h"
 
 #include "common/mem.h"
+
+#include <string.h>
+
+static int show(struct cli *cli, struct cli_answer *answer)
+{
+    char opened[FUNCTION_URL_BYTES];
+    struct record *row = answer->records.rows_count == 1 ? &answer->records.rows[0] : NULL;
+    for (size_t i = 0; row != NULL && !cli->json && i < row->fields_count; i++) {
+        if (strcmp(row->fields[i].key, "url") == 0) {
+            function_url_open(cli, row->fields[i].value, record_is(row, "web_login", "none"),
+                              opened);
+            row->fields[i].value = opened;
+        }
+    }
+    return output_list(cli->json, &answer->records, NULL, NULL);
+}
+
+int verb_function_show(struct cli *cli)
+{
+    return cli_query_then(cli, "function", cli->args[0], show, NULL);
+}
 
 int verb_function_rollback(struct cli *cli)
 {

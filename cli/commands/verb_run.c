@@ -1,5 +1,5 @@
 /* skep run: deploys a folder into a private cluster (cli/dev/run_cluster.h) and calls its function
- * once.
+ * once, or serves it on a port.
  *
  * Only the code of the directory may answer. So a function has a single revision in this cluster,
  * and a run with other code deletes the function first: no older instance takes the call, and there
@@ -11,6 +11,7 @@
 #include "cli/common/source_stamp.h"
 #include "cli/common/start_wait.h"
 #include "cli/dev/run_cluster.h"
+#include "cli/dev/run_preview.h"
 #include "cli/packages/packages.h"
 
 #include "common/cleanup.h"
@@ -22,6 +23,7 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <poll.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/pidfd.h>
@@ -32,10 +34,19 @@ enum {
     LOOK_SHARE = 20, /* of the time at most one part is spent looking at the folder */
 };
 
+/* What --port keeps between deploys. */
+struct serving {
+    struct run_preview preview;
+    int locks; /* -1: no function is served */
+    struct name function;
+    struct printed printed;
+};
+
 struct run {
     struct run_cluster cluster;
     struct cli *cli;
     const char *folder;
+    struct serving *serving; /* NULL without --port */
 };
 
 static uint64_t now_ms(void)
@@ -121,6 +132,18 @@ static bool others_delete(const struct deployment *d, int locks, int *code)
                            cli_ask(d->cli, d->client, &m, CLIENT_REQUEST_MS, &a, &answer, code));
     arena_close(&a);
     return gone;
+}
+
+static bool locks_open(const struct run *r, int *locks, int *code)
+{
+    char path[CONFIG_PATH_BYTES_MAX + 1];
+    run_cluster_path(&r->cluster, "functions", path);
+    *locks = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+    if (*locks < 0) {
+        struct errmsg msg;
+        *code = cli_fail(status_fail(&msg, STATUS_IO, "%s: %s", path, strerror(errno)), msg.text);
+    }
+    return *locks >= 0;
 }
 
 /* On success the revision stays the function's only one until `locks` is closed. */
@@ -250,16 +273,14 @@ static int call(const struct run *r, const struct call_files *files, struct prin
 static int call_locked(const struct run *r, struct deployment *d, const struct call_files *files,
                        int64_t *took_ms)
 {
-    char path[CONFIG_PATH_BYTES_MAX + 1];
-    run_cluster_path(&r->cluster, "functions", path);
-    AUTO_CLOSE int locks = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
-    if (locks < 0) {
-        struct errmsg msg;
-        return cli_fail(status_fail(&msg, STATUS_IO, "%s: %s", path, strerror(errno)), msg.text);
+    int code = CLI_DONE;
+    AUTO_CLOSE int locks = -1;
+    if (!locks_open(r, &locks, &code)) {
+        return code;
     }
     struct printed printed;
     printed_init(&printed, r->cli, d->manifest.specs[d->named].name);
-    int code = deploy_all(d, locks);
+    code = deploy_all(d, locks);
     if (code != CLI_DONE) {
         printed_close(&printed);
         return code;
@@ -299,6 +320,64 @@ static int deploy_and_call(const struct run *r, struct deployment *d)
     }
     return code;
 }
+
+/* ---- Serving ---- */
+
+static void serving_release(struct serving *s)
+{
+    if (s->locks >= 0) {
+        printed_finish(&s->printed);
+        printed_close(&s->printed);
+        (void)close(s->locks);
+        s->locks = -1;
+    }
+}
+
+static int deploy_and_serve(const struct run *r, struct deployment *d)
+{
+    struct serving *s = r->serving;
+    struct errmsg msg = {.text = ""};
+    int code = CLI_DONE;
+    const struct function_spec *named = &d->manifest.specs[d->named];
+    if (!named->web) {
+        return cli_fail(status_fail(&msg, STATUS_INVALID,
+                                    "--port needs a web function: add `web: {}` to " MANIFEST_FILE),
+                        msg.text);
+    }
+    serving_release(s);
+    if (!locks_open(r, &s->locks, &code)) {
+        return code;
+    }
+    (void)snprintf(s->function.text, sizeof s->function.text, "%s", named->name);
+    printed_init(&s->printed, r->cli, s->function.text);
+    code = deploy_all(d, s->locks);
+    if (code != CLI_DONE) {
+        /* start_wait has shown what the instance printed. */
+        s->printed.skips = true;
+        serving_release(s);
+        return code;
+    }
+    const struct status served =
+        run_preview_serve(&s->preview, &r->cluster, &d->spec, r->cli->options.preview_port, &msg);
+    return status_is_ok(served) ? CLI_DONE : cli_fail(served, msg.text);
+}
+
+/* Shows what the function has printed. False: skep-web has ended, with that code. */
+static bool serving_look(struct serving *s, int *code)
+{
+    if (s->locks >= 0) {
+        (void)printed_show(&s->printed);
+    }
+    return !run_preview_has_ended(&s->preview, code);
+}
+
+static bool is_port(const char *text)
+{
+    const size_t digits = strspn(text, "0123456789");
+    return digits > 0 && text[digits] == '\0' && strtoul(text, NULL, 10) <= UINT16_MAX;
+}
+
+/* ---- The command ---- */
 
 /* The leader's own advice would set the secret in the user's current cluster. */
 static int secrets_check(const struct run *r, const struct deployment *d)
@@ -366,7 +445,7 @@ static int run_once(const struct run *r)
             code = code == CLI_DONE ? image_check(r, &d) : code;
         }
         if (code == CLI_DONE && deployment_each(&d, packages_build, &code)) {
-            code = deploy_and_call(r, &d);
+            code = r->serving != NULL ? deploy_and_serve(r, &d) : deploy_and_call(r, &d);
         }
     }
     deployment_close(&d);
@@ -389,22 +468,41 @@ static int watch(const struct run *r)
             code = run_once(r);
         }
         before = found;
-        if (!status_is_ok(run_cluster_touch(&r->cluster, &msg))) {
+        if (!status_is_ok(run_cluster_touch(&r->cluster, &msg)) ||
+            (r->serving != NULL && !serving_look(r->serving, &code))) {
             return code;
         }
         run_cluster_pause(took_ms > LOOK_MS ? took_ms : LOOK_MS);
     }
 }
 
+static int serve(const struct run *r)
+{
+    int code = run_once(r);
+    while (code == CLI_DONE && serving_look(r->serving, &code)) {
+        run_cluster_pause(LOOK_MS);
+    }
+    return code;
+}
+
 int verb_run_folder(struct cli *cli)
 {
     struct errmsg msg = {.text = ""};
-    struct run r = {.cli = cli, .folder = cli->args[0]};
+    const char *port = cli->options.preview_port;
+    struct serving serving = {.locks = -1};
+    struct run r = {.cli = cli, .folder = cli->args[0], .serving = port != NULL ? &serving : NULL};
     char path[CONFIG_PATH_BYTES_MAX + 1];
     (void)snprintf(path, sizeof path, "%s/" MANIFEST_FILE, r.folder);
     if (cli->options.watch != 0 &&
         (cli->argc > 1 || (cli->options.file != NULL && strcmp(cli->options.file, "-") == 0))) {
         return cli_usage("standard input can be read once only: give --watch a --file or --data");
+    }
+    if (port != NULL && !is_port(port)) {
+        return cli_usage("--port takes a number from 0 to 65535");
+    }
+    if (port != NULL &&
+        (payload_is_streamed(cli) || cli->options.data != NULL || cli->options.timeout != NULL)) {
+        return cli_usage("--port makes no call, so it takes no payload and no --timeout");
     }
     if (access(path, R_OK) != 0) {
         return cli_fail(
@@ -414,7 +512,9 @@ int verb_run_folder(struct cli *cli)
     if (!status_is_ok(s)) {
         return cli_fail(s, msg.text);
     }
-    int code = cli->options.watch != 0 ? watch(&r) : run_once(&r);
+    int code = cli->options.watch != 0 ? watch(&r) : port != NULL ? serve(&r) : run_once(&r);
+    run_preview_close(&serving.preview);
+    serving_release(&serving);
     run_cluster_close(&r.cluster);
     return code;
 }

@@ -47,6 +47,7 @@ struct options {
     int no_payloads;
     char *zone, *share, *scale;
     int locked;
+    char *certificate, *preview_port;
 };
 
 /* How the records of a query are printed. */
@@ -251,6 +252,7 @@ int verb_dev(struct cli *cli);
 int verb_dev_status(struct cli *cli);
 int verb_dev_stop(struct cli *cli);
 int verb_dev_supervise(struct cli *cli);
+int verb_domain_add(struct cli *cli);
 int verb_evidence_export(struct cli *cli);
 int verb_evidence_verify(struct cli *cli);
 int verb_exercise_list(struct cli *cli);
@@ -260,6 +262,7 @@ int verb_exercise_shadow(struct cli *cli);
 int verb_exercise_stop(struct cli *cli);
 int verb_function_delete(struct cli *cli);
 int verb_function_rollback(struct cli *cli);
+int verb_function_show(struct cli *cli);
 int verb_host_check(struct cli *cli);
 int verb_host_drain(struct cli *cli);
 int verb_host_init(struct cli *cli);

@@ -215,7 +215,16 @@ struct status dev_web_write(const struct dev *d, const struct daemon *k, struct 
     struct buffer text = {0};
     struct status s = put_member(d, k, &text);
     if (status_is_ok(s)) {
-        s = buffer_printf(&text, "http: {listen: \"127.0.0.1:%d\"}\n%c", k->port, '\0');
+        s = buffer_printf(&text,
+                          "http: {listen: \"127.0.0.1:%d\"}\n"
+                          "functions: {domain: localhost, listen: \"127.0.0.1:%d\", ",
+                          k->port, k->functions_port);
+    }
+    if (status_is_ok(s)) {
+        s = put_path(d, "token_file: '", "user", DEV_HEADER_FILE, "'}\n", &text);
+    }
+    if (status_is_ok(s)) {
+        s = buffer_append(&text, "", 1);
     }
     if (status_is_ok(s)) {
         s = write_in(d, k->name, "config.yaml", false, (const char *)text.data, msg);

@@ -27,6 +27,7 @@ enum {
 
 /* Of the cluster, of its user, and of its context unless another cluster has that. */
 #define DEV_NAME "dev"
+#define DEV_HEADER_FILE "authorization"
 #define DEV_SUPERVISOR "supervisor"
 #define DEV_PROVIDER "skep-provider-local"
 
@@ -36,6 +37,7 @@ struct daemon {
     pid_t pid;
     uint64_t started; /* ticks */
     int port;
+    int functions_port; /* of skep-web: plain HTTP */
 };
 
 struct dev {

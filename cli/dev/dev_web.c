@@ -10,19 +10,24 @@
 #include <unistd.h>
 
 #define TOKEN_FOR_MS (UINT64_C(30) * 24 * 3600 * 1000)
-#define HEADER_FILE "authorization"
 #define HEADER_START "Authorization: Bearer "
 #define URL_FORMAT "https://127.0.0.1:%d"
 #define CA_OF_DEV "/user/ca.crt"
 
-bool dev_web_listens(const struct dev *d, struct daemon *k)
+static int port_read(const struct dev *d, const struct daemon *k, const char *file)
 {
     char path[CONFIG_PATH_BYTES_MAX + 1], *text = NULL;
-    dev_path(d, k->name, "data/port", path);
-    if (status_is_ok(pki_read(path, false, &text, NULL))) {
-        k->port = (int)strtol(text, NULL, 10);
-        mem_free(text);
-    }
+    dev_path(d, k->name, file, path);
+    const int port =
+        status_is_ok(pki_read(path, false, &text, NULL)) ? (int)strtol(text, NULL, 10) : 0;
+    mem_free(text);
+    return port;
+}
+
+bool dev_web_listens(const struct dev *d, struct daemon *k)
+{
+    k->port = port_read(d, k, "data/port");
+    k->functions_port = port_read(d, k, "data/functions_port");
     return k->port != 0;
 }
 
@@ -42,6 +47,12 @@ static bool dev_file_find(const char *ca, const char *file, char out[CONFIG_PATH
     return size > 0 && strcmp(ca + size, CA_OF_DEV) == 0 &&
            snprintf(out, CONFIG_PATH_BYTES_MAX + 1, "%.*s/%s", size, ca, file) <=
                CONFIG_PATH_BYTES_MAX;
+}
+
+bool dev_web_token_file(const struct context *k, char out[CONFIG_PATH_BYTES_MAX + 1])
+{
+    return dev_file_find(k->ca, "dev.state", out) && access(out, F_OK) == 0 &&
+           dev_file_find(k->ca, "user/" DEV_HEADER_FILE, out) && access(out, R_OK) == 0;
 }
 
 /* Also of one whose folder was removed by hand. Other clusters' users have such folders too. */
@@ -68,7 +79,7 @@ static void former_keep(void)
 static struct status header_write(const struct dev *d, const char *token, struct errmsg *msg)
 {
     char path[CONFIG_PATH_BYTES_MAX + 1], line[sizeof HEADER_START + API_TOKEN_STRING_BYTES];
-    dev_path(d, "user", HEADER_FILE, path);
+    dev_path(d, "user", DEV_HEADER_FILE, path);
     (void)snprintf(line, sizeof line, HEADER_START "%s\n", token);
     struct status s = pki_write(path, true, line, msg);
     mem_wipe(line, sizeof line);
@@ -121,7 +132,7 @@ void dev_web_print(const struct dev *d, const struct daemon *k)
     (void)fputs("to call the function hello over HTTPS:\n  curl --cacert ", stdout);
     path_print(d, "ca.crt");
     (void)fputs(" -H @", stdout);
-    path_print(d, HEADER_FILE);
+    path_print(d, DEV_HEADER_FILE);
     (void)printf(" -d world " URL_FORMAT "/api/v1/functions/hello/call\n"
                  "dashboard: skep dashboard, or " URL_FORMAT "/ with the token in that file\n",
                  k->port, k->port);

@@ -17,6 +17,9 @@ NODISCARD struct status dev_web_open(const struct dev *d, const struct daemon *k
                                      const struct context *context, struct errmsg *msg);
 /* A curl line, and the page's address. Neither holds the token. */
 void dev_web_print(const struct dev *d, const struct daemon *k);
+/* Writes the path of the file with the token. False: the context is not that of a development
+ * cluster with a skep-web. */
+bool dev_web_token_file(const struct context *k, char out[CONFIG_PATH_BYTES_MAX + 1]);
 /* Removes web.json if it leads to this cluster. That of another development cluster among the
  * contexts takes its place, or else the former one. */
 void dev_web_forget(const struct dev *d, const struct context_config *c);

@@ -1,15 +1,36 @@
 #include "common/config/config_web.h"
 
 #include "common/config/config_values.h"
+#include "common/function/web_address.h"
 #include "common/mem.h"
 
 #include <stdio.h>
+#include <string.h>
 
 struct raw_http {
     char *listen;
     char *certificate;
     char *key;
     char *shutdown_timeout;
+    struct config_certificate *certificates;
+    uint32_t certificates_count;
+    char **hosts;
+    uint32_t hosts_count;
+    char **proxies;
+    uint32_t proxies_count;
+};
+
+struct raw_functions {
+    char *domain;
+    char *port;
+    char *access_log;
+    char *listen;
+    char *token_file;
+};
+
+struct raw_acme {
+    char *webroot;
+    char *listen;
 };
 
 struct raw_web {
@@ -22,13 +43,44 @@ struct raw_web {
     char *cert;
     char *key;
     struct raw_http http;
+    struct raw_functions functions;
+    struct raw_acme acme;
     struct raw_log log;
 };
 
 static const cyaml_schema_value_t address_schema = {
     CYAML_VALUE_STRING(CYAML_FLAG_POINTER, char, 1, YAMLDOC_BYTES_MAX)};
 
+static const cyaml_schema_field_t certificate_fields[] = {
+    YAMLDOC_REQUIRED_TEXT("certificate", struct config_certificate, certificate),
+    YAMLDOC_REQUIRED_TEXT("key", struct config_certificate, key),
+    CYAML_FIELD_END,
+};
+static const cyaml_schema_value_t certificate_schema = {
+    CYAML_VALUE_MAPPING(CYAML_FLAG_DEFAULT, struct config_certificate, certificate_fields)};
+
+static const cyaml_schema_field_t functions_fields[] = {
+    YAMLDOC_TEXT("domain", struct raw_functions, domain),
+    YAMLDOC_TEXT("port", struct raw_functions, port),
+    YAMLDOC_TEXT("access_log", struct raw_functions, access_log),
+    YAMLDOC_TEXT("listen", struct raw_functions, listen),
+    YAMLDOC_TEXT("token_file", struct raw_functions, token_file),
+    CYAML_FIELD_END,
+};
+
+static const cyaml_schema_field_t acme_fields[] = {
+    YAMLDOC_TEXT("webroot", struct raw_acme, webroot),
+    YAMLDOC_TEXT("listen", struct raw_acme, listen),
+    CYAML_FIELD_END,
+};
+
+#define HTTP_LIST(key, member, schema, max)                                                        \
+    CYAML_FIELD_SEQUENCE(key, CYAML_FLAG_POINTER | CYAML_FLAG_OPTIONAL, struct raw_http, member,   \
+                         schema, 0, max)
 static const cyaml_schema_field_t http_fields[] = {
+    HTTP_LIST("certificates", certificates, &certificate_schema, CONFIG_WEB_CERTIFICATES_MAX),
+    HTTP_LIST("hosts", hosts, &address_schema, CONFIG_WEB_HOSTS_MAX),
+    HTTP_LIST("proxies", proxies, &address_schema, CONFIG_WEB_PROXIES_MAX),
     YAMLDOC_TEXT("listen", struct raw_http, listen),
     YAMLDOC_TEXT("certificate", struct raw_http, certificate),
     YAMLDOC_TEXT("key", struct raw_http, key),
@@ -46,6 +98,8 @@ static const cyaml_schema_field_t web_fields[] = {
     YAMLDOC_REQUIRED_TEXT("cert", struct raw_web, cert),
     YAMLDOC_REQUIRED_TEXT("key", struct raw_web, key),
     YAMLDOC_PART("http", struct raw_web, http, http_fields),
+    YAMLDOC_PART("functions", struct raw_web, functions, functions_fields),
+    YAMLDOC_PART("acme", struct raw_web, acme, acme_fields),
     YAMLDOC_PART("log", struct raw_web, log, config_log_fields),
     CYAML_FIELD_END,
 };
@@ -64,11 +118,17 @@ static const struct text_row web_texts[] = {
     WEB_TEXT("http.listen", TEXT_LISTEN, http.listen, http_listen),
     WEB_TEXT("http.certificate", TEXT_PATH, http.certificate, http_certificate),
     WEB_TEXT("http.key", TEXT_PATH, http.key, http_key),
+    WEB_TEXT("functions.listen", TEXT_LISTEN, functions.listen, functions_listen),
+    WEB_TEXT("functions.token_file", TEXT_PATH, functions.token_file, functions_token_file),
+    WEB_TEXT("acme.webroot", TEXT_PATH, acme.webroot, acme_webroot),
+    WEB_TEXT("acme.listen", TEXT_LISTEN, acme.listen, acme_listen),
 };
 
 static const struct yamldoc_number web_numbers[] = {
     YAMLDOC_NUMBER("http.shutdown_timeout", struct raw_web, http.shutdown_timeout, UNIT_DURATION, 0,
                    CONFIG_WEB_SHUTDOWN_MS_MAX, struct web_config, http_shutdown_timeout_ms),
+    YAMLDOC_NUMBER("functions.port", struct raw_web, functions.port, UNIT_COUNT, 1, UINT16_MAX,
+                   struct web_config, functions_port),
 };
 
 void web_config_close(struct web_config *c)
@@ -80,12 +140,85 @@ void web_config_close(struct web_config *c)
         mem_free(c->schedulers[i]);
     }
     mem_free(c->schedulers);
-    char *const texts[] = {c->data,        c->identity.ca,      c->identity.cert, c->identity.key,
-                           c->http_listen, c->http_certificate, c->http_key};
+    for (size_t i = 0; i < c->http_hosts_count; i++) {
+        mem_free(c->http_hosts[i]);
+    }
+    for (size_t i = 0; i < c->http_certificates_count; i++) {
+        mem_free(c->http_certificates[i].certificate);
+        mem_free(c->http_certificates[i].key);
+    }
+    char *const texts[] = {c->data,
+                           c->identity.ca,
+                           c->identity.cert,
+                           c->identity.key,
+                           c->http_listen,
+                           c->http_certificate,
+                           c->http_key,
+                           c->functions_domain,
+                           c->functions_listen,
+                           c->functions_token_file,
+                           c->acme_webroot,
+                           c->acme_listen};
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
         mem_free(texts[i]);
     }
     mem_free(c);
+}
+
+static struct status http_lists_take(const struct yamldoc *d, struct raw_http *raw,
+                                     struct web_config *c, struct errmsg *msg)
+{
+    char path[YAMLDOC_PATH_BYTES], key_path[YAMLDOC_PATH_BYTES];
+    for (uint32_t i = 0; i < raw->hosts_count; i++) {
+        (void)snprintf(path, sizeof path, "http.hosts[%u]", i);
+        TRY(yamldoc_blame(d, path, web_base_check(raw->hosts[i], msg), msg));
+        c->http_hosts[c->http_hosts_count++] = raw->hosts[i];
+        raw->hosts[i] = NULL;
+    }
+    for (uint32_t i = 0; i < raw->proxies_count; i++) {
+        (void)snprintf(path, sizeof path, "http.proxies[%u]", i);
+        TRY(yamldoc_blame(d, path, ip_range_parse(raw->proxies[i], &c->http_proxies[i], msg), msg));
+        c->http_proxies_count++;
+    }
+    for (uint32_t i = 0; i < raw->certificates_count; i++) {
+        (void)snprintf(path, sizeof path, "http.certificates[%u].certificate", i);
+        (void)snprintf(key_path, sizeof key_path, "http.certificates[%u].key", i);
+        const struct text_row rows[] = {TEXT_ROW(path, TEXT_PATH, struct config_certificate,
+                                                 certificate, struct config_certificate,
+                                                 certificate),
+                                        TEXT_ROW(key_path, TEXT_PATH, struct config_certificate,
+                                                 key, struct config_certificate, key)};
+        TRY(config_texts_take(d, rows, 2, &raw->certificates[i],
+                              &c->http_certificates[c->http_certificates_count++], msg));
+    }
+    return status_ok();
+}
+
+static struct status functions_take(const struct yamldoc *d, struct raw_functions *raw,
+                                    struct web_config *c, struct errmsg *msg)
+{
+    if (raw->domain != NULL) {
+        TRY(yamldoc_blame(d, "functions.domain", web_base_check(raw->domain, msg), msg));
+        if (strlen(raw->domain) + WEB_LABEL_BYTES_MAX >= WEB_HOST_BYTES_MAX) {
+            return yamldoc_fail(d, "functions.domain", STATUS_INVALID, msg,
+                                "is too long for a function's label in front of it");
+        }
+        c->functions_domain = raw->domain;
+        raw->domain = NULL;
+    }
+    if (c->functions_token_file != NULL && c->functions_listen == NULL) {
+        return yamldoc_fail(d, "functions.token_file", STATUS_INVALID, msg,
+                            "has no effect without functions.listen");
+    }
+    if (c->acme_listen != NULL && c->acme_webroot == NULL) {
+        return yamldoc_fail(d, "acme.listen", STATUS_INVALID, msg, "needs acme.webroot");
+    }
+    if (c->acme_webroot != NULL && c->acme_listen == NULL &&
+        (c->acme_listen = mem_strdup(CONFIG_WEB_ACME_LISTEN_DEFAULT)) == NULL) {
+        return status_of(STATUS_NOMEM);
+    }
+    return config_bool_take(d, "functions.access_log", raw->access_log, &c->functions_access_log,
+                            msg);
 }
 
 static struct status web_fill(const struct yamldoc *d, struct raw_web *raw, struct web_config *c,
@@ -107,6 +240,8 @@ static struct status web_fill(const struct yamldoc *d, struct raw_web *raw, stru
         return yamldoc_fail(d, "http", STATUS_INVALID, msg,
                             "set both certificate and key, or neither");
     }
+    TRY(http_lists_take(d, &raw->http, c, msg));
+    TRY(functions_take(d, &raw->functions, c, msg));
     if (c->http_listen == NULL) {
         c->http_listen = mem_strdup(CONFIG_WEB_LISTEN_DEFAULT);
     }

@@ -2,6 +2,7 @@
 skep_library(skep_identity SOURCES identity.c LINK skep_common)
 skep_library(skep_pki
   SOURCES
+    browser_key.c
     file.c
     pair.c
     pki.c

@@ -11,6 +11,10 @@ skep_library(scheduler_web_upstream
   SOURCES call_stream.c open_requests.c upstream.c
   LINK skep_net skep_proto skep_config skep_common PkgConfig::libuv)
 
+skep_library(scheduler_web_routing
+  SOURCES function_login.c route_table.c
+  LINK skep_http skep_function skep_message skep_common PkgConfig::openssl)
+
 file(GLOB_RECURSE page CONFIGURE_DEPENDS page/*)
 add_custom_command(OUTPUT page_files.c
   COMMAND ${CMAKE_COMMAND} -D FOLDER=${CMAKE_CURRENT_SOURCE_DIR}/page -D OUT=page_files.c -P ${CMAKE_CURRENT_SOURCE_DIR}/page_files.cmake
@@ -18,11 +22,16 @@ add_custom_command(OUTPUT page_files.c
 
 skep_program(skep-web
   SOURCES
+    acme.c
+    certificate_files.c
     dashboard.c
+    endpoints.c
     exchange.c
     function_proxy.c
     main.c
     openapi.c
+    request_records.c
+    route_follower.c
     router.c
     routes.c
     serve_events.c
@@ -38,4 +47,4 @@ skep_program(skep-web
     web.c
     ${CMAKE_CURRENT_BINARY_DIR}/page_files.c
   LINK skep_build_stamp scheduler_web_upstream scheduler_web_formats scheduler_web_json skep_http skep_join skep_manifest skep_net skep_pki skep_proto skep_config skep_common
-    PkgConfig::popt PkgConfig::libuv PkgConfig::openssl)
+    scheduler_web_routing skep_http_certificate skep_digest PkgConfig::popt PkgConfig::libuv PkgConfig::openssl)

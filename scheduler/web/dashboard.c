@@ -57,9 +57,23 @@ static void browser_open(struct dashboard *d, const char *address)
     (void)posix_spawnattr_destroy(&attributes);
 }
 
-static struct status on_listening(void *data, uint16_t port, struct errmsg *msg)
+static struct status preview_tell(const struct web_route *route, uint16_t port, struct errmsg *msg)
 {
+    return printf("http://localhost:%u%s\n", port,
+                  route->paths_count > 0 ? route->paths[0].text : "/") > 0 &&
+                   fflush(stdout) == 0
+               ? status_ok()
+               : status_fail(msg, STATUS_IO, "the address cannot be printed");
+}
+
+static struct status on_listening(void *data, uint16_t port, uint16_t local_port,
+                                  struct errmsg *msg)
+{
+    (void)local_port;
     struct dashboard *d = data;
+    if (d->options->preview != NULL) {
+        return preview_tell(d->options->preview, port, msg);
+    }
     char address[sizeof "http://127.0.0.1:65535/#token=" + TOKEN_STRING_BYTES];
     (void)snprintf(address, sizeof address, "http://127.0.0.1:%u/#token=%s", port, d->token);
     if (puts(address) < 0 || fflush(stdout) != 0) {
@@ -88,8 +102,11 @@ static struct status context_serve(struct dashboard *d, const struct context *k,
                                       .identity = {.ca = k->ca, .cert = k->cert, .key = k->key},
                                       .http_listen = listen,
                                       .http_shutdown_timeout_ms = CONFIG_WEB_SHUTDOWN_MS_DEFAULT};
-    const struct web_plan plan = {
-        .config = &config, .own_token = d->token, .listening = on_listening, .data = d};
+    const struct web_plan plan = {.config = &config,
+                                  .own_token = d->token,
+                                  .preview = d->options->preview,
+                                  .listening = on_listening,
+                                  .data = d};
     return web_run(&plan, msg);
 }
 

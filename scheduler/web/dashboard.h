@@ -10,11 +10,14 @@
 
 #include <stdint.h>
 
+struct web_route;
+
 struct dashboard_options {
-    const char *contexts; /* the file */
-    const char *context;  /* NULL: the current one */
-    uint16_t port;        /* 0: a free one */
-    bool browser;         /* one is opened, where there is a display */
+    const char *contexts;            /* the file */
+    const char *context;             /* NULL: the current one */
+    uint16_t port;                   /* 0: a free one */
+    const struct web_route *preview; /* not NULL: serves that function instead of the page */
+    bool browser;                    /* one is opened, where there is a display */
 };
 
 NODISCARD struct status dashboard_run(const struct dashboard_options *o, struct errmsg *msg);

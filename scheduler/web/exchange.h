@@ -34,6 +34,7 @@ struct front {
     /* Of `skep dashboard`: the one token that is let in, to speak by our own certificate. NULL:
      * each token goes to the leader. */
     const char *own_token;
+    struct endpoints *endpoints; /* NULL for `skep dashboard`, which serves no function */
     struct json_out openapi;
     struct feed *feeds;       /* serve_events.c */
     struct exchange *waiting; /* for the ends of invocations */

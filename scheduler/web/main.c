@@ -6,6 +6,7 @@
 #include "common/join/join_config.h"
 #include "common/join/join_data.h"
 #include "common/service_ready.h"
+#include "manifest/web.h"
 #include "scheduler/web/dashboard.h"
 #include "scheduler/web/web.h"
 
@@ -26,7 +27,8 @@ struct options {
     char *config;
     char *token_file, *name, *data, *config_out;
     char *contexts, *context;
-    int port, no_browser, version;
+    char *function, *paths;
+    int idle_ms, port, no_browser, version;
 };
 
 static int usage(const char *what)
@@ -37,7 +39,9 @@ static int usage(const char *what)
         "usage: skep-web --config FILE\n"
         "       skep-web join --token-file FILE --name HOST --data DIR --config-out FILE\n"
         "       skep-web dashboard --contexts FILE [--context NAME] [--port N] "
-        "[--no-browser]\n",
+        "[--no-browser]\n"
+        "       skep-web preview --contexts FILE --function NAME [--paths A,B] [--idle-ms N] "
+        "[--port N]\n",
         what);
     return EXIT_USAGE;
 }
@@ -52,15 +56,23 @@ static int exit_code(struct status s, const struct errmsg *msg)
 
 /* ---- Serving ---- */
 
-/* DATA/port tells whoever gave port 0 which one it has become. */
-static struct status on_listening(void *data, uint16_t port, struct errmsg *msg)
+static struct status port_write(const struct web_config *c, const char *file, uint16_t port,
+                                struct errmsg *msg)
+{
+    char path[CONFIG_PATH_BYTES_MAX + 16], text[8];
+    (void)snprintf(path, sizeof path, "%s/%s", c->data, file);
+    (void)snprintf(text, sizeof text, "%u\n", port);
+    return pki_write(path, false, text, msg);
+}
+
+/* DATA/functions_port and then DATA/port say which ports were chosen for port 0. */
+static struct status on_listening(void *data, uint16_t port, uint16_t local_port,
+                                  struct errmsg *msg)
 {
     const struct web_config *c = data;
-    char path[CONFIG_PATH_BYTES_MAX + 8], text[8];
-    (void)snprintf(path, sizeof path, "%s/port", c->data);
-    (void)snprintf(text, sizeof text, "%u\n", port);
     TRY(folders_make(c->data, msg));
-    TRY(pki_write(path, false, text, msg));
+    TRY(local_port != 0 ? port_write(c, "functions_port", local_port, msg) : status_ok());
+    TRY(port_write(c, "port", port, msg));
     LOG_INFO("started", LOG_STR("name", c->name.text), LOG_STR("cluster", c->cluster.text),
              LOG_UINT("port", port), LOG_STR("version", build_version));
     service_ready();
@@ -95,6 +107,29 @@ static int main_dashboard(const struct options *o)
                                               .port = (uint16_t)o->port,
                                               .browser = o->no_browser == 0};
     struct errmsg msg = {.text = ""};
+    log_open("web", LOG_LEVEL_WARN, LOG_FORMAT_KV, STDERR_FILENO);
+    return exit_code(dashboard_run(&options, &msg), &msg);
+}
+
+/* For `skep run --port`. It stops with its parent. */
+static int main_preview(const struct options *o)
+{
+    struct text paths[WEB_PATHS_MAX];
+    struct web_route route = {
+        .function = o->function, .paths = paths, .idle_ms = (uint64_t)o->idle_ms};
+    struct name name;
+    if (o->contexts == NULL || o->function == NULL || o->port < 0 || o->port > UINT16_MAX ||
+        o->idle_ms < 0 ||
+        !status_is_ok(qname_parse("function", o->function, strlen(o->function), &name, NULL))) {
+        return usage("preview needs --contexts, --function, and a port from 0 to 65535");
+    }
+    for (char *rest = o->paths; rest != NULL && route.paths_count < WEB_PATHS_MAX;) {
+        paths[route.paths_count++].text = strsep(&rest, ",");
+    }
+    const struct dashboard_options options = {
+        .contexts = o->contexts, .port = (uint16_t)o->port, .preview = &route};
+    struct errmsg msg = {.text = ""};
+    (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
     log_open("web", LOG_LEVEL_WARN, LOG_FORMAT_KV, STDERR_FILENO);
     return exit_code(dashboard_run(&options, &msg), &msg);
 }
@@ -175,6 +210,7 @@ static int dispatch(poptContext context, const struct options *o)
     return verb == NULL                     ? main_run(o)
            : strcmp(verb, "join") == 0      ? main_join(o)
            : strcmp(verb, "dashboard") == 0 ? main_dashboard(o)
+           : strcmp(verb, "preview") == 0   ? main_preview(o)
                                             : usage("unknown command");
 }
 
@@ -202,14 +238,17 @@ int main(int argc, const char **argv)
          "dashboard: the port on 127.0.0.1; default: a free port", "N"},
         {"no-browser", 0, POPT_ARG_NONE, &o.no_browser, 0, "dashboard: only print the address",
          NULL},
+        {"function", 0, POPT_ARG_STRING, &o.function, 0, "preview: the function", "NAME"},
+        {"paths", 0, POPT_ARG_STRING, &o.paths, 0, "preview: its web.paths", "A,B"},
+        {"idle-ms", 0, POPT_ARG_INT, &o.idle_ms, 0, "preview: its web.idle", "N"},
         {"version", 'V', POPT_ARG_NONE, &o.version, 0, "print the version", NULL},
         POPT_AUTOHELP POPT_TABLEEND};
     poptContext context = poptGetContext("skep-web", argc, argv, table, 0);
     int parsed = poptGetNextOpt(context);
     int code = parsed < -1 ? usage(poptStrerror(parsed)) : dispatch(context, &o);
     (void)poptFreeContext(context);
-    char *const texts[] = {o.config,     o.token_file, o.name,   o.data,
-                           o.config_out, o.contexts,   o.context};
+    char *const texts[] = {o.config,   o.token_file, o.name,     o.data, o.config_out,
+                           o.contexts, o.context,    o.function, o.paths};
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
         free(texts[i]);
     }

@@ -2,6 +2,7 @@
 
 #include "common/dates.h"
 #include "common/units.h"
+#include "scheduler/web/endpoints.h"
 #include "scheduler/web/serve.h"
 
 #include <openssl/crypto.h>
@@ -320,6 +321,9 @@ static void token_doubt(struct exchange *x)
 static void on_head(void *data, struct http_request *r)
 {
     struct front *f = data;
+    if (f->endpoints != NULL && endpoints_take(f->endpoints, r)) {
+        return;
+    }
     if (f->own_token != NULL && !host_is_loopback(r->host)) {
         problem_respond(r, &(struct problem){.verdict = {.code = STATUS_DENIED,
                                                          .text = "Host: not a loopback name"}});
@@ -398,6 +402,11 @@ static const char *refusal_format(void *data, const struct http_refusal *refusal
     return made ? PROBLEM_TYPE : NULL;
 }
 
+static const struct http_certificate *certificate_find(void *data, const char *name)
+{
+    return endpoints_certificate(((struct front *)data)->endpoints, name);
+}
+
 struct http_config router_config(struct front *f)
 {
     static const struct http_header headers[] = {{"cache-control", "no-store"},
@@ -409,5 +418,6 @@ struct http_config router_config(struct front *f)
                                 .on_head = on_head,
                                 .on_request = on_request,
                                 .on_gone = on_gone,
-                                .refusal_format = refusal_format};
+                                .refusal_format = refusal_format,
+                                .certificate_find = certificate_find};
 }

@@ -142,6 +142,8 @@ const struct route routes[] = {
           serve_list, .what = "alerts", LIST(ALERT)),
     ROUTE("GET", ROUTE_ROOT "/encryption", "listEncryption", "List what is encrypted at rest",
           serve_list, .what = "encryption", LIST(ENCRYPTION)),
+    ROUTE("GET", ROUTE_ROOT "/domains", "listDomains", "List custom domains",
+          serve_sorted, .what = "domains", .params = PAGED, LIST(DOMAIN)),
     ROUTE("GET", ROUTE_ROOT "/recent", "listRecent", "List call statistics of the last 15 minutes",
           serve_list, .what = "recent", .params = PARAM_BIT(FUNCTION), LIST(RECENT)),
     ROUTE("GET", ROUTE_ROOT "/recent/functions", "listRecentFunctions",

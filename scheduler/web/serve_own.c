@@ -2,6 +2,7 @@
  * behind the cluster's. */
 #include "common/build_version.h"
 #include "common/metrics.h"
+#include "scheduler/web/endpoints.h"
 #include "scheduler/web/openapi.h"
 #include "scheduler/web/page_files.h"
 #include "scheduler/web/serve.h"
@@ -18,6 +19,10 @@ void serve_health(struct exchange *x)
     }
     if (!upstream_has_leader(x->front->upstream)) {
         exchange_fail(x, status_of(STATUS_UNAVAILABLE), "no leader answers");
+        return;
+    }
+    if (x->front->endpoints != NULL && !endpoints_are_ready(x->front->endpoints)) {
+        exchange_fail(x, status_of(STATUS_UNAVAILABLE), "the routes have not arrived yet");
         return;
     }
     json_out_begin(&x->json, NULL, '{');

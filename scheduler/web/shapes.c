@@ -24,7 +24,7 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
                   "serving"},
     [SHAPE_FUNCTION_WHOLE] = {.name = "FunctionWhole", .base = SHAPE_FUNCTION,
         TEXTS = "start? start_why? failed_revision? failed_why? serving_revision? rollout? "
-                "scale_overrides?",
+                "scale_overrides? url?",
         NUMBERS = "failed_starts? package_bytes effective_min? effective_max? effective_buffer?",
         .manifest_keys = true},
     [SHAPE_REVISION] = {.name = "Revision", .states = "unknown untried failed served",
@@ -143,8 +143,12 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
         TEXTS = "kind name state detail phi? method?",
         NUMBERS = "key? since_ms? chunks? chunks_unencrypted? chunks_old_key?",
         BOOLS = "encrypted required?"},
+    [SHAPE_DOMAIN] = {.name = "Domain",
+        TEXTS = "name namespace", NUMBERS = "functions expires_ms changed_ms",
+        BOOLS = "certificate"},
     [SHAPE_RECENT] = {.name = "Recent",
-        NUMBERS = "time_ms span_ms calls failures queued instances cold_starts p50_us p99_us"},
+        NUMBERS = "time_ms span_ms calls failures queued instances cold_starts p50_us p99_us "
+                  "http_2xx? http_3xx? http_4xx? http_5xx? http_p50_us? http_p99_us?"},
     [SHAPE_RECENT_FUNCTION] = {.name = "RecentFunction",
         TEXTS = "name trend failed_code start_why",
         NUMBERS = "calls failures cold_starts p50_us p99_us lately_ms lately_calls lately_failures "

@@ -35,6 +35,7 @@ struct upstream_scheduler {
     char address[CONFIG_ADDRESS_BYTES_MAX + 1];
     struct link *link;
     bool ready;               /* it has said hello */
+    uint32_t speaks;          /* the highest version of its hello */
     bool checkable, checking; /* it answers leader checks; such a check is unanswered */
 };
 
@@ -226,7 +227,8 @@ static bool request_write(struct upstream_request *r, struct link *l)
 static bool request_send(struct upstream_request *r)
 {
     struct upstream_scheduler *to = scheduler_choose(r->upstream, r->turn);
-    if (to == NULL || r->upstream->expired != NULL || !request_write(r, to->link)) {
+    if (to == NULL || to->speaks < r->version_min || r->upstream->expired != NULL ||
+        !request_write(r, to->link)) {
         return false;
     }
     request_move(r, NULL);
@@ -425,6 +427,11 @@ static void leader_check_take(struct upstream *u, struct upstream_scheduler *fro
     }
 }
 
+uint32_t upstream_leader_speaks(const struct upstream *u)
+{
+    return u->schedulers[u->leader].ready ? u->schedulers[u->leader].speaks : 0;
+}
+
 void upstream_watch_leader(struct upstream *u)
 {
     u->watching = true;
@@ -570,6 +577,7 @@ static void hello_take(struct upstream *u, struct upstream_scheduler *from, cons
     } else if (!from->ready) {
         LOG_INFO("scheduler connected", LOG_STR("address", from->address));
         from->ready = true;
+        from->speaks = h->version_max;
         from->checkable = h->version_max >= VERSION_LEADER_CHECK;
         from->checking = false;
         leader_check(u);

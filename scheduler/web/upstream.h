@@ -36,6 +36,7 @@ struct upstream_request {
     unsigned turn;          /* 0: to the leader; else to each scheduler in turn */
     uint32_t hurry_ms;      /* not 0: it waits for a leader no longer than this */
     unsigned retries;       /* of a call without an item so far, after UNKNOWN or CRASHED */
+    uint32_t version_min;   /* it waits for a scheduler that speaks this version */
     /* Once, but for logs: until log_data has `end`, or a message of another type comes. The items
      * and credits of a call come before its reply. */
     void (*answered)(struct upstream_request *r, const struct message *answer);
@@ -82,6 +83,9 @@ void upstream_watch_leader(struct upstream *u);
 /* Has a leader answered in the last UPSTREAM_PATIENCE_MS? A connected scheduler that cannot be
  * asked, for its version or without upstream_watch_leader, counts as a leader. */
 bool upstream_has_leader(const struct upstream *u);
+
+/* The highest version that the leader speaks, as far as it is known; 0: none is connected. */
+uint32_t upstream_leader_speaks(const struct upstream *u);
 
 /* The message is copied. LIMIT (open_requests.h), NOMEM. Nothing is answered then. */
 NODISCARD struct status upstream_request_start(struct upstream *u, struct upstream_request *r,

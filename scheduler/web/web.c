@@ -6,6 +6,7 @@
 #include "common/log.h"
 #include "common/mem.h"
 #include "common/pki/pki.h"
+#include "scheduler/web/endpoints.h"
 #include "scheduler/web/router.h"
 
 #include <signal.h>
@@ -25,6 +26,8 @@ struct web {
     struct front front; /* first: the server's callbacks get it */
     const struct web_plan *plan;
     struct certificate certificate;
+    struct endpoints endpoints;
+    uint64_t shown_stamp; /* of the files of http.certificate and http.key */
     uv_signal_t signals[SIGNALS];
     uv_timer_t look;
     unsigned lonely_looks;
@@ -51,8 +54,8 @@ static void expiry_warn(struct web *w)
     char date[DATE_STRING_BYTES];
     date_format((uint64_t)end_s * 1000, date);
     w->expiry_warn_at_s = now_s() + EXPIRY_WARN_AGAIN_S;
-    LOG_WARN(end_s < now_s() ? "http.certificate has expired: replace it and reload skep-web"
-                             : "http.certificate expires soon: replace it and reload skep-web",
+    LOG_WARN(end_s < now_s() ? "http.certificate has expired: replace it"
+                             : "http.certificate expires soon: replace it",
              LOG_STR("path", w->plan->config->http_certificate), LOG_STR("expires", date));
 }
 
@@ -65,6 +68,7 @@ static struct status shown_load(struct web *w, struct errmsg *msg)
                                            msg);
     }
     char *chain = NULL, *key = NULL;
+    w->shown_stamp = certificate_files_stamp(c->http_certificate, c->http_key);
     struct status s = pki_read(c->http_certificate, false, &chain, msg);
     s = status_is_ok(s) ? pki_read(c->http_key, true, &key, msg) : s;
     s = status_is_ok(s) ? http_server_certificate_put(w->front.http, chain, key, msg) : s;
@@ -76,6 +80,16 @@ static struct status shown_load(struct web *w, struct errmsg *msg)
         expiry_warn(w);
     }
     return status_prefix(msg, s, "http.certificate, http.key");
+}
+
+static void shown_reload(struct web *w)
+{
+    struct errmsg msg = {.text = ""};
+    if (status_is_ok(shown_load(w, &msg))) {
+        LOG_INFO("certificate read again");
+    } else {
+        LOG_ERROR("certificate not read again; the one before stays", LOG_STR("why", msg.text));
+    }
 }
 
 static struct status renewal_take(struct web *w, const struct message *answer, struct errmsg *msg)
@@ -136,6 +150,14 @@ static void on_look(uv_timer_t *timer)
         upstream_expire(w->front.upstream, why);
         return;
     }
+    const struct web_config *c = w->plan->config;
+    if (c->http_certificate != NULL && w->front.http != NULL &&
+        certificate_files_stamp(c->http_certificate, c->http_key) != w->shown_stamp) {
+        shown_reload(w);
+    }
+    if (w->front.endpoints != NULL) {
+        endpoints_look(w->front.endpoints);
+    }
     expiry_warn(w);
     const char *obstacle = upstream_obstacle(w->front.upstream);
     w->lonely_looks = obstacle == NULL ? 0 : w->lonely_looks + 1;
@@ -156,6 +178,7 @@ static void on_stopped(void *data)
     w->front.http = NULL;
     upstream_request_cancel(&w->renewal);
     function_proxy_close(&w->front);
+    endpoints_close(&w->endpoints);
     if (w->front.upstream != NULL) {
         upstream_close(w->front.upstream);
     }
@@ -168,15 +191,12 @@ static void on_stopped(void *data)
 static void on_signal(uv_signal_t *signal, int number)
 {
     struct web *w = signal->data;
-    struct errmsg msg = {.text = ""};
     if (number != SIGHUP || w->plan->own_token != NULL) {
         LOG_INFO("stopping", LOG_INT("signal", number));
         http_server_stop(w->front.http, on_stopped);
         exchanges_hurry(&w->front);
-    } else if (status_is_ok(shown_load(w, &msg))) {
-        LOG_INFO("certificate read again");
     } else {
-        LOG_ERROR("certificate not read again; the one before stays", LOG_STR("why", msg.text));
+        shown_reload(w);
     }
 }
 
@@ -213,8 +233,14 @@ static struct status serving_start(struct web *w, struct errmsg *msg)
     if (!plain) {
         upstream_watch_leader(w->front.upstream);
     }
+    if (!plain || w->plan->preview != NULL) {
+        w->endpoints = (struct endpoints){.front = &w->front, .config = c};
+        w->front.endpoints = &w->endpoints;
+        TRY(plain ? endpoints_preview(&w->endpoints, w->plan->preview)
+                  : endpoints_start(&w->endpoints, port, msg));
+    }
     CHECK(uv_timer_start(&w->look, on_look, LOOK_MS, LOOK_MS) == 0);
-    return w->plan->listening(w->plan->data, port, msg);
+    return w->plan->listening(w->plan->data, port, (uint16_t)w->endpoints.gateway.local_port, msg);
 }
 
 struct status web_run(const struct web_plan *plan, struct errmsg *msg)

@@ -78,6 +78,8 @@ export function instanceTable(instances, where) {
 function settingsCard(f) {
   return parts.card("Settings", null, parts.facts([
     ["Runs", h("code", f.command || f.server || f.handler || "its image's entry point")],
+    ["URL", /^https?:\/\//.test(f.url) ? h("a.inline", { href: f.url, target: "_blank", rel: "noopener noreferrer" }, f.url) : f.url],
+    ["Login", f.web_login],
     ["Image", f.image],
     ["Instances", `${f.effective_min ?? f.scale_min} to ${f.effective_max ?? f.scale_max}, concurrency ${f.concurrency}`],
     ["Buffer", f.effective_buffer > 0 && format.plural(f.effective_buffer, "idle instance")],
@@ -113,6 +115,7 @@ export function oneFunction({ name, needs }) {
       ["Queued", format.count(f.queued), "calls", durable]),
     h("div.columns",
       h("div.stack",
+        steps?.[0].http_2xx !== undefined && h("div.card", usage.requestsChart(steps), usage.latencyChart(steps)),
         steps && h("div.card", usage.callsChart(steps), usage.durationChart(steps)),
         logCard((parameters) => route.functionApi(f.name, "logs", parameters), f.revision),
         steps && h("div.card", usage.queueChart(steps)),

@@ -117,13 +117,26 @@ export function callsChart(steps) {
   ] });
 }
 
-export function durationChart(steps) {
+export const durationChart = (steps) => percentileChart("Duration", steps, "p50_us", "p99_us");
+
+function percentileChart(title, steps, median, p99) {
   // Until a call has ended in the newest step, the one before speaks for it.
   const values = (field) => steps.map((step, i) => step[field] || (i === steps.length - 1 && steps[i - 1][field]) || null);
-  return chart({ title: "Duration", times: timesOf(steps), format: format.duration, least: 1000, low: true, series: [
-    { name: "p99", tone: "info", values: values("p99_us") },
-    { name: "median", tone: "good", values: values("p50_us") },
+  return chart({ title, times: timesOf(steps), format: format.duration, least: 1000, low: true, series: [
+    { name: "p99", tone: "info", values: values(p99) },
+    { name: "median", tone: "good", values: values(median) },
   ] });
+}
+
+// The HTTP requests of a web function.
+export function requestsChart(steps) {
+  const series = [["2xx", "good"], ["3xx", "info"], ["4xx", "warn"], ["5xx", "bad"]];
+  return chart({ title: "HTTP requests per second", times: timesOf(steps),
+    series: series.map(([name, tone]) => ({ name, tone, values: perSecond(steps, (s) => s[`http_${name}`]) })) });
+}
+
+export function latencyChart(steps) {
+  return percentileChart("HTTP latency", steps, "http_p50_us", "http_p99_us");
 }
 
 export function queueChart(steps) {

@@ -1,0 +1,46 @@
+/* skep domain add: the key goes to the leader once, and no command reads it back. */
+#include "cli/common/cli.h"
+
+#include "common/function/web_address.h"
+#include "common/mem.h"
+#include "scheduler/state/domains.h"
+
+#include <string.h>
+
+/* path NULL: an empty text. */
+static struct status pem_read(const char *path, size_t max, struct buffer *out, struct errmsg *msg)
+{
+    if (path != NULL) {
+        TRY(input_read(path, max, out, msg));
+        if (out->size == 0 || out->size > max || memchr(out->data, '\0', out->size) != NULL) {
+            return status_fail(msg, STATUS_INVALID, "%s is not a PEM file of at most %zu bytes",
+                               path, max);
+        }
+    }
+    return buffer_append(out, "", 1);
+}
+
+int verb_domain_add(struct cli *cli)
+{
+    const struct options *o = &cli->options;
+    struct buffer chain = {0}, key = {0};
+    struct errmsg msg = {.text = "out of memory"};
+    if ((o->certificate == NULL) != (o->key == NULL)) {
+        return cli_usage("give both --certificate FILE and --key FILE, or neither");
+    }
+    struct status s = web_domain_check(cli->args[0], &msg);
+    s = status_is_ok(s) ? pem_read(o->certificate, DOMAIN_CERTIFICATE_BYTES_MAX, &chain, &msg) : s;
+    s = status_is_ok(s) ? pem_read(o->key, DOMAIN_KEY_BYTES_MAX, &key, &msg) : s;
+    struct pair args[] = {{.key = "namespace", .value = o->in != NULL ? o->in : ""},
+                          {.key = "certificate", .value = (const char *)chain.data},
+                          {.key = "key", .value = (const char *)key.data}};
+    const int code = status_is_ok(s) ? cli_admin(cli, "domain.add", cli->args[0], args,
+                                                 sizeof args / sizeof args[0], "added")
+                                     : cli_fail(s, msg.text);
+    if (key.data != NULL) {
+        mem_wipe(key.data, key.size);
+    }
+    buffer_close(&chain);
+    buffer_close(&key);
+    return code;
+}

@@ -1,0 +1,72 @@
+#include "cli/dev/function_url.h"
+
+#include "cli/dev/dev_web.h"
+#include "common/function/web_address.h"
+#include "common/mem.h"
+#include "common/pki/browser_key.h"
+
+#include <string.h>
+
+/* The skep-web of a development cluster that has just started may not have reached the leader. */
+enum { DEV_ASKS_MAX = 50, DEV_ASK_EVERY_MS = 100 };
+
+static bool token_file_find(const struct cli *cli, char out[CONFIG_PATH_BYTES_MAX + 1])
+{
+    const struct context *k = NULL;
+    return cli->contexts != NULL &&
+           status_is_ok(context_find(cli->contexts, cli->options.context, &k, NULL)) &&
+           dev_web_token_file(k, out);
+}
+
+void function_url_ask(struct cli *cli, struct client *c, const char *function,
+                      char out[FUNCTION_URL_BYTES])
+{
+    char path[CONFIG_PATH_BYTES_MAX + 1];
+    out[0] = '\0';
+    for (int left = token_file_find(cli, path) ? DEV_ASKS_MAX : 1; left > 0; left--) {
+        struct arena a = {0};
+        struct records r;
+        struct errmsg msg = {.text = ""};
+        const bool answered =
+            status_is_ok(cli_records_ask(c, "function", function, &a, &r, &msg)) &&
+            r.rows_count == 1;
+        if (answered) {
+            (void)snprintf(out, FUNCTION_URL_BYTES, "%s", record_value(&r.rows[0], "url"));
+        }
+        arena_close(&a);
+        if (!answered || out[0] != '\0' || left == 1) {
+            return;
+        }
+        client_pause(c, DEV_ASK_EVERY_MS);
+    }
+}
+
+void function_url_open(struct cli *cli, const char *url, bool is_public,
+                       char out[FUNCTION_URL_BYTES])
+{
+    static const char plain[] = "http://";
+    char path[CONFIG_PATH_BYTES_MAX + 1], host[WEB_HOST_BYTES_MAX + 1];
+    struct browser_key key = {.key = ""};
+    const bool keyed = !is_public && strncmp(url, plain, strlen(plain)) == 0 &&
+                       web_host_of(url + strlen(plain), host) && token_file_find(cli, path) &&
+                       status_is_ok(browser_key_read(path, host, &key, NULL));
+    (void)snprintf(out, FUNCTION_URL_BYTES, "%s%s%s", url, keyed ? "?" BROWSER_KEY_NAME "=" : "",
+                   key.key);
+    mem_wipe(&key, sizeof key);
+}
+
+void function_url_warn(struct client *c, const char *function)
+{
+    struct arena a = {0};
+    struct records r = {.rows_count = 0};
+    struct errmsg msg = {.text = ""};
+    const bool answered = status_is_ok(cli_records_ask(c, "why", function, &a, &r, &msg));
+    for (size_t i = 0; answered && i < r.rows_count; i++) {
+        if (record_is(&r.rows[i], "kind", "no_url")) {
+            (void)fputs("skep: ", stderr);
+            output_text(stderr, record_value(&r.rows[i], "decision"));
+            (void)fputc('\n', stderr);
+        }
+    }
+    arena_close(&a);
+}

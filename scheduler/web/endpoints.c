@@ -1,0 +1,312 @@
+#include "scheduler/web/endpoints.h"
+
+#include "common/mem.h"
+#include "manifest/web.h"
+#include "scheduler/web/exchange.h"
+#include "scheduler/web/function_login.h"
+
+#include <arpa/inet.h>
+#include <stdio.h>
+#include <string.h>
+
+/* ---- Hosts ---- */
+
+static bool is_api_name(const struct endpoints *e, const char *host)
+{
+    bool named = host[0] == '[' || host[strspn(host, "0123456789.")] == '\0' ||
+                 strcmp(host, "localhost") == 0;
+    for (size_t i = 0; i < e->gateway.hosts_count && !named; i++) {
+        named = strcmp(e->gateway.hosts[i].text, host) == 0;
+    }
+    return named;
+}
+
+static bool is_default_host(const struct endpoints *e, const char *host)
+{
+    return web_host_is_within(host, e->gateway.domain) && strcmp(host, e->gateway.domain) != 0;
+}
+
+/* A page of another site can have its name resolved to loopback, but cannot change its Host. */
+static bool is_loopback_name(const char *host)
+{
+    return web_host_is_within(host, "localhost") || strcmp(host, "127.0.0.1") == 0 ||
+           strcmp(host, "[::1]") == 0;
+}
+
+static const struct function_route *route_find(const struct endpoints *e, const char *host,
+                                               const char *path)
+{
+    char label[WEB_LABEL_BYTES_MAX + 1];
+    const size_t size = strcspn(host, ".");
+    if (!is_default_host(e, host)) {
+        return route_table_find(&e->follower.routes, host, path);
+    }
+    if (size >= sizeof label || strcmp(host + size + 1, e->gateway.domain) != 0) {
+        return NULL;
+    }
+    memcpy(label, host, size);
+    label[size] = '\0';
+    return route_table_find(&e->follower.routes, label, path);
+}
+
+const struct http_certificate *endpoints_certificate(const struct endpoints *e, const char *name)
+{
+    char host[WEB_HOST_BYTES_MAX + 1];
+    if (!web_host_of(name, host)) {
+        return NULL;
+    }
+    const struct http_certificate *c =
+        is_api_name(e, host) ? NULL : route_follower_certificate(&e->follower, host);
+    return c != NULL ? c : certificate_files_find(&e->files, host);
+}
+
+/* address: as in struct http_request. */
+static bool is_proxy(const struct web_config *c, const char *address)
+{
+    if (c->http_proxies_count == 0) {
+        return false;
+    }
+    char text[HTTP_ADDRESS_BYTES];
+    const char *begin = address + (address[0] == '[');
+    (void)snprintf(text, sizeof text, "%.*s", (int)strcspn(begin, begin != address ? "]" : ":"),
+                   begin);
+    const char *v4 = strchr(text, '.') == NULL ? NULL : strrchr(text, ':');
+    struct ip_range client = {.v6 = strchr(text, '.') == NULL};
+    client.bits = client.v6 ? IP_V6_BITS : IP_V4_BITS;
+    if (inet_pton(client.v6 ? AF_INET6 : AF_INET, v4 != NULL ? v4 + 1 : text, client.address) !=
+        1) {
+        return false;
+    }
+    for (size_t i = 0; i < c->http_proxies_count; i++) {
+        if (ip_range_holds(&c->http_proxies[i], &client)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* ---- Answers of skep-web itself ---- */
+
+static void refuse(struct endpoints *e, struct http_request *r, const char *function,
+                   const struct problem *p)
+{
+    /* A browser asks for a password, which is the token. */
+    static const struct http_header challenges[] = {{"www-authenticate", "Bearer realm=\"skep\""},
+                                                    {"www-authenticate", "Basic realm=\"skep\""}};
+    request_records_add(&e->records, &(struct function_report){.function = function,
+                                                               .http = r,
+                                                               .status = p->status,
+                                                               .code = p->verdict.code});
+    if (p->status != 401) {
+        problem_respond(r, p);
+        return;
+    }
+    struct json_out o = {0};
+    problem_write(&o, p);
+    http_respond(r,
+                 &(struct http_answer){.status = p->status,
+                                       .type = PROBLEM_TYPE,
+                                       .headers = challenges,
+                                       .headers_count = sizeof challenges / sizeof challenges[0],
+                                       .body = bytes_of(o.text.data, o.failed ? 0 : o.text.size)});
+    json_out_close(&o);
+}
+
+#define PROBLEM(status_, code_, text_)                                                             \
+    (&(struct problem){.verdict = {.code = STATUS_##code_, .text = (text_)}, .status = (status_)})
+
+/* Moves the key from the address bar into a cookie. */
+static void key_keep(struct endpoints *e, struct http_request *r, const char *function,
+                     const char *key, const char *query)
+{
+    char cookie[128];
+    struct buffer to = {0};
+    (void)snprintf(cookie, sizeof cookie, BROWSER_KEY_NAME "=%s; Path=/; HttpOnly; SameSite=Lax",
+                   key);
+    if (!status_is_ok(buffer_printf(&to, "http://%s%s%s%s%c", r->host, r->path,
+                                    query[0] != '\0' ? "?" : "", query, '\0'))) {
+        refuse(e, r, function, PROBLEM(503, NOMEM, "out of memory"));
+        return;
+    }
+    const struct http_header headers[] = {{"set-cookie", cookie},
+                                          {"location", (const char *)to.data}};
+    http_respond(r, &(struct http_answer){.status = 303, .headers = headers, .headers_count = 2});
+    buffer_close(&to);
+}
+
+/* ---- Requests ---- */
+
+static struct function_target target_of(struct endpoints *e, const struct http_request *r,
+                                        const struct function_route *route)
+{
+    return (struct function_target){
+        .function = route->function,
+        .headers = {.behind_proxy = is_proxy(e->config, r->address),
+                    .own_cookie =
+                        e->config->functions_token_file != NULL ? BROWSER_KEY_NAME : NULL},
+        .idle_ms = route->idle_ms,
+        .done = request_records_add,
+        .data = &e->records};
+}
+
+static void serve(struct endpoints *e, struct http_request *r, const char *host,
+                  const struct function_route *route)
+{
+    struct function_target target = target_of(e, r, route);
+    struct browser_key own = {.key = ""};
+    const enum login_way way = login_token_find(r, own.token);
+    const char *token_file = e->config->functions_token_file, *rest = NULL;
+    const bool keyed = way == LOGIN_NONE && route->public_credential == NULL && !r->secure &&
+                       token_file != NULL &&
+                       status_is_ok(browser_key_read(token_file, host, &own, NULL));
+    const bool in_query = keyed && login_key_in_query(r, own.key, &rest);
+    const bool in_cookie = keyed && !in_query && login_key_in_cookie(r, own.key);
+    target.headers.drop_authorization = way == LOGIN_BEARER || way == LOGIN_BASIC;
+    target.anonymous = route->public_credential != NULL;
+    target.credential = target.anonymous ? route->public_credential : own.token;
+    if (!target.anonymous && way == LOGIN_NONE && !in_query && !in_cookie) {
+        refuse(e, r, route->function,
+               PROBLEM(401, DENIED,
+                       keyed ? "this function needs a token: open the URL that skep function show "
+                               "prints, or send Authorization: Bearer TOKEN"
+                             : "this function needs a token: send Authorization: Bearer TOKEN, or "
+                               "give the token as the password"));
+    } else if (!target.anonymous && (way == LOGIN_BASIC || in_cookie) && login_is_cross_origin(r)) {
+        refuse(e, r, route->function,
+               PROBLEM(403, DENIED, "a page of another origin must send the token itself"));
+    } else if (in_query && login_is_navigation(r)) {
+        key_keep(e, r, route->function, own.key, rest);
+    } else {
+        r->query = in_query ? rest : r->query;
+        function_proxy_serve(e->front, r, &target);
+    }
+    mem_wipe(&own, sizeof own);
+}
+
+/* Pages on loopback may send requests, such as those of a front end's development server. */
+static void preview_serve(struct endpoints *e, struct http_request *r, const char *host)
+{
+    char from[WEB_HOST_BYTES_MAX + 1];
+    const char *origin = http_header_find(r, "origin");
+    const char *authority = origin != NULL ? strstr(origin, "://") : NULL;
+    const bool local =
+        authority != NULL && web_host_of(authority + 3, from) && is_loopback_name(from);
+    const struct function_route *route = route_table_find(&e->follower.routes, "", r->path);
+    if (!is_loopback_name(host)) {
+        refuse(e, r, "", PROBLEM(403, DENIED, "Host: not a loopback name"));
+    } else if (!local && login_is_cross_origin(r)) {
+        refuse(e, r, "", PROBLEM(403, DENIED, "pages of other sites may not send requests here"));
+    } else if (route == NULL) {
+        refuse(e, r, "", PROBLEM(404, NOT_FOUND, "web.paths does not have this path"));
+    } else {
+        struct function_target target = target_of(e, r, route);
+        target.done = NULL;
+        function_proxy_serve(e->front, r, &target);
+    }
+}
+
+bool endpoints_take(struct endpoints *e, struct http_request *r)
+{
+    char host[WEB_HOST_BYTES_MAX + 1];
+    if (!web_host_of(r->host, host)) {
+        refuse(e, r, "", PROBLEM(400, INVALID, "Host: the name is too long"));
+        return true;
+    }
+    if (e->preview) {
+        preview_serve(e, r, host);
+        return true;
+    }
+    const bool api = is_api_name(e, host);
+    const bool ours =
+        !api && (is_default_host(e, host) || route_follower_knows(&e->follower, host));
+    if (r->secure && (api || (!ours && e->config->http_hosts_count == 0))) {
+        return false;
+    }
+    const struct function_route *route = ours ? route_find(e, host, r->path) : NULL;
+    if (route != NULL) {
+        serve(e, r, host, route);
+    } else if (!api && !route_follower_is_ready(&e->follower)) {
+        refuse(e, r, "", PROBLEM(503, UNAVAILABLE, "the routes have not arrived from the leader"));
+    } else {
+        refuse(e, r, "", PROBLEM(404, NOT_FOUND, "no function serves this host and path"));
+    }
+    return true;
+}
+
+/* ---- Life ---- */
+
+/* True: the certificate that expires first has changed. */
+static bool expiry_note(struct endpoints *e)
+{
+    int64_t expiry_s = e->front->http_expiry_s;
+    const char *path = expiry_s != 0 ? e->config->http_certificate : "";
+    const uint64_t before_ms = e->gateway.expires_ms;
+    certificate_files_look(&e->files);
+    certificate_files_earliest(&e->files, &expiry_s, &path);
+    e->gateway.certificate = path;
+    e->gateway.expires_ms = expiry_s > 0 ? (uint64_t)expiry_s * 1000 : 0;
+    return e->gateway.expires_ms != before_ms;
+}
+
+struct status endpoints_start(struct endpoints *e, uint16_t port, struct errmsg *msg)
+{
+    const struct web_config *c = e->config;
+    uint16_t local_port = 0;
+    if (c->functions_listen != NULL) {
+        TRY(status_prefix(
+            msg,
+            http_server_listen(e->front->http, c->functions_listen, HTTP_PLAIN, &local_port, msg),
+            "functions.listen"));
+    }
+    e->gateway =
+        (struct web_gateway){.domain = c->functions_domain != NULL ? c->functions_domain : "",
+                             .port = c->functions_port != 0 ? c->functions_port : port,
+                             .local_port = local_port,
+                             .hosts = e->api_hosts,
+                             .hosts_count = c->http_hosts_count + 1};
+    e->api_hosts[0].text = c->name.text;
+    for (size_t i = 0; i < c->http_hosts_count; i++) {
+        e->api_hosts[i + 1].text = c->http_hosts[i];
+    }
+    e->records.access_log = c->functions_access_log;
+    e->files.config = c;
+    (void)expiry_note(e);
+    TRY(acme_start(&e->acme, e->front->loop, c, e->gateway.port, msg));
+    e->follower = (struct route_follower){.upstream = e->front->upstream, .gateway = &e->gateway};
+    route_follower_ask(&e->follower);
+    return status_ok();
+}
+
+struct status endpoints_preview(struct endpoints *e, const struct web_route *route)
+{
+    struct web_route unnamed = *route;
+    unnamed.label = "";
+    e->preview = true;
+    return route_table_add(&e->follower.routes, &unnamed);
+}
+
+void endpoints_look(struct endpoints *e)
+{
+    if (e->preview) {
+        return;
+    }
+    if (expiry_note(e)) {
+        route_follower_announce(&e->follower);
+    }
+    route_follower_ask(&e->follower);
+    request_records_send(&e->records, e->front->upstream);
+}
+
+bool endpoints_are_ready(const struct endpoints *e)
+{
+    return route_follower_is_ready(&e->follower) ||
+           upstream_leader_speaks(e->front->upstream) < WEB_VERSION;
+}
+
+void endpoints_close(struct endpoints *e)
+{
+    acme_stop(&e->acme);
+    route_follower_close(&e->follower);
+    request_records_close(&e->records);
+    certificate_files_close(&e->files);
+}

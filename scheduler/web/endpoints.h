@@ -1,0 +1,51 @@
+/* Web endpoints in skep-web: decides whether a request is for the API or for a function, for which
+ * function, and who asks, then hands it to function_proxy.h.
+ *
+ * A host is the API's or a function's, never both, so a function's page never shares an origin with
+ * the dashboard. In this order:
+ *
+ *     an IP address, localhost, `name`, http.hosts      the API
+ *     a name below functions.domain                     default hosts
+ *     a name that a domain covers                       custom hosts
+ *     any other name                                    the API, unless http.hosts is set
+ *
+ * Thread: the loop's. */
+#ifndef SCHEDULER_WEB_ENDPOINTS_H
+#define SCHEDULER_WEB_ENDPOINTS_H
+
+#include "scheduler/web/acme.h"
+#include "scheduler/web/certificate_files.h"
+#include "scheduler/web/request_records.h"
+#include "scheduler/web/route_follower.h"
+
+/* Set front and config, and zero the rest. */
+struct endpoints {
+    struct front *front;
+    const struct web_config *config;
+    bool preview; /* of `skep run --port`: one function on each loopback name, without a token */
+    struct web_gateway gateway;
+    struct text api_hosts[CONFIG_WEB_HOSTS_MAX + 1];
+    struct route_follower follower;
+    struct request_records records;
+    struct certificate_files files;
+    struct acme acme;
+};
+
+/* Opens the listeners of functions.listen and acme.listen, and begins to follow the leader. port:
+ * of http.listen. Close it after a failure too. */
+NODISCARD struct status endpoints_start(struct endpoints *e, uint16_t port, struct errmsg *msg);
+/* Serves only that function instead, by the certificate of a user. NOMEM. */
+NODISCARD struct status endpoints_preview(struct endpoints *e, const struct web_route *route);
+/* Once a second: reports the counts, and looks at the certificate files. */
+void endpoints_look(struct endpoints *e);
+/* After the HTTP server has stopped, and before upstream_close. */
+void endpoints_close(struct endpoints *e);
+
+/* From on_head. False: the request is the API's. */
+bool endpoints_take(struct endpoints *e, struct http_request *r);
+/* For http_config.certificate_find. */
+const struct http_certificate *endpoints_certificate(const struct endpoints *e, const char *name);
+/* False while the routes that the leader has are still to come. */
+bool endpoints_are_ready(const struct endpoints *e);
+
+#endif

@@ -1,0 +1,26 @@
+/* What is recorded of requests to functions: counts by function, status and latency, which the
+ * leader gets once a second, and the access log.
+ *
+ * Thread: the loop's. */
+#ifndef SCHEDULER_WEB_REQUEST_RECORDS_H
+#define SCHEDULER_WEB_REQUEST_RECORDS_H
+
+#include "scheduler/web/function_proxy.h"
+#include "scheduler/web/upstream.h"
+
+enum { REQUEST_COUNTS_MAX = 20000 }; /* that wait for the leader; further kinds are not counted */
+
+/* All zeros counts, without an access log. */
+struct request_records {
+    bool access_log;
+    struct request_count *counts;
+    struct upstream_request report;
+};
+
+/* Fits function_target.done. report->function is "" for a request without a route. */
+void request_records_add(void *records, const struct function_report *report);
+/* Sends the counts, unless the last report is still unanswered. */
+void request_records_send(struct request_records *r, struct upstream *u);
+void request_records_close(struct request_records *r);
+
+#endif

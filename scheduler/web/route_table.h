@@ -1,0 +1,33 @@
+/* The routes of web functions, by host and path.
+ *
+ * Thread: the owner's; no shared state. */
+#ifndef SCHEDULER_WEB_ROUTE_TABLE_H
+#define SCHEDULER_WEB_ROUTE_TABLE_H
+
+#include "common/arena.h"
+#include "common/status.h"
+#include "proto/message.h"
+
+struct function_route {
+    const char *function;
+    const char *public_credential; /* proto/public_caller.h; NULL: the function needs a token */
+    uint64_t idle_ms;
+};
+
+/* All zeros is empty. */
+struct route_table {
+    struct arena arena;
+    struct route_host *hosts;
+};
+
+/* Copies the route. NOMEM; the table may have a part of it then. */
+NODISCARD struct status route_table_add(struct route_table *t, const struct web_route *r);
+void route_table_close(struct route_table *t);
+
+/* host: a custom host, or the label of a default host. A label has no dot, so the two never meet.
+ * Returns the route with the longest matching path; NULL: there is none. */
+const struct function_route *route_table_find(const struct route_table *t, const char *host,
+                                              const char *path);
+bool route_table_has_host(const struct route_table *t, const char *host);
+
+#endif
