@@ -183,6 +183,8 @@ struct message value_message_empty(struct arena *a, enum message_type type)
         m.backup_section.spec = mem_must(arena_zalloc(a, 1, sizeof *m.backup_section.spec));
     } else if (type == MESSAGE_INSTANCE_EVENT) {
         m.instance_event.report = mem_must(arena_zalloc(a, 1, sizeof *m.instance_event.report));
+    } else if (type == MESSAGE_WEB_LIST_GET) {
+        m.web_list_get.gateway = mem_must(arena_zalloc(a, 1, sizeof *m.web_list_get.gateway));
     }
     return m;
 }
