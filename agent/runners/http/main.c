@@ -11,7 +11,6 @@
 #include "common/check.h"
 #include "common/cleanup.h"
 
-#include <endian.h>
 #include <errno.h>
 #include <poll.h>
 #include <signal.h>
@@ -147,7 +146,7 @@ static bool become_ready(struct runner *r)
     }
     (void)close(probe);
     frame_send(r, &(struct runner_frame){.type = RUNNER_READY,
-                                         .status = RUNNER_HAS_ITEMS,
+                                         .status = RUNNER_FEATURES,
                                          .id = RUNNER_VERSION,
                                          .arg = r->relays.count});
     if (wants_snapshot()) {
@@ -161,15 +160,12 @@ static bool become_ready(struct runner *r)
 /* SIGURG does nothing to a program that does not handle it; others may reseed. */
 static void on_restored(struct runner *r, const struct runner_frame *frame)
 {
-    uint8_t data[sizeof(uint64_t) + sizeof(uint16_t)] = {0};
-    const uint16_t features = htole16(RUNNER_HAS_ITEMS);
-    memcpy(data + sizeof(uint64_t), &features, sizeof features);
+    uint8_t data[RUNNER_RESTORED_BYTES_MAX];
     (void)kill(-r->backend.pid, SIGURG);
-    frame_send(r, &(struct runner_frame){
-                      .type = RUNNER_RESTORED,
-                      .id = frame->id,
-                      .arg = r->relays.count,
-                      .data = bytes_of(data, frame->status != 0 ? sizeof data : sizeof(uint64_t))});
+    frame_send(r, &(struct runner_frame){.type = RUNNER_RESTORED,
+                                         .id = frame->id,
+                                         .arg = r->relays.count,
+                                         .data = channel_restored_data(frame, 0, data)});
 }
 
 static void on_frame(struct runner *r, const struct runner_frame *frame)

@@ -46,11 +46,13 @@ static void frame_send(struct relays *all, const struct runner_frame *frame)
     all->channel_lost = all->channel_lost || !status_is_ok(channel_send(all->channel, frame));
 }
 
-static void error_send(struct relays *all, uint64_t id, enum status_code code, const char *text)
+static void result_fail(struct relays *all, uint64_t id, enum status_code code, uint64_t arg,
+                        const char *text)
 {
     frame_send(all, &(struct runner_frame){.type = RUNNER_RESULT,
                                            .status = (uint16_t)code,
                                            .id = id,
+                                           .arg = arg,
                                            .data = bytes_of(text, strlen(text))});
 }
 
@@ -84,7 +86,8 @@ static void release(struct relays *all, struct relay *r)
 
 static void fail(struct relays *all, struct relay *r, enum status_code code, const char *text)
 {
-    error_send(all, r->id, code, text);
+    /* The only limit is on the response's size, which another attempt would exceed as well. */
+    result_fail(all, r->id, code, code == STATUS_LIMIT ? RUNNER_ARG_FINAL : 0, text);
     disconnect(r);
     release(all, r);
 }
@@ -171,8 +174,13 @@ static bool is_repeatable(const struct buffer *request)
 static void begin(struct relays *all, const struct runner_frame *invoke)
 {
     if (all->running == all->count) {
-        error_send(all, invoke->id, STATUS_LIMIT,
-                   "more concurrent invocations than the runner offered");
+        result_fail(all, invoke->id, STATUS_LIMIT, 0,
+                    "more concurrent invocations than the runner offered");
+        return;
+    }
+    if ((invoke->flags & RUNNER_FLAG_INPUT_IN_PARTS) != 0) {
+        result_fail(all, invoke->id, STATUS_LIMIT, RUNNER_ARG_FINAL,
+                    "the input is over 4 MiB, which is the most that a server gets in a request");
         return;
     }
     struct relay *r = &all->all[all->free[all->count - ++all->running]];
@@ -388,7 +396,7 @@ void relays_take(struct relays *all, const struct runner_frame *frame)
             begin(all, frame);
         } else if (frame->type == RUNNER_CANCEL &&
                    runner_frames_drop(&all->channel->frames, RUNNER_INVOKE, frame->id)) {
-            error_send(all, frame->id, STATUS_CANCELED, "canceled before it began");
+            result_fail(all, frame->id, STATUS_CANCELED, 0, "canceled before it began");
         }
     } else if (frame->type == RUNNER_INVOKE) {
         channel_log("skep-runner: invocation %" PRIu64 " is already running", frame->id);

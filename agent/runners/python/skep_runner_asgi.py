@@ -111,6 +111,8 @@ class HttpConnection(Connection):
             await asyncio.sleep(0)  # A loop that only sends must not keep its cancel out.
         elif kind == "http.response.start" and reply.status is None:
             reply.start(message["status"], message.get("headers", ()))
+            if reply.has_type(b"text/event-stream"):  # A browser's EventSource opens with the head, and the first event may be far off.
+                await self.send_body(b"", True)
         elif kind == "http.response.body" and reply.status is not None:
             await self.send_body(bytes(message.get("body", b"")), message.get("more_body", False))
         else:
@@ -144,6 +146,8 @@ class Runner(base.part("async").AsyncRunner):
         self.connections = {}
 
     def connect(self, context: object, data: bytes) -> tuple[Connection, dict]:
+        if context._flags & base.FLAG_INPUT_IN_PARTS:
+            data = base.part("large").input_of(self.handler, context, data)
         request = context._http = http.Request(data, context)
         scope = scope_of(request, context, self.handler.lifespan.state)
         if not any(name == b"upgrade" and value.lower() == b"websocket" for name, value in request.raw_headers):

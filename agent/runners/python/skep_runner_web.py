@@ -115,6 +115,9 @@ class Reply:
             if lower not in HOP_BY_HOP:
                 lines.append(b"%b: %b" % (lower, value))
 
+    def has_type(self, content_type: bytes) -> bool:
+        return any(line.startswith(b"content-type: " + content_type) for line in self.lines)
+
     def more(self, data: bytes) -> bytes:
         """What to send for a part of the body; may be empty."""
         if not self.is_http:
@@ -131,7 +134,7 @@ class Reply:
 
     def last(self, data: bytes) -> bytes:
         """The same for the last part. Raises StatusError."""
-        if not self.is_http and not self.begun and data and any(line.startswith(b"content-type: application/json") for line in self.lines):
+        if not self.is_http and not self.begun and data and self.has_type(b"application/json"):
             self.kind = base.KIND_JSON if len(data) <= RESULT_BYTES_MAX else self.kind
         if not self.begun and self.length is None and self.status not in (204, 304) and (data or self.has_body):
             self.lines.append(b"content-length: %d" % len(data))
@@ -232,14 +235,13 @@ def handler_of(function: Callable, folder: str, module: object, name: str, plain
         preload()
     if kind is None:
         return base.part("request").adapt(plain(function, folder, module, name))
-    if "SKEP_BATCH" in os.environ or "SKEP_ARGUMENTS" in os.environ:
-        raise TypeError(f"{name} is {KINDS[kind][0]}; remove batch and arguments from skep.yaml")
     return base.part(kind).Handler(function, folder, module, name)
 
 
 # ==== request
 """Plain handlers. The payload is the request's body, `context.http` the request, and the result the response."""
 
+import io
 import re
 from collections.abc import Callable, Iterator, Mapping
 
@@ -251,7 +253,7 @@ LINE_END = re.compile(rb"\r\n|\r|\n")
 
 
 class Response:
-    """A result with a status and headers. body: text, bytes, a generator, None for no body, or a value for JSON.
+    """A result with a status and headers. body: text, bytes, a generator, a file, None for no body, or a value for JSON.
     headers: a mapping, or a list of pairs, in which a name may repeat."""
 
     __module__ = "skep"
@@ -259,6 +261,15 @@ class Response:
     def __init__(self, body: object = None, status: int = 200, headers: Mapping | list = ()) -> None:
         self.body, self.status = body, status
         self.headers = list(headers.items() if isinstance(headers, Mapping) else headers)
+
+
+def pieces_of(file: object) -> Iterator:
+    """Reads a returned file as the part "large" does, and closes it."""
+    with file:
+        if all(getattr(file, name, bool)() for name in ("writable", "seekable")):
+            file.seek(0)
+        while data := file.read(http.RESULT_BYTES_MAX):
+            yield data
 
 
 class Exchange:
@@ -270,6 +281,8 @@ class Exchange:
         self.headers = [(name.lower().encode("latin-1"), v if isinstance(v, bytes) else str(v).encode("latin-1")) for name, v in response.headers]
         self.has_type = any(name == b"content-type" for name, _ in self.headers)
         self.as_events = not self.has_type and "text/event-stream" in context._http.headers.get("accept", "")
+        if type(self.body) not in base.FINISHED and hasattr(type(self.body), "__enter__") and hasattr(self.body, "read"):
+            self.body, self.as_events = pieces_of(self.body), False
 
     def start(self, content_type: bytes | None) -> None:
         self.reply.start(self.status, self.headers if self.has_type or content_type is None else [*self.headers, (b"content-type", content_type)])
@@ -283,7 +296,7 @@ class Exchange:
         elif isinstance(self.body, base.BINARY):
             data, kind = bytes(self.body), base.KIND_BYTES
         else:
-            (status, data), kind = base.encode(self.body), base.KIND_JSON
+            (status, data), kind = base.encode(self.body, base.LARGE_BYTES_MAX), base.KIND_JSON
             if status != base.OK:
                 raise ValueError(data.decode("utf-8", "replace"))
         self.start(TYPES.get(kind))
@@ -358,10 +371,11 @@ async def resolve(value: object, context: object) -> object:
 
 def adapt(handler: object) -> object:
     inner: Callable = handler.call
+    wants_file, handler.wants_file = handler.wants_file, False  # The file is the request's body, not the whole input.
 
     def call(data: bytes, context: object) -> object:
         context._http = http.Request(data, context)
-        value = inner(context._http.body, context)
+        value = inner(io.BufferedReader(io.BytesIO(context._http.body)) if wants_file else context._http.body, context)
         body = value.body if isinstance(value, Response) else value
         if handler.is_async or base.is_awaitable(value) or type(body) is base.ASYNC_GENERATOR:
             return resolve(value, context)

@@ -38,6 +38,11 @@ class Handlers(Case):
             self.assertEqual(json.loads(runner.call(b"[1]").data), ["POST", "/", {}, None, [1]])
             self.check_all_kinds(runner)
 
+    def test_a_plain_handler_takes_and_returns_files(self):
+        runner = self.app("files")
+        self.assertEqual(runner.http("POST", "/", b"a\n" * 50_000).body, b"A\n" * 50_000)
+        self.assertEqual(runner.call(b"a").data, b"A")
+
     def test_applications(self):
         for name in ("wsgi", "asgi"):
             runner = self.app(name)
@@ -94,6 +99,13 @@ class Asgi(Case):
         self.assertEqual(runner.rest(ident).status, CANCELED)
         runner.wait_log("http.disconnect")
         self.assertEqual(runner.http("GET", "/background").status, 200)
+
+    def test_an_event_stream_opens_before_its_first_event(self):
+        runner = self.app("asgi")
+        ident = runner.invoke(request("GET", "/events"))
+        self.assertIn(b"text/event-stream", runner.until(ident, b"\r\n\r\n"))
+        runner.send(CANCEL, ident)
+        self.assertEqual(runner.rest(ident).status, CANCELED)
 
     def connect(self, runner):
         ident = runner.invoke(request("GET", "/", **HANDSHAKE))

@@ -9,7 +9,8 @@ import tempfile
 import unittest
 
 from cluster import wait_for
-from web_agent import APPS, DEADLINE, FAILED, HERE, HTTP, KIND_END, KIND_JSON, OK, PARK, RESTORED, RESULT, STOP, WebCase, parse, request
+from web_agent import (APPS, DEADLINE, FAILED, FEATURES, HERE, HTTP, INPUT_IN_PARTS, KIND_END, KIND_JSON, LIMIT, OK, PARK, RESTORED, RESULT, STOP,
+                       WebCase, parse, request)
 
 PROGRAM = os.environ["SERVER_RUNNER"]
 
@@ -80,6 +81,12 @@ class Servers(WebCase):
         self.assertEqual((refused.type, refused.status, refused.arg), (RESULT, FAILED, 1))
         self.assertRegex(refused.data, rb"(?s)^HTTP status 404; a call is POST /.*\nmissing$")
 
+    def test_an_input_in_parts_is_refused_for_good(self):
+        runner = self.server()
+        refused = runner.rest(runner.invoke((5 << 20).to_bytes(8, "little"), INPUT_IN_PARTS))
+        self.assertEqual((refused.status, refused.arg), (LIMIT, 1))
+        self.assertEqual(runner.call().data, b"1", "the server has seen no request")
+
     def test_orphans_are_reaped(self):
         pid = int(self.server().http("GET", "/orphan").body)
         wait_for(lambda: not os.path.exists(f"/proc/{pid}"), "the orphan is gone")
@@ -103,7 +110,7 @@ class Servers(WebCase):
         runner = self.server(SKEP_SNAPSHOT="memory")
         self.assertEqual(runner.frame()[:2], (PARK, OK))
         runner.send(RESTORED, 1, bytes(48), status=1)
-        self.assertEqual(runner.frame(), (RESTORED, OK, 1, 8, bytes(8) + b"\1\0"))
+        self.assertEqual(runner.frame(), (RESTORED, OK, 1, 8, bytes(8) + bytes([FEATURES, 0])))
         self.assertEqual(runner.http("GET", "/").body, b"1")
 
 

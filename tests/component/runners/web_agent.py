@@ -18,8 +18,9 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 APPS = os.path.join(HERE, "web")
 DEADLINE = 30
 READY, INVOKE, RESULT, CANCEL, PARK, RESTORED, STOP, WARM, _, _, ITEM, CREDIT = range(1, 13)
-FIRST, MORE, ITEMS, HTTP = 1, 2, 8, 16
-OK, CANCELED, FAILED = 0, 8, 14
+FIRST, MORE, ITEMS, HTTP, INPUT_IN_PARTS = 1, 2, 8, 16, 128
+FEATURES = 3
+OK, LIMIT, CANCELED, FAILED = 0, 4, 8, 14
 KIND_JSON, KIND_BYTES, KIND_HTTP, KIND_END = 1, 2, 3, 5
 PACKET, OVERHEAD, WINDOW = 32 << 10, 128, 64 << 10
 HEADER = struct.Struct("<BBHIQQ")
@@ -144,7 +145,7 @@ class WebCase(unittest.TestCase):
         self.addCleanup(runner.close)
         if ready:
             frame = runner.frame()
-            self.assertEqual((frame.type, frame.status), (READY, 1))
+            self.assertEqual((frame.type, frame.status), (READY, FEATURES))
         return runner
 
     def own_port(self):

@@ -1,5 +1,7 @@
 import asyncio
 import json
+import tempfile
+from typing import BinaryIO
 from wsgiref.validate import validator
 
 import skep
@@ -32,6 +34,12 @@ def plain(payload, context):
 
 async def plain_async(payload, context):
     return plain(payload, context)
+
+
+def files(payload: BinaryIO):
+    result = tempfile.TemporaryFile()
+    result.write(payload.read().upper())
+    return result
 
 
 def unchecked(environ, start_response):
@@ -68,6 +76,10 @@ async def page(scope, body, receive, send):
     path = scope["path"]
     if path == "/raise":
         raise KeyError("private")
+    if path == "/events":
+        await send({"type": "http.response.start", "status": 200, "headers": [(b"content-type", b"text/event-stream")]})
+        await receive()
+        return
     await send({"type": "http.response.start", "status": 404 if body == b"missing" else 200, "headers": [(b"content-type", b"application/json")]})
     for data in endless() if path == "/endless" else [b"x"] if path in ("/cut", "/wait") else ():
         await send({"type": "http.response.body", "body": data, "more_body": True})
