@@ -21,7 +21,7 @@ struct core_request {
     uint64_t told; /* a later leader that knows of this wait; 0: none */
     bool call;
     bool takes_parts; /* of a result that is not to be small */
-    bool waits; /* for a child to finish */
+    bool waits;       /* for a child to finish */
     struct core_attempt *attempt;
     struct core_request *prev, *next; /* of the attempt */
     UT_hash_handle hh;
@@ -73,15 +73,14 @@ static struct core_request *request_new(struct agent_core *c, struct core_attemp
         return NULL;
     }
     const bool call = ask->kind == RUNNER_ASK_CALL;
-    *r = (struct core_request){.number = NESTED_REQUEST | ++c->request_last,
-                               .id = ask->id,
-                               .peer = c->leader,
-                               .call = call,
-                               .takes_parts = ask->kind == RUNNER_ASK_RESULT &&
-                                              (ask->flags & RUNNER_ASK_SMALL) == 0,
-                               .waits =
-                                   call || (ask->kind == RUNNER_ASK_RESULT && ask->timeout_ms > 0),
-                               .attempt = a};
+    *r = (struct core_request){
+        .number = NESTED_REQUEST | ++c->request_last,
+        .id = ask->id,
+        .peer = c->leader,
+        .call = call,
+        .takes_parts = ask->kind == RUNNER_ASK_RESULT && (ask->flags & RUNNER_ASK_SMALL) == 0,
+        .waits = call || (ask->kind == RUNNER_ASK_RESULT && ask->timeout_ms > 0),
+        .attempt = a};
     HASH_ADD(hh, c->requests, number, sizeof r->number, r);
     if (!HASH_IN(r)) {
         mem_free(r);
@@ -132,8 +131,8 @@ static struct message message_of(const struct core_attempt *a, const struct runn
                                 .spawn = {.function = function,
                                           .payload = ask->payload,
                                           .upload = ask->upload,
-.upload_bytes = ask->upload_bytes,
-.key = ask->text,
+                                          .upload_bytes = ask->upload_bytes,
+                                          .key = ask->text,
                                           .priority = ask->priority,
                                           .delay_ms = ask->delay_ms,
                                           .at_ms = ask->at_ms,
@@ -143,15 +142,15 @@ static struct message message_of(const struct core_attempt *a, const struct runn
                                           .caller = caller,
                                           .caller_count = 1}};
     case RUNNER_ASK_RESULT:
-        return (struct message){.type = MESSAGE_OUTCOME_QUERY,
-                                .outcome_query = {.invocation = ask->invocation,
-                                                  .wait_ms = ask->timeout_ms,
-.takes_parts = (ask->flags & RUNNER_ASK_IN_PARTS) != 0,
-                                                  .output_max = (ask->flags & RUNNER_ASK_SMALL) != 0
-                                                                    ? RUNNER_SMALL_OUTPUT_BYTES
-                                                                    : 0,
-                                                  .caller = caller,
-                                                  .caller_count = 1}};
+        return (struct message){
+            .type = MESSAGE_OUTCOME_QUERY,
+            .outcome_query = {
+                .invocation = ask->invocation,
+                .wait_ms = ask->timeout_ms,
+                .takes_parts = (ask->flags & RUNNER_ASK_IN_PARTS) != 0,
+                .output_max = (ask->flags & RUNNER_ASK_SMALL) != 0 ? RUNNER_SMALL_OUTPUT_BYTES : 0,
+                .caller = caller,
+                .caller_count = 1}};
     default:
         return (struct message){.type = MESSAGE_CHILD_CHANGE,
                                 .child_change = {.change = ask->kind == RUNNER_ASK_CANCEL

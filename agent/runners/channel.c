@@ -186,7 +186,8 @@ enum channel_event channel_next(struct channel *c, bool wait, struct runner_fram
         }
         bool complete = false;
         struct errmsg msg = {0};
-        struct status s = runner_frames_take(is_answer(packet) ? &c->answers : &c->frames, packet, out, &complete, &msg);
+        struct status s = runner_frames_take(is_answer(packet) ? &c->answers : &c->frames, packet,
+                                             out, &complete, &msg);
         if (!status_is_ok(s)) {
             channel_log("skep-runner: packet ignored: %s", msg.text);
         } else if (complete) {

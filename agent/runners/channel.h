@@ -26,12 +26,12 @@ struct channel {
     uint8_t *packets;
     struct mmsghdr messages[CHANNEL_BATCH_MAX];
     struct iovec vectors[CHANNEL_BATCH_MAX];
-    unsigned batch_count;        /* packets of the last receive */
-    unsigned batch_next;         /* of those, the first that has not been handled */
-    struct bytes bundle;         /* what has not been handled of the one before batch_next */
-    struct channel_early *early; /* packets that channel_look has read, oldest first */
+    unsigned batch_count;           /* packets of the last receive */
+    unsigned batch_next;            /* of those, the first that has not been handled */
+    struct bytes bundle;            /* what has not been handled of the one before batch_next */
+    struct channel_early *early;    /* packets that channel_look has read, oldest first */
     struct channel_early *answered; /* what the last early ANSWER borrows from */
-    bool single;                 /* the kernel or a filter refuses recvmmsg */
+    bool single;                    /* the kernel or a filter refuses recvmmsg */
 };
 
 enum channel_event {

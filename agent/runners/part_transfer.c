@@ -196,11 +196,12 @@ bool part_transfer_answer(struct part_transfer *t, const struct runner_frame *an
     } else if (code == STATUS_OK) {
         r->state = PART_IDLE;
     } else if (!request_repeat(r, code, answer->arg, now_ms)) {
-        fail(t,
-             code == STATUS_UNSUPPORTED ? STATUS_LIMIT
-             : code == STATUS_CANCELED  ? STATUS_CANCELED
-                                        : STATUS_FAILED,
-             r == &t->get ? "the input cannot be read: " : "the output cannot be stored: ", in.rest);
+        fail(
+            t,
+            code == STATUS_UNSUPPORTED ? STATUS_LIMIT
+            : code == STATUS_CANCELED  ? STATUS_CANCELED
+                                       : STATUS_FAILED,
+            r == &t->get ? "the input cannot be read: " : "the output cannot be stored: ", in.rest);
     }
     return true;
 }

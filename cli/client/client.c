@@ -64,7 +64,8 @@ static bool only_reads(const struct message *m)
     return m->type == MESSAGE_QUERY || m->type == MESSAGE_METRICS_QUERY ||
            m->type == MESSAGE_LOGS || m->type == MESSAGE_CHUNK_QUERY ||
            m->type == MESSAGE_CHUNK_PUT || m->type == MESSAGE_PAYLOAD_PUT ||
-           m->type == MESSAGE_AUDIT_GET || m->type == MESSAGE_OUTCOME_QUERY || m->type == MESSAGE_PART_PUT;
+           m->type == MESSAGE_AUDIT_GET || m->type == MESSAGE_OUTCOME_QUERY ||
+           m->type == MESSAGE_PART_PUT;
 }
 
 /* Does sending it twice do no more than sending it once? */
@@ -77,7 +78,8 @@ bool client_repeatable(const struct message *m)
 bool client_answer_passes(const struct message *asked, const struct message *answer,
                           uint32_t *after_ms)
 {
-    if ((asked->type != MESSAGE_SPAWN && asked->type != MESSAGE_PART_PUT) || !client_repeatable(asked)) {
+    if ((asked->type != MESSAGE_SPAWN && asked->type != MESSAGE_PART_PUT) ||
+        !client_repeatable(asked)) {
         return false;
     }
     const char *text, *leader;

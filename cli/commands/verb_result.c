@@ -197,7 +197,7 @@ static void print_json(const struct outcome *r, size_t flags)
     put_text(o, "node", r->node);
     put_text(o, "held", r->held);
     const bool large = payload_is_large(r->output_bytes);
- json_t *text = large ? NULL : json_stringn((const char *)r->output.data, r->output.size);
+    json_t *text = large ? NULL : json_stringn((const char *)r->output.data, r->output.size);
     /* A large output, and bytes that are no UTF-8 text, have no place in JSON; their number tells
      * that they were there. */
     (void)json_object_set_new(o, "output", text == NULL ? json_null() : text);
@@ -298,7 +298,8 @@ static bool outcome_of(const struct message *answer, struct status *s, const cha
         *s = status_of(STATUS_INTERNAL);
         *text = "unexpected response type";
     }
-    if (status_is_ok(*s) && answer->outcome.output.size == 0 && answer->outcome.output_bytes > 0 && !payload_is_large(answer->outcome.output_bytes)) {
+    if (status_is_ok(*s) && answer->outcome.output.size == 0 && answer->outcome.output_bytes > 0 &&
+        !payload_is_large(answer->outcome.output_bytes)) {
         *s = status_of(STATUS_UNAVAILABLE);
         *text = "the scheduler that answered does not have the output; try again";
     }
@@ -334,8 +335,9 @@ int outcome_print(struct cli *cli, struct client *c, struct id128 id, uint64_t w
         struct message answer;
         struct errmsg msg = {.text = ""};
         const uint32_t part_ms = wait_ms == 0 ? 0 : wait_part(until_us);
-        const struct message m = {.type = MESSAGE_OUTCOME_QUERY,
-                                  .outcome_query = {.invocation = id, .wait_ms = part_ms, .takes_parts = true}};
+        const struct message m = {
+            .type = MESSAGE_OUTCOME_QUERY,
+            .outcome_query = {.invocation = id, .wait_ms = part_ms, .takes_parts = true}};
         uint64_t asked_us = now_us();
         struct status s = client_ask(c, &m, part_ms + CLIENT_REQUEST_MS, &a, &answer, &msg);
         const char *text = msg.text;
@@ -392,9 +394,10 @@ static enum client_fill slot_ask(struct outcomes *o, uint32_t at, uint32_t place
     s->asked = true;
     s->asked_us = now_us();
     o->slot_of[place] = at;
-    *m = (struct message){
-        .type = MESSAGE_OUTCOME_QUERY,
-        .outcome_query = {.invocation = s->id, .wait_ms = o->wait ? wait_part(o->until_us) : 0, .takes_parts = true}};
+    *m = (struct message){.type = MESSAGE_OUTCOME_QUERY,
+                          .outcome_query = {.invocation = s->id,
+                                            .wait_ms = o->wait ? wait_part(o->until_us) : 0,
+                                            .takes_parts = true}};
     return CLIENT_FILLED;
 }
 

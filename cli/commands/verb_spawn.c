@@ -6,12 +6,12 @@
  * and ids are printed in the order of the lines. */
 #include "cli/common/durable.h"
 
+#include "cli/common/large_payload.h"
 #include "cli/common/payload_lines.h"
 #include "common/clock.h"
 #include "common/dates.h"
 #include "common/mem.h"
 #include "common/retention.h"
-#include "cli/common/large_payload.h"
 
 #include <inttypes.h>
 #include <jansson.h>

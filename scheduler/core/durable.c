@@ -16,11 +16,11 @@
 #include "scheduler/core/limit_turns.h"
 #include "scheduler/core/nested_cancels.h"
 #include "scheduler/core/outcomes.h"
+#include "scheduler/core/payload_parts.h"
 #include "scheduler/core/schedules.h"
 #include "scheduler/core/tenants.h"
 #include "scheduler/core/unstored.h"
 #include "scheduler/state/function_spec.h"
-#include "scheduler/core/payload_parts.h"
 
 #include <stdio.h>
 #include <string.h>

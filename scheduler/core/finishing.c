@@ -6,6 +6,7 @@
  * machine decides what comes next. */
 #include "scheduler/core/finishing.h"
 
+#include "proto/part_list.h"
 #include "scheduler/core/attempts.h"
 #include "scheduler/core/clock.h"
 #include "scheduler/core/core_internal.h"
@@ -16,7 +17,6 @@
 #include "scheduler/core/instances.h"
 #include "scheduler/core/nodes.h"
 #include "scheduler/core/unstored.h"
-#include "proto/part_list.h"
 
 #include <stdio.h>
 

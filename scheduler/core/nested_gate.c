@@ -11,10 +11,10 @@
 #include "scheduler/core/nested_waits.h"
 #include "scheduler/core/nodes.h"
 #include "scheduler/core/outcomes.h"
+#include "scheduler/core/payload_parts.h"
 #include "scheduler/state/function_spec.h"
 #include "scheduler/state/jobs_family.h"
 #include "scheduler/state/share.h"
-#include "scheduler/core/payload_parts.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -6,11 +6,11 @@
 #include "scheduler/core/dispatch.h"
 #include "scheduler/core/durable.h"
 #include "scheduler/core/nested_waits.h"
+#include "scheduler/core/payload_parts.h"
 #include "scheduler/core/schedules.h"
 #include "scheduler/core/unstored.h"
 #include "scheduler/core/work_bounds.h"
 #include "scheduler/state/share.h"
-#include "scheduler/core/payload_parts.h"
 
 #include <stddef.h>
 

@@ -4,6 +4,7 @@
 #include "scheduler/core/spawns.h"
 
 #include "common/units.h"
+#include "proto/part_list.h"
 #include "scheduler/core/clock.h"
 #include "scheduler/core/core_internal.h"
 #include "scheduler/core/function_names.h"
@@ -11,7 +12,6 @@
 #include "scheduler/core/nested_gate.h"
 #include "scheduler/core/work_bounds.h"
 #include "scheduler/state/function_spec.h"
-#include "proto/part_list.h"
 
 #include <string.h>
 

@@ -7,8 +7,8 @@
 #include "scheduler/core/state_size.h"
 #include "scheduler/core/tenants.h"
 #include "scheduler/core/work_in_flight.h"
-#include "scheduler/state/share.h"
 #include "scheduler/state/jobs_uploads.h"
+#include "scheduler/state/share.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -201,12 +201,14 @@ struct status work_bounds_spawn(struct core *c, struct core_time now, const stru
     }
     char tenant[JOB_TENANT_NAME_BYTES];
     jobs_tenant_name(s->function, s->tenant, tenant);
-    const struct growth g = {
-        .stored = f->jobs->space,
-        .space = f->space,
-        .storing = *storing,
-        .bytes = s->payload.size,
-        .file_bytes = s->payload_bytes > s->payload.size && !payload_is_large(s->payload_bytes) ? jobs_file_bytes(s->payload_bytes) : 0};
+    const struct growth g = {.stored = f->jobs->space,
+                             .space = f->space,
+                             .storing = *storing,
+                             .bytes = s->payload.size,
+                             .file_bytes = s->payload_bytes > s->payload.size &&
+                                                   !payload_is_large(s->payload_bytes)
+                                               ? jobs_file_bytes(s->payload_bytes)
+                                               : 0};
     TRY(tenant_has_room(c, tenant, msg));
     struct status fits = queued_check(c, &g, msg);
     if (status_is_ok(fits)) {

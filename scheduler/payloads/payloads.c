@@ -385,7 +385,7 @@ static struct status job_new(struct payloads *p, uint64_t peer, const struct mes
     job->peer = peer;
     job->type = m->type;
     job->deadline_us = payloads_after(p, m->type != MESSAGE_RESULT ? p->config.spawn_ms
-                                                                  : (uint32_t)PAYLOAD_RESULT_MS);
+                                                                   : (uint32_t)PAYLOAD_RESULT_MS);
     if (m->type == MESSAGE_RESULT) {
         job->invocation = m->result.invocation;
         job->attempt = m->result.attempt;

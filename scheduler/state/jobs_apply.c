@@ -453,7 +453,9 @@ struct status jobs_finish(struct job_table *t, uint64_t time_ms, const struct co
     s->output_parts = parts;
     s->output = f->output;
     s->output_ref = f->output_ref;
-    s->output_bytes = parts.size > 0 ? f->upload_bytes : digest_is_zero(&f->output_ref) ? f->output.size : f->output_bytes;
+    s->output_bytes = parts.size > 0                   ? f->upload_bytes
+                      : digest_is_zero(&f->output_ref) ? f->output.size
+                                                       : f->output_bytes;
     end(&c, time_ms, INVOCATION_DONE, STATUS_OK, "");
     return status_ok();
 }

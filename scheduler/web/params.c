@@ -3,8 +3,8 @@
 #include "common/units.h"
 #include "proto/log_cursor.h"
 #include "proto/message.h"
-#include "scheduler/web/json_in.h"
 #include "proto/part_list.h"
+#include "scheduler/web/json_in.h"
 
 #include <ctype.h>
 #include <inttypes.h>

@@ -1,7 +1,7 @@
 /* Outcomes of durable invocations: of one, and of the first of many that end; and the release of
  * many. */
-#include "scheduler/web/serve.h"
 #include "proto/part_list.h"
+#include "scheduler/web/serve.h"
 
 #include <string.h>
 
@@ -19,8 +19,9 @@ static struct verdict outcome_verdict(const struct exchange *x, const struct mes
         /* An older client would take the outcome's null for an empty output. */
         if ((x->params.given & PARAM_BIT(TAKES_PARTS)) == 0) {
             v.code = STATUS_UNSUPPORTED;
-            v.text = "the output is over 4 MiB: upgrade your client, or download it from "
-                     ROUTE_ROOT "/invocations/ID/output";
+            v.text =
+                "the output is over 4 MiB: upgrade your client, or download it from " ROUTE_ROOT
+                "/invocations/ID/output";
         }
     } else if (v.code == STATUS_OK && m->outcome.output.size == 0 && m->outcome.output_bytes > 0) {
         v.code = STATUS_UNAVAILABLE;
@@ -83,8 +84,9 @@ static void on_result(struct upstream_request *e, const struct message *m)
 
 static struct message question_of(struct id128 id, uint32_t wait_ms)
 {
-    return (struct message){.type = MESSAGE_OUTCOME_QUERY,
-                            .outcome_query = {.invocation = id, .wait_ms = wait_ms, .takes_parts = true}};
+    return (struct message){
+        .type = MESSAGE_OUTCOME_QUERY,
+        .outcome_query = {.invocation = id, .wait_ms = wait_ms, .takes_parts = true}};
 }
 
 /* A stop calls it again. */
@@ -271,7 +273,7 @@ static void on_wanted(struct upstream_request *e, const struct message *m)
         fetch_end(x, w);
     } else if (v.code == STATUS_OK && m->outcome.output.size == 0 && m->outcome.output_bytes > 0) {
         /* The outcome of a large output is fetched without the output. */
-w->output_bytes = payload_is_large(m->outcome.output_bytes) ? 1 : m->outcome.output_bytes;
+        w->output_bytes = payload_is_large(m->outcome.output_bytes) ? 1 : m->outcome.output_bytes;
         output_fetch(x, w);
     } else {
         wanted_take(x, w, m);

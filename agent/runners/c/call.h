@@ -23,9 +23,9 @@ struct skep_call_state {
     uint64_t deadline_ms; /* of clock_ms; UINT64_MAX: none */
     char invocation[ID_STRING_BYTES];
     atomic_bool canceled;
-    bool final;       /* the failure is */
-    bool takes_items; /* the caller does */
-    bool reads;       /* SKEP_RUNNER_READS */
+    bool final;         /* the failure is */
+    bool takes_items;   /* the caller does */
+    bool reads;         /* SKEP_RUNNER_READS */
     struct buffer part; /* of a large input */
     size_t part_read, input_read;
     struct channel *channel;

@@ -129,5 +129,6 @@ int call_write_large(struct skep_call *call, const uint8_t *data, size_t size)
         ok = call_output_put(call, false);
     }
     return ok ? 0
-              : call_output_failed(s, s->output_error != STATUS_OK ? s->output_error : STATUS_LIMIT);
+              : call_output_failed(s,
+                                   s->output_error != STATUS_OK ? s->output_error : STATUS_LIMIT);
 }

@@ -42,7 +42,7 @@ struct job {
     enum status_code killed; /* why we ended it; OK: we did not */
     bool lingers;            /* its leader has exited and is reaped, the rest may still end */
     bool exited;             /* pid is no process group any more */
-    bool is_stored; /* it has exited, and no part of its output is still to be stored */
+    bool is_stored;          /* it has exited, and no part of its output is still to be stored */
     int wait_status;         /* once it has exited */
     char text[JOB_TEXT_BYTES_MAX];
 };

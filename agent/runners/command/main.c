@@ -198,7 +198,8 @@ static void on_credit(struct runner *r, const struct runner_frame *frame)
 
 static void on_answer(struct runner *r, const struct runner_frame *frame)
 {
-    for (unsigned i = 0; i < r->jobs_max && !part_transfer_answer(&r->jobs[i].parts, frame, now_ms()); i++) {
+    for (unsigned i = 0;
+         i < r->jobs_max && !part_transfer_answer(&r->jobs[i].parts, frame, now_ms()); i++) {
     }
 }
 
@@ -362,7 +363,8 @@ static nfds_t fill_fds(struct runner *r)
         const struct job *j = &r->jobs[i];
         struct pollfd *p = &r->fds[1 + i * JOB_FDS];
         bool used = j->pid != 0;
-        p[0] = (struct pollfd){.fd = used && job_has_input(j) ? j->input_fd : -1, .events = POLLOUT};
+        p[0] =
+            (struct pollfd){.fd = used && job_has_input(j) ? j->input_fd : -1, .events = POLLOUT};
         p[1] = (struct pollfd){.fd = used && job_wants_output(j) ? j->output_fd : -1,
                                .events = POLLIN};
         p[2] = (struct pollfd){.fd = used ? j->error_fd : -1, .events = POLLIN};

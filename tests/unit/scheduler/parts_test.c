@@ -118,7 +118,8 @@ static const struct job_table *table(struct world *w)
 
 static void input_get(struct world *w, uint64_t peer, unsigned invocation, unsigned of)
 {
-    struct caller caller = {.invocation = invocation_n(w, invocation), .instance = instance_n(w, 1)};
+    struct caller caller = {.invocation = invocation_n(w, invocation),
+                            .instance = instance_n(w, 1)};
     ask(w, peer,
         (struct message){.type = MESSAGE_OUTCOME_QUERY,
                          .outcome_query = {.invocation = invocation_n(w, of),
@@ -304,7 +305,8 @@ static void a_snapshot_holds_uploads_and_a_backup_does_not(void **state)
     assert_int_equal(
         core_restore(copy->core, copy->now, bytes_of(snapshot.data, snapshot.size), &msg).code,
         STATUS_OK);
-    assert_int_equal(catalog_digest(core_catalog(copy->core)), catalog_digest(core_catalog(w->core)));
+    assert_int_equal(catalog_digest(core_catalog(copy->core)),
+                     catalog_digest(core_catalog(w->core)));
     assert_int_equal(table(copy)->file_bytes, table(w)->file_bytes);
     const struct command cancel = {.type = COMMAND_INVOCATION_CANCEL,
                                    .by = "",
