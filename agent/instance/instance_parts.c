@@ -20,6 +20,7 @@ struct status instance_parts_flags(const struct instance *i, const struct invoke
                ? status_fail(msg, STATUS_UNAVAILABLE,
                              "the instance's runner is too old for an input over 4 MiB")
                : status_fail(msg, STATUS_UNSUPPORTED,
-                             "the function's runner takes no input over 4 MiB; link a C function "
-                             "with the current libskep_runner");
+                             "the function's runner takes no input over 4 MiB: it is an HTTP "
+                             "server, or a C function "
+                             "that must be linked with the current libskep_runner");
 }

@@ -8,6 +8,7 @@
 #include "scheduler/core/uploads.h"
 #include "scheduler/core/work_bounds.h"
 #include "scheduler/state/image_quota.h"
+#include "scheduler/state/jobs_uploads.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -63,6 +64,7 @@ static void invocations_rows(const struct core *c, struct table *t, const char *
     invocation_bytes_row(c, t, count, (struct share_use){n->bytes, all->bytes});
     usage_row(t, "payload_file_bytes", files.own,
               capacity_bound(c, files, c->config.payload_files_bytes_max));
+    limit_row(t, "uploads", (struct share_use){n->uploads, jobs_uploads_count(all)}, UPLOADS_MAX);
     limit_row(t, "tenants", (struct share_use){n->tenants_count, HASH_COUNT(all->tenants)},
               WORK_TENANTS_MAX);
     limit_row(t, "outcome_waits", (struct share_use){n->waiters, c->waiters_count},

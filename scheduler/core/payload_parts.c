@@ -107,7 +107,8 @@ struct putting {
     uint64_t peer, request;
 };
 
-static void put_answer(const struct putting *w, enum status_code code, const char *text)
+static void put_answer(const struct putting *w, enum status_code code, const char *text,
+                       uint64_t index)
 {
     struct core *c = w->core;
     const struct message m = {
@@ -115,6 +116,7 @@ static void put_answer(const struct putting *w, enum status_code code, const cha
         .request = w->request,
         .reply = {.code = code,
                   .message = text,
+                  .index = index,
                   .leader = code == STATUS_NOT_LEADER ? c->leader_address : "",
                   .retry_after_ms = code == STATUS_LIMIT ? RETRY_AFTER_MS : 0}};
     c->env.send(c->env.data, w->peer, &m);
@@ -122,8 +124,7 @@ static void put_answer(const struct putting *w, enum status_code code, const cha
 
 static void put_done(void *data, struct status s, const char *message, uint64_t index)
 {
-    (void)index;
-    put_answer(data, s.code, message);
+    put_answer(data, s.code, message, index);
     mem_free(data);
 }
 
@@ -140,7 +141,7 @@ void payload_parts_put(struct core *c, struct core_time now, uint64_t peer, cons
         core_submit_work(c, now, &made.cmd, made.sender.text, put_done,
                          mem_must(mem_dup(&w, sizeof w)));
     } else {
-        put_answer(&w, s.code, msg.text);
+        put_answer(&w, s.code, msg.text, 0);
     }
 }
 

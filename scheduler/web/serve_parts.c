@@ -16,7 +16,10 @@ static void on_part_put(struct upstream_request *e, const struct message *m)
 {
     struct exchange *x = e->data;
     if (exchange_expect(x, m, MESSAGE_REPLY)) {
-        exchange_respond(x, &(struct http_answer){.status = 200});
+        json_out_begin(&x->json, NULL, '{');
+        json_out_number(&x->json, "index", m->reply.index);
+        json_out_end(&x->json, '}');
+        exchange_json(x, NULL, 0);
     }
 }
 

@@ -315,6 +315,11 @@ def is_file(annotation: object) -> bool:
     return name.rpartition(".")[2] in ("BinaryIO", "BufferedReader", "BufferedIOBase", "IO[bytes]") or str(annotation) == "typing.IO[bytes]"
 
 
+def is_readable(value: object) -> bool:
+    """The wrappers of tempfile get `read` from __getattr__."""
+    return hasattr(type(value), "read") or (hasattr(type(value), "__enter__") and hasattr(value, "read"))
+
+
 class Handler:
     """The user's function and how to call it."""
 
@@ -492,8 +497,8 @@ class Runner:
             if status == LIMIT:
                 text, arg = text + (b"" if spawned else SPAWN_ADVICE.encode()), ARG_FINAL
             elif status != OK:
-                is_readable = context._stream is None and (hasattr(type(value), "read") or hasattr(type(value), "__enter__") and hasattr(value, "read"))
-                status, text, arg = part("large").result_of(context, value, arg) if is_readable else (status, text, 0)
+                is_sent = context._stream is None and is_readable(value)
+                status, text, arg = part("large").result_of(context, value, arg) if is_sent else (status, text, 0)
             elif len(text) > FRAME_BYTES_MAX and context._stream is None:
                 status, text, arg = part("large").result_of(context, text, arg)
         else:

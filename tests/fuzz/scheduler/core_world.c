@@ -297,6 +297,15 @@ static void aim_at(struct core_world *w, struct message *m, uint8_t aim)
     case MESSAGE_SPAWN:
         m->spawn.function = function_of(w, aim);
         break;
+    case MESSAGE_PART_PUT:
+        m->part_put.function = aim % 2 == 0 ? "" : function_of(w, aim / 2);
+        m->part_put.attempt = invoke->attempt;
+        m->part_put.attempt_term = invoke->term;
+        for (size_t i = 0; i < m->part_put.caller_count; i++) {
+            m->part_put.caller[i].invocation = invoke->invocation;
+            m->part_put.caller[i].instance = invoke->instance;
+        }
+        break;
     case MESSAGE_DEPLOY:
         m->deploy.spec->name = function_of(w, aim);
         break;
@@ -310,6 +319,7 @@ bool core_world_takes(enum message_type type)
     switch (type) { /* scheduler/server/requests.c */
     case MESSAGE_REPLY:
     case MESSAGE_SPAWN:
+    case MESSAGE_PART_PUT:
     case MESSAGE_OUTCOME_QUERY:
     case MESSAGE_CALL:
     case MESSAGE_CALL_CANCEL:

@@ -659,7 +659,7 @@ class FilesOfVersionEight(FilesOfVersionSeven):
 
 
 class FilesOfVersionNine(FilesOfVersionEight):
-    """They also have a web function."""
+    """They also have a web function and an unfinished upload."""
 
     VERSION = 9
     FUNCTIONS = (*FilesOfVersionEight.FUNCTIONS, "team/zine")
@@ -667,6 +667,7 @@ class FilesOfVersionNine(FilesOfVersionEight):
     def is_whole(self, interval):
         super().is_whole(interval)
         self.assertTrue(self.rows("function", "show", "team/zine")[0]["web"])
+        self.assertEqual([row["used"] for row in self.rows("namespace", "usage", "default") if row["resource"] == "uploads"], [1])
 
 
 class FromVersionEight(Files):

@@ -117,6 +117,10 @@ class WebTest(WebCase):
             self.assertIn("first", [data.get("text") for _, data in lines])
         ids = [api.ok("POST", f"{path}/spawn", b"a")["invocation"], api.ok("POST", f"{path}/spawns", {"items": [{}]})["items"][0]["invocation"]]
         self.assertEqual([api.ok("GET", f"/invocations/{i}/result?wait_ms=30000")["state"] for i in ids], ["done", "done"])
+        self.assertEqual(api.ask("GET", f"/api/v1/invocations/{ids[0]}/output").body, b"a")
+        api.ok("PUT", f"{path}/parts?upload=mine&number=2", b"end")
+        self.refused(400, "INVALID", "part 1 of 2 was not uploaded", "POST", f"{path}/spawn?upload=mine&upload_bytes={(4 << 20) + 3}")
+        api.ok("DELETE", f"{path}/parts?upload=mine")
         self.assertEqual(api.ok("GET", f"{path}/revisions")["items"], self.cluster.rows("function", "history", name))
 
         api.ok("POST", f"{path}/scale?max=7&buffer=0&for_ms=3600000")

@@ -346,6 +346,8 @@ static void unfinished_uploads_are_limited(void **state)
         ask(w, 1, part(name, 2, 1));
         assert_non_null(strstr(w->text, n < UPLOADS_MAX ? "7 OK" : "limit of unfinished uploads"));
     }
+    user_query(w, 9, "namespace_usage", "default");
+    expect_records(w, "resource=uploads used=1024 limit=1024\n");
 }
 
 static void an_older_agent_gets_only_small_inputs(void **state)
