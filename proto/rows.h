@@ -449,7 +449,7 @@
 #define FIELDS_stop(F, L, M) F(ID, instance) F(BOOL, kill) F(STR, reason)
 /* depth: how many ancestors a call has that a function made. */
 #define FIELDS_invoke(F, L, M)                                                                     \
-    F(ID, invocation) F(U32, depth)                                                                \
+    F(ID, invocation)                                                                              \
     F(U32, attempt)                                                                                \
     F(ID, instance)                                                                                \
     F(U32, timeout_ms)                                                                             \
@@ -458,7 +458,7 @@
     F(DIGEST, payload_ref)                                                                         \
     F(U64, payload_bytes)                                                                          \
     F(U32, kind)                                                                                   \
-    F(U32, stream)
+    F(U32, stream) F(U32, depth)
 #define FIELDS_cancel(F, L, M) F(ID, invocation) F(U32, attempt) F(ID, instance) F(STR, reason)
 
 /* A round of isolation checks. isolation: what kind of sandbox is to be tested, cell (or empty).
@@ -509,13 +509,13 @@
  * in both: what is left unencrypted from before the node had encryption. */
 #define FIELDS_node_register(F, L, M)                                                              \
     F(U64, boot) F(U32, cpu_millis) F(U64, memory_bytes) L(pair, labels)                           \
-    L(attempt_report, stopped_calls) /* agent/core/stopped_calls.h */                              \
     L(instance_report, instances) L(attempt_report, attempts) L(gpu_inventory, gpu)                \
     F(BOOL, walls_said) L(text, walls_not_needed) F(BOOL, egress) F(STR, gvisor)                   \
     F(STR, gvisor_why) F(BOOL, probe) L(snapshot_inventory, snapshots) F(STR, no_images)           \
     F(STR, address) F(U64, unix_ms) L(attempt_report, finished) F(U32, processors)                 \
     F(BOOL, idle_frees_cpu) F(BOOL, answers_former) F(STR, encryption) F(STR, encryption_why)      \
-    F(STR, plaintext) L(volume_inventory, volumes)
+    F(STR, plaintext) L(volume_inventory, volumes)                                                 \
+    L(attempt_report, stopped_calls) /* agent/core/stopped_calls.h */
 /* leased: a leader has answered the agent within the lease. refusal: why the agent does not obey
  * the receiver, which leads another cluster; else empty. stopping: the agent is about to exit, and
  * asks for no more work. */

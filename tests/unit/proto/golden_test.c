@@ -56,15 +56,13 @@ static void message_is(enum message_type type, const char *hex)
         m.node_register.encryption = "";
         m.node_register.encryption_why = "";
         m.node_register.plaintext = "";
+        m.node_register.volumes_count = m.node_register.stopped_calls_count = 0;
     }
     if (type == MESSAGE_HELLO) {
         m.hello.has_calls = false;
         m.hello.chunks = 0;
         m.hello.chunks_plain = 0;
         m.hello.chunks_old_key = 0;
-    }
-    if (type == MESSAGE_RESULT) {
-        m.result.upload_bytes = 0;
     }
     if (type == MESSAGE_CALL) {
         m.call.caller_count = 0;
@@ -76,11 +74,11 @@ static void message_is(enum message_type type, const char *hex)
         m.call_reply.offset = 0;
     }
     if (type == MESSAGE_INVOKE) {
-        m.invoke.kind = m.invoke.stream = 0;
+        m.invoke.kind = m.invoke.stream = m.invoke.depth = 0;
     }
     if (type == MESSAGE_RESULT) {
         m.result.kind = 0;
-        m.result.offset = 0;
+        m.result.offset = m.result.upload_bytes = 0;
     }
     assert_int_equal(message_encode(&m, &made).code, STATUS_OK);
     expect_bytes(&made, hex);
