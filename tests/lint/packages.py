@@ -17,6 +17,7 @@ import re
 import subprocess
 import sys
 from collections.abc import Iterable, Iterator
+from pathlib import Path
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 ROOT = os.path.dirname(os.path.dirname(HERE))
@@ -85,11 +86,19 @@ def program_path(name: str) -> str | None:
     return next((path for path in paths if os.path.isfile(path)), None)
 
 
+def brings_packages(path: str) -> bool:
+    """Whether the file belongs to an example whose manifest installs what it imports."""
+    manifest = Path(ROOT, path).with_name("skep.yaml")
+    return manifest.exists() and re.search(r"^packages:", manifest.read_text(encoding="utf-8"), re.M) is not None
+
+
 def programs(files: Iterable[str]) -> dict[tuple[str, ...], Uses]:
     """By the lists that must have them."""
     found: dict[tuple[str, ...], Uses] = {}
     shell = set(listing("shell"))
     for path in files:
+        if brings_packages(path):
+            continue
         with open(os.path.join(ROOT, path), encoding="utf-8", errors="replace") as f:
             if path in shell:
                 names = set(programs_of_shell(f.read()))
