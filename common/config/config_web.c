@@ -74,13 +74,13 @@ static const cyaml_schema_field_t acme_fields[] = {
     CYAML_FIELD_END,
 };
 
-#define HTTP_LIST(key, member, schema, max)                                                        \
-    CYAML_FIELD_SEQUENCE(key, CYAML_FLAG_POINTER | CYAML_FLAG_OPTIONAL, struct raw_http, member,   \
-                         schema, 0, max)
 static const cyaml_schema_field_t http_fields[] = {
-    HTTP_LIST("certificates", certificates, &certificate_schema, CONFIG_WEB_CERTIFICATES_MAX),
-    HTTP_LIST("hosts", hosts, &address_schema, CONFIG_WEB_HOSTS_MAX),
-    HTTP_LIST("proxies", proxies, &address_schema, CONFIG_WEB_PROXIES_MAX),
+    CYAML_FIELD_SEQUENCE("certificates", CYAML_FLAG_POINTER | CYAML_FLAG_OPTIONAL, struct raw_http,
+                         certificates, &certificate_schema, 0, CONFIG_WEB_CERTIFICATES_MAX),
+    CYAML_FIELD_SEQUENCE("hosts", CYAML_FLAG_POINTER | CYAML_FLAG_OPTIONAL, struct raw_http, hosts,
+                         &address_schema, 0, CONFIG_WEB_HOSTS_MAX),
+    CYAML_FIELD_SEQUENCE("proxies", CYAML_FLAG_POINTER | CYAML_FLAG_OPTIONAL, struct raw_http,
+                         proxies, &address_schema, 0, CONFIG_WEB_PROXIES_MAX),
     YAMLDOC_TEXT("listen", struct raw_http, listen),
     YAMLDOC_TEXT("certificate", struct raw_http, certificate),
     YAMLDOC_TEXT("key", struct raw_http, key),

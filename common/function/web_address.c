@@ -4,6 +4,7 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <strings.h>
 
 #define DIGITS "0123456789"
 #define LOWER "abcdefghijklmnopqrstuvwxyz"
@@ -145,4 +146,23 @@ bool web_path_matches(const char *prefix, const char *path)
 {
     const size_t size = web_path_size(prefix);
     return strncmp(prefix, path, size) == 0 && (path[size] == '\0' || path[size] == '/');
+}
+
+/* Some servers decode a slash first, or take a backslash for a slash. */
+static bool is_separator(const char *at)
+{
+    return *at == '/' || *at == '\\' || strncasecmp(at, "%2f", 3) == 0 ||
+           strncasecmp(at, "%5c", 3) == 0;
+}
+
+bool web_path_climbs(const char *path)
+{
+    for (const char *at = path; *at != '\0'; at++) {
+        const char *next = !is_separator(at) ? "" : *at == '%' ? at + 3 : at + 1;
+        if (strncmp(next, "..", 2) == 0 &&
+            (next[2] == '\0' || next[2] == ';' || is_separator(next + 2))) {
+            return true;
+        }
+    }
+    return false;
 }

@@ -36,5 +36,7 @@ size_t web_path_size(const char *prefix);
 bool web_paths_equal(const char *a, const char *b);
 /* Prefixes match whole segments: /api matches /api and /api/users, but not /apis. */
 bool web_path_matches(const char *prefix, const char *path);
+/* Whether a server could take a part of the path for a ".." segment. */
+bool web_path_climbs(const char *path);
 
 #endif

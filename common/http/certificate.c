@@ -4,6 +4,7 @@
 
 #include "common/mem.h"
 
+#include <ctype.h>
 #include <openssl/err.h>
 #include <openssl/pem.h>
 #include <openssl/ssl.h>
@@ -143,6 +144,27 @@ bool http_certificate_covers(const struct http_certificate *c, const char *host)
                            (host[0] == '*' ? X509_CHECK_FLAG_NO_WILDCARDS : 0);
     return host[0] != '.' && host[0] != '\0' &&
            X509_check_host(SSL_CTX_get0_certificate(c->context), host, 0, flags, NULL) == 1;
+}
+
+size_t http_certificate_names(const struct http_certificate *c,
+                              char (*out)[HTTP_CERTIFICATE_NAME_BYTES], size_t max)
+{
+    GENERAL_NAMES *names =
+        X509_get_ext_d2i(SSL_CTX_get0_certificate(c->context), NID_subject_alt_name, NULL, NULL);
+    size_t count = 0;
+    for (int i = 0; i < sk_GENERAL_NAME_num(names) && count < max; i++) {
+        const GENERAL_NAME *name = sk_GENERAL_NAME_value(names, i);
+        const int size = name->type == GEN_DNS ? ASN1_STRING_length(name->d.dNSName) : 0;
+        const uint8_t *text = size > 0 ? ASN1_STRING_get0_data(name->d.dNSName) : NULL;
+        if (text != NULL && size < HTTP_CERTIFICATE_NAME_BYTES && text[0] != '*') {
+            for (int k = 0; k < size; k++) {
+                out[count][k] = (char)tolower(text[k]);
+            }
+            out[count++][size] = '\0';
+        }
+    }
+    GENERAL_NAMES_free(names);
+    return count;
 }
 
 int64_t http_certificate_expiry_s(const struct http_certificate *c)

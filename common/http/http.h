@@ -227,6 +227,8 @@ NODISCARD struct status http_server_certificate_put(struct http_server *s, const
 
 /* The Unix time at which that certificate expires; 0 without a certificate. */
 int64_t http_server_certificate_expiry_s(const struct http_server *s);
+/* Borrowed until the next http_server_certificate_put; NULL before the first. */
+const struct http_certificate *http_server_certificate(const struct http_server *s);
 
 enum http_transport {
     HTTP_TLS,          /* needs a certificate first */

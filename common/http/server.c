@@ -318,6 +318,11 @@ struct status http_server_certificate_put(struct http_server *s, const char *cha
     return status_ok();
 }
 
+const struct http_certificate *http_server_certificate(const struct http_server *s)
+{
+    return s->certificate;
+}
+
 int64_t http_server_certificate_expiry_s(const struct http_server *s)
 {
     return s->certificate != NULL ? http_certificate_expiry_s(s->certificate) : 0;
@@ -379,11 +384,12 @@ static bool is_loopback(const union socket_address *a)
 }
 
 /* Accepted sockets inherit the options. With TCP_NOTSENT_LOWAT a client that does not read is
- * noticed after some 100 KiB instead of megabytes, and a fast one keeps its large window. */
-static struct status socket_listen(union socket_address *a, socklen_t size, int *out,
+ * noticed after some 100 KiB instead of megabytes, and a fast one keeps its large window. kept: the
+ * service manager holds the socket during a restart; it has room for a single socket. */
+static struct status socket_listen(union socket_address *a, socklen_t size, bool kept, int *out,
                                    struct errmsg *msg)
 {
-    *out = service_socket_take(&a->any, size);
+    *out = kept ? service_socket_take(&a->any, size) : -1;
     if (*out >= 0) {
         return status_ok();
     }
@@ -400,7 +406,9 @@ static struct status socket_listen(union socket_address *a, socklen_t size, int 
         return status_fail(msg, status_from_errno(error), "%s", strerror(error));
     }
     (void)setsockopt(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &not_sent, sizeof not_sent);
-    service_socket_store(fd);
+    if (kept) {
+        service_socket_store(fd);
+    }
     *out = fd;
     return status_ok();
 }
@@ -426,7 +434,7 @@ static struct status listener_add(struct http_server *s, const char *address,
         return status_fail(msg, STATUS_INVALID, "HTTP without TLS is for loopback only");
     }
     int fd = -1;
-    TRY(socket_listen(&a, size, &fd, msg));
+    TRY(socket_listen(&a, size, secure, &fd, msg));
     struct http_listener *li = mem_zalloc(1, sizeof *li);
     if (li == NULL) {
         (void)close(fd);

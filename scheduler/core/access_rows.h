@@ -56,6 +56,7 @@
     A(CALL, "call", FUNCTION_CALL, NAMED, COUNTED)                                                 \
     A(CALL_CANCEL, "call_cancel", ANYBODY, CLUSTER, NONE)                                          \
     A(CREDIT, "credit", ANYBODY, CLUSTER, NONE)                                                    \
+    A(ITEMS, "items", ANYBODY, CLUSTER, NONE)                                                      \
     A(SPAWN, "spawn", INVOCATION_SPAWN, NAMED, APPLIED)                                            \
     A(PART_PUT, "part_put", INVOCATION_SPAWN, NAMED, NONE)                                         \
     A(OUTCOME_QUERY, "outcome_query", PAYLOAD_READ, OWN, READ)                                     \

@@ -49,7 +49,7 @@ void certificate_files_look(struct certificate_files *f)
             f->pairs[i].certificate = read;
             LOG_INFO("certificate read", LOG_STR("path", files->certificate));
         } else {
-            LOG_WARN("certificate not read; it is tried again when its files change",
+            LOG_WARN("certificate not read; it is retried when its files change",
                      LOG_STR("path", files->certificate), LOG_STR("why", msg.text));
         }
     }

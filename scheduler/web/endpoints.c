@@ -205,6 +205,20 @@ static void preview_serve(struct endpoints *e, struct http_request *r, const cha
     }
 }
 
+/* Whether the API answers on a name that is neither its own nor a function's. Until the routes have
+ * arrived, the name may be a custom host, whose clients must get an error that they retry. */
+static bool takes_other_names(const struct endpoints *e, const struct http_request *r)
+{
+    const uint32_t speaks = upstream_leader_speaks(e->front->upstream);
+    const bool configured =
+        e->config->functions_domain != NULL || e->config->http_certificates_count > 0;
+    const bool of_api = web_path_matches(ROUTE_ROOT, r->path) || strcmp(r->path, "/healthz") == 0 ||
+                        strcmp(r->path, "/metrics") == 0;
+    const bool pending = configured && !route_follower_is_ready(&e->follower) &&
+                         (speaks == 0 || speaks >= WEB_VERSION);
+    return e->config->http_hosts_count == 0 && (!pending || of_api);
+}
+
 bool endpoints_take(struct endpoints *e, struct http_request *r)
 {
     char host[WEB_HOST_BYTES_MAX + 1];
@@ -219,11 +233,13 @@ bool endpoints_take(struct endpoints *e, struct http_request *r)
     const bool api = is_api_name(e, host);
     const bool ours =
         !api && (is_default_host(e, host) || route_follower_knows(&e->follower, host));
-    if (r->secure && (api || (!ours && e->config->http_hosts_count == 0))) {
+    if (r->secure && (api || (!ours && takes_other_names(e, r)))) {
         return false;
     }
     const struct function_route *route = ours ? route_find(e, host, r->path) : NULL;
-    if (route != NULL) {
+    if (route != NULL && route->confined && web_path_climbs(r->path)) {
+        refuse(e, r, route->function, PROBLEM(400, INVALID, "the path has a \"..\" segment"));
+    } else if (route != NULL) {
         serve(e, r, host, route);
     } else if (!api && !route_follower_is_ready(&e->follower)) {
         refuse(e, r, "", PROBLEM(503, UNAVAILABLE, "the routes have not arrived from the leader"));
@@ -248,6 +264,28 @@ static bool expiry_note(struct endpoints *e)
     return e->gateway.expires_ms != before_ms;
 }
 
+/* Clients reach the API by the names of http.certificate, so no domain may take these names. */
+static void api_hosts_fill(struct endpoints *e)
+{
+    const struct web_config *c = e->config;
+    const bool listed = c->http_hosts_count > 0 || c->http_certificate == NULL;
+    const size_t count = listed ? c->http_hosts_count
+                                : http_certificate_names(http_server_certificate(e->front->http),
+                                                         e->certified, CONFIG_WEB_HOSTS_MAX);
+    e->api_hosts[0].text = c->name.text;
+    for (size_t i = 0; i < count; i++) {
+        e->api_hosts[i + 1].text = listed ? c->http_hosts[i] : e->certified[i];
+    }
+    e->gateway.hosts_count = count + 1;
+}
+
+void endpoints_certificate_changed(struct endpoints *e)
+{
+    api_hosts_fill(e);
+    (void)expiry_note(e);
+    route_follower_announce(&e->follower);
+}
+
 struct status endpoints_start(struct endpoints *e, uint16_t port, struct errmsg *msg)
 {
     const struct web_config *c = e->config;
@@ -262,12 +300,8 @@ struct status endpoints_start(struct endpoints *e, uint16_t port, struct errmsg 
         (struct web_gateway){.domain = c->functions_domain != NULL ? c->functions_domain : "",
                              .port = c->functions_port != 0 ? c->functions_port : port,
                              .local_port = local_port,
-                             .hosts = e->api_hosts,
-                             .hosts_count = c->http_hosts_count + 1};
-    e->api_hosts[0].text = c->name.text;
-    for (size_t i = 0; i < c->http_hosts_count; i++) {
-        e->api_hosts[i + 1].text = c->http_hosts[i];
-    }
+                             .hosts = e->api_hosts};
+    api_hosts_fill(e);
     e->records.access_log = c->functions_access_log;
     e->files.config = c;
     (void)expiry_note(e);

@@ -5,6 +5,7 @@
  * the dashboard. In this order:
  *
  *     an IP address, localhost, `name`, http.hosts      the API
+ *     without http.hosts, a name of http.certificate    the API; wildcards do not count
  *     a name below functions.domain                     default hosts
  *     a name that a domain covers                       custom hosts
  *     any other name                                    the API, unless http.hosts is set
@@ -25,6 +26,7 @@ struct endpoints {
     bool preview; /* of `skep run --port`: one function on each loopback name, without a token */
     struct web_gateway gateway;
     struct text api_hosts[CONFIG_WEB_HOSTS_MAX + 1];
+    char certified[CONFIG_WEB_HOSTS_MAX][HTTP_CERTIFICATE_NAME_BYTES]; /* api_hosts borrows them */
     struct route_follower follower;
     struct request_records records;
     struct certificate_files files;
@@ -38,6 +40,8 @@ NODISCARD struct status endpoints_start(struct endpoints *e, uint16_t port, stru
 NODISCARD struct status endpoints_preview(struct endpoints *e, const struct web_route *route);
 /* Once a second: reports the counts, and looks at the certificate files. */
 void endpoints_look(struct endpoints *e);
+/* After http.certificate was read again. */
+void endpoints_certificate_changed(struct endpoints *e);
 /* After the HTTP server has stopped, and before upstream_close. */
 void endpoints_close(struct endpoints *e);
 

@@ -8,20 +8,15 @@
 #include <stdio.h>
 #include <string.h>
 
-/* A function with its path prefixes. */
-struct route_paths {
-    struct function_route route;
-    const char **paths;
-    size_t count;
-};
-
-struct route_entry {
-    const struct route_paths *of;
-    struct route_entry *next;
+/* Its key is the prefix without a final slash. */
+struct route_path {
+    const struct function_route *route;
+    UT_hash_handle hh;
 };
 
 struct route_host {
-    struct route_entry *entries;
+    struct route_path *paths;
+    size_t longest; /* of its prefixes */
     UT_hash_handle hh;
 };
 
@@ -37,23 +32,31 @@ static const char *copy(struct route_table *t, const char *text)
     return arena_text(&t->arena, text, strlen(text));
 }
 
-static struct status entry_add(struct route_table *t, const char *name,
-                               const struct route_paths *of)
+static struct route_host *host_put(struct route_table *t, const char *name)
 {
     struct route_host *h = host_find(t, name);
-    struct route_entry *e = arena_zalloc(&t->arena, 1, sizeof *e);
-    if (h == NULL) {
-        const char *key = copy(t, name);
-        h = key != NULL ? arena_zalloc(&t->arena, 1, sizeof *h) : NULL;
-        if (h != NULL) {
-            HASH_ADD_KEYPTR(hh, t->hosts, key, strlen(key), h);
+    const char *key = h == NULL ? copy(t, name) : NULL;
+    if (key != NULL && (h = arena_zalloc(&t->arena, 1, sizeof *h)) != NULL) {
+        HASH_ADD_KEYPTR(hh, t->hosts, key, strlen(key), h);
+    }
+    return h;
+}
+
+static struct status host_add(struct route_table *t, const char *name, const struct web_route *r,
+                              const struct function_route *route)
+{
+    struct route_host *h = host_put(t, name);
+    for (size_t i = 0; i < r->paths_count || i == 0; i++) {
+        const char *prefix = copy(t, r->paths_count > 0 ? r->paths[i].text : "/");
+        struct route_path *p = arena_zalloc(&t->arena, 1, sizeof *p);
+        if (h == NULL || prefix == NULL || p == NULL) {
+            return status_of(STATUS_NOMEM);
         }
+        const size_t size = web_path_size(prefix);
+        p->route = route;
+        HASH_ADD_KEYPTR(hh, h->paths, prefix, size, p);
+        h->longest = size > h->longest ? size : h->longest;
     }
-    if (h == NULL || e == NULL) {
-        return status_of(STATUS_NOMEM);
-    }
-    *e = (struct route_entry){.of = of, .next = h->entries};
-    h->entries = e;
     return status_ok();
 }
 
@@ -63,54 +66,47 @@ struct status route_table_add(struct route_table *t, const struct web_route *r)
     char credential[sizeof PUBLIC_CREDENTIAL + sizeof space.text];
     qname_namespace(r->function, &space);
     (void)snprintf(credential, sizeof credential, PUBLIC_CREDENTIAL "%s", space.text);
-    struct route_paths *of = arena_zalloc(&t->arena, 1, sizeof *of);
-    if (of == NULL) {
+    struct function_route *route = arena_zalloc(&t->arena, 1, sizeof *route);
+    if (route == NULL) {
         return status_of(STATUS_NOMEM);
     }
-    of->route =
-        (struct function_route){.function = copy(t, r->function),
-                                .public_credential = r->is_public ? copy(t, credential) : NULL,
-                                .idle_ms = r->idle_ms};
-    of->count = r->paths_count > 0 ? r->paths_count : 1;
-    of->paths = (const char **)arena_zalloc(&t->arena, of->count, sizeof of->paths[0]);
-    if (of->route.function == NULL || (r->is_public && of->route.public_credential == NULL) ||
-        of->paths == NULL) {
+    *route = (struct function_route){.function = copy(t, r->function),
+                                     .public_credential = r->is_public ? copy(t, credential) : NULL,
+                                     .idle_ms = r->idle_ms};
+    if (route->function == NULL || (r->is_public && route->public_credential == NULL)) {
         return status_of(STATUS_NOMEM);
     }
-    for (size_t i = 0; i < of->count; i++) {
-        of->paths[i] = r->paths_count > 0 ? copy(t, r->paths[i].text) : "/";
-        if (of->paths[i] == NULL) {
-            return status_of(STATUS_NOMEM);
-        }
+    route->confined = r->paths_count > 0;
+    for (size_t i = 0; i < r->paths_count; i++) {
+        route->confined = route->confined && web_path_size(r->paths[i].text) > 0;
     }
     for (size_t i = 0; i < r->hosts_count; i++) {
-        TRY(entry_add(t, r->hosts[i].text, of));
+        TRY(host_add(t, r->hosts[i].text, r, route));
     }
-    return entry_add(t, r->label, of);
+    return host_add(t, r->label, r, route);
 }
 
 void route_table_close(struct route_table *t)
 {
+    for (struct route_host *h = t->hosts; h != NULL; h = h->hh.next) {
+        HASH_CLEAR(hh, h->paths);
+    }
     HASH_CLEAR(hh, t->hosts);
     arena_close(&t->arena);
 }
 
+/* Tries the path's own prefixes, so the work does not grow with the functions on the host. */
 const struct function_route *route_table_find(const struct route_table *t, const char *host,
                                               const char *path)
 {
     const struct route_host *h = host_find(t, host);
-    const struct function_route *best = NULL;
-    size_t best_size = 0;
-    for (const struct route_entry *e = h != NULL ? h->entries : NULL; e != NULL; e = e->next) {
-        for (size_t i = 0; i < e->of->count; i++) {
-            const size_t size = web_path_size(e->of->paths[i]);
-            if ((best == NULL || size > best_size) && web_path_matches(e->of->paths[i], path)) {
-                best = &e->of->route;
-                best_size = size;
-            }
+    const struct route_path *p = NULL;
+    for (size_t end = h != NULL ? strnlen(path, h->longest) + 1 : 0; end > 0 && p == NULL; end--) {
+        if (path[end - 1] == '/' || path[end - 1] == '\0') {
+            HASH_FIND(hh, h->paths, path, end - 1, p);
         }
     }
-    return best;
+    return p != NULL ? p->route : NULL;
 }
 
 bool route_table_has_host(const struct route_table *t, const char *host)

@@ -87,6 +87,7 @@ static void shown_reload(struct web *w)
     struct errmsg msg = {.text = ""};
     if (status_is_ok(shown_load(w, &msg))) {
         LOG_INFO("certificate read again");
+        endpoints_certificate_changed(&w->endpoints);
     } else {
         LOG_ERROR("certificate not read again; the one before stays", LOG_STR("why", msg.text));
     }
@@ -155,7 +156,7 @@ static void on_look(uv_timer_t *timer)
         certificate_files_stamp(c->http_certificate, c->http_key) != w->shown_stamp) {
         shown_reload(w);
     }
-    if (w->front.endpoints != NULL) {
+    if (w->front.endpoints != NULL && w->front.http != NULL) {
         endpoints_look(w->front.endpoints);
     }
     expiry_warn(w);
