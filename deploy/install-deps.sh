@@ -115,7 +115,7 @@ dev_packages=(
     runsc
     nghttp2-client python3-numpy busybox git sqlite3 zsh fish
     mmdebstrap mypy python3-pip nodejs node-typescript
-    chromium chromium-driver fonts-inter
+    chromium chromium-driver fonts-inter pebble lego
     qemu-system-x86 kmod e2fsprogs systemd debootstrap systemd-container openssh-client
     libpcre2-8-0 "libopentracing-c-wrapper0$t64" "${haproxy_libraries[@]}" # for the unpacked nginx and HAProxy
     "${release_dev_packages[@]}"

@@ -22,4 +22,10 @@ http:
   # How long a stop waits for running calls. The port is closed meanwhile.
   # shutdown_timeout: 20s
 
+# Web functions get the URL https://NAME.DOMAIN. Point *.DOMAIN here, and give skep-web a certificate for it.
+# functions: {domain: example-apps.com, access_log: yes}
+
+# Answers the challenges of an ACME client on port 80.
+# acme: {webroot: /var/lib/skep/web/acme}
+
 # log: {level: info, format: json}

@@ -1,6 +1,6 @@
 """Headless Chromium, driven through chromedriver by the WebDriver protocol (www.w3.org/TR/webdriver2).
 
-It resolves no name, so it reaches this machine's loopback alone, and it keeps its files in the folder that it is given.
+It resolves only localhost and its subdomains, so it reaches this machine's loopback alone, and it keeps its files in the folder that it is given.
 """
 
 import base64
@@ -43,7 +43,7 @@ class Browser:
         self.port, self.session = int(wait_for(port, "chromedriver listens")[0]), ""
         flags = ["--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking", "--disable-component-update",
                  "--disable-sync", "--disable-dev-shm-usage", "--hide-scrollbars", "--no-proxy-server",
-                 "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1", f"--user-data-dir={folder}/profile",
+                 "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE localhost, EXCLUDE *.localhost", f"--user-data-dir={folder}/profile",
                  *(["--no-sandbox"] if os.geteuid() == 0 else [])]
         wanted = {"acceptInsecureCerts": True, "goog:loggingPrefs": {"browser": "ALL"},  # The cluster's CA is not in its store.
                   "goog:chromeOptions": {"binary": shutil.which("chromium"), "args": flags}}

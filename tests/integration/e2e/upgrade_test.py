@@ -659,7 +659,7 @@ class FilesOfVersionEight(FilesOfVersionSeven):
 
 
 class FilesOfVersionNine(FilesOfVersionEight):
-    """They also have a web function and an unfinished upload."""
+    """They also have a web function, a domain and an unfinished upload."""
 
     VERSION = 9
     FUNCTIONS = (*FilesOfVersionEight.FUNCTIONS, "team/zine")
@@ -667,6 +667,7 @@ class FilesOfVersionNine(FilesOfVersionEight):
     def is_whole(self, interval):
         super().is_whole(interval)
         self.assertTrue(self.rows("function", "show", "team/zine")[0]["web"])
+        self.assertEqual([(row["name"], row["namespace"]) for row in self.rows("domain", "list")], [("zine.example.org", "team")])
         self.assertEqual([row["used"] for row in self.rows("namespace", "usage", "default") if row["resource"] == "uploads"], [1])
 
 
@@ -676,7 +677,7 @@ class FromVersionEight(Files):
             "network: {interfaces: true}", "arguments: named", "batch: {max: 4}")
 
     def test_version_9_waits_for_the_switch(self) -> None:
-        commands = [("spawn", "greet", "--file", "large", "--delay", "144h")]
+        commands = [("spawn", "greet", "--file", "large", "--delay", "144h"), ("domain", "add", "shop.example.org")]
         self.write("large", "x" * (5 << 20))
         for number, key in enumerate(self.KEYS):
             os.mkdir(os.path.join(self.folder, f"f{number}"))

@@ -89,6 +89,7 @@ def fill_version_8(cluster: Cluster) -> None:
 
 def fill_version_9(cluster: Cluster) -> None:
     cluster.deploy_python("team/zine", GREET, web="{paths: [/zine], idle: 2m}")
+    cluster.skep("domain", "add", "zine.example.org", "--in", "team")
     # Only the short last part of an upload: a full part would add 4 MiB to the archive.
     web = json.loads(Path(cluster.contexts).with_name("web.json").read_text(encoding="utf-8"))
     subprocess.run(["curl", "-fsS", "--noproxy", "*", *(("--cacert", web["ca"]) if web.get("ca") else ()), "-o", os.devnull, "-X", "PUT", "--data-binary", "end",

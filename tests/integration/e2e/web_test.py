@@ -178,6 +178,8 @@ class WebTest(WebCase):
         self.assertEqual(api.ok("GET", "/gpus?node=n1")["items"], [])
         wait_for(lambda: api.ok("GET", "/alerts")["items"], "the dead letter's alert")
         self.assertTrue(api.ok("GET", "/encryption")["items"][0]["encrypted"])
+        self.cluster.skep("domain", "add", "shop.example.org")
+        self.assertEqual([d["name"] for d in api.ok("GET", "/domains")["items"]], ["shop.example.org"])
         wait_for(lambda: api.ok("GET", "/recent?function=hello")["items"], "recent numbers")
         wait_for(lambda: api.ok("GET", "/recent/functions")["items"], "their sums")
         with api.events(f"/instances/{self.cluster.ps('hello')[0]['instance']}/logs") as lines:

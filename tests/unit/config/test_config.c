@@ -638,6 +638,41 @@ static void a_gateway_waits_up_to_an_hour_for_its_requests(void **state)
     }
 }
 
+static void a_gateways_keys_for_functions_are_checked(void **state)
+{
+    static const struct {
+        const char *keys, *fault; /* NULL: accepted */
+    } rows[] = {
+        {"functions: {domain: fn.test, port: 443, access_log: yes}\nacme: {webroot: /w}\n"
+         "http: {hosts: [api.test], proxies: [10.0.0.0/8], certificates: [{certificate: /c, key: "
+         "/k}]}",
+         NULL},
+        {"functions: {domain: \"https://fn.test\"}", "functions.domain"},
+        {"functions: {port: 0}", "functions.port"},
+        {"functions: {token_file: /t}", "functions.listen"},
+        {"acme: {listen: \"h:80\"}", "acme.webroot"},
+        {"http: {hosts: [a.test, B.test]}", "http.hosts[1]"},
+        {"http: {proxies: [proxy]}", "http.proxies[0]"},
+        {"http: {certificates: [{certificate: /c}]}", "key"}};
+    (void)state;
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        char text[768];
+        struct web_config *w = NULL;
+        struct errmsg msg = {.text = ""};
+        (void)snprintf(text, sizeof text, IDENTITY "name: w\ndata: /d\nschedulers: [\"h:1\"]\n%s\n",
+                       rows[i].keys);
+        struct status s = web_config_parse("w", bytes_of(text, strlen(text)), &w, &msg);
+        assert_int_equal(status_is_ok(s), rows[i].fault == NULL);
+        if (rows[i].fault == NULL) {
+            assert_string_equal(w->acme_listen, "0.0.0.0:80");
+            assert_string_equal(w->http_certificates[0].key, "/k");
+        } else {
+            assert_non_null(strstr(msg.text, rows[i].fault));
+        }
+        web_config_close(w);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -651,6 +686,7 @@ int main(void)
         cmocka_unit_test(an_alias_sets_what_its_key_sets),
         cmocka_unit_test(nothing_needs_no_unit),
         cmocka_unit_test(a_gateway_waits_up_to_an_hour_for_its_requests),
+        cmocka_unit_test(a_gateways_keys_for_functions_are_checked),
         cmocka_unit_test(values_that_cannot_be_are_refused),
         cmocka_unit_test(out_of_memory_in_a_daemon_file_leaks_nothing),
         cmocka_unit_test(addresses_are_host_and_port),

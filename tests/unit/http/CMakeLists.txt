@@ -5,3 +5,4 @@ skep_test(open_requests_test SOURCES open_requests_test.c LINK scheduler_web_ups
 skep_test(request_input_test SOURCES request_input_test.c LINK skep_http scheduler_web_json)
 skep_test(function_headers_test SOURCES function_headers_test.c LINK scheduler_web_formats skep_http_response)
 skep_test(item_format_test SOURCES item_format_test.c LINK scheduler_web_formats scheduler_web_upstream)
+skep_test(routing_test SOURCES routing_test.c LINK scheduler_web_routing skep_manifest)

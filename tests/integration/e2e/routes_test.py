@@ -1,0 +1,186 @@
+"""Which function a request reaches through skep-web, who may send it, and what is recorded of it."""
+
+import base64
+import contextlib
+import http.client
+import json
+import signal
+import socket
+import ssl
+import urllib.parse
+from pathlib import Path
+
+from cluster import COMMAND_SECONDS, DENIED, FAILED, USAGE, ClusterCase, run, wait_for
+from web import Answer
+
+ECHO = """
+import os
+
+def handle(payload, context):
+    return {"function": os.environ["SKEP_FUNCTION"], "path": context.http.path, "headers": dict(context.http.headers)}
+"""
+
+
+class RoutesCase(ClusterCase):
+    SCHEDULERS, AGENTS = 1, 1
+
+    @classmethod
+    def prepare(cls):
+        cls.folder = Path(cls.cluster.folder)
+        cls.web = json.loads((cls.folder / "config/web.json").read_text())
+        cls.port = urllib.parse.urlsplit(cls.web["url"]).port
+        cls.config = Path(cls.cluster.data, "w1/config.yaml")
+        cls.first_config = cls.config.read_text()
+        cls.cluster.skep("namespace", "create", "shop")
+
+    @classmethod
+    def tearDownClass(cls):
+        cls.cluster.kill("w1", signal.SIGTERM)  # What it has leaked is in its log, which the stop reads first.
+        super().tearDownClass()
+
+    @classmethod
+    def deploy(cls, name, web, **options):
+        return cls.cluster.deploy_python(name, ECHO, web=web, resources="{cpu: 100m, memory: 64Mi}", **options)
+
+    @classmethod
+    def configure(cls, http="", functions="", more=""):
+        """Restarts skep-web with these keys, each followed by a comma, added to its sections."""
+        cls.cluster.kill("w1", signal.SIGTERM)
+        cls.config.write_text(cls.first_config.replace("http: {", "http: {" + http).replace("functions: {", "functions: {" + functions) + more)
+        cls.cluster.restart("w1")
+
+        def healthy():
+            with contextlib.suppress(OSError):
+                return cls.get("localhost", "/healthz").status == 200
+
+        wait_for(healthy, "skep-web has its routes")
+
+    @classmethod
+    def certificate(cls, *names, days=90):
+        """A self-signed certificate and its key."""
+        chain, key = (cls.folder / f"{names[0].lstrip('*.')}.{days}.{kind}" for kind in ("crt", "key"))
+        run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", "/CN=test", "-days", days,
+             "-addext", "subjectAltName=" + ",".join(f"DNS:{name}" for name in names), "-out", chain, "-keyout", key]).check_returncode()
+        return chain, key
+
+    @classmethod
+    def get(cls, host, path="/", token=None, trust=None, **headers):
+        """Over HTTPS. trust: the file that must verify the certificate for this host."""
+        context = ssl.create_default_context(cafile=trust)
+        if trust is None:
+            context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+        headers = {name.replace("_", "-"): value for name, value in headers.items()} | ({"Authorization": f"Bearer {token}"} if token else {})
+        with contextlib.closing(http.client.HTTPConnection(host, cls.port)) as connection:
+            connection.sock = context.wrap_socket(socket.create_connection(("127.0.0.1", cls.port), COMMAND_SECONDS), server_hostname=host)
+            connection.request("GET", path, headers=headers)
+            response = connection.getresponse()
+            return Answer(response.status, response.headers, response.read())
+
+    @classmethod
+    def plain(cls, url, **headers):
+        parts = urllib.parse.urlsplit(url)
+        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", parts.port, timeout=COMMAND_SECONDS)) as connection:
+            connection.request("GET", parts._replace(scheme="", netloc="").geturl(), headers={"Host": parts.netloc, **headers})
+            response = connection.getresponse()
+            return Answer(response.status, response.headers, response.read())
+
+    def shown(self, host, trust):
+        """Waits until skep-web shows a certificate that the file verifies, and returns the answer."""
+        def answer():
+            with contextlib.suppress(ssl.SSLCertVerificationError):
+                return self.get(host, trust=trust)
+
+        return wait_for(answer, f"the certificate of {host}")
+
+    def token(self, name, role, scope):
+        return self.cluster.skep("token", "create", name, "--role", role, "--in", scope).stdout.decode().strip()
+
+    def user(self, name, grant):
+        """Returns the arguments with which skep acts as that user."""
+        token = self.cluster.skep("ca", "token", "--role", "user", "--name", name, "--grant", grant).stdout
+        self.cluster.skep("join", "--token-file", "-", "--name", name, "--context", name, input=token)
+        self.cluster.skep("context", "use", "dev")
+        return "--context", name
+
+
+class Routes(RoutesCase):
+    @classmethod
+    def prepare(cls):
+        super().prepare()
+        cls.printed = cls.deploy("closed", "{}").stdout.decode()
+        cls.deploy("shop/site", "{login: none, hosts: [www.shop.test, api.shop.test]}")
+        cls.deploy("shop/cart", "{hosts: [www.shop.test], paths: [/cart]}")
+        cls.cluster.skep("domain", "add", "*.shop.test", "--in", "shop")
+        cls.configure(http="certificate: {}, key: {}, ".format(*cls.certificate("api.shop.test")), functions="access_log: yes, ")
+
+    def test_a_function_needs_a_token_of_its_namespace_and_never_sees_it(self):
+        own, foreign = self.token("own", "invoker", "default"), self.token("foreign", "invoker", "shop")
+        self.assertEqual([self.get("closed.localhost", token=t).status for t in (None, "skep_" + "0" * 64, foreign)], [401, 401, 403])
+        basic = "Basic " + base64.b64encode(f"me:{own}".encode()).decode()
+        for headers in ({"token": own}, {"Authorization": basic}, {"Skep_Token": own, "Authorization": "App 1"}):
+            seen = self.get("closed.localhost", **headers).json["headers"]
+            self.assertEqual(seen.get("authorization"), "App 1" if "Skep_Token" in headers else None)
+            self.assertNotIn(own, str(seen))
+        self.assertEqual(self.get("closed.localhost", Authorization=basic, Origin="https://site--shop.localhost").status, 403)
+
+    def test_the_printed_url_opens_only_its_function(self):
+        url = self.printed.partition("url: ")[2].split()[0]
+        self.assertRegex(url, r"^http://closed\.localhost:\d+/\?skep_key=")
+        self.assertIn(url, self.cluster.skep("function", "show", "closed").stdout.decode())
+        self.assertEqual(self.plain(url).json["function"], "closed")
+        self.assertEqual(self.plain(url.replace("closed", "cart--shop").replace("/?", "/cart?")).status, 401)
+        self.assertEqual(self.plain(self.cluster.rows("function", "show", "closed")[0]["url"]).status, 401)
+
+    def test_the_longest_path_of_a_host_wins(self):
+        for path, function in (("/", "shop/site"), ("/carts", "shop/site"), ("/cart/7", "shop/cart")):
+            self.assertEqual(self.get("WWW.shop.test", path, self.web["token"]).json["function"], function)
+        self.assertEqual(self.get("www.shop.test", "/cart/%2e%2e/admin", self.web["token"]).status, 400)
+        self.assertEqual([self.get(host).status for host in ("www.shop.test", "other.shop.test", "nobody.localhost")], [200, 404, 404])
+        self.assertIn(b"shop/cart already serves", self.cluster.deploy_files(
+            "shop/twin", {}, check=False, server="[/bin/true]", web="{hosts: [www.shop.test], paths: [/cart/]}").stderr)
+
+    def test_a_host_is_the_apis_or_a_functions(self):
+        self.assertEqual(self.get("www.shop.test", "/api/v1/functions", self.web["token"]).json["function"], "shop/site")
+        for host in ("localhost", "api.shop.test", "unknown.test"):
+            self.assertIn("items", self.get(host, "/api/v1/functions", self.web["token"]).json)
+        self.assertIn(b"api.shop.test is not served: skep-web w1 has it as a name of the API", self.cluster.skep("why", "shop/site").stdout)
+        self.assertEqual(self.get("localhost", "/api/v1/functions", "public:shop").status, 401)
+        port = urllib.parse.urlsplit(self.cluster.rows("function", "show", "closed")[0]["url"]).port
+        self.assertEqual(self.plain(f"http://localhost:{port}/api/v1/openapi.json").status, 404)
+
+    def test_only_an_owner_publishes(self):
+        self.fails(DENIED, "deploy", self.folder / "code/shop/site", *self.user("dana", "developer@shop"), says="function.publish")
+        self.cluster.skep("deploy", self.folder / "code/shop/site", *self.user("olga", "owner@shop"))
+
+    def test_a_domain_has_its_certificate_and_an_alert_before_that_expires(self):
+        def add(files):
+            return "domain", "add", "www.shop.test", "--certificate", files[0], "--key", files[1]
+
+        def alerts():
+            return [row for row in self.cluster.rows("alerts", check=False) if row["kind"] == "certificate_expires"]
+
+        old, new, owner = self.certificate("www.shop.test", days=3), self.certificate("www.shop.test"), self.user("omar", "owner@shop")
+        self.fails(USAGE, *add(self.certificate("other.test")), "--in", "shop", says="does not have www.shop.test")
+        self.fails(USAGE, *add((old[0], new[1])), "--in", "shop", says="key")
+        self.fails(FAILED, *add(old), says="belongs to namespace shop")
+        self.fails(DENIED, *add(old), "--in", "shop", *owner)
+        self.cluster.skep(*add(old), "--in", "shop")
+        self.assertEqual(self.shown("www.shop.test", old[0]).status, 200)
+        wait_for(alerts, "the alert")
+        self.cluster.skep(*add(new), *owner)
+        self.shown("www.shop.test", new[0])
+        wait_for(lambda: not alerts(), "the alert's end")
+        secret = new[1].read_bytes().splitlines()[1]
+        self.assertEqual([path for path in Path(self.cluster.data).glob("[sw]1/**/*") if path.is_file() and secret in path.read_bytes()], [])
+
+    def test_requests_are_counted_and_logged(self):
+        self.deploy("counted", "{}")
+        for token in (None, self.web["token"], self.web["token"]):
+            self.get("counted.localhost", "/page?password=hunter2", token)
+        wait_for(lambda: [self.cluster.metric_of("skep_function_http_requests_total", f'function="counted",status="{status}"')
+                          for status in (200, 401)] == [2, 1], "the counts")
+        self.assertEqual(self.cluster.metric_of("skep_function_http_latency_seconds_count", 'function="counted"'), 3)
+        steps = self.get("localhost", "/api/v1/recent?function=counted", self.web["token"]).json["items"]
+        self.assertEqual(sum(step["http_2xx"] for step in steps), 2)
+        self.assertRegex(self.cluster.log("w1"), r"function=counted .*status=401 .*path=/page\n")
+        self.assertNotIn("hunter2", self.cluster.log("w1"))
