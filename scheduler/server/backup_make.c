@@ -32,7 +32,7 @@ struct making {
     struct server *server; /* of the loop */
     struct offload offload;
     struct core_pin *pin;
-    const struct chunk_store *chunks;
+    struct chunk_store *chunks;
     struct payload_store *payloads;
     struct backup_header header;
     struct buffer wrapped; /* u32 key id, the wrapped data key */
@@ -41,6 +41,7 @@ struct making {
     uint32_t key_id;
     char *cert_pem, *key_pem;
     struct digests code, named, gone, damaged;
+    struct image_copies images;
     int fd;
     bool idle; /* without invocations */
     unsigned blocks;
@@ -134,13 +135,25 @@ static struct status write_state(struct making *m, struct backup_writer *w)
     return s;
 }
 
+static struct status images_list(struct making *m)
+{
+    const struct status s = image_copies_digests(m->chunks, &m->images, &m->code);
+    if (s.code == STATUS_NOT_FOUND || s.code == STATUS_CORRUPT) {
+        return status_fail(
+            &m->msg, STATUS_UNAVAILABLE,
+            "this scheduler has not fetched all images yet; try again, or use another scheduler");
+    }
+    return status_is_ok(s)
+               ? s
+               : status_fail(&m->msg, s.code, "list the chunks of images: %s", status_text(s.code));
+}
+
 /* Revisions share chunks: each is written once. All are read even when some are damaged, so that
  * those are known together. */
 static struct status write_code(struct making *m, struct backup_writer *w)
 {
     struct buffer data = {0};
-    struct status s = status_ok();
-    digests_sort(&m->code);
+    struct status s = images_list(m);
     for (size_t i = 0; i < m->code.count && status_is_ok(s); i++) {
         const struct digest *d = &m->code.items[i];
         if (i > 0 && digest_compare(d, d - 1) == 0) {
@@ -259,6 +272,7 @@ static void making_free(struct making *m)
     buffer_close(&m->wrapped);
     mem_free(m->cert_pem);
     pki_key_free(m->key_pem);
+    arena_close(&m->images.arena);
     digests_close(&m->code);
     digests_close(&m->named);
     digests_close(&m->gone);
@@ -289,6 +303,10 @@ static void check_gone(struct making *m)
 static void drop_damaged(struct making *m)
 {
     struct buffer data = {0};
+    if (m->images.next < m->images.count) {
+        (void)!status_is_ok(
+            image_digests(m->chunks, &m->images.items[m->images.next], &m->code, NULL));
+    }
     for (size_t i = 0; i < m->damaged.count; i++) {
         struct errmsg msg = {.text = ""};
         if (!status_is_ok(chunk_store_get(m->server->chunks, &m->damaged.items[i], &data, &msg))) {
@@ -367,13 +385,8 @@ static struct status prepare(struct making *m, struct errmsg *msg)
     TRY(seal_prepare(m, msg));
     m->cert_pem = mem_strdup(s->cert_pem);
     m->key_pem = mem_strdup(s->key_pem);
-    struct errmsg why = {.text = ""};
-    struct status listed = named_digests(s->chunks, c, &m->code, &why);
-    if (listed.code == STATUS_NOT_FOUND || listed.code == STATUS_CORRUPT) {
-        return status_fail(
-            msg, STATUS_UNAVAILABLE,
-            "this scheduler has not fetched all images yet; try again, or use another scheduler");
-    }
+    struct status listed = code_digests(c, 0, &m->code);
+    listed = status_is_ok(listed) ? image_copies_make(&m->images, c, 0) : listed;
     if (!m->idle) {
         core_payloads_of_work(s->core, name_payload, m);
     }

@@ -45,7 +45,7 @@ static bool code_pull(struct server *s, uint64_t after_index)
 
 void chunk_pull_close(struct chunk_pull *p)
 {
-    arena_close(&p->arena);
+    arena_close(&p->images.arena);
     digests_close(&p->chunks);
     *p = (struct chunk_pull){0};
 }
@@ -56,24 +56,13 @@ static struct status pass_begin(struct server *s, uint64_t after_index)
     struct chunk_pull *p = &s->pull;
     *p = (struct chunk_pull){
         .running = true, .index = c->chunks_index, .misses = chunk_store_misses(s->chunks)};
-    p->images = arena_zalloc(&p->arena, HASH_COUNT(c->images.images) + 1, sizeof *p->images);
-    TRY(status_of(p->images == NULL ? STATUS_NOMEM : STATUS_OK));
-    for (const struct catalog_image *i = c->images.images; i != NULL; i = i->hh.next) {
-        const struct image_spec lists = {.bytes = i->spec.bytes,
-                                         .lists = i->spec.lists,
-                                         .content_lists = i->spec.content_lists,
-                                         .content_chunks = i->spec.content_chunks};
-        if (after_index == 0 || i->index > after_index) {
-            TRY(image_spec_copy(&p->arena, &lists, &p->images[p->images_count++]));
-        }
-    }
-    return status_ok();
+    return image_copies_make(&p->images, c, after_index);
 }
 
 /* An image whose lists are not all here has its other chunks looked at in the next pass. */
 static void image_begin(struct server *s, struct chunk_pull *p)
 {
-    const struct image_spec *spec = &p->images[p->image_next++];
+    const struct image_spec *spec = &p->images.items[p->images.next++];
     p->chunks.count = p->chunk_next = 0;
     bool readable = status_is_ok(image_list_digests(spec, &p->chunks));
     for (size_t i = 0; i < p->chunks.count; i++) {
@@ -102,7 +91,7 @@ void chunk_pull_continue(struct server *s)
                 p->lacking = true;
                 p->open += ask(s, d) ? 1 : PULL_CHUNKS_MAX;
             }
-        } else if (p->image_next < p->images_count) {
+        } else if (p->images.next < p->images.count) {
             image_begin(s, p);
         } else {
             s->pulled_index = p->lacking ? s->pulled_index : p->index;

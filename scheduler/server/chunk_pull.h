@@ -14,14 +14,19 @@
 
 struct server;
 
+/* The sizes and lists of images, for work that outlasts a change of the catalog. */
+struct image_copies {
+    struct arena arena;
+    struct image_spec *items;
+    size_t count, next;
+};
+
 /* Zeros: no pass runs. */
 struct chunk_pull {
     bool running;
     bool lacking;           /* the pass has found a chunk missing */
     uint64_t index, misses; /* of the catalog and the store when the pass began */
-    struct arena arena;
-    struct image_spec *images; /* in arena: only their sizes and lists */
-    size_t images_count, image_next;
+    struct image_copies images;
     struct digests chunks; /* of the current image, or its lists alone while one is missing */
     size_t chunk_next;
     unsigned open; /* requests without an answer */

@@ -10,13 +10,20 @@
 
 /* Looked at in one turn of the loop, and at most one folder more. */
 enum { COLLECT_CHUNKS = 256 };
+/* Listed in one turn of the loop, and at most one image more. */
+enum { LIST_CHUNKS = 1 << 15 };
 
-static struct status lists_take(struct chunk_store *chunks, struct bytes digests,
-                                struct image_map *m, struct buffer *list, struct errmsg *msg)
+/* Only the store's owner removes a damaged list, and has it fetched again. */
+enum list_reader { READER_OWNER, READER_THREAD };
+
+static struct status lists_take(struct chunk_store *chunks, enum list_reader reader,
+                                struct bytes digests, struct image_map *m, struct buffer *list,
+                                struct errmsg *msg)
 {
     bool fit = true;
     for (uint32_t i = 0; i < image_map_lists(m) && fit; i++) {
-        TRY(chunk_store_get(chunks, digest_at(digests, i), list, msg));
+        TRY(reader == READER_OWNER ? chunk_store_get(chunks, digest_at(digests, i), list, msg)
+                                   : chunk_store_read(chunks, digest_at(digests, i), list, msg));
         fit = status_is_ok(image_map_take_list(m, i, bytes_of(list->data, list->size)));
     }
     return fit && status_is_ok(image_map_finish(m))
@@ -24,13 +31,13 @@ static struct status lists_take(struct chunk_store *chunks, struct bytes digests
                : status_fail(msg, STATUS_INVALID, "the image's chunk lists do not fit its size");
 }
 
-struct status image_map_load(struct chunk_store *chunks, struct image_lists lists,
-                             struct image_map *out, struct errmsg *msg)
+static struct status map_load(struct chunk_store *chunks, enum list_reader reader,
+                              struct image_lists lists, struct image_map *out, struct errmsg *msg)
 {
     struct image_map m;
     struct buffer list = {0};
     TRY(image_map_open(&m, &lists));
-    const struct status s = lists_take(chunks, lists.digests, &m, &list, msg);
+    const struct status s = lists_take(chunks, reader, lists.digests, &m, &list, msg);
     buffer_close(&list);
     if (status_is_ok(s)) {
         *out = m;
@@ -38,6 +45,12 @@ struct status image_map_load(struct chunk_store *chunks, struct image_lists list
         image_map_close(&m);
     }
     return s;
+}
+
+struct status image_map_load(struct chunk_store *chunks, struct image_lists lists,
+                             struct image_map *out, struct errmsg *msg)
+{
+    return map_load(chunks, READER_OWNER, lists, out, msg);
 }
 
 struct status image_list_digests(const struct image_spec *spec, struct digests *out)
@@ -51,18 +64,25 @@ struct status image_list_digests(const struct image_spec *spec, struct digests *
     return status_ok();
 }
 
-struct status image_digests(struct chunk_store *chunks, const struct image_spec *spec,
-                            struct digests *out, struct errmsg *msg)
+static struct status digests_load(struct chunk_store *chunks, enum list_reader reader,
+                                  const struct image_spec *spec, struct digests *out,
+                                  struct errmsg *msg)
 {
     struct image_map m;
     TRY(image_list_digests(spec, out));
-    TRY(image_map_load(chunks, image_spec_stored(spec), &m, msg));
+    TRY(map_load(chunks, reader, image_spec_stored(spec), &m, msg));
     struct status s = status_ok();
     for (uint32_t i = 0; i < m.count && status_is_ok(s); i++) {
         s = digests_add(out, &m.chunks[i].digest);
     }
     image_map_close(&m);
     return s;
+}
+
+struct status image_digests(struct chunk_store *chunks, const struct image_spec *spec,
+                            struct digests *out, struct errmsg *msg)
+{
+    return digests_load(chunks, READER_OWNER, spec, out, msg);
 }
 
 struct status code_digests(const struct catalog *c, uint64_t after_index, struct digests *out)
@@ -81,33 +101,62 @@ struct status code_digests(const struct catalog *c, uint64_t after_index, struct
     return status_ok();
 }
 
-static void duplicates_remove(struct digests *l)
+/* Merges `more`, in any order, into the sorted list `all`, without duplicates: versions of an image
+ * share most chunks, so only then does the store's size bound the list. Unchanged after NOMEM. */
+static struct status digests_merge(struct digests *all, struct digests *more)
 {
-    size_t kept = 0;
-    digests_sort(l);
-    for (size_t i = 0; i < l->count; i++) {
-        if (kept == 0 || digest_compare(&l->items[kept - 1], &l->items[i]) != 0) {
-            l->items[kept++] = l->items[i];
+    struct digests both = {.capacity = all->count + more->count + 1};
+    both.items = mem_zalloc(both.capacity, sizeof *both.items);
+    TRY(status_of(both.items == NULL ? STATUS_NOMEM : STATUS_OK));
+    digests_sort(more);
+    for (size_t a = 0, m = 0; a < all->count || m < more->count;) {
+        const bool from_all =
+            m == more->count ||
+            (a < all->count && digests_order(&all->items[a], &more->items[m]) < 0);
+        const struct digest *d = from_all ? &all->items[a++] : &more->items[m++];
+        if (both.count == 0 || digest_compare(&both.items[both.count - 1], d) != 0) {
+            both.items[both.count++] = *d;
         }
     }
-    l->count = kept;
+    digests_close(all);
+    *all = both;
+    return status_ok();
 }
 
-/* Versions of an image share most chunks, so only without duplicates does the store's size bound
- * the list. */
-struct status named_digests(struct chunk_store *chunks, const struct catalog *c,
-                            struct digests *out, struct errmsg *msg)
+struct status image_copies_make(struct image_copies *out, const struct catalog *c,
+                                uint64_t after_index)
 {
-    size_t distinct = IMAGE_CONTENT_CHUNKS_MAX / 2;
-    TRY(code_digests(c, 0, out));
+    *out = (struct image_copies){.arena = {.bytes_max = SIZE_MAX / 2}};
+    out->items = arena_zalloc(&out->arena, HASH_COUNT(c->images.images) + 1, sizeof *out->items);
+    TRY(status_of(out->items == NULL ? STATUS_NOMEM : STATUS_OK));
     for (const struct catalog_image *i = c->images.images; i != NULL; i = i->hh.next) {
-        TRY(image_digests(chunks, &i->spec, out, msg));
-        if (out->count > 2 * distinct) {
-            duplicates_remove(out);
-            distinct = out->count > distinct ? out->count : distinct;
+        const struct image_spec lists = {.bytes = i->spec.bytes,
+                                         .lists = i->spec.lists,
+                                         .content_lists = i->spec.content_lists,
+                                         .content_chunks = i->spec.content_chunks};
+        if (after_index == 0 || i->index > after_index) {
+            TRY(image_spec_copy(&out->arena, &lists, &out->items[out->count++]));
         }
     }
     return status_ok();
+}
+
+struct status image_copies_digests(struct chunk_store *chunks, struct image_copies *images,
+                                   struct digests *out)
+{
+    struct digests more = {.count = 0};
+    struct status s = status_ok();
+    digests_sort(out);
+    while (images->next < images->count && status_is_ok(s)) {
+        s = digests_load(chunks, READER_THREAD, &images->items[images->next], &more, NULL);
+        images->next += status_is_ok(s);
+        if (status_is_ok(s) && (more.count >= LIST_CHUNKS || images->next == images->count)) {
+            s = digests_merge(out, &more);
+            more.count = 0;
+        }
+    }
+    digests_close(&more);
+    return s;
 }
 
 static bool keep_named(void *data, const struct digest *digest)
@@ -115,22 +164,67 @@ static bool keep_named(void *data, const struct digest *digest)
     return digests_find(data, digest) != NULL;
 }
 
-/* Lists what must stay, as named_digests. After a failure the list is not whole. */
-static struct status list_named(struct server *s, struct errmsg *msg)
+/* Adds the chunks of some images that are not listed yet, and those images. *all: none is left. */
+static struct status images_list(struct server *s, struct digests *chunks, struct digests *images,
+                                 bool *all, struct errmsg *msg)
 {
-    struct digests *named = &s->collection.named;
-    digests_close(named);
-    TRY(named_digests(s->chunks, core_catalog(s->core), named, msg));
-    for (const struct deploy_job *j = s->deploys; j != NULL; j = j->hh.next) {
-        for (size_t i = 0; i < j->digests.count; i++) {
-            TRY(digests_add(named, &j->digests.items[i]));
+    *all = false;
+    for (const struct catalog_image *i = core_catalog(s->core)->images.images; i != NULL;
+         i = i->hh.next) {
+        const struct bytes lists[] = {i->spec.lists, i->spec.content_lists,
+                                      bytes_of(&i->spec.content_chunks, sizeof(uint32_t)),
+                                      bytes_of(&i->spec.bytes, sizeof(uint64_t))};
+        struct digest id;
+        TRY(digest_of(lists, sizeof lists / sizeof lists[0], &id));
+        if (digests_find(&s->collection.images, &id) != NULL) {
+            continue;
         }
+        if (chunks->count >= LIST_CHUNKS) {
+            return status_ok();
+        }
+        TRY(image_digests(s->chunks, &i->spec, chunks, msg));
+        TRY(digests_add(images, &id));
     }
-    digests_sort(named);
+    *all = true;
     return status_ok();
 }
 
-/* The list of what must stay is made anew when a deploy starts, and again once it is in the
+static struct status others_list(const struct server *s, struct digests *chunks)
+{
+    TRY(code_digests(core_catalog(s->core), 0, chunks));
+    for (const struct deploy_job *j = s->deploys; j != NULL; j = j->hh.next) {
+        for (size_t i = 0; i < j->digests.count; i++) {
+            TRY(digests_add(chunks, &j->digests.items[i]));
+        }
+    }
+    return status_ok();
+}
+
+/* Adds to the list of what must stay. Returns whether the list is complete. */
+static bool named_extend(struct server *s)
+{
+    struct digests chunks = {.count = 0}, images = {.count = 0};
+    struct errmsg msg = {.text = "out of memory"};
+    bool all;
+    struct status st = images_list(s, &chunks, &images, &all, &msg);
+    st = status_is_ok(st) && all ? others_list(s, &chunks) : st;
+    st = status_is_ok(st) ? digests_merge(&s->collection.named, &chunks) : st;
+    st = status_is_ok(st) ? digests_merge(&s->collection.images, &images) : st;
+    digests_close(&chunks);
+    digests_close(&images);
+    if (!status_is_ok(st) && st.code != STATUS_NOT_FOUND) { /* A list may still be on its way. */
+        LOG_WARN("cannot collect chunks", LOG_STR("why", msg.text));
+    }
+    return status_is_ok(st) && all;
+}
+
+void collection_close(struct collection *g)
+{
+    digests_close(&g->named);
+    digests_close(&g->images);
+}
+
+/* The list of what must stay is extended when a deploy starts, and again once it is in the
  * catalog, for this scheduler may hold chunks of it that nobody asked it about. A backup that is
  * being made reads the chunks of an earlier state, so the collection waits for it. */
 void chunks_collect(struct server *s)
@@ -141,21 +235,18 @@ void chunks_collect(struct server *s)
     if (g->done_index == c->images.collect_index || s->makings != NULL) {
         return;
     }
-    bool begins = g->index != c->images.collect_index;
-    if (begins || g->named_index != c->chunks_index) {
-        struct status listed = list_named(s, &msg);
-        if (!status_is_ok(listed)) {
-            if (listed.code != STATUS_NOT_FOUND) { /* A list may still be on its way. */
-                LOG_WARN("cannot collect chunks", LOG_STR("why", msg.text));
-            }
+    if (g->index != c->images.collect_index) {
+        collection_close(g);
+        g->index = c->images.collect_index;
+        g->named_index = UINT64_MAX;
+        g->parts = (struct chunk_collection){
+            .before_ms = c->images.collect_before_ms, .keep = keep_named, .data = &g->named};
+    }
+    if (g->named_index != c->chunks_index) {
+        if (!named_extend(s)) {
             return;
         }
         g->named_index = c->chunks_index;
-    }
-    if (begins) {
-        g->index = c->images.collect_index;
-        g->parts = (struct chunk_collection){
-            .before_ms = c->images.collect_before_ms, .keep = keep_named, .data = &g->named};
     }
     uint64_t enough = g->parts.seen + COLLECT_CHUNKS;
     while (g->parts.folder < CHUNK_FOLDERS && g->parts.seen < enough) {
@@ -167,6 +258,6 @@ void chunks_collect(struct server *s)
     if (g->parts.folder == CHUNK_FOLDERS) {
         LOG_INFO("unreferenced chunks removed", LOG_UINT("bytes", g->parts.removed_bytes));
         g->done_index = g->index;
-        digests_close(&g->named);
+        collection_close(g);
     }
 }

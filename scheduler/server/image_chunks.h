@@ -20,12 +20,18 @@ NODISCARD struct status image_digests(struct chunk_store *chunks, const struct i
 /* Adds the chunks of the revisions that were deployed after that index; 0: of all. NOMEM. */
 NODISCARD struct status code_digests(const struct catalog *c, uint64_t after_index,
                                      struct digests *out);
-/* Adds all chunks that the catalog names. As image_digests. */
-NODISCARD struct status named_digests(struct chunk_store *chunks, const struct catalog *c,
-                                      struct digests *out, struct errmsg *msg);
+/* Copies the images that were put after that index; 0: all. NOMEM. The caller closes out's arena,
+ * also after a failure. */
+NODISCARD struct status image_copies_make(struct image_copies *out, const struct catalog *c,
+                                          uint64_t after_index);
+/* On any thread: adds the chunks of all those images, and sorts out. As image_digests, but a
+ * damaged list stays in the store; `next` is then the image that failed. */
+NODISCARD struct status image_copies_digests(struct chunk_store *chunks,
+                                             struct image_copies *images, struct digests *out);
 /* Removes chunks that neither the catalog nor a running deploy names, after an image.gc. Each call
  * removes a part, since Raft runs on the same thread. A start begins with the last gc again: it may
  * have been cut short, or happened while this scheduler was away. */
 void chunks_collect(struct server *s);
+void collection_close(struct collection *g);
 
 #endif

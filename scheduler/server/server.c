@@ -217,7 +217,7 @@ static void server_free(struct server *s)
     audit_files_close(s);
     surveys_close(s);
     seals_close(s);
-    digests_close(&s->collection.named);
+    collection_close(&s->collection);
     chunk_pull_close(&s->pull);
     fixed_chunks_close(&s->fixed_chunks);
     chunk_store_close(s->chunks);

@@ -149,10 +149,11 @@ struct deploy_job {
 
 /* The part of image.gc that each scheduler does by itself: see chunks_collect. */
 struct collection {
-    uint64_t done_index;  /* of the last finished gc; 0: none since the start */
-    uint64_t index;       /* of the one under way */
-    struct digests named; /* sorted: what must stay */
-    uint64_t named_index; /* catalog.chunks_index when they were listed */
+    uint64_t done_index;   /* of the last finished gc; 0: none since the start */
+    uint64_t index;        /* of the one under way */
+    struct digests named;  /* sorted: what must stay */
+    struct digests images; /* sorted: digests of the lists of the images that `named` covers */
+    uint64_t named_index;  /* catalog.chunks_index when they were listed */
     struct chunk_collection parts;
 };
 
