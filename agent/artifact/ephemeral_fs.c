@@ -173,3 +173,17 @@ struct status ephemeral_fs_room(const char *directory, uint64_t bytes, struct er
     }
     return status_ok();
 }
+
+struct status ephemeral_fs_reserve(const char *directory, uint64_t bytes, int *fd,
+                                   struct errmsg *msg)
+{
+    *fd = -1;
+    TRY(ephemeral_fs_room(directory, bytes, msg));
+    AUTO_CLOSE int file = open(directory, O_TMPFILE | O_WRONLY | O_CLOEXEC, 0600);
+    if (file >= 0 && TEMP_FAILURE_RETRY(fallocate(file, 0, 0, (off_t)bytes)) == 0) {
+        *fd = fd_steal(&file);
+    } else if (errno == ENOSPC || errno == EDQUOT) {
+        return status_fail(msg, STATUS_LIMIT, "%s: %s", directory, strerror(errno));
+    }
+    return status_ok();
+}

@@ -24,6 +24,12 @@ NODISCARD struct status ephemeral_fs_make(const char *directory, int *mount_fd, 
 NODISCARD struct status ephemeral_fs_room(const char *directory, uint64_t bytes,
                                           struct errmsg *msg);
 
+/* Keeps that many bytes of the disk of `directory` from other writers, in an unnamed file. Before
+ * writing to the filesystem, give as much back with ftruncate. *fd is -1 where the disk cannot
+ * reserve. LIMIT, as ephemeral_fs_room. */
+NODISCARD struct status ephemeral_fs_reserve(const char *directory, uint64_t bytes, int *fd,
+                                             struct errmsg *msg);
+
 /* Two steps that volumes share; UNSUPPORTED with the reason. The first makes ext4 in a file of
  * zeros. List its features in full, so that the host's mke2fs.conf adds none that the kernel lacks.
  * The second makes the encrypted directory in a mount, with a new key. */

@@ -4,17 +4,23 @@
 #include "agent/artifact/image_file.h"
 #include "agent/artifact/image_sharing.h"
 #include "common/check.h"
+#include "common/cleanup.h"
 #include "common/config/config.h"
 #include "common/log.h"
 
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 /* A ticket: the fetch's number, then the chunk's index; lists have theirs behind all chunks. */
 enum { TICKET_INDEX_BITS = 22, TICKET_LISTS = 1 << 21 };
 _Static_assert((int)IMAGE_CONTENT_CHUNKS_MAX < (int)TICKET_LISTS, "a ticket holds a chunk's index");
 
-enum { SLICE_BYTES = 16 << 20 }; /* that one work looks through or hashes */
+enum {
+    SLICE_BYTES = 16 << 20, /* that one work looks through or hashes */
+    /* No slice begins further ahead of the hash, which bounds what the disk has yet to write. */
+    AHEAD_BYTES = 2 * SLICE_BYTES,
+};
 
 /* MISSING -> HERE, or MISSING -> ASKED -> WRITING -> HERE. A bad answer leads back to ASKED. */
 enum chunk_state { CHUNK_MISSING, CHUNK_ASKED, CHUNK_WRITING, CHUNK_HERE };
@@ -46,6 +52,8 @@ struct image_fetch {
     uint32_t given, reused;  /* chunks from the source, and from the node's own files */
     uint64_t here_bytes, hashed_bytes;
     struct digester whole;
+    int reserve_fd; /* holds the space that the rest needs on the disk below a vault; -1: none */
+    uint64_t reserved_bytes;
     bool finished;
     struct status failed;
     struct errmsg why;
@@ -69,10 +77,30 @@ static struct status room_check(const struct image_fetch *f, uint64_t bytes, str
     return f->config.disk == NULL ? status_ok() : ephemeral_fs_room(f->config.disk, bytes, msg);
 }
 
+/* A vault's file is sparse, so the part file's own allocation keeps nothing from other fetches and
+ * programs, and a write that then finds the disk full would make the vault read-only. */
+static struct status space_reserve(struct image_fetch *f, struct errmsg *msg)
+{
+    f->reserved_bytes = f->map.bytes - image_file_part_written(f->config.folder, &f->id);
+    return f->config.disk == NULL || f->reserved_bytes == 0
+               ? status_ok()
+               : ephemeral_fs_reserve(f->config.disk, f->reserved_bytes, &f->reserve_fd, msg);
+}
+
+/* Gives back the space for the chunks before that offset. */
+static void space_release(struct image_fetch *f, uint64_t offset)
+{
+    const uint64_t rest = offset < f->map.bytes ? f->map.bytes - offset : 0;
+    if (f->reserve_fd >= 0 && rest < f->reserved_bytes &&
+        ftruncate(f->reserve_fd, (off_t)rest) == 0) {
+        f->reserved_bytes = rest;
+    }
+}
+
 static struct status work_prepare(struct image_fetch *f, struct work *w)
 {
     TRY(image_file_prepare(f->config.folder, &f->id, f->map.bytes, &f->resumed, &w->msg));
-    TRY(room_check(f, f->resumed ? 0 : f->map.bytes, &w->msg));
+    TRY(space_reserve(f, &w->msg));
     return image_sharing_find(f->config.folder, &f->map, &f->sharing);
 }
 
@@ -86,6 +114,7 @@ static struct status chunk_put(const struct image_fetch *f, struct work *w)
 /* A chunk that cannot be read, or has other bytes, is fetched. */
 static struct status work_reuse(struct image_fetch *f, struct work *w)
 {
+    space_release(f, f->map.chunks[w->index].offset + SLICE_BYTES + IMAGE_CHUNK_BYTES);
     for (uint64_t read = 0; w->index < f->map.count && read < SLICE_BYTES; w->index++) {
         const struct image_chunk *c = &f->map.chunks[w->index];
         const struct image_origin *from = &f->sharing.origins[w->index];
@@ -99,7 +128,7 @@ static struct status work_reuse(struct image_fetch *f, struct work *w)
             here = status_is_ok(put);
         }
         f->chunks[w->index].state = here ? CHUNK_HERE : CHUNK_MISSING;
-        read += f->resumed || from->image > 0 ? c->size : 0;
+        read += c->size;
     }
     return status_ok();
 }
@@ -239,7 +268,8 @@ static void lists_ask(struct image_fetch *f)
 
 static void chunks_go_on(struct image_fetch *f)
 {
-    if (f->looked < f->map.count) {
+    if (f->looked < f->map.count &&
+        f->map.chunks[f->looked].offset < f->hashed_bytes + AHEAD_BYTES) {
         step_start(f, WORK_REUSE, 0);
     }
     for (; status_is_ok(f->failed) && f->next < f->looked &&
@@ -268,6 +298,7 @@ static void fetch_free(struct image_fetch *f)
     image_map_close(&f->map);
     image_sharing_close(&f->sharing);
     digester_close(&f->whole);
+    cleanup_close(&f->reserve_fd);
     mem_free(f->chunks);
     mem_free(f);
 }
@@ -409,6 +440,7 @@ struct status image_fetch_start(struct image_fetch **out, const struct image_fet
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     f->config = *config;
+    f->reserve_fd = -1;
     f->id = wanted->digest;
     if (source != NULL && strlen(source->key) < sizeof f->source &&
         strlen(source->value) < sizeof f->address) {

@@ -101,6 +101,13 @@ struct status image_file_prepare(const char *folder, const struct digest *image,
     return status_ok();
 }
 
+uint64_t image_file_part_written(const char *folder, const struct digest *image)
+{
+    AUTO_CLOSE int fd = file_open(folder, image, "part", O_RDONLY);
+    const off_t hole = fd < 0 ? 0 : lseek(fd, 0, SEEK_HOLE);
+    return hole > 0 ? (uint64_t)hole : 0;
+}
+
 static struct status chunk_check(const struct image_chunk *chunk, struct bytes data)
 {
     struct digest actual;
@@ -203,7 +210,9 @@ struct status image_file_hash(const char *folder, const struct digest *image, ui
 {
     AUTO_CLOSE int fd = file_open(folder, image, "erofs", O_RDONLY);
     TRY(range_hash(fd, from, to, d, msg));
-    (void)posix_fadvise(fd, (off_t)from, (off_t)(to - from), POSIX_FADV_DONTNEED);
+    if (from > 0) {
+        (void)posix_fadvise(fd, (off_t)from, (off_t)(to - from), POSIX_FADV_DONTNEED);
+    }
     return status_ok();
 }
 

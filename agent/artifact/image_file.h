@@ -31,6 +31,8 @@ bool image_file_name_is(const char *name, const char *suffix, struct digest *ima
  * *resumed: there was such a file, which may have chunks. IO, LIMIT (the disk is full). */
 NODISCARD struct status image_file_prepare(const char *folder, const struct digest *image,
                                            uint64_t bytes, bool *resumed, struct errmsg *msg);
+/* How many bytes from the part file's start on have been written. */
+uint64_t image_file_part_written(const char *folder, const struct digest *image);
 bool image_file_part_has(const char *folder, const struct digest *image,
                          const struct image_chunk *chunk, struct buffer *scratch);
 /* Writes one chunk. CORRUPT when its bytes have another digest or size. */
@@ -41,7 +43,8 @@ NODISCARD struct status image_file_put(const char *folder, const struct digest *
 NODISCARD struct status image_file_hash_part(const char *folder, const struct digest *image,
                                              uint64_t from, uint64_t to, struct digester *d,
                                              struct errmsg *msg);
-/* The same of the complete file, which it leaves out of the page cache. Also NOT_FOUND. */
+/* The same of the complete file, whose ranges after the first do not stay in the page cache.
+ * Also NOT_FOUND. */
 NODISCARD struct status image_file_hash(const char *folder, const struct digest *image,
                                         uint64_t from, uint64_t to, struct digester *d,
                                         struct errmsg *msg);

@@ -26,7 +26,8 @@ enum { SCRUB_SLICE_BYTES = 16 << 20, DISK_MARGIN_BYTES = 256 << 20 };
  * A complete file is not fetched. A failure leads back to KEPT. */
 enum image_state { IMAGE_KEPT, IMAGE_FETCHING, IMAGE_MOUNTING, IMAGE_MOUNTED, IMAGE_UNMOUNTING };
 
-/* What is known of the file. An earlier agent's file is FOUND, and SCRUBBING from its first use. */
+/* What is known of the file. An earlier agent's file is FOUND, and SCRUBBING from its first use,
+ * unless it is so small that it is checked before its mount. */
 enum file_state { FILE_INCOMPLETE, FILE_FOUND, FILE_SCRUBBING, FILE_CHECKED, FILE_DAMAGED };
 
 enum work_kind { WORK_MOUNT, WORK_UNMOUNT, WORK_SCRUB };
@@ -56,7 +57,7 @@ struct work {
     uv_work_t work;
     enum work_kind kind;
     struct image *image;
-    uint64_t until; /* SCRUB: the end of its slice */
+    uint64_t until; /* SCRUB: the end of its slice. MOUNT: the size to check first; 0: none */
     struct status status;
     struct errmsg msg;
 };
@@ -138,33 +139,43 @@ static void free_all(struct image_store *s)
 
 /* ---- On the thread pool ---- */
 
-static struct status slice_scrub(struct work *w)
+/* Hashes the file from `from` to the work's end, and compares once all its bytes are hashed. */
+static struct status range_check(struct work *w, struct digester *d, uint64_t from, uint64_t bytes)
 {
-    struct image *i = w->image;
+    const struct image *i = w->image;
     struct digest actual;
-    TRY(image_file_hash(i->store->folder, &i->id, i->scrubbed_bytes, w->until, &i->scrub, &w->msg));
-    if (w->until < i->scrub_bytes) {
+    TRY(image_file_hash(i->store->folder, &i->id, from, w->until, d, &w->msg));
+    if (w->until < bytes) {
         return status_ok();
     }
-    TRY(digester_finish(&i->scrub, &actual));
+    TRY(digester_finish(d, &actual));
     return digest_compare(&actual, &i->id) == 0
                ? status_ok()
                : status_fail(&w->msg, STATUS_CORRUPT, "the file has the wrong digest");
 }
 
+static struct status mount_checked(struct work *w)
+{
+    const struct image *i = w->image;
+    struct digester d = {0};
+    const struct status s = w->until == 0 ? status_ok() : range_check(w, &d, 0, w->until);
+    digester_close(&d);
+    return status_is_ok(s) ? image_file_mount(i->store->folder, &i->id, &w->msg) : s;
+}
+
 static void on_work(uv_work_t *work)
 {
     struct work *w = work->data;
-    const struct image *i = w->image;
+    struct image *i = w->image;
     switch (w->kind) {
     case WORK_MOUNT:
-        w->status = image_file_mount(i->store->folder, &i->id, &w->msg);
+        w->status = mount_checked(w);
         break;
     case WORK_UNMOUNT:
         w->status = image_file_unmount(i->store->folder, &i->id, &w->msg);
         break;
     case WORK_SCRUB:
-        w->status = slice_scrub(w);
+        w->status = range_check(w, &i->scrub, i->scrubbed_bytes, i->scrub_bytes);
         break;
     }
 }
@@ -247,7 +258,7 @@ static struct status provide(struct image *i, struct errmsg *msg)
     if (!is_complete(i)) {
         return fetch_start(i, msg);
     }
-    if (!status_is_ok(work_start(i, WORK_MOUNT, 0))) {
+    if (!status_is_ok(work_start(i, WORK_MOUNT, i->file == FILE_FOUND ? i->bytes : 0))) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     i->state = IMAGE_MOUNTING;
@@ -291,6 +302,7 @@ static void mount_ended(struct image *i, const struct work *w)
 {
     if (status_is_ok(w->status)) {
         i->state = IMAGE_MOUNTED;
+        i->file = w->until > 0 ? FILE_CHECKED : i->file;
         if (i->file != FILE_DAMAGED) {
             for (const struct image_wait *k = i->waits; k != NULL; k = k->next) {
                 i->refs++;
@@ -332,7 +344,8 @@ void image_store_chunk(struct image_store *s, uint64_t ticket, struct status sta
 
 static void scrub_want(struct image *i)
 {
-    if (i->file == FILE_FOUND) {
+    if (i->file == FILE_FOUND &&
+        (i->state == IMAGE_MOUNTED || i->bytes > IMAGE_STORE_SMALL_BYTES)) {
         i->file = FILE_SCRUBBING;
         i->scrub_bytes = i->bytes;
         i->scrub_since_ms = uv_now(i->store->loop);

@@ -7,7 +7,8 @@
  *
  * A file that an earlier agent process left is mounted at once, or taken over as it is mounted,
  * and then scrubbed: read in the background and compared with its digest. If it is damaged, its
- * holders are told, it is unmounted, and the damaged chunks are fetched again.
+ * holders are told, it is unmounted, and the damaged chunks are fetched again. A small file is
+ * checked before its mount instead.
  *
  * Thread: the loop's; files are worked on by libuv's thread pool. Callbacks come from the loop. */
 #ifndef AGENT_ARTIFACT_IMAGE_STORE_H
@@ -27,6 +28,7 @@ enum {
     IMAGE_STORE_WINDOW = 8,               /* chunks asked for or written at a time, of one image */
     IMAGE_STORE_TRIES_MAX = 16,           /* failed questions in a row, of one fetch */
     IMAGE_STORE_YIELD_MS_MAX = 60 * 1000, /* for which a scrub leaves the disk to starts */
+    IMAGE_STORE_SMALL_BYTES = 64 << 20,   /* A check before the mount delays a start little. */
     IMAGE_STORE_IMAGES_MAX = 1024,
     IMAGE_STORE_PATH_BYTES = 4096,
 };

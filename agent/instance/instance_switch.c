@@ -6,7 +6,7 @@
 #include "agent/instance/instance.h"
 
 /* A younger start is likely to be ready as soon as a restored cell would be. */
-enum { SWITCH_AFTER_MS = 1000 };
+enum { SWITCH_AFTER_MS = 1000, SWITCH_GVISOR_AFTER_MS = 5000 };
 
 bool instance_is_starting(const struct instance *i)
 {
@@ -54,8 +54,9 @@ bool instance_switches_look(struct instance_table *t)
     bool later = false;
     for (struct instance *i = t->all; i != NULL; i = i->hh.next) {
         i->snapshot_came = i->snapshot_came && may_switch(i);
+        const uint64_t after_ms = i->gvisor ? SWITCH_GVISOR_AFTER_MS : SWITCH_AFTER_MS;
         if (i->snapshot_came && i->phase == PHASE_RUNNING && !i->snapshot_waiting &&
-            instance_now_us() - i->begun_us >= SWITCH_AFTER_MS * UINT64_C(1000)) {
+            instance_now_us() - i->begun_us >= after_ms * 1000) {
             i->snapshot_came = false;
             switch_try(i);
         }
