@@ -191,6 +191,16 @@ static void a_source_that_goes_away_leads_to_the_next(void **state)
     node_expect(&t->to, t->memory_fd, "");
 }
 
+/* The only source that is there gives one batch for each connection. */
+static void a_fetch_goes_on_while_it_makes_progress(void **state)
+{
+    struct fetching *t = *state;
+    take(t, GOES_AWAY, IS_NOT_THERE);
+    assert_int_equal(t->dials, 3);
+    assert_int_equal(t->missed, 0);
+    node_expect(&t->to, t->memory_fd, "");
+}
+
 static void wrong_bytes_lead_to_the_next(void **state)
 {
     struct fetching *t = *state;
@@ -267,6 +277,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         FETCHER_TEST(the_next_start_restores),
         FETCHER_TEST(a_source_that_goes_away_leads_to_the_next),
+        FETCHER_TEST(a_fetch_goes_on_while_it_makes_progress),
         FETCHER_TEST(wrong_bytes_lead_to_the_next),
         FETCHER_TEST(without_a_source_one_is_made_here),
         FETCHER_TEST(what_was_missed_can_come_later),

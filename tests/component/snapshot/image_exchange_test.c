@@ -110,11 +110,11 @@ static void on_idle(uv_idle_t *idle)
 
 /* ---- Agents ---- */
 
-static struct status ask_agent(void *data, const struct pair *source, const struct digest *image,
-                               uint32_t index, uint64_t ticket)
+static struct status ask_agent(void *data, const struct pair *source,
+                               const struct image_get *question, uint64_t ticket)
 {
     const struct agent *a = data;
-    return image_fetcher_ask(a->fetcher, source, image, index, ticket);
+    return image_fetcher_ask(a->fetcher, source, question, ticket);
 }
 
 static void came(void *data, uint64_t ticket, struct status s, struct bytes chunk,
@@ -190,7 +190,7 @@ static int setup(void **state)
     const struct bytes list = bytes_of((const uint8_t *)e.chunks, sizeof e.chunks);
     assert_true(status_is_ok(digest_of(&list, 1, &e.list)));
     e.wanted = (struct image_wanted){
-        .digest = e.id, .bytes = IMAGE_BYTES, .lists = bytes_of(e.list.v, sizeof e.list.v)};
+        .digest = e.id, .lists = {IMAGE_BYTES, 0, bytes_of(e.list.v, sizeof e.list.v)}};
     agent_up(&e, &e.n1, "n1");
     agent_up(&e, &e.n2, "n2");
     assert_int_equal(uv_idle_init(&e.nodes.loop, &e.schedulers), 0);

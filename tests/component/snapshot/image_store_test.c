@@ -6,6 +6,7 @@
 #include "common/store/chunks.h"
 #include "tests/component/snapshot/nodes.h"
 
+#include <fcntl.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <time.h>
@@ -24,6 +25,8 @@ struct storing {
     struct image_store *store;
     struct image_wanted wanted;
     struct digest list;
+    struct buffer list_bytes;
+    unsigned fetched, damaged; /* chunks that the scheduler gave; reports of a scrub */
     struct image_wait wait;
     struct question questions[QUESTIONS_MAX];
     uint32_t count;
@@ -48,14 +51,15 @@ static void on_idle(uv_idle_t *idle)
     struct buffer chunk = {0};
     while (t->count > 0) {
         const struct question q = t->questions[--t->count];
-        struct bytes data = image_built_list(&t->image, 0);
+        struct bytes data = bytes_of(t->list_bytes.data, t->list_bytes.size);
         if (digest_compare(&q.digest, &t->list) != 0) {
-            uint32_t i = 0;
-            while (digest_compare(&q.digest, &t->image.chunks[i]) != 0) {
-                i++;
+            const struct image_chunk *c = t->image.content.chunks;
+            while (digest_compare(&q.digest, &c->digest) != 0) {
+                c++;
             }
-            assert_true(status_is_ok(image_built_chunk(&t->image, i, &chunk, NULL)));
+            assert_true(status_is_ok(image_built_chunk(&t->image, c, &chunk, NULL)));
             data = bytes_of(chunk.data, chunk.size);
+            t->fetched++;
         }
         image_store_chunk(t->store, q.ticket, status_ok(), data, "");
     }
@@ -67,29 +71,47 @@ static void store_open(struct storing *t)
     const struct image_env env = {t, ask, NULL};
     struct errmsg msg = {""};
     assert_true(status_is_ok(
-        image_store_open(&t->store, &t->nodes.loop, t->data, (uint64_t)64 * KIT_MIB, &env, &msg)));
+        image_store_open(&t->store, &t->nodes.loop, t->data, (uint64_t)256 * KIT_MIB, &env, &msg)));
+}
+
+/* Makes the source directory the image that is wanted. */
+static void build(struct storing *t)
+{
+    struct errmsg msg = {""};
+    char source[PATH_BYTES];
+    image_built_close(&t->image);
+    const struct status built = image_build(folder_path(&t->nodes.folder, "source", source),
+                                            IMAGE_TAILS_APART, &t->image, &msg);
+    assert_string_equal(msg.text, "");
+    assert_true(status_is_ok(built));
+    assert_true(status_is_ok(image_map_list(&t->image.content, 0, &t->list_bytes)));
+    const struct bytes list = bytes_of(t->list_bytes.data, t->list_bytes.size);
+    assert_true(status_is_ok(digest_of(&list, 1, &t->list)));
+    t->wanted = (struct image_wanted){
+        .digest = t->image.digest,
+        .lists = {t->image.bytes, t->image.content.count, bytes_of(t->list.v, sizeof t->list.v)}};
+}
+
+static void build_with_weights(struct storing *t, size_t bytes)
+{
+    char path[PATH_BYTES];
+    const int fd = open(folder_path(&t->nodes.folder, "source/weights", path),
+                        O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
+    kit_noise(fd, 0, bytes, 1);
+    (void)close(fd);
+    build(t);
 }
 
 static int setup(void **state)
 {
     static struct storing t;
-    struct errmsg msg = {""};
-    char source[PATH_BYTES];
-    t = (struct storing){.count = 0};
+    t = (struct storing){.image = {.fd = -1}};
     nodes_open(&t.nodes);
     folder_put(&t.nodes.folder, "data");
     folder_put(&t.nodes.folder, "source");
     text_put(&t.nodes.folder, "source/word", "in the image");
     (void)folder_path(&t.nodes.folder, "data", t.data);
-    struct status built =
-        image_build(folder_path(&t.nodes.folder, "source", source), &t.image, &msg);
-    assert_string_equal(msg.text, "");
-    assert_true(status_is_ok(built));
-    const struct bytes list = image_built_list(&t.image, 0);
-    assert_true(status_is_ok(digest_of(&list, 1, &t.list)));
-    t.wanted = (struct image_wanted){.digest = t.image.digest,
-                                     .bytes = t.image.bytes,
-                                     .lists = bytes_of(t.list.v, sizeof t.list.v)};
+    build(&t);
     assert_int_equal(uv_idle_init(&t.nodes.loop, &t.scheduler), 0);
     t.scheduler.data = &t;
     assert_int_equal(uv_idle_start(&t.scheduler, on_idle), 0);
@@ -105,6 +127,7 @@ static int teardown(void **state)
     image_store_close(t->store);
     uv_close((uv_handle_t *)&t->scheduler, NULL);
     image_built_close(&t->image);
+    buffer_close(&t->list_bytes);
     assert_int_equal(uv_run(&t->nodes.loop, UV_RUN_DEFAULT), 0);
     assert_true(status_is_ok(image_files_unmount_all(t->data, &count, NULL)));
     nodes_close(&t->nodes);
@@ -204,14 +227,100 @@ static void a_lost_or_damaged_file_is_fetched_again(void **state)
     }
 }
 
+static void let_go(struct storing *t)
+{
+    image_store_put(t->store, &t->image.digest);
+    NODES_UNTIL(&t->nodes,
+                image_store_stats(t->store).mounted == 0 && image_store_is_idle(t->store));
+    t->fetched = 0;
+}
+
+static void a_new_version_takes_its_chunks_from_the_old_one(void **state)
+{
+    struct storing *t = *state;
+    need_mounts();
+    build_with_weights(t, (size_t)8 * KIT_MIB);
+    get(t);
+    assert_int_equal(t->fetched, t->image.content.count);
+    let_go(t);
+    text_put(&t->nodes.folder, "source/added", "it moves the weights by a block");
+    build(t);
+    get(t);
+    assert_in_range(t->fetched, 1, t->image.content.count / 5);
+}
+
+static void on_damaged(void *data, const struct digest *image)
+{
+    struct storing *t = data;
+    assert_int_equal(digest_compare(image, &t->image.digest), 0);
+    t->damaged++;
+}
+
+/* Flips a bit of the weights while no agent runs. */
+static void damage_at_rest(struct storing *t)
+{
+    char path[IMAGE_FILE_PATH_BYTES];
+    uint8_t byte;
+    get(t);
+    let_go(t);
+    image_file_path(image_store_folder(t->store), &t->image.digest, "erofs", path);
+    image_store_close(t->store);
+    const int fd = open(path, O_RDWR | O_CLOEXEC);
+    assert_int_equal(pread(fd, &byte, 1, (off_t)t->image.bytes / 2), 1);
+    byte ^= 1;
+    assert_int_equal(pwrite(fd, &byte, 1, (off_t)t->image.bytes / 2), 1);
+    (void)close(fd);
+    store_open(t);
+}
+
+static void a_small_image_is_repaired_before_its_mount(void **state)
+{
+    struct storing *t = *state;
+    need_mounts();
+    build_with_weights(t, KIT_MIB);
+    damage_at_rest(t);
+    get(t);
+    assert_int_equal(t->fetched, 1);
+    assert_false(image_store_is_scrubbing(t->store, &t->image.digest));
+}
+
+static void a_large_image_is_mounted_at_once_and_repaired_by_its_scrub(void **state)
+{
+    struct storing *t = *state;
+    const struct image_watcher watcher = {t, on_damaged};
+    need_mounts();
+    build_with_weights(t, IMAGE_STORE_SMALL_BYTES);
+    damage_at_rest(t);
+    get(t);
+    assert_int_equal(t->fetched, 0);
+    assert_true(image_store_is_scrubbing(t->store, &t->image.digest));
+    image_store_tick(t->store, false, watcher);
+    NODES_UNTIL(&t->nodes, t->damaged == 1);
+    image_store_put(t->store, &t->image.digest);
+    get(t);
+    assert_int_equal(t->fetched, 1);
+    /* The next agent finds it intact. */
+    let_go(t);
+    image_store_close(t->store);
+    store_open(t);
+    get(t);
+    image_store_tick(t->store, false, watcher);
+    NODES_UNTIL(&t->nodes, !image_store_is_scrubbing(t->store, &t->image.digest));
+    assert_int_equal(t->damaged, 1);
+}
+
+#define STORE_TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(its_files_are_of_1980, setup, teardown),
-        cmocka_unit_test_setup_teardown(an_image_is_mounted_while_somebody_holds_it, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(an_image_is_wanted_while_it_is_unmounted, setup, teardown),
-        cmocka_unit_test_setup_teardown(a_lost_or_damaged_file_is_fetched_again, setup, teardown),
+        STORE_TEST(its_files_are_of_1980),
+        STORE_TEST(an_image_is_mounted_while_somebody_holds_it),
+        STORE_TEST(an_image_is_wanted_while_it_is_unmounted),
+        STORE_TEST(a_lost_or_damaged_file_is_fetched_again),
+        STORE_TEST(a_new_version_takes_its_chunks_from_the_old_one),
+        STORE_TEST(a_small_image_is_repaired_before_its_mount),
+        STORE_TEST(a_large_image_is_mounted_at_once_and_repaired_by_its_scrub),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -76,11 +76,12 @@ static struct status env_ask(void *data, const struct digest *digest, uint64_t t
 }
 
 static struct status env_ask_agent(void *data, const struct pair *source,
-                                   const struct digest *wanted, uint32_t index, uint64_t ticket)
+                                   const struct image_get *question, uint64_t ticket)
 {
     struct world *w = data;
-    CHECK(strcmp(source->key, "n2") == 0 && digest_compare(wanted, &image) == 0);
-    CHECK(index < CHUNKS);
+    const uint32_t index = question->chunk;
+    CHECK(strcmp(source->key, "n2") == 0 && digest_compare(&question->image, &image) == 0);
+    CHECK(index < CHUNKS && question->offset == (uint64_t)index * IMAGE_CHUNK_BYTES);
     if (!w->agent) {
         return status_of(STATUS_UNAVAILABLE);
     }
@@ -100,10 +101,10 @@ static void on_done(void *data, struct status s, const char *message)
 static void step_get(struct world *w, uint8_t n)
 {
     static const struct pair source = {.key = "n2", .value = "127.0.0.1:1"};
-    const struct image_wanted wanted = {.digest = image,
-                                        .bytes = BYTES,
-                                        .lists = bytes_of(&w->digests[LIST], DIGEST_BYTES),
-                                        .source = n < 128 ? &source : NULL};
+    const struct image_wanted wanted = {
+        .digest = image,
+        .lists = {BYTES, 0, bytes_of(&w->digests[LIST], DIGEST_BYTES)},
+        .source = n < 128 ? &source : NULL};
     struct errmsg msg = {""};
     bool here = false;
     n %= WAITS;

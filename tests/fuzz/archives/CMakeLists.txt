@@ -11,3 +11,4 @@ skep_fuzz(image_layout_fuzz
   LINK fuzz_archives
   CORPUS ${corpus}/image_layout_fuzz)
 skep_fuzz(oci_fuzz SOURCES oci_fuzz.c LINK skep_image CORPUS ${corpus}/oci_fuzz)
+skep_fuzz(image_map_fuzz SOURCES image_map_fuzz.c LINK skep_digest CORPUS ${corpus}/image_map_fuzz)

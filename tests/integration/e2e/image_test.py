@@ -250,6 +250,32 @@ class Images(ImageCase):
         self.assertNotIn(f'{image["digest"]}.mnt: No such file', self.cluster.log("n1"))
         self.delete("repairs")
 
+    def test_a_large_image_is_scrubbed_and_its_next_version_shares_its_chunks(self):
+        cluster, source = self.cluster, self.source("root", "intact " * 1000)
+        write_files(source, {"weights": (random.Random(9).randbytes(65 << 20), 0o644)})
+        image = self.take("scrub", source)
+        self.deploy("scrubs", "scrub", scaling="{min: 1, max: 1}")
+        self.assertEqual(cluster.call("scrubs"), b"intact " * 1000)
+        (before,) = cluster.ps("scrubs")
+        cluster.kill("n1", signal.SIGKILL)
+        with open(os.path.join(cluster.vault("n1"), "images", f'{image["digest"]}.erofs'), "r+b") as f:
+            f.seek(f.read().index(b"intact intact"))
+            f.write(b"broken")
+        cluster.restart("n1")
+        wait_for(lambda: "an image is damaged on the disk" in cluster.log("n1"), "the scrub finds the damage")
+        wait_for(lambda: [i for i in cluster.ps("scrubs") if i["instance"] != before["instance"] and i["state"] == "ready"], "a new instance")
+        self.assertEqual(cluster.call("scrubs"), b"intact " * 1000)
+
+        write_files(source, {"etc/added": (b"x" * 20000, 0o644), "etc/only": (b"second", 0o644)})
+        second = self.take("scrub", source)
+        self.assertLess(second["uploaded_chunks"], image["uploaded_chunks"] / 20)
+        self.delete("scrubs")
+        self.deploy("scrubs", "scrub")
+        self.assertEqual(cluster.call("scrubs"), b"second")
+        chunks, reused = map(int, re.findall(rf'digest={second["digest"]} chunks=(\d+) from_agents=0 reused=(\d+)', cluster.log("n1"))[0])
+        self.assertGreater(reused, chunks * 0.95)
+        self.delete("scrubs")
+
     def test_python_runs_in_an_image_of_debian_packages_alone(self):
         folder = os.path.join(self.work, "python")
         made = run([BUILD_PYTHON, "--installed", folder])

@@ -22,6 +22,16 @@ def handle(p):
     return mark, os.environ["SKEP_NODE"], os.environ["SKEP_REVISION"], os.system("test ! -e /proc/self/fd/3")
 """
 
+# On n2 it never finishes loading.
+STUCK = """
+import os, time, uuid
+mark = uuid.uuid4().hex
+while os.environ["SKEP_NODE"] == "n2":
+    time.sleep(1)
+def handle(p):
+    return mark
+"""
+
 # So much memory that it does not travel in a moment.
 LARGE = """
 import os, uuid
@@ -97,15 +107,20 @@ class SnapshotExchange(ClusterCase):
         self.only("n2")
         answer, origin = self.call_anew("travels")
         cold, *told = json.loads(answer)
-        self.assertEqual(origin, "cold")
         self.assertEqual(told, ["n2", revision, 0])
-        self.assertNotEqual(cold, mark)
+        self.assertEqual(cold == mark, origin == "restored")  # A slow cold start switches to the snapshot.
         both = wait_for(lambda: len(self.snapshots("travels")) == 2 and self.snapshots("travels"), "both have it")
         self.assertEqual(both["n1"]["memory_bytes"], both["n2"]["memory_bytes"])
         self.assertRegex(cluster.log("n2"), 'event="snapshot fetched" function=travels node=n1')
         answer, origin = self.call_anew("travels")
         self.assertEqual(origin, "restored")
         self.assertEqual(json.loads(answer), [mark, "n2", revision, 0])
+
+    def test_a_cold_start_switches_to_the_snapshot_that_arrives(self):
+        self.deploy("switches", STUCK, startup_timeout="5m")
+        mark = self.make("switches", "n1")
+        self.only("n2")
+        self.assertEqual(self.call_anew("switches"), (mark, "restored"))
 
     def test_a_source_that_dies_in_the_middle_costs_nobody_anything(self):
         cluster = self.cluster

@@ -6,6 +6,7 @@
 
 #include <cmocka.h>
 
+#include "agent/artifact/ephemeral_fs.h"
 #include "agent/artifact/image_file.h"
 #include "common/function/package.h"
 #include "common/image/image.h"
@@ -45,11 +46,11 @@ static int setup(void **state)
         mem_free(bytes);
         (void)close(fd);
     }
-    struct status s = image_build(f->source, &f->image, &f->msg);
+    struct status s = image_build(f->source, IMAGE_TAILS_APART, &f->image, &f->msg);
     if (!status_is_ok(s)) {
         fail_msg("%s", f->msg.text);
     }
-    f->missing = mem_must(mem_zalloc(f->image.chunks_count, sizeof *f->missing));
+    f->missing = mem_must(mem_zalloc(f->image.content.count, sizeof *f->missing));
     *state = f;
     return 0;
 }
@@ -69,30 +70,49 @@ static int teardown(void **state)
 static uint32_t scan(struct fixture *f)
 {
     uint32_t count = 0;
-    assert_int_equal(image_file_scan(f->folder, &f->image.digest, f->image.bytes, f->image.chunks,
-                                     f->image.chunks_count, f->missing, &f->msg)
-                         .code,
-                     STATUS_OK);
-    for (uint32_t i = 0; i < f->image.chunks_count; i++) {
+    bool resumed;
+    struct buffer scratch = {0};
+    assert_int_equal(
+        image_file_prepare(f->folder, &f->image.digest, f->image.bytes, &resumed, &f->msg).code,
+        STATUS_OK);
+    for (uint32_t i = 0; i < f->image.content.count; i++) {
+        f->missing[i] = !resumed || !image_file_part_has(f->folder, &f->image.digest,
+                                                         &f->image.content.chunks[i], &scratch);
         count += f->missing[i];
     }
+    buffer_close(&scratch);
     return count;
+}
+
+static enum status_code finish(struct fixture *f)
+{
+    struct digester d = {0};
+    struct digest actual;
+    const uint64_t cuts[] = {0, f->image.bytes / 2, f->image.bytes};
+    for (size_t i = 0; i < 2; i++) {
+        assert_int_equal(
+            image_file_hash_part(f->folder, &f->image.digest, cuts[i], cuts[i + 1], &d, NULL).code,
+            STATUS_OK);
+    }
+    assert_int_equal(digester_finish(&d, &actual).code, STATUS_OK);
+    return image_file_finish(f->folder, &f->image.digest, &actual, &f->msg).code;
 }
 
 static void fill(struct fixture *f)
 {
     struct buffer chunk = {0};
-    for (uint32_t i = 0; i < f->image.chunks_count; i++) {
+    for (uint32_t i = 0; i < f->image.content.count; i++) {
+        const struct image_chunk *c = &f->image.content.chunks[i];
         if (f->missing[i]) {
-            assert_int_equal(image_built_chunk(&f->image, i, &chunk, &f->msg).code, STATUS_OK);
-            assert_int_equal(image_file_put(f->folder, &f->image.digest, i, &f->image.chunks[i],
+            assert_int_equal(image_built_chunk(&f->image, c, &chunk, &f->msg).code, STATUS_OK);
+            assert_int_equal(image_file_put(f->folder, &f->image.digest, c,
                                             bytes_of(chunk.data, chunk.size), &f->msg)
                                  .code,
                              STATUS_OK);
         }
     }
     buffer_close(&chunk);
-    assert_int_equal(image_file_finish(f->folder, &f->image.digest, &f->msg).code, STATUS_OK);
+    assert_int_equal(finish(f), STATUS_OK);
 }
 
 static void damage(struct fixture *f, const char *suffix, off_t at)
@@ -108,8 +128,8 @@ static void damage(struct fixture *f, const char *suffix, off_t at)
 static void what_is_there_is_not_fetched_again(void **state)
 {
     struct fixture *f = *state;
-    assert_true(f->image.chunks_count >= 3);
-    assert_int_equal(scan(f), f->image.chunks_count);
+    assert_true(f->image.content.count >= 3);
+    assert_int_equal(scan(f), f->image.content.count);
     fill(f);
     assert_int_equal(scan(f), 0);
 }
@@ -119,7 +139,7 @@ static void a_damaged_chunk_alone_is_missing(void **state)
     struct fixture *f = *state;
     (void)scan(f);
     fill(f);
-    damage(f, "erofs", IMAGE_CHUNK_BYTES + 5);
+    damage(f, "erofs", (off_t)f->image.content.chunks[1].offset + 5);
     assert_int_equal(scan(f), 1);
     assert_true(f->missing[1]);
     fill(f);
@@ -129,7 +149,7 @@ static void a_chunk_with_other_bytes_is_refused(void **state)
 {
     struct fixture *f = *state;
     (void)scan(f);
-    assert_int_equal(image_file_put(f->folder, &f->image.digest, 0, &f->image.chunks[0],
+    assert_int_equal(image_file_put(f->folder, &f->image.digest, &f->image.content.chunks[0],
                                     bytes_of("x", 1), &f->msg)
                          .code,
                      STATUS_CORRUPT);
@@ -143,9 +163,23 @@ static void a_whole_with_another_digest_is_refused_and_removed(void **state)
     fill(f);
     (void)scan(f);
     damage(f, "part", 3);
-    assert_int_equal(image_file_finish(f->folder, &f->image.digest, &f->msg).code, STATUS_CORRUPT);
+    assert_int_equal(finish(f), STATUS_CORRUPT);
     image_file_path(f->folder, &f->image.digest, "part", path);
     assert_int_not_equal(access(path, F_OK), 0);
+}
+
+static void a_reservation_takes_its_space_or_is_refused(void **state)
+{
+    struct fixture *f = *state;
+    struct stat st;
+    int fd;
+    assert_int_equal(ephemeral_fs_reserve(f->folder, 1 << 20, &fd, &f->msg).code, STATUS_OK);
+    assert_int_equal(fstat(fd, &st), 0);
+    assert_true(st.st_blocks * 512 >= 1 << 20 && st.st_nlink == 0);
+    (void)close(fd);
+    assert_int_equal(ephemeral_fs_reserve(f->folder, UINT64_C(1) << 60, &fd, &f->msg).code,
+                     STATUS_LIMIT);
+    assert_int_equal(fd, -1);
 }
 
 static void needs_mounts(struct fixture *f)
@@ -236,6 +270,7 @@ int main(void)
         TEST(a_damaged_chunk_alone_is_missing),
         TEST(a_chunk_with_other_bytes_is_refused),
         TEST(a_whole_with_another_digest_is_refused_and_removed),
+        TEST(a_reservation_takes_its_space_or_is_refused),
         TEST(it_is_mounted_once_and_unmounted_without_a_trace),
         TEST(a_loop_device_does_where_files_cannot_be_mounted),
         TEST(whether_images_can_be_mounted_is_known_before),

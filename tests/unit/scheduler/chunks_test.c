@@ -23,7 +23,7 @@ static int setup(void **state)
     f->server.core = f->world->core;
     folder_open(&f->folder);
     folder_path(&f->folder, "chunks", path);
-    assert_int_equal(chunk_store_open(&f->server.chunks, path, 1 << 20, NULL).code, STATUS_OK);
+    assert_int_equal(chunk_store_open(&f->server.chunks, path, 16 << 20, NULL).code, STATUS_OK);
     const struct bytes data = bytes_of("code", 4);
     assert_int_equal(digest_of(&data, 1, &f->chunk).code, STATUS_OK);
     assert_int_equal(chunk_store_put(f->server.chunks, &f->chunk, data, NULL).code, STATUS_OK);
@@ -37,7 +37,9 @@ static int teardown(void **state)
 {
     struct fixture *f = *state;
     void *world = f->world;
-    digests_close(&f->server.collection.named);
+    collection_close(&f->server.collection);
+    chunk_pull_close(&f->server.pull);
+    fixed_chunks_close(&f->server.fixed_chunks);
     chunk_store_close(f->server.chunks);
     folder_close(&f->folder);
     (void)world_teardown(&world);
@@ -251,10 +253,15 @@ static void what_was_put_lately_stays(void **state)
 static enum status_code proof_of(struct fixture *f, const struct image_spec *spec)
 {
     struct image_proof *p;
-    assert_int_equal(image_proof_new(spec, &p).code, STATUS_OK);
-    const struct status s = image_proof_step(p, f->server.chunks, NULL);
-    assert_int_equal(image_proof_left_bytes(p) == 0, status_is_ok(s));
-    image_proof_free(p);
+    struct image_spec owned = *spec;
+    owned.name = "shop/a";
+    owned.space = "shop";
+    struct status s = image_proof_new(f->server.chunks, &owned, &p, NULL);
+    if (status_is_ok(s)) {
+        s = image_proof_step(p, f->server.chunks, NULL);
+        assert_int_equal(image_proof_is_complete(p), status_is_ok(s));
+        image_proof_free(p);
+    }
     return s.code;
 }
 
@@ -295,12 +302,157 @@ static void only_the_last_chunk_of_an_image_may_be_short(void **state)
     assert_int_equal(proof_of(f, &spec), STATUS_INVALID);
 }
 
+/* ---- Images in content-defined chunks ---- */
+
+enum { PART_BYTES = 100 << 10, PARTS = 3, IMAGE_BYTES = PARTS * PART_BYTES };
+
+/* Three content-defined chunks, or two of the fixed size, of which only the lists are stored. */
+struct both_forms {
+    uint8_t data[IMAGE_BYTES];
+    struct image_chunk content[PARTS], fixed[2];
+    struct digest content_list, fixed_list;
+    struct image_spec spec;
+};
+
+static struct digest stored(struct fixture *f, struct bytes data)
+{
+    struct digest d;
+    assert_int_equal(digest_of(&data, 1, &d).code, STATUS_OK);
+    assert_int_equal(chunk_store_put(f->server.chunks, &d, data, NULL).code, STATUS_OK);
+    return d;
+}
+
+static struct digest list_stored(struct fixture *f, struct image_map m)
+{
+    struct buffer list = {0};
+    assert_int_equal(image_map_list(&m, 0, &list).code, STATUS_OK);
+    const struct digest d = stored(f, bytes_of(list.data, list.size));
+    buffer_close(&list);
+    return d;
+}
+
+static struct both_forms *both_forms_new(struct fixture *f)
+{
+    struct both_forms *b = mem_must(mem_zalloc(1, sizeof *b));
+    for (size_t i = 0; i < IMAGE_BYTES; i++) {
+        b->data[i] = (uint8_t)(i % 251);
+    }
+    for (size_t i = 0; i < PARTS; i++) {
+        b->content[i].digest = stored(f, bytes_of(b->data + i * PART_BYTES, PART_BYTES));
+        b->content[i].size = PART_BYTES;
+    }
+    const struct bytes halves[] = {
+        bytes_of(b->data, IMAGE_CHUNK_BYTES),
+        bytes_of(b->data + IMAGE_CHUNK_BYTES, IMAGE_BYTES - IMAGE_CHUNK_BYTES)};
+    for (size_t i = 0; i < 2; i++) {
+        assert_int_equal(digest_of(&halves[i], 1, &b->fixed[i].digest).code, STATUS_OK);
+    }
+    b->content_list = list_stored(f, (struct image_map){IMAGE_BYTES, true, b->content, PARTS});
+    b->fixed_list = list_stored(f, (struct image_map){IMAGE_BYTES, false, b->fixed, 2});
+    b->spec = (struct image_spec){.name = "a",
+                                  .workdir = "",
+                                  .bytes = IMAGE_BYTES,
+                                  .lists = bytes_of(&b->fixed_list, DIGEST_BYTES),
+                                  .content_lists = bytes_of(&b->content_list, DIGEST_BYTES),
+                                  .content_chunks = PARTS};
+    assert_int_equal(digest_of(halves, 2, &b->spec.digest).code, STATUS_OK);
+    return b;
+}
+
+static void image_put(struct fixture *f, struct image_spec *spec)
+{
+    const struct command put = {.type = COMMAND_IMAGE_PUT, .command_image_put = {.spec = spec}};
+    assert_int_equal(world_apply(f->world, &put).code, STATUS_OK);
+}
+
+/* Otherwise its fixed-size list could make older agents fetch another namespace's chunks. */
+static void both_forms_of_an_image_must_be_the_same_file(void **state)
+{
+    struct fixture *f = *state;
+    struct both_forms *b = both_forms_new(f);
+    assert_int_equal(proof_of(f, &b->spec), STATUS_OK);
+    b->fixed[1].digest = f->chunk;
+    b->fixed_list = list_stored(f, (struct image_map){IMAGE_BYTES, false, b->fixed, 2});
+    assert_int_equal(proof_of(f, &b->spec), STATUS_INVALID);
+    mem_free(b);
+}
+
+static void older_agents_get_fixed_size_chunks(void **state)
+{
+    struct fixture *f = *state;
+    struct server *s = &f->server;
+    struct both_forms *b = both_forms_new(f);
+    struct buffer out = {0};
+    image_put(f, &b->spec);
+    const struct image_table *images = &core_catalog(s->core)->images;
+    for (size_t i = 0; i < 2; i++) {
+        assert_int_equal(
+            fixed_chunks_get(&s->fixed_chunks, s->chunks, images, &b->fixed[i].digest, &out).code,
+            STATUS_OK);
+        assert_int_equal(out.size, i == 0 ? IMAGE_CHUNK_BYTES : IMAGE_BYTES - IMAGE_CHUNK_BYTES);
+        assert_memory_equal(out.data, b->data + i * IMAGE_CHUNK_BYTES, out.size);
+    }
+    assert_int_equal(fixed_chunks_get(&s->fixed_chunks, s->chunks, images, &f->chunk, &out).code,
+                     STATUS_NOT_FOUND);
+    buffer_close(&out);
+    mem_free(b);
+}
+
+/* Images of over 40,000 chunks each, which differ in the last. */
+static void large_images_are_listed_one_in_a_turn_before_any_chunk_goes(void **state)
+{
+    enum { IMAGES = 3, LISTS = 6, COUNT = LISTS * IMAGE_CONTENT_LIST_CHUNKS };
+    struct fixture *f = *state;
+    struct digest lists[LISTS];
+    struct image_chunk *c = mem_must(mem_zalloc(COUNT, sizeof *c));
+    fill_store(f);
+    for (unsigned i = 0; i < COUNT; i++) {
+        c[i] = (struct image_chunk){filled(0), 0, IMAGE_CONTENT_BYTES_MIN};
+    }
+    for (unsigned k = 1; k <= IMAGES; k++) {
+        c[COUNT - 1].digest = filled(k);
+        for (size_t i = 0; i < LISTS; i++) {
+            lists[i] = list_stored(f, (struct image_map){0, true, c + i * IMAGE_CONTENT_LIST_CHUNKS,
+                                                         IMAGE_CONTENT_LIST_CHUNKS});
+        }
+        struct image_spec spec = {.name = (const char *[]){"", "a", "b", "c"}[k],
+                                  .workdir = "",
+                                  .digest = {{(uint8_t)k}},
+                                  .bytes = (uint64_t)COUNT * IMAGE_CONTENT_BYTES_MIN,
+                                  .lists = bytes_of(&f->chunk, DIGEST_BYTES),
+                                  .content_lists = bytes_of(lists, sizeof lists),
+                                  .content_chunks = COUNT};
+        image_put(f, &spec);
+    }
+    collect(f);
+    for (unsigned turn = 1; turn < IMAGES; turn++) {
+        chunks_collect(&f->server);
+        assert_int_equal(left(f), CHUNK_FOLDERS * FOLDER_CHUNKS);
+    }
+    for (unsigned turn = 0; turn <= FOLDER_CHUNKS; turn++) {
+        chunks_collect(&f->server);
+    }
+    assert_int_equal(left(f), IMAGES + 1);
+    /* A backup lists the same: the code's chunk, the images', and their different lists. */
+    struct image_copies copies;
+    struct digests all = {.count = 0};
+    assert_int_equal(image_copies_make(&copies, core_catalog(f->server.core), 0).code, STATUS_OK);
+    assert_int_equal(image_copies_digests(f->server.chunks, &copies, &all).code, STATUS_OK);
+    assert_int_equal(all.count, 1 + 2 * (IMAGES + 1));
+    arena_close(&copies.arena);
+    digests_close(&all);
+    mem_free(c);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         CHUNKS(only_commands_that_name_chunks_cause_a_look),
         CHUNKS(an_image_must_have_the_digest_and_size_that_it_claims),
         CHUNKS(only_the_last_chunk_of_an_image_may_be_short),
+        CHUNKS(both_forms_of_an_image_must_be_the_same_file),
+        CHUNKS(older_agents_get_fixed_size_chunks),
+        CHUNKS(large_images_are_listed_one_in_a_turn_before_any_chunk_goes),
         CHUNKS(a_start_from_a_snapshot_causes_a_look),
         CHUNKS(a_damaged_chunk_causes_a_look),
         CHUNKS(only_voters_count_towards_the_majority_with_the_code),

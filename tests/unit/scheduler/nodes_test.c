@@ -603,6 +603,37 @@ static void functions_with_an_image_go_where_it_can_be_mounted(void **state)
     forget_lines(w);
 }
 
+static void an_image_over_4_gib_needs_an_agent_of_version_9(void **state)
+{
+    struct world *w = *state;
+    static const uint8_t lists[3 * DIGEST_BYTES];
+    char ref[IMAGE_REF_BYTES];
+    struct image_spec image = {.name = "root",
+                               .digest = {{1}},
+                               .bytes = IMAGE_FIXED_BYTES_MAX + 1,
+                               .content_lists = bytes_of(lists, sizeof lists),
+                               .content_chunks = 20000,
+                               .workdir = ""};
+    const struct command put = {.type = COMMAND_IMAGE_PUT, .command_image_put = {.spec = &image}};
+    assert_int_equal(world_apply(w, &put).code, STATUS_OK);
+    image_ref_format(image.name, &image.digest, ref);
+    w->spec.image = ref;
+    world_deploy(w, "p", 2);
+    set_mode(w, "node.cordon");
+    for (unsigned n = 2; n <= 3; n++) {
+        agent_open(w, n);
+        core_agent_speaks(w->core, PEER_AGENT + n, 6 + n);
+        forget_lines(w);
+        agent_register_empty(w, n);
+        if (n == 2) {
+            user_call(w, 1, 1, "p", "", 0);
+            assert_null(strstr(w->text, "start"));
+        }
+    }
+    assert_non_null(strstr(w->text, "a3 start i1 p\n"));
+    forget_lines(w);
+}
+
 /* Node n, at an address where others can have what it has; nothing runs there. */
 static void register_at(struct world *w, unsigned n, const char *address, uint64_t boot)
 {
@@ -751,6 +782,7 @@ int main(void)
         LED(a_drain_that_is_taken_back_leaves_the_instance_in_use),
         LED(a_removed_node_is_lost_at_once_and_forgotten_when_it_goes),
         LED(labels_decide_where_a_function_may_run),
+        LED(an_image_over_4_gib_needs_an_agent_of_version_9),
         LED(functions_with_an_image_go_where_it_can_be_mounted),
         LED(a_start_elsewhere_is_told_who_has_the_image),
         cmocka_unit_test_setup_teardown(a_new_leader_waits_while_reports_go_on_coming,

@@ -83,7 +83,7 @@ static int teardown_server(void **state)
 {
     deploys_tick(&f.server, UINT64_MAX);
     five_members_free(f.server.replica);
-    digests_close(&f.server.collection.named);
+    collection_close(&f.server.collection);
     chunk_queue_close(&f.server);
     assert_int_equal(uv_loop_close(&f.loop), 0);
     chunk_store_close(f.server.chunks);

@@ -3,7 +3,7 @@ target_link_libraries(snapshot_kit PUBLIC agent_snapshot_store skep_config proje
   PRIVATE project_warnings)
 skep_test(snapshot_key_test SOURCES key_test.c LINK agent_snapshot_store)
 skep_test(snapshot_store_test SOURCES store_test.c LINK snapshot_kit)
-target_link_options(snapshot_store_test PRIVATE -Wl,--wrap=pwrite)
+target_link_options(snapshot_store_test PRIVATE -Wl,--wrap=pwrite,--wrap=pread)
 skep_test(snapshot_damage_test SOURCES damage_test.c LINK snapshot_kit)
 skep_test(snapshot_crash_test SOURCES crash_test.c LINK snapshot_kit)
 foreach(call write pwrite fsync renameat fallocate unlinkat)

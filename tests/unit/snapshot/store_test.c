@@ -2,7 +2,9 @@
 #include "common/mem.h"
 #include "tests/unit/snapshot/kit.h"
 
+#include <errno.h>
 #include <pthread.h>
+#include <stdatomic.h>
 #include <sys/mman.h>
 
 /* 8 MiB, mostly hole: a chunk of noise, a page, zeros that are written, a last page that ends in
@@ -504,12 +506,75 @@ static void two_puts_bring_the_same_chunk_at_once(void **state)
     (void)close(memory);
 }
 
+/* Every other byte has few values, as the exponents of fp16 weights do: zstd would save a fifth. */
+static void weights_are_stored_unpacked_and_text_is_packed(void **state)
+{
+    struct kit *k = *state;
+    uint8_t *bytes = mem_must(mem_alloc(KIT_CHUNK));
+    int memory = kit_memory(KIT_CHUNK);
+    kit_noise(memory, 0, KIT_CHUNK, 1);
+    assert_int_equal(pread(memory, bytes, KIT_CHUNK, 0), KIT_CHUNK);
+    for (size_t i = 1; i < KIT_CHUNK; i += 2) {
+        bytes[i] &= 0x0f;
+    }
+    assert_int_equal(pwrite(memory, bytes, KIT_CHUNK, 0), KIT_CHUNK);
+    (void)kit_put_all(k, "a", memory);
+    const uint64_t weights = stored(k);
+    assert_true(weights > KIT_CHUNK);
+    for (size_t i = 0; i < KIT_CHUNK; i++) {
+        bytes[i] &= 0x0f;
+    }
+    memory = kit_memory(KIT_CHUNK);
+    assert_int_equal(pwrite(memory, bytes, KIT_CHUNK, 0), KIT_CHUNK);
+    (void)kit_put_all(k, "b", memory);
+    assert_true(stored(k) - weights < KIT_CHUNK * 2 / 3);
+    mem_free(bytes);
+}
+
+static atomic_uint direct_reads;
+static bool direct_refused;
+
+ssize_t __real_pread(int fd, void *into, size_t size, off_t at);
+ssize_t __wrap_pread(int fd, void *into, size_t size, off_t at);
+ssize_t __wrap_pread(int fd, void *into, size_t size, off_t at)
+{
+    const bool direct = (fcntl(fd, F_GETFL) & O_DIRECT) != 0;
+    direct_reads += direct;
+    if (direct && direct_refused) {
+        errno = EINVAL;
+        return -1;
+    }
+    return __real_pread(fd, into, size, at);
+}
+
+static void a_large_snapshot_opens_with_direct_reads_and_without(void **state)
+{
+    struct kit *k = *state;
+    const size_t bytes = SNAPSHOT_STORE_LARGE_BYTES + KIT_MIB;
+    char pack[PATH_BYTES];
+    const int memory = kit_memory(bytes);
+    kit_noise(memory, 0, bytes, 1);
+    kit_reopen(k, (uint64_t)256 * KIT_MIB);
+    const struct digest name = kit_put_all(k, "a", fcntl(memory, F_DUPFD_CLOEXEC, 0));
+    kit_file(k, ".chunks", NULL, pack);
+    const int probe = open(pack, O_RDONLY | O_DIRECT | O_CLOEXEC);
+    kit_expect(k, &name, "a", memory);
+    assert_true(probe < 0 || direct_reads >= bytes / KIT_CHUNK);
+    direct_refused = true;
+    kit_expect(k, &name, "a", memory);
+    direct_refused = false;
+    (void)close(probe);
+    (void)close(memory);
+}
+
 int main(void)
 {
 #define STORE_TEST(f) cmocka_unit_test_setup_teardown(f, kit_setup, kit_teardown)
     const struct CMUnitTest tests[] = {
         STORE_TEST(a_snapshot_survives_the_round_trip),
         STORE_TEST(zeros_are_holes_and_the_memory_is_sealed),
+        STORE_TEST(weights_are_stored_unpacked_and_text_is_packed),
+        STORE_TEST(a_large_snapshot_opens_with_direct_reads_and_without),
         STORE_TEST(facts_are_listed),
         STORE_TEST(equal_chunks_are_stored_once),
         STORE_TEST(the_longest_unused_goes_first),

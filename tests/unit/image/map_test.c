@@ -1,0 +1,151 @@
+/* How an image is divided into chunks, and how its lists are read. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "common/image/image_cutting.h"
+#include "common/mem.h"
+#include "common/store/digest.h"
+
+#include <string.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+enum { NOISE_BYTES = (9 << 20) + 123, MIN = IMAGE_CONTENT_BYTES_MIN, MAX = IMAGE_CHUNK_BYTES };
+
+static uint8_t *noise(void)
+{
+    uint8_t *data = mem_must(mem_alloc(NOISE_BYTES));
+    uint64_t x = 1;
+    for (size_t i = 0; i < NOISE_BYTES; i++) {
+        x = x * UINT64_C(6364136223846793005) + 1442695040888963407;
+        data[i] = (uint8_t)(x >> 56);
+    }
+    return data;
+}
+
+static struct image_built cut(const uint8_t *data, size_t size)
+{
+    struct image_built b = {.fd = memfd_create("image", MFD_CLOEXEC), .bytes = size};
+    assert_int_equal(write(b.fd, data, size), size);
+    assert_int_equal(image_cutting_run(&b, NULL).code, STATUS_OK);
+    return b;
+}
+
+static void digest_expect(const uint8_t *data, size_t size, const struct digest *expected)
+{
+    struct digest actual;
+    assert_int_equal(digest_of(&(struct bytes){data, size}, 1, &actual).code, STATUS_OK);
+    assert_memory_equal(&actual, expected, sizeof actual);
+}
+
+/* Writes the map's list and reads it again. */
+static enum status_code read_again(const struct image_map *m, struct image_map *out)
+{
+    static const struct digest any;
+    const struct image_lists lists = {m->bytes, m->by_content ? m->count : 0,
+                                      bytes_of(&any, sizeof any)};
+    struct buffer list = {0};
+    assert_int_equal(image_map_list(m, 0, &list).code, STATUS_OK);
+    assert_int_equal(image_map_open(out, &lists).code, STATUS_OK);
+    assert_int_equal(image_map_take_list(out, 0, bytes_of(list.data, list.size - 1)).code,
+                     STATUS_CORRUPT);
+    assert_int_equal(image_map_take_list(out, 0, bytes_of(list.data, list.size)).code, STATUS_OK);
+    buffer_close(&list);
+    return image_map_finish(out).code;
+}
+
+static void both_forms_cover_the_file_and_survive_their_lists(void **state)
+{
+    uint8_t *data = noise();
+    const size_t sizes[] = {1, MIN, MAX, MAX + 1, 16 * MAX, NOISE_BYTES};
+    (void)state;
+    for (size_t k = 0; k < sizeof sizes / sizeof sizes[0]; k++) {
+        struct image_built b = cut(data, sizes[k]);
+        digest_expect(data, sizes[k], &b.digest);
+        for (unsigned form = 0; form < 2; form++) {
+            const struct image_map *m = form == 0 ? &b.content : &b.fixed;
+            struct image_map again;
+            assert_int_equal(read_again(m, &again), STATUS_OK);
+            assert_memory_equal(again.chunks, m->chunks, m->count * sizeof *m->chunks);
+            for (uint32_t i = 0; i < m->count; i++) {
+                const struct image_chunk *c = &m->chunks[i];
+                digest_expect(data + c->offset, c->size, &c->digest);
+                assert_int_equal(image_map_find(m, c->offset), i);
+                assert_int_equal(image_map_find(m, c->offset + c->size - 1), i);
+            }
+            image_map_close(&again);
+        }
+        image_built_close(&b);
+    }
+    mem_free(data);
+}
+
+static void data_that_moves_by_blocks_keeps_its_chunks(void **state)
+{
+    uint8_t *data = noise();
+    struct image_built a = cut(data, NOISE_BYTES);
+    struct image_built b = cut(data + 3 * 4096, NOISE_BYTES - 3 * 4096);
+    uint32_t same = 0;
+    (void)state;
+    while (same < b.content.count &&
+           digest_compare(&a.content.chunks[a.content.count - 1 - same].digest,
+                          &b.content.chunks[b.content.count - 1 - same].digest) == 0) {
+        same++;
+    }
+    assert_in_range(b.content.count - same, 1, 4);
+    assert_int_equal(a.content.count, 0); /* Other cuts would share nothing with stored images. */
+    image_built_close(&a);
+    image_built_close(&b);
+    mem_free(data);
+}
+
+static void sizes_in_a_list_must_be_in_range_and_add_up(void **state)
+{
+    static const struct {
+        uint64_t first, second;
+        enum status_code code;
+    } rows[] = {{MAX, 1, STATUS_OK},
+                {MIN, MAX + 1 - MIN, STATUS_OK},
+                {MIN - 1, MAX + 2 - MIN, STATUS_CORRUPT},
+                {MAX + 1, 0, STATUS_CORRUPT},
+                {MAX, 2, STATUS_CORRUPT},
+                {UINT32_MAX, MAX + 2, STATUS_CORRUPT}};
+    (void)state;
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct image_chunk chunks[] = {{.size = rows[i].first}, {.size = rows[i].second}};
+        struct image_map again;
+        assert_int_equal(read_again(&(struct image_map){MAX + 1, true, chunks, 2}, &again),
+                         rows[i].code);
+        image_map_close(&again);
+    }
+}
+
+static void an_image_has_at_most_32_gib(void **state)
+{
+    static const uint8_t digests[IMAGE_CONTENT_LISTS_MAX * DIGEST_BYTES];
+    struct image_lists l = {IMAGE_BYTES_MAX, IMAGE_CONTENT_CHUNKS_MAX,
+                            bytes_of(digests, sizeof digests)};
+    (void)state;
+    assert_int_equal(image_lists_check(&l, NULL).code, STATUS_OK);
+    l.content_chunks++;
+    assert_int_equal(image_lists_check(&l, NULL).code, STATUS_INVALID);
+    l.bytes++;
+    assert_int_equal(image_lists_check(&l, NULL).code, STATUS_LIMIT);
+    l = (struct image_lists){MAX + 1, 1, bytes_of(digests, DIGEST_BYTES)};
+    assert_int_equal(image_lists_check(&l, NULL).code, STATUS_INVALID);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(both_forms_cover_the_file_and_survive_their_lists),
+        cmocka_unit_test(data_that_moves_by_blocks_keeps_its_chunks),
+        cmocka_unit_test(sizes_in_a_list_must_be_in_range_and_add_up),
+        cmocka_unit_test(an_image_has_at_most_32_gib),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
