@@ -16,11 +16,13 @@ import subprocess
 import threading
 import unittest
 
-from cluster import COMMAND_SECONDS, DENIED, DONE, FAILED, STABLE_ELECTION_TIMEOUT, UNREACHABLE, USAGE, Cluster, ClusterCase, free_ports, run, spawn, wait_for
+from cluster import BIN, COMMAND_SECONDS, DENIED, DONE, FAILED, STABLE_ELECTION_TIMEOUT, UNREACHABLE, USAGE
+from cluster import Cluster, ClusterCase, free_ports, run, spawn, wait_for
 from s3_server import Bucket
 
 MARK = "this-is-a-marked-payload"
 RCLONE = "/var/cache/skep-rclone/usr/bin/rclone"
+S3_PARTS = os.path.join(BIN, "..", "tests", "s3_parts")
 SECRET = "a/secret+key"
 ECHO = "def handle(p):\n    return p\n"
 SESSION_TOKEN = "to/k+en=" * 2048  # as long as one may be
@@ -391,6 +393,17 @@ class Replicated(ClusterCase):
         wait_for(lambda: f"127.0.0.1:{port}" in log.read_text("utf-8"), "rclone listens")
         return pathlib.Path(folder, "s3/backups/skep"), ["--endpoint", f"https://127.0.0.1:{port}", "--endpoint-ca", f"{folder}/s3.crt"]
 
+    def test_a_multipart_upload_repeats_a_part_and_is_aborted_after_a_failure(self):
+        credentials = self.write("parts.keys", f"aws_access_key_id = AKIATEST\naws_secret_access_key = {SECRET}\n")
+        text = os.urandom(1250).hex()
+        source = self.write("parts", text)
+        with Bucket("backups", "AKIATEST", SECRET) as bucket:
+            for bucket.failing_parts, bucket.failing_completion, says in ((100, False, "part 1.*503"), (0, True, "InternalError"), (1, False, "^$")):
+                self.assertEqual(bucket.objects, {})
+                self.assertRegex(run([S3_PARTS, bucket.endpoint, credentials, source, 1000]).stderr.decode(), says)
+                self.assertEqual(bucket.uploads, {})
+            self.assertEqual(bucket.objects, {"parts": text.encode()})
+
     @unittest.skipUnless(os.path.exists(RCLONE), "no rclone")
     def test_a_real_s3_server_takes_backups_and_gives_them_back(self):
         cluster, target = self.cluster, "s3://backups/skep"
@@ -398,6 +411,10 @@ class Replicated(ClusterCase):
         wrong, right = ([*endpoint, "--credentials", self.write(name, f"aws_access_key_id = AKIATEST\naws_secret_access_key = {secret}\n")]
                         for name, secret in (("wrong", f"{SECRET}x"), ("right", SECRET)))
         opens = keys(cluster, cluster.folder)
+        large = pathlib.Path(cluster.folder, "large")
+        large.write_bytes(os.urandom(6 << 20))
+        self.assertEqual(run([S3_PARTS, endpoint[1], right[-1], large, 5 << 20, endpoint[3]]).stderr, b"")
+        self.assertEqual((stored.parent / "parts").read_bytes(), large.read_bytes())
 
         def listed():
             return [row["name"] for row in cluster.rows("backup", "list")]

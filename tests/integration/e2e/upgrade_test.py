@@ -3,6 +3,7 @@ brought may be used. The earlier programs (BEFORE) read version 1 alone, those o
 
 import json
 import os
+import random
 import re
 import shutil
 import signal
@@ -673,7 +674,7 @@ class FilesOfVersionNine(FilesOfVersionEight):
 
 class FromVersionEight(Files):
     VERSION, CLUSTER, SEAL = FilesOfVersionEight.VERSION, FilesOfVersionEight.CLUSTER, FilesOfVersionEight.SEAL
-    KEYS = ("web: {}", "volumes: [{cache: weights, path: /weights}]", "resources: {disk: 1Gi}", "resources: {tmp_exec: true}",
+    KEYS = ("web: {}", "volumes: {/weights: {cache: weights, size: 1Gi}}", "resources: {disk: 1Gi}", "resources: {tmp_exec: true}",
             "network: {interfaces: true}", "arguments: named", "batch: {max: 4}")
 
     def test_version_9_waits_for_the_switch(self) -> None:
@@ -689,7 +690,14 @@ class FromVersionEight(Files):
             done = run([os.path.join(BIN, "skep"), *command], env=self.environ, cwd=self.folder)
             self.assertEqual(done.returncode, USAGE, done.stderr)
             self.assertRegex(done.stderr.decode(), "needs cluster version 9.*skep cluster finalize")
+        # An import works before, in fixed-size chunks, and the same image takes the newer form afterwards.
+        self.write("f0/weights", random.Random(1).randbytes(1 << 20).hex())
+        self.skep("image", "import", "model", "f0")
+        (fixed,) = self.rows("image", "show", "model")
+        self.assertEqual(fixed["chunks"], -(-fixed["bytes"] // (256 << 10)))
         self.skep("cluster", "finalize")
+        self.skep("image", "import", "model", "f0")
+        self.assertGreater(self.rows("image", "show", "model")[0]["chunks"], fixed["chunks"])
         for command in commands:
             self.skep(*command)
         self.end(process)

@@ -27,6 +27,6 @@ int main(int argc, char **argv)
                           strtoull(argv[4], NULL, 10), &msg);
     }
     s3_close(s);
-    (void)fputs(msg.text, stderr);
+    (void)fputs(status_is_ok(st) ? "" : msg.text, stderr);
     return status_is_ok(st) ? 0 : 1;
 }

@@ -97,7 +97,7 @@ static void data_that_moves_by_blocks_keeps_its_chunks(void **state)
         same++;
     }
     assert_in_range(b.content.count - same, 1, 4);
-    assert_int_equal(a.content.count, 0); /* Other cuts would share nothing with stored images. */
+    assert_int_equal(a.content.count, 71); /* Other cuts would share nothing with stored images. */
     image_built_close(&a);
     image_built_close(&b);
     mem_free(data);

@@ -605,6 +605,7 @@ static void functions_with_an_image_go_where_it_can_be_mounted(void **state)
 
 static void an_image_over_4_gib_needs_an_agent_of_version_9(void **state)
 {
+    enum { AGENT_PEERS = 100 };
     struct world *w = *state;
     static const uint8_t lists[3 * DIGEST_BYTES];
     char ref[IMAGE_REF_BYTES];
@@ -622,7 +623,7 @@ static void an_image_over_4_gib_needs_an_agent_of_version_9(void **state)
     set_mode(w, "node.cordon");
     for (unsigned n = 2; n <= 3; n++) {
         agent_open(w, n);
-        core_agent_speaks(w->core, PEER_AGENT + n, 6 + n);
+        core_agent_speaks(w->core, AGENT_PEERS + n, 6 + n);
         forget_lines(w);
         agent_register_empty(w, n);
         if (n == 2) {
