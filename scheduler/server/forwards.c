@@ -59,20 +59,23 @@ static void refusal_count(struct server *s, struct session *carrier, const struc
     audit_count(s->core, who, "api_token.use", k != NULL ? k->scope.text : "", STATUS_DENIED);
 }
 
-/* A former leader may still have calls of the token's session, which can be canceled. */
-static void former_cancel(struct server *s, struct session *carrier, const struct forward *f)
+/* A call can still be canceled after its token has ended, and at a former leader. False: the
+ * forward is no such cancel. */
+static bool late_cancel(struct server *s, struct session *carrier, const struct forward *f)
 {
     const struct bytes shown = bytes_of(f->credential, strlen(f->credential));
     struct digest hash;
     struct session *p = NULL;
     struct message inner;
-    if (shutdown_former_calls(s->core) > 0 && status_is_ok(digest_of(&shown, 1, &hash))) {
+    if (status_is_ok(digest_of(&shown, 1, &hash))) {
         HASH_FIND(by_token, carrier->carried, &hash, sizeof hash, p);
     }
-    if (p != NULL && status_is_ok(message_decode(f->message, &s->decode, &inner, NULL)) &&
-        inner.type == MESSAGE_CALL_CANCEL) {
-        core_receive(s->core, server_now(s), p->handle, &inner);
+    if (p == NULL || !status_is_ok(message_decode(f->message, &s->decode, &inner, NULL)) ||
+        inner.type != MESSAGE_CALL_CANCEL) {
+        return false;
     }
+    core_receive(s->core, server_now(s), p->handle, &inner);
+    return true;
 }
 
 void forwards_receive(struct server *s, struct session *from, const struct message *m)
@@ -82,7 +85,9 @@ void forwards_receive(struct server *s, struct session *from, const struct messa
     struct digest hash;
     const struct bytes shown = bytes_of(m->forward.credential, strlen(m->forward.credential));
     if (!core_is_leader(s->core)) {
-        former_cancel(s, from, &m->forward);
+        if (shutdown_former_calls(s->core) > 0) {
+            (void)late_cancel(s, from, &m->forward);
+        }
         session_reply(s, from, m->request, STATUS_NOT_LEADER, "this scheduler is not the leader");
         return;
     }
@@ -96,6 +101,9 @@ void forwards_receive(struct server *s, struct session *from, const struct messa
         strncmp(m->forward.credential, PUBLIC_CREDENTIAL, mark) == 0 &&
         access_has_namespace(&core_catalog(s->core)->access, m->forward.credential + mark);
     if (status_is_ok(status) && k == NULL && !anonymous) {
+        if (late_cancel(s, from, &m->forward)) {
+            return;
+        }
         refusal_count(s, from, &hash);
         const struct message refusal = token_refusal(m->request);
         session_send(s, from, &refusal);
