@@ -285,7 +285,7 @@ void http_stream_begin(struct http_request *r, const struct http_answer *answer,
     }
     http_stream_write(r, answer->body);
     http_body_drop(r);
-    if (x->ended || (s->stopping && !x->paced)) {
+    if (x->ended || (s->stopping && (!x->paced || x->tunnel))) {
         http_exchange_end(x);
     }
 }
@@ -384,12 +384,15 @@ void http_exchange_refuse(struct http_exchange *x, enum http_cause cause, unsign
     va_start(args, format);
     (void)vsnprintf(text, sizeof text, format, args);
     va_end(args);
+    const struct http_refusal refusal = {cause, status, text};
     x->session->shared->stats.refusals_total[cause]++;
+    x->request.refusal = &refusal;
     http_exchange_gone(x);
+    x->request.refusal = NULL;
     if (x->answered) {
         http_exchange_abort(x);
     } else {
-        refusal_answer(x, &(struct http_refusal){cause, status, text});
+        refusal_answer(x, &refusal);
     }
     http_body_drop(&x->request);
 }

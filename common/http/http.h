@@ -41,9 +41,11 @@ enum {
  * uploads that have taken longer than rate_ms get the 503 first: slow clients cannot hold the
  * memory. */
 struct http_limits {
-    size_t body_bytes_max;    /* 16 MiB: one request's; more: 413 */
-    size_t bodies_bytes_max;  /* 256 MiB: of all requests together; more: 503 */
-    size_t answers_bytes_max; /* 256 MiB: wait for clients; more: who has the most is let go */
+    size_t body_bytes_max;   /* 16 MiB: one request's; more: 413 */
+    size_t bodies_bytes_max; /* 256 MiB: of all requests together; more: 503 */
+    /* 256 MiB: wait for clients; more: who has the most is let go, but paced streams first while
+     * they have over half */
+    size_t answers_bytes_max;
     size_t heads_bytes_max;   /* 128 MiB: the heads of all open requests; more: the same */
     unsigned connections_max; /* 10,000; one more takes the place of the longest idle one */
     unsigned half_open_max;   /* 1,024 without a first whole head; one more ends the oldest */
@@ -54,6 +56,7 @@ struct http_limits {
     unsigned stop_ms;         /* 20 s that http_server_stop waits for requests */
 };
 
+struct http_refusal;
 struct http_request;
 
 /* The callbacks of one request. With a handler, those of http_config do not come for it. */
@@ -84,6 +87,7 @@ struct http_request {
     size_t body_bytes_max; /* on_head may lower it for this request */
     void *data;            /* the owner's; NULL at first */
     const struct http_handler *handler; /* the owner's; NULL at first */
+    const struct http_refusal *refusal; /* only in on_gone: the library refuses the body */
 };
 
 /* The value of the first header of that name (in lower case), or NULL. */
@@ -127,7 +131,8 @@ void http_stream_write(struct http_request *r, struct bytes piece);
  * time limit of its own.
  *
  * With status 101, for a whole HTTP/1.1 request, the connection becomes a tunnel: writes go out
- * unframed, on_input gets what the client sends, and the end closes the connection. */
+ * unframed, on_input gets what the client sends, and the end closes the connection. A stop ends a
+ * tunnel, because nothing else would. */
 void http_stream_begin_paced(struct http_request *r, const struct http_answer *answer);
 /* Stops or resumes reading from a tunnel's client. What is read already still reaches on_input. */
 void http_tunnel_pause(struct http_request *r, bool paused);
@@ -248,10 +253,10 @@ const struct http_limits *http_server_limits(const struct http_server *s);
 /* Borrowed for the server's life, and always up to date. */
 const struct http_stats *http_server_stats(const struct http_server *s);
 
-/* Closes the listeners and idle connections, says GOAWAY, and ends unpaced streams (on_gone).
- * Requests that have begun are read and answered as ever, for at most stop_ms; then they are gone.
- * done, which may be NULL, comes from the loop with config.data, and the server is freed behind it.
- * It is the only way to free a server. A second call ends the wait. */
+/* Closes the listeners and idle connections, says GOAWAY, and ends tunnels and unpaced streams
+ * (on_gone). Requests that have begun are read and answered as ever, for at most stop_ms; then they
+ * are gone. done, which may be NULL, comes from the loop with config.data, and the server is freed
+ * behind it. It is the only way to free a server. A second call ends the wait. */
 void http_server_stop(struct http_server *s, void (*done)(void *data));
 
 #endif

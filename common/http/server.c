@@ -135,6 +135,22 @@ static size_t answers_of(const struct http_conn *c)
     return c->held;
 }
 
+static size_t paced_answers_of(const struct http_conn *c)
+{
+    return c->session.patient ? c->held : 0;
+}
+
+/* Many stalled streams each hold little, and must not push out the larger answers of others. */
+static bool paced_hold_half(const struct http_server *s)
+{
+    size_t bytes = 0;
+    for (const struct http_conn *c = s->queues[HTTP_QUEUE_ALL]; c != NULL;
+         c = c->queues[HTTP_QUEUE_ALL].next) {
+        bytes += paced_answers_of(c);
+    }
+    return bytes > s->shared.config.limits.answers_bytes_max / 2;
+}
+
 static size_t heads_of(const struct http_conn *c)
 {
     return c->session.heads_bytes;
@@ -154,7 +170,7 @@ static void memory_bound(struct http_server *s)
 {
     const struct http_limits *limits = &s->shared.config.limits;
     while (s->shared.stats.answers_bytes > limits->answers_bytes_max) {
-        largest_refuse(s, answers_of);
+        largest_refuse(s, paced_hold_half(s) ? paced_answers_of : answers_of);
     }
     while (s->shared.stats.heads_bytes > limits->heads_bytes_max) {
         largest_refuse(s, heads_of);

@@ -198,7 +198,7 @@ void http_session_stop(struct http_session *s)
     s->stopping = true;
     struct http_exchange *x;
     DL_FOREACH(s->exchanges, x) {
-        if (x->streamed && !x->paced) {
+        if (x->streamed && (!x->paced || x->tunnel)) {
             http_exchange_end(x);
         }
     }

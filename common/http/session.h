@@ -161,7 +161,8 @@ void http_session_sent(struct http_session *s);
 bool http_session_wants_input(const struct http_session *s);
 /* Judges heads, bodies and silences by shared->now_ms. */
 void http_session_tick(struct http_session *s);
-/* Ends the unpaced streams and takes no further request; `over` follows the last answer. */
+/* Ends tunnels and unpaced streams, and takes no further request; `over` follows the last
+ * answer. */
 void http_session_stop(struct http_session *s);
 
 /* --- for the protocols --- */

@@ -102,6 +102,26 @@ static void events(struct http_request *r)
                       HTTP_STREAM_QUEUE_BYTES);
 }
 
+static void on_gone(void *data, struct http_request *r);
+
+static void on_paced_gone(struct http_request *r)
+{
+    on_gone(NULL, r);
+}
+
+static void on_drained(struct http_request *r)
+{
+    (void)r;
+}
+
+static void paced(struct http_request *r)
+{
+    static const struct http_handler handler = {.on_gone = on_paced_gone, .on_drained = on_drained};
+    keep(&streams, r);
+    r->handler = &handler;
+    http_stream_begin_paced(r, &(struct http_answer){.status = 200, .body = r->body});
+}
+
 static void publish(struct http_request *r)
 {
     struct buffer event = {0};
@@ -165,7 +185,7 @@ static const struct {
     {"/hello", hello},     {"/nothing", nothing}, {"/echo", echo},       {"/inspect", inspect},
     {"/zeros", zeros},     {"/hold", hold},       {"/release", release}, {"/events", events},
     {"/publish", publish}, {"/finish", finish},   {"/renew", renew},     {"/listen", listen_plain},
-    {"/stats", stats},     {"/ten", echo},
+    {"/stats", stats},     {"/ten", echo},        {"/paced", paced},
 };
 
 static void on_head(void *data, struct http_request *r)

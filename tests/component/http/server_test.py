@@ -425,6 +425,15 @@ class Limits(Case):
         other.begin("GET", "/zeros?1")
         self.reaches(answers_bytes=1001, memory=1)
 
+    def test_stalled_streams_go_before_a_larger_answer(self) -> None:
+        self.serve(answers_bytes_max=3000)
+        answer = self.h2(window=0)
+        answer.begin("GET", "/zeros?1000")
+        self.reaches(answers_bytes=1000)
+        for client in [self.h2(window=0) for _ in range(3)]:
+            client.upload(client.begin("POST", "/paced", end=False), bytes(700))
+        self.reaches(answers_bytes=2400, memory=1)
+
     def test_who_has_most_of_the_open_heads_goes(self) -> None:
         self.serve(heads_bytes_max=100_000)
         most, other = self.h2(), self.h2()

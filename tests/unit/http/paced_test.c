@@ -210,6 +210,15 @@ static void a_tunnel_passes_bytes_both_ways_and_can_pause(void **state)
     assert_true(!wrote("\r\n0\r\n") && session.over);
 }
 
+static void a_stop_ends_a_tunnel(void **state)
+{
+    (void)state;
+    h1_open("GET / HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n");
+    begin((struct http_answer){.status = 101});
+    http_session_stop(&session);
+    assert_true(wrote("\r\n\r\nab") && gone == 1 && session.over);
+}
+
 int main(void)
 {
 #define TEST(test) cmocka_unit_test_teardown(test, teardown)
@@ -220,6 +229,7 @@ int main(void)
         TEST(a_sized_stream_is_complete_only_at_its_length),
         TEST(a_relayed_stream_gets_nothing_added_and_outlasts_a_stop),
         TEST(a_tunnel_passes_bytes_both_ways_and_can_pause),
+        TEST(a_stop_ends_a_tunnel),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
