@@ -122,7 +122,7 @@ static const char *public_text(enum status_code code)
     }
 }
 
-static void call_fail(struct proxied *p, struct verdict v)
+static void call_fail(struct proxied *p, const struct message *m, struct verdict v)
 {
     char text[2 * ERRMSG_BYTES_MAX];
     const char *error = v.text, *plain = p->target.anonymous ? public_text(v.code) : NULL;
@@ -134,7 +134,8 @@ static void call_fail(struct proxied *p, struct verdict v)
     }
     v.text = plain != NULL ? plain : v.text;
     /* A call that has run, and whose output is too large, is not worth another try. */
-    bool ran = v.code == STATUS_LIMIT && !id_is_zero(p->stream.invocation);
+    bool ran = v.code == STATUS_LIMIT && m->type == MESSAGE_CALL_REPLY &&
+               !id_is_zero(m->call_reply.instance);
     fail(p, (struct problem){.verdict = v, .status = ran ? 502 : 0}, error);
 }
 
@@ -207,8 +208,14 @@ static void on_input(struct http_request *r, struct bytes piece)
 static void on_gone(struct http_request *r)
 {
     struct proxied *p = r->data;
-    p->report.status = p->report.status != 0 ? p->report.status : FUNCTION_STATUS_GONE;
-    (void)request_take(p, STATUS_CANCELED, "the client has left");
+    if (p->report.status == 0 && r->refusal != NULL) {
+        p->report.status = r->refusal->status;
+        (void)request_take(p, p->report.status == 503 ? STATUS_UNAVAILABLE : STATUS_INVALID,
+                           r->refusal->text);
+    } else {
+        p->report.status = p->report.status != 0 ? p->report.status : FUNCTION_STATUS_GONE;
+        (void)request_take(p, STATUS_CANCELED, "the client has left");
+    }
     if (p->report.status == 101) {
         timer_start(p, on_closing_due, CLOSING_MS);
         input_send(p);
@@ -316,7 +323,7 @@ static void on_answer(struct upstream_request *e, const struct message *m)
     struct errmsg msg = {.text = ""};
     const struct verdict v = call_stream_take(&p->stream, m);
     if (v.code != STATUS_OK) {
-        call_fail(p, v);
+        call_fail(p, m, v);
         return;
     }
     if (m->type == MESSAGE_CREDIT) {
@@ -390,7 +397,7 @@ static void on_token_judged(struct upstream_request *e, const struct message *m)
     const struct verdict v = verdict_of(m, MESSAGE_RECORDS);
     p->doubted = false;
     if (v.code != STATUS_OK) {
-        call_fail(p, v);
+        call_fail(p, m, v);
     } else if (http_body_is_whole(p->http)) {
         call_start(p);
     }

@@ -25,7 +25,7 @@ struct function_proxy {
     struct buffer bytes, text; /* scratch, within one callback */
 };
 
-/* The status in a report when the client left, or its body was refused, before any response. */
+/* The status in a report when the client left before any response. */
 enum { FUNCTION_STATUS_GONE = 499 };
 
 /* How a request ended, for metrics and the access log. Borrowed for the callback. */

@@ -127,7 +127,8 @@ static struct status own_metrics_print(const struct front *f, struct buffer *out
          1},
         {"skep_web_requests", "Requests in progress, including streams.", "gauge", NULL, NULL,
          &s->requests, 1},
-        {"skep_web_streams", "Open event and log streams.", "gauge", NULL, NULL, &s->streams, 1},
+        {"skep_web_streams", "Open streamed responses and WebSockets.", "gauge", NULL, NULL,
+         &s->streams, 1},
     };
     for (size_t i = 0; i < sizeof metrics / sizeof metrics[0]; i++) {
         TRY(metric_print(&metrics[i], f->name, out));

@@ -510,7 +510,9 @@ static void answer_take(struct upstream *u, struct upstream_scheduler *from,
         return;
     }
     struct verdict v = verdict_of(m, m->type);
-    if ((v.code == STATUS_UNKNOWN || v.code == STATUS_CRASHED) && call_retry(r)) {
+    if (v.code == STATUS_UNKNOWN && m->type == MESSAGE_REPLY && r->type == MESSAGE_CALL) {
+        leader_tell(r); /* The leader has dropped an item, and the call would wait for credit. */
+    } else if ((v.code == STATUS_UNKNOWN || v.code == STATUS_CRASHED) && call_retry(r)) {
         return;
     }
     if (v.code == STATUS_NOT_LEADER && r->streams) {

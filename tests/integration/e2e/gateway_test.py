@@ -6,6 +6,7 @@ import hashlib
 import http.client
 import json
 import os
+import re
 import signal
 import socket
 import subprocess
@@ -13,7 +14,7 @@ import sys
 import unittest
 import urllib.parse
 
-from cluster import COMMAND_SECONDS, ClusterCase, run, spawn, wait_for
+from cluster import COMMAND_SECONDS, ClusterCase, pid_alive, run, spawn, wait_for
 from web import strict_context
 
 CLIENTS = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "..", "clients")
@@ -72,7 +73,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
             elif word == "hold":
                 self.rfile.read(1)
             elif word == "tunnel":
-                write(b"HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n\r\n")
+                write(b"HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n"
+                      b"Sec-WebSocket-Accept: unchecked\r\n\r\n")
                 while data := self.rfile.read1(65536):
                     if data.endswith(b"last words"):
                         print("heard last words.", flush=True)
@@ -261,6 +263,13 @@ class DataPathTest(GatewayCase):
         self.await_line("narrow", "got GET /after.")
         self.assertEqual(self.printed("narrow", "/queued"), 0)
 
+    def test_a_client_that_leaves_cancels_also_after_its_token_was_revoked(self):
+        token = re.search(r"skep_[0-9a-f]{64}", self.cluster.skep("token", "create", "brief", "--role", "invoker", "--in", "default").stdout.decode())[0]
+        with self.ask("GET", "/drip?revoked", Authorization=f"Bearer {token}") as response:
+            self.cluster.skep("token", "revoke", "brief")
+            self.assertEqual(response.read(6), b"first\0")
+        self.await_line("site", "ended /drip?revoked.")
+
     def test_each_clock_ends_a_request(self):
         self.deploy("hasty", web="{idle: 1s}")
         with self.assertRaises(BROKEN):
@@ -296,8 +305,31 @@ class DataPathTest(GatewayCase):
 
 
 class LossTest(GatewayCase):
+    SCHEDULERS = 3
+
+    def test_a_download_and_a_tunnel_outlast_a_transfer_and_can_be_canceled(self):
+        wait_for(lambda: self.status("site") == 200, "the function answers")
+        response, tunnel = self.ask("GET", "/pour?transfer"), self.tunnel()
+        self.cluster.transfer(self.cluster.followers()[0])
+        self.assertEqual(len(response.read(20 << 20)), 20 << 20)
+        for _ in range(100):
+            tunnel.sendall(bytes(1000))
+            self.assertEqual(tunnel.recv(1000), bytes(1000))
+        response.close()
+        self.await_line("site", "ended /pour?transfer.")
+
+    def test_a_stop_closes_a_tunnel_and_lets_a_download_finish(self):
+        wait_for(lambda: self.status("site") == 200, "the function answers")
+        response, tunnel, pid = self.ask("GET", "/large"), self.tunnel(), self.cluster.pid("w1")
+        os.kill(pid, signal.SIGTERM)
+        self.assertEqual(tunnel.recv(1), b"")
+        tunnel.close()
+        self.assertEqual(len(response.read()), 10240000)
+        wait_for(lambda: not pid_alive(pid), "skep-web ends")
+        self.cluster.restart("w1")
+
     def test_a_lost_daemon_never_gives_a_short_success(self):
-        for victim in "n1", "s1", "w1":
+        for victim in "n1", self.cluster.elected(), "w1":
             with self.subTest(victim):
                 wait_for(lambda: self.status("site") == 200, "the function answers")
                 responses = [self.ask("GET", "/drip", version=version) for version in ("1.1", "1.0")]
