@@ -2,20 +2,25 @@
 
 import base64
 import contextlib
+import http.client
 import json
 import os
 import pathlib
 import re
 import signal
+import socket
 import subprocess
 import unittest
+import urllib.parse
 
-from cluster import HOLD, ClusterCase, free_ports, pid_alive, run, spawn, wait_for
-from web import Api
+from cluster import COMMAND_SECONDS, HOLD, ClusterCase, free_ports, pid_alive, run, spawn, wait_for
+from gateway_test import SERVER
+from web import Api, strict_context
 
 UNPACKED = "/var/cache/skep-proxies/usr/sbin"
 SAMPLES = pathlib.Path(__file__).resolve().parents[3] / "deploy/proxies"
 CALL = "/api/v1/functions/task/call"
+WEBSOCKET_KEY = base64.b64encode(bytes(16)).decode()
 CODE = HOLD + """
 def handle(payload, context):
     word = payload[:40].decode(errors="replace")
@@ -55,7 +60,8 @@ class Proxies(ClusterCase):
             own.mkdir()
             config = pathlib.Path(cluster.data, "w1/config.yaml").read_text().partition("http:")[0]
             (own / "config.yaml").write_text(re.sub(r"(?m)^data: .*", f"data: {own}/data", config)
-                                             + f"http: {{listen: '127.0.0.1:{port}', shutdown_timeout: 1h}}\n")
+                                             + f"http: {{listen: '127.0.0.1:{port}', shutdown_timeout: 1h, proxies: [127.0.0.1]}}\n"
+                                             + "functions: {domain: localhost}\n")
             cluster.adopt("web", name, cluster.spawn_daemon("web", name), port)
         cluster.deploy_python("task", CODE, scaling="{min: 1, max: 1, concurrency: 16}", retries="{max: 0}", resources="{cpu: 100m, memory: 256Mi}")
 
@@ -136,6 +142,29 @@ class Proxies(ClusterCase):
                 self.assertTrue(next(iter(events))[1]["reset"])
                 self.cluster.deploy_files(name, {}, command="[/bin/cat]", resources="{cpu: 50m, memory: 16Mi}")
                 self.assertTrue(any(row["name"] == name for _, data in events for row in data["put"]))
+
+    def site(self, api, path, *headers):
+        """The connection and the response's head."""
+        context = strict_context(str(self.folder / "fullchain.pem"))
+        plain = socket.create_connection(("127.0.0.1", urllib.parse.urlsplit(api.url).port), COMMAND_SECONDS)
+        secured = self.enterContext(context.wrap_socket(plain, server_hostname="127.0.0.1"))
+        secured.sendall("\r\n".join([f"GET {path} HTTP/1.1", "Host: site.localhost", *headers, "", ""]).encode())
+        response = self.enterContext(http.client.HTTPResponse(secured))
+        response.begin()
+        return secured, response
+
+    def test_a_web_function_gets_true_forwarded_headers_and_websockets(self):
+        self.cluster.deploy_files("site", {"server.py": SERVER}, server="[python3, server.py]", web="{login: none}", resources="{cpu: 100m}")
+        for api in self.direct.values():
+            wait_for(lambda: run(["curl", "-skf", "--noproxy", "*", "-H", "Host: site.localhost", api.url]).returncode == 0, "the function is routed")
+        for name, api in self.apis.items():
+            with self.subTest(name):
+                _, response = self.site(api, "/", *(f"{each}: forged" for each in ("X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Proto", "Forwarded")))
+                seen = json.load(response)["headers"]
+                self.assertEqual((seen["x-forwarded-for"], "forged" in seen.values()), ("127.0.0.1, 127.0.0.1", False))
+                secured, response = self.site(api, "/tunnel", "Connection: Upgrade", "Upgrade: websocket", f"Sec-WebSocket-Key: {WEBSOCKET_KEY}")
+                secured.sendall(b"echo")
+                self.assertEqual((response.status, secured.recv(4)), (101, b"echo"))
 
     def test_a_failed_call_runs_once_and_a_caller_that_leaves_cancels(self):
         for name, api in self.apis.items():
