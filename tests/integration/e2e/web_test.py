@@ -191,12 +191,22 @@ class WebTest(WebCase):
         self.assertEqual(api.ask("GET", "/healthz", token="").json, {"code": "OK"})
         api.ok("GET", "/openapi.json", token="")
         self.a_pool_is_set_shown_and_deleted()
+        self.a_cache_is_listed_and_deleted()
+        with api.events(f"/invocations/{read}/logs") as lines:
+            self.assertEqual(list(lines)[-1][0], "end")
         # ServiceTest has backups.
         self.assertEqual(api.ok("GET", "/exercises")["items"], [])
         self.a_finding_is_listed_rated_and_excepted()
         self.refused(404, "NOT_FOUND", "no scheduled backups", "GET", "/cluster/backups")
         self.refused(404, "NOT_FOUND", "no scheduled backups", "GET", "/cluster/backup-schedule")
         self.assertEqual({operation["operationId"] for _, _, operation in api.operations()} - api.served, {"listBackups", "getBackupSchedule"})
+
+    def a_cache_is_listed_and_deleted(self):
+        self.cluster.deploy_files("keeper", {}, command="[/bin/cat]", volumes="{/cache: {cache: kept, size: 16Mi}}", resources="{cpu: 50m, memory: 16Mi}")
+        self.call(b"x", "/functions/keeper")
+        wait_for(lambda: [row["name"] for row in self.api.ok("GET", "/caches")["items"]] == ["kept"], "the node reports the cache")
+        self.cluster.skep("function", "delete", "keeper", "--yes")
+        wait_for(lambda: self.api.ask("DELETE", "/api/v1/namespaces/default/caches/kept").status == 200, "the cache is deleted")
 
     def a_finding_is_listed_rated_and_excepted(self):
         api = self.api
