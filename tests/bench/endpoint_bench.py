@@ -8,12 +8,14 @@ its connections to the server. stalled: each client opens an endless stream and 
 """
 import argparse
 import contextlib
+import http.client
 import json
 import os
 import re
 import shutil
 import socket
 import ssl
+import statistics
 import sys
 import time
 import urllib.parse
@@ -28,11 +30,10 @@ CONNECTIONS = 64
 HOST = "site.localhost"
 SERVER = """
 const body = Buffer.alloc(256, "x"), piece = Buffer.alloc(16384, "y");
-let written = 0;
 require("http").createServer((request, response) => {
-  const pour = () => { do written++; while (response.write(piece)); };
+  const pour = () => { while (response.write(piece)); };
   if (request.url === "/endless") response.on("drain", pour).emit("drain");
-  else response.end(request.url === "/written" ? String(written) : body);
+  else response.end(body);
 }).listen(process.env.PORT, "127.0.0.1");
 """
 
@@ -73,14 +74,15 @@ class Site:
 
     def __init__(self, dev: benchlib.Cluster) -> None:
         dev.skep("setting", "set", "isolation.interval", "0s")
+        self.dev = dev
         dev.deploy_files("site", {"server.js": SERVER}, server="[node, server.js]", web="{login: none, idle: 10m}", timeout="10m",
-                         scaling="{max: 1, concurrency: 1024}", resources="{memory: 1Gi}")
+                         scaling="{max: 1, concurrency: 1000}", resources="{memory: 1Gi}")
         with open(os.path.join(os.path.dirname(dev.contexts), "web.json"), encoding="utf-8") as f:
             web = json.load(f)
-        self.url, self.context = web["url"], ssl.create_default_context(cafile=web["ca"])
+        self.token, self.url, self.context = web["token"], web["url"], ssl.create_default_context(cafile=web["ca"])
         wait_for(lambda: self.get("/echo").startswith(b"xxx"), "the function answers")
         wait_for(lambda: not any("runsc" in cluster.cmdline(pid) for pid in cluster.descendants()), "the end of the agent's probe of gVisor")
-        programs = {"front": "skep-web ", "leader": "skep-scheduler ", "agent": "skep-agent ", "runner": "runners/", "server": "server.js"}
+        programs = {"front": "skep-web ", "leader": "skep-scheduler ", "agent": "skep-agent ", "runner": "skep-server-runner", "server": "server.js"}
         self.pids: dict[str, list[int]] = {part: [] for part in programs}
         for pid in cluster.descendants():
             self.pids.get(next((part for part, word in programs.items() if word in cluster.cmdline(pid)), ""), []).append(pid)
@@ -98,6 +100,18 @@ class Site:
         with self.send(path) as secured, secured.makefile("rb") as reader:
             return reader.read().partition(b"\r\n\r\n")[2]
 
+    def other_call_us(self) -> float:
+        """The median of calls to another function, through the same skep-web, leader and agent."""
+        times = []
+        with contextlib.closing(http.client.HTTPSConnection(urllib.parse.urlsplit(self.url).netloc, timeout=benchlib.SECONDS, context=self.context)) as api:
+            for _ in range(200):
+                began = time.monotonic()
+                api.request("POST", "/api/v1/functions/echo/call", b"x", {"Authorization": f"Bearer {self.token}"})
+                if (output := api.getresponse().read()) != b"x":
+                    sys.exit(f"the other call failed: {output!r}")
+                times.append(time.monotonic() - began)
+        return statistics.median(times) * 1e6
+
 
 def rate(site: Site, milliseconds: int) -> None:
     ours, theirs = load("skep", f"{site.url}/echo", dict(site.pids), milliseconds), nginx_load(milliseconds)
@@ -108,17 +122,16 @@ def rate(site: Site, milliseconds: int) -> None:
 def stalled(site: Site, clients: int) -> None:
     daemons = {part: site.pids[part] for part in ("front", "leader", "agent", "runner")}
     before = {part: sum(map(rss_bytes, pids)) for part, pids in daemons.items()}
+    show("quiet_other_call_us", site.other_call_us(), "us")
     with contextlib.ExitStack() as stack:
         for _ in range(clients):
             stack.enter_context(site.send("/endless")).recv(1)
-        counts: list[bytes] = []
-        cluster.wait_for(lambda: counts.append(site.get("/written")) or counts[-3:] == counts[-1:] * 3, "all streams stand still", benchlib.SECONDS, 0.3)
+        counts: list[float] = []
+        cluster.wait_for(lambda: counts.append(site.dev.metric("skep_stream_items_total")) or counts[-3:] == counts[-1:] * 3, "all streams stand still",
+                         benchlib.SECONDS, 0.3)
         for part, pids in daemons.items():
             show(f"stalled_{part}_kib", (sum(map(rss_bytes, pids)) - before[part]) / clients / 1024, "KiB")
-        began = time.monotonic()
-        for _ in range(100):
-            site.get("/echo")
-        show("stalled_other_request_us", (time.monotonic() - began) * 1e4, "us")
+        show("stalled_other_call_us", site.other_call_us(), "us")
 
 
 def main() -> None:
