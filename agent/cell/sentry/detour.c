@@ -19,14 +19,16 @@ enum stop {
 };
 
 /* Its next stop, and the signal that it is about to get, if any. Each thread has a last one
- * (PTRACE_O_TRACEEXIT): the kernel wakes nobody who waits for a process's first thread when another
- * one has started a program. */
+ * (PTRACE_O_TRACEEXIT), but a thread that is killed between two stops may be resumed from it
+ * unseen. If that is a process's first thread, and another thread has started a program, the kernel
+ * does not wake a wait for its ID. So the wait names no ID: __WCLONE selects the only traced
+ * thread, and leaves out the sentry's helpers, which end with SIGCHLD. */
 static enum stop stop_await(pid_t tid, int *signal)
 {
     int status = 0;
     pid_t got = -1;
     do {
-        got = waitpid(tid, &status, __WALL);
+        got = waitpid(-1, &status, (int)__WCLONE);
     } while (got < 0 && errno == EINTR);
     *signal = 0;
     if (got != tid || !WIFSTOPPED(status)) {

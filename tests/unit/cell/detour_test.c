@@ -8,15 +8,32 @@
 
 #include "agent/cell/sentry/detour.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <pthread.h>
+#include <sched.h>
 #include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
 #include <sys/ptrace.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 enum { DEADLINE_S = 10 };
+
+/* Looks without tracing: a child that is stopped again and again may never get to its call. */
+static void pause_await(pid_t child)
+{
+    char path[64], text[16] = "";
+    (void)snprintf(path, sizeof path, "/proc/%d/syscall", child);
+    while (strtol(text, NULL, 10) != SYS_pause) {
+        (void)sched_yield();
+        const int fd = open(path, O_RDONLY | O_CLOEXEC);
+        assert_true(read(fd, text, sizeof text - 1) > 0);
+        assert_int_equal(close(fd), 0);
+    }
+}
 
 /* It ends by itself, whatever becomes of the test. */
 static pid_t pausing_child(void)
@@ -39,12 +56,13 @@ static void a_stop_is_not_lost(void **state)
     struct user_regs_struct asked;
     int status = 0;
     pid_t child = pausing_child();
-    do { /* Until it is in its call. */
-        assert_int_equal(ptrace(PTRACE_SEIZE, child, 0, PTRACE_O_TRACESYSGOOD), 0);
-        assert_int_equal(ptrace(PTRACE_INTERRUPT, child, 0, 0), 0);
-        assert_int_equal(waitpid(child, &status, 0), child);
-        assert_int_equal(ptrace(PTRACE_GETREGS, child, 0, &asked), 0);
-    } while (asked.orig_rax != SYS_pause && ptrace(PTRACE_DETACH, child, 0, 0) == 0);
+    (void)alarm(DEADLINE_S);
+    pause_await(child);
+    assert_int_equal(ptrace(PTRACE_SEIZE, child, 0, PTRACE_O_TRACESYSGOOD), 0);
+    assert_int_equal(ptrace(PTRACE_INTERRUPT, child, 0, 0), 0);
+    assert_int_equal(waitpid(child, &status, 0), child);
+    assert_int_equal(ptrace(PTRACE_GETREGS, child, 0, &asked), 0);
+    assert_int_equal(asked.orig_rax, SYS_pause);
     struct detour d = {.tid = child, .asked = &asked};
     assert_int_equal(kill(child, SIGSTOP), 0);
     assert_int_equal(detour_call(&d, SYS_getpid, none), child);
@@ -79,10 +97,21 @@ static int64_t call_until_it_ends(struct detour *d, const void *plan)
     return 0;
 }
 
-/* The first thread ends then, and its number is the other one's. */
-static void a_program_started_meanwhile_ends_it(void **state)
+/* The thread reaches its last stop before the next call, which resumes it from there. */
+static int64_t call_after_it_was_killed(struct detour *d, const void *plan)
 {
-    (void)state;
+    const uint64_t none[6] = {0};
+    siginfo_t last;
+    begun = write(go[1], plan, 1) == 1;
+    assert_int_equal(waitid(P_PID, (id_t)d->tid, &last, WSTOPPED | WNOWAIT), 0);
+    assert_int_equal(last.si_status >> 8, PTRACE_EVENT_EXIT);
+    assert_int_equal(detour_call(d, SYS_getpid, none), -ESRCH);
+    return 0;
+}
+
+/* The first thread ends then, and its number is the other one's. */
+static void start_program_during(detour_steps *steps)
+{
     static struct sentry sentry = {.listener = -1};
     const uint64_t none[6] = {0};
     int status = 0;
@@ -99,13 +128,27 @@ static void a_program_started_meanwhile_ends_it(void **state)
     }
     const struct call c = {.guest.tid = child, .number = SYS_pause, .a = none};
     (void)alarm(DEADLINE_S);
-    while (!begun) { /* It is not in its call yet. */
-        assert_true(detour_take(&sentry, &c, call_until_it_ends, "").later);
-    }
+    pause_await(child);
+    begun = false;
+    assert_true(detour_take(&sentry, &c, steps, "").later);
+    assert_true(begun);
     (void)alarm(0);
     assert_int_equal(close(ends[1]), 0);
     assert_int_equal(waitpid(child, &status, 0), child);
     assert_int_equal(status, 0);
+    assert_int_equal(close(ends[0]) | close(go[0]) | close(go[1]), 0);
+}
+
+static void a_program_started_meanwhile_ends_it(void **state)
+{
+    (void)state;
+    start_program_during(call_until_it_ends);
+}
+
+static void a_last_stop_that_is_passed_unseen_ends_it(void **state)
+{
+    (void)state;
+    start_program_during(call_after_it_was_killed);
 }
 
 int main(void)
@@ -113,6 +156,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_stop_is_not_lost),
         cmocka_unit_test(a_program_started_meanwhile_ends_it),
+        cmocka_unit_test(a_last_stop_that_is_passed_unseen_ends_it),
     };
     return cmocka_run_group_tests_name("cell_detour", tests, NULL, NULL);
 }
