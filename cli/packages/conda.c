@@ -1,5 +1,6 @@
 /* packages.conda: micromamba creates an environment for the prefix that the cell has. */
 #include "cli/packages/build.h"
+#include "cli/packages/lock_names.h"
 
 #include "common/formats/yamldoc.h"
 #include "common/function/layer_kind.h"
@@ -64,14 +65,18 @@ static struct status conda_inputs(struct build *b)
         yamldoc_close(d);
         TRY(taken);
     }
-    if (strcmp(p->spec->runtime, "python") == 0) {
-        words_add(b, &b->wanted, "python>=3.11"); /* What the runner needs. */
+    const size_t python_at = b->wanted.count;
+    if (package_set_adds_python(p->spec, SET_CONDA)) {
+        words_add(b, &b->wanted, "python>=3.11"); /* Existing lock files have it in their inputs. */
     }
     if (p->spec->packages_python_count > 0 || p->conda_pip.count > 0) {
         words_add(b, &b->wanted, "pip");
     }
     build_input(b, words_join(b, &b->options));
     build_input(b, words_join(b, &b->wanted));
+    if (package_set_adds_python(p->spec, SET_CONDA)) {
+        b->wanted.items[python_at] = "python>=3.10"; /* What the runner needs. */
+    }
     return status_ok();
 }
 

@@ -1,5 +1,6 @@
 /* packages.debian: mmdebstrap makes a root file system, so that maintainer scripts run. */
 #include "cli/packages/build.h"
+#include "cli/packages/lock_names.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -39,7 +40,6 @@ static const char *own_suite(struct build *b)
 
 static struct status debian_inputs(struct build *b)
 {
-    const struct function_spec *spec = b->project->spec;
     words_add_all(b, &b->wanted, b->named.items);
     if (b->file != NULL) {
         char *text;
@@ -47,8 +47,7 @@ static struct status debian_inputs(struct build *b)
         words_add_all(b, &b->wanted, build_lines(b, text).items);
     }
     WORDS_ADD(b, &b->wanted, "ca-certificates", "netbase", "tzdata");
-    if (spec->packages_conda_count == 0 &&
-        (strcmp(spec->runtime, "python") == 0 || spec->packages_python_count > 0)) {
+    if (package_set_adds_python(b->project->spec, SET_DEBIAN)) {
         words_add(b, &b->wanted, "python3");
     }
     build_input(b, own_suite(b) != NULL ? own_suite(b) : SUITE_DEFAULT);

@@ -20,6 +20,13 @@ static bool runs_python(const struct function_spec *s)
     return strcmp(s->runtime, "python") == 0;
 }
 
+bool package_set_adds_python(const struct function_spec *s, enum package_set set)
+{
+    return set == SET_CONDA ? runs_python(s)
+                            : set == SET_DEBIAN && s->packages_conda_count == 0 &&
+                                  (runs_python(s) || s->packages_python_count > 0);
+}
+
 bool package_set_equals(const struct function_spec *x, const struct function_spec *y,
                         enum package_set set)
 {
@@ -30,14 +37,15 @@ bool package_set_equals(const struct function_spec *x, const struct function_spe
         same = strcmp(a[i].text, b[i].text) == 0;
     }
     if (set == SET_PIP) {
-        return same && strcmp(x->image, y->image) == 0 && package_set_equals(x, y, SET_DEBIAN) &&
-               package_set_equals(x, y, SET_CONDA);
+        return same && strcmp(x->image, y->image) == 0 && strcmp(x->python, y->python) == 0 &&
+               package_set_equals(x, y, SET_DEBIAN) && package_set_equals(x, y, SET_CONDA);
     }
-    /* Debian and conda add Python and pip where the function needs them. */
-    return same && (set == SET_NPM || count == 0 ||
-                    (runs_python(x) == runs_python(y) &&
-                     (x->packages_python_count > 0) == (y->packages_python_count > 0) &&
-                     (x->packages_conda_count > 0) == (y->packages_conda_count > 0)));
+    if (!same || count == 0) {
+        return same;
+    }
+    /* conda adds pip where the function needs it. */
+    return package_set_adds_python(x, set) == package_set_adds_python(y, set) &&
+           (set != SET_CONDA || (x->packages_python_count > 0) == (y->packages_python_count > 0));
 }
 
 /* NULL: the set is a list. */

@@ -18,6 +18,8 @@ enum package_set { SET_DEBIAN, SET_CONDA, SET_PIP, SET_NPM, PACKAGE_SETS };
 /* The manifest's entries of a set. */
 const struct text *package_set_list(const struct function_spec *spec, enum package_set set,
                                     size_t *count);
+/* Whether the set must bring a Python, even if its list names none. */
+bool package_set_adds_python(const struct function_spec *spec, enum package_set set);
 /* Whether the set gives both functions the same layer. */
 bool package_set_equals(const struct function_spec *x, const struct function_spec *y,
                         enum package_set set);

@@ -108,6 +108,12 @@ static const char *version_of(struct build *b, const char *python)
 static struct status version_choose(struct build *b)
 {
     struct project *p = b->project;
+    const char *slash = strrchr(p->spec->python, '/');
+    const char *name = slash != NULL ? slash + 1 : p->spec->python;
+    if (p->conda_python == NULL && strncmp(name, "python", strlen("python")) == 0) {
+        const char *named = build_python_version(b, name + strlen("python"));
+        p->python_version = named != NULL ? named : p->python_version;
+    }
     if (p->python_version == NULL && access(build_path(b, VERSION_FILE), F_OK) == 0) {
         char *text;
         TRY(build_read(b, VERSION_FILE, &text));

@@ -85,7 +85,7 @@ import re
 from collections import abc
 from concurrent.futures import ThreadPoolExecutor
 
-LIST_OF_BYTES = re.compile(r"(\w+\.)*(list|List|Sequence|Iterable)\[bytes\]")
+LIST_OF = re.compile(r"(?:\w+\.)*(?:list|List|Sequence|Iterable)\[(.*)\]")
 
 
 class Member:
@@ -236,7 +236,8 @@ def install(handler: object, name: str, setting: str) -> None:
         handler.takes_any = False
     elif layers := [layer for layer in base.part("signature").layers_of(handler.function) if layer.open]:
         annotation = getattr(layers[-1].function, "__annotations__", {}).get(layers[-1].open[0])
-        handler.wants_bytes = LIST_OF_BYTES.fullmatch(str(annotation)) is not None
+        element = LIST_OF.fullmatch(str(annotation))
+        handler.read_annotation(element[1] if element else None)
     handler.call, handler.is_async = batcher.join, True
 
 

@@ -239,6 +239,10 @@ class Batches(RunnerCase):
         self.start_batch("def h(xs: list[bytes]): return tuple(repr(x) for x in xs)")
         self.assertEqual(self.answers(1, b""), ["b'1'", "b''"])
 
+    def test_a_list_of_files_gets_files(self):
+        self.start_batch("import typing\ndef h(xs: list[typing.BinaryIO]): return [x.read(1).decode() for x in xs]")
+        self.assertEqual(self.answers(12, b"ab"), ["1", "a"])
+
     def test_named_arguments_become_a_list_each(self):
         self.start_batch("def h(text, n=1): return [[text, n]] * len(text)", concurrency=3, SKEP_ARGUMENTS="named")
         first, wrong, second = self.answers({"text": "a"}, {"n": 5}, {"text": "b", "n": 2})

@@ -61,6 +61,14 @@ static void functions_share_a_lock_file_only_if_they_resolve_alike(void **state)
                  "  c: {packages: {conda: [y]}}\n",
                  "d/r.lock | d/r.lock npm.lock | environment.lock d/c.r.lock | "
                  "environment.lock d/c.r.lock | c.environment.lock d/c.c.r.lock | ");
+    expect_names("packages: {debian: [x]}\n"
+                 "functions:\n"
+                 "  a: {}\n"
+                 "  b: {packages: {python: [y]}}\n"
+                 "  c: {packages: {python: [y]}, python: python3.12}\n"
+                 "  d: {command: [x]}\n",
+                 "debian.lock | debian.lock requirements.lock | debian.lock c.requirements.lock | "
+                 "d.debian.lock | ");
 }
 
 int main(void)
