@@ -108,7 +108,7 @@ class TriedOut(unittest.TestCase):
     def test_one_of_several_functions_runs_with_its_callees(self):
         self.write("skep.yaml", "runtime: python\nfunctions:\n  ask: {handler: 'greet.py:ask', calls: [tell]}\n"
                                 "  tell: {handler: 'greet.py:tell'}\n  unbuilt: {command: [./missing]}\n")
-        self.write("greet.py", "import skep\ndef ask(n):\n    return skep.call('tell', n)\ndef tell(n):\n    return n + 1\n")
+        self.write("greet.py", "import skep\ndef ask(n):\n    return skep.function('tell').call(n)\ndef tell(n):\n    return n + 1\n")
         self.assertIn(b"choose with --function: ask, tell, unbuilt", self.skep_run(self.code).stderr)
         answer = self.skep_run(self.code, "--function", "ask", "--data", "1")
         self.assertEqual((answer.returncode, answer.stdout), (0, b"2"), answer.stderr)

@@ -18,7 +18,7 @@ class Model:
         return [[t * k, len(text), self.version] for t, k in zip(text, n)]
 
 def front(texts):
-    return list(skep.map("model", [{"text": text, "n": 2} for text in texts]))
+    return list(skep.function("model").map([{"text": text, "n": 2} for text in texts]))
 """
 MANIFEST = """
 runtime: python

@@ -9,7 +9,9 @@ from projects import ProjectCase, write_files
 
 BUILD_IMAGE = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../../deploy/build-python-image.sh")
 HELPERS = """
-import ctypes, socket
+import ctypes, shutil, socket
+def runs_in(folder):
+    return subprocess.run(shutil.copy('/bin/true', folder), shell=True).returncode == 0
 def interfaces():
     first = ctypes.c_void_p()
     return ctypes.CDLL(None).getifaddrs(ctypes.byref(first)) == 0 and [name for _, name in socket.if_nameindex()]
@@ -32,20 +34,20 @@ class Sandboxes(ProjectCase):
 
     def test_nothing_is_allowed_unasked(self):
         self.deploy(self.project("plain", "{}", imports=HELPERS))
-        self.assertEqual(self.value("plain", "[interfaces(), compile_and_load('/tmp/k.so')]"), [False, None])
+        self.assertEqual(self.value("plain", "[interfaces(), compile_and_load('/tmp/k.so'), runs_in('/tmp')]"), [False, None, False])
         self.fails(FAILED, "call", "plain", "--data", json.dumps("ctypes.CDLL('/tmp/k.so')"), says="set resources.tmp_exec: yes")
         wait_for(lambda: b"network.interfaces: yes allows it" in self.cluster.skep("logs", "plain").stdout, "the log names the key")
 
     def test_cold_and_restored_instances_have_both_in_both_sandboxes(self):
         expression = json.dumps("""[interfaces(), kept.answer(), removed.answer(), compile_and_load('/tmp/new.so').answer(),
-            compile_and_load('/dev/shm/k.so'), output(__import__('shutil').copy('/bin/echo', '/tmp'), 'ran')]""")
+            runs_in('/tmp'), runs_in('/dev/shm')]""")
         for isolation in ("cell", "gvisor"):
             more = BOTH + f"isolation: {isolation}\nsnapshot: memory\nscaling: {{idle: 300ms}}\n"
             self.deploy(self.project(isolation, "{}", imports=HELPERS + AT_LOAD, more=more))
 
             def restored():
                 answer = self.cluster.call_json(isolation, expression)
-                self.assertEqual(json.loads(answer["output"]), [["lo"], 42, 42, 42, None, "ran"])
+                self.assertEqual(json.loads(answer["output"]), [["lo"], 42, 42, 42, True, False])
                 wait_for(lambda: not self.cluster.ps(isolation), "the instance stops")
                 return answer.get("origin") in ("restored", "standby")
 
@@ -61,7 +63,7 @@ class Sandboxes(ProjectCase):
         self.cluster.skep("image", "import", "venv", root, timeout=200)
         shutil.rmtree(root)
         for isolation in ("cell", "gvisor"):
-            name, more = f"venv-{isolation}", f"image: venv\nisolation: {isolation}\n"
+            name, more = f"venv-{isolation}", f"image: venv\nisolation: {isolation}\nscaling: {{min: 1}}\n"
             self.fails(FAILED, "deploy", self.project(name, "{}", more=more), says="did not start: .*python3 is not on PATH; .* set python:")
             for key in ("env: {PATH: '/nowhere:bin:/opt/venv/bin'}", "python: /opt/venv/bin/python3"):
                 self.deploy(self.project(name, "{}", more=more + key))
