@@ -2,7 +2,8 @@
 
 #include <string.h>
 
-/* The ways to name a function's program. Setting one way inherits no key of another. */
+/* The ways to name a function's program. Setting one way inherits no key of another, and
+ * setting another runtime inherits none of these keys. */
 static const char *const program_keys[][6] = {
     {"runtime", "handler", "python", "arguments", "batch"}, {"command"}, {"server"}};
 enum { PROGRAM_WAYS = sizeof program_keys / sizeof program_keys[0] };
@@ -36,9 +37,21 @@ static size_t way_of(const char *key)
     return way;
 }
 
+static bool changes_runtime(const struct yamlnode *function)
+{
+    const struct yamlnode *own = child_find(function, "runtime");
+    const struct yamlnode *usual = child_find(function->parent->parent, "runtime");
+    return own != NULL && usual != NULL && own->kind == YAMLNODE_SCALAR &&
+           usual->kind == YAMLNODE_SCALAR && !own->empty && !usual->empty &&
+           strcmp(own->text, usual->text) != 0;
+}
+
 static bool is_inherited(const struct yamlnode *top, const struct yamlnode *function)
 {
     const size_t way = way_of(top->key);
+    if (way < PROGRAM_WAYS && changes_runtime(function)) {
+        return false;
+    }
     for (const struct yamlnode *n = function->first; n != NULL && way < PROGRAM_WAYS; n = n->next) {
         if (!n->empty && way_of(n->key) != way && way_of(n->key) < PROGRAM_WAYS) {
             return false;

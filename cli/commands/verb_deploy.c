@@ -127,7 +127,8 @@ static int deploy(struct deployment *d)
 {
     int code = CLI_DONE;
     if (d->functions_count > 1 && !deployment_each(d, deployment_try, &code)) {
-        (void)fprintf(stderr, "skep: nothing was deployed, because %s cannot be\n", d->spec.name);
+        (void)fprintf(stderr, "skep: the check of %s failed, so nothing was deployed\n",
+                      d->spec.name);
         return code;
     }
     json_t *rows = json_array();
@@ -140,7 +141,8 @@ static int deploy(struct deployment *d)
     }
     (void)rows_print(d, rows);
     if (count > 0 && count < d->functions_count) {
-        (void)fprintf(stderr, "skep: the deploy stopped at %s, after %zu of %zu functions\n",
+        (void)fprintf(stderr,
+                      "skep: the deploy stopped at %s, after %zu of %zu functions; run it again\n",
                       d->spec.name, count, d->functions_count);
     }
     const bool waits = code == CLI_DONE && d->cli->options.at_once == 0;

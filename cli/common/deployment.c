@@ -169,7 +169,9 @@ static struct status prepare(struct deployment *d, const char *folder,
     }
     TRY(deployment_choose(d, choice, msg));
     for (size_t i = 0; i < d->functions_count; i++) {
-        TRY(entry_check(&d->functions[i].spec, folder, msg));
+        const struct function_spec *spec = &d->functions[i].spec;
+        s = entry_check(spec, folder, msg);
+        TRY(d->manifest.several ? status_prefix(msg, s, "function %s", spec->name) : s);
     }
     /* With the manifest among the files, a change of one function's keys would change them all. */
     d->manifest_packed = !d->manifest.several && !has_secrets(&d->spec);

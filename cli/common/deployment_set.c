@@ -88,11 +88,10 @@ static struct status fail_with_names(const struct manifest_functions *m, const c
                ? status_fail(msg, STATUS_INVALID,
                              MANIFEST_FILE " has several functions; choose with --function: %s%s",
                              names, more)
-               : status_fail(
-                     msg, STATUS_INVALID,
-                     "--function: %.64s is not exactly one of the functions of " MANIFEST_FILE
-                     ": %s%s",
-                     wanted, names, more);
+               : status_fail(msg, STATUS_INVALID,
+                             "--function: %.64s is unknown or ambiguous; " MANIFEST_FILE
+                             " has %s%s",
+                             wanted, names, more);
 }
 
 /* A name may leave out its namespace if no other function has the same name. Returns m->count if

@@ -61,6 +61,15 @@ static void each_function_equals_its_manifest_written_out(void **state)
                              "batch: {max: 8, wait: 10ms}, scaling: {concurrency: 8}}");
 }
 
+static void another_runtime_inherits_no_key_of_the_first(void **state)
+{
+    (void)state;
+    const struct manifest_functions m =
+        parsed("{runtime: python, arguments: named, timeout: 5s, "
+               "functions: {native: {runtime: c, handler: ./run}}}");
+    expect_same(&m.specs[0], "{name: native, runtime: c, handler: ./run, timeout: 5s}");
+}
+
 static void the_number_of_functions_is_bounded(void **state)
 {
     (void)state;
@@ -106,6 +115,7 @@ int main(void)
 #define TEST(name) cmocka_unit_test_teardown(name, teardown)
     const struct CMUnitTest tests[] = {
         TEST(each_function_equals_its_manifest_written_out),
+        TEST(another_runtime_inherits_no_key_of_the_first),
         TEST(the_number_of_functions_is_bounded),
         TEST(out_of_memory_anywhere_is_reported),
     };
