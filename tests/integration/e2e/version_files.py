@@ -90,6 +90,8 @@ def fill_version_8(cluster: Cluster) -> None:
 def fill_version_9(cluster: Cluster) -> None:
     cluster.deploy_python("team/zine", GREET, web="{paths: [/zine], idle: 2m}")
     cluster.skep("domain", "add", "zine.example.org", "--in", "team")
+    cluster.deploy_python("team/zoom", GREET, python="python3", arguments="named", batch="{max: 4, wait: 5ms}",
+                          resources="{tmp_exec: yes}", network="{interfaces: yes}")
     # Only the short last part of an upload: a full part would add 4 MiB to the archive.
     web = json.loads(Path(cluster.contexts).with_name("web.json").read_text(encoding="utf-8"))
     subprocess.run(["curl", "-fsS", "--noproxy", "*", *(("--cacert", web["ca"]) if web.get("ca") else ()), "-o", os.devnull, "-X", "PUT", "--data-binary", "end",
