@@ -125,7 +125,8 @@ static void fields_write(struct json_out *o, const struct shape_row *s, bool req
         }
         if (!required ||
             (k->shown_if == NULL && (k->flags & (KEY_FIELD_OPTIONAL | KEY_TEXT_OPTIONAL)) == 0)) {
-            words_write(o, k->text_field, required ? NULL : schemas[SHAPE_IS_TEXT]);
+            const size_t type = k->kind == MANIFEST_SWITCH ? SHAPE_IS_BOOL : SHAPE_IS_TEXT;
+            words_write(o, k->text_field, required ? NULL : schemas[type]);
         }
     }
     for (size_t i = 0; i < SHAPE_LISTS_MAX && s->lists[i].name != NULL; i++) {

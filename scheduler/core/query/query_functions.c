@@ -101,7 +101,9 @@ static struct status put_keys(struct table *t, const struct function_spec *s, bo
         if (k->number_field != NULL) {
             put_number(t, k->number_field, manifest_number_show(k, s));
         }
-        if (k->text_field != NULL) {
+        if (k->kind == MANIFEST_SWITCH) {
+            put_bool(t, k->text_field, *(const bool *)((const char *)s + k->offset));
+        } else if (k->text_field != NULL) {
             TRY(manifest_text_show(k, s, text));
             put(t, k->text_field, VALUE_TEXT,
                 whole || shows_outside(k) ? (const char *)text->data : "(private)");
