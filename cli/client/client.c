@@ -21,6 +21,7 @@
 
 /* One scheduler is asked; the next is dialled when that fails or takes DIAL_NEXT_MS. */
 enum { TICK_MS = 5, DIAL_NEXT_MS = 250, ANSWER_MS = 500, WAIT_TELL_MS = 1000 };
+enum { CLOSE_TURNS = 4 }; /* of the loop: to read what came before a close, and then the close */
 
 uint64_t client_now_us(void)
 {
@@ -750,8 +751,18 @@ struct status client_explain(const struct client *c, struct errmsg *msg)
     return s.code == STATUS_DENIED || s.code == STATUS_UNAVAILABLE ? own_blame(c, s, msg) : s;
 }
 
+/* No heartbeat is sent between requests, so a scheduler closes the connection during long work such
+ * as hashing a layer. A request that went into that connection could not be repeated. */
+static void closes_notice(struct client *c)
+{
+    for (int i = 0; i < CLOSE_TURNS && client_ready_slot(c) != NULL; i++) {
+        (void)uv_run(&c->loop, UV_RUN_NOWAIT);
+    }
+}
+
 void client_begin(struct client *c, const struct message *m, uint64_t timeout_ms)
 {
+    closes_notice(c);
     c->single = (struct ask){.request = ++c->request_last, .message = *m};
     c->single.message.request = c->single.request;
     c->retry_at_us = 0;

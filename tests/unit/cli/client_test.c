@@ -272,6 +272,24 @@ static void a_spawn_without_a_key_is_not(void **state)
     assert_non_null(strstr(msg.text, "it may have been done"));
 }
 
+static enum deed answer_all(unsigned n, const struct message *m, struct message *answer)
+{
+    key_note(n, m);
+    answer_spawn(answer, STATUS_OK, 0);
+    return DEED_ANSWER;
+}
+
+static void nothing_is_sent_into_a_connection_that_closed_between_requests(void **state)
+{
+    (void)state;
+    enum status_code answered;
+    struct errmsg msg = {.text = ""};
+    scheduler_run(answer_all);
+    assert_int_equal(ask_spawn("", ASK_MS, &answered, &msg).code, STATUS_OK);
+    scheduler_stop();
+    assert_int_equal(ask_spawn("", 100, &answered, &msg).code, STATUS_UNAVAILABLE);
+}
+
 static enum deed passing(unsigned n, const struct message *m, struct message *answer)
 {
     static const enum status_code codes[] = {STATUS_LIMIT, STATUS_UNAVAILABLE, STATUS_UNKNOWN};
@@ -570,6 +588,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         T(a_spawn_with_a_key_is_sent_again_when_the_connection_is_lost),
         T(a_spawn_without_a_key_is_not),
+        T(nothing_is_sent_into_a_connection_that_closed_between_requests),
         T(passing_answers_are_waited_out),
         T(when_the_time_is_up_the_last_answer_is_told),
         T(a_limit_without_a_time_is_final),
