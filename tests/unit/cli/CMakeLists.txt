@@ -31,7 +31,7 @@ skep_test(cli_dev_walls_test
   SOURCES dev_walls_test.c ${CMAKE_SOURCE_DIR}/cli/dev/dev_walls.c LINK skep_common)
 skep_test(cli_lines_test SOURCES lines_test.c ${CMAKE_SOURCE_DIR}/cli/common/lines.c LINK skep_common)
 skep_test(cli_client_test
-  SOURCES client_test.c ${CMAKE_SOURCE_DIR}/cli/client/client.c ${CMAKE_SOURCE_DIR}/cli/client/client_load.c ${CMAKE_SOURCE_DIR}/tests/lib/test_pki.c
+  SOURCES client_test.c ${CMAKE_SOURCE_DIR}/cli/client/client.c ${CMAKE_SOURCE_DIR}/cli/client/client_load.c ${CMAKE_SOURCE_DIR}/cli/client/client_stream.c ${CMAKE_SOURCE_DIR}/tests/lib/test_pki.c
   LINK skep_net skep_proto skep_pki skep_config skep_common PkgConfig::libuv)
 skep_test(cli_result_test
   SOURCES result_test.c ${CMAKE_SOURCE_DIR}/cli/common/lines.c ${CMAKE_SOURCE_DIR}/cli/common/output.c
