@@ -34,6 +34,10 @@ static bool received_forget(struct instance *i)
         if (frames[k].type == RUNNER_RESULT) {
             attempt_file_remove(&i->attempts, frames[k].id);
         }
+        struct attempt_slot *slot = attempt_file_find(&i->attempts, frames[k].id);
+        if (frames[k].type == RUNNER_ITEM && slot != NULL) {
+            slot->sent = ATTEMPT_STREAMS;
+        }
         ready = ready || frames[k].type == RUNNER_READY;
     }
     return ready;
@@ -161,6 +165,9 @@ static bool instance_adopt(struct instance_table *t, struct id128 id,
         return true;
     }
     attempts_adopt(i, a);
+    if (i->channel_open) {
+        instance_streams_lost(i); /* Otherwise when the channel opens, which the CANCEL needs. */
+    }
     (void)(f.ready && instance_quota_set(i)); /* The former agent may not have come to it. */
     return true;
 }

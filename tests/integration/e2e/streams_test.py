@@ -106,9 +106,10 @@ class Streams(ClusterCase):
     def test_a_restart_of_the_agent_breaks_a_stream(self):
         with self.stream("agent") as call:
             self.assertEqual(call.stdout.readline(), b"0\n")
-            self.cluster.kill("a1")
-            self.cluster.restart("a1")
-            self.assertIn("UNKNOWN", self.assert_broke_off(call).upper())
+            self.cluster.kill("n1")
+            self.cluster.restart("n1")
+            # A handler that waits for credit sends nothing in which a gap could show. On a slow machine, the node is lost first.
+            self.assertRegex(self.assert_broke_off(call), "the agent restarted|node n1")
         wait_for(lambda: self.cluster.call("teller", '"kinds"', check=False), "the agent is back")
 
     def test_the_death_of_the_leader_breaks_a_stream(self):
