@@ -520,6 +520,7 @@ class Runner:
         if not self.lock.acquire(blocking=False):
             return
         try:
+            known = len(self.ahead)
             while self.handling and None not in self.ahead and os.getpid() == self.pid:
                 try:
                     self.ahead.append(self.channel.receive(socket.MSG_DONTWAIT))
@@ -528,6 +529,8 @@ class Runner:
             for frame in self.ahead:
                 if frame is not None and frame[0] == CANCEL and frame[2] in self.running:
                     self.running[frame[2]]._canceled = True
+            if len(self.ahead) > known:
+                self.wake_streams()
         finally:
             self.lock.release()
 
@@ -629,6 +632,9 @@ class Runner:
     def stop_reading(self) -> None:
         """Ends the waits of streams, since no credit and no input can arrive any more."""
         self.ahead.append(None)
+        self.wake_streams()
+
+    def wake_streams(self) -> None:
         for context in list(self.running.values()):
             if context._stream is not None:
                 context._stream.wake()

@@ -239,14 +239,21 @@ def drain(context: object, generator: Generator) -> object:
 
 async def adrain(context: object, generator: Generator | AsyncGenerator) -> object:
     """The same on an event loop."""
+    import asyncio
+
     stream = of(context)
+
+    async def send(value: object) -> None:
+        await stream.asend(*item_of(stream, value))
+        await asyncio.sleep(0)  # A generator that never awaits would keep the loop from other invocations, and from a CANCEL.
+
     try:
         if isinstance(generator, Generator):
             for value in generator:
-                await stream.asend(*item_of(stream, value))
+                await send(value)
         else:
             async for value in generator:
-                await stream.asend(*item_of(stream, value))
+                await send(value)
     except Closed:
         if stream.failure is None:
             raise

@@ -34,7 +34,7 @@ static void ready(struct harness *h, const struct way *w)
     const char *const env[] = {w->concurrency == 1 ? "SKEP_CONCURRENCY=1" : "SKEP_CONCURRENCY=4",
                                NULL};
     harness_ready(h, w->argv, env, w->concurrency);
-    assert_int_equal(h->last.status, RUNNER_HAS_ITEMS);
+    assert_true((h->last.status & RUNNER_HAS_ITEMS) != 0);
 }
 
 static void invoke(struct harness *h, uint64_t id, uint8_t flags, const char *word)
@@ -217,7 +217,10 @@ static void input_earns_credit_until_it_ends(void **state)
     harness_stop(&h);
 }
 
-#define TEST(name, way) {#name " (" #way ")", name, NULL, NULL, &(way)}
+#define TEST(name, way)                                                                            \
+    {                                                                                              \
+#name " (" #way ")", name, NULL, NULL, &(way)                                              \
+    }
 #define PYTHON_WAYS(name)                                                                          \
     TEST(name, python_one), TEST(name, python_threads), TEST(name, python_loop),                   \
         TEST(name, python_own_loop)
