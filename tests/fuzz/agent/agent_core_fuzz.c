@@ -2,7 +2,8 @@
  * Checked after every event: it obeys only the connection that announced the highest term, never
  * promises more than the machine has, answers each invocation that it took at most once, runs one
  * attempt of a durable invocation at a time, keeps each of their results until it is acknowledged,
- * and keeps its limits. */
+ * and keeps its limits. Items leave only for calls and on open connections, and only a running
+ * attempt gets input or credit. */
 #include "agent/core/agent_core.h"
 #include "common/check.h"
 
@@ -16,6 +17,7 @@ enum {
     DURABLE_FROM = 8,
     CPU = 1000,
     MEMORY = 1000,
+    STREAM_EVENTS_FROM = 56, /* of the kinds of instance events */
 };
 
 struct world {
@@ -27,8 +29,9 @@ struct world {
     uint64_t sender, sender_term;
     bool runs[INVOCATIONS]; /* given to an instance, not answered */
     uint8_t where[INVOCATIONS];
-    uint32_t attempt[INVOCATIONS]; /* that runs */
-    uint64_t ended;                /* durable attempts */
+    uint32_t attempt[INVOCATIONS];                    /* that runs */
+    uint64_t output[INVOCATIONS], input[INVOCATIONS]; /* the offsets of their next items */
+    uint64_t ended;                                   /* durable attempts */
     uint64_t starts_checked;
     bool lives[INSTANCES];
     bool full; /* connections take nothing */
@@ -46,7 +49,20 @@ static bool env_send(void *data, uint64_t peer, const struct message *m)
         CHECK(!m->result.durable || m->result.attempt_term > 0 ||
               m->result.code == STATUS_CONFLICT);
     }
+    if (m->type == MESSAGE_ITEMS) {
+        CHECK(m->items.invocation.low < DURABLE_FROM && m->items.items_count > 0);
+        CHECK(w->open[peer - 1]);
+    }
     return !w->full;
+}
+
+static struct status env_stream(void *data, struct id128 instance, const struct message *m)
+{
+    const struct world *w = data;
+    const uint64_t i =
+        m->type == MESSAGE_ITEMS ? m->items.invocation.low : m->credit.invocation.low;
+    CHECK(w->runs[i] && w->where[i] == instance.low);
+    return status_of((w->now_us & 7) == 6 ? STATUS_LIMIT : STATUS_OK);
 }
 
 static void obeys(const struct world *w)
@@ -87,6 +103,7 @@ static struct status env_invoke(void *data, const struct invoke *i, struct errms
     w->runs[i->invocation.low] = true;
     w->where[i->invocation.low] = (uint8_t)i->instance.low;
     w->attempt[i->invocation.low] = i->attempt;
+    w->output[i->invocation.low] = w->input[i->invocation.low] = 0;
     return status_ok();
 }
 
@@ -146,7 +163,8 @@ static void commands(struct world *w, uint8_t what, uint8_t arg, uint8_t which)
         m.invoke = (struct invoke){.invocation = {0, which % INVOCATIONS},
                                    .attempt = attempt,
                                    .instance = {0, arg % INSTANCES},
-                                   .durable = durable};
+                                   .durable = durable,
+                                   .stream = arg < 192 ? STREAM_ALL : STREAM_OFF};
         break;
     case 4:
         m.type = MESSAGE_RESULT_ACK;
@@ -183,10 +201,41 @@ static void instance_events(struct world *w, uint8_t what, uint8_t which)
         const struct result r = {.invocation = {0, i},
                                  .attempt = w->runs[i] ? w->attempt[i] : 1,
                                  .message = "",
-                                 .output = bytes_of("o", 1)};
+                                 .output = bytes_of("o", 1),
+                                 .offset = w->output[i]};
         w->ended += w->runs[i] && i >= DURABLE_FROM;
         w->runs[i] = false;
         agent_core_result(w->core, w->now_us, &r);
+    }
+}
+
+/* An item is at its right offset unless the argument is 255. */
+static void stream_events(struct world *w, uint8_t what, uint8_t arg, uint8_t which)
+{
+    static const uint8_t data[ITEM_DATA_MAX];
+    const unsigned i = which % INVOCATIONS;
+    uint64_t *offset = what % 2 == 0 ? &w->output[i] : &w->input[i];
+    struct stream_item item = {.data = bytes_of(data, (size_t)(which >> 4) * 2048)};
+    const struct items items = {.invocation = {0, i},
+                                .attempt = w->attempt[i],
+                                .offset = *offset + (arg == 255),
+                                .items = &item,
+                                .items_count = 1};
+    const struct credit credit = {items.invocation, items.attempt, *offset + ITEM_WINDOW_BYTES};
+    if (what % 8 < 2) {
+        *offset += item_cost(item.data.size);
+    }
+    if (what % 8 == 0) {
+        agent_core_item(w->core, w->now_us, &items);
+    } else if (what % 8 == 1) {
+        receive(w, arg, &(struct message){.type = MESSAGE_ITEMS, .items = items});
+    } else if (what % 8 == 7) {
+        const struct attempt_report r = {.invocation = items.invocation, .attempt = items.attempt};
+        agent_core_stream_lost(w->core, w->now_us, &r);
+    } else if (what % 2 == 0) {
+        receive(w, arg, &(struct message){.type = MESSAGE_CREDIT, .credit = credit});
+    } else {
+        agent_core_credit(w->core, w->now_us, &credit);
     }
 }
 
@@ -243,7 +292,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct world w = {.now_us = 1000};
     const struct agent_core_config config = {.cpu_millis = CPU, .memory_bytes = MEMORY};
     const struct agent_env env = {&w,         env_send, env_start, env_stop, env_invoke,
-                                  env_cancel, env_lead, NULL,      NULL,     NULL};
+                                  env_cancel, env_lead, NULL,      NULL,     env_stream};
     CHECK(status_is_ok(agent_core_new(&w.core, &config, &env)));
     for (size_t i = 0; i + 2 < size; i += 3) {
         uint8_t what = data[i] >> 2;
@@ -252,7 +301,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
             commands(&w, what, data[i + 1], data[i + 2]);
             break;
         case 1:
-            instance_events(&w, what, data[i + 2]);
+            if (what >= STREAM_EVENTS_FROM) {
+                stream_events(&w, what, data[i + 1], data[i + 2]);
+            } else {
+                instance_events(&w, what, data[i + 2]);
+            }
             break;
         case 2:
             peer_events(&w, what, data[i + 2]);

@@ -2,6 +2,7 @@
  * each message that reaches the core. */
 #include "common/check.h"
 #include "proto/codec.h"
+#include "proto/items.h"
 #include "scheduler/server/roles.h"
 #include "scheduler/state/function_spec.h"
 #include "scheduler/state/pools.h"
@@ -10,6 +11,7 @@
 #include "tests/unit/proto/values.h"
 
 enum { USER = 0, AGENT = WORLD_USERS };
+enum { AIM_FIRST = 16 }; /* at the first of three functions, and at the first invocation */
 
 static void put_steps(struct buffer *out, const uint8_t (*steps)[3], size_t count)
 {
@@ -180,14 +182,20 @@ static void put_pool_query(struct buffer *out, const char *what)
     put_message(out, USER, 0, &m);
 }
 
-/* The reports name their orders by number, so a change of the numbering would void the seed. */
-static void machines_check(const struct buffer *steps)
+static struct core_world *world_after(const struct buffer *steps)
 {
     struct core_world *w = core_world_new();
     core_world_begin(w);
     for (struct reader in = reader_of(bytes_of(steps->data, steps->size)); in.rest.size > 0;) {
         core_world_step(w, &in);
     }
+    return w;
+}
+
+/* The reports name their orders by number, so a change of the numbering would void the seed. */
+static void machines_check(const struct buffer *steps)
+{
+    struct core_world *w = world_after(steps);
     uint32_t states = 0;
     const struct catalog *c = core_catalog(core_world_core(w));
     for (const struct catalog_machine *m = c->machines; m != NULL; m = m->hh.next) {
@@ -227,6 +235,31 @@ static void pool_seed(void)
     put_seed("pool", &out);
 }
 
+/* A stream with credit, through a change of the leader, up to a gap. */
+static void stream_seed(void)
+{
+    static const uint8_t data[ITEM_WINDOW_BYTES / 64];
+    struct stream_item item = {.data = bytes_of(data, sizeof data)};
+    struct message items = {.type = MESSAGE_ITEMS, .items = {.items = &item, .items_count = 1}};
+    const struct message call = {
+        .type = MESSAGE_CALL, .request = 1000, .call = {.stream = STREAM_ALL}};
+    const struct message credit = {.type = MESSAGE_CREDIT, .credit = {.until = UINT64_MAX}};
+    struct buffer out = {0};
+    put_message(&out, USER, AIM_FIRST, &call);
+    STEPS(&out, {STEP_WAIT, 0, 40}, {STEP_READY, 0, 1});
+    put_message(&out, AGENT, AIM_FIRST, &items);
+    put_message(&out, USER, AIM_FIRST, &credit);
+    STEPS(&out, {STEP_LEAD, 0, 0});
+    items.items.offset = item_cost(sizeof data);
+    put_message(&out, AGENT, AIM_FIRST, &items);
+    put_message(&out, AGENT, AIM_FIRST, &items);
+    struct core_world *w = world_after(&out);
+    const struct core_stats stats = core_stats(core_world_core(w));
+    CHECK(stats.stream_items == 2 && stats.streams_broken == 1);
+    core_world_end(w);
+    put_seed("stream", &out);
+}
+
 void seeds_make(void)
 {
     struct buffer out = {0};
@@ -252,5 +285,6 @@ void seeds_make(void)
     deploy_seed();
     settings_seed();
     pool_seed();
+    stream_seed();
     message_seeds();
 }

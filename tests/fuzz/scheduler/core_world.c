@@ -627,6 +627,7 @@ static void step_register(struct core_world *w, uint8_t a, uint8_t b)
                                           .egress = true,
                                           .processors = b / 32 % 2,
                                           .idle_frees_cpu = (b & 16) == 0,
+                                          .answers_former = (b & 64) == 0,
                                           .gvisor = (b & 4) != 0 ? "kvm" : "",
                                           .gvisor_why = "",
                                           .probe = (b & 8) != 0,
