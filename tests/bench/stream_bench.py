@@ -40,12 +40,18 @@ class Front:
         if buffer_bytes:
             plain.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, buffer_bytes)
         plain.connect((self.url.hostname, self.url.port))
-        return stack.enter_context(self.tls.wrap_socket(plain, server_hostname=self.url.hostname))
+        client = stack.enter_context(self.tls.wrap_socket(plain, server_hostname=self.url.hostname))
+        # Without a first request, skep-web would close the connection before the last client has connected.
+        client.sendall(self.request(0, 0, 0, "keep-alive"))
+        with http.client.HTTPResponse(client) as response:
+            response.begin()
+            response.read()
+        return client
 
-    def request(self, items: int, interval_us: int, size: int) -> bytes:
+    def request(self, items: int, interval_us: int, size: int, connection: str = "close") -> bytes:
         body = f"{items} {interval_us} {size}"
         return (f"POST /api/v1/functions/ticker/call HTTP/1.1\r\nhost: {self.url.netloc}\r\nauthorization: Bearer {self.web['token']}\r\n"
-                f"accept: application/skep-chunks\r\nconnection: close\r\ncontent-length: {len(body)}\r\n\r\n{body}").encode()
+                f"accept: application/skep-chunks\r\nconnection: {connection}\r\ncontent-length: {len(body)}\r\n\r\n{body}").encode()
 
 
 class Recorded:
@@ -117,8 +123,8 @@ def idle(dev: benchlib.Cluster, front: Front, daemons: dict[str, int], streams: 
         show("idle_call_p50_us", call_us(dev), "us")
         for name, pid in daemons.items():
             show(f"idle_{name}_kib_per_stream", max(0, rss_bytes(pid) - before[name]) / 1024 / streams, "KiB")
-        if dev.metric("skep_streams_open") != streams:
-            sys.exit("idle streams have ended")
+        if (left := dev.metric("skep_streams_open")) != streams:
+            sys.exit(f"only {left:.0f} idle streams are open")
     wait_for(lambda: dev.metric("skep_streams_open") == 0, "the streams of clients that have left end")
 
 
@@ -133,7 +139,7 @@ def main() -> None:
         dev.skep("deploy", os.path.join(dev.build, "tests/bench/ticker_function"))
         dev.call("ticker", "1 0 2")
         web = next(pid for pid in cluster.descendants() if "skep-web " in cluster.cmdline(pid))
-        daemons, front = {"agent": dev.pid("a1"), "leader": dev.pid("s1"), "web": web}, Front(dev)
+        daemons, front = {"agent": dev.pid("n1"), "leader": dev.pid("s1"), "web": web}, Front(dev)
         idle(dev, front, daemons, options.streams)  # First, while the daemons hold no freed memory.
         busy(front, daemons, options.streams, options.rate, options.seconds)
 

@@ -43,7 +43,7 @@ add_test(NAME cli_libraries COMMAND sh -c
   "all=$(LD_TRACE_LOADED_OBJECTS=1 \"$0\") && echo \"$all\" | grep -q libc.so && ! echo \"$all\" | grep -E 'archive|xml|icu'" $<TARGET_FILE:skep>)
 set_tests_properties(cli_libraries PROPERTIES LABELS unit)
 skep_test(cli_health_test
-  SOURCES health_test.c ${CMAKE_SOURCE_DIR}/cli/client/health.c ${CMAKE_SOURCE_DIR}/cli/client/fanout.c ${CMAKE_SOURCE_DIR}/cli/client/client.c ${CMAKE_SOURCE_DIR}/cli/client/client_load.c
+  SOURCES health_test.c ${CMAKE_SOURCE_DIR}/cli/client/health.c ${CMAKE_SOURCE_DIR}/cli/client/fanout.c ${CMAKE_SOURCE_DIR}/cli/client/client.c ${CMAKE_SOURCE_DIR}/cli/client/client_load.c ${CMAKE_SOURCE_DIR}/cli/client/client_stream.c
   LINK skep_net skep_proto skep_pki skep_config skep_common PkgConfig::libuv)
 # What bash, zsh and fish make of the scripts that complete its words.
 foreach(shell bash zsh fish)

@@ -6,6 +6,7 @@
 
 #include <cmocka.h>
 
+#include "proto/version.h"
 #include "scheduler/core/streams.h"
 #include "tests/unit/scheduler/world.h"
 
@@ -195,9 +196,12 @@ static void input_before_the_first_item_ends_the_call(void **state)
 static void a_namespace_has_a_bound_of_streams(void **state)
 {
     struct world *w = *state;
+    const struct command version = {
+        .type = COMMAND_CLUSTER_VERSION, .by = "", .command_cluster_version = {VERSION_LATEST}};
     const struct command other = {.type = COMMAND_NAMESPACE_PUT,
-                                  .by = "operator",
-                                  .command_namespace_put = {.name = "b", .owner = ""}};
+                                  .by = "",
+                                  .command_namespace_put = {.name = "b", .owner = "ann"}};
+    assert_int_equal(world_apply(w, &version).code, STATUS_OK);
     w->spec.queue_max = 2 * STREAMS_MAX;
     world_deploy(w, "g", 1);
     for (uint64_t n = 1; n < STREAMS_MAX; n++) {
@@ -216,6 +220,7 @@ static void a_namespace_has_a_bound_of_streams(void **state)
     call(w, 11, "b/g", STREAM_ALL);
     assert_int_equal(core_stats(w->core).streams_open, STREAMS_MAX + 1);
     user_close(w, 1);
+    forget_lines(w);
     assert_int_equal(core_stats(w->core).streams_open, 0);
 }
 
