@@ -393,7 +393,7 @@ struct status core_apply(struct core *c, struct core_time now, uint64_t index,
         pool_rounds_applied(c, now, cmd);
         exercise_runs_applied(c, now, cmd);
         encryption_applied(c, cmd);
-        gateways_tick(c, now); /* before the reply to a deploy, whose URL must work then */
+        gateways_applied(c, now); /* before the reply to a deploy, whose URL must work then */
     }
     if (cmd->type == COMMAND_NAMESPACE_END && status_is_ok(s)) {
         decisions_forget(c, cmd->command_namespace_end.name);

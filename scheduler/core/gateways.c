@@ -4,10 +4,13 @@
 #include "manifest/web.h"
 #include "scheduler/core/core_internal.h"
 #include "scheduler/core/functions.h"
+#include "scheduler/core/public_calls.h"
 #include "scheduler/state/domains.h"
 
 #include <stdlib.h>
 #include <string.h>
+
+enum { WITHHELD_SHIFT = 48 };
 
 /* ---- Pages ---- */
 
@@ -37,18 +40,18 @@ static struct entry *entries_list(const struct catalog *k, bool domains, const c
     }
     for (const struct catalog_function *f = domains ? NULL : k->functions; f != NULL;
          f = f->hh.next) {
-        const struct function_spec *spec = &catalog_current(f)->spec;
-        if (spec->web && strcmp(f->name, after) > 0) {
-            all[(*count)++] = (struct entry){f->name, spec};
+        if (catalog_current(f)->spec.web && strcmp(f->name, after) > 0) {
+            all[(*count)++] = (struct entry){f->name, f};
         }
     }
     qsort(all, *count, sizeof *all, by_name);
     return all;
 }
 
-static struct status route_fill(const struct catalog *k, const struct function_spec *spec,
+static struct status route_fill(const struct core *c, const struct catalog_function *f,
                                 struct arena *a, struct web_route *out, size_t *bytes)
 {
+    const struct function_spec *spec = &catalog_current(f)->spec;
     char label[WEB_LABEL_BYTES_MAX + 1];
     TRY(web_label_of(spec->name, label));
     *out = (struct web_route){.function = spec->name,
@@ -57,14 +60,14 @@ static struct status route_fill(const struct catalog *k, const struct function_s
                                   arena_zalloc(a, spec->web_hosts_count + 1, sizeof out->hosts[0]),
                               .paths = spec->web_paths,
                               .paths_count = spec->web_paths_count,
-                              .is_public = spec_is_public(spec),
+                              .is_public = spec_is_public(spec) && !public_calls_withheld(c, f),
                               .idle_ms = spec_web_idle_ms(spec)};
     if (out->label == NULL || out->hosts == NULL) {
         return status_of(STATUS_NOMEM);
     }
     *bytes += sizeof *out + strlen(spec->name) + strlen(label);
     for (size_t i = 0; i < spec->web_hosts_count; i++) {
-        if (domains_grant(k, spec->name, spec->web_hosts[i].text)) {
+        if (domains_grant(&c->catalog, spec->name, spec->web_hosts[i].text)) {
             out->hosts[out->hosts_count++] = spec->web_hosts[i];
             *bytes += strlen(spec->web_hosts[i].text);
         }
@@ -75,11 +78,11 @@ static struct status route_fill(const struct catalog *k, const struct function_s
     return status_ok();
 }
 
-static struct status page_fill(const struct catalog *k, bool domains, const char *after,
+static struct status page_fill(const struct core *c, bool domains, const char *after,
                                struct arena *a, struct web_list *out)
 {
     size_t count = 0, bytes = 0, at = 0;
-    const struct entry *all = entries_list(k, domains, after, a, &count);
+    const struct entry *all = entries_list(&c->catalog, domains, after, a, &count);
     out->domains = arena_zalloc(a, domains ? count + 1 : 1, sizeof out->domains[0]);
     out->routes = arena_zalloc(a, domains ? 1 : count + 1, sizeof out->routes[0]);
     if (all == NULL || out->domains == NULL || out->routes == NULL) {
@@ -91,7 +94,7 @@ static struct status page_fill(const struct catalog *k, bool domains, const char
             out->domains[out->domains_count++] = *d;
             bytes += strlen(d->host) + strlen(d->certificate) + strlen(d->key);
         } else {
-            TRY(route_fill(k, all[at].item, a, &out->routes[out->routes_count++], &bytes));
+            TRY(route_fill(c, all[at].item, a, &out->routes[out->routes_count++], &bytes));
         }
     }
     out->more = at < count;
@@ -99,9 +102,21 @@ static struct status page_fill(const struct catalog *k, bool domains, const char
 }
 
 /* Never 0, which a skep-web without the list says. */
-static uint64_t list_index(const struct core *c, bool domains)
+static uint64_t catalog_index(const struct core *c, bool domains)
 {
     return 1 + (domains ? c->catalog.domains_index : c->catalog.routes_index);
+}
+
+/* The end of a rollout can make a route public without a change of the catalog, so the high bits
+ * count the functions that wait for that. */
+static uint64_t list_index(const struct core *c, bool domains)
+{
+    uint64_t withheld = 0;
+    for (const struct catalog_function *f = domains ? NULL : c->catalog.functions; f != NULL;
+         f = f->hh.next) {
+        withheld += public_calls_withheld(c, f);
+    }
+    return catalog_index(c, domains) + (withheld << WITHHELD_SHIFT);
 }
 
 static void page_send(struct core *c, uint64_t peer, uint64_t request, bool domains,
@@ -111,7 +126,7 @@ static void page_send(struct core *c, uint64_t peer, uint64_t request, bool doma
     struct message m = {.type = MESSAGE_WEB_LIST,
                         .request = request,
                         .web_list = {.index = list_index(c, domains)}};
-    if (status_is_ok(page_fill(&c->catalog, domains, after, &a, &m.web_list))) {
+    if (status_is_ok(page_fill(c, domains, after, &a, &m.web_list))) {
         c->env.send(c->env.data, peer, &m);
     } else {
         send_reply(c, peer, request, STATUS_NOMEM, "out of memory");
@@ -191,13 +206,18 @@ void gateways_receive(struct core *c, struct core_time now, uint64_t peer, const
     }
 }
 
-static void wait_look(struct core *c, struct core_time now, struct gateway *g, bool domains)
+/* rollouts: also look for their ends, which takes a pass over all functions. */
+static void wait_look(struct core *c, struct core_time now, struct gateway *g, bool domains,
+                      bool rollouts)
 {
     struct gateway_wait *w = &g->waits[domains];
+    const uint64_t withheld = w->index >> WITHHELD_SHIFT;
+    const bool changed = w->index - (withheld << WITHHELD_SHIFT) != catalog_index(c, domains) ||
+                         (rollouts && withheld > 0 && w->index != list_index(c, domains));
     const struct message unchanged = {.type = MESSAGE_WEB_LIST,
                                       .request = w->request,
                                       .web_list = {.index = w->index, .unchanged = true}};
-    if (w->request != 0 && w->index != list_index(c, domains)) {
+    if (w->request != 0 && changed) {
         w->request = 0;
         page_send(c, g->peer, unchanged.request, domains, "");
     } else if (w->request != 0 && now.mono_us >= w->until_us) {
@@ -206,12 +226,22 @@ static void wait_look(struct core *c, struct core_time now, struct gateway *g, b
     }
 }
 
-void gateways_tick(struct core *c, struct core_time now)
+static void waits_look(struct core *c, struct core_time now, bool rollouts)
 {
     for (struct gateway *g = c->gateways; g != NULL; g = g->next) {
-        wait_look(c, now, g, true);
-        wait_look(c, now, g, false);
+        wait_look(c, now, g, true, false);
+        wait_look(c, now, g, false, rollouts);
     }
+}
+
+void gateways_applied(struct core *c, struct core_time now)
+{
+    waits_look(c, now, false);
+}
+
+void gateways_tick(struct core *c, struct core_time now)
+{
+    waits_look(c, now, true);
 }
 
 void gateways_forget(struct core *c, uint64_t peer)

@@ -13,16 +13,22 @@ bool peer_is_public(const struct peer *p)
     return p->by_token && strcmp(p->who.name.text, PUBLIC_USER) == 0;
 }
 
-/* The revision before the current one serves until the rollout has finished. It may rely on the
- * token for its protection. */
-static bool private_code_serves(const struct core *c, const struct catalog_function *f)
+bool public_calls_withheld(const struct core *c, const struct catalog_function *f)
 {
-    const struct function_state *soft = function_state_find(c, f->name);
-    if (soft == NULL || soft->handover.finished || digest_is_zero(&soft->handover.revision)) {
+    const struct function_state *soft =
+        spec_is_public(&catalog_current(f)->spec) ? function_state_find(c, f->name) : NULL;
+    if (soft == NULL || soft->handover.finished) {
         return false;
     }
+    /* Until all nodes have reported, a new leader does not know which revision serves. */
+    for (const struct catalog_revision *r = f->revisions;
+         r != NULL && c->round_us < c->settle_until_us; r = r->next) {
+        if (r->order >= f->finished_order && !spec_is_public(&r->spec)) {
+            return true;
+        }
+    }
     const struct catalog_revision *old = catalog_revision_find(f, &soft->handover.revision);
-    return old == NULL || !spec_is_public(&old->spec);
+    return old != NULL ? !spec_is_public(&old->spec) : !digest_is_zero(&soft->handover.revision);
 }
 
 bool public_calls_admit(struct core *c, const struct peer *p, const struct message *m)
@@ -44,7 +50,7 @@ bool public_calls_admit(struct core *c, const struct peer *p, const struct messa
         gate_refuse(c, p->handle, m, STATUS_DENIED, "this request needs a token");
         return false;
     }
-    if (private_code_serves(c, f)) {
+    if (public_calls_withheld(c, f)) {
         gate_refuse(c, p->handle, m, STATUS_UNAVAILABLE,
                     "the function becomes public when its rollout has finished");
         return false;

@@ -27,7 +27,7 @@ static struct {
     char routes[512], last[WEB_HOST_BYTES_MAX + 1];
     uint64_t index;
     size_t lists, domains;
-    bool more;
+    bool more, is_public; /* of the last route */
 } got;
 
 static void on_send(void *data, uint64_t peer, const struct message *m)
@@ -46,6 +46,7 @@ static void on_send(void *data, uint64_t peer, const struct message *m)
     got.routes[0] = '\0';
     for (size_t i = 0, used = 0; i < l->routes_count; i++) {
         const struct web_route *r = &l->routes[i];
+        got.is_public = r->is_public;
         used += (size_t)snprintf(got.routes + used, sizeof got.routes - used, "%s(%s)", r->label,
                                  r->hosts_count > 0 ? r->hosts[0].text : "");
     }
@@ -255,6 +256,23 @@ static void without_a_token_only_http_reaches_only_public_functions(void **state
     assert_false(admits(w, "open", ITEM_KIND_HTTP));
 }
 
+static void a_function_is_public_only_once_its_private_revision_has_stopped_serving(void **state)
+{
+    struct world *w = *state;
+    core_token_open(w->core, PUBLIC, &(struct identity){.role = ROLE_USER, .name = {PUBLIC_USER}},
+                    &(struct digest){{1}});
+    have_warm(w);
+    assert_int_equal(deploy(w, "f", NULL, "/", "none"), STATUS_OK);
+    ask(w, false, 0, "");
+    ask(w, false, got.index, "");
+    world_run(w, 200);
+    assert_int_equal(got.lists, 1);
+    assert_false(got.is_public || admits(w, "f", ITEM_KIND_HTTP));
+    agent_ready(w, 1, 2);
+    world_run(w, 200);
+    assert_true(got.is_public && admits(w, "f", ITEM_KIND_HTTP));
+}
+
 static void reports_add_up_by_status(void **state)
 {
     struct world *w = *state;
@@ -284,6 +302,7 @@ int main(void)
         TEST(domains_survive_a_snapshot_and_a_restore),
         TEST(the_alert_lasts_from_two_weeks_before_until_the_renewal),
         TEST(without_a_token_only_http_reaches_only_public_functions),
+        TEST(a_function_is_public_only_once_its_private_revision_has_stopped_serving),
         TEST(reports_add_up_by_status),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
