@@ -2,6 +2,7 @@
 
 #include "common/log.h"
 #include "common/mem.h"
+#include "common/pki/pki.h"
 #include "common/store/digest.h"
 #include "manifest/web.h"
 
@@ -10,7 +11,10 @@
 
 struct followed_domain {
     char host[WEB_HOST_BYTES_MAX + 1];
-    struct digest chain; /* of the PEM text, so that an unchanged chain is not parsed again */
+    struct digest digest; /* of the chain */
+    /* PEM, until the first handshake for the domain: parsing all of them would stall the loop for
+     * seconds. */
+    char *chain, *key;
     struct http_certificate *certificate; /* may be NULL */
     uint64_t pass;                        /* the last pass that listed the domain */
     UT_hash_handle hh;
@@ -23,6 +27,13 @@ static struct followed_domain *domain_find(const struct route_follower *f, const
     struct followed_domain *d;
     HASH_FIND_STR(f->domains, host, d);
     return d;
+}
+
+static void texts_drop(struct followed_domain *d)
+{
+    mem_free(d->chain);
+    pki_key_free(d->key);
+    d->chain = d->key = NULL;
 }
 
 static struct status domain_take(struct route_follower *f, const struct state_domain *r)
@@ -39,25 +50,37 @@ static struct status domain_take(struct route_follower *f, const struct state_do
         HASH_ADD_STR(f->domains, host, d);
     }
     d->pass = f->domain_pass;
-    if (digest_compare(&chain, &d->chain) == 0) {
+    if (digest_compare(&chain, &d->digest) == 0) {
         return status_ok();
     }
-    struct http_certificate *certificate = NULL;
-    struct errmsg msg = {.text = ""};
-    const struct status s = pem.size > 0
-                                ? http_certificate_new(r->certificate, r->key, &certificate, &msg)
-                                : status_ok();
-    if (s.code == STATUS_NOMEM) {
-        return s;
-    }
-    if (!status_is_ok(s)) {
-        LOG_ERROR("a domain's certificate cannot be used", LOG_STR("domain", r->host),
-                  LOG_STR("why", msg.text));
-    }
+    texts_drop(d);
     http_certificate_free(d->certificate);
-    d->certificate = certificate;
-    d->chain = chain;
+    d->certificate = NULL;
+    d->digest = (struct digest){{0}};
+    if (pem.size > 0 && ((d->chain = mem_strdup(r->certificate)) == NULL ||
+                         (d->key = mem_strdup(r->key)) == NULL)) {
+        texts_drop(d);
+        return status_of(STATUS_NOMEM);
+    }
+    d->digest = chain;
     return status_ok();
+}
+
+/* d may be NULL. */
+static const struct http_certificate *certificate_of(struct followed_domain *d)
+{
+    if (d != NULL && d->chain != NULL) {
+        struct errmsg msg = {.text = ""};
+        const struct status s = http_certificate_new(d->chain, d->key, &d->certificate, &msg);
+        if (!status_is_ok(s)) {
+            LOG_ERROR("a domain's certificate cannot be used", LOG_STR("domain", d->host),
+                      LOG_STR("why", msg.text));
+        }
+        if (s.code != STATUS_NOMEM) {
+            texts_drop(d);
+        }
+    }
+    return d != NULL ? d->certificate : NULL;
 }
 
 /* Removes the domains that the current pass has not listed. */
@@ -67,6 +90,7 @@ static void domains_sweep(struct route_follower *f)
     HASH_ITER(hh, f->domains, d, next) {
         if (d->pass != f->domain_pass) {
             HASH_DEL(f->domains, d);
+            texts_drop(d);
             http_certificate_free(d->certificate);
             mem_free(d);
         }
@@ -87,9 +111,8 @@ const struct http_certificate *route_follower_certificate(const struct route_fol
 {
     char wildcard[WEB_HOST_BYTES_MAX + 2];
     web_wildcard_of(host, wildcard);
-    const struct followed_domain *d = domain_find(f, host);
-    d = d != NULL && d->certificate != NULL ? d : domain_find(f, wildcard);
-    return d != NULL ? d->certificate : NULL;
+    const struct http_certificate *own = certificate_of(domain_find(f, host));
+    return own != NULL ? own : certificate_of(domain_find(f, wildcard));
 }
 
 /* ---- Following ---- */
