@@ -343,6 +343,11 @@ static void add_ahead(struct builder *b, const struct cell_spec *spec,
     add(b, (struct step){.kind = STEP_BOUNDING});
     if (needs(spec, WALL_BIT(LANDLOCK))) {
         add(b, (struct step){.kind = STEP_LANDLOCK_RULES});
+        for (size_t i = 0; i < spec->mounts_count; i++) {
+            if ((spec->mounts[i].volume & CELL_VOLUME_WRITE) != 0) {
+                add(b, (struct step){.kind = STEP_LANDLOCK_WRITE, .path = spec->mounts[i].target});
+            }
+        }
     }
     b->plan.ahead = b->plan.count;
 }

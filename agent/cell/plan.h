@@ -53,6 +53,7 @@ enum {
     X(SECUREBITS, "securebits")                                                                    \
     X(BOUNDING, "bounding set")                                                                    \
     X(LANDLOCK_RULES, "landlock")                                                                  \
+    X(LANDLOCK_WRITE, "allow writes in")                                                           \
     X(COVER, "mount")                                                                              \
     X(RESIZE, "resize tmpfs")                                                                      \
     X(TMP_EXEC, "allow programs in")                                                               \

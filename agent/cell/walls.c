@@ -452,6 +452,11 @@ static int do_LANDLOCK_RULES(struct builder *b, const struct step *s)
     return error;
 }
 
+static int do_LANDLOCK_WRITE(struct builder *b, const struct step *s)
+{
+    return landlock_guest_write(b->ruleset_fd, s->path);
+}
+
 static int do_LANDLOCK(struct builder *b, const struct step *s)
 {
     (void)s;

@@ -134,6 +134,11 @@ int landlock_guest_add(int ruleset, const char *path)
     return landlock_allow(ruleset, fd, rights & known) ? 0 : errno;
 }
 
+int landlock_guest_write(int ruleset, const char *path)
+{
+    return allow_path(ruleset, path, RIGHTS_SCRATCH & landlock_rights(landlock_abi()));
+}
+
 int landlock_guest_open(int *out)
 {
     static const struct {

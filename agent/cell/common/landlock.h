@@ -56,5 +56,7 @@ bool landlock_enter(int ruleset);
 int landlock_guest_open(int *ruleset);
 /* Allows programs below a path that was mounted after the ruleset was made. 0 or an errno. */
 int landlock_guest_add(int ruleset, const char *path);
+/* Allows below a volume what the rules allow below /tmp. 0 or an errno. */
+int landlock_guest_write(int ruleset, const char *path);
 
 #endif

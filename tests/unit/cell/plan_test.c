@@ -31,6 +31,7 @@ static int setup(void **state)
     (void)state;
     memset(&spec, 0, sizeof spec);
     memset(&facts, 0, sizeof facts);
+    memset(mounts, 0, sizeof mounts);
     spec.args = args;
     spec.args_count = 1;
     spec.mounts = mounts;
@@ -261,11 +262,27 @@ static void a_file_mount_gets_a_file_as_its_place(void **state)
     assert_int_equal(step(STEP_ATTACH, "/opt/skep")->flags & STEP_TARGET_FILE, 0);
 }
 
+static void volumes_are_attached_behind_the_old_root_and_written_on_request(void **state)
+{
+    (void)state;
+    mounts[2] = (struct cell_mount){"/srv/cache", "/models", CELL_VOLUME | CELL_VOLUME_WRITE};
+    mounts[3] = (struct cell_mount){"/srv/share", "/data", CELL_VOLUME | CELL_VOLUME_EXEC};
+    spec.mounts_count = 4;
+    build();
+    assert_int_equal(step(STEP_OPEN_TREE, "/srv/cache")->flags, STEP_ALLOW_WRITE);
+    assert_int_equal(step(STEP_OPEN_TREE, "/srv/share")->flags, STEP_ALLOW_EXEC);
+    assert_true(at(STEP_DROP_OLD_ROOT, NULL) < at(STEP_ATTACH, "/models"));
+    assert_true(at(STEP_ATTACH, "/data") < at(STEP_ROOT_READONLY, NULL));
+    const size_t allowed = at(STEP_LANDLOCK_WRITE, "/models");
+    assert_int_equal(allowed, at(STEP_LANDLOCK_RULES, NULL) + 1);
+    assert_int_not_equal(plan.steps[allowed + 1].kind, STEP_LANDLOCK_WRITE);
+}
+
 static void devices_are_bound_where_devices_work(void **state)
 {
     (void)state;
-    static struct cell_mount nodes[] = {{"/dev/null", "/dev/nvidia0"},
-                                        {"/srv/cap", "/dev/nvidia-caps/nvidia-cap1"}};
+    static struct cell_mount nodes[] = {{"/dev/null", "/dev/nvidia0", 0},
+                                        {"/srv/cap", "/dev/nvidia-caps/nvidia-cap1", 0}};
     spec.devices = nodes;
     spec.devices_count = 2;
     build();
@@ -384,6 +401,7 @@ int main(void)
         PLAN_TEST(parents_are_made_before_what_is_mounted_in_them),
         PLAN_TEST(only_optional_entries_may_be_missing),
         PLAN_TEST(a_file_mount_gets_a_file_as_its_place),
+        PLAN_TEST(volumes_are_attached_behind_the_old_root_and_written_on_request),
         PLAN_TEST(devices_are_bound_where_devices_work),
         PLAN_TEST(tmp_has_the_size_of_the_spec),
         PLAN_TEST(limits_come_from_the_spec),
