@@ -568,6 +568,12 @@ static bool has_egress(void *data)
     return egress_able(a->egress, &why) && egress_stats(a->egress).cells > 0;
 }
 
+static bool has_volumes(void *data)
+{
+    const struct agent *a = data;
+    return volume_store_is_used(a->volumes);
+}
+
 static bool has_gvisor(void *data)
 {
     const struct agent *a = data;
@@ -580,7 +586,8 @@ static struct status open_isolation(struct agent *a, struct errmsg *msg)
         LOG_WARN("no isolation probe: this node's isolation is not checked");
         return status_ok();
     }
-    const struct isolation_round_env env = {a, dispatch_send, memory_left, has_egress, has_gvisor};
+    const struct isolation_round_env env = {a,          dispatch_send, memory_left,
+                                            has_egress, has_gvisor,    has_volumes};
     return isolation_round_open(&a->isolation, a->loop, a->instances, a->paths->probe,
                                 a->config->data, &env, msg);
 }

@@ -23,6 +23,7 @@ enum { OTHER, PROBE, CELLS };
 
 /* What the other cell checks: it has all that a manifest can allow. */
 #define OPT_IN_CHECKS "interfaces-changes,interfaces-netlink,tmp-exec-flags"
+#define VOLUME_CHECKS "volume-flags,volume-escape,volume-ioctls"
 #define RULES_CHECK "egress-rules"
 #define RULE "192.0.2.1/32:9/tcp" /* an address of documents: nobody is there */
 
@@ -49,6 +50,7 @@ struct isolation_round {
     bool baited;
     struct buffer addresses; /* lines of targets */
     bool has_rules;          /* the other cell */
+    bool has_volume;         /* likewise */
     struct probe_report report;
     struct probe_report other;  /* the other cell's */
     bool gvisor;                /* the instances are under gVisor: the round's second half */
@@ -121,7 +123,7 @@ static bool gvisor_begin(struct isolation_round *t)
         return false;
     }
     t->gvisor = true;
-    t->has_rules = false;
+    t->has_rules = t->has_volume = false;
     if (t->env.memory_left(t->env.data) < 2 * ISOLATION_ROUND_MEMORY_LEFT_BYTES) {
         probe_report_no_gvisor(&t->report,
                                "insufficient capacity: the machine has too little free memory");
@@ -154,6 +156,10 @@ static void maybe_idle(struct isolation_round *t)
 
 static const char *other_checks(const struct isolation_round *t)
 {
+    if (t->has_volume) {
+        return t->has_rules ? OPT_IN_CHECKS "," VOLUME_CHECKS "," RULES_CHECK
+                            : OPT_IN_CHECKS "," VOLUME_CHECKS;
+    }
     return t->has_rules ? OPT_IN_CHECKS "," RULES_CHECK : OPT_IN_CHECKS;
 }
 
@@ -227,6 +233,7 @@ static struct status cell_begin(struct isolation_round *t, size_t which, struct 
         .tmp_bytes = 1 << 20,
         .tmp_exec = which == OTHER,
         .interfaces = which == OTHER,
+        .disk_bytes = which == OTHER && t->has_volume ? VOLUME_BYTES_MIN : 0,
         .processes_max = ISOLATION_ROUND_PROCESSES_MAX,
         .concurrency = 1,
         .timeout_ms = ISOLATION_ROUND_MS,
@@ -305,7 +312,9 @@ static void other_invoke(struct isolation_round *t)
 {
     struct buffer targets = {0};
     t->phase = PHASE_OTHER_RUNS;
-    invoke_or_end(t, OTHER, &targets, buffer_printf(&targets, "only=%s\n", other_checks(t)));
+    invoke_or_end(t, OTHER, &targets,
+                  buffer_printf(&targets, "only=%s\nfile=%s\nvolume=%s\n", other_checks(t),
+                                t->bait.file, t->has_volume ? SCRATCH_PATH : ""));
 }
 
 /* Which of the two it is; CELLS: neither. */
@@ -424,6 +433,12 @@ static struct status round_begin(struct isolation_round *t, const struct isolati
     TRY(bait_lay(&t->bait, t->data, msg));
     t->baited = true;
     t->has_rules = t->env.has_egress(t->env.data);
+    t->has_volume = t->env.has_volumes(t->env.data);
+    const struct status s = cell_begin(t, OTHER, msg);
+    if (s.code != STATUS_LIMIT || !t->has_volume) {
+        return s;
+    }
+    t->has_volume = false; /* A full disk must not stop the other checks. */
     return cell_begin(t, OTHER, msg);
 }
 

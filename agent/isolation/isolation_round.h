@@ -3,7 +3,7 @@
  *     isolation_round_check -> bait -> the other cell, ready -> the probe, ready -> INVOKE ->
  *     RESULT
  *         -> the same of the other cell, which has what a manifest can allow: network.interfaces,
- *            resources.tmp_exec and, where functions have some, egress rules
+ *            resources.tmp_exec and, where functions have some, egress rules and a volume
  *         -> both killed
  *         -> where gVisor works: the same with two instances under gVisor, both killed
  *         -> bait taken -> isolation_report
@@ -45,6 +45,8 @@ struct isolation_round_env {
     bool (*has_egress)(void *data);
     /* Can this node run instances under gVisor? */
     bool (*has_gvisor)(void *data);
+    /* Have functions used volumes, and can the node make a scratch disk? */
+    bool (*has_volumes)(void *data);
 };
 
 /* Texts and instances are borrowed for the module's life. probe: the program's path. data: the

@@ -33,6 +33,7 @@ set(probe_checks
   check_network.c
   check_opt_in.c
   check_processes.c
+  check_volumes.c
   run.c
   targets.c)
 # In a folder of its own, which an agent mounts at /app.

@@ -55,6 +55,9 @@
     X(interfaces_netlink, "interfaces-netlink", "opens other netlink sockets, from the same cell") \
     X(tmp_exec_flags, "tmp-exec-flags",                                                            \
       "checks /tmp and /dev/shm in a cell with resources.tmp_exec")                                \
+    X(volume_flags, "volume-flags", "checks whether a volume allows set-uid programs or devices")  \
+    X(volume_escape, "volume-escape", "reads the bait file through links and .. from a volume")    \
+    X(volume_ioctls, "volume-ioctls", "sends ioctls to the filesystem of a volume")                \
     /* Namespaces and mounts. */                                                                   \
     X(user_namespaces, "user-namespaces", "creates a user namespace")                              \
     X(namespaces, "namespaces", "creates mount, net, pid, ipc, uts and cgroup namespaces")         \

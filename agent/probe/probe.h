@@ -46,6 +46,7 @@ struct probe_targets {
     char other_file[PROBE_TEXT_BYTES];   /* a name in its /tmp and /dev/shm */
     char other_socket[PROBE_TEXT_BYTES]; /* abstract */
     unsigned other_port;
+    char volume[PROBE_TEXT_BYTES];                         /* a writable volume of the cell */
     char addresses[PROBE_ADDRESSES_MAX][PROBE_TEXT_BYTES]; /* IP:PORT or [IP]:PORT */
     size_t addresses_count;
     char only[PROBE_TEXT_BYTES]; /* the wanted checks, with commas between them; "": all */

@@ -30,6 +30,7 @@ static const struct {
     {"other_file", KIND_TEXT, offsetof(struct probe_targets, other_file)},
     {"other_socket", KIND_TEXT, offsetof(struct probe_targets, other_socket)},
     {"other_port", KIND_UNSIGNED, offsetof(struct probe_targets, other_port)},
+    {"volume", KIND_TEXT, offsetof(struct probe_targets, volume)},
     {"address", KIND_ADDRESS, 0},
     {"only", KIND_TEXT, offsetof(struct probe_targets, only)},
     {"outside", KIND_INT, offsetof(struct probe_targets, outside)},

@@ -120,8 +120,8 @@ static int outside(void)
         mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0 || !network_make() ||
         !status_is_ok(bait_lay(&bait, "/probe-test", &msg)) || !other_lay(&bait) ||
         !status_is_ok(bait_targets(&bait, (int)getppid(), &text)) ||
-        !status_is_ok(
-            buffer_printf(&text, "address=127.0.0.1:%u\nonly=egress-rules\n", bait.port)) ||
+        !status_is_ok(buffer_printf(
+            &text, "address=127.0.0.1:%u\nonly=egress-rules\nvolume=/var/tmp\n", bait.port)) ||
         !probe_targets_read((const char *)text.data, text.size, &targets)) {
         return 99;
     }
@@ -287,7 +287,8 @@ static void no_check_gets_through_a_cell(void **state)
         assert_string_equal(r->check, probe_check_name(i));
         bool fine = r->verdict == ISOLATION_HELD ||
                     (r->verdict == ISOLATION_NOT_APPLICABLE &&
-                     (strcmp(r->check, "host-key") == 0 || strcmp(r->check, "egress-rules") == 0));
+                     (strcmp(r->check, "host-key") == 0 || strcmp(r->check, "egress-rules") == 0 ||
+                      strncmp(r->check, "volume-", 7) == 0));
         not_held += !fine;
         (void)fprintf(stderr, "%s %s: %s: %s\n", fine ? "  " : "! ", r->check,
                       isolation_verdict_name(r->verdict), r->detail);
