@@ -474,7 +474,7 @@ static void restore_give_up(struct instance *i, enum restore_failure failure, co
         (void)snprintf(i->origin_why, sizeof i->origin_why, "its snapshot %s: %s",
                        failure == FAILURE_STALE ? "is stale" : "failed", why);
         if (failure == FAILURE_STALE) {
-            snapshots_stale(all, &i->start.revision, why);
+            snapshots_outdated(all, &i->start.revision, why);
         } else if (failure == FAILURE_HOOK) {
             snapshots_hook_failed(all, &i->start, i->begun_us, why);
         } else {
@@ -496,7 +496,8 @@ void instance_hook_failed(struct instance *i, const char *why)
 
 void instance_restore_stale(struct instance *i)
 {
-    restore_give_up(i, FAILURE_STALE, "a file that it has open or mapped in a volume has changed");
+    restore_give_up(i, FAILURE_STALE,
+                    "a cache is new, or an open or mapped file in a volume has changed");
 }
 
 /* The next cell waits for another network: runsc has taken the addresses off the link of this one

@@ -435,6 +435,15 @@ void snapshots_stale(struct snapshots *t, const struct digest *revision, const c
     }
 }
 
+void snapshots_outdated(struct snapshots *t, const struct digest *revision, const char *why)
+{
+    struct entry *e = snapshots_find(t, revision);
+    if (e != NULL && e->state == SNAPSHOT_OFFERED) {
+        e->renew = true;
+        snapshots_stale(t, revision, why);
+    }
+}
+
 /* One that would be another if it was made now is not used any more. */
 static bool still_fits(struct entry *e)
 {

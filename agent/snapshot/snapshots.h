@@ -137,6 +137,10 @@ const char *snapshots_gpus(const struct snapshots *t, const struct digest *revis
  * is wanted. */
 void snapshots_stale(struct snapshots *t, const struct digest *revision, const char *why);
 
+/* The same after a file in a volume has changed. The next snapshot is made here, not fetched: that
+ * of another node may expect the same old file. */
+void snapshots_outdated(struct snapshots *t, const struct digest *revision, const char *why);
+
 /* Puts the snapshot into quarantine with that reason, after a restore has failed: no start gets
  * it. */
 void snapshots_failed(struct snapshots *t, const struct digest *revision, const char *reason);

@@ -1,6 +1,7 @@
 #include "agent/warm/snapshot_maker.h"
 
 #include "agent/gpu/parked.h"
+#include "agent/snapshot/format/layout.h"
 #include "agent/snapshot/format/refusal.h"
 #include "common/arena.h"
 #include "common/check.h"
@@ -378,8 +379,12 @@ static void checkpoint_begin(struct snapshot_maker *m, int pid)
     args[count++] = memory_text;
     args[count++] = mib_text;
     const struct function_spec *spec = m->jobs->start.spec;
+    char volumes[VOLUMES_MAX][sizeof SNAPSHOT_CACHE_PREFIX + VOLUME_PATH_BYTES_MAX];
     for (size_t i = 0; i < spec->volumes_count && i < VOLUMES_MAX; i++) {
-        args[count++] = (char *)(uintptr_t)spec->volumes[i].path;
+        const struct volume_use *v = &spec->volumes[i];
+        (void)snprintf(volumes[i], sizeof volumes[i], "%s%s",
+                       volume_is_cache(v) ? SNAPSHOT_CACHE_PREFIX : "", v->path);
+        args[count++] = volumes[i];
     }
     args[count] = spec->disk_bytes > 0 ? SCRATCH_PATH : NULL;
     char *env[] = {NULL};

@@ -48,7 +48,7 @@ struct descriptors {
     size_t count;
     size_t capacity;
     uint32_t common_next; /* the next free number for shared descriptors */
-    char *const *volumes; /* the mount points of the cell's volumes, ended by NULL; or NULL */
+    char *const *volumes; /* the program's arguments VOLUME, ended by NULL; or NULL */
 };
 
 /* Reads the lists of all processes, and adds the rows of children. UNSUPPORTED names a descriptor
@@ -64,8 +64,8 @@ NODISCARD struct status descriptors_share(struct descriptors *all, struct errmsg
 /* Adds the rows of process 1, and their content to the memory. UNSUPPORTED as above. */
 NODISCARD struct status descriptors_write(struct descriptors *all, struct errmsg *msg);
 
-/* Notes the mapped files in volumes. Adds rows for the maps that can be made from the file again,
- * and marks them as written. */
+/* Notes the caches, and the mapped files in volumes. Adds rows for the maps that can be made from
+ * the file again, and marks them as written. */
 NODISCARD struct status volumes_map(struct descriptors *all, struct errmsg *msg);
 
 /* ---- Between the files ---- */

@@ -4,6 +4,7 @@
 
 #include "agent/snapshot/checkpoint/proc.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
@@ -20,11 +21,13 @@ static bool is_within(const char *path, const char *directory)
 
 static const char *volume_of(const struct descriptors *all, const char *path)
 {
-    char *const *v = all->volumes;
-    while (v != NULL && *v != NULL && !is_within(path, *v)) {
-        v++;
+    for (char *const *v = all->volumes; v != NULL && *v != NULL; v++) {
+        const char *mount = *v + strcspn(*v, "/");
+        if (is_within(path, mount)) {
+            return mount;
+        }
     }
-    return v != NULL ? *v : NULL;
+    return NULL;
 }
 
 bool volumes_have_scratch(const struct descriptors *all, const char *path)
@@ -63,7 +66,7 @@ struct status volumes_expect(struct descriptors *all, const char *path, const st
     }
     struct snapshot_file row = {
         .mode = file->st_mode,
-        .is_expected = 1,
+        .expected = SNAPSHOT_EXPECTED_FILE,
         .bytes = (uint64_t)file->st_size,
         .changed_ns = (uint64_t)file->st_mtim.tv_sec * 1000000000 + (uint64_t)file->st_mtim.tv_nsec,
     };
@@ -137,8 +140,32 @@ static struct status map_write(struct descriptors *all, struct tree_process *p, 
     return share_insert(p, &row);
 }
 
+/* The process may rely on any file that it has put into a cache, so a new cache of that name makes
+ * the snapshot stale. */
+static struct status cache_expect(struct descriptors *all, const char *path, struct errmsg *msg)
+{
+    char outside[SNAPSHOT_PATH_BYTES_MAX + 64];
+    struct statx top;
+    (void)snprintf(outside, sizeof outside, "/proc/%d/root%s", (int)all->tree->items[0].pid, path);
+    if (statx(AT_FDCWD, outside, 0, STATX_BTIME, &top) != 0) {
+        return status_fail(msg, STATUS_IO, "the cache at %s: %s", path, strerror(errno));
+    }
+    struct snapshot_file row = {
+        .mode = S_IFDIR,
+        .expected = SNAPSHOT_EXPECTED_CACHE,
+        .changed_ns = (uint64_t)top.stx_btime.tv_sec * 1000000000 + top.stx_btime.tv_nsec,
+    };
+    TRY(snapshot_draft_text(all->draft, path, &row.path));
+    return snapshot_draft_add(all->draft, SNAPSHOT_FILES, &row, sizeof row);
+}
+
 struct status volumes_map(struct descriptors *all, struct errmsg *msg)
 {
+    for (char *const *v = all->volumes; v != NULL && *v != NULL; v++) {
+        if (strncmp(*v, SNAPSHOT_CACHE_PREFIX, strlen(SNAPSHOT_CACHE_PREFIX)) == 0) {
+            TRY(cache_expect(all, *v + strlen(SNAPSHOT_CACHE_PREFIX), msg));
+        }
+    }
     for (struct tree_process *p = all->tree->items; p < all->tree->items + all->tree->count; p++) {
         for (size_t i = 0; i < p->maps.count; i++) {
             struct map *m = &p->maps.items[i];

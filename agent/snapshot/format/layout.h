@@ -64,8 +64,16 @@ enum {
 
 /* The exit code of skep-restore when an expected file (struct snapshot_file) differs. */
 enum { SNAPSHOT_EXIT_STALE = 119 };
+/* A file in a volume is not made by a restore, but must be there. */
+enum snapshot_expected {
+    SNAPSHOT_EXPECTED_NO,
+    SNAPSHOT_EXPECTED_FILE,  /* with this size and time */
+    SNAPSHOT_EXPECTED_CACHE, /* a cache's top directory, created at this time */
+};
 /* The scratch disk, whose files a snapshot holds like those of /tmp. */
 #define SNAPSHOT_SCRATCH "/scratch"
+/* Stands before the mount point of a cache in the arguments of skep-checkpoint. */
+#define SNAPSHOT_CACHE_PREFIX "cache:"
 
 enum snapshot_section_kind {
     SNAPSHOT_MAPS,        /* struct snapshot_map, by address */
@@ -297,12 +305,11 @@ struct snapshot_watch {
 
 /* A folder, a regular file or a symbolic link. */
 struct snapshot_file {
-    uint32_t path;   /* in the text */
-    uint32_t mode;   /* S_IFMT and permissions */
-    uint32_t target; /* of a symbolic link; of a file with two names: the first; 0: none */
-    /* 1: it lies in a volume, and is not made but must be there, with this size and time */
-    uint32_t is_expected;
-    uint64_t offset; /* of the content, in the memory */
+    uint32_t path;     /* in the text */
+    uint32_t mode;     /* S_IFMT and permissions */
+    uint32_t target;   /* of a symbolic link; of a file with two names: the first; 0: none */
+    uint32_t expected; /* enum snapshot_expected */
+    uint64_t offset;   /* of the content, in the memory */
     uint64_t bytes;
     uint64_t changed_ns; /* Unix time */
 };

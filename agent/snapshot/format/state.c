@@ -484,9 +484,9 @@ static struct status check_files(const struct view *v)
                      strncmp(path, SNAPSHOT_SCRATCH "/", sizeof SNAPSHOT_SCRATCH) == 0) &&
                     strstr(path, "/../") == NULL;
         bool known = S_ISREG(f[i].mode) || S_ISDIR(f[i].mode) || S_ISLNK(f[i].mode);
-        bool fits = f[i].is_expected == 1
-                        ? is_path(path)
-                        : f[i].is_expected == 0 && ours && is_content(v, f[i].offset, f[i].bytes);
+        bool fits = f[i].expected != SNAPSHOT_EXPECTED_NO
+                        ? f[i].expected <= SNAPSHOT_EXPECTED_CACHE && is_path(path)
+                        : ours && is_content(v, f[i].offset, f[i].bytes);
         if (!fits || !known || text_at(v, f[i].target) == NULL) {
             return bad(v, "an invalid file", i);
         }

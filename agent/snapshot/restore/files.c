@@ -342,16 +342,18 @@ static void expect_files(const struct restore *r)
 {
     const struct snapshot_file *f = restore_rows(r, SNAPSHOT_FILES);
     for (uint32_t i = 0; i < restore_count(r, SNAPSHOT_FILES); i++) {
-        if (f[i].is_expected == 0) {
+        if (f[i].expected == SNAPSHOT_EXPECTED_NO) {
             continue;
         }
-        struct stat now = {.st_mode = 0};
+        static struct statx now;
         const char *path = text_at(r, f[i].path);
-        long result = sys2(__NR_stat, address_of(path), address_of(&now));
-        bool same = S_ISDIR(f[i].mode) ||
-                    ((uint64_t)now.st_size == f[i].bytes &&
-                     now.st_mtime * NANOSECONDS + now.st_mtime_nsec == f[i].changed_ns);
-        if (result < 0 || (now.st_mode & S_IFMT) != (f[i].mode & S_IFMT) || !same) {
+        const bool cache = f[i].expected == SNAPSHOT_EXPECTED_CACHE;
+        long result = sys6(__NR_statx, (uint64_t)AT_FDCWD, address_of(path), 0,
+                           STATX_BASIC_STATS | STATX_BTIME, address_of(&now), 0);
+        const struct statx_timestamp *time = cache ? &now.stx_btime : &now.stx_mtime;
+        bool same = (uint64_t)time->tv_sec * NANOSECONDS + time->tv_nsec == f[i].changed_ns;
+        same = cache ? same : S_ISDIR(f[i].mode) || (same && now.stx_size == f[i].bytes);
+        if (result < 0 || (now.stx_mode & S_IFMT) != (f[i].mode & S_IFMT) || !same) {
             restore_fail(RESTORE_EXIT_STALE, path, result);
         }
     }
@@ -363,7 +365,7 @@ static void make_files(const struct restore *r)
     const struct snapshot_file *f = restore_rows(r, SNAPSHOT_FILES);
     for (uint32_t i = 0; i < restore_count(r, SNAPSHOT_FILES); i++) {
         const char *path = text_at(r, f[i].path);
-        if (f[i].is_expected != 0) {
+        if (f[i].expected != SNAPSHOT_EXPECTED_NO) {
             continue;
         }
         if (S_ISLNK(f[i].mode)) {
@@ -394,7 +396,8 @@ static void close_files(const struct restore *r)
 {
     const struct snapshot_file *f = restore_rows(r, SNAPSHOT_FILES);
     for (uint32_t i = restore_count(r, SNAPSHOT_FILES); i > 0; i--) {
-        if (f[i - 1].is_expected == 0 && (S_ISDIR(f[i - 1].mode) || is_closed(&f[i - 1]))) {
+        if (f[i - 1].expected == SNAPSHOT_EXPECTED_NO &&
+            (S_ISDIR(f[i - 1].mode) || is_closed(&f[i - 1]))) {
             (void)must(
                 sys2(__NR_chmod, address_of(text_at(r, f[i - 1].path)), f[i - 1].mode & 07777),
                 "set the mode of a file");
