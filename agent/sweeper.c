@@ -40,12 +40,12 @@ static uint64_t now_us(void)
     return uv_hrtime() / 1000;
 }
 
-/* Left out is what holds code and memory from before any invocation, and running instances, whose
- * logs no marker reaches. */
+/* Left out is what holds code and memory from before any invocation, and running instances and
+ * volumes, which no marker reaches. */
 static void files_search(struct sweeper *s)
 {
-    static const char *const skip[] = {"chunks",    "code",  "gvisor-probe", "images",
-                                       "instances", "netns", "snapshots",    NULL};
+    static const char *const skip[] = {"chunks", "code",      "gvisor-probe", "images", "instances",
+                                       "netns",  "snapshots", "volumes",      NULL};
     const struct leftovers l = {.needle = s->now.needle,
                                 .now_ms = s->now.cluster_ms + (now_us() - s->now.asked_us) / 1000,
                                 .skip = skip,

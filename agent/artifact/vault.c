@@ -29,7 +29,7 @@ static void path_of(const char *data, char out[VAULT_PATH_BYTES])
 /* An operator may have put a cache on another disk. */
 static const char *host_method_of(const char *data)
 {
-    static const char *const caches[] = {"chunks", "code", "images"};
+    static const char *const caches[] = {"chunks", "code", "images", "volumes"};
     for (size_t i = 0; i < sizeof caches / sizeof caches[0]; i++) {
         char path[PATH_MAX];
         (void)snprintf(path, sizeof path, "%s/%s", data, caches[i]);

@@ -431,7 +431,7 @@ struct status egress_add(struct egress *e, struct id128 instance, const struct e
     }
     if (e->network.host_resolver != HOST_RESOLVER_NO && !e->network.has_resolver &&
         has_internet(wish->rules, wish->count)) {
-        return status_fail(msg, STATUS_UNSUPPORTED,
+        return status_fail(msg, STATUS_UNAVAILABLE, /* The leader then tries another node. */
                            "egress: internet needs a resolver, and this node's /etc/resolv.conf "
                            "names no IPv4 server outside the loopback; set network.resolver in "
                            "agent.yaml");

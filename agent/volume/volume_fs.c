@@ -8,12 +8,14 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <linux/capability.h>
 #include <linux/loop.h>
 #include <linux/magic.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/ioctl.h>
 #include <sys/mount.h>
+#include <sys/prctl.h>
 #include <sys/stat.h>
 #include <sys/statfs.h>
 #include <sys/sysmacros.h>
@@ -62,6 +64,11 @@ bool volume_fs_reserves(const char *directory)
 {
     struct statfs fs;
     return volume_fs_is_sized() && statfs(directory, &fs) == 0 && fs.f_type != TMPFS_MAGIC;
+}
+
+bool volume_fs_can_grow(void)
+{
+    return !volume_fs_is_sized() || prctl(PR_CAPBSET_READ, CAP_SYS_RESOURCE, 0, 0, 0) == 1;
 }
 
 static int disk_open(const struct volume_fs *fs, int flags)

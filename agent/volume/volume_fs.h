@@ -39,6 +39,9 @@ NODISCARD struct status volume_fs_able(struct errmsg *msg);
  * not. */
 bool volume_fs_reserves(const char *directory);
 
+/* Whether volume_fs_grow can work: the kernel wants CAP_SYS_RESOURCE, which containers may lack. */
+bool volume_fs_can_grow(void);
+
 /* Makes and mounts it. After a failure, volume_fs_remove cleans up. LIMIT: the disk is full. */
 NODISCARD struct status volume_fs_make(const struct volume_fs *fs, struct errmsg *msg);
 /* Mounts it again where it is not mounted, as after a reboot. */

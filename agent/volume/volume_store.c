@@ -137,7 +137,8 @@ static void prepared(struct volume_store *t, struct volume *v)
         v->failed = w->broken;
         v->mounted = !w->broken;
         v->bytes = w->broken ? v->bytes : v->made_bytes;
-        if (w->broken && volume_is_named(v)) {
+        /* Only a full disk is a reason to try the same filesystem again. */
+        if ((w->broken || w->status.code != STATUS_LIMIT) && volume_is_named(v)) {
             cache_forget(t, v, "it cannot be used");
         }
     }
@@ -171,7 +172,7 @@ static void on_work_done(uv_work_t *request, int status)
     maybe_closed(t);
 }
 
-/* ---- Room ---- */
+/* ---- Space ---- */
 
 /* The most that all volumes may have together now, by the capacity and by the disk itself. */
 static uint64_t limit_of(const struct volume_store *t, bool counted)
@@ -181,13 +182,13 @@ static uint64_t limit_of(const struct volume_store *t, bool counted)
     if (!volume_fs_reserves(t->folder) || statvfs(t->folder, &disk) != 0) {
         return capacity;
     }
-    uint64_t room = (uint64_t)disk.f_bavail * disk.f_frsize;
+    uint64_t most = (uint64_t)disk.f_bavail * disk.f_frsize;
     for (const struct volume *v = t->all; v != NULL; v = v->next) {
         /* The file in the making may have its blocks already; if not, the work finds out. */
-        room += v->uncounted && !is_garbage(v) ? 0 : v == t->working ? v->bytes : v->made_bytes;
+        most += v->uncounted && !is_garbage(v) ? 0 : v == t->working ? v->bytes : v->made_bytes;
     }
-    room = room > MARGIN_BYTES ? room - MARGIN_BYTES : 0;
-    return room < capacity ? room : capacity;
+    most = most > MARGIN_BYTES ? most - MARGIN_BYTES : 0;
+    return most < capacity ? most : capacity;
 }
 
 /* Evicts caches until `wanted` more fits: bytes, or with by_count, caches. */
@@ -220,8 +221,8 @@ static struct status evict_for(struct volume_store *t, const struct name *space,
     return status_of(fits ? STATUS_OK : STATUS_LIMIT);
 }
 
-static struct status room_make(struct volume_store *t, const struct name *space, uint64_t bytes,
-                               bool counted, struct errmsg *msg)
+static struct status disk_free_up(struct volume_store *t, const struct name *space, uint64_t bytes,
+                                  bool counted, struct errmsg *msg)
 {
     if (mkdir(t->folder, 0700) != 0 && errno != EEXIST) {
         return status_fail(msg, STATUS_UNAVAILABLE, "make %s: %s", t->folder, strerror(errno));
@@ -231,7 +232,7 @@ static struct status room_make(struct volume_store *t, const struct name *space,
     if (s.code == STATUS_LIMIT) {
         char text[UNIT_STRING_BYTES];
         unit_format(UNIT_BYTES, bytes, text);
-        return status_fail(msg, STATUS_LIMIT, "no room for volumes of %s: %s", text,
+        return status_fail(msg, STATUS_LIMIT, "no disk space for volumes of %s: %s", text,
                            limit == t->capacity_bytes ? "instances hold the node's capacity.disk"
                                                       : "the node's disk is too full");
     }
@@ -317,6 +318,10 @@ static struct status cache_get(struct volume_store *t, const struct start *s,
         cache_forget(t, v, "its filesystem is damaged");
         v = NULL;
     }
+    if (v != NULL && use->bytes > v->bytes && !volume_fs_can_grow()) {
+        cache_forget(t, v, "a larger size needs a new cache on this node");
+        v = NULL;
+    }
     if (v == NULL && (v = volume_new(t, &g->space)) != NULL) {
         v->name = name;
         v->namespace_ms = s->namespace_ms;
@@ -345,7 +350,8 @@ static struct status all_get(struct volume_store *t, const struct start *s, bool
         TRY(hold_for(g, scratch, spec->disk_bytes, msg));
         scratch->uncounted = !counted;
     }
-    return g->more_bytes > 0 ? room_make(t, &g->space, g->more_bytes, counted, msg) : status_ok();
+    return g->more_bytes > 0 ? disk_free_up(t, &g->space, g->more_bytes, counted, msg)
+                             : status_ok();
 }
 
 static void use_note(struct volume_store *t, struct volume *v)
@@ -474,7 +480,9 @@ static void capacity_find(struct volume_store *t)
     struct statvfs disk;
     t->capacity_bytes = c->disk_bytes;
     if (c->disk_bytes == CONFIG_DISK_BYTES_AUTO) { /* Half of the disk, in whole MiB. */
-        const uint64_t bytes = statvfs(c->data, &disk) == 0 ? disk.f_blocks * disk.f_frsize : 0;
+        const uint64_t bytes = statvfs(t->folder, &disk) == 0 || statvfs(c->data, &disk) == 0
+                                   ? disk.f_blocks * disk.f_frsize
+                                   : 0;
         t->capacity_bytes = bytes >> 21 << 20;
     }
     if (t->capacity_bytes == 0) {

@@ -62,7 +62,7 @@ void volume_store_close(struct volume_store *t, void (*closed)(void *data), void
 void volume_store_free(struct volume_store *t);
 
 /* Holds the start's caches and a new scratch disk, and checks its directories. counted: the leader
- * has placed it. LIMIT: the disk has no room; UNAVAILABLE: a directory cannot be used; UNSUPPORTED,
+ * has placed it. LIMIT: the disk is too full; UNAVAILABLE: a directory cannot be used; UNSUPPORTED,
  * INVALID, NOMEM. Nothing is held then. */
 NODISCARD struct status volume_store_get(struct volume_store *t, const struct start *s,
                                          bool counted, struct volume_ids *out, struct errmsg *msg);

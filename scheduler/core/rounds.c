@@ -11,6 +11,7 @@
 #include "scheduler/core/instance_watch.h"
 #include "scheduler/core/keep_warm.h"
 #include "scheduler/core/limit_turns.h"
+#include "scheduler/core/namespace_states.h"
 #include "scheduler/core/nodes.h"
 #include "scheduler/core/pool_rounds.h"
 #include "scheduler/core/rollout.h"
@@ -123,7 +124,7 @@ static uint64_t period_us(const struct core *c)
 void rounds_tick(struct core *c, struct core_time now)
 {
     fleet_tick(c->fleet);
-    fleet_disks_share(c->fleet, c->catalog.access.namespaces != NULL);
+    fleet_disks_share(c->fleet, namespaces_are_shared(c));
     if (!c->round_soon && now.mono_us - c->round_us < period_us(c)) {
         return;
     }
