@@ -40,6 +40,7 @@ list(APPEND themes routes)
 list(APPEND themes exercise host metrics pools remote)
 list(APPEND themes evidence replace_ca)
 list(APPEND themes gateway vulns osv_scanner)
+list(APPEND themes volumes internet)
 # These mostly exercise Prometheus, Chromium, nginx, HAProxy and aws.
 if(NOT SKEP_SANITIZE)
   list(APPEND themes prometheus dashboard endpoints proxies ec2 sso)

@@ -4,8 +4,32 @@ import json
 import os
 import py_compile
 
+import markers
 from cluster import DENIED, FAILED, wait_for
 from projects import ProjectCase, write_files, write_wheel
+
+
+class MarkedCase(ProjectCase):
+    def daemons_with_the_marker(self):
+        """Runs a function with a marked package. Returns the daemons whose data directories give the marker away."""
+        marks = markers.make("layer")
+        write_wheel(self.wheels, "marked", "1.0", files={"marked/mark.txt": marks["layer"]})
+        self.deploy(self.project("marked", "{python: [marked]}"))
+        self.assertEqual(self.value("marked", "open('/opt/packages/marked/mark.txt').read()"), marks["layer"])
+        found = markers.find(marks, self.cluster.data).get("layer", [])
+        return {os.path.relpath(path, self.cluster.data).split("/")[0] for path in found}
+
+
+class WithKey(MarkedCase):
+    def test_a_layer_leaves_no_marker(self):
+        self.assertEqual(self.daemons_with_the_marker(), set())
+
+
+class WithoutKey(MarkedCase):
+    ENCRYPTED = False
+
+    def test_the_search_finds_the_marker(self):
+        self.assertEqual(self.daemons_with_the_marker(), {"s1", "n1"})
 
 
 class Layers(ProjectCase):

@@ -663,7 +663,7 @@ class FilesOfVersionNine(FilesOfVersionEight):
     """They also have a web function, a domain, a function with batches and an unfinished upload."""
 
     VERSION = 9
-    FUNCTIONS = (*FilesOfVersionEight.FUNCTIONS, "team/zine", "team/zoom")
+    FUNCTIONS = (*FilesOfVersionEight.FUNCTIONS, "team/zine", "team/zoom", "team/model")
 
     def is_whole(self, interval):
         super().is_whole(interval)
@@ -672,12 +672,14 @@ class FilesOfVersionNine(FilesOfVersionEight):
         keys = {"python": "python3", "arguments": "named", "batch_max": 4, "batch_wait_ms": 5, "tmp_exec": True, "interfaces": True}
         self.assertLessEqual(keys.items(), self.rows("function", "show", "team/zoom")[0].items())
         self.assertEqual([row["used"] for row in self.rows("namespace", "usage", "default") if row["resource"] == "uploads"], [1])
+        model = self.rows("function", "show", "team/model")[0]
+        self.assertEqual((model["volumes"], model["disk_bytes"], model["egress"]), ("/models (cache weights, 1Gi)", 1 << 30, "internet"))
 
 
 class FromVersionEight(Files):
     VERSION, CLUSTER, SEAL = FilesOfVersionEight.VERSION, FilesOfVersionEight.CLUSTER, FilesOfVersionEight.SEAL
     KEYS = ("web: {}", "volumes: {/weights: {cache: weights, size: 1Gi}}", "resources: {disk: 1Gi}", "resources: {tmp_exec: true}",
-            "network: {interfaces: true}", "arguments: named", "batch: {max: 4}")
+            "network: {egress: internet}", "network: {interfaces: true}", "arguments: named", "batch: {max: 4}")
 
     def test_version_9_waits_for_the_switch(self) -> None:
         commands = [("spawn", "greet", "--file", "large", "--delay", "144h"), ("domain", "add", "shop.example.org")]

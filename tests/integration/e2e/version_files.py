@@ -97,6 +97,8 @@ def fill_version_9(cluster: Cluster) -> None:
     subprocess.run(["curl", "-fsS", "--noproxy", "*", *(("--cacert", web["ca"]) if web.get("ca") else ()), "-o", os.devnull, "-X", "PUT", "--data-binary", "end",
                     "-H", f"Authorization: Bearer {web['token']}", f"{web['url']}/api/v1/functions/greet/parts?upload=open&number=2"],
                    env=cluster.environ, check=True)
+    cluster.deploy_python("team/model", GREET, volumes="{/models: {cache: weights, size: 1Gi}}", resources="{disk: 1Gi}",
+                          network="{egress: internet}")
 
 
 def fill(cluster: Cluster) -> None:

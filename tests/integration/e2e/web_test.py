@@ -176,6 +176,8 @@ class WebTest(WebCase):
         self.assertIn("rack=r1 (operator)", api.ok("GET", "/nodes/n1")["label_sources"])
         self.refused(400, "INVALID", "write KEY=VALUE", "POST", "/nodes/n1/labels", {"labels": ["rack"]})
         self.assertEqual(api.ok("GET", "/gpus?node=n1")["items"], [])
+        self.assertEqual(api.ok("GET", "/caches")["items"], [])
+        self.assertEqual(api.ask("DELETE", "/namespaces/default/caches/none").status, 404)
         wait_for(lambda: api.ok("GET", "/alerts")["items"], "the dead letter's alert")
         self.assertTrue(api.ok("GET", "/encryption")["items"][0]["encrypted"])
         self.cluster.skep("domain", "add", "shop.example.org")

@@ -46,7 +46,7 @@ skep_test(scheduler_chunks_test SOURCES chunks_test.c five_members.c LINK schedu
 skep_test(scheduler_relays_test SOURCES relays_test.c LINK scheduler_server)
 
 skep_test(scheduler_fleet_random_test SOURCES fleet_random_test.c LINK scheduler_placement)
-foreach(test fleet_choose_test fleet_gpu_test fleet_scale_test)
+foreach(test fleet_choose_test fleet_gpu_test fleet_scale_test fleet_volumes_test)
   skep_test(scheduler_${test} SOURCES ${test}.c fleet_yard.c LINK scheduler_placement)
 endforeach()
 

@@ -151,6 +151,7 @@ static struct yard_instance *take(struct yard_function *f, const struct fleet_ch
     i->node = fleet_node_owner(choice->node);
     i->hold = fleet_take(yard.fleet, f->group, choice->node,
                          &(struct fleet_claim){.revision = &f->revision,
+                                               .spec = &f->spec,
                                                .cpu_millis = f->spec.cpu_millis,
                                                .memory_bytes = f->spec.memory_bytes,
                                                .gpus = uuids,

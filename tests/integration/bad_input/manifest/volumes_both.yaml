@@ -1,0 +1,5 @@
+# FILE:5: volumes./a: needs either cache or directory
+name: f
+runtime: python
+handler: f.py:run
+volumes: {/a: {cache: a, size: 1Gi, directory: b}}
