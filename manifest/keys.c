@@ -540,7 +540,7 @@ const struct manifest_key manifest_keys[] = {
      .flags = KEY_KEYED | KEY_FIELD_OPTIONAL,
      .expected = "a mapping of paths to volumes, such as {/models: {cache: weights, size: 10Gi}}",
      .text_field = "volumes", .show_text = volumes_show,
-     .help = "Volumes by their paths in the cell."},
+     .help = "[Volumes](../guides/volumes.md) by their paths in the cell."},
     {LIST("calls", TEXTS, calls, 0, MANIFEST_CALLS_MAX), .flags = KEY_FIELD_OPTIONAL,
      .expected = "a list of function names, such as [square, shop/resize]", .check = callee_check,
      .text_field = "calls",
