@@ -65,6 +65,7 @@ struct client_call {
     const struct message *message;
     uint32_t timeout_ms;
     int fd; /* gets the data of the call's items as they arrive */
+    size_t (*write)(const void *data, size_t size); /* to fd; less than size is a failure */
 };
 /* As client_ask, for a call that may stream. After an item the call is not sent again. UNKNOWN also
  * when items are missing; IO when fd fails. */

@@ -10,12 +10,12 @@
 #include <poll.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <unistd.h>
 
 enum { WRITE_TURN_MS = 20 };
 
 struct client_stream {
     int fd;
+    size_t (*write)(const void *data, size_t size);
     size_t write_bytes_max; /* that cannot block once fd is writable */
     struct id128 invocation;
     struct item_flow flow;
@@ -73,13 +73,12 @@ static void unwritten_write(struct client *c)
             return;
         }
         const size_t rest = s->unwritten.size - s->written;
-        const ssize_t n = write(s->fd, s->unwritten.data + s->written,
-                                rest < s->write_bytes_max ? rest : s->write_bytes_max);
-        if (n < 0 && errno != EINTR && errno != EAGAIN) {
+        const size_t size = rest < s->write_bytes_max ? rest : s->write_bytes_max;
+        if (s->write(s->unwritten.data + s->written, size) < size) {
             stream_fail(c, STATUS_IO, "write the output", strerror(errno));
             break;
         }
-        s->written += n > 0 ? (size_t)n : 0;
+        s->written += size;
     }
     s->written = s->unwritten.size = 0;
 }
@@ -103,7 +102,8 @@ struct status client_call(struct client *c, const struct client_call *call, stru
 {
     struct stat info;
     const bool file = fstat(call->fd, &info) == 0 && S_ISREG(info.st_mode);
-    struct client_stream s = {.fd = call->fd, .write_bytes_max = file ? SSIZE_MAX : PIPE_BUF};
+    struct client_stream s = {
+        .fd = call->fd, .write = call->write, .write_bytes_max = file ? SSIZE_MAX : PIPE_BUF};
     c->stream = &s;
     c->answer_arena = a;
     c->answer = answer;

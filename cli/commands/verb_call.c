@@ -2,6 +2,7 @@
  * went wrong to standard error. */
 #include "cli/client/fanout.h"
 #include "cli/common/cli.h"
+#include "cli/common/standard_output.h"
 
 #include "common/json_buffer.h"
 #include "common/mem.h"
@@ -257,10 +258,13 @@ int verb_call(struct cli *cli)
         struct patience patience = {.function = cli->args[0], .limit_ms = timeout_ms};
         client_on_wait(c, on_wait, &patience);
         uint64_t asked_us = uv_hrtime() / 1000;
-        s = client_call(c, &(struct client_call){&m, wait_ms, STDOUT_FILENO}, &a, &answer, &msg);
+        const struct client_call call = {&m, wait_ms, STDOUT_FILENO, standard_output_write};
+        s = client_call(c, &call, &a, &answer, &msg);
         uint64_t total_us = uv_hrtime() / 1000 - asked_us;
-        code = status_is_ok(s) ? print_reply(cli, &answer, client_answer_us(c))
-                               : cli_fail(s, msg.text);
+        /* standard_output_close explains a failed write. */
+        code = status_is_ok(s)       ? print_reply(cli, &answer, client_answer_us(c))
+               : s.code == STATUS_IO ? CLI_FAILED
+                                     : cli_fail(s, msg.text);
         if (status_is_ok(s) && cli->options.time != 0 && answer.type == MESSAGE_CALL_REPLY) {
             print_times(&answer.call_reply, client_answer_us(c), total_us);
         }

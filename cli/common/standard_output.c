@@ -13,9 +13,9 @@ static struct {
     char last; /* byte written */
 } output = {.last = '\n'};
 
-static ssize_t on_write(void *cookie, const char *data, size_t size)
+size_t standard_output_write(const void *bytes, size_t size)
 {
-    (void)cookie;
+    const char *data = bytes;
     size_t done = 0;
     while (done < size && output.error == 0) {
         ssize_t n = write(STDOUT_FILENO, data + done, size - done);
@@ -29,7 +29,13 @@ static ssize_t on_write(void *cookie, const char *data, size_t size)
         output.last = data[done - 1];
     }
     errno = output.error;
-    return (ssize_t)done; /* Less than size is a failure. */
+    return done;
+}
+
+static ssize_t on_write(void *cookie, const char *data, size_t size)
+{
+    (void)cookie;
+    return (ssize_t)standard_output_write(data, size);
 }
 
 void standard_output_open(void)
@@ -55,7 +61,7 @@ int standard_output_close(int code)
     if (output.last != '\n' && isatty(STDOUT_FILENO) != 0) {
         (void)fputc('\n', stdout); /* The prompt begins a line of its own. */
     }
-    if (fflush(stdout) == 0 && ferror(stdout) == 0) {
+    if (fflush(stdout) == 0 && ferror(stdout) == 0 && output.error == 0) {
         return code;
     }
     if (output.error == EPIPE) {

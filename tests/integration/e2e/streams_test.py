@@ -95,6 +95,13 @@ class Streams(ClusterCase):
             self.assertIsNone(call.poll())
         self.tidied("leaves")
 
+    def test_a_reader_that_has_had_enough_causes_no_message(self):
+        with self.stream("enough") as call:
+            self.assertEqual(call.stdout.readline(), b"0\n")
+            call.stdout.close()
+            self.assertEqual((call.stderr.read(), call.wait(COMMAND_SECONDS)), (b"", 1))
+        self.tidied("enough")
+
     def test_a_stream_outlasts_a_transfer(self):
         with self.stream("transfer") as call:
             self.assertEqual(call.stdout.readline(), b"0\n")
