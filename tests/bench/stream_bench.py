@@ -37,6 +37,7 @@ class Front:
 
     def connect(self, stack: contextlib.ExitStack, buffer_bytes: int = 0) -> ssl.SSLSocket:
         plain = socket.socket()
+        plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         if buffer_bytes:
             plain.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, buffer_bytes)
         plain.connect((self.url.hostname, self.url.port))

@@ -21,6 +21,7 @@ static int tick(struct skep_call *call)
         next.tv_nsec += interval_us * 1000;
         next.tv_sec += next.tv_nsec / 1000000000;
         next.tv_nsec %= 1000000000;
+        /* lint: allow sleep-in-test: the pace of the load */
         (void)clock_nanosleep(CLOCK_MONOTONIC, TIMER_ABSTIME, &next, NULL);
     }
     return 0;
