@@ -193,7 +193,7 @@ static void input_send(struct harness *h, enum item_kind kind, uint64_t offset, 
     static uint8_t packet[RUNNER_PACKET_BYTES_MAX];
     const struct runner_header head = {.type = RUNNER_ITEM,
                                        .flags = RUNNER_FLAG_FIRST,
-                                       .status = kind,
+                                       .status = (uint16_t)kind,
                                        .size = (uint32_t)size,
                                        .id = 1,
                                        .arg = offset};

@@ -152,6 +152,18 @@ static void note_lead(struct world *w, const struct message *m)
     note(w, "%s\n", m->request != 0 ? " ask" : "");
 }
 
+static void note_spawn_reply(struct world *w, const struct message *m)
+{
+    w->last.retry_after_ms = m->spawn_reply.retry_after_ms;
+    note(w, "spawn_reply %llu %s", (unsigned long long)m->request,
+         status_name((enum status_code)m->spawn_reply.code));
+    if (!id_is_zero(m->spawn_reply.invocation)) {
+        note(w, " v%u", number_of(&w->invocations, m->spawn_reply.invocation));
+    }
+    note(w, "%s%s%s\n", m->spawn_reply.existing ? " existing" : "",
+         m->spawn_reply.message[0] == '\0' ? "" : " ", m->spawn_reply.message);
+}
+
 static void on_send(void *data, uint64_t peer, const struct message *m)
 {
     struct world *w = data;
@@ -174,14 +186,7 @@ static void on_send(void *data, uint64_t peer, const struct message *m)
              (unsigned long long)m->credit.until);
         break;
     case MESSAGE_SPAWN_REPLY:
-        w->last.retry_after_ms = m->spawn_reply.retry_after_ms;
-        note(w, "spawn_reply %llu %s", (unsigned long long)m->request,
-             status_name((enum status_code)m->spawn_reply.code));
-        if (!id_is_zero(m->spawn_reply.invocation)) {
-            note(w, " v%u", number_of(&w->invocations, m->spawn_reply.invocation));
-        }
-        note(w, "%s%s%s\n", m->spawn_reply.existing ? " existing" : "",
-             m->spawn_reply.message[0] == '\0' ? "" : " ", m->spawn_reply.message);
+        note_spawn_reply(w, m);
         break;
     case MESSAGE_OUTCOME:
         note_outcome(w, m);
