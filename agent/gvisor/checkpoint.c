@@ -49,6 +49,8 @@ static struct status folder_make(uint64_t bytes_max, int *out, struct errmsg *ms
 /* What follows this is what the function has to change: "endpoint cannot be saved in connected
  * state: local 100.64.0.2:34567, remote 192.0.2.7:5432:". */
 static const char refusal[] = "unsupported networking state: ";
+/* Debian 12's runsc ends its description of a listener with this. */
+static const char watched[] = "endpoint still has waiters upon save";
 
 static struct status refused(char *why, struct errmsg *msg)
 {
@@ -87,6 +89,11 @@ static struct status runsc_checkpoint(int pidfd, int folder_fd, struct errmsg *m
     }
     (void)pidfd_send_signal(pidfd, SIGCONT, NULL, 0);
     cell_spec_close(&spec);
+    if (!status_is_ok(s) && strstr(said, watched) != NULL) {
+        return status_fail(msg, STATUS_UNSUPPORTED,
+                           "this runsc cannot save a TCP socket that epoll watches; listen on "
+                           "$SKEP_SOCKET instead, or install a newer runsc");
+    }
     char *why = status_is_ok(s) ? NULL : strstr(said, refusal);
     return why == NULL ? s : refused(why + strlen(refusal), msg);
 }

@@ -19,7 +19,7 @@
 #define SOCKET_DEFAULT "/tmp/skep.sock"
 
 /* gVisor finishes a loopback handshake on another thread. */
-enum { HANDSHAKE_MS_MAX = 100, TCP_STATE_LISTEN = 0x0A };
+enum { HANDSHAKE_MS_MAX = 100 };
 
 /* ---- The process ---- */
 
@@ -213,40 +213,4 @@ int backend_probe(struct backend *b)
         }
     }
     return -1;
-}
-
-/* Returns the port of a listener in a table of proc_net(5), or 0. */
-static unsigned listener_find(const char *path)
-{
-    FILE *table = fopen(path, "re");
-    char line[256];
-    unsigned found = 0;
-    while (table != NULL && found == 0 && fgets(line, sizeof line, table) != NULL) {
-        unsigned port, state;
-        if (sscanf(line, "%*u: %*[0-9A-F]:%x %*s %x", &port, &state) == 2 &&
-            state == TCP_STATE_LISTEN) {
-            found = port;
-        }
-    }
-    if (table != NULL) {
-        (void)fclose(table);
-    }
-    return found;
-}
-
-void backend_waiting_text(const struct backend *b, char out[BACKEND_TEXT_BYTES])
-{
-    unsigned other = listener_find("/proc/self/net/tcp");
-    other = other != 0 ? other : listener_find("/proc/self/net/tcp6");
-    if (other != 0 && other != b->port) {
-        (void)snprintf(out, BACKEND_TEXT_BYTES,
-                       "the server listens on port %u, but $PORT is %u; make it use $PORT, or add "
-                       "env: {PORT: \"%u\"} to skep.yaml",
-                       other, b->port, other);
-    } else {
-        (void)snprintf(out, BACKEND_TEXT_BYTES,
-                       "waiting for the server to listen on $PORT (%u) of localhost or on "
-                       "$SKEP_SOCKET",
-                       b->port);
-    }
 }

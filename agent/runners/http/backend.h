@@ -41,8 +41,6 @@ NODISCARD struct status backend_start(struct backend *b, const char *directory, 
 /* Connects to each address that the server may listen on. Returns the first connection, which is
  * non-blocking and the caller's to close, or -1. */
 int backend_probe(struct backend *b);
-/* Says what the runner waits for, and on which other port the server listens. */
-void backend_waiting_text(const struct backend *b, char out[BACKEND_TEXT_BYTES]);
 
 /* Returns a non-blocking socket that is connected or connecting, or -1 and errno. */
 int backend_connect(const struct backend *b);

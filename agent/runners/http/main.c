@@ -31,7 +31,7 @@ enum {
     EVENT_CHANNEL = CONCURRENCY_MAX, /* lower numbers are relays */
     EVENT_SIGNAL,
     PROBE_PAUSE_MS_MAX = 20,
-    WAITING_LOG_MS = 2000,
+    WAITING_LOG_MS = 3000,
     ACCEPT_MS_MAX = 30 * 1000,
     SETTLE_MS = 100,
 };
@@ -64,6 +64,13 @@ static void on_signal(int signal)
     errno = saved;
 }
 
+static void signals_take(struct runner *r)
+{
+    uint64_t signals;
+    (void)!read(signal_fd, &signals, sizeof signals);
+    backend_reap(&r->backend);
+}
+
 static void frame_send(struct runner *r, const struct runner_frame *frame)
 {
     if (!status_is_ok(channel_send(&r->channel, frame))) {
@@ -93,8 +100,7 @@ static void node_options_extend(void)
 static int listener_wait(struct runner *r)
 {
     const uint64_t begun_ms = now_ms();
-    char said[BACKEND_TEXT_BYTES] = "";
-    for (uint64_t look_ms = WAITING_LOG_MS;;) {
+    for (bool logged = false;;) {
         backend_reap(&r->backend);
         if (r->backend.exited || terminated) {
             return -1;
@@ -104,14 +110,11 @@ static int listener_wait(struct runner *r)
             return fd;
         }
         const uint64_t waited_ms = now_ms() - begun_ms, pause_ms = 1 + waited_ms / 32;
-        if (waited_ms >= look_ms) {
-            char text[BACKEND_TEXT_BYTES];
-            backend_waiting_text(&r->backend, text);
-            if (strcmp(text, said) != 0) {
-                channel_log("skep-runner: %s", text);
-            }
-            memcpy(said, text, sizeof said);
-            look_ms = waited_ms + WAITING_LOG_MS;
+        if (!logged && waited_ms >= WAITING_LOG_MS) {
+            logged = true;
+            channel_log("skep-runner: waiting for the server to listen on $PORT (%u) or "
+                        "$SKEP_SOCKET; if it has a fixed port, set env.PORT to that port",
+                        r->backend.port);
         }
         (void)poll(NULL, 0, pause_ms < PROBE_PAUSE_MS_MAX ? (int)pause_ms : PROBE_PAUSE_MS_MAX);
     }
@@ -134,6 +137,20 @@ static void probe_end_wait(int fd)
     (void)poll(NULL, 0, SETTLE_MS);
 }
 
+/* Waits for the first frame after a snapshot, without epoll: in a sandbox that Debian 12's runsc
+ * has restored, an epoll set gets no more events from the channel. */
+static void park(struct runner *r)
+{
+    struct pollfd fds[] = {{.fd = RUNNER_FD, .events = POLLIN},
+                           {.fd = signal_fd, .events = POLLIN}};
+    frame_send(r, &(struct runner_frame){.type = RUNNER_PARK});
+    while (fds[0].revents == 0 && !terminated && !r->backend.exited) {
+        if (poll(fds, 2, -1) > 0 && fds[1].revents != 0) {
+            signals_take(r);
+        }
+    }
+}
+
 /* False: the server never listened. */
 static bool become_ready(struct runner *r)
 {
@@ -150,7 +167,7 @@ static bool become_ready(struct runner *r)
                                          .id = RUNNER_VERSION,
                                          .arg = r->relays.count});
     if (wants_snapshot()) {
-        frame_send(r, &(struct runner_frame){.type = RUNNER_PARK});
+        park(r);
     }
     return true;
 }
@@ -225,7 +242,12 @@ static bool is_over(const struct runner *r)
 static void serve(struct runner *r)
 {
     struct relays *relays = &r->relays;
+    struct epoll_event frames = {.events = EPOLLIN, .data.u32 = EVENT_CHANNEL};
     uint64_t tick_ms = 0;
+    if (epoll_ctl(relays->epoll_fd, EPOLL_CTL_ADD, RUNNER_FD, &frames) != 0) {
+        channel_log("skep-runner: epoll: %s", strerror(errno));
+        relays->channel_lost = true;
+    }
     while (!is_over(r)) {
         struct epoll_event events[EVENTS_MAX];
         const int count = epoll_wait(relays->epoll_fd, events, EVENTS_MAX,
@@ -239,9 +261,7 @@ static void serve(struct runner *r)
             if (events[i].data.u32 == EVENT_CHANNEL) {
                 has_frames = true;
             } else if (events[i].data.u32 == EVENT_SIGNAL) {
-                uint64_t signals;
-                (void)!read(signal_fd, &signals, sizeof signals);
-                backend_reap(&r->backend);
+                signals_take(r);
             } else {
                 relays_on_event(relays, events[i].data.u32, events[i].events);
             }
@@ -302,11 +322,9 @@ static unsigned concurrency(void)
 
 static struct status events_open(int epoll_fd, struct errmsg *msg)
 {
-    struct epoll_event frames = {.events = EPOLLIN, .data.u32 = EVENT_CHANNEL};
     struct epoll_event signals = {.events = EPOLLIN, .data.u32 = EVENT_SIGNAL};
     signal_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-    if (epoll_ctl(epoll_fd, EPOLL_CTL_ADD, RUNNER_FD, &frames) != 0 ||
-        epoll_ctl(epoll_fd, EPOLL_CTL_ADD, signal_fd, &signals) != 0) {
+    if (epoll_ctl(epoll_fd, EPOLL_CTL_ADD, signal_fd, &signals) != 0) {
         return status_fail(msg, status_from_errno(errno), "epoll: %s", strerror(errno));
     }
     const struct sigaction act = {.sa_handler = on_signal, .sa_flags = SA_RESTART};
@@ -341,7 +359,7 @@ int main(int argc, char **argv)
     if (status_is_ok(events_open(epoll_fd, &msg)) &&
         status_is_ok(backend_start(&r.backend, argv[1], argv + 2, &msg))) {
         const bool ready = become_ready(&r);
-        if (ready) {
+        if (ready && !terminated) {
             serve(&r);
         }
         code = end(&r, ready);

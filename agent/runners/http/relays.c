@@ -26,7 +26,7 @@ struct relay {
     bool running;       /* else the connection is idle */
     bool reused;        /* the connection has served an earlier request */
     bool readable;      /* the last read has not drained the connection */
-    bool hung_up;       /* an end follows the data, with no further event */
+    bool hung_up;       /* the server has closed the connection */
     bool watches_write; /* EPOLLOUT is set */
     uint64_t since_ms;  /* when the connection was made or became idle */
 
@@ -341,14 +341,15 @@ static void on_data(struct relays *all, struct relay *r, struct bytes data)
     }
 }
 
-/* Without credit the connection is not read, so the server waits for the client. */
+/* Without credit the connection is not read, so the server waits for the client. A short read does
+ * not show that it is drained: gVisor reports no EPOLLRDHUP for an end that follows the data. */
 static void output_read(struct relays *all, struct relay *r)
 {
     static uint8_t data[ITEM_DATA_MAX];
     while (r->running && r->readable && item_flow_is_open(&r->sent)) {
         const size_t room = sizeof data - (streams(r) ? r->output.size : 0);
         const ssize_t n = read(r->fd, data, room);
-        r->readable = n > 0 && ((size_t)n == room || r->hung_up);
+        r->readable = n > 0;
         if (n > 0) {
             on_data(all, r, bytes_of(data, (size_t)n));
         } else if (n == 0 || errno != EAGAIN) {

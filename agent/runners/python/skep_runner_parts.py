@@ -293,6 +293,8 @@ class AsyncRunner(base.Runner):
         import asyncio
 
         self.stopped, self.loop = asyncio.Event(), asyncio.get_running_loop()
+        if os.environ.get("SKEP_SNAPSHOT") == "memory":
+            base.part("snapshot").wait_under_gvisor(self.channel)
         asyncio.get_running_loop().add_reader(self.channel.sock, self.on_readable)
         await self.stopped.wait()
         while self.tasks:

@@ -9,6 +9,7 @@ import struct
 import sys
 import time
 
+GVISOR_RELEASE = "4.4.0"  # No node has that kernel.
 REHEARSALS = 10  # CPython adapts a function after eight calls.
 
 generators = base.part("reseed")
@@ -88,6 +89,15 @@ def park(runner):
     gc.freeze()
     base.flush()
     runner.channel.send(base.PARK, 0, 0, status, text)
+
+
+def wait_under_gvisor(channel: object) -> None:
+    """Waits for the first frame, before an event loop watches the channel: in a sandbox that Debian 12's runsc has restored, an epoll
+    set gets no more events from the channel. Under gVisor, a parked runner goes on only as a restored runner, so the frame comes."""
+    if os.uname().release == GVISOR_RELEASE:
+        import select
+
+        select.select([channel.sock], [], [])
 
 
 def rename(instance, gpus, node):
