@@ -247,6 +247,7 @@ void core_invoke(struct agent_core *c, uint64_t now_us, const struct invoke *i)
     a->depth = i->depth;
     a->origin = i->durable ? 0 : c->leader;
     a->takes_items = !i->durable && i->stream != STREAM_OFF;
+    a->is_http = i->kind == ITEM_KIND_HTTP;
     a->begun_us = now_us;
     a->due_us = after_ms(now_us, filled.timeout_ms);
     core_due(c, a->due_us);
@@ -294,7 +295,8 @@ bool core_call_is_from(const struct agent_core *c, uint64_t peer, const struct c
 }
 
 /* An instance that does not let go is killed only when it runs no other attempt; otherwise the
- * attempt's own timeout ends it. */
+ * attempt's own timeout ends it. So it does for an HTTP request: browsers leave all the time, and
+ * web apps expect to finish a request anyway. */
 void core_attempt_abort(struct agent_core *c, uint64_t now_us, struct core_attempt *a,
                         enum status_code verdict, const char *text)
 {
@@ -303,7 +305,7 @@ void core_attempt_abort(struct agent_core *c, uint64_t now_us, struct core_attem
     }
     c->stats.cancels++;
     uint64_t due_us = after_ms(now_us, ATTEMPT_GRACE_MS);
-    if (a->instance->inflight > 1 && a->due_us > due_us) {
+    if ((a->instance->inflight > 1 || a->is_http) && a->due_us > due_us) {
         due_us = a->due_us;
     }
     attempt_give_up(c, a, verdict, text, due_us);

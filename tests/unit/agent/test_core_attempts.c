@@ -296,6 +296,26 @@ static void a_cancel_that_is_not_followed_costs_the_instance(void **state)
                      "send 1 result v1.1 CANCELED gave up\n");
 }
 
+static void a_canceled_http_request_has_until_its_timeout(void **state)
+{
+    struct recording *r = *state;
+    have_ready(r, 1, 1);
+    const struct message m = {.type = MESSAGE_INVOKE,
+                              .term = 5,
+                              .invoke = {.invocation = invocation_n(1),
+                                         .attempt = 1,
+                                         .instance = instance_n(1),
+                                         .timeout_ms = 60000,
+                                         .kind = ITEM_KIND_HTTP}};
+    agent_core_receive(r->core, r->now_us, 1, &m);
+    receive_cancel(r, 1, 5, 1);
+    recording_clear(r);
+    tick_at(r, r->now_us + 59 * SECOND_US);
+    recording_expect(r, "");
+    tick_at(r, r->now_us + SECOND_US);
+    assert_int_equal(agent_core_stats(r->core).kills, 1);
+}
+
 static void a_cancel_does_not_cost_the_neighbours(void **state)
 {
     struct recording *r = *state;
@@ -503,6 +523,7 @@ int main(void)
         LED(a_cancel_is_passed_on_and_answered_when_the_place_is_free),
         LED(a_cancel_of_what_does_not_run_is_answered),
         LED(a_cancel_that_is_not_followed_costs_the_instance),
+        LED(a_canceled_http_request_has_until_its_timeout),
         LED(a_cancel_does_not_cost_the_neighbours),
         LED(results_wait_for_a_leader),
         LED(results_wait_while_the_lease_is_lost),
