@@ -7,6 +7,7 @@
 #   deploy/install-deps.sh --bench     also the systems and runtimes that tests/bench works with
 #   deploy/install-deps.sh --examples  also the languages and programs of docs/guides/other-languages.md
 #   deploy/install-deps.sh --ec2       also aws and moto, an imitation of EC2, to test the EC2 provider
+#   deploy/install-deps.sh --web       also npm's Express, to test web functions
 #   deploy/install-deps.sh --packages  also to make Debian packages
 #   deploy/install-deps.sh --run       no more than programs that were built elsewhere need
 # With --list it installs nothing and prints the packages' names, one a line.
@@ -21,7 +22,7 @@ fail() {
 }
 
 usage() {
-    echo "usage: deploy/install-deps.sh [--run] [--dev] [--gvisor] [--bench] [--examples] [--ec2] [--trust] [--packages] [--list]"
+    echo "usage: deploy/install-deps.sh [--run] [--dev] [--gvisor] [--bench] [--examples] [--ec2] [--trust] [--web] [--packages] [--list]"
 }
 
 with_build=true
@@ -31,6 +32,7 @@ with_bench=false
 with_examples=false
 with_ec2=false
 with_trust=false
+with_web=false
 with_packaging=false
 only_list=false
 for option in "$@"; do
@@ -42,6 +44,7 @@ for option in "$@"; do
     --examples) with_examples=true ;;
     --ec2) with_ec2=true ;;
     --trust) with_trust=true ;;
+    --web) with_web=true ;;
     --packages) with_packaging=true ;;
     --list) only_list=true ;;
     -h | --help)
@@ -116,6 +119,7 @@ dev_packages=(
     nghttp2-client python3-numpy busybox git sqlite3 zsh fish
     mmdebstrap mypy python3-pip nodejs node-typescript
     chromium chromium-driver fonts-inter pebble lego
+    python3-fastapi python3-flask python3-uvicorn python3-websockets
     qemu-system-x86 kmod e2fsprogs systemd debootstrap systemd-container openssh-client
     libpcre2-8-0 "libopentracing-c-wrapper0$t64" "${haproxy_libraries[@]}" # for the unpacked nginx and HAProxy
     "${release_dev_packages[@]}"
@@ -297,24 +301,26 @@ finish_glewlwyd() {
     mapfile -t libraries < <(LC_ALL=C apt-cache depends glewlwyd | sed -n 's/^ *Depends: \(lib.*\)/\1/p')
     apt install --no-install-recommends "${libraries[@]}"
 }
-oidc_provider=$cache/skep-oidc-provider
-oidc_provider_from_npm() {
-    local scratch status=0
-    need_root "$oidc_provider"
+# from_npm NAME VERSION: installs the package into $cache/skep-NAME, unless it is there.
+from_npm() {
+    local directory=$cache/skep-$1 scratch status=0
+    [ ! -d "$directory" ] || return 0
+    need_root "$directory"
     scratch=$(mktemp -d)
-    echo "install-deps: installing npm's oidc-provider into $oidc_provider"
-    timeout 300 npm install --prefix "$scratch" --no-save --ignore-scripts --no-audit --no-fund --loglevel=error oidc-provider@9 </dev/null &&
-        "${as_root[@]}" rm -rf "$oidc_provider.new" &&
-        "${as_root[@]}" mkdir "$oidc_provider.new" &&
-        "${as_root[@]}" cp -r "$scratch/node_modules" "$oidc_provider.new" &&
-        "${as_root[@]}" mv "$oidc_provider.new" "$oidc_provider" || status=$?
+    echo "install-deps: installing npm's $1 into $directory"
+    timeout 300 npm install --prefix "$scratch" --no-save --ignore-scripts --no-audit --no-fund --loglevel=error "$1@$2" </dev/null &&
+        "${as_root[@]}" rm -rf "$directory.new" &&
+        "${as_root[@]}" mkdir "$directory.new" &&
+        "${as_root[@]}" cp -r "$scratch/node_modules" "$directory.new" &&
+        "${as_root[@]}" mv "$directory.new" "$directory" || status=$?
     rm -rf "$scratch"
-    return "$status"
+    [ "$status" -eq 0 ] || fail "could not install $1; --dev installs npm"
 }
 if $with_trust; then
     unpack "$cache/skep-glewlwyd" finish_glewlwyd glewlwyd
-    [ -d "$oidc_provider" ] || oidc_provider_from_npm || fail "could not install oidc-provider; --dev installs npm"
+    from_npm oidc-provider 9
 fi
+! $with_web || from_npm express 4
 
 # static_program NAME OLDEST_VERSION TEST: installs a single static program of conda-forge. Without it the test is skipped, so no failure here stops
 # the script.

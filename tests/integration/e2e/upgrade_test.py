@@ -663,11 +663,12 @@ class FilesOfVersionNine(FilesOfVersionEight):
     """They also have a web function, a domain, a function with batches and an unfinished upload."""
 
     VERSION = 9
-    FUNCTIONS = (*FilesOfVersionEight.FUNCTIONS, "team/zine", "team/zoom", "team/model")
+    FUNCTIONS = (*FilesOfVersionEight.FUNCTIONS, "team/zine", "team/zoom", "team/model", "team/zulu")
 
     def is_whole(self, interval):
         super().is_whole(interval)
         self.assertTrue(self.rows("function", "show", "team/zine")[0]["web"])
+        self.assertIn("http.server", self.rows("function", "show", "team/zulu")[0]["server"])
         self.assertEqual([(row["name"], row["namespace"]) for row in self.rows("domain", "list")], [("zine.example.org", "team")])
         keys = {"python": "python3", "arguments": "named", "batch_max": 4, "batch_wait_ms": 5, "tmp_exec": True, "interfaces": True}
         self.assertLessEqual(keys.items(), self.rows("function", "show", "team/zoom")[0].items())

@@ -99,6 +99,7 @@ def fill_version_9(cluster: Cluster) -> None:
                    env=cluster.environ, check=True)
     cluster.deploy_python("team/model", GREET, volumes="{/models: {cache: weights, size: 1Gi}}", resources="{disk: 1Gi}",
                           network="{egress: internet}")
+    cluster.deploy_files("team/zulu", {}, server="[python3, -m, http.server, $PORT]")
 
 
 def fill(cluster: Cluster) -> None:
