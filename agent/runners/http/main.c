@@ -254,6 +254,7 @@ static void serve(struct runner *r)
                                      relays->needs_tick ? RELAYS_TICK_MS : -1);
         bool has_frames = false;
         relays->now_ms = now_ms();
+        relays->has_yielded = false;
         if (!relays->needs_tick) {
             tick_ms = relays->now_ms + RELAYS_TICK_MS;
         }

@@ -256,11 +256,20 @@ static bool is_worth_holding(const struct relay *r)
 }
 
 /* Careless servers send a body where none belongs, which the next request would get. */
-static bool may_keep_connection(const struct relays *all, const struct relay *r)
+static bool may_keep_connection(const struct relay *r)
 {
-    return r->response.keep_alive && !r->hung_up && !all->starved && r->written == r->input.size &&
+    return r->response.keep_alive && !r->hung_up && r->written == r->input.size &&
            r->response.status != 101 && r->response.status != 204 && r->response.status != 304 &&
            !has_method(&r->input, "HEAD ");
+}
+
+/* Closing one connection per turn frees a thread of the server. Closing all would make each request
+ * connect, which under load is slow enough to look like starvation again. */
+static bool yields(struct relays *all, bool starved)
+{
+    const bool due = starved && !all->has_yielded;
+    all->has_yielded = all->has_yielded || due;
+    return due;
 }
 
 static void finish(struct relays *all, struct relay *r)
@@ -274,7 +283,8 @@ static void finish(struct relays *all, struct relay *r)
         plain_call_result(&r->response, r->sent.offset, text, &result);
     }
     frame_send(all, &result);
-    if (r->response.state != HTTP_RESPONSE_DONE || !may_keep_connection(all, r)) {
+    if (r->response.state != HTTP_RESPONSE_DONE || !may_keep_connection(r) ||
+        yields(all, all->starved)) {
         disconnect(r);
     }
     release(all, r);
@@ -417,7 +427,7 @@ void relays_tick(struct relays *all)
     for (struct relay *r = all->all; r < all->all + all->count; r++) {
         const bool is_old = all->now_ms - r->since_ms >= IDLE_MS_MAX;
         if (!r->running) {
-            if (is_old || was_starved) {
+            if (r->fd >= 0 && (is_old || yields(all, was_starved))) {
                 disconnect(r);
             }
             all->needs_tick = all->needs_tick || r->fd >= 0;

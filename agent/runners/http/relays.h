@@ -30,7 +30,8 @@ struct relays {
 
     struct relay *all;
     unsigned *free;      /* a stack, so that few connections serve a low load */
-    bool starved;        /* a new connection waits for its first answer: others are not kept */
+    bool starved;        /* a new connection has long waited for its first answer */
+    bool has_yielded;    /* a connection was closed for it; the owner clears this in each turn */
     uint64_t refused_ms; /* since when connections are refused; 0: they are not */
 };
 
