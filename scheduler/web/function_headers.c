@@ -218,32 +218,16 @@ struct status function_request_write(const struct http_request *r,
 
 /* ---- The response ---- */
 
-/* attribute: "Domain=VALUE", of so many bytes. */
-static bool domain_is_within(const char *attribute, size_t size, const char *widest)
-{
-    const char *value = strchr(attribute, '=') + 1, *end = attribute + size;
-    value += strspn(value, BLANKS);
-    while (end > value && (end[-1] == ' ' || end[-1] == '\t')) {
-        end--;
-    }
-    if (widest == NULL || (size_t)(end - value) < strlen(widest)) {
-        return false;
-    }
-    const char *suffix = end - strlen(widest);
-    return strncasecmp(suffix, widest, strlen(widest)) == 0 &&
-           (suffix == value || suffix[-1] == '.');
-}
-
-/* Copies the value of Set-Cookie without a Domain that is too wide. The cookie then still works on
- * the function's own host. */
-static const char *cookie_confine(struct buffer *text, const char *value, const char *widest)
+/* Copies the value of Set-Cookie without its Domain, which could cover the API's host or another
+ * namespace's. The cookie still works on the function's own host. */
+static const char *cookie_confine(struct buffer *text, const char *value)
 {
     const char *copy = (const char *)text->data + text->size;
     size_t size = strcspn(value, ";");
     put(text, value, size);
     for (value += size; *value == ';'; value += 1 + size) {
         size = strcspn(value + 1, ";");
-        if (!pair_is_named(value + 1, "domain") || domain_is_within(value + 1, size, widest)) {
+        if (!pair_is_named(value + 1, "domain")) {
             put(text, value, 1 + size);
         }
     }
@@ -269,8 +253,7 @@ struct status function_response_headers(const struct http_response *response,
     for (const struct http_header *h = response->headers; h < end; h++) {
         if (strcmp(h->name, "set-cookie") == 0) {
             if (!sets_cookie(h->value, rules->own_cookie)) {
-                out[kept++] = (struct http_header){
-                    h->name, cookie_confine(text, h->value, rules->cookie_domain)};
+                out[kept++] = (struct http_header){h->name, cookie_confine(text, h->value)};
             }
         } else if ((response->status == 101 && strcmp(h->name, "upgrade") == 0) ||
                    !(is_local(h->name) || strcmp(h->name, "date") == 0 ||

@@ -12,9 +12,6 @@ struct function_header_rules {
     bool behind_proxy;       /* the client is a configured proxy: its forwarded headers are kept */
     bool drop_authorization; /* the header is meant for Skep; one with a Skep token never passes */
     const char *own_cookie;  /* a cookie of Skep that the function neither gets nor sets, or NULL */
-    /* The widest Domain that the function's cookies may have. It must cover neither the API's host
-     * nor another namespace's. NULL: every cookie is for the request's host alone. */
-    const char *cookie_domain;
 };
 
 /* Is it the handshake of a WebSocket? */

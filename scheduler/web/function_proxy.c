@@ -442,13 +442,13 @@ static struct proxied *proxied_new(const struct function_target *t)
 {
     struct proxied *p =
         mem_zalloc(1, sizeof *p + text_bytes(t->credential) + text_bytes(t->function) +
-                          text_bytes(t->headers.own_cookie) + text_bytes(t->headers.cookie_domain));
+                          text_bytes(t->headers.own_cookie));
     if (p == NULL) {
         return NULL;
     }
     p->target = *t;
     const char **texts[] = {&p->target.credential, &p->target.function,
-                            &p->target.headers.own_cookie, &p->target.headers.cookie_domain};
+                            &p->target.headers.own_cookie};
     char *at = p->texts; /* The credential comes first, where proxied_free wipes it. */
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
         size_t bytes = text_bytes(*texts[i]);

@@ -135,7 +135,7 @@ static void the_functions_framing_is_dropped(void **state)
                     (struct function_header_rules){0}, "upgrade: websocket|");
 }
 
-static void a_cookie_stays_within_the_functions_domain(void **state)
+static void a_cookie_stays_on_the_functions_host(void **state)
 {
     static const char text[] = "HTTP/1.1 200 OK\r\n"
                                "Set-Cookie: domain=1; Path=/; DOMAIN = .test ;Secure\r\n"
@@ -144,9 +144,6 @@ static void a_cookie_stays_within_the_functions_domain(void **state)
     (void)state;
     response_expect(text, (struct function_header_rules){.own_cookie = "login"},
                     "set-cookie: domain=1; Path=/;Secure|set-cookie: b=2|");
-    response_expect(
-        text, (struct function_header_rules){.own_cookie = "login", .cookie_domain = "shop.test"},
-        "set-cookie: domain=1; Path=/;Secure|set-cookie: b=2; Domain=.Shop.test|");
 }
 
 int main(void)
@@ -157,7 +154,7 @@ int main(void)
         cmocka_unit_test(skeps_credentials_never_reach_the_function),
         cmocka_unit_test(only_a_websocket_handshake_upgrades),
         cmocka_unit_test(the_functions_framing_is_dropped),
-        cmocka_unit_test(a_cookie_stays_within_the_functions_domain),
+        cmocka_unit_test(a_cookie_stays_on_the_functions_host),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
