@@ -76,7 +76,7 @@ class Site:
         dev.skep("setting", "set", "isolation.interval", "0s")
         self.dev = dev
         dev.deploy_files("site", {"server.js": SERVER}, server="[node, server.js]", web="{login: none, idle: 10m}", timeout="10m",
-                         scaling="{max: 1, concurrency: 1000}", resources="{memory: 1Gi}")
+                         scaling="{max: 1, concurrency: 1000}", resources="{cpu: 1500m, memory: 1Gi}")
         with open(os.path.join(os.path.dirname(dev.contexts), "web.json"), encoding="utf-8") as f:
             web = json.load(f)
         self.token, self.url, self.context = web["token"], web["url"], ssl.create_default_context(cafile=web["ca"])
