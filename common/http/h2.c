@@ -526,7 +526,11 @@ static ssize_t on_data_wanted(nghttp2_session *nghttp2, int32_t id, uint8_t *out
         return NGHTTP2_ERR_DEFERRED;
     }
     if (h2_queued(x) == 0 && x->cut) {
-        return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE; /* RST_STREAM with INTERNAL_ERROR */
+        /* The failure is RST_STREAM with INTERNAL_ERROR. curl drops the data that arrives with it,
+         * which may tell the cause, so it waits for a tick. */
+        return x->session->shared->now_ms - x->written_ms < HTTP_CUT_MS
+                   ? NGHTTP2_ERR_DEFERRED
+                   : NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE;
     }
     size_t size = h2_queued(x) < room ? h2_queued(x) : room;
     x->framed_to = x->session->put_bytes + FRAME_HEADER_BYTES + size;

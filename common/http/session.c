@@ -182,6 +182,10 @@ void http_session_tick(struct http_session *s)
             /* Not within a head: its end would go unseen. */
             http_exchange_abort(x);
         }
+        if (x->cut && !x->aborted) {
+            s->protocol->end(x);
+            s->shared->wake(s);
+        }
         if (x->events && !x->ended && !x->undrained && !x->mid_event &&
             s->shared->now_ms - x->written_ms >= HTTP_SILENCE_MS) {
             http_stream_write(&x->request, bytes_of(":\n\n", 3));

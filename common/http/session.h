@@ -23,6 +23,7 @@ enum {
         64 << 10,                /* of a refused body are read, so that the connection stays */
     HTTP_SILENCE_MS = 15 * 1000, /* of an event stream, until a comment is sent */
     HTTP_RESET_MS = 1000,        /* of silence, until HTTP/2 resets a body that it refused */
+    HTTP_CUT_MS = 300, /* after its last write, until HTTP/2 resets an incomplete answer */
     /* A refused body that keeps arriving is reset once it has exceeded both. */
     HTTP_DROP_BYTES_MAX = 16 << 20,
     HTTP_DROP_MS_MAX = 30 * 1000,
@@ -108,7 +109,7 @@ struct http_protocol {
     /* With x->streamed the body is empty, and write and end follow. */
     void (*answer)(struct http_exchange *x, const struct http_head *head, struct bytes body);
     void (*write)(struct http_exchange *x, struct bytes piece);
-    void (*end)(struct http_exchange *x); /* well, or as x->cut says */
+    void (*end)(struct http_exchange *x); /* well, or as x->cut says: then again at each tick */
     void (*abort)(struct http_exchange *x);
     size_t (*queued)(const struct http_exchange *x);
     bool (*drained)(const struct http_exchange *x); /* The kernel has all that was written. */

@@ -163,7 +163,10 @@ static void an_aborted_stream_delivers_its_bytes_and_no_end(void **state)
     h2_open();
     begin((struct http_answer){.status = 200});
     http_stream_abort(request);
-    assert_true(wrote_frame(FRAME_DATA, 0) && wrote_frame(FRAME_RESET, 0));
+    assert_true(wrote_frame(FRAME_DATA, 0) && !wrote_frame(FRAME_RESET, 0));
+    shared.now_ms += HTTP_CUT_MS;
+    http_session_tick(&session);
+    assert_true(wrote_frame(FRAME_RESET, 0));
     assert_false(wrote_frame(FRAME_DATA, FLAG_END_STREAM));
 }
 
