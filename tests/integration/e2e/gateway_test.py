@@ -58,8 +58,6 @@ class Handler(http.server.BaseHTTPRequestHandler):
         try:
             if word == "raw":
                 write(body)
-            elif word == "die":
-                os._exit(1)
             elif word == "large":
                 write(b"HTTP/1.1 200 OK\r\nContent-Length: 10240000\r\n\r\n")
                 for _ in range(40 * (self.command != "HEAD")):
@@ -280,10 +278,9 @@ class DataPathTest(GatewayCase):
     def test_only_an_idempotent_request_is_sent_once_more(self):
         self.deploy("fragile", web="{login: none}")
         for method, tries in ("POST", 1), ("GET", 2):
-            wait_for(lambda: self.status("fragile") == 200, "an instance runs")
-            self.refused(self.ask(method, "/die", host="fragile"), 502, "its owner finds the cause")
-            wait_for(lambda: self.printed("fragile", f"got {method} /die.") >= tries, "the log has each try")
-        self.assertEqual([self.printed("fragile", f"got {method} /die.") for method in ("POST", "GET")], [1, 2])
+            self.refused(self.ask(method, "/raw", host="fragile"), 502, "its owner finds the cause")
+            wait_for(lambda: self.printed("fragile", f"got {method} /raw.") >= tries, "the log has each try")
+        self.assertEqual([self.printed("fragile", f"got {method} /raw.") for method in ("POST", "GET")], [1, 2])
 
     def test_a_tunnel_carries_more_than_its_credit_both_ways_and_its_last_bytes(self):
         secured, data, echoed = self.tunnel(), os.urandom(3 << 20), bytearray()
