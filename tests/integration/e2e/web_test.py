@@ -458,8 +458,10 @@ class WebTest(WebCase):
     def test_nothing_but_the_open_paths_answers_without_a_good_token(self):
         bodies = {"spawns": {"items": [{}]}, "outcomes": {"ids": [NO_ID]}, "releases": {"ids": [NO_ID]}, "cpu": {}}
         for method, path, operation in self.api.operations():
-            path = path.format(namespace="team", function="hello", node="n1", pool="cpu", vuln="CVE-2020-1",
+            path = path.format(namespace="team", function="hello", node="n1", pool="cpu", vuln="CVE-2020-1", cache="kept",
                                invocation=NO_ID, instance="i" + NO_ID[1:])
+            if path.endswith("/parts"):
+                path += "?upload=u&number=1" if method == "PUT" else "?upload=u"
             for token in ("", "skep_x", NOBODY):
                 answer = self.api.ask(method, path, bodies.get(path.rpartition("/")[2]) if method == "POST" else None, token)
                 self.assertEqual(answer.status, 200 if operation.get("security") == [] else 401, path)
