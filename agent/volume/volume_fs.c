@@ -1,6 +1,5 @@
 #include "agent/volume/volume_fs.h"
 
-#include "agent/artifact/ephemeral_fs.h"
 #include "agent/artifact/loop_device.h"
 #include "common/cleanup.h"
 #include "common/function/package.h"
@@ -110,7 +109,6 @@ static struct status disk_mount(const struct volume_fs *fs, int disk, struct err
 
 static struct status files_make(const struct volume_fs *fs, struct errmsg *msg)
 {
-    _Static_assert(sizeof VOLUME_FILES == sizeof EPHEMERAL_FS_DIRECTORY, "they are the same");
     AUTO_CLOSE int root = open(fs->mount, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (root < 0 || fchmod(root, 0700) != 0) {
         return fail("open its root", msg);

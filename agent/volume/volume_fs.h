@@ -12,6 +12,7 @@
 #ifndef AGENT_VOLUME_VOLUME_FS_H
 #define AGENT_VOLUME_VOLUME_FS_H
 
+#include "agent/artifact/ephemeral_fs.h"
 #include "common/config/config.h"
 #include "common/status.h"
 
@@ -28,7 +29,7 @@ struct volume_fs {
     bool journal; /* it is to survive a crash of the machine */
 };
 
-#define VOLUME_FILES "data"
+#define VOLUME_FILES EPHEMERAL_FS_DIRECTORY
 #define VOLUME_DISK "disk" /* the file in `home` */
 
 /* Whether volumes are filesystems here. */

@@ -362,6 +362,30 @@ class WithoutKey(VolumeCase):
         self.assertEqual(self.do("a", "r = [get('/c/f'), os.listdir('/scratch')]"), ["cache", []])
 
 
+class AddedKey(VolumeCase):
+    ENCRYPTED = False
+
+    def test_an_unencrypted_cache_goes_with_its_last_instance(self):
+        cluster = self.cluster
+        self.deploy("a", "{/c: {cache: plain, size: 16Mi}}", scaling="{idle: 1h}")
+        self.do("a", "put('/c/f', 'plain')")
+        (plain,) = self.disks()
+        cluster.kill("s1")
+        with open(os.path.join(cluster.data, "s1", "config.yaml"), "a", encoding="utf-8") as f:
+            f.write(f"seal: {{cluster_key: 'file:{cluster.data}/cluster.key'}}\n")
+        cluster.restart("s1")
+        cluster.elected()
+        wait_for(lambda: self.node().get("encryption") not in (None, "", "none"), "the node encrypts")
+        if self.node()["encryption"] != "ephemeral":
+            return  # The host encrypts the data directory, so the cache stays.
+        self.deploy("b", "{/c: {cache: plain, size: 16Mi}}")
+        wait_for(lambda: os.path.ismount(os.path.dirname(cluster.vault("n1"))), "its encrypted filesystem")
+        self.assertEqual(self.do("b", "r = os.listdir('/c')"), [])
+        self.assertEqual(self.do("a", "r = get('/c/f')"), "plain")
+        self.delete("a")
+        wait_for(lambda: plain not in self.disks(), "the unencrypted cache is gone")
+
+
 class UnderGvisor(VolumeCase):
     GVISOR, ISOLATION = True, "gvisor"
 
