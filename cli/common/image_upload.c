@@ -11,7 +11,9 @@
 enum {
     QUERY_CHUNKS = 1024, /* asked about at once */
     /* For the leader to verify and replicate the image. It gives up itself without progress. */
-    PUT_MS = 6 * 3600 * 1000,
+    PUT_MS = 30 * 60 * 1000,
+    PUT_MIB_MS = 500,
+    TRIES_MAX = 4, /* each change of leader may take one */
 };
 
 struct transfer {
@@ -113,30 +115,33 @@ static bool lists_put(struct transfer *im, const struct image_map *m, const stru
     return ok;
 }
 
-static bool upload(void *data, int *code)
+static bool upload(struct transfer *im, int *code)
 {
-    struct transfer *im = data;
     bool ok = true;
     for (uint32_t at = 0; at < im->stored->count && ok; at += QUERY_CHUNKS) {
         uint32_t left = im->stored->count - at;
         ok = put_some(im, at, left < QUERY_CHUNKS ? left : QUERY_CHUNKS, code);
     }
     if (im->to->sent > 0 && isatty(STDERR_FILENO) != 0) {
-        (void)fputc('\n', stderr);
+        (void)fputs("\nthe schedulers verify and replicate the image\n", stderr);
     }
     return ok && lists_put(im, &im->image->fixed, im->fixed_lists, code) &&
            (!im->stored->by_content || lists_put(im, im->stored, im->content_lists, code));
 }
 
-/* Sends the record ahead of the chunks, so that a lack of permission, quota or cluster version
- * shows before a long upload. OK: the leader has all chunks already. CONFLICT: it lacks some. */
+/* Sends the image's record. CONFLICT: the leader lacks chunks. The leader may answer only after
+ * minutes, and a record that is put twice does no harm, so a lost connection is no failure. */
 static struct status record_try(const struct transfer *im, const struct message *m,
                                 struct errmsg *msg)
 {
+    const uint32_t timeout_ms = PUT_MS + (uint32_t)(im->image->bytes >> 20) * PUT_MIB_MS;
     struct arena a = {0};
     struct message answer;
     const char *text, *leader;
-    struct status s = client_ask(im->to->client, m, PUT_MS, &a, &answer, msg);
+    struct status s = status_of(STATUS_UNKNOWN);
+    for (unsigned tries = 0; s.code == STATUS_UNKNOWN && tries < TRIES_MAX; tries++) {
+        s = client_ask(im->to->client, m, timeout_ms, &a, &answer, msg);
+    }
     if (status_is_ok(s)) {
         s = client_answer_status(&answer, &text, &leader);
         (void)snprintf(msg->text, sizeof msg->text, "%s", status_is_ok(s) ? "" : text);
@@ -145,8 +150,9 @@ static struct status record_try(const struct transfer *im, const struct message 
     return s;
 }
 
-/* As record_try, with the form that the cluster can store. A leader of an earlier build would
- * overlook the content-defined lists. */
+/* Sends the record ahead of the chunks, so that a lack of permission, quota or cluster version
+ * shows before a long upload, in the form that the cluster can store. A leader of an earlier build
+ * would overlook the content-defined lists. */
 static struct status form_choose(struct transfer *im, const struct message *m, struct errmsg *msg)
 {
     struct image_spec *spec = m->image_put.spec;
@@ -203,16 +209,16 @@ bool image_upload_run(struct image_upload *to, int *code)
                       .function = to->function,
                       .inventory = bytes_of(to->image->inventory.data, to->image->inventory.size)}};
     struct errmsg msg = {.text = ""};
-    const struct status tried = form_choose(&im, &m, &msg);
+    struct status s = form_choose(&im, &m, &msg);
     to->chunks = im.stored->count;
-    if (!status_is_ok(tried) && tried.code != STATUS_CONFLICT) {
-        *code = cli_fail(tried, msg.text);
-        return false;
+    for (unsigned tries = 0; cli_upload_is_incomplete(s, msg.text) && tries < TRIES_MAX; tries++) {
+        if (!upload(&im, code)) {
+            return false;
+        }
+        s = record_try(&im, &m, &msg);
     }
-    struct arena a = {0};
-    struct message answer;
-    const bool done =
-        status_is_ok(tried) || cli_upload(to->client, upload, &im, &m, PUT_MS, &a, &answer, code);
-    arena_close(&a);
-    return done;
+    if (!status_is_ok(s)) {
+        *code = cli_fail(s, msg.text);
+    }
+    return status_is_ok(s);
 }

@@ -183,11 +183,16 @@ bool cli_leader_find(struct client *c, uint32_t timeout_ms, int *code)
     return status_is_ok(s);
 }
 
+bool cli_upload_is_incomplete(struct status s, const char *text)
+{
+    static const char incomplete[] = "not all chunks of the ";
+    return s.code == STATUS_CONFLICT && strncmp(text, incomplete, strlen(incomplete)) == 0;
+}
+
 bool cli_upload(struct client *c, bool (*upload)(void *data, int *code), void *data,
                 const struct message *m, uint32_t timeout_ms, struct arena *a,
                 struct message *answer, int *code)
 {
-    static const char incomplete[] = "not all chunks of the ";
     for (int moves = 0;; moves++) {
         struct errmsg msg = {.text = ""};
         const char *text = msg.text, *leader;
@@ -203,9 +208,7 @@ bool cli_upload(struct client *c, bool (*upload)(void *data, int *code), void *d
         }
         /* The address proves nothing: the connection may have gone to another scheduler and
          * back. */
-        bool moved =
-            s.code == STATUS_CONFLICT && strncmp(text, incomplete, strlen(incomplete)) == 0;
-        if (!moved || moves == MOVES_MAX) {
+        if (!cli_upload_is_incomplete(s, text) || moves == MOVES_MAX) {
             *code = cli_fail(s, text);
             return false;
         }
