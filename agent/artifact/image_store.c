@@ -459,15 +459,17 @@ static uint64_t disk_excess(const struct image_store *s, uint64_t need)
     return need + DISK_MARGIN_BYTES > free_bytes ? need + DISK_MARGIN_BYTES - free_bytes : 0;
 }
 
-/* Evicts unused images, the longest unused first, until one more fits the quota, the table and, if
- * possible, the disk. */
-static struct status room_make(struct image_store *s, uint64_t need, struct errmsg *msg)
+/* Evicts unused images, the longest unused first, until the wanted image fits the quota, the table
+ * and, if possible, the disk. own: what a failed fetch has left of that image; NULL: nothing. */
+static struct status room_make(struct image_store *s, const struct image *own, uint64_t need,
+                               struct errmsg *msg)
 {
+    const unsigned count_max = IMAGE_STORE_IMAGES_MAX - (own == NULL);
     uint64_t all = 0, unused = 0, evicted = 0;
     struct image *i, *next;
     for (i = s->images; i != NULL; i = i->hh.next) {
-        all += i->bytes;
-        unused += is_unused(i) ? i->bytes : 0;
+        all += i != own ? i->bytes : 0;
+        unused += i != own && is_unused(i) ? i->bytes : 0;
     }
     if (all - unused + need > s->bytes_max) {
         return status_fail(msg, STATUS_LIMIT,
@@ -477,14 +479,15 @@ static struct status room_make(struct image_store *s, uint64_t need, struct errm
     }
     const uint64_t excess = disk_excess(s, need);
     HASH_ITER(hh, s->images, i, next) {
-        if (is_unused(i) && (all - evicted + need > s->bytes_max || evicted < excess ||
-                             HASH_COUNT(s->images) >= IMAGE_STORE_IMAGES_MAX)) {
+        if (i != own && is_unused(i) &&
+            (all - evicted + need > s->bytes_max || evicted < excess ||
+             HASH_COUNT(s->images) > count_max)) {
             evicted += i->bytes;
             image_file_evict(s->folder, &i->id);
             image_free(i);
         }
     }
-    return HASH_COUNT(s->images) < IMAGE_STORE_IMAGES_MAX
+    return HASH_COUNT(s->images) <= count_max
                ? status_ok()
                : status_fail(msg, STATUS_LIMIT, "image: the node already holds %d images",
                              IMAGE_STORE_IMAGES_MAX);
@@ -533,8 +536,10 @@ struct status image_store_get(struct image_store *s, const struct image_wanted *
         scrub_want(i);
         return status_ok();
     }
+    if (i == NULL || (i->state == IMAGE_KEPT && i->file == FILE_INCOMPLETE)) {
+        TRY(room_make(s, i, w->lists.bytes, msg));
+    }
     if (i == NULL) {
-        TRY(room_make(s, w->lists.bytes, msg));
         i = image_new(s, &w->digest, w->lists.bytes);
     }
     if (i == NULL || !status_is_ok(wanted_keep(i, w))) {

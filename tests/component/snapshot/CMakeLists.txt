@@ -41,3 +41,4 @@ skep_test(image_exchange_test
   SOURCES image_exchange_test.c ${CMAKE_SOURCE_DIR}/tests/lib/test_pki.c
   LINK snapshot_nodes skep_net skep_proto)
 skep_test(image_store_test SOURCES image_store_test.c LINK snapshot_nodes skep_image LABELS sandbox)
+target_link_options(image_store_test PRIVATE LINKER:--wrap=statvfs)

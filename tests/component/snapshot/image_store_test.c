@@ -9,6 +9,7 @@
 #include <fcntl.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <time.h>
 
 enum { QUESTIONS_MAX = 16 };
@@ -32,13 +33,29 @@ struct storing {
     uint32_t count;
     uv_idle_t scheduler;
     struct status said;
-    bool done;
+    bool done, unreachable;
 };
+
+static bool disk_is_full;
+
+int __real_statvfs(const char *path, struct statvfs *out);
+int __wrap_statvfs(const char *path, struct statvfs *out);
+int __wrap_statvfs(const char *path, struct statvfs *out)
+{
+    const int rc = __real_statvfs(path, out);
+    if (disk_is_full) {
+        out->f_bavail = 0;
+    }
+    return rc;
+}
 
 static struct status ask(void *data, const struct digest *digest, uint64_t ticket, uint32_t turn)
 {
     struct storing *t = data;
     (void)turn;
+    if (t->unreachable) {
+        return status_of(STATUS_UNAVAILABLE);
+    }
     assert_true(t->count < QUESTIONS_MAX);
     t->questions[t->count++] = (struct question){ticket, *digest};
     return status_ok();
@@ -105,6 +122,7 @@ static void build_with_weights(struct storing *t, size_t bytes)
 static int setup(void **state)
 {
     static struct storing t;
+    disk_is_full = false;
     t = (struct storing){.image = {.fd = -1}};
     nodes_open(&t.nodes);
     folder_put(&t.nodes.folder, "data");
@@ -249,6 +267,27 @@ static void a_new_version_takes_its_chunks_from_the_old_one(void **state)
     assert_in_range(t->fetched, 1, t->image.content.count / 5);
 }
 
+/* At the first try the other image is still in use. */
+static void the_next_try_of_a_fetch_evicts_for_a_full_disk(void **state)
+{
+    struct storing *t = *state;
+    const struct digest other = t->image.digest;
+    struct errmsg msg = {""};
+    bool here;
+    need_mounts();
+    get(t);
+    build_with_weights(t, KIT_MIB);
+    disk_is_full = t->unreachable = true;
+    assert_int_equal(image_store_get(t->store, &t->wanted, &t->wait, &here, &msg).code,
+                     STATUS_UNAVAILABLE);
+    assert_true(image_store_has(t->store, &other));
+    image_store_put(t->store, &other);
+    NODES_UNTIL(&t->nodes, image_store_is_idle(t->store));
+    t->unreachable = false;
+    get(t);
+    assert_false(image_store_has(t->store, &other));
+}
+
 static void on_damaged(void *data, const struct digest *image)
 {
     struct storing *t = data;
@@ -319,6 +358,7 @@ int main(void)
         STORE_TEST(an_image_is_wanted_while_it_is_unmounted),
         STORE_TEST(a_lost_or_damaged_file_is_fetched_again),
         STORE_TEST(a_new_version_takes_its_chunks_from_the_old_one),
+        STORE_TEST(the_next_try_of_a_fetch_evicts_for_a_full_disk),
         STORE_TEST(a_small_image_is_repaired_before_its_mount),
         STORE_TEST(a_large_image_is_mounted_at_once_and_repaired_by_its_scrub),
     };
