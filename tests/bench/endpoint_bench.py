@@ -39,10 +39,10 @@ require("http").createServer((request, response) => {
 
 
 def load(name: str, url: str, pids: dict[str, Sequence[int]], milliseconds: int) -> float:
-    command = ["h2load", "--h1", "-c", CONNECTIONS, "-H", f":authority: {HOST}", url, "-D"]
-    run([*command, f"{milliseconds // 4}ms"])  # Node compiles what it runs often.
+    command = ["h2load", "--h1", "-c", CONNECTIONS, "-H", f":authority: {HOST}", url]
+    run([*command, "-n", 10 * milliseconds])  # Node compiles what it runs often, so both servers first get the same number of requests.
     before = {part: cpu_seconds(each) for part, each in pids.items()}
-    text = run([*command, f"{milliseconds}ms"])
+    text = run([*command, "-D", f"{milliseconds}ms"])
     good = re.search(r"(\d+) succeeded, 0 failed, 0 errored.*\nstatus codes: \d+ 2xx, 0 3xx, 0 4xx, 0 5xx", text)
     if good is None or int(good[1]) == 0:
         sys.exit(f"{name}: not all requests were answered well:\n{text}")
