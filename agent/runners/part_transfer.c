@@ -198,9 +198,9 @@ bool part_transfer_answer(struct part_transfer *t, const struct runner_frame *an
     } else if (!request_repeat(r, code, answer->arg, now_ms)) {
         fail(
             t,
-            code == STATUS_UNSUPPORTED ? STATUS_LIMIT
-            : code == STATUS_CANCELED  ? STATUS_CANCELED
-                                       : STATUS_FAILED,
+            code == STATUS_UNSUPPORTED || code == STATUS_INVALID ? STATUS_LIMIT
+            : code == STATUS_CANCELED                            ? STATUS_CANCELED
+                                                                 : STATUS_FAILED,
             r == &t->get ? "the input cannot be read: " : "the output cannot be stored: ", in.rest);
     }
     return true;

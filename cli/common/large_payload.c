@@ -244,8 +244,8 @@ static struct status part_write(struct client *c, const struct outcome *o, uint3
             s = status_fail(msg, s.code, "%s", text);
         } else if (answer.type != MESSAGE_OUTCOME || answer.outcome.output.size != size) {
             s = status_fail(msg, STATUS_INTERNAL, "the response is not that part");
-        } else if (fwrite(answer.outcome.output.data, 1, size, to) != size) {
-            s = status_fail(msg, STATUS_IO, "write: %s", strerror(errno));
+        } else {
+            (void)fwrite(answer.outcome.output.data, 1, size, to);
         }
     }
     arena_close(&a);
@@ -256,7 +256,7 @@ struct status large_output_write(struct client *c, const struct outcome *o, FILE
                                  struct errmsg *msg)
 {
     const uint32_t count = payload_parts_count(o->output_bytes);
-    for (uint32_t number = 1; number <= count; number++) {
+    for (uint32_t number = 1; number <= count && ferror(to) == 0; number++) {
         const uint64_t until_ns = uv_hrtime() + CLIENT_REQUEST_MS * UINT64_C(1000000);
         struct status s = part_write(c, o, number, to, msg);
         while ((s.code == STATUS_UNAVAILABLE || s.code == STATUS_LIMIT) && uv_hrtime() < until_ns) {

@@ -343,6 +343,28 @@ struct status core_output_check(struct core *c, struct core_time now, struct id1
 
 /* ---- Parts ---- */
 
+/* INVALID if the upload would not fit even into empty stores, so that its sender does not wait. */
+static struct status upload_size_check(const struct core *c, const struct job_namespace *n,
+                                       struct bytes parts, uint32_t more, struct errmsg *msg)
+{
+    const uint64_t max = c->config.payload_files_bytes_max;
+    uint64_t bytes = 0;
+    for (uint32_t k = 1; k <= part_list_count(parts); k++) {
+        const uint32_t part = part_list_get(parts, k).bytes;
+        bytes += part > 0 ? jobs_file_bytes(part) : 0;
+    }
+    /* Equal parts are stored once. */
+    bytes = (bytes < n->file_bytes ? bytes : n->file_bytes) + jobs_file_bytes(more);
+    const uint64_t bound =
+        namespaces_are_shared(c) ? share_bound_within((struct share_use){0}, max) : max;
+    return max == 0 || bytes <= bound
+               ? status_ok()
+               : status_fail(msg, STATUS_INVALID,
+                             "the payload is larger than the %" PRIu64
+                             " MiB that namespace %s can store; raise limits.payloads",
+                             mib(bound), n->name.text);
+}
+
 struct status work_bounds_part(struct core *c, struct core_time now, const struct command_part *p,
                                const struct core_storing *storing, struct errmsg *msg)
 {
@@ -373,6 +395,9 @@ struct status work_bounds_part(struct core *c, struct core_time now, const struc
                                  .storing = *storing,
                                  .file_bytes = jobs_file_bytes(p->bytes)};
         fits = noted(f->space, now, files_check(c, &g, msg), msg);
+    }
+    if (!status_is_ok(fits) || !namespaces_are_shared(c)) {
+        TRY(upload_size_check(c, n, parts, p->bytes, msg));
     }
     if (!status_is_ok(fits)) {
         evictions_ask(c, &f->space->name);

@@ -139,6 +139,11 @@ class LargePayloads(ClusterCase):
         self.same(self.through("files", b"each" + data), data)
         self.same(self.through("files", b"nest" + data), data[::-1])
 
+    def test_a_reader_may_stop_early(self):
+        invocation = self.cluster.skep("spawn", "files", "--data", "pathabc").stdout.decode().strip()
+        done = run(["bash", "-o", "pipefail", "-c", f"{BIN}/skep result {invocation} --wait | head -c 3"], env=self.cluster.environ)
+        self.assertEqual((done.returncode, done.stdout, done.stderr), (0, b"abc", b""))
+
     def test_an_output_over_the_limit_fails_once(self):
         self.fails(FAILED, "spawn", "files", "--data", "over", "--wait", says="after 1 attempt: the output of 1073741825 bytes is over the limit")
         self.fails(FAILED, "call", "files", "--data", "pathabc", says="over the limit of 4194304 bytes; a spawn can return")

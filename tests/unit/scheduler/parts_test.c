@@ -337,6 +337,22 @@ static void parts_count_against_the_share_of_their_namespace(void **state)
     said(w, "7 OK");
 }
 
+static void a_payload_that_can_never_fit_is_refused_for_good(void **state)
+{
+    struct world *w = *state;
+    w->core->config.payload_files_bytes_max = 5 * PART_BYTES;
+    for (uint8_t n = 1; n <= 5; n++) {
+        struct message m = part("a", n, n);
+        m.part_put.bytes = PART_BYTES;
+        ask(w, 1, m);
+        said(w, n <= 4 ? "7 OK" : "INVALID the payload is larger than the 20 MiB that namespace");
+    }
+    user_admin(w, 9, "namespace.create", "team", NULL, NULL);
+    world_deploy(w, "team/g", 3);
+    ask(w, 1, part("a", 5, 5));
+    said(w, "INVALID the payload is larger than the 15 MiB that namespace default can store");
+}
+
 static void unfinished_uploads_are_limited(void **state)
 {
     struct world *w = *state;
@@ -392,6 +408,7 @@ int main(void)
         TEST(a_result_without_its_parts_runs_again),
         TEST(a_snapshot_holds_uploads_and_a_backup_does_not),
         TEST(parts_count_against_the_share_of_their_namespace),
+        TEST(a_payload_that_can_never_fit_is_refused_for_good),
         TEST(unfinished_uploads_are_limited),
         TEST(an_older_agent_gets_only_small_inputs),
         cmocka_unit_test_setup_teardown(an_older_cluster_refuses_parts, world_setup_led,
