@@ -5,11 +5,6 @@
 #include <endian.h>
 #include <string.h>
 
-enum {
-    RUNNER_FLAGS_ALL =
-        RUNNER_FLAG_FIRST | RUNNER_FLAG_MORE | RUNNER_FLAG_NAMED | RUNNER_INVOKE_FLAGS
-};
-
 _Static_assert((int)ITEM_DATA_MAX <= (int)RUNNER_PACKET_DATA_MAX, "an item is one packet");
 
 /* The name in front of the data, if there is one. */
@@ -72,7 +67,8 @@ struct status runner_header_read(struct reader *r, struct runner_header *h, stru
     if (read.type < RUNNER_READY || read.type > RUNNER_CREDIT) {
         return status_fail(msg, STATUS_INVALID, "packet has unknown type %u", read.type);
     }
-    if ((read.flags & ~RUNNER_FLAGS_ALL) != 0) {
+    const unsigned foreign = read.type == RUNNER_INVOKE ? 0 : RUNNER_INVOKE_FLAGS;
+    if ((read.flags & foreign) != 0) {
         return status_fail(msg, STATUS_INVALID, "packet has unknown flags 0x%x", read.flags);
     }
     if (read.size > RUNNER_PACKET_DATA_MAX) {

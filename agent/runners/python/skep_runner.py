@@ -68,7 +68,6 @@ READY, INVOKE, RESULT, CANCEL, PARK, RESTORED, STOP, WARM, ASK, ANSWER, ITEM, CR
 FLAG_FIRST, FLAG_MORE, FLAG_NAMED, FLAG_ITEMS, FLAG_HTTP, FLAG_EXPLICIT = 1, 2, 4, 8, 16, 32
 FLAG_OUTPUT_IN_PARTS, FLAG_INPUT_IN_PARTS = 64, 128
 INVOKE_FLAGS = FLAG_ITEMS | FLAG_HTTP | FLAG_EXPLICIT | FLAG_OUTPUT_IN_PARTS | FLAG_INPUT_IN_PARTS
-FLAGS_UNKNOWN = ~(FLAG_FIRST | FLAG_MORE | FLAG_NAMED | INVOKE_FLAGS)
 KIND_NONE, KIND_JSON, KIND_BYTES, KIND_HTTP, KIND_TEXT, KIND_END = range(6)  # common/runner/item_kind.h
 KIND_IN_PARTS = 0x80
 # Wire numbers of enum status_code (common/status.h).
@@ -148,7 +147,7 @@ class Frames:
         data = packet[HEADER.size:]
         if not READY <= kind <= CREDIT:
             raise ProtocolError(f"packet has unknown type {kind}")
-        if flags & FLAGS_UNKNOWN:
+        if flags & INVOKE_FLAGS and kind != INVOKE:
             raise ProtocolError(f"packet has unknown flags {flags:#x}")
         if size > PACKET_DATA_MAX or size != len(data):
             raise ProtocolError(f"packet says {size} data bytes and has {len(data)}")

@@ -119,7 +119,8 @@ static const struct call_case call_cases[] = {
     {"functions.py:unfit", "1", STATUS_FAILED,
      "the result is neither bytes nor JSON: result has the type object"},
     {"functions.py:too_much", "1", STATUS_LIMIT,
-     "the output of 4194305 bytes is over the limit of 4194304 bytes"},
+     "the output of 4194305 bytes is over the limit of 4194304 bytes; a spawn can return up to 1 "
+     "GiB"},
 };
 
 static void calls_functions_of_many_shapes(void **state)
