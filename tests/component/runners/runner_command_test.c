@@ -74,7 +74,8 @@ static void reports_how_a_process_ended(void **state)
     for (size_t i = 0; i < sizeof call_cases / sizeof call_cases[0]; i++) {
         harness_invoke(&h, i, call_cases[i].input);
         harness_expect(&h, i, call_cases[i].code, call_cases[i].output);
-        bool final = strcmp(call_cases[i].input, "final") == 0;
+        bool final =
+            strcmp(call_cases[i].input, "final") == 0 || call_cases[i].code == STATUS_LIMIT;
         assert_int_equal(h.last.arg, final ? RUNNER_ARG_FINAL : 0);
     }
     harness_expect_log(&h, "first words\nno such thing\n");
