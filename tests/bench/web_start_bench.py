@@ -48,23 +48,22 @@ def main():
     try:
         dev.start()
         for kind, keys in KINDS.items():
+            plain, snap = f"{kind}-cold", f"{kind}-snap"
             config_set(dev, "standby: 0")
-            for name, snapshot in (("cold", "none"), ("snap", "memory")):
+            for name, snapshot in ((plain, "none"), (snap, "memory")):
                 dev.deploy_files(name, {"app.py": EXAMPLE}, web="{login: none}", snapshot=snapshot, resources="{cpu: 1}", scaling="{idle: 500ms}", **keys)
-            dev.call("snap")
-            wait_for(lambda: offered(dev, "snap", "n1"), "a snapshot")
-            cold = first_response_ms(dev, "cold", "cold", options.runs)
+            dev.call(snap)
+            wait_for(lambda: offered(dev, snap, "n1"), "a snapshot")
+            cold = first_response_ms(dev, plain, "cold", options.runs)
             show(f"{kind}_cold_p50", cold, "ms")
             for origin in ("restored", "standby"):
                 if origin == "standby":
+                    gone(dev, snap)
                     config_set(dev, "standby: 4")
-                    dev.call("snap")  # Only a function that has been started has standby instances.
-                took = first_response_ms(dev, "snap", origin, options.runs)
+                    dev.call(snap)  # Only a function that has been started has standby instances.
+                took = first_response_ms(dev, snap, origin, options.runs)
                 show(f"{kind}_{origin}_p50", took, "ms")
                 show(f"{kind}_{origin}_sooner", cold / took, "times")
-            for name in ("cold", "snap"):
-                dev.skep("function", "delete", name, "--yes")
-            wait_for(lambda: not offered(dev, "snap", "n1"), "the snapshot is deleted")
         dev.stop()
     finally:
         dev.remove()

@@ -1,20 +1,30 @@
 """Unchanged web apps and servers as functions: cold and from memory snapshots, in cells and under gVisor."""
 
-import asyncio
 import http.client
 import json
 import os
 import pathlib
 import shutil
 
-import websockets
-from cluster import DEADLINE_SECONDS, FAILED, ClusterCase, wait_for
+from cluster import FAILED, ClusterCase, run, wait_for
 from image_archives import docker_entry, sha, write_archive
 from image_test import libraries, tar_of
 from web_apps import EXAMPLE, Site
 
 EXPRESS_MODULES = "/var/cache/skep-express/node_modules"
 UVICORN = "[/usr/bin/python3, -m, uvicorn, 'app:app', --port, $PORT]"
+
+# A program for Debian's Python, which has the module websockets.
+SHOUT = """
+import asyncio, sys, websockets
+async def main(host, port):
+    async with websockets.connect(f"ws://{host}/shout", host="127.0.0.1", port=int(port), open_timeout=None, close_timeout=60) as socket:
+        for text in ("hello", "x" * 500_000):
+            await socket.send(text)
+            print(await socket.recv() == text.upper())
+    print(socket.close_code)
+asyncio.run(main(*sys.argv[1:]))
+"""
 
 LIFESPAN = EXAMPLE + """
 import os
@@ -110,19 +120,13 @@ class WebApps(ClusterCase):
         wait_for(lambda: self.restored(name) and self.origin == "standby", f"{name} starts from a standby instance", 120)
 
     def check_example(self, site):
-        async def shout(*texts):
-            async with websockets.connect(f"ws://{site.host}/shout", host="127.0.0.1", port=site.port, open_timeout=DEADLINE_SECONDS) as socket:
-                for text in texts:
-                    await socket.send(text)
-                    self.assertEqual(await asyncio.wait_for(socket.recv(), DEADLINE_SECONDS), text.upper())
-            self.assertEqual(socket.close_code, 1000)
-
         self.assertEqual(json.loads(site.request("GET", "/?name=Ada").body), {"greeting": "hello, Ada"})
         self.assertEqual(site.request("GET", "/count?to=x").status, 422)
         self.assertEqual(site.request("GET", "/count?to=2").body, b"data: 1\n\ndata: 2\n\n")
         with site.open("GET", "/count?to=1000000") as endless:
             self.assertEqual(endless.readline(), b"data: 1\n")
-        asyncio.run(shout("hello", "x" * 500_000))
+        shouted = run(["/usr/bin/python3", "-c", SHOUT, site.host, str(site.port)])
+        self.assertEqual(shouted.stdout, b"True\nTrue\n1000\n", shouted.stderr.decode())
 
     def test_fastapi_has_its_lifespan_in_the_snapshot(self):
         site = self.deploy("fast", {"app.py": LIFESPAN}, runtime="python", handler="app.py:app", snapshot="memory")
