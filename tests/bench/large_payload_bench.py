@@ -4,6 +4,7 @@
     tests/bench/large_payload_bench.py BUILD [--mib N] [--schedulers N]
 
 Prints `name value unit` lines. The floor hashes the same bytes and writes them to disk once for each scheduler, with an fsync after every 4 MiB.
+The peak of the CLI is never below the size of this script, from which it is forked.
 """
 import argparse
 import hashlib
