@@ -293,6 +293,9 @@ static struct status response_relay(struct proxied *p, const struct message *m, 
     if (p->http != NULL && p->response.state == HTTP_RESPONSE_DONE) {
         http_stream_end(request_take(p, STATUS_OK, ""));
     }
+    if (p->http == NULL) { /* No on_drained comes, and a call without credit would be canceled. */
+        call_stream_consumed(&p->stream, &p->upstream_request);
+    }
     return status_ok();
 }
 

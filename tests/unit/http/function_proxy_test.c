@@ -1,0 +1,155 @@
+/* A response on its way from the leader to a client: when its call gets credit, and when it is
+ * canceled. The test stands in for upstream.c and exchange.c. */
+#include "scheduler/web/exchange.h"
+
+#include "common/http/session.h"
+#include "common/runner/item_kind.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+static uv_loop_t loop;
+static struct front front;
+static struct http_shared shared;
+static struct http_session session;
+static struct upstream_request *call; /* NULL: it is canceled */
+static struct item_flow flow;         /* at the function */
+
+struct status upstream_request_start(struct upstream *u, struct upstream_request *r,
+                                     const struct message *m, struct errmsg *msg)
+{
+    (void)u;
+    (void)msg;
+    assert_int_equal(m->type, MESSAGE_CALL);
+    call = r;
+    return status_ok();
+}
+
+void upstream_request_cancel(struct upstream_request *r)
+{
+    assert_ptr_equal(r, call);
+    call = NULL;
+}
+
+void upstream_request_tell(struct upstream_request *r, const struct message *m)
+{
+    assert_ptr_equal(r, call);
+    assert_true(m->type == MESSAGE_CREDIT && item_flow_credit(&flow, m->credit.until));
+}
+
+struct verdict verdict_of(const struct message *answer, enum message_type expected)
+{
+    assert_int_equal(answer->type, expected);
+    return (struct verdict){.text = "", .leader = ""};
+}
+
+unsigned problem_status(const struct problem *p)
+{
+    return p->status;
+}
+
+void problem_respond(struct http_request *r, const struct problem *p)
+{
+    fail_msg("%s: %s", r->method, p->verdict.text);
+}
+
+static void on_request(void *data, struct http_request *r)
+{
+    function_proxy_serve(data, r, &(struct function_target){.function = "site"});
+}
+
+static void on_wake(struct http_session *s)
+{
+    (void)s;
+}
+
+static void ask(const char *text)
+{
+    const struct http_config config = {.on_request = on_request, .data = &front};
+    flow = (struct item_flow){0};
+    front = (struct front){.loop = &loop};
+    assert_int_equal(uv_loop_init(&loop), 0);
+    assert_true(status_is_ok(http_server_new(&loop, &config, &front.http)));
+    http_shared_init(&shared, &config, on_wake);
+    assert_true(status_is_ok(http_session_open(&session, &shared, &http_h1, "test", false)));
+    http_session_feed(&session, bytes_of(text, strlen(text)));
+}
+
+static int teardown(void **state)
+{
+    (void)state;
+    http_session_close(&session);
+    function_proxy_close(&front);
+    http_server_stop(front.http, NULL);
+    (void)uv_run(&loop, UV_RUN_DEFAULT);
+    return uv_loop_close(&loop);
+}
+
+static void item(const void *data, size_t size)
+{
+    struct stream_item one = {.kind = ITEM_KIND_HTTP, .data = bytes_of(data, size)};
+    const struct message m = {.type = MESSAGE_ITEMS,
+                              .items = {.offset = flow.offset, .items = &one, .items_count = 1}};
+    assert_true(item_flow_take(&flow, flow.offset, size));
+    assert_non_null(call);
+    call->answered(call, &m);
+}
+
+static void head(size_t length)
+{
+    char text[64];
+    item(text, (size_t)snprintf(text, sizeof text, "HTTP/1.1 200 OK\r\nContent-Length: %zu\r\n\r\n",
+                                length));
+}
+
+static const uint8_t body[ITEM_DATA_MAX];
+
+static void a_client_that_reads_nothing_earns_no_credit(void **state)
+{
+    (void)state;
+    ask("GET / HTTP/1.1\r\nHost: a\r\n\r\n");
+    head(3 * sizeof body);
+    item(body, sizeof body);
+    item(body, sizeof body);
+    assert_false(item_flow_is_open(&flow));
+    session.out.size = 0;
+    http_session_sent(&session);
+    assert_true(item_flow_is_open(&flow));
+}
+
+static void a_call_runs_on_after_a_response_that_has_used_up_its_credit(void **state)
+{
+    (void)state;
+    ask("GET / HTTP/1.1\r\nHost: a\r\n\r\n");
+    head(2 * sizeof body);
+    item(body, sizeof body);
+    item(body, sizeof body);
+    assert_int_equal(front.proxy.open, 0);
+    item("", 0);
+    assert_non_null(call);
+}
+
+static void a_long_body_that_nobody_reads_cancels_the_call(void **state)
+{
+    (void)state;
+    ask("HEAD / HTTP/1.1\r\nHost: a\r\n\r\n");
+    head(3 * sizeof body);
+    item(body, sizeof body);
+    item(body, sizeof body);
+    assert_null(call);
+}
+
+int main(void)
+{
+#define TEST(test) cmocka_unit_test_teardown(test, teardown)
+    const struct CMUnitTest tests[] = {
+        TEST(a_client_that_reads_nothing_earns_no_credit),
+        TEST(a_call_runs_on_after_a_response_that_has_used_up_its_credit),
+        TEST(a_long_body_that_nobody_reads_cancels_the_call),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
