@@ -6,6 +6,8 @@
  * them. A stream that may have lost an item or a credit is given up, as a canceled call is. */
 #include "agent/core/core_internal.h"
 
+#include "proto/item_credit.h"
+
 #include <string.h>
 
 enum { RETRY_MS = 5, MESSAGE_ITEMS_MAX = 128 };
@@ -173,7 +175,7 @@ static struct core_stream *stream_find(const struct agent_core *c, struct id128 
 void agent_core_credit(struct agent_core *c, uint64_t now_us, const struct credit *k)
 {
     struct core_stream *s = stream_find(c, k->invocation, k->attempt);
-    if (s == NULL || !item_flow_credit(&s->input, k->until)) {
+    if (s == NULL || !item_credit_relay(&s->input, k->until)) {
         return;
     }
     struct message m = {.type = MESSAGE_CREDIT, .credit = *k};

@@ -1,5 +1,6 @@
 #include "scheduler/core/streams.h"
 
+#include "proto/item_credit.h"
 #include "scheduler/core/attempts.h"
 #include "scheduler/core/calls.h"
 #include "scheduler/core/core_internal.h"
@@ -92,7 +93,7 @@ static void credit_pass(struct core *c, const struct stream_route *r, bool of_ag
                         const struct credit *k)
 {
     struct item_flow *flow = of_agent ? &r->stream->input : &r->stream->output;
-    if (item_flow_credit(flow, k->until)) {
+    if (item_credit_relay(flow, k->until)) {
         const struct message m = {.type = MESSAGE_CREDIT,
                                   .request = of_agent ? r->request : 0,
                                   .credit = {.invocation = k->invocation,

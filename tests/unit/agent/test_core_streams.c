@@ -192,16 +192,31 @@ static void input_reaches_the_runner_and_earns_credit(void **state)
     struct recording *r = *state;
     item(r, 1, 0, 1);
     recording_clear(r);
-    struct message m = {.type = MESSAGE_ITEMS, .items = items_of(1, 0, 100)};
+    struct message m = {.type = MESSAGE_ITEMS, .items = items_of(1, 0, ITEM_DATA_MAX)};
     agent_core_receive(r->core, r->now_us, 1, &m);
     agent_core_credit(
         r->core, r->now_us,
         &(struct credit){.invocation = invocation_n(1), .attempt = 1, .until = UINT64_MAX});
-    recording_expect(r, "pass i1 items v1 at 0 count=1\nsend 1 credit v1 65764\n");
+    recording_expect(r, "pass i1 items v1 at 0 count=1\nsend 1 credit v1 98432\n");
     r->invoke_code = STATUS_LIMIT;
-    m.items.offset = item_cost(100);
+    m.items.offset = FULL;
     agent_core_receive(r->core, r->now_us, 1, &m);
     expect_broken(r, "the runner does not read its channel");
+}
+
+static void a_runner_cannot_answer_each_byte_with_a_credit(void **state)
+{
+    struct recording *r = *state;
+    item(r, 1, 0, 1);
+    agent_core_receive(
+        r->core, r->now_us, 1,
+        &(struct message){.type = MESSAGE_ITEMS, .items = items_of(1, 0, ITEM_DATA_MAX)});
+    recording_clear(r);
+    struct credit k = {.invocation = invocation_n(1), .attempt = 1};
+    for (k.until = ITEM_WINDOW_BYTES; k.until <= ITEM_WINDOW_BYTES + FULL; k.until++) {
+        agent_core_credit(r->core, r->now_us, &k);
+    }
+    recording_expect(r, "send 1 credit v1 81920\nsend 1 credit v1 98304\n");
 }
 
 int main(void)
@@ -220,6 +235,7 @@ int main(void)
         TEST(another_leader_gets_no_items),
         TEST(a_stream_of_the_former_agent_is_given_up),
         TEST(input_reaches_the_runner_and_earns_credit),
+        TEST(a_runner_cannot_answer_each_byte_with_a_credit),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -78,10 +78,10 @@ static void items_reach_the_caller_and_credit_the_agent(void **state)
 {
     struct world *w = *state;
     item(w, AGENT_1, 0, ITEM_DATA_MAX);
-    credit(w, 1, 70000);
+    credit(w, 1, 90000);
     item(w, AGENT_1, FULL, 0);
     succeed(w, FULL + item_cost(0));
-    expect(w, "u1 items 7 at 0\na1 credit 0 70000\nu1 items 7 at 32896\nu1 call_reply 7 OK end\n");
+    expect(w, "u1 items 7 at 0\na1 credit 0 90000\nu1 items 7 at 32896\nu1 call_reply 7 OK end\n");
     assert_int_equal(core_stats(w->core).streams_open, 0);
 }
 
@@ -89,9 +89,19 @@ static void credit_reaches_at_most_a_window_beyond_the_items(void **state)
 {
     struct world *w = *state;
     credit(w, 1, UINT64_MAX);
-    item(w, AGENT_1, 0, 0);
+    item(w, AGENT_1, 0, ITEM_DATA_MAX);
     credit(w, 1, UINT64_MAX);
-    expect(w, "u1 items 7 at 0\na1 credit 0 65664\n");
+    expect(w, "u1 items 7 at 0\na1 credit 0 98432\n");
+}
+
+static void a_caller_cannot_answer_each_byte_with_a_credit(void **state)
+{
+    struct world *w = *state;
+    item(w, AGENT_1, 0, ITEM_DATA_MAX);
+    for (uint64_t until = ITEM_WINDOW_BYTES; until <= ITEM_WINDOW_BYTES + FULL; until++) {
+        credit(w, 1, until);
+    }
+    expect(w, "u1 items 7 at 0\na1 credit 0 81920\na1 credit 0 98304\n");
 }
 
 static void an_item_beyond_the_credit_ends_the_call(void **state)
@@ -134,11 +144,11 @@ static void others_send_neither_items_nor_credit(void **state)
 {
     struct world *w = *state;
     agent_up(w, 2);
-    item(w, AGENT_1, 0, 0);
+    item(w, AGENT_1, 0, ITEM_DATA_MAX);
     forget_lines(w);
-    item(w, AGENT_2, item_cost(0), 0);
+    item(w, AGENT_2, FULL, 0);
     item(w, 2, 0, 0);
-    credit(w, 2, 70000);
+    credit(w, 2, 90000);
     expect(w, "");
 }
 
@@ -148,10 +158,10 @@ static void a_former_leader_goes_on_with_a_stream(void **state)
     item(w, AGENT_1, 0, ITEM_DATA_MAX);
     world_follow(w, "127.0.0.1:2");
     forget_lines(w);
-    credit(w, 1, 70000);
+    credit(w, 1, 90000);
     item(w, AGENT_1, FULL, 0);
     succeed(w, FULL + item_cost(0));
-    expect(w, "a1 credit 0 70000\nu1 items 7 at 32896\nu1 call_reply 7 OK end\n");
+    expect(w, "a1 credit 0 90000\nu1 items 7 at 32896\nu1 call_reply 7 OK end\n");
 }
 
 static void a_former_leader_sends_no_caller_on_after_an_item(void **state)
@@ -178,11 +188,11 @@ static void input_follows_the_first_item(void **state)
 {
     struct world *w = *state;
     item(w, AGENT_1, 0, 0);
-    item(w, 1, 0, 100);
+    item(w, 1, 0, ITEM_DATA_MAX);
     credit(w, AGENT_1, UINT64_MAX);
-    expect(w, "u1 items 7 at 0\na1 items 0 at 0\nu1 credit 7 65764\n");
+    expect(w, "u1 items 7 at 0\na1 items 0 at 0\nu1 credit 7 98432\n");
     w->full = true;
-    item(w, 1, item_cost(100), 100);
+    item(w, 1, FULL, 100);
     assert_non_null(strstr(w->text, "u1 call_reply 7 UNKNOWN the stream broke off: too much"));
 }
 
@@ -230,6 +240,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(items_reach_the_caller_and_credit_the_agent),
         TEST(credit_reaches_at_most_a_window_beyond_the_items),
+        TEST(a_caller_cannot_answer_each_byte_with_a_credit),
         TEST(an_item_beyond_the_credit_ends_the_call),
         TEST(a_gap_ends_the_call),
         TEST(a_success_without_its_last_items_is_an_error),
