@@ -1,5 +1,6 @@
 #include "scheduler/web/function_headers.h"
 
+#include <stdio.h>
 #include <string.h>
 #include <strings.h>
 
@@ -7,6 +8,7 @@
 
 enum {
     TOKEN_DIGITS = 64,
+    OPTIONS_BYTES = 256,
     ADDED_BYTES_MAX = 320, /* the fixed texts of a head, and its content-length */
 };
 
@@ -41,30 +43,18 @@ static bool is_local(const char *name)
     return name_is_among(name, names);
 }
 
-static bool is_connection(const struct http_header *h)
+/* Joins the Connection headers into one list. Every other header is looked up in that list, so a
+ * value that does not fit is ignored: the headers that it names then pass. */
+static void options_join(const struct http_header *h, size_t count, char out[OPTIONS_BYTES])
 {
-    return h->name[0] == 'c' && strcmp(h->name, "connection") == 0;
-}
-
-/* Does a Connection header, from `first` on, list the word? */
-static bool connection_lists(const struct http_header *first, const struct http_header *end,
-                             const char *word)
-{
-    for (; first < end; first++) {
-        if (is_connection(first) && http_list_has(first->value, word)) {
-            return true;
+    size_t size = 0;
+    for (size_t i = 0; i < count; i++) {
+        if (h[i].name[0] == 'c' && strcmp(h[i].name, "connection") == 0 &&
+            size + strlen(h[i].value) + sizeof "," <= OPTIONS_BYTES) {
+            size += (size_t)snprintf(out + size, OPTIONS_BYTES - size, "%s,", h[i].value);
         }
     }
-    return false;
-}
-
-static const struct http_header *connection_find(const struct http_header *h,
-                                                 const struct http_header *end)
-{
-    while (h < end && !is_connection(h)) {
-        h++;
-    }
-    return h;
+    out[size] = '\0';
 }
 
 /* Is this "NAME=VALUE", perhaps with blanks, of that name? */
@@ -161,9 +151,10 @@ static void forwarded_put(struct buffer *out, const struct http_request *r, bool
 bool function_request_upgrades(const struct http_request *r)
 {
     const char *upgrade = http_header_find(r, "upgrade");
+    char options[OPTIONS_BYTES];
+    options_join(r->headers, upgrade != NULL ? r->headers_count : 0, options);
     return upgrade != NULL && r->version == 1 && !r->old && strcmp(r->method, "GET") == 0 &&
-           http_list_has(upgrade, "websocket") &&
-           connection_lists(r->headers, r->headers + r->headers_count, "upgrade");
+           http_list_has(upgrade, "websocket") && http_list_has(options, "upgrade");
 }
 
 /* Some servers answer 411 to a POST without a length, and others refuse a GET with one. */
@@ -194,9 +185,10 @@ struct status function_request_write(const struct http_request *r,
     text_put(out, " HTTP/1.1\r\n");
     header_put(out, "host", r->host);
     const struct http_header *end = r->headers + r->headers_count;
-    const struct http_header *connection = connection_find(r->headers, end);
+    char options[OPTIONS_BYTES];
+    options_join(r->headers, r->headers_count, options);
     for (const struct http_header *h = r->headers; h < end; h++) {
-        if (!request_header_passes(h, rules) || connection_lists(connection, end, h->name)) {
+        if (!request_header_passes(h, rules) || http_list_has(options, h->name)) {
             continue;
         }
         if (rules->own_cookie != NULL && strcmp(h->name, "cookie") == 0) {
@@ -246,7 +238,8 @@ struct status function_response_headers(const struct http_response *response,
                                         struct buffer *text, struct http_header *out, size_t *count)
 {
     const struct http_header *end = response->headers + response->headers_count;
-    const struct http_header *connection = connection_find(response->headers, end);
+    char options[OPTIONS_BYTES];
+    options_join(response->headers, response->headers_count, options);
     text->size = 0;
     TRY(buffer_reserve(text, response->text.size));
     size_t kept = 0;
@@ -257,7 +250,7 @@ struct status function_response_headers(const struct http_response *response,
             }
         } else if ((response->status == 101 && strcmp(h->name, "upgrade") == 0) ||
                    !(is_local(h->name) || strcmp(h->name, "date") == 0 ||
-                     connection_lists(connection, end, h->name))) {
+                     http_list_has(options, h->name))) {
             out[kept++] = *h;
         }
     }

@@ -146,6 +146,20 @@ static void a_cookie_stays_on_the_functions_host(void **state)
                     "set-cookie: domain=1; Path=/;Secure|set-cookie: b=2|");
 }
 
+static void a_long_connection_header_is_not_searched(void **state)
+{
+    char list[4096] = {0};
+    for (size_t i = 0; i < sizeof list - 1; i++) {
+        list[i] = i % 2 == 0 ? 'a' : ',';
+    }
+    const struct http_header headers[] = {{"connection", "b"}, {"connection", list},
+                                          {"connection", "c"}, {"a", "1"},
+                                          {"b", "2"},          {"c", "3"}};
+    (void)state;
+    request_expect(request_of(headers, COUNT(headers)), (struct function_header_rules){0},
+                   GET "a: 1\r\n" OURS "\r\n");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -155,6 +169,7 @@ int main(void)
         cmocka_unit_test(only_a_websocket_handshake_upgrades),
         cmocka_unit_test(the_functions_framing_is_dropped),
         cmocka_unit_test(a_cookie_stays_on_the_functions_host),
+        cmocka_unit_test(a_long_connection_header_is_not_searched),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
