@@ -27,6 +27,9 @@ enum {
     VERSION_FORWARD = 5,
     VERSION_LEADER_CHECK = 7,
     LEADER_CHECK_MS = 1000,
+    /* A request can wait. The rest of a link's queue is for cancels, credit and items, which
+     * cannot. */
+    REQUESTS_QUEUED_BYTES_MAX = LINK_SEND_QUEUE_BYTES_MAX / 4 * 3,
 };
 
 #define REQUEST_LEADER_CHECK UINT64_MAX
@@ -228,6 +231,7 @@ static bool request_send(struct upstream_request *r)
 {
     struct upstream_scheduler *to = scheduler_choose(r->upstream, r->turn);
     if (to == NULL || to->speaks < r->version_min || r->upstream->expired != NULL ||
+        link_queued_bytes(to->link) + r->encoded.size > REQUESTS_QUEUED_BYTES_MAX ||
         !request_write(r, to->link)) {
         return false;
     }

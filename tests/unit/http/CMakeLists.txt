@@ -2,6 +2,7 @@ skep_test(http_session_test SOURCES session_test.c LINK skep_http)
 skep_test(http_paced_test SOURCES paced_test.c LINK skep_http)
 skep_test(http_response_test SOURCES response_test.c LINK skep_http_response)
 skep_test(open_requests_test SOURCES open_requests_test.c LINK scheduler_web_upstream)
+skep_test(web_upstream_test SOURCES upstream_test.c LINK scheduler_web_upstream)
 skep_test(request_input_test SOURCES request_input_test.c LINK skep_http scheduler_web_json)
 skep_test(function_headers_test SOURCES function_headers_test.c LINK scheduler_web_formats skep_http_response)
 skep_test(function_proxy_test

@@ -1,0 +1,159 @@
+/* Requests and streams on a connection to the leader that sends nothing. The test stands in for
+ * common/net/link.c. */
+#include "scheduler/web/upstream.h"
+
+#include "common/net/link.h"
+#include "common/runner/item_kind.h"
+#include "proto/codec.h"
+#include "proto/version.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+
+#include <cmocka.h>
+
+enum { UPLOADS = 8 };
+
+static struct link {
+    struct link_events events;
+    uint64_t queued;
+} leader;
+
+struct status link_hub_open(struct link_hub **out, struct uv_loop_s *loop,
+                            const struct tls_identity *own, const struct link_limits *limits,
+                            const struct link_events *events, struct errmsg *msg)
+{
+    (void)loop;
+    (void)own;
+    (void)msg;
+    assert_int_equal(limits->send_queue_bytes, 0);
+    *out = NULL;
+    leader.events = *events;
+    return status_ok();
+}
+
+void link_hub_close(struct link_hub *hub, void (*cb)(void *data), void *data)
+{
+    (void)hub;
+    cb(data);
+}
+
+struct status link_hub_dial(struct link_hub *hub, const char *address,
+                            const struct identity *expect, uint64_t tag, struct errmsg *msg)
+{
+    (void)hub;
+    (void)address;
+    (void)expect;
+    (void)msg;
+    assert_int_equal(tag, 0);
+    return status_ok();
+}
+
+void link_hub_undial(struct link_hub *hub, const char *address, uint64_t tag)
+{
+    (void)hub;
+    (void)tag;
+    fail_msg("%s is undialled", address);
+}
+
+const struct identity *link_hub_own(const struct link_hub *hub)
+{
+    static const struct identity own;
+    (void)hub;
+    return &own;
+}
+
+struct status link_hub_renew(struct link_hub *hub, const struct tls_identity *own,
+                             struct errmsg *msg)
+{
+    (void)hub;
+    (void)own;
+    return status_fail(msg, STATUS_UNSUPPORTED, "the test has no certificate");
+}
+
+struct status link_send(struct link *l, const struct bytes *parts, size_t count)
+{
+    assert_int_equal(count, 1);
+    if (l->queued + parts->size > LINK_SEND_QUEUE_BYTES_MAX) {
+        return status_of(STATUS_LIMIT);
+    }
+    l->queued += parts->size;
+    return status_ok();
+}
+
+void link_close(struct link *l, bool flush, const char *reason)
+{
+    (void)l;
+    (void)flush;
+    fail_msg("%s", reason);
+}
+
+uint64_t link_tag(const struct link *l)
+{
+    assert_ptr_equal(l, &leader);
+    return 0;
+}
+
+uint64_t link_queued_bytes(const struct link *l)
+{
+    return l->queued;
+}
+
+static struct upstream *connected(uv_loop_t *loop)
+{
+    static char address[] = "127.0.0.1:1";
+    struct upstream *u;
+    struct errmsg msg;
+    struct buffer encoded = {0};
+    const struct message hello = {
+        .type = MESSAGE_HELLO,
+        .hello = {.version_min = version_own.min, .version_max = version_own.max}};
+    assert_true(status_is_ok(upstream_open(&u, loop, NULL, (char *[]){address}, 1, &msg)));
+    assert_true(status_is_ok(message_encode(&hello, &encoded)));
+    leader.events.on_open(leader.events.data, &leader);
+    leader.events.on_message(leader.events.data, &leader, bytes_of(encoded.data, encoded.size));
+    buffer_close(&encoded);
+    return u;
+}
+
+static void call(struct upstream *u, struct upstream_request *r, struct bytes payload)
+{
+    struct errmsg msg;
+    const struct message m = {.type = MESSAGE_CALL, .call = {.function = "f", .payload = payload}};
+    assert_true(status_is_ok(upstream_request_start(u, r, &m, &msg)));
+}
+
+static void a_backlog_of_requests_breaks_no_stream(void **state)
+{
+    static const uint8_t data[ITEM_DATA_MAX];
+    struct upstream_request stream = {0}, uploads[UPLOADS] = {0};
+    uv_loop_t loop;
+    (void)state;
+    assert_int_equal(uv_loop_init(&loop), 0);
+    struct upstream *u = connected(&loop);
+    call(u, &stream, bytes_of(NULL, 0));
+
+    leader.queued = LINK_SEND_QUEUE_BYTES_MAX - 4 * sizeof data;
+    for (size_t i = 0; i < UPLOADS; i++) {
+        call(u, &uploads[i], bytes_of(data, sizeof data));
+    }
+    struct stream_item item = {.data = bytes_of(data, sizeof data)};
+    upstream_request_tell(&stream, &(struct message){.type = MESSAGE_ITEMS,
+                                                     .items = {.items = &item, .items_count = 1}});
+    const bool goes_on = stream.to != NULL;
+
+    upstream_request_cancel(&stream);
+    for (size_t i = 0; i < UPLOADS; i++) {
+        upstream_request_cancel(&uploads[i]);
+    }
+    upstream_close(u);
+    (void)uv_run(&loop, UV_RUN_DEFAULT);
+    assert_int_equal(uv_loop_close(&loop), 0);
+    assert_true(goes_on);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {cmocka_unit_test(a_backlog_of_requests_breaks_no_stream)};
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
