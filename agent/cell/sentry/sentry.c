@@ -13,6 +13,7 @@
 #include <linux/capability.h>
 #include <linux/fiemap.h>
 #include <linux/fs.h>
+#include <linux/sockios.h>
 #include <poll.h>
 #include <sched.h>
 #include <signal.h>
@@ -242,6 +243,7 @@ static bool is_mere_question(const struct call *c)
     case FICLONERANGE:
     case FS_IOC_GETFLAGS:
     case FS_IOC_FIEMAP:
+    case SIOCETHTOOL: /* gloo asks for a link's speed, and does without */
         return true;
     default:
         return _IOC_TYPE(request) == 'T';

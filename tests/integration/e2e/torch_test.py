@@ -10,6 +10,7 @@ from projects import ProjectCase, write_files
 
 CODE = """
 import subprocess, sys, torch, torch.distributed as dist
+print("torch is loaded")
 
 def total(rank, ranks):
     dist.init_process_group("gloo", init_method="tcp://127.0.0.1:29500", rank=rank, world_size=ranks)
@@ -61,4 +62,6 @@ class Torch(ProjectCase):
                 return answer.get("origin") in ("restored", "standby")
 
             wait_for(restored, "an instance is restored", deadline=600)
-            self.assertNotIn(b"skep refused", c.skep("logs", name).stdout)
+            log = c.skep("logs", name, check=False).stdout
+            self.assertIn(b"torch is loaded", log)
+            self.assertNotRegex(log, b"skep refused the system call (?!io_uring_setup)")  # libuv tries it first.
