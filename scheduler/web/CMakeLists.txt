@@ -34,6 +34,7 @@ skep_program(skep-web
     route_follower.c
     router.c
     routes.c
+    serve_domains.c
     serve_events.c
     serve_logs.c
     serve_outcomes.c

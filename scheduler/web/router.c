@@ -92,7 +92,7 @@ static struct status names_take(struct exchange *x, const struct place *p, struc
     if (begins(p->route->path, ROUTE_NAMESPACES)) {
         x->name = x->space;
     }
-    if (p->variable == NULL) {
+    if (p->variable == NULL || begins(p->variable, "{domain}")) { /* serve_domain reads it. */
         return status_ok();
     }
     if (begins(p->variable, "{function}")) {

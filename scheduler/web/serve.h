@@ -17,10 +17,15 @@ void serve_invocations(struct exchange *x);
 void serve_action(struct exchange *x);
 /* Sends the route's action with these arguments, which are borrowed for the call. */
 void serve_action_with(struct exchange *x, struct pair *args, size_t count);
+/* The same, on that name instead of x->name. */
+void serve_action_on(struct exchange *x, const char *name, struct pair *args, size_t count);
 void serve_scale(struct exchange *x);
 void serve_scale_reset(struct exchange *x);
 void serve_vuln_decision(struct exchange *x);
 void serve_labels(struct exchange *x);
+
+/* serve_domains.c: adds or renews a domain, or on a route without a body removes it. */
+void serve_domain(struct exchange *x);
 
 /* serve_pools.c */
 void serve_pool_set(struct exchange *x);

@@ -395,13 +395,17 @@ void serve_action(struct exchange *x)
     exchange_ask(x, &m, on_conditions);
 }
 
-void serve_action_with(struct exchange *x, struct pair *args, size_t count)
+void serve_action_on(struct exchange *x, const char *name, struct pair *args, size_t count)
 {
     const struct message m = {
         .type = MESSAGE_ADMIN,
-        .admin = {
-            .action = x->route->what, .name = x->name.text, .args = args, .args_count = count}};
+        .admin = {.action = x->route->what, .name = name, .args = args, .args_count = count}};
     exchange_ask(x, &m, on_action);
+}
+
+void serve_action_with(struct exchange *x, struct pair *args, size_t count)
+{
+    serve_action_on(x, x->name.text, args, count);
 }
 
 void serve_scale(struct exchange *x)

@@ -146,6 +146,7 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
     [SHAPE_DOMAIN] = {.name = "Domain",
         TEXTS = "name namespace", NUMBERS = "functions expires_ms changed_ms",
         BOOLS = "certificate"},
+    [SHAPE_DOMAIN_SETTINGS] = {.name = "DomainSettings", TEXTS = "namespace? certificate? key?"},
     [SHAPE_RECENT] = {.name = "Recent",
         NUMBERS = "time_ms span_ms calls failures queued instances cold_starts p50_us p99_us "
                   "http_2xx? http_3xx? http_4xx? http_5xx? http_p50_us? http_p99_us?"},

@@ -64,7 +64,7 @@ class RoutesCase(ClusterCase):
         return chain, key
 
     @classmethod
-    def get(cls, host, path="/", token=None, trust=None, **headers):
+    def get(cls, host, path="/", token=None, trust=None, method="GET", body=None, **headers):
         """Over HTTPS. trust: the file that must verify the certificate for this host."""
         context = ssl.create_default_context(cafile=trust)
         if trust is None:
@@ -72,7 +72,7 @@ class RoutesCase(ClusterCase):
         headers = {name.replace("_", "-"): value for name, value in headers.items()} | ({"Authorization": f"Bearer {token}"} if token else {})
         with contextlib.closing(http.client.HTTPConnection(host, cls.port)) as connection:
             connection.sock = context.wrap_socket(socket.create_connection(("127.0.0.1", cls.port), COMMAND_SECONDS), server_hostname=host)
-            connection.request("GET", path, headers=headers)
+            connection.request(method, path, body, headers)
             response = connection.getresponse()
             return Answer(response.status, response.headers, response.read())
 
@@ -172,6 +172,21 @@ class Routes(RoutesCase):
         wait_for(lambda: not alerts(), "the alert's end")
         secret = new[1].read_bytes().splitlines()[1]
         self.assertEqual([path for path in Path(self.cluster.data).glob("[sw]1/**/*") if path.is_file() and secret in path.read_bytes()], [])
+
+    def test_a_job_renews_a_certificate_through_the_api(self):
+        def put(body, token=None):
+            return self.get("localhost", path, token or self.web["token"], method="PUT", body=json.dumps(body)).status
+
+        domain = "a" * 40 + "." + "b" * 40 + ".test"
+        path, (chain, key) = f"/api/v1/domains/%2A.{domain}", self.certificate(f"*.{domain}")
+        renewal, job = {"certificate": chain.read_text(), "key": key.read_text()}, self.token("job", "owner", "shop")
+        self.assertEqual([put({"namespace": "shop"}, job), put({"namespace": "shop"})], [403, 200])
+        for bad in ({"certificate": "", "key": ""}, {"certificate": renewal["certificate"]}, {"key": 1}, {"chain": "x"}, {"key": "x" * 100_000}):
+            self.assertEqual(put(bad, job), 400)
+        self.assertEqual([put(renewal, self.token("other", "owner", "default")), put(renewal, job)], [403, 200])
+        self.shown(f"www.{domain}", chain)
+        self.assertEqual([self.get("localhost", path, token, method="DELETE").status for token in (job, self.web["token"], self.web["token"])],
+                         [403, 200, 404])
 
     def test_requests_are_counted_and_logged(self):
         self.deploy("counted", "{}")

@@ -201,6 +201,8 @@ class WebTest(WebCase):
         self.a_finding_is_listed_rated_and_excepted()
         self.refused(404, "NOT_FOUND", "no scheduled backups", "GET", "/cluster/backups")
         self.refused(404, "NOT_FOUND", "no scheduled backups", "GET", "/cluster/backup-schedule")
+        api.ok("PUT", "/domains/a.test", {})
+        api.ok("DELETE", "/domains/a.test")
         self.assertEqual({operation["operationId"] for _, _, operation in api.operations()} - api.served, {"listBackups", "getBackupSchedule"})
 
     def a_cache_is_listed_and_deleted(self):
@@ -456,14 +458,14 @@ class WebTest(WebCase):
             self.refused(401, "DENIED", "unknown", "POST", path, body, token=NOBODY)
 
     def test_nothing_but_the_open_paths_answers_without_a_good_token(self):
-        bodies = {"spawns": {"items": [{}]}, "outcomes": {"ids": [NO_ID]}, "releases": {"ids": [NO_ID]}, "cpu": {}}
+        bodies = {"spawns": {"items": [{}]}, "outcomes": {"ids": [NO_ID]}, "releases": {"ids": [NO_ID]}, "cpu": {}, "a.test": {}}
         for method, path, operation in self.api.operations():
             path = path.format(namespace="team", function="hello", node="n1", pool="cpu", vuln="CVE-2020-1", cache="kept",
-                               invocation=NO_ID, instance="i" + NO_ID[1:])
+                               domain="a.test", invocation=NO_ID, instance="i" + NO_ID[1:])
             if path.endswith("/parts"):
                 path += "?upload=u&number=1" if method == "PUT" else "?upload=u"
             for token in ("", "skep_x", NOBODY):
-                answer = self.api.ask(method, path, bodies.get(path.rpartition("/")[2]) if method == "POST" else None, token)
+                answer = self.api.ask(method, path, bodies.get(path.rpartition("/")[2]) if method in ("POST", "PUT") else None, token)
                 self.assertEqual(answer.status, 200 if operation.get("security") == [] else 401, path)
                 self.assertEqual(answer.status == 401, "WWW-Authenticate" in answer.headers)
 
