@@ -9,6 +9,7 @@ import socket
 import ssl
 import urllib.parse
 from pathlib import Path
+from unittest import mock
 
 from cluster import COMMAND_SECONDS, DENIED, FAILED, USAGE, ClusterCase, run, wait_for
 from web import Answer
@@ -19,6 +20,17 @@ import os
 def handle(payload, context):
     return {"function": os.environ["SKEP_FUNCTION"], "path": context.http.path, "headers": dict(context.http.headers)}
 """
+
+
+def stored_ports(manager):
+    """The ports of the sockets that a daemon gives to its service manager until it is ready."""
+    ports, text = [], b""
+    while text != b"READY=1":
+        text, fds, _, _ = socket.recv_fds(manager, 256, 1)
+        for fd in fds:
+            with socket.socket(fileno=fd) as stored:
+                ports.append(stored.getsockname()[1])
+    return ports
 
 
 class RoutesCase(ClusterCase):
@@ -111,7 +123,17 @@ class Routes(RoutesCase):
         cls.deploy("shop/site", "{login: none, hosts: [www.shop.test, api.shop.test]}")
         cls.deploy("shop/cart", "{hosts: [www.shop.test], paths: [/cart]}")
         cls.cluster.skep("domain", "add", "*.shop.test", "--in", "shop")
-        cls.configure(http="certificate: {}, key: {}, ".format(*cls.certificate("api.shop.test")), functions="access_log: yes, ")
+        with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
+            manager.bind("")
+            manager.settimeout(COMMAND_SECONDS)
+            with mock.patch.dict(cls.cluster.environ, FDSTORE="1", NOTIFY_SOCKET="@" + manager.getsockname()[1:].decode()):
+                cls.configure(http="certificate: {}, key: {}, ".format(*cls.certificate("api.shop.test")), functions="access_log: yes, ",
+                              more=f'acme: {{webroot: {cls.folder}, listen: "127.0.0.1:0"}}\n')
+            cls.stored_ports = stored_ports(manager)
+
+    def test_the_service_manager_holds_only_the_https_socket(self):
+        """It has room for one socket, which the listeners for ACME and for plain HTTP must not take."""
+        self.assertEqual(self.stored_ports, [self.port])
 
     def test_a_function_needs_a_token_of_its_namespace_and_never_sees_it(self):
         own, foreign = self.token("own", "invoker", "default"), self.token("foreign", "invoker", "shop")
