@@ -4,6 +4,7 @@
 #include "scheduler/core/access_rows.h"
 #include "scheduler/core/bulk.h"
 #include "scheduler/core/domain_requests.h"
+#include "scheduler/core/gateways.h"
 #include "scheduler/core/log_owners.h"
 #include "scheduler/core/revision_rights.h"
 #include "scheduler/state/access_holders.h"
@@ -259,14 +260,17 @@ static void demand_exercise(const struct core *c, const struct admin *a, struct 
     }
 }
 
-/* A refusal names the cluster, so that it does not tell who has the domain. */
+/* A refusal names the cluster, so that it does not tell who has the domain. A wildcard that
+ * covers default hosts has the certificate of all namespaces' functions, so no owner may replace
+ * it. */
 static void demand_domain(const struct core *c, const struct asker *k, const struct admin *a,
                           struct request *r)
 {
     const struct domain *d = domain_renewed_by(&c->catalog, a);
     struct access_scope space;
     (void)snprintf(space.text, sizeof space.text, "%s", d != NULL ? d->record.space : "");
-    if (d != NULL && (rights_in(k, &space) & MAY(FUNCTION_PUBLISH)) != 0) {
+    if (d != NULL && gateways_reserving(c, a->name) == NULL &&
+        (rights_in(k, &space) & MAY(FUNCTION_PUBLISH)) != 0) {
         demand(r, MAY(FUNCTION_PUBLISH), &space);
     } else {
         demand(r, r->row->rights, &access_cluster);

@@ -19,7 +19,7 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { GATEWAY = 7, PUBLIC = 8 };
+enum { GATEWAY = 7, PUBLIC = 8, OWNER = 9 };
 
 /* What skep-web was sent. */
 static struct {
@@ -166,6 +166,28 @@ static void a_name_of_the_api_is_no_domain(void **state)
     assert_non_null(strstr(w->text, "reply 2 CONFLICT"));
 }
 
+static bool owner_may_renew(struct world *w, const char *domain)
+{
+    const struct message m = {
+        .type = MESSAGE_ADMIN, .request = 1, .admin = {.action = "domain.add", .name = domain}};
+    assert_int_equal(put(w, domain, "shop", "chain", 0), STATUS_OK);
+    return core_admit(w->core, w->now, OWNER, &m);
+}
+
+static void an_owner_cannot_replace_the_certificate_of_default_hosts(void **state)
+{
+    struct world *w = *state;
+    struct text root = {"root"};
+    const struct command found = {
+        .type = COMMAND_ACCESS_FOUND,
+        .command_access_found = {.mode = ACCESS_ENFORCE, .roots = &root, .roots_count = 1}};
+    assert_int_equal(apply(w, found), STATUS_OK);
+    core_peer_open(w->core, w->now, OWNER, &(struct identity){.role = ROLE_USER, .name = {"olga"}});
+    ask(w, false, 0, "");
+    assert_true(owner_may_renew(w, "*.shop.test"));
+    assert_false(owner_may_renew(w, "*.fn.test"));
+}
+
 static void a_former_leader_sends_gateways_away(void **state)
 {
     struct world *w = *state;
@@ -297,6 +319,7 @@ int main(void)
         TEST(a_host_belongs_to_one_namespace),
         TEST(a_deploy_alone_claims_no_host),
         TEST(a_name_of_the_api_is_no_domain),
+        TEST(an_owner_cannot_replace_the_certificate_of_default_hosts),
         TEST(a_former_leader_sends_gateways_away),
         TEST(all_domains_arrive_in_pages_up_to_the_limit),
         TEST(domains_survive_a_snapshot_and_a_restore),
