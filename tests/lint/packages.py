@@ -29,6 +29,7 @@ MODULES = "/usr/lib/python3/dist-packages"
 USERS = (
     (r"tests/bench/", ("--dev", "--bench")),
     (r"(tests|simulations|\.ci)/|deploy/install-deps\.sh$", ("--dev",)),
+    (r"docs/examples/fastapi/", ("--dev",)),
     (r"docs/examples/(go|rust|node|java|chromium|libreoffice)/", ("--examples",)),
     (r"deploy/((build-packages|apt-repository)\.sh$|debian/)", ("--packages",)),
     (r"deploy/|docs/", ()),
