@@ -251,10 +251,11 @@ static void add_root(struct builder *b, const struct cell_spec *spec,
     add(b, (struct step){.kind = STEP_PROC, .path = "/proc", .text = "subset=pid,hidepid=2"});
     add(b, (struct step){.kind = STEP_DROP_OLD_ROOT});
     /* Only now: functions write the symbolic links in volumes, and none may lead to the old
-     * root. */
+     * root. A link in the image must not move a volume either: skep-checkpoint reads /tmp and
+     * /dev/shm as root, which is safe only while no other cell can change a path there. */
     for (size_t i = 0; i < spec->mounts_count; i++) {
         if (spec->mounts[i].volume != 0) {
-            add_attach(b, spec->mounts[i].target, trees->mounts[i], 0);
+            add_attach(b, spec->mounts[i].target, trees->mounts[i], STEP_NO_LINKS);
         }
     }
     add(b, (struct step){.kind = STEP_ROOT_READONLY});

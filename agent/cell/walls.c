@@ -14,6 +14,7 @@
 #include <grp.h>
 #include <linux/capability.h>
 #include <linux/keyctl.h>
+#include <linux/openat2.h>
 #include <linux/seccomp.h>
 #include <linux/securebits.h>
 #include <net/if.h>
@@ -187,6 +188,14 @@ static int make_mount_point(const struct step *s)
     return 0;
 }
 
+/* ELOOP: the path contains a symbolic link. */
+static int links_refuse(const char *path)
+{
+    const struct open_how how = {.flags = O_PATH | O_CLOEXEC, .resolve = RESOLVE_NO_SYMLINKS};
+    int fd = (int)syscall(SYS_openat2, AT_FDCWD, path, &how, sizeof how);
+    return fd < 0 ? errno : errno_of(close(fd));
+}
+
 static int do_ATTACH(struct builder *b, const struct step *s)
 {
     int tree = b->trees[s->tree];
@@ -194,6 +203,9 @@ static int do_ATTACH(struct builder *b, const struct step *s)
         return (s->flags & STEP_OPTIONAL) != 0 ? 0 : ENOENT;
     }
     int error = make_mount_point(s);
+    if (error == 0 && (s->flags & STEP_NO_LINKS) != 0) {
+        error = links_refuse(s->path);
+    }
     if (error == 0) {
         error = errno_of(move_mount(tree, "", AT_FDCWD, s->path, MOVE_MOUNT_F_EMPTY_PATH));
     }
@@ -570,7 +582,10 @@ void walls_report_text(const struct walls_report *report, char *out, size_t size
         return;
     }
     (void)snprintf(out, size, "step %s%s%.*s: %s", name, path_size > 0 ? " " : "", path_size,
-                   report->path, strerror(report->error));
+                   report->path,
+                   report->step == STEP_ATTACH && report->error == ELOOP
+                       ? "is behind a symbolic link in the image"
+                       : strerror(report->error));
 }
 
 void walls_build(const struct walls *w)

@@ -11,6 +11,7 @@ import unittest
 import markers
 from cluster import BIN, DENIED, FAILED, ClusterCase, run, wait_for
 from disk import files_below
+from image_test import root_files, write_files
 
 CLONE_NEWNS, MS_REC, MS_PRIVATE, MNT_DETACH = 0x00020000, 0x4000, 0x40000, 2
 PR_CAPBSET_READ, CAP_SYS_RESOURCE = 23, 24
@@ -221,6 +222,16 @@ class Volumes(VolumeCase):
 
     def test_directories_are_mounted_and_links_stay_inside(self):
         self.mounts_directories()
+
+    def test_a_link_in_the_image_does_not_move_a_volume(self):
+        root = os.path.join(self.cluster.folder, "linked")
+        write_files(root, root_files({}))
+        os.symlink("/tmp", f"{root}/link")
+        self.cluster.skep("image", "import", "linked", root)
+        for name, path in (("plain", "/real/c"), ("moved", "/link/c")):
+            self.cluster.deploy_files(name, {}, command='["/bin/cat"]', image="linked", volumes=f"{{{path}: {{cache: c, size: 16Mi}}}}")
+        self.cluster.call("plain")
+        self.fails(FAILED, "call", "moved", "--data", "{}", says="/link/c: is behind a symbolic link in the image")
 
     def test_volumes_leave_no_marker(self):
         self.assertEqual(self.found_markers(), set())

@@ -272,6 +272,7 @@ static void volumes_are_attached_behind_the_old_root_and_written_on_request(void
     assert_int_equal(step(STEP_OPEN_TREE, "/srv/cache")->flags, STEP_ALLOW_WRITE);
     assert_int_equal(step(STEP_OPEN_TREE, "/srv/share")->flags, STEP_ALLOW_EXEC);
     assert_true(at(STEP_DROP_OLD_ROOT, NULL) < at(STEP_ATTACH, "/models"));
+    assert_int_equal(step(STEP_ATTACH, "/models")->flags, STEP_NO_LINKS);
     assert_true(at(STEP_ATTACH, "/data") < at(STEP_ROOT_READONLY, NULL));
     const size_t allowed = at(STEP_LANDLOCK_WRITE, "/models");
     assert_int_equal(allowed, at(STEP_LANDLOCK_RULES, NULL) + 1);
