@@ -3,12 +3,16 @@
 #include "agent/snapshot/checkpoint/descriptors.h"
 
 #include "agent/snapshot/checkpoint/proc.h"
+#include "common/cleanup.h"
 
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/openat2.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/syscall.h>
+#include <unistd.h>
 
 /* Smaller maps are copied: each file that is mapped again takes a descriptor during the restore. */
 enum { MAP_BYTES_MIN = 256 << 10 };
@@ -108,19 +112,27 @@ static struct status share_insert(struct tree_process *p, const struct snapshot_
     return status_ok();
 }
 
+/* Functions write the symbolic links in volumes, and here an absolute link leads to the node. */
+static bool stat_in_cell(pid_t pid, const char *path, struct stat *out)
+{
+    const struct open_how how = {.flags = O_PATH | O_CLOEXEC,
+                                 .resolve = RESOLVE_IN_ROOT | RESOLVE_NO_SYMLINKS};
+    AUTO_CLOSE int root = proc_open(pid, "root", O_PATH);
+    AUTO_CLOSE int fd = root < 0 ? -1 : (int)syscall(SYS_openat2, root, path, &how, sizeof how);
+    return fd >= 0 && fstat(fd, out) == 0;
+}
+
 /* What is left unwritten here is copied or refused like any other map: a file that is no longer at
  * its path, a map with pages that the process has changed, a writable shared map. */
 static struct status map_write(struct descriptors *all, struct tree_process *p, struct map *m,
                                struct errmsg *msg)
 {
     char entry[DESCRIPTOR_ENTRY_BYTES], path[SNAPSHOT_PATH_BYTES_MAX];
-    char outside[SNAPSHOT_PATH_BYTES_MAX + 64];
     struct stat file;
     (void)snprintf(entry, sizeof entry, "map_files/%llx-%llx", (unsigned long long)m->start,
                    (unsigned long long)m->end);
     TRY(proc_link(p->pid, entry, path, sizeof path, msg));
-    (void)snprintf(outside, sizeof outside, "/proc/%d/root%s", (int)p->pid, path);
-    if (stat(outside, &file) != 0 || !S_ISREG(file.st_mode) || file.st_ino != m->inode) {
+    if (!stat_in_cell(p->pid, path, &file) || !S_ISREG(file.st_mode) || file.st_ino != m->inode) {
         return status_ok();
     }
     TRY(volumes_expect(all, path, &file, msg));

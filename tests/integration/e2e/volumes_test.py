@@ -72,6 +72,21 @@ def handle(p):
     return words.read_text()
 """
 
+# It maps a file by a name that it then removes. The module mmap would keep a descriptor.
+UNLINKED = """
+import ctypes, mmap, os, uuid
+libc = ctypes.CDLL(None)
+libc.mmap.restype = ctypes.c_void_p
+name = f"/data/{uuid.uuid4()}"
+os.link("/data/kept", name)
+os.symlink(os.environ["ON_NODE"], f"{name} (deleted)")  # the map's name in /proc
+with open(name, "rb") as f:
+    address = libc.mmap(None, ctypes.c_size_t(1 << 20), mmap.PROT_READ, mmap.MAP_PRIVATE, f.fileno(), ctypes.c_long(0))
+os.unlink(name)
+def handle(p):
+    return ctypes.string_at(address, 1).decode()
+"""
+
 libc = ctypes.CDLL(None, use_errno=True)
 
 
@@ -340,6 +355,14 @@ class Volumes(VolumeCase):
         self.cluster.call("model")
         wait_for(lambda: start() == ("restored", "words"), "a start from the new revision's snapshot", deadline=90)
         self.assertEqual(start(lambda: self.cluster.skep("cache", "delete", "weights", "--yes")), ("cold", "words"))
+
+    def test_a_snapshot_follows_no_link_from_a_volume_to_the_node(self):
+        self.write("team/kept", "k" * MIB)
+        os.chown(f"{self.shared}/team/kept", OWNER, OWNER)
+        self.deploy("unlinked", "{/data: {directory: team, write: yes}}", code=UNLINKED, snapshot="memory",
+                    env=f"{{ON_NODE: {self.shared}/team/kept}}")
+        self.assertEqual(json.loads(self.cluster.call("unlinked")), "k")
+        wait_for(lambda: any(row["state"] == "offered" for row in self.cluster.rows("snapshot", "list", "unlinked")), "a snapshot", deadline=60)
 
     def test_a_right_at_one_function_gives_none_to_caches(self):
         cluster = self.cluster
