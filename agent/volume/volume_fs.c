@@ -78,13 +78,21 @@ static int disk_open(const struct volume_fs *fs, int flags)
 }
 
 /* The blocks of an evicted cache come back a moment after its loop device has closed. A disk that
- * cannot allocate ahead gets a sparse file. */
+ * cannot allocate ahead gets a sparse file. A failed fallocate keeps the blocks that it got, which
+ * may be all that the node had. */
 static struct status disk_size(const struct volume_fs *fs, int disk, struct errmsg *msg)
 {
     const off_t bytes = (off_t)(fs->bytes / BLOCK_BYTES * BLOCK_BYTES);
     unsigned tries = 0;
+    struct stat before;
+    if (fstat(disk, &before) != 0) {
+        return fail("size its file", msg);
+    }
     while (volume_fs_reserves(fs->home) && fallocate(disk, 0, 0, bytes) != 0 &&
            errno != EOPNOTSUPP) {
+        const int error = errno;
+        (void)!ftruncate(disk, before.st_size);
+        errno = error;
         if ((errno != ENOSPC && errno != EINTR) || ++tries == FULL_TRIES_MAX) {
             return fail("allocate its file", msg);
         }

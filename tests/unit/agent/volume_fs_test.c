@@ -1,0 +1,70 @@
+/* A volume's filesystem on a small disk. The test needs root, and has its own mount namespace. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "agent/volume/volume_fs.h"
+
+#include <sched.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/mount.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
+#include <unistd.h>
+
+#define MIB (UINT64_C(1) << 20)
+
+static char folder[] = "/var/tmp/skep-volume-XXXXXX";
+static bool may_mount;
+
+/* Another volume serves as the node's disk. */
+static struct volume_fs disk = {.home = "node", .mount = "node/mnt", .bytes = 48 * MIB};
+static struct volume_fs cache = {
+    .home = "node/mnt/cache", .mount = "node/mnt/cache/mnt", .bytes = 16 * MIB};
+
+static int setup(void **state)
+{
+    (void)state;
+    return mkdtemp(folder) == NULL || chdir(folder) != 0;
+}
+
+static int teardown(void **state)
+{
+    (void)state;
+    return !status_is_ok(volume_fs_remove(&cache, NULL)) ||
+           !status_is_ok(volume_fs_remove(&disk, NULL)) || chdir("/") != 0 || rmdir(folder) != 0;
+}
+
+static void growth_that_does_not_fit_gives_its_blocks_back(void **state)
+{
+    (void)state;
+    struct errmsg msg;
+    struct stat file;
+    struct statvfs after;
+    if (!may_mount) {
+        skip();
+    }
+    assert_int_equal(volume_fs_make(&disk, &msg).code, STATUS_OK);
+    assert_int_equal(volume_fs_make(&cache, &msg).code, STATUS_OK);
+    cache.bytes = 64 * MIB;
+    assert_int_equal(volume_fs_grow(&cache, &msg).code, STATUS_LIMIT);
+    assert_int_equal(stat("node/mnt/cache/" VOLUME_DISK, &file), 0);
+    assert_int_equal(file.st_size, 16 * MIB);
+    assert_int_equal(statvfs(disk.mount, &after), 0);
+    assert_true(after.f_bavail * after.f_frsize > 16 * MIB);
+}
+
+int main(void)
+{
+    may_mount = geteuid() == 0 && status_is_ok(volume_fs_able(NULL)) && unshare(CLONE_NEWNS) == 0 &&
+                mount(NULL, "/", NULL, MS_REC | MS_SLAVE, NULL) == 0;
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(growth_that_does_not_fit_gives_its_blocks_back, setup,
+                                        teardown),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
