@@ -105,16 +105,19 @@ static bool record_read(const char *folder, struct volume *v)
 static void volume_look(const struct volume_store *t, struct volume *v)
 {
     struct volume_fs fs;
+    char path[FILE_PATH_BYTES];
+    struct stat st;
+    file_of(t->folder, v->id, VOLUME_DISK, path);
+    const uint64_t file_bytes = stat(path, &st) == 0 && st.st_size > 0 ? (uint64_t)st.st_size : 1;
     if (!record_read(t->folder, v)) {
-        char path[FILE_PATH_BYTES];
-        struct stat st;
-        file_of(t->folder, v->id, VOLUME_DISK, path);
-        v->bytes = stat(path, &st) == 0 && st.st_size > 0 ? (uint64_t)st.st_size : 1;
+        v->bytes = file_bytes;
         file_of(t->folder, v->id, "mnt", path);
         v->encrypted = access(path, F_OK) != 0;
     }
     volume_fs_of(t, v, &fs);
     v->made_bytes = v->bytes;
+    /* The former agent died while the cache grew. Its next user completes the growth. */
+    v->bytes = file_bytes > v->bytes ? file_bytes : v->bytes;
     v->mounted = !volume_fs_is_sized() || path_is_mounted(fs.mount);
     if (v->encrypted && !v->mounted) { /* The machine has rebooted, and the key is gone. */
         v->name.text[0] = '\0';

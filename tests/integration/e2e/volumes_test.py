@@ -263,6 +263,14 @@ class Volumes(VolumeCase):
         self.deploy("b", "{/c: {cache: unused, size: 16Mi}}")
         self.assertEqual(self.do("b", "r = get('/c/f')"), "unused")
 
+    def test_an_interrupted_growth_counts_with_its_new_size(self):
+        self.deploy("a", "{/c: {cache: growing, size: 16Mi}}")
+        self.do("a", "")
+        self.delete("a")
+        (home,) = self.disks()
+        self.restart(signal.SIGKILL, lambda: os.truncate(f"{home}/disk", 64 * MIB))
+        self.assertEqual(wait_for(self.caches, "the cache is listed")["growing"]["bytes"], 64 * MIB)
+
     def test_the_least_recently_used_cache_is_evicted_and_a_used_one_never(self):
         for name in ("old", "new", "third"):
             self.deploy(name, f"{{/c: {{cache: {name}, size: 90Mi}}}}")
