@@ -39,6 +39,7 @@ struct http_exchange *http_exchange_new(struct http_session *s, size_t headers_c
                     .length = -1,
                     .body_bytes_max = s->shared->config.limits.body_bytes_max},
         .session = s,
+        .holder = s->shared->holders,
         .rate_received = s->received,
         .rate_ms = s->shared->now_ms,
         .bytes = bytes,
@@ -79,7 +80,7 @@ const char *http_header_find(const struct http_request *r, const char *name)
 static void upload_end(struct http_exchange *x)
 {
     if (x->older != NULL) {
-        DL_DELETE2(x->session->shared->uploads, x, older, younger);
+        DL_DELETE2(x->holder->uploads, x, older, younger);
         x->older = NULL;
     }
 }
@@ -94,6 +95,7 @@ void http_body_drop(struct http_request *r)
     struct http_exchange *x = exchange_of(r);
     CHECK(x->whole || x->answered || !x->owned || x->body.size == 0);
     x->session->shared->stats.bodies_bytes -= x->body.size;
+    x->holder->bytes -= x->body.size;
     upload_end(x);
     buffer_close(&x->body);
     r->body = bytes_of(NULL, 0);
@@ -415,20 +417,48 @@ static const char *head_fault(const struct http_request *r)
     return NULL;
 }
 
+/* The holder's oldest upload if that has taken longer than rate_ms, else NULL. */
+static struct http_exchange *slow_upload(const struct http_shared *shared,
+                                         const struct http_holder *holder)
+{
+    struct http_exchange *x = holder->uploads;
+    return x != NULL && shared->now_ms - x->upload_ms > shared->config.limits.rate_ms ? x : NULL;
+}
+
+/* The request to refuse when x's body does not fit. It is never that of a smaller holder. */
+static struct http_exchange *upload_to_refuse(struct http_exchange *x)
+{
+    const struct http_shared *shared = x->session->shared;
+    const struct http_holder *largest = x->holder;
+    for (size_t i = 0; i < HTTP_HOLDERS; i++) {
+        largest = shared->holders[i].bytes > largest->bytes ? &shared->holders[i] : largest;
+    }
+    struct http_exchange *slow = slow_upload(shared, largest);
+    slow = slow != NULL ? slow : slow_upload(shared, x->holder);
+    return slow != NULL ? slow : x;
+}
+
+/* The scheduler's rule for shared resources (share_fits): a lone holder reaches the limit, the next
+ * half of it, and so on. */
+static bool holder_fits(const struct http_exchange *x, uint64_t more)
+{
+    const struct http_shared *shared = x->session->shared;
+    const uint64_t own = x->holder->bytes + more, total = shared->stats.bodies_bytes + more;
+    return own + total <= 2 * (uint64_t)shared->config.limits.bodies_bytes_max;
+}
+
 /* Is there room for a body of `total` bytes, `more` of them not counted yet? Refuses if not. */
 static bool body_fits(struct http_exchange *x, uint64_t total, uint64_t more)
 {
-    const struct http_shared *shared = x->session->shared;
-    const struct http_limits *limits = &shared->config.limits;
+    const struct http_limits *limits = &x->session->shared->config.limits;
     if (total > x->request.body_bytes_max) {
         http_exchange_refuse(x, HTTP_CAUSE_BODY_SIZE, 413, "the body has more than %zu bytes",
                              x->request.body_bytes_max);
     }
-    while (!x->answered && shared->stats.bodies_bytes + more > limits->bodies_bytes_max) {
-        struct http_exchange *oldest = shared->uploads;
-        bool old = oldest != NULL && shared->now_ms - oldest->upload_ms > limits->rate_ms;
-        http_exchange_refuse(old ? oldest : x, HTTP_CAUSE_MEMORY, 503,
-                             "the bodies of all requests together would have more than %zu bytes",
+    while (!x->answered && !holder_fits(x, more)) {
+        http_exchange_refuse(upload_to_refuse(x), HTTP_CAUSE_MEMORY, 503,
+                             "the bodies of all requests together would have more than their "
+                             "share of %zu bytes",
                              limits->bodies_bytes_max);
     }
     return !x->answered;
@@ -463,6 +493,7 @@ void http_exchange_begin(struct http_exchange *x, char *target)
     if (x->answered) {
         return;
     }
+    x->holder = &shared->holders[r->body_holder % HTTP_HOLDERS];
     if (x->whole) {
         http_exchange_finish(x);
     } else if ((r->length < 0 || body_fits(x, (uint64_t)r->length, (uint64_t)r->length)) &&
@@ -484,9 +515,10 @@ void http_exchange_body(struct http_exchange *x, struct bytes piece)
     /* The memory grows with what comes, not with what is announced: announcing costs nothing. */
     if (status_is_ok(buffer_append(&x->body, piece.data, piece.size))) {
         shared->stats.bodies_bytes += piece.size;
+        x->holder->bytes += piece.size;
         if (x->older == NULL) {
             x->upload_ms = shared->now_ms;
-            DL_APPEND2(shared->uploads, x, older, younger);
+            DL_APPEND2(x->holder->uploads, x, older, younger);
         }
     } else {
         http_exchange_refuse(x, HTTP_CAUSE_MEMORY, 503, "the server has no memory for the body");

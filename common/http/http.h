@@ -37,12 +37,13 @@ enum {
     HTTP_ADDRESS_BYTES = 56,
 };
 
-/* A field that is 0 takes the default that stands beside it. Where bodies_bytes_max is reached,
- * uploads that have taken longer than rate_ms get the 503 first: slow clients cannot hold the
- * memory. */
+/* A field that is 0 takes the default that stands beside it. Where a holder's bodies reach their
+ * bound, its uploads and the largest holder's that have taken longer than rate_ms get the 503
+ * first: slow clients cannot hold the memory. */
 struct http_limits {
-    size_t body_bytes_max;   /* 16 MiB: one request's; more: 413 */
-    size_t bodies_bytes_max; /* 256 MiB: of all requests together; more: 503 */
+    size_t body_bytes_max; /* 16 MiB: one request's; more: 413 */
+    /* 256 MiB: of all requests with one body_holder, less half of the others'; more: 503 */
+    size_t bodies_bytes_max;
     /* 256 MiB: wait for clients; more: who has the most is let go, but paced streams first while
      * they have over half */
     size_t answers_bytes_max;
@@ -85,6 +86,7 @@ struct http_request {
     int64_t length;        /* of the body, as announced; -1: not known before its end */
     struct bytes body;     /* whole, from on_request until the answer or http_body_drop */
     size_t body_bytes_max; /* on_head may lower it for this request */
+    uint64_t body_holder;  /* on_head may set it: a hash of whom the body's memory counts for */
     void *data;            /* the owner's; NULL at first */
     const struct http_handler *handler; /* the owner's; NULL at first */
     const struct http_refusal *refusal; /* only in on_gone: the library refuses the body */

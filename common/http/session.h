@@ -28,9 +28,16 @@ enum {
     HTTP_DROP_BYTES_MAX = 16 << 20,
     HTTP_DROP_MS_MAX = 30 * 1000,
     HTTP_FIELDS_MAX = HTTP_ANSWER_HEADERS_MAX + 3,
+    HTTP_HOLDERS = 1024,
 };
 
 struct http_session;
+
+/* The bodies of the requests whose body_holder has one remainder. */
+struct http_holder {
+    uint64_t bytes;
+    struct http_exchange *uploads; /* that hold a part of a body, the oldest first */
+};
 
 /* What all sessions of a server have in common. */
 struct http_shared {
@@ -39,7 +46,7 @@ struct http_shared {
     int64_t now_ms;
     bool stopping; /* the server: each answer is the last of its connection */
     void (*wake)(struct http_session *s);
-    struct http_exchange *uploads; /* that hold a part of a body, the oldest first */
+    struct http_holder holders[HTTP_HOLDERS];
     time_t date_s;
     char date[32];
 };
@@ -54,7 +61,8 @@ struct http_exchange {
     struct http_request request; /* first: the owner's pointer is the exchange's */
     struct http_session *session;
     struct http_exchange *prev, *next;
-    struct http_exchange *older, *younger; /* among the uploads; older is NULL outside */
+    struct http_holder *holder;            /* of the body; fixed once on_head has returned */
+    struct http_exchange *older, *younger; /* among its uploads; older is NULL outside */
     int64_t upload_ms;                     /* since when */
     bool owned;                            /* the owner has it */
     bool whole;                            /* the request has ended */

@@ -419,15 +419,20 @@ static void token_doubt(struct proxied *p)
     }
 }
 
+uint64_t function_namespace_hash(const char *function)
+{
+    const char *slash = strchr(function, '/');
+    return hash_fnv1a(HASH_FNV1A, function, slash != NULL ? (size_t)(slash - function) : 0);
+}
+
 /* A request holds a connection for as long as its function likes, so functions share only a part of
  * the connections, and the API keeps the rest. A function and its namespace count as one holder, by
  * their mean. */
 static bool load_add(struct proxied *p)
 {
     struct function_proxy *proxy = &p->front->proxy;
-    const char *function = p->target.function, *slash = strchr(function, '/');
-    uint64_t space =
-        hash_fnv1a(HASH_FNV1A, function, slash != NULL ? (size_t)(slash - function) : 0);
+    const char *function = p->target.function;
+    uint64_t space = function_namespace_hash(function);
     uint64_t own = hash_fnv1a(HASH_FNV1A, function, strlen(function));
     p->loads[0] = &proxy->by_namespace[space % FUNCTION_PROXY_BUCKETS];
     p->loads[1] = &proxy->by_function[own % FUNCTION_PROXY_BUCKETS];
@@ -498,6 +503,8 @@ void function_proxy_serve(struct front *f, struct http_request *r,
     r->data = p;
     r->handler = &handler;
     r->body_bytes_max = PAYLOAD_BYTES_MAX;
+    /* Anonymous clients count apart, so that they cannot stop the namespace's own users. */
+    r->body_holder = function_namespace_hash(target->function) + target->anonymous;
     if (!load_add(p)) {
         (void)snprintf(text, sizeof text,
                        "function %s has reached its limit of open HTTP requests in skep-web",

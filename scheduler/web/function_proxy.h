@@ -56,8 +56,12 @@ struct function_target {
     void *data;
 };
 
+/* The same for all functions of a namespace. A text without '/' counts as one of `default`. */
+uint64_t function_namespace_hash(const char *function);
+
 /* Takes the request over, from on_head or at any later time: it sets r->data and r->handler, so no
- * callback of http_config comes for the request any more. Every failure is answered. */
+ * callback of http_config comes for the request any more. From on_head, the body's memory counts
+ * for the function's namespace. Every failure is answered. */
 void function_proxy_serve(struct front *f, struct http_request *r,
                           const struct function_target *target);
 

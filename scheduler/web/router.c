@@ -318,6 +318,15 @@ static void token_doubt(struct exchange *x)
     }
 }
 
+/* A body counts for the namespace in the path, or else for `default`. */
+static uint64_t body_holder_of(const struct exchange *x)
+{
+    char prefix[sizeof x->space.text + 1];
+    const bool is_default = strcmp(x->space.text, NAMESPACE_DEFAULT) == 0;
+    (void)snprintf(prefix, sizeof prefix, "%s/", is_default ? "" : x->space.text);
+    return function_namespace_hash(prefix);
+}
+
 static void on_head(void *data, struct http_request *r)
 {
     struct front *f = data;
@@ -359,6 +368,7 @@ static void on_head(void *data, struct http_request *r)
     r->body_bytes_max = p.route->body == ROUTE_OBJECT  ? EXCHANGE_JSON_BYTES_MAX
                         : p.route->body == ROUTE_BYTES ? PAYLOAD_BYTES_MAX
                                                        : STRAY_BODY_BYTES_MAX;
+    r->body_holder = body_holder_of(x);
     r->data = x;
     if (p.route->serve == serve_call) {
         x->upstream_request.hurry_ms = (uint32_t)params_number(&x->params, PARAM_TIMEOUT_MS, 0);

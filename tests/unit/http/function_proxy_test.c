@@ -31,8 +31,8 @@ struct status upstream_request_start(struct upstream *u, struct upstream_request
 
 void upstream_request_cancel(struct upstream_request *r)
 {
-    assert_ptr_equal(r, call);
-    call = NULL;
+    assert_true(r == call || r->answered == NULL);
+    call = r == call ? NULL : call;
 }
 
 void upstream_request_tell(struct upstream_request *r, const struct message *m)
@@ -143,6 +143,34 @@ static void a_long_body_that_nobody_reads_cancels_the_call(void **state)
     assert_null(call);
 }
 
+static void on_head_of_upload(void *data, struct http_request *r)
+{
+    const bool anonymous = r->query[0] != '\0';
+    function_proxy_serve(
+        data, r, &(struct function_target){.function = r->path + 1, .anonymous = anonymous});
+}
+
+static void a_body_counts_for_its_namespace_and_an_anonymous_one_apart(void **state)
+{
+    static const char *const targets[] = {"a/f", "a/g", "b/f", "a/f?public", "f"};
+    static const uint64_t held[] = {1, 2, 1, 1, 1};
+    struct http_session uploads[5];
+    (void)state;
+    ask("GET / HTTP/1.1\r\nHost: a\r\n\r\n");
+    shared.config.on_head = on_head_of_upload;
+    for (size_t i = 0; i < 5; i++) {
+        char text[80];
+        (void)snprintf(text, sizeof text,
+                       "POST /%s HTTP/1.1\r\nHost: a\r\nContent-Length: 2\r\n\r\n1", targets[i]);
+        assert_true(status_is_ok(http_session_open(&uploads[i], &shared, &http_h1, "test", false)));
+        http_session_feed(&uploads[i], bytes_of(text, strlen(text)));
+        assert_int_equal(uploads[i].exchanges->holder->bytes, held[i]);
+    }
+    for (size_t i = 0; i < 5; i++) {
+        http_session_close(&uploads[i]);
+    }
+}
+
 int main(void)
 {
 #define TEST(test) cmocka_unit_test_teardown(test, teardown)
@@ -150,6 +178,7 @@ int main(void)
         TEST(a_client_that_reads_nothing_earns_no_credit),
         TEST(a_call_runs_on_after_a_response_that_has_used_up_its_credit),
         TEST(a_long_body_that_nobody_reads_cancels_the_call),
+        TEST(a_body_counts_for_its_namespace_and_an_anonymous_one_apart),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -202,6 +202,51 @@ static void an_old_upload_gives_its_memory_to_a_new_one(void **state)
     }
 }
 
+static void on_head_of_holder(void *data, struct http_request *r)
+{
+    (void)data;
+    r->body_holder = (uint64_t)r->path[1];
+}
+
+/* Begins an upload of unknown length with so many bytes. False: it is refused. */
+static bool upload_begin(struct http_session *s, char holder, int bytes)
+{
+    struct buffer text = {0};
+    assert_true(status_is_ok(http_session_open(s, &shared, &http_h1, "test", false)));
+    assert_true(status_is_ok(buffer_printf(
+        &text, "POST /%c HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n%x\r\n%*s",
+        holder, (unsigned)bytes, bytes, "")));
+    http_session_feed(s, bytes_of(text.data, text.size));
+    buffer_close(&text);
+    return !holds(&s->out, "HTTP/1.1 503 ");
+}
+
+static void a_holder_at_its_bound_stops_no_other(void **state)
+{
+    struct http_session s[8];
+    (void)state;
+    shared.config.on_head = on_head_of_holder;
+    shared.config.limits.bodies_bytes_max = 100;
+    assert_true(upload_begin(&s[0], 'a', 20));
+    shared.now_ms = 10 * 1000 + 1;
+    assert_true(upload_begin(&s[1], 'b', 90));
+    assert_false(upload_begin(&s[2], 'b', 1));
+    assert_false(holds(&s[0].out, "HTTP/1.1 503 ")); /* It is slow, but its holder is smaller. */
+    assert_true(upload_begin(&s[3], 'c', 45));
+    assert_false(upload_begin(&s[4], 'c', 1));
+    assert_true(upload_begin(&s[5], 'd', 22));
+    shared.now_ms *= 2;
+    assert_true(upload_begin(&s[6], 'e', 50));
+    for (size_t i = 0; i < 4; i++) {
+        assert_int_equal(holds(&s[i].out, "HTTP/1.1 503 "), i == 1 || i == 2);
+    }
+    for (size_t i = 0; i < 7; i++) {
+        http_session_close(&s[i]);
+    }
+    assert_true(upload_begin(&s[7], 'a', 100));
+    http_session_close(&s[7]);
+}
+
 static void a_head_that_trickles_gains_no_time(void **state)
 {
     (void)state;
@@ -276,6 +321,7 @@ int main(void)
         WITH_UPLOADS(a_refused_body_may_not_be_endless),
         WITH_SESSION(a_body_may_take_any_time_at_the_rate_and_not_a_byte_less),
         WITH_SESSION(an_old_upload_gives_its_memory_to_a_new_one),
+        WITH_SESSION(a_holder_at_its_bound_stops_no_other),
         WITH_SESSION(a_head_that_trickles_gains_no_time),
         WITH_SESSION(a_silent_event_stream_gets_comments_and_stays),
         WITH_SESSION(the_cap_of_a_stream_counts_earlier_turns_only),
