@@ -263,13 +263,29 @@ static bool may_keep_connection(const struct relay *r)
            !has_method(&r->input, "HEAD ");
 }
 
-/* Closing one connection per turn frees a thread of the server. Closing all would make each request
- * connect, which under load is slow enough to look like starvation again. */
+static bool is_old(const struct relays *all, uint64_t since_ms)
+{
+    return all->now_ms - since_ms >= IDLE_MS_MAX;
+}
+
+/* Closing a connection frees a thread of the server for a starved one. That may be only a slow
+ * request, so it gets one closing per IDLE_MS_MAX. Several closings in a turn would make each
+ * request connect, which under load is slow enough to look like starvation again. */
 static bool yields(struct relays *all, bool starved)
 {
-    const bool due = starved && !all->has_yielded;
-    all->has_yielded = all->has_yielded || due;
-    return due;
+    if (!starved || all->has_yielded) {
+        return false;
+    }
+    for (struct relay *r = all->all; r < all->all + all->count; r++) {
+        if (r->running && !r->answered && !r->reused && r->written > 0 &&
+            is_old(all, r->since_ms)) {
+            r->since_ms = all->now_ms;
+            all->has_yielded = all->needs_tick = true;
+            return true;
+        }
+    }
+    all->starved = false;
+    return false;
 }
 
 static void finish(struct relays *all, struct relay *r)
@@ -425,17 +441,17 @@ void relays_tick(struct relays *all)
     const bool was_starved = all->starved;
     all->needs_tick = all->starved = false;
     for (struct relay *r = all->all; r < all->all + all->count; r++) {
-        const bool is_old = all->now_ms - r->since_ms >= IDLE_MS_MAX;
+        const bool old = is_old(all, r->since_ms);
         if (!r->running) {
-            if (r->fd >= 0 && (is_old || yields(all, was_starved))) {
+            if (r->fd >= 0 && (old || yields(all, was_starved))) {
                 disconnect(r);
             }
             all->needs_tick = all->needs_tick || r->fd >= 0;
-        } else if (r->fd < 0 || (!r->answered && r->written == 0 && is_old)) {
+        } else if (r->fd < 0 || (!r->answered && r->written == 0 && old)) {
             connect_anew(all, r); /* The kernel would repeat a dropped SYN only after a second. */
         } else if (!r->answered && !r->reused) {
-            all->starved = all->starved || is_old;
-            all->needs_tick = all->needs_tick || !is_old;
+            all->starved = all->starved || old;
+            all->needs_tick = all->needs_tick || !old;
         } else if (streams(r) && r->output.size > 0 && r->response.state != HTTP_RESPONSE_HEAD) {
             item_send(all, r);
         }

@@ -9,8 +9,8 @@ import tempfile
 import unittest
 
 from cluster import wait_for
-from web_agent import (APPS, DEADLINE, FAILED, FEATURES, HERE, HTTP, INPUT_IN_PARTS, KIND_END, KIND_JSON, LIMIT, OK, PARK, RESTORED, RESULT, STOP,
-                       WebCase, parse, request)
+from web_agent import (APPS, CANCEL, DEADLINE, FAILED, FEATURES, HERE, HTTP, INPUT_IN_PARTS, KIND_END, KIND_JSON, LIMIT, OK, PARK, RESTORED, RESULT,
+                       STOP, WebCase, parse, request)
 
 PROGRAM = os.environ["SERVER_RUNNER"]
 
@@ -37,6 +37,14 @@ class Servers(WebCase):
         runner = self.server()
         self.assertTrue(any(runner.http("GET", "/reuses").body != b"1" for _ in range(200)))
         self.assertEqual({runner.http("POST", "/reuses").body for _ in range(20)}, {b"1"})
+
+    def test_a_slow_request_leaves_other_connections_open(self):
+        runner = self.server()
+        runner.invoke(request("GET", "/hold"))
+        runner.http("GET", "/watched")
+        runner.wait_log("the runner has closed a connection")  # So the slow request looks starved.
+        self.assertTrue(any(int(runner.http("GET", "/reuses").body) > 2 for _ in range(200)))
+        runner.send(CANCEL, 1)
 
     def test_a_connection_that_closes_as_it_is_reused_loses_no_request(self):
         runner = self.server("hasty")

@@ -43,6 +43,16 @@ class Handler(http.server.BaseHTTPRequestHandler):
     def reuses(self):
         self.answer(b"%d" % self.served)
 
+    def hold(self):
+        self.rfile.read(1)
+        self.close_connection = True
+
+    def watched(self):
+        self.answer(b"1")
+        self.rfile.read(1)
+        print("the runner has closed a connection", flush=True)
+        self.close_connection = True
+
     def endless(self):
         self.wfile.write(b"HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n")
         try:
