@@ -119,7 +119,8 @@ class Runner:
         data = b""
         while (frame := self.next(ident)).type == ITEM:
             data += frame.data
-            self.credit(ident)
+            if self.received[ident] >= PACKET:  # A runner that has sent little may have exited since.
+                self.credit(ident)
         return frame._replace(data=data + frame.data) if frame.status == OK else frame
 
     def until(self, ident, end):
