@@ -287,7 +287,8 @@ class WebSocket(base.part("asgi").Connection):
         offered = self.request.headers.get("sec-websocket-protocol", "").split(",")
         del scope["method"]
         scheme = "wss" if scope["scheme"] == "https" else "ws"
-        return {**scope, "type": "websocket", "scheme": scheme, "subprotocols": [name.strip() for name in offered if name.strip()]}
+        subprotocols = [name.strip() for name in offered if name.strip()]
+        return {**scope, "type": "websocket", "scheme": scheme, "subprotocols": subprotocols, "extensions": {"websocket.http.response": {}}}
 
     # ---- From the client ----
 
@@ -389,6 +390,14 @@ class WebSocket(base.part("asgi").Connection):
         self.finish(base.Output(self.reply.last(b""), base.KIND_HTTP))
         self.say_farewell(ABNORMAL)
 
+    async def deny(self, data: bytes, more: bool) -> None:
+        """Sends the body of the application's own refusal, such as FastAPI's for an HTTPException."""
+        if more:
+            await self.reply.asend(self.context, data)
+        else:
+            self.finish(await self.reply.aend(self.context, data))
+            self.say_farewell(ABNORMAL)
+
     async def accept(self, message: dict) -> None:
         key = self.request.headers.get("sec-websocket-key")
         if key is None or self.request.headers.get("sec-websocket-version") != "13":
@@ -403,15 +412,19 @@ class WebSocket(base.part("asgi").Connection):
         self.reader = asyncio.create_task(self.read())
 
     async def send(self, message: dict) -> None:
-        kind = message["type"]
+        kind, undecided = message["type"], self.reader is None and self.reply.status is None
         if self.over.is_set() or self.close_sent:
             if kind != "websocket.close":
                 raise streams.Closed("the WebSocket is closed")
-        elif kind == "websocket.accept" and self.reader is None:
+        elif kind == "websocket.accept" and undecided:
             await self.accept(message)
-        elif kind == "websocket.close" and self.reader is None:
+        elif kind == "websocket.close" and undecided:
             self.refuse(403)
-        elif kind == "websocket.close":
+        elif kind == "websocket.http.response.start" and undecided:
+            self.reply.start(message["status"], message.get("headers", ()))
+        elif kind == "websocket.http.response.body" and self.reply.status is not None:
+            await self.deny(bytes(message.get("body", b"")), message.get("more_body", False))
+        elif kind == "websocket.close" and self.reader is not None:
             await self.close(message.get("code") or NORMAL, message.get("reason") or "")
         elif kind == "websocket.send" and self.reader is not None:
             text = message.get("text")
@@ -420,6 +433,8 @@ class WebSocket(base.part("asgi").Connection):
             raise RuntimeError(f"unexpected ASGI message {kind!r}")
 
     async def end(self, error: BaseException | None) -> None:
+        if error is None and self.reply.status is not None:
+            error = RuntimeError("the ASGI application returned without a complete response")
         if self.reader is None:
             self.refuse(403) if error is None else self.fail(error)
             return

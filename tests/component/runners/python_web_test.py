@@ -126,6 +126,10 @@ class Asgi(Case):
         runner.wait_log("left with 4000")
         self.assertEqual(parse(runner.rest(runner.invoke(request("GET", "/denied", **HANDSHAKE))).data).status, 403)
 
+    def test_an_application_refuses_a_websocket_with_its_own_response(self):
+        answer = self.app("asgi").http("GET", "/login", **HANDSHAKE)
+        self.assertEqual((answer.status, answer.body), (401, b"log in"))
+
     def test_a_websocket_that_goes_wrong_gets_its_close_code(self):
         runner = self.app("asgi")
         for data, code in ((b"\x81\1a", 1002), (frame(0xC1, b"a"), 1002), (frame(0x80, b"a"), 1002), (frame(0x09), 1002),

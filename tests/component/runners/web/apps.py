@@ -98,6 +98,11 @@ async def chat(scope, receive, send):
     if scope["path"] == "/denied":
         await send({"type": "websocket.close"})
         return
+    if scope["path"] == "/login" and "websocket.http.response" in scope["extensions"]:
+        await send({"type": "websocket.http.response.start", "status": 401, "headers": []})
+        await send({"type": "websocket.http.response.body", "body": b"log ", "more_body": True})
+        await send({"type": "websocket.http.response.body", "body": b"in"})
+        return
     await send({"type": "websocket.accept", "subprotocol": scope["subprotocols"][-1]})
     while (event := await receive())["type"] == "websocket.receive":
         if event.get("text") == "raise":
