@@ -1,6 +1,7 @@
 #include "agent/runners/http/relays.h"
 
 #include "agent/runners/http/plain_call.h"
+#include "common/cleanup.h"
 #include "common/http/response.h"
 #include "common/mem.h"
 
@@ -90,6 +91,69 @@ static void fail(struct relays *all, struct relay *r, enum status_code code, con
     result_fail(all, r->id, code, code == STATUS_LIMIT ? RUNNER_ARG_FINAL : 0, text);
     disconnect(r);
     release(all, r);
+}
+
+/* ---- Whether the server keeps connections open ---- */
+
+static bool is_old(const struct relays *all, uint64_t since_ms)
+{
+    return all->now_ms - since_ms >= IDLE_MS_MAX;
+}
+
+static bool is_open_and_silent(int fd)
+{
+    char byte;
+    return recv(fd, &byte, 1, MSG_PEEK) < 0 && errno == EAGAIN;
+}
+
+/* The server has closed an idle connection, or written to it. An old one may have timed out. */
+static void idle_end_note(struct relays *all, const struct relay *r)
+{
+    if (!is_old(all, r->since_ms)) {
+        all->keep_alive = KEEP_ALIVE_BROKEN;
+    }
+}
+
+/* Sets the connection aside, where no request takes it. */
+static void trial_begin(struct relays *all, struct relay *r)
+{
+    if (epoll_ctl(all->epoll_fd, EPOLL_CTL_DEL, r->fd, NULL) == 0) {
+        all->keep_alive = KEEP_ALIVE_ON_TRIAL;
+        all->trial_fd = fd_steal(&r->fd);
+        all->trial_ms = all->now_ms;
+    }
+    disconnect(r);
+}
+
+static void trial_close(struct relays *all)
+{
+    if (all->trial_fd >= 0) {
+        (void)close(fd_steal(&all->trial_fd));
+    }
+}
+
+static void trial_tick(struct relays *all)
+{
+    if (all->trial_fd >= 0 && is_old(all, all->trial_ms)) {
+        const bool kept =
+            all->keep_alive == KEEP_ALIVE_ON_TRIAL && is_open_and_silent(all->trial_fd);
+        all->keep_alive = kept ? KEEP_ALIVE_KEPT : KEEP_ALIVE_BROKEN;
+        trial_close(all);
+    }
+    all->needs_tick = all->needs_tick || all->trial_fd >= 0;
+}
+
+/* For a request that fails if the idle connection ends. An end that followed the last response at
+ * once may have had no event of its own. */
+static bool is_dependable(struct relays *all, const struct relay *r)
+{
+    if (all->keep_alive != KEEP_ALIVE_KEPT || is_old(all, r->since_ms)) {
+        return false;
+    }
+    if (!is_open_and_silent(r->fd)) {
+        all->keep_alive = KEEP_ALIVE_BROKEN;
+    }
+    return all->keep_alive == KEEP_ALIVE_KEPT;
 }
 
 /* ---- Towards the server ---- */
@@ -197,7 +261,7 @@ static void begin(struct relays *all, const struct runner_frame *invoke)
     http_response_init(&r->response, has_method(&r->input, "HEAD "));
     if (!status_is_ok(copied)) {
         fail(all, r, STATUS_NOMEM, "no memory for the request");
-    } else if (r->fd >= 0 && is_repeatable(&r->input)) {
+    } else if (r->fd >= 0 && (is_repeatable(&r->input) || is_dependable(all, r))) {
         r->reused = true;
         input_write(all, r);
     } else {
@@ -255,17 +319,15 @@ static bool is_worth_holding(const struct relay *r)
              r->response.length < ITEM_DATA_MAX));
 }
 
-/* Careless servers send a body where none belongs, which the next request would get. */
+/* Careless servers send a body where none belongs, which the next request would get. After an
+ * error, servers close without announcing it, or leave the request's body unread. */
 static bool may_keep_connection(const struct relay *r)
 {
-    return r->response.keep_alive && !r->hung_up && r->written == r->input.size &&
+    return r->response.state == HTTP_RESPONSE_DONE && r->response.keep_alive &&
+           r->written == r->input.size &&
+           r->response.status < (is_repeatable(&r->input) ? 500 : 400) &&
            r->response.status != 101 && r->response.status != 204 && r->response.status != 304 &&
            !has_method(&r->input, "HEAD ");
-}
-
-static bool is_old(const struct relays *all, uint64_t since_ms)
-{
-    return all->now_ms - since_ms >= IDLE_MS_MAX;
 }
 
 /* Closing a connection frees a thread of the server for a starved one. That may be only a slow
@@ -299,16 +361,24 @@ static void finish(struct relays *all, struct relay *r)
         plain_call_result(&r->response, r->sent.offset, text, &result);
     }
     frame_send(all, &result);
-    if (r->response.state != HTTP_RESPONSE_DONE || !may_keep_connection(r) ||
-        yields(all, all->starved)) {
+    const bool keeps = may_keep_connection(r);
+    if (keeps && r->hung_up) {
+        all->keep_alive = KEEP_ALIVE_BROKEN;
+    }
+    if (!keeps || r->hung_up || yields(all, all->starved)) {
         disconnect(r);
+    } else if (all->keep_alive == KEEP_ALIVE_UNTRIED && !is_repeatable(&r->input)) {
+        trial_begin(all, r);
     }
     release(all, r);
 }
 
 static void on_end(struct relays *all, struct relay *r, int error)
 {
-    if (!r->answered && (r->reused || r->written == 0)) {
+    if (!r->answered && r->reused) {
+        all->keep_alive = KEEP_ALIVE_BROKEN;
+    }
+    if (!r->answered && (r->written == 0 || (r->reused && is_repeatable(&r->input)))) {
         if (r->reused) {
             connect_anew(all, r);
         } else {
@@ -391,7 +461,8 @@ void relays_on_event(struct relays *all, unsigned number, uint32_t events)
     struct relay *r = &all->all[number];
     const bool input = (events & ~(uint32_t)EPOLLOUT) != 0;
     if (r->fd < 0 || !r->running) {
-        if (input) {
+        if (input && r->fd >= 0) {
+            idle_end_note(all, r);
             disconnect(r);
         }
         return;
@@ -440,6 +511,7 @@ void relays_tick(struct relays *all)
 {
     const bool was_starved = all->starved;
     all->needs_tick = all->starved = false;
+    trial_tick(all);
     for (struct relay *r = all->all; r < all->all + all->count; r++) {
         const bool old = is_old(all, r->since_ms);
         if (!r->running) {
@@ -460,6 +532,7 @@ void relays_tick(struct relays *all)
 
 void relays_rest(struct relays *all)
 {
+    trial_close(all);
     for (struct relay *r = all->all; r < all->all + all->count; r++) {
         if (!r->running) {
             disconnect(r);
@@ -481,6 +554,7 @@ void relays_abort(struct relays *all, const char *text)
 
 void relays_open(struct relays *all)
 {
+    all->trial_fd = -1;
     all->all = mem_must(mem_zalloc(all->count, sizeof *all->all));
     all->free = mem_must(mem_zalloc(all->count, sizeof *all->free));
     for (unsigned i = 0; i < all->count; i++) {
@@ -491,6 +565,7 @@ void relays_open(struct relays *all)
 
 void relays_close(struct relays *all)
 {
+    trial_close(all);
     for (unsigned i = 0; i < all->count; i++) {
         disconnect(&all->all[i]);
         http_response_close(&all->all[i].response);

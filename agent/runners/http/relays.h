@@ -1,8 +1,12 @@
 /* Relays invocations to the server as HTTP requests, and its responses back as items and results.
  *
  * A relay is the place of one invocation, and keeps its connection for the next one. A server may
- * close an idle connection at any moment, so only a request that may be sent twice reuses one, and
- * is sent again if the connection ends without an answer. Other requests get a new connection.
+ * close an idle connection at any moment. GET, HEAD and OPTIONS are then sent again. No other
+ * request is ever sent twice, so it reuses a connection only if the server is known to keep them
+ * open:
+ *
+ *     UNTRIED -> ON_TRIAL -> KEPT      the connection of the first such request has stayed open
+ *     any state -> BROKEN              the server has closed a connection without announcing it
  *
  * Thread: the runner's only one. */
 #ifndef AGENT_RUNNERS_HTTP_RELAYS_H
@@ -12,6 +16,8 @@
 #include "agent/runners/http/backend.h"
 
 enum { RELAYS_TICK_MS = 10 };
+
+enum keep_alive { KEEP_ALIVE_UNTRIED, KEEP_ALIVE_ON_TRIAL, KEEP_ALIVE_KEPT, KEEP_ALIVE_BROKEN };
 
 struct relay;
 
@@ -33,6 +39,9 @@ struct relays {
     bool starved;        /* a new connection has long waited for its first answer */
     bool has_yielded;    /* a connection was closed for it; the owner clears this in each turn */
     uint64_t refused_ms; /* since when connections are refused; 0: they are not */
+    enum keep_alive keep_alive;
+    int trial_fd;      /* the idle connection of the trial; -1: none */
+    uint64_t trial_ms; /* since when */
 };
 
 void relays_open(struct relays *all);

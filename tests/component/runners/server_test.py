@@ -33,9 +33,22 @@ class Servers(WebCase):
             self.assertEqual(runner.http("HEAD", "/").body, b"")
             self.assertEqual(parse(runner.rest(runner.invoke(request("POST", "/", large), HTTP)).data).body, large)
 
-    def test_only_repeatable_requests_reuse_a_connection(self):
+    def test_a_post_reuses_a_connection_after_a_trial_and_is_never_sent_twice(self):
         runner = self.server()
         self.assertTrue(any(runner.http("GET", "/reuses").body != b"1" for _ in range(200)))
+        self.assertEqual(runner.http("POST", "/watched").status, 200)
+        runner.wait_log("the runner has closed a connection")
+        self.assertTrue(any(runner.http("POST", "/reuses").body != b"1" for _ in range(200)))
+        results = (runner.rest(runner.invoke(request("POST", "/drop"))) for _ in range(200))
+        self.assertIn(b"without a response", next(result for result in results if result.status != OK).data)
+        self.assertEqual({runner.http("POST", "/reuses").body for _ in range(20)}, {b"1"})
+        self.assertEqual(runner.log().count("a request is dropped"), 1)
+
+    def test_a_server_that_has_closed_unannounced_gets_each_post_on_a_new_connection(self):
+        runner = self.server()
+        runner.http("GET", "/last")
+        runner.http("POST", "/watched")
+        runner.wait_log("the runner has closed a connection")
         self.assertEqual({runner.http("POST", "/reuses").body for _ in range(20)}, {b"1"})
 
     def test_a_slow_request_leaves_other_connections_open(self):

@@ -43,6 +43,18 @@ class Handler(http.server.BaseHTTPRequestHandler):
     def reuses(self):
         self.answer(b"%d" % self.served)
 
+    def drop(self):
+        if self.served == 1:
+            return self.answer(b"new")
+        print("a request is dropped", flush=True)
+        self.close_connection = True
+
+    def last(self):
+        self.connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_CORK, 1)  # The end leaves with the response.
+        self.reuses()
+        self.connection.shutdown(socket.SHUT_WR)
+        self.close_connection = True
+
     def hold(self):
         self.rfile.read(1)
         self.close_connection = True
