@@ -25,6 +25,10 @@
 #include <stdio.h>
 #include <string.h>
 
+/* Of all jobs, divided as state/share.h says. Each takes about 80 bytes until its job ends, and a
+ * few list chunks can name a million. */
+enum { CHUNKS_IN_PROGRESS_MAX = 2 * IMAGE_CONTENT_CHUNKS_MAX };
+
 static void job_free(struct server *s, struct deploy_job *job)
 {
     HASH_DEL(s->deploys, job);
@@ -327,6 +331,22 @@ static struct status deploy_fill(struct server *s, const struct session *from,
     return package_bytes_check(s, job, msg);
 }
 
+static struct status chunks_admit(const struct server *s, const struct deploy_job *job,
+                                  struct image_lists lists, struct errmsg *msg)
+{
+    const uint64_t chunks = image_lists_chunks(&lists);
+    struct share_use use = {.own = chunks, .total = chunks};
+    for (const struct deploy_job *other = s->deploys; other != NULL; other = other->hh.next) {
+        use.own += strcmp(other->space.text, job->space.text) == 0 ? other->digests.count : 0;
+        use.total += other->digests.count;
+    }
+    return share_fits(use, CHUNKS_IN_PROGRESS_MAX)
+               ? status_ok()
+               : status_fail(msg, STATUS_LIMIT,
+                             "too many chunks of images are being verified or replicated; try "
+                             "again when other imports have finished");
+}
+
 /* Also a known version is verified: it may be deleted before this command is applied. */
 static struct status image_fill(struct server *s, struct deploy_job *job,
                                 const struct image_put *put, struct errmsg *msg)
@@ -338,6 +358,7 @@ static struct status image_fill(struct server *s, struct deploy_job *job,
                            "content-defined chunks need cluster version %d", IMAGE_CONTENT_VERSION);
     }
     TRY(image_quota_check(core_catalog(s->core), put->spec, msg));
+    TRY(chunks_admit(s, job, image_spec_stored(put->spec), msg));
     TRY(image_spec_copy(&job->arena, put->spec, &job->image));
     TRY(image_list_digests(&job->image, &job->digests));
     /* A client asks before it uploads, and a failed read would make chunks_pull look at all. */

@@ -237,6 +237,37 @@ static void deploys_in_progress_leave_capacity(void **state)
     assert_int_equal(deploy_begin(w, "shop", 99), STATUS_OK);
 }
 
+/* Of the largest size, in the smallest chunks. CONFLICT: it is admitted, and lacks its chunks. */
+static enum status_code largest_image_begin(const char *space)
+{
+    static const struct digest lists[IMAGE_CONTENT_LISTS_MAX];
+    struct image_spec spec = {.name = "big",
+                              .space = space,
+                              .workdir = "",
+                              .digest = {{1}},
+                              .bytes = IMAGE_BYTES_MAX,
+                              .content_lists = bytes_of(lists, sizeof lists),
+                              .content_chunks = IMAGE_CONTENT_CHUNKS_MAX};
+    image_put_receive(&f.server, &f.user,
+                      &(struct message){.type = MESSAGE_IMAGE_PUT, .image_put = {.spec = &spec}});
+    return f.code;
+}
+
+static void chunks_in_progress_leave_capacity(void **state)
+{
+    struct world *w = *state;
+    version(w, IMAGE_CONTENT_VERSION);
+    assert_int_equal(largest_image_begin("shop"), STATUS_CONFLICT);
+    assert_int_equal(chunk_put(w, "shop", 0), STATUS_OK);
+    assert_int_equal(deploy_begin(w, "shop", 0), STATUS_OK);
+    while (f.server.deploys->digests.count <= IMAGE_CONTENT_CHUNKS_MAX) {
+        CHECK(status_is_ok(digests_add(&f.server.deploys->digests, &(struct digest){{1}})));
+    }
+    assert_int_equal(largest_image_begin("shop"), STATUS_LIMIT);
+    said("too many chunks of images");
+    assert_int_equal(largest_image_begin("bank"), STATUS_CONFLICT);
+}
+
 static void a_deploy_does_not_reach_a_later_namespace_of_the_same_name(void **state)
 {
     struct world *w = *state;
@@ -286,6 +317,7 @@ int main(void)
         TEST(renewed_chunks_go_on_counting),
         TEST(no_more_is_renewed_than_the_namespace_may_have),
         TEST(deploys_in_progress_leave_capacity),
+        TEST(chunks_in_progress_leave_capacity),
         TEST(a_deploy_does_not_reach_a_later_namespace_of_the_same_name),
         TEST(a_collection_under_way_spares_a_deploy_in_progress),
         TEST(a_collection_waits_for_a_backup),
