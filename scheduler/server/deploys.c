@@ -347,6 +347,16 @@ static struct status chunks_admit(const struct server *s, const struct deploy_jo
                              "again when other imports have finished");
 }
 
+/* The stored chunks of such a version are collected afterwards, while functions may use it. */
+static bool replaces_chunks(const struct server *s, const struct image_spec *spec)
+{
+    char ref[CATALOG_IMAGE_REF_BYTES];
+    const struct catalog_image *known;
+    image_spec_ref(spec, ref);
+    HASH_FIND_STR(core_catalog(s->core)->images.images, ref, known);
+    return known != NULL && known->spec.content_chunks == 0 && spec->content_chunks > 0;
+}
+
 /* Also a known version is verified: it may be deleted before this command is applied. */
 static struct status image_fill(struct server *s, struct deploy_job *job,
                                 const struct image_put *put, struct errmsg *msg)
@@ -372,6 +382,9 @@ static struct status image_fill(struct server *s, struct deploy_job *job,
     }
     if (status_is_ok(listed)) {
         listed = image_proof_new(s->chunks, &job->image, &job->check.proof, msg);
+    }
+    if (status_is_ok(listed) && replaces_chunks(s, &job->image)) {
+        image_proof_hash_all(job->check.proof);
     }
     return listed.code == STATUS_NOT_FOUND || listed.code == STATUS_CORRUPT
                ? status_fail(msg, STATUS_CONFLICT, "not all chunks of the image have been uploaded")

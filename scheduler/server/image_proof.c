@@ -36,6 +36,11 @@ struct status image_proof_new(struct chunk_store *chunks, const struct image_spe
     return status_ok();
 }
 
+void image_proof_hash_all(struct image_proof *p)
+{
+    p->hashed = 0;
+}
+
 void image_proof_free(struct image_proof *p)
 {
     if (p != NULL) {

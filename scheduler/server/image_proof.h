@@ -14,6 +14,8 @@ struct image_proof;
 /* The spec must outlive the proof. Errors as of image_map_load. */
 NODISCARD struct status image_proof_new(struct chunk_store *chunks, const struct image_spec *spec,
                                         struct image_proof **out, struct errmsg *msg);
+/* Before the first step: also a shared image must be the file that its digest names. */
+void image_proof_hash_all(struct image_proof *p);
 void image_proof_free(struct image_proof *p); /* NULL is fine */
 
 bool image_proof_is_complete(const struct image_proof *p);

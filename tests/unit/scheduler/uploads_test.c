@@ -268,6 +268,53 @@ static void chunks_in_progress_leave_capacity(void **state)
     assert_int_equal(largest_image_begin("bank"), STATUS_CONFLICT);
 }
 
+static struct digest list_of_one(struct digest chunk, bool by_content)
+{
+    struct image_chunk only = {.digest = chunk, .size = BYTES};
+    struct buffer list = {0};
+    struct digest d;
+    assert_int_equal(
+        image_map_list(&(struct image_map){BYTES, by_content, &only, 1}, 0, &list).code, STATUS_OK);
+    const struct bytes data = bytes_of(list.data, list.size);
+    assert_int_equal(digest_of(&data, 1, &d).code, STATUS_OK);
+    assert_int_equal(chunk_store_put(f.server.chunks, &d, data, NULL).code, STATUS_OK);
+    buffer_close(&list);
+    return d;
+}
+
+static void only_the_same_file_replaces_the_chunks_of_a_shared_image(void **state)
+{
+    struct world *w = *state;
+    version(w, IMAGE_CONTENT_VERSION);
+    assert_int_equal(chunk_put(w, "shop", 0), STATUS_OK);
+    assert_int_equal(chunk_put(w, "shop", 1), STATUS_OK);
+    const struct digest file = chunk_n("shop", 0).digest, fixed = list_of_one(file, false);
+    struct image_spec spec = {.name = "base",
+                              .space = "",
+                              .workdir = "",
+                              .digest = file,
+                              .bytes = BYTES,
+                              .lists = bytes_of(&fixed, sizeof fixed)};
+    assert_int_equal(
+        apply(w, (struct command){.type = COMMAND_IMAGE_PUT, .command_image_put = {.spec = &spec}}),
+        STATUS_OK);
+    for (unsigned n = 2; n-- > 0;) {
+        const struct digest content = list_of_one(chunk_n("shop", n).digest, true);
+        spec.content_lists = bytes_of(&content, sizeof content);
+        spec.content_chunks = 1;
+        f.code = STATUS_UNKNOWN;
+        image_put_receive(
+            &f.server, &f.user,
+            &(struct message){.type = MESSAGE_IMAGE_PUT, .image_put = {.spec = &spec}});
+        while (f.server.proofs.running != NULL) {
+            (void)uv_run(&f.loop, UV_RUN_ONCE);
+        }
+        assert_int_equal(f.code, n == 0 ? STATUS_UNKNOWN : STATUS_INVALID);
+    }
+    a_majority_gets_the_code(w);
+    assert_int_equal(f.code, STATUS_OK);
+}
+
 static void a_deploy_does_not_reach_a_later_namespace_of_the_same_name(void **state)
 {
     struct world *w = *state;
@@ -318,6 +365,7 @@ int main(void)
         TEST(no_more_is_renewed_than_the_namespace_may_have),
         TEST(deploys_in_progress_leave_capacity),
         TEST(chunks_in_progress_leave_capacity),
+        TEST(only_the_same_file_replaces_the_chunks_of_a_shared_image),
         TEST(a_deploy_does_not_reach_a_later_namespace_of_the_same_name),
         TEST(a_collection_under_way_spares_a_deploy_in_progress),
         TEST(a_collection_waits_for_a_backup),
