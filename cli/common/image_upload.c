@@ -7,6 +7,7 @@
 #include <inttypes.h>
 #include <string.h>
 #include <unistd.h>
+#include <uv.h>
 
 enum {
     QUERY_CHUNKS = 1024, /* asked about at once */
@@ -14,6 +15,8 @@ enum {
     PUT_MS = 30 * 60 * 1000,
     PUT_MIB_MS = 500,
     TRIES_MAX = 4, /* each change of leader may take one */
+    /* Schedulers may collect the chunks that no record names an hour after the last query. */
+    RENEW_MS = 20 * 60 * 1000,
 };
 
 struct transfer {
@@ -118,9 +121,16 @@ static bool lists_put(struct transfer *im, const struct image_map *m, const stru
 static bool upload(struct transfer *im, int *code)
 {
     bool ok = true;
+    uint64_t renewed_ns = uv_hrtime();
     for (uint32_t at = 0; at < im->stored->count && ok; at += QUERY_CHUNKS) {
+        if (uv_hrtime() - renewed_ns >= RENEW_MS * UINT64_C(1000000)) {
+            for (uint32_t sent = 0; sent < at && ok; sent += QUERY_CHUNKS) {
+                ok = put_some(im, sent, QUERY_CHUNKS, code);
+            }
+            renewed_ns = uv_hrtime();
+        }
         uint32_t left = im->stored->count - at;
-        ok = put_some(im, at, left < QUERY_CHUNKS ? left : QUERY_CHUNKS, code);
+        ok = ok && put_some(im, at, left < QUERY_CHUNKS ? left : QUERY_CHUNKS, code);
     }
     if (im->to->sent > 0 && isatty(STDERR_FILENO) != 0) {
         (void)fputs("\nthe schedulers verify and replicate the image\n", stderr);

@@ -1,0 +1,112 @@
+/* A slow upload of an image. The linker replaces the clock, and the leader with one that collects
+ * every chunk an hour after its last use. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "cli/common/chunk_upload.h"
+#include "cli/common/image_upload.h"
+
+#include <string.h>
+#include <uv.h>
+
+enum { CHUNKS = 20000, CHUNK_MS = 500, GRACE_MS = 3600 * 1000 };
+
+static uint64_t now_ms = GRACE_MS, used_ms[CHUNKS];
+static unsigned uploaded;
+
+static uint64_t *use_of(const uint8_t *digest)
+{
+    uint32_t number;
+    memcpy(&number, digest, sizeof number);
+    return &used_ms[number];
+}
+
+static struct bytes missing_of(struct bytes digests, struct arena *a)
+{
+    uint8_t *missing = arena_zalloc(a, digests.size, 1);
+    size_t size = 0;
+    for (size_t at = 0; at < digests.size; at += DIGEST_BYTES) {
+        uint64_t *used = use_of(digests.data + at);
+        if (now_ms - *used < GRACE_MS) {
+            *used = now_ms;
+        } else {
+            memcpy(missing + size, digests.data + at, DIGEST_BYTES);
+            size += DIGEST_BYTES;
+        }
+    }
+    return bytes_of(missing, size);
+}
+
+/* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp): the linker's names */
+__typeof__(uv_hrtime) __wrap_uv_hrtime;
+__typeof__(client_leader_reads) __wrap_client_leader_reads;
+__typeof__(client_ask) __wrap_client_ask;
+__typeof__(chunk_upload_run) __wrap_chunk_upload_run;
+
+uint64_t __wrap_uv_hrtime(void)
+{
+    return now_ms * 1000000;
+}
+
+uint32_t __wrap_client_leader_reads(const struct client *c)
+{
+    (void)c;
+    return IMAGE_CONTENT_VERSION;
+}
+
+struct status __wrap_client_ask(struct client *c, const struct message *m, uint32_t timeout_ms,
+                                struct arena *a, struct message *answer, struct errmsg *msg)
+{
+    (void)c, (void)timeout_ms, (void)msg;
+    *answer = (struct message){.type = MESSAGE_REPLY, .reply = {.message = "", .leader = ""}};
+    if (m->type == MESSAGE_CHUNK_QUERY) {
+        *answer =
+            (struct message){.type = MESSAGE_CHUNK_MISSING,
+                             .chunk_missing = {.digests = missing_of(m->chunk_query.digests, a)}};
+    }
+    for (size_t i = 0; m->type == MESSAGE_IMAGE_PUT && i < CHUNKS; i++) {
+        if (now_ms - used_ms[i] >= GRACE_MS) {
+            answer->reply.code = STATUS_CONFLICT;
+            answer->reply.message = "not all chunks of the image have been uploaded";
+        }
+    }
+    return status_ok();
+}
+
+bool __wrap_chunk_upload_run(struct client *c, const struct chunk_upload *upload, int *code)
+{
+    (void)c;
+    *code = CLI_DONE;
+    for (size_t at = 0; at < upload->digests.size; at += DIGEST_BYTES, uploaded++) {
+        now_ms += CHUNK_MS;
+        *use_of(upload->digests.data + at) = now_ms;
+    }
+    return true;
+}
+/* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+
+static void an_upload_of_hours_sends_each_chunk_once(void **state)
+{
+    (void)state;
+    static struct image_chunk chunks[CHUNKS];
+    for (uint32_t i = 0; i < CHUNKS; i++) {
+        memcpy(chunks[i].digest.v, &i, sizeof i);
+        chunks[i].size = IMAGE_CHUNK_BYTES;
+    }
+    const uint64_t bytes = (uint64_t)CHUNKS * IMAGE_CHUNK_BYTES;
+    const struct image_built image = {.bytes = bytes, .content = {bytes, true, chunks, CHUNKS}};
+    struct image_upload upload = {.image = &image, .space = "shop", .name = "model"};
+    int code = CLI_DONE;
+    assert_true(image_upload_run(&upload, &code));
+    assert_int_equal(uploaded, CHUNKS);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {cmocka_unit_test(an_upload_of_hours_sends_each_chunk_once)};
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
