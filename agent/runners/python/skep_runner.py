@@ -486,6 +486,7 @@ class Runner:
         """Answers: a result on success, the error's text otherwise. data: the input."""
         if os.getpid() != self.pid:
             part("children").leave_child(error)
+        stream, large = context._stream, None  # large: a file, or more bytes than a frame takes
         if error is None:
             if type(value) is Output:
                 arg, value = value.kind, value.data
@@ -496,10 +497,9 @@ class Runner:
             if status == LIMIT:
                 text, arg = text + (b"" if spawned else SPAWN_ADVICE.encode()), ARG_FINAL
             elif status != OK:
-                is_sent = context._stream is None and is_readable(value)
-                status, text, arg = part("large").result_of(context, value, arg) if is_sent else (status, text, 0)
-            elif len(text) > FRAME_BYTES_MAX and context._stream is None:
-                status, text, arg = part("large").result_of(context, text, arg)
+                large, arg = value if stream is None and is_readable(value) else None, 0
+            elif len(text) > FRAME_BYTES_MAX and stream is None:
+                large = text
         else:
             print_error(error)
             try:
@@ -507,8 +507,20 @@ class Runner:
             except Exception as second:
                 status, text = FAILED, cut(f"{type(error).__name__} (no text: {second!r})")
             arg = ARG_FINAL if isinstance(error, Final) else 0
-        if context._stream is not None:
-            status, text, arg = context._stream.end(status, text, arg)
+        if large is not None:
+            self.answer_after(ident, context, part("large").result_of, context, large, arg)
+        elif stream is None:
+            self.answer(ident, context, status, text, arg)
+        elif status == OK and (stream.large is not None or stream.fills_a_part(text)):
+            self.answer_after(ident, context, stream.end, status, text, arg)
+        else:
+            self.answer(ident, context, *stream.end(status, text, arg))
+
+    def answer_after(self, ident: int, context: Context, transfer: object, *args: object) -> None:
+        """transfer(*args) blocks while it sends the output's parts, and returns the status, data and arg of the RESULT."""
+        self.answer(ident, context, *transfer(*args))
+
+    def answer(self, ident: int, context: Context, status: int, text: bytes, arg: int) -> None:
         with self.lock:
             if self.running.get(ident) is context:
                 del self.running[ident]

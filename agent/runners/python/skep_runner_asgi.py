@@ -146,8 +146,6 @@ class Runner(base.part("async").AsyncRunner):
         self.connections = {}
 
     def connect(self, context: object, data: bytes) -> tuple[Connection, dict]:
-        if context._flags & base.FLAG_INPUT_IN_PARTS:
-            data = base.part("large").input_of(self.handler, context, data)
         request = context._http = http.Request(data, context)
         scope = scope_of(request, context, self.handler.lifespan.state)
         if not any(name == b"upgrade" and value.lower() == b"websocket" for name, value in request.raw_headers):
@@ -159,6 +157,8 @@ class Runner(base.part("async").AsyncRunner):
         current.set((ident, context))
         connection = error = None
         try:
+            if context._flags & base.FLAG_INPUT_IN_PARTS:
+                data = await base.part("large").ainput_of(self.handler, context, data)
             connection, scope = self.connect(context, data)
             self.connections[ident] = connection
             await self.handler.function(scope, connection.receive, connection.send)
@@ -167,7 +167,9 @@ class Runner(base.part("async").AsyncRunner):
         if os.getpid() != self.pid:
             base.part("children").leave_child(error)
         try:
-            if connection is None:
+            if connection is None and context.canceled:
+                self.end(ident, base.CANCELED, b"canceled")
+            elif connection is None:
                 self.finish(ident, context, error=error)
             elif not connection.over.is_set():
                 await connection.end(error)

@@ -528,7 +528,8 @@ class Invocation:
             answer = await asks.answer_of(how, self._request(kind, **fields), until)
             if answer is not None and answer.flags & asks.OUTPUT_IN_PARTS:
                 large = base.part("large")
-                answer.data = large.Parts(asks.parent_of(self._creator), *large.SIZE.unpack(answer.data), self.id).readall()
+                parts = large.Parts(asks.parent_of(self._creator), *large.SIZE.unpack(answer.data), self.id)
+                answer.data = await large.waiting(how, parts.readall)
             return answer
         except errors.Error as error:
             error.invocation = self.id
@@ -605,7 +606,8 @@ class Function:
         key = input_key(parent, self.name, data) if key is None else key_check(key)
         try:
             if len(data) > base.FRAME_BYTES_MAX:
-                data, options = base.part("large").upload(parent, self.name, data), {**options, "flags": options["flags"] | asks.IN_PARTS}
+                large = base.part("large")
+                data, options = await large.waiting(how, large.upload, parent, self.name, data), {**options, "flags": options["flags"] | asks.IN_PARTS}
             answer = await asks.answer_of(how, asks.Request(parent, asks.SPAWN, function=self.name, text=key, payload=data, **options))
         except errors.Error as error:
             error.key = key

@@ -3,7 +3,7 @@
 # ==== large
 """A large payload travels in parts, which the runner asks for or sends one by one (docs/reference/runner-protocol.md).
 
-The waits block, also on an event loop.
+The waits block, so an event loop leaves them to a thread. They end at the invocation's cancel, timeout or end.
 """
 
 import collections
@@ -23,6 +23,33 @@ getting = threading.BoundedSemaphore(2)  # The agent queues only a few parts for
 
 def answer_of(request: object) -> object:
     return asks.run(asks.answer_of(asks.Blocking, request))
+
+
+def start(thread: threading.Thread) -> None:
+    """Where a limit allows no further thread, the caller does the thread's work."""
+    try:
+        thread.start()
+    except RuntimeError:
+        thread.run()
+
+
+async def waiting(how: type, transfer: object, *args: object) -> object:
+    """Returns transfer(*args). how: asks.Blocking or asks.Looping."""
+    if how is asks.Blocking:
+        return transfer(*args)
+    import asyncio
+    from concurrent.futures import Future
+
+    def work() -> None:
+        try:
+            future.set_result(transfer(*args))
+        except BaseException as error:
+            future.set_exception(error)
+
+    future = Future()
+    future.set_running_or_notify_cancel()
+    start(threading.Thread(target=work, name="transfer"))
+    return await asyncio.wrap_future(future)
 
 
 class Parts(io.RawIOBase):
@@ -101,6 +128,10 @@ def input_of(handler: object, context: object, data: bytes) -> object:
     if handler.wants_file:
         return io.BufferedReader(parts, 64 << 10)
     return b"" if handler.payload_as is None else parts.readall()
+
+
+async def ainput_of(handler: object, context: object, data: bytes) -> object:
+    return await waiting(asks.Blocking if handler.wants_file else asks.Looping, input_of, handler, context, data)
 
 
 class Writer:

@@ -206,6 +206,7 @@ class AsyncRunner(base.Runner):
     def __init__(self, channel, handler, concurrency):
         super().__init__(channel, handler, concurrency)
         self.tasks = {}
+        self.senders = {}  # Context -> the thread that sends its output and then answers
         self.stopped = self.loop = None
         self.reading = threading.Lock()
 
@@ -226,8 +227,21 @@ class AsyncRunner(base.Runner):
     def on_done(self, ident, context, task):
         if self.tasks.get(ident) is task:
             del self.tasks[ident]
-        if self.running.get(ident) is context:  # canceled before its first step
+        if context not in self.senders and self.running.get(ident) is context:  # canceled before its first step
             self.end(ident, base.CANCELED, b"canceled before it began")
+
+    def answer_after(self, ident: int, context: object, transfer: object, *args: object) -> None:
+        def send() -> None:
+            try:
+                outcome = transfer(*args)
+            except BaseException as error:
+                base.print_error(error)
+                outcome = base.FAILED, self.handler.describe(error), 0
+            self.answer(ident, context, *outcome)
+            del self.senders[context]
+
+        thread = self.senders[context] = threading.Thread(target=send, name="transfer")
+        base.part("large").start(thread)
 
     async def run_async(self, ident, context, data):
         import asyncio
@@ -237,7 +251,7 @@ class AsyncRunner(base.Runner):
             left = None if context.deadline is None else context.deadline - time.monotonic()
             async with (getattr(asyncio, "timeout", None) or base.part("timeout").Timeout)(left) as limit:
                 if context._flags & base.FLAG_INPUT_IN_PARTS or self.handler.wants_file:
-                    data = base.part("large").input_of(self.handler, context, data)
+                    data = await base.part("large").ainput_of(self.handler, context, data)
                 value = self.handler.call(data, context)
                 while base.is_awaitable(value):  # A decorator may answer without the coroutine, or return it.
                     value = await value
@@ -300,6 +314,8 @@ class AsyncRunner(base.Runner):
         while self.tasks:
             await asyncio.wait(list(self.tasks.values()))
             await asyncio.sleep(0)  # let on_done run
+        for thread in list(self.senders.values()):
+            thread.join()
 
     def serve(self):
         import asyncio

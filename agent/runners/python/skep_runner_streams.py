@@ -119,6 +119,12 @@ class Stream:
             return *self.failure, base.ARG_FINAL if self.failure[0] == base.LIMIT else 0
         return status, data, self.offset << KIND_BITS | arg
 
+    def fills_a_part(self, data: bytes) -> bool:
+        """Whether joining the data sends a part of a spawn's output, which blocks."""
+        if self.joined is None or not self.context._flags & base.FLAG_OUTPUT_IN_PARTS:
+            return False
+        return len(self.joined if self.large is None else self.large.writer.held) + len(data) > base.FRAME_BYTES_MAX
+
     def _is_canceled(self) -> bool:
         """The frames that were read ahead count too: their thread may be the one that waits here."""
         ident, ahead = self.context._ident, self.runner.ahead
@@ -163,14 +169,17 @@ class Stream:
             self.waiters.discard(waiter)
             waiter.close()
 
+    async def _add(self, how: str, data: bytes, kind: int) -> None:
+        if self.fills_a_part(data):
+            await base.part("large").waiting(getattr(base.part("asks"), how), self._join, data, kind)
+        else:
+            self._join(data, kind)
+        if self.failure is not None:
+            raise self._refusal()
+
     async def _send(self, how: str, data: bytes, kind: int) -> None:
         if self.is_closed():
             raise self._refusal()
-        if self.joined is not None:
-            self._join(data, kind)
-            if self.failure is not None:
-                raise self._refusal()
-            return
         turn, view, at = object(), memoryview(data), 0
 
         def may_send() -> bool:
@@ -181,6 +190,10 @@ class Stream:
             while True:
                 if not may_send() and not await self._wait(how, may_send):
                     raise self._refusal()
+                if self.joined is not None:
+                    at = len(view)
+                    await self._add(how, data, kind)
+                    return
                 piece = view[at : at + DATA_MAX]
                 at += len(piece)
                 self.runner.channel.send(base.ITEM, self.context._ident, self.offset, kind | (MORE if at < len(view) else 0), piece)

@@ -1,4 +1,4 @@
-"""Classes, named arguments and batches in the Python runner, which the test drives over its channel as an agent does."""
+"""Classes, named arguments, batches and async transfers in the Python runner, which the test drives over its channel as an agent does."""
 
 import json
 import os
@@ -12,6 +12,9 @@ import unittest
 RUNNER = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../../agent/runners/python/skep_runner.py")
 HEADER = struct.Struct("<BBHIQQ")
 READY, INVOKE, RESULT, CANCEL, PARK, RESTORED = range(1, 7)
+ASK, ANSWER, SPAWN, CHILD_RESULT, PART_GET, PART_PUT = 9, 10, 2, 3, 8, 9
+FIRST, MORE, OUTPUT_IN_PARTS, INPUT_IN_PARTS = 1, 2, 64, 128
+PACKET, PART = 32 << 10, 4 << 20
 OK, TIMEOUT, CANCELED, FAILED = 0, 7, 8, 14
 FINAL, NEVER_MS, DEADLINE_S = 1, 3600000, 60
 
@@ -63,16 +66,21 @@ class RunnerCase(unittest.TestCase):
         self.log.seek(0)
         return self.log.read().decode().splitlines()[-1]
 
-    def send(self, kind, ident, arg=0, data=b""):
-        self.channel.send(HEADER.pack(kind, 1, 0, len(data), ident, arg) + data)
+    def send(self, kind, ident, arg=0, data=b"", flags=0):
+        for at in range(0, len(data) or 1, PACKET):
+            bits = (FIRST | flags if at == 0 else 0) | (MORE if at + PACKET < len(data) else 0)
+            self.channel.send(HEADER.pack(kind, bits, 0, len(data[at : at + PACKET]), ident, arg) + data[at : at + PACKET])
 
     def invoke(self, ident, value, timeout_ms=NEVER_MS):
         self.send(INVOKE, ident, timeout_ms, value if isinstance(value, bytes) else json.dumps(value).encode())
 
     def receive(self):
-        packet = self.channel.recv(1 << 16)
-        kind, _, status, _, ident, arg = HEADER.unpack_from(packet)
-        return kind, status, ident, arg, packet[HEADER.size:]
+        data, flags = bytearray(), MORE
+        while flags & MORE:
+            packet = self.channel.recv(1 << 16)
+            kind, flags, status, _, ident, arg = HEADER.unpack_from(packet)
+            data += packet[HEADER.size:]
+        return kind, status, ident, arg, bytes(data)
 
     def results(self, count):
         """By ID: the value, or (status, whether it is final, the first line of the error)."""
@@ -251,6 +259,75 @@ class Batches(RunnerCase):
 
     def test_a_handler_without_inputs_fails_the_load(self):
         self.assertIn("h has no parameter for its inputs", self.load_error("def h(): pass", SKEP_BATCH="2 0"))
+
+
+class AsyncTransfers(RunnerCase):
+    """While the test holds back a part of invocation 1, the event loop answers invocation 2."""
+
+    SIZE = 3 * PART + 1
+    CODE = f"""
+import io
+async def pieces():
+    for size in (PART, PART, PART, 1):
+        yield bytes(size)
+async def h(p: bytes):
+    if p == b"bytes": return bytes({SIZE})
+    if p == b"file": return io.BytesIO(bytes({SIZE}))
+    if p == b"items": return pieces()
+    if p == b"spawn": return bool(await skep.function("f").aspawn(bytes({SIZE}), key="k"))
+    if p == b"result": return len(await skep.invocation("v-" + "1" * 26, output="bytes").aresult())
+    return len(p)
+async def app(scope, receive, send):
+    body = (await receive())["body"]
+    await send({{"type": "http.response.start", "status": 200}})
+    await send({{"type": "http.response.body", "body": bytes({SIZE}) if body == b"bytes" else b"%d" % len(body)}})
+""".replace("PART", str(PART))
+
+    def reply(self, number, data=b"", flags=0):
+        self.send(ANSWER, number, data=struct.pack("<QQBBH", 1, 1, 2, flags, 0) + data)
+
+    def serve(self, frame):
+        kind, what, number, _, data = frame
+        if (kind, what) == (ASK, PART_GET):
+            self.reply(number, bytes(min(PART, self.SIZE - (struct.unpack_from("<I", data)[0] - 1) * PART)))
+        elif (kind, what) == (ASK, CHILD_RESULT):
+            self.reply(number, struct.pack("<Q", self.SIZE), flags=8)
+        elif kind == ASK and what in (PART_PUT, SPAWN):
+            self.reply(number)
+
+    def stall(self, word, handler):
+        """Returns the requests that are open."""
+        self.start(self.CODE, handler, SKEP_CONCURRENCY="2", **({"SKEP_WEB": "asgi"} if handler == "app" else {}))
+        self.send(INVOKE, 1, NEVER_MS, word or struct.pack("<Q", self.SIZE), OUTPUT_IN_PARTS | (0 if word else INPUT_IN_PARTS))
+        while (frame := self.receive())[1] not in (PART_GET, PART_PUT):
+            self.serve(frame)
+        self.invoke(2, b"ab")
+        held = [frame]
+        while (frame := self.receive())[0] != RESULT:
+            held.append(frame)
+            self.assertLess(len(held), 10, "the runner only repeats its checks")
+        self.assertEqual((frame[1], frame[2], frame[4]), (OK, 2, b"2"))
+        return held
+
+    def test_a_transfer_delays_no_other_invocation(self):
+        size = b"%d" % self.SIZE
+        for handler, word, output in (("h", None, size), ("h", b"bytes", None), ("h", b"file", None), ("h", b"items", None),
+                                      ("h", b"spawn", b"true"), ("h", b"result", size), ("app", None, size), ("app", b"bytes", None)):
+            with self.subTest(handler=handler, word=word):
+                for frame in self.stall(word, handler):
+                    self.serve(frame)
+                while (frame := self.receive())[0] != RESULT:
+                    self.serve(frame)
+                self.assertEqual((frame[1], frame[4] if output else frame[3] >> 8), (OK, output or self.SIZE))
+
+    def test_a_cancel_ends_a_transfer(self):
+        for handler, word in (("h", None), ("h", b"bytes"), ("h", b"items"), ("app", None)):
+            with self.subTest(handler=handler, word=word):
+                self.stall(word, handler)
+                self.send(CANCEL, 1)
+                while (frame := self.receive())[0] != RESULT:
+                    pass
+                self.assertEqual(frame[1:3], (CANCELED, 1))
 
 
 if __name__ == "__main__":
