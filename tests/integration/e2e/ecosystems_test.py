@@ -84,6 +84,18 @@ class Ecosystems(ProjectCase):
         self.assertEqual(self.value("other", "base.VERSION"), "1.0")
         wait_for(lambda: b"installed for Python 3.99" in self.cluster.skep("logs", "other").stdout, "the runner's line")
 
+    def test_the_interpreters_name_chooses_the_wheels(self):
+        for minor in (98, 99):
+            write_wheel(self.wheels, "tagged", f"{minor}.0")
+            stem = os.path.join(self.wheels, f"tagged-{minor}.0")
+            os.rename(f"{stem}-py3-none-any.whl", f"{stem}-cp3{minor}-none-any.whl")
+        for python in ("python3.98", "/opt/venv/bin/python3.98"):
+            folder = self.project("named", "{python: [tagged]}", {".python-version": "3.99\n"}, more=f"python: {python}\n")
+            self.deploy(folder, "--at-once")
+            with open(os.path.join(folder, "requirements.lock"), encoding="utf-8") as lock:
+                self.assertIn("tagged==98.0", lock.read())
+        self.cluster.skep("function", "delete", "named", "--yes")
+
     def test_a_snapshot_belongs_to_its_layers_in_both_sandboxes(self):
         write_wheel(self.wheels, "kept", "1.0")
         write_wheel(self.wheels, "kept", "2.0")
