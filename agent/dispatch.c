@@ -582,11 +582,12 @@ static bool adopt_found(void *data, const struct instance_found *f)
     return status_is_ok(s);
 }
 
-static void adopt_attempt(void *data, const struct attempt_report *r, uint32_t left_ms)
+static void adopt_attempt(void *data, const struct attempt_report *r, uint32_t left_ms,
+                          bool is_http)
 {
     struct agent *a = data;
     /* An attempt that the core cannot take ends by its timeout. */
-    (void)!status_is_ok(agent_core_adopt_attempt(a->core, agent_now_us(), r, left_ms));
+    (void)!status_is_ok(agent_core_adopt_attempt(a->core, agent_now_us(), r, left_ms, is_http));
 }
 
 /* ---- What the parts are opened with ---- */

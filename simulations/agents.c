@@ -349,7 +349,7 @@ static void adopt_runs(struct agent *a, struct instance_run *i)
         uint64_t now = world_now(a->world);
         uint64_t left_ms = r->deadline_us > now ? (r->deadline_us - now) / MS_US : 0;
         struct status adopted =
-            agent_core_adopt_attempt(a->core, now_of(a), &report, (uint32_t)left_ms + 1);
+            agent_core_adopt_attempt(a->core, now_of(a), &report, (uint32_t)left_ms + 1, false);
         CHECK(status_is_ok(adopted));
         if (r->flow.offset > 0) {
             agent_core_stream_lost(a->core, now_of(a), &report);

@@ -171,7 +171,8 @@ void agent_core_instance_grace(struct agent_core *c, struct id128 instance, uint
 /* An invocation that such an instance was given and has not answered. NOT_FOUND without the
  * instance, EXISTS (also for another attempt of a durable invocation), LIMIT, NOMEM. */
 NODISCARD struct status agent_core_adopt_attempt(struct agent_core *c, uint64_t now_us,
-                                                 const struct attempt_report *r, uint32_t left_ms);
+                                                 const struct attempt_report *r, uint32_t left_ms,
+                                                 bool is_http);
 
 /* The instance serves. concurrency: how many invocations its runner takes; the lower of it and the
  * function's counts. how: its origin, origin_why and phases go into reports from then on, copied;

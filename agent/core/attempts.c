@@ -254,7 +254,8 @@ void core_invoke(struct agent_core *c, uint64_t now_us, const struct invoke *i)
 }
 
 struct status agent_core_adopt_attempt(struct agent_core *c, uint64_t now_us,
-                                       const struct attempt_report *r, uint32_t left_ms)
+                                       const struct attempt_report *r, uint32_t left_ms,
+                                       bool is_http)
 {
     struct core_instance *i = core_instance_find(c, r->instance);
     if (i == NULL) {
@@ -267,6 +268,7 @@ struct status agent_core_adopt_attempt(struct agent_core *c, uint64_t now_us,
     struct core_attempt *a;
     TRY(attempt_new(c, i, r, &a));
     a->takes_items = !r->durable; /* The leader knows whether its caller does. */
+    a->is_http = is_http;
     a->begun_us = now_us;
     a->due_us = after_ms(now_us, left_ms > ADOPTED_MS_MIN ? left_ms : ADOPTED_MS_MIN);
     core_due(c, a->due_us);

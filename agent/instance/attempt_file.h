@@ -23,7 +23,8 @@ struct attempt_slot {
     uint64_t token; /* 0: free */
     struct id128 invocation;
     uint32_t attempt;
-    uint32_t sent; /* 0, ATTEMPT_SENT or ATTEMPT_STREAMS */
+    uint16_t sent;    /* 0, ATTEMPT_SENT or ATTEMPT_STREAMS */
+    uint16_t is_http; /* 0 in the files of older agents */
     uint64_t due_unix_ms;
 };
 

@@ -64,7 +64,8 @@ static void attempts_adopt(struct instance *i, const struct instance_table_adopt
                                               .instance = i->id,
                                               .attempt_term = term,
                                               .durable = term != 0};
-        a->attempt(a->data, &report, left_ms < UINT32_MAX ? (uint32_t)left_ms : UINT32_MAX);
+        a->attempt(a->data, &report, left_ms < UINT32_MAX ? (uint32_t)left_ms : UINT32_MAX,
+                   slot->is_http != 0);
     }
 }
 

@@ -253,6 +253,8 @@ struct status instance_table_invoke(struct instance_table *t, const struct invok
                                        v->durable ? term : 0, due_ms, &token))) {
         return status_fail(msg, STATUS_LIMIT, "the instance is at its concurrency limit");
     }
+    struct attempt_slot *slot = attempt_file_find(&i->attempts, token);
+    slot->is_http = v->kind == ITEM_KIND_HTTP;
     struct runner_frame frame = {
         .type = RUNNER_INVOKE,
         .flags = flags,
@@ -279,7 +281,7 @@ struct status instance_table_invoke(struct instance_table *t, const struct invok
                                                   : "the runner is gone");
     }
     if (!queued) {
-        attempt_file_find(&i->attempts, token)->sent = ATTEMPT_SENT;
+        slot->sent = ATTEMPT_SENT;
     }
     return status_ok();
 }

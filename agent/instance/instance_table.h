@@ -146,7 +146,7 @@ struct instance_table_adoption {
     void *data;
     /* Called for each instance found. False: kill the instance. */
     bool (*found)(void *data, const struct instance_found *f);
-    void (*attempt)(void *data, const struct attempt_report *a, uint32_t left_ms);
+    void (*attempt)(void *data, const struct attempt_report *a, uint32_t left_ms, bool is_http);
 };
 
 /* Opens the module, and makes its folders. NOMEM, IO. */

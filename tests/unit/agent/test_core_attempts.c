@@ -316,6 +316,20 @@ static void a_canceled_http_request_has_until_its_timeout(void **state)
     assert_int_equal(agent_core_stats(r->core).kills, 1);
 }
 
+static void an_adopted_http_request_has_until_its_timeout_too(void **state)
+{
+    struct recording *r = *state;
+    const struct attempt_report attempt = {
+        .invocation = invocation_n(1), .attempt = 1, .instance = instance_n(1)};
+    have_ready(r, 1, 1);
+    assert_true(status_is_ok(agent_core_adopt_attempt(r->core, r->now_us, &attempt, 60000, true)));
+    receive_cancel(r, 1, 5, 1);
+    tick_at(r, r->now_us + 59 * SECOND_US);
+    assert_int_equal(agent_core_stats(r->core).kills, 0);
+    tick_at(r, r->now_us + SECOND_US);
+    assert_int_equal(agent_core_stats(r->core).kills, 1);
+}
+
 static void a_cancel_does_not_cost_the_neighbours(void **state)
 {
     struct recording *r = *state;
@@ -524,6 +538,7 @@ int main(void)
         LED(a_cancel_of_what_does_not_run_is_answered),
         LED(a_cancel_that_is_not_followed_costs_the_instance),
         LED(a_canceled_http_request_has_until_its_timeout),
+        LED(an_adopted_http_request_has_until_its_timeout_too),
         LED(a_cancel_does_not_cost_the_neighbours),
         LED(results_wait_for_a_leader),
         LED(results_wait_while_the_lease_is_lost),

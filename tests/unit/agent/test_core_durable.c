@@ -281,10 +281,10 @@ static void adopted_attempts_are_registered_with_their_term(void **state)
                                      .durable = true};
     assert_true(status_is_ok(agent_core_new(&core, &config, &env)));
     assert_true(status_is_ok(agent_core_adopt(core, 1, &instance, 100)));
-    assert_true(status_is_ok(agent_core_adopt_attempt(core, 1, &attempt, 500)));
-    assert_int_equal(agent_core_adopt_attempt(core, 1, &attempt, 500).code, STATUS_EXISTS);
+    assert_true(status_is_ok(agent_core_adopt_attempt(core, 1, &attempt, 500, false)));
+    assert_int_equal(agent_core_adopt_attempt(core, 1, &attempt, 500, false).code, STATUS_EXISTS);
     attempt.attempt = 3;
-    assert_int_equal(agent_core_adopt_attempt(core, 1, &attempt, 500).code, STATUS_EXISTS);
+    assert_int_equal(agent_core_adopt_attempt(core, 1, &attempt, 500, false).code, STATUS_EXISTS);
     assert_true(status_is_ok(agent_core_peer_open(core, 1, 1)));
     assert_int_equal(seen.count, 1);
     assert_int_equal(seen.reports[0].attempt, 2);
@@ -381,7 +381,7 @@ static void a_success_that_is_not_sent_yet_is_registered_as_finished(void **stat
                                                .instance = instance_n(1),
                                                .attempt_term = 7,
                                                .durable = true};
-        assert_true(status_is_ok(agent_core_adopt_attempt(core, 1, &attempt, 500)));
+        assert_true(status_is_ok(agent_core_adopt_attempt(core, 1, &attempt, 500, false)));
         agent_core_result(core, 1,
                           &(struct result){.invocation = invocation_n(n),
                                            .attempt = 2,

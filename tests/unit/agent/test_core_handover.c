@@ -131,7 +131,7 @@ static void a_result_that_waited_for_the_next_agent_is_no_timeout(void **state)
     have_ready(r, 1, 1);
     const struct attempt_report overdue = {
         .invocation = invocation_n(1), .attempt = 1, .instance = instance_n(1)};
-    assert_true(status_is_ok(agent_core_adopt_attempt(r->core, r->now_us, &overdue, 0)));
+    assert_true(status_is_ok(agent_core_adopt_attempt(r->core, r->now_us, &overdue, 0, false)));
     tick_at(r, r->now_us + ADOPTED_MS_MIN * UINT64_C(1000) - 1);
     result_of(r, 1, STATUS_OK, "out");
     recording_expect(r, "send 1 result v1.1 OK out\n");

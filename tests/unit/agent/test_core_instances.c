@@ -388,8 +388,8 @@ static void an_adopted_instance_serves(void **state)
     assert_int_equal(agent_core_adopt(r->core, r->now_us, &report, 300).code, STATUS_EXISTS);
     const struct attempt_report attempt = {
         .invocation = invocation_n(1), .attempt = 1, .instance = instance_n(1)};
-    assert_true(status_is_ok(agent_core_adopt_attempt(r->core, r->now_us, &attempt, 500)));
-    assert_int_equal(agent_core_adopt_attempt(r->core, r->now_us, &attempt, 500).code,
+    assert_true(status_is_ok(agent_core_adopt_attempt(r->core, r->now_us, &attempt, 500, false)));
+    assert_int_equal(agent_core_adopt_attempt(r->core, r->now_us, &attempt, 500, false).code,
                      STATUS_EXISTS);
     assert_true(status_is_ok(agent_core_peer_open(r->core, r->now_us, 1)));
     recording_expect(r, "send 1 node_register instances=1 attempts=1\n");
@@ -428,7 +428,7 @@ static void adoption_has_its_refusals(void **state)
     assert_int_equal(agent_core_adopt(r->core, r->now_us, &report, 0).code, STATUS_LIMIT);
     const struct attempt_report attempt = {
         .invocation = invocation_n(1), .attempt = 1, .instance = instance_n(1)};
-    assert_int_equal(agent_core_adopt_attempt(r->core, r->now_us, &attempt, 500).code,
+    assert_int_equal(agent_core_adopt_attempt(r->core, r->now_us, &attempt, 500, false).code,
                      STATUS_NOT_FOUND);
 }
 
