@@ -55,7 +55,7 @@ bool dispatch_send(void *data, uint64_t peer, const struct message *m)
     bool result = m->type == MESSAGE_RESULT;
     if ((m->type == MESSAGE_ITEMS || message_caller(m) != NULL) &&
         uplink_queued(a->uplink, peer) > OUTPUTS_QUEUED_BYTES_MAX / 2) {
-        return false; /* Results go first. */
+        return false; /* Results go first, until the core holds them back for items. */
     }
     if ((result && m->result.output.size > RESULT_SMALL_BYTES &&
          uplink_queued(a->uplink, peer) > OUTPUTS_QUEUED_BYTES_MAX) ||

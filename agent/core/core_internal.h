@@ -128,7 +128,9 @@ struct agent_core {
     struct core_kept *kept_unsent, *kept_sent;
     struct core_stream *streams_waiting;                 /* with unsent items */
     struct core_result_share *held_shares, *kept_shares; /* by namespace */
-    bool kept_first; /* whose turn it is when the connection takes results again */
+    bool streams_blocked;       /* the leader's connection has refused items that still wait */
+    uint64_t streams_overtaken; /* bytes of large results since then, less those of items */
+    bool kept_first;            /* whose turn it is when the connection takes results again */
     struct allegiance allegiance;
     uint64_t term;           /* the highest announced in that cluster */
     uint64_t older_since_us; /* when a leader older than config.term_heard came first; 0: never */

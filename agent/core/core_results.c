@@ -22,6 +22,8 @@
 enum { RETRY_MS = 5 };
 /* A namespace that keeps less than this part of a bound is never refused. */
 enum { FLOOR_PART = 16 };
+/* How far large results may get ahead of the items that wait for the same connection. */
+enum { OVERTAKE_BYTES = 1 << 20 };
 
 /* The held or the kept results of one namespace. */
 struct core_result_share {
@@ -95,11 +97,20 @@ static bool is_below(uint64_t own, uint64_t total, uint64_t max)
     return own < max / FLOOR_PART || own + total < 2 * max;
 }
 
+/* A connection that refuses items still takes results, so large results could keep it in that state
+ * forever. While items wait, the two get equal numbers of bytes. */
 static bool result_send(struct agent_core *c, uint64_t peer, const struct result *r)
 {
     const struct message m = {.type = MESSAGE_RESULT, .result = *r};
+    const bool overtakes =
+        c->streams_blocked && peer == c->leader && r->output.size > RESULT_SMALL_BYTES;
     core_peer_await(c, peer);
-    return c->env.send(c->env.data, peer, &m);
+    if ((overtakes && c->streams_overtaken >= OVERTAKE_BYTES) ||
+        !c->env.send(c->env.data, peer, &m)) {
+        return false;
+    }
+    c->streams_overtaken += overtakes ? r->output.size : 0;
+    return true;
 }
 
 /* Copies the result's text and output to `tail`. */

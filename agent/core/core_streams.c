@@ -74,7 +74,12 @@ static bool items_send(struct agent_core *c, const struct core_stream *s, struct
                                         .offset = s->sent,
                                         .items = items,
                                         .items_count = count}};
-    return s->peer != 0 && c->env.send(c->env.data, s->peer, &m);
+    if (s->peer == 0) {
+        return false;
+    }
+    const bool sent = c->env.send(c->env.data, s->peer, &m);
+    c->streams_blocked |= !sent && s->peer == c->leader;
+    return sent;
 }
 
 /* False: the connection takes no more now. */
@@ -90,9 +95,12 @@ static bool unsent_send(struct agent_core *c, struct core_stream *s)
         if (!items_send(c, s, items, count)) {
             return false;
         }
+        const uint64_t before = s->sent;
         for (; count > 0 && s->unsent != NULL; count--) {
             unsent_drop_first(c, s);
         }
+        const uint64_t bytes = s->sent - before;
+        c->streams_overtaken -= bytes < c->streams_overtaken ? bytes : c->streams_overtaken;
     }
     return true;
 }
@@ -112,6 +120,7 @@ void core_streams_flush(struct agent_core *c, uint64_t now_us)
 {
     uint64_t full = 0;
     struct core_stream *s, *next;
+    c->streams_blocked = false;
     DL_FOREACH_SAFE(c->streams_waiting, s, next) {
         if (s->peer == 0 && c->leader != 0 && s->term != 0 && s->term != c->term) {
             stream_break(c, now_us, s, DISCONNECTED_TEXT);
@@ -121,6 +130,9 @@ void core_streams_flush(struct agent_core *c, uint64_t now_us)
         if (s->peer != 0 && s->peer != full && !unsent_send(c, s)) {
             full = s->peer;
         }
+    }
+    if (!c->streams_blocked) {
+        c->streams_overtaken = 0;
     }
     if (full != 0) {
         core_due(c, after_ms(now_us, RETRY_MS));

@@ -219,6 +219,32 @@ static void a_runner_cannot_answer_each_byte_with_a_credit(void **state)
     recording_expect(r, "send 1 credit v1 81920\nsend 1 credit v1 98304\n");
 }
 
+static void large_results_take_turns_with_items(void **state)
+{
+    enum { RESULTS = 12, RESULTS_A_TURN = 8 };
+    static const uint8_t output[128 << 10];
+    struct recording *r = *state;
+    r->items_fail = true;
+    item(r, 1, 0, 1);
+    for (unsigned n = 2; n < 2 + RESULTS; n++) {
+        invoke(r, n);
+        agent_core_result(r->core, r->now_us,
+                          &(struct result){.invocation = invocation_n(n),
+                                           .attempt = 1,
+                                           .message = "",
+                                           .output = bytes_of(output, sizeof output)});
+    }
+    tick_at(r, agent_core_next_us(r->core));
+    assert_int_equal(agent_core_stats(r->core).results_held, RESULTS - RESULTS_A_TURN);
+    invoke(r, 99);
+    result_of(r, 99, STATUS_OK, "small");
+    recording_expect(r, "send 1 result v99.1 OK small\n");
+    r->items_fail = false;
+    tick_at(r, agent_core_next_us(r->core));
+    assert_ptr_equal(strstr(r->text, "send 1 items v1 at 0 count=1\n"), r->text);
+    assert_int_equal(agent_core_stats(r->core).results_held, 0);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, recording_teardown)
@@ -229,6 +255,7 @@ int main(void)
         TEST(an_item_that_is_too_long_breaks_the_stream),
         TEST(a_plain_call_takes_no_item),
         TEST(a_result_waits_behind_its_own_items_only),
+        TEST(large_results_take_turns_with_items),
         TEST(a_stream_stays_with_the_former_leader),
         TEST(a_lost_connection_breaks_a_stream_that_has_begun),
         TEST(a_stream_may_begin_on_the_leaders_next_connection),
