@@ -347,7 +347,7 @@ static void attempt_end(struct agent_core *c, uint64_t now_us, struct core_attem
     }
     const char *function = a->instance->function.text;
     const uint64_t origin = a->origin;
-    struct core_stream *unsent = a->stream == NULL ? NULL : core_stream_take_unsent(a);
+    struct core_stream *unsent = a->stream == NULL ? NULL : core_stream_take_unsent(c, a);
     attempt_free(c, a);
     if (unsent == NULL) {
         result_deliver(c, now_us, r, function, origin);

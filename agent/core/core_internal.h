@@ -254,8 +254,9 @@ void core_streams_receive(struct agent_core *c, uint64_t now_us, uint64_t peer,
 /* Sends unsent items while their connections take them. */
 void core_streams_flush(struct agent_core *c, uint64_t now_us);
 void core_streams_peer_close(struct agent_core *c, uint64_t now_us, uint64_t peer);
-/* Takes the stream from an attempt that has one, if items are unsent; else NULL. */
-struct core_stream *core_stream_take_unsent(struct core_attempt *a);
+/* Sends the last items of an attempt that has a stream. If items stay unsent, takes the stream from
+ * the attempt; else NULL. */
+struct core_stream *core_stream_take_unsent(struct agent_core *c, struct core_attempt *a);
 uint64_t core_stream_unsent_bytes(const struct core_stream *s);
 void core_stream_free(struct agent_core *c, struct core_stream *s);
 

@@ -3,14 +3,22 @@
  * A stream begins with its first item, and stays on the connection that takes that item: normally
  * the one that the call came over, also if that scheduler no longer leads. Items that the
  * connection cannot take now wait here, and the call's result waits behind them. The credit bounds
- * them. A stream that may have lost an item or a credit is given up, as a canceled call is. */
+ * them. A stream that may have lost an item or a credit is given up, as a canceled call is.
+ *
+ * A scheduler's work is per message. So small items that follow each other quickly also wait, and
+ * share a message: a stream then costs a scheduler no more than plain calls in its slot can. */
 #include "agent/core/core_internal.h"
 
 #include "proto/item_credit.h"
 
 #include <string.h>
 
-enum { RETRY_MS = 5, MESSAGE_ITEMS_MAX = 128 };
+enum {
+    RETRY_MS = 5,
+    BURST_ITEMS = 16, /* of a stream in RETRY_MS, that go out at once whatever their size */
+    BATCH_BYTES = ITEM_WINDOW_BYTES / 4, /* never wait, so that the credit keeps coming */
+    MESSAGE_ITEMS_MAX = BATCH_BYTES / ITEM_OVERHEAD_BYTES,
+};
 
 /* The data lies behind it. */
 struct unsent_item {
@@ -25,6 +33,7 @@ struct core_stream {
     uint64_t peer;                /* 0: the next leader */
     struct item_flow output, input;
     uint64_t sent; /* the offset of the first unsent item */
+    uint64_t burst_items, burst_end_us;
     struct unsent_item *unsent;
     struct core_stream *prev, *next; /* of those with unsent items */
 };
@@ -150,6 +159,35 @@ static struct core_stream *stream_get(const struct agent_core *c, struct core_at
     return a->stream;
 }
 
+/* Counts a new item. Returns whether it goes out now, with the unsent items before it. */
+static bool burst_add(struct core_stream *s, uint64_t now_us)
+{
+    if (now_us >= s->burst_end_us) {
+        s->burst_end_us = after_ms(now_us, RETRY_MS);
+        s->burst_items = 0;
+    }
+    return ++s->burst_items <= BURST_ITEMS || s->output.offset - s->sent >= BATCH_BYTES;
+}
+
+/* False: out of memory. */
+static bool item_pass(struct agent_core *c, uint64_t now_us, struct core_stream *s,
+                      struct stream_item *item)
+{
+    const bool goes = burst_add(s, now_us) && !c->streams_blocked, alone = s->unsent == NULL;
+    if (goes && alone && items_send(c, s, item, 1)) {
+        s->sent = s->output.offset;
+        return true;
+    }
+    core_due(c, after_ms(now_us, RETRY_MS));
+    if (!unsent_add(c, s, item)) {
+        return false;
+    }
+    if (goes && !alone) {
+        (void)unsent_send(c, s);
+    }
+    return true;
+}
+
 void agent_core_item(struct agent_core *c, uint64_t now_us, const struct items *m)
 {
     struct core_attempt *a = core_attempt_find(c, m->invocation, m->attempt);
@@ -167,11 +205,7 @@ void agent_core_item(struct agent_core *c, uint64_t now_us, const struct items *
     } else if (!item_flow_take(&s->output, m->offset, item->data.size)) {
         core_attempt_abort(c, now_us, a, STATUS_UNKNOWN,
                            "the stream broke off: an item was lost, or sent without credit");
-    } else if (c->streams_waiting == NULL && items_send(c, s, item, 1)) {
-        s->sent = s->output.offset;
-    } else if (unsent_add(c, s, item)) {
-        core_due(c, after_ms(now_us, RETRY_MS));
-    } else {
+    } else if (!item_pass(c, now_us, s, item)) {
         core_attempt_abort(c, now_us, a, STATUS_NOMEM, "the agent has no memory for the stream");
     }
 }
@@ -238,10 +272,10 @@ void core_streams_peer_close(struct agent_core *c, uint64_t now_us, uint64_t pee
     }
 }
 
-struct core_stream *core_stream_take_unsent(struct core_attempt *a)
+struct core_stream *core_stream_take_unsent(struct agent_core *c, struct core_attempt *a)
 {
     struct core_stream *s = a->stream;
-    if (s->unsent == NULL) {
+    if (s->unsent == NULL || (!c->streams_blocked && unsent_send(c, s))) {
         return NULL;
     }
     a->stream = NULL;

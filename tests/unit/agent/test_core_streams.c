@@ -245,6 +245,41 @@ static void large_results_take_turns_with_items(void **state)
     assert_int_equal(agent_core_stats(r->core).results_held, 0);
 }
 
+static void empty_items(struct recording *r, unsigned from, unsigned to)
+{
+    for (unsigned k = from; k < to; k++) {
+        item(r, 1, k * item_cost(0), 0);
+    }
+}
+
+static void a_flood_of_items_shares_messages_and_delays_no_other_stream(void **state)
+{
+    struct recording *r = *state;
+    invoke(r, 2);
+    empty_items(r, 0, 16);
+    recording_clear(r);
+    empty_items(r, 16, 300);
+    recording_expect(r, "send 1 items v1 at 2048 count=128\nsend 1 items v1 at 18432 count=128\n");
+    item(r, 2, 0, 1);
+    recording_expect(r, "send 1 items v2 at 0 count=1\n");
+    tick_at(r, r->now_us + 5000);
+    recording_expect(r, "send 1 items v1 at 34816 count=28\n");
+    empty_items(r, 300, 320);
+    recording_clear(r);
+    result_of(r, 1, STATUS_OK, "");
+    recording_expect(r, "send 1 items v1 at 40448 count=4\nsend 1 result v1.1 OK \n");
+}
+
+static void items_at_a_steady_rate_never_wait(void **state)
+{
+    struct recording *r = *state;
+    for (unsigned k = 0; k < 500; k++, r->now_us += 1000) {
+        empty_items(r, k, k + 1);
+        assert_non_null(strstr(r->text, "count=1\n"));
+        recording_clear(r);
+    }
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, recording_teardown)
@@ -256,6 +291,8 @@ int main(void)
         TEST(a_plain_call_takes_no_item),
         TEST(a_result_waits_behind_its_own_items_only),
         TEST(large_results_take_turns_with_items),
+        TEST(a_flood_of_items_shares_messages_and_delays_no_other_stream),
+        TEST(items_at_a_steady_rate_never_wait),
         TEST(a_stream_stays_with_the_former_leader),
         TEST(a_lost_connection_breaks_a_stream_that_has_begun),
         TEST(a_stream_may_begin_on_the_leaders_next_connection),
