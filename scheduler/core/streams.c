@@ -70,21 +70,14 @@ static void input_pass(struct core *c, struct core_time now, const struct stream
                        const struct items *items)
 {
     struct stream_state *s = r->stream;
-    const uint64_t before = s->input.offset;
     if (s->kind != ITEM_KIND_HTTP || !stream_has_begun(s) || !items_take(&s->input, items)) {
         stream_break(c, now, items->invocation,
                      "the stream broke off: input was unexpected, lost, or sent without credit");
         return;
     }
-    if (c->env.room != NULL &&
-        !c->env.room(c->env.data, r->agent, s->input.offset - before, true)) {
-        stream_break(c, now, items->invocation,
-                     "the stream broke off: too much waits for a slow connection to its node");
-        return;
-    }
     struct message m = {.type = MESSAGE_ITEMS, .items = *items};
     m.items.attempt = r->attempt;
-    m.items.function = "";
+    m.items.function = r->function;
     c->stats.stream_items += items->items_count;
     c->env.send(c->env.data, r->agent, &m);
 }

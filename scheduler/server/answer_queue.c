@@ -21,6 +21,7 @@ struct node_key {
 struct answer_queue_node {
     struct node_key key;
     uint64_t bytes;
+    uint64_t overtaken;                 /* of a connection: the bytes that it owes to its answers */
     struct answer_queue_node **list;    /* that it is in; NULL: it only counts */
     struct answer_queue_node *children; /* the first has the next turn */
     struct queued_answer *answers;
@@ -201,6 +202,7 @@ static bool turn_take(struct answer_queue *q, struct answer_queue_node *connecti
         }
         next = a->next;
         sent += a->size;
+        connection->overtaken -= a->size < connection->overtaken ? a->size : connection->overtaken;
         more = connection->bytes > cost_of(a->size);
         answer_free(q, a);
     }
@@ -211,8 +213,18 @@ void answer_queue_drain(struct answer_queue *q, const struct answer_queue_sink *
 {
     struct answer_queue_node *n, *next;
     DL_FOREACH_SAFE(q->connections, n, next) {
-        while (sink->ready(sink->data, n->key.connection) && turn_take(q, n, sink)) {
+        while (sink->ready(sink->data, n->key.connection, n->overtaken > 0) &&
+               turn_take(q, n, sink)) {
         }
+    }
+}
+
+void answer_queue_overtaken(struct answer_queue *q, uint64_t connection, uint64_t bytes)
+{
+    const struct answer_queue_lane lane = {.connection = connection};
+    struct answer_queue_node *n = node_find(q, &lane, LEVEL_CONNECTION);
+    if (n != NULL) {
+        n->overtaken += bytes;
     }
 }
 

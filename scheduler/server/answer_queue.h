@@ -1,4 +1,5 @@
-/* Encoded answers that wait for a slow connection.
+/* Encoded answers that wait for a slow connection. A WebSocket's input waits in the same way, in
+ * skep-web and in the scheduler.
  *
  * An answer waits in a lane, first in, first out. On each connection the namespaces take turns, and
  * so do the lanes of one namespace. The memory is divided as scheduler/state/share.h says.
@@ -37,7 +38,8 @@ struct answer_queue {
 
 struct answer_queue_sink {
     void *data;
-    bool (*ready)(void *data, uint64_t connection);
+    /* overtaken: other messages have had more of the connection than its waiting answers. */
+    bool (*ready)(void *data, uint64_t connection, bool overtaken);
     /* False: the answer was not taken, and stays. Must not call the answer queue. */
     bool (*send)(void *data, uint64_t connection, struct bytes answer);
 };
@@ -48,6 +50,8 @@ NODISCARD struct status answer_queue_put(struct answer_queue *q,
                                          struct bytes answer);
 /* Sends answers, in turns, while their connections are ready. */
 void answer_queue_drain(struct answer_queue *q, const struct answer_queue_sink *sink);
+/* Notes bytes that went to the connection without waiting here. */
+void answer_queue_overtaken(struct answer_queue *q, uint64_t connection, uint64_t bytes);
 /* Frees the answers to a request. */
 void answer_queue_cancel(struct answer_queue *q, uint64_t session, uint64_t request);
 /* Frees the answers of a session. */

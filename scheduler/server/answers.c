@@ -43,6 +43,12 @@ static struct answer_queue_lane lane_for(const struct session *p, const struct m
                                          : lane_of(p, MESSAGE_NONE, "");
 }
 
+/* Items for an agent. They answer no request. */
+static bool is_input(const struct message *m)
+{
+    return m->type == MESSAGE_ITEMS && m->request == 0;
+}
+
 static bool is_short(const struct server *s, const struct link *l)
 {
     return link_queued_bytes(l) <= s->config->send_queue_bytes / 8;
@@ -88,6 +94,12 @@ static struct status answer_drop(struct server *s, const struct answer_queue_lan
     if (m->type == MESSAGE_LOG_DATA) {
         return log_skip(s, m, answer_queue_lane_bytes(&s->answers, lane) > 0);
     }
+    if (is_input(m)) { /* The agent ends a stream at a message without items. */
+        struct message gap = *m;
+        gap.items.items_count = 0;
+        s->answers_dropped++;
+        return encode_again(s, &gap);
+    }
     const bool ran = m->type == MESSAGE_CALL_REPLY || m->type == MESSAGE_ITEMS;
     if ((s->encode.size <= TINY_BYTES && m->type != MESSAGE_ITEMS) ||
         (!ran && m->type != MESSAGE_OUTCOME && m->type != MESSAGE_RECORDS &&
@@ -112,7 +124,8 @@ struct status answers_send(struct server *s, struct session *to, const struct me
             answer_queue_lane_bytes(&s->answers, &lane) > s->config->send_queue_bytes / 2) {
             TRY(log_skip(s, m, false));
         }
-        if (status_is_ok(answer_queue_put(&s->answers, &lane, m->request, encoded(s)))) {
+        const uint64_t key = is_input(m) ? m->items.invocation.low : m->request;
+        if (status_is_ok(answer_queue_put(&s->answers, &lane, key, encoded(s)))) {
             return status_ok();
         }
         TRY(answer_drop(s, &lane, m));
@@ -121,9 +134,12 @@ struct status answers_send(struct server *s, struct session *to, const struct me
     return link_send(to->link, &part, 1);
 }
 
-static bool sink_ready(void *data, uint64_t connection)
+/* Invokes may keep three quarters of an agent's link queued, so that it is never short. */
+static bool sink_ready(void *data, uint64_t connection, bool overtaken)
 {
-    return is_short(data, session_find(data, connection)->link);
+    const struct server *s = data;
+    const struct link *l = session_find(s, connection)->link;
+    return overtaken ? link_queued_bytes(l) <= s->config->send_queue_bytes / 4 * 3 : is_short(s, l);
 }
 
 static bool sink_send(void *data, uint64_t connection, struct bytes answer)

@@ -280,6 +280,17 @@ static void items_at_a_steady_rate_never_wait(void **state)
     }
 }
 
+static void input_that_the_scheduler_has_dropped_breaks_the_stream(void **state)
+{
+    struct recording *r = *state;
+    item(r, 1, 0, 1);
+    recording_clear(r);
+    struct message m = {.type = MESSAGE_ITEMS, .items = items_of(1, 0, 0)};
+    m.items.items_count = 0;
+    agent_core_receive(r->core, r->now_us, 1, &m);
+    expect_broken(r, "input was lost");
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, recording_teardown)
@@ -299,6 +310,7 @@ int main(void)
         TEST(another_leader_gets_no_items),
         TEST(a_stream_of_the_former_agent_is_given_up),
         TEST(input_reaches_the_runner_and_earns_credit),
+        TEST(input_that_the_scheduler_has_dropped_breaks_the_stream),
         TEST(a_runner_cannot_answer_each_byte_with_a_credit),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

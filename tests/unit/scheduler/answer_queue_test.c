@@ -51,10 +51,10 @@ static bool congested(struct answer_queue_lane to)
     return answer_queue_congested(&queue, &to);
 }
 
-static bool on_ready(void *data, uint64_t connection)
+static bool on_ready(void *data, uint64_t connection, bool overtaken)
 {
     (void)data;
-    return connection != SLOW || slow_is_ready;
+    return connection != SLOW || slow_is_ready || overtaken;
 }
 
 static bool on_send(void *data, uint64_t connection, struct bytes answer)
@@ -175,12 +175,28 @@ static void a_put_without_memory_changes_nothing(void **state)
     assert_string_equal(drain(), "a");
 }
 
+static void answers_get_as_many_bytes_as_overtake_them(void **state)
+{
+    (void)state;
+    slow_is_ready = false;
+    answer_queue_overtaken(&queue, SLOW, LARGE);
+    put_all(lane(10, "a/f"), "abc", LARGE);
+    put_all(lane(10, "b/f"), "X", LARGE);
+    answer_queue_overtaken(&queue, OTHER, LARGE);
+    assert_string_equal(drain(), "");
+    answer_queue_overtaken(&queue, SLOW, 2 * LARGE);
+    assert_string_equal(drain(), "aX");
+    assert_string_equal(drain(), "");
+    slow_is_ready = true;
+}
+
 int main(void)
 {
 #define TEST(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
     const struct CMUnitTest tests[] = {
         TEST(namespaces_take_turns_and_so_do_their_lanes),
         TEST(small_answers_share_a_turn),
+        TEST(answers_get_as_many_bytes_as_overtake_them),
         TEST(answers_stay_until_their_connection_takes_them),
         TEST(a_lane_is_congested_long_before_its_bound),
         TEST(many_full_lanes_leave_memory_for_another_namespace),
