@@ -1,7 +1,8 @@
+skep_library(scheduler_answer_queue SOURCES answer_queue.c LINK skep_message skep_common)
+
 skep_library(scheduler_server
   SOURCES
     agent_sessions.c
-    answer_queue.c
     answers.c
     audit_files.c
     audit_leader.c
@@ -64,6 +65,6 @@ skep_library(scheduler_server
     survey_own.c
     surveys.c
     vuln_metrics.c
-  LINK scheduler_core scheduler_payloads scheduler_replica scheduler_backup scheduler_sso skep_audit skep_backup skep_proto skep_net skep_pki skep_seal skep_store
+  LINK scheduler_answer_queue scheduler_core scheduler_payloads scheduler_replica scheduler_backup scheduler_sso skep_audit skep_backup skep_proto skep_net skep_pki skep_seal skep_store
     skep_http_certificate skep_injector skep_config skep_common
     PkgConfig::jansson PkgConfig::libuv PkgConfig::openssl)

@@ -9,7 +9,7 @@ skep_library(scheduler_web_formats
 
 skep_library(scheduler_web_upstream
   SOURCES call_stream.c open_requests.c upstream.c
-  LINK skep_net skep_proto skep_config skep_common PkgConfig::libuv)
+  LINK scheduler_answer_queue skep_net skep_proto skep_config skep_common PkgConfig::libuv)
 
 skep_library(scheduler_web_routing
   SOURCES function_login.c route_table.c

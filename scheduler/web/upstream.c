@@ -6,10 +6,12 @@
 #include "common/log.h"
 #include "common/mem.h"
 #include "common/net/link.h"
+#include "common/runner/item_kind.h"
 #include "proto/codec.h"
 #include "proto/farewell.h"
 #include "proto/token_refusal.h"
 #include "proto/version.h"
+#include "scheduler/server/answer_queue.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -27,9 +29,11 @@ enum {
     VERSION_FORWARD = 5,
     VERSION_LEADER_CHECK = 7,
     LEADER_CHECK_MS = 1000,
-    /* A request can wait. The rest of a link's queue is for cancels, credit and items, which
+    /* Requests and items can wait. The rest of a link's queue is for cancels and credit, which
      * cannot. */
     REQUESTS_QUEUED_BYTES_MAX = LINK_SEND_QUEUE_BYTES_MAX / 4 * 3,
+    ITEMS_QUEUED_BYTES_MAX = LINK_SEND_QUEUE_BYTES_MAX / 8, /* unless requests overtake them */
+    ITEMS_SESSION = 1,                                      /* of all lanes */
 };
 
 #define REQUEST_LEADER_CHECK UINT64_MAX
@@ -59,6 +63,7 @@ struct upstream {
     struct upstream_request *waiting;
     struct upstream_request *lost; /* to be answered from here, before the loop goes on */
     struct open_requests open;
+    struct answer_queue items; /* the input of tunnels, while a link is slow */
     struct buffer inner;
     struct arena decoded;
     bool closing;
@@ -200,6 +205,49 @@ static bool send_now(struct upstream *u, struct link *l, const char *credential,
     return status_is_ok(s);
 }
 
+/* ---- Items that wait: namespaces take turns ---- */
+
+static uint64_t connection_of(const struct upstream_request *r)
+{
+    return (uint64_t)(r->to - r->upstream->schedulers) + 1;
+}
+
+static bool items_ready(void *data, uint64_t connection, bool overtaken)
+{
+    const struct link *l = ((struct upstream *)data)->schedulers[connection - 1].link;
+    return l != NULL &&
+           link_queued_bytes(l) <= (overtaken ? REQUESTS_QUEUED_BYTES_MAX : ITEMS_QUEUED_BYTES_MAX);
+}
+
+static bool items_write(void *data, uint64_t connection, struct bytes encoded)
+{
+    struct link *l = ((struct upstream *)data)->schedulers[connection - 1].link;
+    return status_is_ok(link_send(l, &encoded, 1));
+}
+
+static void items_drain(struct upstream *u)
+{
+    answer_queue_drain(&u->items, &(struct answer_queue_sink){u, items_ready, items_write});
+}
+
+/* False: the call's namespace has too many items waiting. */
+static bool items_send(struct upstream_request *r, const struct message *m)
+{
+    struct upstream *u = r->upstream;
+    const struct answer_queue_lane lane = {
+        .connection = connection_of(r), .session = ITEMS_SESSION, .function = r->function.text};
+    if (!answer_queue_waits(&u->items, lane.connection, 0) &&
+        items_ready(u, lane.connection, false)) {
+        return send_now(u, r->to->link, NULL, m);
+    }
+    u->inner.size = 0;
+    return status_is_ok(message_encode(m, &u->inner)) &&
+           status_is_ok(answer_queue_put(&u->items, &lane, r->request,
+                                         bytes_of(u->inner.data, u->inner.size)));
+}
+
+/* ---- Requests ---- */
+
 /* list: NULL for none. */
 static void request_move(struct upstream_request *r, struct upstream_request **list)
 {
@@ -237,6 +285,7 @@ static bool request_send(struct upstream_request *r)
     }
     request_move(r, NULL);
     r->to = to;
+    answer_queue_overtaken(&r->upstream->items, connection_of(r), r->encoded.size);
     r->sent_ms = uv_now(r->upstream->loop);
     return true;
 }
@@ -258,6 +307,7 @@ static void request_forget(struct upstream_request *r)
     request_move(r, NULL);
     HASH_DEL(u->by_request, r);
     open_requests_remove(&r->counted);
+    answer_queue_cancel(&u->items, ITEMS_SESSION, r->request);
     buffer_close(&r->encoded);
     r->upstream = NULL;
     r->to = NULL;
@@ -291,6 +341,9 @@ struct status upstream_request_start(struct upstream *u, struct upstream_request
     r->upstream = u;
     r->request = numbered.request;
     r->type = m->type;
+    if (m->type == MESSAGE_CALL && m->call.kind == ITEM_KIND_HTTP) {
+        (void)snprintf(r->function.text, sizeof r->function.text, "%s", m->call.function);
+    }
     r->repeatable = only_reads(m->type) || (m->type == MESSAGE_SPAWN && m->spawn.key[0] != '\0');
     r->maybe = r->streams = false;
     r->hops = 0;
@@ -336,7 +389,9 @@ static void request_lose(struct upstream_request *r, const char *why)
 
 void upstream_request_tell(struct upstream_request *r, const struct message *m)
 {
-    if (r->to != NULL && !send_now(r->upstream, r->to->link, NULL, m)) {
+    if (r->to != NULL &&
+        !(m->type == MESSAGE_ITEMS ? items_send(r, m)
+                                   : send_now(r->upstream, r->to->link, NULL, m))) {
         leader_tell(r);
         request_lose(r, "the connection to the leader is congested");
     }
@@ -458,6 +513,7 @@ static void on_tick(uv_timer_t *timer)
         CHECK(uv_timer_start(timer, on_tick, TICK_MS, TICK_MS) == 0);
     }
     leader_check(u);
+    items_drain(u);
     waiting_send(u);
     if (++u->ticks % TICKS_A_SWEEP == 0) {
         late_sweep(u);
@@ -622,6 +678,7 @@ static void on_message(void *data, struct link *l, struct bytes payload)
         answer_take(u, from, &m);
     }
     arena_reset(&u->decoded);
+    items_drain(u);
 }
 
 static void on_close(void *data, struct link *l, struct status why, const char *reason)
@@ -672,6 +729,7 @@ struct status upstream_open(struct upstream **out, uv_loop_t *loop, const struct
         return s;
     }
     u->loop = loop;
+    u->items.bytes_max = OPEN_REQUESTS_BYTES_MAX;
     (void)snprintf(u->obstacle, sizeof u->obstacle, "no scheduler has answered yet");
     for (size_t i = 0; i < count; i++) {
         (void)scheduler_put(u, addresses[i]);

@@ -45,6 +45,7 @@ struct upstream_request {
     struct upstream *upstream; /* NULL: not under way */
     uint64_t request;
     enum message_type type;
+    struct name function; /* of an HTTP request */
     struct buffer encoded;
     struct open_request counted;
     struct upstream_scheduler *to; /* NULL: it waits */
@@ -94,8 +95,9 @@ NODISCARD struct status upstream_request_start(struct upstream *u, struct upstre
  * under way. */
 void upstream_request_cancel(struct upstream_request *r);
 
-/* Sends credit or items of a call that streams, to the scheduler that has it. If that fails, the
- * call ends with UNKNOWN. Does nothing for a request that is not under way. */
+/* Sends credit or items of a call that streams, to the scheduler that has it. Items wait for a
+ * slow connection; beyond their namespace's share of memory, the call ends with UNKNOWN. Does
+ * nothing for a request that is not under way. */
 void upstream_request_tell(struct upstream_request *r, const struct message *m);
 
 /* What an answer of any type says of itself. The texts are the answer's. */

@@ -17,6 +17,7 @@ enum { UPLOADS = 8 };
 static struct link {
     struct link_events events;
     uint64_t queued;
+    unsigned items[2]; /* messages sent, by the number of their invocation */
 } leader;
 
 struct status link_hub_open(struct link_hub **out, struct uv_loop_s *loop,
@@ -28,7 +29,7 @@ struct status link_hub_open(struct link_hub **out, struct uv_loop_s *loop,
     (void)msg;
     assert_int_equal(limits->send_queue_bytes, 0);
     *out = NULL;
-    leader.events = *events;
+    leader = (struct link){.events = *events};
     return status_ok();
 }
 
@@ -78,6 +79,13 @@ struct status link_send(struct link *l, const struct bytes *parts, size_t count)
         return status_of(STATUS_LIMIT);
     }
     l->queued += parts->size;
+    struct arena arena = {0};
+    struct message m;
+    assert_true(status_is_ok(message_decode(*parts, &arena, &m, NULL)));
+    if (m.type == MESSAGE_ITEMS) {
+        assert_int_equal(m.items.offset, l->items[m.items.invocation.low]++);
+    }
+    arena_close(&arena);
     return status_ok();
 }
 
@@ -152,8 +160,68 @@ static void a_backlog_of_requests_breaks_no_stream(void **state)
     assert_true(goes_on);
 }
 
+/* Tunnel n is of invocation n, and its offsets count its messages. */
+static void input_send(struct upstream_request *tunnels, unsigned n, unsigned count)
+{
+    static const uint8_t data[ITEM_DATA_MAX];
+    struct stream_item item = {.data = bytes_of(data, sizeof data)};
+    struct message m = {.type = MESSAGE_ITEMS,
+                        .items = {.invocation = {.low = n}, .items = &item, .items_count = 1}};
+    for (; m.items.offset < count; m.items.offset++) {
+        upstream_request_tell(&tunnels[n], &m);
+    }
+    assert_non_null(tunnels[n].to);
+}
+
+static void input_waits_for_a_slow_link_and_namespaces_take_turns(void **state)
+{
+    enum { FLOOD = LINK_SEND_QUEUE_BYTES_MAX / ITEM_DATA_MAX + 1 };
+    struct upstream_request tunnels[2] = {0}, upload = {0};
+    uv_loop_t loop;
+    struct errmsg msg;
+    (void)state;
+    assert_int_equal(uv_loop_init(&loop), 0);
+    struct upstream *u = connected(&loop);
+    for (unsigned n = 0; n < 2; n++) {
+        const struct message m = {
+            .type = MESSAGE_CALL,
+            .call = {.function = n == 0 ? "a/f" : "b/f", .kind = ITEM_KIND_HTTP}};
+        assert_true(status_is_ok(upstream_request_start(u, &tunnels[n], &m, &msg)));
+    }
+    input_send(tunnels, 0, FLOOD);
+    input_send(tunnels, 1, 2);
+    assert_int_equal(leader.items[1], 0);
+
+    /* A request passes the flood. It earns the items a turn, however busy the link stays. */
+    const unsigned before = leader.items[0];
+    call(u, &upload, bytes_of(NULL, 0));
+    assert_non_null(upload.to);
+    (void)uv_run(&loop, UV_RUN_ONCE);
+    assert_true(leader.items[0] > before);
+
+    leader.queued = 0;
+    (void)uv_run(&loop, UV_RUN_ONCE);
+    assert_int_equal(leader.items[1], 2);
+    assert_true(leader.items[0] < FLOOD);
+
+    const unsigned sent = leader.items[0];
+    upstream_request_cancel(&tunnels[0]);
+    leader.queued = 0;
+    (void)uv_run(&loop, UV_RUN_ONCE);
+    assert_int_equal(leader.items[0], sent);
+
+    upstream_request_cancel(&tunnels[1]);
+    upstream_request_cancel(&upload);
+    upstream_close(u);
+    (void)uv_run(&loop, UV_RUN_DEFAULT);
+    assert_int_equal(uv_loop_close(&loop), 0);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(a_backlog_of_requests_breaks_no_stream)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_backlog_of_requests_breaks_no_stream),
+        cmocka_unit_test(input_waits_for_a_slow_link_and_namespaces_take_turns),
+    };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
