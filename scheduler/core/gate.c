@@ -367,6 +367,13 @@ static bool waits_for_founding(const struct core *c, const struct request *r)
     return access_founding(c) && r->row->rights != 0 && (r->demands[0].rights & early) == 0;
 }
 
+/* These act only on a request of the same peer that was admitted. Like a plain call, a stream runs
+ * to its end when its caller's login lapses. */
+static bool continues_call(const struct message *m)
+{
+    return m->type == MESSAGE_CREDIT || m->type == MESSAGE_ITEMS || m->type == MESSAGE_CALL_CANCEL;
+}
+
 static bool judge(struct core *c, uint64_t peer, const struct message *m, bool recorded)
 {
     struct peer *p = peer_find(c, peer);
@@ -375,6 +382,9 @@ static bool judge(struct core *c, uint64_t peer, const struct message *m, bool r
     }
     if (peer_is_public(p)) {
         return public_calls_admit(c, p, m);
+    }
+    if (continues_call(m)) {
+        return true;
     }
     struct request r = {.row = access_row_of(m)};
     if (r.row == NULL) {

@@ -422,6 +422,17 @@ static void a_newcomer_gets_neither_the_former_holders_results_nor_company(void 
     assert_false(ask(w, TOKEN, "functions", ""));
 }
 
+static void a_certificate_that_is_no_longer_accepted_can_finish_its_calls(void **state)
+{
+    struct world *w = *state;
+    a_newcomer_gets_neither_the_former_holders_results_nor_company(state);
+    assert_false(call(w, TOKEN, 7, "a/f"));
+    const enum message_type going_on[] = {MESSAGE_CREDIT, MESSAGE_ITEMS, MESSAGE_CALL_CANCEL};
+    for (size_t k = 0; k < COUNT(going_on); k++) {
+        assert_true(pass(w, TOKEN, &(struct message){.type = going_on[k]}));
+    }
+}
+
 static bool alerts_have(struct world *w, const char *id)
 {
     assert_true(ask(w, ALICE, "alerts", ""));
@@ -700,6 +711,7 @@ int main(void)
         WITH(setup_report, report_tells_once_and_adopt_proposes_what_was_used),
         WITH(setup, the_leader_records_a_holder_at_the_first_request),
         WITH(setup, a_newcomer_gets_neither_the_former_holders_results_nor_company),
+        WITH(setup, a_certificate_that_is_no_longer_accepted_can_finish_its_calls),
         WITH(setup, an_emergency_and_a_lowered_mode_stay_alerts),
         WITH(setup, a_caller_cancels_his_own_call_alone),
         WITH(setup_founding, a_new_cluster_is_open_to_nobody_else_before_it_has_its_roots),
