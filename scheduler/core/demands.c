@@ -133,7 +133,8 @@ static void demand_revision(const struct asker *k, struct request *r,
     if ((rights & MAY(FUNCTION_PUBLISH)) != 0) {
         demand(r, MAY(FUNCTION_PUBLISH), &r->demands[0].scope);
     }
-    if (to->volumes_count > 0) { /* Caches and directories are shared by the whole namespace. */
+    /* The whole namespace shares caches and directories, and a custom host's cookies and origin. */
+    if (to->volumes_count > 0 || to->web_hosts_count > 0) {
         demand(r, MAY(FUNCTION_DEPLOY), &space);
     }
     demand_callees(k, to, r);

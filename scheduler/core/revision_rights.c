@@ -40,6 +40,31 @@ static bool uses_volume(const struct function_spec *spec, const struct volume_us
     return false;
 }
 
+static bool has_all(const struct text *have, size_t have_count, const struct text *wanted,
+                    size_t wanted_count)
+{
+    size_t found = 0;
+    for (size_t i = 0; i < wanted_count; i++) {
+        size_t k = 0;
+        while (k < have_count && strcmp(have[k].text, wanted[i].text) != 0) {
+            k++;
+        }
+        found += k < have_count;
+    }
+    return found == wanted_count;
+}
+
+/* Paths count only on custom hosts, which a function shares with others. */
+static bool gains_route(const struct function_spec *to, const struct function_spec *current)
+{
+    size_t wanted_count, have_count;
+    const struct text *wanted = spec_web_paths(to, &wanted_count);
+    const struct text *have = spec_web_paths(current, &have_count);
+    return to->web_hosts_count > 0 && (!has_all(current->web_hosts, current->web_hosts_count,
+                                                to->web_hosts, to->web_hosts_count) ||
+                                       !has_all(have, have_count, wanted, wanted_count));
+}
+
 const char *revision_gain(const struct function_spec *to, const struct function_spec *current)
 {
     for (size_t i = 0; i < to->secrets_count; i++) {
@@ -64,6 +89,9 @@ const char *revision_gain(const struct function_spec *to, const struct function_
     }
     if (spec_is_public(to) && !spec_is_public(current)) {
         return "public access";
+    }
+    if (gains_route(to, current)) {
+        return "another host or path";
     }
     const bool weaker = (isolation_is_gvisor(current) && !isolation_is_gvisor(to)) ||
                         (to->tmp_exec && !current->tmp_exec) ||

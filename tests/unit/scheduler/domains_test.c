@@ -13,13 +13,14 @@
 #include "scheduler/core/core_internal.h"
 #include "scheduler/core/domain_requests.h"
 #include "scheduler/core/gateways.h"
+#include "scheduler/core/revision_rights.h"
 #include "scheduler/state/domains.h"
 #include "tests/unit/scheduler/world.h"
 
 #include <stdio.h>
 #include <string.h>
 
-enum { GATEWAY = 7, PUBLIC = 8, OWNER = 9 };
+enum { GATEWAY = 7, PUBLIC = 8, OWNER = 9, DEVELOPER = 10 };
 
 /* What skep-web was sent. */
 static struct {
@@ -174,15 +175,20 @@ static bool owner_may_renew(struct world *w, const char *domain)
     return core_admit(w->core, w->now, OWNER, &m);
 }
 
-static void an_owner_cannot_replace_the_certificate_of_default_hosts(void **state)
+static void enforce(struct world *w)
 {
-    struct world *w = *state;
     struct text root = {"root"};
     const struct command found = {
         .type = COMMAND_ACCESS_FOUND,
         .command_access_found = {.mode = ACCESS_ENFORCE, .roots = &root, .roots_count = 1}};
     assert_int_equal(apply(w, found), STATUS_OK);
     core_peer_open(w->core, w->now, OWNER, &(struct identity){.role = ROLE_USER, .name = {"olga"}});
+}
+
+static void an_owner_cannot_replace_the_certificate_of_default_hosts(void **state)
+{
+    struct world *w = *state;
+    enforce(w);
     ask(w, false, 0, "");
     assert_true(owner_may_renew(w, "*.shop.test"));
     assert_false(owner_may_renew(w, "*.fn.test"));
@@ -311,6 +317,53 @@ static void reports_add_up_by_status(void **state)
     expect_records(w, "http_2xx=6 http_3xx=0 http_4xx=0 http_5xx=2 ");
 }
 
+static void a_custom_host_needs_a_role_in_the_whole_namespace(void **state)
+{
+    struct world *w = *state;
+    struct text host = {"a.test"};
+    struct function_spec spec = w->spec;
+    spec.name = "shop/a";
+    spec.web = true;
+    const struct message m = {.type = MESSAGE_DEPLOY, .request = 1, .deploy = {.spec = &spec}};
+    const struct message back = {.type = MESSAGE_ADMIN,
+                                 .request = 2,
+                                 .admin = {.action = "function.rollback", .name = "shop/a"}};
+    const struct command grant = {
+        .type = COMMAND_BINDING_PUT,
+        .by = "user/root",
+        .command_binding_put = {
+            .user = "dana", .role = "developer", .scope = "shop/a", .reason = ""}};
+    enforce(w);
+    assert_int_equal(apply(w, grant), STATUS_OK);
+    core_peer_open(w->core, w->now, DEVELOPER,
+                   &(struct identity){.role = ROLE_USER, .name = {"dana"}});
+    assert_true(core_admit(w->core, w->now, DEVELOPER, &m));
+    spec.web_hosts = &host;
+    spec.web_hosts_count = 1;
+    assert_false(core_admit(w->core, w->now, DEVELOPER, &m));
+    assert_true(core_admit(w->core, w->now, OWNER, &m));
+    assert_int_equal(deploy(w, "shop/a", "a.test", "/", ""), STATUS_OK);
+    assert_int_equal(deploy(w, "shop/a", NULL, "/", ""), STATUS_OK);
+    assert_false(core_admit(w->core, w->now, DEVELOPER, &back));
+    assert_true(core_admit(w->core, w->now, OWNER, &back));
+}
+
+static void an_automatic_rollback_gains_no_host_or_path(void **state)
+{
+    struct text host = {"a.test"}, path = {"/login"};
+    const struct function_spec plain = ((struct world *)*state)->spec;
+    struct function_spec hosted = plain;
+    hosted.web_hosts = &host;
+    hosted.web_hosts_count = 1;
+    struct function_spec longer = hosted;
+    longer.web_paths = &path;
+    longer.web_paths_count = 1;
+    assert_non_null(revision_gain(&hosted, &plain));
+    assert_non_null(revision_gain(&longer, &hosted));
+    assert_null(revision_gain(&longer, &longer));
+    assert_null(revision_gain(&plain, &longer));
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
 
 int main(void)
@@ -327,6 +380,8 @@ int main(void)
         TEST(without_a_token_only_http_reaches_only_public_functions),
         TEST(a_function_is_public_only_once_its_private_revision_has_stopped_serving),
         TEST(reports_add_up_by_status),
+        TEST(a_custom_host_needs_a_role_in_the_whole_namespace),
+        TEST(an_automatic_rollback_gains_no_host_or_path),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
