@@ -33,20 +33,37 @@ static bool is_loopback_name(const char *host)
            strcmp(host, "[::1]") == 0;
 }
 
+/* False: the host is not one label below functions.domain. */
+static bool label_take(const struct endpoints *e, const char *host,
+                       char label[WEB_LABEL_BYTES_MAX + 1])
+{
+    const size_t size = strcspn(host, ".");
+    if (!is_default_host(e, host) || size > WEB_LABEL_BYTES_MAX ||
+        strcmp(host + size + 1, e->gateway.domain) != 0) {
+        return false;
+    }
+    memcpy(label, host, size);
+    label[size] = '\0';
+    return true;
+}
+
 static const struct function_route *route_find(const struct endpoints *e, const char *host,
                                                const char *path)
 {
     char label[WEB_LABEL_BYTES_MAX + 1];
-    const size_t size = strcspn(host, ".");
     if (!is_default_host(e, host)) {
         return route_table_find(&e->follower.routes, host, path);
     }
-    if (size >= sizeof label || strcmp(host + size + 1, e->gateway.domain) != 0) {
-        return NULL;
-    }
-    memcpy(label, host, size);
-    label[size] = '\0';
-    return route_table_find(&e->follower.routes, label, path);
+    return label_take(e, host, label) ? route_table_find(&e->follower.routes, label, path) : NULL;
+}
+
+/* Whether an answer on this host must not show that a function exists. Only the namespace default,
+ * which cannot be private, has labels without "--". */
+static bool is_concealed(const struct endpoints *e, const char *host)
+{
+    char label[WEB_LABEL_BYTES_MAX + 1];
+    return route_follower_is_ready(&e->follower) && label_take(e, host, label) &&
+           strstr(label, "--") != NULL && !route_table_has_public(&e->follower.routes, label);
 }
 
 const struct http_certificate *endpoints_certificate(const struct endpoints *e, const char *name)
@@ -163,6 +180,8 @@ static void serve(struct endpoints *e, struct http_request *r, const char *host,
     const bool in_cookie = keyed && !in_query && login_key_in_cookie(r, own.key);
     target.headers.drop_authorization = way == LOGIN_BEARER || way == LOGIN_BASIC;
     target.anonymous = route->public_credential != NULL;
+    target.concealed =
+        !target.anonymous && (route->function[0] == '\0' || strchr(route->function, '/') != NULL);
     target.credential = target.anonymous ? route->public_credential : own.token;
     if (!target.anonymous && way == LOGIN_NONE && !in_query && !in_cookie) {
         refuse(e, r, route->function,
@@ -237,7 +256,10 @@ bool endpoints_take(struct endpoints *e, struct http_request *r)
         return false;
     }
     const struct function_route *route = ours ? route_find(e, host, r->path) : NULL;
-    if (route != NULL && route->confined && web_path_climbs(r->path)) {
+    const bool climbs = route != NULL && route->confined && web_path_climbs(r->path);
+    if (ours && (route == NULL || climbs) && is_concealed(e, host)) {
+        serve(e, r, host, &(struct function_route){.function = ""});
+    } else if (climbs) {
         refuse(e, r, route->function, PROBLEM(400, INVALID, "the path has a \"..\" segment"));
     } else if (route != NULL) {
         serve(e, r, host, route);

@@ -133,6 +133,10 @@ static void call_fail(struct proxied *p, const struct message *m, struct verdict
         v.text = text;
     }
     v.text = plain != NULL ? plain : v.text;
+    if (p->target.concealed && v.code == STATUS_DENIED && !v.stranger) {
+        v.code = STATUS_NOT_FOUND;
+        v.text = "no function that this token may call serves this host and path";
+    }
     /* A call that has run, and whose output is too large, is not worth another try. */
     bool ran = v.code == STATUS_LIMIT && m->type == MESSAGE_CALL_REPLY &&
                !id_is_zero(m->call_reply.instance);
@@ -354,6 +358,16 @@ static bool is_idempotent(const char *method)
     return http_list_has("GET,HEAD,PUT,DELETE,OPTIONS", method);
 }
 
+static const struct message token_query = {.type = MESSAGE_QUERY, .query = {.what = "whoami"}};
+
+/* No token may call a function that does not exist. */
+static void on_absent_judged(struct upstream_request *e, const struct message *m)
+{
+    struct verdict v = verdict_of(m, MESSAGE_RECORDS);
+    v.code = v.code == STATUS_OK ? STATUS_DENIED : v.code;
+    call_fail(e->data, m, v);
+}
+
 static void call_start(struct proxied *p)
 {
     struct http_request *r = p->http;
@@ -376,9 +390,11 @@ static void call_start(struct proxied *p)
                                            .payload = bytes_of(payload->data, payload->size),
                                            .kind = ITEM_KIND_HTTP,
                                            .stream = STREAM_ALL}};
-        p->upstream_request.answered = on_answer;
+        const bool absent = p->target.function[0] == '\0';
+        p->upstream_request.answered = absent ? on_absent_judged : on_answer;
         p->upstream_request.retries = is_idempotent(r->method);
-        s = upstream_request_start(p->front->upstream, &p->upstream_request, &m, &msg);
+        s = upstream_request_start(p->front->upstream, &p->upstream_request,
+                                   absent ? &token_query : &m, &msg);
     }
     scratch_trim(payload);
     if (!status_is_ok(s)) {
@@ -410,10 +426,10 @@ static void on_token_judged(struct upstream_request *e, const struct message *m)
 static void token_doubt(struct proxied *p)
 {
     struct errmsg msg;
-    const struct message m = {.type = MESSAGE_QUERY, .query = {.what = "whoami"}};
     p->doubted = true;
     p->upstream_request.answered = on_token_judged;
-    struct status s = upstream_request_start(p->front->upstream, &p->upstream_request, &m, &msg);
+    struct status s =
+        upstream_request_start(p->front->upstream, &p->upstream_request, &token_query, &msg);
     if (!status_is_ok(s)) {
         refuse(p, s.code, 0, msg.text);
     }
@@ -489,7 +505,6 @@ void function_proxy_serve(struct front *f, struct http_request *r,
                           const struct function_target *target)
 {
     static const struct http_handler handler = {on_request, on_gone, on_drained, on_input};
-    char text[ERRMSG_BYTES_MAX];
     struct proxied *p = proxied_new(target);
     if (p == NULL) {
         memory_refuse(r, target);
@@ -506,10 +521,8 @@ void function_proxy_serve(struct front *f, struct http_request *r,
     /* Anonymous clients count apart, so that they cannot stop the namespace's own users. */
     r->body_holder = function_namespace_hash(target->function) + target->anonymous;
     if (!load_add(p)) {
-        (void)snprintf(text, sizeof text,
-                       "function %s has reached its limit of open HTTP requests in skep-web",
-                       target->function);
-        refuse(p, STATUS_LIMIT, 0, text);
+        refuse(p, STATUS_LIMIT, 0,
+               "the function has reached its limit of open HTTP requests in skep-web");
     } else if (strcmp(r->method, "CONNECT") == 0) {
         refuse(p, STATUS_UNSUPPORTED, 0, "a function cannot be reached by CONNECT");
     } else if (!target->anonymous && target->credential != NULL &&

@@ -49,6 +49,9 @@ struct function_target {
     /* Anybody may send the request. The credential is then not checked ahead of a large body, and
      * errors do not quote the function's own texts. */
     bool anonymous;
+    /* A valid token that may not call the function gets 404. The function may then be "": no
+     * function exists, and the request gets the same answers as if one did. */
+    bool concealed;
     struct function_header_rules headers;
     uint64_t idle_ms; /* without a byte in either direction, once the response has begun; 0: 60 s */
     /* Comes exactly once, possibly from inside function_proxy_serve. May be NULL. */

@@ -17,6 +17,7 @@ struct route_path {
 struct route_host {
     struct route_path *paths;
     size_t longest; /* of its prefixes */
+    bool has_public;
     UT_hash_handle hh;
 };
 
@@ -54,6 +55,7 @@ static struct status host_add(struct route_table *t, const char *name, const str
         }
         const size_t size = web_path_size(prefix);
         p->route = route;
+        h->has_public = h->has_public || r->is_public;
         HASH_ADD_KEYPTR(hh, h->paths, prefix, size, p);
         h->longest = size > h->longest ? size : h->longest;
     }
@@ -107,6 +109,12 @@ const struct function_route *route_table_find(const struct route_table *t, const
         }
     }
     return p != NULL ? p->route : NULL;
+}
+
+bool route_table_has_public(const struct route_table *t, const char *host)
+{
+    const struct route_host *h = host_find(t, host);
+    return h != NULL && h->has_public;
 }
 
 bool route_table_has_host(const struct route_table *t, const char *host)

@@ -29,6 +29,8 @@ void route_table_close(struct route_table *t);
  * Returns the route with the longest matching path; NULL: there is none. */
 const struct function_route *route_table_find(const struct route_table *t, const char *host,
                                               const char *path);
+/* Whether a public function serves any path of the host. */
+bool route_table_has_public(const struct route_table *t, const char *host);
 bool route_table_has_host(const struct route_table *t, const char *host);
 
 #endif

@@ -145,6 +145,20 @@ class Routes(RoutesCase):
             self.assertNotIn(own, str(seen))
         self.assertEqual(self.get("closed.localhost", Authorization=basic, Origin="https://site--shop.localhost").status, 403)
 
+    def test_a_stranger_cannot_tell_whether_a_function_exists(self):
+        def answer(host, path, token, **more):
+            got = self.get(f"{host}.localhost", path, token, **more)
+            return got.status, got.json, got.headers.get_all("WWW-Authenticate")
+
+        for token, status in ((None, 401), ("skep_" + "0" * 64, 401), (self.token("stranger", "invoker", "default"), 404)):
+            for more in ({}, {"method": "POST", "body": b"x"}):
+                real = answer("cart--shop", "/cart", token, **more)
+                self.assertEqual(real[0], status)
+                self.assertNotIn("shop", str(real))
+                for host, path in (("cart--shop", "/"), ("cart--shop", "/cart/../x"), ("cars--shop", "/cart"), ("a-b---0123", "/")):
+                    self.assertEqual(answer(host, path, token, **more), real)
+        self.assertEqual([answer("cart--shop", path, self.web["token"])[0] for path in ("/cart", "/", "/cart/../x")], [200, 404, 404])
+
     def test_the_printed_url_opens_only_its_function(self):
         url = self.printed.partition("url: ")[2].split()[0]
         self.assertRegex(url, r"^http://closed\.localhost:\d+/\?skep_key=")

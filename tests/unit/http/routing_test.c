@@ -51,6 +51,8 @@ static void the_longest_prefix_of_whole_segments_wins(void **state)
     }
     assert_string_equal(route_table_find(&t, "a.test", "/")->public_credential, "public:shop");
     assert_null(route_table_find(&t, "a.test", "/api")->public_credential);
+    assert_true(route_table_has_public(&t, "site--shop"));
+    assert_false(route_table_has_public(&t, "api--shop") || route_table_has_public(&t, "b.test"));
     route_table_close(&t);
     assert_string_equal(found(&t, "a.test", "/"), "");
 }
