@@ -53,7 +53,8 @@ static bool is_qualified(const struct audit_line *r)
 /* Writes "NAMESPACE" or "NAMESPACE/FUNCTION"; empty for a record of no namespace. */
 static void scope_of(const struct audit_line *r, char out[SCOPE_BYTES])
 {
-    const char *in = detail_find(r->detail, "in="), *grant = detail_find(r->detail, "grant=");
+    const char *in = detail_find(r->detail, starts(r->action, "domain.") ? "namespace=" : "in=");
+    const char *grant = detail_find(r->detail, "grant=");
     const char *prefix = "", *scope = "";
     size_t size = strcspn(r->object, " ");
     if (in != NULL || (grant != NULL && strchr(grant, '@') != NULL)) {

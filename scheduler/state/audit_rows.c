@@ -9,6 +9,7 @@
 #include "common/vuln/vuln_terms.h"
 #include "scheduler/state/access_holders.h"
 #include "scheduler/state/catalog.h"
+#include "scheduler/state/domains.h"
 #include "scheduler/state/exercises.h"
 #include "scheduler/state/pool_certificates.h"
 #include "scheduler/state/pools.h"
@@ -237,6 +238,14 @@ static void with_join_token(struct audit_record *t, const struct catalog *c, con
     }
 }
 
+/* space: as the command gives it; empty for the namespace that has the domain. */
+static void with_domain(struct audit_record *t, const struct catalog *c, const char *host,
+                        const char *space)
+{
+    const struct domain *d = c == NULL || space[0] != '\0' ? NULL : domains_find(c, host);
+    with(t, "namespace", d != NULL ? d->record.space : space);
+}
+
 static bool is_current(const struct catalog *c, const char *function, const struct digest *revision)
 {
     const struct catalog_function *f = c == NULL ? NULL : catalog_function_find(c, function);
@@ -428,9 +437,9 @@ ROW(command_api_token_rotate, tell(t, "api_token.rotate", m->name),
     with_api_token(t, c, m->name, m->scope),
     with_number(t, "for_ms", m->for_ms), with_number(t, "overlap_ms", m->overlap_ms))
 ROW(command_access_used, NO_RECORD) /* The uses have records or counts of their own. */
-ROW(command_domain_put, tell(t, "domain.add", m->host), with(t, "namespace", m->space),
+ROW(command_domain_put, tell(t, "domain.add", m->host), with_domain(t, c, m->host, m->space),
     with_number(t, "expires_ms", m->expires_ms))
-ROW(command_domain_delete, tell(t, "domain.remove", m->host))
+ROW(command_domain_delete, tell(t, "domain.remove", m->host), with_domain(t, c, m->host, ""))
 ROW(command_secret_put, tell(t, "secret.set", m->name))
 ROW(command_secret_delete, tell(t, "secret.delete", m->name))
 /* clang-format on */

@@ -222,6 +222,7 @@ static void a_record_belongs_to_the_namespace_that_it_is_about(void **state)
         {"image.put", "base", "digest=1 namespace=shop", "shop"},
         {"image.delete", "shop/base", "", "shop"},
         {"image.delete", "shop", "", ""},
+        {"domain.add", "a.test", "namespace=shop expires_ms=5", "shop"},
         {"ca.revoke", "user/bob", "", ""},
         {"node.cordon", "shop", "", ""}};
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {

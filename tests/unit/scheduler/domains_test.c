@@ -14,6 +14,7 @@
 #include "scheduler/core/domain_requests.h"
 #include "scheduler/core/gateways.h"
 #include "scheduler/core/revision_rights.h"
+#include "scheduler/state/audit_rows.h"
 #include "scheduler/state/domains.h"
 #include "tests/unit/scheduler/world.h"
 
@@ -364,6 +365,20 @@ static void an_automatic_rollback_gains_no_host_or_path(void **state)
     assert_null(revision_gain(&plain, &longer));
 }
 
+static void a_renewal_and_a_removal_are_recorded_with_the_namespace(void **state)
+{
+    struct world *w = *state;
+    const struct command commands[] = {
+        {.type = COMMAND_DOMAIN_PUT, .command_domain_put = {.host = "a.test", .space = ""}},
+        {.type = COMMAND_DOMAIN_DELETE, .command_domain_delete = {.host = "a.test"}}};
+    assert_int_equal(put(w, "a.test", "shop", "", 0), STATUS_OK);
+    for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++) {
+        struct audit_record record;
+        audit_record_of(core_catalog(w->core), &commands[i], &record);
+        assert_string_equal(record.detail, "namespace=shop");
+    }
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
 
 int main(void)
@@ -382,6 +397,7 @@ int main(void)
         TEST(reports_add_up_by_status),
         TEST(a_custom_host_needs_a_role_in_the_whole_namespace),
         TEST(an_automatic_rollback_gains_no_host_or_path),
+        TEST(a_renewal_and_a_removal_are_recorded_with_the_namespace),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
