@@ -21,7 +21,8 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
     [SHAPE_FUNCTION] = {.name = "Function",
         TEXTS = "name runtime revision",
         NUMBERS = "index instances ready starting queued durable_queued durable_running dead "
-                  "serving"},
+                  "serving",
+        BOOLS = "public?"},
     [SHAPE_FUNCTION_WHOLE] = {.name = "FunctionWhole", .base = SHAPE_FUNCTION,
         TEXTS = "start? start_why? failed_revision? failed_why? serving_revision? rollout? "
                 "scale_overrides? url?",

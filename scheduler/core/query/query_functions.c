@@ -1,5 +1,6 @@
 /* Questions about functions: what was deployed, and what became of it. */
 #include "manifest/show.h"
+#include "manifest/web.h"
 #include "scheduler/core/function_names.h"
 #include "scheduler/core/functions.h"
 #include "scheduler/core/gate.h"
@@ -26,6 +27,9 @@ static void function_row(const struct core *c, struct table *t, const struct cat
     put_number(t, "durable_running", jobs == NULL ? 0 : jobs->running);
     put_number(t, "dead", jobs == NULL ? 0 : jobs->dead);
     put_number(t, "serving", soft == NULL ? 0 : function_serving(soft));
+    if (r->spec.web) {
+        put_bool(t, "public", spec_is_public(&r->spec));
+    }
 }
 
 /* What became of the start of the current revision, and which one serves meanwhile. */

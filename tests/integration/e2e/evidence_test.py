@@ -32,6 +32,9 @@ class Evidence(ClusterCase):
         c.deploy_python("greet", HANDLER, secrets="[db]", env=f"{{GREETING: {MARKERS['env']}}}")
         c.skep("result", c.skep("spawn", "greet", "--data", MARKERS["input"]).stdout.decode().strip(), "--wait")
         cls.api_token = c.skep("token", "create", "ci", "--role", "viewer", "--in", "default").stdout.strip()
+        for name, login in ("open", "none"), ("closed", "token"):
+            c.deploy_python(name, HANDLER, web=f"{{login: {login}}}", resources="{cpu: 100m, memory: 64Mi}")
+        c.skep("domain", "add", "www.shop.test")
         cls.export = cls.home / "export"
         cls.made, = c.rows("evidence", "export", "--to", cls.export, env=cls.users["audrey"])
         cls.index = json.loads((cls.export / "index.json").read_text())
@@ -70,6 +73,12 @@ class Evidence(ClusterCase):
         self.assertIn(("audrey", "auditor"), [(row["user"], row["role"]) for row in json.loads((self.export / "bindings.json").read_text())])
         self.assertIn(("function.deploy", "greet"), [(r["action"], r["object"]) for r in self.records(self.export / "changes.jsonl")])
         self.assertEqual(self.records(self.export / "isolation.jsonl")[-1]["action"], "isolation.summary")
+
+    def test_it_lists_public_functions_and_domains(self):
+        functions, domains = (json.loads((self.export / name).read_text()) for name in ("functions.json", "domains.json"))
+        self.assertEqual({row["name"]: row.get("public") for row in functions}, {"greet": None, "open": True, "closed": False})
+        self.assertEqual([(row["name"], row["namespace"]) for row in domains], [("www.shop.test", "default")])
+        self.assertIn(("domain.add", "www.shop.test"), [(r["action"], r["object"]) for r in self.records(self.export / "changes.jsonl")])
 
     def test_it_holds_no_data_of_functions_even_if_root_exports(self):
         self.cluster.deploy_python("broken", f"raise SystemExit('{MARKERS['crash']}')")
