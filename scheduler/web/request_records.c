@@ -2,7 +2,9 @@
 
 #include "common/log.h"
 #include "common/mem.h"
+#include "common/units.h"
 #include "manifest/web.h"
+#include "scheduler/state/share.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -22,6 +24,12 @@ struct request_count {
     UT_hash_handle hh;
 };
 
+struct request_share {
+    struct name space;
+    uint32_t counts;
+    UT_hash_handle hh;
+};
+
 /* Rounds up to two digits. The bounds of the leader's histogram have two digits too, so all
  * requests of a count lie in one of its buckets. */
 static uint64_t latency_round(uint64_t us)
@@ -33,6 +41,26 @@ static uint64_t latency_round(uint64_t us)
     return (us + unit - 1) / unit * unit;
 }
 
+/* Takes the place of a new count from the share of the function's namespace. */
+static bool share_take(struct request_records *r, const char *function)
+{
+    struct name space;
+    struct request_share *s;
+    qname_namespace(function, &space);
+    HASH_FIND_STR(r->shares, space.text, s);
+    if (s == NULL) {
+        if ((s = mem_zalloc(1, sizeof *s)) == NULL) {
+            return false;
+        }
+        s->space = space;
+        HASH_ADD_STR(r->shares, space.text, s);
+    }
+    const struct share_use use = {s->counts + 1, HASH_COUNT(r->counts) + 1};
+    const bool fits = share_fits(use, REQUEST_COUNTS_MAX);
+    s->counts += fits;
+    return fits;
+}
+
 static void count_add(struct request_records *r, const struct function_report *report)
 {
     const uint64_t us = report->head_us != 0 ? report->head_us : report->total_us;
@@ -40,8 +68,7 @@ static void count_add(struct request_records *r, const struct function_report *r
     memcpy(key.function, report->function, strnlen(report->function, NAME_BYTES_MAX));
     struct request_count *c;
     HASH_FIND(hh, r->counts, &key, sizeof key, c);
-    if (c == NULL && HASH_COUNT(r->counts) < REQUEST_COUNTS_MAX &&
-        (c = mem_zalloc(1, sizeof *c)) != NULL) {
+    if (c == NULL && share_take(r, report->function) && (c = mem_zalloc(1, sizeof *c)) != NULL) {
         c->key = key;
         HASH_ADD(hh, r->counts, key, sizeof key, c);
     }
@@ -104,6 +131,11 @@ static void counts_clear(struct request_records *r)
     HASH_ITER(hh, r->counts, c, next) {
         HASH_DEL(r->counts, c);
         mem_free(c);
+    }
+    struct request_share *s, *following;
+    HASH_ITER(hh, r->shares, s, following) {
+        HASH_DEL(r->shares, s);
+        mem_free(s);
     }
 }
 

@@ -8,12 +8,15 @@
 #include "scheduler/web/function_proxy.h"
 #include "scheduler/web/upstream.h"
 
-enum { REQUEST_COUNTS_MAX = 20000 }; /* that wait for the leader; further kinds are not counted */
+/* Of the counts that wait for the leader. Namespaces share it by share_fits, and further kinds are
+ * not counted. */
+enum { REQUEST_COUNTS_MAX = 20000 };
 
 /* All zeros counts, without an access log. */
 struct request_records {
     bool access_log;
     struct request_count *counts;
+    struct request_share *shares;
     struct upstream_request report;
 };
 

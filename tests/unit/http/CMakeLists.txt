@@ -8,5 +8,8 @@ skep_test(function_headers_test SOURCES function_headers_test.c LINK scheduler_w
 skep_test(function_proxy_test
   SOURCES function_proxy_test.c ${PROJECT_SOURCE_DIR}/scheduler/web/function_proxy.c ${PROJECT_SOURCE_DIR}/scheduler/web/call_stream.c
   LINK scheduler_web_formats skep_http_response skep_message PkgConfig::libuv)
+skep_test(request_records_test
+  SOURCES request_records_test.c ${PROJECT_SOURCE_DIR}/scheduler/web/request_records.c
+  LINK skep_http skep_message skep_common PkgConfig::libuv)
 skep_test(item_format_test SOURCES item_format_test.c LINK scheduler_web_formats scheduler_web_upstream)
 skep_test(routing_test SOURCES routing_test.c LINK scheduler_web_routing skep_manifest)
