@@ -1,5 +1,6 @@
 #include "scheduler/web/params.h"
 
+#include "common/function/web_address.h"
 #include "common/units.h"
 #include "proto/log_cursor.h"
 #include "proto/message.h"
@@ -18,7 +19,7 @@ enum { DAY_MS = 24 * 3600 * 1000, WAIT_MS_MAX = 60 * 1000, TEXT_BYTES_MAX = 200 
 const struct param_row param_rows[PARAMS_COUNT] = {
     [PARAM_LIMIT] = {"limit", PARAM_IS_NUMBER, 1, PARAM_LIMIT_MAX,
                      "Maximum number of rows. Default: 200.", NULL},
-    [PARAM_AFTER] = {"after", PARAM_IS_TEXT, 0, TEXT_BYTES_MAX,
+    [PARAM_AFTER] = {"after", PARAM_IS_TEXT, 0, WEB_HOST_BYTES_MAX, /* the longest key of a row */
                      "The `next` value of the previous page.", NULL},
     [PARAM_NEWEST] = {"newest", PARAM_IS_BOOL, 0, 1, "List the newest first.", NULL},
     [PARAM_STATE] = {"state", PARAM_IS_TEXT, 0, TEXT_BYTES_MAX,

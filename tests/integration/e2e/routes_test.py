@@ -224,6 +224,14 @@ class Routes(RoutesCase):
         self.assertEqual([self.get("localhost", path, token, method="DELETE").status for token in (job, self.web["token"], self.web["token"])],
                          [403, 200, 404])
 
+    def test_a_page_may_end_at_the_longest_domain(self):
+        longest = ".".join(["0" * 62] * 3 + ["0" * 59, "test"])
+        for domain in longest, "last.test":
+            self.cluster.skep("domain", "add", domain)
+        page = self.get("localhost", f"/api/v1/domains?after={longest}", self.web["token"])
+        self.assertEqual((len(longest), page.status), (253, 200))
+        self.assertIn("last.test", [row["name"] for row in page.json["items"]])
+
     def test_requests_are_counted_and_logged(self):
         self.deploy("counted", "{}")
         for token in (None, self.web["token"], self.web["token"]):
