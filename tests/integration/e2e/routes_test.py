@@ -202,6 +202,10 @@ class Routes(RoutesCase):
         self.fails(DENIED, *add(old), "--in", "shop", *owner)
         self.cluster.skep(*add(old), "--in", "shop")
         self.assertEqual(self.shown("www.shop.test", old[0]).status, 200)
+        outdated = ssl.create_default_context(cafile=old[0])
+        outdated.maximum_version = ssl.TLSVersion.TLSv1_2
+        with socket.create_connection(("127.0.0.1", self.port), COMMAND_SECONDS) as plain, self.assertRaisesRegex(ssl.SSLError, "PROTOCOL_VERSION"):
+            outdated.wrap_socket(plain, server_hostname="www.shop.test")
         wait_for(alerts, "the alert")
         self.cluster.skep(*add(new), *owner)
         self.shown("www.shop.test", new[0])
