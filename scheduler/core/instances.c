@@ -315,6 +315,10 @@ void instance_gone(struct core *c, struct core_time now, struct instance *i, enu
     const char *node = n->name;
     bool starting = i->state == INSTANCE_STARTING;
     bool wanted = i->state != INSTANCE_STOPPING;
+    char explained[REASON_BYTES_MAX];
+    if (starting && instance_is_current(i)) {
+        message = start_failure_explain(f, code, message, explained, sizeof explained);
+    }
     if (wanted) {
         char text[ID_STRING_BYTES];
         id_format(i->id, INSTANCE_PREFIX, text);

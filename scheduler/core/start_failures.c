@@ -14,6 +14,7 @@
 #include "scheduler/core/trials.h"
 
 #include <stdio.h>
+#include <string.h>
 
 enum {
     START_BACKOFF_MS_MIN = 500,
@@ -66,6 +67,20 @@ void start_refused(const struct core *c, struct core_time now, struct function_s
     (void)snprintf(f->side->refused_why, sizeof f->side->refused_why, "%s: %s", node, message);
     f->side->backoff_until_us =
         now.mono_us + doubled(REFUSED_BACKOFF_MS, again, REFUSED_BACKOFF_MS_MAX) * 1000;
+}
+
+const char *start_failure_explain(const struct function_state *f, enum status_code code,
+                                  const char *message, char *out, size_t size)
+{
+    if (code != STATUS_TIMEOUT || f->current == NULL ||
+        strcmp(f->current->spec.runtime, "server") != 0) {
+        return message;
+    }
+    (void)snprintf(out, size,
+                   "%s; the server must listen on $PORT or $SKEP_SOCKET: if it has a fixed port, "
+                   "set env.PORT to that port",
+                   message);
+    return out;
 }
 
 void start_failed(struct core *c, struct core_time now, struct function_state *f,

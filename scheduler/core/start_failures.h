@@ -18,5 +18,8 @@ void start_refused(const struct core *c, struct core_time now, struct function_s
                    const char *node, const char *message);
 void start_failed(struct core *c, struct core_time now, struct function_state *f,
                   enum status_code code, const char *message);
+/* Returns the message of a failed start of the current revision, or out, which adds advice. */
+const char *start_failure_explain(const struct function_state *f, enum status_code code,
+                                  const char *message, char *out, size_t size);
 
 #endif

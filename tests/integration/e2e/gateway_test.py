@@ -275,6 +275,11 @@ class DataPathTest(GatewayCase):
         self.deploy("brief", timeout="1s")
         self.refused(self.ask("GET", "/hold", host="brief"), 504, "the function's timeout has passed")
 
+    def test_a_server_on_another_port_is_told_where_to_listen(self):
+        self.cluster.deploy_files("deaf", {}, server="[python3, -m, http.server, '3000']", startup_timeout="200ms")
+        wait_for(lambda: self.status("deaf") == 504, "deaf is routed")
+        self.refused(self.ask("GET", "/", host="deaf"), 504, "^an instance could not start: not ready within the startup timeout; .* set env.PORT")
+
     def test_only_an_idempotent_request_is_sent_once_more(self):
         self.deploy("fragile", web="{login: none}")
         for method, tries in ("POST", 1), ("GET", 2):
