@@ -51,6 +51,7 @@ static int function_plan(struct deployment *d, json_t *plans)
         struct status s = index_check(d, now, &msg);
         code = status_is_ok(s) ? deploy_plan(d, now, plans) : cli_fail(s, msg.text);
         (void)fflush(stdout);
+        deployment_warn_of_callees(d);
         deployment_warn_of_overrides(d);
     }
     arena_close(&a);
@@ -118,6 +119,10 @@ static bool commit(struct deployment *d, json_t *rows, int *code)
     if (d->spec.web && (url[0] == '\0' || d->spec.web_hosts_count > 0)) {
         function_url_warn(d->client, d->spec.name);
     }
+    if (d->spec.volumes_count > 0) { /* Nothing else notices a mistyped directory. */
+        deploy_plan_warn_of_fit(d);
+    }
+    deployment_warn_of_callees(d);
     deployment_warn_of_overrides(d);
     return true;
 }

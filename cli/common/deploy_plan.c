@@ -386,6 +386,15 @@ void deploy_plan_files(const struct package_list *files)
     }
 }
 
+void deploy_plan_warn_of_fit(const struct deployment *d)
+{
+    struct plan p = {.deployment = d, .spec = d->spec};
+    fit_find(&p);
+    fit_tell(&p);
+    arena_close(&p.arena);
+    arena_close(&p.answer);
+}
+
 struct status deploy_plan_revision(const struct deployment *d, char out[DIGEST_STRING_BYTES])
 {
     struct plan p = {.deployment = d, .spec = d->spec};

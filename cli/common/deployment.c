@@ -9,6 +9,7 @@
 #include "manifest/keys.h"
 #include "manifest/load.h"
 #include "proto/need.h"
+#include "proto/nested.h"
 #include "scheduler/state/function_spec.h"
 
 #include <stdlib.h>
@@ -230,6 +231,30 @@ const struct record *deployment_image_find(const struct deployment *d, const cha
     struct records r = query(d, "image", own, a);
     r = r.rows_count == 0 && strchr(name, '/') == NULL ? query(d, "image", name, a) : r;
     return r.rows_count > 0 ? &r.rows[0] : NULL;
+}
+
+static bool is_chosen(const struct deployment *d, const char *function)
+{
+    size_t i = 0;
+    while (i < d->functions_count && strcmp(d->functions[i].spec.name, function) != 0) {
+        i++;
+    }
+    return i < d->functions_count;
+}
+
+void deployment_warn_of_callees(const struct deployment *d)
+{
+    for (size_t i = 0; i < d->spec.calls_count; i++) {
+        struct name callee;
+        struct arena a = {0};
+        if (status_is_ok(nested_callee(d->spec.name, d->spec.calls[i].text, &callee, NULL)) &&
+            !is_chosen(d, callee.text) &&
+            query(d, "function", callee.text, &a).code == STATUS_NOT_FOUND) {
+            (void)fprintf(stderr, "warning: %s calls %s, which is not deployed\n", d->spec.name,
+                          callee.text);
+        }
+        arena_close(&a);
+    }
 }
 
 void deployment_warn_of_overrides(const struct deployment *d)

@@ -84,6 +84,8 @@ bool deployment_cluster_is_older(const struct deployment *d, uint32_t version);
 /* The row, in the arena, of the image that the function gets by that name; NULL: there is none. */
 const struct record *deployment_image_find(const struct deployment *d, const char *name,
                                            struct arena *a);
+/* Warns of each name in `calls` that is neither deployed nor part of this deployment. */
+void deployment_warn_of_callees(const struct deployment *d);
 /* Warns if `skep function scale` overrides values of the manifest. */
 void deployment_warn_of_overrides(const struct deployment *d);
 /* True if the leader says that a secret of the function, or its version, does not exist. name gets

@@ -37,6 +37,16 @@ class Functions(ProjectCase):
         write_files(folder, {"main.py": CODE, "skep.yaml": manifest})
         return folder
 
+    def test_a_deploy_warns_of_mistyped_callees_and_directories(self):
+        folder = self.write("runtime: python\nhandler: main.py:front\nfunctions:\n"
+                            "  a: {calls: [a, b, modle], volumes: {/data: {directory: absent}}}\n  b: {}\n")
+        for options in ["--plan"], []:
+            said = self.cluster.skep("deploy", folder, *options).stderr.decode()
+            self.assertEqual([line for line in said.splitlines() if line.startswith("warning")],
+                             ["warning: an instance would fit on no node", "warning: a calls modle, which is not deployed"])
+        for name in "ab":
+            self.cluster.skep("function", "delete", name, "--yes")
+
     def test_functions_are_checked_together_and_share_one_build(self):
         c = self.cluster
         folder = self.write(MANIFEST + "  last: {command: [cat], arguments: named}\n")
