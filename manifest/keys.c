@@ -558,6 +558,7 @@ const struct manifest_key manifest_keys[] = {
 
     {TEXT("web.as", web_as), WORDS("request", "wsgi", "asgi"), .default_text = "request",
      .flags = KEY_ZERO_IS_DEFAULT, .shown_if = is_web,
+     .default_help = "from the signature",
      .help = "How a Python handler takes HTTP requests. Any `web` section, even `web: {}`, gives "
              "the function a URL."},
     {TEXT("web.login", web_login), WORDS("token", "none"), .default_text = "token",

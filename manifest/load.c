@@ -48,13 +48,37 @@ static const struct yamlnode *node_at(const struct yamlnode *n, const char *path
     return n != NULL && !n->empty ? n : NULL;
 }
 
+/* Appends the keys of a section to the message. The top level has too many to list. */
+static struct status keys_tell(const struct loader *l, struct status s,
+                               const struct manifest_key *keys, const char *prefix, size_t size)
+{
+    if (l->msg == NULL || (keys == manifest_keys && size == 0)) {
+        return s;
+    }
+    const char *last = NULL;
+    for (const struct manifest_key *k = keys; k->path != NULL; k++) {
+        if (strncmp(k->path, prefix, size) != 0 || (k->flags & KEY_DERIVED) != 0) {
+            continue;
+        }
+        const char *part = k->path + size;
+        const size_t length = strcspn(part, "."), used = strlen(l->msg->text);
+        if (last == NULL || strncmp(last, part, length + 1) != 0) {
+            (void)snprintf(l->msg->text + used, sizeof l->msg->text - used, "%s%.*s",
+                           last == NULL ? "; the keys are " : ", ", (int)length, part);
+        }
+        last = part;
+    }
+    return s;
+}
+
 /* Refuses unknown keys in a mapping and its sections. The mapping's own path, with its dot, is the
  * first `size` bytes of prefix. */
 static struct status section_check(const struct loader *l, const struct manifest_key *keys,
                                    const struct yamlnode *map, const char *prefix, size_t size)
 {
     if (map->kind != YAMLNODE_MAP) {
-        return REFUSE(l, map, "must be a mapping of keys to values");
+        return keys_tell(l, REFUSE(l, map, "must be a mapping of keys to values"), keys, prefix,
+                         size);
     }
     for (const struct yamlnode *n = map->first; n != NULL; n = n->next) {
         struct nearest near = nearest_to(n->key);
@@ -75,7 +99,8 @@ static struct status section_check(const struct loader *l, const struct manifest
             nearest_offer(&near, part);
         }
         if (k->path == NULL) {
-            return yamldoc_unknown_key(l->doc, n, near.name, l->msg);
+            const struct status s = yamldoc_unknown_key(l->doc, n, near.name, l->msg);
+            return near.name[0] != '\0' || n->empty ? s : keys_tell(l, s, keys, prefix, size);
         }
         size_t end = size + strlen(n->key);
         if (n->empty && k->path[end] == '\0' && (k->flags & KEY_REQUIRED) != 0) {

@@ -30,6 +30,7 @@ static const char syntax[] =
     "- Sizes, durations and rates use the same units as the [configuration "
     "files](configuration.md).\n"
     "- A key without a value counts as missing, but is an error for `data_class` and `isolation`.\n"
+    "  `web:` means `web: {}`.\n"
     "- `snapshot` and `network.egress` accept `off`, `no` and `false` for `none`.\n"
     "- `functions` holds [several "
     "functions](../guides/deploys-and-rollbacks.md#several-functions-in-one-manifest), with these "

@@ -1,4 +1,4 @@
-# FILE:5: schedules[0].zone_rule: unknown key
+# FILE:5: schedules[0].zone_rule: unknown key; the keys are name, cron, payload, catch_up, timezone, overlap
 name: f
 runtime: c
 handler: f

@@ -1,4 +1,4 @@
-# FILE:5: retries: must be a mapping of keys to values
+# FILE:5: retries: must be a mapping of keys to values; the keys are max, backoff, factor, cap
 name: f
 runtime: c
 handler: f

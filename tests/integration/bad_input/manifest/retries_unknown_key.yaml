@@ -1,4 +1,4 @@
-# FILE:5: retries.count: unknown key
+# FILE:5: retries.count: unknown key; the keys are max, backoff, factor, cap
 name: f
 runtime: c
 handler: f

@@ -1,0 +1,5 @@
+# FILE:5: packages.pip: unknown key; the keys are python, conda, debian, npm
+name: f
+runtime: python
+handler: f.py:f
+packages: {pip: [numpy]}

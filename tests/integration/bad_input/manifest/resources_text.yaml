@@ -1,0 +1,5 @@
+# FILE:5: resources: must be a mapping of keys to values; the keys are cpu, memory, tmp, tmp_exec, disk, processes, gpu
+name: f
+runtime: c
+handler: f
+resources: 1Gi
