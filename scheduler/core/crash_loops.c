@@ -55,7 +55,8 @@ void crash_loop_ended(struct core_time now, const struct instance *i, enum statu
         code == STATUS_TIMEOUT) {
         return;
     }
-    bool crashed = i->state == INSTANCE_READY && !is_stable(now, i);
+    bool stopped = i->state != INSTANCE_READY || (i->ending && code == STATUS_OK);
+    bool crashed = !stopped && !is_stable(now, i);
     bool late = i->created_us > loop->last_us + seconds_us(delay_s(loop) + QUIET_S);
     uint32_t before = crashed && !late && goes_on(now, i->function) ? loop->crashes : 0;
     *loop = crashed ? (struct crash_loop){before + 1, now.mono_us} : (struct crash_loop){0};

@@ -301,6 +301,19 @@ void instance_retire(struct core *c, struct core_time now, struct instance *i, c
     instance_send_stop(c, i->node->peer, i->id, false, reason);
 }
 
+void instance_finish(struct core *c, struct core_time now, struct instance *i, const char *reason)
+{
+    if (i->state != INSTANCE_READY || i->inflight + i->foreign == 0) {
+        instance_retire(c, now, i, reason);
+        return;
+    }
+    i->ending = true;
+    instance_changed(c, i);
+    decisions_of(c, now, ABOUT(.function = i->function->name),
+                 "stop an instance on %s after its invocations: %s", i->node->name, reason);
+    instance_send_stop(c, i->node->peer, i->id, false, reason);
+}
+
 void instance_kill(struct core *c, struct core_time now, struct instance *i, const char *reason)
 {
     instance_retire(c, now, i, reason);

@@ -121,7 +121,9 @@ bool instance_fetch_explain(const struct instance *i, char *out, size_t out_size
 /* Tells an agent to stop an instance, which the leader need not know. */
 void instance_send_stop(struct core *c, uint64_t peer, struct id128 id, bool kill,
                         const char *reason);
-/* Stops it once what runs there has ended. */
+/* Gives it no more work, and stops it once what runs there has ended. */
+void instance_finish(struct core *c, struct core_time now, struct instance *i, const char *reason);
+/* Stops an instance on which nothing runs; it is killed if it takes too long. */
 void instance_retire(struct core *c, struct core_time now, struct instance *i, const char *reason);
 /* Ends it with all that runs there. */
 void instance_kill(struct core *c, struct core_time now, struct instance *i, const char *reason);

@@ -75,7 +75,7 @@ static void users_retire(struct core *c, struct core_time now, struct node *n, c
 {
     for (struct instance *i = n->instances; i != NULL; i = i->node_next) {
         if (mounts(c, i, cache)) {
-            instance_retire(c, now, i, "a cache that it mounts was deleted");
+            instance_finish(c, now, i, "a cache that it mounts was deleted");
         }
     }
 }

@@ -291,6 +291,16 @@ class Volumes(VolumeCase):
         self.assertEqual(self.do("a", "r = os.listdir('/c')"), [])
         self.fails(FAILED, "cache", "delete", "other", "--yes", says="no node has a cache named other")
 
+    def test_running_work_keeps_a_deleted_cache(self):
+        self.deploy("a", "{/c: {cache: spoiled, size: 16Mi}}")
+        self.do("a", "put('/c/f', 'old')")
+        code = "put('/c/begun', ''); import time; time.sleep(6); r = get('/c/f')"  # longer than a stop may take
+        job = self.cluster.skep("spawn", "a", "--data", json.dumps({"code": code})).stdout.decode().strip()
+        wait_for(lambda: self.do("a", "r = os.path.exists('/c/begun')") and self.caches(), "the job runs")
+        self.cluster.skep("cache", "delete", "spoiled", "--yes")
+        self.assertEqual(self.do("a", "r = os.listdir('/c')"), [])
+        self.assertEqual(json.loads(self.cluster.skep("result", job, "--wait").stdout), {"r": "old"})
+
     def test_a_namespace_sees_only_its_own_volumes(self):
         cluster, cache = self.cluster, "{/c: {cache: weights, size: 16Mi}}"
         self.deploy("a", cache)
