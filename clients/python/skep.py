@@ -1360,7 +1360,8 @@ class _Source:
 async def _send_spawn(of: Function, waiter: _Waiter, request: _Request, payload: object) -> _Answer:
     """Sends the request with its payload, or after the upload of a large payload."""
     client, path, upload = of._client, of._path + "/parts", {"upload": os.urandom(16).hex()}
-    with contextlib.ExitStack() as stack:
+    stack = contextlib.ExitStack()
+    with contextlib.closing(stack):
         source = _Source(payload, waiter, stack)
         part = await source.part()
         if not await source.has_more():
@@ -1470,7 +1471,8 @@ class Invocation:
 
     async def _save(self, waiter: _Waiter, to: str | os.PathLike[str] | IO[bytes], timeout: Duration | None) -> int:
         value = _value(await self._end(waiter, timeout), "bytes")
-        with open(to, "wb") if isinstance(to, (str, os.PathLike)) else contextlib.nullcontext(to) as file:
+        with contextlib.ExitStack() as stack:
+            file: IO[bytes] = stack.enter_context(open(to, "wb")) if isinstance(to, (str, os.PathLike)) else to
 
             def write(data: bytes) -> None:
                 while (written := file.write(data)) is not None and written < len(data):  # An unbuffered file may take less.

@@ -150,7 +150,7 @@ struct job_payload {
     struct digest digest;
     uint64_t refs;
     uint32_t upload_refs; /* of those */
-    bool marker; /* a marker's */
+    bool marker;          /* a marker's */
     UT_hash_handle hh;
 };
 

@@ -220,7 +220,8 @@ static uint64_t play(struct bytes in, uint32_t seed, bool calm, uint32_t cut_max
     (void)mem_fault_clear();
     const struct http_stats *stats = &w->shared.stats;
     CHECK(w->held_count == 0 && w->session.pending_bytes == 0 && stats->heads_bytes == 0);
-    CHECK(w->shared.uploads == NULL && w->session.paced == 0);
+    CHECK(w->shared.holders[0].uploads == NULL && w->shared.holders[0].bytes == 0);
+    CHECK(w->session.paced == 0);
     CHECK(stats->requests == 0 && stats->streams == 0 && stats->bodies_bytes == 0);
     return w->digest;
 }
