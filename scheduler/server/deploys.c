@@ -211,7 +211,16 @@ static void on_proved(void *data, struct status status, const char *message)
     }
 }
 
-/* From here on no collection removes the job's chunks. */
+static void on_listed(void *data, struct digests digests)
+{
+    struct deploy_job *job = data;
+    digests_close(&job->digests);
+    job->digests = digests;
+    job->server->collection.named_index = UINT64_MAX;
+}
+
+/* From here on no collection removes the job's digests. Those of an image are only its lists until
+ * on_listed; the proof notices a chunk that was removed before then. */
 static void job_start(struct server *s, struct session *from, uint64_t request,
                       struct deploy_job *job)
 {
@@ -226,8 +235,11 @@ static void job_start(struct server *s, struct session *from, uint64_t request,
         job_replicate(s, job);
         return;
     }
-    job->check = (struct proof_entry){
-        .proof = job->check.proof, .space = &job->space, .done = on_proved, .data = job};
+    job->check = (struct proof_entry){.proof = job->check.proof,
+                                      .space = &job->space,
+                                      .take_digests = on_listed,
+                                      .done = on_proved,
+                                      .data = job};
     proof_queue_add(&s->proofs, s->loop, s->chunks, &job->check);
 }
 
@@ -331,14 +343,21 @@ static struct status deploy_fill(struct server *s, const struct session *from,
     return package_bytes_check(s, job, msg);
 }
 
+/* An image counts in full before its lists are read. */
+static uint64_t job_chunks(const struct deploy_job *job)
+{
+    const struct image_lists lists = image_spec_stored(&job->image);
+    return job->is_image ? image_lists_chunks(&lists) : job->digests.count;
+}
+
 static struct status chunks_admit(const struct server *s, const struct deploy_job *job,
                                   struct image_lists lists, struct errmsg *msg)
 {
     const uint64_t chunks = image_lists_chunks(&lists);
     struct share_use use = {.own = chunks, .total = chunks};
     for (const struct deploy_job *other = s->deploys; other != NULL; other = other->hh.next) {
-        use.own += strcmp(other->space.text, job->space.text) == 0 ? other->digests.count : 0;
-        use.total += other->digests.count;
+        use.own += strcmp(other->space.text, job->space.text) == 0 ? job_chunks(other) : 0;
+        use.total += job_chunks(other);
     }
     return share_fits(use, CHUNKS_IN_PROGRESS_MAX)
                ? status_ok()
@@ -371,24 +390,17 @@ static struct status image_fill(struct server *s, struct deploy_job *job,
     TRY(chunks_admit(s, job, image_spec_stored(put->spec), msg));
     TRY(image_spec_copy(&job->arena, put->spec, &job->image));
     TRY(image_list_digests(&job->image, &job->digests));
-    /* A client asks before it uploads, and a failed read would make chunks_pull look at all. */
-    struct status listed = status_ok();
-    for (; job->digests.count > 0; job->digests.count--) {
-        const bool has = chunk_store_has(s->chunks, &job->digests.items[job->digests.count - 1]);
-        listed = has ? listed : status_of(STATUS_NOT_FOUND);
+    for (size_t i = 0; i < job->digests.count; i++) {
+        if (!chunk_store_has(s->chunks, &job->digests.items[i])) {
+            return status_fail(msg, STATUS_CONFLICT,
+                               "not all chunks of the image have been uploaded");
+        }
     }
-    if (status_is_ok(listed)) {
-        listed = image_digests(s->chunks, &job->image, &job->digests, msg);
-    }
-    if (status_is_ok(listed)) {
-        listed = image_proof_new(s->chunks, &job->image, &job->check.proof, msg);
-    }
-    if (status_is_ok(listed) && replaces_chunks(s, &job->image)) {
+    TRY(image_proof_new(&job->image, &job->check.proof));
+    if (replaces_chunks(s, &job->image)) {
         image_proof_hash_all(job->check.proof);
     }
-    return listed.code == STATUS_NOT_FOUND || listed.code == STATUS_CORRUPT
-               ? status_fail(msg, STATUS_CONFLICT, "not all chunks of the image have been uploaded")
-               : listed;
+    return status_ok();
 }
 
 /* An older cluster cannot store an inventory, and a very large manifest leaves no space for it in

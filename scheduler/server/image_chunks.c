@@ -13,32 +13,31 @@ enum { COLLECT_CHUNKS = 256 };
 /* Listed in one turn of the loop, and at most one image more. */
 enum { LIST_CHUNKS = 1 << 15 };
 
-/* Only the store's owner removes a damaged list, and has it fetched again. */
-enum list_reader { READER_OWNER, READER_THREAD };
-
-static struct status lists_take(struct chunk_store *chunks, enum list_reader reader,
-                                struct bytes digests, struct image_map *m, struct buffer *list,
-                                struct errmsg *msg)
+static struct status lists_take(const struct chunk_store *chunks, struct bytes digests,
+                                struct image_map *m, struct digest *last, struct errmsg *msg)
 {
+    struct buffer list = {0};
+    struct status s = status_ok();
     bool fit = true;
     for (uint32_t i = 0; i < image_map_lists(m) && fit; i++) {
-        TRY(reader == READER_OWNER ? chunk_store_get(chunks, digest_at(digests, i), list, msg)
-                                   : chunk_store_read(chunks, digest_at(digests, i), list, msg));
-        fit = status_is_ok(image_map_take_list(m, i, bytes_of(list->data, list->size)));
+        *last = *digest_at(digests, i);
+        s = chunk_store_read(chunks, last, &list, msg);
+        fit = status_is_ok(s) &&
+              status_is_ok(image_map_take_list(m, i, bytes_of(list.data, list.size)));
     }
+    buffer_close(&list);
+    TRY(s);
     return fit && status_is_ok(image_map_finish(m))
                ? status_ok()
                : status_fail(msg, STATUS_INVALID, "the image's chunk lists do not fit its size");
 }
 
-static struct status map_load(struct chunk_store *chunks, enum list_reader reader,
-                              struct image_lists lists, struct image_map *out, struct errmsg *msg)
+struct status image_map_read(const struct chunk_store *chunks, struct image_lists lists,
+                             struct image_map *out, struct digest *last, struct errmsg *msg)
 {
     struct image_map m;
-    struct buffer list = {0};
     TRY(image_map_open(&m, &lists));
-    const struct status s = lists_take(chunks, reader, lists.digests, &m, &list, msg);
-    buffer_close(&list);
+    const struct status s = lists_take(chunks, lists.digests, &m, last, msg);
     if (status_is_ok(s)) {
         *out = m;
     } else {
@@ -47,10 +46,23 @@ static struct status map_load(struct chunk_store *chunks, enum list_reader reade
     return s;
 }
 
+/* The store counts a miss, and removes a damaged list, only when its owner reads the list. */
+static struct status failure_report(struct chunk_store *chunks, struct status s,
+                                    const struct digest *last, struct errmsg *msg)
+{
+    if (s.code == STATUS_NOT_FOUND || s.code == STATUS_CORRUPT) {
+        struct buffer list = {0};
+        (void)!status_is_ok(chunk_store_get(chunks, last, &list, msg));
+        buffer_close(&list);
+    }
+    return s;
+}
+
 struct status image_map_load(struct chunk_store *chunks, struct image_lists lists,
                              struct image_map *out, struct errmsg *msg)
 {
-    return map_load(chunks, READER_OWNER, lists, out, msg);
+    struct digest last = {{0}};
+    return failure_report(chunks, image_map_read(chunks, lists, out, &last, msg), &last, msg);
 }
 
 struct status image_list_digests(const struct image_spec *spec, struct digests *out)
@@ -64,17 +76,21 @@ struct status image_list_digests(const struct image_spec *spec, struct digests *
     return status_ok();
 }
 
-static struct status digests_load(struct chunk_store *chunks, enum list_reader reader,
-                                  const struct image_spec *spec, struct digests *out,
-                                  struct errmsg *msg)
+struct status image_map_digests(const struct image_map *m, struct digests *out)
+{
+    for (uint32_t i = 0; i < m->count; i++) {
+        TRY(digests_add(out, &m->chunks[i].digest));
+    }
+    return status_ok();
+}
+
+static struct status digests_read(const struct chunk_store *chunks, const struct image_spec *spec,
+                                  struct digests *out, struct digest *last, struct errmsg *msg)
 {
     struct image_map m;
     TRY(image_list_digests(spec, out));
-    TRY(map_load(chunks, reader, image_spec_stored(spec), &m, msg));
-    struct status s = status_ok();
-    for (uint32_t i = 0; i < m.count && status_is_ok(s); i++) {
-        s = digests_add(out, &m.chunks[i].digest);
-    }
+    TRY(image_map_read(chunks, image_spec_stored(spec), &m, last, msg));
+    const struct status s = image_map_digests(&m, out);
     image_map_close(&m);
     return s;
 }
@@ -82,7 +98,8 @@ static struct status digests_load(struct chunk_store *chunks, enum list_reader r
 struct status image_digests(struct chunk_store *chunks, const struct image_spec *spec,
                             struct digests *out, struct errmsg *msg)
 {
-    return digests_load(chunks, READER_OWNER, spec, out, msg);
+    struct digest last = {{0}};
+    return failure_report(chunks, digests_read(chunks, spec, out, &last, msg), &last, msg);
 }
 
 struct status code_digests(const struct catalog *c, uint64_t after_index, struct digests *out)
@@ -148,7 +165,8 @@ struct status image_copies_digests(struct chunk_store *chunks, struct image_copi
     struct status s = status_ok();
     digests_sort(out);
     while (images->next < images->count && status_is_ok(s)) {
-        s = digests_load(chunks, READER_THREAD, &images->items[images->next], &more, NULL);
+        struct digest last;
+        s = digests_read(chunks, &images->items[images->next], &more, &last, NULL);
         images->next += status_is_ok(s);
         if (status_is_ok(s) && (more.count >= LIST_CHUNKS || images->next == images->count)) {
             s = digests_merge(out, &more);

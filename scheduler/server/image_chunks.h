@@ -12,8 +12,15 @@
  * not have; INVALID for lists that do not fit the image's size; NOMEM. */
 NODISCARD struct status image_map_load(struct chunk_store *chunks, struct image_lists lists,
                                        struct image_map *out, struct errmsg *msg);
+/* The same on any thread. A damaged list stays in the store; *last is the last list that was read,
+ * also after a failure. */
+NODISCARD struct status image_map_read(const struct chunk_store *chunks, struct image_lists lists,
+                                       struct image_map *out, struct digest *last,
+                                       struct errmsg *msg);
 /* Adds the list chunks of both forms. NOMEM. */
 NODISCARD struct status image_list_digests(const struct image_spec *spec, struct digests *out);
+/* Adds the chunks of a map. NOMEM. */
+NODISCARD struct status image_map_digests(const struct image_map *m, struct digests *out);
 /* Adds the list chunks, and the chunks that the image is stored in. As image_map_load. */
 NODISCARD struct status image_digests(struct chunk_store *chunks, const struct image_spec *spec,
                                       struct digests *out, struct errmsg *msg);

@@ -7,6 +7,10 @@ enum { STEP_LOOKUPS = 4096, STEP_READS = 128 };
 
 struct image_proof {
     const struct image_spec *spec;
+    bool hashes;
+    bool listed;            /* the maps are read */
+    struct digest list;     /* the last list that was read */
+    struct digests digests; /* until they are taken */
     struct image_map stored;
     struct image_map fixed;      /* empty unless the image has both forms */
     uint32_t found, hashed;      /* chunks of stored, from the first on */
@@ -15,35 +19,27 @@ struct image_proof {
     struct buffer chunk;
 };
 
-struct status image_proof_new(struct chunk_store *chunks, const struct image_spec *spec,
-                              struct image_proof **out, struct errmsg *msg)
+struct status image_proof_new(const struct image_spec *spec, struct image_proof **out)
 {
     struct image_proof *p = mem_zalloc(1, sizeof *p);
     if (p == NULL) {
         return status_of(STATUS_NOMEM);
     }
     p->spec = spec;
-    struct status s = image_map_load(chunks, image_spec_stored(spec), &p->stored, msg);
-    if (status_is_ok(s) && image_spec_has_both_forms(spec)) {
-        s = image_map_load(chunks, image_spec_fixed(spec), &p->fixed, msg);
-    }
-    if (!status_is_ok(s)) {
-        image_proof_free(p);
-        return s;
-    }
-    p->hashed = image_is_owned(spec) ? 0 : p->stored.count;
+    p->hashes = image_is_owned(spec);
     *out = p;
     return status_ok();
 }
 
 void image_proof_hash_all(struct image_proof *p)
 {
-    p->hashed = 0;
+    p->hashes = true;
 }
 
 void image_proof_free(struct image_proof *p)
 {
     if (p != NULL) {
+        digests_close(&p->digests);
         image_map_close(&p->stored);
         image_map_close(&p->fixed);
         digester_close(&p->whole);
@@ -55,12 +51,34 @@ void image_proof_free(struct image_proof *p)
 
 bool image_proof_is_complete(const struct image_proof *p)
 {
-    return p->found == p->stored.count && p->hashed == p->stored.count;
+    return p->listed && p->found == p->stored.count && p->hashed == p->stored.count;
 }
 
 const struct digest *image_proof_chunk(const struct image_proof *p)
 {
-    return &p->stored.chunks[p->found < p->stored.count ? p->found : p->hashed].digest;
+    return p->listed ? &p->stored.chunks[p->found < p->stored.count ? p->found : p->hashed].digest
+                     : &p->list;
+}
+
+struct digests image_proof_take_digests(struct image_proof *p)
+{
+    const struct digests taken = p->digests;
+    p->digests = (struct digests){.count = 0};
+    return taken;
+}
+
+static struct status lists_read(struct image_proof *p, const struct chunk_store *chunks,
+                                struct errmsg *msg)
+{
+    TRY(image_map_read(chunks, image_spec_stored(p->spec), &p->stored, &p->list, msg));
+    if (image_spec_has_both_forms(p->spec)) {
+        TRY(image_map_read(chunks, image_spec_fixed(p->spec), &p->fixed, &p->list, msg));
+    }
+    TRY(image_list_digests(p->spec, &p->digests));
+    TRY(image_map_digests(&p->stored, &p->digests));
+    p->hashed = p->hashes ? 0 : p->stored.count;
+    p->listed = true;
+    return status_ok();
 }
 
 static struct status digest_expect(struct digester *d, const struct digest *expected)
@@ -103,6 +121,9 @@ static struct status chunk_hash(struct image_proof *p, const struct chunk_store 
 struct status image_proof_step(struct image_proof *p, const struct chunk_store *chunks,
                                struct errmsg *msg)
 {
+    if (!p->listed) {
+        return lists_read(p, chunks, msg);
+    }
     for (unsigned n = 0; p->found < p->stored.count; n++, p->found++) {
         if (n == STEP_LOOKUPS) {
             return status_ok();

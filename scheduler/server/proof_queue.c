@@ -59,6 +59,10 @@ static void on_done(void *data)
     } else if (code != STATUS_OK || image_proof_is_complete(e->proof)) {
         entry_end(q, e, q->status, code == STATUS_NOMEM ? "out of memory" : q->msg.text);
     } else {
+        const struct digests digests = image_proof_take_digests(e->proof);
+        if (digests.count > 0) {
+            e->take_digests(e->data, digests);
+        }
         DL_DELETE(q->entries, e);
         DL_APPEND(q->entries, e);
     }

@@ -14,6 +14,8 @@
 struct proof_entry {
     struct image_proof *proof; /* the queue frees it and sets NULL before `done` */
     const struct name *space;
+    /* Gets the digests of the image's chunks, before the proof looks for those chunks. */
+    void (*take_digests)(void *data, struct digests digests);
     /* CONFLICT: a chunk is missing or was damaged. Otherwise as image_proof_step. */
     void (*done)(void *data, struct status s, const char *message);
     void *data;

@@ -256,12 +256,14 @@ static enum status_code proof_of(struct fixture *f, const struct image_spec *spe
     struct image_spec owned = *spec;
     owned.name = "shop/a";
     owned.space = "shop";
-    struct status s = image_proof_new(f->server.chunks, &owned, &p, NULL);
+    assert_int_equal(image_proof_new(&owned, &p).code, STATUS_OK);
+    struct status s = image_proof_step(p, f->server.chunks, NULL);
+    assert_false(image_proof_is_complete(p));
     if (status_is_ok(s)) {
         s = image_proof_step(p, f->server.chunks, NULL);
         assert_int_equal(image_proof_is_complete(p), status_is_ok(s));
-        image_proof_free(p);
     }
+    image_proof_free(p);
     return s.code;
 }
 

@@ -282,6 +282,77 @@ static struct digest list_of_one(struct digest chunk, bool by_content)
     return d;
 }
 
+static void proofs_finish(void)
+{
+    while (f.server.proofs.running != NULL) {
+        (void)uv_run(&f.loop, UV_RUN_ONCE);
+    }
+}
+
+/* No reply comes before the loop turns. */
+static void image_begin(const struct digest *list, uint64_t bytes, uint32_t chunks)
+{
+    const struct digest fixed = list_of_one(chunk_n("shop", 0).digest, false);
+    struct digest lists[IMAGE_CONTENT_LISTS_MAX];
+    const size_t count = (chunks - 1) / IMAGE_CONTENT_LIST_CHUNKS + 1;
+    for (size_t i = 0; i < count; i++) {
+        lists[i] = *list;
+    }
+    struct image_spec spec = {.name = "a",
+                              .space = "shop",
+                              .workdir = "",
+                              .digest = chunk_n("shop", 0).digest,
+                              .bytes = bytes,
+                              .lists = bytes_of(&fixed, chunks == 1 ? sizeof fixed : 0),
+                              .content_lists = bytes_of(lists, count * sizeof lists[0]),
+                              .content_chunks = chunks};
+    f.code = STATUS_UNKNOWN;
+    image_put_receive(&f.server, &f.user,
+                      &(struct message){.type = MESSAGE_IMAGE_PUT, .image_put = {.spec = &spec}});
+    assert_int_equal(f.code, STATUS_UNKNOWN);
+}
+
+static void the_lists_of_an_image_are_read_off_the_loop(void **state)
+{
+    version(*state, IMAGE_CONTENT_VERSION);
+    const struct digest list = list_of_one(chunk_n("shop", 0).digest, true);
+    image_begin(&list, IMAGE_BYTES_MAX, IMAGE_CONTENT_CHUNKS_MAX);
+    image_begin(&list, BYTES + 1, 1);
+    assert_int_equal(largest_image_begin("shop"), STATUS_LIMIT);
+    proofs_finish();
+    assert_null(f.server.deploys);
+    said("the image's chunk lists do not fit its size");
+}
+
+static void a_damaged_list_is_removed(void **state)
+{
+    char hex[DIGEST_STRING_BYTES], name[128], path[PATH_BYTES];
+    version(*state, IMAGE_CONTENT_VERSION);
+    const struct digest list = list_of_one(chunk_n("shop", 0).digest, true);
+    digest_format(&list, hex);
+    (void)snprintf(name, sizeof name, "chunks/%.2s/%s", hex, hex + 2);
+    assert_int_equal(truncate(folder_path(&f.folder, name, path), 1), 0);
+    image_begin(&list, BYTES, 1);
+    proofs_finish();
+    assert_int_equal(f.code, STATUS_CONFLICT);
+    assert_false(chunk_store_has(f.server.chunks, &list));
+}
+
+static void a_collection_under_way_spares_an_image_once_it_is_listed(void **state)
+{
+    struct world *w = *state;
+    version(w, IMAGE_CONTENT_VERSION);
+    assert_int_equal(chunk_put(w, "shop", 0), STATUS_OK);
+    const struct digest chunk = chunk_n("shop", 0).digest, list = list_of_one(chunk, true);
+    image_begin(&list, BYTES, 1);
+    collect(w);
+    f.server.collection.done_index = f.server.collection.parts.folder = 0; /* It has just begun. */
+    proofs_finish();
+    shop_ages(w, 1);
+    chunks_collect(&f.server);
+    assert_true(chunk_store_has(f.server.chunks, &chunk));
+}
+
 static void only_the_same_file_replaces_the_chunks_of_a_shared_image(void **state)
 {
     struct world *w = *state;
@@ -306,9 +377,7 @@ static void only_the_same_file_replaces_the_chunks_of_a_shared_image(void **stat
         image_put_receive(
             &f.server, &f.user,
             &(struct message){.type = MESSAGE_IMAGE_PUT, .image_put = {.spec = &spec}});
-        while (f.server.proofs.running != NULL) {
-            (void)uv_run(&f.loop, UV_RUN_ONCE);
-        }
+        proofs_finish();
         assert_int_equal(f.code, n == 0 ? STATUS_UNKNOWN : STATUS_INVALID);
     }
     a_majority_gets_the_code(w);
@@ -365,6 +434,9 @@ int main(void)
         TEST(no_more_is_renewed_than_the_namespace_may_have),
         TEST(deploys_in_progress_leave_capacity),
         TEST(chunks_in_progress_leave_capacity),
+        TEST(the_lists_of_an_image_are_read_off_the_loop),
+        TEST(a_damaged_list_is_removed),
+        TEST(a_collection_under_way_spares_an_image_once_it_is_listed),
         TEST(only_the_same_file_replaces_the_chunks_of_a_shared_image),
         TEST(a_deploy_does_not_reach_a_later_namespace_of_the_same_name),
         TEST(a_collection_under_way_spares_a_deploy_in_progress),
