@@ -426,8 +426,10 @@ struct status jobs_finish(struct job_table *t, uint64_t time_ms, const struct co
     const struct bytes parts = !ended && f->code == STATUS_OK && f->upload_bytes > 0
                                    ? output_parts(t, j, &checked)
                                    : bytes_of(NULL, 0);
-    /* An attempt number below what is known: its failure has been counted, or was given up. */
-    bool old = !ended && f->code != STATUS_OK && f->attempt != 0 && f->attempt <= j->attempts;
+    /* An attempt number below what is known: its failure has been counted, or was given up. An
+     * attempt whose parts a later attempt has replaced is given up, too. */
+    bool old = !ended && f->code != STATUS_OK && f->attempt != 0 &&
+               (f->attempt <= j->attempts || job_uploads_supersede(t, j, f));
     if (ended || old) {
         t->late++;
         return status_fail(msg, STATUS_CONFLICT, "late: the attempt's outcome is already recorded");

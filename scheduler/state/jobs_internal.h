@@ -42,6 +42,9 @@ void jobs_parts_unref(struct job_table *t, struct job_namespace *n, struct bytes
 /* jobs_uploads.c */
 struct job_upload;
 void job_upload_free(struct job_table *t, struct job_upload *u);
+/* Whether an attempt after the one that f finishes has begun to upload its output. */
+bool job_uploads_supersede(const struct job_table *t, const struct job *j,
+                           const struct command_finish *f);
 void job_uploads_expire(struct job_table *t, uint64_t time_ms);
 /* Deletes the uploads of the job's attempts up to that number. */
 void job_uploads_forget(struct job_table *t, const struct job *j, uint32_t attempt_max);

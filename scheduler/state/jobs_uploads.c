@@ -90,6 +90,31 @@ uint32_t jobs_uploads_count(const struct job_table *t)
     return t->uploads == NULL ? 0 : HASH_COUNT(t->uploads->by_id);
 }
 
+/* A new leader repeats the number of an attempt that it has not heard of, so the term decides. */
+static bool is_later(const struct job_upload *u, uint64_t attempt_term, uint64_t attempt)
+{
+    return u->id.attempt_term != attempt_term ? u->id.attempt_term > attempt_term
+                                              : u->id.attempt > attempt;
+}
+
+/* An invocation has at most one. */
+static struct job_upload *output_find(const struct job_table *t, const struct job *j)
+{
+    struct job_upload *u =
+        j != NULL && j->uploads && t->uploads != NULL ? t->uploads->outputs : NULL;
+    while (u != NULL && id_compare(u->id.invocation, j->id) != 0) {
+        u = u->next;
+    }
+    return u;
+}
+
+bool job_uploads_supersede(const struct job_table *t, const struct job *j,
+                           const struct command_finish *f)
+{
+    const struct job_upload *u = output_find(t, j);
+    return u != NULL && is_later(u, f->attempt_term, f->attempt);
+}
+
 /* ---- Life ---- */
 
 static struct job_upload *upload_new(struct job_table *t, const struct upload_key *key)
@@ -167,8 +192,15 @@ struct status jobs_part(struct job_table *t, uint64_t time_ms, const struct comm
                    : status_fail(msg, STATUS_CONFLICT, "part %u was uploaded with other content",
                                  p->number);
     }
+    struct job_upload *other = u == NULL ? output_find(t, j) : NULL;
+    if (other != NULL && is_later(other, p->key->attempt_term, p->key->attempt)) {
+        return status_fail(msg, STATUS_CONFLICT, "a later attempt is uploading its output");
+    }
     u = u != NULL ? u : upload_new(t, p->key);
     part_add(t, u, p->number, &(struct part_entry){p->ref, p->bytes});
+    if (other != NULL) {
+        job_upload_free(t, other); /* Only now, so that an equal part stays named. */
+    }
     u->touched_ms = time_ms;
     DL_DELETE(*list_of(t, u), u);
     DL_APPEND(*list_of(t, u), u);
@@ -210,13 +242,9 @@ void jobs_uploads_forget_function(struct job_table *t, const char *function)
 
 void job_uploads_forget(struct job_table *t, const struct job *j, uint32_t attempt_max)
 {
-    struct job_upload *u, *next;
-    if (j->uploads && t->uploads != NULL) {
-        DL_FOREACH_SAFE(t->uploads->outputs, u, next) {
-            if (id_compare(u->id.invocation, j->id) == 0 && u->id.attempt <= attempt_max) {
-                job_upload_free(t, u);
-            }
-        }
+    struct job_upload *u = output_find(t, j);
+    if (u != NULL && u->id.attempt <= attempt_max) {
+        job_upload_free(t, u);
     }
 }
 

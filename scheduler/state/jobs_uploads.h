@@ -6,7 +6,8 @@
  *
  * The upload of an input belongs to a function and a tenant, under a name that the client chooses.
  * It is deleted when it gets no new part for UPLOAD_IDLE_MS, or with its function. The upload of an
- * output belongs to one attempt. It is deleted when that attempt fails or the invocation ends.
+ * output belongs to one attempt. It is deleted when that attempt fails, a later attempt uploads a
+ * part, or the invocation ends.
  *
  * Thread: the core's. */
 #ifndef SCHEDULER_STATE_JOBS_UPLOADS_H
@@ -23,7 +24,8 @@ enum {
 struct job_upload;
 
 /* Applies the command. A repeated part is OK, and so is a drop of an unknown upload. CONFLICT: the
- * part has other content, or the invocation has ended. NOT_FOUND without a spec; INVALID. */
+ * part has other content, a later attempt is uploading, or the invocation has ended. NOT_FOUND
+ * without a spec; INVALID. */
 struct status jobs_part(struct job_table *t, uint64_t time_ms, const struct command_part *p,
                         const struct function_spec *spec, struct errmsg *msg);
 /* INVALID unless the key is that of an input, with a valid name, or that of an output. */

@@ -283,6 +283,45 @@ static void a_result_without_its_parts_runs_again(void **state)
     assert_false(named(w, 10));
 }
 
+/* Part 1 of the output of attempt 1 of v2, which the leader of that term has started. */
+static enum status_code output_apply(struct world *w, uint64_t term, uint8_t content)
+{
+    struct upload_key key = {.function = "f",
+                             .tenant = "",
+                             .name = "",
+                             .invocation = invocation_n(w, 2),
+                             .attempt = 1,
+                             .attempt_term = term};
+    const struct command c = {
+        .type = COMMAND_PART,
+        .by = "",
+        .command_part = {.key = &key, .number = 1, .ref = {{content}}, .bytes = PART_BYTES}};
+    return world_apply(w, &c).code;
+}
+
+static void a_later_attempt_replaces_the_parts_of_a_lost_attempt(void **state)
+{
+    struct world *w = *state;
+    spawn(w, 7, "x");
+    assert_int_equal(output_apply(w, WORLD_TERM - 1, 10), STATUS_OK);
+    output_put(w, 1, 1, 20);
+    assert_true(!named(w, 10) && named(w, 20));
+    assert_int_equal(output_apply(w, WORLD_TERM - 1, 10), STATUS_CONFLICT);
+    const struct command late = {.type = COMMAND_FINISH,
+                                 .by = "",
+                                 .command_finish = {.invocation = invocation_n(w, 2),
+                                                    .attempt = 1,
+                                                    .attempt_term = WORLD_TERM - 1,
+                                                    .message = "",
+                                                    .node = "n2",
+                                                    .upload_bytes = LARGE}};
+    assert_int_equal(world_apply(w, &late).code, STATUS_CONFLICT);
+    output_put(w, 1, 2, 21);
+    output_end(w, 1);
+    assert_int_equal(jobs_find(table(w), invocation_n(w, 2))->state, INVOCATION_DONE);
+    assert_true(named(w, 20) && named(w, 21));
+}
+
 static void count(void *data, const struct digest *payload)
 {
     (void)payload;
@@ -406,6 +445,7 @@ int main(void)
         TEST(only_its_attempt_reads_an_input),
         TEST(an_output_is_that_of_the_attempt_that_succeeds),
         TEST(a_result_without_its_parts_runs_again),
+        TEST(a_later_attempt_replaces_the_parts_of_a_lost_attempt),
         TEST(a_snapshot_holds_uploads_and_a_backup_does_not),
         TEST(parts_count_against_the_share_of_their_namespace),
         TEST(a_payload_that_can_never_fit_is_refused_for_good),
