@@ -85,15 +85,15 @@ static const char *usual_name(struct build *b, const char *file, enum package_se
     return build_text(b, "%.*s.lock", (int)(cut ? (size_t)(dot - file) : strlen(file)), file);
 }
 
-/* The sets of a manifest are numbered by function, then by kind. names has those before `at`. */
-static const char *name_choose(struct build *b, const struct manifest_functions *m,
+/* The sets are numbered by function, then by kind. names has those before `at`. */
+static const char *name_choose(struct build *b, const struct function_spec *const *sorted,
                                const char *const *names, size_t at)
 {
-    const struct function_spec *s = &m->specs[at / PACKAGE_SETS];
+    const struct function_spec *s = sorted[at / PACKAGE_SETS];
     const enum package_set set = (enum package_set)(at % PACKAGE_SETS);
     const char *file = file_of(s, set), *name = usual_name(b, file, set);
     for (size_t i = set; i < at; i += PACKAGE_SETS) {
-        if (names[i] != NULL && package_set_equals(&m->specs[i / PACKAGE_SETS], s, set)) {
+        if (names[i] != NULL && package_set_equals(sorted[i / PACKAGE_SETS], s, set)) {
             return names[i];
         }
     }
@@ -103,7 +103,7 @@ static const char *name_choose(struct build *b, const struct manifest_functions 
             continue;
         }
         const char *taken_by =
-            file_of(&m->specs[i / PACKAGE_SETS], (enum package_set)(i % PACKAGE_SETS));
+            file_of(sorted[i / PACKAGE_SETS], (enum package_set)(i % PACKAGE_SETS));
         const char *whole = file != NULL ? build_text(b, "%s.lock", file) : name;
         if (strlen(whole) > strlen(name) && (taken_by == NULL || strcmp(taken_by, file) != 0)) {
             name = whole;
@@ -117,15 +117,30 @@ static const char *name_choose(struct build *b, const struct manifest_functions 
     return name;
 }
 
+/* The number of functions that come before m->specs[place] by name. */
+static size_t rank_of(const struct manifest_functions *m, size_t place)
+{
+    size_t rank = 0;
+    for (size_t i = 0; i < m->count; i++) {
+        const int order = strcmp(m->specs[i].name, m->specs[place].name);
+        rank += order < 0 || (order == 0 && i < place);
+    }
+    return rank;
+}
+
 const char *lock_name_of(struct build *b, const struct manifest_functions *m, size_t place,
                          enum package_set set)
 {
     const char *names[MANIFEST_FUNCTIONS_MAX * PACKAGE_SETS] = {NULL};
-    const size_t wanted = place * PACKAGE_SETS + set;
+    const struct function_spec *sorted[MANIFEST_FUNCTIONS_MAX] = {NULL};
+    for (size_t i = 0; i < m->count; i++) {
+        sorted[rank_of(m, i)] = &m->specs[i];
+    }
+    const size_t wanted = rank_of(m, place) * PACKAGE_SETS + set;
     for (size_t at = 0; at < wanted; at++) {
-        if (may_be_built(&m->specs[at / PACKAGE_SETS], (enum package_set)(at % PACKAGE_SETS))) {
-            names[at] = name_choose(b, m, names, at);
+        if (may_be_built(sorted[at / PACKAGE_SETS], (enum package_set)(at % PACKAGE_SETS))) {
+            names[at] = name_choose(b, sorted, names, at);
         }
     }
-    return name_choose(b, m, names, wanted);
+    return name_choose(b, sorted, names, wanted);
 }

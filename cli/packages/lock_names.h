@@ -1,5 +1,6 @@
 /* Names the lock files of a manifest. Sets of packages that resolve alike share a lock file. If two
- * other sets would get the same name, the first set in the manifest keeps it:
+ * other sets would get the same name, the function whose name sorts first keeps it, so the
+ * manifest's order does not matter:
  *
  *     deps.lock           the usual name for deps.txt
  *     deps.txt.lock       if another file, such as deps.yml, has that name

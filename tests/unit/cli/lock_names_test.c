@@ -56,11 +56,13 @@ static void functions_share_a_lock_file_only_if_they_resolve_alike(void **state)
                  "functions:\n"
                  "  a: {}\n"
                  "  b: {packages: {npm: [x]}}\n"
-                 "  shop/c: {packages: {conda: [x]}}\n"
-                 "  d: {packages: {conda: [x]}}\n"
-                 "  c: {packages: {conda: [y]}}\n",
+                 "  c: {packages: {conda: [x]}}\n"
+                 "  d: {packages: {conda: [y]}}\n"
+                 "  e: {packages: {conda: [x]}}\n"
+                 "  shop/c: {packages: {conda: [z]}}\n",
                  "d/r.lock | d/r.lock npm.lock | environment.lock d/c.r.lock | "
-                 "environment.lock d/c.r.lock | c.environment.lock d/c.c.r.lock | ");
+                 "d.environment.lock d/d.r.lock | environment.lock d/c.r.lock | "
+                 "c.environment.lock d/c.c.r.lock | ");
     expect_names("packages: {debian: [x]}\n"
                  "functions:\n"
                  "  a: {}\n"
@@ -71,12 +73,24 @@ static void functions_share_a_lock_file_only_if_they_resolve_alike(void **state)
                  "d.debian.lock | ");
 }
 
+static void the_order_of_functions_does_not_matter(void **state)
+{
+    (void)state;
+    expect_names("functions: {a: {packages: {npm: [x]}}, b: {packages: {npm: [y]}}, "
+                 "c: {packages: {npm: [y]}}}",
+                 "npm.lock | b.npm.lock | b.npm.lock | ");
+    expect_names("functions: {c: {packages: {npm: [y]}}, b: {packages: {npm: [y]}}, "
+                 "a: {packages: {npm: [x]}}}",
+                 "b.npm.lock | b.npm.lock | npm.lock | ");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_lock_file_is_named_after_its_file),
         cmocka_unit_test(files_with_one_stem_get_two_lock_files),
         cmocka_unit_test(functions_share_a_lock_file_only_if_they_resolve_alike),
+        cmocka_unit_test(the_order_of_functions_does_not_matter),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
