@@ -5,6 +5,7 @@
 
 import inspect
 import json
+import re
 
 Parameter = inspect.Parameter
 KEY_CHARS_MAX = 60
@@ -26,9 +27,9 @@ def parameters_of(function: object) -> list:
 
 
 def is_context(parameter: Parameter) -> bool:
-    """`context: str` is an ordinary parameter, as in question answering."""
+    """`context: str` and `context: QAContext` are ordinary parameters, as in question answering."""
     annotation = parameter.annotation
-    return parameter.name == "context" and (annotation in (Parameter.empty, object, "object") or "Context" in str(annotation))
+    return parameter.name == "context" and (annotation in (Parameter.empty, object, "object") or bool(re.search(r"\bContext\b", str(annotation))))
 
 
 class NamedHandler(base.Handler):
@@ -53,7 +54,7 @@ class NamedHandler(base.Handler):
             raise ArgumentError(f"the input is {JSON_KINDS.get(type(given), 'a number')}; {takes}")
         if self.context_as in given:
             raise ArgumentError(f'the parameter context of {self.name} gets the invocation\'s context; to get the input\'s "context", '
-                                "annotate the parameter with its type")
+                                "annotate the parameter with a type that is not named Context")
         for key in given:
             if key not in self.defaults and not self.takes_any:
                 raise ArgumentError(f"the input has the unknown key {json.dumps(key[:KEY_CHARS_MAX])}; {takes}")

@@ -158,6 +158,13 @@ class Model:
     def test_the_context_is_never_taken_for_an_input(self):
         self.assertIn("annotate the parameter", self.each("def h(context): pass", {"context": "c"})[0][2])
 
+    def test_a_type_with_context_in_its_name_is_an_input(self):
+        code = "class QAContext(dict): pass\ndef h(context: QAContext | None): return context"
+        self.assertEqual(self.each(code, {"context": {"a": 1}}), [{"a": 1}])
+
+    def test_a_type_named_context_gets_the_context(self):
+        self.assertEqual(self.each("def h(context: 'Context | None'): return [context.canceled]", {}), [[False]])
+
     def test_a_positional_only_parameter_fails_the_load(self):
         self.assertIn("a of h is positional-only", self.load_error("def h(a, /): pass", SKEP_ARGUMENTS="named"))
 
