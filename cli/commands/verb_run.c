@@ -38,7 +38,6 @@ enum {
 struct serving {
     struct run_preview preview;
     int locks; /* -1: no function is served */
-    struct name function;
     struct printed printed;
 };
 
@@ -192,7 +191,7 @@ static int still_alone(const struct deployment *d)
 
 /* ---- A run ---- */
 
-/* Shows what the function prints until the process has ended. */
+/* Shows what the functions print until the process has ended. */
 static void show_meanwhile(struct printed *p, pid_t pid)
 {
     AUTO_CLOSE int fd = pidfd_open(pid, 0);
@@ -242,10 +241,11 @@ static struct status payload_keep(const struct cli *cli, int input, struct errms
     return s;
 }
 
-static int call(const struct run *r, const struct call_files *files, struct printed *p)
+static int call(const struct run *r, const char *function, const struct call_files *files,
+                struct printed *p)
 {
     const struct options *o = &r->cli->options;
-    const char *args[RUN_CLUSTER_ARGS_MAX + 1] = {"call", p->function};
+    const char *args[RUN_CLUSTER_ARGS_MAX + 1] = {"call", function};
     size_t count = 2;
     const struct {
         const char *name, *value;
@@ -279,14 +279,14 @@ static int call_locked(const struct run *r, struct deployment *d, const struct c
         return code;
     }
     struct printed printed;
-    printed_init(&printed, r->cli, d->manifest.specs[d->named].name);
+    printed_init(&printed, d);
     code = deploy_all(d, locks);
     if (code != CLI_DONE) {
         printed_close(&printed);
         return code;
     }
     uint64_t since_ms = now_ms();
-    code = call(r, files, &printed);
+    code = call(r, d->manifest.specs[d->named].name, files, &printed);
     int64_t call_ms = (int64_t)(now_ms() - since_ms);
     printed_finish(&printed);
     printed_close(&printed);
@@ -348,8 +348,7 @@ static int deploy_and_serve(const struct run *r, struct deployment *d)
     if (!locks_open(r, &s->locks, &code)) {
         return code;
     }
-    (void)snprintf(s->function.text, sizeof s->function.text, "%s", named->name);
-    printed_init(&s->printed, r->cli, s->function.text);
+    printed_init(&s->printed, d);
     code = deploy_all(d, s->locks);
     if (code != CLI_DONE) {
         /* start_wait has shown what the instance printed. */
@@ -362,7 +361,7 @@ static int deploy_and_serve(const struct run *r, struct deployment *d)
     return status_is_ok(served) ? CLI_DONE : cli_fail(served, msg.text);
 }
 
-/* Shows what the function has printed. False: skep-web has ended, with that code. */
+/* Shows what the functions have printed. False: skep-web has ended, with that code. */
 static bool serving_look(struct serving *s, int *code)
 {
     if (s->locks >= 0) {

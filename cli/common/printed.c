@@ -27,7 +27,7 @@ static bool on_data(void *data, const struct message *m)
         return false;
     }
     struct log_data d = m->log_data;
-    if (log_cursor_take(&p->cursor, &d) != NULL && d.data.size > 0 && !p->skips) {
+    if (log_cursor_take(&p->functions[p->at].cursor, &d) != NULL && d.data.size > 0 && !p->skips) {
         write_new(p, &d);
     }
     return !d.end;
@@ -41,17 +41,24 @@ bool printed_show(struct printed *p)
     if (c == NULL) {
         return false;
     }
-    /* The last byte tells where a log ends; 0 asks for all that is held. */
-    const struct logs request = {.selector = p->function, .tail_bytes = p->skips ? 1 : 0};
     p->grew = false;
-    struct status s = client_follow_logs(c, &request, &p->cursor, on_data, p, &msg);
+    for (p->at = 0; p->at < p->count; p->at++) {
+        struct printed_function *f = &p->functions[p->at];
+        /* The last byte tells where a log ends; 0 asks for all that is held. */
+        const struct logs request = {.selector = f->name.text, .tail_bytes = p->skips ? 1 : 0};
+        (void)!status_is_ok(client_follow_logs(c, &request, &f->cursor, on_data, p, &msg));
+    }
     client_close(c);
-    return status_is_ok(s) && p->grew;
+    return p->grew;
 }
 
-void printed_init(struct printed *p, struct cli *cli, const char *function)
+void printed_init(struct printed *p, const struct deployment *d)
 {
-    *p = (struct printed){.cli = cli, .function = function, .skips = true};
+    *p = (struct printed){.cli = d->cli, .count = d->functions_count, .skips = true};
+    for (size_t i = 0; i < p->count; i++) {
+        (void)snprintf(p->functions[i].name.text, sizeof p->functions[i].name.text, "%s",
+                       d->manifest.specs[d->functions[i].place].name);
+    }
     (void)printed_show(p);
     p->skips = false;
 }
@@ -68,5 +75,7 @@ void printed_finish(struct printed *p)
 
 void printed_close(struct printed *p)
 {
-    log_cursor_close(&p->cursor);
+    for (size_t i = 0; i < p->count; i++) {
+        log_cursor_close(&p->functions[i].cursor);
+    }
 }

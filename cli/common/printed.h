@@ -1,21 +1,25 @@
-/* What the instances of a function print, shown on standard error piece by piece and without names
+/* What the instances of functions print, shown on standard error piece by piece and without names
  * or times. A log that cannot be had is no error: it is for people, beside the function's result.
  *
  * Thread: the main one; each function connects to the cluster and waits for its answer. */
 #ifndef CLI_COMMON_PRINTED_H
 #define CLI_COMMON_PRINTED_H
 
-#include "cli/common/cli.h"
+#include "cli/common/deployment.h"
 
 struct printed {
     struct cli *cli;
-    const char *function; /* borrowed */
-    struct log_cursor cursor;
+    struct printed_function {
+        struct name name;
+        struct log_cursor cursor;
+    } functions[MANIFEST_FUNCTIONS_MAX];
+    size_t count, at; /* at: the function whose log is being read */
     bool skips, grew, in_line;
 };
 
-/* What has been printed until now will not be shown. */
-void printed_init(struct printed *p, struct cli *cli, const char *function);
+/* For the chosen functions of d, which may be closed first. What they have printed until now will
+ * not be shown. */
+void printed_init(struct printed *p, const struct deployment *d);
 /* Shows what is new. False: nothing was. */
 bool printed_show(struct printed *p);
 /* Shows the rest, and ends its last line. */
