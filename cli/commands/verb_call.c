@@ -50,8 +50,9 @@ struct status payload_read(const struct cli *cli, struct buffer *out, struct err
         return out->size <= PAYLOAD_BYTES_MAX
                    ? s
                    : status_fail(msg, STATUS_INVALID,
-                                 "%s is larger than the %d bytes that a payload may have in a "
-                                 "call; skep spawn --wait takes up to 1 GiB",
+                                 "%s is larger than the %d bytes that skep call and skep run can "
+                                 "send; for a function that you have deployed, skep spawn --wait "
+                                 "takes up to 1 GiB",
                                  path, PAYLOAD_BYTES_MAX);
     }
     if (o->data != NULL && strlen(o->data) > PAYLOAD_BYTES_MAX) {

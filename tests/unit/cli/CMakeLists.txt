@@ -57,6 +57,7 @@ skep_test(cli_provider_test
   SOURCES provider_test.c ${CMAKE_SOURCE_DIR}/cli/pool/provider.c ${CMAKE_SOURCE_DIR}/cli/pool/provider_process.c
     ${CMAKE_SOURCE_DIR}/cli/common/child.c
   LINK skep_proto skep_common PkgConfig::jansson)
+skep_test(cli_payload_test SOURCES payload_test.c LINK skep_cli)
 skep_test(cli_printed_test SOURCES printed_test.c LINK skep_cli)
 target_link_options(cli_printed_test PRIVATE
   LINKER:--wrap=cli_connect,--wrap=client_follow_logs,--wrap=client_close)
