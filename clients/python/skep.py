@@ -1360,8 +1360,7 @@ class _Source:
 async def _send_spawn(of: Function, waiter: _Waiter, request: _Request, payload: object) -> _Answer:
     """Sends the request with its payload, or after the upload of a large payload."""
     client, path, upload = of._client, of._path + "/parts", {"upload": os.urandom(16).hex()}
-    stack = contextlib.ExitStack()
-    with contextlib.closing(stack):
+    with contextlib.closing(contextlib.ExitStack()) as stack:
         source = _Source(payload, waiter, stack)
         part = await source.part()
         if not await source.has_more():
@@ -1471,7 +1470,7 @@ class Invocation:
 
     async def _save(self, waiter: _Waiter, to: str | os.PathLike[str] | IO[bytes], timeout: Duration | None) -> int:
         value = _value(await self._end(waiter, timeout), "bytes")
-        with contextlib.ExitStack() as stack:
+        with contextlib.closing(contextlib.ExitStack()) as stack:
             file: IO[bytes] = stack.enter_context(open(to, "wb")) if isinstance(to, (str, os.PathLike)) else to
 
             def write(data: bytes) -> None:
