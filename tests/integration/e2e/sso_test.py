@@ -7,6 +7,7 @@ import socket
 import subprocess
 import time
 import unittest
+from concurrent.futures import FIRST_COMPLETED, ThreadPoolExecutor, wait
 
 import browser
 import identity_providers
@@ -185,6 +186,13 @@ class OidcProviderTest(LoginCase):
         finally:
             self.provider.start()
         self.logs_in(env, self.account("gina"))
+
+    def test_one_address_has_eight_logins_in_progress(self):
+        with ThreadPoolExecutor(9) as pool, socket.create_server(("127.0.0.1", 0)) as silent:
+            self.cluster.skep("sso", "set", "--issuer", f"https://127.0.0.1:{silent.getsockname()[1]}")
+            logins = [pool.submit(self.login, self.machine(str(number)), None) for number in range(9)]
+            wait(logins, return_when=FIRST_COMPLETED)
+        self.assertEqual(sum("too many logins" in login.result()[1] for login in logins), 1)
 
     def test_a_context_without_credentials(self):
         env = self.machine("laptop")
