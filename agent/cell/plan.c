@@ -377,13 +377,15 @@ static void add_program(struct builder *b, const struct cell_spec *spec)
     }
     /* After what may still need memory of this process. */
     add_limits(b, spec);
-    add(b, (struct step){.kind = STEP_FILTER,
-                         .flags = (spec->gpu != 0 ? (uint32_t)STEP_GPU : 0) |
-                                  (spec->interfaces != 0 ? (uint32_t)STEP_INTERFACES : 0) |
-                                  (spec->restore != 0 ? (uint32_t)STEP_RESTORED : 0) |
-                                  (spec->secrets_watched != 0 ? (uint32_t)STEP_SECRETS_WATCHED : 0),
-                         .value = spec->memory_bytes,
-                         .cpu_millis = spec->cpu_millis});
+    add(b,
+        (struct step){.kind = STEP_FILTER,
+                      .flags = (spec->gpu != 0 ? (uint32_t)STEP_GPU : 0) |
+                               (spec->interfaces != 0 ? (uint32_t)STEP_INTERFACES : 0) |
+                               (volume_directory_is_written(spec) ? (uint32_t)STEP_NO_SET_ID : 0) |
+                               (spec->restore != 0 ? (uint32_t)STEP_RESTORED : 0) |
+                               (spec->secrets_watched != 0 ? (uint32_t)STEP_SECRETS_WATCHED : 0),
+                      .value = spec->memory_bytes,
+                      .cpu_millis = spec->cpu_millis});
     b->plan.args = words(b, spec->args, spec->args_count);
     b->plan.env = words(b, spec->env, spec->env_count);
     add(b, (struct step){.kind = STEP_EXEC, .path = text(b, "%s", spec->args[0])});

@@ -101,6 +101,7 @@ enum step_flags {
     STEP_ALLOW_WRITE = 128,    /* OPEN_TREE: the mount stays writable */
     STEP_INTERFACES = 256,     /* FILTER: as in cell_spec */
     STEP_NO_LINKS = 512,       /* ATTACH: the path must not contain a symbolic link */
+    STEP_NO_SET_ID = 1024,     /* FILTER: with volume_set_id_refuse */
 };
 
 /* One name in the cell's root, as the scan of the image (or of the machine) found it. */

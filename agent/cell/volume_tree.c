@@ -1,11 +1,13 @@
 #include "agent/cell/volume_tree.h"
 
+#include "agent/cell/filter/filter.h"
 #include "common/cleanup.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/openat2.h>
 #include <linux/sched.h>
+#include <linux/seccomp.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/mount.h>
@@ -30,6 +32,24 @@ int volume_directory_check(const char *path)
     struct statfs st;
     AUTO_CLOSE int fd = source_open(path, false);
     return fd >= 0 && fstatfs(fd, &st) == 0 ? 0 : errno;
+}
+
+bool volume_directory_is_written(const struct cell_spec *spec)
+{
+    const uint32_t both = CELL_VOLUME_DIRECTORY | CELL_VOLUME_WRITE;
+    size_t at = 0;
+    while (at < spec->mounts_count && (spec->mounts[at].volume & both) != both) {
+        at++;
+    }
+    return at < spec->mounts_count;
+}
+
+int volume_set_id_refuse(void)
+{
+    const struct filter *f = filter_of_set_id();
+    const struct sock_fprog program = {.len = f->size,
+                                       .filter = (struct sock_filter *)(uintptr_t)f->code};
+    return syscall(SYS_seccomp, SECCOMP_SET_MODE_FILTER, 0, &program) == 0 ? 0 : errno;
 }
 
 static void map_add(char text[MAP_BYTES], uint32_t from, uint32_t to, uint32_t count)

@@ -24,6 +24,12 @@ NODISCARD struct status volume_trees_open(struct volume_trees *out, const struct
                                           uint32_t uid, struct errmsg *msg);
 void volume_trees_close(struct volume_trees *t);
 
+/* Whether the sandbox can write to an operator's directory, and so needs volume_set_id_refuse. */
+bool volume_directory_is_written(const struct cell_spec *spec);
+/* Keeps this process and its descendants from making setuid and setgid files, in any filesystem
+ * (filter/filter_set_id.c): 0 or an errno. */
+int volume_set_id_refuse(void);
+
 /* Whether the directory's filesystem answers: 0 or an errno, ELOOP for a path with a symbolic
  * link. */
 int volume_directory_check(const char *path);

@@ -507,12 +507,16 @@ static int do_FILTER(struct builder *b, const struct step *s)
     if (gethostname(cell.host, sizeof cell.host) != 0) {
         return errno;
     }
+    int error = (s->flags & STEP_NO_SET_ID) != 0 ? volume_set_id_refuse() : 0;
+    if (error != 0) {
+        return error;
+    }
     unsigned long flags = SECCOMP_FILTER_FLAG_NEW_LISTENER | SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV;
     int listener = (int)syscall(SYS_seccomp, SECCOMP_SET_MODE_FILTER, flags, &program);
     if (listener < 0) {
         return errno;
     }
-    int error = fd_packet_send(b->sentry_fd, bytes_of(&cell, sizeof cell), &listener, 1);
+    error = fd_packet_send(b->sentry_fd, bytes_of(&cell, sizeof cell), &listener, 1);
     (void)close(listener);
     return error; /* sentry_fd ends with the exec, and tells of it. */
 }

@@ -65,6 +65,7 @@ struct command {
     struct buffer spec;
     struct buffer binds;
     struct volume_trees volumes;
+    bool writes_directory;
     char bundle[PATH_BYTES_MAX + 32];
     char platform[CELL_PLATFORM_BYTES_MAX + 16];
     const char *args[12];
@@ -85,6 +86,7 @@ static struct status files_make(const struct cell_spec *spec, struct command *c,
         return step_fail(msg, "bundle", errno);
     }
     TRY(bundle_make(spec, &c->config, &c->binds, msg));
+    c->writes_directory = volume_directory_is_written(spec);
     TRY(volume_trees_open(&c->volumes, spec, BUNDLE_USER, msg));
     return status_prefix(msg, cell_spec_encode(spec, &c->spec, msg), "step bundle");
 }
@@ -212,6 +214,9 @@ static _Noreturn void child(struct ends *e, int channel_fd, int image_fd, const 
     }
     if (c->netns != NULL && !network_enter(c->netns)) {
         child_fail("network namespace");
+    }
+    if (c->writes_directory && volume_set_id_refuse() != 0) {
+        child_fail("seccomp filter");
     }
     oom_score_set();
     runsc_exec(c->args, image_fd);

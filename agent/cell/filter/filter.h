@@ -1,5 +1,5 @@
-/* The finished seccomp programs of a cell and its sentry, made at build time from filter_table.c
- * and filter_sentry.c.
+/* The finished seccomp programs of a cell and its sentry, made at build time from filter_table.c,
+ * filter_sentry.c and filter_set_id.c.
  *
  * Thread: any; constant. */
 #ifndef AGENT_CELL_FILTER_FILTER_H
@@ -19,5 +19,7 @@ struct filter {
 const struct filter *filter_choose(bool gpu, bool restored, bool interfaces);
 /* Returns the filter of a cell's sentry. */
 const struct filter *filter_of_sentry(bool restored);
+/* Returns the additional filter of a sandbox that can write to an operator's directory. */
+const struct filter *filter_of_set_id(void);
 
 #endif

@@ -11,11 +11,14 @@
 
 enum { INSTRUCTIONS_MAX = 4096 }; /* BPF_MAXINSNS */
 
-/* Programs by number: of cells with the bits of these, then the sentry's two. */
-enum { GPU = 1, RESTORED = 2, INTERFACES = 4, SENTRY = 8, PROGRAMS_COUNT = 10 };
+/* Programs by number: of cells with the bits of these, the sentry's two, and SET_ID. */
+enum { GPU = 1, RESTORED = 2, INTERFACES = 4, SENTRY = 8, SET_ID = 10, PROGRAMS_COUNT = 11 };
 
 static struct status program_export(unsigned number, int fd, struct errmsg *msg)
 {
+    if (number == SET_ID) {
+        return filter_export_set_id(fd, msg);
+    }
     if (number >= SENTRY) {
         return filter_export_sentry(number > SENTRY, fd, msg);
     }
@@ -61,7 +64,9 @@ static const char tail[] =
     "const struct filter *filter_choose(bool gpu, bool restored, bool interfaces)\n"
     "{\n    return &filters[(gpu ? 1 : 0) + (restored ? 2 : 0) + (interfaces ? 4 : 0)];\n}\n\n"
     "const struct filter *filter_of_sentry(bool restored)\n"
-    "{\n    return &filters[8 + (restored ? 1 : 0)];\n}\n";
+    "{\n    return &filters[8 + (restored ? 1 : 0)];\n}\n\n"
+    "const struct filter *filter_of_set_id(void)\n"
+    "{\n    return &filters[10];\n}\n";
 
 int main(int argc, char **argv)
 {

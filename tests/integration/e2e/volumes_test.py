@@ -203,6 +203,23 @@ class VolumeCase(ClusterCase):
             self.assertEqual(self.do("d", "r = get('/data/team/link')"), "ENOENT", target)
             os.unlink(f"{self.shared}/team/link")
 
+    def makes_no_setuid_file_in_a_directory(self):
+        team = f"{self.shared}/team/modes"
+        os.mkdir(team)
+        os.chown(team, OWNER, OWNER)
+        os.chmod(team, 0o2775)
+        self.deploy("d", "{/d: {directory: team, write: yes}}")
+        self.assertIsNone(self.do("d", "os.mkdir('/d/modes/sub'); put('/d/modes/f', ''); os.chmod('/d/modes/f', 0o750)"))
+        refused = ("EPERM",) if self.ISOLATION == "cell" else ("EPERM", "ENOTSUP", None)  # Debian 12's runsc drops chmod's error.
+        for mode in (0o4755, 0o2755):
+            for code in ("os.chmod('f', {})", "os.fchmod(os.open('f', os.O_RDONLY), {})", "os.mknod('node', {})",
+                         "os.open('new', os.O_CREAT | os.O_WRONLY, {})", "os.open('.', os.O_TMPFILE | os.O_WRONLY, {})"):
+                self.assertIn(self.do("d", "os.chdir('/d/modes'); " + code.format(mode)), refused, code)
+        self.assertIn(self.do("d", "os.setxattr('f', 'security.capability', bytes([0, 0, 0, 2] + [0] * 16))"), ("EPERM", "ENOTSUP"))
+        self.assertEqual({name: os.stat(f"{team}/{name}").st_mode & 0o7777 for name in os.listdir(team)}, {"f": 0o750, "sub": 0o2755})
+        self.deploy("reads", "{/d: {directory: team}, /c: {cache: c, size: 16Mi}}")
+        self.assertEqual(self.do("reads", "put('/c/f', ''); os.chmod('/c/f', 0o4755); r = os.stat('/c/f').st_mode & 0o7777"), 0o4755)
+
     def found_markers(self):
         marks = markers.make("cache", "name", "scratch")
         self.deploy("m", "{/c: {cache: marked, size: 16Mi}}", ", disk: 16Mi", **({"data_class": "phi"} if self.ENCRYPTED else {}))
@@ -237,6 +254,9 @@ class Volumes(VolumeCase):
 
     def test_directories_are_mounted_and_links_stay_inside(self):
         self.mounts_directories()
+
+    def test_no_setuid_file_is_made_in_a_directory(self):
+        self.makes_no_setuid_file_in_a_directory()
 
     def test_a_link_in_the_image_does_not_move_a_volume(self):
         root = os.path.join(self.cluster.folder, "linked")
@@ -454,3 +474,6 @@ class UnderGvisor(VolumeCase):
 
     def test_directories_are_mounted_and_links_stay_inside(self):
         self.mounts_directories()
+
+    def test_no_setuid_file_is_made_in_a_directory(self):
+        self.makes_no_setuid_file_in_a_directory()
