@@ -326,12 +326,42 @@ struct status package_unpack_bytes(struct bytes archive, const char *folder, str
 
 /* ---- Removing ---- */
 
-/* Empties the folder, whose descriptor it takes. Recursion ends at twice PACKAGE_DEPTH_MAX. */
-static int folder_empty(int fd, unsigned depth)
+/* A function can write a tree of any depth into a volume. To bound the stack and the descriptors,
+ * a directory below PACKAGE_DEPTH_MAX moves to the top, where the next pass finds it. */
+struct removal {
+    int top;
+    unsigned long moves;
+};
+
+static int folder_move_up(struct removal *r, int parent, const char *name)
 {
-    DIR *dir = fd >= 0 && fchmod(fd, BUILD_FOLDER_MODE) == 0 && depth > 0 ? fdopendir(fd) : NULL;
+    int moved;
+    do {
+        char number[24];
+        (void)snprintf(number, sizeof number, "%lu", r->moves++);
+        moved = renameat(parent, name, r->top, number);
+    } while (moved != 0 && (errno == ENOTEMPTY || errno == EEXIST || errno == ENOTDIR));
+    return moved;
+}
+
+/* Also makes the directory writable, which moving it requires too. */
+static int folder_unlock(int parent, const char *name)
+{
+    const int flags = O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC;
+    AUTO_CLOSE int fd = openat(parent, name, flags);
+    if (fd < 0 && errno == EACCES &&
+        fchmodat(parent, name, BUILD_FOLDER_MODE, AT_SYMLINK_NOFOLLOW) == 0) {
+        fd = openat(parent, name, flags);
+    }
+    return fd >= 0 && fchmod(fd, BUILD_FOLDER_MODE) == 0 ? fd_steal(&fd) : -1;
+}
+
+/* Empties the folder, whose descriptor it takes. */
+static int folder_empty(struct removal *r, int fd, unsigned depth)
+{
+    DIR *dir = fd >= 0 ? fdopendir(fd) : NULL;
     if (dir == NULL) {
-        int error = fd >= 0 && depth == 0 ? ELOOP : errno;
+        int error = errno;
         if (fd >= 0) {
             (void)close(fd);
         }
@@ -348,10 +378,13 @@ static int folder_empty(int fd, unsigned depth)
             failed = -1;
             break;
         }
-        int child = openat(fd, d->d_name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
-        failed = folder_empty(child, depth - 1) != 0 || unlinkat(fd, d->d_name, AT_REMOVEDIR) != 0
-                     ? -1
-                     : 0;
+        AUTO_CLOSE int child = folder_unlock(fd, d->d_name);
+        if (child >= 0 && depth == PACKAGE_DEPTH_MAX) {
+            failed = folder_move_up(r, fd, d->d_name);
+        } else {
+            failed = folder_empty(r, fd_steal(&child), depth + 1);
+            failed = failed != 0 ? failed : unlinkat(fd, d->d_name, AT_REMOVEDIR);
+        }
     }
     int error = errno;
     (void)closedir(dir);
@@ -361,11 +394,18 @@ static int folder_empty(int fd, unsigned depth)
 
 struct status package_remove(const char *folder, struct errmsg *msg)
 {
-    int fd = open(folder, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
-    if (fd < 0 && errno == ENOENT) {
+    AUTO_CLOSE int top = folder_unlock(AT_FDCWD, folder);
+    if (top < 0 && errno == ENOENT) {
         return status_ok();
     }
-    if (folder_empty(fd, 2 * PACKAGE_DEPTH_MAX) != 0 || rmdir(folder) != 0) {
+    struct removal r = {.top = top};
+    bool failed = top < 0;
+    for (bool again = true; again && !failed;) {
+        const unsigned long before = r.moves;
+        failed = folder_empty(&r, folder_unlock(top, "."), 0) != 0;
+        again = r.moves != before;
+    }
+    if (failed || rmdir(folder) != 0) {
         return status_fail(msg, status_from_errno(errno), "%s: %s", folder, strerror(errno));
     }
     return status_ok();
