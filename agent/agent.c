@@ -332,8 +332,17 @@ static void free_volumes(struct agent *a)
     volume_store_free(a->volumes);
 }
 
+static void on_outgrown(void *data, struct id128 instance)
+{
+    struct agent *a = data;
+    agent_core_instance_retire(a->core, agent_now_us(), instance,
+                               "a larger cache replaces a cache that it mounts");
+    dispatch_arm(a);
+}
+
 static void tick_volumes(struct agent *a)
 {
+    instance_table_outgrown(a->instances, on_outgrown, a);
     volume_store_tick(a->volumes);
 }
 

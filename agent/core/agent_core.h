@@ -191,6 +191,9 @@ void agent_core_instance_turn(struct agent_core *c, uint64_t now_us, struct id12
  * are ignored. */
 void agent_core_instance_fetch(struct agent_core *c, uint64_t now_us, struct id128 instance,
                                uint64_t done_bytes, uint64_t bytes);
+/* Stops a ready instance after its attempts, as a leader's stop does. Others are ignored. */
+void agent_core_instance_retire(struct agent_core *c, uint64_t now_us, struct id128 instance,
+                                const char *reason);
 /* The instance's process is gone. What it ran is answered CRASHED with the message, which names
  * the limit that was hit. code and message go into the report, unless the core knows better why
  * it ended. */

@@ -368,6 +368,15 @@ void core_stop(struct agent_core *c, uint64_t now_us, const struct stop *s)
     core_instance_idle(c, now_us, i);
 }
 
+void agent_core_instance_retire(struct agent_core *c, uint64_t now_us, struct id128 instance,
+                                const char *reason)
+{
+    const struct core_instance *i = core_instance_find(c, instance);
+    if (i != NULL && i->state == INSTANCE_READY) {
+        core_stop(c, now_us, &(struct stop){.instance = instance, .reason = reason});
+    }
+}
+
 void agent_core_instance_turn(struct agent_core *c, uint64_t now_us, struct id128 instance,
                               enum instance_turn turn)
 {

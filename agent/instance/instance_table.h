@@ -240,6 +240,10 @@ void instance_table_tick(struct instance_table *t);
 bool instance_table_is_scrubbing(const struct instance_table *t, const struct start *s);
 /* The revision's snapshot has come from another node: its cold starts switch to it. */
 void instance_table_snapshot_came(struct instance_table *t, const struct digest *revision);
+/* Calls fn for each of the leader's instances that mounts an outgrown cache (volume_store.h), and
+ * ends the agent's own. */
+void instance_table_outgrown(struct instance_table *t, void (*fn)(void *arg, struct id128 instance),
+                             void *arg);
 /* Calls fn for each instance with a cell, with the path of its control group ("" without). */
 void instance_table_cells(const struct instance_table *t,
                           void (*fn)(void *arg, struct id128 instance, const char *cgroup),

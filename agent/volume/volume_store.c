@@ -40,6 +40,16 @@ static bool is_ready(const struct volume *v)
     return v->mounted && v->made_bytes >= v->bytes;
 }
 
+/* What it takes of the capacity. */
+static uint64_t counted_bytes(const struct volume_store *t, const struct volume *v)
+{
+    if (is_garbage(v) || v->uncounted) {
+        return 0;
+    }
+    const struct volume *old = id_is_zero(v->replaces) ? NULL : volume_find(t, v->replaces);
+    return old != NULL && !is_garbage(old) ? v->bytes - old->bytes : v->bytes;
+}
+
 static void cache_forget(struct volume_store *t, struct volume *v, const char *why)
 {
     LOG_INFO("cache removed", LOG_STR("cache", v->name.text), LOG_STR("why", why));
@@ -64,6 +74,25 @@ static void on_work(uv_work_t *request)
 
 static void on_work_done(uv_work_t *request, int status);
 
+static uint64_t limit_of(const struct volume_store *t, bool counted);
+
+/* A cache that does not fit beside the cache that it replaces waits for the removal. */
+static bool is_to_prepare(const struct volume_store *t, const struct volume *v)
+{
+    if (v->users == 0 || v->failed || is_ready(v)) {
+        return false;
+    }
+    const struct volume *old = id_is_zero(v->replaces) ? NULL : volume_find(t, v->replaces);
+    if (old == NULL) {
+        return true;
+    }
+    uint64_t total = old->bytes;
+    for (const struct volume *other = t->all; other != NULL; other = other->next) {
+        total += counted_bytes(t, other);
+    }
+    return total <= limit_of(t, true);
+}
+
 /* Removals come first: the next volume may need their space. */
 static void work_begin(struct volume_store *t)
 {
@@ -76,12 +105,13 @@ static void work_begin(struct volume_store *t)
             next = v;
             break;
         }
-        next = next == NULL && v->users > 0 && !v->failed && !is_ready(v) ? v : next;
+        next = next == NULL && is_to_prepare(t, v) ? v : next;
     }
     if (next == NULL) {
         return;
     }
     t->working = next;
+    next->replaces = (struct id128){0};
     t->work = (struct volume_work){.request = {.data = t}, .removes = is_garbage(next)};
     t->work.makes = !t->work.removes && next->made_bytes == 0;
     t->work.grows = !t->work.removes && !t->work.makes && next->made_bytes < next->bytes;
@@ -203,7 +233,7 @@ static struct status evict_for(struct volume_store *t, const struct name *space,
         return status_of(STATUS_NOMEM);
     }
     DL_FOREACH(t->all, v) {
-        const uint64_t bytes = is_garbage(v) || v->uncounted ? 0 : v->bytes;
+        const uint64_t bytes = counted_bytes(t, v);
         items[at++] = (struct eviction_item){.amount = by_count ? volume_is_named(v) : bytes,
                                              .used_ms = v->used_ms,
                                              .own = strcmp(v->space.text, space->text) == 0,
@@ -318,10 +348,6 @@ static struct status cache_get(struct volume_store *t, const struct start *s,
         cache_forget(t, v, "its filesystem is damaged");
         v = NULL;
     }
-    if (v != NULL && use->bytes > v->bytes && !volume_fs_can_grow()) {
-        cache_forget(t, v, "a larger size needs a new cache on this node");
-        v = NULL;
-    }
     if (v == NULL && (v = volume_new(t, &g->space)) != NULL) {
         v->name = name;
         v->namespace_ms = s->namespace_ms;
@@ -363,6 +389,26 @@ static void use_note(struct volume_store *t, struct volume *v)
     }
 }
 
+/* Where a filesystem cannot grow, a new cache takes over the name and the start's holds. It gets
+ * the space that growth would need, which is also what the leader counts. */
+static struct volume *cache_replace(struct volume_store *t, struct volume *old, struct getting *g)
+{
+    struct volume *v = mem_must(volume_new(t, &g->space));
+    v->name = old->name;
+    v->namespace_ms = old->namespace_ms;
+    v->replaces = old->id;
+    for (size_t i = 0; i < g->ids.count; i++) {
+        if (id_compare(g->ids.all[i], old->id) == 0) {
+            g->ids.all[i] = v->id;
+            old->users--;
+            v->users++;
+        }
+    }
+    old->outgrown = true;
+    cache_forget(t, old, "a larger size needs a new cache on this node");
+    return v;
+}
+
 struct status volume_store_get(struct volume_store *t, const struct start *s, bool counted,
                                struct volume_ids *out, struct errmsg *msg)
 {
@@ -379,6 +425,10 @@ struct status volume_store_get(struct volume_store *t, const struct start *s, bo
     }
     for (size_t i = 0; i < g.ids.count; i++) {
         struct volume *v = volume_find(t, g.ids.all[i]);
+        if (g.bytes[i] > v->bytes && (v->made_bytes > 0 || v == t->working) &&
+            !volume_fs_can_grow()) {
+            v = cache_replace(t, v, &g);
+        }
         v->bytes = g.bytes[i] > v->bytes ? g.bytes[i] : v->bytes;
         use_note(t, v);
     }
@@ -429,6 +479,15 @@ struct status volume_store_hold(struct volume_store *t, const struct volume_ids 
         t->used = t->changed = true;
     }
     return status_ok();
+}
+
+bool volume_store_is_outgrown(const struct volume_store *t, const struct volume_ids *ids)
+{
+    size_t at = 0;
+    while (at < ids->count && !volume_find(t, ids->all[at])->outgrown) {
+        at++;
+    }
+    return at < ids->count;
 }
 
 void volume_store_path(const struct volume_store *t, struct id128 id, char *out, size_t size)

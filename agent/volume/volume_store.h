@@ -71,6 +71,8 @@ bool volume_store_await(struct volume_store *t, struct volume_wait *wait);
 void volume_store_forget(struct volume_store *t, struct volume_wait *wait);
 void volume_store_put(struct volume_store *t, const struct volume_ids *ids);
 
+/* Whether a larger cache has replaced one of these held volumes, and may wait for its space. */
+bool volume_store_is_outgrown(const struct volume_store *t, const struct volume_ids *ids);
 /* Writes the path of a held volume's files. */
 void volume_store_path(const struct volume_store *t, struct id128 id, char *out, size_t size);
 /* The path of a directory that volume_store_get has accepted. */

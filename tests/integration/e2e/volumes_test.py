@@ -241,6 +241,14 @@ class Volumes(VolumeCase):
         grows = libc.prctl(PR_CAPBSET_READ, CAP_SYS_RESOURCE, 0, 0, 0) == 1
         self.assertEqual(self.do("c", "fill('/models/big', 40); r = get('/models/g')"), "from a" if grows else "ENOENT")
 
+    def test_a_cache_grows_where_both_sizes_do_not_fit(self):
+        self.deploy("a", "{/c: {cache: weights, size: 120Mi}}", scaling="{min: 1, idle: 1h}")
+        self.do("a", "")
+        self.deploy("b", "{/c: {cache: weights, size: 180Mi}}")
+        self.assertGreater(self.do("b", "put('/c/f', 'from b'); s = os.statvfs('/c'); r = s.f_blocks * s.f_frsize"), 150 * MIB)
+        self.assertEqual(self.do("a", "r = get('/c/f')"), "from b")
+        self.assertEqual(len(self.disks()), 1)
+
     def test_the_isolation_checks_try_a_volume(self):
         self.deploy("a", resources=", disk: 16Mi")
         self.do("a", "")
