@@ -667,7 +667,7 @@ class FilesOfVersionNine(FilesOfVersionEight):
 
     def is_whole(self, interval):
         super().is_whole(interval)
-        self.assertTrue(self.rows("function", "show", "team/zine")[0]["web"])
+        self.assertLessEqual({"web_paths": "/zine", "web_idle_ms": 120000, "public": False}.items(), self.rows("function", "show", "team/zine")[0].items())
         self.assertIn("http.server", self.rows("function", "show", "team/zulu")[0]["server"])
         self.assertEqual([(row["name"], row["namespace"]) for row in self.rows("domain", "list")], [("zine.example.org", "team")])
         keys = {"python": "python3", "arguments": "named", "batch_max": 4, "batch_wait_ms": 5, "tmp_exec": True, "interfaces": True}
