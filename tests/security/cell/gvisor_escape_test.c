@@ -85,7 +85,7 @@ static bool is_harmless(const char *line, size_t size)
 static void guest_run(const struct bait_world *bait, struct harness *h, const char *verb,
                       const char *name)
 {
-    struct cell_mount mounts[MOUNTS];
+    struct cell_mount mounts[MOUNTS] = {0};
     harness_open(h, verb, name);
     h->program = GVISOR_PROGRAM;
     h->deadline_ms = 400000; /* longer than one attempt may stall */
