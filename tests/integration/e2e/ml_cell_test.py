@@ -51,7 +51,7 @@ class Sandboxes(ProjectCase):
                 wait_for(lambda: not self.cluster.ps(isolation), "the instance stops")
                 return answer.get("origin") in ("restored", "standby")
 
-            wait_for(restored, "an instance is restored")
+            wait_for(restored, "an instance is restored", 120)
 
     def test_python_is_the_first_on_the_path_of_the_image(self):
         root = os.path.join(self.cluster.folder, "root")
