@@ -20,7 +20,7 @@ static void news_take(struct skep_call_state *s, struct channel_news news)
 bool skep_canceled(const struct skep_call *call)
 {
     struct skep_call_state *s = call->state;
-    /* Whoever has the lock looks already. */
+    /* The thread that holds the lock is checking already. */
     if (!atomic_load(&s->canceled) && s->send_lock == NULL &&
         pthread_mutex_trylock(&s->lock) == 0) {
         news_take(s, channel_look(s->channel, call->id, 0));
