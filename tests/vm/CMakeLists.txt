@@ -6,7 +6,9 @@ add_test(NAME vm_debian
   COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/vm.sh --lean 800 bash ${CMAKE_CURRENT_SOURCE_DIR}/inside.sh ${CMAKE_BINARY_DIR})
 add_test(NAME vm_systemd
   COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/vm.sh --lean --systemd 800 bash ${CMAKE_CURRENT_SOURCE_DIR}/service.sh ${CMAKE_BINARY_DIR})
-set_tests_properties(vm_debian vm_systemd PROPERTIES
+add_test(NAME vm_volumes
+  COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/vm.sh --lean 800 bash ${CMAKE_CURRENT_SOURCE_DIR}/volumes.sh ${CMAKE_BINARY_DIR})
+set_tests_properties(vm_debian vm_systemd vm_volumes PROPERTIES
   TIMEOUT 900
   RUN_SERIAL ON # two processors are what the machine has, emulated
   SKIP_RETURN_CODE 77

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# What vm_debian runs under Debian's kernel: the walls of cells, as on a machine and as in a container, cells and snapshots by their own tests,
-# a cluster as in the README, and volumes.
+# What vm_debian runs under Debian's kernel: the walls of cells, as on a machine and as in a container, cells and snapshots by their own tests, and
+# a cluster as in the README.
 #
 #     tests/vm/inside.sh BUILD
 set -euo pipefail
@@ -59,9 +59,6 @@ tries restored
 skep why upper | head -n 12
 skep dev stop --data "$folder/dev"
 test -z "$(find /sys/fs/cgroup -name 'skep*' -print -quit)"
-
-echo "== volumes"
-bash "$(dirname "$0")/volumes.sh" "$build"
 
 # Some kernels kill at birth what is born elsewhere from a group that was killed once.
 mkdir /sys/fs/cgroup/killed
