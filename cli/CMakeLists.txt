@@ -5,6 +5,7 @@ skep_library(skep_client
   SOURCES
     client/client.c
     client/client_gateway.c
+    client/client_link.c
     client/client_load.c
     client/client_stream.c
     client/fanout.c

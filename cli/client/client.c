@@ -3,25 +3,17 @@
  * Connection lost: send again when that does no harm, UNKNOWN otherwise. */
 #include "cli/client/client_internal.h"
 
-#include "common/build_version.h"
 #include "common/check.h"
 #include "common/hash.h"
 #include "common/mem.h"
-#include "common/net/link.h"
-#include "common/net/tls.h"
-#include "common/pki/pki.h"
-#include "proto/codec.h"
 #include "proto/farewell.h"
 #include "proto/resend.h"
-#include "proto/version.h"
 
 #include <stdio.h>
 #include <string.h>
-#include <time.h>
 #include <uv.h>
 
-/* One scheduler is asked; the next is dialled when that fails or takes DIAL_NEXT_MS. */
-enum { TICK_MS = 5, DIAL_NEXT_MS = 250, ANSWER_MS = 500, WAIT_TELL_MS = 1000 };
+enum { TICK_MS = 5, ANSWER_MS = 500, WAIT_TELL_MS = 1000 };
 enum { CLOSE_TURNS = 4 }; /* of the loop: to read what came before a close, and then the close */
 
 uint64_t client_now_us(void)
@@ -101,17 +93,6 @@ void client_finish(struct client *c, struct status s)
 
 /* ---- Sending ---- */
 
-struct status client_send_to(struct client *c, struct server_slot *to, const struct message *m)
-{
-    if (c->gateway != NULL) {
-        return gateway_send(c->gateway, m, !client_repeatable(m));
-    }
-    c->encode.size = 0;
-    TRY(message_encode(m, &c->encode));
-    const struct bytes part = bytes_of(c->encode.data, c->encode.size);
-    return link_send(to->link, &part, 1);
-}
-
 struct server_slot *client_ready_slot(struct client *c)
 {
     for (size_t i = 0; i < c->servers_count; i++) {
@@ -125,7 +106,7 @@ struct server_slot *client_ready_slot(struct client *c)
 
 uint32_t client_leader_reads(const struct client *c)
 {
-    return c->gateway != NULL ? gateway_reads(c->gateway) : c->servers[c->preferred].reads;
+    return c->transport->leader_reads(c);
 }
 
 static bool send_ask(struct client *c, struct ask *a)
@@ -135,7 +116,7 @@ static bool send_ask(struct client *c, struct ask *a)
         !status_is_ok(log_cursor_resume(c->cursor, &a->message.logs))) {
         return false;
     }
-    if (to == NULL || !status_is_ok(client_send_to(c, to, &a->message))) {
+    if (to == NULL || !status_is_ok(c->transport->send(c, to, &a->message))) {
         return false;
     }
     a->to = to;
@@ -163,67 +144,6 @@ bool client_may_be_done(const struct ask *a)
 
 /* ---- Answers ---- */
 
-static size_t slot_for(struct client *c, const char *address)
-{
-    for (size_t i = 0; i < c->servers_count; i++) {
-        if (strcmp(c->servers[i].address, address) == 0) {
-            return i;
-        }
-    }
-    if (c->servers_count == CLIENT_ADDRESSES_MAX || strlen(address) > CONFIG_ADDRESS_BYTES_MAX) {
-        return c->preferred;
-    }
-    struct server_slot *s = &c->servers[c->servers_count];
-    *s = (struct server_slot){.failed = false};
-    (void)snprintf(s->address, sizeof s->address, "%s", address);
-    return c->servers_count++;
-}
-
-/* Why there is nobody to ask. That one is there and of another version says more than that others
- * are not there. */
-static void failed_note(struct client *c, enum status_code code, const char *address,
-                        const char *why)
-{
-    if (c->failed_code == STATUS_UNSUPPORTED && !c->was_ready) {
-        return;
-    }
-    c->failed_code = code;
-    (void)snprintf(c->failed, sizeof c->failed, "%s%s%s", address == NULL ? "" : address,
-                   address == NULL ? "" : ": ", why);
-}
-
-static void slot_dial(struct client *c, size_t at)
-{
-    struct server_slot *s = &c->servers[at];
-    c->dial_next_us = client_now_us() + (uint64_t)DIAL_NEXT_MS * 1000;
-    if (s->dialled) {
-        return;
-    }
-    s->dialled = true;
-    const struct identity expect = {.cluster = c->own.cluster, .role = ROLE_SCHEDULER};
-    struct errmsg msg = {.text = ""};
-    struct status dialled = link_hub_dial(c->hub, s->address, &expect, at, &msg);
-    if (!status_is_ok(dialled)) {
-        s->failed = true;
-        failed_note(c, dialled.code, s->address, msg.text);
-    }
-}
-
-/* Only while somebody waits for an answer: closing ends links too. */
-static void dial_next(struct client *c)
-{
-    if (!c->waiting) {
-        return;
-    }
-    for (size_t i = 0; i < c->servers_count; i++) {
-        size_t at = (c->preferred + i) % c->servers_count;
-        if (!c->servers[at].dialled) {
-            slot_dial(c, at);
-            return;
-        }
-    }
-}
-
 static void waits_begin(struct client *c)
 {
     c->waits_since_us = client_now_us();
@@ -235,15 +155,11 @@ uint32_t client_leader_wait_ms(struct ask *a)
     return a->leaderless++ < QUICK_RETRIES_MAX ? QUICK_RETRY_MS : RETRY_MS;
 }
 
-/* Where the leader is, if the answer knows; else another scheduler may know more. */
-void client_follow_leader(struct client *c, struct server_slot *from, const char *leader)
+void client_follow_leader(struct client *c, const struct server_slot *from, const char *leader)
 {
-    if (leader[0] != '\0' && c->gateway == NULL) {
-        c->preferred = slot_for(c, leader);
-    } else {
-        c->preferred = ((size_t)(from - c->servers) + 1) % c->servers_count;
+    if (c->transport->follow_leader != NULL) {
+        c->transport->follow_leader(c, from, leader);
     }
-    slot_dial(c, c->preferred);
 }
 
 /* The arena that the answer was decoded into becomes the caller's. */
@@ -311,36 +227,7 @@ static void on_answer(struct client *c, struct server_slot *from, const struct m
     deliver(c, m);
 }
 
-/* ---- Links ---- */
-
-static void on_open(void *data, struct link *l)
-{
-    struct client *c = data;
-    struct server_slot *s = &c->servers[link_tag(l)];
-    s->link = l;
-    s->failed = false;
-    link_set_data(l, s);
-    if (c->own.role != ROLE_USER && c->own.role != ROLE_JOIN) {
-        return; /* With a hello, skep host would be taken for this machine's daemon. */
-    }
-    const struct message hello = {.type = MESSAGE_HELLO,
-                                  .hello = {.version_min = version_own.min,
-                                            .version_max = version_own.max,
-                                            .build = build_version}};
-    if (!status_is_ok(client_send_to(c, s, &hello))) {
-        link_close(l, false, "cannot send");
-    }
-}
-
-/* Another scheduler may be of a version that we speak with. */
-static void slot_refused(struct client *c, struct server_slot *s, const char *why)
-{
-    link_set_data(s->link, NULL);
-    s->link = NULL;
-    s->failed = true;
-    failed_note(c, STATUS_UNSUPPORTED, NULL, why);
-    dial_next(c);
-}
+/* ---- Events of the transport ---- */
 
 void client_slot_ready(struct client *c, struct server_slot *s)
 {
@@ -351,20 +238,6 @@ void client_slot_ready(struct client *c, struct server_slot *s)
     } else if (c->waiting && single_is_due(c)) {
         (void)send_ask(c, &c->single);
     }
-}
-
-static void on_hello(struct client *c, struct server_slot *s, const struct message *m)
-{
-    char peer[sizeof "scheduler " + CONFIG_ADDRESS_BYTES_MAX];
-    struct errmsg msg = {.text = ""};
-    (void)snprintf(peer, sizeof peer, "scheduler %s", s->address);
-    if (!status_is_ok(version_check("this skep", peer, &m->hello, &msg))) {
-        link_close(s->link, true, msg.text);
-        slot_refused(c, s, msg.text);
-        return;
-    }
-    s->reads = m->hello.version_max;
-    client_slot_ready(c, s);
 }
 
 /* What the leader says beside its answers, once however many requests it is said of. */
@@ -387,8 +260,7 @@ static void on_notice(struct client *c, const char *text)
     (void)fputc('\n', stderr);
 }
 
-/* The unanswered calls and spawns of that connection have had no effect. */
-static void on_farewell(struct client *c, struct server_slot *s, const struct message *m)
+void client_farewell(struct client *c, struct server_slot *s, const struct message *m)
 {
     s->ready = false;
     const struct ask *asks = c->load != NULL ? c->asks : &c->single;
@@ -410,26 +282,6 @@ void client_receive(struct client *c, struct server_slot *s, const struct messag
     }
 }
 
-static void on_message(void *data, struct link *l, struct bytes payload)
-{
-    struct client *c = data;
-    struct server_slot *s = link_data(l);
-    struct message m;
-    struct errmsg msg = {.text = ""};
-    arena_reset(&c->decode);
-    if (!status_is_ok(message_decode(payload, &c->decode, &m, &msg))) {
-        link_close(l, false, msg.text);
-        return;
-    }
-    if (m.type == MESSAGE_HELLO) {
-        on_hello(c, s, &m);
-    } else if (farewell_is(&m)) {
-        on_farewell(c, s, &m);
-    } else {
-        client_receive(c, s, &m);
-    }
-}
-
 void client_lose(struct client *c, const struct server_slot *s, uint64_t request)
 {
     if (c->load != NULL) {
@@ -446,33 +298,6 @@ void client_lose(struct client *c, const struct server_slot *s, uint64_t request
     }
 }
 
-static void on_close(void *data, struct link *l, struct status why, const char *reason)
-{
-    struct client *c = data;
-    struct server_slot *s = link_data(l);
-    if (s == NULL) {
-        return;
-    }
-    s->link = NULL;
-    s->ready = false;
-    s->failed = true;
-    failed_note(c, why.code, s->address, reason);
-    dial_next(c);
-    client_lose(c, s, 0);
-}
-
-static void on_dial_failed(void *data, const char *address, struct status why, const char *reason)
-{
-    struct client *c = data;
-    for (size_t i = 0; i < c->servers_count; i++) {
-        if (strcmp(c->servers[i].address, address) == 0) {
-            c->servers[i].failed = true;
-        }
-    }
-    failed_note(c, why.code, address, reason);
-    dial_next(c);
-}
-
 /* ---- Time ---- */
 
 static bool all_failed(const struct client *c)
@@ -482,23 +307,6 @@ static bool all_failed(const struct client *c)
             return false;
         }
     }
-    return true;
-}
-
-static bool has_expired(const struct client *c)
-{
-    return c->own.not_after_s != 0 && (int64_t)time(NULL) > c->own.not_after_s;
-}
-
-/* Our certificate (a join token's, say) ran out while we dialled: whoever we have yet to connect to
- * refuses us, and over TLS 1.3 that refusal may reach us as no more than a reset. */
-static bool own_expired(struct client *c)
-{
-    if (!has_expired(c)) {
-        return false;
-    }
-    (void)snprintf(c->failed, sizeof c->failed, "%s: the client certificate has expired",
-                   c->servers[c->preferred].address);
     return true;
 }
 
@@ -542,22 +350,15 @@ static bool waits_too_long(struct client *c)
 static void on_timer(uv_timer_t *timer)
 {
     struct client *c = timer->data;
-    uint64_t now = client_now_us();
+    if (c->waiting && c->transport->tick != NULL) {
+        c->transport->tick(c);
+    }
     if (!c->waiting) {
         return;
     }
-    if (c->load == NULL && c->single.to == NULL && !c->servers[c->preferred].ready &&
-        own_expired(c)) {
-        client_finish(c, status_of(STATUS_DENIED));
-        return;
-    }
-    if (now >= c->dial_next_us && client_ready_slot(c) == NULL) {
-        dial_next(c);
-        c->dial_next_us = now + (uint64_t)DIAL_NEXT_MS * 1000;
-    }
     bool nobody = all_failed(c) && (c->failed_code == STATUS_DENIED || !c->was_ready);
     bool idle = c->load != NULL ? c->inflight == c->unsent : c->single.to == NULL;
-    bool late = now > c->deadline_us || waits_too_long(c);
+    bool late = client_now_us() > c->deadline_us || waits_too_long(c);
     if (late || (nobody && idle)) {
         client_finish(c, c->load != NULL ? status_of(nobody_code(c)) : single_end(c, late));
     } else if (c->load != NULL) {
@@ -568,12 +369,6 @@ static void on_timer(uv_timer_t *timer)
 }
 
 /* ---- Opening and closing ---- */
-
-static void on_hub_closed(void *data)
-{
-    struct client *c = data;
-    c->hub_closed = true;
-}
 
 static void on_timer_closed(uv_handle_t *handle)
 {
@@ -586,45 +381,20 @@ void client_close(struct client *c)
     if (c == NULL) {
         return;
     }
-    if (c->gateway != NULL) {
-        gateway_close(c->gateway);
-    }
-    if (c->hub != NULL) {
-        link_hub_close(c->hub, on_hub_closed, c);
-    } else {
-        c->hub_closed = true;
-    }
     uv_close((uv_handle_t *)&c->timer, on_timer_closed);
-    while (!c->hub_closed || !c->timer_closed) {
+    c->transport->close(c);
+    while (!c->timer_closed) {
         (void)uv_run(&c->loop, UV_RUN_ONCE);
     }
     (void)uv_loop_close(&c->loop);
-    mem_free(c->ca);
-    mem_free(c->cert);
-    pki_key_free(c->key);
-    buffer_close(&c->encode);
     arena_close(&c->decode);
     mem_free(c);
 }
 
-/* What is wrong with our own certificate or key says more than what came of it. Asked only then:
- * reading them takes longer than a call. */
-static struct status own_blame(const struct client *c, struct status s, struct errmsg *msg)
-{
-    if (c->cert == NULL) {
-        return s;
-    }
-    if (c->login && (int64_t)time(NULL) >= c->own.not_after_s) {
-        return status_fail(msg, STATUS_DENIED, "your login has expired; run skep login");
-    }
-    struct errmsg own = {.text = ""};
-    struct status why = pki_check(c->ca, c->cert, c->key, (int64_t)time(NULL), &own);
-    return status_is_ok(why) ? s : status_fail(msg, why.code, "%s", own.text);
-}
-
-struct client *client_new(void)
+struct client *client_new(const struct client_transport *transport)
 {
     struct client *c = mem_must(mem_zalloc(1, sizeof *c));
+    c->transport = transport;
     CHECK(uv_loop_init(&c->loop) == 0);
     CHECK(uv_timer_init(&c->loop, &c->timer) == 0);
     c->timer.data = c;
@@ -632,122 +402,24 @@ struct client *client_new(void)
     return c;
 }
 
-/* Takes the texts. */
-static struct status open_with(struct client **out, char *ca, char *cert, char *key,
-                               const char *const *addresses, size_t count, struct errmsg *msg)
-{
-    struct client *c = client_new();
-    c->ca = ca;
-    c->cert = cert;
-    c->key = key;
-    const struct tls_identity own = {
-        .ca_pem = ca, .cert_pem = cert, .key_pem = key, .guest = cert == NULL};
-    const struct link_events events = {.data = c,
-                                       .on_open = on_open,
-                                       .on_message = on_message,
-                                       .on_close = on_close,
-                                       .on_dial_failed = on_dial_failed};
-    const struct link_limits limits = {.redial_ms_min = 20, .redial_ms_max = 200};
-    struct status s = link_hub_open(&c->hub, &c->loop, &own, &limits, &events, msg);
-    if (status_is_ok(s)) {
-        c->own = *link_hub_own(c->hub);
-    }
-    if (!status_is_ok(s) || has_expired(c)) {
-        s = own_blame(c, s, msg);
-    }
-    for (size_t i = 0; i < count && i < CLIENT_ADDRESSES_MAX && status_is_ok(s); i++) {
-        (void)slot_for(c, addresses[i]);
-    }
-    if (status_is_ok(s)) {
-        slot_dial(c, 0);
-    }
-    if (!status_is_ok(s)) {
-        client_close(c);
-        return s;
-    }
-    *out = c;
-    return status_ok();
-}
-
-static struct status login_check(const struct context *context, struct errmsg *msg)
-{
-    char *cert = NULL;
-    struct identity who;
-    const struct status read = pki_read(context->cert, false, &cert, NULL);
-    const bool expired = status_is_ok(read) && status_is_ok(pki_identity_of(cert, &who, NULL)) &&
-                         (int64_t)time(NULL) >= who.not_after_s;
-    mem_free(cert);
-    return expired || read.code == STATUS_NOT_FOUND
-               ? status_fail(msg, STATUS_DENIED, "context %s: %s; run skep login", context->name,
-                             expired ? "your login has expired" : "you are not logged in")
-               : status_ok();
-}
-
-struct status client_open_guest(struct client **out, const char *ca, const struct context *context,
-                                struct errmsg *msg)
-{
-    return open_with(out, mem_must(mem_strdup(ca)), NULL, NULL,
-                     (const char *const *)context->schedulers, context->schedulers_count, msg);
-}
-
-struct status client_open(struct client **out, const struct context *context, struct errmsg *msg)
-{
-    TRY(context_is_login(context) ? login_check(context, msg) : status_ok());
-    char *ca = NULL;
-    struct pki_pair own = {.cert_path = context->cert, .key_path = context->key};
-    struct status s = pki_read(context->ca, false, &ca, msg);
-    /* One that does not fit is read all the same: what the scheduler says of it has the cure. */
-    if (status_is_ok(s) && !status_is_ok(pki_pair_read(&own, ca, (int64_t)time(NULL), NULL))) {
-        s = pki_read(context->cert, false, &own.cert_pem, msg);
-        if (status_is_ok(s)) {
-            s = pki_read(context->key, true, &own.key_pem, msg);
-        }
-    }
-    if (!status_is_ok(s)) {
-        mem_free(ca);
-        pki_pair_close(&own);
-        return status_prefix(msg, pki_files_blame(s, context->ca, &own, msg), "context %s",
-                             context->name);
-    }
-    s = open_with(out, ca, own.cert_pem, own.key_pem, (const char *const *)context->schedulers,
-                  context->schedulers_count, msg);
-    if (status_is_ok(s)) {
-        (*out)->login = context_is_login(context);
-    }
-    return pki_files_blame(s, context->ca, &own, msg);
-}
-
-struct status client_open_token(struct client **out, const struct pki_token *token,
-                                struct errmsg *msg)
-{
-    const char *addresses[PKI_ADDRESSES_MAX];
-    for (size_t i = 0; i < token->addresses_count; i++) {
-        addresses[i] = token->addresses[i];
-    }
-    return open_with(out, mem_must(mem_strdup(token->ca_pem)),
-                     mem_must(mem_strdup(token->cert_pem)), mem_must(mem_strdup(token->key_pem)),
-                     addresses, token->addresses_count, msg);
-}
-
 /* ---- Exchanges ---- */
 
-static struct status outcome(const struct client *c, struct errmsg *msg)
+struct status client_explain(const struct client *c, struct errmsg *msg)
 {
+    char why[ERRMSG_BYTES_MAX];
+    if (c->outcome.code == STATUS_UNAVAILABLE && c->was_ready && c->explains != NULL &&
+        c->explains(c, why, sizeof why)) {
+        return status_fail(msg, STATUS_UNAVAILABLE, "%s", why);
+    }
     if (!status_is_ok(c->outcome) && c->outcome.code == c->single.refused.code) {
         return status_fail(msg, c->outcome.code, "%s", c->refusal);
-    }
-    if (c->gateway != NULL &&
-        (c->outcome.code == STATUS_UNAVAILABLE || c->outcome.code == STATUS_DENIED)) {
-        return status_fail(msg, c->outcome.code, "%s", client_obstacle(c));
     }
     switch (c->outcome.code) {
     case STATUS_OK:
         return c->outcome;
     case STATUS_UNAVAILABLE:
-        return status_fail(msg, STATUS_UNAVAILABLE, "no scheduler can be reached: %s",
-                           c->failed[0] != '\0' ? c->failed : "no leader was elected in time");
     case STATUS_DENIED:
-        return status_fail(msg, STATUS_DENIED, "refused by %s", c->failed);
+        return c->transport->explain(c, msg);
     case STATUS_UNKNOWN:
         if (!c->single.maybe) {
             return status_fail(msg, STATUS_UNKNOWN,
@@ -764,17 +436,6 @@ static struct status outcome(const struct client *c, struct errmsg *msg)
     }
 }
 
-struct status client_explain(const struct client *c, struct errmsg *msg)
-{
-    struct status s = outcome(c, msg);
-    char why[ERRMSG_BYTES_MAX];
-    if (s.code == STATUS_UNAVAILABLE && c->was_ready && c->explains != NULL &&
-        c->explains(c, why, sizeof why)) {
-        return status_fail(msg, s.code, "%s", why);
-    }
-    return s.code == STATUS_DENIED || s.code == STATUS_UNAVAILABLE ? own_blame(c, s, msg) : s;
-}
-
 /* No heartbeat is sent between requests, so a scheduler closes the connection during long work such
  * as hashing a layer. A request that went into that connection could not be repeated. */
 static void closes_notice(struct client *c)
@@ -786,8 +447,8 @@ static void closes_notice(struct client *c)
 
 void client_begin(struct client *c, const struct message *m, uint64_t timeout_ms)
 {
-    if (c->gateway != NULL) {
-        gateway_forget(c->gateway);
+    if (c->transport->forget != NULL) {
+        c->transport->forget(c);
     }
     closes_notice(c);
     c->single = (struct ask){.request = ++c->request_last, .message = *m};
@@ -848,7 +509,7 @@ uint64_t client_answer_us(const struct client *c)
 
 const char *client_cluster(const struct client *c)
 {
-    return c->gateway != NULL ? gateway_cluster(c->gateway) : c->own.cluster.text;
+    return c->transport->cluster(c);
 }
 
 void client_on_wait(struct client *c, client_waits fn, void *data)
@@ -864,12 +525,7 @@ void client_on_refused(struct client *c, client_explains fn)
 
 const char *client_address(const struct client *c, size_t i)
 {
-    return i < c->servers_count && c->gateway == NULL ? c->servers[i].address : NULL;
-}
-
-struct tls_identity client_identity(const struct client *c)
-{
-    return (struct tls_identity){.ca_pem = c->ca, .cert_pem = c->cert, .key_pem = c->key};
+    return i < c->servers_count && !client_has_gateway(c) ? c->servers[i].address : NULL;
 }
 
 const char *client_server(const struct client *c)

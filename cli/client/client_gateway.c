@@ -3,6 +3,50 @@
 
 #include <stdio.h>
 
+/* ---- The transport ---- */
+
+static struct status web_send(struct client *c, struct server_slot *to, const struct message *m)
+{
+    (void)to;
+    return gateway_send(c->gateway, m, !client_repeatable(m));
+}
+
+static void web_forget(struct client *c)
+{
+    gateway_forget(c->gateway);
+}
+
+static struct status web_explain(const struct client *c, struct errmsg *msg)
+{
+    return status_fail(msg, c->outcome.code, "%s", client_obstacle(c));
+}
+
+static uint32_t web_leader_reads(const struct client *c)
+{
+    return gateway_reads(c->gateway);
+}
+
+static const char *web_cluster(const struct client *c)
+{
+    return gateway_cluster(c->gateway);
+}
+
+static void web_close(struct client *c)
+{
+    if (c->gateway != NULL) {
+        gateway_close(c->gateway);
+    }
+}
+
+static const struct client_transport web = {.send = web_send,
+                                            .forget = web_forget,
+                                            .explain = web_explain,
+                                            .leader_reads = web_leader_reads,
+                                            .cluster = web_cluster,
+                                            .close = web_close};
+
+/* ---- Events of the gateway ---- */
+
 static void on_ready(void *data)
 {
     struct client *c = data;
@@ -40,7 +84,7 @@ static void on_lost(void *data, uint64_t request)
 struct status client_open_gateway(struct client **out, const struct https_target *target,
                                   struct errmsg *msg)
 {
-    struct client *c = client_new();
+    struct client *c = client_new(&web);
     const struct gateway_events events = {.data = c,
                                           .decoded = &c->decode,
                                           .on_ready = on_ready,

@@ -1,5 +1,5 @@
-/* What the files of the client share: client.c (connections, one request at a time),
- * client_load.c (many) and client_gateway.c (HTTPS). */
+/* What the files of the client share: client.c (one request at a time), client_load.c (many), and
+ * the transports, client_link.c (the schedulers' port) and client_gateway.c (HTTPS). */
 #ifndef CLI_CLIENT_CLIENT_INTERNAL_H
 #define CLI_CLIENT_CLIENT_INTERNAL_H
 
@@ -34,27 +34,43 @@ struct ask {
     bool answered;         /* it was sent once, and whoever got it could not do it */
 };
 
+/* How requests reach the leader. A transport fills the client's slots, and reports through
+ * client_slot_ready, client_receive, client_farewell and client_lose. */
+struct client_transport {
+    struct status (*send)(struct client *c, struct server_slot *to, const struct message *m);
+    /* Gives the cause of the outcome UNAVAILABLE or DENIED. */
+    struct status (*explain)(const struct client *c, struct errmsg *msg);
+    uint32_t (*leader_reads)(const struct client *c);
+    const char *(*cluster)(const struct client *c);
+    void (*close)(struct client *c);
+    /* These may be NULL. */
+    void (*follow_leader)(struct client *c, const struct server_slot *from, const char *leader);
+    void (*tick)(struct client *c);   /* while a request waits; may finish the request */
+    void (*forget)(struct client *c); /* gives up unanswered requests, before the next begins */
+};
+
 enum { NOTICES_MAX = 16 };
 
 struct client {
     uv_loop_t loop;
     uv_timer_t timer;
-    struct link_hub *hub;
-    struct gateway *gateway; /* in place of the hub */
+    const struct client_transport *transport;
+    struct gateway *gateway; /* of client_gateway.c */
+    struct link_hub *hub;    /* of client_link.c, as are the next five */
     struct identity own;
     bool login; /* the certificate is from skep login */
     char *ca, *cert, *key;
+    uint64_t dial_next_us;
+    struct buffer encode;
     struct server_slot servers[CLIENT_ADDRESSES_MAX];
     size_t servers_count;
     size_t preferred; /* where the leader was last seen */
-    uint64_t dial_next_us;
     uint64_t request_last;
-    struct buffer encode;
     struct arena decode;
     enum status_code failed_code;
     char failed[ERRMSG_BYTES_MAX]; /* why the last dial failed */
     bool was_ready;                /* somebody answered hello once */
-    bool hub_closed, timer_closed;
+    bool timer_closed;
     uint64_t notices[NOTICES_MAX]; /* hashes of those that were printed */
     size_t notices_count;
     /* One exchange at a time, or one load. */
@@ -86,19 +102,19 @@ struct client {
 
 /* client.c */
 uint64_t client_now_us(void);
-/* A client without a transport. */
-struct client *client_new(void);
+struct client *client_new(const struct client_transport *transport);
 /* For a transport: the server takes requests; it has sent a message; a request that it had is lost,
  * or with 0 all of them. */
 void client_slot_ready(struct client *c, struct server_slot *s);
 void client_receive(struct client *c, struct server_slot *s, const struct message *m);
 void client_lose(struct client *c, const struct server_slot *s, uint64_t request);
+/* The server stops, and its unanswered calls and spawns have had no effect. */
+void client_farewell(struct client *c, struct server_slot *s, const struct message *m);
 /* Sends the one request, or has it sent once a scheduler is connected. */
 void client_begin(struct client *c, const struct message *m, uint64_t timeout_ms);
 void client_finish(struct client *c, struct status s);
 /* The connection to ask, where the leader was last seen if that is there; NULL: none. */
 struct server_slot *client_ready_slot(struct client *c);
-struct status client_send_to(struct client *c, struct server_slot *to, const struct message *m);
 /* Was it sent, so that it may have been done for all that is known? */
 bool client_may_be_done(const struct ask *a);
 /* Does sending it twice do no more than sending it once? */
@@ -110,7 +126,8 @@ bool client_answer_passes(const struct message *asked, const struct message *ans
 void client_refusal_keep(struct client *c, struct ask *a, const struct message *m);
 /* Counts a wait for a leader, and returns how long the request waits. */
 uint32_t client_leader_wait_ms(struct ask *a);
-void client_follow_leader(struct client *c, struct server_slot *from, const char *leader);
+/* Turns to the leader that an answer names; if it names none, to the next scheduler. */
+void client_follow_leader(struct client *c, const struct server_slot *from, const char *leader);
 /* The outcome, with its cause in the message. */
 struct status client_explain(const struct client *c, struct errmsg *msg);
 

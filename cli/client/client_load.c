@@ -51,7 +51,7 @@ static void load_again(struct client *c, struct server_slot *to)
         if (ages && now > a->made_us + (uint64_t)c->load->give_up_ms * 1000) {
             load_too_old(c, i);
         } else if (a->to == NULL && to != NULL && now >= a->retry_at_us &&
-                   status_is_ok(client_send_to(c, to, &a->message))) {
+                   status_is_ok(c->transport->send(c, to, &a->message))) {
             a->to = to;
             a->sent_us = now;
             c->unsent--;
@@ -94,7 +94,7 @@ void client_load_fill(struct client *c)
         a->refused = status_ok();
         a->maybe = false;
         c->inflight++;
-        if (to == NULL || !status_is_ok(client_send_to(c, to, &a->message))) {
+        if (to == NULL || !status_is_ok(c->transport->send(c, to, &a->message))) {
             a->to = NULL; /* Or the connection's queue is full. */
             c->unsent++;
             break;

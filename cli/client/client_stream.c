@@ -94,7 +94,7 @@ static void credit_give(struct client *c)
     const struct message m = {
         .type = MESSAGE_CREDIT,
         .credit = {.invocation = s->invocation, .until = item_flow_until(&s->flow)}};
-    if (!status_is_ok(client_send_to(c, c->single.to, &m))) {
+    if (!status_is_ok(c->transport->send(c, c->single.to, &m))) {
         link_close(c->single.to->link, false, "cannot send");
     }
 }

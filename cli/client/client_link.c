@@ -1,0 +1,388 @@
+/* The client's transport to the schedulers' own port, with a certificate. It dials one scheduler,
+ * and the next when that fails or takes DIAL_NEXT_MS. A slot is ready after the hellos. */
+#include "cli/client/client_internal.h"
+
+#include "common/build_version.h"
+#include "common/mem.h"
+#include "common/net/tls.h"
+#include "common/pki/pki.h"
+#include "proto/codec.h"
+#include "proto/farewell.h"
+#include "proto/version.h"
+
+#include <stdio.h>
+#include <string.h>
+#include <time.h>
+
+enum { DIAL_NEXT_MS = 250 };
+
+/* ---- Dialing ---- */
+
+static size_t slot_for(struct client *c, const char *address)
+{
+    for (size_t i = 0; i < c->servers_count; i++) {
+        if (strcmp(c->servers[i].address, address) == 0) {
+            return i;
+        }
+    }
+    if (c->servers_count == CLIENT_ADDRESSES_MAX || strlen(address) > CONFIG_ADDRESS_BYTES_MAX) {
+        return c->preferred;
+    }
+    struct server_slot *s = &c->servers[c->servers_count];
+    *s = (struct server_slot){.failed = false};
+    (void)snprintf(s->address, sizeof s->address, "%s", address);
+    return c->servers_count++;
+}
+
+/* Why there is nobody to ask. That one is there and of another version says more than that others
+ * are not there. */
+static void failed_note(struct client *c, enum status_code code, const char *address,
+                        const char *why)
+{
+    if (c->failed_code == STATUS_UNSUPPORTED && !c->was_ready) {
+        return;
+    }
+    c->failed_code = code;
+    (void)snprintf(c->failed, sizeof c->failed, "%s%s%s", address == NULL ? "" : address,
+                   address == NULL ? "" : ": ", why);
+}
+
+static void slot_dial(struct client *c, size_t at)
+{
+    struct server_slot *s = &c->servers[at];
+    c->dial_next_us = client_now_us() + (uint64_t)DIAL_NEXT_MS * 1000;
+    if (s->dialled) {
+        return;
+    }
+    s->dialled = true;
+    const struct identity expect = {.cluster = c->own.cluster, .role = ROLE_SCHEDULER};
+    struct errmsg msg = {.text = ""};
+    struct status dialled = link_hub_dial(c->hub, s->address, &expect, at, &msg);
+    if (!status_is_ok(dialled)) {
+        s->failed = true;
+        failed_note(c, dialled.code, s->address, msg.text);
+    }
+}
+
+/* Only while somebody waits for an answer: closing ends links too. */
+static void dial_next(struct client *c)
+{
+    if (!c->waiting) {
+        return;
+    }
+    for (size_t i = 0; i < c->servers_count; i++) {
+        size_t at = (c->preferred + i) % c->servers_count;
+        if (!c->servers[at].dialled) {
+            slot_dial(c, at);
+            return;
+        }
+    }
+}
+
+/* ---- The client's certificate ---- */
+
+static bool has_expired(const struct client *c)
+{
+    return c->own.not_after_s != 0 && (int64_t)time(NULL) > c->own.not_after_s;
+}
+
+/* Our certificate (a join token's, say) ran out while we dialled: whoever we have yet to connect to
+ * refuses us, and over TLS 1.3 that refusal may reach us as no more than a reset. */
+static bool own_expired(struct client *c)
+{
+    if (!has_expired(c)) {
+        return false;
+    }
+    (void)snprintf(c->failed, sizeof c->failed, "%s: the client certificate has expired",
+                   c->servers[c->preferred].address);
+    return true;
+}
+
+/* What is wrong with our own certificate or key says more than what came of it. Asked only then:
+ * reading them takes longer than a call. */
+static struct status own_blame(const struct client *c, struct status s, struct errmsg *msg)
+{
+    if (c->cert == NULL) {
+        return s;
+    }
+    if (c->login && (int64_t)time(NULL) >= c->own.not_after_s) {
+        return status_fail(msg, STATUS_DENIED, "your login has expired; run skep login");
+    }
+    struct errmsg own = {.text = ""};
+    struct status why = pki_check(c->ca, c->cert, c->key, (int64_t)time(NULL), &own);
+    return status_is_ok(why) ? s : status_fail(msg, why.code, "%s", own.text);
+}
+
+/* ---- The transport ---- */
+
+static struct status direct_send(struct client *c, struct server_slot *to, const struct message *m)
+{
+    c->encode.size = 0;
+    TRY(message_encode(m, &c->encode));
+    const struct bytes part = bytes_of(c->encode.data, c->encode.size);
+    return link_send(to->link, &part, 1);
+}
+
+static void direct_follow_leader(struct client *c, const struct server_slot *from,
+                                 const char *leader)
+{
+    c->preferred = leader[0] != '\0' ? slot_for(c, leader)
+                                     : ((size_t)(from - c->servers) + 1) % c->servers_count;
+    slot_dial(c, c->preferred);
+}
+
+static void direct_tick(struct client *c)
+{
+    const uint64_t now = client_now_us();
+    if (c->load == NULL && c->single.to == NULL && !c->servers[c->preferred].ready &&
+        own_expired(c)) {
+        client_finish(c, status_of(STATUS_DENIED));
+    } else if (now >= c->dial_next_us && client_ready_slot(c) == NULL) {
+        dial_next(c);
+        c->dial_next_us = now + (uint64_t)DIAL_NEXT_MS * 1000;
+    }
+}
+
+static struct status direct_explain(const struct client *c, struct errmsg *msg)
+{
+    const struct status s =
+        c->outcome.code == STATUS_DENIED
+            ? status_fail(msg, STATUS_DENIED, "refused by %s", c->failed)
+            : status_fail(msg, STATUS_UNAVAILABLE, "no scheduler can be reached: %s",
+                          c->failed[0] != '\0' ? c->failed : "no leader was elected in time");
+    return own_blame(c, s, msg);
+}
+
+static uint32_t direct_leader_reads(const struct client *c)
+{
+    return c->servers[c->preferred].reads;
+}
+
+static const char *direct_cluster(const struct client *c)
+{
+    return c->own.cluster.text;
+}
+
+static void on_hub_closed(void *data)
+{
+    struct client *c = data;
+    c->hub = NULL;
+}
+
+static void direct_close(struct client *c)
+{
+    if (c->hub != NULL) {
+        link_hub_close(c->hub, on_hub_closed, c);
+    }
+    while (c->hub != NULL) {
+        (void)uv_run(&c->loop, UV_RUN_ONCE);
+    }
+    mem_free(c->ca);
+    mem_free(c->cert);
+    pki_key_free(c->key);
+    buffer_close(&c->encode);
+}
+
+static const struct client_transport direct = {.send = direct_send,
+                                               .follow_leader = direct_follow_leader,
+                                               .tick = direct_tick,
+                                               .explain = direct_explain,
+                                               .leader_reads = direct_leader_reads,
+                                               .cluster = direct_cluster,
+                                               .close = direct_close};
+
+/* ---- Events of links ---- */
+
+static void on_open(void *data, struct link *l)
+{
+    struct client *c = data;
+    struct server_slot *s = &c->servers[link_tag(l)];
+    s->link = l;
+    s->failed = false;
+    link_set_data(l, s);
+    if (c->own.role != ROLE_USER && c->own.role != ROLE_JOIN) {
+        return; /* With a hello, skep host would be taken for this machine's daemon. */
+    }
+    const struct message hello = {.type = MESSAGE_HELLO,
+                                  .hello = {.version_min = version_own.min,
+                                            .version_max = version_own.max,
+                                            .build = build_version}};
+    if (!status_is_ok(direct_send(c, s, &hello))) {
+        link_close(l, false, "cannot send");
+    }
+}
+
+/* Another scheduler may be of a version that we speak with. */
+static void slot_refused(struct client *c, struct server_slot *s, const char *why)
+{
+    link_set_data(s->link, NULL);
+    s->link = NULL;
+    s->failed = true;
+    failed_note(c, STATUS_UNSUPPORTED, NULL, why);
+    dial_next(c);
+}
+
+static void on_hello(struct client *c, struct server_slot *s, const struct message *m)
+{
+    char peer[sizeof "scheduler " + CONFIG_ADDRESS_BYTES_MAX];
+    struct errmsg msg = {.text = ""};
+    (void)snprintf(peer, sizeof peer, "scheduler %s", s->address);
+    if (!status_is_ok(version_check("this skep", peer, &m->hello, &msg))) {
+        link_close(s->link, true, msg.text);
+        slot_refused(c, s, msg.text);
+        return;
+    }
+    s->reads = m->hello.version_max;
+    client_slot_ready(c, s);
+}
+
+static void on_message(void *data, struct link *l, struct bytes payload)
+{
+    struct client *c = data;
+    struct server_slot *s = link_data(l);
+    struct message m;
+    struct errmsg msg = {.text = ""};
+    arena_reset(&c->decode);
+    if (!status_is_ok(message_decode(payload, &c->decode, &m, &msg))) {
+        link_close(l, false, msg.text);
+        return;
+    }
+    if (m.type == MESSAGE_HELLO) {
+        on_hello(c, s, &m);
+    } else if (farewell_is(&m)) {
+        client_farewell(c, s, &m);
+    } else {
+        client_receive(c, s, &m);
+    }
+}
+
+static void on_close(void *data, struct link *l, struct status why, const char *reason)
+{
+    struct client *c = data;
+    struct server_slot *s = link_data(l);
+    if (s == NULL) {
+        return;
+    }
+    s->link = NULL;
+    s->ready = false;
+    s->failed = true;
+    failed_note(c, why.code, s->address, reason);
+    dial_next(c);
+    client_lose(c, s, 0);
+}
+
+static void on_dial_failed(void *data, const char *address, struct status why, const char *reason)
+{
+    struct client *c = data;
+    for (size_t i = 0; i < c->servers_count; i++) {
+        if (strcmp(c->servers[i].address, address) == 0) {
+            c->servers[i].failed = true;
+        }
+    }
+    failed_note(c, why.code, address, reason);
+    dial_next(c);
+}
+
+/* ---- Opening ---- */
+
+/* Takes the texts. */
+static struct status open_with(struct client **out, char *ca, char *cert, char *key,
+                               const char *const *addresses, size_t count, struct errmsg *msg)
+{
+    struct client *c = client_new(&direct);
+    c->ca = ca;
+    c->cert = cert;
+    c->key = key;
+    const struct tls_identity own = {
+        .ca_pem = ca, .cert_pem = cert, .key_pem = key, .guest = cert == NULL};
+    const struct link_events events = {.data = c,
+                                       .on_open = on_open,
+                                       .on_message = on_message,
+                                       .on_close = on_close,
+                                       .on_dial_failed = on_dial_failed};
+    const struct link_limits limits = {.redial_ms_min = 20, .redial_ms_max = 200};
+    struct status s = link_hub_open(&c->hub, &c->loop, &own, &limits, &events, msg);
+    if (status_is_ok(s)) {
+        c->own = *link_hub_own(c->hub);
+    }
+    if (!status_is_ok(s) || has_expired(c)) {
+        s = own_blame(c, s, msg);
+    }
+    for (size_t i = 0; i < count && i < CLIENT_ADDRESSES_MAX && status_is_ok(s); i++) {
+        (void)slot_for(c, addresses[i]);
+    }
+    if (status_is_ok(s)) {
+        slot_dial(c, 0);
+    }
+    if (!status_is_ok(s)) {
+        client_close(c);
+        return s;
+    }
+    *out = c;
+    return status_ok();
+}
+
+static struct status login_check(const struct context *context, struct errmsg *msg)
+{
+    char *cert = NULL;
+    struct identity who;
+    const struct status read = pki_read(context->cert, false, &cert, NULL);
+    const bool expired = status_is_ok(read) && status_is_ok(pki_identity_of(cert, &who, NULL)) &&
+                         (int64_t)time(NULL) >= who.not_after_s;
+    mem_free(cert);
+    return expired || read.code == STATUS_NOT_FOUND
+               ? status_fail(msg, STATUS_DENIED, "context %s: %s; run skep login", context->name,
+                             expired ? "your login has expired" : "you are not logged in")
+               : status_ok();
+}
+
+struct status client_open_guest(struct client **out, const char *ca, const struct context *context,
+                                struct errmsg *msg)
+{
+    return open_with(out, mem_must(mem_strdup(ca)), NULL, NULL,
+                     (const char *const *)context->schedulers, context->schedulers_count, msg);
+}
+
+struct status client_open(struct client **out, const struct context *context, struct errmsg *msg)
+{
+    TRY(context_is_login(context) ? login_check(context, msg) : status_ok());
+    char *ca = NULL;
+    struct pki_pair own = {.cert_path = context->cert, .key_path = context->key};
+    struct status s = pki_read(context->ca, false, &ca, msg);
+    /* One that does not fit is read all the same: what the scheduler says of it has the cure. */
+    if (status_is_ok(s) && !status_is_ok(pki_pair_read(&own, ca, (int64_t)time(NULL), NULL))) {
+        s = pki_read(context->cert, false, &own.cert_pem, msg);
+        if (status_is_ok(s)) {
+            s = pki_read(context->key, true, &own.key_pem, msg);
+        }
+    }
+    if (!status_is_ok(s)) {
+        mem_free(ca);
+        pki_pair_close(&own);
+        return status_prefix(msg, pki_files_blame(s, context->ca, &own, msg), "context %s",
+                             context->name);
+    }
+    s = open_with(out, ca, own.cert_pem, own.key_pem, (const char *const *)context->schedulers,
+                  context->schedulers_count, msg);
+    if (status_is_ok(s)) {
+        (*out)->login = context_is_login(context);
+    }
+    return pki_files_blame(s, context->ca, &own, msg);
+}
+
+struct status client_open_token(struct client **out, const struct pki_token *token,
+                                struct errmsg *msg)
+{
+    const char *addresses[PKI_ADDRESSES_MAX];
+    for (size_t i = 0; i < token->addresses_count; i++) {
+        addresses[i] = token->addresses[i];
+    }
+    return open_with(out, mem_must(mem_strdup(token->ca_pem)),
+                     mem_must(mem_strdup(token->cert_pem)), mem_must(mem_strdup(token->key_pem)),
+                     addresses, token->addresses_count, msg);
+}
+
+struct tls_identity client_identity(const struct client *c)
+{
+    return (struct tls_identity){.ca_pem = c->ca, .cert_pem = c->cert, .key_pem = c->key};
+}
