@@ -1,18 +1,15 @@
-#include "scheduler/web/upstream.h"
+#include "scheduler/web/upstream_internal.h"
 
 #include "common/build_version.h"
 #include "common/check.h"
-#include "common/config/config.h"
 #include "common/log.h"
 #include "common/mem.h"
-#include "common/net/link.h"
 #include "common/runner/item_kind.h"
 #include "proto/codec.h"
 #include "proto/farewell.h"
 #include "proto/resend.h"
 #include "proto/token_refusal.h"
 #include "proto/version.h"
-#include "scheduler/server/answer_queue.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -26,93 +23,15 @@ enum {
     TICKS_A_SWEEP = 10,
     HOPS_MAX = 2, /* to a named leader without a pause */
     TAKEN_MS = 1000,
-    RETRY_AFTER_MS_DEFAULT = 1000,
     VERSION_FORWARD = 5,
     VERSION_LEADER_CHECK = 7,
     VERSION_CALL_REVISION = 10,
-    LEADER_CHECK_MS = 1000,
     /* Requests and items can wait. The rest of a link's queue is for cancels and credit, which
      * cannot. */
     REQUESTS_QUEUED_BYTES_MAX = LINK_SEND_QUEUE_BYTES_MAX / 4 * 3,
     ITEMS_QUEUED_BYTES_MAX = LINK_SEND_QUEUE_BYTES_MAX / 8, /* unless requests overtake them */
     ITEMS_SESSION = 1,                                      /* of all lanes */
 };
-
-#define REQUEST_LEADER_CHECK UINT64_MAX
-
-struct upstream_scheduler {
-    char address[CONFIG_ADDRESS_BYTES_MAX + 1];
-    struct link *link;
-    bool ready;               /* it has said hello */
-    uint32_t speaks;          /* the highest version of its hello */
-    bool checkable, checking; /* it answers leader checks; such a check is unanswered */
-    bool leads;               /* by its last answer to a check */
-    struct name name;
-    uint64_t checked_ms; /* when the last check was sent */
-};
-
-struct upstream {
-    uv_loop_t *loop;
-    uv_timer_t tick;
-    unsigned ticks, quick_ticks_left;
-    struct link_hub *hub;
-    struct upstream_scheduler schedulers[SCHEDULERS_MAX];
-    size_t count, configured;
-    size_t leader; /* as far as is known */
-    bool watching;
-    uint64_t leader_ms; /* when a leader last answered; 0: never */
-    char obstacle[ERRMSG_BYTES_MAX];
-    const char *expired; /* NULL: our certificate has not */
-    uint64_t request_last;
-    struct upstream_request *by_request;
-    struct upstream_request *waiting;
-    struct upstream_request *lost; /* to be answered from here, before the loop goes on */
-    struct open_requests open;
-    struct answer_queue items; /* the input of tunnels, while a link is slow */
-    struct buffer inner;
-    struct arena decoded;
-    bool closing;
-};
-
-struct verdict verdict_of(const struct message *answer, enum message_type expected)
-{
-    struct verdict v = {.code = STATUS_INTERNAL, .text = "", .leader = ""};
-    switch (answer->type) {
-#define VERDICT_CASE(upper, name, after_ms)                                                        \
-    case MESSAGE_##upper:                                                                          \
-        v = (struct verdict){status_from_wire(answer->name.code), answer->name.message,            \
-                             answer->name.leader, after_ms, false};                                \
-        break;
-        VERDICT_CASE(REPLY, reply, answer->reply.retry_after_ms)
-        VERDICT_CASE(CALL_REPLY, call_reply, answer->call_reply.retry_after_ms)
-        VERDICT_CASE(SPAWN_REPLY, spawn_reply, answer->spawn_reply.retry_after_ms)
-        VERDICT_CASE(RECORDS, records, 0)
-        VERDICT_CASE(LOG_DATA, log_data, 0)
-        VERDICT_CASE(METRICS_TEXT, metrics_text, 0)
-        VERDICT_CASE(JOIN_REPLY, join_reply, 0)
-        VERDICT_CASE(OUTCOME, outcome, 0)
-        VERDICT_CASE(AUDIT_DATA, audit_data, 0)
-#undef VERDICT_CASE
-    case MESSAGE_CHUNK_MISSING:
-        v.code = STATUS_OK;
-        break;
-    default:
-        break;
-    }
-    v.stranger = answer->type == MESSAGE_REPLY && v.code == STATUS_DENIED &&
-                 bytes_equal(answer->reply.detail,
-                             bytes_of(TOKEN_REFUSAL_DETAIL, strlen(TOKEN_REFUSAL_DETAIL)));
-    if (v.code == STATUS_OK && answer->type != expected) {
-        v.code = STATUS_INTERNAL;
-        v.text = "unexpected response type";
-    }
-    return v;
-}
-
-uint32_t verdict_retry_ms(const struct verdict *v)
-{
-    return v->retry_after_ms != 0 ? v->retry_after_ms : RETRY_AFTER_MS_DEFAULT;
-}
 
 /* ---- Schedulers ---- */
 
@@ -163,8 +82,7 @@ static size_t place_make(struct upstream *u)
     return at;
 }
 
-/* Dials the address unless it is known. Returns its place, as place_make. */
-static size_t scheduler_put(struct upstream *u, const char *address)
+size_t upstream_scheduler_put(struct upstream *u, const char *address)
 {
     for (size_t i = 0; i < u->count; i++) {
         if (strcmp(u->schedulers[i].address, address) == 0) {
@@ -205,8 +123,8 @@ static struct status envelope_make(struct upstream *u, const struct upstream_req
     return message_encode(&forward, out);
 }
 
-static bool send_now(struct upstream *u, struct link *l, const struct upstream_request *r,
-                     const struct message *m)
+bool upstream_send_now(struct upstream *u, struct link *l, const struct upstream_request *r,
+                       const struct message *m)
 {
     struct buffer encoded = {0};
     struct status s = envelope_make(u, r, m, &encoded);
@@ -249,7 +167,7 @@ static bool items_send(struct upstream_request *r, const struct message *m)
         .connection = connection_of(r), .session = ITEMS_SESSION, .function = r->function.text};
     if (!answer_queue_waits(&u->items, lane.connection, 0) &&
         items_ready(u, lane.connection, false)) {
-        return send_now(u, r->to->link, NULL, m);
+        return upstream_send_now(u, r->to->link, NULL, m);
     }
     u->inner.size = 0;
     return status_is_ok(message_encode(m, &u->inner)) &&
@@ -283,7 +201,7 @@ static bool request_write(struct upstream_request *r, struct link *l)
     m.outcome_query.wait_ms =
         waited_ms < r->question.wait_ms ? r->question.wait_ms - (uint32_t)waited_ms : 0;
     r->answer_ms = UPSTREAM_ANSWER_MS + m.outcome_query.wait_ms;
-    return send_now(r->upstream, l, r, &m);
+    return upstream_send_now(r->upstream, l, r, &m);
 }
 
 static bool request_send(struct upstream_request *r)
@@ -387,7 +305,7 @@ static void leader_tell(struct upstream_request *r)
         const struct message m = {.type = MESSAGE_CALL_CANCEL,
                                   .request = ++r->upstream->request_last,
                                   .call_cancel = {.call = r->request}};
-        (void)send_now(r->upstream, r->to->link, r, &m);
+        (void)upstream_send_now(r->upstream, r->to->link, r, &m);
     }
 }
 
@@ -413,7 +331,7 @@ void upstream_request_tell(struct upstream_request *r, const struct message *m)
 {
     if (r->to != NULL &&
         !(m->type == MESSAGE_ITEMS ? items_send(r, m)
-                                   : send_now(r->upstream, r->to->link, NULL, m))) {
+                                   : upstream_send_now(r->upstream, r->to->link, NULL, m))) {
         leader_tell(r);
         request_lose(r, "the connection to the leader is congested");
     }
@@ -476,86 +394,13 @@ void upstream_expire(struct upstream *u, const char *why)
     waiting_send(u);
 }
 
-/* ---- The leader check: a request that only the leader answers with OK ---- */
-
-static bool leader_answered(const struct upstream *u, uint64_t within_ms)
-{
-    return u->leader_ms != 0 && uv_now(u->loop) - u->leader_ms < within_ms;
-}
-
-/* The role web has no permission to ask anything, and a user may not forward. */
-static void leader_check(struct upstream *u)
-{
-    static const struct message of_web = {
-        .type = MESSAGE_FORWARD, .request = REQUEST_LEADER_CHECK, .forward = {.credential = ""}};
-    static const struct message of_user = {
-        .type = MESSAGE_QUERY, .request = REQUEST_LEADER_CHECK, .query = {.what = "whoami"}};
-    const struct message *m = link_hub_own(u->hub)->role == ROLE_USER ? &of_user : &of_web;
-    const struct upstream_scheduler *leader = &u->schedulers[u->leader];
-    const bool led = leader->ready && leader->leads;
-    for (size_t i = 0; i < u->count && u->watching; i++) {
-        struct upstream_scheduler *s = &u->schedulers[i];
-        if (s->ready && s->checkable && !s->checking &&
-            (!led || uv_now(u->loop) - s->checked_ms >= LEADER_CHECK_MS)) {
-            s->checking = send_now(u, s->link, NULL, m);
-            s->checked_ms = uv_now(u->loop);
-        }
-    }
-}
-
-size_t upstream_views(const struct upstream *u, struct upstream_view out[UPSTREAM_SCHEDULERS_MAX])
-{
-    for (size_t i = 0; i < u->count; i++) {
-        const struct upstream_scheduler *s = &u->schedulers[i];
-        const bool answers = s->ready && u->expired == NULL;
-        const bool leads = s->checkable ? s->leads : i == u->leader;
-        out[i] = (struct upstream_view){s->name.text, s->address, s->link != NULL, answers,
-                                        answers && leads};
-    }
-    return u->count;
-}
-
-static void leader_check_take(struct upstream *u, struct upstream_scheduler *from,
-                              const struct message *m)
-{
-    const struct verdict v = verdict_of(m, m->type);
-    from->checking = false;
-    from->leads = v.code == STATUS_OK;
-    if (from->leads) {
-        u->leader = (size_t)(from - u->schedulers);
-        u->leader_ms = uv_now(u->loop);
-    } else if (v.leader[0] != '\0') {
-        (void)scheduler_put(u, v.leader);
-    }
-}
-
-uint32_t upstream_leader_speaks(const struct upstream *u)
-{
-    return u->schedulers[u->leader].ready ? u->schedulers[u->leader].speaks : 0;
-}
-
-void upstream_watch_leader(struct upstream *u)
-{
-    u->watching = true;
-}
-
-bool upstream_has_leader(const struct upstream *u)
-{
-    for (size_t i = 0; i < u->count; i++) {
-        if (u->schedulers[i].ready && !(u->watching && u->schedulers[i].checkable)) {
-            return true;
-        }
-    }
-    return leader_answered(u, UPSTREAM_PATIENCE_MS);
-}
-
 static void on_tick(uv_timer_t *timer)
 {
     struct upstream *u = timer->data;
     if (u->quick_ticks_left > 0 && --u->quick_ticks_left == 0) {
         CHECK(uv_timer_start(timer, on_tick, TICK_MS, TICK_MS) == 0);
     }
-    leader_check(u);
+    upstream_leader_check(u);
     items_drain(u);
     waiting_send(u);
     if (++u->ticks % TICKS_A_SWEEP == 0) {
@@ -569,7 +414,7 @@ static void leader_follow(struct upstream_request *r, const char *leader)
 {
     struct upstream *u = r->upstream;
     size_t from = (size_t)(r->to - u->schedulers);
-    size_t named = leader[0] != '\0' ? scheduler_put(u, leader) : SCHEDULERS_MAX;
+    size_t named = leader[0] != '\0' ? upstream_scheduler_put(u, leader) : SCHEDULERS_MAX;
     bool known = named < SCHEDULERS_MAX && named != from;
     u->leader = known ? named : (from + 1) % u->count;
     request_wait(r);
@@ -693,7 +538,7 @@ static void hello_take(struct upstream *u, struct upstream_scheduler *from, cons
         from->checking = from->leads = false;
         from->name = link_peer(from->link)->name;
         from->checked_ms = 0;
-        leader_check(u);
+        upstream_leader_check(u);
         waiting_send(u);
     }
 }
@@ -706,7 +551,7 @@ static void on_open(void *data, struct link *l)
                               .hello = {.version_min = version_own.min,
                                         .version_max = version_own.max,
                                         .build = build_version}};
-    if (!send_now(u, l, NULL, &m)) {
+    if (!upstream_send_now(u, l, NULL, &m)) {
         link_close(l, false, "cannot send");
     }
 }
@@ -724,7 +569,7 @@ static void on_message(void *data, struct link *l, struct bytes payload)
     } else if (farewell_is(&m)) {
         farewell_take(u, from, &m);
     } else if (m.request == REQUEST_LEADER_CHECK) {
-        leader_check_take(u, from, &m);
+        upstream_leader_check_take(u, from, &m);
     } else {
         answer_take(u, from, &m);
     }
@@ -783,7 +628,7 @@ struct status upstream_open(struct upstream **out, uv_loop_t *loop, const struct
     u->items.bytes_max = OPEN_REQUESTS_BYTES_MAX;
     (void)snprintf(u->obstacle, sizeof u->obstacle, "no scheduler has answered yet");
     for (size_t i = 0; i < count; i++) {
-        (void)scheduler_put(u, addresses[i]);
+        (void)upstream_scheduler_put(u, addresses[i]);
     }
     u->configured = u->count;
     CHECK(uv_timer_init(loop, &u->tick) == 0);

@@ -18,6 +18,7 @@
 #include "common/net/tls.h"
 #include "proto/message.h"
 #include "scheduler/web/open_requests.h"
+#include "scheduler/web/verdict.h"
 
 #include <uv.h>
 
@@ -114,18 +115,5 @@ void upstream_request_cancel(struct upstream_request *r);
  * slow connection; beyond their namespace's share of memory, the call ends with UNKNOWN. Does
  * nothing for a request that is not under way. */
 void upstream_request_tell(struct upstream_request *r, const struct message *m);
-
-/* What an answer of any type says of itself. The texts are the answer's. */
-struct verdict {
-    enum status_code code;
-    const char *text;
-    const char *leader;
-    uint32_t retry_after_ms;
-    bool stranger; /* the credential is unknown, or has ended */
-};
-/* expected: the type that a success has; one of another is INTERNAL. */
-struct verdict verdict_of(const struct message *answer, enum message_type expected);
-/* When to ask again: as the leader says, else in a second. */
-uint32_t verdict_retry_ms(const struct verdict *v);
 
 #endif

@@ -1,0 +1,60 @@
+/* What upstream.c (connections and requests) and upstream_leader.c (the leader check) share. */
+#ifndef SCHEDULER_WEB_UPSTREAM_INTERNAL_H
+#define SCHEDULER_WEB_UPSTREAM_INTERNAL_H
+
+#include "common/arena.h"
+#include "common/config/config.h"
+#include "common/net/link.h"
+#include "scheduler/server/answer_queue.h"
+#include "scheduler/web/upstream.h"
+
+#define REQUEST_LEADER_CHECK UINT64_MAX
+
+struct upstream_scheduler {
+    char address[CONFIG_ADDRESS_BYTES_MAX + 1];
+    struct link *link;
+    bool ready;               /* it has said hello */
+    uint32_t speaks;          /* the highest version of its hello */
+    bool checkable, checking; /* it answers leader checks; such a check is unanswered */
+    bool leads;               /* by its last answer to a check */
+    struct name name;
+    uint64_t checked_ms; /* when the last check was sent */
+};
+
+struct upstream {
+    uv_loop_t *loop;
+    uv_timer_t tick;
+    unsigned ticks, quick_ticks_left;
+    struct link_hub *hub;
+    struct upstream_scheduler schedulers[UPSTREAM_SCHEDULERS_MAX];
+    size_t count, configured;
+    size_t leader; /* as far as is known */
+    bool watching;
+    uint64_t leader_ms; /* when a leader last answered; 0: never */
+    char obstacle[ERRMSG_BYTES_MAX];
+    const char *expired; /* NULL: our certificate has not */
+    uint64_t request_last;
+    struct upstream_request *by_request;
+    struct upstream_request *waiting;
+    struct upstream_request *lost; /* to be answered from here, before the loop goes on */
+    struct open_requests open;
+    struct answer_queue items; /* the input of tunnels, while a link is slow */
+    struct buffer inner;
+    struct arena decoded;
+    bool closing;
+};
+
+/* Dials the address unless it is known. Returns its index; UPSTREAM_SCHEDULERS_MAX: the table is
+ * full. */
+size_t upstream_scheduler_put(struct upstream *u, const char *address);
+/* r: the request whose credential the message carries; NULL: the message is our own. */
+bool upstream_send_now(struct upstream *u, struct link *l, const struct upstream_request *r,
+                       const struct message *m);
+
+/* Sends the checks that are due. */
+void upstream_leader_check(struct upstream *u);
+/* Takes an answer whose number is REQUEST_LEADER_CHECK. */
+void upstream_leader_check_take(struct upstream *u, struct upstream_scheduler *from,
+                                const struct message *m);
+
+#endif
