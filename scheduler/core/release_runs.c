@@ -119,6 +119,17 @@ static void failure_note(const struct core *c, struct core_time now, const struc
                quotes ? message : "");
 }
 
+/* again: a response whose head was counted as a success has failed. If the counts have
+ * restarted since, there may be no success to turn into that failure. */
+static void result_count(struct release_count *count, bool failed, bool again)
+{
+    const bool has_success = count->results > count->failures;
+    if (!again || !has_success) {
+        count->results++;
+    }
+    count->failures += failed;
+}
+
 void release_run_result(struct core *c, struct core_time now, struct attempt *a,
                         enum status_code code, const char *message)
 {
@@ -136,12 +147,8 @@ void release_run_result(struct core *c, struct core_time now, struct attempt *a,
     a->counted = true;
     const bool canary = a->instance->side == a->function->canary;
     const bool failed = code != STATUS_OK || attempt_has_failed(a, code);
-    struct release_counts *const both[] = {&run->step, &run->total};
-    for (size_t k = 0; k < sizeof both / sizeof both[0]; k++) {
-        struct release_count *count = canary ? &both[k]->canary : &both[k]->old;
-        count->results += !again || count->results == count->failures;
-        count->failures += failed;
-    }
+    result_count(canary ? &run->step.canary : &run->step.old, failed, again);
+    result_count(canary ? &run->total.canary : &run->total.old, failed, again);
     if (!again) {
         usage_spread_add(&run->durations[canary ? SIDE_CANARY : SIDE_OLD], now.mono_us - a->sent_us,
                          1);
