@@ -10,8 +10,9 @@
 
 enum {
     RECENT_MAX = 64,
-    FAILURES_MIN = 3,  /* fewer are no pattern */
-    SUCCESSES_MIN = 5, /* in a row end the alert */
+    FAILURES_MIN = 3,     /* fewer are no pattern */
+    SUCCESSES_MIN = 5,    /* in a row, to end the alert */
+    RECOVERED_ONE_IN = 3, /* calls may fail when the alert ends: fewer than raise it */
     /* A busy function fails some calls in a row by chance, but not for so long. */
     STREAK_US = 10000000,
     BLAME_FACTOR = 4, /* by which a revision must fail more often than the one before */
@@ -37,6 +38,16 @@ static uint32_t streak(uint64_t bits)
     return bits == UINT64_MAX ? RECENT_MAX : (uint32_t)__builtin_ctzll(~bits);
 }
 
+/* A revision that fails most calls also has some successes in a row, by chance. So the newest
+ * successes must outnumber the earlier ones. */
+static bool has_recovered(const struct failing_calls *k)
+{
+    const uint32_t successes = k->recent_count - recent_failures(k);
+    const uint32_t newest = streak(~k->recent);
+    return (newest >= SUCCESSES_MIN && 2 * newest > successes) ||
+           RECOVERED_ONE_IN * recent_failures(k) <= k->recent_count;
+}
+
 void failing_calls_note(struct core_time now, const struct attempt *a, const struct instance *i,
                         enum status_code code)
 {
@@ -54,10 +65,12 @@ void failing_calls_note(struct core_time now, const struct attempt *a, const str
     if (failed) {
         k->failed_us = now.mono_us;
         k->failed_code = code;
+        k->raised = k->raised || most_failed(k);
         return;
     }
     k->succeeded_us = now.mono_us;
-    if (streak(~k->recent) >= SUCCESSES_MIN && most_failed(k)) {
+    if (k->raised && has_recovered(k)) {
+        k->raised = false;
         k->recent = 0;
         k->recent_count = SUCCESSES_MIN;
     }
@@ -87,7 +100,7 @@ bool failing_calls_found(struct core_time now, const struct function_state *f)
     const struct failing_calls *k = &f->failing;
     const bool lasts =
         streak(k->recent) >= FAILURES_MIN && now.mono_us - k->succeeded_us >= STREAK_US;
-    return (most_failed(k) || lasts) && now.mono_us - k->failed_us < DAY_MS * UINT64_C(1000);
+    return (k->raised || lasts) && now.mono_us - k->failed_us < DAY_MS * UINT64_C(1000);
 }
 
 /* A canary also stands behind the current revision, but has not been current. */
@@ -131,9 +144,8 @@ bool failing_calls_explain(const struct core *c, struct core_time now,
         return false;
     }
     const struct failing_calls *k = &f->failing;
-    const bool most = most_failed(k);
     char revision[DIGEST_STRING_BYTES], blame[64] = "";
-    out->failures = most ? recent_failures(k) : streak(k->recent);
+    out->failures = k->raised ? recent_failures(k) : streak(k->recent);
     out->rollback = rollback_target(c, f);
     if (out->rollback == NULL) {
         (void)snprintf(out->command, sizeof out->command, "skep logs %s", f->name);
@@ -146,7 +158,7 @@ bool failing_calls_explain(const struct core *c, struct core_time now,
     }
     (void)snprintf(
         out->text, sizeof out->text, "%u of its last %u calls failed, the last with %s%s",
-        out->failures, most ? k->recent_count : out->failures,
+        out->failures, k->raised ? k->recent_count : out->failures,
         k->failed_code == STATUS_OK ? "an HTTP status of 500 or more" : status_name(k->failed_code),
         blame);
     return true;

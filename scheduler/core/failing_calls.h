@@ -18,6 +18,7 @@ struct failing_calls {
     struct call_results before; /* of the last revision that was not blamed itself */
     uint64_t recent;            /* a bit for each result, the newest lowest; 1: it failed */
     uint32_t recent_count;
+    bool raised; /* most of `recent` had failed, and the calls have not recovered since */
     uint64_t succeeded_us, failed_us; /* the last of each; 0: none */
     enum status_code failed_code;     /* OK: the response had an HTTP status of 500 or more */
 };

@@ -85,6 +85,19 @@ static void successes_clear_it(void **state)
     expect_alert(w, NULL);
 }
 
+static void lucky_calls_do_not_clear_it(void **state)
+{
+    struct world *w = *state;
+    for (int round = 0; round < 6; round++) {
+        calls(w, 3, STATUS_FAILED);
+        calls(w, 2, STATUS_OK);
+    }
+    calls(w, 7, STATUS_OK);
+    expect_alert(w, "18 of its last 37 calls failed");
+    calls(w, 2, STATUS_OK);
+    expect_alert(w, NULL);
+}
+
 static void a_revision_that_has_worked_is_not_blamed(void **state)
 {
     struct world *w = *state;
@@ -149,6 +162,7 @@ int main(void)
         TEST(a_revision_that_fails_its_calls_names_the_rollback),
         TEST(a_developer_learns_of_it_without_traffic),
         TEST(successes_clear_it),
+        TEST(lucky_calls_do_not_clear_it),
         TEST(a_revision_that_has_worked_is_not_blamed),
         TEST(nor_is_one_whose_predecessor_failed_too),
         TEST(after_a_fix_that_fails_too_the_rollback_skips_the_broken_revision),
