@@ -394,6 +394,65 @@ static void a_broken_contexts_file_is_named(void **state)
     one_line("contexts.yaml");
 }
 
+/* Makes the CA of a cluster in folder/dir, and a user's certificate in folder/dir/user. */
+static void cluster_make(const char *dir, const char *cluster)
+{
+    char ca[128], user[160];
+    (void)snprintf(ca, sizeof ca, "%s/%s", folder, dir);
+    (void)snprintf(user, sizeof user, "%s/user", ca);
+    assert_int_equal(run("ca", "init", "--cluster", cluster, "--dir", ca, NULL), CLI_DONE);
+    assert_int_equal(
+        run("ca", "issue", "user", "bob", "--cluster", cluster, "--dir", ca, "--out", user, NULL),
+        CLI_DONE);
+}
+
+/* contexts: pairs of a name and a directory of cluster_make, then NULL. The first is current. */
+static void contexts_write(const char *const *contexts)
+{
+    char path[128];
+    (void)snprintf(path, sizeof path, "%s/contexts.yaml", folder);
+    FILE *f = fopen(path, "we");
+    assert_non_null(f);
+    (void)fprintf(f, "current: %s\ncontexts:\n", contexts[0]);
+    for (const char *const *k = contexts; *k != NULL; k += 2) {
+        (void)fprintf(f,
+                      "- {name: %s, schedulers: ['127.0.0.1:7400'], ca: %s/%s/user/ca.crt,\n"
+                      "   cert: %s/%s/user/cert.pem, key: /nonexistent}\n",
+                      k[0], folder, k[1], folder, k[1]);
+    }
+    assert_int_equal(fclose(f), 0);
+}
+
+/* skep logout connects to nothing here: it refuses, and names the context. */
+static void a_context_is_found_by_its_cluster(void **state)
+{
+    (void)state;
+    static const struct {
+        const char *contexts[7];
+        const char *says;
+    } cases[] = {
+        {{"prod", "test", "bob", "prod"}, "context bob does not"},
+        {{"otto", "prod", "prod", "prod"}, "context otto does not"},
+        {{"test", "test", "otto", "prod", "prod", "prod"}, "context prod does not"},
+        {{"test", "test", "prod", "logged-out"}, "context prod does not"},
+        {{"prod", "test"}, "there is no context for cluster prod"},
+        {{"test", "test", "otto", "prod", "dana", "prod"},
+         "several contexts are for cluster prod; give --context one of: otto, dana"},
+        {{"prod", "prod", "prod-sso", "twin"},
+         "several clusters are named prod; give --context one of: prod, prod-sso"},
+        {{"prod-sso", "twin", "prod", "logged-out"}, "several clusters are named prod"},
+    };
+    cluster_make("prod", "prod");
+    cluster_make("twin", "prod");
+    cluster_make("test", "test");
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        contexts_write(cases[i].contexts);
+        assert_int_not_equal(run("logout", "--context", "cluster:prod", NULL), CLI_DONE);
+        one_line(cases[i].says);
+    }
+    assert_int_equal(run_program("/usr/bin/find", folder, "-mindepth", "1", "-delete", NULL), 0);
+}
+
 static void required_options_are_asked_for(void **state)
 {
     (void)state;
@@ -425,6 +484,7 @@ int main(void)
         cmocka_unit_test(an_empty_list_of_contexts_is_listed),
         cmocka_unit_test(a_context_that_is_not_known_fails),
         cmocka_unit_test(a_broken_contexts_file_is_named),
+        cmocka_unit_test(a_context_is_found_by_its_cluster),
         cmocka_unit_test(required_options_are_asked_for),
     };
     return cmocka_run_group_tests_name("skep without a cluster", tests, make_folder, remove_folder);
