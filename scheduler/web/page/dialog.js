@@ -5,7 +5,7 @@ import * as api from "./api.js";
 import { h, patch } from "./dom.js";
 import * as live from "./live.js";
 import { facts } from "./parts.js";
-import { inContext, status } from "./status.js";
+import { status } from "./status.js";
 import { toast } from "./toast.js";
 
 const root = () => document.getElementById("dialog");
@@ -22,8 +22,8 @@ export function closeDialog() {
 // Without a code, the response is not skep-web's: a proxy's, or none.
 function failureText({ code, message }) {
   if ([undefined, "UNKNOWN", "TIMEOUT"].includes(code)) return `${message}. The action may have been applied: check before you repeat it.`;
-  if (code === "FAILED") return `Not all of it succeeded: ${inContext(message)}`;
-  return `Refused: ${inContext(message)}${code === "CONFLICT" ? ". Close this dialog to see the current state." : ""}`;
+  if (code === "FAILED") return `Not all of it succeeded: ${message}`;
+  return `Refused: ${message}${code === "CONFLICT" ? ". Close this dialog to see the current state." : ""}`;
 }
 
 async function submit(event) {

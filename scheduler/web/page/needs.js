@@ -117,7 +117,7 @@ export function isShown({ about, object }) {
 function explainPlacement(need) {
   const rows = live.asked(route.api("why", "", { subject: need.object, limit: 30 })).data?.items ?? [];
   const told = rows.filter((row) => ["quota", "holders", "preemption", "nodes", "change"].includes(row.kind));
-  const cure = told.at(-1)?.decision.match(/: run (skep node uncordon [\w.-]+)$/)?.[1];
+  const cure = told.findLast((row) => row.kind === "change")?.decision.match(/: run (skep node uncordon [\w.-]+)$/)?.[1];
   return told.length > 0 ? { lines: told.map((row) => row.decision), command: cure } : {};
 }
 

@@ -8,7 +8,6 @@ import * as live from "./live.js";
 import { needList } from "./needs.js";
 import * as parts from "./parts.js";
 import * as route from "./route.js";
-import { inContext } from "./status.js";
 import { cut } from "./text.js";
 
 const TONES = { ok: "good", no_runner: "warn", backoff: "bad", paused: "warn", deleting: "idle" };
@@ -34,7 +33,7 @@ function poolCard(p) {
       meter([p.ready / whole, "good"], [p.booting / whole, "info"], [p.leaving / whole, "warn"], [p.lost / whole, "bad"]),
       h("span", h("b", format.count(p.ready)), managed(p) && h("small", ` / ${format.count(p.wanted)} wanted`))),
     h("small", [...others, bounds(p), size(p)].filter(Boolean).join(" · ")),
-    p.problem && h("small.warn.toned", cut(inContext(p.problem))));
+    p.problem && h("small.warn.toned", cut(p.problem)));
 }
 
 export function poolList() {
@@ -76,7 +75,7 @@ export function onePool({ name, needs }) {
   const p = answer.data;
   if (!p) return [parts.heading(name, { back: "Pools" }), parts.missing(answer, "cluster.read")];
   return [
-    parts.heading(p.name, { back: "Pools", beside: state(p), below: inContext(p.problem), commands: [commandOf(p)] }),
+    parts.heading(p.name, { back: "Pools", beside: state(p), below: p.problem, commands: [commandOf(p)] }),
     needList((needs ?? []).filter((need) => need.about === "pool" && need.object === `pool/${p.name}`)),
     parts.tiles(
       ["Wanted", managed(p) ? format.count(p.wanted) : format.NOTHING, "", bounds(p)],

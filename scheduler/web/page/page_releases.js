@@ -8,7 +8,6 @@ import * as format from "./format.js";
 import * as live from "./live.js";
 import * as parts from "./parts.js";
 import * as route from "./route.js";
-import { inContext } from "./status.js";
 import { cut } from "./text.js";
 
 const OPEN_SHOWN = 50;
@@ -37,7 +36,7 @@ function sides(r) {
 export function releaseCard(r) {
   const steps = [...r.steps.split(","), "100%"].map((step, i) => [i > 0 && " → ", r.open && i + 1 === r.step ? h("b", step) : step]);
   const waits = r.state === "held" ? "you to advance, promote or abort it" : r.waits_for;
-  const sentence = inContext(r.open ? waits && `Waits for ${waits}.` : r.reason);
+  const sentence = r.open ? waits && `Waits for ${waits}.` : r.reason;
   return h("section.card.release", { key: r.function, "aria-label": `Release of ${r.function}` },
     h("div.heading",
       h("div.named",

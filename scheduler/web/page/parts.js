@@ -4,7 +4,7 @@ import { h, say } from "./dom.js";
 import * as format from "./format.js";
 import * as live from "./live.js";
 import * as route from "./route.js";
-import { context, inContext, status, withContext } from "./status.js";
+import { context, status, withContext } from "./status.js";
 import { cut } from "./text.js";
 
 export const ROWS = 200; // of a list, at once
@@ -32,7 +32,7 @@ export const moment = (ms) => h("time", { title: format.date(ms) }, format.momen
 export function linker() {
   const nodes = new Set((live.topic("nodes").rows ?? []).map((node) => node.name));
   const link = (word) => h("a.inline", { href: route.to("nodes", word) }, word);
-  return (text) => inContext(text).split(/([a-z0-9](?:[\w./-]*\w)?)/i).filter(Boolean).map((word) => {
+  return (text) => text.split(/([a-z0-9](?:[\w./-]*\w)?)/i).filter(Boolean).map((word) => {
     if (nodes.has(word)) return link(word);
     return /^i-\w{26}$/.test(word) ? instanceLink(word) : word;
   });
@@ -169,5 +169,5 @@ export const lacks = (permission) => quiet("You lack the permission ", h("code",
 export function missing({ problem, denied }, permission) {
   if (denied || problem?.status === 403) return lacks(permission);
   if (status.lost && !problem?.lasting) return quiet("Unknown while the cluster has no leader.");
-  return problem ? h("p.quiet.problem", cut(inContext(problem.message), { characters: 400 })) : quiet(live.state.paused ? "Paused." : "Loading…");
+  return problem ? h("p.quiet.problem", cut(problem.message, { characters: 400 })) : quiet(live.state.paused ? "Paused." : "Loading…");
 }

@@ -12,18 +12,15 @@ const ASK_DOUBTING_MS = 500;
 export let status = { cluster: "", lost: false };
 let due = 0;
 
-// The context that commands must name. `skep join` names a context after its cluster.
-export const context = () => status.context || status.cluster;
+// What commands give as --context. Only `skep dashboard` knows the user's context; otherwise `skep` finds it by its cluster.
+export const context = () => status.context || (status.cluster && `cluster:${status.cluster}`);
 
 // Those of the leader's commands that work on local files, and so refuse --context.
 const LOCAL = /^(?:key create|cluster recover)\b/;
 
+// Only for a whole command. The leader's sentences quote what users and functions wrote, so they are never rewritten.
 export const withContext = (command) =>
   (LOCAL.test(command.slice("skep ".length)) ? command : command.replace(/ -- |$/, (rest) => ` --context ${context()}${rest}`));
-
-// The leader's sentences suggest commands, too: "deploy a fix, or run skep function rollback f".
-export const inContext = (sentence) => sentence.replace(/(?<=\b(?:see|run|with|first|then|and|or|for) |: )skep (?=[a-z])/g,
-  (skep, at) => (LOCAL.test(sentence.slice(at + skep.length)) ? skep : `skep --context ${context()} `));
 
 export const askSoon = () => (due = 0);
 

@@ -81,9 +81,21 @@ class Dashboard(DashboardCase):
         b.click(".side a", "Overview")
         b.devtools("Browser.grantPermissions", permissions=["clipboardReadWrite", "clipboardSanitizedWrite"])
         b.click(".need .command", "skep why huge")
-        wait_for(lambda: b.script("return navigator.clipboard.readText()") == "skep why huge --context dev", "the command is copied")
+        wait_for(lambda: b.script("return navigator.clipboard.readText()") == "skep why huge --context cluster:dev", "the command is copied")
         cluster.skep("function", "delete", "huge", "--yes")
         wait_for(lambda: "huge" not in b.text(".needs"), "it needs nobody any more")
+
+    def test_a_command_in_what_a_function_wrote_stays_as_it_is(self) -> None:
+        b, words = self.browser, "first run skep node drain n1: skep why"
+        self.cluster.deploy_python("parrot", CODE, retries="{max: 0}", resources="{cpu: 50m}")
+        self.addCleanup(self.cluster.skep, "function", "delete", "parrot", "--yes")
+        self.addCleanup(self.cluster.skep, "dead", "purge", "--function", "parrot", "--yes")
+        self.cluster.skep("spawn", "parrot", "--data", json.dumps(words), "--wait", check=False)
+        b.shows(".needs", f"ValueError: {words}", "skep dead redrive --function parrot --context cluster:dev")
+        self.cluster.skep("node", "cordon", "n1", "--reason", words)
+        self.addCleanup(self.cluster.skep, "node", "uncordon", "n1")
+        self.go("#/events")
+        b.shows(".decisions", words)
 
     def test_failing_calls_need_you_and_lead_to_the_live_log(self) -> None:
         b = self.browser

@@ -282,7 +282,7 @@ class DashboardWork(DashboardCase):
         unseen = release()["revision"]
         b.shows(card, unseen[:8])
         b.click("dialog .primary")
-        b.shows("dialog [role=alert]", "Refused", "see skep --context dev release status")
+        b.shows("dialog [role=alert]", "Refused", "see skep release status")
         b.press(ESCAPE)
         self.ask("Abort", unseen[:8], within=card)
         self.confirm("Aborted")
@@ -546,13 +546,16 @@ class DashboardWork(DashboardCase):
 
     # ---- Where it is served ----
 
-    def test_commands_name_the_context_of_skep_dashboard(self) -> None:
+    def test_commands_work_whatever_the_context_is_named(self) -> None:
         b = self.browser
         contexts = pathlib.Path(self.cluster.contexts)
         renamed = contexts.with_name("renamed.yaml")
         renamed.touch(0o600)
         renamed.write_text(re.sub(r"""(?m)((?:current|name): ["']?)dev\b""", r"\1staging-eu", contexts.read_text()))
         environ = self.cluster.environ | {"SKEP_CONTEXTS": str(renamed)}
+        self.go("#/cluster")
+        b.shows(".heading .command", "skep cluster status --context cluster:dev")
+        self.cluster.skep(*b.text(".heading .command code").split()[1:], env=environ)
         with self.cluster.start_skep("dashboard", "--no-browser", stdout=subprocess.PIPE, env=environ) as served:
             try:
                 b.open(served.stdout.readline().decode().strip())
@@ -575,9 +578,8 @@ class DashboardWork(DashboardCase):
         self.assertEqual(set(kinds) - set(titled), set())
         commands = sorted({found for path in core.glob("*.c") for found in re.findall(r'command\b[^;"]*"(skep(?: [a-z]+){1,2})', path.read_text())})
         self.assertIn("skep key create", commands)
-        shown = self.browser.script("""return import("./status.js").then(({withContext, inContext}) =>
-            arguments[0].flatMap((command) => [withContext(command), inContext(`run ${command}`).slice(4)]))""", commands)
-        self.assertIn("skep cluster status --context dev", shown)
+        shown = self.browser.script("""return import("./status.js").then(({withContext}) => arguments[0].map(withContext))""", commands)
+        self.assertIn("skep cluster status --context cluster:dev", shown)
         for command in shown:
             self.cluster.skep(*command.split()[1:], "--help")
 
@@ -616,7 +618,7 @@ class DashboardWork(DashboardCase):
         for name in gone:
             cluster.kill(name)
         try:
-            b.shows(".outage", "Cluster dev has no leader", f"Answering: {survivor}.", "skep cluster status --context dev")
+            b.shows(".outage", "Cluster dev has no leader", f"Answering: {survivor}.", "skep cluster status --context cluster:dev")
             b.click(".action[aria-disabled=true]", "Drain")
             b.shows("#toast", "no leader")
             self.go("#/")
