@@ -69,6 +69,12 @@ class DashboardCase(ClusterCase):
         self.browser.shows("#toast", done)
         self.assertEqual(self.browser.text("dialog"), "")
 
+    def confirm_too_late(self, change: str) -> None:
+        """The dialog names what has changed since it was opened, and sends nothing."""
+        self.browser.click("dialog .primary")
+        self.browser.shows("dialog [role=alert]", f"Nothing was done: {change}")
+        self.browser.click("dialog button", "Close")
+
     def is_disabled(self, label: str, permission: str, within: str = "main") -> None:
         """A click on the action gives the reason, and opens no dialog."""
         self.browser.click(f"{within} .action[aria-disabled=true]", label)

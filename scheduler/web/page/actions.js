@@ -94,23 +94,31 @@ export function scale(f) {
   });
 }
 
+async function scalingChange(f) {
+  const now = await api.get(route.functionApi(f.name));
+  const bounds = ["effective_min", "effective_max", "effective_buffer", "scale_min", "scale_max"];
+  return bounds.some((bound) => now[bound] !== f[bound]) && `the scaling of ${f.name} has changed`;
+}
+
 export const resetScale = (f) => Boolean(f.scale_overrides) && action("Reset scaling", f.name, deployer(f.name), {
   title: `Reset the scaling of ${f.name}?`,
   facts: [["Function", f.name], ["Overrides", f.scale_overrides]],
   effect: `The manifest's values apply again: ${format.count(f.scale_min)} to ${format.plural(f.scale_max, "instance")}.`,
+  changed: () => scalingChange(f),
   send: () => send("function.scale", f.name, { reset: true }, `Reset the scaling of ${f.name}.`),
 });
 
-// ---- Releases. Each is refused if the open release has another revision by then. ----
+// ---- Releases ----
 
 const releaseFacts = (r) => [["Function", r.function], ["New revision", [revision(r.revision), ` has ${r.share_milli / 10} % of the calls`]],
   ["Old revision", revision(r.old_revision)]];
 
-// The leader checks only the revision. After a step of its own, the next step is not the one that the user confirmed.
-async function sendStep(r) {
+// The leader checks only the revision, which a later release can have too. sameStep: the release must not have advanced.
+async function releaseChange(r, sameStep = false) {
   const [now] = (await api.get(route.api("queries", "release", { name: r.function }))).items;
-  if (now.step !== r.step) throw new api.Problem(409, `the release has moved to ${now.share_milli / 10} % meanwhile`, "CONFLICT");
-  return send("release.promote", r.function, { revision: r.revision, step: true }, `Advanced the release of ${r.function}.`);
+  if (now.id !== r.id) return `another release of ${r.function} has begun`;
+  if (!now.open) return "the release has ended";
+  return sameStep && now.step !== r.step && `the release has moved to ${now.share_milli / 10} %`;
 }
 
 export function advance(r) {
@@ -119,7 +127,8 @@ export function advance(r) {
     title: `Advance the release of ${r.function}?`,
     facts: releaseFacts(r),
     effect: `The new revision gets ${parseFloat(next)} % of the calls. It is still rolled back if it fails more often than the old one.`,
-    send: () => sendStep(r),
+    changed: () => releaseChange(r, true),
+    send: () => send("release.promote", r.function, { revision: r.revision, step: true }, `Advanced the release of ${r.function}.`),
   });
 }
 
@@ -127,6 +136,7 @@ export const promote = (r) => action("Promote", r.function, deployer(r.function)
   title: `Promote the release of ${r.function}?`,
   facts: releaseFacts(r),
   effect: "The new revision becomes current and gets all calls. After that, it is no longer rolled back automatically.",
+  changed: () => releaseChange(r),
   send: () => send("release.promote", r.function, { revision: r.revision }, `Promoted ${format.short(r.revision)} of ${r.function}.`),
 });
 
@@ -134,6 +144,7 @@ export const abort = (r) => action("Abort", `the release of ${r.function}`, depl
   title: `Abort the release of ${r.function}?`, verb: "Abort release", danger: true,
   facts: releaseFacts(r),
   effect: "All calls go to the old revision again, and the instances of the new revision stop.",
+  changed: () => releaseChange(r),
   send: () => send("release.abort", r.function, { revision: r.revision }, `Aborted the release of ${r.function}.`),
 });
 
@@ -141,13 +152,23 @@ export const abort = (r) => action("Abort", `the release of ${r.function}`, depl
 
 const operator = () => lacks("node.change") && "node.change";
 const nodeFacts = (n) => [["Node", n.name], ["Instances", format.count(n.instances)], ["Reason", n.reason && h("span", n.reason)]];
-const isClosed = (n) => n.state === "cordoned" || n.state === "draining";
+// The state of an unreachable node hides its drain.
+const isDraining = (n) => n.state === "draining" || n.drained || n.instances_left > 0;
+const isClosed = (n) => n.state === "cordoned" || isDraining(n);
+const standing = (n) => `${isDraining(n) ? "draining" : n.state}${n.reason && ` (${n.reason})`}`;
+
+// Each of these actions replaces the node's mode and its reason, whoever set them.
+async function nodeChange(n) {
+  const now = standing(await api.get(route.api("nodes", n.name)));
+  return now !== standing(n) && `${n.name} is now ${now}`;
+}
 
 export const cordon = (n) => !isClosed(n) && action("Cordon", n.name, operator(), {
   title: `Cordon ${n.name}?`,
   facts: nodeFacts(n),
-  effect: "No new instance is placed on this node. Its instances keep running, even if a drain has begun.",
+  effect: `No new instance is placed on this node. Its instances keep running.${n.state === "ready" ? "" : " If a drain has begun, it ends."}`,
   fields: [REASON],
+  changed: () => nodeChange(n),
   send: ({ reason }) => send("node.cordon", n.name, { reason: reason || n.reason }, `Cordoned ${n.name}.`),
 });
 
@@ -157,8 +178,9 @@ export const drain = (n) => !n.drained && action("Drain", n.name, operator(), {
   facts: nodeFacts(n),
   effect: "The node is cordoned, and its instances move to other nodes. Invocations that still run at the deadline are terminated.",
   fields: [{ name: "deadline", label: "Deadline",
-    choices: [["", n.state === "draining" ? "unchanged" : "none: wait for running invocations"],
+    choices: [["", isDraining(n) ? "unchanged" : "none: wait for running invocations"],
       ["3600000", "in 1 hour"], ["600000", "in 10 minutes"], ["60000", "in 1 minute"], ["now", "now"]] }],
+  changed: () => nodeChange(n),
   send: ({ deadline }) => send("node.drain", n.name, { reason: n.reason, ...(deadline === "now" ? { now: true } : { deadline_ms: deadline }) },
     `Draining ${n.name}.`),
 });
@@ -168,5 +190,6 @@ export const uncordon = (n) => (isClosed(n) || ["lost", "suspect"].includes(n.st
   title: `Uncordon ${n.name}?`,
   facts: nodeFacts(n),
   effect: "The node takes new instances again. A drain ends.",
+  changed: () => nodeChange(n),
   send: () => send("node.uncordon", n.name, {}, `Uncordoned ${n.name}.`),
 });

@@ -9,6 +9,7 @@ import { status } from "./status.js";
 import { toast } from "./toast.js";
 
 const root = () => document.getElementById("dialog");
+const SEE_STATE = "Close this dialog to see the current state.";
 let shown = null; // {question, busy, failure}
 
 export function closeDialog() {
@@ -23,7 +24,18 @@ export function closeDialog() {
 function failureText({ code, message }) {
   if ([undefined, "UNKNOWN", "TIMEOUT"].includes(code)) return `${message}. The action may have been applied: check before you repeat it.`;
   if (code === "FAILED") return `Not all of it succeeded: ${message}`;
-  return `Refused: ${message}${code === "CONFLICT" ? ". Close this dialog to see the current state." : ""}`;
+  return `Refused: ${message}${code === "CONFLICT" ? `. ${SEE_STATE}` : ""}`;
+}
+
+// What keeps the action from being sent; "" if nothing does.
+async function objection({ check, changed }, values) {
+  try {
+    const wrong = check?.(values);
+    const change = !wrong && await changed?.();
+    return wrong || (change ? `Nothing was done: ${change}. ${SEE_STATE}` : "");
+  } catch (error) {
+    return `Nothing was done: ${live.noted(error).message}`;
+  }
 }
 
 async function submit(event) {
@@ -31,18 +43,19 @@ async function submit(event) {
   const own = shown;
   if (own.busy) return;
   const values = Object.fromEntries(new FormData(event.target));
-  Object.assign(own, { busy: true, failure: own.question.check?.(values) ?? "" });
+  Object.assign(own, { busy: true, failure: "" });
+  draw();
+  own.failure = await objection(own.question, values);
   try {
     if (!own.failure) {
-      draw();
       const text = await own.question.send(values);
       if (shown === own) closeDialog();
       toast("good", text);
     }
   } catch (error) {
     own.failure = failureText(live.noted(error));
-    if (shown !== own && api.signedIn()) toast("bad", own.failure);
   }
+  if (own.failure && shown !== own && api.signedIn()) toast("bad", own.failure);
   own.busy = false;
   if (shown === own) draw();
   live.refresh();
@@ -77,8 +90,9 @@ function draw() {
         busy ? "Working…" : question.verb)))));
 }
 
-// question: {title, facts, effect, verb, send}, and optionally {fields, check, danger}. check(values)
-// returns what is wrong with the fields. send(values) sends the request and returns what was done.
+// question: {title, facts, effect, verb, send}, and optionally {fields, check, changed, danger}. check(values)
+// returns what is wrong with the fields. changed() reads the object again, and returns how it differs from what the
+// dialog describes: the leader has no precondition for most actions. send(values) sends the request and returns what was done.
 export function ask(question) {
   closeDialog();
   shown = { question, busy: false, failure: "" };
