@@ -59,6 +59,11 @@ class DashboardCase(ClusterCase):
     def address(self) -> str:
         return str(self.browser.script("return location.hash"))
 
+    def stub(self, answer: str) -> None:
+        """Until the test ends, the script `answer(path, real)` answers the page's requests; real() sends one."""
+        self.addCleanup(self.browser.ask, "POST", "/refresh")
+        self.browser.script(f"const sent = fetch, answer = {answer}; window.fetch = async (path, options) => answer(path, () => sent(path, options))")
+
     def ask(self, label: str, *says: str, within: str = "main") -> None:
         """Opens the dialog of an action, which must name the cluster and say the texts."""
         self.browser.click(f"{within} .action:not([aria-disabled])", label)

@@ -42,7 +42,7 @@ export const get = async (path) => (await request(path, inTime())).json();
 export const getBlob = async (path) => (await request(path, {})).blob();
 export const post = async (path, body) => (await request(path, { ...inTime(), method: "POST", body: JSON.stringify(body) })).json();
 
-// All pages of a list.
+// All pages of a list, up to PAGES_MAX. more: there are others.
 export async function getAll(path) {
   const items = [];
   let next = "";
@@ -51,14 +51,14 @@ export async function getAll(path) {
     items.push(...page.items);
     next = page.next;
   }
-  return { items, next };
+  return { items, more: next !== null };
 }
 
-// All rows of a route below /api/v1/queries.
+// The same for a route below /api/v1/queries.
 export async function getRows(path) {
   const { items, pages } = await get(path);
   for (let page = 1; page < Math.min(pages, PAGES_MAX); page++) items.push(...(await get(extended(path, { page, pages }))).items);
-  return { items };
+  return { items, more: pages > PAGES_MAX };
 }
 
 // At most the first bytes of a response of any size.

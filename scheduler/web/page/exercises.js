@@ -30,7 +30,8 @@ function due(e) {
 
 export function exercisesCard() {
   const answer = asked();
-  const all = answer.data?.items.filter((e) => !e.function || route.shows(e.function)).sort((a, b) => b.since_ms - a.since_ms).slice(0, parts.ROWS);
+  const all = answer.data?.items.filter((e) => !e.function || route.shows(e.function)).sort((a, b) => b.since_ms - a.since_ms);
+  const [rows, rest] = parts.first(all ?? [], "skep exercise list");
   return parts.card("Exercises", null,
     !all && parts.missing(answer, "cluster.read"),
     all?.length === 0 && [parts.quiet("No exercise has run yet."), parts.command("skep exercise list")],
@@ -40,5 +41,5 @@ export function exercisesCard() {
       { title: "Started", class: "wide", cell: (e) => h("time", { title: format.date(e.since_ms) }, `${format.age(e.since_ms)} ago by ${e.by}`) },
       { title: "Report", class: "wide", cell: (e) => (e.report ? h("span.mono", { title: e.report }, format.short(e.report)) : format.NOTHING) },
       { title: "Due", cell: due },
-    ], all, title));
+    ], rows, title), rest);
 }

@@ -48,7 +48,7 @@ function clusterName() {
 
 function namespaceFilter({ page, name }) {
   const chosen = route.namespace();
-  const known = live.asked(route.api("namespaces"), { all: true, everyMs: 30000 }).data?.items.map((n) => n.namespace) ?? [];
+  const known = live.asked(route.api("namespaces"), { all: "skep namespace list", everyMs: 30000 }).data?.items.map((n) => n.namespace) ?? [];
   function onchange({ target: { value: ns } }) {
     // The page of a function, and a filter by one, belong to the namespace that is left.
     const leaves = ns && name && ["functions", "invocations", "instances"].includes(page);
@@ -116,10 +116,14 @@ function warning() {
   return text && h("p.warning", { key: "doubt", role: "alert" }, `What you see may be out of date: ${text}. Retrying.`);
 }
 
+// It comes after all else that reads a list.
+const incomplete = () => live.incomplete().map(([all, rows]) => h("p.warning", { key: all, role: "status" },
+  `This page uses only ${format.plural(rows, "row")} of a longer list. To list all, run `, command(all)));
+
 export function frame({ pages, address, functions, alerts }, content) {
   return h("div.frame",
     h("button.skip", { type: "button", onclick: () => document.querySelector("h1").focus() }, "Skip to the content"),
     sidebar(pages, address.page, alerts),
-    h("div.content", topBar(address, functions), status.lost ? outage() : warning(), exerciseBanner(),
+    h("div.content", topBar(address, functions), status.lost ? outage() : warning(), exerciseBanner(), incomplete(),
       h("main", { key: `${address.page}/${address.name}` }, content)));
 }

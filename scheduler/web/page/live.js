@@ -19,7 +19,7 @@ const KEYS = {
   cluster: (row) => row.name,
   alerts: (row) => row.alert || row.kind,
 };
-const PAGED = ["functions", "nodes"];
+const PAGED = { functions: "skep function list", nodes: "skep node list" };
 const ASK_MS = 3000;
 const ASK_LARGE_MS = 10000;
 const RETRY_MS_MAX = 10000;
@@ -70,7 +70,7 @@ export function topic(name) {
   const { rows, code, large } = topics[name] ?? {};
   const denied = code === "DENIED";
   if (large && !denied) {
-    const { data } = asked(path(name), { everyMs: ASK_LARGE_MS, all: PAGED.includes(name) });
+    const { data } = asked(path(name), { everyMs: ASK_LARGE_MS, all: PAGED[name] });
     if (data) return { rows: data.items, denied };
   }
   return { rows: rows && !denied ? [...rows.values()] : null, denied };
@@ -118,15 +118,19 @@ async function openEvents() {
 // ---- Answers ----
 
 // {data, problem}: both are undefined at first. Old data stays while the cluster does not answer.
-// all: fetch every page. load(address): fetch in another way.
-export function asked(address, { everyMs = ASK_MS, all = false, load = all ? api.getAll : api.get } = {}) {
+// all: fetch every page; it is the command that lists all rows, for when they are too many. load(address): fetch in another way.
+export function asked(address, { everyMs = ASK_MS, all = "", load = all ? api.getAll : api.get } = {}) {
   if (!answers.has(address)) answers.set(address, { askedAt: 0, stale: true });
   const answer = answers.get(address);
-  return Object.assign(answer, { everyMs: answer.drawing === drawing ? Math.min(everyMs, answer.everyMs) : everyMs, drawing, load });
+  return Object.assign(answer, { everyMs: answer.drawing === drawing ? Math.min(everyMs, answer.everyMs) : everyMs, drawing, all, load });
 }
 
 // The answer to one of the leader's queries.
-export const queried = (query, parameters, everyMs) => asked(path("queries", query, parameters), { everyMs, load: api.getRows });
+export const queried = (query, parameters, options) => asked(path("queries", query, parameters), { load: api.getRows, ...options });
+
+// The lists of this drawing that have more rows than were read: [command, rows read], once for each command.
+export const incomplete = () => [...new Map([...answers.values()]
+  .filter((answer) => answer.drawing === drawing && answer.all && answer.data?.more).map(({ all, data }) => [all, data.items.length]))];
 
 // Asks again for all that is shown: an action has changed it.
 export function refresh() {

@@ -6,6 +6,7 @@ import * as parts from "./parts.js";
 import * as route from "./route.js";
 
 const ASK_MS = 30000;
+const LIST_TOKENS = "skep token list";
 
 function due(r) {
   if (r.overdue) return parts.badge("warn", "overdue");
@@ -20,18 +21,19 @@ function reviewed(r) {
 const isShown = (r) => (r.scope === "cluster" || route.shows(`${r.scope}/`)) && parts.matches(r.user, r.role, r.scope);
 
 function tokensCard() {
-  const all = live.queried("api_tokens", {}, ASK_MS).data?.items.filter(isShown).sort((a, b) => a.until_ms - b.until_ms) ?? [];
-  return all.length > 0 && parts.card("API tokens", all.length > parts.ROWS && h("small", `the ${parts.ROWS} that expire first`), parts.table("API tokens", [
+  const all = live.queried("api_tokens", {}, { all: LIST_TOKENS, everyMs: ASK_MS }).data?.items ?? [];
+  const [rows, rest] = parts.first(all.filter(isShown).sort((a, b) => a.until_ms - b.until_ms), LIST_TOKENS);
+  return rows.length > 0 && parts.card("API tokens", null, parts.table("API tokens", [
     { title: "Token", cell: (k) => h("span.name", k.token) },
     { title: "Role", cell: (k) => `${k.role} in ${k.scope}` },
     { title: "State", class: "wide", cell: (k) => parts.badge(k.state === "active" ? "good" : "warn", k.state) },
     { title: "Created", class: "wide", cell: (k) => [parts.ago(k.created_ms), h("small", ` by ${k.by}`)] },
     { title: "Expires", class: "number", cell: (k) => parts.until(k.until_ms) },
-  ], all.slice(0, parts.ROWS), (k) => k.user));
+  ], rows, (k) => k.user), rest);
 }
 
 export function accessList() {
-  const answer = live.asked(`${route.api("access")}/review`, { all: true, everyMs: ASK_MS });
+  const answer = live.asked(`${route.api("access")}/review`, { all: "skep access review", everyMs: ASK_MS });
   if (!answer.data) return [parts.heading("Access"), parts.missing(answer, "access.read")];
   const all = answer.data.items.filter(isShown);
   const [shown, pager] = parts.paged(all.toSorted((a, b) => (a.due_ms || Number.MAX_VALUE) - (b.due_ms || Number.MAX_VALUE)));

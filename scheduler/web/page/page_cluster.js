@@ -29,6 +29,7 @@ function backupsCard() {
   const answer = live.asked(route.api("cluster/backups"), { everyMs: 60000 });
   const schedule = live.asked(route.api("cluster/backup-schedule"), { everyMs: 60000 }).data;
   const backups = answer.data?.items.toSorted((a, b) => b.time_ms - a.time_ms);
+  const [rows, rest] = parts.first(backups ?? [], "skep backup list", BACKUPS_SHOWN);
   return parts.card("Backups", null,
     schedule?.active && parts.quiet(`Every ${format.span(schedule.every_ms)} to ${schedule.to}, keeping ${format.count(schedule.keep)}.`),
     !backups && parts.missing(answer, "cluster.read"),
@@ -38,7 +39,7 @@ function backupsCard() {
       { title: "Name", class: "wide", cell: (b) => h("span.mono", b.name) },
       { title: "Payloads", cell: (b) => b.payloads },
       { title: "Size", class: "number", cell: (b) => format.bytes(b.bytes) },
-    ], backups.slice(0, BACKUPS_SHOWN), (b) => b.name));
+    ], rows, (b) => b.name), rest);
 }
 
 function youCard() {

@@ -2,6 +2,7 @@
 
 import { decisions, newestFirst, toneOf } from "./decisions.js";
 import { h } from "./dom.js";
+import * as format from "./format.js";
 import * as live from "./live.js";
 import * as parts from "./parts.js";
 import * as route from "./route.js";
@@ -14,8 +15,9 @@ export function eventList({ filters }) {
   const problems = found.filter((row) => ["bad", "warn"].includes(toneOf(row)));
   const [rows, pager] = parts.paged(filters.show === "problems" ? problems : found);
   const none = answer.data?.items.length > 0 && rows.length === 0;
+  const span = answer.data?.items.length >= EVENTS_MAX ? `latest ${format.count(EVENTS_MAX)} decisions` : "decisions since its election";
   return [
-    parts.heading("Events", { below: "The leader's decisions since its election." }),
+    parts.heading("Events", { below: `The leader's ${span}.` }),
     parts.toolbar(parts.chips("show", [["", "all", found.length], ["problems", "problems", problems.length]]),
       parts.field("subject", "Function, node or id", { whole: true }), parts.field("q", "Search text")),
     h("div.card", !answer.data ? parts.missing(answer, "function.read") : none ? parts.quiet("No event matches.") : decisions(rows, 300)),

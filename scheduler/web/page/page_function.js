@@ -84,7 +84,7 @@ function summary(f) {
 function resources(f) {
   const recent = series.recent({ function: f.name });
   const steps = recent.data?.items;
-  const instances = live.asked(route.functionApi(f.name, "instances"), { all: true }).data?.items;
+  const instances = live.asked(route.functionApi(f.name, "instances"), { all: `skep ps ${f.name}` }).data?.items;
   return [
     steps ? [series.resourceCharts(steps, f.gpu_count > 0), h("div.card", series.queueChart(steps))] : parts.missing(recent, "function.read"),
     h("div.columns",

@@ -8,7 +8,7 @@ import * as route from "./route.js";
 import { cut } from "./text.js";
 
 export function imageList() {
-  const answer = live.queried("images", {}, 10000);
+  const answer = live.queried("images", {}, { all: "skep image list", everyMs: 10000 });
   if (!answer.data) return [parts.heading("Images"), parts.missing(answer, "function.read")];
   const all = answer.data.items.filter((i) => (!i.namespace || route.shows(`${i.namespace}/`)) && parts.matches(i.name));
   return [

@@ -38,7 +38,7 @@ function namespaceCard(n) {
 }
 
 export function namespaceList() {
-  const answer = live.asked(route.api("namespaces"), { all: true });
+  const answer = live.asked(route.api("namespaces"), { all: "skep namespace list" });
   if (!answer.data) return [parts.heading("Namespaces"), parts.missing(answer, "function.read")];
   const [shown, pager] = parts.paged(answer.data.items.filter((n) => route.shows(`${n.namespace}/`) && parts.matches(n.namespace)));
   return [

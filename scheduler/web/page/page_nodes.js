@@ -45,7 +45,7 @@ function isolationText(round) {
   return round.checks === "held" ? `isolation checks passed ${format.age(round.time_ms)} ago` : `isolation: ${round.checks} ${round.failed}`;
 }
 
-const rounds = () => new Map((live.asked(route.api("isolation"), { ...SLOWLY, all: true }).data?.items ?? []).map((r) => [r.node, r]));
+const rounds = () => new Map((live.asked(route.api("isolation"), { ...SLOWLY, all: "skep isolation status" }).data?.items ?? []).map((r) => [r.node, r]));
 
 export function nodeList({ filters }) {
   const topic = live.topic("nodes");
@@ -53,7 +53,8 @@ export function nodeList({ filters }) {
   const found = topic.rows.filter((n) => parts.matches(n.name));
   const [, , chosen] = FILTERS.find(([value]) => value === filters.state) ?? FILTERS[0];
   const [nodes, pager] = parts.paged(found.filter(chosen).sort((a, b) => a.name.localeCompare(b.name, "en", { numeric: true })));
-  const gpus = Map.groupBy((nodes.some((n) => n.gpu_count > 0) && live.queried("gpus", {}, SLOWLY.everyMs).data?.items) || [], (g) => g.node);
+  const everyGpu = nodes.some((n) => n.gpu_count > 0) && live.queried("gpus", {}, { ...SLOWLY, all: "skep node show NAME" }).data?.items;
+  const gpus = Map.groupBy(everyGpu || [], (g) => g.node);
   const checked = rounds();
   return [
     parts.heading("Nodes", { below: "The bars show the resources reserved for instances." }),
@@ -97,7 +98,7 @@ export function oneNode({ name, needs }) {
   const n = answer.data;
   if (!n) return [parts.heading(name, { back: "Nodes" }), parts.missing(answer, "cluster.read")];
   const gpus = (n.gpu_count > 0 && live.asked(route.api("gpus", "", { node: n.name })).data?.items) || [];
-  const instances = live.asked(route.api("queries", "instances", { node: n.name }), { ...SLOWLY, load: loadInstances });
+  const instances = live.asked(route.api("queries", "instances", { node: n.name }), { ...SLOWLY, all: "skep ps", load: loadInstances });
   const recent = series.recent({ node: n.name });
   const whose = { title: "Function", cell: (i) => parts.functionLink(i.function) };
   return [

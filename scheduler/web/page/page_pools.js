@@ -37,7 +37,7 @@ function poolCard(p) {
 }
 
 export function poolList() {
-  const answer = live.asked(route.api("pools"), { all: true });
+  const answer = live.asked(route.api("pools"), { all: "skep pool list" });
   if (!answer.data) return [parts.heading("Pools"), parts.missing(answer, "cluster.read")];
   const pools = answer.data.items;
   return [
@@ -51,7 +51,7 @@ export function poolList() {
 }
 
 function machineTable(pool) {
-  const answer = live.asked(`${route.api("pools", pool)}/machines`, { all: true });
+  const answer = live.asked(`${route.api("pools", pool)}/machines`, { all: `skep pool show ${pool}` });
   if (!answer.data) return parts.missing(answer, "cluster.read");
   const [machines, pager] = parts.paged(answer.data.items);
   const linked = parts.linker();

@@ -13,6 +13,7 @@ import { cut } from "./text.js";
 const OPEN_SHOWN = 50;
 const ENDED_SHOWN = 20;
 const CHANGES_SHOWN = 100;
+const LIST_ALL = "skep release status";
 const TONES = { starting: "info", running: "info", held: "warn", promoted: "good", rolled_back: "bad" };
 const CHANGES = { deploy: "deployed", rollback: "rolled back to", restart: "restarted", promote: "promoted", abort: "aborted" };
 
@@ -65,7 +66,8 @@ export function changesCard(of) {
     ].filter(Boolean), rows, (c) => `${c.function} ${c.time_ms} ${c.action}`));
 }
 
-function endedCard(rows) {
+function endedCard(ended) {
+  const [rows, rest] = parts.first(ended, LIST_ALL, ENDED_SHOWN);
   const link = (r) => h("a.name", { href: route.to("functions", r.function, { tab: "deploys" }) }, r.function);
   return rows.length > 0 && parts.card("Ended releases", null, parts.table("Ended releases", [
     { title: "Function", cell: link },
@@ -73,20 +75,20 @@ function endedCard(rows) {
     { title: "Revision", class: "wide", cell: (r) => parts.revision(r.revision) },
     { title: "Reason", class: "wide text", cell: (r) => cut(r.reason, { characters: 120 }) },
     { title: "Ended", class: "number", cell: (r) => parts.ago(r.moved_ms) },
-  ], rows.slice(0, ENDED_SHOWN), (r) => r.function));
+  ], rows, (r) => r.function), rest);
 }
 
 export function releaseList() {
-  const answer = live.queried("releases");
+  const answer = live.queried("releases", {}, { all: LIST_ALL });
   const all = answer.data?.items.filter((r) => route.shows(r.function) && parts.matches(r.function));
-  const open = all?.filter((r) => r.open).sort((a, b) => b.began_ms - a.began_ms) ?? [];
+  const [open, rest] = parts.first(all?.filter((r) => r.open).sort((a, b) => b.began_ms - a.began_ms) ?? [], LIST_ALL, OPEN_SHOWN);
   return [
     parts.heading("Releases", { below: "A canary release moves calls to a new revision in steps, and rolls it back if it fails more often." }),
     parts.toolbar(parts.field("q", "Find a release")),
     !all && parts.missing(answer, "function.read"),
     all && open.length === 0 && h("div.card", parts.quiet("No release is open. To begin one, run ", parts.command("skep deploy . --canary 10%"))),
-    open.slice(0, OPEN_SHOWN).map(releaseCard),
-    open.length > OPEN_SHOWN && parts.quiet(`These are the newest ${OPEN_SHOWN} of ${format.count(open.length)} open releases.`),
+    open.map(releaseCard),
+    rest,
     endedCard(all?.filter((r) => !r.open).sort((a, b) => b.moved_ms - a.moved_ms) ?? []),
     all && changesCard({ namespace: route.namespace() }),
   ];

@@ -8,7 +8,7 @@ import * as route from "./route.js";
 const next = (s) => s.next_ms || Number.MAX_VALUE;
 
 export function scheduleList() {
-  const answer = live.queried("schedules", {}, 10000);
+  const answer = live.queried("schedules", {}, { all: "skep schedule list", everyMs: 10000 });
   const heading = parts.heading("Schedules", { below: "Each run of a schedule is a durable invocation." });
   if (!answer.data) return [heading, parts.missing(answer, "function.read")];
   const all = answer.data.items.filter((s) => route.shows(s.function) && parts.matches(s.function, s.schedule));

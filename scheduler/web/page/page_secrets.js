@@ -9,7 +9,7 @@ import * as route from "./route.js";
 const users = (s) => (s.functions === 0 ? h("span.quiet", "unused") : [s.used_by, s.functions > 1 && h("small", ` (${format.count(s.functions)} in all)`)]);
 
 export function secretList() {
-  const answer = live.queried("secrets", {}, 10000);
+  const answer = live.queried("secrets", {}, { all: "skep secret list", everyMs: 10000 });
   const heading = parts.heading("Secrets", { below: "Values are never shown.", commands: ["skep secret set NAME --file FILE"] });
   if (!answer.data) return [heading, parts.missing(answer, "function.read")];
   const all = answer.data.items.filter((s) => route.shows(s.name) && parts.matches(s.name));

@@ -9,7 +9,8 @@ import { cut } from "./text.js";
 
 const TONES = { open: "info", due_soon: "warn", overdue: "bad", excepted: "idle", fixed: "good", withdrawn: "idle" };
 const SCAN = "skep vuln scan -- osv-scanner scan image --allow-no-lockfiles -f json --archive {}";
-const SLOWLY = { everyMs: 10000, all: true };
+const LIST_INVENTORIES = "skep vuln inventory";
+const ASK_MS = 10000;
 
 const words = (state) => state.replace("_", " ");
 const state = (f) => parts.badge(TONES[f.state] ?? "idle", words(f.state));
@@ -23,7 +24,7 @@ function due(f) {
 }
 
 function findingsCard(all) {
-  const answer = live.asked(route.api("vulns", "", all ? { all: true } : {}), SLOWLY);
+  const answer = live.asked(route.api("vulns", "", all ? { all: true } : {}), { all: `skep vuln list${all ? " --all" : ""}`, everyMs: ASK_MS });
   const [rows, pager] = parts.paged(answer.data?.items.filter(isShown).sort(byUrgency) ?? []);
   return parts.card("Findings", parts.chips("show", [["", "Open"], ["all", "All"]]),
     !answer.data && parts.missing(answer, "function.read"),
@@ -39,12 +40,13 @@ function findingsCard(all) {
 }
 
 function uncoveredCard() {
-  const rows = live.asked(route.api("inventories"), SLOWLY).data?.items.filter((i) => isShown(i) && (i.note || i.state === "not_scanned")) ?? [];
+  const all = live.asked(route.api("inventories"), { all: LIST_INVENTORIES, everyMs: ASK_MS }).data?.items ?? [];
+  const [rows, rest] = parts.first(all.filter((i) => isShown(i) && (i.note || i.state === "not_scanned")), LIST_INVENTORIES);
   return rows.length > 0 && parts.card("Not covered", null, parts.table("Not covered", [
     { title: "Subject", cell: (i) => h("span.name", i.subject) },
     { title: "State", cell: (i) => parts.badge("warn", words(i.state)) },
     { title: "Note", class: "wide text", cell: (i) => cut(i.note) },
-  ], rows.slice(0, parts.ROWS), (i) => i.subject));
+  ], rows, (i) => i.subject), rest);
 }
 
 export function vulnList({ filters }) {
@@ -81,9 +83,11 @@ function findingCard(f) {
 
 export function oneVuln({ name }) {
   const answer = live.asked(route.api("vulns", name));
-  const all = answer.data?.items.filter(isShown).sort(byUrgency).slice(0, parts.ROWS);
+  const all = answer.data?.items.filter(isShown).sort(byUrgency);
+  const [rows, pager] = parts.paged(all ?? []);
   return [
     parts.heading(name, { back: "Vulnerabilities", below: all?.[0]?.summary }),
-    all ? h("div.stack", all.map(findingCard)) : parts.missing(answer, "function.read"),
+    all ? h("div.stack", rows.map(findingCard)) : parts.missing(answer, "function.read"),
+    pager,
   ];
 }

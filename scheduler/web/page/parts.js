@@ -150,6 +150,11 @@ export function paged(rows) {
   return [rows.slice(from, from + ROWS), pager];
 }
 
+// The first rows of a list without a pager, and a note if there are others. all: the command that lists them.
+export function first(rows, all, most = ROWS) {
+  return [rows.slice(0, most), rows.length > most && quiet(`These are ${format.count(most)} of ${format.count(rows.length)}. To list all, run `, command(all))];
+}
+
 // The links of a list that the leader pages, newest first. next: the `after` of the older rows.
 export function olderPager(next) {
   return h("nav.pager", { "aria-label": "Pages" },

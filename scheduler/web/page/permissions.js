@@ -8,7 +8,7 @@ const ASK_MS = 30000;
 export const whoami = () => live.asked(route.api("whoami"), { everyMs: 60000 });
 export const user = () => whoami().data?.items[0]?.user;
 
-const answer = () => live.queried("permissions", {}, ASK_MS);
+const answer = () => live.queried("permissions", {}, { all: "skep whoami", everyMs: ASK_MS });
 const scopesOf = new WeakMap();
 
 // From a scope to its permissions; undefined while they are unknown, as with an older leader.

@@ -35,7 +35,8 @@ export function judged(row, used = UNUSED) {
   return f;
 }
 
-export const usedRows = () => live.asked(api("recent/functions"), { all: true, everyMs: live.topic("functions").rows?.length > 1000 ? 30000 : 3000 });
+export const usedRows = () => live.asked(api("recent/functions"),
+  { all: "skep function list", everyMs: live.topic("functions").rows?.length > 1000 ? 30000 : 3000 });
 
 // All functions that the token sees; null until they are known.
 export function functions() {

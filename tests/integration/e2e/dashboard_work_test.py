@@ -539,6 +539,22 @@ class DashboardWork(DashboardCase):
         refused = dict.fromkeys(of_functions, "function.read") | {"#/access": "access.read", "#/nodes": "cluster.read", "#/pools": "cluster.read"}
         self.check_pages({address: [f"You lack the permission {permission}"] for address, permission in refused.items()}, accessible=False)
 
+    def test_a_list_that_is_cut_says_so_with_the_command_that_lists_all(self) -> None:
+        b = self.browser
+        self.stub("""async (path, real) => {
+            const rows = (count, row) => Array.from({length: count}, (_, i) => ({...row, name: `${row.name}${i}`}));
+            if (path.includes("/secrets")) return Response.json({items: rows(2, {name: "key", functions: 0, set_by: ""}), pages: 21});
+            if (path.includes("/machines")) return Response.json({items: rows(3, {name: "m", state: "ready", reason: ""}), next: "m"});
+            if (path.includes("/pools/")) return Response.json({name: "big", state: "ok", problem: "", labels: "", options: "", size_from: "unknown"});
+            if (path.includes("/backups")) return Response.json({items: rows(11, {name: "backup", bytes: 1})});
+            return real() }""")
+        for address, where, says in [("#/secrets", ".warning", "only 40 rows"), ("#/pools/big", ".warning", "only 60 rows"),
+                                     ("#/cluster", "section[aria-label=Backups]", "10 of 11")]:
+            self.go(address)
+            b.shows(where, says, "To list all")
+            self.cluster.skep(*b.text(f"{where} .command code").split()[1:], "--help")
+        self.assertEqual(b.text(".warning"), "")
+
     def test_one_function_does_not_fill_the_latest_decisions(self) -> None:
         self.deploy("lab/noisy", 1)
         self.cluster.call("lab/task", "1")
