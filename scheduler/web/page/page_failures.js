@@ -1,5 +1,6 @@
 // Failed calls and failed attempts of durable invocations, newest first. Each leads to its log.
 
+import * as api from "./api.js";
 import { h } from "./dom.js";
 import * as format from "./format.js";
 import * as live from "./live.js";
@@ -18,7 +19,7 @@ function call(c) {
 
 // of: {function} or {namespace}.
 export function failuresCard(of) {
-  const answer = live.asked(route.api("failures", "", { ...of, limit: parts.ROWS }));
+  const answer = live.asked(route.api("failures", "", { ...of, limit: parts.ROWS }), { load: api.sinceVersion10(api.get) });
   const rows = answer.data?.items;
   return h("div.card", { key: "failures" },
     !rows && parts.missing(answer, "function.read"),

@@ -173,6 +173,7 @@ export const lacks = (permission) => quiet("You lack the permission ", h("code",
 // What stands in the place of an answer or a topic that is not there.
 export function missing({ problem, denied }, permission) {
   if (denied || problem?.status === 403) return lacks(permission);
+  if (problem?.status === 501) return quiet("This view is available once the cluster's upgrade is finished.");
   if (status.lost && !problem?.lasting) return quiet("Unknown while the cluster has no leader.");
   return problem ? h("p.quiet.problem", cut(problem.message, { characters: 400 })) : quiet(live.state.paused ? "Paused." : "Loading…");
 }
