@@ -6,12 +6,14 @@ import pathlib
 import re
 import socket
 import subprocess
+import sys
 import urllib.parse
 
 from browser import ENTER, ESCAPE, TAB
 from cluster import HOLD, free_ports, spawn, wait_for
 from dashboard import MARKUP, ROWS, DashboardCase
 from proxies_test import UNPACKED
+from vulns_test import SCANNER, import_image
 from web import Api
 
 CODE = HOLD + """
@@ -469,6 +471,20 @@ class DashboardWork(DashboardCase):
         self.sign_in("viewer", "lab", "#/nodes/n1")
         b.shows("main", "You lack the permission cluster.read")
 
+    def test_gpu_charts_appear_once_gpus_are_reserved(self) -> None:
+        b, charts = self.browser, "[aria-label=Resources]"
+        b.shows(charts, "Memory")
+        self.assertNotIn("GPU", b.text(charts))
+        used = {"gpu_busy_millis": 1500, "gpu_reserved_millis": 2000, "gpu_memory_used_bytes": 3 << 30}
+        described = self.api("viewer", "cluster").ok("GET", "/openapi.json")
+        self.assertEqual([field for field in used if f'"{field}"' not in json.dumps(described)], [])
+        self.stub(f"""async (path, real) => !path.includes("/recent?") ? real()
+            : Response.json({{items: (await (await real()).json()).items.map((step) => ({{...step, ...{json.dumps(used)}}}))}})""")
+        for address in ("#/functions/lab/task?tab=resources", "#/nodes/n1", "#/cluster"):
+            self.go(address)
+            wait_for(lambda: re.search(r"(?s)GPUs\s+used 1.5\s+reserved 2\s.*GPU memory\s+used 3 GiB", b.text(charts)), f"{address} has the charts")
+            self.assertEqual(b.script("return document.querySelectorAll('.chart[aria-label^=GPU] .line[d^=M]:not(.alone)').length"), 3)
+
     def test_the_namespace_filter_holds_on_all_pages_and_in_the_address(self) -> None:
         b = self.browser
         for name in ("shop", "lab"):
@@ -534,9 +550,17 @@ class DashboardWork(DashboardCase):
         b.shows("main", "shop/key")
         self.assertNotIn("hunter2", b.text("body"))
 
+        import_image(self.cluster, [("libshed1", "shed", "1")])
+        self.cluster.skep("vuln", "scan", "--", sys.executable, "-c", SCANNER, "trivy")
+        self.cluster.skep("pool", "set", "spare", "--max", "2")
+        self.addCleanup(self.cluster.skep, "pool", "delete", "spare", "--yes")
+        self.open(self.token("viewer"))
+        self.check_pages({"#/vulnerabilities/CVE-2020-1": ["shed in the cluster", "image base"], "#/pools/spare": ["0 to 2 machines"]})
+
         self.cluster.skep("role", "create", "scraper", "--may", "metrics.read")
         self.open(self.token("scraper"))
         refused = dict.fromkeys(of_functions, "function.read") | {"#/access": "access.read", "#/nodes": "cluster.read", "#/pools": "cluster.read"}
+        refused |= {"#/vulnerabilities/CVE-2020-1": "function.read", "#/pools/spare": "cluster.read"}
         self.check_pages({address: [f"You lack the permission {permission}"] for address, permission in refused.items()}, accessible=False)
 
     def test_a_list_that_is_cut_says_so_with_the_command_that_lists_all(self) -> None:
