@@ -68,6 +68,7 @@ skep_library(skep_cli
     common/child.c
     common/chunk_upload.c
     common/cloud_init.c
+    common/cluster_context.c
     common/deploy_plan.c
     common/deploy_warnings.c
     common/deployment.c

@@ -1,12 +1,11 @@
 /* skep: parses the command line and runs the command. The table is in cli/syntax_rows.c. */
+#include "cli/common/cluster_context.h"
 #include "cli/common/gateway_settings.h"
 #include "cli/common/renewal.h"
 #include "cli/common/standard_output.h"
 #include "cli/parse.h"
 
 #include "common/log.h"
-#include "common/mem.h"
-#include "common/pki/pki.h"
 
 #include <openssl/crypto.h>
 #include <signal.h>
@@ -82,67 +81,9 @@ static bool url_settle(const struct verb_row *verb, const struct cli *cli, int *
     return true;
 }
 
-/* A context that is logged out has no certificate; skep login names it after its cluster. */
-static bool context_is_for(const struct context *k, const char *cluster)
-{
-    char *cert = NULL;
-    struct identity who;
-    const bool known = status_is_ok(pki_read(k->cert, false, &cert, NULL)) &&
-                       status_is_ok(pki_identity_of(cert, &who, NULL));
-    mem_free(cert);
-    return strcmp(known ? who.cluster.text : k->name, cluster) == 0;
-}
-
-static bool same_ca(const struct context *a, const struct context *b)
-{
-    char *first = NULL, *second = NULL;
-    const bool same = status_is_ok(pki_read(a->ca, false, &first, NULL)) &&
-                      status_is_ok(pki_read(b->ca, false, &second, NULL)) &&
-                      strcmp(first, second) == 0;
-    mem_free(first);
-    mem_free(second);
-    return same;
-}
-
-/* Of several contexts for one cluster, chooses the current one, else the one with the cluster's
- * name. It never chooses between two clusters of the same name. */
-static struct status context_of_cluster(const struct context_config *c, const char *cluster,
-                                        const struct context **out, struct errmsg *msg)
-{
-    const struct context *last = NULL, *current = NULL, *namesake = NULL;
-    char names[ERRMSG_BYTES_MAX / 2] = "";
-    size_t count = 0;
-    bool one_cluster = true;
-    for (uint32_t i = 0; i < c->contexts_count; i++) {
-        const struct context *k = &c->contexts[i];
-        if (!context_is_for(k, cluster)) {
-            continue;
-        }
-        const size_t used = strlen(names);
-        (void)snprintf(names + used, sizeof names - used, "%s%s", count++ > 0 ? ", " : "", k->name);
-        one_cluster = one_cluster && (last == NULL || same_ca(last, k));
-        current = c->current != NULL && strcmp(k->name, c->current) == 0 ? k : current;
-        namesake = strcmp(k->name, cluster) == 0 ? k : namesake;
-        last = k;
-    }
-    if (count == 0) {
-        return status_fail(msg, STATUS_NOT_FOUND,
-                           "there is no context for cluster %.63s; add one with skep join or skep "
-                           "login, or omit --context if SKEP_URL leads to it",
-                           cluster);
-    }
-    *out = count == 1 ? last : current != NULL ? current : namesake;
-    if (*out == NULL || !one_cluster) {
-        return status_fail(msg, STATUS_INVALID, "several %s %.63s; give --context one of: %s",
-                           one_cluster ? "contexts are for cluster" : "clusters are named", cluster,
-                           names);
-    }
-    return status_ok();
-}
-
 /* Replaces --context cluster:NAME by the name of that cluster's context, which it keeps in `name`.
- * The dashboard writes commands so, since it cannot know how its user named the context. False:
- * there is no such context, which was printed. */
+ * The dashboard uses this form, since it cannot know the names of your contexts. False: there is no
+ * such context, which was printed. */
 static bool context_settle(const struct verb_row *verb, struct cli *cli, struct name *name,
                            int *code)
 {

@@ -83,7 +83,7 @@ enum {
 };
 
 static const struct verb_option common[] = {
-    OPT("context", "NAME", "Use this cluster instead of the current context"),
+    OPT("context", "NAME", "Use this context, or with cluster:NAME that cluster's"),
     OPT("output", "FORMAT", "Print a table (default) or json"),
     OPT("watch", NULL, "Refresh every 2 seconds"),
     OPT("sort", "COLUMN", "Sort by a column or JSON key; -COLUMN sorts in descending order"),
