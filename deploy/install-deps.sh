@@ -286,6 +286,9 @@ finish_kernel() {
     package=$(LC_ALL=C apt-cache depends linux-image-amd64 | sed -n 's/^ *Depends: *//p' | head -n 1)
     [ -n "$package" ] || fail "linux-image-amd64 depends on no kernel"
     extract "$1" "$package" || return
+    if [ -d "$1/usr/lib/modules" ]; then # Debian 13
+        "${as_root[@]}" mkdir -p "$1/lib" && "${as_root[@]}" mv "$1/usr/lib/modules" "$1/lib" || return
+    fi
     "${as_root[@]}" rm -rf "${1:?}"/usr "$1"/lib/modules/*/kernel/{sound,drivers/{gpu,media,infiniband,scsi,staging,iio,hwmon}} \
         "$1"/lib/modules/*/kernel/drivers/net/{ethernet,wireless}
     "${as_root[@]}" depmod -b "$1" "$(ls "$1/lib/modules")"

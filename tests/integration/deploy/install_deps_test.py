@@ -35,7 +35,8 @@ FAKES = {
         """,
     "dpkg-deb": """
         read -r package version <"$2"
-        [ -n "$version" ] || mkdir -p "$3/lib/modules/${package#linux-image-}"
+        grep -qx VERSION_ID=13 "$FAKE/os-release" && lib=usr/lib || lib=lib
+        [ -n "$version" ] || mkdir -p "$3/$lib/modules/${package#linux-image-}"
         printf %s "$version" >"$3/$package"
         touch -d 2001-01-01 "$3/$package"
         """,
@@ -94,6 +95,11 @@ class InstallDeps(unittest.TestCase):
             self.assertEqual([name for name in UNPACKED if f"download {name}" in self.calls], [package])
             self.assertEqual(self.file(package).read_text(), "2")
         self.assertEqual(os.listdir(self.root / "cache/skep-kernel/lib/modules"), ["2"])
+
+    def test_the_modules_of_debian_13_are_moved_out_of_usr(self):
+        self.write("os-release", "ID=debian\nVERSION_ID=13\n")
+        self.install("--dev")
+        self.assertEqual(os.listdir(self.root / "cache/skep-kernel/lib/modules"), ["1"])
 
     def test_a_failed_download_of_rclone_is_only_a_warning(self):
         program = self.root / "cache/skep-rclone/usr/bin/rclone"
