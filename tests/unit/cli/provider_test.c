@@ -59,7 +59,7 @@ static void only_an_add_has_the_token(void **state)
         struct buffer text = {0};
         assert_true(status_is_ok(provider_request_encode(&r, &text)));
         assert_true(status_is_ok(buffer_append(&text, "", 1)));
-        assert_string_equal(text.data, expected[r.action]);
+        assert_string_equal((const char *)text.data, expected[r.action]);
         buffer_close(&text);
     }
 }
