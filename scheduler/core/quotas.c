@@ -107,6 +107,13 @@ enum quota_resource quota_exceeded(const struct function_state *f,
     return lasting != QUOTA_RESOURCES ? lasting : first_exceeded(&n->quota, after, request);
 }
 
+bool quota_is_full(const struct function_state *f)
+{
+    const struct resources request = function_request(f);
+    const struct resources after = resources_add(f->space->share.held[HOLDING_STAYING], request, 1);
+    return first_exceeded(&f->space->quota, after, request) != QUOTA_RESOURCES;
+}
+
 static const struct resources nothing[HOLDINGS];
 
 bool quota_allows(const struct function_state *f)

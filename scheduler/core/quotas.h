@@ -29,6 +29,8 @@ enum quota_resource quota_exceeded(const struct function_state *f,
 bool quota_allows(const struct function_state *f);
 /* The same if so many other instances of f start first. */
 bool quota_allows_more(const struct function_state *f, uint32_t count);
+/* Whether the quotas exclude f's next instance even once all leaving instances are gone. */
+bool quota_is_full(const struct function_state *f);
 /* Describes why quota_allows is false. Returns true if one instance alone exceeds a quota. */
 bool quota_explain(const struct function_state *f, char out[REASON_BYTES_MAX]);
 

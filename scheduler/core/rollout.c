@@ -25,6 +25,7 @@
 #include "scheduler/core/functions.h"
 #include "scheduler/core/instances.h"
 #include "scheduler/core/nodes.h"
+#include "scheduler/core/quotas.h"
 #include "scheduler/core/release_runs.h"
 
 enum { SLOTS_LATELY_US = 60000000, BUSY_LATELY_US = 1000000, WAITING_US = 2000000 };
@@ -84,6 +85,14 @@ static uint32_t enough_elsewhere(const struct function_state *f)
     uint64_t busy = needed_lately(f) < had ? needed_lately(f) : had;
     busy += busy == 0 && h->restarted > 0;
     return at_most(busy > f->bounds.min ? busy : f->bounds.min, f->bounds.max);
+}
+
+/* A full quota admits no more replacements. To wait for them would keep the namespace over its
+ * quota for good. */
+static bool has_taken_over(const struct function_state *f, uint32_t enough)
+{
+    const uint32_t ready = f->handover.ready;
+    return ready >= enough || (ready > 0 && f->side->starting == 0 && quota_is_full(f));
 }
 
 static bool is_recorded(const struct core *c, const struct function_state *f)
@@ -266,11 +275,12 @@ void rollout_update(struct core *c, struct core_time now, struct function_state 
     }
     bool some = count(now, f) && f->current != NULL, settled = core_settled(c, now);
     if (c->leader && settled && !h->finished && f->current != NULL &&
-        (h->ready >= enough_new(f) || !old_remains(f))) {
+        (has_taken_over(f, enough_new(f)) || !old_remains(f))) {
         finish(c, f);
     }
-    bool old_serves = some && h->old > 0 && settled && h->ready < enough_new(f);
-    bool leaving_serves = some && h->leaving > 0 && (!settled || h->ready < enough_elsewhere(f));
+    bool old_serves = some && h->old > 0 && settled && !has_taken_over(f, enough_new(f));
+    bool leaving_serves =
+        some && h->leaving > 0 && (!settled || !has_taken_over(f, enough_elsewhere(f)));
     if (some && h->leaving_serves && !leaving_serves && h->ready > 0) {
         give_up_leaving(f);
     }

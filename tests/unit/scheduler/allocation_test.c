@@ -276,6 +276,22 @@ static void a_rolling_update_exceeds_a_quota_by_one_instance(void **state)
     assert_int_equal(HELD(api), 3);
 }
 
+static void a_rolling_update_ends_where_a_quota_admits_less_than_the_minimum(void **state)
+{
+    struct workload *l = *state;
+    workload_set(l, "namespace.default.cpu", "200m");
+    struct load *api = ADD("api", .cpu = 100, .min = 3);
+    workload_run(l, 500);
+    workload_deploy(l, api);
+    workload_run(l, 20000);
+    assert_int_equal(api->starts, 4);
+    assert_int_equal(HELD(api), 2);
+    user_admin(l->world, 1, "function.restart", "api", NULL, NULL);
+    workload_run(l, 20000);
+    assert_int_equal(api->starts, 6);
+    assert_int_equal(HELD(api), 2);
+}
+
 static void a_revision_larger_than_a_quota_is_refused(void **state)
 {
     struct workload *l = *state;
@@ -637,6 +653,7 @@ int main(void)
         LOADED(a_quota_holds_at_any_priority_and_is_shared_by_rank),
         LOADED(a_lowered_quota_evicts_the_surplus_first_and_interrupts_nothing),
         LOADED(a_rolling_update_exceeds_a_quota_by_one_instance),
+        LOADED(a_rolling_update_ends_where_a_quota_admits_less_than_the_minimum),
         LOADED(a_revision_larger_than_a_quota_is_refused),
         LOADED(reclaim_after_interrupts_only_other_namespaces_above_their_share),
         LOADED(a_function_is_not_starved_by_the_share_of_its_namespace),
