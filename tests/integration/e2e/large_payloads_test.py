@@ -122,8 +122,9 @@ class LargePayloads(ClusterCase):
 
     def test_a_c_function_gets_its_input_whole_or_reads_it(self):
         data, program = noise(LARGE, 5), pathlib.Path(self.cluster.folder, "copy")
-        built = run(["cc", "-static-pie", "-o", program, self.file("copy.c", C_COPY.encode()), f"-I{ROOT}/agent/runners/c",
-                     f"{BIN}/../agent/runners/c/libskep_runner.a", "-lpthread"])
+        library = pathlib.Path(BIN, "../agent/runners/c/libskep_runner.a")
+        linking = "-fsanitize=address,undefined" if b"__asan_init" in library.read_bytes() else "-static-pie"
+        built = run(["cc", linking, "-o", program, self.file("copy.c", C_COPY.encode()), f"-I{ROOT}/agent/runners/c", library, "-lpthread"])
         self.assertEqual(built.returncode, 0, built.stderr)
         for name, settings in (("whole", "scaling: {concurrency: 2}"), ("reads", "env: {READS: '1'}")):
             folder = pathlib.Path(self.cluster.folder, name)
