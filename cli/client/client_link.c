@@ -86,8 +86,8 @@ static bool has_expired(const struct client *c)
     return c->own.not_after_s != 0 && (int64_t)time(NULL) > c->own.not_after_s;
 }
 
-/* Our certificate (a join token's, say) ran out while we dialled: whoever we have yet to connect to
- * refuses us, and over TLS 1.3 that refusal may reach us as no more than a reset. */
+/* The certificate (a join token's, say) has expired during a dial. Each scheduler now refuses new
+ * connections, and over TLS 1.3 that refusal may arrive as a plain reset. */
 static bool own_expired(struct client *c)
 {
     if (!has_expired(c)) {

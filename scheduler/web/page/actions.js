@@ -157,7 +157,7 @@ const isDraining = (n) => n.state === "draining" || n.drained || n.instances_lef
 const isClosed = (n) => n.state === "cordoned" || isDraining(n);
 const standing = (n) => `${isDraining(n) ? "draining" : n.state}${n.reason && ` (${n.reason})`}`;
 
-// Each of these actions replaces the node's mode and its reason, whoever set them.
+// Each of these actions replaces the node's mode and its reason, even if another user set them.
 async function nodeChange(n) {
   const now = standing(await api.get(route.api("nodes", n.name)));
   return now !== standing(n) && `${n.name} is now ${now}`;
