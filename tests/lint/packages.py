@@ -35,6 +35,8 @@ USERS = (
     (r"deploy/|docs/", ()),
     (r"", ("--run", "--gvisor")),
 )
+# The benchmarks' peers that CMake builds only where it finds their library. Every other object must build with the default list.
+PEER_OBJECTS = re.compile(r"tests/bench/.*/(gearman_peer|queue_rabbitmq)\.c\.o$")
 # Scripts do without them, or are run by hand on a machine that has them; nodes with GPUs have their driver's libraries. Only the
 # workstation from which you install a cluster needs ssh.
 OPTIONAL = {"sudo", "ssh", "micromamba", "node", "npm", "libcuda.so.1", "libnvidia-ml.so.1"}
@@ -128,9 +130,9 @@ def run(command: list[str], codes: tuple[int, ...] = (0,)) -> str:
     return done.stdout
 
 
-def headers(log: str) -> Uses:
-    """The system's headers of `ninja -t deps`, and the first object that reads each. Ours are not in these folders."""
-    found: Uses = {}
+def headers(log: str) -> dict[tuple[str, ...], Uses]:
+    """The system's headers in `ninja -t deps`, by the lists that must have them, with the first object that reads each."""
+    found: dict[tuple[str, ...], Uses] = {}
     target = ""
     for line in log.splitlines():
         if not line.startswith(" "):
@@ -138,7 +140,8 @@ def headers(log: str) -> Uses:
             continue
         path = os.path.normpath(line.strip())
         if path.startswith(("/usr/", "/opt/")):
-            found.setdefault(path, {target})
+            lists = ("--bench",) if PEER_OBJECTS.match(target) else ()
+            found.setdefault(lists, {}).setdefault(path, {target})
     return found
 
 
@@ -224,8 +227,9 @@ def main() -> None:
     if len(sys.argv) != 2 or not os.path.exists(os.path.join(sys.argv[1], "build.ninja")):
         sys.exit("usage: packages.py BUILD")
     build = sys.argv[1]
+    included = headers(run(["ninja", "-C", build, "-t", "deps"]))
     checks: list[tuple[tuple[str, ...], Uses]] = [
-        ((), headers(run(["ninja", "-C", build, "-t", "deps"]))),
+        *included.items(),
         (("--run",), libraries(build)),
         *programs(listing("all")).items(),
     ]
@@ -242,7 +246,7 @@ def main() -> None:
         bad += missing(uses, owner, packages.closure(names), what)
     for line in bad:
         print(f"packages: {line}", file=sys.stderr)
-    if not checks[0][1]:
+    if not included:
         sys.exit(f"packages: {build} has no dependency log: build it first")
     sys.exit(1 if bad else 0)
 

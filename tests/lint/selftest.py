@@ -314,7 +314,7 @@ class Packages(unittest.TestCase):
 
     def test_a_header_of_no_listed_package_is_named(self):
         """The fault this lint is for: yaml.h was there by chance, since libcyaml-dev does not bring it."""
-        uses = packages.headers("common/yamldoc.c.o: #deps 2, deps mtime 1 (VALID)\n    /src/common/yamldoc.c\n    /usr/include/yaml.h\n")
+        uses = packages.headers("common/yamldoc.c.o: #deps 2, deps mtime 1 (VALID)\n    /src/common/yamldoc.c\n    /usr/include/yaml.h\n")[()]
         owner = packages.owners(uses)
         self.assertEqual(owner, {"/usr/include/yaml.h": "libyaml-dev"})
         known = packages.Packages(self.STATUS)
@@ -322,6 +322,11 @@ class Packages(unittest.TestCase):
         self.assertEqual(lines, ["/usr/include/yaml.h is in libyaml-dev, which is not among the list; used by common/yamldoc.c.o"])
         self.assertEqual(list(packages.missing(uses, owner, known.closure(["libcyaml-dev", "libyaml-dev"]), "the list")), [])
         self.assertIn("is in no package", next(packages.missing({"/usr/include/x.h": {"a.o"}}, {}, set(), "the list")))
+
+    def test_only_an_optional_peer_may_need_the_benchmark_packages(self):
+        peer, other = (f"tests/bench/CMakeFiles/queue_peers.dir/{name}.c.o" for name in ("queue_rabbitmq", "queue_peers"))
+        log = "".join(f"{target}: #deps 1, deps mtime 1 (VALID)\n    /usr/include/amqp.h\n" for target in (peer, other))
+        self.assertEqual(packages.headers(log), {("--bench",): {"/usr/include/amqp.h": {peer}}, (): {"/usr/include/amqp.h": {other}}})
 
     def test_what_comes_with_a_package(self):
         known = packages.Packages(self.STATUS)
