@@ -1,3 +1,4 @@
+#!/usr/bin/env python3
 """What system calls cost: natively, in a cell, and under runsc where it is installed, in the same run.
 
 usage: syscall_bench.py BUILD_FOLDER [--rounds N] [--runs N]

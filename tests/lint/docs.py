@@ -1,5 +1,5 @@
 """What the documentation must have, compared with the code: each key of the configuration files, and each setting.
-Its links lead somewhere, the files that it names are there, and its lines are not too long.
+Its links lead somewhere, the files that it names are there, its scripts can be run, and its lines are not too long.
 The index leads to every page, the pages that sources name exist, and the product has each message that the troubleshooting page quotes.
 
 usage: docs.py
@@ -172,6 +172,14 @@ def check_paths(pages, folders):
                 yield f"{path}: there is no {name}"
 
 
+def check_scripts(pages: dict[str, str], folders: set[str]) -> Iterator[str]:
+    """A script of the tree that begins a line, alone or after a prompt, must run as it is written."""
+    for path, text in pages.items():
+        for name in re.findall(r"^ *(?:\$ )?([\w.-]+/[\w./-]+\.(?:py|sh))(?= |$)", text, re.M):
+            if name.split("/")[0] in folders and not (os.access(os.path.join(ROOT, name), os.X_OK) and read(name).startswith("#!")):
+                yield f"{path}: {name} is not an executable script"
+
+
 def other_files(pages: dict[str, str]) -> dict[str, str]:
     """The files of the tree that are no pages, by path. Bytes that are no UTF-8 are left out."""
     files = {}
@@ -198,6 +206,7 @@ def findings():
     yield from check_titles(pages)
     folders = {name for name in os.listdir(ROOT) if os.path.isdir(os.path.join(ROOT, name))}
     yield from check_paths({path: pages[path] for path in PAGES_ON_CODE}, folders)
+    yield from check_scripts(pages, folders)
 
 
 if __name__ == "__main__":

@@ -204,6 +204,12 @@ static const cyaml_schema_field_t scheduler_fields[] = {
         self.assertEqual(list(docs.check_paths({"a.md": page}, {"tests", "cli"})), [])
         self.assertEqual(list(docs.check_paths({"a.md": "`tests/gone.py`"}, {"tests"})), ["a.md: there is no tests/gone.py"])
 
+    def test_a_script_in_a_command_can_be_run(self):
+        page = "    tests/run.sh --ci\n$ ./mine.sh\n    python3 tests/lint/texts.py\n`tests/lint/texts.py` is a module.\n"
+        self.assertEqual(list(docs.check_scripts({"a.md": page}, {"tests"})), [])
+        for name in ("tests/lint/texts.py", "tests/gone.sh"):
+            self.assertEqual(list(docs.check_scripts({"a.md": f"$ {name} build\n"}, {"tests"})), [f"a.md: {name} is not an executable script"])
+
     def test_an_empty_page_is_refused(self):
         self.assertEqual(list(docs.check_titles({"a.md": "", "b.md": "# B\n\nText.\n"})), ["a.md: a page needs a title and text"])
 
