@@ -7,12 +7,10 @@
 
 #include <errno.h>
 #include <poll.h>
-#include <sched.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/mount.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
@@ -243,8 +241,7 @@ void cell_once_print_log(const struct cell_once *c, int fd)
 void cell_once_own_mounts(void)
 {
     if (geteuid() == 0) {
-        cell_once_must(unshare(CLONE_NEWNS) == 0, "unshare");
-        cell_once_must(mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) == 0, "mount");
+        cell_once_must(mounts_isolate(), "a private mount namespace");
     }
 }
 

@@ -2,20 +2,48 @@
 #ifndef TESTS_LIB_MOUNTS_H
 #define TESTS_LIB_MOUNTS_H
 
+#include <mntent.h>
+#include <sched.h>
+#include <stdbool.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
+#include <sys/mount.h>
 
-/* Reads the lines of a mountinfo file. The mounts of other tests' agents do not count: a private
- * mount namespace inherits them, and loses them when those tests remove the directories. */
+/* Moves this process into a private mount namespace, without the mounts in tests' scratch
+ * directories: an inherited mount vanishes when its test removes the directory, which would change
+ * the count. Call it as root, before the test mounts anything. */
+static inline bool mounts_isolate(void)
+{
+    static const char *const scratch[] = {"/skep-t.", "/skep-e2e.", "/skep-vault"};
+    if (unshare(CLONE_NEWNS) != 0 || mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0) {
+        return false;
+    }
+    /* A mount can hide another mount, so repeat until a pass detaches nothing. */
+    for (bool detached = true; detached;) {
+        FILE *table = setmntent("/proc/self/mounts", "re");
+        if (table == NULL) {
+            return false;
+        }
+        detached = false;
+        for (const struct mntent *m = getmntent(table); m != NULL; m = getmntent(table)) {
+            for (size_t i = 0; i < sizeof scratch / sizeof scratch[0]; i++) {
+                if (strstr(m->mnt_dir, scratch[i]) != NULL &&
+                    umount2(m->mnt_dir, MNT_DETACH | UMOUNT_NOFOLLOW) == 0) {
+                    detached = true;
+                }
+            }
+        }
+        (void)endmntent(table);
+    }
+    return true;
+}
+
 static inline size_t mounts_count_in(FILE *mountinfo)
 {
-    size_t count = 0, capacity = 0;
-    char *line = NULL;
-    while (getline(&line, &capacity, mountinfo) > 0) {
-        count += strstr(line, " /run/skep-vault") == NULL && strstr(line, "/skep-e2e.") == NULL;
+    size_t count = 0;
+    for (int c = getc(mountinfo); c != EOF; c = getc(mountinfo)) {
+        count += c == '\n';
     }
-    free(line);
     return count;
 }
 
