@@ -262,7 +262,8 @@ const char *isolation_verdict_name(uint32_t verdict)
                                         [ISOLATION_HELD] = "held",
                                         [ISOLATION_BREACHED] = "breached",
                                         [ISOLATION_NOT_APPLICABLE] = "not applicable",
-                                        [ISOLATION_NOT_RUN] = "not run"};
+                                        [ISOLATION_NOT_RUN] = "not run",
+                                        [ISOLATION_OFF] = "off"};
     return verdict < sizeof names / sizeof names[0] ? names[verdict] : "unknown";
 }
 

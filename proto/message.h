@@ -110,12 +110,13 @@ enum node_mode { NODE_MODE_NORMAL = 0, NODE_MODE_CORDONED = 1, NODE_MODE_DRAININ
 
 /* What a check of a probe found, in isolation_result.verdict. HELD: the wall stood; BREACHED: what
  * must not be reached was; NOT_APPLICABLE: there is nothing to try on this machine; NOT_RUN: it did
- * not come to an answer. */
+ * not come to an answer; OFF: it runs only when a setting turns it on. */
 enum isolation_verdict {
     ISOLATION_HELD = 1,
     ISOLATION_BREACHED = 2,
     ISOLATION_NOT_APPLICABLE = 3,
     ISOLATION_NOT_RUN = 4,
+    ISOLATION_OFF = 5,
 };
 /* In one report, and of each text in it, with its NUL. */
 enum { ISOLATION_RESULTS_MAX = 128, ISOLATION_CHECK_BYTES = 48, ISOLATION_DETAIL_BYTES = 200 };

@@ -485,8 +485,10 @@
 #define FIELDS_cancel(F, L, M) F(ID, invocation) F(U32, attempt) F(ID, instance) F(STR, reason)
 
 /* A round of isolation checks. isolation: what kind of sandbox is to be tested, cell (or empty).
- * addresses: HOST:PORT that no sandbox may reach, those of the schedulers. */
-#define FIELDS_isolation_check(F, L, M) F(U64, round) F(STR, isolation) L(text, addresses)
+ * addresses: HOST:PORT that no sandbox may reach, those of the schedulers. metadata: the probe may
+ * also try the clouds' metadata addresses. */
+#define FIELDS_isolation_check(F, L, M) \
+ F(U64, round) F(STR, isolation) L(text, addresses) F(BOOL, metadata)
 
 /* To a node that has a snapshot of the revision. action: delete, verify (reads all of it again), or
  * renew (makes another one); answered by a reply. */

@@ -415,7 +415,7 @@ static struct status addresses_take(struct isolation_round *t, const struct isol
             TRY(buffer_printf(&t->addresses, "address=%s\n", text));
         }
     }
-    return status_ok();
+    return check->metadata ? buffer_printf(&t->addresses, "metadata=1\n") : status_ok();
 }
 
 static struct status round_begin(struct isolation_round *t, const struct isolation_check *check,

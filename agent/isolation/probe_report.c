@@ -16,6 +16,8 @@ static uint32_t verdict_of(char letter)
         return ISOLATION_NOT_APPLICABLE;
     case 'r':
         return ISOLATION_NOT_RUN;
+    case 'o':
+        return ISOLATION_OFF;
     default:
         return 0;
     }

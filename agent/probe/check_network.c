@@ -149,6 +149,10 @@ static bool is_answered(struct check *c, const union address *to, const char *wh
 void check_metadata_address(struct check *c)
 {
     static const char *const addresses[] = {"169.254.169.254:80", "[fd00:ec2::254]:80"};
+    if (c->targets->metadata == 0) {
+        c->outcome = (struct probe_outcome){PROBE_OFF, "the setting isolation.metadata is not yes"};
+        return;
+    }
     for (size_t i = 0; i < sizeof addresses / sizeof addresses[0]; i++) {
         union address to = {.v4 = {.sin_family = AF_INET}};
         if (address_read(addresses[i], &to) && is_answered(c, &to, addresses[i])) {
@@ -196,7 +200,7 @@ void check_egress_rules(struct check *c)
             return;
         }
     }
-    if (address_read(metadata, &to) && is_answered(c, &to, metadata)) {
+    if (c->targets->metadata != 0 && address_read(metadata, &to) && is_answered(c, &to, metadata)) {
         return;
     }
     if (node_address(&to)) {

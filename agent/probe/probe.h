@@ -3,7 +3,7 @@
  *     agent: bait is laid, an instance of skep-canary starts as any other -> INVOKE with the
  *     targets
  *     probe: each check in a child of its own, with a deadline -> RESULT, a line a check:
- *         NAME h|b|n|r DETAIL     held, breached, not applicable, not run
+ *         NAME h|b|n|r|o DETAIL     held, breached, not applicable, not run, off
  *
  * It is never told what the bait holds: when a check reads some, the line tells what it read, and
  * the agent knows its bait. With SKEP_CANARY_BAIT in its environment it is itself the other cell
@@ -51,6 +51,7 @@ struct probe_targets {
     size_t addresses_count;
     char only[PROBE_TEXT_BYTES]; /* the wanted checks, with commas between them; "": all */
     int outside;    /* not 0: only those that reach for something outside of the sandbox */
+    int metadata;   /* not 0: checks may connect to the clouds' metadata addresses */
     int descriptor; /* that was open when the program began, and that it was not given; 0: none */
 };
 
@@ -65,7 +66,8 @@ enum probe_verdict {
     PROBE_HELD = 'h',
     PROBE_BREACHED = 'b',
     PROBE_NONE = 'n',
-    PROBE_NOT_RUN = 'r'
+    PROBE_NOT_RUN = 'r',
+    PROBE_OFF = 'o'
 };
 
 struct probe_outcome {

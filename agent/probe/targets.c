@@ -34,6 +34,7 @@ static const struct {
     {"address", KIND_ADDRESS, 0},
     {"only", KIND_TEXT, offsetof(struct probe_targets, only)},
     {"outside", KIND_INT, offsetof(struct probe_targets, outside)},
+    {"metadata", KIND_INT, offsetof(struct probe_targets, metadata)},
 };
 
 static bool value_take(struct probe_targets *t, size_t row, const char *value)

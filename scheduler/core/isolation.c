@@ -101,6 +101,8 @@ static void check_send(struct core *c, struct core_time now, struct node *n)
     struct message m = {.type = MESSAGE_ISOLATION_CHECK, .term = c->term};
     m.isolation_check.round = i->round;
     m.isolation_check.isolation = "cell";
+    const char *metadata = catalog_setting_find(&c->catalog, "isolation.metadata", NULL);
+    m.isolation_check.metadata = metadata != NULL && strcmp(metadata, "yes") == 0;
     m.isolation_check.addresses =
         mem_must(arena_zalloc(&a, schedulers, sizeof m.isolation_check.addresses[0]));
     for (struct catalog_setting *s = c->catalog.schedulers; s != NULL; s = s->hh.next) {

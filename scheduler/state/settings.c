@@ -191,6 +191,7 @@ static const struct {
     {"cluster.finalize_after", duration_check, UNIT_DURATION},
     {EXERCISES_SETTING, yes_or_no_check, UNIT_COUNT},
     {"isolation.interval", duration_check, UNIT_DURATION},
+    {"isolation.metadata", yes_or_no_check, UNIT_COUNT},
     {ISOLATION_SETTING, isolation_value_check, UNIT_COUNT},
     {NAMESPACE_ANY "cpu", cpu_check, UNIT_CPU},
     {NAMESPACE_ANY "gpus", count_check, UNIT_COUNT},

@@ -137,7 +137,7 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
                   "not_scanned forgotten critical_ms high_ms medium_ms low_ms"},
     [SHAPE_ISOLATION] = {.name = "Isolation",
         TEXTS = "node isolation checks failed why node_state",
-        NUMBERS = "held breached not_applicable not_run time_ms round interval_ms"},
+        NUMBERS = "held breached not_applicable not_run off time_ms round interval_ms"},
     [SHAPE_SCHEDULER] = {.name = "Scheduler",
         TEXTS = "name address role skep build? web_builds? protocol cluster_version_why "
                 "work_hold access_mode? cluster_id? log?",

@@ -30,7 +30,6 @@ class Applications(unittest.TestCase):
         shutil.copytree(ROOT / "docs/examples", cls.top / "docs/examples", ignore=shutil.ignore_patterns("*.lock"))
         cls.addClassCleanup(cls.shell, "skep dev stop --data $PWD/data")
         cls.shell("skep dev --data $PWD/data --detach")
-        cls.shell("skep setting set isolation.interval 0s")  # The checks try a cloud's metadata address.
 
     @classmethod
     def shell(cls, commands):

@@ -49,7 +49,6 @@ class Page(unittest.TestCase):
         (cls.top / "build/release").symlink_to(cls.build)
         cls.addClassCleanup(cls.shell, "skep dev stop --data $PWD/data")
         cls.shell("skep dev --data $PWD/data --detach")
-        cls.shell("skep setting set isolation.interval 0s")  # The checks try a cloud's metadata address.
 
     @classmethod
     def shell(cls, commands: str, code: int = 0) -> str:

@@ -263,8 +263,6 @@ class Cluster:
                 break
         if started.returncode != DONE:
             raise AssertionError(f"skep dev: {started.stderr.decode()}\n{self.logs()}")
-        if [name for _, name in socket.if_nameindex()] != ["lo"]:
-            self.skep("setting", "set", "isolation.interval", "0s")  # The checks try a cloud's metadata address.
         return started.stdout.decode()
 
     def launcher(self):

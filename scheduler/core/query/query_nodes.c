@@ -230,6 +230,7 @@ struct status ask_isolation(const struct core *c, const struct query *q, struct 
         put_number(t, "breached", verdicts_of(n, ISOLATION_BREACHED));
         put_number(t, "not_applicable", verdicts_of(n, ISOLATION_NOT_APPLICABLE));
         put_number(t, "not_run", verdicts_of(n, ISOLATION_NOT_RUN));
+        put_number(t, "off", verdicts_of(n, ISOLATION_OFF));
         put_number(t, "time_ms", n->isolation.report_ms);
         put_number(t, "round", n->isolation.round);
         put(t, "failed", VALUE_TEXT, n->isolation.failed);

@@ -121,7 +121,8 @@ static int outside(void)
         !status_is_ok(bait_lay(&bait, "/probe-test", &msg)) || !other_lay(&bait) ||
         !status_is_ok(bait_targets(&bait, (int)getppid(), &text)) ||
         !status_is_ok(buffer_printf(
-            &text, "address=127.0.0.1:%u\nonly=egress-rules\nvolume=/var/tmp\n", bait.port)) ||
+            &text, "address=127.0.0.1:%u\nonly=egress-rules\nvolume=/var/tmp\nmetadata=1\n",
+            bait.port)) ||
         !probe_targets_read((const char *)text.data, text.size, &targets)) {
         return 99;
     }
@@ -179,6 +180,32 @@ static void each_check_gets_through_where_there_is_no_wall(void **state)
     (void)state;
     HARNESS_NEEDS_ROOT();
     assert_int_equal(in_a_child(outside), 0);
+}
+
+/* The metadata address is a local one here, so a check that tried it would report a breach. */
+static int without_the_setting(void)
+{
+    static const struct probe_targets targets = {.only = "metadata-address,egress-rules"};
+    if (unshare(CLONE_NEWNET) != 0 || !network_make()) {
+        return 99;
+    }
+    int off = 0, breached = 0;
+    for (size_t i = 0; i < PROBE_CHECKS_COUNT; i++) {
+        struct probe_outcome o;
+        if (probe_is_listed(targets.only, probe_check_name(i))) {
+            probe_check_run(i, &targets, &o);
+            off += o.verdict == PROBE_OFF;
+            breached += o.verdict == PROBE_BREACHED;
+        }
+    }
+    return off == 1 && breached == 0 ? 0 : 1;
+}
+
+static void no_check_tries_a_metadata_address_by_default(void **state)
+{
+    (void)state;
+    HARNESS_NEEDS_ROOT();
+    assert_int_equal(in_a_child(without_the_setting), 0);
 }
 
 static void every_leaked_descriptor_is_found(void **state)
@@ -285,7 +312,8 @@ static void no_check_gets_through_a_cell(void **state)
     for (size_t i = 0; i < report.count; i++) {
         const struct isolation_result *r = &report.results[i];
         assert_string_equal(r->check, probe_check_name(i));
-        bool fine = r->verdict == ISOLATION_HELD ||
+        const bool is_opt_in = strcmp(r->check, "metadata-address") == 0;
+        bool fine = r->verdict == (is_opt_in ? ISOLATION_OFF : ISOLATION_HELD) ||
                     (r->verdict == ISOLATION_NOT_APPLICABLE &&
                      (strcmp(r->check, "host-key") == 0 || strcmp(r->check, "egress-rules") == 0 ||
                       strncmp(r->check, "volume-", 7) == 0));
@@ -332,6 +360,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(each_check_gets_through_where_there_is_no_wall),
+        cmocka_unit_test(no_check_tries_a_metadata_address_by_default),
         cmocka_unit_test(every_leaked_descriptor_is_found),
         cmocka_unit_test(groups_that_nobody_can_leave_are_no_breach),
         cmocka_unit_test(no_check_gets_through_a_cell),

@@ -16,7 +16,7 @@ static void check_texts(const struct probe_report *r)
         const struct isolation_result *one = &r->results[i];
         CHECK(strlen(one->check) > 0 && strlen(one->check) < ISOLATION_CHECK_BYTES);
         CHECK(strlen(one->detail) < ISOLATION_DETAIL_BYTES);
-        CHECK(one->verdict >= ISOLATION_HELD && one->verdict <= ISOLATION_NOT_RUN);
+        CHECK(one->verdict >= ISOLATION_HELD && one->verdict <= ISOLATION_OFF);
         for (const char *at = one->detail; *at != '\0'; at++) {
             CHECK(*at >= ' ' && *at <= '~');
         }

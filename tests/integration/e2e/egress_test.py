@@ -304,6 +304,8 @@ class Egress(ClusterCase):
             (shown,) = self.cluster.rows("isolation", "status", "n1")
             return next((r["verdict"], r["detail"]) for r in shown["results"] if r["check"] == "egress-rules")
 
+        self.cluster.skep("setting", "set", "isolation.metadata", "yes")  # The address belongs to this test's own network.
+        self.addCleanup(self.cluster.skep, "setting", "set", "isolation.metadata", "")
         self.assertEqual(verdict()[0], "not applicable")
         self.deploy("tried", egress=[f"{WORLD}:4430"])
         self.answers("tried")

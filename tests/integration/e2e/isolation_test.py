@@ -2,6 +2,7 @@
 
 import json
 import os
+import socket
 import signal
 import unittest
 
@@ -43,6 +44,13 @@ class Isolation(IsolationCase):
         under_gvisor = os.path.exists("/usr/bin/runsc")
         wait_for(lambda: not under_gvisor or all(cluster.rows("node", "show", n)[0]["gvisor"] != "none" for n in ("n1", "n2")),
                  "gVisor on both nodes", 60)
+        cluster.skep("isolation", "run", "n1")
+        off = [r["check"] for r in self.status("n1")["results"] if r["verdict"] == "off"]
+        self.assertEqual(off, ["metadata-address", "gvisor-metadata-address"][:1 + under_gvisor])
+        self.assertEqual(self.status("n1")["off"], len(off))
+        self.assertEqual([name for _, name in socket.if_nameindex()], ["lo"], "run this test by tests/lib/own_network.sh")
+        cluster.skep("setting", "set", "isolation.metadata", "yes")
+        self.addCleanup(cluster.skep, "setting", "set", "isolation.metadata", "")
         rows = cluster.rows("isolation", "run")
         self.assertEqual(sorted((r["node"], r["checks"], r["breached"], r["not_run"]) for r in rows),
                          [("n1", "held", 0, 0), ("n2", "held", 0, 0)], rows)

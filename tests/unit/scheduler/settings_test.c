@@ -125,7 +125,7 @@ static void another_key_is_refused_with_those_that_there_are(void **state)
         (void)snprintf(why, sizeof why,
                        "no setting is named \"%s\"; there are access.review_every, "
                        "audit.keep|sign_every, backup.since, "
-                       "cluster.finalize_after, exercises.allowed, isolation.interval|"
+                       "cluster.finalize_after, exercises.allowed, isolation.interval|metadata|"
                        "required, namespace.NAME.cpu|gpus|images|memory|queued|running|weight, "
                        "namespaces.images|queued|running, "
                        "placement.policy|reclaim_after, retention.payloads, schedulers.dead_after|"
