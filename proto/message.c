@@ -203,6 +203,13 @@ struct status gpu_inventory_copy(struct arena *a, const struct gpu_inventory *fr
     if (!short_gpu_inventory(a, from, &copy)) {
         return status_of(STATUS_NOMEM);
     }
+    for (size_t i = 0; i < copy.gpus_count; i++) {
+        copy.gpus[i].why = text_cut(a, from->gpus[i].why, GPU_WHY_BYTES);
+        copy.gpus[i].fix = text_cut(a, from->gpus[i].fix, GPU_WHY_BYTES);
+        if (copy.gpus[i].why == NULL || copy.gpus[i].fix == NULL) {
+            return status_of(STATUS_NOMEM);
+        }
+    }
     *out = copy;
     return status_ok();
 }

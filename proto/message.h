@@ -152,6 +152,10 @@ enum gpu_known {
 };
 /* Of a node, MIG instances included, and of each text about them, with its NUL. */
 enum { GPUS_MAX = 64, GPU_TEXT_BYTES = 96 };
+/* The limit of gpu_report.why and gpu_report.fix, which may name paths and commands. */
+enum { GPU_WHY_BYTES = 256 };
+/* Writes a node's CDI file. */
+#define GPU_CDI_COMMAND "nvidia-ctk cdi generate --output=/etc/cdi/nvidia.yaml"
 /* "ok", "silent"; "unknown" for numbers outside. */
 const char *gpu_state_name(uint32_t state);
 const char *gpu_health_name(uint32_t health);
@@ -216,7 +220,7 @@ NODISCARD struct status image_spec_copy(struct arena *a, const struct image_spec
                                         struct image_spec *out);
 
 /* A deep copy in the arena for keeping what a peer said: at most GPUS_MAX devices, texts cut to
- * GPU_TEXT_BYTES and with '?' for each byte that is not printable ASCII. NOMEM; *out is unchanged
+ * their limits and with '?' for each byte that is not printable ASCII. NOMEM; *out is unchanged
  * then. */
 NODISCARD struct status gpu_inventory_copy(struct arena *a, const struct gpu_inventory *from,
                                            struct gpu_inventory *out);

@@ -142,7 +142,9 @@
 
 /* One GPU, or one MIG instance of a GPU: parent is then the GPU's uuid, profile like "1g.10gb", and
  * index the GPU's. known: which of the numbers the driver has told, of enum gpu_known. health and
- * xid: message.h. dirty: why no instance may have it although none holds it, empty: one may. */
+ * xid: message.h. dirty: why no instance may have it although none holds it, empty: one may.
+ * graphics: how many of the processes draw. fix: what an operator does about an unhealthy
+ * device. */
 #define FIELDS_gpu_report(F, L, M)                                                                 \
     F(U32, index)                                                                                  \
     F(U32, mig_index)                                                                              \
@@ -168,11 +170,12 @@
     F(U64, xid_time_ms)                                                                            \
     F(U32, health)                                                                                 \
     F(STR, why)                                                                                    \
-    F(STR, dirty)
+    F(STR, dirty) F(U32, graphics) F(STR, fix)
 /* All that is known of a node's GPUs. state: enum gpu_state; why says more about it. shared: its
- * operator lets instances of one function share a device. */
+ * operator lets instances of one function share a device. no_cdi: no CDI file describes the
+ * devices, so an image would lack the driver's libraries. */
 #define FIELDS_gpu_inventory(F, L, M)                                                              \
-    F(U32, state) F(STR, why) F(STR, driver) F(STR, cuda) L(gpu_report, gpus) F(BOOL, shared)
+    F(U32, state) F(STR, why) F(STR, driver) F(STR, cuda) L(gpu_report, gpus) F(BOOL, shared) F(BOOL, no_cdi)
 
 /* The memory snapshot that a node has of a revision, or why it has none. state: enum
  * snapshot_state; why: of one that is refused or quarantined. key: what it depends on, as people
@@ -531,7 +534,8 @@
  * answers_former: the result of a call goes to the scheduler that sent it, even after that
  * scheduler has lost leadership. encryption, in both: what encrypts code and images on the node's
  * disk (agent/artifact/vault.h); "none", and then encryption_why; empty: an older agent. plaintext,
- * in both: what is left unencrypted from before the node had encryption. */
+ * in both: what is left unencrypted from before the node had encryption. no_cells, in both: why the
+ * node has not started a cell yet, and the fix; empty: it has, or the agent is older. */
 #define FIELDS_node_register(F, L, M)                                                              \
     F(U64, boot) F(U32, cpu_millis) F(U64, memory_bytes) L(pair, labels)                           \
     L(instance_report, instances) L(attempt_report, attempts) L(gpu_inventory, gpu)                \
@@ -539,7 +543,7 @@
     F(STR, gvisor_why) F(BOOL, probe) L(snapshot_inventory, snapshots) F(STR, no_images)           \
     F(STR, address) F(U64, unix_ms) L(attempt_report, finished) F(U32, processors)                 \
     F(BOOL, idle_frees_cpu) F(BOOL, answers_former) F(STR, encryption) F(STR, encryption_why)      \
-    F(STR, plaintext) L(volume_inventory, volumes)                                                 \
+    F(STR, plaintext) L(volume_inventory, volumes) F(STR, no_cells)                                \
     L(attempt_report, stopped_calls) /* agent/core/stopped_calls.h */
 /* leased: a leader has answered the agent within the lease. refusal: why the agent does not obey
  * the receiver, which leads another cluster; else empty. stopping: the agent is about to exit, and
@@ -567,7 +571,7 @@
     F(BOOL, stopping)                                                                              \
     F(STR, encryption)                                                                             \
     F(STR, encryption_why)                                                                         \
-    F(STR, plaintext)
+    F(STR, plaintext) F(STR, no_cells)
 #define FIELDS_instance_event(F, L, M) M(instance_report, report) F(U32, code)
 #define FIELDS_result(F, L, M)                                                                     \
     F(ID, invocation)                                                                              \
