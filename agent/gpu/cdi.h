@@ -77,4 +77,7 @@ NODISCARD struct status cdi_collect(const char *const *folders, size_t folders_c
                                     struct arena *a, struct cdi_edits *out, struct errmsg *broken,
                                     struct errmsg *msg);
 
+/* Returns a hash of the names, sizes, times and inodes of the directories' CDI files. */
+uint64_t cdi_stamp(const char *const *folders, size_t folders_count);
+
 #endif

@@ -2,6 +2,7 @@
 #include "agent/gpu/cdi.h"
 
 #include "common/cleanup.h"
+#include "common/hash.h"
 #include "common/mem.h"
 
 #include <dirent.h>
@@ -10,6 +11,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 /* All files of a kind, in rising preference. */
@@ -226,4 +228,31 @@ struct status cdi_collect(const char *const *folders, size_t folders_count, cons
     TRY(s);
     *out = edits;
     return status_ok();
+}
+
+static uint64_t file_stamp(int folder, const char *name, uint64_t seed)
+{
+    struct stat st;
+    if (fstatat(folder, name, &st, 0) != 0) {
+        return 0;
+    }
+    const int64_t facts[] = {(int64_t)st.st_ino, st.st_size,        st.st_mtim.tv_sec,
+                             st.st_mtim.tv_nsec, st.st_ctim.tv_sec, st.st_ctim.tv_nsec};
+    return hash_fnv1a(hash_fnv1a(seed, name, strlen(name)), facts, sizeof facts);
+}
+
+uint64_t cdi_stamp(const char *const *folders, size_t folders_count)
+{
+    uint64_t stamp = 0;
+    for (size_t i = 0; i < folders_count; i++) {
+        DIR *dir = opendir(folders[i]);
+        if (dir == NULL) {
+            continue;
+        }
+        for (const struct dirent *e = readdir(dir); e != NULL; e = readdir(dir)) {
+            stamp ^= is_cdi(e) ? file_stamp(dirfd(dir), e->d_name, HASH_FNV1A + i) : 0;
+        }
+        (void)closedir(dir);
+    }
+    return stamp;
 }

@@ -212,3 +212,19 @@ void gpu_edits_close(struct gpu_edits *e)
     arena_close(&e->arena);
     *e = (struct gpu_edits){0};
 }
+
+bool gpu_has_cdi(const struct gpu_sources *sources)
+{
+    struct arena a = {0};
+    struct cdi_edits edits;
+    struct errmsg broken;
+    const struct status s = cdi_collect(sources->folders, sources->folders_count, CDI_KIND_GPU,
+                                        NULL, 0, &a, &edits, &broken, NULL);
+    arena_close(&a);
+    return status_is_ok(s);
+}
+
+uint64_t gpu_cdi_stamp(const struct gpu_sources *sources)
+{
+    return cdi_stamp(sources->folders, sources->folders_count);
+}

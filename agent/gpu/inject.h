@@ -52,4 +52,9 @@ NODISCARD struct status gpu_inject(const struct gpu_sources *sources,
                                    struct errmsg *msg);
 void gpu_edits_close(struct gpu_edits *e); /* zeros are fine */
 
+/* Returns whether a readable CDI file describes GPUs. It parses the files. */
+bool gpu_has_cdi(const struct gpu_sources *sources);
+/* Returns a value that changes when a CDI file is added, changed or removed. It parses nothing. */
+uint64_t gpu_cdi_stamp(const struct gpu_sources *sources);
+
 #endif
