@@ -240,6 +240,20 @@ unpack() {
     fi
 }
 
+# with_sources LISTS SOURCES COMMAND...: runs the command while apt knows only SOURCES, the lines of a sources.list. apt keeps their
+# lists in the temporary directory LISTS, so the machine's sources and lists do not change.
+with_sources() {
+    local lists=$1 status=0
+    local apt_options=(-o "Dir::Etc::SourceList=$lists/sources.list" -o Dir::Etc::SourceParts=/dev/null -o Dir::State::status=/dev/null
+        -o "Dir::State::Lists=$lists/lists" -o "Dir::Cache=$lists/cache" -o Acquire::Languages=none -o APT::Sandbox::User=root)
+    "${as_root[@]}" mkdir -p "$lists"/{lists,cache} &&
+        "${as_root[@]}" tee "$lists/sources.list" <<<"$2" >/dev/null &&
+        apt "${apt_options[@]}" update &&
+        "${@:3}" || status=$?
+    "${as_root[@]}" rm -rf "$lists"
+    return "$status"
+}
+
 # Debian 13's libraft loses commands (scheduler/replica/guard.h), so the build links Debian 12's. The machine's apt does not know
 # its version: that takes Debian 12's lists, which are fetched again when root runs this script after an `apt-get update`.
 raft=$cache/skep-raft
@@ -248,21 +262,18 @@ raft_check_is_due() {
     eval "$(apt-config shell lists Dir::State::Lists/d)"
     [ "$(id -u)" -eq 0 ] && [ "$lists" -nt "$raft" ]
 }
+unpack_known_raft() {
+    candidates libraft-dev >/dev/null && unpack "$raft" true libraft-dev
+}
 unpack_raft() {
-    local sources lists=$raft.apt problem=
-    local apt_options=(-o "Dir::Etc::SourceList=$lists/sources.list" -o Dir::Etc::SourceParts=/dev/null -o Dir::State::status=/dev/null
-        -o "Dir::State::Lists=$lists/lists" -o "Dir::Cache=$lists/cache" -o Acquire::Languages=none -o APT::Sandbox::User=root)
+    local sources problem=
     need_root "Debian 12's libraft-dev"
     [ -d "$raft" ] || refresh
-    "${as_root[@]}" mkdir -p "$lists"/{lists,cache}
     if ! sources=$(debian_sources trixie bookworm | grep ' bookworm main$'); then
         problem="apt has no source of Debian 13's own packages, and so none of Debian 12's"
-    elif "${as_root[@]}" tee "$lists/sources.list" <<<"$sources" >/dev/null && apt "${apt_options[@]}" update && candidates libraft-dev >/dev/null; then
-        unpack "$raft" true libraft-dev
-    else
+    elif ! with_sources "$raft.apt" "$sources" unpack_known_raft; then
         problem="apt's mirror does not give Debian 12's packages"
     fi
-    "${as_root[@]}" rm -rf "$lists"
     [ -d "$raft" ] || fail "$problem: unpack Debian 12's package libraft-dev 0.15 into $raft by hand (dpkg-deb -x)"
     [ -z "$problem" ] || echo "install-deps: warning: could not check $raft for an update: $problem" >&2
     "${as_root[@]}" touch "$raft"
@@ -328,55 +339,49 @@ if $with_trust; then
 fi
 ! $with_web || from_npm express 4
 
-# static_program NAME OLDEST_VERSION TEST: installs a single static program of conda-forge. Without it the test is skipped, so no failure here stops
-# the script.
-program_from_conda_forge() {
-    local name=$1 spec=$2 program=$3 scratch status=0
+# ---- Packages of conda-forge ----
+
+# conda_copy TARGET COPY PACKAGE...: creates a temporary environment, and calls COPY with it and the path that then becomes TARGET.
+conda_copy() {
+    local target=$1 copy=$2 scratch status=0
+    shift 2
     can_be_root && scratch=$(mktemp -d) || return
-    need_root "$program"
-    echo "install-deps: installing conda-forge's $name as $program"
-    CONDA_PKGS_DIRS=$scratch/packages timeout 300 micromamba create -y -q -p "$scratch/env" -c conda-forge "$spec" </dev/null &&
-        "${as_root[@]}" install -D "$scratch/env/bin/$name" "$program.new" &&
-        "${as_root[@]}" mv "$program.new" "$program" || status=$?
+    need_root "$target"
+    echo "install-deps: installing conda-forge's $1 as $target"
+    CONDA_PKGS_DIRS=$scratch/packages timeout 300 micromamba create -y -q -p "$scratch/env" -c conda-forge "$@" </dev/null &&
+        "${as_root[@]}" rm -rf "$target.new" &&
+        "$copy" "$scratch/env" "$target.new" &&
+        "${as_root[@]}" mv "$target.new" "$target" || status=$?
     rm -rf "$scratch"
     return "$status"
 }
-static_program() {
-    local name=$1 oldest=$2 test=$3 program=$cache/skep-$1/usr/bin/$1
-    if [ -x "$program" ]; then
+
+# from_conda_forge TEST TARGET COPY PACKAGE...: calls conda_copy unless TARGET exists. Without TARGET the test is skipped, so no failure here
+# stops the script.
+from_conda_forge() {
+    if [ -e "$2" ]; then
         return
     elif ! command -v micromamba >/dev/null; then
-        echo "install-deps: without micromamba there is no $name $oldest or later: the $test test is skipped"
-    elif ! program_from_conda_forge "$name" "$name>=$oldest" "$program"; then
-        echo "install-deps: warning: could not install conda-forge's $name: the $test test is skipped" >&2
+        echo "install-deps: without micromamba there is no $4: the $1 test is skipped"
+    elif ! conda_copy "${@:2}"; then
+        echo "install-deps: warning: could not install conda-forge's $4: the $1 test is skipped" >&2
     fi
+}
+
+copy_static_program() {
+    "${as_root[@]}" install -D "$1/bin/$(basename "$2" .new)" "$2"
 }
 if $with_dev; then
     # A test stores backups in `rclone serve s3`, which exists since rclone 1.65. Debian 12 and 13 have 1.60.
-    static_program rclone 1.65 S3
-    static_program osv-scanner 2.2 scanner
+    from_conda_forge S3 "$cache/skep-rclone/usr/bin/rclone" copy_static_program 'rclone>=1.65'
+    from_conda_forge scanner "$cache/skep-osv-scanner/usr/bin/osv-scanner" copy_static_program 'osv-scanner>=2.2'
 fi
 
-# Debian 12 has no OpenTelemetry. Its modules are pure Python, so any interpreter can use a copy. Without them the test is skipped.
-opentelemetry=$cache/skep-opentelemetry
-opentelemetry_from_conda_forge() {
-    local scratch status=0
-    can_be_root && scratch=$(mktemp -d) || return
-    need_root "$opentelemetry"
-    echo "install-deps: installing conda-forge's opentelemetry-sdk into $opentelemetry"
-    CONDA_PKGS_DIRS=$scratch/packages timeout 300 micromamba create -y -q -p "$scratch/env" -c conda-forge opentelemetry-sdk python=3.11 </dev/null &&
-        "${as_root[@]}" cp -rT "$scratch/env/lib/python3.11/site-packages" "$opentelemetry.new" &&
-        "${as_root[@]}" mv "$opentelemetry.new" "$opentelemetry" || status=$?
-    rm -rf "$scratch"
-    return "$status"
+# Debian 12 has no OpenTelemetry. Its modules are pure Python, so any interpreter can use a copy.
+copy_python_modules() {
+    "${as_root[@]}" cp -rT "$1/lib/python3.11/site-packages" "$2"
 }
-if $with_opentelemetry && [ ! -d "$opentelemetry" ]; then
-    if ! command -v micromamba >/dev/null; then
-        echo "install-deps: without micromamba there is no OpenTelemetry: its test is skipped"
-    elif ! opentelemetry_from_conda_forge; then
-        echo "install-deps: warning: could not install conda-forge's opentelemetry-sdk: its test is skipped" >&2
-    fi
-fi
+! $with_opentelemetry || from_conda_forge OpenTelemetry "$cache/skep-opentelemetry" copy_python_modules opentelemetry-sdk python=3.11
 
 # Debian 12 has no moto. A conda environment cannot be moved, so it is made in place. Without it the test is skipped.
 moto=$cache/skep-moto
@@ -398,4 +403,35 @@ if $with_ec2 && [ ! -e "$moto/complete" ]; then
     elif ! moto_from_conda_forge; then
         echo "install-deps: warning: could not install conda-forge's moto: the EC2 test is skipped" >&2
     fi
+fi
+
+# ---- NVIDIA's driver library, assembler and headers, which tests use without a GPU ----
+
+cuda=$cache/skep-cuda
+# copy_libcuda FROM DIRECTORY: the name of DIRECTORY is the driver version that the library must have.
+copy_libcuda() {
+    "${as_root[@]}" install -D -m 644 "$(find "$1" -type f -name "libcuda.so.$(basename "$2" .new).*")" "$2/libcuda.so.1"
+}
+copy_toolkit() {
+    "${as_root[@]}" install -D -t "$2/bin" "$1/bin/ptxas" &&
+        "${as_root[@]}" install -D -m 644 -t "$2/include" "$1"/targets/x86_64-linux/include/{cuda,nvml}.h
+}
+finish_libcuda() {
+    copy_libcuda "$1" "$1" && "${as_root[@]}" rm -rf "${1:?}/usr"
+}
+# Driver 535 is in the non-free section of Debian 12, which few machines have among their sources.
+libcuda_from_debian() {
+    local sources
+    can_be_root || return
+    need_root "$cuda/535"
+    refresh &&
+        sources=$({ debian_sources bookworm bookworm && debian_sources trixie bookworm; } | grep ' bookworm main$') &&
+        with_sources "$cuda.apt" "${sources// main/ non-free}" replace "$cuda/535" finish_libcuda libcuda1
+}
+if $with_dev; then
+    from_conda_forge "libcuda 575" "$cuda/575" copy_libcuda cuda-compat=12.9
+    from_conda_forge "libcuda 595" "$cuda/595" copy_libcuda cuda-compat=13.2
+    from_conda_forge "CUDA toolkit" "$cuda/toolkit" copy_toolkit cuda-nvcc-tools=13 cuda-cudart-dev_linux-64=13 cuda-nvml-dev=13
+    [ -d "$cuda/535" ] || libcuda_from_debian ||
+        echo "install-deps: warning: could not unpack Debian 12's libcuda1: the libcuda 535 test is skipped" >&2
 fi

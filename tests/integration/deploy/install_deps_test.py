@@ -15,7 +15,8 @@ FAKES = {
     "depmod": 'test -d "$2/lib/modules/$3"',
     "micromamba": """
         echo "micromamba $*" >>"$FAKE/calls"
-        [ ! -e "$FAKE/no-conda" ] && mkdir -p "$5/bin" && printf conda | tee "$5/bin/rclone" >"$5/bin/osv-scanner"
+        [ ! -e "$FAKE/no-conda" ] && mkdir -p "$5"/{bin,targets/x86_64-linux/include} && cd "$5" || exit
+        printf conda | tee bin/{rclone,osv-scanner,ptxas} targets/x86_64-linux/include/{cuda,nvml}.h libcuda.so.{575,595}.1 >/dev/null
         """,
     "apt-config": 'echo "lists=$FAKE/known"',
     "apt-cache": """
@@ -38,6 +39,7 @@ FAKES = {
         grep -qx VERSION_ID=13 "$FAKE/os-release" && lib=usr/lib || lib=lib
         [ -n "$version" ] || mkdir -p "$3/$lib/modules/${package#linux-image-}"
         printf %s "$version" >"$3/$package"
+        [ "$package" != libcuda1 ] || install -D "$2" "$3/usr/lib/libcuda.so.$version"
         touch -d 2001-01-01 "$3/$package"
         """,
 }
@@ -58,6 +60,7 @@ class InstallDeps(unittest.TestCase):
         self.write("uid", "1000")
         self.write("os-release", "ID=debian\nVERSION_ID=12\n")
         self.write("bookworm/libraft-dev", "0.15.0-1")
+        self.write("bookworm/libcuda1", "535.1")
         for package in UNPACKED:
             self.write(f"known/{package}", "1")
 
@@ -85,7 +88,7 @@ class InstallDeps(unittest.TestCase):
             self.assertEqual(self.install("--dev"), "")
             self.assertEqual(self.calls, "")
         self.assertEqual(self.file("promtool").read_text(), "1")
-        self.assertEqual(sorted(os.listdir(self.root / "cache")), sorted({*UNPACKED.values(), "skep-rclone", "skep-osv-scanner"}))
+        self.assertEqual(sorted(os.listdir(self.root / "cache")), sorted({*UNPACKED.values(), "skep-rclone", "skep-osv-scanner", "skep-cuda"}))
 
     def test_another_version_replaces_only_its_own_directory(self):
         self.install("--dev")
@@ -110,6 +113,18 @@ class InstallDeps(unittest.TestCase):
         self.install("--dev")
         self.assertEqual(program.read_text(), "conda")
         self.assertIn("sudo install", self.calls)
+
+    def test_a_missing_libcuda_is_only_a_warning_and_is_tried_again(self):
+        (self.root / "bookworm/libcuda1").unlink()
+        self.write("no-conda", "")
+        warnings = self.install("--dev")
+        self.write("bookworm/libcuda1", "535.1")
+        (self.root / "no-conda").unlink()
+        self.install("--dev")
+        for version in (535, 575, 595):
+            self.assertIn(f"the libcuda {version} test is skipped", warnings)
+            self.assertEqual((self.root / f"cache/skep-cuda/{version}/libcuda.so.1").stat().st_mode & 0o777, 0o644)
+        self.assertEqual(sorted(os.listdir(self.root / "cache/skep-cuda/toolkit/include")), ["cuda.h", "nvml.h"])
 
     def test_a_failed_installation_of_moto_is_repeated(self):
         marker = self.root / "cache/skep-moto/complete"
