@@ -1,5 +1,6 @@
 /* Opening. */
 #include "agent/cell/sentry/calls.h"
+#include "agent/cell/sentry/kernel_files.h"
 #include "agent/cell/sentry/where.h"
 
 #include <errno.h>
@@ -48,48 +49,29 @@ static struct opening opening_of(uint64_t flags, uint64_t mode)
     return o;
 }
 
-/* Landlock, which binds the cell's own calls, cannot bind the sentry (a process of one domain may
- * not look into another), so that what it says of /proc is said here too: nothing is written
- * there. */
-static bool is_written_proc(const struct sentry *s, int fd, const struct opening *o)
+/* Applies the rules of kernel_files.h to a file that the sentry has opened. */
+static bool is_denied(const struct sentry *s, const struct guest *g, int fd, uint64_t flags)
 {
     struct stat st;
-    return (o->flags & O_PATH) == 0 && (o->flags & O_ACCMODE) != O_RDONLY &&
-           (fstat(fd, &st) != 0 || st.st_dev == s->proc_device);
+    return (flags & O_ACCMODE) != O_RDONLY &&
+           (fstat(fd, &st) != 0 ||
+            (st.st_dev == s->proc_device && !kernel_files_is_thread_name(g, fd)));
 }
 
 /* 1: it is a named pipe, whose opening may have to wait; 0: it was opened as asked. */
-static int settle(const struct sentry *s, int fd, const struct opening *o)
+static int settle(int fd, const struct opening *o)
 {
     struct stat st;
-    bool writes = (o->flags & O_ACCMODE) != O_RDONLY;
-    if ((o->flags & O_PATH) != 0 || (!writes && (o->flags & O_NONBLOCK) != 0)) {
+    if ((o->flags & (O_PATH | O_NONBLOCK)) != 0) {
         return 0;
     }
     if (fstat(fd, &st) != 0) {
         return -errno;
     }
-    if (is_written_proc(s, fd, o)) {
-        return -EACCES;
-    }
-    if ((o->flags & O_NONBLOCK) != 0) {
-        return 0;
-    }
     if (S_ISFIFO(st.st_mode) && (o->flags & O_ACCMODE) != O_RDWR) {
         return 1;
     }
     return fcntl(fd, F_SETFL, (int)(o->flags & ~(uint64_t)O_NONBLOCK)) == 0 ? 0 : -errno;
-}
-
-/* In a helper. The path has been read again, and may be another one now. */
-static int open_blocking(const struct sentry *s, const struct where *w, const struct opening *o)
-{
-    int fd = where_open(w, o->flags, o->mode, o->resolve);
-    if (fd >= 0 && is_written_proc(s, fd, o)) {
-        (void)close(fd);
-        fd = -EACCES;
-    }
-    return fd;
 }
 
 static int facts_mode(const struct call *c, struct opening *o)
@@ -124,8 +106,7 @@ static bool is_waiting_pipe(const struct where *w, const struct opening *o)
 
 /* Without blocking: a descriptor, a negative errno, or MUST_WAIT. *empties: the file is to be
  * emptied, but not before the process has its descriptor, for which no number may be left. */
-static int open_now(const struct sentry *s, const struct where *w, const struct opening *o,
-                    bool *empties)
+static int open_now(const struct where *w, const struct opening *o, bool *empties)
 {
     uint64_t flags = o->flags | ((o->flags & O_PATH) != 0 ? 0 : O_NONBLOCK | O_NOCTTY);
     if (is_waiting_pipe(w, o)) {
@@ -136,7 +117,7 @@ static int open_now(const struct sentry *s, const struct where *w, const struct 
     if (fd == -ENXIO && (o->flags & O_NONBLOCK) == 0) {
         return MUST_WAIT;
     }
-    int settled = fd >= 0 ? settle(s, fd, o) : 0;
+    int settled = fd >= 0 ? settle(fd, o) : 0;
     if (settled != 0) {
         (void)close(fd);
         fd = settled < 0 ? settled : MUST_WAIT;
@@ -159,11 +140,15 @@ static struct answer open_where(struct sentry *s, const struct call *c, struct w
         return answer(-EMFILE); /* before there is a new file */
     }
     do {
-        fd = may_wait ? open_blocking(s, w, o) : open_now(s, w, o, &empties);
+        fd = may_wait ? where_open(w, o->flags, o->mode, o->resolve) : open_now(w, o, &empties);
     } while (fd < 0 && o->resolve == 0 &&
              where_again(&c->guest, w, fd, (o->flags & O_NOFOLLOW) == 0));
     if (fd == MUST_WAIT) {
         return sentry_help(s, c, reopen);
+    }
+    if (fd >= 0 && is_denied(s, &c->guest, fd, o->flags)) {
+        (void)close(fd);
+        return answer(-EACCES);
     }
     struct answer a = answer_fd(fd, (o->flags & O_CLOEXEC) != 0);
     a.fd_empties = a.fd >= 0 && empties;

@@ -392,8 +392,8 @@ static int do_close_output(const char *argument)
 static int do_write_proc(const char *argument)
 {
     (void)argument;
-    int fd = open("/proc/self/comm", O_WRONLY);
-    printf("comm: %s\n", fd >= 0 && write(fd, "x", 1) == 1 ? "written" : strerror(errno));
+    int fd = open("/proc/self/oom_score_adj", O_WRONLY);
+    printf("proc: %s\n", fd >= 0 && write(fd, "900", 3) == 3 ? "written" : strerror(errno));
     fd = open("/tmp/a", O_WRONLY | O_CREAT, 0600);
     printf("tmp: %s\n", fd >= 0 && write(fd, "x", 1) == 1 ? "written" : strerror(errno));
     mkdir("/tmp/b", 0700);

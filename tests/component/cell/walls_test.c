@@ -41,7 +41,7 @@ static void proc_is_not_written_though_the_mount_allows(void **state)
     struct harness h;
     harness_open(&h, "write_proc", NULL);
     harness_run(&h);
-    assert_true(harness_log_has(&h, "comm: Permission denied\n"));
+    assert_true(harness_log_has(&h, "proc: Permission denied\n"));
     assert_true(harness_log_has(&h, "tmp: written\n"));
     assert_true(harness_log_has(&h, "rename: done\n"));
     assert_true(harness_log_has(&h, "null: written\n"));
@@ -56,7 +56,7 @@ static void a_cell_runs_without_landlock_where_it_is_not_needed(void **state)
     harness_open(&h, "write_proc", NULL);
     h.spec.walls_not_needed = WALL_BIT(LANDLOCK);
     harness_run(&h);
-    assert_true(harness_log_has(&h, "comm: Permission denied\n"));
+    assert_true(harness_log_has(&h, "proc: Permission denied\n"));
     assert_true(harness_log_has(&h, "tmp: written\n"));
     harness_close(&h);
 }
