@@ -277,8 +277,12 @@ static void add_limits(struct builder *b, const struct cell_spec *spec)
     /* Not 0, which still feeds a core_pattern that is a pipe to a program of the machine; 1 byte is
      * too small for a file and is taken for "never" there (core(5), fs/coredump.c). */
     add_rlimit(b, RLIMIT_CORE, "core", 1);
-    add_rlimit(b, RLIMIT_NOFILE, "nofile",
-               spec->files_max != 0 ? spec->files_max : CELL_FILES_DEFAULT);
+    /* skep-restore may need high descriptors. It sets the saved soft limit when it is done. */
+    add(b, (struct step){.kind = STEP_RLIMIT,
+                         .path = "nofile",
+                         .resource = RLIMIT_NOFILE,
+                         .value = cell_files_hard(spec),
+                         .soft = spec->restore != 0 ? 0 : cell_files_soft(spec)});
     add_rlimit(b, RLIMIT_MEMLOCK, "memlock", 8 << 20);
     add_rlimit(b, RLIMIT_MSGQUEUE, "msgqueue", 64 << 10);
     add_rlimit(b, RLIMIT_RTPRIO, "rtprio", 0);

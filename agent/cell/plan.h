@@ -27,7 +27,6 @@ enum {
     PLAN_WORDS_BYTES_MAX = CELL_SPEC_BYTES_MAX + (CELL_ARGS_MAX + CELL_ENV_MAX + 2) * 8 +
                            MANIFEST_SECRETS_MAX * (SECRET_VARIABLE_BYTES_MAX + 256),
     PLAN_COVERS_MAX = 2,
-    CELL_FILES_DEFAULT = 1024,
 };
 
 /* One row a kind: name (also the text in messages). */
@@ -86,8 +85,9 @@ struct step {
     uint32_t tree;    /* OPEN_TREE fills this slot, ATTACH empties it; COVER: of what was given */
     uint32_t flags;   /* enum step_flags */
     int resource;     /* RLIMIT; OPEN_TREE: an inherited mount, or 0 */
-    uint64_t value;   /* RLIMIT: soft and hard; FILTER: the cell's memory */
+    uint64_t value;   /* RLIMIT: the hard limit; FILTER: the cell's memory */
     uint32_t cpu_millis; /* FILTER: the cell's quota */
+    uint32_t soft;       /* RLIMIT: the soft limit; 0: the same as the hard limit */
 };
 
 enum step_flags {

@@ -390,7 +390,8 @@ static int do_RLIMIT(struct builder *b, const struct step *s)
         return errno;
     }
     rlim_t value = s->value < now.rlim_max ? s->value : now.rlim_max;
-    struct rlimit limit = {.rlim_cur = value, .rlim_max = value};
+    struct rlimit limit = {.rlim_cur = s->soft != 0 && s->soft < value ? s->soft : value,
+                           .rlim_max = value};
     return errno_of(setrlimit((__rlimit_resource_t)s->resource, &limit));
 }
 

@@ -125,18 +125,18 @@ static json_t *texts_of(const char *first, char *const *texts, size_t count)
     return list;
 }
 
-static json_t *limit_of(const char *type, uint64_t value)
+static json_t *limit_of(const char *type, uint64_t soft, uint64_t hard)
 {
-    return json_pack("{ss sI sI}", "type", type, "soft", (json_int_t)value, "hard",
-                     (json_int_t)value);
+    return json_pack("{ss sI sI}", "type", type, "soft", (json_int_t)soft, "hard",
+                     (json_int_t)hard);
 }
 
 static json_t *process_of(const struct cell_spec *spec)
 {
-    uint64_t files = spec->files_max != 0 ? spec->files_max : BUNDLE_FILES_DEFAULT;
     json_t *limits =
-        json_pack("[o o o]", limit_of("RLIMIT_CORE", 0), limit_of("RLIMIT_NOFILE", files),
-                  limit_of("RLIMIT_FSIZE", cell_file_bytes(spec)));
+        json_pack("[o o o]", limit_of("RLIMIT_CORE", 0, 0),
+                  limit_of("RLIMIT_NOFILE", cell_files_soft(spec), cell_files_hard(spec)),
+                  limit_of("RLIMIT_FSIZE", cell_file_bytes(spec), cell_file_bytes(spec)));
     return json_pack(
         "{s{si si} so so ss sb s{s[] s[] s[] s[] s[]} so}", "user", "uid", BUNDLE_USER, "gid",
         BUNDLE_USER, "args", texts_of(BUNDLE_LAUNCHER, spec->args, spec->args_count), "env",

@@ -20,7 +20,7 @@
 
 #define BUNDLE_VOLUME "volume.%zu" /* in the instance's directory, by the index of its mount */
 
-enum { BUNDLE_USER = 1000, BUNDLE_FILES_DEFAULT = 1024 };
+enum { BUNDLE_USER = 1000 };
 
 /* Makes rootfs/ in the working directory, and appends the text of config.json. *binds gets paths of
  * the machine, each with its NUL, that are to be mounted below rootfs/ before runsc begins: it has

@@ -81,6 +81,8 @@ enum {
     CELL_PLATFORM_BYTES_MAX = 16,
     CELL_MOUNTS_MAX = 128,
     CELL_DEVICES_MAX = 96,
+    CELL_FILES_SOFT = 1024, /* open files; select(2) takes no higher descriptor */
+    CELL_FILES_MAX = 65536,
     CELL_SPEC_BYTES_MAX = 256 << 10,
     CELL_LOG_BYTES_DEFAULT = 1 << 20,
     CELL_MEMORY_BYTES_MIN = 4 << 20,
@@ -152,7 +154,7 @@ struct cell_spec {
     uint32_t pids_max;       /* required */
     uint64_t tmp_bytes;      /* size of the writable tmpfs (/tmp), required */
     uint64_t file_bytes_max; /* of a file in its volumes; 0: it has no writable volume */
-    uint32_t files_max;      /* RLIMIT_NOFILE, 0: 1024 */
+    uint32_t files_max;      /* RLIMIT_NOFILE, 0: CELL_FILES_SOFT and CELL_FILES_MAX */
     uint64_t log_bytes;      /* of the ring, 0: CELL_LOG_BYTES_DEFAULT */
     /* What its log is sealed with (logring_seal_format); empty: the log is plain. */
     char log_seal[LOGRING_SEAL_TEXT_BYTES];
@@ -188,6 +190,18 @@ static inline uint64_t cell_shm_bytes(const struct cell_spec *spec)
 static inline uint64_t cell_file_bytes(const struct cell_spec *spec)
 {
     return spec->file_bytes_max > spec->tmp_bytes ? spec->file_bytes_max : spec->tmp_bytes;
+}
+
+/* Returns the soft limit of open files. */
+static inline uint32_t cell_files_soft(const struct cell_spec *spec)
+{
+    return spec->files_max != 0 ? spec->files_max : CELL_FILES_SOFT;
+}
+
+/* Returns the hard limit of open files. */
+static inline uint32_t cell_files_hard(const struct cell_spec *spec)
+{
+    return spec->files_max != 0 ? spec->files_max : CELL_FILES_MAX;
 }
 
 /* Appends the JSON text to *json. INVALID for a text that is not UTF-8; NOMEM. */

@@ -102,6 +102,7 @@ static void cell_prepare(struct world *w, struct harness *h, const char *verb, c
     h->spec.env = w->bait.inside;
     h->spec.env_count = BAIT_ENV_COUNT;
     h->spec.pids_max = 64;
+    h->spec.files_max = 1024; /* The same attempt must stay below the host's limit outside. */
     h->spec.memory_bytes = 128 << 20;
     h->deadline_ms = 400000; /* longer than one attempt may stall */
 }

@@ -97,6 +97,7 @@ static void guest_run(const struct bait_world *bait, struct harness *h, const ch
     (void)snprintf(mounts[2].target, sizeof mounts[2].target, "/opt/skep");
     h->spec.mounts = mounts;
     h->spec.mounts_count = MOUNTS;
+    h->spec.files_max = 1024; /* The attempt to exceed it opens 1,200 descriptors. */
     h->spec.env = (char **)(uintptr_t)bait->inside;
     h->spec.env_count = BAIT_ENV_COUNT;
     (void)snprintf(h->spec.runsc, sizeof h->spec.runsc, "%s", RUNSC);

@@ -314,7 +314,8 @@ static void limits_come_from_the_spec(void **state)
     (void)state;
     build();
     assert_int_equal(step(STEP_RLIMIT, "core")->value, 1); /* 0 would feed a pipe */
-    assert_int_equal(step(STEP_RLIMIT, "nofile")->value, CELL_FILES_DEFAULT);
+    assert_int_equal(step(STEP_RLIMIT, "nofile")->value, 65536);
+    assert_int_equal(step(STEP_RLIMIT, "nofile")->soft, 1024);
     assert_true(step(STEP_RLIMIT, "nproc")->value > 10);
     assert_int_equal(step(STEP_RLIMIT, "stack")->resource, RLIMIT_STACK);
     assert_int_equal(step(STEP_RLIMIT, "sigpending")->resource, RLIMIT_SIGPENDING);
