@@ -302,6 +302,25 @@ static struct status options_write(struct descriptor *d, int fd, struct errmsg *
     return socket_options_write(d, fd, fresh, msg);
 }
 
+static struct status listener_path_write(struct descriptors *all, struct descriptor *d,
+                                         const struct sockaddr_un *name, struct errmsg *msg)
+{
+    struct stat file;
+    char path[SNAPSHOT_PATH_BYTES_MAX];
+    if (strncmp(name->sun_path, "/tmp/", 5) != 0 && strncmp(name->sun_path, "/dev/shm/", 9) != 0) {
+        return descriptor_refuse(d, "a listening Unix socket without a path below /tmp", msg);
+    }
+    (void)snprintf(path, sizeof path, "/proc/%d/root%.*s", (int)all->pid,
+                   (int)sizeof name->sun_path, name->sun_path);
+    if (lstat(path, &file) != 0 || !S_ISSOCK(file.st_mode)) {
+        return descriptor_refuse(d, "a listening Unix socket whose file is gone", msg);
+    }
+    d->row.kind = SNAPSHOT_FD_LISTENER;
+    d->row.other = file.st_mode & 0777;
+    (void)snprintf(path, sizeof path, "%.*s", (int)sizeof name->sun_path, name->sun_path);
+    return snapshot_draft_text(all->draft, path, &d->row.text);
+}
+
 /* A socket that others in the cell can find by its name. */
 static struct status listener_write(struct descriptors *all, struct descriptor *d, int fd, int type,
                                     struct errmsg *msg)
@@ -309,28 +328,26 @@ static struct status listener_write(struct descriptors *all, struct descriptor *
     struct sockaddr_un name = {0};
     socklen_t size = sizeof name;
     struct unix_facts facts;
-    struct stat file;
-    char path[SNAPSHOT_PATH_BYTES_MAX];
     struct pollfd waiting = {.fd = fd, .events = POLLIN};
-    if (getsockname(fd, (struct sockaddr *)&name, &size) != 0 ||
-        (strncmp(name.sun_path, "/tmp/", 5) != 0 && strncmp(name.sun_path, "/dev/shm/", 9) != 0)) {
-        return descriptor_refuse(d, "a listening Unix socket without a path below /tmp", msg);
-    }
-    (void)snprintf(path, sizeof path, "/proc/%d/root%.*s", (int)all->pid, (int)sizeof name.sun_path,
-                   name.sun_path);
-    if (lstat(path, &file) != 0 || !S_ISSOCK(file.st_mode)) {
-        return descriptor_refuse(d, "a listening Unix socket whose file is gone", msg);
+    if (getsockname(fd, (struct sockaddr *)&name, &size) != 0) {
+        return status_fail(msg, status_from_errno(errno), "descriptor %u: %s", d->there,
+                           strerror(errno));
     }
     if (poll(&waiting, 1, 0) != 0) {
         return descriptor_refuse(d, "a Unix socket with pending connections", msg);
     }
     TRY(look_up(all, d->inode, &facts, msg));
-    d->row.kind = SNAPSHOT_FD_LISTENER;
     d->row.type = (uint32_t)type;
     d->row.position = facts.backlog;
-    d->row.other = file.st_mode & 0777;
-    (void)snprintf(path, sizeof path, "%.*s", (int)sizeof name.sun_path, name.sun_path);
-    return snapshot_draft_text(all->draft, path, &d->row.text);
+    if (name.sun_path[0] != '\0') {
+        return listener_path_write(all, d, &name, msg);
+    }
+    /* An abstract address belongs to the cell's network namespace, so every restored copy can bind
+     * it. It may contain NUL bytes, and so it is not stored as a text. */
+    d->row.kind = SNAPSHOT_FD_ABSTRACT_LISTENER;
+    d->row.bytes = size - sizeof name.sun_family;
+    d->row.offset = memory_reserve(all->memory, d->row.bytes);
+    return memory_put(all->memory, name.sun_path, d->row.bytes, d->row.offset, msg);
 }
 
 struct status socket_write(struct descriptors *all, struct descriptor *d, struct errmsg *msg)

@@ -253,6 +253,8 @@ enum snapshot_descriptor_kind {
     SNAPSHOT_FD_LOG,      /* the new cell's */
     /* `type` is its address family, and its content a struct snapshot_tcp_listener */
     SNAPSHOT_FD_TCP_LISTENER,
+    /* a Unix listener whose content is its abstract address, with the leading NUL (unix(7)) */
+    SNAPSHOT_FD_ABSTRACT_LISTENER,
     SNAPSHOT_FD_KINDS_COUNT_
 };
 

@@ -436,6 +436,12 @@ static bool is_tcp_listener(const struct snapshot_descriptor *d)
            d->bytes == sizeof(struct snapshot_tcp_listener);
 }
 
+static bool is_abstract_listener(const struct snapshot_descriptor *d)
+{
+    return d->bytes > 0 && d->bytes <= SNAPSHOT_NAME_OF_SOCKET_BYTES_MAX &&
+           d->position <= INT32_MAX;
+}
+
 static bool is_epoll(const struct view *v, uint32_t fd)
 {
     const struct snapshot_descriptor *d = find(v, fd);
@@ -457,6 +463,7 @@ static struct status check_descriptors(const struct view *v)
             (d[i].kind == SNAPSHOT_FD_FILE && !is_path(text_at(v, d[i].text))) ||
             (d[i].kind == SNAPSHOT_FD_LISTENER && !is_listener(v, &d[i])) ||
             (d[i].kind == SNAPSHOT_FD_TCP_LISTENER && !is_tcp_listener(&d[i])) ||
+            (d[i].kind == SNAPSHOT_FD_ABSTRACT_LISTENER && !is_abstract_listener(&d[i])) ||
             (d[i].kind == SNAPSHOT_FD_MEMFD && text_at(v, d[i].text) == NULL)) {
             return bad(v, "an invalid descriptor", d[i].fd);
         }

@@ -162,27 +162,47 @@ static void make_pair(const struct restore *r, const struct snapshot_descriptor 
     place((uint64_t)ends[0], d);
 }
 
+struct unix_address {
+    uint16_t family;
+    char path[SNAPSHOT_NAME_OF_SOCKET_BYTES_MAX];
+};
+
+static uint64_t listen_at(const struct snapshot_descriptor *d, const struct unix_address *name,
+                          uint64_t path_bytes, const char *what)
+{
+    uint64_t fd = must(sys3(__NR_socket, UNIX, d->type, 0), "socket");
+    (void)must(sys3(__NR_bind, fd, address_of(name), sizeof name->family + path_bytes), what);
+    (void)must(sys2(__NR_listen, fd, d->position), "listen");
+    set_options(fd, d);
+    set_flags(fd, d);
+    return fd;
+}
+
 /* A Unix socket under its name. The mode of its file is what umask(2) leaves of all rights. */
 static uint64_t make_listener(const struct restore *r, const struct snapshot_descriptor *d)
 {
-    struct {
-        uint16_t family;
-        char path[SNAPSHOT_NAME_OF_SOCKET_BYTES_MAX];
-    } name = {.family = UNIX};
+    struct unix_address name = {.family = UNIX};
     const char *path = text_at(r, d->text);
     uint64_t size = 0;
     while (size < sizeof name.path && path[size] != '\0') {
         name.path[size] = path[size];
         size++;
     }
-    uint64_t fd = must(sys3(__NR_socket, UNIX, d->type, 0), "socket");
     (void)sys1(__NR_umask, ~d->other & 0777);
-    (void)must(sys3(__NR_bind, fd, address_of(&name), sizeof name.family + size), path);
+    uint64_t fd = listen_at(d, &name, size, path);
     (void)sys1(__NR_umask, 0);
-    (void)must(sys2(__NR_listen, fd, d->position), "listen");
-    set_options(fd, d);
-    set_flags(fd, d);
     return fd;
+}
+
+static uint64_t make_abstract_listener(const struct restore *r, const struct snapshot_descriptor *d)
+{
+    struct unix_address name = {.family = UNIX};
+    if (d->bytes > sizeof name.path ||
+        must(sys4(__NR_pread64, (uint64_t)r->memory_fd, address_of(name.path), d->bytes, d->offset),
+             "read an abstract address") != d->bytes) {
+        restore_fail(RESTORE_EXIT_FILES, "an abstract address", d->fd);
+    }
+    return listen_at(d, &name, d->bytes, "bind an abstract address");
 }
 
 /* The options come first: some decide whether the address can be bound. */
@@ -279,6 +299,9 @@ static void make_one(const struct restore *r, const struct snapshot_descriptor *
         break;
     case SNAPSHOT_FD_LISTENER:
         place(make_listener(r, d), d);
+        return;
+    case SNAPSHOT_FD_ABSTRACT_LISTENER:
+        place(make_abstract_listener(r, d), d);
         return;
     case SNAPSHOT_FD_TCP_LISTENER:
         place(make_tcp_listener(r, d), d);

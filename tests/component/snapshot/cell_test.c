@@ -162,6 +162,12 @@ static void descriptors_survive(void **state)
     same_answers("listeners");
 }
 
+static void abstract_listeners_thread_names_and_high_descriptors_survive(void **state)
+{
+    (void)state;
+    same_answers("driver");
+}
+
 static void redirected_output_stays_so(void **state)
 {
     (void)state;
@@ -326,6 +332,7 @@ int main(void)
         cmocka_unit_test(files_given_back_have_their_bytes),
         cmocka_unit_test(new_memory_lies_apart),
         cmocka_unit_test(descriptors_survive),
+        cmocka_unit_test(abstract_listeners_thread_names_and_high_descriptors_survive),
         cmocka_unit_test(redirected_output_stays_so),
         cmocka_unit_test(mapped_files_survive),
         cmocka_unit_test(memory_at_two_addresses_stays_one),

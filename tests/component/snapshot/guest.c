@@ -641,6 +641,7 @@ static const struct {
     {"traits", traits_prepare, traits_answer},
     {"told", told_prepare, told_answer},
     {"listeners", listeners_prepare, listeners_answer},
+    {"driver", driver_prepare, driver_answer},
     {"unaccepted", unaccepted_prepare, ping_answer},
     {"unbound", unbound_prepare, ping_answer},
     {"tcp", tcp_prepare, ping_answer},

@@ -21,6 +21,10 @@ void anonymous_answer(const char *question);
 void between_prepare(void);
 void between_answer(const char *question);
 
+/* driver.c */
+void driver_prepare(void);
+void driver_answer(const char *question);
+
 /* listeners.c */
 void listeners_prepare(void);
 void listeners_answer(const char *question);

@@ -146,6 +146,9 @@ static void version_4_has_these_bytes(void **state)
     X(FD(h, 4).bytes = UINT64_MAX, "an invalid descriptor (8)")                                    \
     X(FD(h, 9).other = 01000, "an invalid descriptor (13)")                                        \
     X(FD(h, 9).text = FD(h, 8).text, "an invalid descriptor (13)")                                 \
+    X(FD(h, 9).kind = SNAPSHOT_FD_ABSTRACT_LISTENER, "an invalid descriptor (13)")                 \
+    X((FD(h, 9).kind = SNAPSHOT_FD_ABSTRACT_LISTENER, FD(h, 9).bytes = 109),                       \
+      "an invalid descriptor (13)")                                                                \
     X(FD(h, 1).other = 6, "without its other end (5)")                                             \
     X(FD(h, 4).other = 10, "without its other end (8)")                                            \
     X(FD(h, 4).other = SNAPSHOT_FD_NONE, "without its other end (9)")                              \
