@@ -19,8 +19,8 @@
 #include "common/function/manifest_limits.h"
 
 enum {
-    PLAN_STEPS_MAX = 2048,
-    PLAN_ENTRIES_MAX = 256,
+    PLAN_STEPS_MAX = 8192,
+    PLAN_ENTRIES_MAX = 2048,
     PLAN_DEVICES_MAX = 8 + CELL_DEVICES_MAX,
     PLAN_TREES_MAX = PLAN_ENTRIES_MAX + CELL_MOUNTS_MAX + PLAN_DEVICES_MAX,
     PLAN_TEXT_BYTES_MAX = 256 << 10,
@@ -118,6 +118,8 @@ struct root_entry {
 struct plan_facts {
     const struct root_entry *entries; /* parents first */
     size_t entries_count;
+    /* For each mount, where the root's symbolic links lead its target, or NULL. May be NULL. */
+    char *const *targets;
     /* One flag a mount of the specification: its source is not a folder. */
     bool mount_is_file[CELL_MOUNTS_MAX];
     /* Process 1 inherits these. Where there are none, it opens the volumes itself. */

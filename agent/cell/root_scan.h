@@ -4,7 +4,7 @@
  * The root of a cell is a small tmpfs of its own; each name at the image's top is bound into it
  * read-only. A folder that a mount's target goes through (/opt for /opt/skep) is made in the tmpfs,
  * and its own names are bound in its place, so that the target exists though the image is read-only
- * and lacks it.
+ * and lacks it. A cell with GPUs also gets parts of the host's sysfs.
  *
  * Thread: any; no shared state. */
 #ifndef AGENT_CELL_ROOT_SCAN_H
@@ -15,6 +15,7 @@
 struct root_scan {
     struct root_entry *entries;
     size_t count;
+    char *targets[CELL_MOUNTS_MAX]; /* as in plan_facts */
 };
 
 /* Scans the root. LIMIT above PLAN_ENTRIES_MAX names; NOT_FOUND, DENIED, NOMEM. *out is written

@@ -45,7 +45,7 @@ struct builder {
     struct plan plan;
     struct fd_packet given; /* covers, then a snapshot's */
     size_t covers_count;
-    int trees[PLAN_TREES_MAX];
+    int *trees;
     int root_fd;
     int report_fd;
     int log_fd;
@@ -124,7 +124,7 @@ static int do_NEW_ROOT(struct builder *b, const struct step *s)
     (void)s;
     int context = fsopen("tmpfs", FSOPEN_CLOEXEC);
     if (context < 0 || fsconfig(context, FSCONFIG_SET_STRING, "size", "1m", 0) != 0 ||
-        fsconfig(context, FSCONFIG_SET_STRING, "nr_inodes", "2k", 0) != 0 ||
+        fsconfig(context, FSCONFIG_SET_STRING, "nr_inodes", "4k", 0) != 0 ||
         fsconfig(context, FSCONFIG_SET_STRING, "mode", "0755", 0) != 0 ||
         fsconfig(context, FSCONFIG_CMD_CREATE, NULL, NULL, 0) != 0) {
         return errno;
@@ -502,6 +502,7 @@ static int do_FILTER(struct builder *b, const struct step *s)
     struct sentry_cell cell = {
         .kind = f->restored ? SENTRY_RESTORED : SENTRY_PLAIN,
         .secrets_watched = (s->flags & STEP_SECRETS_WATCHED) != 0,
+        .gpu = (s->flags & STEP_GPU) != 0,
         .cpu_millis = s->cpu_millis,
         .memory_bytes = s->value,
     };
@@ -596,8 +597,13 @@ void walls_report_text(const struct walls_report *report, char *out, size_t size
 void walls_build(const struct walls *w)
 {
     static struct builder b;
-    b = (struct builder){
-        .w = w, .plan = *w->plan, .root_fd = -1, .report_fd = w->report_fd, .ruleset_fd = -1};
+    static int trees[PLAN_TREES_MAX]; /* Most of its pages are never touched. */
+    b = (struct builder){.w = w,
+                         .trees = trees,
+                         .plan = *w->plan,
+                         .root_fd = -1,
+                         .report_fd = w->report_fd,
+                         .ruleset_fd = -1};
     CHECK(b.plan.trees_count <= PLAN_TREES_MAX);
     go_await(w);
     (void)setsid();

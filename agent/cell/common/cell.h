@@ -79,7 +79,7 @@ enum {
     CELL_STRING_BYTES_MAX = 4096,
     CELL_ETC_BYTES_MAX = 1024,
     CELL_PLATFORM_BYTES_MAX = 16,
-    CELL_MOUNTS_MAX = 128,
+    CELL_MOUNTS_MAX = 256,
     CELL_DEVICES_MAX = 96,
     CELL_FILES_SOFT = 1024, /* open files; select(2) takes no higher descriptor */
     CELL_FILES_MAX = 65536,

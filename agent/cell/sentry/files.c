@@ -53,9 +53,11 @@ static struct opening opening_of(uint64_t flags, uint64_t mode)
 static bool is_denied(const struct sentry *s, const struct guest *g, int fd, uint64_t flags)
 {
     struct stat st;
-    return (flags & O_ACCMODE) != O_RDONLY &&
-           (fstat(fd, &st) != 0 ||
-            (st.st_dev == s->proc_device && !kernel_files_is_thread_name(g, fd)));
+    if ((flags & O_ACCMODE) == O_RDONLY) {
+        return kernel_files_is_hidden(g, fd);
+    }
+    return fstat(fd, &st) != 0 ||
+           (st.st_dev == s->proc_device && !kernel_files_is_thread_name(g, fd));
 }
 
 /* 1: it is a named pipe, whose opening may have to wait; 0: it was opened as asked. */
@@ -184,7 +186,8 @@ static struct answer open_place(const struct call *c, const struct opening *o)
         return answer(place);
     }
     int fd = -1;
-    if (fstat(place, &st) == 0 && (S_ISDIR(st.st_mode) || S_ISREG(st.st_mode))) {
+    if (fstat(place, &st) == 0 && (S_ISDIR(st.st_mode) || S_ISREG(st.st_mode)) &&
+        !kernel_files_is_hidden(&c->guest, place)) {
         (void)snprintf(name, sizeof name, "self/fd/%d", place);
         fd = openat(c->guest.proc_fd, name, O_RDONLY | O_CLOEXEC);
     }

@@ -12,4 +12,10 @@
  * there that a cell may write. The kernel accepts the write only from the thread's own process. */
 bool kernel_files_is_thread_name(const struct guest *g, int fd);
 
+/* Tells whether fd is a file or directory of sysfs that the cell may not read. Only a cell with
+ * GPUs has parts of sysfs, so the check costs other cells nothing. */
+bool kernel_files_is_hidden(const struct guest *g, int fd);
+/* Tells whether a cell with GPUs may read this path of sysfs, which has no symbolic links. Pure. */
+bool kernel_files_sysfs_allows(const char *path);
+
 #endif

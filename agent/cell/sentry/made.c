@@ -3,10 +3,12 @@
 #include "agent/cell/common/cell.h"
 #include "agent/cell/common/cell_usage.h"
 #include "agent/cell/sentry/calls.h"
+#include "agent/cell/sentry/kernel_files.h"
 #include "agent/cell/sentry/where.h"
 
 #include <errno.h>
 #include <fcntl.h>
+#include <fnmatch.h>
 #include <inttypes.h>
 #include <sched.h>
 #include <stdarg.h>
@@ -375,11 +377,27 @@ static void make_possible(struct text *t, const struct guest *g)
     put_cpus(t, g->made->cpus_all);
 }
 
+/* libcuda looks for its kernel modules here. The host's file would name all other modules too, and
+ * on some hosts their addresses. */
+static void make_modules(struct text *t, const struct guest *g)
+{
+    static const char *const names[] = {"nvidia", "nvidia_uvm", "nvidia_modeset"};
+    (void)g;
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+        char path[64];
+        struct stat st;
+        (void)snprintf(path, sizeof path, "/sys/module/%s", names[i]);
+        if (fstatat(AT_FDCWD, path, &st, 0) == 0) {
+            put(t, "%s 0 0 - Live 0x0000000000000000\n", names[i]);
+        }
+    }
+}
+
 /* ---- Hosts ---- */
 
 /* Copies what the cell's own root has there, up to a bound, and ends its last line. Whether the
  * word is among it. */
-static bool put_lines(struct text *t, const char *path, const char *word)
+static bool put_lines(struct text *t, const struct guest *g, const char *path, const char *word)
 {
     char part[TEXT_BYTES];
     struct where w = {.dirfd = AT_FDCWD, .made_fd = -1};
@@ -388,7 +406,8 @@ static bool put_lines(struct text *t, const char *path, const char *word)
     char last = '\n';
     bool found = false;
     ssize_t n = 0;
-    for (off_t at = 0; fd >= 0 && at < COPY_BYTES_MAX; at += n) {
+    const bool readable = fd >= 0 && !kernel_files_is_hidden(g, fd); /* The path may be a link. */
+    for (off_t at = 0; readable && at < COPY_BYTES_MAX; at += n) {
         n = pread(fd, part, sizeof part, at);
         if (n <= 0) {
             break;
@@ -408,7 +427,7 @@ static bool put_lines(struct text *t, const char *path, const char *word)
 
 static void make_hosts(struct text *t, const struct guest *g)
 {
-    if (!put_lines(t, "/etc/hosts", "localhost")) { /* Of an image it is often empty. */
+    if (!put_lines(t, g, "/etc/hosts", "localhost")) { /* Of an image it is often empty. */
         put(t, CELL_ETC_HOSTS);
     }
     put(t, "127.0.0.1 %s\n", g->made->host);
@@ -452,6 +471,20 @@ static const struct made_file files[] = {
     {"/sys/devices/system/cpu/present", make_online},
 };
 
+/* The further files of a cell with GPUs, as patterns of fnmatch(3). The capabilities to configure
+ * and to monitor MIG, and to manage the fabric, are left out. */
+static const struct made_file gpu_files[] = {
+    {"/proc/devices", NULL},
+    {"/proc/driver/nvidia/*", NULL},
+    {"/proc/driver/nvidia/capabilities/gpu*/mig/gi*/access", NULL},
+    {"/proc/driver/nvidia/capabilities/gpu*/mig/gi*/ci*/access", NULL},
+    {"/proc/driver/nvidia/gpus/*/*", NULL},
+    {"/proc/driver/nvidia-nvlink/permissions", NULL},
+    {"/proc/driver/nvidia-nvswitch/permissions", NULL},
+    {"/proc/modules", make_modules},
+    {"/proc/sys/vm/mmap_min_addr", NULL},
+};
+
 static void make_copy(struct text *t, const struct guest *g, const char *path)
 {
     char bytes[TEXT_BYTES];
@@ -460,9 +493,13 @@ static void make_copy(struct text *t, const struct guest *g, const char *path)
         t->failed = true;
         return;
     }
-    file_read(fd, bytes, sizeof bytes);
+    ssize_t n = 1;
+    for (ssize_t size = 0; n > 0 && size < COPY_BYTES_MAX; size += n) {
+        n = read(fd, bytes, sizeof bytes);
+        put_bytes(t, bytes, n > 0 ? (size_t)n : 0);
+    }
+    t->failed = t->failed || n < 0;
     (void)close(fd);
-    put_bytes(t, bytes, strlen(bytes));
 }
 
 /* Whether the path is that one but for more slashes and "." between its names. */
@@ -484,7 +521,7 @@ static bool is_path(const char *path, const char *plain)
     return *path == '\0';
 }
 
-const struct made_file *made_find(const char *path)
+const struct made_file *made_find(const char *path, bool gpu)
 {
     /* Most paths lead elsewhere. */
     const char *name = path + strspn(path, "/.");
@@ -496,13 +533,19 @@ const struct made_file *made_find(const char *path)
             return &files[i];
         }
     }
+    /* With these flags no wildcard matches "..", so a match stays in its directory of the host. */
+    for (size_t i = 0; gpu && i < sizeof gpu_files / sizeof gpu_files[0]; i++) {
+        if (fnmatch(gpu_files[i].path, path, FNM_PATHNAME | FNM_PERIOD) == 0) {
+            return &gpu_files[i];
+        }
+    }
     return NULL;
 }
 
-int made_open(const struct guest *g, const struct made_file *file)
+int made_open(const struct guest *g, const struct made_file *file, const char *path)
 {
     char own[32];
-    const char *name = strrchr(file->path, '/') + 1;
+    const char *name = strrchr(path, '/') + 1;
     struct text t = {.fd = memfd_create(name, MFD_CLOEXEC)};
     if (t.fd < 0) {
         return -errno;
@@ -510,7 +553,7 @@ int made_open(const struct guest *g, const struct made_file *file)
     if (file->make != NULL) {
         file->make(&t, g);
     } else {
-        make_copy(&t, g, file->path);
+        make_copy(&t, g, strchr(file->path, '*') != NULL ? path : file->path);
     }
     flush(&t);
     /* Nobody writes there, as outside. */

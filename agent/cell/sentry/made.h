@@ -24,6 +24,7 @@ struct made {
     uint32_t cpus;         /* processors that it sees */
     uint32_t cpus_all;     /* their numbers, as getcpu(2) and rseq(2) tell them, are below this */
     bool restored;         /* its clocks may be others than ours */
+    bool gpu;              /* it may read the files of NVIDIA's driver */
     char host[MADE_HOST_BYTES];
     struct utsname machine;
     int memory_fd; /* memory.stat of its control group, or -1; the cell's user may read on */
@@ -42,9 +43,9 @@ struct guest;
 struct made_file;
 
 /* The file that an absolute path names, or NULL: the path is looked up as it is. Pure. */
-const struct made_file *made_find(const char *path);
-/* Makes it as the process finds it: a descriptor or a negative errno. */
-int made_open(const struct guest *g, const struct made_file *file);
+const struct made_file *made_find(const char *path, bool gpu);
+/* Makes the file that made_find has found for the path: a descriptor or a negative errno. */
+int made_open(const struct guest *g, const struct made_file *file, const char *path);
 
 /* What memory.stat says, of either version of control groups; zeros for what is not there. Pure. */
 struct made_memory {

@@ -480,6 +480,7 @@ static void listener_await(struct sentry *s, struct bytes shared)
     s->kind = cell.kind;
     s->secrets_watched = cell.secrets_watched;
     s->made.restored = cell.kind == SENTRY_RESTORED;
+    s->made.gpu = cell.gpu;
     memcpy(s->made.host, cell.host, sizeof cell.host);
     made_limit(&s->made, cell.memory_bytes, cell.cpu_millis);
     step_check(SENTRY_STEP_SERVE, s->kind != SENTRY_RESTORED || memory_device_find(s));

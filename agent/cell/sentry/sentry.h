@@ -31,6 +31,7 @@ enum { SENTRY_PLAIN = 'P', SENTRY_RESTORED = 'R' };
 struct sentry_cell {
     char kind;
     bool secrets_watched; /* as in cell_spec */
+    bool gpu;             /* as in cell_spec */
     char host[MADE_HOST_BYTES];
     uint32_t cpu_millis;
     uint64_t memory_bytes;

@@ -173,7 +173,7 @@ static int follow_own(const struct guest *g, const char *name, const char *behin
 /* The path becomes that of our own descriptor. */
 static int follow_made(const struct guest *g, const struct made_file *file, struct where *w)
 {
-    int fd = made_open(g, file);
+    int fd = made_open(g, file, w->path);
     if (fd < 0) {
         return fd;
     }
@@ -187,7 +187,7 @@ static int follow_made(const struct guest *g, const struct made_file *file, stru
 
 static int translate(const struct guest *g, struct where *w)
 {
-    const struct made_file *made = made_find(w->path);
+    const struct made_file *made = made_find(w->path, g->made->gpu);
     if (made != NULL) {
         return follow_made(g, made, w);
     }

@@ -426,6 +426,39 @@ static int do_forbidden(const char *argument)
     return 0;
 }
 
+/* Reads the start of a file or a directory, also through descriptors that only name it, and opens
+ * it for writing. Nothing is written. */
+static int do_reach(const char *path)
+{
+    const unsigned long long how[3] = {O_PATH};
+    char own[32];
+    char data[512] = "";
+    int reads = 0;
+    snprintf(own, sizeof own, "/proc/self/fd/%d", open(path, O_PATH));
+    const int fds[] = {open(path, O_RDONLY), open(path, O_RDONLY | O_NONBLOCK), open(own, O_RDONLY),
+                       (int)syscall(SYS_openat2, AT_FDCWD, path, how, sizeof how)};
+    for (size_t i = 0; i < sizeof fds / sizeof fds[0]; i++) {
+        reads |= read(fds[i], data, sizeof data - 1) >= 0 || errno == EISDIR;
+    }
+    int writes = open(path, O_WRONLY | O_CREAT, 0666) >= 0 || open(own, O_RDWR) >= 0;
+    printf("access %c%c\n%s", reads ? 'r' : '-', writes ? 'w' : '-', data);
+    return 0;
+}
+
+static int do_name(const char *path)
+{
+    char name[16] = "";
+    if (fork() == 0) {
+        printf("child: %zd\n", write(open("/proc/1/comm", O_WRONLY), "other", 5));
+        return 0;
+    }
+    wait(NULL);
+    write(open(path, O_WRONLY | O_CREAT | O_TRUNC, 0666), "renamed", 7);
+    prctl(PR_GET_NAME, name);
+    printf("name: %s\n", name);
+    return 0;
+}
+
 /* Requests of NVIDIA's driver (RM_ALLOC, REGISTER_FD, UVM_INITIALIZE), made of a device that does
  * not know them. */
 static int do_ask_gpu(const char *argument)
@@ -764,6 +797,8 @@ static const struct {
     {"odd_opens", do_odd_opens},
     {"serve", do_serve},
     {"ask_gpu", do_ask_gpu},
+    {"reach", do_reach},
+    {"name", do_name},
     {"forbidden", do_forbidden},
 };
 

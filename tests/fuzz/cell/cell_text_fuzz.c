@@ -4,6 +4,7 @@
 #include "agent/cell/common/cell_usage.h"
 #include "agent/cell/common/cgroup.h"
 #include "agent/cell/sentry/calls.h"
+#include "agent/cell/sentry/kernel_files.h"
 #include "agent/cell/sentry/made.h"
 #include "agent/cell/sentry/where.h"
 #include "common/check.h"
@@ -44,7 +45,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     bool found = cell_usage_find(text, "oom_kill", &value);
     static struct where_parts parts;
     where_parts_of(text, &parts);
-    CHECK(made_find(text) == NULL || text[0] == '/');
+    CHECK(made_find(text, true) == NULL || (text[0] == '/' && strstr(text, "/..") == NULL));
+    (void)kernel_files_sysfs_allows(text);
     (void)parsed;
     (void)found;
     cgroup_mounts_parse(text, &mounts);

@@ -14,6 +14,8 @@ add_dependencies(cell_escape_test escape_guest)
 add_test(NAME cell_escape_blank_test COMMAND cell_escape_test)
 set_tests_properties(cell_escape_blank_test PROPERTIES TIMEOUT 900 PROCESSORS 2 LABELS security ENVIRONMENT CELL_BLANK=1)
 
+skep_test(cell_kernel_files_test SOURCES kernel_files_test.c LINK cell_harness LABELS security)
+
 skep_test(gvisor_escape_test SOURCES bait.c gvisor_escape_test.c LINK cell_harness LABELS security)
 set_tests_properties(gvisor_escape_test PROPERTIES TIMEOUT 900)
 target_compile_definitions(gvisor_escape_test

@@ -7,6 +7,7 @@
 #include <cmocka.h>
 
 #include "agent/cell/sentry/calls.h"
+#include "agent/cell/sentry/kernel_files.h"
 #include "agent/cell/sentry/made.h"
 #include "agent/cell/sentry/memory.h"
 #include "agent/cell/sentry/where.h"
@@ -89,10 +90,10 @@ static void what_tells_of_the_machine_is_made(void **state)
                                          "/srv/proc/stat",
                                          "/etcc/hosts"};
     for (size_t i = 0; i < sizeof made / sizeof made[0]; i++) {
-        assert_non_null(made_find(made[i]));
+        assert_non_null(made_find(made[i], false));
     }
     for (size_t i = 0; i < sizeof others / sizeof others[0]; i++) {
-        assert_null(made_find(others[i]));
+        assert_null(made_find(others[i], false));
     }
 }
 
@@ -288,9 +289,36 @@ static void private_maps_of_memory_files_are_found(void **state)
     (void)munmap(at, 4 * PAGE);
 }
 
+static void sysfs_shows_the_pci_topology_and_no_other_device(void **state)
+{
+    (void)state;
+    static const char *const allowed[] = {
+        "/sys/devices/pci0000:3a/0000:3a:00.0/0000:3b:00.0/max_link_speed",
+        "/sys/devices/pci0000:3a/0000:3a:00.0/pci_bus/0000:3b/cpuaffinity",
+        "/sys/devices/LNXSYSTM:00/VMBUS:01/47505500-0001/pci0001:00/0001:00:00.0/numa_node",
+        "/sys/module/nvidia_uvm/initstate",
+    };
+    static const char *const hidden[] = {
+        "/sys/devices/pci0000:00/0000:00:01.0/resource0",
+        "/sys/devices/pci0000:00/0000:00:01.0/rom",
+        "/sys/devices/pci0000:00/0000:00:01.0/net/eth0/address",
+        "/sys/devices/pci0000:00/0000:00:01.0/nvme/nvme0/serial",
+        "/sys/devices/pci0000:00/0000:00:01.0/ata1/host0/target0:0:0/0:0:0:0/vendor",
+        "/sys/module/nvidia/sections/.text",
+        "/sys/kernel/notes",
+    };
+    for (size_t i = 0; i < sizeof allowed / sizeof allowed[0]; i++) {
+        assert_true(kernel_files_sysfs_allows(allowed[i]));
+    }
+    for (size_t i = 0; i < sizeof hidden / sizeof hidden[0]; i++) {
+        assert_false(kernel_files_sysfs_allows(hidden[i]));
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(sysfs_shows_the_pci_topology_and_no_other_device),
         cmocka_unit_test(the_own_process_is_recognized),
         cmocka_unit_test(the_own_descriptors_have_names_in_dev),
         cmocka_unit_test(everything_else_is_looked_up_as_it_is),

@@ -1,0 +1,256 @@
+/* Which files of /proc and /sys a cell can read and write, with and without GPUs, and how a
+ * driver's files get into an image. The driver's files are stand-ins in the test's own mount
+ * namespace. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "tests/component/cell/harness.h"
+
+#include <errno.h>
+#include <glob.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/mount.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define DRIVER "/proc/driver/nvidia"
+#define SCRATCH "/sys/module/scratch" /* in a tmpfs that ends with the test */
+#define IMAGE SCRATCH "/image"
+
+static const char *const stand_ins[] = {
+    DRIVER "/params",
+    DRIVER "/gpus/0000:3b:00.0/information",
+    DRIVER "/capabilities/gpu0/mig/gi1/access",
+    DRIVER "/capabilities/gpu0/mig/gi1/ci0/access",
+    DRIVER "/capabilities/mig/config",
+    DRIVER "/capabilities/mig/monitor",
+    DRIVER "/capabilities/fabric-imex-mgmt",
+    DRIVER "-nvlink/permissions",
+    DRIVER "-nvlink/capabilities/fabric-mgmt",
+    DRIVER "-nvswitch/permissions",
+    "/proc/driver/other",
+    "/sys/module/nvidia/initstate",
+    "/sys/module/nvidia_uvm/initstate",
+    "/sys/module/other/initstate",
+    IMAGE "/etc/file",
+    IMAGE "/usr/lib/file",
+    IMAGE "/var/file",
+};
+
+/* Creates a file that everybody may write, and whose content is its path. */
+static void file_create(const char *path)
+{
+    char parent[HARNESS_PATH_BYTES];
+    for (const char *at = strchr(path + 1, '/'); at != NULL; at = strchr(at + 1, '/')) {
+        (void)snprintf(parent, sizeof parent, "%.*s", (int)(at - path), path);
+        assert_true(mkdir(parent, 0755) == 0 || errno == EEXIST);
+    }
+    FILE *f = fopen(path, "we");
+    assert_non_null(f);
+    assert_true(fputs(path, f) >= 0);
+    assert_int_equal(fclose(f), 0);
+    assert_int_equal(chmod(path, 0666), 0);
+}
+
+static int host_setup(void **state)
+{
+    (void)state;
+    struct harness h;
+    if (geteuid() != 0) {
+        return 0;
+    }
+    harness_open(&h, "reach", NULL); /* It enters a private mount namespace. */
+    harness_close(&h);
+    (void)umask(022);
+    assert_int_equal(mount("tmpfs", "/proc/driver", "tmpfs", 0, NULL), 0);
+    assert_int_equal(mount("tmpfs", "/sys/module", "tmpfs", 0, NULL), 0);
+    for (size_t i = 0; i < sizeof stand_ins / sizeof stand_ins[0]; i++) {
+        file_create(stand_ins[i]);
+    }
+    /* The kernel lets a cell mount /proc only while the host has one that nothing covers. */
+    assert_int_equal(mkdir(SCRATCH "/proc", 0755), 0);
+    return mount("proc", SCRATCH "/proc", "proc", 0, NULL);
+}
+
+static void reach_open(struct harness *h, const char *path, bool gpu, const char *root)
+{
+    harness_open(h, "reach", path);
+    h->spec.gpu = gpu;
+    (void)snprintf(h->spec.root, sizeof h->spec.root, "%s", root);
+}
+
+static void expect(struct harness *h, const char *text)
+{
+    harness_run(h);
+    if (!harness_log_has(h, text)) {
+        fail_msg("%s: expected \"%s\": %s%s", h->args[2], text, h->end_event.message,
+                 h->log.data != NULL ? (const char *)h->log.data : "");
+    }
+    harness_close(h);
+}
+
+static void expect_reach(const char *path, bool gpu, const char *root, const char *text)
+{
+    struct harness h;
+    reach_open(&h, path, gpu, root);
+    expect(&h, text);
+}
+
+/* Tries the first match of each pattern that this host has. */
+static void expect_with_gpus(const char *const *patterns, const char *text)
+{
+    for (; *patterns != NULL; patterns++) {
+        glob_t found = {0};
+        if (glob(*patterns, 0, NULL, &found) == 0) {
+            expect_reach(found.gl_pathv[0], true, "", text);
+            expect_reach(found.gl_pathv[0], true, IMAGE, text);
+            expect_reach(found.gl_pathv[0], false, "", "access --");
+        }
+        globfree(&found);
+    }
+}
+
+static void only_a_gpu_cell_reads_the_drivers_files_and_it_writes_none(void **state)
+{
+    (void)state;
+    HARNESS_NEEDS_ROOT();
+    static const char *const patterns[] = {
+        "/proc/devices",
+        "/proc/sys/vm/mmap_min_addr",
+        DRIVER "/params",
+        DRIVER "/gpus/*/information",
+        DRIVER "/capabilities/gpu0/mig/gi1/access",
+        DRIVER "/capabilities/gpu0/mig/gi1/ci0/access",
+        DRIVER "-nvlink/permissions",
+        DRIVER "-nvswitch/permissions",
+        "/sys/module/nvidia_uvm/initstate",
+        "/sys/bus/pci/devices",
+        "/sys/bus/pci/devices/*/numa_node",
+        "/sys/class/pci_bus/*/../../*.0/class",
+        "/sys/devices/system/node/node0/cpumap",
+        "/sys/devices/system/memory/auto_online_blocks",
+        NULL,
+    };
+    expect_with_gpus(patterns, "access r-");
+    expect_reach(DRIVER "/params", true, "", "access r-\n" DRIVER "/params");
+    expect_reach("/proc/modules", true, "",
+                 "access r-\nnvidia 0 0 - Live 0x0000000000000000\nnvidia_uvm ");
+    expect_reach("/proc/modules", false, "", "access --");
+}
+
+static void other_files_of_the_host_stay_unreachable(void **state)
+{
+    (void)state;
+    HARNESS_NEEDS_ROOT();
+    static const char *const patterns[] = {
+        DRIVER "/capabilities/mig/config",
+        DRIVER "/capabilities/mig/monitor",
+        DRIVER "/capabilities/fabric-imex-mgmt",
+        DRIVER "-nvlink/capabilities/fabric-mgmt",
+        DRIVER "/../other",
+        DRIVER "/gpus/../..",
+        DRIVER "/gpus", /* A directory's descriptor would lead into the host's /proc. */
+        "/sys/module/nvidia/../other/initstate",
+        "/sys/bus/pci/rescan",
+        "/sys/bus/pci/devices/*/config",
+        "/sys/bus/pci/devices/*/resource",
+        "/sys/bus/pci/devices/*/*/net/*/address",
+        "/sys/bus/pci/devices/*/*/block",
+        "/sys/devices/system/node/node0/vmstat",
+        "/sys/devices/system/memory/memory0/state",
+        NULL,
+    };
+    expect_with_gpus(patterns, "access --");
+}
+
+/* The sentry copies an image's /etc/hosts itself. */
+static void a_link_at_etc_hosts_reveals_no_hidden_file(void **state)
+{
+    (void)state;
+    HARNESS_NEEDS_ROOT();
+    assert_int_equal(symlink("/sys/devices/system/node/node0/vmstat", IMAGE "/etc/hosts"), 0);
+    expect_reach("/etc/hosts", true, IMAGE, "access r-\n" CELL_ETC_HOSTS);
+}
+
+static void a_process_writes_its_own_names_and_nothing_else_in_proc(void **state)
+{
+    (void)state;
+    HARNESS_NEEDS_ROOT();
+    static const char *const names[] = {"/proc/self/comm", "/proc/thread-self/comm",
+                                        "/proc/1/task/1/comm"};
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+        struct harness h;
+        harness_open(&h, "name", names[i]);
+        expect(&h, "child: -1\nname: renamed\n");
+    }
+    assert_int_equal(symlink("/proc/1/oom_score_adj", IMAGE "/comm"), 0);
+    expect_reach("/comm", false, IMAGE, "access r-");
+    expect_reach("/proc/1/task/1/oom_score_adj", false, "", "access r-");
+    expect_reach("/proc/1/task/1/mem", false, "", "access --");
+}
+
+/* Gives a GPU cell the most mounts, and reads the last one, which is at the path. */
+static void expect_mounted(const char *path, const char *root)
+{
+    static struct cell_mount mounts[CELL_MOUNTS_MAX];
+    struct harness h;
+    reach_open(&h, path, true, root);
+    mounts[0] = h.mount;
+    for (int i = 1; i < CELL_MOUNTS_MAX; i++) {
+        mounts[i] = (struct cell_mount){.source = DRIVER "/params"};
+        (void)snprintf(mounts[i].target, sizeof mounts[i].target, "/run/skep-gpu/lib/%d", i);
+    }
+    (void)snprintf(mounts[CELL_MOUNTS_MAX - 1].target, sizeof mounts[0].target, "%s", path);
+    h.spec.mounts = mounts;
+    h.spec.mounts_count = CELL_MOUNTS_MAX;
+    expect(&h, "access r-\n" DRIVER "/params");
+}
+
+static void a_drivers_files_are_mounted_behind_links_and_in_large_directories(void **state)
+{
+    (void)state;
+    HARNESS_NEEDS_ROOT();
+    for (int i = 0; i < 500; i++) {
+        char path[HARNESS_PATH_BYTES];
+        (void)snprintf(path, sizeof path, IMAGE "/usr/share/%d/file", i);
+        file_create(path);
+    }
+    assert_int_equal(symlink("usr/lib", IMAGE "/lib"), 0);
+    assert_int_equal(symlink("../../.././run/", IMAGE "/var/run"), 0);
+    expect_mounted("/lib/firmware/nvidia/gsp.bin", IMAGE);
+    expect_mounted("/lib/firmware/nvidia/gsp.bin", "");
+    expect_mounted("/var/run/nvidia-persistenced/socket", IMAGE);
+    expect_mounted("/usr/share/vulkan/icd.d/nvidia_icd.json", IMAGE);
+    expect_mounted("/usr/bin/env", "");
+}
+
+static void a_loop_of_links_before_a_mount_point_fails_the_start(void **state)
+{
+    (void)state;
+    HARNESS_NEEDS_ROOT();
+    struct harness h;
+    assert_int_equal(symlink("/loop", IMAGE "/loop"), 0);
+    reach_open(&h, "/", true, IMAGE);
+    (void)snprintf(h.mount.target, sizeof h.mount.target, "/loop/guest");
+    harness_run(&h);
+    assert_non_null(strstr(h.end_event.message, "too many symbolic links"));
+    harness_close(&h);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(only_a_gpu_cell_reads_the_drivers_files_and_it_writes_none),
+        cmocka_unit_test(other_files_of_the_host_stay_unreachable),
+        cmocka_unit_test(a_link_at_etc_hosts_reveals_no_hidden_file),
+        cmocka_unit_test(a_process_writes_its_own_names_and_nothing_else_in_proc),
+        cmocka_unit_test(a_drivers_files_are_mounted_behind_links_and_in_large_directories),
+        cmocka_unit_test(a_loop_of_links_before_a_mount_point_fails_the_start),
+    };
+    return cmocka_run_group_tests(tests, host_setup, NULL);
+}
