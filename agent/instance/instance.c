@@ -3,6 +3,7 @@
 
 #include "agent/cell/common/cgroup.h"
 #include "agent/cell/common/logring.h"
+#include "agent/cell/common/refusal_line.h"
 #include "agent/instance/log_class.h"
 #include "agent/snapshot/format/layout.h"
 #include "common/check.h"
@@ -39,6 +40,31 @@ static void end_message(const struct cell_event *e, char *out, size_t size)
     }
 }
 
+/* Returns the last line that is not blank, cut to its last LAST_WORDS_BYTES_MAX bytes. */
+static struct bytes last_line(const uint8_t *text, size_t to)
+{
+    while (to > 0 && text[to - 1] <= ' ') {
+        to--;
+    }
+    size_t from = to;
+    while (from > 0 && text[from - 1] != '\n' && to - from < LAST_WORDS_BYTES_MAX) {
+        from--;
+    }
+    return bytes_of(text + from, to - from);
+}
+
+/* Returns the program's last line. The sentry's refusals count only if there is nothing else. */
+static struct bytes reason_line(const struct buffer *text)
+{
+    const size_t prefix = sizeof CELL_REFUSAL_PREFIX - 1;
+    const struct bytes last = last_line(text->data, text->size);
+    struct bytes line = last;
+    while (line.size >= prefix && memcmp(line.data, CELL_REFUSAL_PREFIX, prefix) == 0) {
+        line = last_line(text->data, (size_t)(line.data - text->data));
+    }
+    return line.size > 0 ? line : last;
+}
+
 /* Appends the last line of the instance's log, made safe to print: why a start failed is told
  * there. What the log of a phi function says must not reach the schedulers. */
 static void last_words(const struct instance *i, char *out, size_t size)
@@ -59,23 +85,17 @@ static void last_words(const struct instance *i, char *out, size_t size)
         return;
     }
     uint64_t end = logring_end(&ring);
-    uint64_t offset = end > LAST_WORDS_BYTES_MAX ? end - LAST_WORDS_BYTES_MAX : 0;
-    if (status_is_ok(logring_read(&ring, &offset, LAST_WORDS_BYTES_MAX, &text, &missed))) {
-        size_t to = text.size;
-        while (to > 0 && text.data[to - 1] <= ' ') {
-            to--;
-        }
-        size_t from = to;
-        while (from > 0 && text.data[from - 1] != '\n') {
-            from--;
-        }
+    const size_t most = LAST_WORDS_BYTES_MAX + (size_t)CELL_REFUSALS_MAX * CELL_REFUSAL_BYTES_MAX;
+    uint64_t offset = end > most ? end - most : 0;
+    if (status_is_ok(logring_read(&ring, &offset, most, &text, &missed)) && text.size > 0) {
+        const struct bytes line = reason_line(&text);
         size_t used = strlen(out);
-        for (size_t k = from; k < to && used + 3 < size; k++) {
-            if (k == from) {
+        for (size_t k = 0; k < line.size && used + 3 < size; k++) {
+            if (k == 0) {
                 used += (size_t)snprintf(out + used, size - used, ": ");
             }
-            bool plain = text.data[k] >= ' ' && text.data[k] < 0x7F;
-            out[used++] = plain ? (char)text.data[k] : '?';
+            bool plain = line.data[k] >= ' ' && line.data[k] < 0x7F;
+            out[used++] = plain ? (char)line.data[k] : '?';
             out[used] = '\0';
         }
     }

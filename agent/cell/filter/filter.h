@@ -21,5 +21,7 @@ const struct filter *filter_choose(bool gpu, bool restored, bool interfaces);
 const struct filter *filter_of_sentry(bool restored);
 /* Returns the additional filter of a sandbox that can write to an operator's directory. */
 const struct filter *filter_of_set_id(void);
+/* Returns the name of any system call that libseccomp knew at build time, or "". */
+const char *filter_call_name(int number);
 
 #endif

@@ -5,11 +5,14 @@
 #include "common/cleanup.h"
 
 #include <linux/filter.h>
+#include <seccomp.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <sys/mman.h>
 #include <unistd.h>
 
 enum { INSTRUCTIONS_MAX = 4096 }; /* BPF_MAXINSNS */
+enum { CALLS_MAX = 512 };
 
 /* Programs by number: of cells with the bits of these, the sentry's two, and SET_ID. */
 enum { GPU = 1, RESTORED = 2, INTERFACES = 4, SENTRY = 8, SET_ID = 10, PROGRAMS_COUNT = 11 };
@@ -57,6 +60,21 @@ static void program_print(FILE *out, unsigned number, const struct sock_filter *
     (void)fprintf(out, "};\n");
 }
 
+/* The names are arrays, because a table of pointers would be relocated at each start. */
+static void names_print(FILE *out)
+{
+    (void)fprintf(out, "\nstatic const char names[%d][32] = {\n", CALLS_MAX);
+    for (int number = 0; number < CALLS_MAX; number++) {
+        char *name = seccomp_syscall_resolve_num_arch(SCMP_ARCH_NATIVE, number);
+        (void)fprintf(out, "    \"%.31s\",\n", name != NULL ? name : "");
+        free(name);
+    }
+    (void)fprintf(out,
+                  "};\n\nconst char *filter_call_name(int number)\n"
+                  "{\n    return number >= 0 && number < %d ? names[number] : \"\";\n}\n",
+                  CALLS_MAX);
+}
+
 static const char head[] = "/* Made by cell_filter_gen from agent/cell/filter_*.c. */\n"
                            "#include \"agent/cell/filter/filter.h\"\n";
 static const char tail[] =
@@ -96,5 +114,6 @@ int main(int argc, char **argv)
                       restored ? "true" : "false");
     }
     (void)fputs(tail, out);
+    names_print(out);
     return ferror(out) != 0 || fflush(out) != 0 ? 1 : 0;
 }

@@ -96,12 +96,20 @@ static bool is_looked_at(int number)
     return is;
 }
 
+/* Every import of NumPy gives these hints, and loses nothing without them. Near a GPU the place of
+ * memory matters, so there the sentry refuses them and logs that. */
+static bool is_numa_hint(int number)
+{
+    return number == SYS_mbind || number == SYS_set_mempolicy;
+}
+
 static struct status plain_rules(struct filter_rules *r, struct filter_kind kind)
 {
     size_t count = 0;
     const struct syscall_row *rows = syscall_rows(&count);
     for (size_t i = 0; i < count; i++) {
-        if (kind.restored && is_looked_at(rows[i].number)) {
+        if ((kind.restored && is_looked_at(rows[i].number)) ||
+            (kind.gpu && is_numa_hint(rows[i].number))) {
             continue;
         }
         if (rows[i].class == SYSCALL_NATIVE) {

@@ -10,6 +10,7 @@ skep_library(cell_sentry
     made.c
     memory.c
     origin.c
+    refusals.c
     restart.c
     sentry.c
     sockets.c

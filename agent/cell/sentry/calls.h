@@ -7,6 +7,7 @@
 #ifndef AGENT_CELL_SENTRY_CALLS_H
 #define AGENT_CELL_SENTRY_CALLS_H
 
+#include "agent/cell/common/refusal_line.h"
 #include "agent/cell/sentry/guest.h"
 #include "agent/cell/sentry/made.h"
 
@@ -16,6 +17,7 @@
 #include <sys/socket.h>
 
 enum { SENTRY_WAITS_MAX = 64, SENTRY_HELPERS_MAX = 16, SENTRY_INTERRUPTED_MAX = 64 };
+enum { SENTRY_REFUSALS_PER_CALL_MAX = 16 }; /* so that one call leaves lines for the others */
 
 /* The kernel's own ERESTARTSYS, which programs never see: a signal has ended the wait. The call
  * begins again or answers EINTR, as the signal's handler was installed (SA_RESTART). Only while the
@@ -67,6 +69,12 @@ struct interrupted {
     uint64_t at;
 };
 
+/* A refusal that is in the log. */
+struct refusal {
+    int number;
+    uint32_t hash; /* of its subject */
+};
+
 struct sentry {
     int listener;
     int proc_fd;
@@ -83,7 +91,8 @@ struct sentry {
     int64_t look_at_ms; /* for signals that threads of both would take */
     struct interrupted interrupted[SENTRY_INTERRUPTED_MAX]; /* the latest last */
     size_t interrupted_count;
-    uint64_t told[8]; /* one bit a system call: its first refusal is in the log */
+    struct refusal refusals[CELL_REFUSALS_MAX];
+    size_t refusals_count;
 };
 
 typedef __typeof__(struct answer(struct sentry *, const struct call *)) handler;
@@ -132,6 +141,12 @@ handler call_sysinfo, call_sched_getaffinity;
 handler call_madvise, call_mremap;
 /* cpu_time.c: the same */
 handler call_clock_gettime, call_getrusage, call_times;
+
+/* ---- refusals.c ---- */
+/* Refuses a call that has no handler, with the error of its row. */
+handler call_refuse;
+/* Answers with the errno, and logs that once for each system call and subject, such as a path. */
+struct answer refuse(struct sentry *s, int number, int error, const char *subject);
 
 /* ---- sentry.c ---- */
 /* Sends the answer and lets go of its descriptor. */

@@ -150,7 +150,12 @@ static struct answer open_where(struct sentry *s, const struct call *c, struct w
     }
     if (fd >= 0 && is_denied(s, &c->guest, fd, o->flags)) {
         (void)close(fd);
-        return answer(-EACCES);
+        /* A magic path contains a process ID of the host. */
+        return refuse(s, c->number, EACCES, w->magic ? "/proc/self/fd/..." : w->path);
+    }
+    if (fd == -ELOOP && (o->flags & O_NOFOLLOW) == 0 && o->resolve == 0 &&
+        strncmp(w->path, "/proc/", 6) == 0) {
+        return refuse(s, c->number, ELOOP, w->path); /* It is a link of another process. */
     }
     struct answer a = answer_fd(fd, (o->flags & O_CLOEXEC) != 0);
     a.fd_empties = a.fd >= 0 && empties;
@@ -172,7 +177,7 @@ static struct answer open_at(struct sentry *s, const struct call *c, int dirfd, 
 /* A notification cannot put a descriptor that only names a place (O_PATH) into the process. One
  * that reads does as well, for folders and files: whoever may not read them, or wants the place of
  * a link or a pipe, hears that there is no such call, as before Linux 5.6. */
-static struct answer open_place(const struct call *c, const struct opening *o)
+static struct answer open_place(struct sentry *s, const struct call *c, const struct opening *o)
 {
     struct where w;
     struct stat st;
@@ -192,7 +197,8 @@ static struct answer open_place(const struct call *c, const struct opening *o)
         fd = openat(c->guest.proc_fd, name, O_RDONLY | O_CLOEXEC);
     }
     (void)close(place);
-    return answer_fd(fd >= 0 ? fd : -ENOSYS, (o->flags & O_CLOEXEC) != 0);
+    return fd >= 0 ? answer_fd(fd, (o->flags & O_CLOEXEC) != 0)
+                   : refuse(s, c->number, ENOSYS, "O_PATH");
 }
 
 /* The structure may be longer than the one known here, if what is unknown is zero (openat2(2)). */
@@ -224,7 +230,7 @@ static struct answer open_how(struct sentry *s, const struct call *c, bool may_w
         return answer(-EINVAL);
     }
     /* Of openat it is native: see filter_table.c. */
-    return (how.flags & O_PATH) != 0 ? open_place(c, &o)
+    return (how.flags & O_PATH) != 0 ? open_place(s, c, &o)
                                      : open_at(s, c, (int)c->a[0], c->a[1], o, may_wait);
 }
 

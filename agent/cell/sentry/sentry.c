@@ -4,16 +4,12 @@
 #include "agent/cell/common/fd_packet.h"
 #include "agent/cell/filter/filter.h"
 #include "agent/cell/filter/requests.h"
-#include "agent/cell/filter/syscall_table.h"
 #include "agent/cell/sentry/calls.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <grp.h>
 #include <linux/capability.h>
-#include <linux/fiemap.h>
-#include <linux/fs.h>
-#include <linux/sockios.h>
 #include <poll.h>
 #include <sched.h>
 #include <signal.h>
@@ -36,8 +32,7 @@ enum {
     NEEDED_FDS = 3,
     NOTICE_BYTES_MAX = 1024, /* of the kernel's structures, which may grow */
     LOOK_MS = 50,            /* between two looks at signals for threads that wait */
-    LINE_BYTES = 192,
-    HELPER_END = SIGUSR1, /* ends a helper that has not done its call yet */
+    HELPER_END = SIGUSR1,    /* ends a helper that has not done its call yet */
 };
 
 const char *sentry_step_name(enum sentry_step step)
@@ -119,7 +114,7 @@ struct answer sentry_wait(struct sentry *s, const struct wait *w)
     }
     if (s->waits_count == SENTRY_WAITS_MAX) {
         (void)close(w->fd);
-        return answer(-ENOBUFS);
+        return refuse(s, SYS_connect, ENOBUFS, "too many are waiting");
     }
     s->waits[s->waits_count++] = *w;
     return answer_later();
@@ -203,7 +198,7 @@ struct answer sentry_help(struct sentry *s, const struct call *c, handler *run)
 {
     helpers_reap(s, false);
     if (s->helpers_count == SENTRY_HELPERS_MAX) {
-        return answer(-EAGAIN);
+        return refuse(s, c->number, EAGAIN, "too many are waiting");
     }
     pid_t parent = getpid();
     int pidfd = -1;
@@ -220,65 +215,6 @@ struct answer sentry_help(struct sentry *s, const struct call *c, handler *run)
                                                      .pidfd = pidfd,
                                                      .sends = c->number == SYS_sendto};
     return answer_later();
-}
-
-/* ---- Refusals ---- */
-
-/* Programs ask each descriptor whether it is a terminal, and cp(1) whether files can share their
- * blocks. "No" is the truth, and nothing to tell about; requests that would do something to a
- * terminal are. */
-static bool is_mere_question(const struct call *c)
-{
-    uint32_t request = (uint32_t)c->a[1];
-    if (c->number != SYS_ioctl) {
-        return false;
-    }
-    switch (request) {
-    case TIOCSTI:
-    case TIOCSETD:
-    case TIOCLINUX:
-    case TIOCCONS:
-        return false;
-    case FICLONE:
-    case FICLONERANGE:
-    case FS_IOC_GETFLAGS:
-    case FS_IOC_FIEMAP:
-    case SIOCETHTOOL: /* gloo asks for a link's speed, and does without */
-        return true;
-    default:
-        return _IOC_TYPE(request) == 'T';
-    }
-}
-
-static void refusal_tell(struct sentry *s, const struct call *c, const struct syscall_row *row,
-                         int error)
-{
-    unsigned number = (unsigned)c->number;
-    char name[24];
-    char line[LINE_BYTES];
-    if (number < sizeof s->told * 8) {
-        if ((s->told[number / 64] >> (number % 64) & 1) != 0) {
-            return;
-        }
-        s->told[number / 64] |= UINT64_C(1) << (number % 64);
-    }
-    (void)snprintf(name, sizeof name, "%u", number);
-    const bool route = c->number == SYS_socket && c->a[0] == AF_NETLINK && c->a[2] == 0;
-    int size = snprintf(line, sizeof line, "skep refused the system call %s(%#llx, %#llx): %s%s\n",
-                        row != NULL ? row->name : name, (unsigned long long)c->a[0],
-                        (unsigned long long)c->a[1], strerrorname_np(error),
-                        route ? "; network.interfaces: yes allows it" : "");
-    (void)!write(s->log_fd, line, (size_t)size);
-}
-
-static struct answer refuse(struct sentry *s, const struct call *c)
-{
-    const struct syscall_row *row = syscall_find(c->number);
-    int error = row != NULL && row->error != 0 ? row->error : ENOSYS;
-    if (!is_mere_question(c)) {
-        refusal_tell(s, c, row, error);
-    }
-    return answer(-error);
 }
 
 /* ---- The loop ---- */
@@ -364,7 +300,7 @@ static void serve(struct sentry *s)
             restart_forget(s, c.guest.tid, c.at);
         }
         handler *run = call_handler(c.number);
-        sentry_answer(s, c.id, run != NULL && c.guest.tid > 0 ? run(s, &c) : refuse(s, &c));
+        sentry_answer(s, c.id, run != NULL && c.guest.tid > 0 ? run(s, &c) : call_refuse(s, &c));
     }
 }
 

@@ -45,7 +45,8 @@ static bool is_refused(const struct address *a)
     return false;
 }
 
-static int address_read(const struct call *c, uint64_t from, uint64_t size, struct address *out)
+static int address_read(struct sentry *s, const struct call *c, uint64_t from, uint64_t size,
+                        struct address *out)
 {
     if (size > sizeof out->at) {
         return -EINVAL;
@@ -53,7 +54,9 @@ static int address_read(const struct call *c, uint64_t from, uint64_t size, stru
     memset(out, 0, sizeof *out);
     out->size = (socklen_t)size;
     int error = size > 0 ? guest_read(&c->guest, from, &out->at, size) : 0;
-    return error == 0 && is_refused(out) ? -ENETUNREACH : error;
+    return error == 0 && is_refused(out)
+               ? (int)refuse(s, c->number, ENETUNREACH, "a link-local or metadata address").value
+               : error;
 }
 
 /* The kernel itself connects, binds and sends where the address is that of a Unix socket: so the
@@ -144,7 +147,7 @@ static int64_t time_limit(int fd)
 struct answer call_connect(struct sentry *s, const struct call *c)
 {
     struct address a;
-    int error = address_read(c, c->a[1], c->a[2], &a);
+    int error = address_read(s, c, c->a[1], c->a[2], &a);
     if (error == 0 && is_kernels(&a)) {
         return leave_to_kernel(s, c);
     }
@@ -172,7 +175,7 @@ struct answer call_connect(struct sentry *s, const struct call *c)
 struct answer call_bind(struct sentry *s, const struct call *c)
 {
     struct address a;
-    int error = address_read(c, c->a[1], c->a[2], &a);
+    int error = address_read(s, c, c->a[1], c->a[2], &a);
     if (error == 0 && is_kernels(&a)) {
         return leave_to_kernel(s, c);
     }
@@ -190,9 +193,6 @@ struct answer call_bind(struct sentry *s, const struct call *c)
 static int64_t send_copy(const struct call *c, const struct address *a, int flags)
 {
     size_t size = c->a[2];
-    if (size > SEND_BYTES_MAX) {
-        return -EMSGSIZE;
-    }
     uint8_t *data = mem_alloc(size + 1);
     if (data == NULL) {
         return -ENOBUFS;
@@ -231,12 +231,15 @@ static struct answer send_blocking(struct sentry *s, const struct call *c)
 static struct answer send_to(struct sentry *s, const struct call *c, bool may_wait)
 {
     struct address a;
-    int error = address_read(c, c->a[4], c->a[5], &a);
+    int error = address_read(s, c, c->a[4], c->a[5], &a);
     if (error < 0) {
         return answer(error);
     }
     if (is_kernels(&a)) {
         return leave_to_kernel(s, c);
+    }
+    if (c->a[2] > SEND_BYTES_MAX) {
+        return refuse(s, c->number, EMSGSIZE, "more than 1 MiB with an address");
     }
     int64_t result = send_copy(c, &a, (int)c->a[3] | (may_wait ? 0 : MSG_DONTWAIT));
     if (result == -EAGAIN && !may_wait && socket_waits(c)) {

@@ -228,13 +228,17 @@ struct answer call_fchownat(struct sentry *s, const struct call *c)
 }
 
 /* Files, named pipes and sockets; a device node is refused, as for any user. */
-static struct answer mknod_at(const struct call *c, struct name at, uint64_t mode)
+static struct answer mknod_at(struct sentry *s, const struct call *c, struct name at, uint64_t mode)
 {
     struct where w;
     mode_t bits = 0;
     uint64_t type = mode & S_IFMT;
+    if (type == S_IFCHR || type == S_IFBLK) {
+        return refuse(s, c->number, EPERM,
+                      guest_read_path(&c->guest, at.path, w.path) >= 0 ? w.path : "...");
+    }
     if (type != 0 && type != S_IFREG && type != S_IFIFO && type != S_IFSOCK) {
-        return answer(type == S_IFCHR || type == S_IFBLK ? -EPERM : -EINVAL);
+        return answer(-EINVAL);
     }
     int64_t result = where_find(&c->guest, at.dirfd, at.path, &w);
     result = result < 0 ? result : masked(c, mode, &bits);
@@ -245,14 +249,12 @@ static struct answer mknod_at(const struct call *c, struct name at, uint64_t mod
 
 struct answer call_mknod(struct sentry *s, const struct call *c)
 {
-    (void)s;
-    return mknod_at(c, (struct name){AT_FDCWD, c->a[0]}, c->a[1]);
+    return mknod_at(s, c, (struct name){AT_FDCWD, c->a[0]}, c->a[1]);
 }
 
 struct answer call_mknodat(struct sentry *s, const struct call *c)
 {
-    (void)s;
-    return mknod_at(c, (struct name){(int)c->a[0], c->a[1]}, c->a[2]);
+    return mknod_at(s, c, (struct name){(int)c->a[0], c->a[1]}, c->a[2]);
 }
 
 /* ---- Times ---- */

@@ -7,6 +7,7 @@
 #include <cmocka.h>
 
 #include "agent/cell/common/cell_usage.h"
+#include "agent/cell/common/refusal_line.h"
 #include "tests/component/cell/harness.h"
 
 #include <arpa/inet.h>
@@ -617,17 +618,52 @@ static void the_driver_of_a_gpu_is_asked_itself(void **state)
     }
 }
 
+static int log_count(const struct harness *h, const char *text)
+{
+    int count = 0;
+    for (const char *at = (const char *)h->log.data; (at = strstr(at, text)) != NULL; at++) {
+        count++;
+    }
+    return count;
+}
+
 static void each_refused_call_is_told_once_by_its_name(void **state)
 {
     (void)state;
+    static const char *const lines[] = {
+        "skep refused the system call ptrace(",
+        " mount(",
+        " shmdt(...): ENOSYS\n",
+        " setxattr(",
+        " 9999(",
+        " ioctl(request 0x1234): ENOTTY\n",
+        " ioctl(request 0x1235)",
+        " socket(family 17, protocol 0)",
+        " openat(/proc/1/oom_score_adj): EACCES\n",
+        " mknodat(/tmp/a?b): EPERM\n",
+    };
+    for (uint32_t gpu = 0; gpu < 2; gpu++) {
+        struct harness h;
+        harness_open(&h, "forbidden", NULL);
+        h.spec.gpu = gpu;
+        harness_run(&h);
+        for (size_t i = 0; i < sizeof lines / sizeof lines[0]; i++) {
+            assert_int_equal(log_count(&h, lines[i]), 1);
+        }
+        assert_int_equal(log_count(&h, " mbind("), gpu);
+        harness_close(&h);
+    }
+}
+
+static void the_log_of_refusals_is_bounded(void **state)
+{
+    (void)state;
     struct harness h;
-    harness_open(&h, "forbidden", NULL);
+    harness_open(&h, "many_forbidden", NULL);
     harness_run(&h);
-    assert_true(harness_log_has(&h, "skep refused the system call ptrace("));
-    assert_true(harness_log_has(&h, "skep refused the system call mount("));
-    const char *line = strstr((const char *)h.log.data, "call ptrace(");
-    assert_non_null(line);
-    assert_null(strstr(line + 1, "call ptrace("));
+    assert_int_equal(log_count(&h, " ioctl("), 16);
+    assert_int_equal(log_count(&h, CELL_REFUSAL_PREFIX), CELL_REFUSALS_MAX);
+    assert_int_equal(log_count(&h, "further refusals"), 2);
     harness_close(&h);
 }
 
@@ -636,6 +672,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_program_runs_and_its_output_is_in_the_log),
         cmocka_unit_test(each_refused_call_is_told_once_by_its_name),
+        cmocka_unit_test(the_log_of_refusals_is_bounded),
         cmocka_unit_test(the_exit_code_is_reported),
         cmocka_unit_test(a_crash_is_reported_with_its_signal),
         cmocka_unit_test(the_environment_is_only_what_the_spec_says),

@@ -420,9 +420,29 @@ static int do_serve(const char *argument)
 static int do_forbidden(const char *argument)
 {
     (void)argument;
-    (void)syscall(SYS_ptrace, 0, 0, 0, 0);
-    (void)syscall(SYS_ptrace, 0, 0, 0, 0);
-    (void)syscall(SYS_mount, 0, 0, 0, 0, 0);
+    for (int i = 0; i < 2; i++) {
+        (void)syscall(SYS_ptrace, i, 0, 0, 0);
+        (void)syscall(SYS_mount, 0, 0, 0, 0, 0);
+        (void)syscall(SYS_shmdt, 0);
+        (void)syscall(SYS_mbind, 0, 0, 0, 0, 0, 0);
+        (void)syscall(SYS_setxattr, "/tmp", "user.a", "", 0, 0);
+        (void)syscall(9999);
+        (void)ioctl(i, 0x1234);
+        (void)ioctl(i, 0x1235);
+        (void)socket(AF_PACKET, SOCK_RAW, 0);
+        (void)open("/proc/self/oom_score_adj", O_WRONLY);
+        (void)mknod("/tmp/a\nb", S_IFCHR, 0);
+    }
+    return 0;
+}
+
+static int do_many_forbidden(const char *argument)
+{
+    (void)argument;
+    for (int i = 0; i < 200; i++) {
+        (void)ioctl(0, 0x1200 + i);
+        (void)syscall(9000 + i);
+    }
     return 0;
 }
 
@@ -799,6 +819,7 @@ static const struct {
     {"ask_gpu", do_ask_gpu},
     {"reach", do_reach},
     {"name", do_name},
+    {"many_forbidden", do_many_forbidden},
     {"forbidden", do_forbidden},
 };
 

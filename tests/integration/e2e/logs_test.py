@@ -288,6 +288,12 @@ class Logs(ClusterCase):
         error = self.fails(1, "call", "painter", says=r"ValueError: .* paint ")
         self.assertEqual([c for c in error if c != "\n" and not c.isprintable() and c != "\ufffd"], [])
 
+    def test_refused_system_calls_do_not_replace_the_reason_of_a_failed_start(self):
+        code = "import ctypes, os\nprint('no model', flush=True)\nfor n in range(200):\n    ctypes.CDLL(None).syscall(9000 + n)\nos._exit(3)\n"
+        self.cluster.deploy_python("refused", code, check=False)
+        self.addCleanup(self.cluster.skep, "function", "delete", "refused", "--yes")
+        self.assertIn(b"exit code 3: no model", self.cluster.skep("call", "refused", check=False).stderr)
+
     def test_logs_of_what_has_ended_say_so(self):
         cluster = self.cluster
         cluster.deploy_python("crashed", "import os\ndef handle(p):\n    print('last words', flush=True)\n    os._exit(3)\n")

@@ -65,7 +65,8 @@ int main(void)
                 "The sentry refuses these calls with the error in parentheses, and logs the first "
                 "refusal in the cell's log.\n"
                 "Unlisted calls are refused the same way, with ENOSYS.");
-    print_class(SYSCALL_QUIET, "The seccomp filter returns the result in parentheses without "
-                               "running or logging the call.");
+    print_class(SYSCALL_QUIET,
+                "The seccomp filter returns the result in parentheses without "
+                "running or logging the call. A cell with GPUs logs `mbind` and `set_mempolicy`.");
     return 0;
 }

@@ -1,0 +1,141 @@
+/* Refuses system calls, and writes each distinct refusal to the cell's log once. */
+#include "agent/cell/filter/filter.h"
+#include "agent/cell/filter/syscall_table.h"
+#include "agent/cell/sentry/calls.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <linux/fiemap.h>
+#include <linux/fs.h>
+#include <linux/netlink.h>
+#include <linux/sockios.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/ioctl.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+enum { SUBJECT_BYTES = 128 };
+
+/* Programs ask each descriptor whether it is a terminal, and cp(1) whether files can share their
+ * blocks. "No" is the truth, and nothing to tell about; requests that would do something to a
+ * terminal are. */
+static bool is_mere_question(const struct call *c)
+{
+    uint32_t request = (uint32_t)c->a[1];
+    if (c->number != SYS_ioctl) {
+        return false;
+    }
+    switch (request) {
+    case TIOCSTI:
+    case TIOCSETD:
+    case TIOCLINUX:
+    case TIOCCONS:
+        return false;
+    case FICLONE:
+    case FICLONERANGE:
+    case FS_IOC_GETFLAGS:
+    case FS_IOC_FIEMAP:
+    case SIOCETHTOOL: /* gloo asks for a link's speed, and does without */
+        return true;
+    default:
+        return _IOC_TYPE(request) == 'T';
+    }
+}
+
+/* FNV-1a. A collision only costs a line of the log. */
+static uint32_t hash_of(const char *text)
+{
+    uint32_t hash = 2166136261U;
+    for (; *text != '\0'; text++) {
+        hash = (uint32_t)((uint64_t)(hash ^ (uint8_t)*text) * 16777619U);
+    }
+    return hash;
+}
+
+/* Records a refusal. Returns how many more of this call may be logged, or -1 if this one is a
+ * repetition or over a limit. */
+static int record(struct sentry *s, int number, const char *subject)
+{
+    const uint32_t hash = hash_of(subject);
+    int left = SENTRY_REFUSALS_PER_CALL_MAX;
+    for (size_t i = 0; i < s->refusals_count; i++) {
+        if (s->refusals[i].number == number && (s->refusals[i].hash == hash || --left == 0)) {
+            return -1;
+        }
+    }
+    if (s->refusals_count == CELL_REFUSALS_MAX) {
+        return -1;
+    }
+    s->refusals[s->refusals_count++] = (struct refusal){.number = number, .hash = hash};
+    return s->refusals_count == CELL_REFUSALS_MAX ? 0 : left - 1;
+}
+
+static void log_once(struct sentry *s, int number, int error, const char *subject,
+                     const char *advice)
+{
+    char digits[16];
+    char line[CELL_REFUSAL_BYTES_MAX];
+    const int left = record(s, number, subject);
+    if (left < 0) {
+        return;
+    }
+    const char *name = filter_call_name(number);
+    (void)snprintf(digits, sizeof digits, "%d", number);
+    (void)snprintf(line, sizeof line, CELL_REFUSAL_PREFIX "%s(%.*s): %s%s%s",
+                   name[0] != '\0' ? name : digits, SUBJECT_BYTES, subject, strerrorname_np(error),
+                   advice, left == 0 ? "; further refusals may not be logged" : "");
+    const size_t size = strlen(line);
+    for (size_t i = 0; i < size; i++) {
+        if (line[i] < ' ' || line[i] > '~') {
+            line[i] = '?';
+        }
+    }
+    line[size] = '\n';
+    (void)!write(s->log_fd, line, size + 1);
+}
+
+struct answer refuse(struct sentry *s, int number, int error, const char *subject)
+{
+    log_once(s, number, error, subject, "");
+    return answer(-error);
+}
+
+/* Names the argument for which the filter has refused a checked call. */
+static void subject_format(const struct call *c, char subject[SUBJECT_BYTES])
+{
+    static const struct {
+        int number;
+        unsigned argument;
+        const char *name;
+    } checked[] = {
+        {SYS_clone, 0, "flags"},        {SYS_fcntl, 1, "command"}, {SYS_ioctl, 1, "request"},
+        {SYS_memfd_create, 1, "flags"}, {SYS_mmap, 3, "flags"},    {SYS_personality, 0, "persona"},
+        {SYS_prctl, 0, "option"},
+    };
+    (void)snprintf(subject, SUBJECT_BYTES, "...");
+    if (c->number == SYS_socket || c->number == SYS_socketpair) {
+        (void)snprintf(subject, SUBJECT_BYTES, "family %d, protocol %d", (int)c->a[0],
+                       (int)c->a[2]);
+    }
+    for (size_t i = 0; i < sizeof checked / sizeof checked[0]; i++) {
+        if (checked[i].number == c->number) {
+            (void)snprintf(subject, SUBJECT_BYTES, "%s %#" PRIx64, checked[i].name,
+                           c->a[checked[i].argument]);
+        }
+    }
+}
+
+struct answer call_refuse(struct sentry *s, const struct call *c)
+{
+    const struct syscall_row *row = syscall_find(c->number);
+    const int error = row != NULL && row->error != 0 ? row->error : ENOSYS;
+    if (!is_mere_question(c)) {
+        char subject[SUBJECT_BYTES];
+        const bool route =
+            c->number == SYS_socket && c->a[0] == AF_NETLINK && c->a[2] == NETLINK_ROUTE;
+        subject_format(c, subject);
+        log_once(s, c->number, error, subject, route ? "; network.interfaces: yes allows it" : "");
+    }
+    return answer(-error);
+}
