@@ -485,6 +485,18 @@ static const struct made_file gpu_files[] = {
     {"/proc/sys/vm/mmap_min_addr", NULL},
 };
 
+/* In a cell the device nodes do not belong to root, so libcuda would try to repair each before it
+ * opens it, also by running nvidia-modprobe. This setting at the start of the driver's parameters
+ * turns that off. */
+static void device_repair_disable(char *bytes, size_t size)
+{
+    static const char setting[] = "ModifyDeviceFiles: 1";
+    char *found = memmem(bytes, size, setting, sizeof setting - 1);
+    if (found != NULL) {
+        found[sizeof setting - 2] = '0';
+    }
+}
+
 static void make_copy(struct text *t, const struct guest *g, const char *path)
 {
     char bytes[TEXT_BYTES];
@@ -496,7 +508,10 @@ static void make_copy(struct text *t, const struct guest *g, const char *path)
     ssize_t n = 1;
     for (ssize_t size = 0; n > 0 && size < COPY_BYTES_MAX; size += n) {
         n = read(fd, bytes, sizeof bytes);
-        put_bytes(t, bytes, n > 0 ? (size_t)n : 0);
+        if (n > 0) {
+            device_repair_disable(bytes, (size_t)n);
+            put_bytes(t, bytes, (size_t)n);
+        }
     }
     t->failed = t->failed || n < 0;
     (void)close(fd);

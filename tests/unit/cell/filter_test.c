@@ -470,7 +470,10 @@ static void kinds_agree_on_the_rest(void **state)
                     (number == SYS_ioctl && (kind & 1) != 0)) {
                     continue;
                 }
-                assert_int_equal(ask_of(f, number, a, a, a), ask(number, a, a, a));
+                const bool logged =
+                    (kind & 1) != 0 && (number == SYS_mbind || number == SYS_set_mempolicy);
+                assert_int_equal(ask_of(f, number, a, a, a),
+                                 logged ? SECCOMP_RET_USER_NOTIF : ask(number, a, a, a));
             }
         }
     }
