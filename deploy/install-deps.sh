@@ -116,7 +116,7 @@ dev_packages=(
     "${packaging_packages[@]}"
     clang llvm libclang-rt-dev shellcheck flake8 procps ccache
     softhsm2 libengine-pkcs11-openssl
-    nftables faketime
+    nftables faketime strace
     curl python3-jsonschema
     runsc
     nghttp2-client python3-numpy busybox git sqlite3 zsh fish

@@ -5,6 +5,7 @@
  *
  *     -c PROGRAM         skep-cell, default the one beside this build
  *     -m SOURCE:TARGET   binds SOURCE read-only at TARGET; again for more
+ *     -g DEVICE          a device node of a GPU; again for more
  *     -e KEY=VALUE       an environment variable; again for more
  *     -r FOLDER          the root, default the machine's /usr
  *     -w FOLDER          the working directory inside
@@ -37,9 +38,10 @@ struct options {
 
 static void usage(void)
 {
-    (void)fprintf(stderr, "usage: cell_exec [-c SKEP-CELL] [-m SOURCE:TARGET]... [-e KEY=VALUE]... "
-                          "[-r ROOT] [-w FOLDER] [-M MIB] [-T MIB] [-P COUNT] [-F COUNT] "
-                          "[-C MILLIS] [-s SECONDS] [-q] PROGRAM [ARGUMENT...]\n");
+    (void)fprintf(stderr,
+                  "usage: cell_exec [-c SKEP-CELL] [-m SOURCE:TARGET]... [-e KEY=VALUE]... "
+                  "[-g DEVICE]... [-r ROOT] [-w FOLDER] [-M MIB] [-T MIB] [-P COUNT] [-F COUNT] "
+                  "[-C MILLIS] [-s SECONDS] [-q] PROGRAM [ARGUMENT...]\n");
     exit(EXIT_CELL);
 }
 
@@ -63,6 +65,18 @@ static void add_mount(struct cell_once *c, const char *text)
     }
     (void)snprintf(source, sizeof source, "%.*s", (int)(colon - text), text);
     cell_once_mount(c, source, colon + 1);
+}
+
+static void add_gpu(struct cell_once *c, const char *path)
+{
+    static struct cell_mount devices[CELL_DEVICES_MAX];
+    cell_once_must(c->spec.devices_count < CELL_DEVICES_MAX, "too many devices");
+    struct cell_mount *device = &devices[c->spec.devices_count++];
+    (void)snprintf(device->source, sizeof device->source, "%s", path);
+    (void)snprintf(device->target, sizeof device->target, "%s", path);
+    c->spec.devices = devices;
+    c->spec.gpu = 1;
+    c->spec.interfaces = 1;
 }
 
 static void limit_set(struct cell_once *c, int letter, const char *text)
@@ -89,13 +103,16 @@ static void limit_set(struct cell_once *c, int letter, const char *text)
 static void options_read(int argc, char **argv, struct cell_once *c, struct options *o)
 {
     int letter = 0;
-    while ((letter = getopt(argc, argv, "+c:m:e:r:w:M:T:P:F:C:s:q")) != -1) {
+    while ((letter = getopt(argc, argv, "+c:m:g:e:r:w:M:T:P:F:C:s:q")) != -1) {
         switch (letter) {
         case 'c':
             o->program = optarg;
             break;
         case 'm':
             add_mount(c, optarg);
+            break;
+        case 'g':
+            add_gpu(c, optarg);
             break;
         case 'e':
             if (o->env_count == CELL_ENV_MAX) {
