@@ -415,7 +415,6 @@ struct status launch(const struct cell_spec *spec, int channel_fd, struct cgroup
     struct plan_facts facts = {
         .entries = scan.entries,
         .entries_count = scan.count,
-        .targets = scan.targets,
     };
     facts_of_mounts(spec, &facts);
     struct plan plan;

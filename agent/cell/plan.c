@@ -232,8 +232,7 @@ static void add_root(struct builder *b, const struct cell_spec *spec,
     }
     for (size_t i = 0; i < spec->mounts_count; i++) {
         if (spec->mounts[i].volume == 0) {
-            const bool moved = facts->targets != NULL && facts->targets[i] != NULL;
-            add_attach(b, moved ? facts->targets[i] : spec->mounts[i].target, trees->mounts[i],
+            add_attach(b, spec->mounts[i].target, trees->mounts[i],
                        facts->mount_is_file[i] ? STEP_TARGET_FILE : 0);
         }
     }

@@ -118,8 +118,6 @@ struct root_entry {
 struct plan_facts {
     const struct root_entry *entries; /* parents first */
     size_t entries_count;
-    /* For each mount, where the root's symbolic links lead its target, or NULL. May be NULL. */
-    char *const *targets;
     /* One flag a mount of the specification: its source is not a folder. */
     bool mount_is_file[CELL_MOUNTS_MAX];
     /* Process 1 inherits these. Where there are none, it opens the volumes itself. */

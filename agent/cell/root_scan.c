@@ -7,20 +7,15 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <fnmatch.h>
-#include <linux/openat2.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <sys/syscall.h>
 #include <unistd.h>
-
-enum { PASSES_MAX = 16 }; /* Each pass follows at least one symbolic link of every target. */
 
 struct scan {
     struct root_scan found;
     size_t capacity;
-    bool target_moved; /* The entries are out of date. */
     const struct cell_spec *spec;
     struct errmsg *msg;
 };
@@ -73,17 +68,10 @@ static bool name_is_ours(const char *path)
     return false;
 }
 
-static const char *target_of(const struct scan *s, size_t mount)
+static bool path_is_target(const struct cell_spec *spec, const char *path)
 {
-    return s->found.targets[mount] != NULL ? s->found.targets[mount]
-                                           : s->spec->mounts[mount].target;
-}
-
-static bool path_is_target(const struct scan *s, const char *path)
-{
-    const struct cell_spec *spec = s->spec;
     for (size_t i = 0; i < spec->mounts_count; i++) {
-        if (strcmp(target_of(s, i), path) == 0) {
+        if (strcmp(spec->mounts[i].target, path) == 0) {
             return true;
         }
     }
@@ -96,75 +84,14 @@ static bool is_above(const char *path, const char *target)
     return strncmp(target, path, size) == 0 && target[size] == '/';
 }
 
-/* Tells whether the directory already has a mount point of the right type at the path `below`. */
-static bool has_mount_point(const char *directory, const char *below, const struct cell_mount *m)
+static bool path_is_above_target(const struct cell_spec *spec, const char *path)
 {
-    const struct open_how how = {.flags = O_PATH | O_CLOEXEC, .resolve = RESOLVE_NO_SYMLINKS};
-    struct stat source;
-    struct stat point;
-    AUTO_CLOSE int from = open(directory, O_PATH | O_CLOEXEC);
-    AUTO_CLOSE int fd = (int)syscall(SYS_openat2, from, below, &how, sizeof how);
-    return fd >= 0 && m->volume == 0 && fstat(fd, &point) == 0 && lstat(m->source, &source) == 0 &&
-           (S_ISDIR(source.st_mode) ? S_ISDIR(point.st_mode) : S_ISREG(point.st_mode));
-}
-
-/* Only the files of a GPU's driver lie deep in large directories, where it pays to look for an
- * existing mount point. */
-static bool needs_mount_point(const struct scan *s, const char *source, const char *path)
-{
-    const struct cell_spec *spec = s->spec;
     for (size_t i = 0; i < spec->mounts_count; i++) {
-        const char *target = target_of(s, i);
-        if (is_above(path, target) &&
-            (spec->gpu == 0 ||
-             !has_mount_point(source, target + strlen(path) + 1, &spec->mounts[i]))) {
+        if (is_above(path, spec->mounts[i].target)) {
             return true;
         }
     }
     return spec->secret_files != 0 && is_above(path, CELL_SECRETS_FOLDER);
-}
-
-/* Removes ".", ".." and repeated slashes from an absolute path, in place. */
-static void path_normalize(char *path)
-{
-    char *end = path;
-    for (const char *at = path; *at != '\0';) {
-        const size_t size = 1 + strcspn(at + 1, "/");
-        if (size == 3 && strncmp(at, "/..", size) == 0) {
-            char *slash = memrchr(path, '/', (size_t)(end - path));
-            end = slash != NULL ? slash : path;
-        } else if (strncmp(at, "/.", size) != 0) {
-            memmove(end, at, size);
-            end += size;
-        }
-        at += size;
-    }
-    *end = '\0';
-}
-
-/* Moves the targets behind a symbolic link to where it leads. A GPU's driver has files below /lib
- * and /var/run, which are links in most images. A link never moves a volume (plan.c). */
-static struct status targets_follow(struct scan *s, const char *path, const char *link)
-{
-    for (size_t i = 0; s->spec->gpu != 0 && i < s->spec->mounts_count; i++) {
-        char moved[CELL_STRING_BYTES_MAX];
-        const char *target = target_of(s, i);
-        if (s->spec->mounts[i].volume != 0 || !is_above(path, target)) {
-            continue;
-        }
-        if ((size_t)snprintf(moved, sizeof moved, "%s/../%s%s", link[0] == '/' ? "" : path, link,
-                             target + strlen(path)) >= sizeof moved) {
-            return status_fail(s->msg, STATUS_LIMIT, "%s: path too long", path);
-        }
-        path_normalize(moved);
-        mem_free(s->found.targets[i]);
-        s->found.targets[i] = mem_strdup(moved);
-        if (s->found.targets[i] == NULL) {
-            return status_of(STATUS_NOMEM);
-        }
-        s->target_moved = true;
-    }
-    return status_ok();
 }
 
 static struct status add(struct scan *s, enum entry_kind kind, const char *path, const char *source,
@@ -203,7 +130,7 @@ static struct status scan_name(struct scan *s, const char *source, const char *p
         }
         return status_fail(s->msg, status_from_errno(errno), "%s: %s", source, strerror(errno));
     }
-    if (path_is_target(s, path)) {
+    if (path_is_target(s->spec, path)) {
         return status_ok();
     }
     if (S_ISLNK(st.st_mode)) {
@@ -213,10 +140,9 @@ static struct status scan_name(struct scan *s, const char *source, const char *p
             return status_fail(s->msg, STATUS_LIMIT, "readlink %s", source);
         }
         link[size] = '\0';
-        TRY(targets_follow(s, path, link));
         return add(s, ENTRY_LINK, path, link, false);
     }
-    if (S_ISDIR(st.st_mode) && needs_mount_point(s, source, path)) {
+    if (S_ISDIR(st.st_mode) && path_is_above_target(s->spec, path)) {
         TRY(add(s, ENTRY_MADE_DIR, path, NULL, false));
         return scan_folder(s, source, path);
     }
@@ -309,28 +235,6 @@ static struct status scan_host(struct scan *s)
     return scan_etc(s);
 }
 
-static void entries_clear(struct root_scan *s)
-{
-    for (size_t i = 0; i < s->count; i++) {
-        mem_free(s->entries[i].path);
-        mem_free(s->entries[i].source);
-    }
-    s->count = 0;
-}
-
-static struct status scan_root(struct scan *s)
-{
-    for (int pass = 0; pass < PASSES_MAX; pass++) {
-        entries_clear(&s->found);
-        s->target_moved = false;
-        TRY(s->spec->root[0] != '\0' ? scan_folder(s, s->spec->root, "") : scan_host(s));
-        if (!s->target_moved) {
-            return status_ok();
-        }
-    }
-    return status_fail(s->msg, STATUS_LIMIT, "a mount point is behind too many symbolic links");
-}
-
 /* Adds the directories with a matching name, or the PCI roots that such links lead into. A root
  * need not be directly in /sys/devices: Hyper-V has one below each VMBus device. */
 static struct status scan_sysfs_names(struct scan *s, const char *directory, const char *pattern)
@@ -376,7 +280,7 @@ static struct status scan_sysfs(struct scan *s)
 struct status root_scan(const struct cell_spec *spec, struct root_scan *out, struct errmsg *msg)
 {
     struct scan s = {.spec = spec, .msg = msg};
-    struct status status = scan_root(&s);
+    struct status status = spec->root[0] != '\0' ? scan_folder(&s, spec->root, "") : scan_host(&s);
     if (status_is_ok(status) && spec->gpu != 0) {
         status = scan_sysfs(&s);
     }
@@ -390,10 +294,10 @@ struct status root_scan(const struct cell_spec *spec, struct root_scan *out, str
 
 void root_scan_close(struct root_scan *s)
 {
-    entries_clear(s);
-    mem_free(s->entries);
-    for (size_t i = 0; i < CELL_MOUNTS_MAX; i++) {
-        mem_free(s->targets[i]);
+    for (size_t i = 0; i < s->count; i++) {
+        mem_free(s->entries[i].path);
+        mem_free(s->entries[i].source);
     }
+    mem_free(s->entries);
     *s = (struct root_scan){0};
 }

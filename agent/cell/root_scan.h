@@ -15,7 +15,6 @@
 struct root_scan {
     struct root_entry *entries;
     size_t count;
-    char *targets[CELL_MOUNTS_MAX]; /* as in plan_facts */
 };
 
 /* Scans the root. LIMIT above PLAN_ENTRIES_MAX names; NOT_FOUND, DENIED, NOMEM. *out is written

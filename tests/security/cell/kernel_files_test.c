@@ -211,7 +211,7 @@ static void expect_mounted(const char *path, const char *root)
     expect(&h, "access r-\n" DRIVER "/params");
 }
 
-static void a_drivers_files_are_mounted_behind_links_and_in_large_directories(void **state)
+static void a_drivers_files_are_mounted_in_missing_and_in_large_directories(void **state)
 {
     (void)state;
     HARNESS_NEEDS_ROOT();
@@ -220,26 +220,10 @@ static void a_drivers_files_are_mounted_behind_links_and_in_large_directories(vo
         (void)snprintf(path, sizeof path, IMAGE "/usr/share/%d/file", i);
         file_create(path);
     }
-    assert_int_equal(symlink("usr/lib", IMAGE "/lib"), 0);
-    assert_int_equal(symlink("../../.././run/", IMAGE "/var/run"), 0);
-    expect_mounted("/lib/firmware/nvidia/gsp.bin", IMAGE);
-    expect_mounted("/lib/firmware/nvidia/gsp.bin", "");
+    expect_mounted("/usr/lib/firmware/nvidia/gsp.bin", IMAGE);
+    expect_mounted("/usr/lib/firmware/nvidia/gsp.bin", "");
     expect_mounted("/var/run/nvidia-persistenced/socket", IMAGE);
     expect_mounted("/usr/share/vulkan/icd.d/nvidia_icd.json", IMAGE);
-    expect_mounted("/usr/bin/env", "");
-}
-
-static void a_loop_of_links_before_a_mount_point_fails_the_start(void **state)
-{
-    (void)state;
-    HARNESS_NEEDS_ROOT();
-    struct harness h;
-    assert_int_equal(symlink("/loop", IMAGE "/loop"), 0);
-    reach_open(&h, "/", true, IMAGE);
-    (void)snprintf(h.mount.target, sizeof h.mount.target, "/loop/guest");
-    harness_run(&h);
-    assert_non_null(strstr(h.end_event.message, "too many symbolic links"));
-    harness_close(&h);
 }
 
 int main(void)
@@ -249,8 +233,7 @@ int main(void)
         cmocka_unit_test(other_files_of_the_host_stay_unreachable),
         cmocka_unit_test(a_link_at_etc_hosts_reveals_no_hidden_file),
         cmocka_unit_test(a_process_writes_its_own_names_and_nothing_else_in_proc),
-        cmocka_unit_test(a_drivers_files_are_mounted_behind_links_and_in_large_directories),
-        cmocka_unit_test(a_loop_of_links_before_a_mount_point_fails_the_start),
+        cmocka_unit_test(a_drivers_files_are_mounted_in_missing_and_in_large_directories),
     };
     return cmocka_run_group_tests(tests, host_setup, NULL);
 }
