@@ -305,13 +305,21 @@ static void operation_write(struct json_out *o, const struct route *r, const cha
     json_out_end(o, '}');
 }
 
-/* The routes of one path are neighbours in the table. */
+/* Returns the first route from `from` on that has the path, or routes_count. */
+static size_t route_with_path(const char *path, size_t from)
+{
+    while (from < routes_count && strcmp(routes[from].path, path) != 0) {
+        from++;
+    }
+    return from;
+}
+
 static void paths_write(struct json_out *o, bool spaced)
 {
-    for (size_t i = 0, end; i < routes_count; i = end) {
+    for (size_t i = 0; i < routes_count; i++) {
         const char *own = routes[i].path;
-        for (end = i + 1; end < routes_count && strcmp(routes[end].path, own) == 0;) {
-            end++;
+        if (route_with_path(own, 0) != i) {
+            continue;
         }
         if (spaced && strncmp(own, ROUTE_FUNCTIONS, strlen(ROUTE_FUNCTIONS)) != 0) {
             continue;
@@ -320,7 +328,7 @@ static void paths_write(struct json_out *o, bool spaced)
         (void)snprintf(path, sizeof path, "%s%s", spaced ? ROUTE_NAMESPACES "{namespace}" : "",
                        spaced ? own + strlen(ROUTE_ROOT) : own);
         json_out_begin(o, path, '{');
-        for (size_t k = i; k < end; k++) {
+        for (size_t k = i; k < routes_count; k = route_with_path(own, k + 1)) {
             operation_write(o, &routes[k], path, spaced);
         }
         json_out_end(o, '}');

@@ -23,6 +23,15 @@ from cluster import COMMAND_SECONDS
 PROTO = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "proto", "skep.proto")
 
 
+def unique_keys(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+    """JSON readers silently keep only the last value of a repeated key."""
+    found: dict[str, Any] = {}
+    for key, value in pairs:
+        assert key not in found, f"the key {key} appears twice"
+        found[key] = value
+    return found
+
+
 class Answer(NamedTuple):
     status: int
     headers: http.client.HTTPMessage
@@ -45,7 +54,7 @@ class Api:
         self.url, self.token, self.context = url, token, strict_context(ca)
         self.served: set[str] = set()  # the operations that have succeeded
         self.document: Any = None
-        self.document = self.ask("GET", "/api/v1/openapi.json", token="").json
+        self.document = json.loads(self.ask("GET", "/api/v1/openapi.json", token="").body, object_pairs_hook=unique_keys)
         # Answers may gain fields, so the document allows more. This build must have none that it does not describe.
         schemas = {name: {**schema, "additionalProperties": False} for name, schema in self.document["components"]["schemas"].items()}
         self.components = {"components": {"schemas": schemas}}

@@ -166,6 +166,16 @@ class WebTest(WebCase):
         api.ok("DELETE", path, If_Match=f'"{index}", "99999"', If_None_Match=tag)
         self.refused(404, "NOT_FOUND", name, "GET", path)
 
+    def test_the_document_keeps_every_released_operation(self):
+        with open(os.path.join(os.path.dirname(__file__), "released_operations.txt"), encoding="utf-8") as f:
+            released = {tuple(line.split()) for line in f if not line.startswith("#")}
+        released |= {(f"{name}InNamespace", method, path.replace("/v1/", "/v1/namespaces/{namespace}/"))
+                     for name, method, path in released if path.startswith("/api/v1/functions")}
+        described = {(operation["operationId"], method, path)
+                     for path, methods in self.api.document["paths"].items() for method, operation in methods.items()}
+        self.assertEqual(released - described, set())
+        self.assertEqual(len({name for name, _, _ in described}), len(described))
+
     def test_every_operation_of_the_document_answers_as_described(self):
         api = self.api
         self.use_function("one", "", "/functions/one")
