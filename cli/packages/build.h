@@ -25,6 +25,7 @@ struct project {
     const struct function_spec *spec;
     const char *folder; /* the function's directory, absolute */
     bool locked;        /* --locked: no lock file may change */
+    bool conda_gpu;     /* A function with a GPU uses this conda environment. */
     /* The Python that will run the function, as far as an earlier build or the image tells. */
     const char *python_version; /* "3.11"; NULL: not known */
     const char *conda_python;   /* a program on this machine; NULL without conda */
@@ -56,6 +57,8 @@ struct ecosystem {
     bool tool_locks; /* the tool itself keeps the lock file up to date, which has no header */
     bool keeps_tree; /* a later build runs programs of the tree */
     struct status (*inputs)(struct build *b);
+    /* Compares the inputs that the lock itself records with the present inputs. May be NULL. */
+    bool (*lock_is_stale)(struct build *b, const char *lock);
     struct status (*install)(struct build *b);
     /* Tells later builds of the lock. tree: in the cache. May be NULL. */
     void (*announce)(struct build *b, const char *tree);

@@ -9,7 +9,13 @@
 
 #include <jansson.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+
+/* Builds for CUDA 12 run on drivers from 525 on, whereas CUDA 13 needs 580. */
+#define CUDA_DEFAULT "12.9"
+#define CUDA_VARIABLE "CONDA_OVERRIDE_CUDA"
+#define TARGET_MARK "# resolved for "
 
 static const struct yamlnode *child_named(const struct yamlnode *map, const char *key)
 {
@@ -80,11 +86,61 @@ static struct status conda_inputs(struct build *b)
     return status_ok();
 }
 
+/* The variable is always set, so that this machine's driver does not decide the builds. */
+static const char *cuda_setting(struct build *b)
+{
+    const char *value = getenv(CUDA_VARIABLE);
+    value = value != NULL ? value : b->project->conda_gpu ? CUDA_DEFAULT : "";
+    return build_text(b, CUDA_VARIABLE "=%.*s", (int)strcspn(value, "\r\n"), value);
+}
+
+/* Returns the first line of a new lock. */
+static const char *target_line(struct build *b)
+{
+    return build_text(b, TARGET_MARK "%s with %s\n", b->project->conda_gpu ? "GPUs" : "CPUs",
+                      cuda_setting(b));
+}
+
+static bool has_target(const char *lock)
+{
+    return strncmp(lock, TARGET_MARK, strlen(TARGET_MARK)) == 0;
+}
+
+/* A lock keeps its CUDA version on machines that do not set the variable. */
+static bool conda_lock_is_stale(struct build *b, const char *lock)
+{
+    const char *line = target_line(b);
+    const size_t compared = getenv(CUDA_VARIABLE) != NULL ? strlen(line) : strcspn(line, "=");
+    return has_target(lock) && strncmp(lock, line, compared) != 0;
+}
+
+/* A lock lists URLs that end in NAME-VERSION-BUILD. */
+static void cpu_builds_warn(struct build *b)
+{
+    const struct words lines = build_lines(b, b->lock);
+    const char *cpu = NULL;
+    for (size_t i = 0; i < lines.count; i++) {
+        const char *file = strrchr(lines.items[i], '/');
+        const char *build = file != NULL ? strrchr(file, '-') : NULL;
+        if (build != NULL && strstr(build, "cuda") != NULL) {
+            return;
+        }
+        cpu = build != NULL && strstr(build, "cpu") != NULL ? file + 1 : cpu;
+    }
+    if (cpu != NULL) {
+        (void)fprintf(stderr,
+                      "warning: %s pins the CPU build %.*s for a function with a GPU; delete the "
+                      "file to resolve the packages for CUDA\n",
+                      b->lock_name, (int)strcspn(cpu, "#"), cpu);
+    }
+}
+
 static struct status lock_export(struct build *b)
 {
     const char *said = build_ask(b, (const char *[]){"micromamba", "env", "export", "--prefix",
                                                      b->tree, "--explicit", "--md5", NULL});
-    b->lock = said != NULL ? strstr(said, "@EXPLICIT") : NULL;
+    const char *list = said != NULL ? strstr(said, "@EXPLICIT") : NULL;
+    b->lock = list != NULL ? build_text(b, "%s%s", target_line(b), list) : NULL;
     return b->lock != NULL
                ? status_ok()
                : status_fail(b->msg, STATUS_FAILED, "micromamba env export --explicit failed");
@@ -127,8 +183,9 @@ static struct status conda_install(struct build *b)
     TRY(build_need_tool(b, "micromamba",
                         "install it from conda-forge, as the documentation of Mamba describes"));
     TRY(build_write(b, specs, b->lock != NULL ? b->lock : words_join(b, &b->wanted)));
-    WORDS_ADD(b, &command, "MAMBA_REGISTER_ENVS=false", "micromamba", "create", "--yes", "--no-pyc",
-              "--prefix", b->tree, "--relocate-prefix", LAYER_CONDA_FOLDER, "--file", specs);
+    WORDS_ADD(b, &command, cuda_setting(b), "MAMBA_REGISTER_ENVS=false", "micromamba", "create",
+              "--yes", "--no-pyc", "--prefix", b->tree, "--relocate-prefix", LAYER_CONDA_FOLDER,
+              "--file", specs);
     for (size_t i = 0; i < b->options.count; i++) {
         const char *channel = b->options.items[i];
         words_add(b, &command,
@@ -148,6 +205,9 @@ static void conda_announce(struct build *b, const char *tree)
     static const char mark[] = "/python-3.";
     const char *found = strstr(b->lock, mark);
     b->project->conda_lock = b->lock;
+    if (b->project->conda_gpu && !has_target(b->lock)) {
+        cpu_builds_warn(b);
+    }
     if (found != NULL) {
         b->project->python_version = build_python_version(b, found + strlen(mark) - strlen("3."));
         b->project->conda_python = build_text(b, "%s/bin/python3", tree);
@@ -158,5 +218,6 @@ const struct ecosystem ecosystem_conda = {.name = "conda",
                                           .tool = "micromamba",
                                           .keeps_tree = true,
                                           .inputs = conda_inputs,
+                                          .lock_is_stale = conda_lock_is_stale,
                                           .install = conda_install,
                                           .announce = conda_announce};

@@ -39,7 +39,10 @@ static struct status lock_read(struct job *j)
     j->on_disk = text;
     if (text != NULL && strncmp(text, j->header, strlen(j->header)) == 0) {
         const bool trusted = !b->unstable || b->project->locked || j->ecosystem->tool_locks;
-        b->lock = trusted ? text + strlen(j->header) : NULL;
+        const char *lock = text + strlen(j->header);
+        const bool stale =
+            j->ecosystem->lock_is_stale != NULL && j->ecosystem->lock_is_stale(b, lock);
+        b->lock = trusted && !stale ? lock : NULL;
     } else if (text != NULL && strstr(text, "Written by skep deploy") == NULL) {
         j->foreign = true;
         b->lock = text;
@@ -172,6 +175,18 @@ static bool layers_share(struct deployment *d)
     return false;
 }
 
+/* CUDA builds also run without a GPU, so functions with one environment still share its layer. */
+static bool conda_serves_gpu(const struct deployment *d)
+{
+    const struct function_spec *specs = d->manifest.specs, *own = &specs[d->functions[d->at].place];
+    for (size_t i = 0; i < d->manifest.count; i++) {
+        if (specs[i].gpu_count > 0 && package_set_equals(&specs[i], own, SET_CONDA)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static struct status all_build(struct deployment *d, struct project *p, struct errmsg *msg)
 {
     const struct function_spec *s = &d->spec;
@@ -216,6 +231,7 @@ bool packages_build(struct deployment *d, int *code)
     struct project p = {.arena = {.bytes_max = SIZE_MAX / 2},
                         .spec = &d->spec,
                         .folder = folder,
+                        .conda_gpu = conda_serves_gpu(d),
                         .locked = d->cli->options.locked != 0};
     struct status s;
     if (!packages_are_named(&d->spec)) {

@@ -1,7 +1,10 @@
 """Layers from conda-forge, Debian and npm, and layers under gVisor, in memory snapshots and across an agent's restart."""
 
+import hashlib
 import json
 import os
+import pathlib
+import re
 import shutil
 import unittest
 
@@ -23,6 +26,17 @@ exit 1
 """
 
 
+def write_channel(folder):
+    """The package kernels has a CPU build and two CUDA builds. A solver prefers the last build that it can install."""
+    records = {}
+    for number, (build, needs) in enumerate({"cpu": [], "cuda12": ["__cuda >=12"], "cuda13": ["__cuda >=13"]}.items()):
+        record = {"name": "kernels", "version": "1", "build": build, "build_number": number, "depends": needs, "subdir": "linux-64"}
+        write_files(f"{folder}/{build}", {"info/index.json": json.dumps(record), "info/files": "build\n", "build": build})
+        archive = pathlib.Path(shutil.make_archive(f"{folder}/linux-64/kernels-1-{build}", "bztar", f"{folder}/{build}"))
+        records[archive.name] = {**record, "size": archive.stat().st_size, "md5": hashlib.md5(archive.read_bytes()).hexdigest()}
+    write_files(folder, {"linux-64/repodata.json": json.dumps({"packages": records}), "noarch/repodata.json": '{"packages": {}}'})
+
+
 class Ecosystems(ProjectCase):
     GVISOR = True
 
@@ -38,6 +52,32 @@ class Ecosystems(ProjectCase):
         self.assertEqual(self.value("conda", "[sys.executable, sys.version_info[:2], output('top'), output('pip', '-V')[:3], compiled]"),
                          ["/opt/conda/bin/python3", [3, 12], "1.0", "pip", []])
         self.rebuilds_the_same(folder, revision)
+
+    @unittest.skipUnless(shutil.which("micromamba"), "micromamba is not installed")
+    def test_conda_builds_follow_the_gpu_of_the_manifest(self):
+        top = pathlib.Path(self.cluster.folder, "cuda")
+        folder, lock, gpu = top / "app", top / "app/environment.lock", "{resources: {gpu: {count: 1}}}"
+        write_channel(top / "channel")
+        write_files(top, {"app/environment.yml": f"channels: ['file://{top}/channel', nodefaults]\ndependencies: [kernels]\n"})
+
+        def deploy(second, *args, **variables):
+            manifest = f"command: [cat, /opt/conda/build]\npackages: {{conda: environment.yml}}\nfunctions: {{first: {{}}, second: {second}}}\n"
+            write_files(folder, {"skep.yaml": manifest})
+            environ = {**self.cluster.environ, "MAMBA_ROOT_PREFIX": f"{top}/mamba", "MAMBA_NO_RC": "true", **variables}
+            said = self.cluster.skep("deploy", folder, "--at-once", *args, env=environ).stderr.decode()
+            return re.search(r"kernels-1-(\w+)", lock.read_text())[1], "pins the CPU build kernels-1-cpu" in said
+
+        self.assertEqual(deploy("{}"), ("cpu", False))
+        without_record = lock.read_text().replace("# resolved for CPUs with CONDA_OVERRIDE_CUDA=\n", "")
+        self.assertEqual(deploy(gpu), ("cuda12", False))
+        self.assertEqual(deploy(gpu, CONDA_OVERRIDE_CUDA="13.0"), ("cuda13", False))
+        self.forget_layers()
+        self.assertEqual(deploy(gpu, "--locked"), ("cuda13", False))
+        self.assertEqual(self.cluster.call("first"), b"cuda13")
+        self.assertEqual(deploy("{}"), ("cpu", False))
+        lock.write_text(without_record)
+        self.assertEqual(deploy(gpu, "--locked"), ("cpu", True))
+        self.assertEqual(lock.read_text(), without_record)
 
     def test_debian_packages_are_configured(self):
         folder = self.project("debian", "{debian: [python3-numpy, jq], python: [top]}", imports="import numpy, ssl, top")
