@@ -42,6 +42,11 @@ enum manifest_flag {
 
 enum { MANIFEST_REWRITE_BYTES = 512 };
 enum { IDLE_AUTO_VERSION = 7 }; /* of the cluster; before it, auto means 60 s */
+enum { TMP_EXEC_VERSION = 9 };  /* of the cluster; before it, a GPU does not imply tmp_exec */
+
+/* The defaults of a function with a GPU. */
+enum { MANIFEST_GPU_PROCESSES_DEFAULT = 4096, MANIFEST_GPU_MEMORY_MIB_DEFAULT = 4096 };
+#define MANIFEST_TMP_BYTES_MAX (UINT64_C(1) << 40)
 
 struct manifest_range {
     uint64_t min, max;

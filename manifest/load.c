@@ -342,6 +342,33 @@ static void server_resolve(const struct loader *l, struct function_spec *spec)
     }
 }
 
+static bool is_omitted(const struct loader *l, const char *path)
+{
+    return node_at(l->doc->root, path, strlen(path)) == NULL;
+}
+
+/* GPU frameworks start many threads, and compile kernels into the home directory, which is /tmp.
+ * Returns whether the GPU implies tmp_exec. */
+static bool gpu_resolve(const struct loader *l, struct function_spec *spec)
+{
+    if (spec->gpu_count == 0) {
+        return false;
+    }
+    if (is_omitted(l, "resources.memory")) {
+        spec->memory_bytes = (uint64_t)MANIFEST_GPU_MEMORY_MIB_DEFAULT << 20;
+    }
+    const uint64_t half = spec->memory_bytes / 2;
+    if (is_omitted(l, "resources.tmp") && half > spec->tmp_bytes) {
+        spec->tmp_bytes = half < MANIFEST_TMP_BYTES_MAX ? half : MANIFEST_TMP_BYTES_MAX;
+    }
+    if (is_omitted(l, "resources.processes")) {
+        spec->processes_max = MANIFEST_GPU_PROCESSES_DEFAULT;
+    }
+    const bool implied = is_omitted(l, "resources.tmp_exec");
+    spec->tmp_exec = spec->tmp_exec || implied;
+    return implied;
+}
+
 /* Schedulers have no time zone database, so the spec carries each zone's rule and exceptions. */
 static struct status zones_resolve(const struct loader *l, struct function_spec *spec)
 {
@@ -413,8 +440,9 @@ struct status manifest_move(struct function_spec *spec, const char *space, struc
 
 /* ---- The file ---- */
 
-static struct status spec_load(const struct loader *l, struct function_spec *spec)
+static struct status spec_load(const struct loader *l, struct manifest_functions *m, size_t place)
 {
+    struct function_spec *spec = &m->specs[place];
     char key[MANIFEST_KEY_BYTES];
     if (l->doc->root == NULL) {
         return status_fail(l->msg, STATUS_INVALID, "%s: is empty", l->doc->name);
@@ -427,13 +455,14 @@ static struct status spec_load(const struct loader *l, struct function_spec *spe
     TRY(idle_resolve(l, spec));
     sections_resolve(l, spec);
     server_resolve(l, spec);
+    m->tmp_exec_implied[place] = gpu_resolve(l, spec);
     TRY(zones_resolve(l, spec));
     TRY(names_resolve(l, spec));
     return yamldoc_blame(l->doc, key, manifest_check(spec, MANIFEST_NEW, key, l->msg), l->msg);
 }
 
 static struct status function_load(const struct loader *l, const struct yamlnode *n,
-                                   struct function_spec *spec)
+                                   struct manifest_functions *m)
 {
     if (n->kind != YAMLNODE_MAP) {
         return REFUSE(l, n, "must be a mapping, such as {handler: main.py:handle}");
@@ -446,7 +475,7 @@ static struct status function_load(const struct loader *l, const struct yamlnode
     if (merged.root == NULL) {
         return status_of(STATUS_NOMEM);
     }
-    const struct status s = spec_load(&(struct loader){&merged, l->arena, l->msg}, spec);
+    const struct status s = spec_load(&(struct loader){&merged, l->arena, l->msg}, m, n->index);
     if (!status_is_ok(s) && strstr(l->msg->text, ": functions.") == NULL) {
         const size_t used = strlen(l->msg->text);
         (void)snprintf(l->msg->text + used, sizeof l->msg->text - used, " (function %s)", n->key);
@@ -475,9 +504,9 @@ static struct status functions_load(const struct loader *l, struct manifest_func
         return status_of(STATUS_NOMEM);
     }
     for (const struct yamlnode *n = m->several ? all->first : NULL; n != NULL; n = n->next) {
-        TRY(function_load(l, n, &m->specs[n->index]));
+        TRY(function_load(l, n, m));
     }
-    return m->several ? status_ok() : spec_load(l, m->specs);
+    return m->several ? status_ok() : spec_load(l, m, 0);
 }
 
 static struct status document_take(struct yamldoc *d, struct arena *a,

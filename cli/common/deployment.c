@@ -331,6 +331,19 @@ static void zones_fit(struct deployment *d)
     }
 }
 
+/* A default must not make an older cluster refuse the deploy. */
+static void tmp_exec_fit(struct deployment *d)
+{
+    if (d->manifest.tmp_exec_implied[d->functions[d->at].place] &&
+        deployment_cluster_is_older(d, TMP_EXEC_VERSION)) {
+        d->spec.tmp_exec = false;
+        (void)fprintf(stderr,
+                      "%s cannot load compiled GPU kernels from /tmp until you deploy it again on "
+                      "cluster version %d\n",
+                      d->spec.name, TMP_EXEC_VERSION);
+    }
+}
+
 /* A leader of an earlier build would skip the keys that it does not know, and deploy the rest. */
 static bool leader_knows(const struct deployment *d, int *code)
 {
@@ -351,6 +364,7 @@ static bool leader_knows(const struct deployment *d, int *code)
 static bool spec_fit(struct deployment *d, int *code)
 {
     zones_fit(d);
+    tmp_exec_fit(d);
     d->spec.idle_auto = d->spec.idle_auto && client_leader_reads(d->client) >= IDLE_AUTO_VERSION;
     return leader_knows(d, code);
 }

@@ -4,6 +4,7 @@
 #include "common/mem.h"
 #include "common/pki/pki.h"
 #include "common/seal/wrap.h"
+#include "manifest/keys.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
@@ -185,6 +186,8 @@ static struct status agent_write(const struct dev *d, const struct daemon *k, st
     /* The machine's memory is shared out, a quarter kept for everything else; processors are given
      * to every agent. */
     uint64_t share_mib = memory / 4 * 3 / (uint64_t)d->agents >> 20;
+    /* Each simulated GPU can take a function with the default memory, also on a small machine. */
+    share_mib += (uint64_t)d->gpus * MANIFEST_GPU_MEMORY_MIB_DEFAULT;
     struct status s = put_member(d, k, &text);
     if (status_is_ok(s)) {
         s = buffer_printf(&text,

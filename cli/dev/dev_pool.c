@@ -2,22 +2,25 @@
 
 #include "cli/client/client.h"
 #include "cli/dev/dev_process.h"
+#include "manifest/keys.h"
 
 #include <stdio.h>
 
 /* A machine has enough CPU for four instances of the default size, so that a small burst needs
  * several machines. */
 #define MACHINE_CPU "2"
-#define MACHINE_MEMORY "2Gi"
+enum { MACHINE_MEMORY_GIB = 2 };
 
 static struct status pool_create(const struct dev *d, struct client *c, struct errmsg *msg)
 {
-    char gpus[24];
+    char gpus[24], memory[24];
+    (void)snprintf(memory, sizeof memory, "memory=%dGi",
+                   MACHINE_MEMORY_GIB + d->gpus * (MANIFEST_GPU_MEMORY_MIB_DEFAULT >> 10));
     (void)snprintf(gpus, sizeof gpus, "gpus=%d", d->gpus);
     struct pair args[] = {{.key = "max", .value = "4"},
                           {.key = "idle", .value = "10s"},
                           {.key = "option", .value = "cpu=" MACHINE_CPU},
-                          {.key = "option", .value = "memory=" MACHINE_MEMORY},
+                          {.key = "option", .value = memory},
                           {.key = "option", .value = gpus}};
     const struct message m = {.type = MESSAGE_ADMIN,
                               .admin = {.action = "pool.set",

@@ -756,6 +756,18 @@ class FromVersionEight(Files):
     KEYS = ("web: {}", "volumes: {/weights: {cache: weights, size: 1Gi}}", "resources: {disk: 1Gi}", "resources: {tmp_exec: true}",
             "network: {egress: internet}", "network: {interfaces: true}", "arguments: named", "batch: {max: 4}")
 
+    def test_a_gpu_implies_tmp_exec_only_from_version_9_on(self) -> None:
+        os.mkdir(os.path.join(self.folder, "gpu"))
+        process = self.serve(BIN)
+        self.write("gpu/skep.yaml", "name: gpu\ncommand: [cat]\nresources: {gpu: {count: 1}, tmp_exec: yes}\n")
+        self.assertEqual(run([os.path.join(BIN, "skep"), "deploy", "gpu"], env=self.environ, cwd=self.folder).returncode, USAGE)
+        self.write("gpu/skep.yaml", "name: gpu\ncommand: [cat]\nresources: {gpu: {count: 1}}\n")
+        self.skep("deploy", "gpu", "--at-once")
+        self.assertIn("no changes", self.skep("deploy", "gpu", "--plan"))
+        self.skep("cluster", "finalize")
+        self.assertIn("resources.tmp_exec", self.skep("deploy", "gpu", "--plan"))
+        self.end(process)
+
     def test_version_9_waits_for_the_switch(self) -> None:
         commands = [("spawn", "greet", "--file", "large", "--delay", "144h"), ("domain", "add", "shop.example.org")]
         self.write("large", "x" * (5 << 20))

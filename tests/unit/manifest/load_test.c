@@ -439,6 +439,38 @@ static void some_variables_sound_like_secrets(void **state)
 
 #define GPU_MANIFEST(gpu) "name: f\nruntime: c\nhandler: f\nresources: {gpu: " gpu "}\n"
 
+static void a_gpu_changes_the_defaults_but_no_explicit_value(void **state)
+{
+    (void)state;
+    static const char text[] =
+        "command: [f]\nresources: {gpu: {count: 1}}\nfunctions:\n"
+        "  plain: {}\n"
+        "  large: {resources: {memory: 32Gi, tmp_exec: yes}}\n"
+        "  small: {resources: {memory: 64Mi}}\n"
+        "  own: {resources: {memory: 256Mi, tmp: 64Mi, processes: 64, tmp_exec: no}}\n"
+        "  cpu: {resources: {gpu: }}\n";
+    static const struct {
+        uint64_t memory_mib, tmp_mib;
+        uint32_t processes;
+        bool tmp_exec, implied;
+    } rows[] = {{4096, 2048, 4096, true, true},
+                {32768, 16384, 4096, true, false},
+                {64, 64, 4096, true, true},
+                {256, 64, 64, false, false},
+                {256, 64, 64, false, false}};
+    struct manifest_functions m;
+    assert_int_equal(manifest_parse_all("f", bytes_of(text, strlen(text)), &arena, &m, NULL).code,
+                     STATUS_OK);
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        assert_int_equal(m.specs[i].memory_bytes, rows[i].memory_mib << 20);
+        assert_int_equal(m.specs[i].tmp_bytes, rows[i].tmp_mib << 20);
+        assert_int_equal(m.specs[i].processes_max, rows[i].processes);
+        assert_int_equal(m.specs[i].tmp_exec, rows[i].tmp_exec);
+        assert_int_equal(m.tmp_exec_implied[i], rows[i].implied);
+    }
+    arena_close(&arena);
+}
+
 static void gpus_are_asked_for_by_model_memory_and_count(void **state)
 {
     (void)state;
@@ -784,6 +816,7 @@ int main(void)
         cmocka_unit_test(secrets_are_files_or_variables),
         cmocka_unit_test(wrong_secrets_are_named),
         cmocka_unit_test(some_variables_sound_like_secrets),
+        cmocka_unit_test(a_gpu_changes_the_defaults_but_no_explicit_value),
         cmocka_unit_test(gpus_are_asked_for_by_model_memory_and_count),
         cmocka_unit_test(a_share_is_written_like_a_cpu_share),
         cmocka_unit_test(placement_shows_in_the_encoding_where_it_asks_for_something),

@@ -2,7 +2,7 @@ name: shop/thumbnail
 runtime: python
 handler: lib/thumb.py:resize
 image: debian@sha256:abababababababababababababababababababababababababababababababab
-resources: {cpu: 1.5, memory: 128Mi, tmp: 1Mi, processes: 8, gpu: {model: H100, memory: 10Gi, share: 0.25}}
+resources: {cpu: 1.5, memory: 128Mi, tmp: 1Mi, tmp_exec: no, processes: 8, gpu: {model: H100, memory: 10Gi, share: 0.25}}
 scaling: {min: 1, max: 7, concurrency: 3, idle: 5s, queue: 12}
 timeout: 2m
 startup_timeout: 4s

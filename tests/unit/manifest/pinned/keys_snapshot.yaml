@@ -2,7 +2,7 @@ name: f
 runtime: c
 handler: ./f
 snapshot: memory
-resources: {gpu: {count: 2}}
+resources: {memory: 256Mi, tmp: 64Mi, tmp_exec: no, processes: 64, gpu: {count: 2}}
 limits: {rate: 1/d}
 # revision a33a008ea852b4a86a7b987ee07bb947c1f51d2604a20d3e991c123fef81462f
 # show runtime "c"
