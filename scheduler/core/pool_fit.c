@@ -5,6 +5,7 @@
 #include "scheduler/core/functions.h"
 #include "scheduler/core/nodes.h"
 #include "scheduler/core/pool_machines.h"
+#include "scheduler/core/pool_states.h"
 #include "scheduler/placement/gpu_fit.h"
 #include "scheduler/state/isolation_policy.h"
 #include "scheduler/state/node_labels.h"
@@ -123,18 +124,18 @@ static struct verdict verdict_of(const struct core *c, const struct catalog_pool
     const struct function_spec *spec = function_next_spec(f);
     const struct machine_size *size = pool_size(p);
     const bool known = pool_size_is_known(p);
+    const bool image = spec->image != NULL && spec->image[0] != '\0';
     struct verdict v = {.failing = newest_failing(c, p, f)};
     note(&v, FLEET_CHECK_CPU, size->cpu_millis != 0 && spec->cpu_millis > size->cpu_millis, true);
     note(&v, FLEET_CHECK_MEMORY, size->memory_bytes != 0 && spec->memory_bytes > size->memory_bytes,
          true);
     note(&v, FLEET_CHECK_NETWORK, spec->egress_count > 0 && !size->egress, known);
     note(&v, FLEET_CHECK_GVISOR, isolation_is_gvisor(spec) && !size->gvisor, known);
-    note(&v, FLEET_CHECK_IMAGES,
-         ((spec->image != NULL && spec->image[0] != '\0') || spec->layers_count > 0) &&
-             size->no_images,
-         true);
+    note(&v, FLEET_CHECK_IMAGES, (image || spec->layers_count > 0) && size->no_images, true);
     labels_check(&v, c, p, spec);
     if (spec->gpu_count > 0) {
+        const struct pool_watch *w = pool_watch_find(c, p->name);
+        note(&v, FLEET_CHECK_GPU_CDI, image && w != NULL && w->no_cdi, true);
         gpus_check(&v, p, spec);
     }
     return v;
@@ -204,8 +205,11 @@ static void misfit_write(const struct catalog_pool *p, enum fleet_check check,
         (void)snprintf(out, REASON_BYTES_MAX, "pool %s has machines with only %s of %s", p->name,
                        amount, cpu ? "CPU" : "memory");
     } else {
-        (void)snprintf(out, REASON_BYTES_MAX, "pool %s has machines %s", p->name,
-                       check == FLEET_CHECK_GPU ? "without such GPUs" : obstacle_text(check));
+        (void)snprintf(out, REASON_BYTES_MAX, "pool %s has machines %s%s", p->name,
+                       check == FLEET_CHECK_GPU ? "without such GPUs" : obstacle_text(check),
+                       check == FLEET_CHECK_GPU_CDI ? "; run " GPU_CDI_COMMAND
+                                                      " at boot, then skep pool set"
+                                                    : "");
     }
 }
 

@@ -60,6 +60,7 @@ static void size_learn(struct pool_look *k)
     }
     struct pair labels[POOL_PAIRS_MAX];
     struct machine_size size = size_of(newest, labels);
+    k->watch->no_cdi = size.gpu_count > 0 && newest->gpu.no_cdi;
     if (p->learned == NULL || !machine_sizes_equal(p->learned, &size)) {
         pool_propose(k, &(struct command){.type = COMMAND_POOL_LEARN,
                                           .command_pool_learn = {.name = p->name,

@@ -79,6 +79,7 @@ void pool_watch_retry(struct pool_watch *w)
 {
     w->add_fault = (struct provider_fault){.count = 0};
     w->list_fault.until_us = 0;
+    w->no_cdi = false;
     for (struct machine_watch *m = w->machines; m != NULL; m = m->hh.next) {
         m->removal.until_us = 0;
     }

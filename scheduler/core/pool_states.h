@@ -75,6 +75,7 @@ struct pool_watch {
     uint64_t listed_us;   /* when the last list that was believed was ordered; 0: none yet */
     uint64_t list_due_us; /* of the next list */
     struct provider_fault add_fault, list_fault;
+    bool no_cdi; /* The newest machine had GPUs but no CDI file. A change of the pool clears it. */
     struct pool_totals totals;
     struct machine_watch *machines;
     UT_hash_handle hh;

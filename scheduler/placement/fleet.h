@@ -154,6 +154,7 @@ enum fleet_check {
     FLEET_CHECK_NETWORK,
     FLEET_CHECK_GVISOR,
     FLEET_CHECK_IMAGES,
+    FLEET_CHECK_GPU_CDI,
     FLEET_CHECK_ENCRYPTION,
     FLEET_CHECK_DIRECTORY,      /* not offered, or not to the namespace, or not writable */
     FLEET_CHECK_DIRECTORY_DOWN, /* offered, but it does not answer */

@@ -52,7 +52,7 @@ struct tag_set {
     uint64_t marks; /* of its tags */
 };
 
-enum { TAG_MARKS_MAX = 59 };
+enum { TAG_MARKS_MAX = 58 };
 
 struct tags {
     struct tag *all;

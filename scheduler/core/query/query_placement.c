@@ -33,6 +33,7 @@ static const struct {
     [FLEET_CHECK_NETWORK] = {"network", 800},
     [FLEET_CHECK_GVISOR] = {"gvisor", 800},
     [FLEET_CHECK_IMAGES] = {"images", 800},
+    [FLEET_CHECK_GPU_CDI] = {"gpu_cdi", 150},
     [FLEET_CHECK_ENCRYPTION] = {"encryption", 800},
     [FLEET_CHECK_DIRECTORY] = {"directory", 500},
     [FLEET_CHECK_DIRECTORY_DOWN] = {"directory_down", 250},
@@ -198,7 +199,9 @@ static void group_row(struct table *t, const char *subject, const struct group *
     if (g->count > named) {
         line_say(&l, " and %u more", g->count - named);
     }
-    line_say(&l, ")");
+    line_say(&l, ")%s",
+             has(g->failing, FLEET_CHECK_GPU_CDI) ? "; to write the file, run " GPU_CDI_COMMAND
+                                                  : "");
     line_row(t, subject, "nodes", &l);
     put(t, "fits", VALUE_TEXT, g->lasting != 0 ? "never" : "not_now");
     put_checks(t, "checks", g->failing | g->lasting);
@@ -276,6 +279,8 @@ static void say_cure(struct line *l, enum fleet_check k, const struct node *n,
     const struct fleet_use use = fleet_node_use(n->placed);
     if (k == FLEET_CHECK_MODE) {
         line_say(l, "run skep node uncordon %s", n->name);
+    } else if (k == FLEET_CHECK_GPU_CDI) {
+        line_say(l, "run " GPU_CDI_COMMAND " there");
     } else if (k == FLEET_CHECK_LABELS) {
         say_labels(l, n, spec);
     } else if (k == FLEET_CHECK_CPU) {

@@ -603,6 +603,32 @@ static void functions_with_an_image_go_where_it_can_be_mounted(void **state)
     forget_lines(w);
 }
 
+static void an_image_with_a_gpu_waits_for_a_cdi_file(void **state)
+{
+    enum { AGENT_PEERS = 100 };
+    struct world *w = *state;
+    struct gpu_report gpu = {.uuid = "GPU-1", .model = "H100", .health = GPU_HEALTH_OK};
+    struct gpu_inventory all = {
+        .state = GPU_STATE_OK, .gpus = &gpu, .gpus_count = 1, .no_cdi = true};
+    w->spec.gpu_count = 1;
+    deploy_with_image(w);
+    agent_open(w, 2);
+    agent_register(w, 2, &(struct node_register){.gpu = &all, .gpu_count = 1});
+    forget_lines(w);
+    user_call(w, 1, 1, "p", "", 0);
+    expect(w, "");
+    user_query(w, 7, "why", "p");
+    expect_records(w, "1 node without a usable CDI file (n2)");
+    expect_records(w, "for n2: run " GPU_CDI_COMMAND);
+    all.no_cdi = false;
+    core_receive(
+        w->core, w->now, AGENT_PEERS + 2,
+        &(struct message){.type = MESSAGE_HEARTBEAT, .heartbeat = {.gpu = &all, .gpu_count = 1}});
+    world_tick(w, 100);
+    assert_non_null(strstr(w->text, "a2 start i1 p GPU-1"));
+    forget_lines(w);
+}
+
 static void an_image_over_4_gib_needs_an_agent_of_version_9(void **state)
 {
     enum { AGENT_PEERS = 100 };
@@ -783,6 +809,7 @@ int main(void)
         LED(a_drain_that_is_taken_back_leaves_the_instance_in_use),
         LED(a_removed_node_is_lost_at_once_and_forgotten_when_it_goes),
         LED(labels_decide_where_a_function_may_run),
+        LED(an_image_with_a_gpu_waits_for_a_cdi_file),
         LED(an_image_over_4_gib_needs_an_agent_of_version_9),
         LED(functions_with_an_image_go_where_it_can_be_mounted),
         LED(a_start_elsewhere_is_told_who_has_the_image),

@@ -7,6 +7,7 @@
 
 #include <cmocka.h>
 
+#include "common/function/image_ref.h"
 #include "common/function/manifest_limits.h"
 #include "common/hex.h"
 #include "proto/codec.h"
@@ -26,6 +27,7 @@ static struct provider {
     struct workload *load;
     struct world *world;
     uint64_t boot_ms;
+    struct gpu_inventory *gpus; /* of each machine, or NULL */
     struct machine {
         char name[WORD_BYTES], pool[WORD_BYTES];
         uint64_t joins_ms;
@@ -117,12 +119,15 @@ static void machine_step(unsigned k)
         memcpy(who.name.text, m->name, NAME_BYTES_MAX);
         m->joined = true;
         core_peer_open(provider.world->core, provider.world->now, FIRST_PEER + k, &who);
-        receive(FIRST_PEER + k, &(struct message){.type = MESSAGE_NODE_REGISTER,
-                                                  .term = WORLD_TERM,
-                                                  .node_register = {.boot = 1,
-                                                                    .cpu_millis = WORLD_CPU,
-                                                                    .memory_bytes = WORLD_MEMORY,
-                                                                    .idle_frees_cpu = true}});
+        receive(FIRST_PEER + k,
+                &(struct message){.type = MESSAGE_NODE_REGISTER,
+                                  .term = WORLD_TERM,
+                                  .node_register = {.boot = 1,
+                                                    .cpu_millis = WORLD_CPU,
+                                                    .memory_bytes = WORLD_MEMORY,
+                                                    .gpu = provider.gpus,
+                                                    .gpu_count = provider.gpus != NULL,
+                                                    .idle_frees_cpu = true}});
     }
     receive(FIRST_PEER + k, &(struct message){.type = MESSAGE_HEARTBEAT,
                                               .term = WORLD_TERM,
@@ -413,6 +418,39 @@ static void a_call_waits_for_the_boot_without_an_alert(void **state)
     assert_int_equal(core_stats(provider.world->core).calls_ok, 1);
 }
 
+static void machines_without_a_cdi_file_are_tried_once_for_an_image(void **state)
+{
+    (void)state;
+    static const uint8_t list[DIGEST_BYTES];
+    static char ref[IMAGE_REF_BYTES];
+    static struct gpu_report gpu = {.uuid = "GPU-1", .model = "H100", .health = GPU_HEALTH_OK};
+    static struct gpu_inventory all = {
+        .state = GPU_STATE_OK, .gpus = &gpu, .gpus_count = 1, .no_cdi = true};
+    struct image_spec image = {.name = "root",
+                               .digest = {{1}},
+                               .bytes = IMAGE_CHUNK_BYTES,
+                               .lists = bytes_of(list, sizeof list),
+                               .workdir = ""};
+    const struct command put = {.type = COMMAND_IMAGE_PUT, .command_image_put = {.spec = &image}};
+    assert_int_equal(world_apply(provider.world, &put).code, STATUS_OK);
+    image_ref_format(image.name, &image.digest, ref);
+    provider.world->spec.image = ref;
+    provider.world->spec.gpu_count = 1;
+    provider.gpus = &all;
+    pool_add("gpu", "10");
+    pool_set("gpu", "gpus", "1");
+    const struct load *model = add((struct load){.name = "model", .cpu = 100, .min = 1});
+    run(SETTLED_MS);
+    expect_steady("gpu", 0);
+    assert_int_equal(provider.added, 1);
+    ask("why", "model");
+    expect_records(provider.world, "without a usable CDI file; run " GPU_CDI_COMMAND);
+    all.no_cdi = false;
+    pool_set("gpu", "max", "10");
+    expect_steady("gpu", 1);
+    assert_int_equal(model->starts, 1);
+}
+
 static void what_no_machine_takes_never_fits(void **state)
 {
     (void)state;
@@ -547,6 +585,7 @@ int main(void)
         WITH_NODE(labels_choose_the_pool),
         TEST(a_pool_of_unknown_size_begins_with_one_machine),
         TEST(a_call_waits_for_the_boot_without_an_alert),
+        TEST(machines_without_a_cdi_file_are_tried_once_for_an_image),
         TEST(what_no_machine_takes_never_fits),
         WITH_NODE(a_plan_learns_where_an_instance_would_fit),
         TEST(a_pool_at_its_max_says_so),
