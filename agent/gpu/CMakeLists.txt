@@ -9,6 +9,9 @@ skep_library(agent_gpu
     gpu.c
     gpu_metrics.c
     inject.c
+    inject_mounts.c
+    inject_nodes.c
+    inject_root.c
     nvml.c
     parked.c
     soname.c

@@ -13,7 +13,7 @@
 static json_t *tree_of_yaml(const struct yamlnode *n)
 {
     if (n->kind == YAMLNODE_SCALAR) {
-        return json_string(n->text);
+        return n->empty ? json_null() : json_string(n->text);
     }
     json_t *to = n->kind == YAMLNODE_MAP ? json_object() : json_array();
     /* yamldoc bounds the depth. */
@@ -43,7 +43,8 @@ static struct status tree_read(const char *name, struct bytes text, bool yaml, j
                    : status_fail(msg, STATUS_INVALID, "%s:%d: %s", name, error.line, error.text);
     }
     struct yamldoc *d;
-    TRY(yamldoc_parse(&d, name, text, msg));
+    const struct yamldoc_limits limits = {CDI_BYTES_MAX, CDI_YAML_VALUES_MAX};
+    TRY(yamldoc_parse_within(&d, name, text, limits, msg));
     *out = d->root == NULL ? json_null() : tree_of_yaml(d->root);
     yamldoc_close(d);
     return *out != NULL ? status_ok()
@@ -159,14 +160,14 @@ static struct status list_size(struct decoder *d, const json_t *object, const ch
     return status_ok();
 }
 
-static struct status
-paths_take(struct decoder *d, const json_t *object, const char *key, size_t max,
-           struct status (*take)(struct decoder *d, const json_t *entry, struct cdi_path *out),
-           struct cdi_path **out, size_t *count)
+static struct status paths_take(struct decoder *d, const json_t *object, const char *key,
+                                struct status (*take)(struct decoder *d, const json_t *entry,
+                                                      struct cdi_path *out),
+                                struct cdi_path **out, size_t *count)
 {
     const json_t *list;
     size_t size;
-    TRY(list_size(d, object, key, max, &list, &size));
+    TRY(list_size(d, object, key, CDI_LIST_MAX, &list, &size));
     *out = arena_zalloc(d->arena, size, sizeof **out);
     if (*out == NULL) {
         return status_of(STATUS_NOMEM);
@@ -185,7 +186,7 @@ static struct status env_take(struct decoder *d, const json_t *object, struct cd
 {
     const json_t *list;
     size_t size;
-    TRY(list_size(d, object, "env", CDI_ENV_MAX, &list, &size));
+    TRY(list_size(d, object, "env", CDI_LIST_MAX, &list, &size));
     out->env = arena_zalloc(d->arena, size, sizeof *out->env);
     if (out->env == NULL) {
         return status_of(STATUS_NOMEM);
@@ -206,25 +207,78 @@ static struct status env_take(struct decoder *d, const json_t *object, struct cd
     return status_ok();
 }
 
+static const char *argument_at(const json_t *args, size_t index)
+{
+    const char *text = json_string_value(json_array_get(args, index));
+    return text != NULL ? text : "";
+}
+
+/* Takes TARGET::LINK. CDI does not define a hook's arguments, so other text is no error. */
+static struct status link_take(struct decoder *d, const char *text, struct cdi_edits *out)
+{
+    const char *mark = strstr(text, "::");
+    if (mark == NULL || mark == text || strlen(text) > CDI_TEXT_BYTES_MAX ||
+        !path_is_plain(mark + 2)) {
+        return status_ok();
+    }
+    struct cdi_path *link = &out->links[out->links_count++];
+    link->outside = arena_text(d->arena, text, (size_t)(mark - text));
+    link->inside = arena_text(d->arena, mark + 2, strlen(mark + 2));
+    return status_of(link->outside != NULL && link->inside != NULL ? STATUS_OK : STATUS_NOMEM);
+}
+
+/* The command is `nvidia-cdi-hook create-symlinks` or `nvidia-ctk hook create-symlinks`. */
+static struct status hook_take(struct decoder *d, const json_t *args, struct cdi_edits *out)
+{
+    static const char joined[] = "--link=";
+    const size_t command = strcmp(argument_at(args, 1), "hook") == 0 ? 2 : 1;
+    if (strcmp(argument_at(args, command), "create-symlinks") != 0) {
+        out->hooks++;
+        return status_ok();
+    }
+    for (size_t i = command + 1; i < json_array_size(args); i++) {
+        const char *text = argument_at(args, i);
+        if (strncmp(text, joined, strlen(joined)) == 0) {
+            TRY(link_take(d, text + strlen(joined), out));
+        } else if (strcmp(argument_at(args, i - 1), "--link") == 0) {
+            TRY(link_take(d, text, out));
+        }
+    }
+    return status_ok();
+}
+
+static struct status hooks_take(struct decoder *d, const json_t *edits, struct cdi_edits *out)
+{
+    const json_t *hooks, *args;
+    size_t count, size, total = 0;
+    TRY(list_size(d, edits, "hooks", CDI_LIST_MAX, &hooks, &count));
+    for (size_t i = 0; i < count; i++) {
+        TRY(list_size(d, json_array_get(hooks, i), "args", CDI_LIST_MAX, &args, &size));
+        total += size;
+    }
+    out->links = arena_zalloc(d->arena, total, sizeof *out->links);
+    if (out->links == NULL) {
+        return status_of(STATUS_NOMEM);
+    }
+    for (size_t i = 0; i < count; i++) {
+        TRY(hook_take(d, json_object_get(json_array_get(hooks, i), "args"), out));
+    }
+    return status_ok();
+}
+
 static struct status edits_take(struct decoder *d, const json_t *parent, struct cdi_edits *out)
 {
     const json_t *edits = json_object_get(parent, "containerEdits");
-    const json_t *hooks;
-    size_t count;
     if (edits == NULL || json_is_null(edits)) {
         return status_ok();
     }
     if (!json_is_object(edits)) {
         return bad(d, "containerEdits: a mapping is needed");
     }
-    TRY(paths_take(d, edits, "deviceNodes", CDI_NODES_MAX, node_take, &out->nodes,
-                   &out->nodes_count));
-    TRY(paths_take(d, edits, "mounts", CDI_MOUNTS_MAX, mount_take, &out->mounts,
-                   &out->mounts_count));
+    TRY(paths_take(d, edits, "deviceNodes", node_take, &out->nodes, &out->nodes_count));
+    TRY(paths_take(d, edits, "mounts", mount_take, &out->mounts, &out->mounts_count));
     TRY(env_take(d, edits, out));
-    TRY(list_size(d, edits, "hooks", CDI_MOUNTS_MAX, &hooks, &count));
-    out->hooks = (uint32_t)count;
-    return status_ok();
+    return hooks_take(d, edits, out);
 }
 
 static struct status devices_take(struct decoder *d, const json_t *root, struct cdi_spec *out)
@@ -286,7 +340,8 @@ struct status cdi_parse(const char *name, struct bytes text, bool yaml, struct c
     TRY(tree_read(name, text, yaml, &root, msg));
     struct cdi_spec spec = {.kind = NULL};
     struct decoder d = {&spec.arena, name, msg};
-    struct status s = spec_take(&d, root, &spec);
+    spec.name = arena_text(&spec.arena, name, strlen(name));
+    struct status s = spec.name != NULL ? spec_take(&d, root, &spec) : status_of(STATUS_NOMEM);
     json_decref(root);
     if (!status_is_ok(s)) {
         arena_close(&spec.arena);
@@ -300,4 +355,10 @@ struct status cdi_parse(const char *name, struct bytes text, bool yaml, struct c
 void cdi_spec_close(struct cdi_spec *spec)
 {
     arena_close(&spec->arena);
+}
+
+const char *cdi_base_name(const char *path)
+{
+    const char *slash = strrchr(path, '/');
+    return slash != NULL ? slash + 1 : path;
 }

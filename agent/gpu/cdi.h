@@ -3,7 +3,7 @@
  * nvidia-ctk writes them for GPUs.
  *
  * Of containerEdits we take deviceNodes, mounts and env. Hooks are programs to be run outside the
- * container, as root: none is run. What they do for GPUs is done otherwise (inject.h).
+ * container, as root: none is run. The arguments of the hook create-symlinks are read as data.
  *
  * Thread: any, blocking; no shared state. */
 #ifndef AGENT_GPU_CDI_H
@@ -16,12 +16,16 @@
 #include <stdint.h>
 
 enum {
-    CDI_BYTES_MAX = 256 << 10, /* of a file */
-    CDI_FILES_MAX = 64,        /* of a folder */
+    CDI_BYTES_MAX = 1 << 20, /* of a file */
+    CDI_YAML_VALUES_MAX = 32768,
+    CDI_FILES_MAX = 64,
     CDI_FOLDERS_MAX = 8,
     CDI_DEVICES_MAX = 512, /* of a file */
-    CDI_NODES_MAX = 64,    /* each of these: of one device, and of all of them */
+    CDI_LIST_MAX = 4096,   /* of any other list in a file */
+    /* These four apply to the requested devices together. */
+    CDI_NODES_MAX = 64,
     CDI_MOUNTS_MAX = 256,
+    CDI_LINKS_MAX = 256,
     CDI_ENV_MAX = 64,
     CDI_TEXT_BYTES_MAX = 1024,
 };
@@ -38,9 +42,12 @@ struct cdi_edits {
     size_t nodes_count;
     struct cdi_path *mounts;
     size_t mounts_count;
+    /* `inside` is the link, and `outside` its target, which may be relative. */
+    struct cdi_path *links;
+    size_t links_count;
     const char **env; /* KEY=VALUE */
     size_t env_count;
-    uint32_t hooks; /* that are not run */
+    uint32_t hooks; /* other than create-symlinks */
 };
 
 struct cdi_device {
@@ -51,6 +58,7 @@ struct cdi_device {
 /* One file; everything lies in the arena. */
 struct cdi_spec {
     struct arena arena;
+    const char *name; /* of the file */
     const char *kind;
     struct cdi_edits edits; /* of every device */
     struct cdi_device *devices;
@@ -63,19 +71,26 @@ NODISCARD struct status cdi_parse(const char *name, struct bytes text, bool yaml
                                   struct cdi_spec *out, struct errmsg *msg);
 void cdi_spec_close(struct cdi_spec *spec);
 
-/* A device with the names that it may have in the files, the best first; NULL ends them. */
-struct cdi_wanted {
-    const char *names[2];
+/* The files that describe GPUs. The specification prefers later files. */
+struct cdi_files {
+    struct cdi_spec specs[CDI_FILES_MAX];
+    size_t count;
 };
 
-/* Collects the edits for these devices of a kind from all files of the folders. A later folder's
- * file is preferred, as the specification says. Missing folders are fine, broken files are skipped;
- * *broken names the first. NOT_FOUND: no file has any device of the kind; CONFLICT: some of the
- * devices are in no file. LIMIT, NOMEM. *out points into the arena a. */
-NODISCARD struct status cdi_collect(const char *const *folders, size_t folders_count,
-                                    const char *kind, const struct cdi_wanted *wanted, size_t count,
-                                    struct arena *a, struct cdi_edits *out, struct errmsg *broken,
-                                    struct errmsg *msg);
+/* Reads the directories' files. Missing directories and broken files are skipped. *broken
+ * describes the first broken file, or is empty. */
+void cdi_files_init(struct cdi_files *files, const char *const *folders, size_t folders_count,
+                    struct errmsg *broken);
+void cdi_files_close(struct cdi_files *files);
+
+/* Allocates empty lists with the capacity of the limits above. NOMEM. */
+NODISCARD struct status cdi_edits_open(struct cdi_edits *edits, struct arena *a);
+/* Copies the entries that `to` lacks into the arena. LIMIT, NOMEM. */
+NODISCARD struct status cdi_edits_add(struct arena *a, struct cdi_edits *to,
+                                      const struct cdi_edits *from, struct errmsg *msg);
+
+/* Returns the last component of a path. */
+const char *cdi_base_name(const char *path);
 
 /* Returns a hash of the names, sizes, times and inodes of the directories' CDI files. */
 uint64_t cdi_stamp(const char *const *folders, size_t folders_count);

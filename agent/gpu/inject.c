@@ -1,209 +1,235 @@
-#include "agent/gpu/inject.h"
+/* Chooses the CDI entries that agree with the driver, and combines them. */
+#include "agent/gpu/inject_internal.h"
 
-#include "agent/gpu/soname.h"
-#include "common/cleanup.h"
-
-#include <errno.h>
-#include <fcntl.h>
 #include <limits.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
-#include <sys/mman.h>
-#include <sys/stat.h>
-#include <unistd.h>
 
-enum { WANTED_MAX = 64 };
-
-static struct status text_keep(struct arena *a, const char *text, const char **out)
+struct status inject_path_add(struct arena *a, struct cdi_path *list, size_t *count,
+                              struct cdi_path path)
 {
-    *out = arena_text(a, text, strlen(text));
-    return *out != NULL ? status_ok() : status_of(STATUS_NOMEM);
-}
-
-/* The path with all links followed, as a mount needs it. */
-static struct status path_resolve(struct arena *a, const char **path, mode_t type,
-                                  struct errmsg *msg)
-{
-    char real[PATH_MAX];
-    struct stat st;
-    if (realpath(*path, real) == NULL || stat(real, &st) != 0) {
-        return status_fail(msg, STATUS_NOT_FOUND, "%s: %s", *path, strerror(errno));
+    path.outside = arena_text(a, path.outside, strlen(path.outside));
+    path.inside = arena_text(a, path.inside, strlen(path.inside));
+    if (path.outside == NULL || path.inside == NULL) {
+        return status_of(STATUS_NOMEM);
     }
-    if ((st.st_mode & S_IFMT) != type) {
-        return status_fail(msg, STATUS_UNSUPPORTED, "%s: not a %s", *path,
-                           type == S_IFCHR ? "character device" : "file");
-    }
-    return text_keep(a, real, path);
-}
-
-static struct status nodes_resolve(struct gpu_edits *e, struct errmsg *msg)
-{
-    for (size_t i = 0; i < e->edits.nodes_count; i++) {
-        TRY(path_resolve(&e->arena, &e->edits.nodes[i].outside, S_IFCHR, msg));
-    }
+    list[(*count)++] = path;
     return status_ok();
 }
 
-/* ---- Libraries and programs ---- */
-
-static void soname_of_file(const char *path, char out[static SONAME_BYTES])
-{
-    AUTO_CLOSE int fd = open(path, O_RDONLY | O_CLOEXEC);
-    struct stat st;
-    out[0] = '\0';
-    if (fd < 0 || fstat(fd, &st) != 0 || st.st_size <= 0) {
-        return;
-    }
-    void *bytes = mmap(NULL, (size_t)st.st_size, PROT_READ, MAP_PRIVATE, fd, 0);
-    if (bytes == MAP_FAILED) {
-        return;
-    }
-    if (!soname_of(bytes_of(bytes, (size_t)st.st_size), out)) {
-        out[0] = '\0';
-    }
-    (void)munmap(bytes, (size_t)st.st_size);
-}
-
-static bool is_in_host_root(const struct cdi_path *m)
-{
-    static const char *const shown[] = {"/usr/", "/lib/", "/lib64/", "/bin/", "/sbin/"};
-    for (size_t i = 0; i < sizeof shown / sizeof shown[0]; i++) {
-        if (strncmp(m->outside, shown[i], strlen(shown[i])) == 0) {
-            return true;
-        }
-    }
-    return false;
-}
-
-/* Where in the cell a mount of a CDI file goes; false: it is left out. */
-static bool place_of(const struct cdi_path *m, char *out, size_t size)
-{
-    const char *base = strrchr(m->inside, '/') + 1;
-    if (strstr(base, ".so") != NULL) {
-        char name[SONAME_BYTES];
-        soname_of_file(m->outside, name);
-        (void)snprintf(out, size, "%s/%s", INJECT_LIBRARIES, name[0] != '\0' ? name : base);
-        return true;
-    }
-    if (strstr(m->inside, "/bin/") != NULL) {
-        (void)snprintf(out, size, "%s/%s", INJECT_PROGRAMS, base);
-        return true;
-    }
-    return false;
-}
-
-static bool is_taken(const struct cdi_edits *e, size_t count, const char *inside)
+const struct cdi_path *inject_path_find(const struct cdi_path *list, size_t count, const char *name)
 {
     for (size_t i = 0; i < count; i++) {
-        if (strcmp(e->mounts[i].inside, inside) == 0) {
+        if (strcmp(cdi_base_name(list[i].inside), cdi_base_name(name)) == 0) {
+            return &list[i];
+        }
+    }
+    return NULL;
+}
+
+struct injection {
+    const struct gpu_sources *sources;
+    struct cdi_files files;
+    bool used[CDI_FILES_MAX]; /* The file's common edits have been added. */
+    const char *broken;
+    struct gpu_edits result;
+};
+
+static struct status broken_fail(const struct injection *in, enum status_code code,
+                                 struct errmsg *msg)
+{
+    return status_fail(msg, code, "a CDI file cannot be read: %.220s" INJECT_FIX_CDI, in->broken);
+}
+
+static struct status edits_add(struct injection *in, const struct cdi_edits *from,
+                               struct errmsg *msg)
+{
+    struct errmsg why = {""};
+    const struct status s = cdi_edits_add(&in->result.arena, &in->result.edits, from, &why);
+    return s.code != STATUS_LIMIT
+               ? s
+               : status_fail(msg, s.code, "the requested GPUs have %.200s" INJECT_FIX_CDI,
+                             why.text);
+}
+
+/* ---- With CDI files ---- */
+
+static const struct cdi_device *device_named(const struct cdi_spec *spec, const char *name)
+{
+    for (size_t i = 0; i < spec->devices_count; i++) {
+        if (strcmp(spec->devices[i].name, name) == 0) {
+            return &spec->devices[i];
+        }
+    }
+    return NULL;
+}
+
+static bool edits_minor(const struct cdi_edits *edits, unsigned *minor)
+{
+    for (size_t i = 0; i < edits->nodes_count; i++) {
+        if (inject_node_minor(edits->nodes[i].inside, minor)) {
             return true;
         }
     }
     return false;
 }
 
-static struct status mounts_place(struct gpu_edits *e, bool host_root, struct errmsg *msg)
+/* Returns whether the file also lists the entry's device node under a UUID. */
+static bool has_uuid(const struct cdi_spec *spec, const struct cdi_device *d)
 {
-    size_t kept = 0;
-    for (size_t i = 0; i < e->edits.mounts_count; i++) {
-        struct cdi_path m = e->edits.mounts[i];
-        char place[sizeof INJECT_LIBRARIES + CDI_TEXT_BYTES_MAX];
-        if (host_root && is_in_host_root(&m)) {
-            continue;
+    unsigned own, other;
+    for (size_t i = 0; i < spec->devices_count; i++) {
+        if (strncmp(spec->devices[i].name, "GPU-", 4) == 0 && edits_minor(&d->edits, &own) &&
+            edits_minor(&spec->devices[i].edits, &other) && own == other) {
+            return true;
         }
-        if (!place_of(&m, place, sizeof place)) {
-            e->left_out++;
-            continue;
-        }
-        if (is_taken(&e->edits, kept, place)) {
-            continue;
-        }
-        TRY(path_resolve(&e->arena, &m.outside, S_IFREG, msg));
-        TRY(text_keep(&e->arena, place, &m.inside));
-        bool library = strncmp(place, INJECT_LIBRARIES, sizeof INJECT_LIBRARIES - 1) == 0;
-        e->libraries = e->libraries || library;
-        e->programs = e->programs || !library;
-        e->edits.mounts[kept++] = m;
     }
-    e->edits.mounts_count = kept;
+    return false;
+}
+
+/* An index may have meant another device when the file was written. The minor number settles that
+ * for a whole GPU, but all MIG instances of a GPU have the same minor number. */
+static struct status device_find(const struct cdi_spec *spec, const struct gpu_wanted *w,
+                                 const struct cdi_device **out, struct errmsg *why)
+{
+    const struct cdi_device *d = device_named(spec, w->uuid);
+    if (d == NULL) {
+        d = device_named(spec, w->index);
+        if (d != NULL && w->mig) {
+            return status_fail(
+                why, STATUS_NOT_FOUND,
+                "it does not list %.48s by UUID (older toolkits need --device-name-strategy=uuid)",
+                w->uuid);
+        }
+        if (d == NULL || (!w->has_minor && has_uuid(spec, d))) {
+            return status_fail(why, STATUS_NOT_FOUND, "it does not list %.95s", w->uuid);
+        }
+    }
+    *out = d;
     return status_ok();
+}
+
+static struct status edits_check(const struct cdi_edits *edits, const struct gpu_wanted *w,
+                                 bool host_root, struct errmsg *why)
+{
+    const struct cdi_path *other = w->has_minor ? inject_nodes_find_other(edits, w->minor) : NULL;
+    if (other != NULL) {
+        return status_fail(why, STATUS_CONFLICT,
+                           "the driver has GPU %s at /dev/nvidia%u, but the file binds %s to %s",
+                           w->index, w->minor, other->outside, other->inside);
+    }
+    const char *missing = inject_mounts_find_missing(edits, host_root);
+    return missing == NULL ? status_ok()
+                           : status_fail(why, STATUS_CONFLICT, "the node lacks %s", missing);
+}
+
+/* NOT_FOUND: the file lacks the device. CONFLICT: its entry disagrees with the node. */
+static struct status device_match(const struct cdi_spec *spec, const struct gpu_wanted *w,
+                                  bool host_root, const struct cdi_device **out, struct errmsg *why)
+{
+    unsigned minor;
+    TRY(device_find(spec, w, out, why));
+    if (w->has_minor && !edits_minor(&(*out)->edits, &minor) &&
+        !edits_minor(&spec->edits, &minor)) {
+        return status_fail(why, STATUS_CONFLICT, "GPU %s lacks /dev/nvidia%u", w->index, w->minor);
+    }
+    TRY(edits_check(&(*out)->edits, w, host_root, why));
+    return edits_check(&spec->edits, w, host_root, why);
+}
+
+/* Files that have the UUID are tried first. A stale file does not hide a good file, so that writing
+ * a new file always repairs a node. */
+static struct status device_add(struct injection *in, const struct gpu_wanted *w,
+                                struct errmsg *msg)
+{
+    const size_t count = in->files.count;
+    struct status cause = status_ok();
+    struct errmsg stale = {""};
+    for (size_t turn = 2 * count; turn-- > 0;) {
+        const size_t file = turn % count;
+        const struct cdi_spec *spec = &in->files.specs[file];
+        const struct cdi_device *d = NULL;
+        struct errmsg why = {""};
+        if ((device_named(spec, w->uuid) != NULL) != (turn >= count)) {
+            continue;
+        }
+        const struct status s = device_match(spec, w, in->sources->host_root, &d, &why);
+        if (status_is_ok(s)) {
+            TRY(edits_add(in, &d->edits, msg));
+            TRY(in->used[file] ? status_ok() : edits_add(in, &spec->edits, msg));
+            in->used[file] = true;
+            return status_ok();
+        }
+        if (cause.code != STATUS_CONFLICT) {
+            cause = status_fail(&stale, s.code, "the CDI file %.120s is stale: %.200s", spec->name,
+                                why.text);
+        }
+    }
+    if (cause.code != STATUS_CONFLICT && in->broken[0] != '\0') {
+        return broken_fail(in, STATUS_NOT_FOUND, msg);
+    }
+    return status_fail(msg, STATUS_NOT_FOUND, "%.249s" INJECT_FIX_CDI, stale.text);
 }
 
 /* ---- Without CDI files ---- */
 
-static struct status node_add(struct gpu_edits *e, const char *dev, const char *name)
+static struct status node_add(struct injection *in, const char *name, struct errmsg *msg)
 {
     char outside[PATH_MAX], inside[64];
-    (void)snprintf(outside, sizeof outside, "%s/%s", dev, name);
+    (void)snprintf(outside, sizeof outside, "%s/%s",
+                   in->sources->dev != NULL ? in->sources->dev : "/dev", name);
     (void)snprintf(inside, sizeof inside, "/dev/%s", name);
-    struct cdi_path *to = &e->edits.nodes[e->edits.nodes_count++];
-    TRY(text_keep(&e->arena, outside, &to->outside));
-    return text_keep(&e->arena, inside, &to->inside);
+    struct cdi_path node = {outside, inside};
+    return edits_add(in, &(struct cdi_edits){.nodes = &node, .nodes_count = 1}, msg);
 }
 
-static struct status nodes_default(struct gpu_edits *e, const char *dev,
-                                   const struct gpu_wanted *wanted, size_t count,
-                                   struct errmsg *msg)
+static struct status default_add(struct injection *in, const struct gpu_wanted *w,
+                                 struct errmsg *msg)
 {
-    e->edits =
-        (struct cdi_edits){.nodes = arena_zalloc(&e->arena, count + 2, sizeof(struct cdi_path))};
-    if (e->edits.nodes == NULL) {
-        return status_of(STATUS_NOMEM);
+    const char *needs = w->mig          ? "a MIG instance"
+                        : !w->has_minor ? "a GPU whose device node the driver does not report"
+                        : !in->sources->host_root ? "a GPU function with an image"
+                                                  : NULL;
+    if (needs != NULL) {
+        return in->broken[0] != '\0'
+                   ? broken_fail(in, STATUS_UNSUPPORTED, msg)
+                   : status_fail(msg, STATUS_UNSUPPORTED,
+                                 "a CDI file is needed for %s" INJECT_FIX_CDI, needs);
     }
-    TRY(node_add(e, dev, "nvidiactl"));
-    TRY(node_add(e, dev, "nvidia-uvm"));
-    for (size_t i = 0; i < count; i++) {
-        if (wanted[i].mig || !wanted[i].has_minor) {
-            return status_fail(
-                msg, STATUS_UNSUPPORTED, "GPU %.95s: %s: a CDI file is needed", wanted[i].uuid,
-                wanted[i].mig ? "a MIG instance" : "the driver does not report its device node");
-        }
-        char name[32];
-        (void)snprintf(name, sizeof name, "nvidia%u", wanted[i].minor);
-        TRY(node_add(e, dev, name));
-    }
-    return status_ok();
+    char name[32];
+    (void)snprintf(name, sizeof name, "nvidia%u", w->minor);
+    TRY(node_add(in, "nvidiactl", msg));
+    TRY(node_add(in, "nvidia-uvm", msg));
+    return node_add(in, name, msg);
 }
 
 /* ---- All of it ---- */
 
-static struct status inject(const struct gpu_sources *sources, const struct gpu_wanted *wanted,
-                            size_t count, struct gpu_edits *e, struct errmsg *broken,
+static struct status inject(struct injection *in, const struct gpu_wanted *wanted, size_t count,
                             struct errmsg *msg)
 {
-    struct cdi_wanted names[WANTED_MAX];
-    if (count > WANTED_MAX) {
-        return status_fail(msg, STATUS_LIMIT, "more than %d GPUs", WANTED_MAX);
-    }
+    TRY(cdi_edits_open(&in->result.edits, &in->result.arena));
     for (size_t i = 0; i < count; i++) {
-        names[i] = (struct cdi_wanted){.names = {wanted[i].uuid, wanted[i].index}};
+        TRY(in->files.count > 0 ? device_add(in, &wanted[i], msg)
+                                : default_add(in, &wanted[i], msg));
     }
-    struct status s = cdi_collect(sources->folders, sources->folders_count, CDI_KIND_GPU, names,
-                                  count, &e->arena, &e->edits, broken, msg);
-    if (s.code == STATUS_NOT_FOUND) {
-        TRY(nodes_default(e, sources->dev != NULL ? sources->dev : "/dev", wanted, count, msg));
-    } else if (s.code == STATUS_CONFLICT) {
-        return status_of(STATUS_NOT_FOUND); /* CONFLICT would be the leader's to try again. */
-    } else {
-        TRY(s);
-    }
-    TRY(nodes_resolve(e, msg));
-    return mounts_place(e, sources->host_root, msg);
+    TRY(inject_nodes_place(&in->result, msg));
+    return inject_mounts_place(&in->result);
 }
 
 struct status gpu_inject(const struct gpu_sources *sources, const struct gpu_wanted *wanted,
                          size_t count, struct gpu_edits *out, struct errmsg *broken,
                          struct errmsg *msg)
 {
-    struct gpu_edits e = {.libraries = false};
-    broken->text[0] = '\0';
-    struct status s = inject(sources, wanted, count, &e, broken, msg);
+    struct injection in = {.sources = sources, .broken = broken->text};
+    cdi_files_init(&in.files, sources->folders, sources->folders_count, broken);
+    const struct status s = inject(&in, wanted, count, msg);
+    cdi_files_close(&in.files);
     if (!status_is_ok(s)) {
-        gpu_edits_close(&e);
+        gpu_edits_close(&in.result);
         return s;
     }
-    *out = e;
+    *out = in.result;
     return status_ok();
 }
 
@@ -215,13 +241,15 @@ void gpu_edits_close(struct gpu_edits *e)
 
 bool gpu_has_cdi(const struct gpu_sources *sources)
 {
-    struct arena a = {0};
-    struct cdi_edits edits;
+    struct cdi_files files;
     struct errmsg broken;
-    const struct status s = cdi_collect(sources->folders, sources->folders_count, CDI_KIND_GPU,
-                                        NULL, 0, &a, &edits, &broken, NULL);
-    arena_close(&a);
-    return status_is_ok(s);
+    bool found = false;
+    cdi_files_init(&files, sources->folders, sources->folders_count, &broken);
+    for (size_t i = 0; i < files.count && !found; i++) {
+        found = inject_mounts_find_missing(&files.specs[i].edits, false) == NULL;
+    }
+    cdi_files_close(&files);
+    return found;
 }
 
 uint64_t gpu_cdi_stamp(const struct gpu_sources *sources)

@@ -1,6 +1,7 @@
 #include "agent/instance/instance_files.h"
 
 #include "agent/cell/common/cell_client.h"
+#include "agent/gpu/inject_root.h"
 #include "agent/instance/attempt_file.h"
 #include "agent/runners/runner_args.h"
 #include "common/check.h"
@@ -314,12 +315,33 @@ static bool env_is_there(const struct spec_parts *p, const char *text)
     return false;
 }
 
+/* Adds a directory to a variable that lists directories. */
+static struct status env_extend(struct spec_parts *p, const char *key, const char *folder,
+                                bool first, struct errmsg *msg)
+{
+    const size_t size = strlen(key);
+    for (size_t i = 0; i < p->spec.env_count; i++) {
+        if (strncmp(p->env[i], key, size) != 0 || p->env[i][size] != '=') {
+            continue;
+        }
+        char old[sizeof p->env_text[0]];
+        (void)snprintf(old, sizeof old, "%s", p->env[i] + size + 1);
+        int n = snprintf(p->env[i], sizeof old, "%s=%s%s%s", key, first ? folder : old,
+                         old[0] != '\0' ? ":" : "", first ? old : folder);
+        return n >= 0 && (size_t)n < sizeof old
+                   ? status_ok()
+                   : status_fail(msg, STATUS_LIMIT, "env: %s is too long", key);
+    }
+    return env_add(p, key, folder, msg);
+}
+
 /* What CDI files say comes last: the function's variables and ours are there already. */
 static struct status gpu_env_fill(struct spec_parts *p, const struct gpu_edits *gpu,
                                   struct errmsg *msg)
 {
-    if (gpu->libraries && !env_is_there(p, "LD_LIBRARY_PATH=")) {
-        TRY(env_add(p, "LD_LIBRARY_PATH", INJECT_LIBRARIES, msg));
+    if (gpu->libcuda && !env_has(p, "TRITON_LIBCUDA_PATH")) {
+        /* Otherwise Triton asks ldconfig, whose cache does not list this directory. */
+        TRY(env_add(p, "TRITON_LIBCUDA_PATH", INJECT_LIBRARIES, msg));
     }
     for (size_t i = 0; i < gpu->edits.env_count; i++) {
         const char *text = gpu->edits.env[i];
@@ -327,16 +349,18 @@ static struct status gpu_env_fill(struct spec_parts *p, const struct gpu_edits *
         const char *equals = strchr(text, '=');
         (void)snprintf(key, sizeof key, "%.*s", (int)(equals - text), text);
         if (!env_is_there(p, text)) {
-            TRY(env_add(p, key, equals + 1, msg));
+            const bool moved = strcmp(key, "NVIDIA_CTK_LIBCUDA_DIR") == 0;
+            TRY(env_add(p, key, moved ? INJECT_LIBRARIES : equals + 1, msg));
         }
     }
-    return status_ok();
+    TRY(gpu->libraries ? env_extend(p, "LD_LIBRARY_PATH", INJECT_LIBRARIES, false, msg)
+                       : status_ok());
+    return gpu->programs ? env_extend(p, "PATH", INJECT_PROGRAMS, false, msg) : status_ok();
 }
 
 /* What the image's makers set, below the function's variables and ours. HOME stays a folder that
- * can be written to, and what belongs to devices is found beside what the image names. */
-static struct status image_env_fill(struct spec_parts *p, const struct start *s,
-                                    const struct gpu_edits *gpu, struct errmsg *msg)
+ * can be written to. */
+static struct status image_env_fill(struct spec_parts *p, const struct start *s, struct errmsg *msg)
 {
     size_t room = IMAGE_ENV_BYTES_MAX;
     for (size_t i = 0; i < s->image_env_count; i++) {
@@ -348,16 +372,8 @@ static struct status image_env_fill(struct spec_parts *p, const struct start *s,
             continue;
         }
         char key[MANIFEST_ENV_VALUE_BYTES_MAX + 1];
-        char value[MANIFEST_ENV_VALUE_BYTES_MAX + sizeof INJECT_LIBRARIES + sizeof INJECT_PROGRAMS];
         (void)snprintf(key, sizeof key, "%.*s", (int)(equals - text), text);
-        const char *more = "";
-        if (gpu != NULL && gpu->programs && strcmp(key, "PATH") == 0) {
-            more = ":" INJECT_PROGRAMS;
-        } else if (gpu != NULL && gpu->libraries && strcmp(key, "LD_LIBRARY_PATH") == 0) {
-            more = ":" INJECT_LIBRARIES;
-        }
-        (void)snprintf(value, sizeof value, "%s%s", equals + 1, more);
-        TRY(env_add(p, key, value, msg));
+        TRY(env_add(p, key, equals + 1, msg));
         room -= size;
     }
     return status_ok();
@@ -407,8 +423,6 @@ static struct status env_fill(struct spec_parts *p, const struct start *s,
     if (used >= sizeof gpus) {
         return status_fail(msg, STATUS_LIMIT, "env: the names of the GPUs are too long");
     }
-    const struct gpu_edits *gpu = place->gpu;
-    bool programs = gpu != NULL && gpu->programs;
     char memory[24];
     char node[48];
     (void)snprintf(memory, sizeof memory, "%" PRIu64, f->memory_bytes);
@@ -416,9 +430,7 @@ static struct status env_fill(struct spec_parts *p, const struct start *s,
     (void)snprintf(node, sizeof node, "--max-old-space-size=%" PRIu64,
                    (f->memory_bytes >> 20) * 3 / 4);
     const struct pair defaults[] = {
-        {.key = "PATH",
-         .value = programs ? "/usr/local/bin:/usr/bin:/bin:" INJECT_PROGRAMS
-                           : "/usr/local/bin:/usr/bin:/bin"},
+        {.key = "PATH", .value = "/usr/local/bin:/usr/bin:/bin"},
         {.key = "HOME", .value = "/tmp"},
         {.key = "LANG", .value = "C.UTF-8"},
         {.key = "NODE_OPTIONS", .value = node},
@@ -456,9 +468,9 @@ static struct status env_fill(struct spec_parts *p, const struct start *s,
         TRY(env_add(p, "SKEP_GPU_SHARE", share, msg));
     }
     TRY(env_add_missing(p, ours, sizeof ours / sizeof ours[0], msg));
-    TRY(image_env_fill(p, s, gpu, msg));
+    TRY(image_env_fill(p, s, msg));
     TRY(env_add_missing(p, defaults, sizeof defaults / sizeof defaults[0], msg));
-    return gpu != NULL ? gpu_env_fill(p, gpu, msg) : status_ok();
+    return place->gpu != NULL ? gpu_env_fill(p, place->gpu, msg) : status_ok();
 }
 
 static struct status text_fill(char *to, size_t size, const char *from, const char *what,
@@ -485,26 +497,6 @@ static struct status net_fill(struct spec_parts *p, const struct instance_place 
     TRY(text_fill(m->source, CELL_STRING_BYTES_MAX, place->resolv, "the resolver's path", msg));
     return text_fill(m->target, CELL_STRING_BYTES_MAX, INSTANCE_RESOLV_FILE,
                      "the resolver's target", msg);
-}
-
-/* Adds a directory to a variable that lists directories. */
-static struct status env_extend(struct spec_parts *p, const char *key, const char *folder,
-                                bool first, struct errmsg *msg)
-{
-    const size_t size = strlen(key);
-    for (size_t i = 0; i < p->spec.env_count; i++) {
-        if (strncmp(p->env[i], key, size) != 0 || p->env[i][size] != '=') {
-            continue;
-        }
-        char old[sizeof p->env_text[0]];
-        (void)snprintf(old, sizeof old, "%s", p->env[i] + size + 1);
-        int n = snprintf(p->env[i], sizeof old, "%s=%s%s%s", key, first ? folder : old,
-                         old[0] != '\0' ? ":" : "", first ? old : folder);
-        return n >= 0 && (size_t)n < sizeof old
-                   ? status_ok()
-                   : status_fail(msg, STATUS_LIMIT, "env: %s is too long", key);
-    }
-    return env_add(p, key, folder, msg);
 }
 
 static bool has_layer(const struct instance_place *place, enum layer_kind kind)
@@ -645,7 +637,11 @@ static struct status spec_fill(struct spec_parts *p, const struct start *s,
     }
     TRY(volumes_fill(p, place, msg));
     TRY(env_fill(p, s, place, msg));
-    return layers_fill(p, place, msg);
+    TRY(layers_fill(p, place, msg));
+    if (place->gpu != NULL) {
+        inject_root_add(spec, place->gpu->files, place->gpu->files_count);
+    }
+    return status_ok();
 }
 
 bool spec_has_secret_files(const struct function_spec *spec)

@@ -17,6 +17,8 @@
 /* ---- Starting ---- */
 
 static void on_snapshot(void *data);
+static struct status spec_rewrite(struct instance *i, const struct start *start,
+                                  struct errmsg *msg);
 
 void instance_part_came(struct instance *i, struct status s, const char *message)
 {
@@ -31,7 +33,11 @@ void instance_part_came(struct instance *i, struct status s, const char *message
             on_snapshot(i);
             return;
         }
-        s = instance_launch_in_turn(i, &msg);
+        if (i->image_start.spec != NULL) {
+            s = spec_rewrite(i, &i->image_start, &msg);
+            i->image_start.spec = NULL;
+        }
+        s = status_is_ok(s) ? instance_launch_in_turn(i, &msg) : s;
         message = msg.text;
     }
     if (!status_is_ok(s)) {
@@ -334,6 +340,10 @@ static struct status parts_get(struct instance *i, const struct start *s, bool *
     struct instance_table *t = i->table;
     *here = false;
     TRY(instance_images_get(i, s, msg));
+    if (i->image_waiting && s->gpus_count > 0 &&
+        !status_is_ok(start_copy(&i->arena, s, &i->image_start))) {
+        return status_fail(msg, STATUS_NOMEM, "out of memory");
+    }
     TRY(code_store_get(t->config.code, &s->revision, s->spec->chunks, &i->wait, here, msg));
     i->code_waiting = !*here;
     i->code_held = *here;
@@ -393,21 +403,20 @@ static struct status gpus_get(const struct instance_table *t, const struct start
 {
     bool image = s->spec->image != NULL && s->spec->image[0] != '\0';
     *out = (struct gpu_edits){.libraries = false};
-    return t->config.gpus == NULL
-               ? status_ok()
-               : agent_gpus_inject(t->config.gpus, s, t->config.root == NULL && !image, out, msg);
+    return t->config.gpus == NULL ? status_ok()
+                                  : agent_gpus_inject(t->config.gpus, s, !image, out, msg);
 }
 
-static struct status spec_rewrite(struct instance *i, struct errmsg *msg)
+static struct status spec_rewrite(struct instance *i, const struct start *start, struct errmsg *msg)
 {
     char code[CODE_STORE_PATH_BYTES_MAX];
     struct gpu_edits gpu;
     if (i->left_behind) {
         return status_fail(msg, STATUS_UNAVAILABLE, "the node's code cache moved during the start");
     }
-    code_store_folder(i->table->config.code, &i->start.revision, code);
-    TRY(gpus_get(i->table, &i->start, &gpu, msg));
-    struct status s = spec_write(i, &i->start, code, &gpu, msg);
+    code_store_folder(i->table->config.code, &start->revision, code);
+    TRY(gpus_get(i->table, start, &gpu, msg));
+    struct status s = spec_write(i, start, code, &gpu, msg);
     gpu_edits_close(&gpu);
     return s;
 }
@@ -423,7 +432,7 @@ static void on_snapshot(void *data)
         return;
     }
     if (i->restoring != i->meta.restored) {
-        s = spec_rewrite(i, &msg);
+        s = spec_rewrite(i, &i->start, &msg);
     }
     instance_part_came(i, s, msg.text);
 }
@@ -535,7 +544,7 @@ void instance_start_again(struct instance *i)
     if (i->files.state_fd >= 0) {
         switch_begin(i);
     }
-    struct status s = spec_rewrite(i, &msg);
+    struct status s = spec_rewrite(i, &i->start, &msg);
     if (status_is_ok(s)) {
         s = i->gvisor && i->has_net ? net_renew(i, &msg) : instance_launch_in_turn(i, &msg);
     }

@@ -239,9 +239,9 @@ static struct status key_take(struct builder *b, const yaml_event_t *e, struct e
 static struct status node_add(struct builder *b, enum yamlnode_kind kind, size_t line,
                               struct yamlnode **out, struct errmsg *msg)
 {
-    if (b->d->nodes_count == YAMLDOC_NODES_MAX) {
-        return status_fail(msg, STATUS_LIMIT, "%s:%zu: holds more than %d values", b->d->name,
-                           line + 1, YAMLDOC_NODES_MAX);
+    if (b->d->nodes_count == b->d->nodes_max) {
+        return status_fail(msg, STATUS_LIMIT, "%s:%zu: holds more than %zu values", b->d->name,
+                           line + 1, b->d->nodes_max);
     }
     struct yamlnode *n = mem_zalloc(1, sizeof *n);
     if (n == NULL) {
@@ -540,9 +540,16 @@ void yamldoc_close(struct yamldoc *d)
 struct status yamldoc_parse(struct yamldoc **out, const char *name, struct bytes text,
                             struct errmsg *msg)
 {
-    if (text.size > YAMLDOC_BYTES_MAX) {
-        return status_fail(msg, STATUS_LIMIT, "%s: has more than %d bytes", name,
-                           YAMLDOC_BYTES_MAX);
+    const struct yamldoc_limits limits = {YAMLDOC_BYTES_MAX, YAMLDOC_NODES_MAX};
+    return yamldoc_parse_within(out, name, text, limits, msg);
+}
+
+struct status yamldoc_parse_within(struct yamldoc **out, const char *name, struct bytes text,
+                                   struct yamldoc_limits limits, struct errmsg *msg)
+{
+    if (text.size > limits.bytes_max) {
+        return status_fail(msg, STATUS_LIMIT, "%s: has more than %zu bytes", name,
+                           limits.bytes_max);
     }
     struct yamldoc *d = mem_zalloc(1, sizeof *d);
     struct status s = status_of(STATUS_NOMEM);
@@ -550,6 +557,7 @@ struct status yamldoc_parse(struct yamldoc **out, const char *name, struct bytes
         d->name = mem_strdup(name);
         d->bytes = mem_dup(text.data, text.size);
         d->size = text.size;
+        d->nodes_max = limits.nodes_max;
         if (d->name != NULL && d->bytes != NULL) {
             s = tree_build(d, msg);
         }

@@ -49,7 +49,11 @@ struct yamldoc {
     uint8_t *bytes;
     size_t size;
     struct yamlnode *root; /* NULL: the file holds nothing */
-    size_t nodes_count;
+    size_t nodes_count, nodes_max;
+};
+
+struct yamldoc_limits {
+    size_t bytes_max, nodes_max;
 };
 
 /* Reads a file. NOT_FOUND, DENIED, IO, LIMIT, INVALID, NOMEM; msg names the file. */
@@ -57,6 +61,10 @@ NODISCARD struct status yamldoc_open(struct yamldoc **out, const char *path, str
 /* The same from memory, which is copied; name stands for the file in messages. */
 NODISCARD struct status yamldoc_parse(struct yamldoc **out, const char *name, struct bytes text,
                                       struct errmsg *msg);
+/* Like yamldoc_parse, with other limits, for the larger files that programs generate. */
+NODISCARD struct status yamldoc_parse_within(struct yamldoc **out, const char *name,
+                                             struct bytes text, struct yamldoc_limits limits,
+                                             struct errmsg *msg);
 void yamldoc_close(struct yamldoc *d);
 
 /* Refuses each of the keys (paths, ended by NULL) that is present without a value. For keys whose

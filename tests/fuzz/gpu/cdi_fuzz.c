@@ -10,7 +10,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static void edits_check(const struct cdi_edits *e)
 {
-    CHECK(e->nodes_count <= CDI_NODES_MAX && e->mounts_count <= CDI_MOUNTS_MAX);
+    CHECK(e->nodes_count <= CDI_LIST_MAX && e->mounts_count <= CDI_LIST_MAX);
+    for (size_t i = 0; i < e->links_count; i++) {
+        CHECK(e->links[i].inside[0] == '/' && strstr(e->links[i].inside, "/../") == NULL);
+        CHECK(e->links[i].outside[0] != '\0');
+    }
     for (size_t i = 0; i < e->nodes_count; i++) {
         CHECK(strncmp(e->nodes[i].inside, "/dev/", 5) == 0 && e->nodes[i].outside[0] == '/');
     }

@@ -194,7 +194,7 @@ static void a_device_that_no_file_has_is_an_error(void **state)
     const struct gpu_wanted wanted = {.uuid = "GPU-9", .index = "9", .has_minor = true};
     put("a.yaml", yaml, strlen(yaml));
     assert_int_equal(inject(&wanted, 1, true, &e, &broken, &msg).code, STATUS_NOT_FOUND);
-    assert_string_equal(msg.text, "no CDI file has the device GPU-9");
+    assert_non_null(strstr(msg.text, "a.yaml is stale: it does not list GPU-9; fix: run "));
 }
 
 static void a_node_that_is_no_character_device_is_refused(void **state)
@@ -285,14 +285,16 @@ static void libraries_and_programs_lie_in_folders_of_their_own(void **state)
         folder);
     put("cdi.yml", text, strlen(text));
     assert_int_equal(inject(&wanted, 1, true, &e, &broken, &msg).code, STATUS_OK);
-    assert_int_equal(e.edits.mounts_count, 2); /* The last is the machine's /usr, which is there. */
+    assert_int_equal(e.edits.mounts_count, 4);
     assert_string_equal(e.edits.mounts[0].inside, INJECT_LIBRARIES "/libnvidia-ml.so.1");
     assert_string_equal(e.edits.mounts[1].inside, INJECT_PROGRAMS "/nvidia-smi");
     assert_true(e.libraries && e.programs);
-    assert_int_equal(e.left_out, 1);
+    assert_string_equal(e.edits.mounts[3].inside, INJECT_LIBRARIES "/a.so.5");
+    assert_int_equal(e.files_count, 1);
+    assert_string_equal(e.files[0].inside, "/etc/vulkan/icd.json");
     gpu_edits_close(&e);
     assert_int_equal(inject(&wanted, 1, false, &e, &broken, &msg).code, STATUS_OK);
-    assert_int_equal(e.edits.mounts_count, 3);
+    assert_int_equal(e.edits.mounts_count, 4);
     assert_string_equal(e.edits.mounts[2].inside, INJECT_LIBRARIES "/os.so");
     gpu_edits_close(&e);
 }

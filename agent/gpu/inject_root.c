@@ -1,0 +1,193 @@
+#include "agent/gpu/inject_root.h"
+
+#include "agent/gpu/inject_internal.h"
+#include "common/log.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <limits.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+enum { LINKS_MAX = 8, TARGET_BYTES = 256 };
+
+static bool is_within(const char *path, const char *directory)
+{
+    const size_t size = strlen(directory);
+    return strncmp(path, directory, size) == 0 && (path[size] == '/' || path[size] == '\0');
+}
+
+bool inject_root_shows(const char *path)
+{
+    return is_within(path, "/usr") || is_within(path, "/lib") || is_within(path, "/lib64") ||
+           is_within(path, "/bin") || is_within(path, "/sbin");
+}
+
+/* Finds the host's path for a path in the cell. Returns false if the root has no such source. */
+static bool source_of(const struct cell_spec *spec, const char *path, char out[static PATH_MAX])
+{
+    return (spec->root[0] != '\0' || inject_root_shows(path) || strncmp(path, "/etc/", 5) == 0) &&
+           snprintf(out, PATH_MAX, "%s%s", spec->root, path) < PATH_MAX;
+}
+
+/* ---- Symbolic links ---- */
+
+struct walk {
+    char done[TARGET_BYTES]; /* has no links */
+    char rest[TARGET_BYTES];
+    unsigned links;
+};
+
+static void walk_up(struct walk *w)
+{
+    char *slash = strrchr(w->done, '/');
+    *(slash != NULL ? slash : w->done) = '\0';
+}
+
+/* An image's author chooses the link's text. */
+static bool walk_link(struct walk *w, const char *source)
+{
+    char text[TARGET_BYTES];
+    const ssize_t size = readlink(source, text, sizeof text);
+    if (size <= 0 || (size_t)size + strlen(w->rest) >= sizeof w->rest || ++w->links > LINKS_MAX) {
+        return false;
+    }
+    for (ssize_t i = 0; i < size; i++) {
+        if (text[i] < ' ' || text[i] > '~') {
+            return false;
+        }
+    }
+    memmove(w->rest + size, w->rest, strlen(w->rest) + 1);
+    memcpy(w->rest, text, (size_t)size);
+    if (text[0] == '/') {
+        w->done[0] = '\0';
+    }
+    walk_up(w);
+    return true;
+}
+
+/* Takes the next component. The last component is not followed, because the mount replaces it. */
+static bool walk_step(struct walk *w, const struct cell_spec *spec)
+{
+    const char *name = w->rest + strspn(w->rest, "/");
+    const size_t size = strcspn(name, "/"), used = strlen(w->done);
+    const bool dots = size <= 2 && strspn(name, ".") == size;
+    if (used + 1 + size >= sizeof w->done) {
+        return false;
+    }
+    if (!dots) {
+        w->done[used] = '/';
+        memcpy(w->done + used + 1, name, size);
+        w->done[used + 1 + size] = '\0';
+    } else if (size == 2) {
+        walk_up(w);
+    }
+    memmove(w->rest, name + size, strlen(name + size) + 1);
+    char source[PATH_MAX];
+    struct stat st;
+    if (dots || w->rest[0] == '\0' || !source_of(spec, w->done, source)) {
+        return true;
+    }
+    if (lstat(source, &st) != 0) {
+        return errno == ENOENT;
+    }
+    return S_ISLNK(st.st_mode) ? walk_link(w, source) : S_ISDIR(st.st_mode);
+}
+
+/* Resolves the path into w->done as the cell would, so that no link leads out of the root. */
+static bool walk_all(struct walk *w, const struct cell_spec *spec, const char *path)
+{
+    *w = (struct walk){.links = 0};
+    bool good = snprintf(w->rest, sizeof w->rest, "%s", path) < TARGET_BYTES;
+    while (good && w->rest[0] != '\0') {
+        good = walk_step(w, spec);
+    }
+    return good;
+}
+
+/* ---- Mounts ---- */
+
+static const struct cell_mount *overlap_find(const struct cell_spec *spec, const char *path)
+{
+    for (size_t i = 0; i < spec->mounts_count; i++) {
+        if (is_within(path, spec->mounts[i].target) || is_within(spec->mounts[i].target, path)) {
+            return &spec->mounts[i];
+        }
+    }
+    return NULL;
+}
+
+static bool is_reserved(const char *path)
+{
+    return is_within(path, "/proc") || is_within(path, "/dev") || is_within(path, "/sys") ||
+           is_within(path, "/tmp") || is_within(path, CELL_SECRETS_FOLDER) ||
+           is_within(CELL_SECRETS_FOLDER, path);
+}
+
+/* Counts the entries of the directories above the path that no other mount has rebuilt. */
+static size_t entries_count(const struct cell_spec *spec, struct walk w)
+{
+    size_t count = 0;
+    for (walk_up(&w); w.done[0] != '\0' && overlap_find(spec, w.done) == NULL; walk_up(&w)) {
+        char source[PATH_MAX];
+        DIR *dir = source_of(spec, w.done, source) ? opendir(source) : NULL;
+        if (dir == NULL) {
+            continue;
+        }
+        for (const struct dirent *e = readdir(dir); e != NULL && count <= INJECT_ROOT_ENTRIES_MAX;
+             e = readdir(dir)) {
+            count += strcmp(e->d_name, ".") != 0 && strcmp(e->d_name, "..") != 0;
+        }
+        (void)closedir(dir);
+    }
+    return count;
+}
+
+/* Returns why the cell does not get the file, or NULL. */
+static const char *file_add(struct cell_spec *spec, struct cdi_path file, size_t *entries)
+{
+    struct walk w;
+    if (!walk_all(&w, spec, file.inside)) {
+        return "its path cannot be resolved in the cell's root";
+    }
+    const struct cell_mount *other = overlap_find(spec, w.done);
+    if ((other != NULL && strcmp(other->source, file.outside) == 0) ||
+        (spec->root[0] == '\0' && inject_root_shows(w.done) && access(w.done, F_OK) == 0)) {
+        return NULL;
+    }
+    if (other != NULL || is_reserved(w.done)) {
+        return "the cell has another mount there";
+    }
+    const size_t total = *entries + entries_count(spec, w);
+    if (total > INJECT_ROOT_ENTRIES_MAX || spec->mounts_count == CELL_MOUNTS_MAX) {
+        return "the cell would have too many mounts";
+    }
+    struct cell_mount *m = &spec->mounts[spec->mounts_count];
+    if (snprintf(m->source, sizeof m->source, "%s", file.outside) >= (int)sizeof m->source) {
+        return "its path is too long";
+    }
+    (void)snprintf(m->target, sizeof m->target, "%s", w.done);
+    m->volume = 0;
+    spec->mounts_count++;
+    *entries = total;
+    return NULL;
+}
+
+void inject_root_add(struct cell_spec *spec, const struct cdi_path *files, size_t count)
+{
+    size_t entries = 0;
+    for (size_t i = 0; i < count; i++) {
+        const char *why = file_add(spec, files[i], &entries);
+        if (why == NULL && is_within(files[i].inside, "/run")) {
+            /* The driver looks for its sockets in /var/run, which not every root links to /run. */
+            char inside[PATH_MAX];
+            (void)snprintf(inside, sizeof inside, "/var%s", files[i].inside);
+            why = file_add(spec, (struct cdi_path){files[i].outside, inside}, &entries);
+        }
+        if (why != NULL) {
+            LOG_WARN("CDI mount skipped", LOG_STR("path", files[i].inside), LOG_STR("why", why));
+        }
+    }
+}

@@ -1,0 +1,111 @@
+"""What a function finds in its cell when the node has a CDI file in the shape that nvidia-ctk writes."""
+
+import json
+import os
+import re
+import shutil
+import socket
+import subprocess
+
+from gpus import GpuCase
+from projects import write_files
+
+NVML = """count=1
+driver=580.95.05
+cuda=13000
+0.uuid=GPU-00000000-0000-0000-0000-000000000001
+0.name=NVIDIA L4
+0.pci=00000000:3B:00.0
+0.total=24152899584
+0.used=1048576
+0.procs=0
+0.minor=2
+"""
+CDI = """---
+cdiVersion: 0.5.0
+kind: nvidia.com/gpu
+devices:
+    - name: GPU-00000000-0000-0000-0000-000000000001
+      containerEdits:
+        deviceNodes:
+            - {path: /dev/nvidia2, hostPath: /dev/zero, major: 195, minor: 2, fileMode: 438, permissions: rwm}
+            - {path: /dev/dri/card1, hostPath: /dev/full}
+        hooks:
+            - hookName: createContainer
+              path: /usr/bin/nvidia-ctk
+              args:
+                - nvidia-ctk
+                - hook
+                - create-symlinks
+                - --link
+                - ../card1::/dev/dri/by-path/pci-0000:3b:00.0-card
+containerEdits:
+    env: [NVIDIA_VISIBLE_DEVICES=void]
+    deviceNodes:
+        - {path: /dev/nvidiactl, hostPath: /dev/null}
+        - {path: /dev/nvidia-uvm, hostPath: /dev/null}
+        - {path: /dev/nvidia-modeset, hostPath: HOST/gone}
+    hooks:
+        - args: [nvidia-cdi-hook, create-symlinks, --link, "libcuda.so.1::/usr/lib64/libcuda.so"]
+        - args: [nvidia-cdi-hook, update-ldcache, --folder, /usr/lib64]
+    mounts:
+        - {hostPath: HOST/libcuda, containerPath: /usr/lib64/libcuda.so.580.95.05, options: [ro, nosuid, nodev, bind]}
+        - {hostPath: HOST/smi, containerPath: /usr/bin/nvidia-test-smi}
+        - {hostPath: HOST/socket, containerPath: /run/nvidia-persistenced/socket}
+        - {hostPath: HOST/gone, containerPath: /run/nvidia-fabricmanager/socket}
+        - {hostPath: HOST, containerPath: /tmp/nvidia-mps}
+        - {hostPath: HOST/data, containerPath: /etc/vulkan/icd.d/nvidia_icd.json}
+        - {hostPath: HOST/data, containerPath: /lib/firmware/nvidia/580.95.05/gsp_test.bin}
+"""
+CHECKS = """set -ex
+[ "$LD_LIBRARY_PATH" = /app/lib:/run/skep-gpu/lib ]
+[ "$NVIDIA_VISIBLE_DEVICES" = "$SKEP_GPUS" ]
+[ "$TRITON_LIBCUDA_PATH/libcuda.so" -ef /run/skep-gpu/lib/libcuda.so.1 ]
+[ /dev/dri/by-path/pci-0000:3b:00.0-card -ef /dev/dri/card1 ]
+[ -S /run/nvidia-persistenced/socket ]
+[ -S /var/run/nvidia-persistenced/socket ]
+[ -s /etc/vulkan/icd.d/nvidia_icd.json ]
+[ -s /lib/firmware/nvidia/580.95.05/gsp_test.bin ]
+if (echo >>/etc/vulkan/icd.d/nvidia_icd.json); then exit 1; fi
+nvidia-test-smi
+"""
+
+
+class Cdi(GpuCase):
+    AGENTS = 1
+
+    def write_driver(self, host):
+        write_files(host, {"nvidia.yaml": CDI.replace("HOST", host), "smi": "#!/bin/sh\necho passed\n", "data": "{}"})
+        shutil.copy(os.environ["SKEP_FAKE_CUDA"], f"{host}/libcuda")
+        os.chmod(f"{host}/smi", 0o755)
+        os.chmod(f"{host}/data", 0o666)
+        with socket.socket(socket.AF_UNIX) as daemon:
+            daemon.bind(f"{host}/socket")
+
+    def import_image(self, root):
+        """The image has a distribution's symbolic links, and a large /etc."""
+        write_files(root, {f"etc/{n}.conf": "" for n in range(350)})
+        for path in ["/bin/sh", *re.findall(r"/\S+", subprocess.check_output(["ldd", "/bin/sh"], text=True))]:
+            copy = f"{root}/usr{path.removeprefix('/usr')}"
+            os.makedirs(os.path.dirname(copy), exist_ok=True)
+            shutil.copy(path, copy)
+        os.mkdir(f"{root}/var")
+        for link, target in {"bin": "usr/bin", "lib": "usr/lib", "lib64": "usr/lib64", "var/run": "/run"}.items():
+            os.symlink(target, f"{root}/{link}")
+        self.cluster.skep("image", "import", "shell", root)
+
+    def test_the_whole_file_is_applied_with_and_without_an_image(self):
+        cluster = self.cluster
+        host, app = f"{cluster.folder}/driver", f"{cluster.folder}/app"
+        self.write_driver(host)
+        self.import_image(f"{cluster.folder}/root")
+        cluster.environ["FAKE_NVML_FILE"] = self.says(NVML)
+        self.configure("n1", f"gpu: {{shared: yes, library: {os.environ['SKEP_FAKE_NVML']}, cdi: [{host}]}}\n")
+        self.showing("n1", lambda row: row["gpu_count"] == 1, "the driver's GPU")
+        for image in ("default", "shell"):
+            manifest = {"name": "checks", "command": ["/bin/sh", "-c", f"{CHECKS}echo {image}"], "image": image,
+                        "env": {"LD_LIBRARY_PATH": "/app/lib", "PATH": "/bin"}, "resources": {"memory": "64Mi", "gpu": {"share": "250m"}}}
+            write_files(app, {"skep.yaml": json.dumps(manifest)})
+            cluster.skep("deploy", app)
+            self.assertEqual(cluster.call("checks").decode().split(), ["passed", image])
+        self.assertEqual(cluster.log("n1").count("Read-only file system"), 0, "the first start on the image has failed")
