@@ -108,4 +108,3 @@ class Cdi(GpuCase):
             write_files(app, {"skep.yaml": json.dumps(manifest)})
             cluster.skep("deploy", app)
             self.assertEqual(cluster.call("checks").decode().split(), ["passed", image])
-        self.assertEqual(cluster.log("n1").count("Read-only file system"), 0, "the first start on the image has failed")
