@@ -630,6 +630,7 @@ static int log_count(const struct harness *h, const char *text)
 static void each_refused_call_is_told_once_by_its_name(void **state)
 {
     (void)state;
+    static struct cell_mount device = {.source = "/dev/zero", .target = "/dev/nvidia0"};
     static const char *const lines[] = {
         "skep refused the system call ptrace(",
         " mount(",
@@ -645,6 +646,8 @@ static void each_refused_call_is_told_once_by_its_name(void **state)
     for (uint32_t gpu = 0; gpu < 2; gpu++) {
         struct harness h;
         harness_open(&h, "forbidden", NULL);
+        h.spec.devices = &device;
+        h.spec.devices_count = gpu;
         h.spec.gpu = gpu;
         harness_run(&h);
         for (size_t i = 0; i < sizeof lines / sizeof lines[0]; i++) {

@@ -54,6 +54,7 @@ def traced(host, launcher, library):
         done = subprocess.run(["unshare", "--mount", "--net", "sh", "-c", HOST, "sh", *strace, *launcher, *libcuda.init_command(library)],
                               env={**os.environ, **host}, stdout=subprocess.PIPE, text=True, check=True, timeout=120, umask=0o22)
         traces = [path.read_text() for path in pathlib.Path(directory).iterdir()]
+    assert "skep refused" not in done.stdout, done.stdout  # A refused ioctl has the same result as one that a stand-in does not know.
     (trace,) = [text for text in traces if 'execve("/usr/bin/python3"' in text]
     return int(done.stdout.split()[-1]), calls_of(trace.rpartition("\nexecve(")[2].partition(f'"{library}"')[2])
 
