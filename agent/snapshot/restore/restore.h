@@ -118,7 +118,7 @@ void restore_lead(const struct restore *r);
 /* Makes the threads and children of this process when it is their turn. Returns when the whole tree
  * is there. */
 void restore_tree(struct restore *r);
-/* Thread `index` of this process: waits until restore_threads lets all go. */
+/* Thread `index` of this process: waits until all of its threads are restored. */
 long restore_start_thread(const struct restore *r, uint32_t index);
 /* Uses up the process numbers from..to-1. */
 void restore_skip_numbers(uint32_t from, uint32_t to);

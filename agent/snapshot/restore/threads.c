@@ -24,8 +24,8 @@ enum { SCRATCH_BYTES = 4096, SIGNAL_SET_BYTES = 8, USER_CS = 0x33, USER_SS = 0x2
 #define ARCH_REQ_XCOMP_PERM 0x1023 /* Linux 5.16 */
 #endif
 
-/* The threads that wait look at it. */
-static uint32_t all_are_here;
+/* The number of threads of this process that are not completely restored yet. */
+static uint32_t threads_pending;
 
 /* A thread's piece of the stacks: it grows down from the frame, which lies at the end. */
 static uint64_t stack_bytes(const struct restore *r)
@@ -130,6 +130,20 @@ __attribute__((noreturn)) static void leave(const struct ucontext *frame)
     __builtin_unreachable();
 }
 
+/* No thread continues the program before all are restored. The CUDA driver, for example, looks for
+ * its thread by name as soon as the process runs. */
+static void await_others(const struct restore *r)
+{
+    uint32_t pending = __atomic_sub_fetch(&threads_pending, 1, __ATOMIC_ACQ_REL);
+    if (pending == 0 && restore_count(r, SNAPSHOT_THREADS) > 1) {
+        (void)sys3(__NR_futex, address_of(&threads_pending), FUTEX_WAKE_PRIVATE, INT32_MAX);
+    }
+    while (pending != 0) {
+        (void)sys4(__NR_futex, address_of(&threads_pending), FUTEX_WAIT_PRIVATE, pending, 0);
+        pending = __atomic_load_n(&threads_pending, __ATOMIC_ACQUIRE);
+    }
+}
+
 __attribute__((noreturn, used)) void restore_thread(const struct restore *r, uint32_t thread);
 
 void restore_thread(const struct restore *r, uint32_t thread)
@@ -138,9 +152,7 @@ void restore_thread(const struct restore *r, uint32_t thread)
     const struct ucontext *frame = build_frame(r, thread);
     set_fields(&t[thread]);
     set_schedule(&t[thread]);
-    while (__atomic_load_n(&all_are_here, __ATOMIC_ACQUIRE) == 0) {
-        (void)sys4(__NR_futex, address_of(&all_are_here), FUTEX_WAIT_PRIVATE, 0, 0);
-    }
+    await_others(r);
     leave(frame);
 }
 
@@ -191,14 +203,6 @@ static void start_threads(const struct restore *r)
         if (tid != (long)t[i].tid) {
             restore_fail(RESTORE_EXIT_THREADS, "a thread got a different ID", tid);
         }
-    }
-}
-
-static void let_go(const struct restore *r)
-{
-    __atomic_store_n(&all_are_here, 1, __ATOMIC_RELEASE);
-    if (restore_count(r, SNAPSHOT_THREADS) > 1) {
-        (void)sys3(__NR_futex, address_of(&all_are_here), FUTEX_WAKE_PRIVATE, INT32_MAX);
     }
 }
 
@@ -283,6 +287,7 @@ void restore_threads(struct restore *r)
                             MAP_PRIVATE | MAP_ANONYMOUS | MAP_FIXED | MAP_NORESERVE, UINT64_MAX, 0),
                        RESTORE_EXIT_THREADS, "map the stacks");
     ask_for_registers(r);
+    threads_pending = restore_count(r, SNAPSHOT_THREADS);
     if (restore_is_alone(r)) {
         restore_seals(r);
         start_threads(r);
@@ -295,7 +300,6 @@ void restore_threads(struct restore *r)
     }
     set_limits(r);
     set_choices(r);
-    let_go(r);
     set_timers(r);
     restore_thread(r, 0);
 }
