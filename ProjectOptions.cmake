@@ -68,11 +68,11 @@ else()
   set(SKEP_TEST_TIMEOUT 120)
 endif()
 
-# skep_test(NAME SOURCES ... LINK ... [LABELS ...]): a cmocka program, run by ctest. Its folder under tests/ (unit, component,
+# skep_test(NAME SOURCES ... LINK ... [LABELS ...] [LAUNCHER PROGRAM]): a cmocka program, run by ctest. Its folder under tests/ (unit, component,
 # integration, security) is always one of its labels. Give `sandbox` to a test that creates namespaces, traces processes or forks
 # from threads. tests/tiers.toml selects tests by these labels.
 function(skep_test name)
-  cmake_parse_arguments(ARG "" "" "SOURCES;LINK;LABELS" ${ARGN})
+  cmake_parse_arguments(ARG "" "LAUNCHER" "SOURCES;LINK;LABELS" ${ARGN})
   file(RELATIVE_PATH folder ${CMAKE_SOURCE_DIR}/tests ${CMAKE_CURRENT_SOURCE_DIR})
   string(REGEX REPLACE "/.*" "" folder "${folder}")
   list(APPEND ARG_LABELS ${folder})
@@ -80,7 +80,7 @@ function(skep_test name)
   add_executable(${name} ${ARG_SOURCES})
   target_link_libraries(${name} PRIVATE project_options project_warnings ${ARG_LINK} PkgConfig::cmocka)
   set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests)
-  add_test(NAME ${name} COMMAND ${name})
+  add_test(NAME ${name} COMMAND ${ARG_LAUNCHER} $<TARGET_FILE:${name}>)
   set_tests_properties(${name} PROPERTIES TIMEOUT ${SKEP_TEST_TIMEOUT} LABELS "${ARG_LABELS}")
 endfunction()
 

@@ -6,17 +6,20 @@ target_compile_options(escape_guest PRIVATE -O1 -Wall -Wextra -Wshadow -Werror -
 target_link_options(escape_guest PRIVATE -static -no-pie)
 set_target_properties(escape_guest PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests)
 
-skep_test(cell_escape_test SOURCES bait.c escape_test.c LINK cell_harness LABELS security)
+# Some attempts aim at outside addresses. Even from a broken sandbox, their packets must not leave the machine.
+set(own_network ${CMAKE_SOURCE_DIR}/tests/lib/own_network.sh)
+
+skep_test(cell_escape_test SOURCES bait.c escape_test.c LINK cell_harness LABELS security LAUNCHER ${own_network})
 # Alone: they fill the machine with processes.
 set_tests_properties(cell_escape_test PROPERTIES TIMEOUT 900 PROCESSORS 2)
 target_compile_definitions(cell_escape_test PRIVATE ESCAPE_GUEST="$<TARGET_FILE:escape_guest>")
 add_dependencies(cell_escape_test escape_guest)
-add_test(NAME cell_escape_blank_test COMMAND cell_escape_test)
+add_test(NAME cell_escape_blank_test COMMAND ${own_network} $<TARGET_FILE:cell_escape_test>)
 set_tests_properties(cell_escape_blank_test PROPERTIES TIMEOUT 900 PROCESSORS 2 LABELS security ENVIRONMENT CELL_BLANK=1)
 
 skep_test(cell_kernel_files_test SOURCES kernel_files_test.c LINK cell_harness LABELS security)
 
-skep_test(gvisor_escape_test SOURCES bait.c gvisor_escape_test.c LINK cell_harness LABELS security)
+skep_test(gvisor_escape_test SOURCES bait.c gvisor_escape_test.c LINK cell_harness LABELS security LAUNCHER ${own_network})
 set_tests_properties(gvisor_escape_test PROPERTIES TIMEOUT 900)
 target_compile_definitions(gvisor_escape_test
   PRIVATE
@@ -41,5 +44,5 @@ set(fuzz_rounds 50)
 if(SKEP_SANITIZE MATCHES address)
   set(fuzz_rounds 150)
 endif()
-add_test(NAME cell_syscall_fuzz COMMAND syscall_fuzz -r ${fuzz_rounds})
+add_test(NAME cell_syscall_fuzz COMMAND ${own_network} $<TARGET_FILE:syscall_fuzz> -r ${fuzz_rounds})
 set_tests_properties(cell_syscall_fuzz PROPERTIES TIMEOUT 300 LABELS "security;sandbox")
