@@ -175,7 +175,8 @@
  * operator lets instances of one function share a device. no_cdi: no CDI file describes the
  * devices, so an image would lack the driver's libraries. */
 #define FIELDS_gpu_inventory(F, L, M)                                                              \
-    F(U32, state) F(STR, why) F(STR, driver) F(STR, cuda) L(gpu_report, gpus) F(BOOL, shared) F(BOOL, no_cdi)
+    F(U32, state) F(STR, why) F(STR, driver) F(STR, cuda) L(gpu_report, gpus) F(BOOL, shared)      \
+    F(BOOL, no_cdi)
 
 /* The memory snapshot that a node has of a revision, or why it has none. state: enum
  * snapshot_state; why: of one that is refused or quarantined. key: what it depends on, as people

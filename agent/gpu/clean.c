@@ -77,12 +77,15 @@ static void judge(struct clean_device *d, const struct gpu_report *r, char *why,
 {
     bool memory = (r->known & GPU_KNOWS_MEMORY) != 0;
     bool processes = (r->known & GPU_KNOWS_PROCESSES) != 0;
+    const uint32_t computing = r->processes - r->graphics;
     why[0] = '\0';
     if (!memory && !processes) {
         (void)snprintf(why, size, "the driver reports neither its memory nor its processes");
-    } else if (processes && r->processes > 0) {
-        (void)snprintf(why, size, "%u process%s that %s not part of any instance", r->processes,
-                       r->processes == 1 ? "" : "es", r->processes == 1 ? "is" : "are");
+    } else if (processes && computing > 0) {
+        (void)snprintf(why, size, "%u process%s that %s not part of any instance", computing,
+                       computing == 1 ? "" : "es", computing == 1 ? "is" : "are");
+    } else if (processes && r->graphics > 0) {
+        return; /* The desktop's memory changes with each window. */
     } else if (memory && d->measured &&
                r->memory_used_bytes > d->baseline + CLEAN_TOLERANCE_BYTES) {
         (void)snprintf(why, size, "%llu MiB in use, %llu when it was idle",
@@ -126,6 +129,16 @@ bool clean_read(struct clean *c, struct gpu_inventory *i, uint64_t number)
         i->gpus[k].dirty = d->why;
     }
     return changed;
+}
+
+bool clean_is_held(const struct clean *c, const char *uuid)
+{
+    for (size_t i = 0; i < c->count; i++) {
+        if (strcmp(c->devices[i].uuid, uuid) == 0) {
+            return c->devices[i].held;
+        }
+    }
+    return false;
 }
 
 bool clean_waits(const struct clean *c)

@@ -1,6 +1,7 @@
 /* Judges which devices are clean enough for the next instance. A device that an instance held is
  * checked by a reading that began after the instance had ended: its memory must be back to the use
  * of its last free time, and no process may hold it. Free devices are checked by every reading.
+ * A desktop's graphics processes do not count, and while they run, neither does memory.
  *
  *     clean_use (who is held now) -> clean_read (a reading), clean_read ...
  *
@@ -41,6 +42,8 @@ void clean_use(struct clean *c, const char *const *uuids, size_t count, uint64_t
  * borrowed from c until the next call. True when a device has become dirty or clean, or is dirty
  * for another reason. */
 bool clean_read(struct clean *c, struct gpu_inventory *i, uint64_t number);
+/* Whether an instance holds the device. */
+bool clean_is_held(const struct clean *c, const char *uuid);
 /* Whether any device is pending or dirty. */
 bool clean_waits(const struct clean *c);
 

@@ -27,18 +27,20 @@ void gpu_snapshot_bind(struct gpu_snapshot *s)
         d->report.profile = d->profile;
         d->report.why = d->why;
         d->report.dirty = "";
+        d->report.fix = "";
     }
 }
 
 /* ---- Health ---- */
 
 /* Errors after which NVIDIA's catalogue wants the program to be started again, or nothing to be
- * done. Between first and last. */
+ * done. Between first and last. A program can also cause Xid 109, a timeout of a context switch, so
+ * the CUDA check that follows each error decides about it. */
 static const struct {
     uint8_t first, last;
 } harmless[] = {{8, 8},     {11, 11},   {13, 14},   {25, 25},   {31, 32},   {37, 41},
                 {43, 45},   {60, 60},   {63, 63},   {66, 72},   {75, 77},   {80, 80},
-                {82, 86},   {88, 89},   {92, 94},   {96, 108},  {121, 121}, {126, 135},
+                {82, 86},   {88, 89},   {92, 94},   {96, 109},  {121, 121}, {126, 135},
                 {137, 137}, {139, 139}, {141, 141}, {152, 153}, {157, 157}, {160, 161}};
 enum { XID_POWER = 54 }; /* a power cable is not as it should be: the device is slow */
 
@@ -71,6 +73,16 @@ static bool told(struct gpu_device *g, int code)
     return code == NVML_SUCCESS;
 }
 
+static bool is_present(const struct devices *d, const char *uuid)
+{
+    bool present = false;
+    for (size_t i = 0; i < GPUS_MAX; i++) {
+        present = present || (i < d->count && strcmp(d->uuids[i], uuid) == 0) ||
+                  (i < d->partitions_count && strcmp(d->partitions[i].uuid, uuid) == 0);
+    }
+    return present;
+}
+
 static struct gpu_errors *errors_of(struct devices *d, const char *uuid, bool make)
 {
     for (size_t i = 0; i < d->errors_count; i++) {
@@ -78,10 +90,15 @@ static struct gpu_errors *errors_of(struct devices *d, const char *uuid, bool ma
             return &d->errors[i];
         }
     }
-    if (!make || d->errors_count == GPUS_MAX) {
+    if (!make) {
         return NULL;
     }
-    struct gpu_errors *e = &d->errors[d->errors_count++];
+    /* MIG instances come and go, so a full table gives up the entry of a device that has gone. */
+    size_t at = d->errors_count < sizeof d->errors / sizeof d->errors[0] ? d->errors_count++ : 0;
+    while (at + 1 < d->errors_count && is_present(d, d->errors[at].uuid)) {
+        at++;
+    }
+    struct gpu_errors *e = &d->errors[at];
     *e = (struct gpu_errors){0};
     (void)snprintf(e->uuid, sizeof e->uuid, "%s", uuid);
     return e;
@@ -90,9 +107,6 @@ static struct gpu_errors *errors_of(struct devices *d, const char *uuid, bool ma
 static void errors_add(struct devices *d, const char *uuid, uint32_t xid)
 {
     struct gpu_errors *e = errors_of(d, uuid, true);
-    if (e == NULL) {
-        return;
-    }
     e->xid = xid;
     e->count++;
     e->time_ms = clock_unix_ms(clock_real());
@@ -208,6 +222,7 @@ static void processes_read(struct nvml *n, struct nvml_device *h, struct gpu_dev
     code = NVML(n, graphics, h, &drawing, NULL);
     if ((code == NVML_INSUFFICIENT_SIZE || told(g, code)) && drawing <= PROCESSES_MAX) {
         g->report.processes += drawing;
+        g->report.graphics = drawing;
     }
 }
 
@@ -326,9 +341,10 @@ static void profile_read(struct nvml *n, struct nvml_device *h, struct gpu_devic
     }
 }
 
-static void mig_device_read(struct nvml *n, struct gpu_snapshot *s, const struct gpu_device *whole,
-                            unsigned at, struct nvml_device *h)
+static void mig_device_read(struct devices *d, struct gpu_snapshot *s,
+                            const struct gpu_device *whole, unsigned at, struct nvml_device *h)
 {
+    struct nvml *n = &d->nvml;
     struct gpu_device *g = device_new(s, whole->report.index);
     if (g == NULL) {
         return;
@@ -345,6 +361,14 @@ static void mig_device_read(struct nvml *n, struct gpu_snapshot *s, const struct
     _Static_assert(sizeof g->parent == sizeof whole->uuid, "copied whole");
     memcpy(g->parent, whole->uuid, sizeof g->parent);
     memcpy(g->pci, whole->pci, sizeof g->pci);
+    g->has_minor = whole->has_minor;
+    g->minor = whole->minor;
+    struct gpu_partition *p = &d->partitions[d->partitions_count];
+    if (told(g, NVML(n, gpu_instance, h, &p->gpu_instance))) {
+        memcpy(p->uuid, g->uuid, sizeof p->uuid);
+        p->index = whole->report.index;
+        d->partitions_count++;
+    }
     if (whole->report.health != GPU_HEALTH_OK) {
         char why[GPU_TEXT_BYTES + 1];
         (void)snprintf(why, sizeof why, "its GPU: %.80s", whole->why);
@@ -352,9 +376,10 @@ static void mig_device_read(struct nvml *n, struct gpu_snapshot *s, const struct
     }
 }
 
-static void mig_read(struct nvml *n, struct gpu_snapshot *s, struct gpu_device *whole,
+static void mig_read(struct devices *d, struct gpu_snapshot *s, struct gpu_device *whole,
                      struct nvml_device *h)
 {
+    struct nvml *n = &d->nvml;
     unsigned mode = 0, pending = 0, count = 0;
     if (!told(whole, NVML(n, mig_mode, h, &mode, &pending)) || mode != MIG_ON) {
         return;
@@ -366,7 +391,7 @@ static void mig_read(struct nvml *n, struct gpu_snapshot *s, struct gpu_device *
     for (unsigned i = 0; i < count && i < GPUS_MAX; i++) {
         struct nvml_device *instance = NULL;
         if (NVML(n, mig_by_index, h, i, &instance) == NVML_SUCCESS && instance != NULL) {
-            mig_device_read(n, s, whole, i, instance);
+            mig_device_read(d, s, whole, i, instance);
         }
     }
 }
@@ -396,8 +421,12 @@ static void whole_read(struct devices *d, struct gpu_snapshot *s, unsigned index
     ecc_read(&d->nvml, h, g);
     rows_read(&d->nvml, h, g);
     pages_read(&d->nvml, h, g);
-    errors_read(d, g, d->listened[index], recovery_read(&d->nvml, h, g));
-    mig_read(&d->nvml, s, g, h);
+    const bool recovered = recovery_read(&d->nvml, h, g);
+    errors_read(d, g, d->listened[index], recovered);
+    mig_read(d, s, g, h);
+    for (struct gpu_device *part = g + 1; part < s->devices + s->count; part++) {
+        errors_read(d, part, false, recovered);
+    }
 }
 
 static struct status session_failed(struct gpu_snapshot *s, const char *what, int code)
@@ -421,6 +450,7 @@ struct status devices_read(struct devices *d, struct gpu_snapshot *s)
         return status_of(STATUS_CONFLICT);
     }
     s->count = 0;
+    d->partitions_count = 0;
     s->cut = count > GPUS_MAX;
     s->why[0] = '\0';
     for (unsigned i = 0; i < d->count; i++) {
@@ -509,9 +539,27 @@ static bool listens(const struct devices *d)
     return false;
 }
 
+/* The compute instances of a GPU instance share its memory, so an error counts for all of them. An
+ * error of no known instance counts for the whole GPU. */
+static void event_record(struct devices *d, unsigned index, const struct nvml_event *event)
+{
+    const uint32_t xid = event->data > UINT32_MAX ? 0 : (uint32_t)event->data;
+    bool contained = false;
+    for (const struct gpu_partition *p = d->partitions; p < d->partitions + d->partitions_count;
+         p++) {
+        if (p->index == index && p->gpu_instance == event->gpu_instance) {
+            errors_add(d, p->uuid, xid);
+            contained = true;
+        }
+    }
+    if (!contained) {
+        errors_add(d, d->uuids[index], xid);
+    }
+}
+
 bool devices_listen(struct devices *d, uint32_t wait_ms, bool *waited)
 {
-    struct nvml_event event = {0};
+    struct nvml_event event = {.gpu_instance = NVML_NO_INSTANCE};
     *waited = false;
     if (!listens(d)) {
         return false;
@@ -523,7 +571,7 @@ bool devices_listen(struct devices *d, uint32_t wait_ms, bool *waited)
     }
     for (unsigned i = 0; i < d->count; i++) {
         if (d->handles[i] == event.device && event.device != NULL && d->uuids[i][0] != '\0') {
-            errors_add(d, d->uuids[i], event.data > UINT32_MAX ? 0 : (uint32_t)event.data);
+            event_record(d, i, &event);
             return true;
         }
     }

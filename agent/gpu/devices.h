@@ -39,7 +39,7 @@ struct gpu_snapshot {
 /* Makes the texts of the reports point into this snapshot. */
 void gpu_snapshot_bind(struct gpu_snapshot *s);
 
-/* The errors of one GPU that the driver has reported since this program started. */
+/* The errors of one GPU or MIG instance that the driver has reported since this program started. */
 struct gpu_errors {
     char uuid[GPU_TEXT_BYTES + 1];
     uint32_t xid; /* the last */
@@ -47,6 +47,12 @@ struct gpu_errors {
     uint32_t health; /* the worst health that they mean, with its error */
     uint32_t health_xid;
     uint64_t health_time_ms;
+};
+
+/* Where a MIG instance is, for the events that name it. */
+struct gpu_partition {
+    char uuid[GPU_TEXT_BYTES + 1];
+    unsigned index, gpu_instance;
 };
 
 struct devices {
@@ -59,7 +65,9 @@ struct devices {
     unsigned count;      /* of them; the driver's number, at most GPUS_MAX */
     unsigned count_told; /* the driver's number */
     struct nvml_set *set;
-    struct gpu_errors errors[GPUS_MAX]; /* outlives sessions */
+    struct gpu_partition partitions[GPUS_MAX]; /* as of the last reading */
+    size_t partitions_count;
+    struct gpu_errors errors[2 * GPUS_MAX]; /* outlives sessions */
     size_t errors_count;
 };
 

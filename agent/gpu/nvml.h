@@ -73,6 +73,7 @@ struct nvml_event {
     unsigned long long type, data;
     unsigned gpu_instance, compute_instance;
 };
+#define NVML_NO_INSTANCE 0xFFFFFFFFU /* the event is about the whole GPU */
 
 enum {
     NVML_DRIVER_TEXT_BYTES = 80, /* the buffer sizes that the library is told */
@@ -131,6 +132,7 @@ enum nvml_recovery {
     F(mig_count_max, "nvmlDeviceGetMaxMigDeviceCount", NULL, (struct nvml_device *, unsigned *))   \
     F(mig_by_index, "nvmlDeviceGetMigDeviceHandleByIndex", NULL,                                   \
       (struct nvml_device *, unsigned, struct nvml_device **))                                     \
+    F(gpu_instance, "nvmlDeviceGetGpuInstanceId", NULL, (struct nvml_device *, unsigned *))        \
     F(attributes, "nvmlDeviceGetAttributes_v2", NULL,                                              \
       (struct nvml_device *, struct nvml_attributes *))                                            \
     F(fields, "nvmlDeviceGetFieldValues", NULL, (struct nvml_device *, int, struct nvml_field *))  \

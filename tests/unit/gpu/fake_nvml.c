@@ -8,6 +8,7 @@
  *     D.recovery=
  *                                        a key that is not there: not supported
  *     D.xid= D.xid_number=               an error, told once for each larger number
+ *     D.xid_instance= D.instance=        the GPU instance of that error, and of a MIG instance
  *     code.FUNCTION= D.code.FUNCTION=    what the function answers, whatever it would do
  *     hang.FUNCTION=1                    it does not return while the line is there
  *     raw.FUNCTION=1                     its text is bytes of 0xFF up to the buffer's end
@@ -435,6 +436,13 @@ EXPORT int nvmlDeviceGetMigDeviceHandleByIndex(struct handle *device, unsigned i
     return SUCCESS;
 }
 
+EXPORT int nvmlDeviceGetGpuInstanceId(struct handle *device, unsigned *id);
+EXPORT int nvmlDeviceGetGpuInstanceId(struct handle *device, unsigned *id)
+{
+    BEGIN(device->key);
+    return narrow(device->key, "instance", id);
+}
+
 EXPORT int nvmlDeviceGetAttributes_v2(struct handle *device, struct attributes *a);
 EXPORT int nvmlDeviceGetAttributes_v2(struct handle *device, struct attributes *a)
 {
@@ -484,6 +492,10 @@ EXPORT int nvmlEventSetWait_v2(void *set, struct event *event, unsigned timeout_
             event->device = &wholes[i];
             event->type = 8;
             event->data = xid;
+#ifndef FAKE_NVML_OLD
+            event->gpu_instance = event->compute_instance = 0xFFFFFFFF;
+            (void)narrow(wholes[i].key, "xid_instance", &event->gpu_instance);
+#endif
             return SUCCESS;
         }
     }

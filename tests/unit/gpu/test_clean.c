@@ -57,6 +57,21 @@ static void foreign_processes_make_a_free_device_dirty(void **state)
     assert_string_equal(reports[1].dirty, "");
 }
 
+static void a_desktop_does_not_make_its_device_dirty(void **state)
+{
+    (void)state;
+    (void)clean_read(&clean, &inventory, 0);
+    reports[0].processes = reports[0].graphics = 2;
+    reports[0].memory_used_bytes += 900 * MIB;
+    assert_false(clean_read(&clean, &inventory, 0));
+    reports[0].processes = 3;
+    assert_true(clean_read(&clean, &inventory, 0));
+    assert_string_equal(reports[0].dirty, "1 process that is not part of any instance");
+    reports[0].processes = reports[0].graphics = 0;
+    assert_true(clean_read(&clean, &inventory, 0));
+    assert_string_equal(reports[0].dirty, "1400 MiB in use, 500 when it was idle");
+}
+
 static void an_instance_may_use_what_it_holds(void **state)
 {
     (void)state;
@@ -168,6 +183,7 @@ static void devices_that_came_and_went_do_not_fill_the_table(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup(a_desktop_does_not_make_its_device_dirty, setup),
 #define TEST(name) cmocka_unit_test_setup(name, setup)
         TEST(a_free_device_without_processes_is_clean),
         TEST(foreign_processes_make_a_free_device_dirty),

@@ -370,20 +370,46 @@ static void a_reset_device_is_well_again(void **state)
 {
     (void)state;
     struct fake f;
-    fake_wait(begin(&f, H100 "0.recovery=1\n0.xid=109\n0.xid_number=1\n"), first_failed);
+    fake_wait(begin(&f, H100 "0.recovery=1\n0.xid=119\n0.xid_number=1\n"), first_failed);
     contains(fake_now(&f)->gpus[0].why, "reset");
-    fake_say(&f, H100 "0.recovery=0\n0.xid=109\n0.xid_number=1\n");
+    fake_say(&f, H100 "0.recovery=0\n0.xid=119\n0.xid_number=1\n");
     fake_wait(&f, first_is_well);
-    assert_int_equal(fake_now(&f)->gpus[0].xid, 109);
+    assert_int_equal(fake_now(&f)->gpus[0].xid, 119);
     assert_int_equal(fake_now(&f)->gpus[0].xid_count, 1);
+    fake_close(&f);
+}
+
+#define PARTITIONED                                                                                \
+    "0.mig=1\n" H100 "0.minor=3\n0:0.uuid=MIG-a\n0:0.name=H100 MIG 1g.10gb\n0:0.instance=7\n"      \
+    "0:1.uuid=MIG-b\n0:1.name=H100 MIG 1g.10gb\n0:1.instance=9\n"
+
+static bool third_failed(const struct gpu_inventory *i)
+{
+    return i->gpus_count == 3 && i->gpus[2].health == GPU_HEALTH_FAILED;
+}
+
+static void an_xid_of_a_mig_instance_spares_its_siblings(void **state)
+{
+    (void)state;
+    struct fake f;
+    unsigned minor = 0;
+    fake_wait(begin(&f, PARTITIONED "0.xid=48\n0.xid_instance=9\n0.xid_number=1\n"), third_failed);
+    assert_int_equal(fake_now(&f)->gpus[0].health, GPU_HEALTH_OK);
+    assert_int_equal(fake_now(&f)->gpus[1].health, GPU_HEALTH_OK);
+    assert_int_equal(fake_now(&f)->gpus[2].xid_count, 1);
+    assert_true(gpu_minor(f.gpu, "MIG-a", &minor));
+    assert_int_equal(minor, 3);
+    fake_say(&f, PARTITIONED "0.xid=79\n0.xid_number=2\n");
+    fake_wait(&f, first_failed);
+    assert_int_equal(fake_now(&f)->gpus[1].health, GPU_HEALTH_FAILED);
     fake_close(&f);
 }
 
 static void xids_mean_what_the_catalogue_says(void **state)
 {
     (void)state;
-    static const uint32_t well[] = {8, 13, 31, 43, 45, 63, 68, 69, 92, 94, 100, 137};
-    static const uint32_t failed[] = {46, 48, 62, 64, 74, 79, 95, 109, 119, 120, 140, 143, 999};
+    static const uint32_t well[] = {8, 13, 31, 43, 45, 63, 68, 69, 92, 94, 100, 109, 137};
+    static const uint32_t failed[] = {46, 48, 62, 64, 74, 79, 95, 110, 119, 120, 140, 143, 999};
     for (size_t i = 0; i < sizeof well / sizeof well[0]; i++) {
         assert_int_equal(xid_health(well[i]), GPU_HEALTH_OK);
     }
@@ -668,6 +694,7 @@ int main(void)
         cmocka_unit_test(a_device_without_a_name_is_shown_and_failed),
         cmocka_unit_test(an_xid_of_the_hardware_fails_the_device),
         cmocka_unit_test(an_xid_of_a_program_leaves_it_well),
+        cmocka_unit_test(an_xid_of_a_mig_instance_spares_its_siblings),
         cmocka_unit_test(xids_outlive_a_session),
         cmocka_unit_test(a_reset_device_is_well_again),
         cmocka_unit_test(xids_mean_what_the_catalogue_says),
