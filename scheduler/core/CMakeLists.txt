@@ -111,6 +111,7 @@ skep_library(scheduler_core
     query/query_limits.c
     query/query_images.c
     query/query_nodes.c
+    query/query_unusable.c
     query/query_permissions.c
     query/query_placement.c
     query/query_pool_why.c

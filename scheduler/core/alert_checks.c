@@ -1,5 +1,6 @@
 #include "scheduler/core/alert_checks.h"
 
+#include "proto/node_checks.h"
 #include "scheduler/core/access_alerts.h"
 #include "scheduler/core/alerts.h"
 #include "scheduler/core/conflicts.h"
@@ -155,13 +156,14 @@ static void check_gpus(struct core *c, struct core_time now, const struct node *
         const struct gpu_report *g = &n->gpu.gpus[i];
         if (g->health != GPU_HEALTH_OK) {
             first_unwell = unwell.count++ == 0 ? g : first_unwell;
-        } else if (g->dirty[0] != '\0') {
+        } else if (g->dirty[0] != '\0' && strcmp(g->dirty, NODE_CHECKS_CUDA_PENDING) != 0) {
             first_dirty = dirty.count++ == 0 ? g : first_dirty;
         }
     }
     if (first_unwell != NULL) {
-        alert_raise(c, now, &unwell, "GPU %s is %s: %s", first_unwell->uuid,
-                    gpu_health_name(first_unwell->health), first_unwell->why);
+        alert_raise(c, now, &unwell, "GPU %s is %s: %s%s%s", first_unwell->uuid,
+                    gpu_health_name(first_unwell->health), first_unwell->why,
+                    first_unwell->fix[0] != '\0' ? "; fix: " : "", first_unwell->fix);
     }
     if (first_dirty != NULL) {
         alert_raise(c, now, &dirty, "GPU %s stays dirty: %s", first_dirty->uuid,
@@ -194,6 +196,14 @@ void alert_check_node(struct core *c, struct core_time now, const struct catalog
         return;
     }
     encryption_alert_node(c, now, n);
+    if (node_ready(n) && !node_starts_cells(n) &&
+        strcmp(n->no_cells, NODE_CHECKS_CELL_PENDING) != 0) {
+        const struct alert_found unusable = {.kind = ALERT_NODE_UNUSABLE,
+                                             .object = n->name,
+                                             .command = "skep node show",
+                                             .options = ""};
+        alert_raise(c, now, &unusable, "%s", n->no_cells);
+    }
     if (n->isolation.failed[0] != '\0') {
         const struct alert_found breach = {.kind = ALERT_ISOLATION_BREACH,
                                            .object = n->name,

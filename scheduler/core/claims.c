@@ -80,7 +80,7 @@ void claim_expire(struct core_time now, struct function_state *f)
             continue;
         }
         const bool clearing = s->node->stopping > 0 || s->node->gpu_unchecked;
-        if (!node_ready(s->node) || (!clearing && now.mono_us > s->until_us)) {
+        if (!node_starts_cells(s->node) || (!clearing && now.mono_us > s->until_us)) {
             scope_release(s);
         }
     }

@@ -580,7 +580,7 @@ struct core_stats core_stats(const struct core *c)
         s.instances_ready += i->state == INSTANCE_READY;
     }
     for (const struct node *n = c->nodes; n != NULL; n = n->hh.next) {
-        s.nodes_ready += node_ready(n);
+        s.nodes_ready += node_starts_cells(n);
         s.isolation_nodes_breached += n->isolation.failed[0] != '\0';
     }
     return s;

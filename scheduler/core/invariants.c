@@ -128,7 +128,7 @@ static void check_nodes(const struct core *c)
         instances += n->instances_count;
         admitted += n->admitted;
         reported += n->admitted && n->registered;
-        ready += node_ready(n);
+        ready += node_starts_cells(n);
     }
     CHECK(instances == HASH_COUNT(c->instances));
     CHECK(admitted == c->nodes_admitted);

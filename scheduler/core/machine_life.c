@@ -169,7 +169,7 @@ static void gpus_watch(const struct pool_look *k, const struct catalog_machine *
     const struct node *n = node_find(k->core, m->name);
     if (n != NULL && n->gpu_said) {
         const uint64_t since_us = w->faulty_us != 0 ? w->faulty_us : k->now.mono_us;
-        w->faulty_us = machine_gpus_fail(k->core, m) ? since_us : 0;
+        w->faulty_us = machine_is_faulty(k->core, m) ? since_us : 0;
     }
 }
 

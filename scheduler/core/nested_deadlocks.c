@@ -87,7 +87,7 @@ static const char *nodes_obstacle(const struct core *c, const struct function_st
 {
     const char *why = NULL;
     for (const struct node *n = c->nodes; n != NULL; n = n->hh.next) {
-        if (!node_ready(n) || n->mode != NODE_MODE_NORMAL || obstacles_lasting(n, f) != 0) {
+        if (!node_starts_cells(n) || n->mode != NODE_MODE_NORMAL || obstacles_lasting(n, f) != 0) {
             continue;
         }
         bool blocked = false;

@@ -1,9 +1,12 @@
 /* A node's GPUs as its agent reported them last. Who holds which is placement's to know. */
 #include "scheduler/core/node_gpus.h"
 
+#include "proto/node_checks.h"
 #include "scheduler/core/core_internal.h"
 #include "scheduler/core/instances.h"
 #include "scheduler/core/nodes.h"
+
+#include <string.h>
 
 /* An agent's check, and the driver's giving back of memory, take so long at most. */
 enum { CHECK_US = 10000000 };
@@ -50,6 +53,24 @@ void node_gpus_doubt(struct core *c, struct core_time now, const struct instance
         }
     }
     node_describe(c, n);
+}
+
+bool node_gpus_are_unhealthy(const struct node *n)
+{
+    bool found = n->gpu.state == GPU_STATE_FAILING;
+    for (size_t i = 0; i < n->gpu.gpus_count; i++) {
+        found = found || n->gpu.gpus[i].health != GPU_HEALTH_OK;
+    }
+    return found;
+}
+
+bool node_gpus_await_check(const struct node *n)
+{
+    bool found = false;
+    for (size_t i = 0; i < n->gpu.gpus_count; i++) {
+        found = found || strcmp(n->gpu.gpus[i].dirty, NODE_CHECKS_CUDA_PENDING) == 0;
+    }
+    return found;
 }
 
 uint32_t gpu_millis_of(uint32_t count, uint32_t share_millis)

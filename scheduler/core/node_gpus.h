@@ -11,6 +11,11 @@ void node_gpus_forget(struct core *c, struct node *n);
  * before the agent has reported them clean. */
 void node_gpus_doubt(struct core *c, struct core_time now, const struct instance *i);
 
+/* Whether the node's driver fails, or any of its devices is not healthy. */
+bool node_gpus_are_unhealthy(const struct node *n);
+/* Whether any device waits for the result of its CUDA check. */
+bool node_gpus_await_check(const struct node *n);
+
 /* What an instance holds of so many devices, each whole (share 0) or in part. */
 uint32_t gpu_millis_of(uint32_t count, uint32_t share_millis);
 

@@ -47,6 +47,11 @@ bool node_ready(const struct node *n)
     return n->peer != 0 && n->registered && !n->lost && !n->agent_stops;
 }
 
+bool node_starts_cells(const struct node *n)
+{
+    return node_ready(n) && n->no_cells[0] == '\0';
+}
+
 size_t nodes_with(const struct core *c, enum fleet_stock kind, const struct digest *id,
                   uint64_t turn, struct pair *out, size_t max)
 {
@@ -126,7 +131,7 @@ void node_describe(struct core *c, struct node *n)
     c->nodes_reported -= n->counted;
     n->counted = n->admitted && n->registered;
     c->nodes_reported += n->counted;
-    const struct fleet_facts facts = {.ready = node_ready(n),
+    const struct fleet_facts facts = {.ready = node_starts_cells(n),
                                       .mode = n->mode,
                                       .cpu_millis = n->cpu_millis,
                                       .memory_bytes = n->memory_bytes,
@@ -406,6 +411,11 @@ static void keep_walls(struct node *n, const struct node_register *r)
     }
 }
 
+static void keep_cells(struct node *n, const char *why)
+{
+    (void)snprintf(n->no_cells, sizeof n->no_cells, "%s", why == NULL ? "" : why);
+}
+
 static void keep_gvisor(struct node *n, const char *platform, const char *why)
 {
     (void)snprintf(n->gvisor, sizeof n->gvisor, "%s", platform == NULL ? "" : platform);
@@ -464,6 +474,7 @@ void nodes_register(struct core *c, struct core_time now, uint64_t peer, const s
     keep_claims(n, &m->node_register);
     label_updates_follow(c, n);
     keep_walls(n, &m->node_register);
+    keep_cells(n, m->node_register.no_cells);
     keep_gvisor(n, m->node_register.gvisor, m->node_register.gvisor_why);
     keep_encryption(n, m->node_register.encryption, m->node_register.encryption_why,
                     m->node_register.plaintext);
@@ -542,7 +553,7 @@ void nodes_heartbeat(struct core *c, struct core_time now, uint64_t peer, const 
     n->beat.volumes = NULL;
     n->beat.volumes_count = 0;
     n->beat.gvisor = "";
-    n->beat.refusal = "";
+    n->beat.refusal = n->beat.no_cells = "";
     n->beat.gvisor_why = "";
     n->beat.encryption = n->beat.encryption_why = n->beat.plaintext = "";
     bool encrypted = node_encrypts(n);
@@ -551,7 +562,9 @@ void nodes_heartbeat(struct core *c, struct core_time now, uint64_t peer, const 
     bool had = n->gvisor[0] != '\0';
     keep_gvisor(n, m->heartbeat.gvisor, m->heartbeat.gvisor_why);
     bool has = n->gvisor[0] != '\0';
-    if (had != has || encrypted != node_encrypts(n)) {
+    const bool started = node_starts_cells(n);
+    keep_cells(n, m->heartbeat.no_cells);
+    if (started != node_starts_cells(n) || had != has || encrypted != node_encrypts(n)) {
         node_describe(c, n);
         node_look_at(c, n, 0);
     }
@@ -566,7 +579,7 @@ void nodes_heartbeat(struct core *c, struct core_time now, uint64_t peer, const 
     }
     usage_levels_heartbeat(c, now, n, &m->heartbeat);
     send_reply(c, peer, m->request, STATUS_OK, "");
-    if ((has && !had) || (node_encrypts(n) && !encrypted)) {
+    if ((node_starts_cells(n) && !started) || (has && !had) || (node_encrypts(n) && !encrypted)) {
         rounds_node_gained(c, now);
     }
 }

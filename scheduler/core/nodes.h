@@ -18,6 +18,7 @@ enum {
     NODE_IMAGES_WHY_BYTES = 128,
     NODE_ENCRYPTION_BYTES = 16,
     NODE_ENCRYPTION_TEXT_BYTES = 256,
+    NODE_CELLS_WHY_BYTES = 384,
 };
 
 /* How the node protects user data on its disk, as in node_register. */
@@ -65,6 +66,7 @@ struct node {
     int64_t clock_ms; /* what its clock is ahead of this process's monotonic one */
     /* the address where other agents get snapshots and images from it; "": nowhere */
     char address[NODE_ADDRESS_BYTES];
+    char no_cells[NODE_CELLS_WHY_BYTES];   /* as in node_register */
     char no_images[NODE_IMAGES_WHY_BYTES]; /* why it cannot mount images; empty: it can */
     /* images that instances have run in since its agent began */
     struct digest images[NODE_IMAGES_MAX];
@@ -129,6 +131,8 @@ void nodes_clear(struct core *c);
 size_t nodes_with(const struct core *c, enum fleet_stock kind, const struct digest *id,
                   uint64_t turn, struct pair *out, size_t max);
 bool node_ready(const struct node *n);
+/* Whether the node can also start instances. Those that its agent has adopted serve either way. */
+bool node_starts_cells(const struct node *n);
 /* Whether all that a new instance leaves on the node's disk is encrypted, provided that the cluster
  * has a key. */
 bool node_encrypts(const struct node *n);

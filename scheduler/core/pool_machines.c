@@ -1,6 +1,7 @@
 #include "scheduler/core/pool_machines.h"
 
 #include "scheduler/core/core_internal.h"
+#include "scheduler/core/node_gpus.h"
 #include "scheduler/core/nodes.h"
 #include "scheduler/core/pool_states.h"
 
@@ -41,18 +42,18 @@ bool machine_serves(const struct core *c, const struct catalog_machine *m)
            machine_lost_us(c, m) == 0;
 }
 
-bool machine_gpus_fail(const struct core *c, const struct catalog_machine *m)
+bool machine_is_faulty(const struct core *c, const struct catalog_machine *m)
 {
     const struct node *n = node_find(c, m->name);
     if (n == NULL || !n->gpu_said) {
         return false;
     }
-    bool failed = n->gpu.state == GPU_STATE_STARTING || n->gpu.state == GPU_STATE_FAILING ||
-                  n->gpu.state == GPU_STATE_SILENT;
+    bool failed = n->no_cells[0] != '\0' || n->gpu.state == GPU_STATE_STARTING ||
+                  n->gpu.state == GPU_STATE_FAILING || n->gpu.state == GPU_STATE_SILENT;
     for (size_t i = 0; i < n->gpu.gpus_count; i++) {
         failed = failed || n->gpu.gpus[i].health == GPU_HEALTH_FAILED;
     }
-    return failed;
+    return failed || node_gpus_await_check(n);
 }
 
 bool machine_is_doubled(const struct core *c, const struct catalog_machine *m)
@@ -79,9 +80,11 @@ const char *machine_outdated(const struct core *c, const struct catalog_machine 
         return "it has reached max_age";
     }
     const struct machine_watch *w = machine_watch_find(pool_watch_find(c, p->name), m->name);
-    return w != NULL && w->faulty_us != 0 && now.mono_us >= w->faulty_us + SECONDS_US(FAULTY_GPU_S)
-               ? "a GPU has failed"
-               : NULL;
+    if (w == NULL || w->faulty_us == 0 || now.mono_us < w->faulty_us + SECONDS_US(FAULTY_GPU_S)) {
+        return NULL;
+    }
+    const struct node *n = node_find(c, m->name);
+    return n != NULL && n->no_cells[0] != '\0' ? "no cell starts" : "a GPU has failed";
 }
 
 const char *machine_condition(const struct core *c, const struct catalog_machine *m)
@@ -108,7 +111,7 @@ struct pool_counts pool_count(const struct core *c, const struct catalog_pool *p
             const bool outdated = machine_outdated(c, m) != NULL;
             n.serving++;
             n.outdated += outdated;
-            n.unproven += !outdated && machine_gpus_fail(c, m);
+            n.unproven += !outdated && machine_is_faulty(c, m);
         } else if (machine_lost_us(c, m) != 0) {
             n.lost++;
         } else {

@@ -29,8 +29,8 @@ struct pool_counts pool_count(const struct core *c, const struct catalog_pool *p
 bool machine_serves(const struct core *c, const struct catalog_machine *m);
 /* For how long the node of a JOINED or LEAVING machine has been silent; 0: it is not lost. */
 uint64_t machine_lost_us(const struct core *c, const struct catalog_machine *m);
-/* Its node has a GPU that has failed, or a driver that has not answered yet. */
-bool machine_gpus_fail(const struct core *c, const struct catalog_machine *m);
+/* Its node has not started a cell, or has a GPU that has failed or is not checked yet. */
+bool machine_is_faulty(const struct core *c, const struct catalog_machine *m);
 /* The last list shows several running machines of its name. A `remove` ends all of them. */
 bool machine_is_doubled(const struct core *c, const struct catalog_machine *m);
 /* Why the machine is to be replaced; NULL: it is not. */

@@ -21,7 +21,7 @@ static bool may_take_back(const struct pool_look *k, const struct catalog_machin
     const struct catalog_node *n = catalog_node_find(&k->core->catalog, m->name);
     const struct node *live = node_find(k->core, m->name);
     return m->state == MACHINE_LEAVING && n != NULL && strcmp(n->reason, m->why) == 0 &&
-           live != NULL && node_ready(live) && machine_outdated(k->core, m) == NULL;
+           live != NULL && node_starts_cells(live) && machine_outdated(k->core, m) == NULL;
 }
 
 static uint32_t room_to_add(const struct pool_look *k)
@@ -75,7 +75,7 @@ static uint32_t outdated_drain_where(struct pool_look *k, uint32_t count, bool b
     for (const struct catalog_machine *m = k->pool->machines; m != NULL && count > 0; m = m->next) {
         const char *why = machine_outdated(k->core, m);
         if (why != NULL && machine_serves(k->core, m) &&
-            broken == (machine_gpus_fail(k->core, m) || machine_is_doubled(k->core, m))) {
+            broken == (machine_is_faulty(k->core, m) || machine_is_doubled(k->core, m))) {
             machine_send(k, m, MACHINE_LEAVING, why);
             count--;
         }
@@ -83,7 +83,8 @@ static uint32_t outdated_drain_where(struct pool_look *k, uint32_t count, bool b
     return count;
 }
 
-/* Broken machines go first, so an image whose GPUs fail displaces no machine that works. */
+/* Broken machines go first, so an image whose cells or GPUs fail displaces no machine that
+ * works. */
 static void outdated_drain(struct pool_look *k, uint32_t count)
 {
     (void)outdated_drain_where(k, outdated_drain_where(k, count, true), false);
@@ -124,7 +125,7 @@ static uint32_t successors_take(const struct pool_look *k)
     uint32_t count = 0;
     for (const struct catalog_machine *m = k->pool->machines; m != NULL; m = m->next) {
         struct machine_watch *w = machine_watch_get(k->watch, m->name);
-        if (w->replaces && machine_serves(k->core, m) && !machine_gpus_fail(k->core, m)) {
+        if (w->replaces && machine_serves(k->core, m) && !machine_is_faulty(k->core, m)) {
             w->replaces = false;
             count++;
         }

@@ -81,7 +81,7 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
         .lists = {{"errors", SHAPE_OUTCOME_ERROR}}},
 
     [SHAPE_NODE] = {.name = "Node", .states = "joining ready cordoned draining suspect lost",
-        TEXTS = "name state reason gpu_model build? pool? encryption?",
+        TEXTS = "name state reason gpu_model build? pool? encryption? cells_why?",
         NUMBERS = "instances cpu_millis cpu_reserved_millis cpu_used_millis memory_bytes "
                   "memory_reserved_bytes memory_used_bytes instances_left instances_forced "
                   "gpu_count",
@@ -89,7 +89,7 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
     [SHAPE_NODE_WHOLE] = {.name = "NodeWhole", .base = SHAPE_NODE,
         TEXTS = "labels? walls? gvisor? gvisor_why? images_why? gpu_state? gpu_why? gpu_driver? "
                 "label_sources? boot? gpu_cuda? encryption_why? plaintext? disk_why? "
-                "directories?",
+                "directories? gpu_images_why?",
         NUMBERS = "load1_milli? psi_cpu_milli? psi_memory_milli? psi_io_milli? disk_free_bytes? "
                   "disk_bytes? disk_reserved_bytes?",
         BOOLS = "egress? images? gpu_shared?"},
@@ -97,10 +97,10 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
         TEXTS = "name node", NUMBERS = "bytes used_bytes instances used_ms"},
     [SHAPE_LABELS] = {.name = "Labels", .fields[SHAPE_IS_TEXTS] = "labels"},
     [SHAPE_GPU] = {.name = "Gpu",
-        TEXTS = "node gpu uuid parent model mig_profile pci health why used_by dirty",
+        TEXTS = "node gpu uuid parent model mig_profile pci health why used_by dirty fix?",
         NUMBERS = "memory_bytes? memory_used_bytes? busy_percent? temperature_c? power_w? "
                   "processes? ecc_uncorrected? rows_remapped? pages_retired? xid_count? xid? "
-                  "xid_time_ms? holders held_millis",
+                  "xid_time_ms? holders held_millis graphics_processes?",
         BOOLS = "mig simulated"},
     [SHAPE_POOL] = {.name = "Pool", .states = "ok no_runner backoff paused deleting",
         TEXTS = "name kind state gpu_model size_from problem",

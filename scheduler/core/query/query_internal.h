@@ -48,6 +48,9 @@ struct line {
     size_t used;
 };
 void line_say(struct line *l, const char *format, ...) __attribute__((format(printf, 2, 3)));
+/* Adds a row with the cause and the fix if no cell starts on the node or, with `gpus`, if it
+ * withholds a GPU. n may be NULL. Returns whether it has added a row. */
+bool why_unusable(const struct node *n, bool gpus, const char *subject, struct table *t);
 /* Begins a row of `why` that has the field kind. */
 void line_row(struct table *t, const char *subject, const char *kind, const struct line *l);
 

@@ -22,7 +22,7 @@ static const char *node_state(const struct core *c, const struct catalog_node *k
     if (n->peer == 0 || n->agent_stops) {
         return "suspect";
     }
-    if (!n->registered) {
+    if (!node_starts_cells(n)) {
         return "joining";
     }
     return k->mode == NODE_MODE_CORDONED   ? "cordoned"
@@ -72,6 +72,9 @@ static void node_row(const struct core *c, struct table *t, const struct catalog
     put_bool(t, "drained", draining && drain_is_over(n));
     put_number(t, "instances_left", draining ? n->instances_count : 0);
     put_number(t, "instances_forced", draining ? n->drain.forced : 0);
+    if (n != NULL && node_ready(n) && !node_starts_cells(n)) {
+        put(t, "cells_why", VALUE_TEXT, n->no_cells);
+    }
     put(t, "build", VALUE_TEXT, n == NULL ? "" : n->build);
     bool said = n != NULL && n->encryption.method[0] != '\0';
     put(t, "encryption", VALUE_TEXT, said ? n->encryption.method : "unknown");
@@ -183,6 +186,10 @@ struct status ask_node(const struct core *c, const struct query *q, struct table
         put(t, "gpu_driver", VALUE_TEXT, n->gpu.driver);
         put(t, "gpu_cuda", VALUE_TEXT, n->gpu.cuda);
         put_bool(t, "gpu_shared", n->gpu.shared);
+        if (n->gpu.no_cdi) {
+            put(t, "gpu_images_why", VALUE_TEXT,
+                "the CDI file is missing or stale; fix: run " GPU_CDI_COMMAND);
+        }
     }
     return status_ok();
 }
@@ -315,6 +322,8 @@ static void gpu_row(struct table *t, const struct node *n, const struct gpu_repo
     put(t, "dirty", VALUE_TEXT, g->dirty);
     put_number(t, "holders", users.count);
     put_number(t, "held_millis", users.millis);
+    put(t, "fix", VALUE_TEXT, silent ? "" : g->fix);
+    put_known(t, g, GPU_KNOWS_PROCESSES, "graphics_processes", g->graphics);
 }
 
 /* Of one node, or of all. */

@@ -3,6 +3,7 @@
  * asks, and has at most GROUPS_SHOWN + 3 rows, and a row for each pool. */
 #include "common/units.h"
 #include "scheduler/core/functions.h"
+#include "scheduler/core/node_gpus.h"
 #include "scheduler/core/nodes.h"
 #include "scheduler/core/obstacles.h"
 #include "scheduler/core/pool_fit.h"
@@ -99,7 +100,9 @@ static uint64_t cost_of(const struct node *n, const struct function_spec *spec, 
     for (enum fleet_check k = 0; k < FLEET_CHECKS; k++) {
         cost += has(failing, k) ? checks[k].cost : 0;
     }
-    return cost + (has(lasting, FLEET_CHECK_GPU) ? 2 * checks[FLEET_CHECK_GPU].cost : 0);
+    return cost + (has(lasting, FLEET_CHECK_GPU) && !node_gpus_are_unhealthy(n)
+                       ? 2 * checks[FLEET_CHECK_GPU].cost
+                       : 0);
 }
 
 static void matrix_add(struct matrix *m, const struct node *n, const struct function_state *f)
@@ -279,6 +282,12 @@ static void say_cure(struct line *l, enum fleet_check k, const struct node *n,
     const struct fleet_use use = fleet_node_use(n->placed);
     if (k == FLEET_CHECK_MODE) {
         line_say(l, "run skep node uncordon %s", n->name);
+    } else if (k == FLEET_CHECK_READY && node_ready(n)) {
+        line_say(l, "make its cells start (skep node show %s)", n->name);
+    } else if (k == FLEET_CHECK_GPU && node_gpus_are_unhealthy(n)) {
+        line_say(l, "repair its GPUs (skep node show %s), or request other GPUs", n->name);
+    } else if (k == FLEET_CHECK_GPU_DIRTY && node_gpus_await_check(n)) {
+        line_say(l, "wait for the CUDA check of its GPUs");
     } else if (k == FLEET_CHECK_GPU_CDI) {
         line_say(l, "run " GPU_CDI_COMMAND " there");
     } else if (k == FLEET_CHECK_LABELS) {
@@ -325,6 +334,17 @@ static void change_row(struct table *t, const char *subject, const struct node *
     put_checks(t, "checks", failing);
 }
 
+/* The first few nodes whose cells, or whose GPUs if the function lacks GPUs there, do not work. */
+static void unusable_rows(const struct core *c, const struct function_state *f, const char *subject,
+                          struct table *t)
+{
+    unsigned shown = 0;
+    for (const struct node *n = c->nodes; n != NULL && shown < NAMES_SHOWN; n = n->hh.next) {
+        shown += why_unusable(n, has(fleet_failing(f->group, n->placed, NULL, 0), FLEET_CHECK_GPU),
+                              subject, t);
+    }
+}
+
 void why_no_place(const struct core *c, const struct function_state *f, const char *subject,
                   struct table *t)
 {
@@ -362,6 +382,7 @@ void why_no_place(const struct core *c, const struct function_state *f, const ch
         line_row(t, subject, "nodes_other", &l);
         put_number(t, "nodes_count", rest);
     }
+    unusable_rows(c, f, subject, t);
     why_pools_for(c, f, subject, t);
     if (pools.wait_ms == 0 && (m->nodes > 0 || !pools.some)) {
         change_row(t, subject, m->cheapest, f);

@@ -359,6 +359,9 @@ struct status ask_why(const struct core *c, const struct query *q, struct table 
         why_draining(c, q->name, t);
     }
     why_decided(c, q, t);
+    if (all) {
+        (void)why_unusable(node_find(c, q->name), true, q->name, t);
+    }
     if (shows) {
         why_no_snapshot(c, q->name, t);
         why_no_url(c, q->name, t);

@@ -39,6 +39,7 @@ const KINDS = new Map(Object.entries({
   certificate_expires: ["warn", "cluster", "A certificate expires"],
   clock_apart: ["bad", "cluster", "The clocks disagree"],
   node_lost: ["bad", "node", "is lost"],
+  node_unusable: ["bad", "node", "cannot start cells"],
   pool_no_runner: ["bad", "pool", "has no runner"],
   pool_provider_fails: ["bad", "pool", "gets errors from its provider"],
   pool_join_fails: ["bad", "pool", "has machines that do not join"],

@@ -66,7 +66,7 @@ export function nodeList({ filters }) {
       room(n, gpus.get(n.name) ?? []),
       h("small", [format.plural(n.instances, "instance"), n.pool && `pool ${n.pool}`, n.gpu_model, isolationText(checked.get(n.name))]
         .filter(Boolean).join(" · ")),
-      n.reason && h("small.warn.toned", cut(n.reason))))),
+      (n.cells_why || n.reason) && h("small.warn.toned", cut(n.cells_why || n.reason))))),
     pager,
   ];
 }
@@ -76,7 +76,8 @@ function gpusCard(gpus) {
   const known = (value, text) => (value === undefined || value === null ? format.NOTHING : text(value));
   return gpus.length > 0 && parts.card("GPUs", null, parts.table("GPUs", [
     { title: "GPU", cell: (g) => h("span", { title: g.uuid }, `${g.gpu} `, h("small", g.mig_profile || g.model)) },
-    { title: "Health", cell: (g) => [parts.badge(g.health === "ok" ? "good" : "bad", g.health), h("small", ` ${g.why || g.dirty}`)] },
+    { title: "Health",
+      cell: (g) => [parts.badge(g.health === "ok" ? "good" : "bad", g.health), h("small", ` ${g.why || g.dirty}`, g.fix && `; fix: ${g.fix}`)] },
     { title: "Used by", cell: (g) => linked(g.used_by || format.NOTHING) },
     { title: "Busy", class: "number wide", cell: (g) => known(g.busy_percent, (n) => `${n} %`) },
     { title: "Memory", class: "number wide", cell: (g) => known(g.memory_used_bytes, format.bytes) },
@@ -124,6 +125,7 @@ export function oneNode({ name, needs }) {
           ["Checks", isolationText(rounds().get(n.name))],
           ["gVisor", n.gvisor],
           ["GPU driver", n.gpu_driver],
+          ["GPUs in images", n.gpu_images_why],
         ])),
         whyCard(n.name))),
   ];

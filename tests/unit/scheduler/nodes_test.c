@@ -580,6 +580,25 @@ static void deploy_with_image(struct world *w)
     world_deploy(w, "p", 2);
 }
 
+static void a_node_gets_work_once_it_has_started_a_cell(void **state)
+{
+    struct world *w = *state;
+    deploy_with_image(w);
+    set_mode(w, "node.cordon");
+    agent_open(w, 2);
+    agent_register(w, 2, &(struct node_register){.no_cells = "no cell starts: a; fix: b"});
+    forget_lines(w);
+    user_call(w, 1, 1, "p", "", 0);
+    expect(w, "");
+    user_query(w, 7, "why", "p");
+    expect_records(w, "n2 is not ready: no cell starts: a; fix: b");
+    user_query(w, 8, "node", "n2");
+    expect_records(w, "state=joining");
+    agent_heartbeat(w, 2, 9);
+    assert_non_null(strstr(w->text, "a2 start i1 p\n"));
+    forget_lines(w);
+}
+
 /* An agent that does not say can, as those of before. */
 static void functions_with_an_image_go_where_it_can_be_mounted(void **state)
 {
@@ -812,6 +831,7 @@ int main(void)
         LED(an_image_with_a_gpu_waits_for_a_cdi_file),
         LED(an_image_over_4_gib_needs_an_agent_of_version_9),
         LED(functions_with_an_image_go_where_it_can_be_mounted),
+        LED(a_node_gets_work_once_it_has_started_a_cell),
         LED(a_start_elsewhere_is_told_who_has_the_image),
         cmocka_unit_test_setup_teardown(a_new_leader_waits_while_reports_go_on_coming,
                                         world_setup_led, world_teardown),
