@@ -488,6 +488,29 @@ static struct status open_adoption(struct agent *a, struct errmsg *msg)
     return status_ok();
 }
 
+static void tick_self_check(struct agent *a)
+{
+    (void)self_check_step(a->self_check, agent_now_us()); /* The next heartbeat reports a change. */
+}
+
+static struct status open_self_check(struct agent *a, struct errmsg *msg)
+{
+    (void)msg;
+    TRY(self_check_new(&a->self_check, a->instances, a->gpus, a->paths->runners));
+    agent_core_no_cells(a->core, self_check_no_cells(a->self_check));
+    return status_ok();
+}
+
+static void close_self_check(struct agent *a)
+{
+    self_check_stop(a->self_check);
+}
+
+static void free_self_check(struct agent *a)
+{
+    self_check_free(a->self_check);
+}
+
 static uint64_t memory_left(void *data)
 {
     const struct agent *a = data;
@@ -751,6 +774,7 @@ static const struct part {
     {"logs", open_logs, close_logs, NULL, NULL},
     {"sweeper", open_sweeper, close_sweeper, NULL, tick_sweeper},
     {"inventory", open_packages, close_packages, NULL, tick_packages},
+    {"self check", open_self_check, close_self_check, free_self_check, tick_self_check},
     {"adoption", open_adoption, NULL, NULL, NULL},
     {"snapshot maker", open_maker, close_maker, NULL, tick_maker},
     {"standbys", open_standbys, close_standbys, NULL, NULL},
@@ -806,6 +830,7 @@ struct status agent_open(struct agent **out, uv_loop_t *loop, const struct agent
     precedence_take();
     heartbeat_pace(a, AGENT_LEASE_MS_DEFAULT);
     dispatch_arm(a);
+    tick_self_check(a);
     *out = a;
     return status_ok();
 }

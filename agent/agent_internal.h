@@ -10,6 +10,7 @@
 #include "agent/artifact/code_store.h"
 #include "agent/artifact/image_store.h"
 #include "agent/artifact/vault.h"
+#include "agent/check/self_check.h"
 #include "agent/core/agent_core.h"
 #include "agent/egress/egress.h"
 #include "agent/exchange/chunk_sources.h"
@@ -58,6 +59,7 @@ struct agent {
     struct volume_store *volumes;
     struct errmsg no_images; /* why there can be none */
     struct instance_table *instances;
+    struct self_check *self_check;
     struct isolation_round *isolation; /* NULL: there is no probe */
     uint64_t isolation_due;      /* a new leader, which does not know its last round; 0: none */
     uint64_t secrets_peer;       /* the leader that sent the last secrets_update; 0: none */

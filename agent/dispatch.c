@@ -197,6 +197,11 @@ static void env_lead(void *data, uint64_t peer, uint64_t term, const struct lead
 static void on_ready(void *data, struct id128 instance, const struct instance_made *made)
 {
     struct agent *a = data;
+    struct check_cell *check = self_check_find(a->self_check, instance);
+    if (check != NULL) {
+        check_cell_ready(check);
+        return;
+    }
     if ((a->isolation != NULL && isolation_round_ready(a->isolation, instance)) ||
         (a->maker != NULL && snapshot_maker_ready(a->maker, instance))) {
         return;
@@ -236,6 +241,14 @@ static void on_parked(void *data, struct id128 instance, int pid, const char *wh
 static void on_ended(void *data, struct id128 instance, enum status_code code, const char *message)
 {
     struct agent *a = data;
+    struct check_cell *check = self_check_find(a->self_check, instance);
+    if (check != NULL) {
+        check_cell_ended(check, message);
+        if (self_check_step(a->self_check, agent_now_us())) {
+            heartbeat_now(a);
+        }
+        return;
+    }
     if ((a->isolation != NULL && isolation_round_ended(a->isolation, instance, message)) ||
         (a->maker != NULL && snapshot_maker_ended(a->maker, instance, message))) {
         return;
@@ -247,6 +260,11 @@ static void on_ended(void *data, struct id128 instance, enum status_code code, c
 static void on_result(void *data, const struct result *r)
 {
     struct agent *a = data;
+    struct check_cell *check = self_check_find(a->self_check, r->instance);
+    if (check != NULL) {
+        check_cell_result(check, r);
+        return;
+    }
     if (a->isolation != NULL && isolation_round_result(a->isolation, r)) {
         return;
     }

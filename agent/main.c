@@ -4,11 +4,14 @@
  *     skep-agent join --token-file F [--name NAME] --data DIR --config-out FILE
  *     skep-agent stop-instances --data DIR     ends what a stopped agent left running
  *     skep-agent walls [--config FILE]         shows which walls of cells this machine can build
+ *     skep-agent check [--config FILE]         runs the checks of `skep host check`; prints JSON
  *
  * Exit codes: 0 done, 1 failed, 2 usage. */
 #include "agent/agent.h"
 #include "agent/artifact/image_file.h"
 #include "agent/artifact/vault.h"
+#include "agent/check/check_cell.h"
+#include "agent/check/host_check.h"
 #include "agent/instance/instance_table.h"
 #include "agent/isolation/bait.h"
 #include "agent/isolation/walls_check.h"
@@ -32,6 +35,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/file.h>
+#include <sys/prctl.h>
 #include <unistd.h>
 
 enum {
@@ -50,7 +54,7 @@ struct options {
     char *name;
     char *data;
     char *config_out;
-    int version;
+    int version, quick, timeout_ms;
 };
 
 static int fail(const struct errmsg *msg)
@@ -67,7 +71,8 @@ static int usage(const char *what)
         "usage: skep-agent --config FILE [--cell FILE] [--runners DIR]\n"
         "       skep-agent join --token-file FILE [--name NAME] --data DIR --config-out FILE\n"
         "       skep-agent stop-instances --data DIR | --config FILE\n"
-        "       skep-agent walls [--config FILE]\n",
+        "       skep-agent walls [--config FILE]\n"
+        "       skep-agent check [--config FILE] [--quick] [--timeout-ms N]\n",
         what);
     return EXIT_USAGE;
 }
@@ -201,14 +206,19 @@ static struct status paths_find(const struct options *o, const struct agent_conf
     return status_ok();
 }
 
-/* What must be known of the machine before anything else runs, and before there are threads. */
-static struct status machine_check(const struct agent_config *config, struct errmsg *msg)
+static struct status users_check(const struct agent_config *config, struct errmsg *msg)
 {
     static const struct user_files files = {"/etc/passwd", "/etc/group", "/etc/subuid",
                                             "/etc/subgid"};
-    if (geteuid() == 0) {
-        TRY(cell_users_check(config->cells_uid_first, config->cells_uid_count, &files, msg));
-    }
+    return geteuid() == 0
+               ? cell_users_check(config->cells_uid_first, config->cells_uid_count, &files, msg)
+               : status_ok();
+}
+
+/* What must be known of the machine before anything else runs, and before there are threads. */
+static struct status machine_check(const struct agent_config *config, struct errmsg *msg)
+{
+    TRY(users_check(config, msg));
     return cell_walls_check(config, msg);
 }
 
@@ -424,14 +434,55 @@ static int main_walls(const struct options *o)
     return all ? EXIT_DONE : EXIT_FAILED;
 }
 
+/* Exits with 0 whenever it prints a report. */
+static int run_check(const struct options *o, const struct agent_config *config)
+{
+    struct errmsg msg = {{0}};
+    struct places places;
+    struct agent_paths paths;
+    if (!status_is_ok(paths_find(o, config, &places, &paths, &msg)) ||
+        !status_is_ok(users_check(config, &msg))) {
+        return fail(&msg);
+    }
+    log_open("skep-agent", LOG_LEVEL_ERROR, LOG_FORMAT_KV, STDERR_FILENO);
+    descriptors_raise();
+    (void)signal(SIGPIPE, SIG_IGN);
+    (void)prctl(PR_SET_PDEATHSIG, SIGTERM); /* Ctrl-C reaches only skep, which has started us. */
+    json_t *report = host_check_run(&(struct host_check_options){
+        .config = config,
+        .cell = paths.cell,
+        .runners = paths.runners,
+        .checkpoint = paths.checkpoint,
+        .gpu = paths.gpu,
+        .timeout_ms = o->timeout_ms > 0 ? (uint32_t)o->timeout_ms : CHECK_CELL_MS_DEFAULT,
+        .quick = o->quick != 0,
+    });
+    if (report == NULL) {
+        return fail(&(struct errmsg){"interrupted"});
+    }
+    const bool printed = json_dumpf(report, stdout, 0) == 0 && puts("") >= 0 && fflush(stdout) == 0;
+    json_decref(report);
+    return printed ? EXIT_DONE : EXIT_FAILED;
+}
+
+static int main_check(const struct options *o)
+{
+    struct errmsg msg = {{0}};
+    struct agent_config *config;
+    if (!status_is_ok(agent_config_load_unjoined(o->config, &config, &msg))) {
+        return fail(&msg);
+    }
+    int code = run_check(o, config);
+    agent_config_close(config);
+    return code;
+}
+
 static const struct {
     const char *verb;
     int (*main)(const struct options *o);
 } verbs[] = {
-    {"run", main_run},
-    {"join", main_join},
-    {"stop-instances", main_stop_instances},
-    {"walls", main_walls},
+    {"run", main_run},     {"join", main_join},   {"stop-instances", main_stop_instances},
+    {"walls", main_walls}, {"check", main_check},
 };
 
 static int dispatch(poptContext context, const struct options *o)
@@ -480,6 +531,9 @@ int main(int argc, const char **argv)
         {"data", 0, POPT_ARG_STRING, &o.data, 0, "join, stop-instances: the data directory", "DIR"},
         {"config-out", 0, POPT_ARG_STRING, &o.config_out, 0,
          "join: where to write the configuration", "FILE"},
+        {"quick", 0, POPT_ARG_NONE, &o.quick, 0, "check: only start a cell", NULL},
+        {"timeout-ms", 0, POPT_ARG_INT, &o.timeout_ms, 0, "check: the time limit of each check",
+         "N"},
         {"version", 0, POPT_ARG_NONE, &o.version, 0, "show the version", NULL},
         POPT_AUTOHELP POPT_TABLEEND,
     };

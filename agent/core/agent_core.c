@@ -25,6 +25,7 @@ struct status agent_core_new(struct agent_core **out, const struct agent_core_co
         c->allegiance = (struct allegiance){.known = true, .cluster = *config->cluster_heard};
     }
     c->env = *env;
+    c->no_cells = "";
     c->gvisor = "";
     c->gvisor_why = "";
     c->encryption = (struct agent_encryption){"", "", ""};
@@ -147,6 +148,7 @@ static struct status node_register(struct agent_core *c, const struct core_peer 
                           .walls_not_needed = walls,
                           .walls_not_needed_count = register_walls(c, walls),
                           .egress = c->config.egress,
+                          .no_cells = c->no_cells,
                           .gvisor = c->gvisor,
                           .gvisor_why = c->gvisor_why,
                           .probe = c->config.probe,
@@ -460,6 +462,11 @@ void agent_core_volumes(struct agent_core *c, struct volume_inventory *volumes)
     c->volumes = volumes;
 }
 
+void agent_core_no_cells(struct agent_core *c, const char *why)
+{
+    c->no_cells = why;
+}
+
 void agent_core_gvisor(struct agent_core *c, const char *platform, const char *why)
 {
     c->gvisor = platform;
@@ -486,6 +493,7 @@ void agent_core_heartbeat(struct agent_core *c, uint64_t now_us, const struct he
         .heartbeat = *h,
     };
     m.heartbeat.sequence = c->sequence;
+    m.heartbeat.no_cells = c->no_cells;
     m.heartbeat.gvisor = c->gvisor;
     m.heartbeat.gvisor_why = c->gvisor_why;
     m.heartbeat.encryption = c->encryption.method;

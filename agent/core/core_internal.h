@@ -114,7 +114,8 @@ struct core_held {
 struct agent_core {
     struct agent_core_config config;
     struct agent_env env;
-    struct gpu_inventory *gpu;       /* of registrations; NULL: none */
+    struct gpu_inventory *gpu; /* of registrations; NULL: none */
+    const char *no_cells;
     const char *gvisor, *gvisor_why; /* of registrations */
     struct agent_encryption encryption;
     struct volume_inventory *volumes; /* borrowed; NULL: none */

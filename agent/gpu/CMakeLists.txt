@@ -12,9 +12,11 @@ skep_library(agent_gpu
     inject_mounts.c
     inject_nodes.c
     inject_root.c
+    modprobe.c
     nvml.c
     parked.c
     soname.c
+    usable.c
   LINK skep_message skep_config PkgConfig::jansson Threads::Threads ${CMAKE_DL_LIBS})
 
 add_subdirectory(park)

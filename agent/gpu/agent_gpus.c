@@ -1,9 +1,10 @@
 #include "agent/gpu/agent_gpus.h"
 
 #include "agent/gpu/clean.h"
-#include "agent/gpu/gpu.h"
+#include "common/hash.h"
 #include "common/log.h"
 #include "common/mem.h"
+#include "proto/node_checks.h"
 
 #include <assert.h>
 #include <stdio.h>
@@ -23,6 +24,11 @@ struct said {
 struct agent_gpus {
     struct gpu *gpu;
     struct clean clean;
+    struct usable usable;
+    uint64_t stamp; /* of the driver's version and the CDI files */
+    uint64_t setup; /* counts the changes of the stamp and of no_cdi */
+    uint64_t cdi_due_us;
+    bool no_cdi;
     char *folders[CDI_FOLDERS_MAX]; /* of CDI files */
     size_t folders_count;
     uint32_t look_ms; /* 0: no device is checked */
@@ -98,6 +104,16 @@ struct gpu_inventory *agent_gpus_inventory(const struct agent_gpus *g)
     return gpu_inventory(g->gpu);
 }
 
+struct usable *agent_gpus_usable(struct agent_gpus *g)
+{
+    return &g->usable;
+}
+
+struct gpu *agent_gpus_reader(const struct agent_gpus *g)
+{
+    return g->gpu;
+}
+
 /* ---- The log ---- */
 
 static void log_state(struct agent_gpus *g, const struct gpu_inventory *i)
@@ -130,16 +146,6 @@ static void log_state(struct agent_gpus *g, const struct gpu_inventory *i)
     }
 }
 
-static const struct gpu_report *report_of(const struct gpu_inventory *i, const char *uuid)
-{
-    for (size_t k = 0; k < i->gpus_count; k++) {
-        if (strcmp(i->gpus[k].uuid, uuid) == 0) {
-            return &i->gpus[k];
-        }
-    }
-    return NULL;
-}
-
 static uint32_t health_said(const struct agent_gpus *g, const char *uuid, bool *known,
                             const char **dirty)
 {
@@ -155,6 +161,12 @@ static uint32_t health_said(const struct agent_gpus *g, const char *uuid, bool *
     return GPU_HEALTH_OK;
 }
 
+/* A pending CUDA check is no reason for a warning. */
+static const char *dirt_of(const struct gpu_report *r)
+{
+    return strcmp(r->dirty, NODE_CHECKS_CUDA_PENDING) == 0 ? "" : r->dirty;
+}
+
 static void log_device(const struct agent_gpus *g, const struct gpu_report *r)
 {
     bool known;
@@ -167,13 +179,14 @@ static void log_device(const struct agent_gpus *g, const struct gpu_report *r)
     }
     if (r->health != before && r->health != GPU_HEALTH_OK) {
         LOG_WARN("GPU unhealthy", LOG_STR("gpu", r->uuid),
-                 LOG_STR("health", gpu_health_name(r->health)), LOG_STR("why", r->why));
+                 LOG_STR("health", gpu_health_name(r->health)), LOG_STR("why", r->why),
+                 LOG_STR("fix", r->fix));
     } else if (r->health != before) {
         LOG_INFO("GPU healthy again", LOG_STR("gpu", r->uuid));
     }
-    if (strcmp(r->dirty, dirty) != 0 && r->dirty[0] != '\0') {
+    if (strcmp(dirt_of(r), dirty) != 0 && dirt_of(r)[0] != '\0') {
         LOG_WARN("GPU dirty", LOG_STR("gpu", r->uuid), LOG_STR("why", r->dirty));
-    } else if (strcmp(r->dirty, dirty) != 0) {
+    } else if (strcmp(dirt_of(r), dirty) != 0) {
         LOG_INFO("GPU clean", LOG_STR("gpu", r->uuid));
     }
 }
@@ -181,7 +194,7 @@ static void log_device(const struct agent_gpus *g, const struct gpu_report *r)
 static void log_devices(struct agent_gpus *g, const struct gpu_inventory *i)
 {
     for (size_t k = 0; k < g->said_count; k++) {
-        if (report_of(i, g->said[k].uuid) == NULL) {
+        if (gpu_report_find(i, g->said[k].uuid) == NULL) {
             LOG_WARN("GPU gone", LOG_STR("gpu", g->said[k].uuid));
         }
     }
@@ -193,7 +206,7 @@ static void log_devices(struct agent_gpus *g, const struct gpu_inventory *i)
         struct said *s = &g->said[g->said_count++];
         (void)snprintf(s->uuid, sizeof s->uuid, "%s", i->gpus[k].uuid);
         s->health = i->gpus[k].health;
-        (void)snprintf(s->dirty, sizeof s->dirty, "%s", i->gpus[k].dirty);
+        (void)snprintf(s->dirty, sizeof s->dirty, "%s", dirt_of(&i->gpus[k]));
     }
 }
 
@@ -206,13 +219,67 @@ void agent_gpus_use(struct agent_gpus *g, const char *const *uuids, size_t count
     g->fresh = true;
 }
 
+static struct gpu_sources sources_of(const struct agent_gpus *g, bool host_root)
+{
+    return (struct gpu_sources){.folders = (const char *const *)g->folders,
+                                .folders_count = g->folders_count,
+                                .host_root = host_root};
+}
+
+bool agent_gpus_has_cdi(const struct agent_gpus *g)
+{
+    const struct gpu_sources sources = sources_of(g, false);
+    return gpu_has_cdi(&sources);
+}
+
+/* An upgrade of the driver removes the libraries that an unchanged CDI file names, so the files are
+ * also read from time to time. */
+static void setup_follow(struct agent_gpus *g, const struct gpu_inventory *i, uint64_t now_us)
+{
+    const struct gpu_sources sources = sources_of(g, false);
+    const uint64_t stamp = hash_fnv1a(gpu_cdi_stamp(&sources), i->driver, strlen(i->driver));
+    if (stamp != g->stamp || now_us >= g->cdi_due_us) {
+        const bool no_cdi = !gpu_has_cdi(&sources);
+        const bool changed = stamp != g->stamp || no_cdi != g->no_cdi;
+        g->setup += changed;
+        g->fresh = g->fresh || changed;
+        g->stamp = stamp;
+        g->no_cdi = no_cdi;
+        g->cdi_due_us = now_us + GPU_RETRY_MS_DEFAULT * UINT64_C(1000);
+    }
+}
+
+/* Brings the inventory up to date. True: a device's availability has changed. */
+static bool inventory_judge(struct agent_gpus *g, uint64_t now_us)
+{
+    const bool polled = gpu_poll(g->gpu, now_us);
+    struct gpu_inventory *i = gpu_inventory(g->gpu);
+    bool judged = clean_read(&g->clean, i, gpu_seen(g->gpu));
+    if (i->state == GPU_STATE_OK) {
+        setup_follow(g, i, now_us);
+    }
+    judged = usable_read(&g->usable, i, &g->clean, g->setup) || judged;
+    i->no_cdi = g->no_cdi && i->gpus_count > 0;
+    const bool tell = judged || g->fresh;
+    g->fresh = tell || polled;
+    return tell;
+}
+
+void agent_gpus_checked(struct agent_gpus *g, const char *uuid, const char *why, const char *fix,
+                        uint64_t now_us)
+{
+    if (why == NULL) {
+        LOG_INFO("CUDA starts in a cell", LOG_STR("gpu", uuid));
+    }
+    usable_record(&g->usable, uuid, why, fix, now_us);
+    g->fresh = true;
+    (void)inventory_judge(g, now_us);
+}
+
 bool agent_gpus_look(struct agent_gpus *g, uint64_t now_us)
 {
-    bool polled = gpu_poll(g->gpu, now_us);
-    bool judged = clean_read(&g->clean, gpu_inventory(g->gpu), gpu_seen(g->gpu));
+    bool tell = inventory_judge(g, now_us);
     bool waits = clean_waits(&g->clean);
-    bool tell = judged || g->fresh;
-    g->fresh = g->fresh || polled || judged;
     if (!waits || g->look_ms >= AGENT_GPUS_LOOK_MS_MAX) {
         g->look_ms = 0; /* What is dirty for longer is looked at as often as all devices are. */
     } else if (g->look_ms > 0) {
@@ -261,7 +328,7 @@ static void wanted_of(const struct agent_gpus *g, const struct gpu_report *r,
         (void)snprintf(index->text, sizeof index->text, "%u", r->index);
     }
     *out = (struct gpu_wanted){.uuid = r->uuid, .index = index->text, .mig = mig};
-    out->has_minor = !mig && gpu_minor(g->gpu, r->uuid, &out->minor);
+    out->has_minor = gpu_minor(g->gpu, r->uuid, &out->minor);
 }
 
 static struct status edits_get(const struct agent_gpus *g, const struct text *gpus, size_t count,
@@ -273,16 +340,14 @@ static struct status edits_get(const struct agent_gpus *g, const struct text *gp
     struct errmsg broken = {{0}};
     *out = (struct gpu_edits){0};
     for (size_t k = 0; k < count && k < GPUS_MAX; k++) {
-        const struct gpu_report *r = report_of(i, gpus[k].text);
+        const struct gpu_report *r = gpu_report_find(i, gpus[k].text);
         if (r == NULL) {
             return status_fail(msg, STATUS_UNAVAILABLE, "GPU %.95s: not a device of this node",
                                gpus[k].text);
         }
         wanted_of(g, r, &indexes[k], &wanted[k]);
     }
-    const struct gpu_sources sources = {.folders = (const char *const *)g->folders,
-                                        .folders_count = g->folders_count,
-                                        .host_root = host_root};
+    const struct gpu_sources sources = sources_of(g, host_root);
     struct status status = gpu_inject(&sources, wanted, count, out, &broken, msg);
     if (broken.text[0] != '\0') {
         LOG_WARN("CDI file skipped", LOG_STR("why", broken.text));
@@ -303,6 +368,19 @@ struct status agent_gpus_inject(const struct agent_gpus *g, const struct start *
              LOG_UINT("hooks_not_run", out->edits.hooks),
              LOG_UINT("mounts_left_out", out->left_out));
     return status_ok();
+}
+
+bool agent_gpus_mig_by_index(const struct agent_gpus *g, const struct text *gpu)
+{
+    const struct gpu_report *r = gpu_report_find(gpu_inventory(g->gpu), gpu->text);
+    struct gpu_edits found;
+    if (r == NULL || r->parent[0] == '\0' ||
+        !status_is_ok(edits_get(g, gpu, 1, true, &found, NULL))) {
+        return false;
+    }
+    const bool by_index = found.mig_by_index;
+    gpu_edits_close(&found);
+    return by_index;
 }
 
 void agent_gpus_libcuda(const struct agent_gpus *g, const struct text *gpus, size_t count,

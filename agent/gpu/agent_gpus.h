@@ -5,7 +5,9 @@
 #ifndef AGENT_GPU_AGENT_GPUS_H
 #define AGENT_GPU_AGENT_GPUS_H
 
+#include "agent/gpu/gpu.h"
 #include "agent/gpu/inject.h"
+#include "agent/gpu/usable.h"
 #include "common/config/config.h"
 #include "common/status.h"
 #include "proto/message.h"
@@ -43,5 +45,16 @@ struct gpu_inventory *agent_gpus_beat(struct agent_gpus *g, uint64_t now_us, boo
 /* Returns the inventory for registrations: borrowed for g's life, and kept up to date by
  * agent_gpus_beat. */
 struct gpu_inventory *agent_gpus_inventory(const struct agent_gpus *g);
+/* Returns the devices' CUDA checks, and the reader of the driver. Both are borrowed for g's
+ * life. */
+struct usable *agent_gpus_usable(struct agent_gpus *g);
+struct gpu *agent_gpus_reader(const struct agent_gpus *g);
+/* Returns gpu_edits.mig_by_index for the device. */
+bool agent_gpus_mig_by_index(const struct agent_gpus *g, const struct text *gpu);
+/* As gpu_has_cdi. */
+bool agent_gpus_has_cdi(const struct agent_gpus *g);
+/* As usable_record; the inventory and the next heartbeat then have the result. */
+void agent_gpus_checked(struct agent_gpus *g, const char *uuid, const char *why, const char *fix,
+                        uint64_t now_us);
 
 #endif

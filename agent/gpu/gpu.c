@@ -1,6 +1,7 @@
 #include "agent/gpu/gpu.h"
 
 #include "agent/gpu/devices.h"
+#include "agent/gpu/modprobe.h"
 #include "common/check.h"
 #include "common/clock.h"
 #include "common/dates.h"
@@ -12,6 +13,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <time.h>
+#include <unistd.h>
 
 enum {
     LISTEN_MS = 250,      /* at a time, so that stopping takes no longer */
@@ -35,6 +37,7 @@ struct worker {
     struct devices devices;
     struct gpu_snapshot work;
     uint64_t work_seen;
+    uint64_t modprobe_us; /* when nvidia-modprobe last ran; 0: never */
 };
 
 struct gpu {
@@ -140,6 +143,20 @@ static bool worker_listen(struct worker *w)
     }
 }
 
+/* It counts as a call of the driver, so that a hang shows as a silent driver. */
+static void worker_modprobe(struct worker *w)
+{
+    const uint64_t now_us = clock_now_us(clock_real());
+    const bool again = now_us - w->modprobe_us >= w->retry_ms * UINT64_C(1000) &&
+                       access(MODPROBE_UVM_NODE, F_OK) != 0;
+    if (w->devices.count > 0 && (w->modprobe_us == 0 || again)) {
+        w->modprobe_us = now_us;
+        nvml_begin(&w->devices.nvml);
+        modprobe_uvm();
+        (void)nvml_end(&w->devices.nvml, NVML_SUCCESS);
+    }
+}
+
 /* One session with the driver. True: begin another one at once. */
 static bool worker_session(struct worker *w)
 {
@@ -147,6 +164,7 @@ static bool worker_session(struct worker *w)
     struct status s = devices_begin(&w->devices, w->path[0] != '\0' ? w->path : NULL, &w->work);
     bool on = status_is_ok(s);
     while (on) {
+        worker_modprobe(w);
         worker_begin(w);
         s = devices_read(&w->devices, &w->work);
         on = status_is_ok(s);
@@ -368,9 +386,7 @@ bool gpu_poll(struct gpu *g, uint64_t now_us)
         changed = snapshot_take(g) || changed;
         changed = silence_watch(g, now_us) || changed;
     }
-    if (changed) {
-        inventory_make(g);
-    }
+    inventory_make(g);
     return changed;
 }
 
@@ -410,4 +426,14 @@ struct gpu_inventory *gpu_inventory(struct gpu *g)
         inventory_make(g);
     }
     return &g->inventory;
+}
+
+const struct gpu_report *gpu_report_find(const struct gpu_inventory *i, const char *uuid)
+{
+    for (size_t k = 0; k < i->gpus_count; k++) {
+        if (strcmp(i->gpus[k].uuid, uuid) == 0) {
+            return &i->gpus[k];
+        }
+    }
+    return NULL;
 }

@@ -57,10 +57,13 @@ bool gpu_poll(struct gpu *g, uint64_t now_us);
  * gpu_inventory tells of a reading that began after this call. */
 uint64_t gpu_refresh(struct gpu *g);
 uint64_t gpu_seen(const struct gpu *g);
-/* Finds the number in the name of a GPU's device node, /dev/nvidiaN. False for MIG instances and
- * other devices without a node of their own. */
+/* Finds the number in the name of a GPU's device node, /dev/nvidiaN. A MIG instance has its GPU's
+ * number. False if the driver does not report it. */
 bool gpu_minor(const struct gpu *g, const char *uuid, unsigned *out);
-/* Returns the devices as of the last gpu_poll, borrowed until the next. */
+/* Returns the devices as of the last gpu_poll, borrowed until the next, which also undoes the
+ * caller's changes. */
 struct gpu_inventory *gpu_inventory(struct gpu *g);
+/* Returns the inventory's device with that UUID, or NULL. */
+const struct gpu_report *gpu_report_find(const struct gpu_inventory *i, const char *uuid);
 
 #endif

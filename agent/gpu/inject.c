@@ -87,21 +87,25 @@ static bool has_uuid(const struct cdi_spec *spec, const struct cdi_device *d)
     return false;
 }
 
+static bool has_mig_uuids(const struct cdi_spec *spec)
+{
+    bool found = false;
+    for (size_t i = 0; i < spec->devices_count; i++) {
+        found = found || strncmp(spec->devices[i].name, "MIG-", 4) == 0;
+    }
+    return found;
+}
+
 /* An index may have meant another device when the file was written. The minor number settles that
- * for a whole GPU, but all MIG instances of a GPU have the same minor number. */
+ * for a whole GPU. All MIG instances of a GPU have the same minor number, so the CUDA check
+ * settles it for them (gpu_edits.mig_by_index). */
 static struct status device_find(const struct cdi_spec *spec, const struct gpu_wanted *w,
                                  const struct cdi_device **out, struct errmsg *why)
 {
     const struct cdi_device *d = device_named(spec, w->uuid);
     if (d == NULL) {
         d = device_named(spec, w->index);
-        if (d != NULL && w->mig) {
-            return status_fail(
-                why, STATUS_NOT_FOUND,
-                "it does not list %.48s by UUID (older toolkits need --device-name-strategy=uuid)",
-                w->uuid);
-        }
-        if (d == NULL || (!w->has_minor && has_uuid(spec, d))) {
+        if (d == NULL || (w->mig && has_mig_uuids(spec)) || (!w->has_minor && has_uuid(spec, d))) {
             return status_fail(why, STATUS_NOT_FOUND, "it does not list %.95s", w->uuid);
         }
     }
@@ -158,6 +162,7 @@ static struct status device_add(struct injection *in, const struct gpu_wanted *w
             TRY(edits_add(in, &d->edits, msg));
             TRY(in->used[file] ? status_ok() : edits_add(in, &spec->edits, msg));
             in->used[file] = true;
+            in->result.mig_by_index = in->result.mig_by_index || (w->mig && turn < count);
             return status_ok();
         }
         if (cause.code != STATUS_CONFLICT) {

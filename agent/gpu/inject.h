@@ -19,7 +19,7 @@
 
 /* Libraries get further names only up to this number of mounts, so that a cell keeps enough mounts
  * for its layers and volumes. */
-enum { INJECT_MOUNTS_MAX = 100 };
+enum { INJECT_MOUNTS_MAX = 200 };
 
 struct gpu_wanted {
     const char *uuid;
@@ -35,6 +35,7 @@ struct gpu_edits {
     struct cdi_edits edits;
     struct cdi_path *files; /* the mounts that are neither libraries nor programs */
     size_t files_count;
+    bool mig_by_index;        /* Only the UUID that CUDA sees proves that the entry is right. */
     bool libcuda;             /* INJECT_LIBRARIES has libcuda.so and libcuda.so.1. */
     bool libraries, programs; /* the folders above are there */
     uint32_t left_out;        /* mounts */

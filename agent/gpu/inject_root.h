@@ -13,7 +13,7 @@
 #include "agent/gpu/cdi.h"
 
 /* The limit for the entries of all directories that are rebuilt for these files. */
-enum { INJECT_ROOT_ENTRIES_MAX = 384 };
+enum { INJECT_ROOT_ENTRIES_MAX = 1536 };
 
 /* Adds a mount for each file that fits. The specification already has its root and all other
  * mounts, and its list has a capacity of CELL_MOUNTS_MAX. */

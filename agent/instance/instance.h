@@ -32,6 +32,7 @@ enum instance_phase { PHASE_FETCHING, PHASE_RUNNING, PHASE_ENDING };
 /* How an instance is to be made. */
 struct instance_how {
     bool own, park, standby;
+    const char *root;                 /* as in instance_own */
     const struct cell_restore *files; /* NULL: none, or what the function's snapshot gives */
 };
 
@@ -65,6 +66,7 @@ struct instance {
     struct fetch_progress code_fetch; /* at the last report */
     uint64_t fetch_us;                /* how long it waited for code and images */
     bool gvisor;                      /* the kind of its cell; false: adopted */
+    const char *root;                 /* unless it has an image; "": the host's */
     bool own;  /* of the agent itself: not adopted, in no list, no log kept */
     bool park; /* its runner is to say when it can be frozen */
     /* its runner waits to be frozen, and skep-cell has not reported the process yet */

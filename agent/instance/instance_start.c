@@ -239,8 +239,7 @@ static void root_of(const struct instance *i, char out[CELL_STRING_BYTES_MAX])
 {
     const struct instance_table *t = i->table;
     if (digest_is_zero(&i->meta.image)) {
-        (void)snprintf(out, CELL_STRING_BYTES_MAX, "%s",
-                       t->config.root != NULL ? t->config.root : "");
+        (void)snprintf(out, CELL_STRING_BYTES_MAX, "%s", i->root);
     } else {
         image_store_root(t->config.images, &i->meta.image, out);
     }
@@ -574,6 +573,7 @@ static struct status instance_make(struct instance_table *t, const struct start 
     }
     i->begun_us = instance_now_us();
     i->own = how->own;
+    i->root = how->root != NULL ? how->root : i->root;
     i->park = how->park;
     i->standby = how->standby;
     if (how->files != NULL) {
@@ -639,10 +639,12 @@ struct status instance_table_start_trial(struct instance_table *t, const struct 
 }
 
 struct status instance_table_start_own(struct instance_table *t, const struct start *s,
-                                       const char *code, struct errmsg *msg)
+                                       const struct instance_own *own, struct errmsg *msg)
 {
+    const struct instance_how how = {
+        .own = true, .park = own->park, .root = own->root, .files = own->files};
     struct instance *i;
-    TRY(instance_make(t, s, code, &(struct instance_how){.own = true}, &i, msg));
+    TRY(instance_make(t, s, own->code, &how, &i, msg));
     struct status status = net_begin(i, s->spec, msg);
     if (status_is_ok(status) && !i->net_waiting && !i->volumes_waiting) {
         status = instance_launch_in_turn(i, msg);

@@ -39,6 +39,7 @@ struct instance *instance_new(struct instance_table *t, struct id128 id)
     i->secrets_fd = -1;
     i->secrets_watch_fd = -1;
     i->origin = "cold";
+    i->root = t->config.root != NULL ? t->config.root : "";
     instance_folder(t, id, i->folder);
     HASH_ADD(hh, t->all, id, sizeof i->id, i);
     if (i->hh.tbl == NULL) {

@@ -168,10 +168,20 @@ NODISCARD struct status instance_table_adopt(struct instance_table *t,
  * invoke. */
 NODISCARD struct status instance_table_start(struct instance_table *t, const struct start *s,
                                              struct errmsg *msg);
+/* What instance_table_start_own starts. */
+struct instance_own {
+    const char *code; /* a directory of this machine */
+    /* instead of the configured root; "": the host's; NULL: no change. Borrowed for the instance's
+     * life. */
+    const char *root;
+    bool park;                        /* it waits for a snapshot (events.parked) */
+    const struct cell_restore *files; /* the snapshot that it restores, or NULL */
+};
 /* Starts an instance of the agent's own, whose code is a folder of this machine. A later agent does
  * not adopt it but ends it, and its log is not kept. s->revision is ignored. */
 NODISCARD struct status instance_table_start_own(struct instance_table *t, const struct start *s,
-                                                 const char *code, struct errmsg *msg);
+                                                 const struct instance_own *own,
+                                                 struct errmsg *msg);
 /* Starts an instance of the agent's own from the code of a revision: to make a snapshot of it
  * (files NULL: its runner says when it is ready for that, events.parked) or to try one. The
  * instance is not adopted, and its log is not kept. */

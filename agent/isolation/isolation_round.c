@@ -254,7 +254,8 @@ static struct status cell_begin(struct isolation_round *t, size_t which, struct 
     struct cell *c = &t->cells[which];
     c->id = fresh_id();
     const struct start start = {.instance = c->id, .spec = &spec};
-    struct status s = instance_table_start_own(t->instances, &start, t->folder, msg);
+    struct status s = instance_table_start_own(t->instances, &start,
+                                               &(struct instance_own){.code = t->folder}, msg);
     c->alive = status_is_ok(s);
     return s;
 }

@@ -320,6 +320,10 @@ NODISCARD struct status agent_config_load(const char *path, struct agent_config 
                                           struct errmsg *msg);
 NODISCARD struct status agent_config_parse(const char *name, struct bytes text,
                                            struct agent_config **out, struct errmsg *msg);
+/* Loads the file of a host that may not have joined: no key is required, so `data` and others may
+ * be NULL. path NULL: the defaults. */
+NODISCARD struct status agent_config_load_unjoined(const char *path, struct agent_config **out,
+                                                   struct errmsg *msg);
 void agent_config_close(struct agent_config *c);
 
 NODISCARD struct status context_config_load(const char *path, struct context_config **out,

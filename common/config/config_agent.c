@@ -581,17 +581,18 @@ static struct status agent_fill(const struct yamldoc *d, struct raw_agent *raw,
 }
 
 /* Takes the document. */
-static struct status agent_take(struct yamldoc *d, struct agent_config **out, struct errmsg *msg)
+static struct status agent_take(struct yamldoc *d, const cyaml_schema_value_t *schema,
+                                struct agent_config **out, struct errmsg *msg)
 {
     void *raw = NULL;
     struct agent_config *c = NULL;
-    struct status s = yamldoc_load(d, &agent_schema, &raw, msg);
+    struct status s = yamldoc_load(d, schema, &raw, msg);
     if (status_is_ok(s)) {
         c = mem_zalloc(1, sizeof *c);
         s = c != NULL ? agent_fill(d, raw, c, msg) : status_of(STATUS_NOMEM);
         s = config_nomem_named(d, s, msg);
     }
-    yamldoc_unload(&agent_schema, raw);
+    yamldoc_unload(schema, raw);
     yamldoc_close(d);
     if (!status_is_ok(s)) {
         agent_config_close(c);
@@ -607,7 +608,7 @@ struct status agent_config_load(const char *path, struct agent_config **out, str
     struct yamldoc *d;
     TRY(yamldoc_open(&d, path, msg));
     config_warn_without_value(d, notable);
-    TRY(agent_take(d, out, msg));
+    TRY(agent_take(d, &agent_schema, out, msg));
     (void)snprintf((*out)->drill.file, sizeof(*out)->drill.file, "%s", path);
     return status_ok();
 }
@@ -617,5 +618,25 @@ struct status agent_config_parse(const char *name, struct bytes text, struct age
 {
     struct yamldoc *d;
     TRY(yamldoc_parse(&d, name, text, msg));
-    return agent_take(d, out, msg);
+    return agent_take(d, &agent_schema, out, msg);
+}
+
+struct status agent_config_load_unjoined(const char *path, struct agent_config **out,
+                                         struct errmsg *msg)
+{
+    cyaml_schema_field_t fields[sizeof agent_fields / sizeof agent_fields[0]];
+    memcpy(fields, agent_fields, sizeof fields);
+    for (cyaml_schema_field_t *f = fields; f->key != NULL; f++) {
+        f->value.flags |= CYAML_FLAG_OPTIONAL;
+    }
+    const cyaml_schema_value_t schema = {
+        CYAML_VALUE_MAPPING(CYAML_FLAG_POINTER, struct raw_agent, fields)};
+    static const char least[] = "name: unjoined"; /* An empty document is an error. */
+    struct yamldoc *d = NULL;
+    TRY(path != NULL ? yamldoc_open(&d, path, msg) : status_ok());
+    if (d == NULL || d->root == NULL || (d->root->kind == YAMLNODE_MAP && d->root->count == 0)) {
+        yamldoc_close(d);
+        TRY(yamldoc_parse(&d, "the defaults", bytes_of(least, sizeof least - 1), msg));
+    }
+    return agent_take(d, &schema, out, msg);
 }

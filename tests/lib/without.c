@@ -1,10 +1,11 @@
 /* Runs a command as if the machine lacked something, without touching the machine:
  *
- *     without THING [THING...] -- COMMAND...     landlock, userns or cgroups
+ *     without THING [THING...] -- COMMAND...     landlock, userns, cgroups, killable or ptrace
  *
  * landlock: its system calls do not exist (a seccomp filter that children inherit). userns:
  * unshare(2) with CLONE_NEWUSER is refused. cgroups: in a mount namespace of the command's own no
- * controller is mounted. */
+ * controller is mounted. killable: seccomp(2) lacks WAIT_KILLABLE_RECV, as before Linux 5.19.
+ * ptrace: it is refused. */
 #include <errno.h>
 #include <linux/filter.h>
 #include <linux/seccomp.h>
@@ -36,17 +37,33 @@ static int without_landlock(void)
     return filter(code, sizeof code / sizeof code[0]);
 }
 
-static int without_userns(void)
+static int refuse_flags(unsigned call, unsigned argument, unsigned flags, unsigned error)
 {
     struct sock_filter code[] = {
         BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, nr)),
-        BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, SYS_unshare, 0, 3),
-        BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, args[0])),
-        BPF_JUMP(BPF_JMP | BPF_JSET | BPF_K, CLONE_NEWUSER, 0, 1),
-        BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ERRNO | EPERM),
+        BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, call, 0, 3),
+        BPF_STMT(BPF_LD | BPF_W | BPF_ABS,
+                 (unsigned)offsetof(struct seccomp_data, args) + 8 * argument),
+        BPF_JUMP(BPF_JMP | BPF_JSET | BPF_K, flags, 0, 1),
+        BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ERRNO | error),
         BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW),
     };
     return filter(code, sizeof code / sizeof code[0]);
+}
+
+static int without_killable(void)
+{
+    return refuse_flags(SYS_seccomp, 1, SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV, EINVAL);
+}
+
+static int without_ptrace(void)
+{
+    return refuse_flags(SYS_ptrace, 0, ~0U, EPERM);
+}
+
+static int without_userns(void)
+{
+    return refuse_flags(SYS_unshare, 0, CLONE_NEWUSER, EPERM);
 }
 
 static int without_cgroups(void)
@@ -61,9 +78,8 @@ static const struct {
     const char *name;
     int (*run)(void);
 } things[] = {
-    {"landlock", without_landlock},
-    {"userns", without_userns},
-    {"cgroups", without_cgroups},
+    {"landlock", without_landlock}, {"userns", without_userns}, {"cgroups", without_cgroups},
+    {"killable", without_killable}, {"ptrace", without_ptrace},
 };
 
 int main(int argc, char **argv)

@@ -44,7 +44,8 @@ struct cuda_pair {
 /* CUcheckpointLockArgs, ...CheckpointArgs, ...RestoreArgs and ...UnlockArgs. The pairs are there
  * since CUDA 13.0; before, those bytes must be zeros. */
 struct cuda_lock_args {
-    unsigned timeout_ms, reserved[15];
+    unsigned timeout_ms, reserved0;
+    uint64_t reserved[7];
 };
 struct cuda_checkpoint_args {
     uint64_t reserved[8];

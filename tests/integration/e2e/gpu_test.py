@@ -50,6 +50,7 @@ CDI = {
     "kind": "nvidia.com/gpu",
     "containerEdits": {
         "deviceNodes": [{"path": "/dev/nvidiactl", "hostPath": "/dev/null"}],
+        "mounts": [{"hostPath": os.environ["SKEP_FAKE_CUDA"], "containerPath": "/usr/lib64/libcuda.so.1"}],
         "env": ["FROM_CDI=yes", "SKEP_GPUS=no"],
         "hooks": [{"hookName": "createContainer", "path": "/usr/bin/nvidia-ctk", "args": ["nvidia-ctk", "hook"]}],
     },

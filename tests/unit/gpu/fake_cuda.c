@@ -6,36 +6,35 @@
  * driver gives it, or seen in what is read.
  *
  * The other side reaches the process as the real library does: through descriptors that it finds
- * below /proc.
+ * below /proc, and by the name of a thread. Like the real library, cuInit names that thread through
+ * /proc, and a process with device memory listens on an abstract socket.
  *
  *     $FAKE_CUDA_DEV     where the nodes are, instead of /dev
+ *     $CUDA_VISIBLE_DEVICES  the devices' UUIDs, for a host without nodes
+ *     $FAKE_CUDA_FAULT   see fake_cuda_compute.c
  *     fakeCudaAnswer     what the next checkpoint call to this process answers; below 0: it never
  *                        does
  *
  * Built with FAKE_CUDA_OLD it lacks what drivers before CUDA 12.8 lack. */
+#include "tests/unit/gpu/fake_cuda.h"
+
 #include <errno.h>
 #include <fcntl.h>
+#include <glob.h>
 #include <pthread.h>
+#include <semaphore.h>
 #include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <sys/un.h>
 #include <unistd.h>
 
-enum {
-    SUCCESS = 0,
-    INVALID_VALUE = 1,
-    OUT_OF_MEMORY = 2,
-    NOT_INITIALIZED = 3,
-    NO_DEVICE = 100,
-    OPERATING_SYSTEM = 304,
-    ILLEGAL_STATE = 401,
-    DEVICE_BYTES = 1 << 20,
-    NODES_MAX = 64,
-    PAIRS_MAX = 8,
-};
+enum { PAIRS_MAX = 8 };
 
 struct uuid {
     uint8_t bytes[16];
@@ -44,7 +43,7 @@ struct pair {
     struct uuid from, to;
 };
 
-#define EXPORT __attribute__((visibility("default")))
+#define THREAD_NAME "cuda00001400006"
 
 /* ---- The process with a device ---- */
 
@@ -62,10 +61,11 @@ enum { ORDER_OUT = 200, ORDER_IN, ANSWER_OUT, ANSWER_IN };
 
 static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
 static pthread_cond_t unlocked = PTHREAD_COND_INITIALIZER;
-static bool initialized;
+static pid_t initialized; /* the process that has called cuInit */
 static enum state state;
 static int next_answer;
-static struct uuid uuid;
+static struct uuid uuids[NODES_MAX];
+static int uuids_count;
 static int device = -1;
 static uint8_t *memory; /* on the device; at one address for the life of the process */
 static uint8_t *parked; /* while it is CHECKPOINTED */
@@ -76,7 +76,7 @@ static int node_open(unsigned number)
     char path[256];
     const char *folder = getenv("FAKE_CUDA_DEV");
     (void)snprintf(path, sizeof path, "%s/nvidia%u", folder != NULL ? folder : "/dev", number);
-    return open(path, O_RDWR | O_CLOEXEC);
+    return open(getenv("CUDA_VISIBLE_DEVICES") != NULL ? "/dev/zero" : path, O_RDWR | O_CLOEXEC);
 }
 
 /* Where: NULL for anywhere. */
@@ -105,10 +105,10 @@ static int checkpoint_take(void)
 
 static int restore_take(const struct order *o)
 {
-    struct uuid to = uuid;
+    struct uuid to = uuids[0];
     bool named = o->pairs_count == 0;
     for (unsigned i = 0; i < o->pairs_count; i++) {
-        if (memcmp(&o->pairs[i].from, &uuid, sizeof uuid) == 0) {
+        if (memcmp(&o->pairs[i].from, uuids, sizeof uuids[0]) == 0) {
             to = o->pairs[i].to;
             named = true;
         }
@@ -120,11 +120,14 @@ static int restore_take(const struct order *o)
     if (device < 0 || !device_map(memory)) {
         return OPERATING_SYSTEM;
     }
-    memcpy(memory, parked, DEVICE_BYTES);
+    int code = SUCCESS;
+    if (!fake_fault("cuCheckpointProcessRestore", &code)) {
+        memcpy(memory, parked, DEVICE_BYTES);
+    }
     free(parked);
-    uuid = to;
+    uuids[0] = to;
     state = LOCKED;
-    return SUCCESS;
+    return code;
 }
 
 static int order_take(const struct order *o)
@@ -184,16 +187,88 @@ static bool orders_open(void)
     return pthread_create(&thread, NULL, orders_serve, NULL) == 0;
 }
 
+static bool listener_open(void)
+{
+    struct sockaddr_un at = {.sun_family = AF_UNIX};
+    struct stat space;
+    const int fd = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0);
+    if (fd < 0 || stat("/proc/self/ns/pid", &space) != 0) {
+        return false;
+    }
+    const int size = snprintf(at.sun_path + 1, sizeof at.sun_path - 1, "cuda-uvmfd-%lu-%d",
+                              (unsigned long)space.st_ino, (int)getpid());
+    const size_t with_nuls = offsetof(struct sockaddr_un, sun_path) + (size_t)size + 2;
+    return bind(fd, (struct sockaddr *)&at, (socklen_t)with_nuls) == 0 && listen(fd, 128) == 0;
+}
+
+/* The memory of all devices lies on the first. */
 static int device_get(void)
 {
-    for (unsigned i = 0; device < 0 && i < NODES_MAX; i++) {
-        device = node_open(i);
-        uuid.bytes[15] = (uint8_t)i;
-    }
+    device = uuids_count > 0 ? node_open(uuids[0].bytes[15]) : -1;
     if (device < 0) {
         return NO_DEVICE;
     }
-    return device_map(NULL) && orders_open() ? SUCCESS : OPERATING_SYSTEM;
+    return device_map(NULL) && orders_open() && listener_open() ? SUCCESS : OPERATING_SYSTEM;
+}
+
+/* Reads "GPU-0a1b-..." up to the next comma. */
+static const char *uuid_read(const char *text, struct uuid *out)
+{
+    *out = (struct uuid){{0}};
+    text += strcspn(text, "-,");
+    for (size_t digits = 0; *text != '\0' && *text != ','; text++) {
+        if (*text != '-' && digits < 2 * sizeof out->bytes) {
+            uint8_t *byte = &out->bytes[digits++ / 2];
+            *byte = (uint8_t)(*byte << 4 | strtol((char[]){*text, '\0'}, NULL, 16));
+        }
+    }
+    return *text == ',' ? text + 1 : text;
+}
+
+static void devices_find(void)
+{
+    const char *visible = getenv("CUDA_VISIBLE_DEVICES");
+    uuids_count = 0;
+    while (visible != NULL && *visible != '\0' && uuids_count < NODES_MAX) {
+        visible = uuid_read(visible, &uuids[uuids_count++]);
+    }
+    for (unsigned i = 0; visible == NULL && i < NODES_MAX; i++) {
+        const int fd = node_open(i);
+        if (fd >= 0) {
+            (void)close(fd);
+            uuids[uuids_count++] = (struct uuid){.bytes[15] = (uint8_t)i};
+        }
+    }
+}
+
+int fake_devices(void)
+{
+    return uuids_count;
+}
+
+static pid_t named_thread;
+
+static void *thread_idle(void *started)
+{
+    named_thread = gettid();
+    (void)sem_post(started);
+    while (pause() < 0) {
+    }
+    return NULL;
+}
+
+static bool thread_start(void)
+{
+    static sem_t started;
+    pthread_t thread;
+    char path[64];
+    if (sem_init(&started, 0, 0) != 0 ||
+        pthread_create(&thread, NULL, thread_idle, &started) != 0 || sem_wait(&started) != 0) {
+        return false;
+    }
+    (void)snprintf(path, sizeof path, "/proc/self/task/%d/comm", (int)named_thread);
+    FILE *name = fopen(path, "wbe");
+    return name != NULL && fputs(THREAD_NAME, name) >= 0 && fclose(name) == 0;
 }
 
 /* Waits until the process may use its device; SUCCESS: with the mutex held. */
@@ -203,7 +278,7 @@ static int begin(void)
     while (state != RUNNING) {
         (void)pthread_cond_wait(&unlocked, &mutex);
     }
-    int code = !initialized ? NOT_INITIALIZED : memory == NULL ? device_get() : SUCCESS;
+    int code = initialized != getpid() ? NOT_INITIALIZED : memory == NULL ? device_get() : SUCCESS;
     if (code != SUCCESS) {
         (void)pthread_mutex_unlock(&mutex);
     }
@@ -213,19 +288,34 @@ static int begin(void)
 EXPORT int cuInit(unsigned flags);
 EXPORT int cuInit(unsigned flags)
 {
-    initialized = flags == 0;
-    return initialized ? SUCCESS : INVALID_VALUE;
+    PLAY_FAULT();
+    if (flags != 0 || initialized == getpid()) {
+        return flags != 0 ? INVALID_VALUE : SUCCESS;
+    }
+    if (!thread_start()) {
+        return OPERATING_SYSTEM;
+    }
+    devices_find();
+    initialized = getpid();
+    return SUCCESS;
 }
 
 EXPORT int cuGetErrorName(int code, const char **name);
 EXPORT int cuGetErrorName(int code, const char **name)
 {
-    *name = code == OUT_OF_MEMORY ? "CUDA_ERROR_OUT_OF_MEMORY" : NULL;
+    *name = code == OUT_OF_MEMORY ? "CUDA_ERROR_OUT_OF_MEMORY"
+            : code == 802         ? "CUDA_ERROR_SYSTEM_NOT_READY"
+                                  : NULL;
     return *name != NULL ? SUCCESS : INVALID_VALUE;
 }
 
-EXPORT int cuMemAlloc_v2(uint64_t *address, size_t size);
-EXPORT int cuMemAlloc_v2(uint64_t *address, size_t size)
+FUNCTION(cuMemAlloc_v2, uint64_t *address, size_t size)
+{
+    PLAY_FAULT();
+    return fake_alloc(address, size);
+}
+
+int fake_alloc(uint64_t *address, size_t size)
 {
     int code = begin();
     if (code != SUCCESS) {
@@ -241,6 +331,7 @@ EXPORT int cuMemAlloc_v2(uint64_t *address, size_t size)
 EXPORT int cuMemcpyHtoD_v2(uint64_t to, const void *from, size_t size);
 EXPORT int cuMemcpyHtoD_v2(uint64_t to, const void *from, size_t size)
 {
+    PLAY_FAULT();
     int code = begin();
     if (code == SUCCESS) {
         memcpy((void *)(uintptr_t)to, from, size);
@@ -252,6 +343,7 @@ EXPORT int cuMemcpyHtoD_v2(uint64_t to, const void *from, size_t size)
 EXPORT int cuMemcpyDtoH_v2(void *to, uint64_t from, size_t size);
 EXPORT int cuMemcpyDtoH_v2(void *to, uint64_t from, size_t size)
 {
+    PLAY_FAULT();
     int code = begin();
     if (code == SUCCESS) {
         memcpy(to, (const void *)(uintptr_t)from, size);
@@ -260,15 +352,19 @@ EXPORT int cuMemcpyDtoH_v2(void *to, uint64_t from, size_t size)
     return code;
 }
 
-EXPORT int cuDeviceGetUuid(struct uuid *out, int ordinal);
-EXPORT int cuDeviceGetUuid(struct uuid *out, int ordinal)
+FUNCTION(cuDeviceGetUuid_v2, struct uuid *out, int ordinal)
 {
-    int code = begin();
-    if (code == SUCCESS) {
-        *out = uuid;
-        (void)pthread_mutex_unlock(&mutex);
+    PLAY_FAULT();
+    if (ordinal < 0 || ordinal >= uuids_count) {
+        return INVALID_DEVICE;
     }
-    return ordinal == 0 ? code : INVALID_VALUE;
+    *out = uuids[ordinal];
+    return SUCCESS;
+}
+
+FUNCTION(cuDeviceGetUuid, struct uuid *out, int ordinal)
+{
+    return cuDeviceGetUuid_v2(out, ordinal);
 }
 
 EXPORT void fakeCudaAnswer(int code);
@@ -307,6 +403,23 @@ static int ask(int pid, const struct order *order)
     return answer;
 }
 
+static bool has_named_thread(int pid)
+{
+    char text[64];
+    glob_t names = {0};
+    bool has = false;
+    (void)snprintf(text, sizeof text, "/proc/%d/task/*/comm", pid);
+    (void)glob(text, 0, NULL, &names);
+    for (size_t i = 0; i < names.gl_pathc && !has; i++) {
+        FILE *f = fopen(names.gl_pathv[i], "re");
+        has =
+            f != NULL && fgets(text, sizeof text, f) != NULL && strcmp(text, THREAD_NAME "\n") == 0;
+        (void)(f != NULL && fclose(f));
+    }
+    globfree(&names);
+    return has;
+}
+
 static bool is_zero(const void *bytes, size_t size)
 {
     static const uint8_t zeros[64];
@@ -327,7 +440,7 @@ EXPORT int cuCheckpointProcessGetRestoreThreadId(int pid, int *thread)
 {
     int end = end_open(pid, ORDER_IN, O_WRONLY);
     *thread = pid;
-    return end >= 0 && close(end) == 0 ? SUCCESS : NOT_INITIALIZED;
+    return end >= 0 && close(end) == 0 && has_named_thread(pid) ? SUCCESS : NOT_INITIALIZED;
 }
 
 EXPORT int cuCheckpointProcessLock(int pid, const struct lock_args *args);
@@ -348,7 +461,7 @@ EXPORT int cuCheckpointProcessRestore(int pid, const struct restore_args *args);
 EXPORT int cuCheckpointProcessRestore(int pid, const struct restore_args *args)
 {
     struct order order = {.verb = RESTORE, .pairs_count = args->pairs_count};
-    if (!initialized) {
+    if (initialized != getpid()) {
         return NOT_INITIALIZED;
     }
     if (args->pairs_count > PAIRS_MAX || !is_zero(args->reserved, sizeof args->reserved)) {

@@ -91,7 +91,11 @@ static void an_index_is_refused_where_the_minor_number_proves_nothing(void **sta
     expect("does not list GPU-a" FIX);
     wanted = (struct gpu_wanted){
         .uuid = "MIG-a", .index = "0:0", .mig = true, .has_minor = true, .minor = 1};
-    expect("does not list MIG-a by UUID");
+    expect(NULL);
+    assert_true(edits.mig_by_index);
+    text_put(&folder, "a.yaml",
+             HEAD "devices:\n" DEVICE("0:0", "nvidia1") DEVICE("MIG-b", "nvidia1"));
+    expect("does not list MIG-a" FIX);
 }
 
 static void a_stale_file_does_not_hide_a_good_file(void **state)

@@ -1,0 +1,102 @@
+#include "agent/check/host_check.h"
+
+#include "agent/artifact/ephemeral_fs.h"
+#include "agent/check/host_gpus.h"
+#include "agent/check/host_image.h"
+#include "agent/runners/runner_args.h"
+#include "common/cleanup.h"
+#include "common/mem.h"
+
+#include <sched.h>
+#include <sys/mount.h>
+
+static bool cell_check(struct host_rig *rig)
+{
+    struct check_result r;
+    host_rig_cell(rig, (struct check_order){.steps = NULL}, &r);
+    check_result_suggest_kernel(&r);
+    check_result_suggest(&r, "run skep-agent walls, and check the section cells of agent.yaml");
+    host_rig_report(rig, "cell", "", HOST_FAILED, &r);
+    return r.passed;
+}
+
+static bool snapshot_check(struct host_rig *rig)
+{
+    if (rig->options->checkpoint == NULL || rig->options->config->snapshot_memory_max == 0) {
+        host_rig_note(rig, "snapshot", "", HOST_SKIPPED,
+                      rig->options->checkpoint == NULL ? "skep-checkpoint is not installed"
+                                                       : "limits.snapshot_memory is 0");
+        return false;
+    }
+    struct check_result r;
+    host_rig_snapshot(rig, NULL, &r);
+    check_result_suggest(
+        &r, "use a kernel with CONFIG_CHECKPOINT_RESTORE, and a kernel.yama.ptrace_scope below 3");
+    host_rig_report(rig, "snapshot", "", HOST_FAILED, &r);
+    return r.passed;
+}
+
+static void python_check(struct host_rig *rig)
+{
+    static const char *const argv[] = {
+        RUNNER_PYTHON, "-ISc",
+        "import sys; print('Python', sys.version.split()[0]); sys.exit(sys.version_info < (3, 10))",
+        NULL};
+    struct check_result r;
+    host_rig_program(rig, argv, NULL, NULL, &r);
+    check_result_suggest(&r, "install Python 3.10 or later as " RUNNER_PYTHON
+                             ", or give Python functions an image");
+    host_rig_report(rig, "python", "", HOST_WARNING, &r);
+}
+
+static void fscrypt_check(struct host_rig *rig)
+{
+    struct errmsg msg = {""};
+    struct check_result r = {.passed = false};
+    AUTO_CLOSE int mount_fd = -1;
+    const bool made = status_is_ok(ephemeral_fs_make(rig->directory, &mount_fd, &msg));
+    check_result_set(&r, made, made ? "an agent can encrypt code and images" : msg.text);
+    check_result_suggest(&r, "keep the agent's data directory on an encrypted disk");
+    host_rig_report(rig, "fscrypt", "", HOST_WARNING, &r);
+}
+
+static void checks_run(struct host_rig *rig, json_t *report)
+{
+    struct host_abilities can = {.cells = cell_check(rig)};
+    if (rig->options->quick) {
+        return;
+    }
+    if (can.cells) {
+        host_image_check(rig);
+        can.snapshots = snapshot_check(rig);
+    } else {
+        host_rig_note(rig, "image", "", HOST_SKIPPED, "no cell starts");
+        host_rig_note(rig, "snapshot", "", HOST_SKIPPED, "no cell starts");
+    }
+    python_check(rig);
+    fscrypt_check(rig);
+    (void)json_object_set_new(report, "gpu", host_gpus_check(rig, can));
+    host_image_unmount(rig);
+}
+
+json_t *host_check_run(const struct host_check_options *options)
+{
+    /* In a mount namespace of its own, even a killed check leaves no mount behind. */
+    if (unshare(CLONE_NEWNS) == 0) {
+        (void)mount(NULL, "/", NULL, MS_REC | MS_SLAVE, NULL);
+    }
+    json_t *report = mem_must(json_pack("{s[]}", "checks"));
+    struct host_rig rig;
+    struct errmsg msg = {"out of memory"};
+    if (status_is_ok(host_rig_open(&rig, options, json_object_get(report, "checks"), &msg))) {
+        checks_run(&rig, report);
+    } else {
+        host_rig_note(&rig, "cell", "", HOST_FAILED, msg.text);
+    }
+    host_rig_close(&rig);
+    if (rig.interrupted) {
+        json_decref(report);
+        return NULL;
+    }
+    return report;
+}

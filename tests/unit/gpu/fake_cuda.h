@@ -1,0 +1,45 @@
+/* What the two files of the fake libcuda.so.1 share. */
+#ifndef TESTS_UNIT_GPU_FAKE_CUDA_H
+#define TESTS_UNIT_GPU_FAKE_CUDA_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+enum {
+    SUCCESS = 0,
+    INVALID_VALUE = 1,
+    OUT_OF_MEMORY = 2,
+    NOT_INITIALIZED = 3,
+    NO_DEVICE = 100,
+    INVALID_DEVICE = 101,
+    INVALID_CONTEXT = 201,
+    OPERATING_SYSTEM = 304,
+    ILLEGAL_STATE = 401,
+    NOT_FOUND = 500,
+    PEER_ACCESS_ALREADY_ENABLED = 704,
+    DEVICE_BYTES = 4 << 20,
+    NODES_MAX = 64,
+};
+
+#define EXPORT __attribute__((visibility("default")))
+/* Declares and begins an exported function. */
+#define FUNCTION(name, ...)                                                                        \
+    EXPORT int name(__VA_ARGS__);                                                                  \
+    EXPORT int name(__VA_ARGS__)
+
+/* Plays $FAKE_CUDA_FAULT if it names the function. True: return *code without doing anything. */
+bool fake_fault(const char *function, int *code);
+#define PLAY_FAULT()                                                                               \
+    do {                                                                                           \
+        int code_;                                                                                 \
+        if (fake_fault(__func__, &code_)) {                                                        \
+            return code_;                                                                          \
+        }                                                                                          \
+    } while (0)
+
+/* How many devices cuInit has found. */
+int fake_devices(void);
+int fake_alloc(uint64_t *address, size_t size);
+
+#endif
