@@ -151,6 +151,7 @@ skep_library(skep_cli
     host/host_address.c
     host/host_config.c
     host/host_join.c
+    host/host_trial.c
     host/membership.c
     host/recovery_file.c
     manual.c

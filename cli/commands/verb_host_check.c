@@ -1,8 +1,9 @@
-/* skep host check: what this host is, and what keeps it from its roles. It changes nothing. The
+/* skep host check: what this host is, and what keeps it from its roles. The
  * report is built as JSON, and the text is printed from that. */
 #include "cli/dev/dev_walls.h"
 #include "cli/host/asker.h"
 #include "cli/host/host_address.h"
+#include "cli/host/host_trial.h"
 #include "cli/host/membership.h"
 
 #include "common/build_version.h"
@@ -24,6 +25,9 @@ struct check {
     struct host host;
     json_t *installed, *roles, *ports, *problems, *missing;
     bool isolation_checked;
+    bool has_role, is_agent; /* the host has joined so, or is checked for it */
+    struct host_trial trial;
+    size_t problems_untried; /* how many problems are not those of the trial */
 };
 
 __attribute__((format(printf, 2, 3))) static void problem(struct check *c, const char *format, ...)
@@ -56,7 +60,7 @@ static json_t *system_describe(struct check *c)
     os_release_value("ID", os);
     os_release_value("VERSION_ID", version);
     (void)uname(&kernel);
-    if (!host_has_systemd(&c->host)) {
+    if (c->has_role && !host_has_systemd(&c->host)) {
         problem(c, "systemd does not run on this host");
     }
     return json_pack("{s:s, s:s, s:s, s:s, s:b}", "os", os, "version", version, "kernel",
@@ -83,7 +87,7 @@ static void isolation_check(struct check *c)
         return;
     }
     c->isolation_checked = true;
-    bool configured = status_is_ok(agent_config_load(host_config(&c->host, r).text, &config, NULL));
+    bool configured = status_is_ok(agent_config_load_unjoined(c->trial.config, &config, NULL));
     wall_set blocking = walls.missing & ~(configured ? config->walls_not_needed : 0);
     agent_config_close(config);
     for (unsigned i = 0; i < WALLS_COUNT_; i++) {
@@ -116,7 +120,7 @@ static void port_check(struct check *c, const struct host_role *r, const char *l
 static const char *state_check(struct check *c, const struct host_role *r,
                                const struct membership *m, struct asker *a)
 {
-    static const char *const troubles[] = {"unknown", "absent", "outside", "standby"};
+    static const char *const troubles[] = {"unknown", "absent", "outside", "standby", "joining"};
     struct errmsg msg = m->why;
     if (m->credentials.cert_pem == NULL && !host_is_privileged(&c->host)) {
         return "unchecked";
@@ -183,6 +187,8 @@ static void role_check(struct check *c, const struct host_role *r, bool wanted)
     }
     membership_close(&m);
     wanted = wanted || !unjoined;
+    c->has_role = c->has_role || wanted;
+    c->is_agent = c->is_agent || (wanted && r->role == ROLE_AGENT);
     if (!status_is_ok(host_need_program(&c->host, r, &msg))) {
         if (wanted) {
             problem(c, "%s", msg.text);
@@ -190,9 +196,19 @@ static void role_check(struct check *c, const struct host_role *r, bool wanted)
         return;
     }
     (void)json_array_append_new(c->installed, json_string(r->name));
-    if (wanted && r->role == ROLE_AGENT && host_is_privileged(&c->host)) {
+}
+
+/* A host without any role is checked as a future agent. Returns as host_trial_run. */
+static json_t *agent_check(struct check *c, bool configured)
+{
+    const bool runs = (c->is_agent || !c->has_role || configured) && host_is_privileged(&c->host) &&
+                      status_is_ok(host_need_program(&c->host, &host_roles[HOST_AGENT], NULL));
+    if (runs) {
         isolation_check(c);
     }
+    c->problems_untried = json_array_size(c->problems);
+    return runs && geteuid() == 0 ? host_trial_run(&c->host, &c->trial, c->problems)
+                                  : mem_must(json_pack("{s[]}", "checks"));
 }
 
 /* ---- As text ---- */
@@ -223,11 +239,11 @@ static void print_report(const struct check *c, const json_t *report)
 {
     const json_t *system = json_object_get(report, "system"), *item;
     size_t i;
-    (void)printf("%-10s %s %s\n%-10s %s\n%-10s %s %s, Linux %s, %s\n%-10s %s\n", "host",
+    (void)printf("%-10s %s %s\n%-10s %s\n%-10s %s %s, Linux %s, %s%s\n%-10s %s\n", "host",
                  text_of(report, "hostname"), text_of(report, "address"), "build",
                  text_of(report, "build"), "system", text_of(system, "os"),
                  text_of(system, "version"), text_of(system, "kernel"), text_of(system, "arch"),
-                 "clock",
+                 host_has_systemd(&c->host) ? "" : ", without systemd", "clock",
                  json_is_true(json_object_get(json_object_get(report, "clock"), "synchronized"))
                      ? "synchronized"
                      : "not synchronized");
@@ -241,15 +257,21 @@ static void print_report(const struct check *c, const json_t *report)
     if (c->isolation_checked) {
         (void)printf("%-10s %zu layers missing\n", "isolation", json_array_size(c->missing));
     }
-    json_array_foreach(c->problems, i, item) {
+    host_trial_print(json_object_get(report, "checks"));
+    for (i = 0; i < c->problems_untried; i++) {
         (void)fputs("problem: ", stdout);
-        output_text(stdout, json_string_value(item));
+        output_text(stdout, json_string_value(json_array_get(c->problems, i)));
         (void)putchar('\n');
     }
-    if (json_array_size(c->problems) == 0) {
-        (void)puts(host_is_privileged(&c->host)
-                       ? "no problems"
-                       : "no problems; certificates and isolation are checked only with sudo");
+    const size_t failed = json_array_size(c->problems) - c->problems_untried;
+    if (failed > 0) {
+        (void)printf("problem: %zu check%s failed\n", failed, failed == 1 ? "" : "s");
+    } else if (c->problems_untried == 0) {
+        (void)puts(!host_is_privileged(&c->host)
+                       ? "no problems; certificates, cells and GPUs are checked only with sudo"
+                   : !c->has_role && !c->isolation_checked
+                       ? "no problems; install skep-agent to check cells and GPUs"
+                       : "no problems");
     }
 }
 
@@ -260,17 +282,23 @@ int verb_host_check(struct cli *cli)
     struct errmsg msg = {.text = ""};
     struct status s = host_open(&c.host, NULL, CHECK_LEADER_MS, &msg);
     s = status_is_ok(s) ? host_roles_parse(cli->options.role, wanted, &msg) : s;
+    s = status_is_ok(s) ? timeout_of(cli->options.timeout, &c.trial.timeout_ms, &msg) : s;
     if (!status_is_ok(s)) {
         return cli_fail(s, msg.text);
     }
+    const struct host_path usual = host_config(&c.host, &host_roles[HOST_AGENT]);
+    c.trial.config =
+        cli->options.config == NULL && host_exists(usual) ? usual.text : cli->options.config;
+    c.trial.quick = cli->options.quick != 0;
     json_t **const lists[] = {&c.installed, &c.roles, &c.ports, &c.problems, &c.missing};
     for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
         *lists[i] = mem_must(json_array());
     }
-    json_t *system = system_describe(&c);
     for (size_t i = 0; i < HOST_ROLES; i++) {
         role_check(&c, &host_roles[i], wanted[i]);
     }
+    json_t *system = system_describe(&c);
+    json_t *tried = agent_check(&c, cli->options.config != NULL);
     char name[NAME_BYTES_MAX + 1];
     struct host_address address = {.host = ""};
     host_short_name(name);
@@ -281,6 +309,7 @@ int verb_host_check(struct cli *cli)
         build_version, "hostname", name, "address", address.host, "system", system, "installed",
         c.installed, "roles", c.roles, "isolation", "checked", c.isolation_checked, "missing",
         c.missing, "ports", c.ports, "clock", clock_describe(), "problems", c.problems));
+    (void)json_object_update_new(report, tried);
     int code = CLI_DONE;
     if (cli->json) {
         code = output_json(stdout, report, 0);

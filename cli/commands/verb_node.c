@@ -10,14 +10,23 @@
 /* The node, and its GPUs when its agent reports any. */
 int verb_node_show(struct cli *cli)
 {
-    static const char *const columns[] = {"gpu",          "model",
-                                          "mig_profile",  "health",
-                                          "memory_bytes", "memory_used_bytes",
-                                          "busy_percent", "temperature_c",
-                                          "power_w",      "processes",
-                                          "pci",          "uuid",
-                                          "used_by",      "why",
-                                          "dirty",        NULL};
+    static const char *const columns[] = {"gpu",
+                                          "model",
+                                          "mig_profile",
+                                          "health",
+                                          "memory_bytes",
+                                          "memory_used_bytes",
+                                          "busy_percent",
+                                          "temperature_c",
+                                          "power_w",
+                                          "processes",
+                                          "pci",
+                                          "uuid",
+                                          "used_by",
+                                          "why",
+                                          "dirty",
+                                          "?fix",
+                                          NULL};
     int code = CLI_DONE;
     struct client *c = cli_connect(cli, &code);
     if (c == NULL) {

@@ -17,6 +17,7 @@
 #include "cli/dev/dev_web.h"
 
 #include "common/clock.h"
+#include "proto/node_checks.h"
 #include "scheduler/state/access.h"
 
 #include <errno.h>
@@ -52,6 +53,19 @@ static bool nodes_are_ready(const struct dev *d, const struct message *answer)
 {
     return answer->type == MESSAGE_RECORDS && answer->records.code == STATUS_OK &&
            ready_nodes(answer) == (size_t)d->agents;
+}
+
+/* FAILED with the cause if a node cannot start cells, since waiting would not help. */
+static struct status check_cells(const struct message *answer, struct errmsg *msg)
+{
+    for (size_t i = 0; answer->type == MESSAGE_RECORDS && i < answer->records.rows_count; i++) {
+        const struct record *node = &answer->records.rows[i];
+        const char *why = record_value(node, "cells_why");
+        if (why[0] != '\0' && strcmp(why, NODE_CHECKS_CELL_PENDING) != 0) {
+            return status_fail(msg, STATUS_FAILED, "%s: %s", record_value(node, "name"), why);
+        }
+    }
+    return status_ok();
 }
 
 /* They are blocked: one that waits asks for the end of a start that is under way. */
@@ -111,7 +125,12 @@ static struct status wait_ready(const struct dev *d, struct cli *cli, struct err
         }
         bool asked = status_is_ok(client_ask(c, &m, 2000, &a, &answer, msg));
         bool ready = asked && nodes_are_ready(d, &answer);
+        const struct status cells = asked ? check_cells(&answer, msg) : status_ok();
         arena_close(&a);
+        if (!status_is_ok(cells)) {
+            client_close(c);
+            return cells;
+        }
         if (!asked) {
             client_close(c);
             c = NULL;

@@ -311,6 +311,10 @@ static struct status arrival_check(const struct joiner *j, struct asker *a, stru
         return status_fail(msg, STATUS_FAILED,
                            "the agent has not registered; see journalctl -u skep-agent");
     }
+    if (asker_state_is(a, "joining")) {
+        return status_fail(msg, STATUS_FAILED,
+                           "the agent has not started a cell; see sudo skep host check");
+    }
     /* A host that returned with an expired certificate could not end its shutdown's drain. */
     if (asker_state_is(a, "draining") || asker_state_is(a, "drained")) {
         return asker_admin(a, &(struct admin){.action = "own.resume", .name = ""}, msg);

@@ -16,7 +16,10 @@ enum { HOST_COMMAND_MS = 20 * 60 * 1000 };
     "trap 'rm -rf \"$dir\"' EXIT\n"                                                                \
     "trap 'exit 1' HUP INT PIPE TERM\n"
 
-static const char CHECK_SCRIPT[] = "skep host check -o json --role \"$1\"";
+/* A host is of use without images or with a broken GPU, so only its cell must work. The packages
+ * may be of a release without --quick. */
+static const char CHECK_SCRIPT[] = "skep host check -o json --role \"$1\" "
+                                   "$(skep host check --help | grep -o -m 1 -e --quick)";
 
 /* Standard input is the recovery file of a restore, or empty. Prints the result as one line of
  * JSON, and then the recovery file. */

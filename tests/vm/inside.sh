@@ -37,6 +37,9 @@ chown 61234 /sys/fs/cgroup/given /sys/fs/cgroup/given/cgroup.{procs,subtree_cont
         test "$(cat /proc/self/cgroup)" = 0::/given/init'
 )
 
+echo "== the host check"
+TMPDIR=$folder skep host check
+
 echo "== a cluster"
 mkdir "$folder/code"
 echo 'def handle(p): return p.upper()' >"$folder/code/main.py"
