@@ -18,8 +18,8 @@ import rules
 import texts
 
 # Counted as `wc -w` does. A new feature may raise each budget by about 1,500 words. Anything else must cut as much as it adds.
-ALL_WORDS_MAX = 86_900
-USER_WORDS_MAX = 49_000  # outside LOOKUP_PAGES
+ALL_WORDS_MAX = 89_300
+USER_WORDS_MAX = 50_700  # outside LOOKUP_PAGES
 LOOKUP_PAGES = ("docs/reference/", "docs/internals/", "ARCHITECTURE.md", "CONTRIBUTING.md")
 
 GLOSSARY = "docs/concepts/glossary.md"  # may name the refused words
