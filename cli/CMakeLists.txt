@@ -170,6 +170,7 @@ skep_library(skep_cli
     pool/provider_process.c
     remote/cluster_view.c
     remote/host_facts.c
+    remote/node_proof.c
     remote/package_set.c
     remote/remote_host.c
     remote/roll_mark.c

@@ -460,7 +460,7 @@ static const struct verb_row verbs[] = {
          OPT("web", "HOSTS", "Gateways that the leader does not list", .field = "web-hosts"),
          OPT("backup", "FILE", "Where to write the backup (default: in this directory)"),
          OPT("no-backup", NULL, "Omit the backup"),
-         OPT("no-test", NULL, "Omit the first node's isolation checks and test call"),
+         OPT("no-test", NULL, "Omit the nodes' checks and the test call"),
          OPT("timeout", "TIME", "Time to become healthy after a restart (default 5m)"))},
 {"cluster", "add", "NAME", ASKS, "Add a scheduler that has joined", "s4 --address 10.0.0.4:7400",
  ACTION("cluster.add", "added"),

@@ -138,7 +138,9 @@ static bool on_host(struct host_rig *rig, const char *check, const char *steps,
         (void)snprintf(path, sizeof path, "LD_LIBRARY_PATH=%.*s", (int)(slash - library), library);
     }
     (void)snprintf(program, sizeof program, "%s/" CHECK_PROGRAM, rig->options->runners);
-    (void)snprintf(user, sizeof user, "%u", rig->options->config->cells_uid_first);
+    const struct agent_config *config = rig->options->config;
+    /* The program has no sandbox here, so its user must not be that of a running cell. */
+    (void)snprintf(user, sizeof user, "%u", config->cells_uid_first + config->cells_uid_count);
     (void)snprintf(assigned, sizeof assigned, "SKEP_GPUS=%s", uuids);
     (void)snprintf(visible, sizeof visible, "CUDA_VISIBLE_DEVICES=%s", uuids);
     const char *variables[] = {assigned, visible, "CUDA_CACHE_DISABLE=1",

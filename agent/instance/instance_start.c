@@ -397,10 +397,12 @@ static struct status snapshot_begin(struct instance *i, const struct start *s, s
 }
 
 /* What its cell needs for its devices. */
-static struct status gpus_get(const struct instance_table *t, const struct start *s,
+static struct status gpus_get(const struct instance *i, const struct start *s,
                               struct gpu_edits *out, struct errmsg *msg)
 {
-    bool image = s->spec->image != NULL && s->spec->image[0] != '\0';
+    const struct instance_table *t = i->table;
+    const bool own_root = i->root[0] != '\0' && i->root != t->config.root;
+    bool image = own_root || (s->spec->image != NULL && s->spec->image[0] != '\0');
     *out = (struct gpu_edits){.libraries = false};
     return t->config.gpus == NULL ? status_ok()
                                   : agent_gpus_inject(t->config.gpus, s, !image, out, msg);
@@ -414,7 +416,7 @@ static struct status spec_rewrite(struct instance *i, const struct start *start,
         return status_fail(msg, STATUS_UNAVAILABLE, "the node's code cache moved during the start");
     }
     code_store_folder(i->table->config.code, &start->revision, code);
-    TRY(gpus_get(i->table, start, &gpu, msg));
+    TRY(gpus_get(i, start, &gpu, msg));
     struct status s = spec_write(i, start, code, &gpu, msg);
     gpu_edits_close(&gpu);
     return s;
@@ -588,7 +590,7 @@ static struct status instance_make(struct instance_table *t, const struct start 
         status = snapshot_begin(i, s, msg);
     }
     if (status_is_ok(status)) {
-        status = gpus_get(t, s, &gpu, msg);
+        status = gpus_get(i, s, &gpu, msg);
     }
     if (status_is_ok(status)) {
         status = files_write(i, s, code, &gpu, msg);

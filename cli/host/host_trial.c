@@ -67,7 +67,7 @@ json_t *host_trial_run(const struct host *h, const struct host_trial *trial, jso
 void host_trial_print(const json_t *checks)
 {
     const json_t *check;
-    size_t i;
+    size_t i, in_use = 0;
     json_array_foreach(checks, i, check) {
         char name[512];
         name_of(check, name, sizeof name);
@@ -78,5 +78,11 @@ void host_trial_print(const json_t *checks)
             output_text(stdout, text_of(check, "fix"));
         }
         (void)putchar('\n');
+        in_use += strcmp(text_of(check, "check"), "gpu") == 0 &&
+                  strcmp(text_of(check, "result"), "skipped") == 0;
+    }
+    if (in_use > 0) {
+        (void)printf("note: %zu GPU%s in use and not checked\n", in_use,
+                     in_use == 1 ? " is" : "s are");
     }
 }

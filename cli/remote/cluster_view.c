@@ -26,7 +26,7 @@ const struct record *records_find(const struct records *r, const char *key, cons
 bool node_is_connected(const struct record *node)
 {
     return record_is(node, "state", "ready") || record_is(node, "state", "cordoned") ||
-           record_is(node, "state", "draining");
+           record_is(node, "state", "draining") || !record_is(node, "cells_why", "");
 }
 
 bool cluster_view_open(struct cluster_view *v, struct cli *cli, int *code)

@@ -4,6 +4,7 @@
 #ifndef CLI_REMOTE_REMOTE_HOST_H
 #define CLI_REMOTE_REMOTE_HOST_H
 
+#include "cli/remote/node_proof.h"
 #include "cli/remote/package_set.h"
 #include "cli/remote/rolling.h"
 #include "cli/remote/ssh.h"
@@ -22,9 +23,10 @@ struct remote_host {
     struct rolling_item item; /* its name is this name */
     char name[NAME_BYTES_MAX + 1];
     char destination[SSH_DESTINATION_BYTES_MAX + 1];
-    unsigned roles; /* ROLE_BITs */
-    unsigned stage; /* of an upgrade: enum upgrade_stage */
-    bool examined;  /* facts holds the host's answer */
+    unsigned roles;          /* ROLE_BITs */
+    unsigned stage;          /* of an upgrade: enum upgrade_stage */
+    bool examined;           /* facts holds the host's answer */
+    struct node_proof proof; /* of its node, before an upgrade */
     struct host_facts facts;
     int64_t clock_ahead_s;                           /* of ours, at least; negative: behind */
     char action[96];                                 /* what the plan says, or what was done */

@@ -172,6 +172,24 @@ static enum step_result step_services(void *data, struct rolling_item *item)
     return result;
 }
 
+static enum step_result step_note_gpus(void *data, struct rolling_item *item)
+{
+    struct upgrade *u = data;
+    struct remote_host *h = remote_host_of(item);
+    return has_role(h, HOST_AGENT) && u->options->no_test == 0
+               ? node_proof_begin(&h->proof, &u->view, item, h->role_names[HOST_AGENT])
+               : STEP_DONE;
+}
+
+static enum step_result step_node_works(void *data, struct rolling_item *item)
+{
+    struct upgrade *u = data;
+    const struct remote_host *h = remote_host_of(item);
+    return has_role(h, HOST_AGENT) && u->options->no_test == 0
+               ? node_proof_await(&h->proof, &u->view, item, h->role_names[HOST_AGENT])
+               : STEP_DONE;
+}
+
 static bool is_tested(const struct upgrade *u, const struct remote_host *h)
 {
     return has_role(h, HOST_AGENT) && h->stage != STAGE_NODE && u->options->no_test == 0;
@@ -206,13 +224,15 @@ static enum step_result step_done(void *data, struct rolling_item *item)
     return STEP_DONE;
 }
 
-static const struct rolling_step steps[] = {{step_may_restart, STEP_TIMEOUT},
+static const struct rolling_step steps[] = {{step_note_gpus, STEP_TIMEOUT},
+                                            {step_may_restart, STEP_TIMEOUT},
                                             {step_calls_finish, REMOTE_INSTALL_MS},
                                             {step_install, REMOTE_INSTALL_MS},
                                             {step_scheduler_back, STEP_TIMEOUT},
                                             {step_nodes_settle, STEP_TIMEOUT},
                                             {step_node_back, STEP_TIMEOUT},
                                             {step_services, REMOTE_EXAMINE_MS},
+                                            {step_node_works, STEP_TIMEOUT},
                                             {step_isolation, STEP_TIMEOUT},
                                             {step_test_call, STEP_TIMEOUT},
                                             {step_done, STEP_TIMEOUT},

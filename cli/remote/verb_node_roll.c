@@ -1,6 +1,7 @@
 /* skep node roll: takes nodes out of service a few at a time, runs the user's command for each, and
  * brings them back. */
 #include "cli/remote/cluster_view.h"
+#include "cli/remote/node_proof.h"
 #include "cli/remote/roll_mark.h"
 #include "common/function/labels.h"
 #include "common/hash.h"
@@ -21,6 +22,7 @@ struct roll_node {
     bool away;             /* cordoned, draining or lost at the last count */
     bool changed;          /* this roll has begun to work on it */
     char boot[24], term[24];
+    struct node_proof proof;
     uint64_t drain_ms, connected_ms; /* when its drain began; when it was last seen connected */
 };
 
@@ -216,6 +218,16 @@ static enum step_result step_back(void *data, struct rolling_item *item)
     return n->marked ? step_of(mode_set(r, n, false, "checking", &item->why)) : STEP_DONE;
 }
 
+static enum step_result step_note_gpus(void *data, struct rolling_item *item)
+{
+    return node_proof_begin(&node_of(item)->proof, &((struct roll *)data)->view, item, item->name);
+}
+
+static enum step_result step_works(void *data, struct rolling_item *item)
+{
+    return node_proof_await(&node_of(item)->proof, &((struct roll *)data)->view, item, item->name);
+}
+
 static enum step_result step_isolation(void *data, struct rolling_item *item)
 {
     return cluster_view_isolation(&((struct roll *)data)->view, item, item->name);
@@ -246,13 +258,10 @@ static enum step_result step_return(void *data, struct rolling_item *item)
     return result;
 }
 
-static const struct rolling_step steps[] = {{step_begin, STEP_TIMEOUT},
-                                            {step_drained, STEP_NO_LIMIT},
-                                            {step_command, STEP_NO_LIMIT},
-                                            {step_back, STEP_TIMEOUT},
-                                            {step_isolation, STEP_TIMEOUT},
-                                            {step_return, STEP_TIMEOUT},
-                                            {NULL, 0}};
+static const struct rolling_step steps[] = {
+    {step_begin, STEP_TIMEOUT},     {step_drained, STEP_NO_LIMIT}, {step_note_gpus, STEP_TIMEOUT},
+    {step_command, STEP_NO_LIMIT},  {step_back, STEP_TIMEOUT},     {step_works, STEP_TIMEOUT},
+    {step_isolation, STEP_TIMEOUT}, {step_return, STEP_TIMEOUT},   {NULL, 0}};
 
 /* ---- How many may go ---- */
 

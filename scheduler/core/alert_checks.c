@@ -196,8 +196,7 @@ void alert_check_node(struct core *c, struct core_time now, const struct catalog
         return;
     }
     encryption_alert_node(c, now, n);
-    if (node_ready(n) && !node_starts_cells(n) &&
-        strcmp(n->no_cells, NODE_CHECKS_CELL_PENDING) != 0) {
+    if (node_ready(n) && node_cells_fail(n)) {
         const struct alert_found unusable = {.kind = ALERT_NODE_UNUSABLE,
                                              .object = n->name,
                                              .command = "skep node show",

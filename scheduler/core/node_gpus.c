@@ -35,6 +35,7 @@ void node_gpus_keep(struct core *c, struct core_time now, struct node *n,
         const char *dirty = n->gpu.gpus[k].dirty;
         n->gpu_unchecked = n->gpu_unchecked || (dirty != NULL && dirty[0] != '\0');
     }
+    n->gpu_unchecked = n->gpu_unchecked || node_gpus_await_check(n);
     node_describe(c, n);
 }
 

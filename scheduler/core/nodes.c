@@ -4,6 +4,7 @@
  *     ready | lost */
 #include "scheduler/core/nodes.h"
 
+#include "proto/node_checks.h"
 #include "scheduler/core/clock.h"
 #include "scheduler/core/conflicts.h"
 #include "scheduler/core/core_internal.h"
@@ -50,6 +51,11 @@ bool node_ready(const struct node *n)
 bool node_starts_cells(const struct node *n)
 {
     return node_ready(n) && n->no_cells[0] == '\0';
+}
+
+bool node_cells_fail(const struct node *n)
+{
+    return n->no_cells[0] != '\0' && strcmp(n->no_cells, NODE_CHECKS_CELL_PENDING) != 0;
 }
 
 size_t nodes_with(const struct core *c, enum fleet_stock kind, const struct digest *id,

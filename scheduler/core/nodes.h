@@ -83,8 +83,8 @@ struct node {
     char walls_not_needed[WALLS_TEXT_BYTES]; /* "landlock, cgroup_io" */
     char gvisor[NODE_GVISOR_BYTES];          /* the platform of runsc; empty: none */
     char gvisor_why[NODE_GVISOR_WHY_BYTES];
-    /* An instance has ended, at that time, and the agent has not reported its devices clean since.
-     * They are expected to be in a moment. */
+    /* An instance has ended, at that time, and the agent has not reported its devices clean since,
+     * or a CUDA check is pending. The devices are expected to be usable in a moment. */
     bool gpu_unchecked;
     uint64_t gpu_doubt_us;
     struct arena volumes_arena;
@@ -133,6 +133,8 @@ size_t nodes_with(const struct core *c, enum fleet_stock kind, const struct dige
 bool node_ready(const struct node *n);
 /* Whether the node can also start instances. Those that its agent has adopted serve either way. */
 bool node_starts_cells(const struct node *n);
+/* Whether the agent has tried to start a cell, and failed. */
+bool node_cells_fail(const struct node *n);
 /* Whether all that a new instance leaves on the node's disk is encrypted, provided that the cluster
  * has a key. */
 bool node_encrypts(const struct node *n);

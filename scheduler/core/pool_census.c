@@ -334,13 +334,24 @@ static uint32_t place_in_list(const struct pool_list *l, const struct catalog_po
     return k < l->count ? k : PACKING_NO_POOL;
 }
 
-/* A machine whose node has not said what it has counts as booting. */
+static bool all_gpus_fail(const struct node *n)
+{
+    bool all = n->gpu.gpus_count > 0 || n->gpu.state == GPU_STATE_FAILING;
+    for (size_t i = 0; i < n->gpu.gpus_count; i++) {
+        all = all && (n->gpu.gpus[i].mig || n->gpu.gpus[i].health == GPU_HEALTH_FAILED);
+    }
+    return all;
+}
+
+/* A machine whose node has not said what it has counts as booting. So does a machine whose cells or
+ * GPUs all fail, until it is replaced: a broken machine image would otherwise fill the pool. */
 static void node_count(struct pool_census *s, const struct node *n)
 {
     const struct catalog_machine *m = catalog_machine_find(&s->core->catalog, n->name);
     const uint32_t pool = m == NULL ? PACKING_NO_POOL : place_in_list(&s->list, m->pool);
-    const bool gpus_unknown = !n->gpu_said || n->gpu.state == GPU_STATE_SILENT;
-    if (n->cpu_millis == 0 || n->lost || n->mode != NODE_MODE_NORMAL ||
+    const bool gpus_unknown = !n->gpu_said || n->gpu.state == GPU_STATE_SILENT ||
+                              n->gpu.state == GPU_STATE_STARTING || all_gpus_fail(n);
+    if (n->cpu_millis == 0 || n->lost || node_cells_fail(n) || n->mode != NODE_MODE_NORMAL ||
         (pool != PACKING_NO_POOL &&
          (!machine_serves(s->core, m) || (pool_size(m->pool)->gpu_count > 0 && gpus_unknown)))) {
         return;

@@ -94,7 +94,15 @@ static struct status step_init(struct steps *s, struct errmsg *msg)
         return status_fail(msg, STATUS_FAILED, "CUDA sees %d devices" FIX_CDI, s->count);
     }
     for (int i = 0; i < s->count; i++) {
+        int mode = 0;
         CALL(device, &s->devices[i], i);
+        CALL(attribute, &mode, DRIVER_ATTRIBUTE_COMPUTE_MODE, s->devices[i]);
+        if (mode == DRIVER_MODE_PROHIBITED) {
+            return status_fail(msg, STATUS_FAILED,
+                               "the compute mode is PROHIBITED" CHECK_FIX
+                               "run nvidia-smi --compute-mode=DEFAULT");
+        }
+        s->exclusive = s->exclusive || mode == DRIVER_MODE_EXCLUSIVE;
     }
     return pass(s, "cuInit");
 }
@@ -258,6 +266,9 @@ static struct status step_ipc(struct steps *s, struct errmsg *msg)
     uint64_t memory = 0;
     struct driver_ipc_handle handle = {{0}};
     struct errmsg answer;
+    if (s->exclusive) {
+        return pass(s, "no second process in exclusive compute mode");
+    }
     TRY(device_fill(s, 0, &memory, msg));
     CALL(ipc_get, &handle, memory);
     if (send(s->second_fd, &handle, sizeof handle, MSG_NOSIGNAL) < 0 ||

@@ -15,6 +15,7 @@ struct steps {
     int devices[STEPS_DEVICES_MAX];
     void *contexts[STEPS_DEVICES_MAX];
     void *kernel;
+    bool exclusive; /* a device admits only one process */
     int second_fd;  /* the socket to the second process of the step ipc */
     uint64_t saved; /* device memory that was written before the snapshot; 0: none */
     uint32_t words[STEPS_WORDS];

@@ -22,7 +22,7 @@ static const char *node_state(const struct core *c, const struct catalog_node *k
     if (n->peer == 0 || n->agent_stops) {
         return "suspect";
     }
-    if (!node_starts_cells(n)) {
+    if (!n->registered || (k->mode == NODE_MODE_NORMAL && !node_starts_cells(n))) {
         return "joining";
     }
     return k->mode == NODE_MODE_CORDONED   ? "cordoned"

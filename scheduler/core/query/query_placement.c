@@ -382,7 +382,9 @@ void why_no_place(const struct core *c, const struct function_state *f, const ch
         line_row(t, subject, "nodes_other", &l);
         put_number(t, "nodes_count", rest);
     }
-    unusable_rows(c, f, subject, t);
+    if (gate_may(c, MAY(CLUSTER_READ), &access_cluster)) { /* The causes name paths and UUIDs. */
+        unusable_rows(c, f, subject, t);
+    }
     why_pools_for(c, f, subject, t);
     if (pools.wait_ms == 0 && (m->nodes > 0 || !pools.some)) {
         change_row(t, subject, m->cheapest, f);

@@ -84,6 +84,11 @@ class HostCheck(unittest.TestCase):
             self.fails_everywhere(f"{call}=999", f"{call}: error (999)")
         self.fails_everywhere("cuInit=802", "cuInit: CUDA_ERROR_SYSTEM_NOT_READY (802)", "nvidia-fabricmanager")
 
+    def test_the_compute_mode_is_respected(self):
+        self.fails_everywhere("mode=2", "PROHIBITED", "--compute-mode=DEFAULT")
+        self.with_gpus(2)
+        self.expect(self.check(host_fault="mode=3")["peers-host 0,1"], "passed", "no second process")
+
     def test_wrong_results_hangs_and_crashes_are_found(self):
         self.fails_everywhere("cuDeviceGetCount=0", "CUDA sees 0 devices", "nvidia-ctk")
         self.fails_everywhere("cuMemcpyHtoD_v2=0", "wrong data after a copy")
@@ -121,6 +126,7 @@ class HostCheck(unittest.TestCase):
         rows = self.check()
         self.expect(rows["gpu 0"], "skipped", "in use by 1 process")
         self.expect(rows["gpu 1"], "skipped", "8192 MiB")
+        self.assertIn(b"2 GPUs are in use and not checked", run(self.command, env=self.environ).stdout)
         self.assertEqual({row["gpu"] for row in rows.values() if row["check"].startswith(("cuda", "peers"))}, {"2"})
 
     def test_an_interrupted_check_leaves_nothing(self):

@@ -4,10 +4,11 @@ import json
 import os
 import unittest
 
-from cluster import BIN, run, wait_for
+from cluster import BIN, FAILED, run, wait_for
 from gpus import FakeDriver, GpuCase, gpu_uuid
 
 PASSED = "CUDA starts in a cell"
+ROLL = ["node", "roll", "--no-restart", "--no-drain", "--timeout", "1s", "--"]
 
 
 class SelfCheck(GpuCase):
@@ -41,6 +42,9 @@ class SelfCheck(GpuCase):
         self.assertEqual(self.show("n1")["state"], "joining")
         self.deploy("plain", "{memory: 64Mi}")
         self.explained("plain", "node_unusable", "no cell starts", "No such file", "fix: run sudo skep host check")
+        self.addCleanup(self.cluster.skep, "node", "uncordon", "n1")
+        self.fails(FAILED, *ROLL, "true", says="no cell starts")
+        self.cluster.skep("node", "uncordon", "n1")
         os.mkdir(root)
         wait_for(lambda: self.show("n1")["state"] == "ready", "the node recovers by itself")
 
@@ -88,8 +92,10 @@ class SelfCheck(GpuCase):
         partition(0)
         self.last_gpu(lambda gpu: (gpu["health"], gpu["dirty"]) == ("ok", ""), "the instance is offered")
         self.assertNotIn("gpu_images_why", self.show("n1"))
-        (self.driver.directory / "nvidia.json").unlink()
-        self.showing("n1", lambda row: "nvidia-ctk cdi generate" in row.get("gpu_images_why", ""), "the node misses its CDI file")
+        self.addCleanup(self.cluster.skep, "node", "uncordon", "n1")
+        breaks = f"rm {self.driver.directory}/nvidia.json; for _ in $(seq 200); do {BIN}/skep node show n1 | grep -qw failed && break; sleep 0.1; done"
+        self.fails(FAILED, *ROLL, "sh", "-c", breaks, says="fewer GPUs work than before: a CDI file is needed")
+        self.assertIn("nvidia-ctk cdi generate", self.show("n1")["gpu_images_why"])
 
 
 if __name__ == "__main__":

@@ -4,6 +4,7 @@
  *     work
  *     FAKE_CUDA_FAULT=FUNCTION=hang
  *     FAKE_CUDA_FAULT=FUNCTION=crash
+ *     FAKE_CUDA_FAULT=mode=NUMBER      the devices have that compute mode
  *
  * It runs no PTX: each launch computes what the kernel of skep-check does. */
 #include "tests/unit/gpu/fake_cuda.h"
@@ -72,6 +73,9 @@ FUNCTION(cuDeviceGetAttribute, int *value, int attribute, int device)
 {
     PLAY_FAULT();
     *value = attribute == 83; /* managed memory */
+    if (attribute == 20) {
+        (void)fake_fault("mode", value);
+    }
     return device_check(device);
 }
 

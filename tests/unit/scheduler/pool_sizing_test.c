@@ -28,6 +28,7 @@ static struct provider {
     struct world *world;
     uint64_t boot_ms;
     struct gpu_inventory *gpus; /* of each machine, or NULL */
+    const char *no_cells;       /* likewise */
     struct machine {
         char name[WORD_BYTES], pool[WORD_BYTES];
         uint64_t joins_ms;
@@ -125,13 +126,15 @@ static void machine_step(unsigned k)
                                   .node_register = {.boot = 1,
                                                     .cpu_millis = WORLD_CPU,
                                                     .memory_bytes = WORLD_MEMORY,
+                                                    .no_cells = provider.no_cells,
                                                     .gpu = provider.gpus,
                                                     .gpu_count = provider.gpus != NULL,
                                                     .idle_frees_cpu = true}});
     }
-    receive(FIRST_PEER + k, &(struct message){.type = MESSAGE_HEARTBEAT,
-                                              .term = WORLD_TERM,
-                                              .heartbeat = {.results_kept = 1}});
+    receive(FIRST_PEER + k,
+            &(struct message){.type = MESSAGE_HEARTBEAT,
+                              .term = WORLD_TERM,
+                              .heartbeat = {.results_kept = 1, .no_cells = provider.no_cells}});
 }
 
 static const struct catalog *catalog(void)
@@ -451,6 +454,59 @@ static void machines_without_a_cdi_file_are_tried_once_for_an_image(void **state
     assert_int_equal(model->starts, 1);
 }
 
+/* For an hour, the pool has at most a machine, its successor, and a machine that is leaving. */
+static void expect_few_machines(const char *pool)
+{
+    const struct load *waiting = add((struct load){.name = "model", .cpu = 100, .min = 1});
+    for (unsigned k = 0; k < 3600 * 1000 / POLL_MS; k++) {
+        run(POLL_MS);
+        assert_in_range(counts(pool).all, 0, 3);
+    }
+    assert_in_range(provider.added, 2, 7);
+    assert_int_equal(waiting->starts, 0);
+}
+
+static void gpus_that_fail_on_each_machine_do_not_fill_the_pool(void **state)
+{
+    (void)state;
+    static struct gpu_report gpu = {.uuid = "GPU-1", .model = "H100", .health = GPU_HEALTH_FAILED};
+    static struct gpu_inventory all = {.state = GPU_STATE_OK, .gpus = &gpu, .gpus_count = 1};
+    provider.world->spec.gpu_count = 1;
+    provider.gpus = &all;
+    pool_add("gpu", "10");
+    pool_set("gpu", "gpus", "1");
+    expect_few_machines("gpu");
+}
+
+static void cells_that_fail_on_each_machine_do_not_fill_the_pool(void **state)
+{
+    (void)state;
+    static struct gpu_inventory none = {.state = GPU_STATE_NONE};
+    provider.gpus = &none;
+    provider.no_cells = "no cell starts";
+    pool_add("cpu", "10");
+    expect_few_machines("cpu");
+}
+
+static void a_node_whose_cells_fail_is_no_capacity(void **state)
+{
+    (void)state;
+    const struct message beat = {
+        .type = MESSAGE_HEARTBEAT, .term = WORLD_TERM, .heartbeat.no_cells = "no cell starts"};
+    agent_open(provider.world, 1);
+    agent_register(provider.world, 1, &(struct node_register){.no_cells = beat.heartbeat.no_cells});
+    provider.world->alive[1] = false;
+    pool_add("cpu", "10");
+    const struct load *api = add((struct load){.name = "api", .cpu = 100, .min = 1});
+    for (unsigned k = 0; k < SETTLED_MS / POLL_MS && api->starts == 0; k++) {
+        receive(AGENT_PEERS + 1, &beat);
+        run(POLL_MS);
+    }
+    assert_int_equal(provider.added, 1);
+    ask("node", "n1");
+    expect_records(provider.world, "state=joining");
+}
+
 static void what_no_machine_takes_never_fits(void **state)
 {
     (void)state;
@@ -586,6 +642,9 @@ int main(void)
         TEST(a_pool_of_unknown_size_begins_with_one_machine),
         TEST(a_call_waits_for_the_boot_without_an_alert),
         TEST(machines_without_a_cdi_file_are_tried_once_for_an_image),
+        TEST(gpus_that_fail_on_each_machine_do_not_fill_the_pool),
+        TEST(cells_that_fail_on_each_machine_do_not_fill_the_pool),
+        TEST(a_node_whose_cells_fail_is_no_capacity),
         TEST(what_no_machine_takes_never_fits),
         WITH_NODE(a_plan_learns_where_an_instance_would_fit),
         TEST(a_pool_at_its_max_says_so),
