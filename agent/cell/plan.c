@@ -223,6 +223,10 @@ static void add_root(struct builder *b, const struct cell_spec *spec,
 {
     add(b, (struct step){.kind = STEP_NEW_ROOT});
     add(b, (struct step){.kind = STEP_PIVOT});
+    /* Mount points are created through the symbolic links of images and volumes. "/.." would lead
+     * into the old root, and /proc/self/fd to the host's directories, so neither is there. */
+    add(b, (struct step){.kind = STEP_OPEN_PROC, .path = "/proc"});
+    add(b, (struct step){.kind = STEP_DROP_OLD_ROOT});
     add_entries(b, facts, trees);
     if (spec->root[0] == '\0') {
         add(b, (struct step){.kind = STEP_DIR, .path = "/etc"});
@@ -248,16 +252,14 @@ static void add_root(struct builder *b, const struct cell_spec *spec,
                          .path = "/tmp",
                          .text = tmpfs_options(b, spec->tmp_bytes, TMP_MODE)});
     add(b, (struct step){.kind = STEP_DIR, .path = "/proc"});
-    add(b, (struct step){.kind = STEP_PROC, .path = "/proc", .text = "subset=pid,hidepid=2"});
-    add(b, (struct step){.kind = STEP_DROP_OLD_ROOT});
-    /* Only now: functions write the symbolic links in volumes, and none may lead to the old
-     * root. A link in the image must not move a volume either: skep-checkpoint reads /tmp and
-     * /dev/shm as root, which is safe only while no other cell can change a path there. */
+    /* A link in the image must not move a volume: skep-checkpoint reads /tmp and /dev/shm as root,
+     * which is safe only while no other cell can change a path there. */
     for (size_t i = 0; i < spec->mounts_count; i++) {
         if (spec->mounts[i].volume != 0) {
             add_attach(b, spec->mounts[i].target, trees->mounts[i], STEP_NO_LINKS);
         }
     }
+    add(b, (struct step){.kind = STEP_PROC, .path = "/proc"});
     add(b, (struct step){.kind = STEP_ROOT_READONLY});
 }
 

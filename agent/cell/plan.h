@@ -2,8 +2,8 @@
  * about the machine into a list of steps, which walls.h executes in order and checks one by one.
  *
  * The order carries the safety: sources are opened while the process still has the caller's file
- * rights, then it becomes the cell's user, then the root is built from what was opened, then the
- * old root is let go, and only then do capabilities and system calls fall away.
+ * rights, then it becomes the cell's user, then the old root is let go, then the new one is built
+ * from what was opened, and only then do capabilities and system calls fall away.
  *
  * A plan has two parts. The steps that do not depend on the program come first, then process 1
  * waits. A blank cell waits there until its function is known, and then gets another second part.
@@ -44,6 +44,7 @@ enum {
     X(ATTACH, "mount")                                                                             \
     X(TMPFS, "mount tmpfs")                                                                        \
     X(SECRETS, "mount tmpfs")                                                                      \
+    X(OPEN_PROC, "mount proc")                                                                     \
     X(PROC, "mount proc")                                                                          \
     X(DROP_OLD_ROOT, "detach old root")                                                            \
     X(ROOT_READONLY, "read-only root")                                                             \

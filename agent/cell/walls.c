@@ -47,6 +47,7 @@ struct builder {
     size_t covers_count;
     int *trees;
     int root_fd;
+    int proc_fd; /* from OPEN_PROC until PROC */
     int report_fd;
     int log_fd;
     int channel_fd;
@@ -238,10 +239,27 @@ static int do_SECRETS(struct builder *b, const struct step *s)
     return error;
 }
 
+/* The kernel creates a /proc only while the host's is still mounted. */
+static int do_OPEN_PROC(struct builder *b, const struct step *s)
+{
+    (void)s;
+    int context = fsopen("proc", FSOPEN_CLOEXEC);
+    if (context < 0 || fsconfig(context, FSCONFIG_SET_STRING, "source", "proc", 0) != 0 ||
+        fsconfig(context, FSCONFIG_SET_STRING, "subset", "pid", 0) != 0 ||
+        fsconfig(context, FSCONFIG_SET_STRING, "hidepid", "2", 0) != 0 ||
+        fsconfig(context, FSCONFIG_CMD_CREATE, NULL, NULL, 0) != 0) {
+        return errno;
+    }
+    b->proc_fd =
+        fsmount(context, FSMOUNT_CLOEXEC, MOUNT_ATTR_NOSUID | MOUNT_ATTR_NODEV | MOUNT_ATTR_NOEXEC);
+    return b->proc_fd < 0 ? errno : errno_of(close(context));
+}
+
 static int do_PROC(struct builder *b, const struct step *s)
 {
-    (void)b;
-    return errno_of(mount("proc", s->path, "proc", MS_NOSUID | MS_NODEV | MS_NOEXEC, s->text));
+    int error = errno_of(move_mount(b->proc_fd, "", AT_FDCWD, s->path, MOVE_MOUNT_F_EMPTY_PATH));
+    (void)close(b->proc_fd);
+    return error;
 }
 
 static int do_DROP_OLD_ROOT(struct builder *b, const struct step *s)

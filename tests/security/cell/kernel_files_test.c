@@ -226,6 +226,26 @@ static void a_drivers_files_are_mounted_in_missing_and_in_large_directories(void
     expect_mounted("/usr/share/vulkan/icd.d/nvidia_icd.json", IMAGE);
 }
 
+/* While the old root is attached, "/.." leads into it. */
+static void a_link_in_an_image_creates_no_mount_point_on_the_host(void **state)
+{
+    (void)state;
+    HARNESS_NEEDS_ROOT();
+    struct harness h;
+    assert_int_equal(mkdir(SCRATCH "/public", 0755), 0);
+    assert_int_equal(chmod(SCRATCH "/public", 01777), 0);
+    assert_int_equal(symlink("/.." SCRATCH "/public", IMAGE "/opt"), 0);
+    reach_open(&h, "/etc/file", false, IMAGE);
+    struct cell_mount mounts[] = {h.mount, {.source = IMAGE "/var", .target = "/opt/skep"}};
+    h.spec.mounts = mounts;
+    h.spec.mounts_count = 2;
+    harness_run(&h);
+    const bool refused = strstr(h.end_event.message, "/opt/skep") != NULL;
+    harness_close(&h);
+    assert_int_equal(rmdir(SCRATCH "/public"), 0);
+    assert_true(refused);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -234,6 +254,7 @@ int main(void)
         cmocka_unit_test(a_link_at_etc_hosts_reveals_no_hidden_file),
         cmocka_unit_test(a_process_writes_its_own_names_and_nothing_else_in_proc),
         cmocka_unit_test(a_drivers_files_are_mounted_in_missing_and_in_large_directories),
+        cmocka_unit_test(a_link_in_an_image_creates_no_mount_point_on_the_host),
     };
     return cmocka_run_group_tests(tests, host_setup, NULL);
 }

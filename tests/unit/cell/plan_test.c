@@ -92,11 +92,27 @@ static void privileges_fall_in_order_after_the_last_mount(void **state)
     (void)state;
     build();
     static const enum step_kind order[] = {
-        STEP_UNSHARE_CGROUP, STEP_PRIVATE_MOUNTS, STEP_LOOPBACK,      STEP_OPEN_TREE,
-        STEP_IDENTITY,       STEP_NEW_ROOT,       STEP_PIVOT,         STEP_ATTACH,
-        STEP_PROC,           STEP_DROP_OLD_ROOT,  STEP_ROOT_READONLY, STEP_STDIO,
-        STEP_SECUREBITS,     STEP_BOUNDING,       STEP_CAPABILITIES,  STEP_NO_NEW_PRIVILEGES,
-        STEP_PARENT_DEATH,   STEP_LANDLOCK,       STEP_RLIMIT,        STEP_FILTER,
+        STEP_UNSHARE_CGROUP,
+        STEP_PRIVATE_MOUNTS,
+        STEP_LOOPBACK,
+        STEP_OPEN_TREE,
+        STEP_IDENTITY,
+        STEP_NEW_ROOT,
+        STEP_PIVOT,
+        STEP_OPEN_PROC,
+        STEP_DROP_OLD_ROOT,
+        STEP_ATTACH,
+        STEP_PROC,
+        STEP_ROOT_READONLY,
+        STEP_STDIO,
+        STEP_SECUREBITS,
+        STEP_BOUNDING,
+        STEP_CAPABILITIES,
+        STEP_NO_NEW_PRIVILEGES,
+        STEP_PARENT_DEATH,
+        STEP_LANDLOCK,
+        STEP_RLIMIT,
+        STEP_FILTER,
         STEP_EXEC,
     };
     for (size_t i = 1; i < sizeof order / sizeof order[0]; i++) {
@@ -104,7 +120,9 @@ static void privileges_fall_in_order_after_the_last_mount(void **state)
             fail_msg("%s is not before %s", step_name(order[i - 1]), step_name(order[i]));
         }
     }
-    for (size_t i = at(STEP_DROP_OLD_ROOT, NULL); i < plan.count; i++) {
+    assert_true(at(STEP_DROP_OLD_ROOT, NULL) < at(STEP_DIR, NULL));
+    for (size_t i = at(STEP_PROC, NULL); i < plan.count; i++) {
+        assert_int_not_equal(plan.steps[i].kind, STEP_DIR);
         assert_int_not_equal(plan.steps[i].kind, STEP_ATTACH);
         assert_int_not_equal(plan.steps[i].kind, STEP_TMPFS);
         assert_int_not_equal(plan.steps[i].kind, STEP_OPEN_TREE);
@@ -273,6 +291,7 @@ static void volumes_are_attached_behind_the_old_root_and_written_on_request(void
     assert_int_equal(step(STEP_OPEN_TREE, "/srv/share")->flags, STEP_ALLOW_EXEC);
     assert_true(at(STEP_DROP_OLD_ROOT, NULL) < at(STEP_ATTACH, "/models"));
     assert_int_equal(step(STEP_ATTACH, "/models")->flags, STEP_NO_LINKS);
+    assert_true(at(STEP_ATTACH, "/data") < at(STEP_PROC, NULL));
     assert_true(at(STEP_ATTACH, "/data") < at(STEP_ROOT_READONLY, NULL));
     const size_t allowed = at(STEP_LANDLOCK_WRITE, "/models");
     assert_int_equal(allowed, at(STEP_LANDLOCK_RULES, NULL) + 1);
