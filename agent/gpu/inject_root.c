@@ -145,6 +145,22 @@ static size_t entries_count(const struct cell_spec *spec, struct walk w)
     return count;
 }
 
+/* A cell opens its sources as the agent's user, but without capabilities on the host. A daemon
+ * may keep its socket in a directory that only its own user can search. */
+static bool is_reachable(const char *source)
+{
+    for (const char *at = strchr(source + 1, '/'); at != NULL; at = strchr(at + 1, '/')) {
+        char directory[PATH_MAX];
+        struct stat st;
+        (void)snprintf(directory, sizeof directory, "%.*s", (int)(at - source), source);
+        if (stat(directory, &st) == 0 && st.st_uid != geteuid() &&
+            (st.st_mode & (st.st_gid == getegid() ? S_IXGRP : S_IXOTH)) == 0) {
+            return false;
+        }
+    }
+    return true;
+}
+
 /* Returns why the cell does not get the file, or NULL. */
 static const char *file_add(struct cell_spec *spec, struct cdi_path file, size_t *entries)
 {
@@ -159,6 +175,9 @@ static const char *file_add(struct cell_spec *spec, struct cdi_path file, size_t
     }
     if (other != NULL || is_reserved(w.done)) {
         return "the cell has another mount there";
+    }
+    if (!is_reachable(file.outside)) {
+        return "it is in another user's private directory";
     }
     const size_t total = *entries + entries_count(spec, w);
     if (total > INJECT_ROOT_ENTRIES_MAX || spec->mounts_count == CELL_MOUNTS_MAX) {

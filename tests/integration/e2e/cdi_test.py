@@ -82,7 +82,7 @@ class Cdi(GpuCase):
         with socket.socket(socket.AF_UNIX) as daemon:
             daemon.bind(f"{host}/socket")
 
-    def import_image(self, root):
+    def import_image(self, root, name="shell"):
         """The image has a distribution's symbolic links, and a large /etc."""
         write_files(root, {f"etc/{n}.conf": "" for n in range(350)})
         for path in ["/bin/sh", *re.findall(r"/\S+", subprocess.check_output(["ldd", "/bin/sh"], text=True))]:
@@ -92,7 +92,7 @@ class Cdi(GpuCase):
         os.mkdir(f"{root}/var")
         for link, target in {"bin": "usr/bin", "lib": "usr/lib", "lib64": "usr/lib64", "var/run": "/run"}.items():
             os.symlink(target, f"{root}/{link}")
-        self.cluster.skep("image", "import", "shell", root)
+        self.cluster.skep("image", "import", name, root)
 
     def test_the_whole_file_is_applied_with_and_without_an_image(self):
         cluster = self.cluster
@@ -108,3 +108,39 @@ class Cdi(GpuCase):
             write_files(app, {"skep.yaml": json.dumps(manifest)})
             cluster.skep("deploy", app)
             self.assertEqual(cluster.call("checks").decode().split(), ["passed", image])
+
+    def use_driver(self, host, mounts):
+        """The CDI file gets further mounts: pairs of a name in `host` and a path in the cell."""
+        self.write_driver(host)
+        with open(f"{host}/nvidia.yaml", "a", encoding="utf-8") as file:
+            file.writelines(f"        - {{hostPath: {host}/{name}, containerPath: {path}}}\n" for name, path in mounts)
+        self.cluster.environ["FAKE_NVML_FILE"] = self.says(NVML)
+        self.configure("n1", f"gpu: {{shared: yes, library: {os.environ['SKEP_FAKE_NVML']}, cdi: [{host}]}}\n")
+        self.showing("n1", lambda row: row["gpu_count"] == 1, "the driver's GPU")
+
+    def output_of(self, script, image, env):
+        app = f"{self.cluster.folder}/app"
+        manifest = {"name": "checks", "command": ["/bin/sh", "-ec", script], "image": image, "env": env,
+                    "resources": {"memory": "64Mi", "gpu": {"share": "250m"}}}
+        write_files(app, {"skep.yaml": json.dumps(manifest)})
+        self.cluster.skep("deploy", app)
+        return self.cluster.call("checks").decode().split()
+
+    def test_a_cell_starts_at_the_limits_of_mounts_and_entries(self):
+        root = f"{self.cluster.folder}/large"
+        # With /etc, /usr and /usr/lib, the cell rebuilds almost INJECT_ROOT_ENTRIES_MAX entries.
+        write_files(root, {f"usr/share/package-with-a-long-name-{n}/file": "" for n in range(1180)})
+        self.import_image(root, "large")
+        self.use_driver(f"{self.cluster.folder}/many", [("libcuda", f"/usr/lib64/libnvidia-part{n}.so.580.95.05") for n in range(200)] +
+                        [("data", f"/usr/share/nvidia-test/{n}.json") for n in range(48)])
+        script = "set -- /run/skep-gpu/*/*; echo $#; set -- /usr/share/nvidia-test/*; echo $#"
+        for image in ("large", "default"):
+            self.assertEqual(self.output_of(script, image, {f"V{n}": "x" * 400 for n in range(64)}), ["200", "48"])
+
+    def test_a_file_in_another_users_private_directory_is_skipped(self):
+        host = f"{self.cluster.folder}/private"
+        write_files(host, {"daemon/socket": ""})
+        os.chown(f"{host}/daemon", 1, 1)
+        os.chmod(f"{host}/daemon", 0o750)
+        self.use_driver(host, [("daemon/socket", "/run/daemon/socket")])
+        self.assertEqual(self.output_of("[ -e /run/daemon/socket ] || echo skipped", "default", {}), ["skipped"])
