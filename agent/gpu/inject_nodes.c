@@ -77,8 +77,11 @@ static struct status node_check(const struct cdi_path *node, char real[static PA
 {
     struct stat st;
     if (realpath(node->outside, real) == NULL || stat(real, &st) != 0) {
-        return status_fail(msg, STATUS_NOT_FOUND, "%.180s: %s; fix: run " MODPROBE_COMMAND,
-                           node->outside, strerror(errno));
+        return status_fail(msg, STATUS_NOT_FOUND, "%.180s: %s; fix: run %s", node->outside,
+                           strerror(errno),
+                           starts_with(node->inside, "/dev/nvidia-caps/")
+                               ? "nvidia-smi -L as root, then " GPU_CDI_COMMAND
+                               : MODPROBE_COMMAND);
     }
     if (!S_ISCHR(st.st_mode)) {
         return status_fail(msg, STATUS_UNSUPPORTED,

@@ -401,11 +401,17 @@ static struct status gpus_get(const struct instance *i, const struct start *s,
                               struct gpu_edits *out, struct errmsg *msg)
 {
     const struct instance_table *t = i->table;
-    const bool own_root = i->root[0] != '\0' && i->root != t->config.root;
-    bool image = own_root || (s->spec->image != NULL && s->spec->image[0] != '\0');
+    bool image = s->spec->image != NULL && s->spec->image[0] != '\0';
     *out = (struct gpu_edits){.libraries = false};
-    return t->config.gpus == NULL ? status_ok()
-                                  : agent_gpus_inject(t->config.gpus, s, !image, out, msg);
+    if (t->config.gpus == NULL) {
+        return status_ok();
+    }
+    /* Another root needs all libraries of a CDI file. Without a file, it may have its own. */
+    const bool host_root = !image && i->root[0] == '\0';
+    const struct status status = agent_gpus_inject(t->config.gpus, s, host_root, out, msg);
+    return status.code == STATUS_UNSUPPORTED && !image && !host_root
+               ? agent_gpus_inject(t->config.gpus, s, true, out, msg)
+               : status;
 }
 
 static struct status spec_rewrite(struct instance *i, const struct start *start, struct errmsg *msg)
