@@ -113,6 +113,7 @@ FUNCTION(cuModuleGetFunction, const char **kernel, const char *module, const cha
     return *kernel != NULL ? SUCCESS : NOT_FOUND;
 }
 
+/* NOLINTNEXTLINE(readability-function-size): NVIDIA's function has these parameters. */
 FUNCTION(cuLaunchKernel, const char *kernel, unsigned gx, unsigned gy, unsigned gz, unsigned bx,
          unsigned by, unsigned bz, unsigned shared_bytes, const void *stream, void **arguments,
          void **extra)

@@ -38,6 +38,15 @@ static struct buffer bytes_from(const char *hex)
     return b;
 }
 
+static void gpus_as_released(struct gpu_inventory *inventory)
+{
+    inventory->no_cdi = false;
+    for (size_t i = 0; i < inventory->gpus_count; i++) {
+        inventory->gpus[i].graphics = 0;
+        inventory->gpus[i].fix = "";
+    }
+}
+
 static void message_is(enum message_type type, const char *hex)
 {
     struct arena a = {0};
@@ -50,6 +59,10 @@ static void message_is(enum message_type type, const char *hex)
             m.node_register.instances[i].fetched_bytes = 0;
             m.node_register.instances[i].turn = 0;
         }
+        for (size_t i = 0; i < m.node_register.gpu_count; i++) {
+            gpus_as_released(&m.node_register.gpu[i]);
+        }
+        m.node_register.no_cells = "";
         m.node_register.processors = 0;
         m.node_register.idle_frees_cpu = false;
         m.node_register.answers_former = false;

@@ -78,6 +78,7 @@ static unsigned later_values(const char *type)
     } rows[] = {SINCE_FIELDS(LATER_F, LATER_L)};
     /* since.h does not list the fields of messages. */
     unsigned count = strcmp(type, "instance_report") == 0 ? 3 : 0; /* fetch, turn */
+    count += strcmp(type, "gpu_report") == 0 ? 2 : 0;              /* graphics, fix */
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         count += strcmp(rows[i].of, type) == 0 && strcmp(rows[i].kind, "BOOL") != 0;
     }
