@@ -499,7 +499,7 @@ static void a_node_whose_cells_fail_is_no_capacity(void **state)
     pool_add("cpu", "10");
     const struct load *api = add((struct load){.name = "api", .cpu = 100, .min = 1});
     for (unsigned k = 0; k < SETTLED_MS / POLL_MS && api->starts == 0; k++) {
-        receive(AGENT_PEERS + 1, &beat);
+        receive(101, &beat); /* The world gives n1 this peer number. */
         run(POLL_MS);
     }
     assert_int_equal(provider.added, 1);
