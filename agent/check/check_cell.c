@@ -2,6 +2,7 @@
 
 #include "agent/cell/common/logring.h"
 #include "agent/check/program/check_program.h"
+#include "agent/instance/instance_files.h"
 #include "agent/runners/runner_args.h"
 #include "common/check.h"
 #include "common/clock.h"
@@ -72,7 +73,7 @@ void check_cell_start(struct check_cell *c, struct instance_table *table,
     struct text never_run = {RUNNER_FILES_FOLDER "/" CHECK_PROGRAM};
     const bool has_steps = order->steps != NULL;
     struct function_spec spec = {
-        .name = CHECK_PROGRAM,
+        .name = INSTANCE_CHECK_NAME,
         .runtime = has_steps ? "c" : "command",
         .handler = has_steps ? "./" CHECK_PROGRAM : "",
         .command = &never_run,

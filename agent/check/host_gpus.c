@@ -73,7 +73,7 @@ static bool instance_holds(const struct host_rig *rig, const char *uuid)
         (void)snprintf(folder, sizeof folder, "%s/%s", path, e->d_name);
         /* The agent's own CUDA check creates no context, and is repeated on a GPU that fails. */
         if (!status_is_ok(instance_meta_read(folder, &meta, NULL)) ||
-            (digest_is_zero(&meta.revision) && strcmp(meta.function.text, CHECK_PROGRAM) == 0) ||
+            instance_meta_is_check(&meta) ||
             (status_is_ok(cell_pid_read(folder, &pid, NULL)) && !cell_pid_is_alive(&pid))) {
             continue;
         }

@@ -52,6 +52,11 @@ void instance_meta_of(const struct start *s, const char *cgroup, struct instance
     }
 }
 
+bool instance_meta_is_check(const struct instance_meta *m)
+{
+    return digest_is_zero(&m->revision) && strcmp(m->function.text, INSTANCE_CHECK_NAME) == 0;
+}
+
 /* Leaves the usual value out: agents of earlier versions refuse keys that they do not know. */
 static bool unusual_put(json_t *root, const char *key, uint64_t value, uint64_t usual)
 {

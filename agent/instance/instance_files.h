@@ -95,4 +95,8 @@ NODISCARD struct status instance_meta_encode(const struct instance_meta *m, stru
 NODISCARD struct status instance_meta_decode(struct bytes json, struct instance_meta *out,
                                              struct errmsg *msg);
 
+/* The name of the agent's own instances that check a cell or a GPU. They run no user's code. */
+#define INSTANCE_CHECK_NAME "skep-check"
+bool instance_meta_is_check(const struct instance_meta *m);
+
 #endif

@@ -2,6 +2,7 @@
 
 #include "agent/cell/common/logring.h"
 #include "agent/instance/ended_log.h"
+#include "agent/instance/instance_files.h"
 #include "agent/instance/log_class.h"
 #include "agent/instance/log_keys.h"
 #include "common/ids.h"
@@ -134,11 +135,22 @@ void log_ages_survey(const struct log_ages *a, struct finding *f)
     logs_walk(&(struct log_file){.ages = a, .finding = f}, count);
 }
 
+/* The agent's first cell starts before the cluster's key arrives. A log that has gone meanwhile is
+ * counted among the ended logs, if it is kept. */
+static bool may_get_user_data(const struct log_file *l)
+{
+    char folder[PATH_BYTES];
+    struct instance_meta meta;
+    (void)snprintf(folder, sizeof folder, "%.*s", (int)(strrchr(l->path, '/') - l->path), l->path);
+    return status_is_ok(instance_meta_read(folder, &meta, NULL)) ? !instance_meta_is_check(&meta)
+                                                                 : access(l->path, F_OK) == 0;
+}
+
 static void count_plain(struct log_file *l)
 {
     uint64_t since_ms;
     l->finding->count += l->ring.state == LOGRING_PLAIN && !l->tracer &&
-                         (!l->ended || logring_since(&l->ring, &since_ms));
+                         (l->ended ? logring_since(&l->ring, &since_ms) : may_get_user_data(l));
 }
 
 size_t log_ages_count_plain(const char *data)

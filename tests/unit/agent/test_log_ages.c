@@ -1,5 +1,6 @@
 /* Lines of logs go in time, whether their instance lives or not. */
 #include "agent/cell/common/logring.h"
+#include "agent/instance/instance_files.h"
 #include "agent/instance/log_ages.h"
 #include "common/clock.h"
 #include "common/ids.h"
@@ -41,7 +42,7 @@ static const struct logring_seal seal = {.key = "key", .note = "note"};
 static void log_begin(struct fixture *x, bool ended, bool sealed)
 {
     char id[ID_STRING_BYTES], name[64];
-    id_format(id_make(x->ages.now_ms - 100 * DAY_MS, 0, sealed), INSTANCE_PREFIX, id);
+    id_format(id_make(x->ages.now_ms - 100 * DAY_MS, 1, sealed), INSTANCE_PREFIX, id);
     (void)snprintf(name, sizeof name, "instances/%s", id);
     if (!ended) {
         folder_put(&x->f, name);
@@ -180,6 +181,21 @@ static void a_marker_is_a_log_and_goes_as_one(void **state)
     assert_int_equal(rmdir(folder_path(&x->f, "ended", x->path)), 0); /* it is empty */
 }
 
+static void the_log_of_a_check_cell_is_not_unencrypted_user_data(void **state)
+{
+    struct fixture *x = *state;
+    struct instance_meta meta = {
+        .instance = id_make(1, 0, 1), .function = {INSTANCE_CHECK_NAME}, .concurrency = 1};
+    log_begin(x, false, false);
+    assert_int_equal(log_ages_count_plain(x->f.path), 1);
+    *strrchr(x->path, '/') = '\0';
+    assert_true(status_is_ok(instance_meta_write(x->path, &meta, NULL)));
+    assert_int_equal(log_ages_count_plain(x->f.path), 0);
+    memset(&meta.revision, 1, sizeof meta.revision); /* a user's function of the same name */
+    assert_true(status_is_ok(instance_meta_write(x->path, &meta, NULL)));
+    assert_int_equal(log_ages_count_plain(x->f.path), 1);
+}
+
 int main(void)
 {
 #define T(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
@@ -190,6 +206,7 @@ int main(void)
         T(an_ended_log_keeps_the_time_of_its_end),
         T(lines_without_a_time_are_as_old_as_their_instance),
         T(a_marker_is_a_log_and_goes_as_one),
+        T(the_log_of_a_check_cell_is_not_unencrypted_user_data),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
