@@ -38,6 +38,7 @@ chown 61234 /sys/fs/cgroup/given /sys/fs/cgroup/given/cgroup.{procs,subtree_cont
 )
 
 echo "== the host check"
+modprobe loop # Without systemd, nothing creates /dev/loop-control to load the module on demand.
 TMPDIR=$folder skep host check
 
 echo "== a cluster"
