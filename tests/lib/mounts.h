@@ -14,7 +14,8 @@
  * the count. Call it as root, before the test mounts anything. */
 static inline bool mounts_isolate(void)
 {
-    static const char *const scratch[] = {"/skep-t.", "/skep-e2e.", "/skep-vault"};
+    static const char *const scratch[] = {"/skep-t.",    "/skep-e2e.",    "/skep-vault",
+                                          "/skep-test.", "/skep-volume-", "/skep-agent-test-"};
     if (unshare(CLONE_NEWNS) != 0 || mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0) {
         return false;
     }
