@@ -73,7 +73,7 @@ def main():
     seconds = 120 + options.count // 2000
     with Cluster(options.build, options.folder) as cluster:
         cluster.skep("node", "cordon", "n1")
-        cluster.skep("node", "drain", "n1")
+        cluster.skep("node", "drain", "n1", "--wait")
         schedulers = {name: pid for name, pid in cluster.daemons().items() if name.startswith("s")}
         before = {name: rss_bytes(pid) for name, pid in schedulers.items()}
         values = cluster.load("--mode", "spawn", "--outstanding", 1024, "--count", options.count, "--payload", 256)

@@ -30,7 +30,7 @@ def report(name, values, cpu=None):
 def skep(options):
     with Cluster(options.build, options.folder) as cluster:
         cluster.skep("node", "cordon", "n1")
-        cluster.skep("node", "drain", "n1")
+        cluster.skep("node", "drain", "n1", "--wait")
         pids = list(cluster.daemons().values())
         for outstanding in options.outstanding:
             before = cpu_seconds(pids)
