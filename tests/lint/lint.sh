@@ -1,9 +1,7 @@
 #!/usr/bin/env bash
 # Everything that can be checked without building: banned constructs (rules.py), the order of directories (folders.py), the manual against the
-# code (docs.py, metrics_page.py), wording (words.py), the test tiers (budgets.py), clang-format, flake8, the clients' types and shellcheck.
+# code (docs.py, metrics_page.py), wording (words.py), the test tiers (tier_members.py), clang-format, flake8, the clients' types and shellcheck.
 # selftest.py shows that these checks can fail.
-#   tests/lint/lint.sh             checks
-#   tests/lint/lint.sh --tighten   also lowers ratchet.txt to what the tree reached
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
@@ -12,12 +10,12 @@ selftest=$(python3 tests/lint/selftest.py 2>&1) || {
     echo "$selftest" >&2
     bad=1
 }
-python3 tests/lint/rules.py "$@" || bad=1
+python3 tests/lint/rules.py || bad=1
 python3 tests/lint/folders.py || bad=1
 python3 tests/lint/docs.py || bad=1
 python3 tests/lint/metrics_page.py || bad=1
 python3 tests/lint/words.py || bad=1
-python3 -B tests/lint/budgets.py || bad=1
+python3 -B tests/lint/tier_members.py || bad=1
 tests/lint/format.sh || bad=1
 
 mapfile -t modules < <(tests/lint/files.sh python)

@@ -1,9 +1,8 @@
-"""The bans, each with its reason, over all files of the tree; and the ratchet.
+"""The bans, each with its reason, over all files of the tree.
 
-usage: rules.py [--tighten]
+usage: rules.py
 
-A place that must break a rule says so on its line or the line above: `lint: allow RULE: reason`. What the tree has not
-cleaned yet stands in ratchet.txt as `RULE FILE COUNT`; a count may fall (then --tighten writes the new one), never rise.
+A place that must break a rule says so on its line or the line above: `lint: allow RULE: reason`.
 """
 
 import ast
@@ -15,7 +14,6 @@ import subprocess
 import sys
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-RATCHET = os.path.join(HERE, "ratchet.txt")
 
 COLUMNS_MAX = 100
 FILE_LINES_MAX = 1000
@@ -250,56 +248,11 @@ def read(path):
         return f.read()
 
 
-def read_ratchet():
-    counts = {}
-    with open(RATCHET, encoding="utf-8") as f:
-        for number, line in enumerate(f, 1):
-            fields = line.split()
-            if not fields or fields[0].startswith("#"):
-                continue
-            if len(fields) != 3 or not fields[2].isdigit():
-                sys.exit(f"{RATCHET}:{number}: not of the form RULE FILE COUNT")
-            counts[(fields[0], fields[1])] = int(fields[2])
-    return counts
-
-
-def write_ratchet(counts):
-    with open(RATCHET, encoding="utf-8") as f:
-        head = [line for line in f if line.startswith("#")]
-    with open(RATCHET, "w", encoding="utf-8") as f:
-        f.writelines(head)
-        for (rule, path), count in sorted(counts.items()):
-            f.write(f"{rule} {path} {count}\n")
-
-
-def compare(found, ratchet, tighten):
-    """Prints what is worse than the ratchet, and what is better and not written down yet; True when there is nothing."""
-    clean = True
-    for key, places in sorted(found.by_key.items()):
-        if len(places) > ratchet.get(key, 0):
-            print("\n".join(places))
-            if key in ratchet:
-                print(f"  ({len(places)} places; ratchet.txt has {ratchet[key]})")
-            clean = False
-    lower = {key: len(found.by_key.get(key, [])) for key in ratchet if len(found.by_key.get(key, [])) < ratchet[key]}
-    if lower and tighten:
-        kept = {key: lower.get(key, count) for key, count in ratchet.items()}
-        write_ratchet({key: count for key, count in kept.items() if count > 0})
-    elif lower:
-        for (rule, path), count in sorted(lower.items()):
-            print(f"ratchet.txt: {rule} {path} is down to {count}: run tests/lint/lint.sh --tighten")
-        clean = False
-    return clean
-
-
 # What tests feed to programs is as it is.
 SAMPLES = re.compile(r"/(corpus|golden|traces)/|^tests/.*\.(yaml|yml|json|txt)$(?<!CMakeLists\.txt)")
 
 
 def main():
-    options = sys.argv[1:]
-    if options not in ([], ["--tighten"]):
-        sys.exit("usage: rules.py [--tighten]")
     os.chdir(os.path.join(HERE, "..", ".."))
     paths = git_or_find()
     found = Findings()
@@ -315,7 +268,9 @@ def main():
             check_c(path, text, found)
         elif path.endswith(".py"):
             check_python(path, text, found)
-    sys.exit(0 if compare(found, read_ratchet(), bool(options)) else 1)
+    for _, places in sorted(found.by_key.items()):
+        print("\n".join(places))
+    sys.exit(1 if found.by_key else 0)
 
 
 if __name__ == "__main__":

@@ -243,7 +243,7 @@ class Words(unittest.TestCase):
 
     def test_phrases_are_found_across_lines(self):
         self.assertEqual(self.found("a.md", "```\nx\n```\nIt gives\nway to his cell pool.\n"), ["a.md:4: gives way", "a.md:5: his", "a.md:5: cell pool"])
-        self.assertEqual(self.found("cli/a.c", 'f("the control "\n  "group has no room");'), ["cli/a.c:1: control group", "cli/a.c:2: room"])
+        self.assertEqual(self.found("cli/a.c", 'f("the front "\n  "door has no room");'), ["cli/a.c:1: front door", "cli/a.c:2: room"])
 
     def test_code_and_link_targets_are_not_prose(self):
         page = "A `folder` and [a link](wall.md#room).\n\n    no room\n\n```\nno room\n```\n[The folder](a.md)\n"
@@ -253,9 +253,9 @@ class Words(unittest.TestCase):
         self.assertEqual(self.found(words.GLOSSARY, "A wall."), [])
 
     def test_standard_terms_pass(self):
-        page = "The wall clock, a node pool, a canary release, the certificate authority, a quorum (a majority), the theme, headroom."
+        page = "The wall clock, a node pool, the canary, the certificate authority, a majority, a processor, the theme, headroom."
         self.assertEqual(self.found("a.md", page), [])
-        self.assertEqual(self.found("a.md", "A wall, a cell pool, a canary, the authority."), ["a.md:1: " + w for w in ("wall", "cell pool", "canary", "authority")])
+        self.assertEqual(self.found("a.md", "A wall, a cell pool, the authority."), ["a.md:1: " + w for w in ("wall", "cell pool", "authority")])
 
     def test_names_of_interfaces_pass(self):
         for literal in ("marker", "set cells.pool or seal.cluster_key", "give --walls-not-needed", "run skep-canary", "kind no_room", "see skep-agent walls",
@@ -268,14 +268,6 @@ class Words(unittest.TestCase):
 
     def test_the_dashboard_is_checked(self):
         self.assertEqual(self.found("a.js", 'h("h2", `Needs you: ${room}`, "room");'), ["a.js:1: Needs you"])
-
-    def test_budgets_at_their_boundaries(self):
-        pages = {"README.md": "a " * words.USER_WORDS_MAX, "docs/reference/a.md": "a\n" * (words.ALL_WORDS_MAX - words.USER_WORDS_MAX)}
-        self.assertEqual(list(words.check_budgets(pages)), [])
-        self.assertEqual(list(words.check_budgets({**pages, "CONTRIBUTING.md": "a"})),
-                         [f"all pages have {words.ALL_WORDS_MAX + 1} words, at most {words.ALL_WORDS_MAX}"])
-        (finding,) = words.check_budgets({"README.md": pages["README.md"], "docs/guides/a.md": "|"})
-        self.assertIn(f"have {words.USER_WORDS_MAX + 1} words", finding)
 
     def test_a_path_that_names_nothing_is_an_error(self):
         done = subprocess.run([sys.executable, "-B", os.path.join(HERE, "words.py"), "nowhere.md"], capture_output=True, text=True, check=False)

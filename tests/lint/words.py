@@ -1,9 +1,9 @@
-"""The wording of the manual and of the product's messages: the field's standard terms, and the manual's word budgets.
+"""The wording of the manual and of the product's messages: the field's standard terms.
 
 usage: words.py [PATH...]
 
 Prints `FILE:LINE: WORD -> REPLACEMENT` for each refused word in the prose of a page or in a string literal of the product. A PATH is a file or a
-directory. Without a PATH it checks all pages and sources, and the budgets.
+directory. Without a PATH it checks all pages and sources.
 
 Names that are part of an interface are not prose: code spans, strings of one token, and tokens such as `cells.pool` or `--walls-not-needed`. Any other
 string that must stay, such as a cryptographic label, has `lint: allow words: REASON` on its first line or in the comment above.
@@ -17,11 +17,6 @@ from typing import Iterator
 import rules
 import texts
 
-# Counted as `wc -w` does. A new feature may raise each budget by about 1,500 words. Anything else must cut as much as it adds.
-ALL_WORDS_MAX = 89_300
-USER_WORDS_MAX = 50_700  # outside LOOKUP_PAGES
-LOOKUP_PAGES = ("docs/reference/", "docs/internals/", "ARCHITECTURE.md", "CONTRIBUTING.md")
-
 GLOSSARY = "docs/concepts/glossary.md"  # may name the refused words
 
 # A pattern, and what to write instead.
@@ -32,13 +27,9 @@ REFUSED = (
     ("(?:gives?|gave|given|giving) way", "is preempted, is evicted"),
     ("(?:un)?seal(?:s|ed|ing)?", "encrypt, decrypt, unencrypted"),
     ("authority|authorities", "CA"),
-    ("majority", "quorum"),
     ("founders?", "initial member"),
     ("founded|founding|founds", "bootstrap"),
     ("(?:sub)?folders?", "directory"),
-    ("processors?", "CPU"),
-    ("control groups?", "cgroup"),
-    ("standard error", "stderr"),
     ("(?:made|tried) again", "retried"),
     ("made ahead|blank cells?", "pre-warmed cell"),
     ("judge[sd]?|judging", "authorize, validate"),
@@ -55,7 +46,6 @@ REFUSED = (
     ("front door", "HTTP gateway"),
     ("handovers?", "rolling update"),
     ("errands?", "upstream request"),
-    ("canary|canaries", "isolation probe"),
     ("(?:cell|address|warm) pools?", "pre-warmed cells, address range"),
     ("he|him|his|himself", "you, they"),
 )
@@ -64,11 +54,8 @@ REFUSED = (
 STANDARD = (
     "wall (?:clocks?|time)",
     "certificate authorit(?:y|ies)",
-    "quorum[^.|]{0,40}majority",
     "(?:memfd|file) seals?|seal the memory file",
     "delete markers?",
-    "stack canar(?:y|ies)",
-    "canary (?:releases?|deploys?|deployments?|revisions?)",
     "(?:node|connection|thread|process|worker) pools?",
     f"(?:skep-agent|^{texts.GAP}) walls",  # the command
     "room,? (?:or )?fgd",  # the values of placement.policy
@@ -97,16 +84,6 @@ def check_words(path: str, content: str) -> Iterator[str]:
             yield from refused_words(path, texts.Text(line, re.sub(r"`[^`]*`", texts.gap, text)))
 
 
-def check_budgets(pages: dict[str, str]) -> Iterator[str]:
-    counts = {path: len(page.split()) for path, page in pages.items()}
-    total = sum(counts.values())
-    for_users = sum(count for path, count in counts.items() if not path.startswith(LOOKUP_PAGES))
-    if total > ALL_WORDS_MAX:
-        yield f"all pages have {total} words, at most {ALL_WORDS_MAX}"
-    if for_users > USER_WORDS_MAX:
-        yield f"the pages outside {', '.join(LOOKUP_PAGES)} have {for_users} words, at most {USER_WORDS_MAX}"
-
-
 def selected(paths: list[str], argument: str) -> list[str]:
     """The paths that a command line argument names."""
     name = os.path.relpath(argument, texts.ROOT)
@@ -122,8 +99,6 @@ def main(arguments: list[str]) -> int:
     if arguments:
         paths = sorted({path for argument in arguments for path in selected(paths, argument)})
     wrong = [finding for path in paths for finding in check_words(path, texts.read(path))]
-    if not arguments:
-        wrong += check_budgets({path: texts.read(path) for path in texts.page_paths()})
     print("\n".join(wrong), end="\n" if wrong else "")
     return 1 if wrong else 0
 

@@ -13,31 +13,30 @@ from collections.abc import Mapping
 import presets
 import tiers
 import tree
-from session import MEASURED, Session
+from session import Session
 from tiers import Tier
 
 DESCRIPTION = "Installs the packages that the tests need, builds, and runs tests. Without options: the tier quick, in less than ten minutes."
 
 
 def parse_options(all_tiers: Mapping[str, Tier]) -> argparse.Namespace:
-    listing = "".join(f"  {tier.name:13}{'(heavy suite) ' if tier.paths else ''}{tier.about}\n" for tier in all_tiers.values())
+    listing = "".join(f"  {tier.name:13}{'(heavy suite) ' if tier.directories else ''}{tier.about}\n" for tier in all_tiers.values())
     parser = argparse.ArgumentParser(prog="tests/run.sh", description=DESCRIPTION, epilog=f"tiers (tests/tiers.toml):\n{listing}",
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     mode = parser.add_mutually_exclusive_group()
-    mode.add_argument("--ci", action="store_true", help="what CI runs: quick, ci, and one heavy suite; the same tree gives the same tests and seeds")
+    mode.add_argument("--ci", action="store_true", help="what CI runs: quick, ci, and one heavy suite; the same commit gives the same tests and seeds")
     mode.add_argument("--full", nargs="*", metavar="TIER", help="every tier, or the named tiers, with new random inputs")
     mode.add_argument("--clean", dest="full", action="store_const", const=["clean"], help="the same as --full clean")
     mode.add_argument("--examples", dest="full", action="store_const", const=["examples"], help="the same as --full examples")
     mode.add_argument("--lint", action="store_true", help="lint only")
     mode.add_argument("--preset", metavar="NAME", help="all tests of one CMake preset: release, debug, asan, tsan, clang, fuzz or coverage")
-    mode.add_argument("--record-costs", action="store_true", help="copy the test times of your last runs into tests/costs.txt")
     parser.add_argument("--only", metavar="PATTERN", help="only the tests with this name (with * and ?) or @LABEL")
     parser.add_argument("--plan", action="store_true", help="print the seed and the tests of each tier, and run nothing")
     options = parser.parse_args()
     for name in options.full or ():
         if name not in all_tiers:
             parser.error(f"there is no tier {name}; the tiers are {', '.join(all_tiers)}")
-    if options.plan and (options.lint or options.preset or options.record_costs):
+    if options.plan and (options.lint or options.preset):
         parser.error("--plan goes with --ci, with --full, or alone")
     return options
 
@@ -47,8 +46,8 @@ def choose_tiers(options: argparse.Namespace, all_tiers: Mapping[str, Tier], fil
         return [all_tiers[name] for name in options.full or all_tiers]
     if not options.ci:
         return [all_tiers["quick"]]
-    suite, changed = tree.choose_suite(all_tiers, files, tree.read_passed())
-    print(f"heavy suite: {suite.name}; changed since they last passed: {', '.join(each.name for each in changed) or 'none'}")
+    suite, changed = tree.choose_suite(all_tiers, files, tree.changed_paths())
+    print(f"heavy suite: {suite.name}; suites with changed directories: {', '.join(each.name for each in changed) or 'none'}")
     return [all_tiers["quick"], all_tiers["ci"], suite]
 
 
@@ -59,7 +58,7 @@ def print_plan(session: Session, chosen: list[Tier]) -> None:
             print(f"  {name}: {line}")
         for preset in tier.patterns:
             tests = session.selected(tier, preset)
-            print(f"  {preset}, about {tiers.estimate_s(preset, tests, session.costs)} s: {' '.join(test.name for test in tests)}")
+            print(f"  {preset}: {' '.join(test.name for test in tests)}")
 
 
 def run_whole_preset(session: Session, preset: str) -> None:
@@ -72,17 +71,6 @@ def run_whole_preset(session: Session, preset: str) -> None:
         everything = Tier("all", "", {preset: ["*"]})
         session.tiers = {everything.name: everything}
         session.run_preset(everything, preset)
-
-
-def record_costs() -> None:
-    """Rows of tests that no longer exist go, and so do those of short tests that cost what an unmeasured one counts for."""
-    measured = tiers.read_costs(MEASURED)
-    if not measured:
-        sys.exit(f"tests/run.sh: {MEASURED} has no test times: run some tests first")
-    costs = {**tiers.read_costs("tests/costs.txt"), **measured}
-    tests = {(preset, test.name): test for preset in tiers.PRESETS for test in presets.tests_of(preset)}
-    tiers.write_costs("tests/costs.txt", {key: seconds for key, seconds in costs.items()
-                                          if key in tests and not (tests[key].is_short() and seconds <= tiers.SHORT_TEST_S)})
 
 
 def run_as_root() -> int:
@@ -104,9 +92,6 @@ def main() -> int:
         sys.stdout.reconfigure(line_buffering=True)
     all_tiers = tiers.load()
     options = parse_options(all_tiers)
-    if options.record_costs:
-        record_costs()
-        return 0
     if os.geteuid() != 0 and not options.plan and (options.ci or options.full is not None or options.preset):
         return run_as_root()
     session = Session(all_tiers, retries=options.ci, only=options.only)
@@ -135,8 +120,7 @@ def main() -> int:
         print("warning: the snapshot tests mount their own /tmp, and fail in a checkout below /tmp")
     if session.install(sorted({option for tier in chosen for option in tier.install})):
         for tier in chosen:
-            if session.run_tier(tier) and tier.paths and options.full is not None and options.only is None:
-                tree.record_passed(tier, files)
+            session.run_tier(tier)
     return session.finish()
 
 

@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 
 import skips
-from tiers import JOBS, Costs, Test
+from tiers import Test
 
 NOISE = re.compile(r"^ *Start +\d+: |^Label Time Summary|sec\*proc|^Test project |^$")
 
@@ -41,8 +41,7 @@ def tests_of(preset: str) -> list[Test]:
     tests = []
     for row in json.loads(listing.stdout)["tests"]:
         properties = {each["name"]: each["value"] for each in row.get("properties", [])}
-        jobs = JOBS if properties.get("RUN_SERIAL") else min(JOBS, properties.get("PROCESSORS", 1))
-        tests.append(Test(row["name"], tuple(properties.get("LABELS", ())), jobs))
+        tests.append(Test(row["name"], tuple(properties.get("LABELS", ())), int(properties.get("TIMEOUT", 0))))
     return tests
 
 
@@ -95,12 +94,12 @@ def read_results(log: str, report: xml.etree.ElementTree.Element, allowed_skips:
     return results
 
 
-def run_tests(preset: str, tests: Sequence[Test], costs: Costs) -> Results:
+def run_tests(preset: str, tests: Sequence[Test]) -> Results:
     """A skip that tests/skips.txt does not allow is a failure, and so is anything that the tests leave behind."""
     directory = pathlib.Path(f"build/{preset}/Testing").absolute()
     (directory / "Temporary").mkdir(parents=True, exist_ok=True)
-    # ctest starts the longest tests first, by this file.
-    known = "".join(f"{test} 1 {seconds}\n" for (where, test), seconds in costs.items() if where == preset)
+    # ctest starts the longest tests first, by this file. The timeout stands in for the duration.
+    known = "".join(f"{test.name} 1 {1 if test.is_short() else test.timeout_s}\n" for test in tests)
     (directory / "Temporary/CTestCostData.txt").write_text(known + "---\n", encoding="utf-8")
     report = directory / "junit.xml"
     report.unlink(missing_ok=True)

@@ -22,35 +22,30 @@ from tiers import Test
 TIERS = tiers.parse("""
 [quick]
 about = ""
-budget_s = 10
 release = ["@unit", "!slow_*"]
 [ci]
 about = ""
-budget_s = 100
 release = ["@unit", "@component+sandbox"]
 asan = ["e2e_web"]
 [vm]
 about = ""
-budget_s = 100
-paths = ["agent/cell/"]
+directories = ["agent/cell"]
 release = ["vm"]
 [chaos]
 about = ""
-paths = ["scheduler/"]
+directories = ["scheduler", "agent"]
 [rest]
 about = ""
-budget_s = 100
 rest = true
 release = ["*"]
 """)
 WEB = Test("e2e_web", ("e2e", "sandbox"))
-TESTS = [Test("arena", ("unit",)), Test("slow_one", ("unit",)), Test("cell", ("component", "sandbox")), WEB, Test("vm", jobs=3)]
-COSTS = {("release", "cell"): 30, ("asan", "e2e_web"): 60, ("release", "vm"): 90}
+TESTS = [Test("arena", ("unit",)), Test("slow_one", ("unit",)), Test("cell", ("component", "sandbox")), WEB, Test("vm")]
 
 
 class Tiers(unittest.TestCase):
-    def problems(self, tests=TESTS, costs=COSTS):
-        return list(tiers.problems(TIERS, {"release": tests, "asan": tests}, costs))
+    def problems(self, tests=TESTS):
+        return list(tiers.problems(TIERS, {"release": tests, "asan": tests}))
 
     def test_a_test_belongs_to_the_first_tier_that_selects_it(self):
         self.assertEqual([tiers.tier_of(TIERS, "release", test).name for test in TESTS], ["quick", "ci", "ci", "rest", "vm"])
@@ -58,19 +53,6 @@ class Tiers(unittest.TestCase):
 
     def test_a_test_without_a_tier_is_refused_though_the_rest_would_run_it(self):
         self.assertEqual(self.problems([*TESTS, Test("e2e_new", ("e2e", "sandbox"))]), ["tests/tiers.toml: the test e2e_new has no tier"])
-
-    def test_a_tier_over_its_budget_is_refused(self):
-        self.assertEqual(self.problems(costs={**COSTS, ("release", "vm"): 100}), [])
-        self.assertEqual(self.problems(costs={**COSTS, ("release", "vm"): 101}),
-                         ["tests/tiers.toml: [vm] takes 101 s by tests/costs.txt, over its budget of 100 s"])
-
-    def test_many_short_tests_add_up(self):
-        more = [Test(f"unit_{n}", ("unit",)) for n in range(30)]
-        self.assertEqual(self.problems(TESTS + more[:29]), [])
-        self.assertIn("[quick] takes 11 s", *self.problems(TESTS + more))
-
-    def test_a_long_test_must_be_measured(self):
-        self.assertIn("cell is not measured in the preset release", *self.problems(costs={k: v for k, v in COSTS.items() if k[1] != "cell"}))
 
     def test_a_pattern_that_matches_nothing_is_refused(self):
         self.assertEqual(self.problems(TESTS[:-1]), ["tests/tiers.toml: [vm]: vm matches no test of the preset release"])
@@ -82,14 +64,22 @@ class Tiers(unittest.TestCase):
 
 class Suites(unittest.TestCase):
     FILES = {"agent/cell/plan.c": "1", "scheduler/main.c": "2", "cli/main.c": "3"}
-    PASSED = {"vm": tree.digest(FILES, ["agent/cell/"]), "chaos": tree.digest(FILES, ["scheduler/"])}
 
-    def chosen(self, path):
-        return {tree.choose_suite(TIERS, {**self.FILES, path: str(n)}, self.PASSED)[0].name for n in range(10, 30)}
+    def chosen(self, *paths):
+        return {tree.choose_suite(TIERS, {**self.FILES, "a.c": str(n)}, paths)[0].name for n in range(10, 30)}
 
-    def test_a_change_picks_the_suite_of_its_path(self):
-        self.assertEqual(self.chosen("agent/cell/plan.c"), {"vm"})
-        self.assertEqual(self.chosen("scheduler/new.c"), {"chaos"})
+    def test_a_change_picks_the_suite_of_the_nearest_directory(self):
+        self.assertEqual(self.chosen("agent/cell/sentry/new.c"), {"vm"})
+        self.assertEqual(self.chosen("agent/cell.c", "scheduler/new.c"), {"chaos"})
+        self.assertEqual(self.chosen("agent/cell/plan.c", "scheduler/new.c"), {"vm", "chaos"})
+
+    def test_each_directory_of_the_product_needs_a_suite(self):
+        self.assertEqual(list(tiers.directory_problems(TIERS, self.FILES, lambda name: name != "agent")),
+                         ["tests/tiers.toml: [chaos]: there is no directory agent", "tests/tiers.toml: the directory cli has no heavy suite"])
+
+    def test_an_unknown_base_is_named(self):
+        with mock.patch.dict(os.environ, SKEP_BASE="no-such-commit"), self.assertRaisesRegex(SystemExit, "SKEP_BASE=no-such-commit"):
+            tree.changed_paths()
 
     def test_other_changes_give_each_suite_its_turn(self):
         self.assertEqual(self.chosen("cli/main.c"), {"vm", "chaos"})
@@ -138,7 +128,7 @@ class Retries(unittest.TestCase):
         first = presets.Results(failed={test.name: output})
         second = presets.Results(passed={test.name: 1}) if second_passes else presets.Results(failed={test.name: output})
         printed = io.StringIO()
-        with mock.patch("presets.run_tests", side_effect=[first, second]), mock.patch("tiers.write_costs"), contextlib.redirect_stdout(printed):
+        with mock.patch("presets.run_tests", side_effect=[first, second]), contextlib.redirect_stdout(printed):
             run = session.Session(TIERS, retries=retries, only=None)
             run.test("asan", [test])
             return run.finish(), [line for line in printed.getvalue().splitlines() if "SKEP_NEW_SEED" not in line][-2:]
@@ -196,7 +186,7 @@ class Interrupts(unittest.TestCase):
 
     def test_daemons_and_temporary_files_are_removed(self):
         daemon, directory = self.interrupt("ctest", 'setsid sleep 60 >/dev/null 2>&1 & exec bash -c "echo ready $! $TMPDIR; exec sleep 60"',
-                                           "import presets; presets.run_tests('release', [], {})")
+                                           "import presets; presets.run_tests('release', [])")
         self.assertFalse(os.path.exists(f"/proc/{daemon}"))
         self.assertFalse(os.path.exists(directory))
 

@@ -11,7 +11,6 @@ import presets
 import tiers
 from tiers import Test, Tier
 
-MEASURED = "build/costs.txt"
 SLOWEST_SHOWN = 10
 
 # A failure that may be a fault of the product is never retried: a sanitizer's report, a failed CHECK, or a theme that looks for lost work.
@@ -29,8 +28,7 @@ class Session:
         self.tiers = all_tiers
         self.retries = retries
         self.only = only
-        self.costs = tiers.read_costs("tests/costs.txt")
-        self.measured: tiers.Costs = {}
+        self.measured: dict[tuple[str, str], int] = {}  # seconds, by preset and test
         self.times: list[tuple[str, float]] = []
         self.passed = 0
         self.failed: list[str] = []
@@ -67,11 +65,11 @@ class Session:
         return [test for test in tests if self.only is None or test.matches(self.only)]
 
     def test(self, preset: str, tests: Sequence[Test]) -> bool:
-        results = presets.run_tests(preset, tests, self.costs)
+        results = presets.run_tests(preset, tests)
         for test in tests:
             if self.retries and test.name in results.failed and may_retry(test, results.failed[test.name]):
                 print(f"{test.name} failed; it runs once more, alone")
-                again = presets.run_tests(preset, [test], self.costs)
+                again = presets.run_tests(preset, [test])
                 if again.passed and not again.failed:
                     del results.failed[test.name]
                     self.flaky.append(f"{test.name} ({preset})")
@@ -80,7 +78,6 @@ class Session:
         self.failed += [f"{name} ({preset})" for name in results.failed]
         self.skipped += [f"{name} ({preset})" for name in results.skipped]
         self.measured.update({(preset, name): seconds for name, seconds in results.passed.items()})
-        tiers.write_costs(MEASURED, {**tiers.read_costs(MEASURED), **self.measured})
         return not results.failed
 
     def run_preset(self, tier: Tier, preset: str) -> None:

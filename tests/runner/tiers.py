@@ -1,25 +1,19 @@
-"""The tiers of tests/tiers.toml: which tests each selects, and what they cost by tests/costs.txt."""
+"""The tiers of tests/tiers.toml: which tests each selects, and which heavy suite a directory has."""
 
 import fnmatch
-import math
 import pathlib
 import tomllib
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 PRESETS = ("release", "asan", "tsan", "fuzz")
-JOBS = 3  # as in CMakePresets.json
-SHORT_TEST_S = 1  # what a unit test or a corpus counts for until it is measured
-COSTS_HEAD = "# PRESET TEST SECONDS, on 2 cores with 3 tests at a time. `tests/run.sh --record-costs` writes this file from your last runs.\n"
-
-Costs = dict[tuple[str, str], int]  # by preset and test
 
 
 @dataclass(frozen=True)
 class Test:
     name: str
     labels: tuple[str, ...] = ()
-    jobs: int = 1  # how many of the JOBS it occupies
+    timeout_s: int = 0
 
     def matches(self, pattern: str) -> bool:
         return set(pattern[1:].split("+")) <= set(self.labels) if pattern.startswith("@") else fnmatch.fnmatchcase(self.name, pattern)
@@ -33,9 +27,8 @@ class Tier:
     name: str
     about: str
     patterns: dict[str, list[str]]  # by preset
-    budget_s: int = 0
     rest: bool = False
-    paths: list[str] = field(default_factory=list)
+    directories: list[str] = field(default_factory=list)
     install: list[str] = field(default_factory=lambda: ["--dev"])
     build: list[str] | None = None
     commands: dict[str, str] = field(default_factory=dict)
@@ -68,41 +61,27 @@ def members(tiers: Mapping[str, Tier], tier: Tier, preset: str, tests: Sequence[
     return [test for test in tests if tier_of(tiers, preset, test) is tier]
 
 
-def read_costs(path: str) -> Costs:
-    file = pathlib.Path(path)
-    lines = file.read_text(encoding="utf-8").splitlines() if file.exists() else []
-    rows = (line.split() for line in lines if line and not line.startswith("#"))
-    return {(preset, test): int(seconds) for preset, test, seconds in rows}
+def suite_of(tiers: Mapping[str, Tier], path: str) -> Tier | None:
+    """The heavy suite that lists the nearest directory above a file."""
+    listed = {directory: tier for tier in tiers.values() for directory in tier.directories}
+    return next((listed[str(parent)] for parent in pathlib.PurePath(path).parents if str(parent) in listed), None)
 
 
-def write_costs(path: str, costs: Costs) -> None:
-    rows = "".join(f"{preset} {test} {seconds}\n" for (preset, test), seconds in sorted(costs.items()))
-    pathlib.Path(path).write_text(COSTS_HEAD + rows, encoding="utf-8")
-
-
-def estimate_s(preset: str, tests: Sequence[Test], costs: Costs) -> int:
-    """The wall time of these tests when they share the jobs evenly; never less than the longest test."""
-    seconds = [costs.get((preset, test.name), SHORT_TEST_S) for test in tests]
-    shared = sum(each * test.jobs for each, test in zip(seconds, tests)) / JOBS
-    return max([math.ceil(shared), *seconds])
-
-
-def problems(tiers: Mapping[str, Tier], tests: Mapping[str, Sequence[Test]], costs: Costs) -> Iterator[str]:
+def problems(tiers: Mapping[str, Tier], tests: Mapping[str, Sequence[Test]]) -> Iterator[str]:
     """What lint refuses. tests: the tests that each preset has."""
     placed = {test.name for preset in tests for test in tests[preset] if (tier := tier_of(tiers, preset, test)) and not tier.rest}
     for name in sorted({test.name for each in tests.values() for test in each} - placed):
         yield f"tests/tiers.toml: the test {name} has no tier"
     for tier in tiers.values():
-        total = 0
         for preset, patterns in tier.patterns.items():
             for pattern in patterns:
                 if not any(test.matches(pattern.lstrip("!")) for test in tests[preset]):
                     yield f"tests/tiers.toml: [{tier.name}]: {pattern} matches no test of the preset {preset}"
-            selected = members(tiers, tier, preset, tests[preset])
-            total += estimate_s(preset, selected, costs)
-            for test in selected:
-                if not tier.rest and not test.is_short() and (preset, test.name) not in costs:
-                    yield (f"tests/costs.txt: {test.name} is not measured in the preset {preset}: "
-                           f"run `tests/run.sh --full {tier.name} --only {test.name}`, then `tests/run.sh --record-costs`")
-        if total > tier.budget_s:
-            yield f"tests/tiers.toml: [{tier.name}] takes {total} s by tests/costs.txt, over its budget of {tier.budget_s} s"
+
+
+def directory_problems(tiers: Mapping[str, Tier], sources: Iterable[str], exists: Callable[[str], bool]) -> Iterator[str]:
+    """What lint refuses. sources: the files of the product."""
+    for tier in tiers.values():
+        yield from (f"tests/tiers.toml: [{tier.name}]: there is no directory {name}" for name in tier.directories if not exists(name))
+    for name in sorted({str(pathlib.PurePath(path).parent) for path in sources if not suite_of(tiers, path)}):
+        yield f"tests/tiers.toml: the directory {name} has no heavy suite"

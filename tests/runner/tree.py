@@ -1,47 +1,45 @@
-"""What follows from the content of the source tree alone: the seed of a CI run, and its heavy suite."""
+"""What a CI run takes from the source tree: its seed from the content, and its heavy suite from the recent changes."""
 
 import hashlib
+import os
 import pathlib
 import subprocess
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping
 
-from tiers import Tier
+from tiers import Tier, suite_of
 
-PASSED = "tests/passed.txt"
-PASSED_HEAD = "# SUITE DIGEST: the content of each heavy suite's paths when it last passed. `tests/run.sh --full SUITE` writes its line.\n"
-RECORDS = (PASSED, "tests/costs.txt")
+RECENT_COMMITS = 20  # A fresh clone does not say where the submitted work begins.
 
 Files = Mapping[str, str]  # the digest of each file, by path
 
 
 def read() -> Files:
-    """All files but the manual and the records of earlier runs: to edit those changes no seed."""
+    """All files but the manual, so that editing a page changes no seed."""
     paths = subprocess.run(["tests/lint/files.sh", "all"], stdout=subprocess.PIPE, text=True, check=True).stdout.splitlines()
-    return {path: hashlib.sha256(pathlib.Path(path).read_bytes()).hexdigest() for path in paths if not path.endswith(".md") and path not in RECORDS}
-
-
-def digest(files: Files, prefixes: Sequence[str] = ("",)) -> str:
-    lines = (f"{path} {files[path]}\n" for path in sorted(files) if path.startswith(tuple(prefixes)))
-    return hashlib.sha256("".join(lines).encode()).hexdigest()[:16]
+    return {path: hashlib.sha256(pathlib.Path(path).read_bytes()).hexdigest() for path in paths if not path.endswith(".md")}
 
 
 def seed(files: Files) -> int:
-    return int(digest(files)[:8], 16)
+    lines = (f"{path} {files[path]}\n" for path in sorted(files))
+    return int(hashlib.sha256("".join(lines).encode()).hexdigest()[:8], 16)
 
 
-def read_passed() -> dict[str, str]:
-    lines = pathlib.Path(PASSED).read_text(encoding="utf-8").splitlines()
-    return {suite: content for suite, content in (line.split() for line in lines if line and not line.startswith("#"))}
+def changed_paths() -> list[str]:
+    """The files that differ from the commit SKEP_BASE, or that the recent commits changed. Empty where git has no such history."""
+    base = os.environ.get("SKEP_BASE")
+    command = ["git", "diff", "--name-only", "--no-renames", base or f"HEAD~{RECENT_COMMITS}", "--"]
+    try:
+        return subprocess.run(command, capture_output=True, text=True, check=True).stdout.splitlines()
+    except (FileNotFoundError, subprocess.CalledProcessError) as error:
+        if base:
+            raise SystemExit(f"tests/run.sh: git cannot compare the tree with SKEP_BASE={base}") from error
+        return []
 
 
-def record_passed(suite: Tier, files: Files) -> None:
-    passed = {**read_passed(), suite.name: digest(files, suite.paths)}
-    pathlib.Path(PASSED).write_text(PASSED_HEAD + "".join(f"{name} {passed[name]}\n" for name in sorted(passed)), encoding="utf-8")
-
-
-def choose_suite(tiers: Mapping[str, Tier], files: Files, passed: Mapping[str, str]) -> tuple[Tier, list[Tier]]:
-    """The heavy suite of a CI run, and all suites whose paths changed since they last passed. The seed decides between several."""
-    suites = [tier for tier in tiers.values() if tier.paths]
-    changed = [suite for suite in suites if passed.get(suite.name) != digest(files, suite.paths)]
+def choose_suite(tiers: Mapping[str, Tier], files: Files, paths: Iterable[str]) -> tuple[Tier, list[Tier]]:
+    """The heavy suite of a CI run, and the suites of all changed paths. The seed decides between several."""
+    suites = [tier for tier in tiers.values() if tier.directories]
+    owners = [suite_of(tiers, path) for path in paths]
+    changed = [suite for suite in suites if suite in owners]
     candidates = changed or suites
     return candidates[seed(files) % len(candidates)], changed
