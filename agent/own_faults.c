@@ -1,7 +1,7 @@
 /* The faults that an exercise causes in this agent's own process. */
 #include "agent/agent_internal.h"
 
-#include "injector/injector.h"
+#include "common/injector/injector.h"
 
 struct status own_faults_open(struct agent *a, struct errmsg *msg)
 {

@@ -1,5 +1,6 @@
 add_subdirectory(load)
-add_subdirectory(probe)
+add_subdirectory(image)
+add_subdirectory(exercise/probe)
 
 skep_library(skep_client
   SOURCES
@@ -18,6 +19,12 @@ skep_library(skep_client
 # Everything but main, so that tests can read the command table.
 skep_library(skep_cli
   SOURCES
+    completion.c
+    help.c
+    manual.c
+    parse.c
+    syntax.c
+    syntax_rows.c
     commands/verb_access.c
     commands/verb_audit.c
     commands/verb_backup.c
@@ -66,35 +73,34 @@ skep_library(skep_cli
     common/backup_source.c
     common/cells.c
     common/child.c
-    common/chunk_upload.c
     common/cloud_init.c
     common/cluster_context.c
-    common/deploy_plan.c
-    common/deploy_warnings.c
-    common/deployment.c
-    common/deployment_set.c
     common/gateway_settings.c
-    common/image_upload.c
     common/input.c
-    common/trace_option.c
+    common/large_payload.c
     common/lines.c
     common/login_redirect.c
     common/login_wait.c
     common/output.c
-    common/large_payload.c
     common/payload_lines.c
-    common/printed.c
     common/progress.c
     common/renewal.c
     common/secret_text.c
     common/session.c
-    common/source_stamp.c
     common/standard_output.c
-    common/start_wait.c
-    common/release_plan.c
-    common/release_wait.c
+    common/trace_option.c
     common/web_file.c
-    completion.c
+    deploy/chunk_upload.c
+    deploy/deploy_plan.c
+    deploy/deploy_warnings.c
+    deploy/deployment.c
+    deploy/deployment_set.c
+    deploy/image_upload.c
+    deploy/printed.c
+    deploy/release_plan.c
+    deploy/release_wait.c
+    deploy/source_stamp.c
+    deploy/start_wait.c
     dev/dev.c
     dev/dev_config.c
     dev/dev_context.c
@@ -106,8 +112,8 @@ skep_library(skep_cli
     dev/dev_walls.c
     dev/dev_web.c
     dev/function_url.c
-    dev/run_preview.c
     dev/run_cluster.c
+    dev/run_preview.c
     evidence/bundle.c
     evidence/bundle_index.c
     evidence/checksums.c
@@ -145,7 +151,6 @@ skep_library(skep_cli
     exercise/user_traffic.c
     exercise/verdict.c
     exercise/view.c
-    help.c
     host/asker.c
     host/host.c
     host/host_address.c
@@ -154,7 +159,6 @@ skep_library(skep_cli
     host/host_trial.c
     host/membership.c
     host/recovery_file.c
-    manual.c
     packages/build.c
     packages/conda.c
     packages/debian.c
@@ -164,7 +168,6 @@ skep_library(skep_cli
     packages/packages.c
     packages/pip.c
     packages/pip_lock.c
-    parse.c
     pool/pool_runner.c
     pool/provider.c
     pool/provider_process.c
@@ -185,8 +188,6 @@ skep_library(skep_cli
     remote/verb_cluster_up.c
     remote/verb_cluster_upgrade.c
     remote/verb_node_roll.c
-    syntax.c
-    syntax_rows.c
     vuln/scan_archive.c
     vuln/scan_result.c
     vuln/scanner.c

@@ -30,7 +30,7 @@
  * manifest names them. layers: what was built from them; the key is a kind of
  * common/function/layer_kind.h, the value an image's name with its digest. release_*: how the
  * deploy releases the revision; no part of its digest, and not stored with it
- * (manifest/release.h). */
+ * (common/manifest/release.h). */
 #define FIELDS_function_spec(F, L, M)                                                              \
     F(STR, name)                                                                                   \
     F(STR, runtime)                                                                                \
@@ -406,7 +406,8 @@
 /* To a user, beside the answers: what mode enforce would refuse. */
 #define FIELDS_notice(F, L, M) F(STR, text)
 
-/* ---- Web endpoints: skep-web and the leader (scheduler/core/gateways.h). Since version 9. ---- */
+/* ---- Web endpoints: skep-web and the leader (scheduler/core/cluster/gateways.h). Since version 9.
+ * ---- */
 /* How a skep-web serves functions. domain: its functions.domain; may be empty. port: in HTTPS URLs.
  * local_port: of plain HTTP on loopback; 0: none. hosts: the names of the API. certificate: the
  * path of the certificate file that expires first, at expires_ms; empty: it has no such file. */
@@ -784,13 +785,13 @@
 /* To the leader. stored: the sender's files have the state's segments up to that record. counts:
  * what the sender has counted, and cannot commit. */
 #define FIELDS_audit_have(F, L, M) F(U64, stored) L(audit_entry, counts)
-/* A call or an attempt that failed (scheduler/core/failures.h). count: of refused calls. */
+/* A call or an attempt that failed (scheduler/core/stats/failures.h). count: of refused calls. */
 #define FIELDS_failure(F, L, M)                                                                    \
     F(U64, time_ms) F(ID, invocation) F(U32, attempt) F(BOOL, durable) F(U32, code)                \
     F(U32, http_status) F(STR, message) F(DIGEST, revision) F(ID, instance) F(STR, node)           \
     F(U64, duration_us) F(U64, count) F(STR, trace_id)
-/* What the leader has recorded of one subject (scheduler/core/activity.h). whole: it replaces what
- * the receiver has; otherwise it is added. steps: scheduler/core/series.h. */
+/* What the leader has recorded of one subject (scheduler/core/stats/activity.h). whole: it replaces
+ * what the receiver has; otherwise it is added. steps: scheduler/core/stats/series.h. */
 #define FIELDS_activity_copy(F, L, M)                                                              \
     F(U32, kind) F(STR, name) F(U64, born_ms) F(BOOL, whole) F(BYTES, steps) L(failure, failures)
 /* From the leader to its followers, with its term in the envelope. Since version 10. */

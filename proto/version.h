@@ -7,8 +7,9 @@
  * The **cluster's version** is replicated (catalog.h, core_cluster_version) and only rises. What a
  * version brought is written once the cluster has it, not before: until then every member can be
  * replaced by the build before, and nothing is lost. The leader raises it when all members read
- * more: asked by `skep cluster finalize`, or by itself after a while (scheduler/core/upgrade.h). A
- * scheduler that reads less than the cluster has is refused at its hello.
+ * more: asked by `skep cluster finalize`, or by itself after a while
+ * (scheduler/core/model/upgrade.h). A scheduler that reads less than the cluster has is refused at
+ * its hello.
  *
  * To change the log or a file (CONTRIBUTING.md has the same list):
  *

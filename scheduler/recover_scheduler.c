@@ -5,10 +5,10 @@
 #include "common/config/config.h"
 #include "common/folders.h"
 #include "common/seal/payload_seal.h"
-#include "common/store/payload_store.h"
+#include "scheduler/payloads/payload_store.h"
 #include "scheduler/replica/folder.h"
 #include "scheduler/replica/replica.h"
-#include "scheduler/server/origins.h"
+#include "scheduler/server/members/origins.h"
 #include "scheduler/server/server.h"
 
 #include <errno.h>

@@ -1,6 +1,7 @@
-/* One backup that is made under load, as scheduler/server/backup_make.c makes it: the leader's
- * state is pinned, encoded a moment later, and then the payloads that it names are read one by one,
- * while the cluster goes on. What was promised before the pin must come back from it (restored.h).
+/* One backup that is made under load, as scheduler/server/archive/backup_make.c makes it: the
+ * leader's state is pinned, encoded a moment later, and then the payloads that it names are read
+ * one by one, while the cluster goes on. What was promised before the pin must come back from it
+ * (restored.h).
  *
  *     planned -> pinned -> encoded -> (payload)* -> saved
  *        ^         |          |           |

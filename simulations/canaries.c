@@ -1,6 +1,6 @@
 #include "simulations/canaries.h"
 
-#include "scheduler/core/functions.h"
+#include "scheduler/core/model/functions.h"
 #include "scheduler/state/releases.h"
 #include "simulations/agents.h"
 #include "simulations/operators.h"

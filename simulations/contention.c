@@ -2,8 +2,8 @@
  * core: the stops between claim_grant and claim_withdraw are one eviction. */
 #include "simulations/contention.h"
 
-#include "scheduler/core/functions.h"
-#include "scheduler/core/nodes.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/nodes.h"
 #include "simulations/contention_bugs.h"
 #include "simulations/contention_progress.h"
 #include "simulations/replay/arrivals.h"

@@ -1,7 +1,7 @@
 #include "simulations/contention_bugs.h"
 
-#include "scheduler/core/core_internal.h"
-#include "scheduler/core/functions.h"
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/model/functions.h"
 
 #include <string.h>
 

@@ -1,9 +1,9 @@
 #include "simulations/contention_progress.h"
 
-#include "scheduler/core/core_internal.h"
-#include "scheduler/core/functions.h"
-#include "scheduler/core/instances.h"
-#include "scheduler/core/nodes.h"
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
+#include "scheduler/core/model/nodes.h"
 
 #include <math.h>
 #include <string.h>

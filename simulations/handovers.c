@@ -1,6 +1,6 @@
 #include "simulations/handovers.h"
 
-#include "scheduler/core/shutdown.h"
+#include "scheduler/core/cluster/shutdown.h"
 #include "simulations/agents.h"
 #include "simulations/clients.h"
 

@@ -11,7 +11,7 @@
 #ifndef SIMULATIONS_PAYLOAD_DISK_H
 #define SIMULATIONS_PAYLOAD_DISK_H
 
-#include "common/store/payload_store.h"
+#include "scheduler/payloads/payload_store.h"
 #include "simulations/network.h"
 
 #include <uv.h>

@@ -1,5 +1,5 @@
 /* Schedulers of different versions: what each reads, what the others know of it, and who lets whom
- * in, as scheduler/server/member_versions.c does it by their hellos.
+ * in, as scheduler/server/members/member_versions.c does it by their hellos.
  *
  * Thread: one. */
 #ifndef SIMULATIONS_VERSIONS_H

@@ -1,5 +1,5 @@
 /* Lists this node's logs for a leader, which then reads what it needs
- * (scheduler/core/log_stream.h).
+ * (scheduler/core/cluster/log_stream.h).
  *
  *     logs with list      -> log_data with the extents of the selected logs, ended ones too;
  *                            with follow, another whenever an extent is new or has changed

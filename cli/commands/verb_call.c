@@ -6,9 +6,9 @@
 
 #include "cli/common/trace_option.h"
 #include "common/json_buffer.h"
+#include "common/manifest/release.h"
 #include "common/mem.h"
 #include "common/runner/item_kind.h"
-#include "manifest/release.h"
 
 #include <inttypes.h>
 #include <jansson.h>

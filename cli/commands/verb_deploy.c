@@ -1,15 +1,15 @@
 /* skep deploy: deploys a directory and waits for the first instance or the release, or prints a
  * plan. */
 #include "cli/common/cli.h"
-#include "cli/common/deploy_plan.h"
-#include "cli/common/deployment_set.h"
-#include "cli/common/start_wait.h"
+#include "cli/deploy/deploy_plan.h"
+#include "cli/deploy/deployment_set.h"
+#include "cli/deploy/start_wait.h"
 #include "cli/dev/function_url.h"
 #include "cli/packages/packages.h"
 
-#include "cli/common/release_plan.h"
-#include "cli/common/release_wait.h"
-#include "manifest/web.h"
+#include "cli/deploy/release_plan.h"
+#include "cli/deploy/release_wait.h"
+#include "common/manifest/web.h"
 
 #include <inttypes.h>
 #include <jansson.h>

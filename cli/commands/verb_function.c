@@ -1,6 +1,6 @@
 /* skep function show, rollback, restart and delete. */
 #include "cli/common/cli.h"
-#include "cli/common/start_wait.h"
+#include "cli/deploy/start_wait.h"
 #include "cli/dev/function_url.h"
 
 #include "common/mem.h"

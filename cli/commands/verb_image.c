@@ -1,6 +1,6 @@
 /* skep image import: converts the source to one erofs file, and uploads it. */
 #include "cli/common/cli.h"
-#include "cli/common/image_upload.h"
+#include "cli/deploy/image_upload.h"
 
 #include "common/function/layer_kind.h"
 

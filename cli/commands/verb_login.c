@@ -1,5 +1,5 @@
 /* skep login and skep logout. The CLI makes a key, sends the user to the identity provider, and
- * gives the code to the leader, which redeems it (scheduler/server/logins.h). */
+ * gives the code to the leader, which redeems it (scheduler/server/members/logins.h). */
 #include "cli/common/child.h"
 #include "cli/common/cli.h"
 #include "cli/common/login_wait.h"

@@ -5,11 +5,11 @@
  * and a run with other code deletes the function first: no older instance takes the call, and there
  * is nothing to roll back to. That run waits for the calls of the runs before it. */
 #include "cli/common/cli.h"
-#include "cli/common/deploy_plan.h"
-#include "cli/common/deployment_set.h"
-#include "cli/common/printed.h"
-#include "cli/common/source_stamp.h"
-#include "cli/common/start_wait.h"
+#include "cli/deploy/deploy_plan.h"
+#include "cli/deploy/deployment_set.h"
+#include "cli/deploy/printed.h"
+#include "cli/deploy/source_stamp.h"
+#include "cli/deploy/start_wait.h"
 #include "cli/dev/run_cluster.h"
 #include "cli/dev/run_preview.h"
 #include "cli/packages/packages.h"
@@ -17,8 +17,8 @@
 #include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/hash.h"
-#include "manifest/load.h"
-#include "manifest/release.h"
+#include "common/manifest/load.h"
+#include "common/manifest/release.h"
 
 #include <errno.h>
 #include <fcntl.h>

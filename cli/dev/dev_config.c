@@ -1,10 +1,10 @@
 #include "cli/dev/dev_config.h"
 
 #include "common/cleanup.h"
+#include "common/manifest/keys.h"
 #include "common/mem.h"
 #include "common/pki/pki.h"
 #include "common/seal/wrap.h"
-#include "manifest/keys.h"
 
 #include <arpa/inet.h>
 #include <errno.h>

@@ -2,7 +2,7 @@
 
 #include "cli/client/client.h"
 #include "cli/dev/dev_process.h"
-#include "manifest/keys.h"
+#include "common/manifest/keys.h"
 
 #include <stdio.h>
 

@@ -2,7 +2,7 @@
 
 #include "cli/common/child.h"
 #include "cli/common/cli.h"
-#include "manifest/web.h"
+#include "common/manifest/web.h"
 
 #include <inttypes.h>
 #include <signal.h>

@@ -1,6 +1,6 @@
 #include "cli/exercise/probe.h"
 
-#include "cli/common/deployment.h"
+#include "cli/deploy/deployment.h"
 
 #include <inttypes.h>
 #include <libgen.h>

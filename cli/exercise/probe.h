@@ -1,4 +1,4 @@
-/* The probe function (cli/probe) in the cluster: an ordinary deploy that lasts for one run.
+/* The probe function (probe/) in the cluster: an ordinary deploy that lasts for one run.
  *
  * Its namespace is created on first use and stays, with the roles that were granted in it. Without
  * a probe at work, that namespace does not count when shared resources are divided.

@@ -1,5 +1,6 @@
 /* Asks the leader with a certificate that is in memory, and asks again while no leader answers. All
- * requests of `skep host` may be repeated. scheduler/server/own_requests.h lists those of machines.
+ * requests of `skep host` may be repeated. scheduler/server/members/own_requests.h lists those of
+ * machines.
  *
  * Thread: one, blocking. */
 #ifndef CLI_HOST_ASKER_H

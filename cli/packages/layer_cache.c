@@ -1,9 +1,9 @@
 #include "cli/packages/layer_cache.h"
 
+#include "cli/image/beneath.h"
+#include "cli/image/image.h"
 #include "common/cleanup.h"
 #include "common/clock.h"
-#include "common/image/beneath.h"
-#include "common/image/image.h"
 
 #include <dirent.h>
 #include <errno.h>

@@ -6,7 +6,7 @@
 #ifndef CLI_PACKAGES_LAYER_CACHE_H
 #define CLI_PACKAGES_LAYER_CACHE_H
 
-#include "cli/common/deployment.h"
+#include "cli/deploy/deployment.h"
 #include "cli/packages/build.h"
 
 enum { LAYER_CACHE_KEEP_DAYS = 30 }; /* since an entry's last use */

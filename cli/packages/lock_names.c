@@ -1,6 +1,6 @@
 #include "cli/packages/lock_names.h"
 
-#include "manifest/packages.h"
+#include "common/manifest/packages.h"
 
 #include <string.h>
 

@@ -11,7 +11,7 @@
 #define CLI_PACKAGES_LOCK_NAMES_H
 
 #include "cli/packages/build.h"
-#include "manifest/load.h"
+#include "common/manifest/load.h"
 
 /* In the order of their builds: Debian and conda decide which Python pip installs for. */
 enum package_set { SET_DEBIAN, SET_CONDA, SET_PIP, SET_NPM, PACKAGE_SETS };

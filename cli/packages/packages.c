@@ -3,8 +3,8 @@
 #include "cli/packages/layer_cache.h"
 #include "cli/packages/lock_names.h"
 #include "common/function/image_ref.h"
+#include "common/manifest/packages.h"
 #include "common/mem.h"
-#include "manifest/packages.h"
 
 #include <errno.h>
 #include <limits.h>

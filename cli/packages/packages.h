@@ -4,7 +4,7 @@
 #ifndef CLI_PACKAGES_PACKAGES_H
 #define CLI_PACKAGES_PACKAGES_H
 
-#include "cli/common/deployment.h"
+#include "cli/deploy/deployment.h"
 
 /* After deployment_connect, for each function in turn. Takes each layer from the cache or builds
  * it, adds the layers to the deployment, and writes the lock files once all layers are there. With

@@ -2,9 +2,9 @@
 #include "cli/packages/build.h"
 #include "cli/packages/pip_lock.h"
 
+#include "cli/image/layout.h"
 #include "common/cleanup.h"
 #include "common/function/layer_kind.h"
-#include "common/image/layout.h"
 
 #include <fcntl.h>
 #include <stdio.h>

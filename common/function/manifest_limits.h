@@ -1,5 +1,5 @@
 /* The limits and defaults of manifest keys that other code needs too. All others are only in their
- * rows of manifest/keys.c.
+ * rows of common/manifest/keys.c.
  *
  * Thread: any; constants only. */
 #ifndef COMMON_FUNCTION_MANIFEST_LIMITS_H

@@ -16,11 +16,11 @@
  * does the file work of the two it writes: first PATH.key, then PATH, each synced.
  *
  * To use it: LINK skep_seal; a scheduler's keyring is seals_keyring(server) of
- * scheduler/server/seals.h, NULL when the cluster has no cluster key: payload files are then plain
- * and have no PATH.key. A file without its key, where PATH.key does not exist, is plain. While
- * seals_keyring has no key yet (keyring_current answers 0: the first data key is not committed,
- * which takes a moment once in a cluster's life), payload_seal answers UNAVAILABLE: tell the client
- * to try again, never write it plain.
+ * scheduler/server/members/seals.h, NULL when the cluster has no cluster key: payload files are
+ * then plain and have no PATH.key. A file without its key, where PATH.key does not exist, is plain.
+ * While seals_keyring has no key yet (keyring_current answers 0: the first data key is not
+ * committed, which takes a moment once in a cluster's life), payload_seal answers UNAVAILABLE: tell
+ * the client to try again, never write it plain.
  *
  * Thread: any; the keyring locks itself. A MiB takes about 1 ms on a slow machine: off the loop. */
 #ifndef COMMON_SEAL_PAYLOAD_SEAL_H

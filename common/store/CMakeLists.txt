@@ -9,6 +9,4 @@ skep_library(skep_store
     chunk_writes.c
     chunks.c
     disk_space.c
-    payload_files.c
-    payload_store.c
   LINK skep_digest skep_function_files skep_seal skep_common PkgConfig::openssl Threads::Threads)

@@ -1,104 +1,110 @@
 # The leader's decisions. Pure: links the structs, their codec and common, nothing that does I/O.
 skep_library(scheduler_core
   SOURCES
-    access_alerts.c
-    access_notes.c
-    access_rows.c
-    activity.c
-    activity_copies.c
-    admin.c
-    admin_access.c
-    admin_sso.c
     alert_checks.c
-    alerts.c
-    allocation.c
-    answer_table.c
-    attempts.c
-    audit.c
-    audit_counts.c
-    audit_summary.c
-    backup_restore.c
-    bulk.c
-    call_faults.c
-    calls.c
-    claim_queue.c
-    claims.c
-    clock.c
-    conflicts.c
     core.c
-    crash_loops.c
-    decisions.c
-    demands.c
-    domain_requests.c
-    dispatch.c
-    drain.c
-    durable.c
-    effort.c
-    encryption.c
-    evictions.c
-    exercise_requests.c
-    exercise_runs.c
-    failing_calls.c
-    fair_share.c
-    failures.c
-    finishing.c
-    former_calls.c
-    function_names.c
-    functions.c
-    gate.c
-    gateways.c
-    idle_cpu.c
-    instance_watch.c
-    instances.c
     invariants.c
-    isolation.c
-    keep_warm.c
-    keep_warm_texts.c
-    label_updates.c
-    limit_turns.c
-    log_owners.c
-    log_stream.c
-    machine_life.c
-    memory_room.c
-    meter.c
-    namespace_capacity.c
-    namespace_states.c
-    namespace_deletions.c
-    namespace_usage.c
-    nested_cancels.c
-    nested_deadlocks.c
-    nested_gate.c
-    nested_waits.c
-    node_gpus.c
-    node_images.c
-    node_snapshots.c
-    node_volumes.c
-    nodes.c
-    obstacles.c
-    outcomes.c
-    payload_parts.c
-    pending_shares.c
-    pinned_calls.c
-    pool_alerts.c
-    pool_census.c
-    pool_changes.c
-    pool_fit.c
-    pool_machines.c
-    pool_moves.c
-    pool_orders.c
-    pool_resize.c
-    pool_rounds.c
-    pool_sizing.c
-    pool_states.c
-    preemption.c
-    preemption_plan.c
-    preemption_search.c
-    public_calls.c
+    rounds.c
+    access/access_alerts.c
+    access/access_notes.c
+    access/access_rows.c
+    access/audit.c
+    access/audit_counts.c
+    access/demands.c
+    access/function_names.c
+    access/gate.c
+    access/public_calls.c
+    access/revision_rights.c
+    actions/admin.c
+    actions/admin_access.c
+    actions/admin_sso.c
+    actions/bulk.c
+    actions/domain_requests.c
+    actions/exercise_requests.c
+    actions/pool_changes.c
+    actions/release_requests.c
+    actions/scale_changes.c
+    actions/vuln_requests.c
+    base/answer_table.c
+    base/clock.c
+    base/decisions.c
+    base/effort.c
+    base/memory_room.c
+    base/pending_shares.c
+    base/state_size.c
+    base/wheel.c
+    cluster/audit_summary.c
+    cluster/backup_restore.c
+    cluster/encryption.c
+    cluster/exercise_runs.c
+    cluster/gateways.c
+    cluster/log_stream.c
+    cluster/namespace_deletions.c
+    cluster/namespace_usage.c
+    cluster/quotes.c
+    cluster/raft_snapshot.c
+    cluster/recovery_watch.c
+    cluster/retention_watch.c
+    cluster/shutdown.c
+    cluster/survey.c
+    cluster/uploads.c
+    invocations/attempts.c
+    invocations/call_faults.c
+    invocations/calls.c
+    invocations/dispatch.c
+    invocations/durable.c
+    invocations/evictions.c
+    invocations/finishing.c
+    invocations/former_calls.c
+    invocations/limit_turns.c
+    invocations/nested_cancels.c
+    invocations/nested_deadlocks.c
+    invocations/nested_gate.c
+    invocations/nested_waits.c
+    invocations/outcomes.c
+    invocations/payload_parts.c
+    invocations/pinned_calls.c
+    invocations/schedules.c
+    invocations/spawns.c
+    invocations/streams.c
+    invocations/tenants.c
+    invocations/unstored.c
+    invocations/work_bounds.c
+    model/alerts.c
+    model/functions.c
+    model/instances.c
+    model/log_owners.c
+    model/namespace_states.c
+    model/node_gpus.c
+    model/node_images.c
+    model/nodes.c
+    model/pool_machines.c
+    model/pool_states.c
+    model/start_phases.c
+    model/submit.c
+    model/upgrade.c
+    model/usage.c
+    model/usage_levels.c
+    model/work_in_flight.c
+    nodes/conflicts.c
+    nodes/isolation.c
+    nodes/label_updates.c
+    nodes/node_snapshots.c
+    nodes/node_volumes.c
+    nodes/reports.c
+    nodes/shutdown_drain.c
+    nodes/snapshot_orders.c
+    pools/machine_life.c
+    pools/pool_alerts.c
+    pools/pool_census.c
+    pools/pool_moves.c
+    pools/pool_orders.c
+    pools/pool_resize.c
+    pools/pool_rounds.c
+    pools/pool_sizing.c
     query/job_search.c
     query/query.c
     query/query_access.c
-    query/query_sso.c
-    query/query_volumes.c
     query/query_allocation.c
     query/query_attempts.c
     query/query_changes.c
@@ -107,11 +113,10 @@ skep_library(scheduler_core
     query/query_family.c
     query/query_fit.c
     query/query_functions.c
+    query/query_images.c
     query/query_jobs.c
     query/query_limits.c
-    query/query_images.c
     query/query_nodes.c
-    query/query_unusable.c
     query/query_permissions.c
     query/query_placement.c
     query/query_pool_why.c
@@ -123,55 +128,50 @@ skep_library(scheduler_core
     query/query_secrets.c
     query/query_series.c
     query/query_snapshots.c
+    query/query_sso.c
+    query/query_unusable.c
+    query/query_volumes.c
     query/query_vulns.c
     query/query_web.c
     query/query_why.c
-    quotas.c
-    quotes.c
-    raft_snapshot.c
-    reports.c
-    restarts.c
-    recovery_watch.c
-    release_requests.c
-    release_rule.c
-    release_runs.c
-    release_split.c
-    release_starts.c
-    retention_watch.c
-    revision_records.c
-    revision_rights.c
-    rollout.c
-    rounds.c
-    scale.c
-    scale_buffer.c
-    scale_changes.c
-    schedules.c
-    secret_updates.c
-    series.c
-    shutdown.c
-    shutdown_drain.c
-    snapshot_keeps.c
-    snapshot_orders.c
-    snapshot_starts.c
-    spawns.c
-    start_failures.c
-    start_phases.c
-    state_size.c
-    streams.c
-    submit.c
-    survey.c
-    tenants.c
-    trials.c
-    unstored.c
-    upgrade.c
-    uploads.c
-    usage.c
-    usage_levels.c
-    usage_spread.c
-    victims.c
-    vuln_requests.c
-    waves.c
-    wheel.c
-    work_bounds.c
-    work_in_flight.c
+    scaling/allocation.c
+    scaling/claim_queue.c
+    scaling/claims.c
+    scaling/crash_loops.c
+    scaling/drain.c
+    scaling/failing_calls.c
+    scaling/fair_share.c
+    scaling/idle_cpu.c
+    scaling/instance_watch.c
+    scaling/keep_warm.c
+    scaling/keep_warm_texts.c
+    scaling/namespace_capacity.c
+    scaling/obstacles.c
+    scaling/pool_fit.c
+    scaling/preemption.c
+    scaling/preemption_plan.c
+    scaling/preemption_search.c
+    scaling/quotas.c
+    scaling/release_rule.c
+    scaling/release_runs.c
+    scaling/release_split.c
+    scaling/release_starts.c
+    scaling/restarts.c
+    scaling/revision_records.c
+    scaling/rollout.c
+    scaling/scale.c
+    scaling/scale_buffer.c
+    scaling/secret_updates.c
+    scaling/snapshot_keeps.c
+    scaling/snapshot_starts.c
+    scaling/start_failures.c
+    scaling/trials.c
+    scaling/victims.c
+    scaling/waves.c
+    stats/activity.c
+    stats/activity_copies.c
+    stats/failures.c
+    stats/meter.c
+    stats/series.c
+    stats/usage_spread.c
   LINK scheduler_state scheduler_placement skep_function skep_identity skep_proto skep_message skep_common)

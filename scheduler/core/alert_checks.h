@@ -2,7 +2,7 @@
 #ifndef SCHEDULER_CORE_ALERT_CHECKS_H
 #define SCHEDULER_CORE_ALERT_CHECKS_H
 
-#include "scheduler/core/parts.h"
+#include "scheduler/core/base/parts.h"
 
 void alert_check_cluster(struct core *c, struct core_time now);
 void alert_check_node(struct core *c, struct core_time now, const struct catalog_node *known);

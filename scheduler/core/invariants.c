@@ -1,14 +1,14 @@
 /* core_check: counts anew what the core keeps in counters and lists, and sees that nothing rests
  * that has something to do. */
-#include "scheduler/core/attempts.h"
-#include "scheduler/core/calls.h"
-#include "scheduler/core/core_internal.h"
-#include "scheduler/core/functions.h"
-#include "scheduler/core/instance_watch.h"
-#include "scheduler/core/instances.h"
-#include "scheduler/core/nodes.h"
-#include "scheduler/core/outcomes.h"
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/invocations/attempts.h"
+#include "scheduler/core/invocations/calls.h"
+#include "scheduler/core/invocations/outcomes.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
+#include "scheduler/core/model/nodes.h"
 #include "scheduler/core/rounds.h"
+#include "scheduler/core/scaling/instance_watch.h"
 #include "scheduler/state/pools.h"
 
 static void check_slots(const struct instance *i)

@@ -3,7 +3,7 @@
 #ifndef SCHEDULER_CORE_ROUNDS_H
 #define SCHEDULER_CORE_ROUNDS_H
 
-#include "scheduler/core/parts.h"
+#include "scheduler/core/base/parts.h"
 
 /* Runs a round if one is due. */
 void rounds_tick(struct core *c, struct core_time now);

@@ -1,4 +1,5 @@
 # Inputs and outputs that stay outside the log.
+skep_library(scheduler_payload_store SOURCES payload_files.c payload_store.c LINK skep_store skep_seal skep_common Threads::Threads)
 skep_library(scheduler_payloads
   SOURCES
     payload_fetch.c
@@ -8,4 +9,4 @@ skep_library(scheduler_payloads
     payload_serve.c
     payload_shares.c
     payloads.c
-  LINK skep_store skep_proto skep_common PkgConfig::libuv)
+  LINK scheduler_payload_store skep_proto skep_common PkgConfig::libuv)

@@ -7,7 +7,7 @@
 #define SCHEDULER_PAYLOADS_PAYLOAD_IO_H
 
 #include "common/hash.h"
-#include "common/store/payload_store.h"
+#include "scheduler/payloads/payload_store.h"
 
 #include <uv.h>
 

@@ -22,8 +22,8 @@
 #ifndef SCHEDULER_PAYLOADS_PAYLOADS_H
 #define SCHEDULER_PAYLOADS_PAYLOADS_H
 
-#include "common/store/payload_store.h"
 #include "proto/message.h"
+#include "scheduler/payloads/payload_store.h"
 
 #include <uv.h>
 

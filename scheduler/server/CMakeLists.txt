@@ -1,70 +1,70 @@
-skep_library(scheduler_answer_queue SOURCES answer_queue.c LINK skep_message skep_common)
+skep_library(scheduler_answer_queue SOURCES base/answer_queue.c LINK skep_message skep_common)
 
 skep_library(scheduler_server
   SOURCES
     agent_sessions.c
-    answers.c
-    audit_files.c
-    audit_leader.c
-    audit_owed.c
-    audit_owners.c
-    audit_readers.c
-    audit_shelf.c
-    backup_fetch.c
-    backup_make.c
-    backup_schedule.c
-    backup_settings.c
-    backups.c
-    ca_key.c
-    chunk_encryption.c
-    chunk_pull.c
-    chunk_queue.c
-    chunk_service.c
     core_env.c
-    deploys.c
-    domain_check.c
     drills.c
-    egress_notices.c
-    exercise_metrics.c
     forwards.c
-    function_metrics.c
-    namespace_metrics.c
-    fixed_chunks.c
-    image_chunks.c
-    image_proof.c
-    joins.c
-    logins.c
-    member_versions.c
-    members.c
-    members_dial.c
-    members_policy.c
-    members_status.c
-    metrics_gather.c
-    names.c
-    nonmembers.c
-    offload.c
-    origins.c
-    own_certificate.c
-    own_faults.c
-    own_requests.c
     payload_adapter.c
-    pool_metrics.c
-    proof_queue.c
     relay_logs.c
     relay_metrics.c
     relays.c
     requests.c
-    roles.c
-    seals.c
-    seals_admin.c
-    seals_agents.c
     server.c
-    server_metrics.c
-    sessions.c
     stopping.c
-    survey_own.c
-    surveys.c
-    vuln_metrics.c
+    archive/audit_files.c
+    archive/audit_leader.c
+    archive/audit_owed.c
+    archive/audit_owners.c
+    archive/audit_readers.c
+    archive/audit_shelf.c
+    archive/backup_fetch.c
+    archive/backup_make.c
+    archive/backup_schedule.c
+    archive/backup_settings.c
+    archive/backups.c
+    archive/survey_own.c
+    archive/surveys.c
+    base/answers.c
+    base/offload.c
+    base/own_faults.c
+    base/roles.c
+    base/sessions.c
+    deploy/chunk_encryption.c
+    deploy/chunk_pull.c
+    deploy/chunk_queue.c
+    deploy/chunk_service.c
+    deploy/deploys.c
+    deploy/egress_notices.c
+    deploy/fixed_chunks.c
+    deploy/image_chunks.c
+    deploy/image_proof.c
+    deploy/proof_queue.c
+    members/ca_key.c
+    members/domain_check.c
+    members/joins.c
+    members/logins.c
+    members/member_versions.c
+    members/members.c
+    members/members_dial.c
+    members/members_policy.c
+    members/members_status.c
+    members/names.c
+    members/nonmembers.c
+    members/origins.c
+    members/own_certificate.c
+    members/own_requests.c
+    members/seals.c
+    members/seals_admin.c
+    members/seals_agents.c
+    metrics/exercise_metrics.c
+    metrics/function_metrics.c
+    metrics/metrics_gather.c
+    metrics/namespace_metrics.c
+    metrics/pool_metrics.c
+    metrics/server_metrics.c
+    metrics/vuln_metrics.c
   LINK scheduler_answer_queue scheduler_core scheduler_payloads scheduler_replica scheduler_backup scheduler_sso skep_audit skep_backup skep_proto skep_net skep_pki skep_seal skep_store
     skep_http_certificate skep_injector skep_config skep_common
     PkgConfig::jansson PkgConfig::libuv PkgConfig::openssl)

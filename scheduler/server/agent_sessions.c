@@ -1,8 +1,8 @@
 #include "scheduler/server/agent_sessions.h"
 
 #include "common/log.h"
-#include "scheduler/core/conflicts.h"
-#include "scheduler/server/server_internal.h"
+#include "scheduler/core/nodes/conflicts.h"
+#include "scheduler/server/base/server_internal.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -9,12 +9,12 @@
 #include "common/log.h"
 #include "common/mem.h"
 #include "scheduler/payloads/payloads.h"
-#include "scheduler/server/answers.h"
-#include "scheduler/server/backup_make.h"
-#include "scheduler/server/origins.h"
+#include "scheduler/server/archive/backup_make.h"
+#include "scheduler/server/base/answers.h"
+#include "scheduler/server/base/server_internal.h"
+#include "scheduler/server/members/origins.h"
+#include "scheduler/server/members/seals.h"
 #include "scheduler/server/payload_adapter.h"
-#include "scheduler/server/seals.h"
-#include "scheduler/server/server_internal.h"
 #include "scheduler/state/revoked_list.h"
 
 #include <openssl/rand.h>

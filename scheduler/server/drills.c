@@ -1,11 +1,11 @@
 #include "scheduler/server/drills.h"
 
+#include "common/injector/fault_order.h"
 #include "common/log.h"
-#include "injector/fault_order.h"
-#include "scheduler/core/access_rows.h"
-#include "scheduler/core/answer_table.h"
-#include "scheduler/core/exercise_runs.h"
-#include "scheduler/server/own_faults.h"
+#include "scheduler/core/access/access_rows.h"
+#include "scheduler/core/base/answer_table.h"
+#include "scheduler/core/cluster/exercise_runs.h"
+#include "scheduler/server/base/own_faults.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -9,7 +9,7 @@
 #ifndef SCHEDULER_SERVER_DRILLS_H
 #define SCHEDULER_SERVER_DRILLS_H
 
-#include "scheduler/server/server_internal.h"
+#include "scheduler/server/base/server_internal.h"
 
 /* Takes a drill of another scheduler, or a drill_state. */
 void drills_receive(struct server *s, struct session *from, const struct message *m);

@@ -9,11 +9,11 @@
 #include "common/store/digest.h"
 #include "proto/public_caller.h"
 #include "proto/token_refusal.h"
-#include "scheduler/core/audit.h"
-#include "scheduler/core/shutdown.h"
-#include "scheduler/server/answers.h"
-#include "scheduler/server/roles.h"
-#include "scheduler/server/server_internal.h"
+#include "scheduler/core/access/audit.h"
+#include "scheduler/core/cluster/shutdown.h"
+#include "scheduler/server/base/answers.h"
+#include "scheduler/server/base/roles.h"
+#include "scheduler/server/base/server_internal.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -2,12 +2,12 @@
 
 #include "common/seal/payload_name.h"
 #include "common/seal/payload_seal.h"
-#include "scheduler/core/payload_parts.h"
+#include "scheduler/core/invocations/payload_parts.h"
 #include "scheduler/payloads/payloads.h"
-#include "scheduler/server/answers.h"
-#include "scheduler/server/backup_make.h"
-#include "scheduler/server/seals.h"
-#include "scheduler/server/server_internal.h"
+#include "scheduler/server/archive/backup_make.h"
+#include "scheduler/server/base/answers.h"
+#include "scheduler/server/base/server_internal.h"
+#include "scheduler/server/members/seals.h"
 #include "scheduler/state/function_spec.h"
 
 #include <stdio.h>

@@ -1,5 +1,5 @@
-/* Requests for logs. Each is one relay, whose stream (scheduler/core/log_stream.h) reads from the
- * agents.
+/* Requests for logs. Each is one relay, whose stream (scheduler/core/cluster/log_stream.h) reads
+ * from the agents.
  *
  * A leader does not know the function of an instance that ended before its time, or of a call. It
  * then first asks all agents, and passes on nothing of their answers:
@@ -7,10 +7,10 @@
  *     which function? -> the request again, with that name -> the gate -> the log */
 #include "common/share.h"
 #include "proto/log_search.h"
-#include "scheduler/core/log_owners.h"
-#include "scheduler/core/log_stream.h"
-#include "scheduler/server/answers.h"
-#include "scheduler/server/server_internal.h"
+#include "scheduler/core/cluster/log_stream.h"
+#include "scheduler/core/model/log_owners.h"
+#include "scheduler/server/base/answers.h"
+#include "scheduler/server/base/server_internal.h"
 
 #include <stdio.h>
 #include <string.h>

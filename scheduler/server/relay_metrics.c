@@ -1,6 +1,6 @@
 /* Requests for metrics: answered with this scheduler's own, relayed to the named scheduler or
  * agent, or handed to metrics_gather.c for the whole cluster. */
-#include "scheduler/server/server_internal.h"
+#include "scheduler/server/base/server_internal.h"
 
 #include <stdio.h>
 #include <string.h>

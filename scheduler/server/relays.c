@@ -3,7 +3,7 @@
  * the client's own number. */
 #include "common/mem.h"
 #include "common/share.h"
-#include "scheduler/server/server_internal.h"
+#include "scheduler/server/base/server_internal.h"
 
 struct relay *relay_new(struct server *s, struct session *client, uint64_t request, uint64_t target,
                         const struct name *log_of)

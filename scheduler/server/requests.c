@@ -1,17 +1,17 @@
 /* Where each message goes: to the core, or to the part of the front end that does what needs keys,
  * files or other machines. */
 #include "common/log.h"
-#include "scheduler/core/access_rows.h"
-#include "scheduler/core/streams.h"
+#include "scheduler/core/access/access_rows.h"
+#include "scheduler/core/invocations/streams.h"
 #include "scheduler/payloads/payloads.h"
-#include "scheduler/server/audit_files.h"
-#include "scheduler/server/backup_settings.h"
-#include "scheduler/server/backups.h"
+#include "scheduler/server/archive/audit_files.h"
+#include "scheduler/server/archive/backup_settings.h"
+#include "scheduler/server/archive/backups.h"
+#include "scheduler/server/archive/surveys.h"
+#include "scheduler/server/base/server_internal.h"
 #include "scheduler/server/drills.h"
+#include "scheduler/server/members/seals.h"
 #include "scheduler/server/payload_adapter.h"
-#include "scheduler/server/seals.h"
-#include "scheduler/server/server_internal.h"
-#include "scheduler/server/surveys.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -2,7 +2,7 @@
  *
  *     FLUSH     a leader commits the audit log's last counts
  *     TRANSFER  it transfers leadership, so that new calls are served at once
- *     CALLS     running calls end (scheduler/core/shutdown.h); elected again -> FLUSH
+ *     CALLS     running calls end (scheduler/core/cluster/shutdown.h); elected again -> FLUSH
  *     RECOUNT   a leader without a successor commits the counts of those calls
  *     LINGER    the port is closed; clients that have just connected are sent to the leader
  *     FAREWELL  clients read their last answers and the farewell (proto/farewell.h) */
@@ -11,9 +11,9 @@
 #include "common/log.h"
 #include "common/mem.h"
 #include "proto/farewell.h"
-#include "scheduler/core/shutdown.h"
-#include "scheduler/server/audit_files.h"
-#include "scheduler/server/server_internal.h"
+#include "scheduler/core/cluster/shutdown.h"
+#include "scheduler/server/archive/audit_files.h"
+#include "scheduler/server/base/server_internal.h"
 
 enum step { STEP_FLUSH, STEP_TRANSFER, STEP_CALLS, STEP_RECOUNT, STEP_LINGER, STEP_FAREWELL };
 

@@ -1,6 +1,6 @@
 /* The commands of access. Each is judged here, by what its actor may do at its place in the log: a
  * right that ended while the command was on its way gives nothing. */
-#include "manifest/web.h"
+#include "common/manifest/web.h"
 #include "proto/drill.h"
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/access_private.h"

@@ -1,7 +1,7 @@
 #include "scheduler/state/domains.h"
 
+#include "common/manifest/web.h"
 #include "common/mem.h"
-#include "manifest/web.h"
 #include "scheduler/state/state_hash.h"
 
 #include <string.h>

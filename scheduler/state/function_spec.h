@@ -4,7 +4,7 @@
 #ifndef SCHEDULER_STATE_FUNCTION_SPEC_H
 #define SCHEDULER_STATE_FUNCTION_SPEC_H
 
-#include "manifest/check.h"
+#include "common/manifest/check.h"
 
 enum { SPEC_CHUNKS_MAX = 1024 };
 

@@ -1,6 +1,6 @@
 #include "scheduler/state/releases.h"
 
-#include "manifest/web.h"
+#include "common/manifest/web.h"
 #include "scheduler/state/catalog_internal.h"
 #include "scheduler/state/function_spec.h"
 #include "scheduler/state/isolation_policy.h"

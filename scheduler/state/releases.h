@@ -9,7 +9,7 @@
 #ifndef SCHEDULER_STATE_RELEASES_H
 #define SCHEDULER_STATE_RELEASES_H
 
-#include "manifest/release.h"
+#include "common/manifest/release.h"
 #include "scheduler/state/catalog.h"
 
 enum release_state {

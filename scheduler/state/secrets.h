@@ -3,7 +3,7 @@
  * whatever would break that is refused, a deploy as well as a deletion.
  *
  * Values lie here as they are. Log, state snapshots and backups are sealed as a whole, and a
- * scheduler without a cluster key takes no secret (scheduler/server/seals.h).
+ * scheduler without a cluster key takes no secret (scheduler/server/members/seals.h).
  *
  * Thread: the core's. */
 #ifndef SCHEDULER_STATE_SECRETS_H

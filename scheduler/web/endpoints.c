@@ -1,7 +1,7 @@
 #include "scheduler/web/endpoints.h"
 
+#include "common/manifest/web.h"
 #include "common/mem.h"
-#include "manifest/web.h"
 #include "scheduler/web/exchange.h"
 #include "scheduler/web/function_login.h"
 

@@ -5,8 +5,8 @@
 #include "common/folders.h"
 #include "common/join/join_config.h"
 #include "common/join/join_data.h"
+#include "common/manifest/web.h"
 #include "common/service_ready.h"
-#include "manifest/web.h"
 #include "scheduler/web/dashboard.h"
 #include "scheduler/web/web.h"
 

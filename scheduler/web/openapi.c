@@ -1,6 +1,6 @@
 #include "scheduler/web/openapi.h"
 
-#include "manifest/keys.h"
+#include "common/manifest/keys.h"
 #include "proto/frames.h"
 #include "scheduler/web/exchange.h"
 #include "scheduler/web/item_format.h"

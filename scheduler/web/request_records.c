@@ -1,10 +1,10 @@
 #include "scheduler/web/request_records.h"
 
 #include "common/log.h"
+#include "common/manifest/web.h"
 #include "common/mem.h"
 #include "common/share.h"
 #include "common/units.h"
-#include "manifest/web.h"
 #include "scheduler/web/request_trace.h"
 
 #include <stdio.h>

@@ -2,7 +2,7 @@
 
 #include "common/nearest.h"
 #include "common/units.h"
-#include "scheduler/core/access_rows.h"
+#include "scheduler/core/access/access_rows.h"
 #include "scheduler/state/access.h"
 
 #include <string.h>

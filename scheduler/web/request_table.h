@@ -1,5 +1,6 @@
-/* The scheduler's table of requests (scheduler/core/access_rows.h), as the API offers it. Each
- * query, action and user message has a route by its row, or a reason why a token cannot send it.
+/* The scheduler's table of requests (scheduler/core/access/access_rows.h), as the API offers it.
+ * Each query, action and user message has a route by its row, or a reason why a token cannot send
+ * it.
  *
  * Thread: any; constants. */
 #ifndef SCHEDULER_WEB_REQUEST_TABLE_H

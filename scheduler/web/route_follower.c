@@ -1,10 +1,10 @@
 #include "scheduler/web/route_follower.h"
 
 #include "common/log.h"
+#include "common/manifest/web.h"
 #include "common/mem.h"
 #include "common/pki/pki.h"
 #include "common/store/digest.h"
-#include "manifest/web.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -1,5 +1,6 @@
-/* Follows the leader's routes and domains (scheduler/core/gateways.h). One request for each list is
- * always under way, and goes to each new leader. The lists stay in force while there is no leader.
+/* Follows the leader's routes and domains (scheduler/core/cluster/gateways.h). One request for each
+ * list is always under way, and goes to each new leader. The lists stay in force while there is no
+ * leader.
  *
  *     ask -> (the leader waits for a change) -> page* -> the list is replaced -> ask
  *

@@ -359,7 +359,7 @@ static void on_action(struct upstream_request *e, const struct message *m)
     }
     json_out_begin(&x->json, NULL, '{');
     json_out_number(&x->json, "index", m->reply.index);
-    /* The words of make_function_rollback in scheduler/core/admin.c. */
+    /* The words of make_function_rollback in scheduler/core/actions/admin.c. */
     char revision[DIGEST_STRING_BYTES];
     if (sscanf(m->reply.message, "revision %64[0-9a-f]", revision) == 1) {
         const char *warning = strstr(m->reply.message, "; ");

@@ -99,7 +99,7 @@ struct shape_row {
         enum shape of;
     } lists[SHAPE_LISTS_MAX];
     uint64_t params;    /* bits of enum param: further fields, which may be missing */
-    bool manifest_keys; /* it also has the fields that manifest/keys.c names */
+    bool manifest_keys; /* it also has the fields that common/manifest/keys.c names */
 };
 extern const struct shape_row shape_rows[SHAPES_COUNT];
 

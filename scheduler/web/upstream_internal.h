@@ -5,7 +5,7 @@
 #include "common/arena.h"
 #include "common/config/config.h"
 #include "common/net/link.h"
-#include "scheduler/server/answer_queue.h"
+#include "scheduler/server/base/answer_queue.h"
 #include "scheduler/web/upstream.h"
 
 #define REQUEST_LEADER_CHECK UINT64_MAX

@@ -1,6 +1,6 @@
 #include "simulations/replay/model_manifest.h"
 
-#include "manifest/load.h"
+#include "common/manifest/load.h"
 
 #include <math.h>
 #include <string.h>

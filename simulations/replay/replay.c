@@ -3,7 +3,7 @@
 #include "proto/codec.h"
 #include "proto/version.h"
 #include "scheduler/core/core.h"
-#include "scheduler/core/function_waits.h"
+#include "scheduler/core/scaling/function_waits.h"
 #include "scheduler/state/settings.h"
 #include "simulations/replay/model_agents.h"
 #include "simulations/replay/model_manifest.h"

@@ -27,7 +27,7 @@ set_tests_properties(chaos chaos_exercises chaos_canary power PROPERTIES
   LABELS "chaos;sandbox")
 
 add_executable(store_kills store_kills.c)
-target_link_libraries(store_kills PRIVATE project_options project_warnings skep_store skep_seal)
+target_link_libraries(store_kills PRIVATE project_options project_warnings scheduler_payload_store)
 set_target_properties(store_kills PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests)
 add_test(NAME store_kills
   COMMAND sh -c "folder=$(mktemp -d) && $<TARGET_FILE:store_kills> $folder/store 100; code=$?; rm -r $folder; exit $code")

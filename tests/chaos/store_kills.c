@@ -10,7 +10,7 @@
 #include "common/seal/payload_name.h"
 #include "common/seal/payload_seal.h"
 #include "common/store/chunks.h"
-#include "common/store/payload_store.h"
+#include "scheduler/payloads/payload_store.h"
 
 #include <inttypes.h>
 #include <signal.h>

@@ -11,20 +11,25 @@ import sys
 from collections.abc import Iterator, Mapping
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-PRODUCT = ("common/", "proto/", "manifest/", "injector/", "scheduler/", "agent/", "cli/", "simulations/")
+PRODUCT = ("common/", "proto/", "scheduler/", "agent/", "cli/", "simulations/")
 INCLUDE = re.compile(r'^\s*#\s*include\s+"([^"]+)"', re.M)
 
 Places = dict[str, dict[str, str]]  # folder -> folder that it includes -> the first file that does
+
+
+def library_of(path: str) -> str:
+    """The directory of a file. The layers of the core share one struct, and so do the server's, so their headers may include each other."""
+    return next((root for root in ("scheduler/core", "scheduler/server") if path.startswith(root + "/")), os.path.dirname(path))
 
 
 def included(texts: Mapping[str, str]) -> Places:
     """Which folder includes which. texts: the content of each file by its path."""
     places: Places = {}
     for path, text in sorted(texts.items()):
-        folder = os.path.dirname(path)
+        folder = library_of(path)
         places.setdefault(folder, {})
         for name in INCLUDE.findall(text):
-            target = os.path.dirname(name)
+            target = library_of(name)
             if target and target != folder:
                 places[folder].setdefault(target, path)
     return places

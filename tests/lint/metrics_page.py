@@ -43,8 +43,8 @@ class Daemon:
 
 
 DAEMONS = [
-    Daemon("Schedulers", [f"scheduler/server/{name}.c" for name in ("server_metrics", "function_metrics", "namespace_metrics", "pool_metrics",
-                                                                    "exercise_metrics", "vuln_metrics", "metrics_gather")], [
+    Daemon("Schedulers", [f"scheduler/server/metrics/{name}.c" for name in ("server_metrics", "function_metrics", "namespace_metrics", "pool_metrics",
+                                                                            "exercise_metrics", "vuln_metrics", "metrics_gather")], [
         Table("Calls and instances", "calls|stream|instance|responses|results|reports|nodes|alert|releases"),
         Table("Functions", "function", "Each series has the label `function`. A new leader starts at 0. Beyond 500 functions, the rest are summed as `(others)`\n"
               "until one is deleted or unused for 15 minutes. Abandoned calls are not counted."),

@@ -1,6 +1,6 @@
 #include "scheduler/core/query/job_search.h"
 
-#include "scheduler/core/attempts.h"
+#include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/query/query_internal.h"
 
 #include <stdlib.h>

@@ -5,7 +5,7 @@
 #ifndef SCHEDULER_CORE_QUERY_JOB_SEARCH_H
 #define SCHEDULER_CORE_QUERY_JOB_SEARCH_H
 
-#include "scheduler/core/parts.h"
+#include "scheduler/core/base/parts.h"
 
 enum { JOB_SEARCH_STEPS_MAX = 20000 }; /* in the table before the lists are tried, and in those */
 

@@ -1,11 +1,11 @@
 /* Runs a query's handler and sends its table as records, which the CLI prints as a table or JSON.
  * Also has the queries that are too small for a file of their own. */
-#include "scheduler/core/alerts.h"
-#include "scheduler/core/function_names.h"
-#include "scheduler/core/functions.h"
-#include "scheduler/core/instances.h"
-#include "scheduler/core/nodes.h"
-#include "scheduler/core/pool_orders.h"
+#include "scheduler/core/access/function_names.h"
+#include "scheduler/core/model/alerts.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
+#include "scheduler/core/model/nodes.h"
+#include "scheduler/core/pools/pool_orders.h"
 #include "scheduler/core/query/query_internal.h"
 #include "scheduler/state/access_holders.h"
 #include "scheduler/state/pool_joins.h"

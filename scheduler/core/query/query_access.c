@@ -1,9 +1,9 @@
 /* What people ask about access. Everybody sees his own bindings; those of others take access.read
  * in their scope. */
 #include "common/units.h"
-#include "scheduler/core/gate.h"
-#include "scheduler/core/namespace_capacity.h"
+#include "scheduler/core/access/gate.h"
 #include "scheduler/core/query/query_internal.h"
+#include "scheduler/core/scaling/namespace_capacity.h"
 #include "scheduler/state/access_holders.h"
 #include "scheduler/state/access_private.h"
 #include "scheduler/state/sso.h"

@@ -2,14 +2,14 @@
  * capacity, and which attempt it waits for or why it evicts nothing. Functions of other namespaces
  * are never named. */
 #include "common/units.h"
-#include "scheduler/core/attempts.h"
-#include "scheduler/core/functions.h"
-#include "scheduler/core/instances.h"
-#include "scheduler/core/namespace_capacity.h"
-#include "scheduler/core/nodes.h"
-#include "scheduler/core/preemption.h"
-#include "scheduler/core/preemption_search.h"
+#include "scheduler/core/invocations/attempts.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
+#include "scheduler/core/model/nodes.h"
 #include "scheduler/core/query/query_internal.h"
+#include "scheduler/core/scaling/namespace_capacity.h"
+#include "scheduler/core/scaling/preemption.h"
+#include "scheduler/core/scaling/preemption_search.h"
 
 #include <inttypes.h>
 

@@ -1,9 +1,9 @@
 /* The attempts of a durable invocation: those that are recorded (state/attempt_records.h), the one
  * that runs, and the numbers of those whose end was never committed. */
-#include "scheduler/core/attempts.h"
-#include "scheduler/core/functions.h"
-#include "scheduler/core/instances.h"
-#include "scheduler/core/nodes.h"
+#include "scheduler/core/invocations/attempts.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
+#include "scheduler/core/model/nodes.h"
 #include "scheduler/core/query/query_internal.h"
 #include "scheduler/state/attempt_records.h"
 

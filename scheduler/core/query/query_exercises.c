@@ -1,7 +1,7 @@
 /* What users read about exercises: the list, alerts, and rows of `why`. */
 #include "common/units.h"
-#include "scheduler/core/call_faults.h"
-#include "scheduler/core/exercise_runs.h"
+#include "scheduler/core/cluster/exercise_runs.h"
+#include "scheduler/core/invocations/call_faults.h"
 #include "scheduler/core/query/query_internal.h"
 
 #include <stdio.h>

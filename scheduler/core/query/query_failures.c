@@ -1,7 +1,7 @@
 /* The last failed calls and attempts (failures.h), newest first. q->object: of one invocation. */
-#include "scheduler/core/activity.h"
+#include "scheduler/core/cluster/quotes.h"
 #include "scheduler/core/query/query_internal.h"
-#include "scheduler/core/quotes.h"
+#include "scheduler/core/stats/activity.h"
 #include "scheduler/state/attempt_records.h"
 #include "scheduler/state/function_spec.h"
 

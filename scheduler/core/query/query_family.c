@@ -1,10 +1,10 @@
 /* The parents and children of calls between functions. An invocation of a function that the asker
  * may not see is counted, but not named. */
-#include "scheduler/core/attempts.h"
-#include "scheduler/core/functions.h"
-#include "scheduler/core/instances.h"
-#include "scheduler/core/nested_waits.h"
-#include "scheduler/core/outcomes.h"
+#include "scheduler/core/invocations/attempts.h"
+#include "scheduler/core/invocations/nested_waits.h"
+#include "scheduler/core/invocations/outcomes.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
 #include "scheduler/core/query/query_internal.h"
 #include "scheduler/state/jobs_family.h"
 

@@ -3,10 +3,10 @@
 #include "common/function/manifest_limits.h"
 #include "common/hex.h"
 #include "proto/codec.h"
-#include "scheduler/core/functions.h"
-#include "scheduler/core/nodes.h"
-#include "scheduler/core/pool_fit.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/nodes.h"
 #include "scheduler/core/query/query_internal.h"
+#include "scheduler/core/scaling/pool_fit.h"
 
 #include <string.h>
 

@@ -1,11 +1,11 @@
 /* Questions about functions: what was deployed, and what became of it. */
-#include "manifest/show.h"
-#include "manifest/web.h"
-#include "scheduler/core/function_names.h"
-#include "scheduler/core/functions.h"
-#include "scheduler/core/gate.h"
+#include "common/manifest/show.h"
+#include "common/manifest/web.h"
+#include "scheduler/core/access/function_names.h"
+#include "scheduler/core/access/gate.h"
+#include "scheduler/core/model/functions.h"
 #include "scheduler/core/query/query_internal.h"
-#include "scheduler/core/trials.h"
+#include "scheduler/core/scaling/trials.h"
 
 #include <string.h>
 

@@ -3,9 +3,9 @@
 #ifndef SCHEDULER_CORE_QUERY_QUERY_INTERNAL_H
 #define SCHEDULER_CORE_QUERY_QUERY_INTERNAL_H
 
-#include "scheduler/core/access_rows.h"
-#include "scheduler/core/answer_table.h"
-#include "scheduler/core/core_internal.h"
+#include "scheduler/core/access/access_rows.h"
+#include "scheduler/core/base/answer_table.h"
+#include "scheduler/core/base/core_internal.h"
 
 /* Finds a function. NOT_FOUND with a message. */
 NODISCARD struct status find_function(const struct core *c, const char *name,

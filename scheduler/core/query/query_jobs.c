@@ -2,13 +2,13 @@
 #include "common/function/manifest_limits.h"
 #include "common/trace_context.h"
 #include "common/units.h"
-#include "scheduler/core/attempts.h"
-#include "scheduler/core/durable.h"
-#include "scheduler/core/instances.h"
-#include "scheduler/core/nodes.h"
+#include "scheduler/core/invocations/attempts.h"
+#include "scheduler/core/invocations/durable.h"
+#include "scheduler/core/invocations/schedules.h"
+#include "scheduler/core/model/instances.h"
+#include "scheduler/core/model/nodes.h"
 #include "scheduler/core/query/job_search.h"
 #include "scheduler/core/query/query_internal.h"
-#include "scheduler/core/schedules.h"
 
 #include <string.h>
 

@@ -1,9 +1,9 @@
 /* The rows of `skep why` that name the limits which hold a function's work back now. */
 #include "common/units.h"
-#include "scheduler/core/functions.h"
+#include "scheduler/core/invocations/tenants.h"
+#include "scheduler/core/invocations/work_bounds.h"
+#include "scheduler/core/model/functions.h"
 #include "scheduler/core/query/query_internal.h"
-#include "scheduler/core/tenants.h"
-#include "scheduler/core/work_bounds.h"
 #include "scheduler/state/function_spec.h"
 
 #include <stdarg.h>

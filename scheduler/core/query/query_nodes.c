@@ -1,11 +1,11 @@
 /* Questions about nodes: their state, isolation checks, GPUs and drains. */
-#include "scheduler/core/drain.h"
-#include "scheduler/core/functions.h"
-#include "scheduler/core/instances.h"
-#include "scheduler/core/isolation.h"
-#include "scheduler/core/node_gpus.h"
-#include "scheduler/core/nodes.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
+#include "scheduler/core/model/node_gpus.h"
+#include "scheduler/core/model/nodes.h"
+#include "scheduler/core/nodes/isolation.h"
 #include "scheduler/core/query/query_internal.h"
+#include "scheduler/core/scaling/drain.h"
 #include "scheduler/state/node_labels.h"
 #include "scheduler/state/pools.h"
 

@@ -1,7 +1,7 @@
 /* The query `permissions`: what the gate lets the asker do, by scope. The first row is the
  * cluster's. A namespace or a function has a row only if its permissions differ from those of the
  * scope around it, so the narrowest row that holds an object decides. */
-#include "scheduler/core/gate.h"
+#include "scheduler/core/access/gate.h"
 #include "scheduler/core/query/query_internal.h"
 #include "scheduler/state/sso.h"
 

@@ -2,12 +2,12 @@
  * alike in one row, and the cheapest change that would place it. The answer is made when somebody
  * asks, and has at most GROUPS_SHOWN + 3 rows, and a row for each pool. */
 #include "common/units.h"
-#include "scheduler/core/functions.h"
-#include "scheduler/core/node_gpus.h"
-#include "scheduler/core/nodes.h"
-#include "scheduler/core/obstacles.h"
-#include "scheduler/core/pool_fit.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/node_gpus.h"
+#include "scheduler/core/model/nodes.h"
 #include "scheduler/core/query/query_internal.h"
+#include "scheduler/core/scaling/obstacles.h"
+#include "scheduler/core/scaling/pool_fit.h"
 
 #include <stdarg.h>
 #include <stdio.h>

@@ -1,10 +1,10 @@
 /* The rows of `skep why` about node pools: the numbers behind a pool's size, and what each pool can
  * do for a function that waits. */
-#include "scheduler/core/functions.h"
-#include "scheduler/core/pool_fit.h"
-#include "scheduler/core/pool_machines.h"
-#include "scheduler/core/pool_sizing.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/pool_machines.h"
+#include "scheduler/core/pools/pool_sizing.h"
 #include "scheduler/core/query/query_internal.h"
+#include "scheduler/core/scaling/pool_fit.h"
 
 #include <inttypes.h>
 #include <string.h>

@@ -1,9 +1,9 @@
 /* The queries for pools and machines, and the same figures for metrics. */
 #include "common/mem.h"
-#include "scheduler/core/nodes.h"
-#include "scheduler/core/pool_machines.h"
-#include "scheduler/core/pool_states.h"
-#include "scheduler/core/pool_tally.h"
+#include "scheduler/core/model/nodes.h"
+#include "scheduler/core/model/pool_machines.h"
+#include "scheduler/core/model/pool_states.h"
+#include "scheduler/core/pools/pool_tally.h"
 #include "scheduler/core/query/query_internal.h"
 
 #include <stdio.h>

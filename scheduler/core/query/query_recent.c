@@ -1,8 +1,8 @@
 /* The query `recent_functions`: each function's last 15 minutes as one row. */
-#include "scheduler/core/functions.h"
-#include "scheduler/core/gate.h"
-#include "scheduler/core/meter.h"
+#include "scheduler/core/access/gate.h"
+#include "scheduler/core/model/functions.h"
 #include "scheduler/core/query/query_internal.h"
+#include "scheduler/core/stats/meter.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,10 +1,10 @@
 /* Queries about canary releases. */
-#include "scheduler/core/function_names.h"
-#include "scheduler/core/functions.h"
-#include "scheduler/core/gate.h"
+#include "scheduler/core/access/function_names.h"
+#include "scheduler/core/access/gate.h"
+#include "scheduler/core/model/functions.h"
 #include "scheduler/core/query/query_internal.h"
-#include "scheduler/core/release_runs.h"
-#include "scheduler/core/release_split.h"
+#include "scheduler/core/scaling/release_runs.h"
+#include "scheduler/core/scaling/release_split.h"
 
 #include <inttypes.h>
 #include <stdio.h>

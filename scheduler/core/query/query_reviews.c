@@ -1,5 +1,5 @@
 /* The access review: the bindings and API tokens of the scopes where the asker has access.read. */
-#include "scheduler/core/gate.h"
+#include "scheduler/core/access/gate.h"
 #include "scheduler/core/query/query_internal.h"
 #include "scheduler/state/access_reviews.h"
 

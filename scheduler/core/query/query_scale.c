@@ -1,6 +1,6 @@
 /* The scaling bounds in effect and their overrides, for `skep function show` and `skep why`. */
 #include "common/units.h"
-#include "scheduler/core/functions.h"
+#include "scheduler/core/model/functions.h"
 #include "scheduler/core/query/query_internal.h"
 
 #include <inttypes.h>

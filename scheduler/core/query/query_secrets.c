@@ -1,11 +1,11 @@
 /* Questions about secrets: names, versions, and who has which. No answer holds a value, nor its
  * size. */
-#include "scheduler/core/functions.h"
-#include "scheduler/core/gate.h"
-#include "scheduler/core/instances.h"
-#include "scheduler/core/nodes.h"
+#include "scheduler/core/access/gate.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
+#include "scheduler/core/model/nodes.h"
 #include "scheduler/core/query/query_internal.h"
-#include "scheduler/core/secret_updates.h"
+#include "scheduler/core/scaling/secret_updates.h"
 
 /* *out NULL: the question names none. */
 static struct status named(const struct core *c, const struct query *q, const struct secret **out,

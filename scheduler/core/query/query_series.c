@@ -1,9 +1,9 @@
 /* The query `recent`: the steps (series.h) of a function, a node, a namespace, or of all that the
  * asker may see. */
-#include "scheduler/core/functions.h"
-#include "scheduler/core/meter.h"
-#include "scheduler/core/nodes.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/nodes.h"
 #include "scheduler/core/query/query_internal.h"
+#include "scheduler/core/stats/meter.h"
 
 #include <stdio.h>
 #include <string.h>

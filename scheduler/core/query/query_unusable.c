@@ -1,5 +1,5 @@
 /* The rows of `skep why` about what does not work on a node: its cells, or its GPUs. */
-#include "scheduler/core/nodes.h"
+#include "scheduler/core/model/nodes.h"
 #include "scheduler/core/query/query_internal.h"
 
 static void say_gpu(struct line *l, const struct gpu_report *g)

@@ -1,8 +1,8 @@
 /* skep cache list, and what `skep node show` and `skep why` say about volumes. */
 #include "common/units.h"
 #include "proto/volumes.h"
-#include "scheduler/core/gate.h"
-#include "scheduler/core/nodes.h"
+#include "scheduler/core/access/gate.h"
+#include "scheduler/core/model/nodes.h"
 #include "scheduler/core/query/query_internal.h"
 
 #include <string.h>

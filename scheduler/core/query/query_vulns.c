@@ -1,7 +1,7 @@
 /* What users read about vulnerabilities: findings, inventories, the summary, and alerts. */
 #include "common/units.h"
+#include "scheduler/core/actions/vuln_requests.h"
 #include "scheduler/core/query/query_internal.h"
-#include "scheduler/core/vuln_requests.h"
 #include "scheduler/state/settings.h"
 #include "scheduler/state/vulns.h"
 

@@ -1,7 +1,7 @@
 #include "common/config/config.h"
 #include "common/disk_fault.h"
-#include "injector/fault_order.h"
-#include "injector/injector.h"
+#include "common/injector/fault_order.h"
+#include "common/injector/injector.h"
 #include "proto/drill.h"
 
 #include <setjmp.h>

@@ -1,6 +1,6 @@
 /* A backup of a state that names an input which is not on the scheduler's disk. */
-#include "common/store/payload_store.h"
-#include "scheduler/server/backup_make.h"
+#include "scheduler/payloads/payload_store.h"
+#include "scheduler/server/archive/backup_make.h"
 #include "tests/component/members/server_fixture.h"
 
 #include <setjmp.h>

@@ -1,5 +1,5 @@
 /* The sessions that a leader keeps for the tokens that skep-web shows. */
-#include "scheduler/server/server_internal.h"
+#include "scheduler/server/base/server_internal.h"
 #include "tests/component/members/server_fixture.h"
 
 #include <setjmp.h>

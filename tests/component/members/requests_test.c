@@ -1,5 +1,5 @@
 /* Every query and action of the table, sent to a real scheduler that leads or cannot lead. */
-#include "scheduler/core/access_rows.h"
+#include "scheduler/core/access/access_rows.h"
 #include "tests/component/members/server_fixture.h"
 
 #include <setjmp.h>

@@ -1,6 +1,6 @@
 /* A scheduler, s2, that waits to be added or has just been founded with s1, and what it hears of
  * others. s1 is not at the address that s2's configuration has. */
-#include "scheduler/server/server_internal.h"
+#include "scheduler/server/base/server_internal.h"
 #include "tests/component/members/server_fixture.h"
 
 #include <setjmp.h>

@@ -31,7 +31,7 @@ skep_test(test_uv_workarounds
   LINK scheduler_replica
   LABELS component)
 skep_test(test_members_policy
-  SOURCES test_members_policy.c ${CMAKE_SOURCE_DIR}/scheduler/server/members_policy.c
+  SOURCES test_members_policy.c ${CMAKE_SOURCE_DIR}/scheduler/server/members/members_policy.c
   LINK skep_common
   LABELS component)
 skep_test(test_replica_wire

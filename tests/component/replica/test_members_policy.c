@@ -1,5 +1,5 @@
 /* Which scheduler the policy takes out of the cluster. */
-#include "scheduler/server/members_policy.h"
+#include "scheduler/server/members/members_policy.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -8,10 +8,10 @@
  *
  * In texts @N stands for the digest of blob N, #N for its size, and %N for the digest of what it
  * unpacks to; N is one digit. */
+#include "cli/image/image.h"
 #include "common/check.h"
 #include "common/cleanup.h"
 #include "common/function/package.h"
-#include "common/image/image.h"
 #include "common/mem.h"
 #include "common/store/chunks.h"
 #include "tests/fuzz/archives/archive_maker.h"

@@ -1,6 +1,6 @@
 /* The JSON of images: whatever it is, it is decoded or refused with one line that says why. */
+#include "cli/image/oci.h"
 #include "common/check.h"
-#include "common/image/oci.h"
 
 #include <string.h>
 

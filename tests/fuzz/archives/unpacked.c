@@ -1,10 +1,10 @@
 #include "tests/fuzz/archives/unpacked.h"
 
+#include "cli/image/beneath.h"
+#include "cli/image/unpack.h"
 #include "common/check.h"
 #include "common/cleanup.h"
 #include "common/function/package.h"
-#include "common/image/beneath.h"
-#include "common/image/unpack.h"
 #include "tests/lib/fuzz_folder.h"
 
 #include <dirent.h>

@@ -3,7 +3,7 @@
 #include "common/check.h"
 #include "common/mem.h"
 #include "common/seal/keyring.h"
-#include "scheduler/server/audit_shelf.h"
+#include "scheduler/server/archive/audit_shelf.h"
 
 #include <jansson.h>
 #include <string.h>

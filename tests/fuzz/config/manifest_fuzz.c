@@ -1,10 +1,10 @@
 /* skep.yaml: whatever the bytes, one line of error or a manifest that the leader accepts, new or
  * stored, and that does not differ from itself. */
 #include "common/check.h"
-#include "manifest/check.h"
-#include "manifest/load.h"
-#include "manifest/revision.h"
-#include "manifest/show.h"
+#include "common/manifest/check.h"
+#include "common/manifest/load.h"
+#include "common/manifest/revision.h"
+#include "common/manifest/show.h"
 
 #include <stdint.h>
 #include <string.h>

@@ -1,6 +1,6 @@
 set(corpus ${CMAKE_SOURCE_DIR}/tests/fuzz/corpus)
 skep_library(fuzz_core_world
-  SOURCES core_world.c ${CMAKE_SOURCE_DIR}/scheduler/server/roles.c
+  SOURCES core_world.c ${CMAKE_SOURCE_DIR}/scheduler/server/base/roles.c
   LINK scheduler_core skep_store skep_proto)
 skep_fuzz(core_messages_fuzz
   SOURCES core_messages_fuzz.c

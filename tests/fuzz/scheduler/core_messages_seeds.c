@@ -3,7 +3,7 @@
 #include "common/check.h"
 #include "proto/codec.h"
 #include "proto/items.h"
-#include "scheduler/server/roles.h"
+#include "scheduler/server/base/roles.h"
 #include "scheduler/state/function_spec.h"
 #include "scheduler/state/pools.h"
 #include "tests/fuzz/scheduler/core_world.h"

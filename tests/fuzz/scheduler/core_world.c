@@ -1,13 +1,13 @@
 #include "tests/fuzz/scheduler/core_world.h"
 
 #include "common/check.h"
+#include "common/manifest/release.h"
 #include "common/mem.h"
 #include "common/store/chunks.h"
-#include "manifest/release.h"
 #include "proto/codec.h"
 #include "proto/version.h"
-#include "scheduler/core/activity_copies.h"
-#include "scheduler/server/roles.h"
+#include "scheduler/core/stats/activity_copies.h"
+#include "scheduler/server/base/roles.h"
 #include "scheduler/state/catalog.h"
 #include "scheduler/state/function_spec.h"
 #include "scheduler/state/isolation_policy.h"
@@ -199,7 +199,7 @@ static void receive(struct core_world *w, uint64_t peer, const struct message *m
     }
 }
 
-/* ---- Deploys, as scheduler/server/deploys.c takes them ---- */
+/* ---- Deploys, as scheduler/server/deploy/deploys.c takes them ---- */
 
 static void deployed(void *data, struct status s, const char *message, uint64_t index)
 {

@@ -1,6 +1,6 @@
 /* A series as another scheduler sends it. Whatever is taken can be read, continued and copied. */
 #include "common/check.h"
-#include "scheduler/core/series.h"
+#include "scheduler/core/stats/series.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -3,7 +3,7 @@
  * new case is a new file. */
 #include "common/cleanup.h"
 #include "common/config/config.h"
-#include "manifest/load.h"
+#include "common/manifest/load.h"
 
 #include <dirent.h>
 #include <setjmp.h>

@@ -100,8 +100,8 @@ class AptRepository(Case):
 
 class BuildStamp(Case):
     def stamp(self):
-        shutil.copy(SOURCE / "BuildStamp.cmake", self.scratch)
-        self.run_in(self.scratch, "cmake", "-D", f"STAMP={self.scratch}/stamp.c", "-P", "BuildStamp.cmake")
+        shutil.copytree(SOURCE / "deploy/cmake", self.scratch / "deploy/cmake", dirs_exist_ok=True)
+        self.run_in(self.scratch, "cmake", "-D", f"STAMP={self.scratch}/stamp.c", "-P", "deploy/cmake/BuildStamp.cmake")
         return (self.scratch / "stamp.c").read_text().split('"')[1]
 
     def test_a_tree_without_git_has_no_commit(self):

@@ -644,11 +644,11 @@ class DashboardWork(DashboardCase):
 
     def test_each_alert_has_a_title_and_a_command_that_skep_accepts(self) -> None:
         core = pathlib.Path(__file__).parents[3] / "scheduler/core"
-        kinds = re.findall(r'\[ALERT_\w+\] = \{"(\w+)"', (core / "alerts.c").read_text())
+        kinds = re.findall(r'\[ALERT_\w+\] = \{"(\w+)"', (core / "model/alerts.c").read_text())
         titled = re.findall(r"(?m)^  (\w+): \[", (core.parent / "web/page/needs.js").read_text())
         self.assertIn("node_lost", kinds)
         self.assertEqual(set(kinds) - set(titled), set())
-        commands = sorted({found for path in core.glob("*.c") for found in re.findall(r'command\b[^;"]*"(skep(?: [a-z]+){1,2})', path.read_text())})
+        commands = sorted({found for path in core.rglob("*.c") for found in re.findall(r'command\b[^;"]*"(skep(?: [a-z]+){1,2})', path.read_text())})
         self.assertIn("skep key create", commands)
         shown = self.browser.script("""return import("./status.js").then(({withContext}) => arguments[0].map(withContext))""", commands)
         self.assertIn("skep cluster status --context cluster:dev", shown)

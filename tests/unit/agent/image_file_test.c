@@ -8,8 +8,8 @@
 
 #include "agent/artifact/ephemeral_fs.h"
 #include "agent/artifact/image_file.h"
+#include "cli/image/image.h"
 #include "common/function/package.h"
-#include "common/image/image.h"
 #include "common/mem.h"
 
 #include <fcntl.h>

@@ -7,7 +7,7 @@
 #include <cmocka.h>
 
 #include "common/seal/keyring.h"
-#include "scheduler/server/audit_shelf.h"
+#include "scheduler/server/archive/audit_shelf.h"
 
 #include <fcntl.h>
 #include <limits.h>

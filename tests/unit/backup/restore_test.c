@@ -3,7 +3,7 @@
 #include "common/parts.h"
 #include "common/store/digest.h"
 #include "proto/codec.h"
-#include "scheduler/core/backup_restore.h"
+#include "scheduler/core/cluster/backup_restore.h"
 #include "scheduler/core/core.h"
 #include "scheduler/state/catalog.h"
 

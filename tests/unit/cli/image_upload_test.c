@@ -7,8 +7,8 @@
 
 #include <cmocka.h>
 
-#include "cli/common/chunk_upload.h"
-#include "cli/common/image_upload.h"
+#include "cli/deploy/chunk_upload.h"
+#include "cli/deploy/image_upload.h"
 
 #include <string.h>
 #include <uv.h>

@@ -1,5 +1,5 @@
 /* What skep run shows of its functions' logs. */
-#include "cli/common/printed.h"
+#include "cli/deploy/printed.h"
 #include "tests/unit/config/folder.h"
 
 #include <sys/mman.h>

@@ -1,8 +1,8 @@
 /* What the CLI says about files as people save them, and which changes skep run --watch notices. */
-#include "cli/common/deploy_warnings.h"
 #include "cli/common/payload_lines.h"
 #include "cli/common/secret_text.h"
-#include "cli/common/source_stamp.h"
+#include "cli/deploy/deploy_warnings.h"
+#include "cli/deploy/source_stamp.h"
 #include "common/cleanup.h"
 #include "tests/unit/config/folder.h"
 

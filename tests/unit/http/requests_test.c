@@ -1,7 +1,7 @@
 /* The routes from the table of requests: what they offer, their JSON, and uploads' turns. */
 #include "proto/codec.h"
 #include "proto/frames.h"
-#include "scheduler/core/access_rows.h"
+#include "scheduler/core/access/access_rows.h"
 #include "scheduler/web/message_json.h"
 #include "scheduler/web/request_table.h"
 #include "scheduler/web/upload_turns.h"

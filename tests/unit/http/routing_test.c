@@ -1,5 +1,5 @@
 /* Which function a host and path lead to, and how a request shows its token. */
-#include "manifest/web.h"
+#include "common/manifest/web.h"
 #include "scheduler/web/function_login.h"
 #include "scheduler/web/route_table.h"
 

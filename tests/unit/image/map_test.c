@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "common/image/image_cutting.h"
+#include "cli/image/image_cutting.h"
 #include "common/mem.h"
 #include "common/store/digest.h"
 

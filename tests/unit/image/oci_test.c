@@ -5,7 +5,7 @@
 
 #include <cmocka.h>
 
-#include "common/image/oci.h"
+#include "cli/image/oci.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -6,9 +6,9 @@
 
 #include <cmocka.h>
 
+#include "cli/image/beneath.h"
+#include "cli/image/unpack.h"
 #include "common/buffer.h"
-#include "common/image/beneath.h"
-#include "common/image/unpack.h"
 #include "common/mem.h"
 #include "common/store/digest.h"
 

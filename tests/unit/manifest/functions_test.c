@@ -1,7 +1,7 @@
 /* A manifest with `functions`. tests/integration/bad_input has its errors. */
+#include "common/manifest/load.h"
+#include "common/manifest/revision.h"
 #include "common/mem.h"
-#include "manifest/load.h"
-#include "manifest/revision.h"
 #include "tests/unit/config/folder.h"
 
 static const char several[] = "runtime: python\n"

@@ -1,9 +1,9 @@
 /* skep.yaml becomes a function_spec. revisions_test.c pins the exact bytes, and
  * tests/integration/bad_input the errors. */
 #include "common/function/labels.h"
+#include "common/manifest/check.h"
+#include "common/manifest/load.h"
 #include "common/mem.h"
-#include "manifest/check.h"
-#include "manifest/load.h"
 #include "proto/codec.h"
 #include "tests/unit/config/folder.h"
 

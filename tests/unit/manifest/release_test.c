@@ -1,6 +1,6 @@
 /* The section `release` of skep.yaml. tests/integration/bad_input has the errors. */
-#include "manifest/load.h"
-#include "manifest/release.h"
+#include "common/manifest/load.h"
+#include "common/manifest/release.h"
 #include "tests/unit/config/folder.h"
 
 #define HEAD "name: f\ncommand: [cat]\n"

@@ -14,8 +14,8 @@
 #include <cmocka.h>
 
 #include "common/cleanup.h"
-#include "manifest/load.h"
-#include "manifest/revision.h"
+#include "common/manifest/load.h"
+#include "common/manifest/revision.h"
 #include "scheduler/core/query/query_internal.h"
 #include "tests/unit/scheduler/world.h"
 

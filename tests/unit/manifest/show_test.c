@@ -6,10 +6,10 @@
 
 #include <cmocka.h>
 
+#include "common/manifest/load.h"
+#include "common/manifest/revision.h"
+#include "common/manifest/show.h"
 #include "common/mem.h"
-#include "manifest/load.h"
-#include "manifest/revision.h"
-#include "manifest/show.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -163,7 +163,7 @@ static void expect_row(const struct manifest_key *keys, size_t offset, const cha
                    strcmp(field, "rate_rest") == 0 || strcmp(field, "idle_auto") == 0 ||
                    strcmp(field, "web") == 0;
     if (rows != (keyless ? 0 : 1)) {
-        fail_msg("the field %s has %u rows in manifest/keys.c", field, rows);
+        fail_msg("the field %s has %u rows in common/manifest/keys.c", field, rows);
     }
 }
 

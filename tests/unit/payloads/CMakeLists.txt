@@ -1,1 +1,1 @@
-skep_test(unit_payload_store SOURCES payload_store_test.c LINK skep_store skep_config LABELS unit)
+skep_test(unit_payload_store SOURCES payload_store_test.c LINK scheduler_payload_store skep_config LABELS unit)

@@ -1,6 +1,6 @@
 #include "common/mem.h"
 #include "common/store/chunks.h"
-#include "common/store/payload_store.h"
+#include "scheduler/payloads/payload_store.h"
 #include "tests/unit/config/folder.h"
 
 #include <errno.h>

@@ -1,7 +1,7 @@
 /* What ends with a user, a binding or a namespace, from cluster version 6 on. */
 #define ACCESS_TEST_VERSION ACCESS_VERSION
 #include "common/pki/pki.h"
-#include "scheduler/core/parts.h"
+#include "scheduler/core/base/parts.h"
 #include "scheduler/state/access_holders.h"
 #include "scheduler/state/namespace_limits.h"
 #include "tests/unit/scheduler/access_commands.h"

@@ -5,8 +5,8 @@
 #include "tests/unit/scheduler/gate_world.h"
 
 #include "proto/version.h"
-#include "scheduler/core/core_internal.h"
-#include "scheduler/core/functions.h"
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/model/functions.h"
 #include "tests/unit/scheduler/durable_kit.h"
 
 #include <stdlib.h>

@@ -2,9 +2,9 @@
 #include "tests/unit/scheduler/activity_kit.h"
 
 #include "proto/codec.h"
-#include "scheduler/core/activity.h"
-#include "scheduler/core/activity_copies.h"
 #include "scheduler/core/query/query_internal.h"
+#include "scheduler/core/stats/activity.h"
+#include "scheduler/core/stats/activity_copies.h"
 
 enum { STEP_MS = SERIES_STEP_MS, MINUTE_MS = 60000, AGENT = 101, FOLLOWER = 200, MIB = 1 << 20 };
 

@@ -7,8 +7,8 @@
 #include <cmocka.h>
 
 #include "proto/version.h"
-#include "scheduler/core/alerts.h"
-#include "scheduler/core/function_alerts.h"
+#include "scheduler/core/model/alerts.h"
+#include "scheduler/core/model/function_alerts.h"
 #include "scheduler/state/settings.h"
 #include "tests/unit/scheduler/durable_kit.h"
 

@@ -6,9 +6,9 @@
 
 #include <cmocka.h>
 
-#include "scheduler/core/functions.h"
-#include "scheduler/core/instances.h"
-#include "scheduler/core/victims.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
+#include "scheduler/core/scaling/victims.h"
 #include "tests/unit/scheduler/workload.h"
 
 #include <string.h>

@@ -7,7 +7,7 @@
 #include <cmocka.h>
 
 #include "common/mem.h"
-#include "scheduler/server/answer_queue.h"
+#include "scheduler/server/base/answer_queue.h"
 
 #include <string.h>
 

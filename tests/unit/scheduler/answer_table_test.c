@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "scheduler/core/answer_table.h"
+#include "scheduler/core/base/answer_table.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -6,8 +6,8 @@
 
 #include <cmocka.h>
 
-#include "scheduler/core/audit_summary.h"
-#include "scheduler/core/recovery_watch.h"
+#include "scheduler/core/cluster/audit_summary.h"
+#include "scheduler/core/cluster/recovery_watch.h"
 #include "scheduler/state/settings.h"
 #include "tests/unit/scheduler/world.h"
 

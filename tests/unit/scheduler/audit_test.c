@@ -7,7 +7,7 @@
 #include <cmocka.h>
 
 #include "common/hex.h"
-#include "scheduler/core/audit.h"
+#include "scheduler/core/access/audit.h"
 #include "scheduler/state/audit_rows.h"
 #include "scheduler/state/settings.h"
 #include "tests/unit/proto/values.h"

@@ -7,10 +7,10 @@
 #include <cmocka.h>
 
 #include "proto/codec.h"
-#include "scheduler/core/bulk.h"
-#include "scheduler/core/core_internal.h"
-#include "scheduler/core/dispatch.h"
-#include "scheduler/core/finishing.h"
+#include "scheduler/core/actions/bulk.h"
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/invocations/dispatch.h"
+#include "scheduler/core/invocations/finishing.h"
 #include "scheduler/core/query/job_search.h"
 #include "scheduler/core/query/query_internal.h"
 #include "tests/unit/scheduler/durable_kit.h"

@@ -1,7 +1,7 @@
 /* When a scheduler looks for chunks that it lacks, and how it removes those that nothing names. The
  * server here has no links and no loop. */
-#include "scheduler/server/image_chunks.h"
-#include "scheduler/server/image_proof.h"
+#include "scheduler/server/deploy/image_chunks.h"
+#include "scheduler/server/deploy/image_proof.h"
 #include "tests/unit/config/folder.h"
 #include "tests/unit/scheduler/five_members.h"
 #include "tests/unit/scheduler/world.h"

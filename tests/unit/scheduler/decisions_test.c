@@ -7,8 +7,8 @@
 #include <cmocka.h>
 
 #include "proto/version.h"
-#include "scheduler/core/core_internal.h"
-#include "scheduler/core/quotes.h"
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/cluster/quotes.h"
 #include "tests/unit/scheduler/durable_kit.h"
 
 #include <stdio.h>

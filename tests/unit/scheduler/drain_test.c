@@ -6,8 +6,8 @@
 
 #include <cmocka.h>
 
-#include "scheduler/core/core_internal.h"
-#include "scheduler/core/shutdown_drain.h"
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/nodes/shutdown_drain.h"
 #include "tests/unit/scheduler/world.h"
 
 #include <string.h>

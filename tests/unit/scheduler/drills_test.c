@@ -6,9 +6,9 @@
 
 #include <cmocka.h>
 
-#include "injector/fault_order.h"
-#include "scheduler/core/access_rows.h"
-#include "scheduler/core/exercise_runs.h"
+#include "common/injector/fault_order.h"
+#include "scheduler/core/access/access_rows.h"
+#include "scheduler/core/cluster/exercise_runs.h"
 #include "scheduler/server/drills.h"
 #include "tests/unit/scheduler/world.h"
 

@@ -8,9 +8,9 @@
 
 #include <cmocka.h>
 
-#include "scheduler/core/decisions.h"
-#include "scheduler/core/functions.h"
-#include "scheduler/core/work_bounds.h"
+#include "scheduler/core/base/decisions.h"
+#include "scheduler/core/invocations/work_bounds.h"
+#include "scheduler/core/model/functions.h"
 #include "tests/unit/scheduler/namespace_kit.h"
 
 #include <stdlib.h>

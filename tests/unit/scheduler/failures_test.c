@@ -1,8 +1,8 @@
 /* What went wrong, and who did it: failed calls, an invocation's attempts, a function's changes. */
 #include "tests/unit/scheduler/activity_kit.h"
 
-#include "scheduler/core/activity.h"
-#include "scheduler/core/quotes.h"
+#include "scheduler/core/cluster/quotes.h"
+#include "scheduler/core/stats/activity.h"
 #include "scheduler/state/attempt_records.h"
 #include "scheduler/state/function_changes.h"
 

@@ -12,7 +12,7 @@
 #include <cmocka.h>
 
 #include "common/function/manifest_limits.h"
-#include "scheduler/core/access_rows.h"
+#include "scheduler/core/access/access_rows.h"
 #include "tests/unit/scheduler/world.h"
 
 #include <stdio.h>

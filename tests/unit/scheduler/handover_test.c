@@ -6,8 +6,8 @@
 
 #include <cmocka.h>
 
-#include "scheduler/core/former_calls.h"
-#include "scheduler/core/shutdown.h"
+#include "scheduler/core/cluster/shutdown.h"
+#include "scheduler/core/invocations/former_calls.h"
 #include "scheduler/state/settings.h"
 #include "tests/unit/scheduler/world.h"
 

@@ -8,7 +8,7 @@
 #include <cmocka.h>
 
 #include "common/mem.h"
-#include "scheduler/core/backup_restore.h"
+#include "scheduler/core/cluster/backup_restore.h"
 #include "scheduler/state/settings.h"
 #include "tests/unit/scheduler/durable_kit.h"
 

@@ -6,8 +6,8 @@
 
 #include <cmocka.h>
 
-#include "scheduler/core/core_internal.h"
-#include "scheduler/core/instances.h"
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/model/instances.h"
 #include "tests/unit/scheduler/workload.h"
 
 enum { LARGE_MIB = 256, SMALL_MIB = 16, INSTANCES_MAX = 16 };

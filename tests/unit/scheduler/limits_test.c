@@ -10,9 +10,9 @@
 
 #include <cmocka.h>
 
-#include "manifest/packages.h"
-#include "scheduler/core/audit.h"
-#include "scheduler/core/backup_restore.h"
+#include "common/manifest/packages.h"
+#include "scheduler/core/access/audit.h"
+#include "scheduler/core/cluster/backup_restore.h"
 #include "scheduler/state/backup_spec.h"
 #include "scheduler/state/catalog.h"
 #include "scheduler/state/function_spec.h"

@@ -1,5 +1,5 @@
 /* The leader's merge of logs, against agents that are played from a table. */
-#include "scheduler/core/log_stream.h"
+#include "scheduler/core/cluster/log_stream.h"
 
 #include "common/mem.h"
 

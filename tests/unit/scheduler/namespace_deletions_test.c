@@ -7,7 +7,7 @@
 #include <cmocka.h>
 
 #include "proto/version.h"
-#include "scheduler/core/namespace_deletions.h"
+#include "scheduler/core/cluster/namespace_deletions.h"
 #include "tests/unit/scheduler/world.h"
 
 #include <string.h>

@@ -3,8 +3,8 @@
 #define TESTS_UNIT_SCHEDULER_NAMESPACE_KIT_H
 
 #include "common/function/manifest_limits.h"
-#include "scheduler/core/core_internal.h"
-#include "scheduler/core/uploads.h"
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/cluster/uploads.h"
 #include "tests/unit/scheduler/world.h"
 
 #include <stdio.h>

@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "scheduler/core/state_size.h"
+#include "scheduler/core/base/state_size.h"
 #include "tests/unit/scheduler/namespace_kit.h"
 
 static void the_next_namespace_gets_half_and_expired_items_do_not_count(void **state)

@@ -8,7 +8,7 @@
 
 #include "proto/nested.h"
 #include "proto/version.h"
-#include "scheduler/core/nested_deadlocks.h"
+#include "scheduler/core/invocations/nested_deadlocks.h"
 #include "scheduler/state/jobs_family.h"
 #include "tests/unit/scheduler/world.h"
 

@@ -6,9 +6,9 @@
 
 #include <cmocka.h>
 
-#include "scheduler/core/core_internal.h"
-#include "scheduler/core/evictions.h"
-#include "scheduler/core/unstored.h"
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/invocations/evictions.h"
+#include "scheduler/core/invocations/unstored.h"
 #include "tests/unit/scheduler/durable_kit.h"
 
 static void version(struct world *w, uint32_t number)

@@ -7,8 +7,8 @@
 
 #include <cmocka.h>
 
-#include "scheduler/core/audit.h"
-#include "scheduler/server/audit_internal.h"
+#include "scheduler/core/access/audit.h"
+#include "scheduler/server/archive/audit_internal.h"
 #include "tests/unit/scheduler/world.h"
 
 #include <limits.h>

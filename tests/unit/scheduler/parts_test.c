@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "scheduler/core/core_internal.h"
+#include "scheduler/core/base/core_internal.h"
 #include "scheduler/state/jobs_uploads.h"
 #include "tests/unit/scheduler/durable_kit.h"
 

@@ -1,5 +1,5 @@
 /* How much of the way into the log each user may take. */
-#include "scheduler/core/pending_shares.h"
+#include "scheduler/core/base/pending_shares.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -11,9 +11,9 @@
 #include "common/function/manifest_limits.h"
 #include "common/hex.h"
 #include "proto/codec.h"
-#include "scheduler/core/core_internal.h"
-#include "scheduler/core/pool_census.h"
-#include "scheduler/core/pool_machines.h"
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/model/pool_machines.h"
+#include "scheduler/core/pools/pool_census.h"
 #include "tests/unit/scheduler/workload.h"
 
 #include <stdio.h>

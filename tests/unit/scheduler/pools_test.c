@@ -2,7 +2,7 @@
 #include "tests/unit/scheduler/world.h"
 
 #include "proto/version.h"
-#include "scheduler/core/pool_tally.h"
+#include "scheduler/core/pools/pool_tally.h"
 #include "scheduler/state/pools.h"
 
 #include <setjmp.h>

@@ -8,7 +8,7 @@
 
 #include "common/dates.h"
 #include "common/mem.h"
-#include "scheduler/core/recovery_watch.h"
+#include "scheduler/core/cluster/recovery_watch.h"
 #include "scheduler/state/backup_spec.h"
 #include "scheduler/state/settings.h"
 #include "tests/unit/scheduler/world.h"

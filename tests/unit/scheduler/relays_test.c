@@ -1,6 +1,6 @@
 /* How the relays for logs are divided among namespaces. */
 #include "common/mem.h"
-#include "scheduler/server/server_internal.h"
+#include "scheduler/server/base/server_internal.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

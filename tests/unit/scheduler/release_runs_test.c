@@ -1,6 +1,6 @@
 /* Canary releases under load: shares, verdicts, instances and leader changes. */
-#include "scheduler/core/core_internal.h"
-#include "scheduler/core/streams.h"
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/invocations/streams.h"
 #include "scheduler/state/pools.h"
 #include "tests/unit/scheduler/release_kit.h"
 

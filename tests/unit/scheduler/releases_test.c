@@ -1,5 +1,5 @@
 /* The replicated record of a canary release, and what it protects. */
-#include "scheduler/core/core_internal.h"
+#include "scheduler/core/base/core_internal.h"
 #include "scheduler/state/revision_history.h"
 #include "tests/unit/scheduler/release_kit.h"
 

@@ -7,8 +7,8 @@
 #include <cmocka.h>
 
 #include "common/mem.h"
-#include "scheduler/core/backup_restore.h"
-#include "scheduler/core/survey.h"
+#include "scheduler/core/cluster/backup_restore.h"
+#include "scheduler/core/cluster/survey.h"
 #include "scheduler/state/settings.h"
 #include "tests/unit/scheduler/durable_kit.h"
 

@@ -6,8 +6,8 @@
 
 #include <cmocka.h>
 
-#include "scheduler/core/core_internal.h"
-#include "scheduler/core/functions.h"
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/model/functions.h"
 #include "tests/unit/scheduler/world.h"
 
 #include <stdio.h>

@@ -7,7 +7,7 @@
 #include <cmocka.h>
 
 #include "common/mem.h"
-#include "scheduler/core/series.h"
+#include "scheduler/core/stats/series.h"
 
 #include <string.h>
 

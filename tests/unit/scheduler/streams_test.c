@@ -7,7 +7,7 @@
 #include <cmocka.h>
 
 #include "proto/version.h"
-#include "scheduler/core/streams.h"
+#include "scheduler/core/invocations/streams.h"
 #include "tests/unit/scheduler/world.h"
 
 #include <string.h>

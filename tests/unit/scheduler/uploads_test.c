@@ -1,7 +1,7 @@
 /* What a namespace's uploads and deploys may take of a scheduler. The server here has no links,
  * so no deploy finds its majority until a test gives it one. */
-#include "scheduler/server/chunk_queue.h"
-#include "scheduler/server/image_chunks.h"
+#include "scheduler/server/deploy/chunk_queue.h"
+#include "scheduler/server/deploy/image_chunks.h"
 #include "tests/unit/config/folder.h"
 #include "tests/unit/scheduler/five_members.h"
 #include "tests/unit/scheduler/namespace_kit.h"

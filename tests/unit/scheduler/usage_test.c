@@ -6,9 +6,9 @@
 
 #include <cmocka.h>
 
-#include "scheduler/core/core_internal.h"
-#include "scheduler/core/functions.h"
-#include "scheduler/core/series.h"
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/stats/series.h"
 #include "tests/unit/scheduler/durable_kit.h"
 
 #include <stdio.h>

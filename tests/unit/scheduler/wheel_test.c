@@ -5,7 +5,7 @@
 
 #include <cmocka.h>
 
-#include "scheduler/core/wheel.h"
+#include "scheduler/core/base/wheel.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -7,8 +7,8 @@
 #include <cmocka.h>
 
 #include "proto/probe.h"
-#include "scheduler/core/namespace_states.h"
-#include "scheduler/core/work_bounds.h"
+#include "scheduler/core/invocations/work_bounds.h"
+#include "scheduler/core/model/namespace_states.h"
 #include "tests/unit/scheduler/durable_kit.h"
 
 #include <stdio.h>

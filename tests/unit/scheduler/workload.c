@@ -1,11 +1,11 @@
 #include "tests/unit/scheduler/workload.h"
 
 #include "proto/version.h"
-#include "scheduler/core/attempts.h"
-#include "scheduler/core/core_internal.h"
-#include "scheduler/core/functions.h"
-#include "scheduler/core/instances.h"
-#include "scheduler/core/nodes.h"
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/invocations/attempts.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
+#include "scheduler/core/model/nodes.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

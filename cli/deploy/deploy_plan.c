@@ -1,0 +1,438 @@
+/* The revision that the leader would compute decides whether anything changes. The query
+ * "function_settings" then says what does. An older leader does not know that query, and it needs
+ * the permission to deploy; without it the plan has no details. */
+#include "cli/deploy/deploy_plan.h"
+
+#include "cli/deploy/release_plan.h"
+#include "common/function/image_ref.h"
+#include "common/hex.h"
+#include "common/manifest/revision.h"
+#include "common/manifest/show.h"
+#include "common/mem.h"
+#include "proto/codec.h"
+
+#include <inttypes.h>
+#include <jansson.h>
+#include <stdlib.h>
+#include <string.h>
+
+struct plan {
+    const struct deployment *deployment;
+    struct arena arena;
+    struct arena answer; /* client_ask replaces its contents */
+    struct function_spec spec;
+    const struct record *current;
+    char revision[DIGEST_STRING_BYTES];
+    bool changed;
+    bool code_unknown; /* skep.yaml may be all that differs between the packages */
+    struct manifest_change *changes;
+    const char *fits;      /* node, pool, never or unknown */
+    const char *pools;     /* what the pools can do for it; may be empty */
+    struct errmsg unknown; /* why the changes are not known; empty: they are */
+    struct errmsg denied;  /* why the leader would deny the deploy; empty: it would not */
+};
+
+/* The answer's first row is there on success. It is valid until the next question. */
+static struct status ask(struct plan *p, struct query query, struct records *out,
+                         struct errmsg *msg)
+{
+    struct message answer;
+    const struct message m = {.type = MESSAGE_QUERY, .query = query};
+    TRY(client_ask(p->deployment->client, &m, CLIENT_REQUEST_MS, &p->answer, &answer, msg));
+    if (answer.type != MESSAGE_RECORDS || answer.records.code != STATUS_OK ||
+        answer.records.rows_count == 0) {
+        return status_fail(msg, STATUS_UNAVAILABLE, "%s",
+                           answer.type == MESSAGE_RECORDS && answer.records.message[0] != '\0'
+                               ? answer.records.message
+                               : "the leader sent no rows");
+    }
+    *out = answer.records;
+    return status_ok();
+}
+
+/* The leader binds a revision to the version that the image's name has now. */
+static void image_resolve(struct plan *p)
+{
+    const struct record *image = deployment_image_find(p->deployment, p->spec.image, &p->answer);
+    if (image == NULL) {
+        (void)fprintf(stderr, "warning: image: no image is named %s\n", p->spec.image);
+        return;
+    }
+    const char *name = record_value(image, "name"), *slash = strchr(name, '/');
+    char *ref = mem_must(arena_alloc(&p->arena, IMAGE_REF_BYTES));
+    (void)snprintf(ref, IMAGE_REF_BYTES, "%s@sha256:%s", slash != NULL ? slash + 1 : name,
+                   record_value(image, "digest"));
+    p->spec.image = ref;
+}
+
+static bool is_code(const char *path)
+{
+    return strcmp(path, MANIFEST_SETTING_CODE) == 0;
+}
+
+/* A package includes skep.yaml unless the manifest has sensitive values. */
+static bool code_is_unknown(const struct plan *p, const struct manifest_setting *before)
+{
+    bool was_packed = true, key_changed = false;
+    for (const struct manifest_setting *s = before; s != NULL; s = s->next) {
+        was_packed = was_packed && (!s->hidden || is_code(s->path));
+    }
+    for (const struct manifest_change *c = p->changes; c != NULL; c = c->next) {
+        key_changed = key_changed || !is_code(c->path);
+    }
+    bool same_revision = strcmp(p->revision, record_value(p->current, "revision")) == 0;
+    return key_changed && !same_revision && (was_packed || p->deployment->manifest_packed);
+}
+
+static struct status changes_find(struct plan *p)
+{
+    struct records rows;
+    struct manifest_setting *after;
+    struct buffer digests = {0};
+    TRY(manifest_settings(&p->spec, &p->arena, &after));
+    struct status s = manifest_digests_write(after, &digests);
+    const struct query query = {
+        .what = "function_settings", .name = p->spec.name, .after = (const char *)digests.data};
+    bool answered = status_is_ok(s) && status_is_ok(ask(p, query, &rows, &p->unknown));
+    buffer_close(&digests);
+    if (!answered) {
+        return s;
+    }
+    struct manifest_setting *before =
+        mem_must(arena_zalloc(&p->arena, rows.rows_count, sizeof *before));
+    for (size_t i = 0; i < rows.rows_count; i++) {
+        const struct record *r = &rows.rows[i];
+        before[i] =
+            (struct manifest_setting){.path = record_value(r, "key"),
+                                      .value = record_value(r, "value"),
+                                      .hidden = strcmp(record_value(r, "sensitive"), "true") == 0,
+                                      .next = i + 1 < rows.rows_count ? &before[i + 1] : NULL};
+    }
+    TRY(manifest_diff(before, after, &p->arena, &p->changes));
+    for (struct manifest_change *c = p->changes; c != NULL; c = c->next) {
+        for (size_t i = 0; i < p->deployment->layers_count && c->after != NULL; i++) {
+            const struct deployment_layer *layer = &p->deployment->layers[i];
+            c->after = layer->folder == NULL && strcmp(c->after, layer->pin) == 0
+                           ? "(not built yet)"
+                           : c->after;
+        }
+    }
+    p->code_unknown = code_is_unknown(p, before);
+    return status_ok();
+}
+
+static struct status revision_find(struct plan *p)
+{
+    struct digest revision;
+    if (p->spec.image[0] != '\0' && p->spec.packages_debian_count == 0) {
+        image_resolve(p);
+    }
+    TRY(manifest_revision(&p->spec, &revision));
+    digest_format(&revision, p->revision);
+    for (size_t i = 0; i < p->deployment->layers_count; i++) {
+        if (p->deployment->layers[i].folder == NULL) {
+            (void)snprintf(p->revision, sizeof p->revision, "unknown");
+        }
+    }
+    return status_ok();
+}
+
+/* Whether the deploy turns scaling.idle: auto on or off, which does not change the revision. */
+static bool idle_changes(struct plan *p)
+{
+    struct records shown;
+    struct errmsg ignored = {.text = ""};
+    const struct query query = {.what = "function", .name = p->spec.name};
+    if (!status_is_ok(ask(p, query, &shown, &ignored))) {
+        return false;
+    }
+    bool was_auto = strcmp(record_value(shown.rows, "idle_setting"), "auto") == 0;
+    if (p->spec.idle_auto && !was_auto &&
+        deployment_cluster_is_older(p->deployment, IDLE_AUTO_VERSION)) {
+        p->spec.idle_auto = false;
+    }
+    return p->spec.idle_auto != was_auto;
+}
+
+static const char *value_keep(struct plan *p, const struct record *r, const char *key)
+{
+    const char *value = record_value(r, key);
+    return mem_must(arena_text(&p->arena, value, strlen(value)));
+}
+
+/* Sends only what placement looks at. An older leader does not know the query. */
+static void fit_find(struct plan *p)
+{
+    const struct function_spec *s = &p->spec;
+    struct function_spec needs = {.cpu_millis = s->cpu_millis,
+                                  .memory_bytes = s->memory_bytes,
+                                  .disk_bytes = s->disk_bytes,
+                                  .volumes = s->volumes,
+                                  .volumes_count = s->volumes_count,
+                                  .gpu_count = s->gpu_count,
+                                  .gpu_model = s->gpu_model,
+                                  .gpu_memory_bytes = s->gpu_memory_bytes,
+                                  .gpu_share_millis = s->gpu_share_millis,
+                                  .image = s->image,
+                                  .layers = s->layers,
+                                  .layers_count = s->layers_count,
+                                  .isolation = s->isolation,
+                                  .egress = s->egress,
+                                  .egress_count = s->egress_count,
+                                  .require = s->require,
+                                  .require_count = s->require_count};
+    const struct command cmd = {.type = COMMAND_DEPLOY, .command_deploy = {.spec = &needs}};
+    struct buffer encoded = {0};
+    struct records answer;
+    struct errmsg ignored = {.text = ""};
+    p->fits = "unknown";
+    if (status_is_ok(command_encode(&cmd, &encoded))) {
+        char *text = mem_must(arena_alloc(&p->arena, 2 * encoded.size + 1));
+        hex_format(bytes_of(encoded.data, encoded.size), text);
+        const struct query query = {.what = "function_fit", .name = s->name, .after = text};
+        if (status_is_ok(ask(p, query, &answer, &ignored))) {
+            p->fits = value_keep(p, answer.rows, "fits");
+            p->pools = value_keep(p, answer.rows, "pools");
+        }
+    }
+    buffer_close(&encoded);
+}
+
+static void fit_tell(const struct plan *p)
+{
+    const bool never = strcmp(p->fits, "never") == 0;
+    if (never || strcmp(p->fits, "pool") == 0) {
+        (void)fputs(never ? "warning: an instance would fit on no node"
+                          : "note: an instance would wait for a new machine",
+                    stderr);
+        (void)fputs(p->pools[0] != '\0' ? "; " : "", stderr);
+        output_text(stderr, p->pools);
+        (void)fputc('\n', stderr);
+    }
+}
+
+static struct status plan_make(struct plan *p)
+{
+    fit_find(p);
+    TRY(revision_find(p));
+    p->changed = p->current == NULL || idle_changes(p) ||
+                 strcmp(p->revision, record_value(p->current, "revision")) != 0;
+    return p->changed && p->current != NULL ? changes_find(p) : status_ok();
+}
+
+static const char *change_word(const struct plan *p, const struct manifest_change *c)
+{
+    if (p->code_unknown && is_code(c->path)) {
+        return "unknown";
+    }
+    return c->before == NULL ? "added" : c->after == NULL ? "removed" : "changed";
+}
+
+/* Warns of each secret that the deploy would be refused for, and returns their names. */
+static json_t *secrets_check(const struct deployment *d)
+{
+    json_t *missing = json_array();
+    for (size_t i = 0; i < d->spec.secrets_count; i++) {
+        const struct secret_use *use = &d->spec.secrets[i];
+        struct name name;
+        if (!deployment_lacks_secret(d, use, &name)) {
+            continue;
+        }
+        (void)json_array_append_new(missing, json_string(name.text));
+        if (use->version != 0) {
+            (void)fprintf(stderr,
+                          "warning: the deploy would fail: there is no version %" PRIu32
+                          " of secret %s; see skep secret list\n",
+                          use->version, name.text);
+        } else {
+            (void)fprintf(stderr,
+                          "warning: the deploy would fail: there is no secret %s; create it: skep "
+                          "secret set %s --file FILE\n",
+                          name.text, name.text);
+        }
+    }
+    return missing;
+}
+
+static json_t *files_json(const struct package_list *files)
+{
+    json_t *all = json_array();
+    for (size_t i = 0; i < files->count; i++) {
+        const struct package_entry *e = &files->entries[i];
+        if (!S_ISDIR(e->mode)) {
+            (void)json_array_append_new(all, json_pack("{s:s, s:I, s:s?}", "path", e->path, "bytes",
+                                                       (json_int_t)e->size, "link", e->target));
+        }
+    }
+    return all;
+}
+
+static json_t *layers_json(const struct deployment *d)
+{
+    json_t *all = json_array();
+    for (size_t i = 0; i < d->layers_count; i++) {
+        const struct deployment_layer *l = &d->layers[i];
+        (void)json_array_append_new(
+            all, json_pack("{s:s, s:s, s:s, s:s, s:b, s:s?}", "kind", l->kind, "action",
+                           l->folder != NULL ? "reuse" : "build", "tool", l->tool, "lock_file",
+                           l->lock_name, "locked", l->locked, "image",
+                           l->folder != NULL ? l->pin : NULL));
+    }
+    return all;
+}
+
+static void layers_print(const struct deployment *d)
+{
+    for (size_t i = 0; i < d->layers_count; i++) {
+        const struct deployment_layer *l = &d->layers[i];
+        if (l->folder != NULL) {
+            (void)printf("packages.%s: reuse the cached layer\n", l->kind);
+        } else {
+            (void)printf("packages.%s: build a layer with %s, %s %s\n", l->kind, l->tool,
+                         l->locked ? "from" : "and write", l->lock_name);
+        }
+    }
+}
+
+static json_t *plan_json(const struct plan *p, json_t *missing_secrets)
+{
+    const struct function_spec *s = &p->spec;
+    json_t *changes = p->unknown.text[0] == '\0' ? json_array() : json_null();
+    for (const struct manifest_change *c = p->changes; c != NULL; c = c->next) {
+        (void)json_array_append_new(changes, json_pack("{s:s, s:s, s:s?, s:s?}", "key", c->path,
+                                                       "change", change_word(p, c), "old",
+                                                       c->hidden ? NULL : c->before, "new",
+                                                       c->hidden ? NULL : c->after));
+    }
+    bool exists = p->current != NULL;
+    json_t *plan = json_pack(
+        "{s:s, s:s, s:s, s:I, s:I, s:I, s:I, s:s, s:I, s:s, s:b, s:o, s:o, s:O, s:s}", "name",
+        s->name, "action", exists ? "change" : "create", "runtime", s->runtime, "cpu_millis",
+        (json_int_t)s->cpu_millis, "memory_bytes", (json_int_t)s->memory_bytes, "package_bytes",
+        (json_int_t)s->package_bytes, "chunks", (json_int_t)(s->chunks.size / DIGEST_BYTES),
+        "current_revision", exists ? record_value(p->current, "revision") : "", "index",
+        (json_int_t)(exists ? strtoll(record_value(p->current, "index"), NULL, 10) : 0), "revision",
+        p->revision, "changed", p->changed, "changes", changes, "files",
+        files_json(&p->deployment->files), "missing_secrets", missing_secrets, "fits", p->fits);
+    (void)json_object_set_new(plan, "layers", layers_json(p->deployment));
+    (void)json_object_set_new(plan, "denied", json_string(p->denied.text));
+    return plan;
+}
+
+static void change_print(const struct plan *p, const struct manifest_change *c)
+{
+    (void)fputs("  ", stdout);
+    output_text(stdout, c->path);
+    if (is_code(c->path) && p->code_unknown) {
+        (void)fputs(": unknown (skep.yaml changed, and the uploaded files are compared as a whole)",
+                    stdout);
+    } else if (is_code(c->path)) {
+        (void)printf(": changed%s",
+                     p->deployment->manifest_packed
+                         ? " (a source file, or a comment or the layout of skep.yaml)"
+                         : "");
+    } else if (strstr(c->path, "].zone_exceptions") != NULL) {
+        (void)printf(": %s (the irregular clock changes of the time zone)", change_word(p, c));
+    } else if (c->hidden) {
+        (void)printf(": %s (value not shown)", change_word(p, c));
+    } else {
+        (void)fputs(": ", stdout);
+        output_text(stdout, c->before != NULL ? c->before : "(not set)");
+        (void)fputs(" -> ", stdout);
+        output_text(stdout, c->after != NULL ? c->after : "(not set)");
+    }
+    (void)putchar('\n');
+}
+
+static void text_print(const struct plan *p)
+{
+    const struct function_spec *s = &p->spec;
+    if (p->current == NULL) {
+        char cpu[UNIT_STRING_BYTES], memory[UNIT_STRING_BYTES];
+        unit_format(UNIT_CPU, s->cpu_millis, cpu);
+        unit_format(UNIT_BYTES, s->memory_bytes, memory);
+        (void)printf("create function %s: revision %.12s, %s, %s CPU, %s of memory, %" PRIu64
+                     " bytes of code\n",
+                     s->name, p->revision, s->runtime, cpu, memory, s->package_bytes);
+        return;
+    }
+    if (!p->changed) {
+        (void)printf("no changes: function %s stays at revision %.12s\n", s->name, p->revision);
+        return;
+    }
+    const char *before = record_value(p->current, "revision");
+    if (strcmp(before, p->revision) == 0) {
+        (void)printf("change function %s: it stays at revision %.12s\n", s->name, before);
+    } else {
+        (void)printf("change function %s: revision %.12s -> %.12s\n", s->name, before, p->revision);
+    }
+    for (const struct manifest_change *c = p->changes; c != NULL; c = c->next) {
+        change_print(p, c);
+    }
+    if (p->unknown.text[0] != '\0') {
+        (void)fputs("  the changed keys cannot be listed: ", stdout);
+        output_text(stdout, p->unknown.text);
+        (void)putchar('\n');
+    }
+}
+
+void deploy_plan_files(const struct package_list *files)
+{
+    (void)puts("files:");
+    for (size_t i = 0; i < files->count; i++) {
+        const struct package_entry *e = &files->entries[i];
+        if (e->target != NULL) {
+            (void)printf("  %s -> %s\n", e->path, e->target);
+        } else if (!S_ISDIR(e->mode)) {
+            (void)printf("  %s (%" PRIu64 " bytes)\n", e->path, e->size);
+        }
+    }
+}
+
+void deploy_plan_warn_of_fit(const struct deployment *d)
+{
+    struct plan p = {.deployment = d, .spec = d->spec};
+    fit_find(&p);
+    fit_tell(&p);
+    arena_close(&p.arena);
+    arena_close(&p.answer);
+}
+
+struct status deploy_plan_revision(const struct deployment *d, char out[DIGEST_STRING_BYTES])
+{
+    struct plan p = {.deployment = d, .spec = d->spec};
+    struct status s = revision_find(&p);
+    memcpy(out, p.revision, sizeof p.revision);
+    arena_close(&p.arena);
+    arena_close(&p.answer);
+    return s;
+}
+
+int deploy_plan(const struct deployment *d, const struct record *current, json_t *plans)
+{
+    struct plan p = {.deployment = d, .spec = d->spec, .current = current};
+    struct status s = plan_make(&p);
+    json_t *missing_secrets = secrets_check(d);
+    if (deployment_is_denied(d, &p.denied)) {
+        (void)fputs("warning: the deploy would be denied: ", stderr);
+        output_text(stderr, p.denied.text);
+        (void)fputc('\n', stderr);
+    }
+    fit_tell(&p);
+    int code = CLI_DONE;
+    if (!status_is_ok(s)) {
+        code = cli_fail(s, status_text(s.code));
+    } else if (d->cli->json) {
+        json_t *plan = plan_json(&p, missing_secrets);
+        release_plan_tell(d, current, p.revision, plan);
+        (void)json_array_append_new(plans, plan);
+    } else {
+        text_print(&p);
+        layers_print(d);
+        release_plan_tell(d, current, p.revision, NULL);
+    }
+    json_decref(missing_secrets);
+    arena_close(&p.arena);
+    arena_close(&p.answer);
+    return code;
+}

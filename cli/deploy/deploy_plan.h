@@ -1,0 +1,21 @@
+/* skep deploy --plan: what a deploy would change, without changing anything.
+ *
+ * Thread: one. */
+#ifndef CLI_DEPLOY_DEPLOY_PLAN_H
+#define CLI_DEPLOY_DEPLOY_PLAN_H
+
+#include "cli/deploy/deployment.h"
+
+#include <jansson.h>
+
+/* Prints the selected function's plan, or with -o json appends it to `plans`, and returns the exit
+ * code. current: the function's row of the query "functions", or NULL for a new function. */
+int deploy_plan(const struct deployment *d, const struct record *current, json_t *plans);
+void deploy_plan_files(const struct package_list *files);
+/* Warns if no node could run an instance of the selected function. */
+void deploy_plan_warn_of_fit(const struct deployment *d);
+/* The revision that deployment_send would create. NOMEM. */
+NODISCARD struct status deploy_plan_revision(const struct deployment *d,
+                                             char out[DIGEST_STRING_BYTES]);
+
+#endif

@@ -1,0 +1,202 @@
+#include "cli/deploy/deploy_warnings.h"
+
+#include "cli/common/cli.h"
+#include "common/cleanup.h"
+#include "common/function/cron.h"
+#include "common/manifest/keys.h"
+#include "common/manifest/packages.h"
+
+#include <fcntl.h>
+#include <fnmatch.h>
+#include <string.h>
+
+#define VENV ".venv"
+
+/* ---- The manifest ---- */
+
+/* Other platforms install the requirements unasked; here the import would fail at the start. */
+static void warn_of_requirements(FILE *to, const struct function_spec *m,
+                                 const struct package_list *files)
+{
+    if (strcmp(m->runtime, "python") != 0 || m->image[0] != '\0' || packages_are_named(m) ||
+        faccessat(files->root, "requirements.txt", F_OK, 0) != 0) {
+        return;
+    }
+    for (size_t i = 0; i < files->count; i++) {
+        const char *path = files->entries[i].path;
+        if (fnmatch("*.dist-info", path, FNM_PATHNAME) == 0 ||
+            fnmatch("*.egg-info", path, FNM_PATHNAME) == 0) {
+            return;
+        }
+    }
+    (void)fprintf(to, "requirements.txt is not installed; add packages: {python: requirements.txt} "
+                      "to skep.yaml (see docs/guides/packages.md)\n");
+}
+
+static void warn_of_env(FILE *to, const struct function_spec *m, const struct package_list *files)
+{
+    for (size_t i = 0; i < m->env_count; i++) {
+        const char *key = m->env[i].key, *value = m->env[i].value;
+        if (strstr(value, VENV "/") != NULL && package_list_omits(files, VENV)) {
+            (void)fprintf(to,
+                          "env.%s names " VENV ", which is left out; !" VENV "/ in " IGNORE_FILE
+                          " includes it\n",
+                          key);
+        }
+        if (value[0] != '\0' && variable_sounds_secret(key)) {
+            (void)fprintf(to,
+                          "env.%s looks like a secret, and env is neither rotated nor masked in "
+                          "logs; skep secret set NAME, then secrets: [{name: NAME, env: %s}]\n",
+                          key, key);
+        }
+    }
+}
+
+static void warn_of_schedules(FILE *to, const struct function_spec *m)
+{
+    for (size_t i = 0; i < m->schedules_count; i++) {
+        const struct schedule_spec *k = &m->schedules[i];
+        struct cron c;
+        if (k->timezone[0] != '\0' && status_is_ok(cron_parse(k->cron, &c, NULL)) &&
+            c.every_ms != 0) {
+            (void)fprintf(
+                to,
+                "schedule %s: timezone has no effect on @every, which counts from midnight "
+                "UTC; for a time of day in %s, write a cron expression such as \"0 0 * * *\"\n",
+                k->name, k->timezone);
+        }
+    }
+}
+
+static void warn_of_tmp(FILE *to, const struct function_spec *m)
+{
+    char tmp[UNIT_STRING_BYTES], memory[UNIT_STRING_BYTES];
+    if (m->tmp_bytes < m->memory_bytes || m->tmp_bytes <= MANIFEST_TMP_BYTES_DEFAULT) {
+        return;
+    }
+    unit_format(UNIT_BYTES, m->tmp_bytes, tmp);
+    unit_format(UNIT_BYTES, m->memory_bytes, memory);
+    (void)fprintf(to,
+                  "resources.tmp is %s, but files in /tmp count against resources.memory, which is "
+                  "%s; raise the memory, or use resources.disk\n",
+                  tmp, memory);
+}
+
+/* ---- The files ---- */
+
+static bool name_is_among(const char *path, const char *const *patterns)
+{
+    const char *slash = strrchr(path, '/');
+    while (*patterns != NULL &&
+           fnmatch(*patterns, slash != NULL ? slash + 1 : path, FNM_CASEFOLD) != 0) {
+        patterns++;
+    }
+    return *patterns != NULL;
+}
+
+static bool has_private_key(const struct package_list *files, const char *path)
+{
+    char start[16 << 10];
+    AUTO_CLOSE int fd = openat(files->root, path, O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOFOLLOW);
+    ssize_t size = fd >= 0 ? read(fd, start, sizeof start) : 0;
+    static const char mark[] = "PRIVATE KEY-----";
+    return size > 0 && memmem(start, (size_t)size, mark, sizeof mark - 1) != NULL;
+}
+
+static bool looks_secret(const struct package_list *files, const struct package_entry *e)
+{
+    static const char *const samples[] = {"*.example", "*.sample", "*.template", "*.dist", NULL};
+    static const char *const secrets[] = {"*.env",
+                                          ".env.*",
+                                          ".env-*",
+                                          ".env~",
+                                          ".envrc",
+                                          ".netrc",
+                                          ".pgpass",
+                                          ".pypirc",
+                                          ".npmrc",
+                                          ".git-credentials",
+                                          ".s3cfg",
+                                          ".htpasswd",
+                                          "credentials",
+                                          "credentials.json",
+                                          "secrets.json",
+                                          "secrets.toml",
+                                          "secrets.yaml",
+                                          "secrets.yml",
+                                          "client_secret*.json",
+                                          "kubeconfig",
+                                          "*.p12",
+                                          "*.pfx",
+                                          "*.jks",
+                                          "*.tfstate",
+                                          "*.tfvars",
+                                          NULL};
+    /* Most files with these names are public, such as the CA bundle of a library. */
+    static const char *const keys[] = {
+        "*.pem", "*.key", "*.p8", "id_*", "*service*account*.json", "*key*.json", NULL};
+    return e->size > 0 && !e->kept && !name_is_among(e->path, samples) &&
+           (name_is_among(e->path, secrets) ||
+            (name_is_among(e->path, keys) && has_private_key(files, e->path)));
+}
+
+static void warn_of_secret_files(FILE *to, const struct package_list *files)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < files->count; i++) {
+        if (looks_secret(files, &files->entries[i]) && ++count <= DEPLOY_WARNINGS_FILES_MAX) {
+            (void)fprintf(to, "%s%s", count > 1 ? ", " : "", files->entries[i].path);
+        }
+    }
+    if (count > DEPLOY_WARNINGS_FILES_MAX) {
+        (void)fprintf(to, " and %zu more", count - DEPLOY_WARNINGS_FILES_MAX);
+    }
+    if (count > 0) {
+        (void)fprintf(
+            to,
+            " may hold secrets and %s uploaded, and code may be stored unencrypted; add the name "
+            "to " IGNORE_FILE
+            " and use skep secret set, or add !NAME to upload the file without this warning\n",
+            count == 1 ? "is" : "are");
+    }
+}
+
+static void warn_of_links(FILE *to, const struct package_list *files)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < files->count; i++) {
+        const struct package_entry *e = &files->entries[i];
+        if (e->target != NULL && package_list_omits(files, e->path) &&
+            ++count <= DEPLOY_WARNINGS_FILES_MAX) {
+            (void)fprintf(to, "%s is a symbolic link to %s, which is left out\n", e->path,
+                          e->target);
+        }
+    }
+    if (count > DEPLOY_WARNINGS_FILES_MAX) {
+        (void)fprintf(to, "%zu more symbolic links lead to files that are left out\n",
+                      count - DEPLOY_WARNINGS_FILES_MAX);
+    }
+}
+
+void deploy_warnings_print(FILE *to, const struct function_spec *spec,
+                           const struct package_list *files)
+{
+    output_safe(to, bytes_of(files->warnings.data, files->warnings.size));
+    if (faccessat(files->root, IGNORE_FILE ".txt", F_OK, 0) == 0) {
+        (void)fputs(IGNORE_FILE ".txt is not read; rename it to " IGNORE_FILE "\n", to);
+    }
+    warn_of_secret_files(to, files);
+    warn_of_links(to, files);
+    if (spec != NULL) {
+        deploy_warnings_of_function(to, spec, files);
+    }
+}
+
+void deploy_warnings_of_function(FILE *to, const struct function_spec *spec,
+                                 const struct package_list *files)
+{
+    warn_of_requirements(to, spec, files);
+    warn_of_env(to, spec, files);
+    warn_of_tmp(to, spec);
+    warn_of_schedules(to, spec);
+}

@@ -1,0 +1,576 @@
+#include "cli/deploy/deployment.h"
+
+#include "cli/deploy/chunk_upload.h"
+#include "cli/deploy/deployment_set.h"
+#include "cli/deploy/image_upload.h"
+#include "common/clock.h"
+#include "common/formats/yamldoc.h"
+#include "common/function/zone.h"
+#include "common/manifest/keys.h"
+#include "common/manifest/load.h"
+#include "common/manifest/release.h"
+#include "common/vuln/package_search.h"
+#include "proto/need.h"
+#include "proto/nested.h"
+#include "scheduler/state/function_spec.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+enum { ZONE_EXCEPTIONS_VERSION = 7 }; /* of the cluster: proto/since.h */
+enum { DRY_RUN_VERSION = 9 };
+
+/* ---- The directory ---- */
+
+static struct status inventory_make(struct deployment *d)
+{
+    struct package_inventory found = {.count = 0};
+    for (size_t i = 0; i < d->files.count; i++) {
+        package_search_file(d->files.root, d->files.entries[i].path, &found);
+    }
+    return package_inventory_finish(&found, &d->inventory);
+}
+
+/* A node may store code unencrypted, but never the spec. So a manifest with values that may be
+ * secrets is left out of the package. */
+static bool has_secrets(const struct function_spec *m)
+{
+    bool found = m->env_count > 0;
+    for (size_t i = 0; i < m->schedules_count; i++) {
+        found = found || m->schedules[i].payload.size > 0;
+    }
+    return found;
+}
+
+static bool is_python(const struct function_spec *m)
+{
+    return strcmp(m->runtime, "python") == 0;
+}
+
+static const char *entry_key(const struct function_spec *m)
+{
+    if (m->handler[0] != '\0') {
+        return "handler";
+    }
+    return m->command_count > 0 ? "command" : "server";
+}
+
+/* The file in the directory that is executed or imported, of *size bytes; NULL: it is elsewhere. */
+static const char *entry_name(const struct function_spec *m, int *size)
+{
+    const struct text *words = m->command_count > 0 ? m->command : m->server;
+    const char *name = m->command_count + m->server_count > 0 ? words[0].text : m->handler;
+    if (name[0] == '/' || (m->handler[0] == '\0' && strncmp(name, "./", 2) != 0)) {
+        return NULL;
+    }
+    /* FILE.py:FUNCTION */
+    const char *colon = !is_python(m) ? NULL : strrchr(name, ':');
+    *size = colon != NULL ? (int)(colon - name) : (int)strlen(name);
+    return name;
+}
+
+static struct status entry_is_packed(const struct function_spec *m,
+                                     const struct package_list *files, struct errmsg *msg)
+{
+    char path[CONFIG_PATH_BYTES_MAX + 1];
+    int size;
+    const char *name = entry_name(m, &size);
+    if (name == NULL) {
+        return status_ok();
+    }
+    (void)snprintf(path, sizeof path, "%.*s", size, name);
+    return !package_list_omits(files, path)
+               ? status_ok()
+               : status_fail(msg, STATUS_INVALID,
+                             "%s: %s: the rules of " IGNORE_FILE " leave %s out", MANIFEST_FILE,
+                             entry_key(m), path);
+}
+
+/* What the first instance would execute or import must be there now: its absence would show at the
+ * first call only. Absolute paths lead into the image, other words of a command to its PATH. */
+static struct status entry_check(const struct function_spec *m, const char *folder,
+                                 struct errmsg *msg)
+{
+    char path[CONFIG_PATH_BYTES_MAX + 1];
+    struct stat file;
+    const char *key = entry_key(m);
+    bool program = !is_python(m);
+    int size;
+    const char *name = entry_name(m, &size);
+    if (name == NULL) {
+        return status_ok();
+    }
+    int used = snprintf(path, sizeof path, "%s/%.*s", folder, size, name);
+    if (used < 0 || (size_t)used >= sizeof path) {
+        return status_fail(msg, STATUS_INVALID, "the path of the %s is too long", key);
+    }
+    if (stat(path, &file) != 0 || !S_ISREG(file.st_mode)) {
+        return status_fail(msg, STATUS_INVALID, "%s: %s: no file %.*s in %s%s", MANIFEST_FILE, key,
+                           size, name, folder, program ? "; has it been built?" : "");
+    }
+    if (program && (file.st_mode & S_IXUSR) == 0) {
+        return status_fail(msg, STATUS_INVALID, "%s: %s: %s is not executable (chmod +x)",
+                           MANIFEST_FILE, key, path);
+    }
+    return status_ok();
+}
+
+/* --in gives a plain name its namespace. It does not override a namespace in the manifest. */
+static struct status name_move(struct deployment *d, const char *to, struct errmsg *msg)
+{
+    struct name space, own;
+    TRY(name_parse("--in: the namespace", to, strlen(to), &space, msg));
+    qname_namespace(d->spec.name, &own);
+    if (strcmp(own.text, space.text) == 0) {
+        return status_ok();
+    }
+    if (strchr(d->spec.name, '/') != NULL) {
+        return status_fail(msg, STATUS_INVALID, "--in %s: " MANIFEST_FILE " names the function %s",
+                           to, d->spec.name);
+    }
+    return status_is_ok(manifest_move(&d->spec, space.text, &d->arena, msg))
+               ? status_ok()
+               : status_prefix(msg, status_of(STATUS_INVALID), "--in");
+}
+
+/* The section `release` is no part of the revision, so the packed manifest lacks it. */
+static struct status manifest_cut(struct deployment *d, struct buffer *text, struct errmsg *msg)
+{
+    for (struct package_entry *e = d->files.entries; e < d->files.entries + d->files.count; e++) {
+        if (strcmp(e->path, MANIFEST_FILE) == 0 && S_ISREG(e->mode)) {
+            char path[CONFIG_PATH_BYTES_MAX + 1];
+            (void)snprintf(path, sizeof path, "%s/%s", d->folder, MANIFEST_FILE);
+            TRY(input_read(path, YAMLDOC_BYTES_MAX, text, msg));
+            d->files.bytes -= e->size;
+            e->size = release_section_cut(text->data, text->size);
+            e->content = (const uint8_t *)arena_text(&d->arena, (const char *)text->data, e->size);
+            d->files.bytes += e->size;
+            return status_of(e->content == NULL ? STATUS_NOMEM : STATUS_OK);
+        }
+    }
+    return status_ok();
+}
+
+struct status deployment_pack(struct deployment *d, struct errmsg *msg)
+{
+    package_close(&d->package);
+    package_list_close(&d->files);
+    chunk_list_close(&d->chunks);
+    buffer_close(&d->inventory);
+    TRY(package_list_open(&d->files, d->folder, d->manifest_packed ? NULL : MANIFEST_FILE, msg));
+    for (size_t i = 0; i < d->functions_count; i++) {
+        TRY(entry_is_packed(&d->functions[i].spec, &d->files, msg));
+    }
+    if (d->manifest_packed && d->manifest.specs[0].release_steps_count > 0) {
+        struct buffer text = {0};
+        const struct status cut = manifest_cut(d, &text, msg);
+        buffer_close(&text);
+        TRY(cut);
+    }
+    TRY(package_pack(&d->package, &d->files, msg));
+    TRY(inventory_make(d));
+    TRY(chunk_list_of_package(&d->package, &d->chunks, msg));
+    d->spec.chunks = bytes_of(d->chunks.digests, d->chunks.count * DIGEST_BYTES);
+    d->spec.package_bytes = d->chunks.bytes;
+    return status_ok();
+}
+
+static struct status prepare(struct deployment *d, const char *folder,
+                             struct deployment_choice choice, struct errmsg *msg)
+{
+    char path[CONFIG_PATH_BYTES_MAX + 1];
+    int used = snprintf(path, sizeof path, "%s/%s", folder, MANIFEST_FILE);
+    if (used < 0 || (size_t)used >= sizeof path) {
+        return status_fail(msg, STATUS_INVALID, "the path of the directory is too long");
+    }
+    struct status s = manifest_load(path, &d->arena, &d->manifest, msg);
+    if (!status_is_ok(s)) {
+        /* A value beyond its limits is as wrong as any other. */
+        return s.code == STATUS_LIMIT ? status_of(STATUS_INVALID) : s;
+    }
+    for (size_t i = 0; i < d->manifest.count && d->cli->options.in != NULL; i++) {
+        d->spec = d->manifest.specs[i];
+        TRY(name_move(d, d->cli->options.in, msg));
+        d->manifest.specs[i] = d->spec;
+    }
+    TRY(deployment_choose(d, choice, msg));
+    for (size_t i = 0; i < d->functions_count; i++) {
+        const struct function_spec *spec = &d->functions[i].spec;
+        s = entry_check(spec, folder, msg);
+        TRY(d->manifest.several ? status_prefix(msg, s, "function %s", spec->name) : s);
+    }
+    /* With the manifest among the files, a change of one function's keys would change them all. */
+    d->manifest_packed = !d->manifest.several && !has_secrets(&d->spec);
+    return deployment_pack(d, msg);
+}
+
+bool deployment_open(struct deployment *d, struct cli *cli, const char *folder,
+                     struct deployment_choice choice, int *code)
+{
+    struct errmsg msg = {.text = ""};
+    *d = (struct deployment){.cli = cli, .folder = folder};
+    struct status s = prepare(d, folder, choice, &msg);
+    if (!status_is_ok(s)) {
+        *code = cli_fail(s, msg.text);
+        *code = *code == CLI_DENIED ? CLI_FAILED : *code;
+        deployment_close(d);
+    }
+    return status_is_ok(s);
+}
+
+void deployment_close(struct deployment *d)
+{
+    client_close(d->client);
+    package_close(&d->package);
+    package_list_close(&d->files);
+    chunk_list_close(&d->chunks);
+    buffer_close(&d->inventory);
+    arena_close(&d->arena);
+    *d = (struct deployment){0};
+}
+
+/* ---- The cluster ---- */
+
+/* Without an answer, or with a refusal, there are no rows. */
+static struct records query(const struct deployment *d, const char *what, const char *name,
+                            struct arena *a)
+{
+    struct message answer;
+    struct errmsg msg = {.text = ""};
+    const struct message m = {.type = MESSAGE_QUERY, .query = {.what = what, .name = name}};
+    struct status s = client_ask(d->client, &m, CLIENT_REQUEST_MS, a, &answer, &msg);
+    return status_is_ok(s) && answer.type == MESSAGE_RECORDS
+               ? answer.records
+               : (struct records){.code = STATUS_UNAVAILABLE};
+}
+
+const struct record *deployment_image_find(const struct deployment *d, const char *name,
+                                           struct arena *a)
+{
+    char own[NAME_BYTES_MAX + 1 + IMAGE_REF_BYTES];
+    struct name space;
+    qname_namespace(d->spec.name, &space);
+    const int head = snprintf(own, sizeof own, "%s/", space.text);
+    const char *plain = strncmp(name, own, (size_t)head) == 0 ? name + head : name;
+    (void)snprintf(own + head, sizeof own - (size_t)head, "%s", plain);
+    struct records r = query(d, "image", own, a);
+    r = r.rows_count == 0 && strchr(name, '/') == NULL ? query(d, "image", name, a) : r;
+    return r.rows_count > 0 ? &r.rows[0] : NULL;
+}
+
+static bool is_chosen(const struct deployment *d, const char *function)
+{
+    size_t i = 0;
+    while (i < d->functions_count && strcmp(d->functions[i].spec.name, function) != 0) {
+        i++;
+    }
+    return i < d->functions_count;
+}
+
+void deployment_warn_of_callees(const struct deployment *d)
+{
+    for (size_t i = 0; i < d->spec.calls_count; i++) {
+        struct name callee;
+        struct arena a = {0};
+        if (status_is_ok(nested_callee(d->spec.name, d->spec.calls[i].text, &callee, NULL)) &&
+            !is_chosen(d, callee.text) &&
+            query(d, "function", callee.text, &a).code == STATUS_NOT_FOUND) {
+            (void)fprintf(stderr, "warning: %s calls %s, which is not deployed\n", d->spec.name,
+                          callee.text);
+        }
+        arena_close(&a);
+    }
+}
+
+void deployment_warn_of_overrides(const struct deployment *d)
+{
+    struct arena a = {0};
+    const struct records r = query(d, "function", d->spec.name, &a);
+    const char *overrides = r.rows_count > 0 ? record_value(&r.rows[0], "scale_overrides") : "";
+    if (overrides[0] != '\0') {
+        (void)fprintf(stderr,
+                      "warning: overrides are in effect: %s; to remove them, run skep "
+                      "function scale %s --reset\n",
+                      overrides, d->spec.name);
+    }
+    arena_close(&a);
+}
+
+bool deployment_cluster_is_older(const struct deployment *d, uint32_t version)
+{
+    if (client_leader_reads(d->client) < version) {
+        return true;
+    }
+    struct arena a = {0};
+    const struct records r = query(d, "cluster", "", &a);
+    const char *has = r.rows_count > 0 ? record_value(&r.rows[0], "cluster_version") : "";
+    bool older = has[0] != '\0' && strtoul(has, NULL, 10) < version;
+    arena_close(&a);
+    return older;
+}
+
+/* An older cluster cannot store a zone's exceptions, so its schedules follow the zone's rule
+ * alone. */
+static void zones_fit(struct deployment *d)
+{
+    for (size_t i = 0; i < d->spec.schedules_count; i++) {
+        struct schedule_spec *k = &d->spec.schedules[i];
+        struct zone z;
+        if (!status_is_ok(zone_parse_exceptions(k->zone_exceptions, &z, NULL)) ||
+            z.exceptions_count == 0 || !deployment_cluster_is_older(d, ZONE_EXCEPTIONS_VERSION)) {
+            continue;
+        }
+        k->zone_exceptions = "";
+        if (z.exceptions[z.exceptions_count - 1].to_s > clock_unix_ms(clock_real()) / 1000) {
+            (void)fprintf(stderr,
+                          "schedule %s ignores the irregular clock changes of %s until you deploy "
+                          "it again on cluster version %d\n",
+                          k->name, k->timezone, ZONE_EXCEPTIONS_VERSION);
+        }
+    }
+}
+
+/* A default must not make an older cluster refuse the deploy. */
+static void tmp_exec_fit(struct deployment *d)
+{
+    if (d->manifest.tmp_exec_implied[d->functions[d->at].place] &&
+        deployment_cluster_is_older(d, TMP_EXEC_VERSION)) {
+        d->spec.tmp_exec = false;
+        (void)fprintf(stderr,
+                      "%s cannot load compiled GPU kernels from /tmp until you deploy it again on "
+                      "cluster version %d\n",
+                      d->spec.name, TMP_EXEC_VERSION);
+    }
+}
+
+/* A leader of an earlier build would skip the keys that it does not know, and deploy the rest. */
+static bool leader_knows(const struct deployment *d, int *code)
+{
+    const struct need need = function_spec_need(&d->spec);
+    uint32_t reads = client_leader_reads(d->client);
+    if (need.version <= reads) {
+        return true;
+    }
+    char text[256];
+    (void)snprintf(text, sizeof text,
+                   "%s needs cluster version %u, the leader reads version %u at most: upgrade the "
+                   "schedulers first",
+                   need.what, need.version, reads);
+    *code = cli_fail(status_of(STATUS_UNSUPPORTED), text);
+    return false;
+}
+
+static bool spec_fit(struct deployment *d, int *code)
+{
+    zones_fit(d);
+    tmp_exec_fit(d);
+    d->spec.idle_auto = d->spec.idle_auto && client_leader_reads(d->client) >= IDLE_AUTO_VERSION;
+    return leader_knows(d, code);
+}
+
+bool deployment_connect(struct deployment *d, int *code)
+{
+    d->client = cli_connect(d->cli, code);
+    return d->client != NULL && cli_leader_find(d->client, CLIENT_REQUEST_MS, code) &&
+           deployment_each(d, spec_fit, code);
+}
+
+bool deployment_lacks_secret(const struct deployment *d, const struct secret_use *use,
+                             struct name *name)
+{
+    const char *slash = strchr(d->spec.name, '/');
+    (void)snprintf(name->text, sizeof name->text, "%.*s%s",
+                   slash != NULL ? (int)(slash + 1 - d->spec.name) : 0, d->spec.name, use->name);
+    struct arena a = {0};
+    const struct records r = query(d, "secrets", name->text, &a);
+    bool lacks = r.code == STATUS_NOT_FOUND || (r.code == STATUS_OK && use->version != 0);
+    for (size_t i = 0; i < r.rows_count; i++) {
+        lacks = lacks && strtoul(record_value(&r.rows[i], "version"), NULL, 10) != use->version;
+    }
+    arena_close(&a);
+    return lacks;
+}
+
+/* ---- Sending ---- */
+
+static void progress(void *data, size_t done, size_t all)
+{
+    (void)data;
+    if (isatty(STDERR_FILENO) != 0) {
+        (void)fprintf(stderr, "\rupload %zu/%zu chunks%s", done, all, done == all ? "\n" : "");
+    } else if (done == all) {
+        (void)fprintf(stderr, "uploaded %zu chunk%s\n", all, all == 1 ? "" : "s");
+    }
+}
+
+static struct status chunk_read(void *data, const struct digest *digest, struct buffer *out,
+                                struct errmsg *msg)
+{
+    const struct deployment *d = data;
+    for (size_t i = 0; i < d->chunks.count; i++) {
+        if (digest_compare(&d->chunks.digests[i], digest) == 0) {
+            return chunk_of_package(&d->package, i, out, msg);
+        }
+    }
+    return status_fail(msg, STATUS_INTERNAL,
+                       "the scheduler asked for a chunk that the package does not have");
+}
+
+/* A layer that no revision uses is put again, which keeps it from being collected. */
+static bool layer_is_in_use(const struct deployment *d, const struct deployment_layer *layer)
+{
+    struct arena a = {0};
+    const struct record *row = deployment_image_find(d, layer->pin, &a);
+    const bool used = row != NULL && record_value(row, "used_by")[0] != '\0';
+    arena_close(&a);
+    return used;
+}
+
+static bool layer_upload(const struct deployment *d, const struct deployment_layer *layer,
+                         int *code)
+{
+    struct errmsg msg = {.text = ""};
+    char path[CONFIG_PATH_BYTES_MAX + 1];
+    struct image_built image = {.fd = -1};
+    struct name space;
+    qname_namespace(d->spec.name, &space);
+    (void)snprintf(path, sizeof path, "%s/" DEPLOYMENT_LAYER_IMAGE, layer->folder);
+    struct status s = image_built_open(path, &image, &msg);
+    if (status_is_ok(s)) { /* Without the file, the layer is listed as having no inventory. */
+        (void)snprintf(path, sizeof path, "%s/" DEPLOYMENT_LAYER_INVENTORY, layer->folder);
+        (void)status_is_ok(input_read(path, PACKAGE_INVENTORY_BYTES_MAX, &image.inventory, NULL));
+    }
+    if (status_is_ok(s) && digest_compare(&image.digest, &layer->digest) != 0) {
+        (void)unlink(path);
+        s = status_fail(&msg, STATUS_CORRUPT, "%s was damaged and is removed; deploy again", path);
+    }
+    struct image_upload to = {.cli = d->cli,
+                              .client = d->client,
+                              .image = &image,
+                              .space = space.text,
+                              .name = layer->name,
+                              .function = d->spec.name};
+    const bool sent = status_is_ok(s) && image_upload_run(&to, code);
+    if (!status_is_ok(s)) {
+        *code = cli_fail(s, msg.text);
+    } else if (sent && to.sent > 0) {
+        (void)fprintf(stderr, "packages.%s: uploaded %u of %u chunks\n", layer->kind, to.sent,
+                      to.chunks);
+    }
+    image_built_close(&image);
+    return sent;
+}
+
+/* Whether this command has put the layer into the function's namespace, for any function. */
+static bool layer_was_put(const struct deployment *d, const struct deployment_layer *layer)
+{
+    struct name own, other;
+    bool put = false;
+    qname_namespace(d->spec.name, &own);
+    for (const struct deployment_function *f = d->functions; f < d->functions + d->functions_count;
+         f++) {
+        qname_namespace(f->spec.name, &other);
+        for (size_t i = 0; i < f->layers_count && strcmp(own.text, other.text) == 0; i++) {
+            put = put || (f->layers[i].put && strcmp(f->layers[i].pin, layer->pin) == 0);
+        }
+    }
+    return put;
+}
+
+struct sending {
+    struct deployment *deployment;
+    bool again; /* the leader has refused the deploy for missing chunks */
+};
+
+/* Chunks go to the leader: the connection has followed it there. */
+static bool upload(void *data, int *code)
+{
+    struct sending *sending = data;
+    struct deployment *d = sending->deployment;
+    struct arena a = {0};
+    struct message answer;
+    const struct message ask = {
+        .type = MESSAGE_CHUNK_QUERY,
+        .chunk_query = {.digests = bytes_of(d->chunks.digests, d->chunks.count * DIGEST_BYTES),
+                        .sensitive = spec_is_sensitive(&d->spec)}};
+    bool ok = cli_ask(d->cli, d->client, &ask, CLIENT_REQUEST_MS, &a, &answer, code);
+    const bool lacks = ok && answer.type == MESSAGE_CHUNK_MISSING;
+    struct errmsg why;
+    /* The right to deploy anywhere allows uploads, so a denial would come only afterwards. */
+    if (lacks && (answer.chunk_missing.digests.size > 0 || d->layers_count > 0) &&
+        deployment_is_denied(d, &why)) {
+        *code = cli_fail(status_of(STATUS_DENIED), why.text);
+        ok = false;
+    }
+    if (ok && lacks) {
+        const struct chunk_upload missing = {.digests = answer.chunk_missing.digests,
+                                             .function = d->spec.name,
+                                             .data = d,
+                                             .read = chunk_read,
+                                             .stored = progress};
+        ok = chunk_upload_run(d->client, &missing, code);
+    }
+    /* After the question about the code, which may refuse the function's data class. */
+    for (size_t i = 0; i < d->layers_count && ok; i++) {
+        struct deployment_layer *layer = &d->layers[i];
+        ok = layer->put = (!sending->again && layer_was_put(d, layer)) ||
+                          layer_is_in_use(d, layer) || layer_upload(d, layer, code);
+    }
+    sending->again = true;
+    arena_close(&a);
+    return ok;
+}
+
+static bool spec_send(struct deployment *d, uint64_t check_index, bool dry_run, int *code)
+{
+    struct sending sending = {.deployment = d};
+    struct arena a = {0};
+    struct message answer;
+    const struct message m = {
+        .type = MESSAGE_DEPLOY,
+        .deploy = {.spec = &d->spec,
+                   .check_index = check_index,
+                   .dry_run = dry_run,
+                   .inventory = bytes_of(d->inventory.data, d->inventory.size)}};
+    bool sent = cli_upload(d->client, upload, &sending, &m, CLIENT_REQUEST_MS, &a, &answer, code);
+    if (sent && answer.type == MESSAGE_REPLY && answer.reply.detail.size == DIGEST_BYTES) {
+        struct digest revision;
+        memcpy(revision.v, answer.reply.detail.data, DIGEST_BYTES);
+        digest_format(&revision, d->revision);
+        d->index = answer.reply.index;
+    }
+    arena_close(&a);
+    return sent;
+}
+
+bool deployment_send(struct deployment *d, uint64_t check_index, int *code)
+{
+    return spec_send(d, check_index, false, code);
+}
+
+bool deployment_try(struct deployment *d, int *code)
+{
+    return client_leader_reads(d->client) < DRY_RUN_VERSION || spec_send(d, 0, true, code);
+}
+
+/* The leader authorizes a deploy before it looks for the chunks. No function has that index, so a
+ * leader that overlooks dry_run commits nothing either. */
+bool deployment_is_denied(const struct deployment *d, struct errmsg *why)
+{
+    struct function_spec spec = d->spec;
+    struct arena a = {0};
+    struct message answer;
+    struct errmsg ignored = {.text = ""};
+    const char *text, *leader;
+    const struct message m = {
+        .type = MESSAGE_DEPLOY,
+        .deploy = {.spec = &spec, .check_index = CHECK_INDEX_NEW - 1, .dry_run = true}};
+    const bool denied =
+        client_leader_reads(d->client) >= DRY_RUN_VERSION &&
+        status_is_ok(client_ask(d->client, &m, CLIENT_REQUEST_MS, &a, &answer, &ignored)) &&
+        client_answer_status(&answer, &text, &leader).code == STATUS_DENIED;
+    (void)snprintf(why->text, sizeof why->text, "%s", denied ? text : "");
+    arena_close(&a);
+    return denied;
+}

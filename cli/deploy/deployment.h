@@ -1,0 +1,98 @@
+/* A function's directory on its way into a cluster. The directory becomes a deterministic package,
+ * and the package chunks. The chunks that the cluster lacks are sent, then the specification.
+ *
+ *     deployment_open -> deployment_connect -> packages_build -> deployment_send ->
+ *     deployment_close
+ *
+ * A function that returns false has printed the reason and set *code to the exit code.
+ *
+ * Thread: one, blocking. */
+#ifndef CLI_DEPLOY_DEPLOYMENT_H
+#define CLI_DEPLOY_DEPLOYMENT_H
+
+#include "cli/common/cli.h"
+#include "common/function/package.h"
+#include "common/manifest/load.h"
+#include "common/store/chunks.h"
+
+#define DEPLOYMENT_LAYER_IMAGE "image"
+#define DEPLOYMENT_LAYER_INVENTORY "inventory"
+enum { DEPLOYMENT_LAYERS_MAX = 4 };
+
+/* A layer, or a root image, that was built from the manifest's packages. */
+struct deployment_layer {
+    const char *kind, *tool, *lock_name;
+    bool locked;            /* the lock file was up to date */
+    const char *folder;     /* holds the file DEPLOYMENT_LAYER_IMAGE; NULL: only planned */
+    struct digest digest;   /* zero if only planned */
+    const char *name, *pin; /* of its image: NAME, and NAME@sha256:DIGEST */
+    bool put;               /* this command has put it into the function's namespace */
+};
+
+/* What a deployment keeps of each function while another function is selected. */
+struct deployment_function {
+    size_t place; /* in the manifest */
+    struct function_spec spec;
+    struct deployment_layer layers[DEPLOYMENT_LAYERS_MAX];
+    size_t layers_count;
+    char revision[DIGEST_STRING_BYTES];
+    uint64_t index;
+};
+
+struct deployment_choice {
+    const char *function; /* NULL: all functions of the manifest */
+    bool to_call;         /* exactly one function, and those that it calls */
+};
+
+struct deployment {
+    struct cli *cli;
+    const char *folder;
+    struct client *client;
+    struct manifest_functions manifest;    /* as in the file, after --in */
+    struct deployment_function *functions; /* the chosen functions: deployment_set.h */
+    size_t functions_count;
+    size_t at;                 /* of the selected function, in `functions` */
+    size_t named;              /* of the function that the choice names, in the manifest */
+    struct function_spec spec; /* in the arena */
+    bool manifest_packed;      /* false: skep.yaml has sensitive values or several functions */
+    struct package_list files;
+    struct package package;
+    struct chunk_list chunks;
+    struct buffer inventory; /* of the files */
+    struct deployment_layer layers[DEPLOYMENT_LAYERS_MAX];
+    size_t layers_count;
+    struct arena arena;
+    char revision[DIGEST_STRING_BYTES]; /* after deployment_send */
+    uint64_t index;
+};
+
+/* Reads and packs the directory. After a failure there is nothing to close. */
+bool deployment_open(struct deployment *d, struct cli *cli, const char *folder,
+                     struct deployment_choice choice, int *code);
+/* Packs the directory again, after its files have changed. */
+NODISCARD struct status deployment_pack(struct deployment *d, struct errmsg *msg);
+/* Connects to the leader, and checks that the leader understands each specification. */
+bool deployment_connect(struct deployment *d, int *code);
+/* check_index: as in the message deploy. */
+bool deployment_send(struct deployment *d, uint64_t check_index, int *code);
+/* Uploads, and fails as deployment_send would, but commits nothing. A leader that reads less than
+ * version 9 is not asked. */
+bool deployment_try(struct deployment *d, int *code);
+/* Whether the leader would deny the deploy. Uploads nothing. why is empty otherwise. */
+bool deployment_is_denied(const struct deployment *d, struct errmsg *why);
+void deployment_close(struct deployment *d);
+
+bool deployment_cluster_is_older(const struct deployment *d, uint32_t version);
+/* The row, in the arena, of the image that the function gets by that name; NULL: there is none. */
+const struct record *deployment_image_find(const struct deployment *d, const char *name,
+                                           struct arena *a);
+/* Warns of each name in `calls` that is neither deployed nor part of this deployment. */
+void deployment_warn_of_callees(const struct deployment *d);
+/* Warns if `skep function scale` overrides values of the manifest. */
+void deployment_warn_of_overrides(const struct deployment *d);
+/* True if the leader says that a secret of the function, or its version, does not exist. name gets
+ * the secret's name with its namespace. */
+bool deployment_lacks_secret(const struct deployment *d, const struct secret_use *use,
+                             struct name *name);
+
+#endif

@@ -1,0 +1,136 @@
+#include "cli/deploy/release_wait.h"
+
+#include "cli/common/cli.h"
+#include "cli/deploy/start_wait.h"
+#include "common/clock.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+enum {
+    ASK_EVERY_MS = 50,
+    ASK_EVERY_MS_MAX = 500,
+    TELL_AGAIN_MS = 30000,  /* some CI systems end a job that prints nothing */
+    SILENCE_MS_MAX = 300000 /* without an answer of any leader */
+};
+
+struct followed {
+    const char *function, *revision;
+    uint64_t index; /* of the deploy */
+    char told[32];  /* the state and the step that were printed last */
+    uint64_t told_ms;
+    bool current; /* the revision has become the current one */
+};
+
+static uint64_t now_ms(void)
+{
+    return clock_now_ms(clock_real());
+}
+
+static void progress_tell(struct followed *f, const struct record *r)
+{
+    char state[sizeof f->told];
+    (void)snprintf(state, sizeof state, "%s %s", record_value(r, "state"), record_value(r, "step"));
+    if (strcmp(state, f->told) == 0 && now_ms() - f->told_ms < TELL_AGAIN_MS) {
+        return;
+    }
+    memcpy(f->told, state, sizeof state);
+    f->told_ms = now_ms();
+    start_wait_tell(f->function, "canary revision %.12s gets %s of the invocations; waiting for %s",
+                    f->revision, record_value(r, "share"), record_value(r, "waits_for"));
+}
+
+static void end_tell(const struct followed *f, const struct record *r)
+{
+    const char *error = record_value(r, "error");
+    start_wait_tell(
+        f->function, "canary revision %.12s was %s by %s: %s; revision %.12s is current%s%s",
+        f->revision, record_is(r, "state", "superseded") ? "superseded" : "rolled back",
+        record_value(r, "ended_by"), record_value(r, "reason"), record_value(r, "current_revision"),
+        error[0] == '\0' ? "" : "; the last error of the canary revision was ", error);
+}
+
+static void promotion_tell(const struct followed *f, const struct record *r)
+{
+    if (record_is(r, "calls", "0")) {
+        start_wait_tell(f->function, "canary revision %.12s is promoted; it had no invocations",
+                        f->revision);
+        return;
+    }
+    start_wait_tell(f->function,
+                    "canary revision %.12s is promoted: %s of its %s invocations failed, and %s of "
+                    "%s on the old revision",
+                    f->revision, record_value(r, "failures"), record_value(r, "calls"),
+                    record_value(r, "old_failures"), record_value(r, "old_calls"));
+}
+
+/* r: the function's last release; NULL: it has had none. True: it is over, with that exit code. */
+static bool is_over(struct followed *f, const struct record *r, int *code)
+{
+    const bool own = r != NULL && record_is(r, "revision", f->revision);
+    const bool promoted = own && record_is(r, "state", "promoted");
+    f->current = r == NULL || promoted || record_is(r, "current_revision", f->revision);
+    *code = f->current ? CLI_DONE : CLI_FAILED;
+    if (f->current) {
+        /* A release's ID is the index of the deploy that began it. */
+        if (promoted &&
+            (f->told_ms != 0 || strtoull(record_value(r, "id"), NULL, 10) == f->index)) {
+            promotion_tell(f, r);
+        }
+    } else if (!own) {
+        start_wait_tell(
+            f->function, "canary revision %.12s was superseded by revision %.12s", f->revision,
+            record_value(r, record_is(r, "open", "true") ? "revision" : "current_revision"));
+    } else if (!record_is(r, "open", "true")) {
+        end_tell(f, r);
+    } else if (record_is(r, "state", "held")) {
+        start_wait_tell(
+            f->function,
+            "canary revision %.12s is held at %s of the invocations; run skep release promote %s, "
+            "or skep release abort %s",
+            f->revision, record_value(r, "share"), f->function, f->function);
+        *code = CLI_DONE;
+    } else {
+        progress_tell(f, r);
+        return false;
+    }
+    return true;
+}
+
+/* Asks once. The status is the leader's answer, or says why there is none. */
+static struct status ask(struct client *client, struct followed *f, bool *over, int *code,
+                         struct errmsg *msg)
+{
+    struct arena a = {0};
+    struct records rows;
+    const struct status s = cli_records_ask(client, "releases", f->function, &a, &rows, msg);
+    *over = status_is_ok(s) && is_over(f, rows.rows_count == 0 ? NULL : &rows.rows[0], code);
+    arena_close(&a);
+    return s;
+}
+
+int release_wait(struct client *client, const char *function, const char *revision, uint64_t index)
+{
+    struct followed f = {.function = function, .revision = revision, .index = index};
+    uint64_t answered_ms = now_ms();
+    for (uint32_t pause_ms = ASK_EVERY_MS;;
+         pause_ms += pause_ms < ASK_EVERY_MS_MAX ? ASK_EVERY_MS : 0) {
+        struct errmsg msg = {.text = ""};
+        bool over;
+        int code = CLI_DONE;
+        const struct status s = ask(client, &f, &over, &code, &msg);
+        if (over) {
+            return f.current ? start_wait(client, function, revision) : code;
+        }
+        if (s.code == STATUS_NOT_FOUND) {
+            start_wait_tell(function, "the function was deleted during its release");
+            return CLI_FAILED;
+        }
+        answered_ms = status_is_ok(s) ? now_ms() : answered_ms;
+        if (s.code == STATUS_DENIED || now_ms() - answered_ms > SILENCE_MS_MAX) {
+            start_wait_tell(function, "the release goes on, but cannot be followed: %s", msg.text);
+            return CLI_UNKNOWN;
+        }
+        client_pause(client, pause_ms);
+    }
+}

@@ -1,0 +1,14 @@
+/* Follows the canary release that a deploy has asked for, and prints its progress on stderr.
+ *
+ * Thread: one, blocking. */
+#ifndef CLI_DEPLOY_RELEASE_WAIT_H
+#define CLI_DEPLOY_RELEASE_WAIT_H
+
+#include "cli/client/client.h"
+
+/* Returns the exit code: that of start_wait once the revision is current, also if it needed no
+ * release; 0 at a held step; 1 with the reason if the release ended otherwise; 5 if the release
+ * cannot be read. index: of the deploy. */
+int release_wait(struct client *client, const char *function, const char *revision, uint64_t index);
+
+#endif

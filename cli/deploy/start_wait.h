@@ -1,0 +1,20 @@
+/* Waits until a revision that was committed serves: asks the leader until an instance of it is
+ * ready and its rollout has finished, or until that cannot be expected.
+ *
+ * Thread: one, blocking. */
+#ifndef CLI_DEPLOY_START_WAIT_H
+#define CLI_DEPLOY_START_WAIT_H
+
+#include "cli/client/client.h"
+
+/* revision: as the cluster writes it; "": the current one. Returns the exit code: 0 when an
+ * instance is ready or none has to start; 0 with a line on standard error when no node has room, or
+ * the time is up; 1 with the reason when starts failed. */
+int start_wait(struct client *client, const char *function, const char *revision);
+/* The same for a restart that was committed. */
+int start_wait_for_restart(struct client *client, const char *function);
+/* Prints one line about the function on stderr. The text may hold anything. */
+void start_wait_tell(const char *function, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
+
+#endif

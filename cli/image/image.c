@@ -1,0 +1,362 @@
+#include "cli/image/image.h"
+
+#include "cli/image/beneath.h"
+#include "cli/image/bytecode.h"
+#include "cli/image/image_cutting.h"
+#include "cli/image/layout.h"
+#include "cli/image/unpack.h"
+#include "common/cleanup.h"
+#include "common/file_range.h"
+#include "common/formats/archive_lib.h"
+#include "common/mem.h"
+#include "common/store/chunks.h"
+#include "common/units.h"
+#include "common/vuln/package_search.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <locale.h>
+#include <signal.h>
+#include <spawn.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+static const char erofs_uuid[] = "5ce9a7e1-0f5e-4b1d-9c61-736b65700001";
+/* 1980-01-02, everywhere on earth 1980 or later: zip archives know no earlier year, and programs
+ * refuse to put older files into one. */
+static const char files_date[] = "-T315619200";
+enum { FILES_DATE_S = 315619200, PATH_BYTES = 4096 };
+
+struct build {
+    struct image_built out;
+    const char *source;
+    enum image_tails tails;
+    char folder[PATH_BYTES]; /* temporary */
+    char root[PATH_BYTES + 8], layout[PATH_BYTES + 8 + NAME_MAX], file[PATH_BYTES + 8];
+    int layout_fd; /* the layout's folder */
+    struct image_unpack unpack;
+};
+
+/* ---- A layout ---- */
+
+static struct status layer_take(struct build *b, const struct layout_layer *layer,
+                                struct errmsg *msg)
+{
+    int opened = -1;
+    TRY(layout_layer_open(b->layout_fd, layer, &opened, msg));
+    AUTO_CLOSE int fd = opened;
+    /* An archive that is not packed has been checked already. */
+    bool same = layer->is != NULL && digest_compare(&layer->is->digest, &layer->content) == 0;
+    return image_unpack_layer(&b->unpack, fd, same ? NULL : &layer->content, msg);
+}
+
+static struct status form_take(struct build *b, enum layout_form form, struct errmsg *msg)
+{
+    struct layout_image image;
+    TRY(layout_find(b->layout_fd, form, &b->out.arena, &image, msg));
+    for (size_t i = 0; i < image.layers_count; i++) {
+        char quoted[QUOTE_STRING_BYTES];
+        const char *path = image.layers[i].path;
+        text_quote(path, strlen(path), quoted);
+        TRY(status_prefix(msg, layer_take(b, &image.layers[i], msg), "layer %zu (%s)", i, quoted));
+    }
+    b->out.config = image.config;
+    return status_ok();
+}
+
+/* Of two descriptions one may be wrong: some versions of docker write an index.json without images,
+ * or with the layers in another order. */
+static struct status layout_take(struct build *b, enum layout_form form, enum layout_form second,
+                                 struct errmsg *msg)
+{
+    struct status s = form_take(b, form, msg);
+    if (second == LAYOUT_NONE || status_is_ok(s) || s.code == STATUS_LIMIT || s.code == STATUS_IO ||
+        s.code == STATUS_NOMEM) {
+        return s;
+    }
+    int root = b->unpack.root;
+    image_unpack_close(&b->unpack);
+    image_unpack_init(&b->unpack, root);
+    if (beneath_prune(root, "", NULL, NULL) != 0) {
+        return status_fail(msg, status_from_errno(errno), "%s: %s", b->root, strerror(errno));
+    }
+    struct errmsg why;
+    struct status again = form_take(b, second, s.code == STATUS_NOT_FOUND ? msg : &why);
+    return status_is_ok(again) || s.code == STATUS_NOT_FOUND ? again : s;
+}
+
+/* ---- An archive ---- */
+
+static bool layout_has(const struct build *b, const char *name)
+{
+    return faccessat(b->layout_fd, name, F_OK, AT_SYMLINK_NOFOLLOW) == 0;
+}
+
+static bool is_root(const struct build *b)
+{
+    return layout_has(b, "usr") || layout_has(b, "bin") || layout_has(b, "etc");
+}
+
+static int is_name(const struct dirent *d)
+{
+    return strcmp(d->d_name, ".") != 0 && strcmp(d->d_name, "..") != 0;
+}
+
+/* An archive of a folder may have the folder itself at its top, and nothing beside it. */
+static void top_enter(struct build *b)
+{
+    struct dirent **names = NULL;
+    int count = scandir(b->layout, &names, is_name, NULL);
+    if (count == 1) {
+        const char *only = names[0]->d_name;
+        int fd = openat(b->layout_fd, only, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+        if (fd >= 0) {
+            (void)close(b->layout_fd);
+            b->layout_fd = fd;
+            size_t size = strlen(b->layout);
+            (void)snprintf(b->layout + size, sizeof b->layout - size, "/%s", only);
+        }
+    }
+    for (int i = 0; i < count; i++) {
+        free(names[i]);
+    }
+    free(names);
+}
+
+/* What an archive holds, unpacked into the temporary folder. */
+static struct status unpacked_take(struct build *b, struct errmsg *msg)
+{
+    enum layout_form second, form = layout_form(b->layout_fd, &second);
+    if (form == LAYOUT_NONE && !is_root(b)) {
+        top_enter(b);
+        form = layout_form(b->layout_fd, &second);
+    }
+    if (form != LAYOUT_NONE) {
+        return layout_take(b, form, second, msg);
+    }
+    if (is_root(b)) {
+        return image_unpack_folder(&b->unpack, b->layout, msg);
+    }
+    return status_fail(msg, STATUS_INVALID,
+                       "holds neither index.json (an OCI image) nor manifest.json (docker save), "
+                       "nor a root file system with usr, bin or etc");
+}
+
+static struct status archive_take(struct build *b, int fd, struct errmsg *msg)
+{
+    struct image_unpack outer;
+    if (mkdir(b->layout, 0700) != 0) {
+        return status_fail(msg, status_from_errno(errno), "%s: %s", b->layout, strerror(errno));
+    }
+    b->layout_fd = open(b->layout, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (b->layout_fd < 0) {
+        return status_fail(msg, status_from_errno(errno), "%s: %s", b->layout, strerror(errno));
+    }
+    image_unpack_init(&outer, b->layout_fd);
+    struct status s = image_unpack_outer(&outer, fd, msg);
+    image_unpack_close(&outer);
+    return status_is_ok(s) ? unpacked_take(b, msg) : s;
+}
+
+/* ---- The source ---- */
+
+/* Opened without O_NONBLOCK, which would end it before its writer has begun; and only once, since
+ * the first open lets a writer go on, who may be gone before a second. */
+static struct status pipe_take(struct build *b, struct errmsg *msg)
+{
+    AUTO_CLOSE int fd = open(b->source, O_RDONLY | O_CLOEXEC);
+    return fd < 0 ? status_fail(msg, status_from_errno(errno), "%s", strerror(errno))
+                  : archive_take(b, fd, msg);
+}
+
+static struct status source_take(struct build *b, struct errmsg *msg)
+{
+    struct stat st;
+    if (stat(b->source, &st) == 0 && S_ISFIFO(st.st_mode)) {
+        return pipe_take(b, msg);
+    }
+    AUTO_CLOSE int fd = open(b->source, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+    if (fd < 0 || fstat(fd, &st) != 0) {
+        return status_fail(msg, status_from_errno(errno), "%s", strerror(errno));
+    }
+    if (S_ISREG(st.st_mode)) {
+        return archive_take(b, fd, msg);
+    }
+    if (!S_ISDIR(st.st_mode)) {
+        return status_fail(msg, STATUS_INVALID, "is neither a file nor a directory");
+    }
+    b->layout_fd = fd_steal(&fd);
+    enum layout_form second, form = layout_form(b->layout_fd, &second);
+    if (form != LAYOUT_NONE) {
+        return layout_take(b, form, second, msg);
+    }
+    return image_unpack_folder(&b->unpack, b->source, msg);
+}
+
+/* ---- The file ---- */
+
+static struct status process_run(const char *const *args, struct errmsg *msg)
+{
+    static const char *const env[] = {"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "LC_ALL=C", NULL};
+    posix_spawn_file_actions_t files;
+    pid_t pid;
+    int status;
+    if (posix_spawn_file_actions_init(&files) != 0) {
+        return status_fail(msg, STATUS_NOMEM, "out of memory");
+    }
+    (void)posix_spawn_file_actions_addopen(&files, STDIN_FILENO, "/dev/null", O_RDONLY, 0);
+    (void)posix_spawn_file_actions_addopen(&files, STDOUT_FILENO, "/dev/null", O_WRONLY, 0);
+    int rc = posix_spawnp(&pid, args[0], &files, NULL, (char *const *)args, (char *const *)env);
+    (void)posix_spawn_file_actions_destroy(&files);
+    if (rc != 0) {
+        return status_fail(msg, rc == ENOENT ? STATUS_UNSUPPORTED : status_from_errno(rc),
+                           "%s: %s; Debian has it in erofs-utils", args[0], strerror(rc));
+    }
+    while (waitpid(pid, &status, 0) < 0) {
+        if (errno != EINTR) {
+            return status_fail(msg, STATUS_IO, "%s: %s", args[0], strerror(errno));
+        }
+    }
+    return WIFEXITED(status) && WEXITSTATUS(status) == 0
+               ? status_ok()
+               : status_fail(msg, STATUS_FAILED, "%s failed; see its output above", args[0]);
+}
+
+static struct status file_take(struct image_built *b, const char *path, struct errmsg *msg)
+{
+    struct stat st;
+    b->fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (b->fd < 0 || fstat(b->fd, &st) != 0) {
+        return status_fail(msg, status_from_errno(errno), "%s: %s", path, strerror(errno));
+    }
+    b->bytes = (uint64_t)st.st_size;
+    if (b->bytes > IMAGE_BYTES_MAX) {
+        return status_fail(msg, STATUS_LIMIT, "the image has %llu bytes, and the limit is %llu GiB",
+                           (unsigned long long)b->bytes, (unsigned long long)IMAGE_BYTES_MAX >> 30);
+    }
+    return image_cutting_run(b, msg);
+}
+
+static struct status pack(struct build *b, struct errmsg *msg)
+{
+    const char *args[11] = {"mkfs.erofs", "--quiet",  "-x-1",      files_date,
+                            "-U",         erofs_uuid, "--all-root"};
+    size_t count = 7;
+    if (b->tails == IMAGE_TAILS_APART) {
+        args[count++] = "-Enoinline_data";
+    }
+    args[count++] = b->file;
+    args[count] = b->root;
+    TRY(process_run(args, msg));
+    return file_take(&b->out, b->file, msg);
+}
+
+static struct status build_run(struct build *b, struct errmsg *msg)
+{
+    if (mkdir(b->root, 0700) != 0) {
+        return status_fail(msg, status_from_errno(errno), "%s: %s", b->root, strerror(errno));
+    }
+    AUTO_CLOSE int root = open(b->root, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (root < 0 || fchmod(root, 0755) != 0) {
+        return status_fail(msg, status_from_errno(errno), "%s: %s", b->root, strerror(errno));
+    }
+    image_unpack_init(&b->unpack, root);
+    struct status s = status_prefix(msg, source_take(b, msg), "%s", b->source);
+    image_unpack_close(&b->unpack);
+    b->out.entries = b->unpack.entries;
+    b->out.skipped = b->unpack.skipped;
+    TRY(s);
+    TRY(bytecode_redate(root, FILES_DATE_S, msg));
+    TRY(package_search_image(root, &b->out.inventory));
+    return pack(b, msg);
+}
+
+static struct status folder_make(struct build *b, struct errmsg *msg)
+{
+    const char *tmp = getenv("TMPDIR");
+    int used = snprintf(b->folder, sizeof b->folder - 8, "%s/skep-image.XXXXXX",
+                        tmp == NULL || tmp[0] == '\0' ? "/tmp" : tmp);
+    if (used < 0 || (size_t)used >= sizeof b->folder - 8) {
+        return status_fail(msg, STATUS_LIMIT, "TMPDIR is too long");
+    }
+    if (mkdtemp(b->folder) == NULL) {
+        return status_fail(msg, status_from_errno(errno), "%s: %s", b->folder, strerror(errno));
+    }
+    (void)snprintf(b->root, sizeof b->root, "%s/root", b->folder);
+    (void)snprintf(b->layout, sizeof b->layout, "%s/layout", b->folder);
+    (void)snprintf(b->file, sizeof b->file, "%s/erofs", b->folder);
+    return status_ok();
+}
+
+struct status image_build(const char *source, enum image_tails tails, struct image_built *out,
+                          struct errmsg *msg)
+{
+    TRY(archive_load(msg));
+    struct build *b = mem_zalloc(1, sizeof *b);
+    if (b == NULL) {
+        return status_fail(msg, STATUS_NOMEM, "out of memory");
+    }
+    *b = (struct build){.source = source, .tails = tails, .layout_fd = -1};
+    b->out.fd = -1;
+    b->out.config.workdir = "";
+    /* libarchive reads names by the thread's locale; they are bytes to us, mostly UTF-8. */
+    locale_t utf8 = newlocale(LC_CTYPE_MASK, "C.UTF-8", (locale_t)0);
+    locale_t before = utf8 != (locale_t)0 ? uselocale(utf8) : (locale_t)0;
+    struct status s = folder_make(b, msg);
+    if (status_is_ok(s)) {
+        s = build_run(b, msg);
+        if (beneath_remove(AT_FDCWD, b->folder) != 0 && status_is_ok(s)) {
+            s = status_fail(msg, STATUS_IO, "remove %s: %s", b->folder, strerror(errno));
+        }
+    }
+    if (utf8 != (locale_t)0) {
+        (void)uselocale(before);
+        freelocale(utf8);
+    }
+    if (b->layout_fd >= 0) {
+        (void)close(b->layout_fd);
+    }
+    if (status_is_ok(s)) {
+        *out = b->out;
+    } else {
+        image_built_close(&b->out);
+    }
+    mem_free(b);
+    return s;
+}
+
+struct status image_built_open(const char *path, struct image_built *out, struct errmsg *msg)
+{
+    struct image_built b = {.fd = -1, .config = {.workdir = ""}};
+    const struct status s = file_take(&b, path, msg);
+    if (status_is_ok(s)) {
+        *out = b;
+    } else {
+        image_built_close(&b);
+    }
+    return s;
+}
+
+void image_built_close(struct image_built *b)
+{
+    if (b->fd >= 0) {
+        (void)close(b->fd);
+    }
+    image_map_close(&b->content);
+    image_map_close(&b->fixed);
+    buffer_close(&b->inventory);
+    arena_close(&b->arena);
+    *b = (struct image_built){.fd = -1};
+}
+
+struct status image_built_chunk(const struct image_built *b, const struct image_chunk *c,
+                                struct buffer *out, struct errmsg *msg)
+{
+    return file_range_read(b->fd, c->offset, (size_t)c->size, out, "the image", msg);
+}

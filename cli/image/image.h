@@ -1,0 +1,52 @@
+/* An image is made: from what tools write (layout.h; a folder, or an archive of one, also from a
+ * pipe), or from a root file system (a folder, or an archive of one), into one erofs file that is
+ * the same, byte for byte, whenever the same files go in: one date for all, all owned by root, a
+ * fixed UUID, names in order. Python's bytecode is adjusted to that date (bytecode.h).
+ *
+ *     source -> (archive -> layout) -> layers checked and unpacked into a temporary folder
+ *     -> mkfs.erofs (erofs-utils, a process of its own) -> digests of the file and its chunks
+ *
+ * Temporary files are made below $TMPDIR (/tmp without) and gone afterwards.
+ *
+ * Thread: the owner's, blocking; starts a process. */
+#ifndef CLI_IMAGE_IMAGE_H
+#define CLI_IMAGE_IMAGE_H
+
+#include "cli/image/oci.h"
+#include "common/arena.h"
+#include "common/buffer.h"
+#include "common/status.h"
+#include "common/store/image_map.h"
+
+#include <stdint.h>
+
+struct image_built {
+    int fd; /* of the erofs file, which has no name any more */
+    uint64_t bytes;
+    struct digest digest;
+    struct image_map content;
+    struct image_map fixed;   /* without chunks for an image over IMAGE_FIXED_BYTES_MAX */
+    struct oci_config config; /* in arena; empty for a folder */
+    struct arena arena;
+    struct buffer inventory;   /* common/vuln/package_inventory.h; empty after image_built_open */
+    uint64_t entries, skipped; /* skipped: device nodes, pipes, sockets */
+};
+
+/* Where the last, partial block of a file goes. Among the inodes it takes less space. In a block of
+ * its own, it stays the same when other files change, so that versions share far more chunks. */
+enum image_tails { IMAGE_TAILS_INLINE, IMAGE_TAILS_APART };
+
+/* NOT_FOUND, DENIED, INVALID, UNSUPPORTED, CORRUPT (a digest does not fit), LIMIT, IO, NOMEM; the
+ * message names the file and what is wrong. *out is written only on success. */
+NODISCARD struct status image_build(const char *source, enum image_tails tails,
+                                    struct image_built *out, struct errmsg *msg);
+/* The same of an erofs file that image_build made earlier; it has no configuration. */
+NODISCARD struct status image_built_open(const char *path, struct image_built *out,
+                                         struct errmsg *msg);
+void image_built_close(struct image_built *b);
+
+/* Replaces what out holds by a chunk of one of its maps. IO, NOMEM. */
+NODISCARD struct status image_built_chunk(const struct image_built *b, const struct image_chunk *c,
+                                          struct buffer *out, struct errmsg *msg);
+
+#endif

@@ -1,0 +1,13 @@
+/* Reads an image file once, for its digest and its chunks in both forms.
+ *
+ * Thread: any, blocking; no shared state. */
+#ifndef CLI_IMAGE_IMAGE_CUTTING_H
+#define CLI_IMAGE_IMAGE_CUTTING_H
+
+#include "cli/image/image.h"
+
+/* Fills digest, content and fixed from fd and bytes. IO, NOMEM; the caller closes the maps, also
+ * after a failure. */
+NODISCARD struct status image_cutting_run(struct image_built *b, struct errmsg *msg);
+
+#endif

@@ -1,0 +1,555 @@
+#include "common/manifest/load.h"
+
+#include "common/formats/yamldoc.h"
+#include "common/function/zone_file.h"
+#include "common/manifest/check.h"
+#include "common/manifest/defaults.h"
+#include "common/manifest/packages.h"
+#include "common/manifest/release.h"
+#include "common/manifest/web.h"
+#include "common/nearest.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+struct loader {
+    const struct yamldoc *doc;
+    struct arena *arena;
+    struct errmsg *msg;
+};
+
+#define REFUSE(l, node, ...)                                                                       \
+    yamldoc_fail_node((l)->doc, node, STATUS_INVALID, (l)->msg, __VA_ARGS__)
+
+static struct status blame(const struct loader *l, const struct yamlnode *n, struct status s)
+{
+    return status_is_ok(s) ? s : yamldoc_blame_node(l->doc, n, s, l->msg);
+}
+
+static struct status text_copy(struct arena *a, const char *text, const char **out)
+{
+    *out = arena_text(a, text, strlen(text));
+    return status_of(*out == NULL ? STATUS_NOMEM : STATUS_OK);
+}
+
+/* ---- Which keys the file has ---- */
+
+/* The node at the first `size` bytes of a dotted path; NULL if it is missing or has no value. */
+static const struct yamlnode *node_at(const struct yamlnode *n, const char *path, size_t size)
+{
+    for (size_t at = 0; n != NULL && at < size;) {
+        size_t part = strcspn(path + at, ".");
+        n = n->kind == YAMLNODE_MAP ? n->first : NULL;
+        while (n != NULL && (strncmp(n->key, path + at, part) != 0 || n->key[part] != '\0')) {
+            n = n->next;
+        }
+        at += part + 1;
+    }
+    return n != NULL && !n->empty ? n : NULL;
+}
+
+/* Appends the keys of a section to the message. The top level has too many to list. */
+static struct status keys_tell(const struct loader *l, struct status s,
+                               const struct manifest_key *keys, const char *prefix, size_t size)
+{
+    if (l->msg == NULL || (keys == manifest_keys && size == 0)) {
+        return s;
+    }
+    const char *last = NULL;
+    for (const struct manifest_key *k = keys; k->path != NULL; k++) {
+        if (strncmp(k->path, prefix, size) != 0 || (k->flags & KEY_DERIVED) != 0) {
+            continue;
+        }
+        const char *part = k->path + size;
+        const size_t length = strcspn(part, "."), used = strlen(l->msg->text);
+        if (last == NULL || strncmp(last, part, length + 1) != 0) {
+            (void)snprintf(l->msg->text + used, sizeof l->msg->text - used, "%s%.*s",
+                           last == NULL ? "; the keys are " : ", ", (int)length, part);
+        }
+        last = part;
+    }
+    return s;
+}
+
+/* Refuses unknown keys in a mapping and its sections. The mapping's own path, with its dot, is the
+ * first `size` bytes of prefix. */
+static struct status section_check(const struct loader *l, const struct manifest_key *keys,
+                                   const struct yamlnode *map, const char *prefix, size_t size)
+{
+    if (map->kind != YAMLNODE_MAP) {
+        return keys_tell(l, REFUSE(l, map, "must be a mapping of keys to values"), keys, prefix,
+                         size);
+    }
+    for (const struct yamlnode *n = map->first; n != NULL; n = n->next) {
+        struct nearest near = nearest_to(n->key);
+        const struct manifest_key *k = keys;
+        if (map->parent == NULL) {
+            nearest_offer(&near, "functions");
+        }
+        for (; k->path != NULL; k++) {
+            if (strncmp(k->path, prefix, size) != 0 || (k->flags & KEY_DERIVED) != 0) {
+                continue;
+            }
+            char part[MANIFEST_KEY_BYTES];
+            (void)snprintf(part, sizeof part, "%.*s", (int)strcspn(k->path + size, "."),
+                           k->path + size);
+            if (strcmp(part, n->key) == 0) {
+                break;
+            }
+            nearest_offer(&near, part);
+        }
+        if (k->path == NULL) {
+            const struct status s = yamldoc_unknown_key(l->doc, n, near.name, l->msg);
+            return near.name[0] != '\0' || n->empty ? s : keys_tell(l, s, keys, prefix, size);
+        }
+        size_t end = size + strlen(n->key);
+        if (n->empty && k->path[end] == '\0' && (k->flags & KEY_REQUIRED) != 0) {
+            return REFUSE(l, n, "has no value");
+        }
+        if (!n->empty && k->path[end] == '.') {
+            TRY(section_check(l, keys, n, k->path, end + 1));
+        }
+    }
+    return status_ok();
+}
+
+/* ---- Values ---- */
+
+static struct status scalar_check(const struct loader *l, const struct yamlnode *n,
+                                  bool may_be_empty)
+{
+    if (n->kind != YAMLNODE_SCALAR) {
+        return REFUSE(
+            l, n, "must be a single value; if it contains brackets or \": \", put it in quotes");
+    }
+    if (n->empty) {
+        return REFUSE(l, n, "has no value");
+    }
+    return n->text[0] == '\0' && !may_be_empty ? REFUSE(l, n, "is empty") : status_ok();
+}
+
+static bool says_default(const struct manifest_key *k, const struct yamlnode *n)
+{
+    return n->kind == YAMLNODE_SCALAR && k->default_text != NULL &&
+           (strcmp(n->text, k->default_text) == 0 ||
+            ((k->flags & KEY_MAY_BE_OFF) != 0 && yamldoc_off(n->text)));
+}
+
+/* n NULL: the default. */
+static struct status number_load(const struct loader *l, const struct manifest_key *k,
+                                 const struct yamlnode *n, void *record)
+{
+    uint64_t value = k->default_of != NULL ? k->default_of(record) : k->default_number;
+    if (n != NULL) {
+        TRY(scalar_check(l, n, false));
+        struct status s = unit_parse(k->unit, n->text, strlen(n->text), &value, l->msg);
+        s = status_is_ok(s) ? manifest_range_check(k, k->range, value, n->text, l->msg) : s;
+        if (!status_is_ok(s) && k->expected != NULL) {
+            char quoted[QUOTE_STRING_BYTES];
+            text_quote(n->text, strlen(n->text), quoted);
+            return yamldoc_fail_node(l->doc, n, s.code, l->msg, "\"%s\" is not %s", quoted,
+                                     k->expected);
+        }
+        TRY(blame(l, n, s));
+    }
+    bool omitted = (k->flags & KEY_ZERO_IS_DEFAULT) != 0 && value == k->default_number;
+    manifest_number_set(k, record, omitted ? 0 : value);
+    return status_ok();
+}
+
+static struct status text_load(const struct loader *l, const struct manifest_key *k,
+                               const struct yamlnode *n, const char **out)
+{
+    char stored[MANIFEST_REWRITE_BYTES];
+    TRY(scalar_check(l, n, k->kind != MANIFEST_TEXT));
+    if (k->rewrite != NULL) {
+        TRY(blame(l, n, k->rewrite(n->text, stored, l->msg)));
+    }
+    return text_copy(l->arena, k->rewrite != NULL ? stored : n->text, out);
+}
+
+static struct status record_load(const struct loader *l, const struct manifest_key *keys,
+                                 const struct yamlnode *n, void *record);
+
+static struct status entry_load(const struct loader *l, const struct manifest_key *k,
+                                const struct yamlnode *n, void *entry)
+{
+    if (k->kind == MANIFEST_TEXTS) {
+        return text_load(l, k, n, &((struct text *)entry)->text);
+    }
+    if (k->kind == MANIFEST_PAIRS) {
+        struct pair *p = entry;
+        TRY(text_copy(l->arena, n->key, &p->key));
+        return text_load(l, k, n, &p->value);
+    }
+    if (n->kind != YAMLNODE_SCALAR || (k->flags & KEY_SHORTHAND) == 0) {
+        TRY(section_check(l, k->entry, n, "", 0));
+    }
+    TRY(record_load(l, k->entry, n, entry));
+    return (k->flags & KEY_KEYED) != 0 ? text_copy(l->arena, n->key, entry) : status_ok();
+}
+
+/* Pairs, and the entries of a KEY_KEYED list, begin with their key. */
+static int by_first_text(const void *a, const void *b)
+{
+    return strcmp(*(const char *const *)a, *(const char *const *)b);
+}
+
+static struct status file_load(const struct loader *l, const struct manifest_key *k,
+                               const struct yamlnode *n, void *record)
+{
+    const size_t count = 1, size = sizeof PACKAGES_FILE_MARK + strlen(n->text);
+    struct text *entry = arena_zalloc(l->arena, count, sizeof *entry);
+    char *text = arena_alloc(l->arena, size);
+    if (entry == NULL || text == NULL) {
+        return status_of(STATUS_NOMEM);
+    }
+    (void)snprintf(text, size, PACKAGES_FILE_MARK "%s", n->text);
+    TRY(blame(l, n, k->check(text, l->msg)));
+    entry->text = text;
+    *(struct text **)(void *)((char *)record + k->offset) = entry;
+    memcpy((char *)record + k->count_offset, &count, sizeof count);
+    return status_ok();
+}
+
+static struct status list_load(const struct loader *l, const struct manifest_key *k,
+                               const struct yamlnode *n, void *record)
+{
+    bool pairs = k->kind == MANIFEST_PAIRS, keyed = (k->flags & KEY_KEYED) != 0;
+    bool one = n->kind == YAMLNODE_SCALAR && k->single != NULL && strcmp(n->text, k->single) == 0;
+    if (n->kind == YAMLNODE_SCALAR && (k->flags & KEY_MAY_BE_FILE) != 0) {
+        return file_load(l, k, n, record);
+    }
+    if (!one && n->kind != (pairs || keyed ? YAMLNODE_MAP : YAMLNODE_LIST)) {
+        const char *plain = pairs ? "a mapping of keys to values" : "a list";
+        return REFUSE(l, n, "must be %s", k->expected != NULL ? k->expected : plain);
+    }
+    size_t count = one ? 1 : n->count;
+    TRY(blame(l, n, manifest_range_check(k, k->range, count, NULL, l->msg)));
+    char *entries = arena_zalloc(l->arena, count + 1, k->size);
+    if (entries == NULL) {
+        return status_of(STATUS_NOMEM);
+    }
+    TRY(one ? entry_load(l, k, n, entries) : status_ok());
+    for (const struct yamlnode *c = n->first; c != NULL; c = c->next) {
+        TRY(entry_load(l, k, c, entries + c->index * k->size));
+    }
+    if (pairs || keyed) {
+        qsort(entries, count, k->size, by_first_text);
+    }
+    memcpy((char *)record + k->offset, &entries, sizeof entries);
+    memcpy((char *)record + k->count_offset, &count, sizeof count);
+    return status_ok();
+}
+
+/* n NULL: the default. */
+static struct status key_load(const struct loader *l, const struct manifest_key *k,
+                              const struct yamlnode *n, void *record)
+{
+    void *field = (char *)record + k->offset;
+    const char *text = "";
+    switch (k->kind) {
+    case MANIFEST_NUMBER:
+        return number_load(l, k, n, record);
+    case MANIFEST_SWITCH:
+        return n == NULL || (n->kind == YAMLNODE_SCALAR && yamldoc_bool(n->text, field))
+                   ? status_ok()
+                   : REFUSE(l, n, "must be yes or no");
+    case MANIFEST_TEXT:
+    case MANIFEST_BYTES:
+        if (n != NULL) {
+            TRY(text_load(l, k, n, &text));
+        } else if (k->default_text != NULL && (k->flags & KEY_ZERO_IS_DEFAULT) == 0) {
+            text = k->default_text;
+        }
+        if (k->kind == MANIFEST_TEXT) {
+            *(const char **)field = text;
+        } else {
+            *(struct bytes *)field = bytes_of(text, strlen(text));
+        }
+        return status_ok();
+    case MANIFEST_TEXTS:
+    case MANIFEST_PAIRS:
+    case MANIFEST_RECORDS:
+        break;
+    }
+    return n == NULL ? status_ok() : list_load(l, k, n, record);
+}
+
+/* n is a mapping that has passed section_check, or the single value of the first key. */
+static struct status record_load(const struct loader *l, const struct manifest_key *keys,
+                                 const struct yamlnode *n, void *record)
+{
+    for (const struct manifest_key *k = keys; k->path != NULL; k++) {
+        const struct yamlnode *value =
+            n->kind == YAMLNODE_SCALAR && k == keys ? n : node_at(n, k->path, strlen(k->path));
+        if ((k->flags & KEY_WITH_SECTION) != 0 &&
+            node_at(n, k->path, (size_t)(strrchr(k->path, '.') - k->path)) == NULL) {
+            continue;
+        }
+        TRY(key_load(l, k, value != NULL && says_default(k, value) ? NULL : value, record));
+    }
+    return status_ok();
+}
+
+/* ---- Fields that follow from others ---- */
+
+static struct status runtime_resolve(const struct loader *l, struct function_spec *spec)
+{
+    if (strcmp(spec->runtime, "command") == 0 || strcmp(spec->runtime, "server") == 0) {
+        return yamldoc_fail(l->doc, "runtime", STATUS_INVALID, l->msg, "set %s: [...] instead",
+                            spec->runtime);
+    }
+    if (spec->runtime[0] == '\0' && spec->command_count > 0) {
+        spec->runtime = "command";
+    }
+    return status_ok();
+}
+
+static struct status idle_resolve(const struct loader *l, struct function_spec *spec)
+{
+    const struct yamlnode *n = node_at(l->doc->root, "scaling.idle", strlen("scaling.idle"));
+    spec->idle_auto = n == NULL || strcmp(n->text, "auto") == 0;
+    return spec->idle_auto || spec->warm[0] == '\0'
+               ? status_ok()
+               : yamldoc_fail(l->doc, "scaling.warm", STATUS_INVALID, l->msg,
+                              "has no effect with a fixed scaling.idle; remove one of the keys");
+}
+
+/* These sections count even without keys. */
+static void sections_resolve(const struct loader *l, struct function_spec *spec)
+{
+    spec->web = spec->server_count > 0;
+    for (const struct yamlnode *n = l->doc->root->first; n != NULL; n = n->next) {
+        spec->web = spec->web || strcmp(n->key, "web") == 0;
+        if (strcmp(n->key, "release") == 0) {
+            spec_release_default(spec);
+        }
+    }
+}
+
+/* A web function without a runtime is a server: its own program, or its image's. */
+static void server_resolve(const struct loader *l, struct function_spec *spec)
+{
+    const bool runs_image = spec->web && spec->image[0] != '\0' && spec->handler[0] == '\0';
+    if (spec->runtime[0] == '\0' && (spec->server_count > 0 || runs_image)) {
+        spec->runtime = "server";
+    }
+    if (spec->web && spec->batch_max == 0 &&
+        node_at(l->doc->root, "scaling.concurrency", strlen("scaling.concurrency")) == NULL) {
+        spec->concurrency = WEB_CONCURRENCY_DEFAULT;
+    }
+}
+
+static bool is_omitted(const struct loader *l, const char *path)
+{
+    return node_at(l->doc->root, path, strlen(path)) == NULL;
+}
+
+/* GPU frameworks start many threads, and compile kernels into the home directory, which is /tmp.
+ * Returns whether the GPU implies tmp_exec. */
+static bool gpu_resolve(const struct loader *l, struct function_spec *spec)
+{
+    if (spec->gpu_count == 0) {
+        return false;
+    }
+    if (is_omitted(l, "resources.memory")) {
+        spec->memory_bytes = (uint64_t)MANIFEST_GPU_MEMORY_MIB_DEFAULT << 20;
+    }
+    const uint64_t half = spec->memory_bytes / 2;
+    if (is_omitted(l, "resources.tmp") && half > spec->tmp_bytes) {
+        spec->tmp_bytes = half < MANIFEST_TMP_BYTES_MAX ? half : MANIFEST_TMP_BYTES_MAX;
+    }
+    if (is_omitted(l, "resources.processes")) {
+        spec->processes_max = MANIFEST_GPU_PROCESSES_DEFAULT;
+    }
+    const bool implied = is_omitted(l, "resources.tmp_exec");
+    spec->tmp_exec = spec->tmp_exec || implied;
+    return implied;
+}
+
+/* Schedulers have no time zone database, so the spec carries each zone's rule and exceptions. */
+static struct status zones_resolve(const struct loader *l, struct function_spec *spec)
+{
+    for (size_t i = 0; i < spec->schedules_count; i++) {
+        struct schedule_spec *s = &spec->schedules[i];
+        struct zone_texts zone;
+        char path[MANIFEST_KEY_BYTES];
+        if (s->timezone[0] != '\0') {
+            (void)snprintf(path, sizeof path, "schedules[%zu].timezone", i);
+            TRY(yamldoc_blame(l->doc, path, zone_find(s->timezone, &zone, l->msg), l->msg));
+            TRY(text_copy(l->arena, zone.rule, &s->zone_rule));
+            TRY(text_copy(l->arena, zone.exceptions, &s->zone_exceptions));
+        }
+    }
+    return status_ok();
+}
+
+/* Gives a function name its stored form. A name without a namespace gets `space`. */
+static struct status name_qualify(struct arena *a, const char *space, const char **text,
+                                  struct errmsg *msg)
+{
+    struct name name;
+    char joined[2 * sizeof name];
+    const char *stripped = qname_strip_default(*text);
+    TRY(qname_parse("the function's name", stripped, strlen(stripped), &name, msg));
+    if (strchr(*text, '/') == NULL) {
+        (void)snprintf(joined, sizeof joined, "%s/%s", space, name.text);
+        stripped = qname_strip_default(joined);
+        TRY(qname_parse("the function's name", stripped, strlen(stripped), &name, msg));
+    }
+    return text_copy(a, name.text, text);
+}
+
+static int by_text(const void *a, const void *b)
+{
+    return strcmp(((const struct text *)a)->text, ((const struct text *)b)->text);
+}
+
+/* The names of anti_affinity are sorted, so that their order does not change the revision. */
+static struct status names_resolve(const struct loader *l, struct function_spec *spec)
+{
+    struct name space;
+    if (spec->name[0] == '\0') {
+        return status_ok(); /* The validator reports it. */
+    }
+    TRY(yamldoc_blame(l->doc, "name", name_qualify(l->arena, "default", &spec->name, l->msg),
+                      l->msg));
+    qname_namespace(spec->name, &space);
+    for (size_t i = 0; i < spec->anti_affinity_count; i++) {
+        char path[MANIFEST_KEY_BYTES];
+        (void)snprintf(path, sizeof path, "placement.anti_affinity[%zu]", i);
+        struct status s = name_qualify(l->arena, space.text, &spec->anti_affinity[i].text, l->msg);
+        TRY(yamldoc_blame(l->doc, path, s, l->msg));
+    }
+    if (spec->anti_affinity_count > 1) {
+        qsort(spec->anti_affinity, spec->anti_affinity_count, sizeof(struct text), by_text);
+    }
+    return status_ok();
+}
+
+struct status manifest_move(struct function_spec *spec, const char *space, struct arena *a,
+                            struct errmsg *msg)
+{
+    for (size_t i = 0; i < spec->anti_affinity_count; i++) {
+        TRY(name_qualify(a, space, &spec->anti_affinity[i].text, msg));
+    }
+    return name_qualify(a, space, &spec->name, msg);
+}
+
+/* ---- The file ---- */
+
+static struct status spec_load(const struct loader *l, struct manifest_functions *m, size_t place)
+{
+    struct function_spec *spec = &m->specs[place];
+    char key[MANIFEST_KEY_BYTES];
+    if (l->doc->root == NULL) {
+        return status_fail(l->msg, STATUS_INVALID, "%s: is empty", l->doc->name);
+    }
+    TRY(section_check(l, manifest_keys, l->doc->root, "", 0));
+    static const char *const protections[] = {"data_class", "isolation", NULL};
+    TRY(yamldoc_need_values(l->doc, protections, l->msg));
+    TRY(record_load(l, manifest_keys, l->doc->root, spec));
+    TRY(runtime_resolve(l, spec));
+    TRY(idle_resolve(l, spec));
+    sections_resolve(l, spec);
+    server_resolve(l, spec);
+    m->tmp_exec_implied[place] = gpu_resolve(l, spec);
+    TRY(zones_resolve(l, spec));
+    TRY(names_resolve(l, spec));
+    return yamldoc_blame(l->doc, key, manifest_check(spec, MANIFEST_NEW, key, l->msg), l->msg);
+}
+
+static struct status function_load(const struct loader *l, const struct yamlnode *n,
+                                   struct manifest_functions *m)
+{
+    if (n->kind != YAMLNODE_MAP) {
+        return REFUSE(l, n, "must be a mapping, such as {handler: main.py:handle}");
+    }
+    if (node_at(n, "name", strlen("name")) != NULL) {
+        return REFUSE(l, n, "has a name, but the key in functions is the name");
+    }
+    struct yamldoc merged = *l->doc;
+    merged.root = manifest_defaults_apply(n, l->arena);
+    if (merged.root == NULL) {
+        return status_of(STATUS_NOMEM);
+    }
+    const struct status s = spec_load(&(struct loader){&merged, l->arena, l->msg}, m, n->index);
+    if (!status_is_ok(s) && strstr(l->msg->text, ": functions.") == NULL) {
+        const size_t used = strlen(l->msg->text);
+        (void)snprintf(l->msg->text + used, sizeof l->msg->text - used, " (function %s)", n->key);
+    }
+    return s;
+}
+
+static struct status functions_load(const struct loader *l, struct manifest_functions *m)
+{
+    const struct yamlnode *all = yamldoc_find(l->doc, "functions");
+    m->several = all != NULL;
+    m->count = m->several ? all->count : 1;
+    if (m->several && (all->kind != YAMLNODE_MAP || m->count == 0)) {
+        return REFUSE(l, all, "must be a mapping of names to settings");
+    }
+    if (m->count > MANIFEST_FUNCTIONS_MAX) {
+        return REFUSE(l, all, "has %zu entries; at most %d are allowed", m->count,
+                      MANIFEST_FUNCTIONS_MAX);
+    }
+    if (m->several && yamldoc_find(l->doc, "name") != NULL) {
+        return REFUSE(l, yamldoc_find(l->doc, "name"),
+                      "cannot be combined with functions, whose keys are the names");
+    }
+    m->specs = arena_zalloc(l->arena, m->count, sizeof *m->specs);
+    if (m->specs == NULL) {
+        return status_of(STATUS_NOMEM);
+    }
+    for (const struct yamlnode *n = m->several ? all->first : NULL; n != NULL; n = n->next) {
+        TRY(function_load(l, n, m));
+    }
+    return m->several ? status_ok() : spec_load(l, m, 0);
+}
+
+static struct status document_take(struct yamldoc *d, struct arena *a,
+                                   struct manifest_functions *out, struct errmsg *msg)
+{
+    struct manifest_functions m = {0};
+    struct errmsg why = {.text = ""};
+    struct status s = functions_load(&(struct loader){.doc = d, .arena = a, .msg = &why}, &m);
+    if (status_is_ok(s)) {
+        *out = m;
+    } else if (s.code == STATUS_NOMEM) {
+        (void)status_fail(msg, STATUS_NOMEM, "%s: out of memory", d->name);
+    } else {
+        (void)status_fail(msg, s.code, "%s", why.text);
+    }
+    yamldoc_close(d);
+    return s;
+}
+
+struct status manifest_load(const char *path, struct arena *a, struct manifest_functions *out,
+                            struct errmsg *msg)
+{
+    struct yamldoc *d;
+    TRY(yamldoc_open(&d, path, msg));
+    return document_take(d, a, out, msg);
+}
+
+struct status manifest_parse_all(const char *name, struct bytes text, struct arena *a,
+                                 struct manifest_functions *out, struct errmsg *msg)
+{
+    struct yamldoc *d;
+    TRY(yamldoc_parse(&d, name, text, msg));
+    return document_take(d, a, out, msg);
+}
+
+struct status manifest_parse(const char *name, struct bytes text, struct arena *a,
+                             struct function_spec *out, struct errmsg *msg)
+{
+    struct manifest_functions m = {0};
+    TRY(manifest_parse_all(name, text, a, &m, msg));
+    if (m.count != 1) {
+        return status_fail(msg, STATUS_INVALID, "%s: must have exactly one function", name);
+    }
+    *out = m.specs[0];
+    return status_ok();
+}

@@ -1,0 +1,65 @@
+#include "common/manifest/packages.h"
+
+#include "common/function/image_ref.h"
+#include "common/units.h"
+
+#include <string.h>
+
+const char *packages_file(const struct text *list, size_t count)
+{
+    const size_t mark = strlen(PACKAGES_FILE_MARK);
+    return count == 1 && strncmp(list[0].text, PACKAGES_FILE_MARK, mark) == 0 ? list[0].text + mark
+                                                                              : NULL;
+}
+
+bool packages_are_named(const struct function_spec *s)
+{
+    return s->packages_python_count > 0 || s->packages_conda_count > 0 ||
+           s->packages_debian_count > 0 || s->packages_npm_count > 0;
+}
+
+/* An entry becomes an argument of a tool, or a line of its input. */
+struct status packages_entry_check(const char *text, struct errmsg *msg)
+{
+    char quoted[QUOTE_STRING_BYTES];
+    const char *file = packages_file(&(struct text){.text = text}, 1);
+    const char *name = file != NULL ? file : text;
+    text_quote(name, strlen(name), quoted);
+    if (file != NULL && (file[0] == '/' || file[0] == '\0')) {
+        return status_fail(msg, STATUS_INVALID,
+                           "\"%s\" is not a path relative to the function's directory", quoted);
+    }
+    if (name[0] == '\0' || name[0] == '-' || name[0] == ' ' || strpbrk(name, "\t\r\n") != NULL) {
+        return status_fail(msg, STATUS_INVALID, "\"%s\" is not a %s", quoted,
+                           file != NULL ? "file name" : "package; put options into a file");
+    }
+    return status_ok();
+}
+
+struct status packages_layer_check(const char *kind, const char *image, struct errmsg *msg)
+{
+    struct image_ref ref;
+    TRY(image_ref_parse(image, &ref, msg));
+    return layer_kind_find(kind) != LAYER_KINDS && ref.pinned && ref.space.text[0] == '\0' &&
+                   !digest_is_zero(&ref.digest)
+               ? status_ok()
+               : status_fail(msg, STATUS_INVALID,
+                             "is not python, conda or npm with NAME@sha256:DIGEST");
+}
+
+struct status packages_built_check(const struct function_spec *s, struct errmsg *msg)
+{
+    size_t lacking[LAYER_KINDS] = {[LAYER_PYTHON] = s->packages_python_count,
+                                   [LAYER_NPM] = s->packages_npm_count,
+                                   [LAYER_CONDA] = s->packages_conda_count};
+    const char *key = s->packages_debian_count > 0 && !layer_name_is(s->image) ? "debian" : NULL;
+    for (enum layer_kind kind = 0; kind < LAYER_KINDS; kind++) {
+        for (size_t i = 0; i < s->layers_count; i++) {
+            lacking[kind] = layer_kind_find(s->layers[i].key) == kind ? 0 : lacking[kind];
+        }
+        key = lacking[kind] > 0 ? layer_places[kind].name : key;
+    }
+    return key == NULL ? status_ok()
+                       : status_fail(msg, STATUS_INVALID,
+                                     "packages.%s: was not built; deploy with skep deploy", key);
+}

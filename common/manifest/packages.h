@@ -1,0 +1,28 @@
+/* The values of the keys below `packages`, and the layers that are built from them.
+ *
+ * Thread: any; no state. */
+#ifndef COMMON_MANIFEST_PACKAGES_H
+#define COMMON_MANIFEST_PACKAGES_H
+
+#include "common/function/layer_kind.h"
+#include "common/status.h"
+#include "proto/message.h"
+
+/* A key that names a file is stored as a list with the single entry "-r FILE". */
+#define PACKAGES_FILE_MARK "-r "
+#define PACKAGES_DEBIAN_IMAGE LAYER_NAME_PREFIX "debian"
+
+enum { PACKAGES_MAX = 256, PACKAGES_TEXT_BYTES_MAX = 511 };
+
+/* The file that the list stands for; NULL: it lists the packages themselves. */
+const char *packages_file(const struct text *list, size_t count);
+bool packages_are_named(const struct function_spec *spec);
+
+/* Checks of the key table. INVALID. */
+NODISCARD struct status packages_entry_check(const char *text, struct errmsg *msg);
+NODISCARD struct status packages_layer_check(const char *kind, const char *image,
+                                             struct errmsg *msg);
+/* INVALID if the spec names packages for which it has no layer. */
+NODISCARD struct status packages_built_check(const struct function_spec *spec, struct errmsg *msg);
+
+#endif

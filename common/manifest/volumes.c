@@ -1,0 +1,135 @@
+#include "common/manifest/volumes.h"
+
+#include "common/folders.h"
+#include "common/function/layer_kind.h"
+#include "common/units.h"
+
+#include <stdio.h>
+#include <string.h>
+
+static bool is(const char *text, const char *word)
+{
+    return strcmp(text == NULL ? "" : text, word) == 0;
+}
+
+static bool overlap(const char *a, const char *b)
+{
+    return path_is_within(a, b) || path_is_within(b, a);
+}
+
+static bool is_plain(const char *path)
+{
+    static const char allowed[] =
+        "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-";
+    do {
+        const size_t size = *path == '/' ? strspn(path + 1, allowed) : 0;
+        if (size == 0 || (size <= 2 && strspn(path + 1, ".") == size)) {
+            return false;
+        }
+        path += size + 1;
+    } while (*path != '\0');
+    return true;
+}
+
+/* Returns the directory of the sandbox that the path collides with; NULL: there is none. */
+static const char *reserved_by(const char *path)
+{
+    static const char *const reserved[] = {
+        "/app", "/bin",  "/dev", "/etc", "/lib", "/lib32",    "/lib64",     "/libx32",
+        "/run", "/sbin", "/sys", "/tmp", "/usr", "/opt/skep", SCRATCH_PATH, "/proc",
+    };
+    for (size_t i = 0; i < sizeof reserved / sizeof reserved[0]; i++) {
+        if (overlap(path, reserved[i])) {
+            return reserved[i];
+        }
+    }
+    for (enum layer_kind kind = 0; kind < LAYER_KINDS; kind++) {
+        if (overlap(path, layer_places[kind].folder)) {
+            return layer_places[kind].folder;
+        }
+    }
+    return NULL;
+}
+
+struct status volumes_path_check(const char *text, struct errmsg *msg)
+{
+    if (!is_plain(text)) {
+        return status_fail(msg, STATUS_INVALID,
+                           "is not an absolute path of letters, digits and . _ -, such as /models");
+    }
+    const char *reserved = reserved_by(text);
+    return reserved == NULL
+               ? status_ok()
+               : status_fail(msg, STATUS_INVALID,
+                             "the sandbox needs %s for itself; choose another path, such as /data",
+                             reserved);
+}
+
+struct status volumes_name_check(const char *text, struct errmsg *msg)
+{
+    struct name name;
+    if (strchr(text, '/') != NULL) {
+        return status_fail(msg, STATUS_INVALID, "must be a name, without a path or a namespace");
+    }
+    return name_parse("the name", text, strlen(text), &name, msg);
+}
+
+static struct status entry_rules(const struct function_spec *s, size_t at, struct errmsg *msg)
+{
+    const struct volume_use *v = &s->volumes[at];
+    const bool cache = volume_is_cache(v);
+    struct name name;
+    if (cache == !is(v->directory, "")) {
+        return status_fail(msg, STATUS_INVALID, "needs either cache or directory");
+    }
+    if (cache != (v->bytes != 0)) {
+        return status_fail(msg, STATUS_INVALID,
+                           cache ? "a cache needs a size, such as size: 10Gi"
+                                 : "size belongs with cache; a directory has no size limit");
+    }
+    if (cache && v->write) {
+        return status_fail(msg, STATUS_INVALID,
+                           "write belongs with directory; a cache is always writable");
+    }
+    TRY(cache ? cache_qualify(s->name, v->cache, &name, msg) : status_ok());
+    for (const struct volume_use *other = s->volumes; other < v; other++) {
+        if (overlap(v->path, other->path)) {
+            return status_fail(msg, STATUS_INVALID, "overlaps the volume at %s", other->path);
+        }
+        if (cache && is(other->cache, v->cache)) {
+            return status_fail(msg, STATUS_INVALID, "the cache %s is also at %s", v->cache,
+                               other->path);
+        }
+    }
+    return status_ok();
+}
+
+struct status volumes_rules(const struct manifest_checker *c, const struct function_spec *s)
+{
+    for (size_t i = 0; i < s->volumes_count; i++) {
+        (void)snprintf(c->key, MANIFEST_KEY_BYTES, "volumes.%s", s->volumes[i].path);
+        TRY(entry_rules(s, i, c->msg));
+    }
+    if (spec_has_volumes(s) && is(s->snapshot, "memory") && is(s->isolation, "gvisor")) {
+        (void)snprintf(c->key, MANIFEST_KEY_BYTES, "snapshot");
+        return status_fail(c->msg, STATUS_UNSUPPORTED,
+                           "under gVisor, memory cannot be combined with volumes or "
+                           "resources.disk; use isolation: cell");
+    }
+    return status_ok();
+}
+
+struct status volumes_show(const struct function_spec *spec, struct buffer *out)
+{
+    for (size_t i = 0; i < spec->volumes_count; i++) {
+        const struct volume_use *v = &spec->volumes[i];
+        const bool cache = volume_is_cache(v);
+        char size[UNIT_STRING_BYTES];
+        unit_format(UNIT_BYTES, v->bytes, size);
+        const char *access = v->write ? "writable" : "read-only";
+        TRY(buffer_printf(out, "%s%s (%s %s, %s%s)", i == 0 ? "" : "; ", v->path,
+                          cache ? "cache" : "directory", cache ? v->cache : v->directory,
+                          cache ? size : access, v->exec ? ", exec" : ""));
+    }
+    return status_ok();
+}

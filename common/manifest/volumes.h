@@ -1,0 +1,18 @@
+/* The key `volumes`: the checks of its entries, and its text in `skep function show`.
+ *
+ * Thread: any; no shared state. */
+#ifndef COMMON_MANIFEST_VOLUMES_H
+#define COMMON_MANIFEST_VOLUMES_H
+
+#include "common/buffer.h"
+#include "common/manifest/rules.h"
+#include "proto/volumes.h"
+
+NODISCARD struct status volumes_path_check(const char *text, struct errmsg *msg);
+NODISCARD struct status volumes_name_check(const char *text, struct errmsg *msg);
+/* The rules between the entries, and between them and other keys. */
+NODISCARD struct status volumes_rules(const struct manifest_checker *c,
+                                      const struct function_spec *s);
+NODISCARD struct status volumes_show(const struct function_spec *spec, struct buffer *out);
+
+#endif

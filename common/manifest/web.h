@@ -1,0 +1,31 @@
+/* What follows from the manifest's `web` section.
+ *
+ * Thread: any. */
+#ifndef COMMON_MANIFEST_WEB_H
+#define COMMON_MANIFEST_WEB_H
+
+#include "common/function/web_address.h"
+#include "proto/message.h"
+
+enum {
+    WEB_VERSION = 9, /* of the cluster */
+    WEB_CONCURRENCY_DEFAULT = 64,
+    WEB_HOSTS_MAX = 16,
+    WEB_PATHS_MAX = 16,
+    WEB_IDLE_MS_DEFAULT = 60 * 1000,
+};
+
+/* Whether anybody may send it HTTP requests: web.login is none. */
+bool spec_is_public(const struct function_spec *spec);
+/* Whether its server is the entry point of its image. */
+bool spec_runs_entrypoint(const struct function_spec *spec);
+uint64_t spec_web_idle_ms(const struct function_spec *spec);
+/* Returns its path prefixes, of which there is at least one. */
+const struct text *spec_web_paths(const struct function_spec *spec, size_t *count);
+
+/* Writes the first label of a function's default host: NAME in the namespace default, else
+ * NAME--NAMESPACE. Names that do not fit these forms get a readable part, "---" and a digest, so no
+ * two functions have the same label. NOMEM. */
+NODISCARD struct status web_label_of(const char *function, char out[WEB_LABEL_BYTES_MAX + 1]);
+
+#endif

@@ -1,0 +1,67 @@
+/* Finds a request's row in the table, and runs the handler that the row names in the core. */
+#include "scheduler/core/access/access_rows.h"
+
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/state/access.h"
+
+#include <string.h>
+
+#define PERMISSION_RIGHTS(upper, name) RIGHTS_##upper = MAY(upper),
+enum {
+    PERMISSIONS(PERMISSION_RIGHTS) RIGHTS_UPLOAD =
+        MAY(FUNCTION_DEPLOY) | MAY(IMAGE_CHANGE) | MAY(BACKUP_RESTORE),
+    RIGHTS_EXERCISES = MAY(EXERCISE_RUN) | MAY(FUNCTION_DEPLOY),
+    RIGHTS_AUDITS = MAY(ACCESS_READ) | MAY(AUDIT_READ),
+    RIGHTS_SOME = RIGHTS_ALL,
+    RIGHTS_ANYBODY = 0,
+};
+
+#define ROW_QUERY(fn) .handler = HANDLER_QUERY, .query = (fn)
+#define ROW_COMMAND(fn) .handler = HANDLER_COMMAND, .command = (fn)
+#define ROW_CORE(fn) .handler = HANDLER_CORE, .core = (fn)
+#define ROW_SERVER(fn) .handler = HANDLER_NOT_IN_CORE
+#define ROW_LOCAL(fn) .handler = HANDLER_NOT_IN_CORE
+#define ROW_CHECKED(check, fn) ROW_COMMAND(fn)
+#define ROW(name, permission, object, audit, handler)                                              \
+    {name, RIGHTS_##permission, OBJECT_##object, AUDITED_##audit, ROW_##handler},
+#define MESSAGE_ROW(upper, ...) [MESSAGE_##upper] = ROW(__VA_ARGS__, LOCAL(none))
+
+static const struct access_row messages[MESSAGE_TYPE_COUNT_] = {USER_MESSAGES(MESSAGE_ROW)};
+static const struct access_row queries[] = {QUERIES(ROW){0}};
+static const struct access_row actions[] = {ACTIONS(ROW){0}};
+
+/* Not inlined: every call passes access_row_of, and would save the registers of this loop. */
+__attribute__((noinline)) static const struct access_row *row_named(const struct message *m)
+{
+    bool query = m->type == MESSAGE_QUERY;
+    for (const struct access_row *row = query ? queries : actions; row->name != NULL; row++) {
+        if (strcmp(row->name, query ? m->query.what : m->admin.action) == 0) {
+            return row;
+        }
+    }
+    return NULL;
+}
+
+const struct access_row *access_row_of(const struct message *m)
+{
+    if (m->type == MESSAGE_QUERY || m->type == MESSAGE_ADMIN) {
+        return row_named(m);
+    }
+    return messages[m->type].name != NULL ? &messages[m->type] : NULL;
+}
+
+void access_row_run(struct core *c, struct core_time now, uint64_t peer, const struct message *m)
+{
+    const struct access_row *row = access_row_of(m);
+    if (!c->leader) {
+        send_not_leader(c, peer, m);
+    } else if (row == NULL || row->handler == HANDLER_NOT_IN_CORE) {
+        gate_refuse_unknown(c, peer, m);
+    } else if (row->handler == HANDLER_QUERY) {
+        query_run(c, now, peer, m, row->query);
+    } else if (row->handler == HANDLER_COMMAND) {
+        admin_run(c, now, peer, m, row->command);
+    } else {
+        row->core(c, now, peer, m);
+    }
+}

@@ -1,0 +1,388 @@
+#include "scheduler/core/access/demands.h"
+
+#include "proto/nested.h"
+#include "scheduler/core/access/access_rows.h"
+#include "scheduler/core/access/revision_rights.h"
+#include "scheduler/core/actions/bulk.h"
+#include "scheduler/core/actions/domain_requests.h"
+#include "scheduler/core/cluster/gateways.h"
+#include "scheduler/core/model/log_owners.h"
+#include "scheduler/state/access_holders.h"
+#include "scheduler/state/domains.h"
+#include "scheduler/state/exercises.h"
+#include "scheduler/state/settings.h"
+
+#include <stdio.h>
+#include <string.h>
+
+bool asker_has_somewhere(const struct asker *k, uint32_t rights)
+{
+    bool emergency =
+        rights == RIGHTS_ALL && k->user != NULL && k->user->emergency && !k->user->suspended;
+    return k->founder || emergency ||
+           (access_token_rights(k->access, k->token, NULL, k->now_ms) & rights) != 0 ||
+           access_somewhere(k->user, rights, k->now_ms);
+}
+
+bool invocation_is_own(const struct core *c, const struct peer *p, const struct job *j)
+{
+    if (j->child != NULL || strcmp(j->tenant->name, p->who.name.text) != 0) {
+        return false;
+    }
+    const struct access_user *u = access_user_find(&c->catalog.access, p->who.name.text);
+    return u == NULL || j->created_ms >= u->since_ms ||
+           catalog_revoked_find(&c->catalog, role_name(ROLE_USER), u->name) == NULL;
+}
+
+static void demand(struct request *r, uint32_t rights, const struct access_scope *scope)
+{
+    CHECK(r->count < DEMANDS_MAX);
+    struct demand *d = &r->demands[r->count++];
+    *d = (struct demand){.rights = rights, .somewhere = scope == NULL};
+    if (scope != NULL) {
+        d->scope = *scope;
+    }
+}
+
+/* A secret is its namespace's: a right at a function of the same name gives none. */
+static void demand_named(struct request *r, uint32_t rights, const char *name)
+{
+    const struct access_scope named = access_scope_of(name);
+    const struct access_scope scope =
+        rights == MAY(SECRET_WRITE) ? access_scope_namespace(&named) : named;
+    demand(r, rights, &scope);
+    r->object = name;
+}
+
+static void demand_cache(struct request *r, const char *name)
+{
+    const struct access_scope named = access_scope_of(name);
+    const struct access_scope space = access_scope_namespace(&named);
+    demand(r, r->row->rights, &space);
+    r->object = name;
+}
+
+/* The handler refuses a text that is no scope. */
+static void demand_scope(struct request *r, const char *text)
+{
+    struct access_scope scope;
+    const bool named =
+        status_is_ok(access_scope_parse(text, &scope, NULL)) && !access_scope_is_cluster(&scope);
+    demand(r, r->row->rights, named ? &scope : NULL);
+    r->object = text;
+}
+
+static const char *name_in(const struct message *m)
+{
+    switch (m->type) {
+    case MESSAGE_CALL:
+        return m->call.function;
+    case MESSAGE_SPAWN:
+        return m->spawn.function;
+    case MESSAGE_PART_PUT:
+        return m->part_put.function;
+    case MESSAGE_QUERY:
+        return m->query.name;
+    case MESSAGE_ADMIN:
+        return m->admin.name;
+    case MESSAGE_SECRET_PUT:
+        return m->secret_put.name;
+    default:
+        CHECK(!"a row says NAMED of a message without a name");
+        return "";
+    }
+}
+
+/* One demand suffices: that for the first callee which the asker may not call. A private callee
+ * takes precedence, because it is refused in every mode. */
+static void demand_callees(const struct asker *k, const struct function_spec *to, struct request *r)
+{
+    struct access_scope first = {.text = ""};
+    for (size_t i = 0; i < to->calls_count && i < MANIFEST_CALLS_MAX; i++) {
+        struct name callee;
+        if (!status_is_ok(nested_callee(to->name, to->calls[i].text, &callee, NULL))) {
+            continue; /* No call can name it either. */
+        }
+        const struct access_scope scope = access_scope_of(callee.text);
+        if ((rights_in(k, &scope) & MAY(FUNCTION_CALL)) != 0) {
+            continue;
+        }
+        if (access_is_private(k->access, &scope)) {
+            first = scope;
+            break;
+        }
+        first = first.text[0] == '\0' ? scope : first;
+    }
+    if (first.text[0] != '\0') {
+        demand(r, MAY(FUNCTION_CALL), &first);
+    }
+}
+
+/* After the demand at the function. */
+static void demand_revision(const struct asker *k, struct request *r,
+                            const struct function_spec *to, const struct function_spec *current)
+{
+    const struct access_scope space = access_scope_namespace(&r->demands[0].scope);
+    uint32_t rights = revision_rights(to, current);
+    if ((rights & MAY(PLACEMENT_PRIORITY)) != 0) {
+        demand(r, MAY(PLACEMENT_PRIORITY), &r->demands[0].scope);
+    }
+    if ((rights & MAY(SECRET_WRITE)) != 0) {
+        demand(r, MAY(SECRET_WRITE), &space);
+    }
+    if ((rights & MAY(FUNCTION_PUBLISH)) != 0) {
+        demand(r, MAY(FUNCTION_PUBLISH), &r->demands[0].scope);
+    }
+    /* The whole namespace shares caches and directories, and a custom host's cookies and origin. */
+    if (to->volumes_count > 0 || to->web_hosts_count > 0) {
+        demand(r, MAY(FUNCTION_DEPLOY), &space);
+    }
+    demand_callees(k, to, r);
+}
+
+/* The handler answers for a function or a revision that does not exist. */
+static void demand_rollback(const struct core *c, const struct asker *k, const struct admin *a,
+                            struct request *r)
+{
+    const struct catalog_function *f = catalog_function_find(&c->catalog, a->name);
+    const struct catalog_revision *to;
+    demand_named(r, r->row->rights, a->name);
+    if (f != NULL && status_is_ok(revision_choose(c, f, arg_find(a, "revision"), &to, NULL))) {
+        demand_revision(k, r, &to->spec, &catalog_current(f)->spec);
+    }
+}
+
+static void demand_promote(const struct core *c, const struct asker *k, const char *name,
+                           struct request *r)
+{
+    const struct catalog_function *f = catalog_function_find(&c->catalog, name);
+    demand_named(r, r->row->rights, name);
+    if (f != NULL && catalog_canary(f) != NULL) {
+        demand_revision(k, r, &catalog_canary(f)->spec, &catalog_current(f)->spec);
+    }
+}
+
+/* More instances of a function with a raised priority take capacity from other functions. */
+static void demand_scale(const struct core *c, const char *name, struct request *r)
+{
+    const struct catalog_function *f = catalog_function_find(&c->catalog, name);
+    demand_named(r, r->row->rights, name);
+    if (f != NULL &&
+        (revision_rights(&catalog_current(f)->spec, NULL) & MAY(PLACEMENT_PRIORITY)) != 0) {
+        demand(r, MAY(PLACEMENT_PRIORITY), &r->demands[0].scope);
+    }
+}
+
+static void demand_invocation(const struct core *c, const struct peer *p, const struct message *m,
+                              struct request *r)
+{
+    uint32_t rights = r->row->rights,
+             own = r->row->object == OBJECT_OWN ? MAY(INVOCATION_SPAWN) : 0;
+    struct id128 id = {0};
+    if (m->type == MESSAGE_OUTCOME_QUERY) {
+        id = m->outcome_query.invocation;
+    } else if (m->admin.name[0] == '\0') {
+        demand_named(r, rights, arg_find(&m->admin, "function"));
+        return;
+    } else if (!status_is_ok(id_parse(m->admin.name, INVOCATION_PREFIX, &id, NULL))) {
+        id = (struct id128){0};
+    }
+    demand(r, rights | own, NULL);
+    r->job = jobs_find(&c->catalog.jobs, id);
+    if (r->job != NULL) {
+        r->own = own != 0 && invocation_is_own(c, p, r->job);
+        demand_named(r, rights | (r->own ? own : 0), r->job->function->name);
+    }
+}
+
+bool redrive_exposes_input(const struct core *c, const struct peer *p, const struct asker *k,
+                           const struct job *j)
+{
+    const struct access_scope scope = access_scope_of(j->function->name);
+    const uint32_t deployer = MAY(INVOCATION_CHANGE) | MAY(FUNCTION_DEPLOY);
+    return j->state == INVOCATION_DEAD && !invocation_is_own(c, p, j) && !job_is_scheduled(j) &&
+           (rights_in(k, &scope) & (deployer | MAY(PAYLOAD_READ))) == deployer &&
+           revision_changed_since(&c->catalog, j);
+}
+
+/* After demand_invocation. Of a function's dead letters, later batches ask gate_may_redrive. */
+static void demand_redrive(const struct core *c, const struct peer *p, const struct asker *k,
+                           struct request *r)
+{
+    const struct job_function *f = jobs_function_find(&c->catalog.jobs, r->object);
+    bool all = r->job == NULL && f != NULL && !r->demands[0].somewhere;
+    const struct job *j = all ? f->lists[JOB_LIST_DEAD] : r->job;
+    for (uint32_t n = 0; j != NULL && n < BULK_BATCH_MAX; n++, j = all ? j->list_next : NULL) {
+        if (redrive_exposes_input(c, p, k, j)) {
+            demand_named(r, MAY(PAYLOAD_READ), j->function->name);
+            return;
+        }
+    }
+}
+
+/* A log whose function nobody knows needs the permission in the cluster, as does a log of a deleted
+ * namespace. The log of an instance in another namespace must look the same. */
+static void demand_logs(const struct core *c, const struct asker *k, const struct logs *m,
+                        struct request *r)
+{
+    const struct log_subject s = log_subject_of(c, m);
+    const struct access_scope scope = access_scope_of(s.function.text);
+    bool by_instance = !id_is_zero(s.instance), by_id = by_instance || !id_is_zero(s.invocation);
+    bool former =
+        (by_instance || s.unconfirmed) &&
+        log_predates_namespace(c, s.function.text, by_instance ? s.instance : s.invocation);
+    bool hidden =
+        s.function.text[0] == '\0' || former || (by_id && k->held && rights_in(k, &scope) == 0);
+    r->named = s.function;
+    r->object = s.function.text[0] == '\0' ? m->selector : r->named.text;
+    r->lookup = s.unknown && (!k->held || asker_has_somewhere(k, r->row->rights));
+    r->absent = !by_id && catalog_function_find(&c->catalog, m->selector) == NULL;
+    r->unowned = s.function.text[0] == '\0' && access_any_private(k->access);
+    demand(r, r->row->rights, hidden ? &access_cluster : &scope);
+    if (hidden && access_is_private(k->access, &scope)) {
+        demand(r, r->row->rights, &scope);
+    }
+}
+
+/* The record decides where there is one, also the record that a new run replaces. The handlers
+ * refuse a run that has none. */
+static void demand_exercise(const struct core *c, const struct admin *a, struct request *r)
+{
+    const bool forget = strcmp(a->action, "exercise.forget") == 0;
+    const bool named = forget || strcmp(a->action, "exercise.begin") == 0;
+    const char *function = arg_find(a, "function");
+    const bool targeted = arg_find(a, "target")[0] != '\0';
+    const struct state_exercise *e = named ? exercise_named(&c->catalog, a->name, function) : NULL;
+    if (!named && strcmp(a->action, "exercise.check") != 0) {
+        struct id128 run;
+        const bool parsed = status_is_ok(id_parse(a->name, EXERCISE_RUN_PREFIX, &run, NULL));
+        if (!parsed || (e = exercise_of_run(&c->catalog, run)) == NULL) {
+            demand(r, r->row->rights, NULL);
+            return;
+        }
+        function = e->function;
+    }
+    const struct access_scope scope = access_scope_of(function);
+    if (function[0] == '\0' || targeted || (e != NULL && exercise_is_of_cluster(e))) {
+        demand(r, MAY(EXERCISE_RUN), &access_cluster);
+    }
+    if (function[0] != '\0') {
+        demand(r, forget ? r->row->rights : MAY(FUNCTION_DEPLOY), &scope);
+    }
+}
+
+/* A refusal names the cluster, so that it does not tell who has the domain. A wildcard that
+ * covers default hosts has the certificate of all namespaces' functions, so no owner may replace
+ * it. */
+static void demand_domain(const struct core *c, const struct asker *k, const struct admin *a,
+                          struct request *r)
+{
+    const struct domain *d = domain_renewed_by(&c->catalog, a);
+    struct access_scope space;
+    (void)snprintf(space.text, sizeof space.text, "%s", d != NULL ? d->record.space : "");
+    if (d != NULL && gateways_reserving(c, a->name) == NULL &&
+        (rights_in(k, &space) & MAY(FUNCTION_PUBLISH)) != 0) {
+        demand(r, MAY(FUNCTION_PUBLISH), &space);
+    } else {
+        demand(r, r->row->rights, &access_cluster);
+    }
+    r->object = a->name;
+}
+
+/* For a layer, function.deploy at its function is enough, although the namespace owns it. */
+static void demand_image(const struct asker *k, const struct message *m, struct request *r)
+{
+    struct access_scope scope = access_cluster;
+    struct image_ref ref;
+    if (m->type == MESSAGE_IMAGE_PUT && image_is_owned(m->image_put.spec)) {
+        const struct image_put *put = &m->image_put;
+        const struct access_scope function = access_scope_of(put->function);
+        (void)snprintf(scope.text, sizeof scope.text, "%s", put->spec->space);
+        if (put->function[0] != '\0' && layer_name_is(put->spec->name) &&
+            access_scope_holds(&scope, &function)) {
+            scope = function;
+        }
+    } else if (m->type == MESSAGE_ADMIN &&
+               status_is_ok(image_ref_parse(m->admin.name, &ref, NULL)) &&
+               ref.space.text[0] != '\0') {
+        (void)snprintf(scope.text, sizeof scope.text, "%s", ref.space.text);
+    }
+    if (access_scope_is_cluster(&scope) || ((rights_in(k, &access_cluster) & r->row->rights) != 0 &&
+                                            !access_is_private(k->access, &scope))) {
+        demand(r, r->row->rights, &access_cluster);
+    } else {
+        demand(r, MAY(FUNCTION_DEPLOY), &scope);
+    }
+}
+
+void demands_fill(const struct core *c, const struct peer *p, const struct asker *k,
+                  const struct message *m, struct request *r)
+{
+    uint32_t rights = r->row->rights;
+    r->object = m->type == MESSAGE_ADMIN ? m->admin.name : "";
+    switch (r->row->object) {
+    case OBJECT_CLUSTER:
+        demand(r, rights, &access_cluster);
+        break;
+    case OBJECT_SOMEWHERE:
+        demand(r, rights, NULL);
+        break;
+    case OBJECT_NAMED:
+        if (m->type == MESSAGE_QUERY && m->query.name[0] == '\0') {
+            demand(r, rights, NULL);
+        } else {
+            demand_named(r, rights, name_in(m));
+        }
+        break;
+    case OBJECT_SCOPE:
+        demand_scope(r, m->query.name);
+        break;
+    case OBJECT_SPEC:
+        demand_named(r, rights, m->deploy.spec->name);
+        demand_revision(k, r, m->deploy.spec, NULL);
+        break;
+    case OBJECT_IMAGE:
+        demand_image(k, m, r);
+        break;
+    case OBJECT_CACHE:
+        demand_cache(r, m->admin.name);
+        break;
+    case OBJECT_DOMAIN:
+        demand_domain(c, k, &m->admin, r);
+        break;
+    case OBJECT_ROLLBACK:
+        demand_rollback(c, k, &m->admin, r);
+        break;
+    case OBJECT_PROMOTE:
+        demand_promote(c, k, m->admin.name, r);
+        break;
+    case OBJECT_SCALE:
+        demand_scale(c, m->admin.name, r);
+        break;
+    case OBJECT_REDRIVE:
+        demand_invocation(c, p, m, r);
+        demand_redrive(c, p, k, r);
+        break;
+    case OBJECT_INVOCATION:
+    case OBJECT_OWN:
+        demand_invocation(c, p, m, r);
+        break;
+    case OBJECT_LOGS:
+        demand_logs(c, k, &m->logs, r);
+        break;
+    case OBJECT_EXERCISE:
+        demand_exercise(c, &m->admin, r);
+        break;
+    case OBJECT_SETTING:
+    case OBJECT_RETENTION:
+        demand(r, rights, &access_cluster);
+        if (r->row->object == OBJECT_RETENTION || setting_guards_retention(m->admin.name)) {
+            demand(r, MAY(ACCESS_CHANGE), &access_cluster);
+        }
+        break;
+    case OBJECT_JOINER: /* A certificate would outlive a token: no token has member.join. */
+        demand(r, p->by_token ? rights : access_joiner_rights(arg_find(&m->admin, "role")),
+               &access_cluster);
+        break;
+    }
+}

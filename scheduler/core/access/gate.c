@@ -1,0 +1,486 @@
+#include "scheduler/core/access/gate.h"
+
+#include "common/retention.h"
+#include "proto/token_refusal.h"
+#include "scheduler/core/access/access_alerts.h"
+#include "scheduler/core/access/access_notes.h"
+#include "scheduler/core/access/access_rows.h"
+#include "scheduler/core/access/audit.h"
+#include "scheduler/core/access/demands.h"
+#include "scheduler/core/access/public_calls.h"
+#include "scheduler/state/access_holders.h"
+#include "scheduler/state/sso.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+/* ---- Who asks ---- */
+
+uint32_t core_access_mode(const struct core *c)
+{
+    return access_founding(c) ? c->config.access.mode : c->catalog.access.mode;
+}
+
+bool gate_enforces(const struct core *c)
+{
+    return core_access_mode(c) == ACCESS_ENFORCE;
+}
+
+static struct asker asker_of(const struct core *c, const struct peer *p)
+{
+    struct asker k = {
+        .access = &c->catalog.access, .now_ms = core_wall_ms(c, c->gate.now), .held = true};
+    if (p->by_token) {
+        k.token = access_token_shown(&c->catalog.access, &p->token, k.now_ms);
+        return k;
+    }
+    k.user = access_user_find(&c->catalog.access, p->who.name.text);
+    k.held = gate_enforces(c) || (k.user != NULL && k.user->suspended);
+    for (size_t i = 0; i < c->config.access.roots_count && access_founding(c); i++) {
+        k.founder = k.founder || strcmp(c->config.access.roots[i].text, p->who.name.text) == 0;
+    }
+    return k;
+}
+
+/* Outside of mode enforce, a user lacks only what a private namespace keeps to its members. */
+static uint32_t allowed_in(const struct asker *k, const struct access_scope *scope)
+{
+    return k->held ? rights_in(k, scope)
+           : access_is_private(k->access, scope)
+               ? rights_in(k, scope) | (RIGHTS_ALL & ~RIGHTS_PRIVATE)
+               : RIGHTS_ALL;
+}
+
+bool gate_may(const struct core *c, uint32_t rights, const struct access_scope *scope)
+{
+    if (c->gate.asker == NULL) {
+        return true;
+    }
+    const struct asker k = asker_of(c, c->gate.asker);
+    return (allowed_in(&k, scope) & rights) != 0;
+}
+
+bool gate_reads_code(const struct core *c, const struct access_scope *scope)
+{
+    if (c->gate.asker == NULL || !access_is_private(&c->catalog.access, scope)) {
+        return true;
+    }
+    const struct asker k = asker_of(c, c->gate.asker);
+    const uint32_t within = k.token == NULL ? access_rights_within(k.user, scope, k.now_ms)
+                            : access_scope_is_cluster(&k.token->scope) ? 0
+                                                                       : rights_in(&k, scope);
+    return (within & (MAY(FUNCTION_READ) | MAY(FUNCTION_DEPLOY))) != 0;
+}
+
+bool gate_reads_audit(const struct core *c, uint64_t peer, const struct access_scope *space)
+{
+    const struct peer *p = peer_find(c, peer);
+    if (p == NULL) {
+        return false;
+    }
+    const struct asker k = asker_of(c, p);
+    return (allowed_in(&k, space) & (MAY(ACCESS_READ) | MAY(AUDIT_READ))) != 0;
+}
+
+bool gate_reads_whole_audit(const struct core *c, uint64_t peer)
+{
+    const struct peer *p = peer_find(c, peer);
+    if (p == NULL) {
+        return false;
+    }
+    const struct asker k = asker_of(c, p);
+    return (allowed_in(&k, &access_cluster) & MAY(AUDIT_READ)) != 0;
+}
+
+/* Nodes, alerts and metrics name every function, so cluster.read does. */
+bool gate_sees(const struct core *c, const char *name)
+{
+    const struct access_scope scope = access_scope_of(name);
+    return gate_may(c, MAY(FUNCTION_READ) | MAY(CLUSTER_READ), &scope);
+}
+
+bool gate_reads_outcome(const struct core *c, uint64_t peer, const struct job *j)
+{
+    const struct peer *p = peer_find(c, peer);
+    if (p == NULL) {
+        return false;
+    }
+    if (p->who.role == ROLE_AGENT) {
+        return j->child != NULL; /* core_admit_nested has checked whose child it is. */
+    }
+    const struct asker k = asker_of(c, p);
+    const struct access_scope scope = access_scope_of(j->function->name);
+    return (allowed_in(&k, &scope) &
+            (MAY(PAYLOAD_READ) | (invocation_is_own(c, p, j) ? MAY(INVOCATION_SPAWN) : 0))) != 0;
+}
+
+bool gate_reads_words(const struct core *c, const char *function)
+{
+    const struct access_scope scope = access_scope_of(function);
+    return gate_may(c, MAY(PAYLOAD_READ) | MAY(LOG_READ), &scope);
+}
+
+void gate_cut_words(const struct core *c, const char *function, char *text)
+{
+    char *quote = strstr(text, ": ");
+    if (quote != NULL && !gate_reads_words(c, function)) {
+        *quote = '\0';
+    }
+}
+
+bool gate_reads_error(const struct core *c, const struct job *j)
+{
+    return gate_reads_words(c, j->function->name) || invocation_is_own(c, c->gate.asker, j);
+}
+
+bool gate_may_redrive(const struct core *c, const struct peer *p, const struct job *j)
+{
+    const struct asker k = asker_of(c, p);
+    const struct access_scope scope = access_scope_of(j->function->name);
+    return (!k.held && !access_is_private(k.access, &scope)) || !redrive_exposes_input(c, p, &k, j);
+}
+
+/* ---- Answers ---- */
+
+#define REFUSAL(upper, member)                                                                     \
+    answer.type = MESSAGE_##upper;                                                                 \
+    answer.member = (struct member)                                                                \
+    {                                                                                              \
+        .code = code, .message = text, .leader = leader                                            \
+    }
+
+void gate_refuse(struct core *c, uint64_t peer, const struct message *m, enum status_code code,
+                 const char *text)
+{
+    const char *leader = code == STATUS_NOT_LEADER && !c->leader ? c->leader_address : "";
+    struct message answer = {.request = m->request};
+    switch (m->type) {
+    case MESSAGE_CALL:
+        REFUSAL(CALL_REPLY, call_reply);
+        break;
+    case MESSAGE_SPAWN:
+        REFUSAL(SPAWN_REPLY, spawn_reply);
+        break;
+    case MESSAGE_OUTCOME_QUERY:
+        REFUSAL(OUTCOME, outcome);
+        break;
+    case MESSAGE_QUERY:
+        REFUSAL(RECORDS, records);
+        break;
+    case MESSAGE_LOGS:
+        REFUSAL(LOG_DATA, log_data);
+        answer.log_data.end = true;
+        break;
+    case MESSAGE_METRICS_QUERY:
+        REFUSAL(METRICS_TEXT, metrics_text);
+        break;
+    case MESSAGE_RENEW:
+        REFUSAL(JOIN_REPLY, join_reply);
+        break;
+    case MESSAGE_BACKUP_GET:
+        REFUSAL(BACKUP_DATA, backup_data);
+        break;
+    case MESSAGE_AUDIT_GET:
+        REFUSAL(AUDIT_DATA, audit_data);
+        break;
+    default:
+        REFUSAL(REPLY, reply);
+        break;
+    }
+    c->env.send(c->env.data, peer, &answer);
+}
+
+bool gate_refuse_ended_token(struct core *c, uint64_t peer, uint64_t request)
+{
+    const struct peer *p = peer_find(c, peer);
+    if (p == NULL || !p->by_token || asker_of(c, p).token != NULL) {
+        return false;
+    }
+    const struct message refusal = token_refusal(request);
+    c->env.send(c->env.data, peer, &refusal);
+    return true;
+}
+
+void gate_refuse_unknown(struct core *c, uint64_t peer, const struct message *m)
+{
+    char text[REASON_BYTES_MAX];
+    (void)snprintf(text, sizeof text, "no such %s: %.60s",
+                   m->type == MESSAGE_QUERY   ? "question"
+                   : m->type == MESSAGE_ADMIN ? "action"
+                                              : "request",
+                   m->type == MESSAGE_QUERY   ? m->query.what
+                   : m->type == MESSAGE_ADMIN ? m->admin.action
+                                              : message_type_name(m->type));
+    gate_refuse(c, peer, m, STATUS_INVALID, text);
+}
+
+/* ---- Judging ---- */
+
+/* The one that a refusal names: of an invocation, the permission for everybody's. */
+static uint32_t right_named(const struct request *r, const struct demand *d)
+{
+    uint32_t rights =
+        (d->rights & r->row->rights) != 0 && !r->own ? d->rights & r->row->rights : d->rights;
+    return UINT32_C(1) << __builtin_ctz(rights);
+}
+
+static const struct demand *demand_unmet(const struct asker *k, const struct request *r)
+{
+    for (size_t i = 0; i < r->count && r->row->rights != 0; i++) {
+        const struct demand *d = &r->demands[i];
+        if (d->somewhere ? !asker_has_somewhere(k, d->rights)
+                         : (rights_in(k, &d->scope) & d->rights) == 0) {
+            return d;
+        }
+    }
+    return NULL;
+}
+
+static void refusal_text(const struct core *c, const struct peer *p, const struct request *r,
+                         const struct demand *d, struct errmsg *msg)
+{
+    (void)access_refusal(&c->catalog.access, p->who.name.text, right_named(r, d),
+                         d->somewhere ? NULL : &d->scope, core_wall_ms(c, c->gate.now), msg);
+}
+
+/* Outside of mode enforce. A peer is told once of each permission. */
+static void would_refuse(struct core *c, struct peer *p, const struct asker *k,
+                         const struct request *r)
+{
+    for (size_t i = 0; i < r->count; i++) {
+        const struct request one = {.row = r->row, .demands = {r->demands[i]}, .count = 1};
+        const struct demand *d = demand_unmet(k, &one);
+        /* What is uploaded, or asked of an invocation that is there, has a demand that says
+         * more. */
+        if (d == NULL ||
+            (d->somewhere &&
+             (r->job != NULL || (d->rights != RIGHTS_ALL && (d->rights & (d->rights - 1)) != 0)))) {
+            continue;
+        }
+        uint32_t right = right_named(r, d);
+        unsigned permission = (unsigned)__builtin_ctz(right);
+        c->stats.access_would_deny[permission]++;
+        access_note(c, p->who.name.text, &d->scope, permission, k->now_ms);
+        if (core_access_mode(c) == ACCESS_REPORT && p->notices && (p->told & right) == 0) {
+            struct errmsg msg = {.text = ""};
+            refusal_text(c, p, r, d, &msg);
+            (void)status_prefix(&msg, status_of(STATUS_DENIED), "mode enforce will refuse this");
+            p->told |= right;
+            c->env.send(c->env.data, p->handle,
+                        &(struct message){.type = MESSAGE_NOTICE, .notice = {.text = msg.text}});
+        }
+    }
+}
+
+/* Another user's invocation, where the asker has no right at all, is answered as one that is not
+ * there. Returns true when the receiver does so. */
+static bool refuse(struct core *c, const struct peer *p, const struct asker *k,
+                   const struct message *m, const struct request *r)
+{
+    const struct demand *d = demand_unmet(k, r);
+    bool hidden = r->job != NULL && !r->own && !d->somewhere && rights_in(k, &d->scope) == 0;
+    struct errmsg msg = {.text = ""};
+    c->stats.access_denied[__builtin_ctz(right_named(r, d))]++;
+    audit_count(c, p->by, r->row->name, r->object, STATUS_DENIED);
+    if (hidden && m->type == MESSAGE_OUTCOME_QUERY) {
+        return true;
+    }
+    if (hidden) {
+        gate_refuse(c, p->handle, m, jobs_unknown(r->job->id, &msg).code, msg.text);
+    } else {
+        refusal_text(c, p, r, d, &msg);
+        gate_refuse(c, p->handle, m, STATUS_DENIED, msg.text);
+    }
+    return false;
+}
+
+/* A private namespace holds its visitors to their bindings in every mode. */
+static bool enters_private(const struct asker *k, const struct request *r)
+{
+    for (size_t i = 0; i < r->count; i++) {
+        const struct demand *d = &r->demands[i];
+        if (!d->somewhere && d->rights != 0 && (d->rights & ~RIGHTS_PRIVATE) == 0 &&
+            access_is_private(k->access, &d->scope)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Notes the use of the bindings that meet the demands, and returns the last one; NULL: none does.
+ * What everybody with any binding may ask uses no binding. A demand in any scope counts only where
+ * the request has no other. */
+static const struct access_binding *bindings_use(struct core *c, const struct asker *k,
+                                                 const struct request *r)
+{
+    const struct access_binding *b = NULL;
+    for (size_t i = 0; i < r->count && k->user != NULL; i++) {
+        const struct demand *d = &r->demands[i];
+        if (d->rights == 0 || d->rights == RIGHTS_ALL || (d->somewhere && r->count > 1)) {
+            continue;
+        }
+        b = access_binding_giving(k->access, k->user, d->rights, d->somewhere ? NULL : &d->scope,
+                                  k->now_ms);
+        if (b != NULL) {
+            access_note_binding(c, b, k->now_ms);
+        }
+    }
+    return b;
+}
+
+/* Returns whether the request may go on at once. b allowed it, and may be NULL. */
+static bool audited(struct core *c, const struct peer *p, const struct message *m,
+                    const struct request *r, const struct access_binding *b)
+{
+    bool unknown = m->type == MESSAGE_OUTCOME_QUERY && r->job == NULL;
+    bool again = m->type == MESSAGE_BACKUP_GET &&
+                 m->backup_get.offset != 0; /* It goes on with what offset 0 has begun. */
+    if (r->absent) {
+        audit_count(c, p->by, r->row->name, r->object, STATUS_NOT_FOUND);
+    } else if (r->row->audit == AUDITED_COUNTED || (r->row->audit == AUDITED_READ && r->own)) {
+        audit_count(c, p->by, r->row->name, r->object, STATUS_OK);
+    } else if (r->row->audit == AUDITED_NOTED) {
+        audit_note(c, c->gate.now, p->by, r->row->name, r->object, STATUS_OK);
+    } else if (r->row->audit == AUDITED_READ && !unknown && !again) {
+        char id[ID_STRING_BYTES], object[NAME_BYTES_MAX + 1 + ID_STRING_BYTES];
+        if (r->job != NULL) {
+            id_format(r->job->id, INVOCATION_PREFIX, id);
+            (void)snprintf(object, sizeof object, "%s %s", r->job->function->name, id);
+        }
+        char detail[sizeof "binding=" + 20] = "";
+        if (b != NULL) {
+            (void)snprintf(detail, sizeof detail, "binding=%" PRIu64, b->id);
+        }
+        const struct audit_entry what = {.action = r->row->name,
+                                         .detail = detail,
+                                         .object = r->job != NULL ? object : r->object};
+        return audit_read(c, c->gate.now, p->handle, m, &what);
+    }
+    return true;
+}
+
+/* What a follower answers itself; for the rest its receivers name the leader. */
+static bool followers_answer(const struct message *m)
+{
+    return m->type != MESSAGE_CALL && m->type != MESSAGE_SPAWN && m->type != MESSAGE_PART_PUT &&
+           m->type != MESSAGE_OUTCOME_QUERY && m->type != MESSAGE_LOGS &&
+           m->type != MESSAGE_DEPLOY && m->type != MESSAGE_AUDIT_GET &&
+           (m->type != MESSAGE_BACKUP_GET || m->backup_get.stale || m->backup_get.offset != 0);
+}
+
+/* Until a new cluster has its roots, only what brings the cluster together is done. */
+static bool waits_for_founding(const struct core *c, const struct request *r)
+{
+    const uint32_t early = MAY(FUNCTION_READ) | MAY(CLUSTER_READ) | MAY(METRICS_READ) |
+                           MAY(NODE_CHANGE) | MAY(MEMBER_CHANGE) | MAY(MEMBER_JOIN);
+    return access_founding(c) && r->row->rights != 0 && (r->demands[0].rights & early) == 0;
+}
+
+/* These act only on a request of the same peer that was admitted. Like a plain call, a stream runs
+ * to its end when its caller's login lapses. */
+static bool continues_call(const struct message *m)
+{
+    return m->type == MESSAGE_CREDIT || m->type == MESSAGE_ITEMS || m->type == MESSAGE_CALL_CANCEL;
+}
+
+static bool judge(struct core *c, uint64_t peer, const struct message *m, bool recorded)
+{
+    struct peer *p = peer_find(c, peer);
+    if (p == NULL) {
+        return false;
+    }
+    if (peer_is_public(p)) {
+        return public_calls_admit(c, p, m);
+    }
+    if (continues_call(m)) {
+        return true;
+    }
+    struct request r = {.row = access_row_of(m)};
+    if (r.row == NULL) {
+        gate_refuse_unknown(c, peer, m);
+        return false;
+    }
+    struct asker k = asker_of(c, p);
+    demands_fill(c, p, &k, m, &r);
+    k.held = k.held || enters_private(&k, &r);
+    bool lacks = demand_unmet(&k, &r) != NULL;
+    if (!c->leader && ((lacks && k.held) || !followers_answer(m) ||
+                       (m->type == MESSAGE_QUERY && r.row->audit == AUDITED_READ))) {
+        send_not_leader(c, peer, m);
+        return false;
+    }
+    if (c->leader && waits_for_founding(c, &r)) {
+        gate_refuse(c, peer, m, STATUS_NOT_LEADER,
+                    "the cluster is bootstrapping: all initial schedulers must connect once");
+        return false;
+    }
+    struct errmsg former;
+    const bool logged_in =
+        status_is_ok(sso_certificate_check(k.user, &p->who, c->gate.now.unix_ms, &former));
+    if (!logged_in && !c->leader) { /* A follower may not have applied the login yet. */
+        send_not_leader(c, peer, m);
+        return false;
+    }
+    if (!logged_in || !status_is_ok(access_certificate_check(k.user, &p->who, &former))) {
+        audit_count(c, p->by, r.row->name, r.object, STATUS_DENIED);
+        gate_refuse(c, peer, m, STATUS_DENIED, former.text);
+        return false;
+    }
+    if (k.token != NULL || !p->by_token) {
+        access_note_seen(c, k.token, k.user, p->who.name.text, k.now_ms);
+    }
+    access_alerts_tell(c, p, k.user, k.now_ms);
+    if (r.lookup) {
+        return true;
+    }
+    if (lacks && k.held) {
+        return refuse(c, p, &k, m, &r);
+    }
+    if (r.unowned) {
+        audit_count(c, p->by, r.row->name, r.object, STATUS_DENIED);
+        gate_refuse(c, peer, m, STATUS_DENIED,
+                    "the function of this log is unknown, and may be of a private namespace; name "
+                    "the function");
+        return false;
+    }
+    if (lacks && !recorded) {
+        would_refuse(c, p, &k, &r);
+    }
+    const struct access_binding *b = bindings_use(c, &k, &r);
+    return recorded || (!c->leader && r.row->audit != AUDITED_READ) || audited(c, p, m, &r, b);
+}
+
+bool core_admit(struct core *c, struct core_time now, uint64_t peer, const struct message *m)
+{
+    c->gate.now = now;
+    return judge(c, peer, m, false);
+}
+
+void gate_resume(struct core *c, struct core_time now, uint64_t peer, const struct message *m)
+{
+    c->gate.now = now;
+    if (!gate_refuse_ended_token(c, peer, m->request) && judge(c, peer, m, true)) {
+        c->env.admitted(c->env.data, peer, m);
+    }
+}
+
+struct status core_may_follow(struct core *c, struct core_time now, uint64_t peer,
+                              const char *function, struct errmsg *msg)
+{
+    const struct peer *p = peer_find(c, peer);
+    const struct access_scope scope =
+        function[0] == '\0' ? access_cluster : access_scope_of(function);
+    c->gate.now = now;
+    if (p == NULL) {
+        return status_fail(msg, STATUS_DENIED, "the reader disconnected");
+    }
+    const struct asker k = asker_of(c, p);
+    if (p->by_token && k.token == NULL) {
+        return status_fail(msg, STATUS_DENIED, "the token has expired or was revoked");
+    }
+    return (allowed_in(&k, &scope) & MAY(LOG_READ)) != 0
+               ? status_ok()
+               : access_refusal(&c->catalog.access, p->who.name.text, MAY(LOG_READ), &scope,
+                                k.now_ms, msg);
+}

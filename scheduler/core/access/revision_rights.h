@@ -1,0 +1,30 @@
+/* What it takes to make a revision current. A deploy, a rollback and the automatic rollback all
+ * ask here, so that no path gives a function what its deployer could not. */
+#ifndef SCHEDULER_CORE_ACCESS_REVISION_RIGHTS_H
+#define SCHEDULER_CORE_ACCESS_REVISION_RIGHTS_H
+
+#include "scheduler/core/base/parts.h"
+
+/* The permissions that the revision `to` needs besides function.deploy: placement.priority at the
+ * function, and secret.write in its namespace. current: the revision that a rollback replaces,
+ * whose priority may be kept; NULL for a deploy. The gate also demands function.call at each
+ * function in `calls`. */
+uint32_t revision_rights(const struct function_spec *to, const struct function_spec *current);
+
+/* What `to` has that `current` lacks, for people: another secret or callee, a priority that needs a
+ * permission, or weaker isolation. NULL: none of these. */
+const char *revision_gain(const struct function_spec *to, const struct function_spec *current);
+
+/* The revision that a rollback means. wanted: a digest or a unique prefix; empty: the revision
+ * that revision_previous finds. INVALID, NOT_FOUND. */
+NODISCARD struct status revision_choose(const struct core *c, const struct catalog_function *f,
+                                        const char *wanted, const struct catalog_revision **out,
+                                        struct errmsg *msg);
+
+/* Whether the invocation's function may have got other code since the invocation was spawned. */
+bool revision_changed_since(const struct catalog *c, const struct job *j);
+
+/* Whether the revision's digest begins with these digits. */
+bool revision_is_named(const struct digest *revision, const char *prefix);
+
+#endif

@@ -1,0 +1,289 @@
+/* Handlers of the actions that become log commands, except those of access control, which are in
+ * admin_access.c. */
+#include "scheduler/core/access/access_rows.h"
+#include "scheduler/core/access/function_names.h"
+#include "scheduler/core/access/revision_rights.h"
+#include "scheduler/core/actions/bulk.h"
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/cluster/uploads.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/nodes/isolation.h"
+#include "scheduler/core/scaling/drain.h"
+#include "scheduler/state/function_spec.h"
+#include "scheduler/state/isolation_policy.h"
+#include "scheduler/state/releases.h"
+#include "scheduler/state/settings.h"
+
+#include <stdio.h>
+#include <string.h>
+
+struct pending {
+    struct core *core;
+    uint64_t peer, request;
+    char success[REASON_BYTES_MAX]; /* the reply's text on success; empty: the command's own */
+};
+
+/* The argument if_index; 0 without it. */
+static struct status if_index_take(const struct admin *a, uint64_t *out, struct errmsg *msg)
+{
+    const char *text = arg_find(a, "if_index");
+    *out = 0;
+    return text[0] == '\0' ||
+                   (status_is_ok(unit_parse(UNIT_COUNT, text, strlen(text), out, NULL)) &&
+                    *out != 0)
+               ? status_ok()
+               : status_fail(msg, STATUS_INVALID, "if_index: not an index of the log");
+}
+
+struct status make_function_delete(const struct action *a, struct command *out)
+{
+    out->type = COMMAND_FUNCTION_DELETE;
+    out->command_function_delete.name = a->admin->name;
+    return if_index_take(a->admin, &out->command_function_delete.check_index, a->msg);
+}
+
+/* revision: a digest or a unique prefix of one; empty: the one that served before. On success,
+ * a->msg holds the reply: "revision DIGEST is current", and "; WARNING" if it has never served. */
+struct status make_function_rollback(const struct action *a, struct command *out)
+{
+    const struct catalog_function *f = catalog_function_find(&a->core->catalog, a->admin->name);
+    if (f == NULL) {
+        return function_unknown(a->core, a->admin->name, "", a->msg);
+    }
+    const struct catalog_revision *found;
+    TRY(revision_choose(a->core, f, arg_find(a->admin, "revision"), &found, a->msg));
+    /* The abort of a release brings nothing back: the old revision is still current. */
+    if (catalog_canary(f) == NULL || found != catalog_current(f)) {
+        const char *slash = strchr(out->by, '/'); /* ROLE/NAME */
+        TRY(isolation_allow(&a->core->catalog, &found->spec, slash != NULL ? slash + 1 : "",
+                            a->msg));
+        TRY(spec_is_sensitive(&found->spec) ? encryption_admit_input(a->core, a->msg)
+                                            : status_ok());
+    }
+    char to[DIGEST_STRING_BYTES];
+    digest_format(&found->id, to);
+    bool served =
+        proof_may_have_served(revision_proof(function_state_find(a->core, f->name), found));
+    (void)snprintf(a->msg->text, sizeof a->msg->text, "revision %s is current%s", to,
+                   served ? "" : "; none of its instances has been ready yet");
+    out->type = COMMAND_FUNCTION_ROLLBACK;
+    out->command_function_rollback =
+        (struct command_function_rollback){.name = a->admin->name, .revision = found->id};
+    return if_index_take(a->admin, &out->command_function_rollback.check_index, a->msg);
+}
+
+/* name: NAME, or NAME@sha256:DIGEST. */
+struct status make_image_delete(const struct action *a, struct command *out)
+{
+    out->type = COMMAND_IMAGE_DELETE;
+    out->command_image_delete.name = a->admin->name;
+    return status_ok();
+}
+
+struct status make_image_gc(const struct action *a, struct command *out)
+{
+    (void)a;
+    out->type = COMMAND_IMAGE_GC;
+    out->command_image_gc.grace_ms = UPLOADS_GRACE_MS;
+    return status_ok();
+}
+
+struct status make_secret_delete(const struct action *a, struct command *out)
+{
+    out->type = COMMAND_SECRET_DELETE;
+    out->command_secret_delete.name = a->admin->name;
+    return status_ok();
+}
+
+static struct status node_mode_set(const struct admin *a, uint32_t mode, struct command *out)
+{
+    out->type = COMMAND_NODE_SET;
+    out->command_node_set =
+        (struct command_node_set){.name = a->name, .mode = mode, .reason = arg_find(a, "reason")};
+    return status_ok();
+}
+
+struct status make_node_cordon(const struct action *a, struct command *out)
+{
+    return node_mode_set(a->admin, NODE_MODE_CORDONED, out);
+}
+
+struct status make_node_uncordon(const struct action *a, struct command *out)
+{
+    return node_mode_set(a->admin, NODE_MODE_NORMAL, out);
+}
+
+struct status make_node_drain(const struct action *a, struct command *out)
+{
+    TRY(drain_ask(a->core, a->now, a->admin, a->msg));
+    return node_mode_set(a->admin, NODE_MODE_DRAINING, out);
+}
+
+struct status make_node_remove(const struct action *a, struct command *out)
+{
+    out->type = COMMAND_NODE_REMOVE;
+    out->command_node_remove.name = a->admin->name;
+    return status_ok();
+}
+
+/* name: a certificate's serial (hex), or role/name. */
+struct status make_ca_revoke(const struct action *a, struct command *out)
+{
+    if (a->admin->name[0] == '\0') {
+        return status_fail(a->msg, STATUS_INVALID,
+                           "name what to revoke: a certificate's serial, or role/name");
+    }
+    out->type = COMMAND_REVOKE;
+    out->command_revoke =
+        (struct command_revoke){.what = a->admin->name, .reason = arg_find(a->admin, "reason")};
+    return status_ok();
+}
+
+struct status make_setting_set(const struct action *a, struct command *out)
+{
+    if (a->admin->name[0] == '\0') {
+        return status_fail(a->msg, STATUS_INVALID, "name the setting");
+    }
+    const char *value = arg_find(a->admin, "value");
+    TRY(setting_check(a->admin->name, value, a->msg));
+    TRY(setting_check_date(a->admin->name, value, a->now.unix_ms, a->msg));
+    value =
+        setting_written(a->admin->name, value, mem_must(arena_alloc(a->arena, UNIT_STRING_BYTES)));
+    out->type = COMMAND_SETTING;
+    out->command_setting = (struct command_setting){.key = a->admin->name, .value = value};
+    return status_ok();
+}
+
+/* ---- Proposing and answering ---- */
+
+static void on_done(void *data, struct status s, const char *message, uint64_t index)
+{
+    struct pending *p = data;
+    const struct message answer = {
+        .type = MESSAGE_REPLY,
+        .request = p->request,
+        .reply = {.code = s.code,
+                  .message = status_is_ok(s) && p->success[0] != '\0' ? p->success : message,
+                  .index = index,
+                  .leader = s.code == STATUS_NOT_LEADER ? p->core->leader_address : ""}};
+    p->core->env.send(p->core->env.data, p->peer, &answer);
+    mem_free(p);
+}
+
+static struct pending *pending_new(struct core *c, uint64_t peer, uint64_t request)
+{
+    return mem_must(mem_dup(&(struct pending){c, peer, request, ""}, sizeof(struct pending)));
+}
+
+void admin_submit(struct core *c, struct core_time now, uint64_t peer, uint64_t request,
+                  const struct command *cmd)
+{
+    core_submit(c, now, cmd, on_done, pending_new(c, peer, request));
+}
+
+void admin_run(struct core *c, struct core_time now, uint64_t peer, const struct message *m,
+               command_handler *make)
+{
+    const struct peer *p = peer_find(c, peer);
+    if (p == NULL) {
+        return;
+    }
+    struct arena arena = {0};
+    struct errmsg msg = {.text = ""};
+    struct command cmd = {.by = p->by};
+    struct status s = make(&(struct action){c, now, &m->admin, &arena, &msg}, &cmd);
+    if (status_is_ok(s)) {
+        struct pending *pending = pending_new(c, peer, m->request);
+        if (cmd.type == COMMAND_FUNCTION_ROLLBACK) {
+            (void)snprintf(pending->success, sizeof pending->success, "%.*s", REASON_BYTES_MAX - 1,
+                           msg.text);
+        }
+        core_submit(c, now, &cmd, on_done, pending);
+    } else {
+        audit_count(c, p->by, m->admin.action, m->admin.name, s.code);
+        send_reply(c, peer, m->request, s.code, msg.text);
+    }
+    arena_close(&arena);
+}
+
+/* Soft: a round of checks changes nothing that is replicated. */
+void admin_isolation_run(struct core *c, struct core_time now, uint64_t peer,
+                         const struct message *m)
+{
+    (void)now;
+    uint32_t count;
+    struct errmsg msg = {.text = ""};
+    struct status s = isolation_run(c, m->admin.name, &count, &msg);
+    if (status_is_ok(s)) {
+        (void)snprintf(msg.text, sizeof msg.text, "%u nodes", count);
+    }
+    send_reply(c, peer, m->request, s.code, msg.text);
+}
+
+/* ---- Durable invocations: one by its id, or all of a function ---- */
+
+static struct command work_command(enum command_type type, const struct peer *from,
+                                   const struct admin *a, struct id128 id)
+{
+    struct command cmd = {.type = type, .by = from->by};
+    if (type == COMMAND_INVOCATION_CANCEL) {
+        cmd.command_invocation_cancel =
+            (struct command_invocation_cancel){.invocation = id, .reason = arg_find(a, "reason")};
+    } else if (type == COMMAND_REDRIVE) {
+        cmd.command_redrive.invocation = id;
+    } else if (type == COMMAND_RELEASE) {
+        cmd.command_release =
+            (struct command_release){.invocation = id, .lazy = arg_find(a, "lazy")[0] != '\0'};
+    } else {
+        cmd.command_purge.invocation = id;
+    }
+    return cmd;
+}
+
+static void work_change(struct core *c, struct core_time now, uint64_t peer,
+                        const struct message *m, enum command_type type)
+{
+    const struct peer *p = peer_find(c, peer);
+    if (p == NULL) {
+        return;
+    }
+    const char *function = arg_find(&m->admin, "function");
+    bool many = m->admin.name[0] == '\0' && function[0] != '\0';
+    struct errmsg msg = {.text = ""};
+    struct id128 id = {0};
+    struct status s = many ? function_name_check(c, function, &msg)
+                           : id_parse(m->admin.name, INVOCATION_PREFIX, &id, &msg);
+    const struct command cmd = work_command(type, p, &m->admin, id);
+    if (status_is_ok(s) && !status_is_ok(upgrade_allows(c, &cmd, &msg))) {
+        /* The gate answers the same for an invocation that the user may not see. */
+        bool unknown = !many && jobs_find(&c->catalog.jobs, id) == NULL;
+        s = unknown ? jobs_unknown(id, &msg) : status_of(STATUS_UNSUPPORTED);
+    }
+    if (!status_is_ok(s)) {
+        send_reply(c, peer, m->request, s.code, msg.text);
+    } else if (many) {
+        bulk_start(c, now, peer, m, &cmd);
+    } else {
+        core_submit_work(c, now, &cmd, p->who.name.text, on_done, pending_new(c, peer, m->request));
+    }
+}
+
+void admin_cancel(struct core *c, struct core_time now, uint64_t peer, const struct message *m)
+{
+    work_change(c, now, peer, m, COMMAND_INVOCATION_CANCEL);
+}
+
+void admin_redrive(struct core *c, struct core_time now, uint64_t peer, const struct message *m)
+{
+    work_change(c, now, peer, m, COMMAND_REDRIVE);
+}
+
+void admin_release(struct core *c, struct core_time now, uint64_t peer, const struct message *m)
+{
+    work_change(c, now, peer, m, COMMAND_RELEASE);
+}
+
+void admin_purge(struct core *c, struct core_time now, uint64_t peer, const struct message *m)
+{
+    work_change(c, now, peer, m, COMMAND_PURGE);
+}

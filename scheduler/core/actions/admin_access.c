@@ -1,0 +1,240 @@
+/* Handlers of the access control actions. Each builds a command that is authorized again when it is
+ * applied. */
+#include "common/units.h"
+#include "scheduler/core/access/access_rows.h"
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/base/parts.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
+#include "scheduler/state/isolation_policy.h"
+
+#include <string.h>
+
+/* Every text of these commands is shorter: what is not is refused before it fills the log. */
+enum { ARGUMENT_BYTES_MAX = 512 };
+
+/* 0 for an empty text. */
+static struct status number_take(const char *what, const char *text, uint64_t *out,
+                                 struct errmsg *msg)
+{
+    *out = 0;
+    return text[0] == '\0'
+               ? status_ok()
+               : status_prefix(msg, unit_parse(UNIT_COUNT, text, strlen(text), out, msg), "%s",
+                               what);
+}
+
+/* Every handler in this file calls this before any other check. */
+static struct status begin(const struct action *action, enum command_type type, struct command *out)
+{
+    const struct admin *a = action->admin;
+    for (size_t i = 0; i <= a->args_count; i++) {
+        if (strlen(i == a->args_count ? a->name : a->args[i].value) > ARGUMENT_BYTES_MAX) {
+            return status_fail(action->msg, STATUS_LIMIT, "%.40s is longer than %d bytes",
+                               i == a->args_count ? "the name" : a->args[i].key,
+                               ARGUMENT_BYTES_MAX);
+        }
+    }
+    out->type = type;
+    return status_ok();
+}
+
+struct status make_namespace_create(const struct action *a, struct command *out)
+{
+    out->command_namespace_put = (struct command_namespace_put){
+        .name = a->admin->name,
+        .owner = arg_find(a->admin, "owner"),
+        .is_private = strcmp(arg_find(a->admin, "private"), "yes") == 0,
+        .gvisor = strcmp(arg_find(a->admin, "gvisor"), "yes") == 0};
+    return begin(a, COMMAND_NAMESPACE_PUT, out);
+}
+
+/* The state checks the current revisions and the canaries. An older revision serves until its
+ * successor has taken over, and only the leader knows of that. */
+static struct status handovers_check(const struct core *c, const char *space, struct errmsg *msg)
+{
+    for (const struct instance *i = c->instances; i != NULL; i = i->hh.next) {
+        struct name own;
+        qname_namespace(i->function->name, &own);
+        if (strcmp(own.text, space) != 0 || instance_is_live(i) ||
+            !gate_sees(c, i->function->name)) {
+            continue;
+        }
+        const struct catalog_function *f = catalog_function_find(&c->catalog, i->function->name);
+        const struct catalog_revision *r =
+            f == NULL ? NULL : catalog_revision_find(f, &i->side->id);
+        if (r == NULL || !isolation_is_gvisor(&r->spec)) {
+            return status_fail(msg, STATUS_CONFLICT,
+                               "an earlier revision of %s still runs; try again when it has "
+                               "stopped, and see skep why %s",
+                               i->function->name, i->function->name);
+        }
+    }
+    return status_ok();
+}
+
+struct status make_namespace_set(const struct action *a, struct command *out)
+{
+    TRY(begin(a, COMMAND_NAMESPACE_SET, out));
+    struct command_namespace_set *set = &out->command_namespace_set;
+    *set = (struct command_namespace_set){.name = a->admin->name,
+                                          .is_private = arg_find(a->admin, "private"),
+                                          .gvisor = arg_find(a->admin, "gvisor")};
+    if (set->is_private[0] == '\0' && set->gvisor[0] == '\0') {
+        return status_fail(a->msg, STATUS_INVALID, "give --private or --gvisor, with yes or no");
+    }
+    const struct access_namespace *n = access_namespace_find(&a->core->catalog.access, set->name);
+    const bool raises = n != NULL && !n->gvisor && strcmp(set->gvisor, "yes") == 0;
+    return raises ? handovers_check(a->core, set->name, a->msg) : status_ok();
+}
+
+struct status make_role_put(const struct action *a, struct command *out)
+{
+    TRY(begin(a, COMMAND_ROLE_PUT, out));
+    const char *at = arg_find(a->admin, "may");
+    struct command_role_put *role = &out->command_role_put;
+    *role = (struct command_role_put){
+        .name = a->admin->name,
+        .may = mem_must(arena_zalloc(a->arena, strlen(at) / 2 + 1, sizeof role->may[0]))};
+    for (at += strspn(at, ", "); *at != '\0'; at += strspn(at, ", ")) {
+        size_t size = strcspn(at, ", ");
+        enum permission known;
+        role->may[role->may_count].text = mem_must(arena_text(a->arena, at, size));
+        TRY(permission_parse(role->may[role->may_count++].text, &known, a->msg));
+        at += size;
+    }
+    return status_ok();
+}
+
+struct status make_role_delete(const struct action *a, struct command *out)
+{
+    out->command_role_end.name = a->admin->name;
+    return begin(a, COMMAND_ROLE_END, out);
+}
+
+struct status make_access_grant(const struct action *a, struct command *out)
+{
+    TRY(begin(a, COMMAND_BINDING_PUT, out));
+    out->command_binding_put = (struct command_binding_put){.user = a->admin->name,
+                                                            .role = arg_find(a->admin, "role"),
+                                                            .scope = arg_find(a->admin, "in"),
+                                                            .reason = arg_find(a->admin, "reason")};
+    return number_take("for_ms", arg_find(a->admin, "for_ms"), &out->command_binding_put.for_ms,
+                       a->msg);
+}
+
+struct status make_access_end(const struct action *a, struct command *out)
+{
+    TRY(begin(a, COMMAND_BINDING_END, out));
+    return number_take("a binding's id", a->admin->name, &out->command_binding_end.id, a->msg);
+}
+
+struct status make_access_keep(const struct action *a, struct command *out)
+{
+    TRY(begin(a, COMMAND_ACCESS_KEEP, out));
+    const char *id = a->admin->name;
+    const bool token = strncmp(id, ACCESS_TOKEN_PREFIX, strlen(ACCESS_TOKEN_PREFIX)) == 0;
+    struct command_access_keep *keep = &out->command_access_keep;
+    *keep = (struct command_access_keep){.token = token ? id : "",
+                                         .reason = arg_find(a->admin, "reason"),
+                                         .alone = strcmp(arg_find(a->admin, "self"), "yes") == 0};
+    return token || status_is_ok(number_take("ID", id, &keep->id, NULL))
+               ? status_ok()
+               : status_fail(a->msg, STATUS_INVALID,
+                             "%.80s is neither a binding's number nor token.NAME; see skep access "
+                             "review",
+                             id);
+}
+
+struct status make_access_mode(const struct action *a, struct command *out)
+{
+    TRY(begin(a, COMMAND_ACCESS_MODE, out));
+    for (uint32_t mode = ACCESS_OFF; mode <= ACCESS_ENFORCE; mode++) {
+        if (strcmp(access_mode_name(mode), a->admin->name) == 0) {
+            out->command_access_mode = (struct command_access_mode){
+                .mode = mode, .force = strcmp(arg_find(a->admin, "force"), "yes") == 0};
+            return status_ok();
+        }
+    }
+    return status_fail(a->msg, STATUS_INVALID, "mode %.40s is not off, report or enforce",
+                       a->admin->name);
+}
+
+struct status make_access_emergency(const struct action *a, struct command *out)
+{
+    out->command_access_emergency.reason = arg_find(a->admin, "reason");
+    return begin(a, COMMAND_ACCESS_EMERGENCY, out);
+}
+
+static struct status user_change(const struct action *a, uint32_t change, struct command *out)
+{
+    TRY(begin(a, COMMAND_USER_PUT, out));
+    const char *value = arg_find(a->admin, "value");
+    if (value[0] != '\0' && strcmp(value, "no") != 0 && strcmp(value, "yes") != 0) {
+        return status_fail(a->msg, STATUS_INVALID, "value: must be yes or no");
+    }
+    out->command_user_put = (struct command_user_put){.name = a->admin->name, .change = change};
+    return status_ok();
+}
+
+struct status make_user_emergency(const struct action *a, struct command *out)
+{
+    bool no = strcmp(arg_find(a->admin, "value"), "no") == 0;
+    return user_change(a, no ? USER_ORDINARY : USER_EMERGENCY, out);
+}
+
+struct status make_user_suspend(const struct action *a, struct command *out)
+{
+    return user_change(a, USER_SUSPEND, out);
+}
+
+struct status make_user_resume(const struct action *a, struct command *out)
+{
+    return user_change(a, USER_RESUME, out);
+}
+
+struct status make_user_remove(const struct action *a, struct command *out)
+{
+    if (core_cluster_version(a->core) < ACCESS_VERSION_HOLDERS) {
+        return status_fail(a->msg, STATUS_UNSUPPORTED,
+                           "removing a user needs cluster version %d: see skep cluster status",
+                           ACCESS_VERSION_HOLDERS);
+    }
+    return user_change(a, USER_REMOVE, out);
+}
+
+static struct status hash_take(const struct action *a, struct digest *out)
+{
+    return status_is_ok(digest_parse(arg_find(a->admin, "hash"), out, NULL))
+               ? status_ok()
+               : status_fail(a->msg, STATUS_INVALID, "hash: not the 64 hex digits of a SHA-256");
+}
+
+struct status make_api_token_create(const struct action *a, struct command *out)
+{
+    TRY(begin(a, COMMAND_API_TOKEN_PUT, out));
+    struct command_api_token_put *token = &out->command_api_token_put;
+    *token = (struct command_api_token_put){.name = a->admin->name,
+                                            .role = arg_find(a->admin, "role"),
+                                            .scope = arg_find(a->admin, "in")};
+    TRY(hash_take(a, &token->hash));
+    return number_take("for_ms", arg_find(a->admin, "for_ms"), &token->for_ms, a->msg);
+}
+
+struct status make_api_token_rotate(const struct action *a, struct command *out)
+{
+    TRY(begin(a, COMMAND_API_TOKEN_ROTATE, out));
+    struct command_api_token_rotate *r = &out->command_api_token_rotate;
+    *r = (struct command_api_token_rotate){.name = a->admin->name,
+                                           .scope = arg_find(a->admin, "in")};
+    TRY(hash_take(a, &r->hash));
+    TRY(number_take("for_ms", arg_find(a->admin, "for_ms"), &r->for_ms, a->msg));
+    return number_take("overlap_ms", arg_find(a->admin, "overlap_ms"), &r->overlap_ms, a->msg);
+}
+
+struct status make_api_token_end(const struct action *a, struct command *out)
+{
+    out->command_api_token_end =
+        (struct command_api_token_end){.name = a->admin->name, .scope = arg_find(a->admin, "in")};
+    return begin(a, COMMAND_API_TOKEN_END, out);
+}

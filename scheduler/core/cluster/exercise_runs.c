@@ -1,0 +1,284 @@
+#include "scheduler/core/cluster/exercise_runs.h"
+
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/invocations/call_faults.h"
+#include "scheduler/core/model/nodes.h"
+
+#include <stdio.h>
+#include <string.h>
+
+enum {
+    LOOK_EVERY_US = 100000,
+    PENDING_MAX = 16,
+    /* How long a new leader leaves a run whose lease is over to its conductor, who had nobody to
+     * renew it with. */
+    GRACE_US = 1500000,
+};
+
+struct run_stop {
+    struct id128 run;
+    char by[2 * NAME_BYTES_MAX];
+    UT_hash_handle hh;
+};
+
+struct exercise_runs *exercise_runs_of(struct core *c)
+{
+    if (c->runs == NULL) {
+        c->runs = mem_must(mem_zalloc(1, sizeof *c->runs));
+    }
+    return c->runs;
+}
+
+/* all: also those of runs that are still open. */
+static void stops_prune(struct core *c, bool all)
+{
+    struct run_stop *s, *next;
+    HASH_ITER(hh, c->runs->stops, s, next) {
+        const struct state_exercise *e = exercise_of_run(&c->catalog, s->run);
+        if (all || e == NULL || e->verdict != EXERCISE_RUNNING) {
+            HASH_DEL(c->runs->stops, s);
+            mem_free(s);
+        }
+    }
+}
+
+void exercise_runs_close(struct core *c)
+{
+    if (c->runs != NULL) {
+        call_faults_clear(c);
+        stops_prune(c, true);
+        mem_free(c->runs);
+        c->runs = NULL;
+    }
+}
+
+const char *exercise_runs_stopper(const struct core *c, struct id128 run)
+{
+    const struct run_stop *s = NULL;
+    if (c->runs != NULL) {
+        HASH_FIND(hh, c->runs->stops, &run, sizeof run, s);
+    }
+    return s == NULL ? NULL : s->by;
+}
+
+bool exercise_runs_goes_on(const struct core *c, const struct state_exercise *e)
+{
+    return e->verdict == EXERCISE_RUNNING && exercise_runs_stopper(c, e->run) == NULL;
+}
+
+/* ---- Ends that the leader commits ---- */
+
+static void on_proposed(void *data, struct status s, const char *message, uint64_t index)
+{
+    (void)s; /* The next look proposes again what is still due. */
+    (void)message;
+    (void)index;
+    struct core *c = data;
+    c->runs->pending--;
+}
+
+static void propose(struct core *c, struct core_time now, const struct state_exercise *e,
+                    uint32_t change, const char *by)
+{
+    const struct command cmd = {
+        .type = COMMAND_EXERCISE, .by = by, .command_exercise = {.change = change, .run = e->run}};
+    c->runs->pending++;
+    core_submit(c, now, &cmd, on_proposed, c);
+}
+
+static bool has_lapsed(const struct core *c, struct core_time now, const struct state_exercise *e)
+{
+    const uint64_t wall_ms = core_wall_ms(c, now);
+    if (wall_ms >= e->until_ms && now.mono_us >= c->runs->leads_us + GRACE_US) {
+        return true;
+    }
+    for (size_t i = 0; i < e->targets_count; i++) {
+        const struct catalog_node *n = exercise_target_node(&c->catalog, e->targets[i].text);
+        if (n != NULL && n->until_ms != 0 && wall_ms >= n->until_ms) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void look(struct core *c, struct core_time now)
+{
+    struct exercise_runs *r = exercise_runs_of(c);
+    r->look_us = now.mono_us + LOOK_EVERY_US;
+    stops_prune(c, false);
+    if (!c->leader) {
+        call_faults_clear(c);
+        return;
+    }
+    if (r->term != c->term) {
+        r->term = c->term;
+        r->leads_us = now.mono_us;
+    }
+    call_faults_sync(c, now);
+    const bool idle = r->pending == 0;
+    for (const struct catalog_exercise *x = c->catalog.exercises;
+         x != NULL && idle && r->pending < PENDING_MAX; x = x->next) {
+        const struct state_exercise *e = &x->record;
+        const char *stopper = exercise_runs_stopper(c, e->run);
+        if (stopper != NULL) {
+            propose(c, now, e, EXERCISE_STOP, stopper);
+        } else if (e->verdict == EXERCISE_RUNNING && has_lapsed(c, now, e)) {
+            propose(c, now, e, EXERCISE_LAPSE, "");
+        }
+    }
+}
+
+void exercise_runs_tick(struct core *c, struct core_time now)
+{
+    if (c->runs != NULL ? now.mono_us >= c->runs->look_us : c->catalog.exercises != NULL) {
+        look(c, now);
+    }
+}
+
+void exercise_runs_applied(struct core *c, struct core_time now, const struct command *cmd)
+{
+    const struct command_exercise *m = &cmd->command_exercise;
+    const bool own = cmd->type == COMMAND_EXERCISE && m->change != EXERCISE_RENEW;
+    if (!own && cmd->type != COMMAND_SETTING && cmd->type != COMMAND_FUNCTION_DELETE) {
+        return;
+    }
+    for (const struct catalog_exercise *x = c->catalog.exercises; x != NULL; x = x->next) {
+        const struct state_exercise *e = &x->record;
+        const bool touched = e->verdict == EXERCISE_RUNNING || e->ended_ms == c->catalog.time_ms;
+        for (size_t i = 0; touched && i < e->targets_count; i++) {
+            const struct catalog_node *n = exercise_target_node(&c->catalog, e->targets[i].text);
+            if (n != NULL && n->index == c->catalog.index) {
+                node_sync(c, n->name);
+            }
+        }
+    }
+    if (!c->leader || (c->runs == NULL && c->catalog.exercises == NULL)) {
+        return;
+    }
+    call_faults_sync(c, now);
+    const struct state_exercise *e = own ? exercise_of_run(&c->catalog, m->run) : NULL;
+    if (e != NULL && m->change == EXERCISE_STEP && fault_is_of_calls(m->fault)) {
+        decisions_of(c, now, ABOUT(.function = e->function), "exercise %s of %s began %s for %u ms",
+                     e->name, e->by, m->fault, m->hold_ms);
+    }
+}
+
+/* ---- Stops ---- */
+
+static void stop_note(struct core *c, const struct state_exercise *e, const char *by)
+{
+    struct exercise_runs *r = exercise_runs_of(c);
+    struct run_stop *s = mem_must(mem_zalloc(1, sizeof *s));
+    s->run = e->run;
+    (void)snprintf(s->by, sizeof s->by, "%s", by);
+    HASH_ADD(hh, r->stops, run, sizeof s->run, s);
+}
+
+static bool stop_covers(const struct core *c, struct id128 run, const struct state_exercise *e)
+{
+    return exercise_runs_goes_on(c, e) && (id_is_zero(run) || id_compare(run, e->run) == 0);
+}
+
+void exercise_runs_stop(struct core *c, struct core_time now, struct id128 run, const char *by)
+{
+    for (const struct catalog_exercise *x = c->catalog.exercises; x != NULL; x = x->next) {
+        if (stop_covers(c, run, &x->record)) {
+            stop_note(c, &x->record, by);
+        }
+    }
+    look(c, now);
+}
+
+static bool may_stop(const struct core *c, const struct state_exercise *e)
+{
+    const struct access_scope scope = access_scope_of(e->function);
+    return gate_may(c, MAY(EXERCISE_RUN), &access_cluster) ||
+           (!exercise_is_of_cluster(e) && gate_may(c, MAY(FUNCTION_DEPLOY), &scope));
+}
+
+struct status exercise_runs_take_stop(struct core *c, struct core_time now, uint64_t peer,
+                                      struct id128 run, bool *of_cluster, struct errmsg *msg)
+{
+    const struct peer *p = peer_find(c, peer);
+    CHECK(p != NULL);
+    c->gate.asker = p;
+    const bool all = gate_may(c, MAY(EXERCISE_RUN), &access_cluster);
+    const struct state_exercise *stopped = NULL;
+    unsigned count = 0;
+    bool denied = false;
+    for (const struct catalog_exercise *x = c->catalog.exercises; x != NULL && (all || c->leader);
+         x = x->next) {
+        const struct state_exercise *e = &x->record;
+        if (stop_covers(c, run, e) && may_stop(c, e)) {
+            stop_note(c, e, p->by);
+            stopped = e;
+            count++;
+        } else if (stop_covers(c, run, e)) {
+            denied = denied || exercise_is_of_cluster(e);
+        }
+    }
+    c->gate.asker = NULL;
+    if (!all && !c->leader) {
+        return status_fail(msg, STATUS_NOT_LEADER, "this scheduler is not the leader");
+    }
+    if (count == 0 && denied) {
+        audit_count(c, p->by, "exercise.stop", "", STATUS_DENIED);
+        return access_refusal(&c->catalog.access, p->who.name.text, MAY(EXERCISE_RUN),
+                              &access_cluster, core_wall_ms(c, now), msg);
+    }
+    if (count == 1) {
+        (void)snprintf(msg->text, sizeof msg->text, "stopped exercise %s", stopped->name);
+    } else if (count > 1) {
+        (void)snprintf(msg->text, sizeof msg->text, "stopped %u exercises", count);
+    } else {
+        (void)snprintf(msg->text, sizeof msg->text, "no exercise is running");
+    }
+    *of_cluster = all;
+    look(c, now);
+    return status_ok();
+}
+
+/* ---- The faults of the core ---- */
+
+static void drain_state(const struct core *c, const struct drill *d, const char *target,
+                        struct drill_state *out)
+{
+    const struct catalog_node *n = exercise_target_node(&c->catalog, target);
+    const struct node *soft = n == NULL ? NULL : node_find(c, n->name);
+    out->count = soft == NULL ? 0 : soft->instances_count;
+    if (n == NULL) {
+        out->state = DRILL_REFUSED;
+        out->message = "only a node can be drained";
+    } else if (n->until_ms != 0) {
+        out->state = d->check ? DRILL_ABLE : DRILL_ACTIVE;
+    } else if (d->status) {
+        out->state = DRILL_ENDED;
+    } else if (n->mode != NODE_MODE_NORMAL) {
+        out->state = DRILL_REFUSED;
+        out->message = "the node is already cordoned or draining";
+    } else {
+        out->state = d->check ? DRILL_ABLE : DRILL_ENDED;
+    }
+}
+
+void exercise_runs_own_state(const struct core *c, struct core_time now, const struct drill *d,
+                             const char *target, struct drill_state *out)
+{
+    static const char prefix[] = "function/";
+    *out = (struct drill_state){.run = d->run, .step = d->step, .message = ""};
+    if (strncmp(target, prefix, sizeof prefix - 1) != 0) {
+        drain_state(c, d, target, out);
+        return;
+    }
+    const char *function = target + sizeof prefix - 1;
+    const struct call_fault *f = call_fault_find(c, function);
+    if (d->check) {
+        const bool known = catalog_function_find(&c->catalog, function) != NULL;
+        out->state = known ? DRILL_ABLE : DRILL_REFUSED;
+        out->message = known ? "" : "there is no such function";
+    } else if (f != NULL && id_compare(f->run, d->run) == 0 && f->step == d->step) {
+        out->state = call_fault_is_active(c, now, f) ? DRILL_ACTIVE : DRILL_ENDED;
+        out->held_us = (f->ended_us != 0 ? f->ended_us : now.mono_us) - f->since_us;
+        out->count = f->affected;
+    }
+}

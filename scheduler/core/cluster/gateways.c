@@ -1,0 +1,279 @@
+#include "scheduler/core/cluster/gateways.h"
+
+#include "common/manifest/web.h"
+#include "common/mem.h"
+#include "scheduler/core/access/public_calls.h"
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/state/domains.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+enum { WITHHELD_SHIFT = 48 };
+
+/* ---- Pages ---- */
+
+struct entry {
+    const char *name;
+    const void *item;
+};
+
+static int by_name(const void *a, const void *b)
+{
+    return strcmp(((const struct entry *)a)->name, ((const struct entry *)b)->name);
+}
+
+/* The web functions or the domains behind `after`, sorted. NULL: out of memory. */
+static struct entry *entries_list(const struct catalog *k, bool domains, const char *after,
+                                  struct arena *a, size_t *count)
+{
+    const size_t most = domains ? HASH_COUNT(k->domains) : HASH_COUNT(k->functions);
+    struct entry *all = arena_zalloc(a, most + 1, sizeof *all);
+    if (all == NULL) {
+        return NULL;
+    }
+    for (const struct domain *d = domains ? k->domains : NULL; d != NULL; d = d->hh.next) {
+        if (strcmp(d->record.host, after) > 0) {
+            all[(*count)++] = (struct entry){d->record.host, &d->record};
+        }
+    }
+    for (const struct catalog_function *f = domains ? NULL : k->functions; f != NULL;
+         f = f->hh.next) {
+        if (catalog_current(f)->spec.web && strcmp(f->name, after) > 0) {
+            all[(*count)++] = (struct entry){f->name, f};
+        }
+    }
+    qsort(all, *count, sizeof *all, by_name);
+    return all;
+}
+
+static struct status route_fill(const struct core *c, const struct catalog_function *f,
+                                struct arena *a, struct web_route *out, size_t *bytes)
+{
+    const struct function_spec *spec = &catalog_current(f)->spec;
+    char label[WEB_LABEL_BYTES_MAX + 1];
+    TRY(web_label_of(spec->name, label));
+    *out = (struct web_route){.function = spec->name,
+                              .label = arena_text(a, label, strlen(label)),
+                              .hosts =
+                                  arena_zalloc(a, spec->web_hosts_count + 1, sizeof out->hosts[0]),
+                              .paths = spec->web_paths,
+                              .paths_count = spec->web_paths_count,
+                              .is_public = spec_is_public(spec) && !public_calls_withheld(c, f),
+                              .idle_ms = spec_web_idle_ms(spec)};
+    if (out->label == NULL || out->hosts == NULL) {
+        return status_of(STATUS_NOMEM);
+    }
+    *bytes += sizeof *out + strlen(spec->name) + strlen(label);
+    for (size_t i = 0; i < spec->web_hosts_count; i++) {
+        if (domains_grant(&c->catalog, spec->name, spec->web_hosts[i].text)) {
+            out->hosts[out->hosts_count++] = spec->web_hosts[i];
+            *bytes += strlen(spec->web_hosts[i].text);
+        }
+    }
+    for (size_t i = 0; i < spec->web_paths_count; i++) {
+        *bytes += strlen(spec->web_paths[i].text);
+    }
+    return status_ok();
+}
+
+static struct status page_fill(const struct core *c, bool domains, const char *after,
+                               struct arena *a, struct web_list *out)
+{
+    size_t count = 0, bytes = 0, at = 0;
+    const struct entry *all = entries_list(&c->catalog, domains, after, a, &count);
+    out->domains = arena_zalloc(a, domains ? count + 1 : 1, sizeof out->domains[0]);
+    out->routes = arena_zalloc(a, domains ? 1 : count + 1, sizeof out->routes[0]);
+    if (all == NULL || out->domains == NULL || out->routes == NULL) {
+        return status_of(STATUS_NOMEM);
+    }
+    for (; at < count && bytes < GATEWAY_PAGE_BYTES; at++) {
+        if (domains) {
+            const struct state_domain *d = all[at].item;
+            out->domains[out->domains_count++] = *d;
+            bytes += strlen(d->host) + strlen(d->certificate) + strlen(d->key);
+        } else {
+            TRY(route_fill(c, all[at].item, a, &out->routes[out->routes_count++], &bytes));
+        }
+    }
+    out->more = at < count;
+    return status_ok();
+}
+
+/* Never 0, which a skep-web without the list says. */
+static uint64_t catalog_index(const struct core *c, bool domains)
+{
+    return 1 + (domains ? c->catalog.domains_index : c->catalog.routes_index);
+}
+
+/* The end of a rollout can make a route public without a change of the catalog, so the high bits
+ * count the functions that wait for that. */
+static uint64_t list_index(const struct core *c, bool domains)
+{
+    uint64_t withheld = 0;
+    for (const struct catalog_function *f = domains ? NULL : c->catalog.functions; f != NULL;
+         f = f->hh.next) {
+        withheld += public_calls_withheld(c, f);
+    }
+    return catalog_index(c, domains) + (withheld << WITHHELD_SHIFT);
+}
+
+static void page_send(struct core *c, uint64_t peer, uint64_t request, bool domains,
+                      const char *after)
+{
+    struct arena a = {0};
+    struct message m = {.type = MESSAGE_WEB_LIST,
+                        .request = request,
+                        .web_list = {.index = list_index(c, domains)}};
+    if (status_is_ok(page_fill(c, domains, after, &a, &m.web_list))) {
+        c->env.send(c->env.data, peer, &m);
+    } else {
+        send_reply(c, peer, request, STATUS_NOMEM, "out of memory");
+    }
+    arena_close(&a);
+}
+
+/* ---- Gateways ---- */
+
+static struct gateway *gateway_put(struct core *c, const struct peer *p)
+{
+    struct gateway *g;
+    DL_SEARCH_SCALAR(c->gateways, g, peer, p->handle);
+    if (g == NULL) {
+        g = mem_must(mem_zalloc(1, sizeof *g));
+        *g = (struct gateway){.peer = p->handle, .name = p->who.name};
+        DL_APPEND(c->gateways, g);
+    }
+    return g;
+}
+
+static const char *text_keep(struct arena *a, const char *text)
+{
+    return mem_must(arena_text(a, text, strnlen(text, WEB_HOST_BYTES_MAX)));
+}
+
+static void said_keep(struct gateway *g, const struct web_gateway *said)
+{
+    arena_close(&g->arena);
+    g->said = *said;
+    /* The domain becomes part of URLs that users open. */
+    g->said.domain =
+        text_keep(&g->arena, status_is_ok(web_base_check(said->domain, NULL)) ? said->domain : "");
+    g->said.certificate = text_keep(&g->arena, said->certificate);
+    g->said.hosts_count =
+        said->hosts_count < GATEWAY_HOSTS_MAX ? said->hosts_count : GATEWAY_HOSTS_MAX;
+    g->said.hosts = mem_must(arena_zalloc(&g->arena, g->said.hosts_count + 1, sizeof(struct text)));
+    for (size_t i = 0; i < g->said.hosts_count; i++) {
+        g->said.hosts[i].text = text_keep(&g->arena, said->hosts[i].text);
+    }
+}
+
+static void list_get(struct core *c, struct core_time now, const struct peer *p,
+                     const struct message *m)
+{
+    const struct web_list_get *get = &m->web_list_get;
+    struct gateway *g = gateway_put(c, p);
+    said_keep(g, get->gateway);
+    const bool waits = get->after[0] == '\0' && get->index == list_index(c, get->domains);
+    g->waits[get->domains] =
+        (struct gateway_wait){.request = waits ? m->request : 0,
+                              .index = get->index,
+                              .until_us = now.mono_us + GATEWAY_WAIT_MS * UINT64_C(1000)};
+    if (!waits) {
+        page_send(c, p->handle, m->request, get->domains, get->after);
+    }
+}
+
+void gateways_receive(struct core *c, struct core_time now, uint64_t peer, const struct message *m)
+{
+    const struct peer *p = peer_find(c, peer);
+    if (!c->leader) {
+        send_not_leader(c, peer, m);
+    } else if (p == NULL || p->who.role != ROLE_WEB) {
+        send_reply(c, peer, m->request, STATUS_DENIED, "only skep-web may send this message");
+    } else if (m->type == MESSAGE_WEB_LIST_GET) {
+        list_get(c, now, p, m);
+    } else {
+        for (size_t i = 0; i < m->web_report.counts_count; i++) {
+            const struct web_count *count = &m->web_report.counts[i];
+            struct function_state *f = function_state_find(c, count->function);
+            if (f != NULL && f->current != NULL && count->count > 0) {
+                usage_requests(c, now, f, count);
+            }
+        }
+        send_reply(c, peer, m->request, STATUS_OK, "");
+    }
+}
+
+/* rollouts: also look for their ends, which takes a pass over all functions. */
+static void wait_look(struct core *c, struct core_time now, struct gateway *g, bool domains,
+                      bool rollouts)
+{
+    struct gateway_wait *w = &g->waits[domains];
+    const uint64_t withheld = w->index >> WITHHELD_SHIFT;
+    const bool changed = w->index - (withheld << WITHHELD_SHIFT) != catalog_index(c, domains) ||
+                         (rollouts && withheld > 0 && w->index != list_index(c, domains));
+    const struct message unchanged = {.type = MESSAGE_WEB_LIST,
+                                      .request = w->request,
+                                      .web_list = {.index = w->index, .unchanged = true}};
+    if (w->request != 0 && changed) {
+        w->request = 0;
+        page_send(c, g->peer, unchanged.request, domains, "");
+    } else if (w->request != 0 && now.mono_us >= w->until_us) {
+        w->request = 0;
+        c->env.send(c->env.data, g->peer, &unchanged);
+    }
+}
+
+static void waits_look(struct core *c, struct core_time now, bool rollouts)
+{
+    for (struct gateway *g = c->gateways; g != NULL; g = g->next) {
+        wait_look(c, now, g, true, false);
+        wait_look(c, now, g, false, rollouts);
+    }
+}
+
+void gateways_applied(struct core *c, struct core_time now)
+{
+    waits_look(c, now, false);
+}
+
+void gateways_tick(struct core *c, struct core_time now)
+{
+    waits_look(c, now, true);
+}
+
+void gateways_forget(struct core *c, uint64_t peer)
+{
+    struct gateway *g, *next;
+    DL_FOREACH_SAFE(c->gateways, g, next) {
+        if (peer != 0 && g->peer != peer) {
+            continue;
+        }
+        for (size_t i = 0; i < 2 && peer == 0; i++) {
+            const struct message m = {.type = MESSAGE_WEB_LIST_GET, .request = g->waits[i].request};
+            if (m.request != 0) {
+                send_not_leader(c, g->peer, &m);
+            }
+        }
+        DL_DELETE(c->gateways, g);
+        arena_close(&g->arena);
+        mem_free(g);
+    }
+}
+
+const struct gateway *gateways_reserving(const struct core *c, const char *host)
+{
+    for (const struct gateway *g = c->gateways; g != NULL; g = g->next) {
+        bool reserves =
+            web_host_is_within(host, g->said.domain) && strcmp(host, g->said.domain) != 0;
+        for (size_t i = 0; i < g->said.hosts_count; i++) {
+            reserves = reserves || strcmp(g->said.hosts[i].text, host) == 0;
+        }
+        if (reserves) {
+            return g;
+        }
+    }
+    return NULL;
+}

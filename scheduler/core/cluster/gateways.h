@@ -1,0 +1,45 @@
+/* The skep-web processes that follow this leader: what each says of itself, and its requests for
+ * the routes and the domains.
+ *
+ *     web_list_get -> (waits while the list has not changed) -> web_list, a page at a time
+ *
+ * All of this is soft state. Each skep-web asks a new leader at once. */
+#ifndef SCHEDULER_CORE_CLUSTER_GATEWAYS_H
+#define SCHEDULER_CORE_CLUSTER_GATEWAYS_H
+
+#include "common/arena.h"
+#include "scheduler/core/base/parts.h"
+
+enum {
+    GATEWAY_WAIT_MS = 20 * 1000,    /* below the time that skep-web waits for an answer */
+    GATEWAY_PAGE_BYTES = 512 << 10, /* a page ends with the entry that exceeds this */
+    GATEWAY_HOSTS_MAX = 64,
+};
+
+struct gateway_wait {
+    uint64_t request; /* 0: none waits */
+    uint64_t index, until_us;
+};
+
+struct gateway {
+    uint64_t peer;
+    struct name name;
+    struct web_gateway said; /* in arena */
+    struct arena arena;
+    struct gateway_wait waits[2]; /* for the routes, and for the domains */
+    struct gateway *prev, *next;
+};
+
+/* Takes a web_list_get or a web_report. */
+void gateways_receive(struct core *c, struct core_time now, uint64_t peer, const struct message *m);
+/* Answers the requests whose list has changed, or whose wait is over. */
+void gateways_tick(struct core *c, struct core_time now);
+/* The same after a command, for changes of the catalog alone. */
+void gateways_applied(struct core *c, struct core_time now);
+/* Forgets that peer; 0: all, which are told that this scheduler no longer leads. */
+void gateways_forget(struct core *c, uint64_t peer);
+
+/* Finds a skep-web that has the host as a name of the API, or below its functions.domain. */
+const struct gateway *gateways_reserving(const struct core *c, const char *host);
+
+#endif

@@ -1,0 +1,276 @@
+#include "scheduler/core/cluster/namespace_deletions.h"
+
+#include "proto/snapshot_deleted.h"
+#include "scheduler/core/access/access_rows.h"
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/cluster/uploads.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
+#include "scheduler/core/model/nodes.h"
+#include "scheduler/core/nodes/node_snapshots.h"
+#include "scheduler/core/nodes/node_volumes.h"
+
+#include <stdio.h>
+#include <string.h>
+
+enum { LOOK_US = 250000 };
+
+struct namespace_deletion {
+    uint64_t peer, request;
+    struct name space;
+    uint64_t look_us, until_us;
+    struct namespace_deletion *prev, *next;
+};
+
+struct stray {
+    struct id128 id;
+    struct name function;
+    UT_hash_handle hh;
+};
+
+static bool is_in(const char *function, const struct name *space)
+{
+    struct name own;
+    qname_namespace(function, &own);
+    return strcmp(own.text, space->text) == 0;
+}
+
+static const struct access_namespace *namespace_find(const struct core *c, const char *name)
+{
+    const struct access_namespace *n;
+    HASH_FIND_STR(c->catalog.access.namespaces, name, n);
+    return n;
+}
+
+/* ---- What nodes have ---- */
+
+void strays_note(struct node *n, const struct instance_report *r)
+{
+    struct stray *s;
+    HASH_FIND(hh, n->strays, &r->instance, sizeof r->instance, s);
+    if (s != NULL && r->state == INSTANCE_ENDED) {
+        HASH_DEL(n->strays, s);
+        mem_free(s);
+    } else if (s == NULL && r->state != INSTANCE_ENDED &&
+               HASH_COUNT(n->strays) < NODE_INSTANCES_MAX) {
+        s = mem_must(mem_zalloc(1, sizeof *s));
+        s->id = r->instance;
+        (void)snprintf(s->function.text, sizeof s->function.text, "%s", r->function);
+        HASH_ADD(hh, n->strays, id, sizeof s->id, s);
+    }
+}
+
+void strays_clear(struct node *n)
+{
+    struct stray *s, *next;
+    HASH_ITER(hh, n->strays, s, next) {
+        HASH_DEL(n->strays, s);
+        mem_free(s);
+    }
+}
+
+uint64_t namespace_created_ms(const struct core *c, const char *function)
+{
+    struct name space;
+    qname_namespace(function, &space);
+    const struct access_namespace *n = namespace_find(c, space.text);
+    return n != NULL ? n->time_ms : strcmp(space.text, NAMESPACE_DEFAULT) == 0 ? 0 : UINT64_MAX;
+}
+
+/* A snapshot that was never completed has no time. It is its namespace's if the revision is. */
+bool snapshot_is_orphan(const struct core *c, const struct snapshot_report *s)
+{
+    const uint64_t since_ms = namespace_created_ms(c, s->function);
+    if (s->made_ms != 0 && s->made_ms < since_ms) {
+        return true;
+    }
+    const struct catalog_function *f = catalog_function_find(&c->catalog, s->function);
+    return since_ms != 0 && s->state != SNAPSHOT_MAKING &&
+           (s->made_ms == 0 || snapshot_is_deleted(s)) &&
+           (f == NULL || catalog_revision_find(f, &s->revision) == NULL);
+}
+
+bool snapshot_discard(struct core *c, const struct node *n, const struct snapshot_report *s)
+{
+    if (snapshot_is_deleted(s)) {
+        return false;
+    }
+    /* No order has this number, so the reply is dropped. The next inventory shows the result. */
+    const struct message m = {.type = MESSAGE_SNAPSHOT_ORDER,
+                              .request = CORE_SNAPSHOT_REQUEST,
+                              .term = c->term,
+                              .snapshot_order = {.revision = s->revision, .action = "delete"}};
+    c->env.send(c->env.data, n->peer, &m);
+    return true;
+}
+
+/* ---- What a deletion waits for ---- */
+
+static struct status instance_lives(const struct name *space, const char *function,
+                                    const struct node *n, struct errmsg *msg)
+{
+    return status_fail(msg, STATUS_CONFLICT,
+                       "namespace %s still has an instance of %s on node %s; try again once its "
+                       "work has ended",
+                       space->text, function, n->name);
+}
+
+static struct status instances_ended(const struct core *c, const struct name *space,
+                                     struct errmsg *msg)
+{
+    for (const struct function_state *f = c->functions; f != NULL; f = f->hh.next) {
+        if (f->instances != NULL && is_in(f->name, space)) {
+            return instance_lives(space, f->name, f->instances->node, msg);
+        }
+    }
+    for (const struct node *n = c->nodes; n != NULL; n = n->hh.next) {
+        for (const struct stray *s = node_ready(n) ? n->strays : NULL; s != NULL; s = s->hh.next) {
+            if (is_in(s->function.text, space)) {
+                return instance_lives(space, s->function.text, n, msg);
+            }
+        }
+    }
+    return status_ok();
+}
+
+/* What a lost node still has is ended when the node returns. */
+static struct status nodes_reported(const struct core *c, struct core_time now,
+                                    const struct name *space, struct errmsg *msg)
+{
+    const uint64_t heard_by_us = c->settle_until_us + c->config.lease_ms * UINT64_C(1000);
+    for (const struct catalog_node *k = c->catalog.nodes; k != NULL; k = k->hh.next) {
+        const struct node *n = node_find(c, k->name);
+        if (n == NULL ? now.mono_us < heard_by_us : !node_ready(n) && !n->lost) {
+            return status_fail(
+                msg, STATUS_CONFLICT,
+                "node %s has not reported yet, and may run instances of namespace %s; "
+                "try again",
+                k->name, space->text);
+        }
+    }
+    return status_ok();
+}
+
+static struct status snapshots_deleted(struct core *c, const struct name *space, struct errmsg *msg)
+{
+    struct status all = status_ok();
+    for (const struct node *n = c->nodes; n != NULL; n = n->hh.next) {
+        for (size_t k = 0; node_ready(n) && k < n->snapshots.snapshots_count; k++) {
+            const struct snapshot_report *s = &n->snapshots.snapshots[k];
+            if (is_in(s->function, space) && snapshot_discard(c, n, s)) {
+                all = status_fail(msg, STATUS_CONFLICT,
+                                  "namespace %s still has a memory snapshot of %.63s on node %s; "
+                                  "try again",
+                                  space->text, s->function, n->name);
+            }
+        }
+    }
+    return all;
+}
+
+static bool has_functions(const struct core *c, const struct name *space)
+{
+    const struct catalog_function *f = c->catalog.functions;
+    while (f != NULL && !is_in(f->name, space)) {
+        f = f->hh.next;
+    }
+    return f != NULL;
+}
+
+/* OK: the command can go into the log, where it may still be refused. */
+static struct status may_propose(struct core *c, struct core_time now, const struct name *space,
+                                 struct errmsg *msg)
+{
+    if (c->functions_pending > 0) { /* The last function may be on its way out, or a new one in. */
+        return status_fail(msg, STATUS_CONFLICT, "functions are being changed; try again");
+    }
+    if (namespace_find(c, space->text) == NULL || has_functions(c, space)) {
+        return status_ok();
+    }
+    TRY(instances_ended(c, space, msg));
+    TRY(nodes_reported(c, now, space, msg));
+    return snapshots_deleted(c, space, msg);
+}
+
+/* ---- Requests ---- */
+
+static void deletion_free(struct core *c, struct namespace_deletion *d)
+{
+    DL_DELETE(c->deletions, d);
+    mem_free(d);
+}
+
+static void deletion_look(struct core *c, struct core_time now, struct namespace_deletion *d)
+{
+    const struct peer *p = peer_find(c, d->peer);
+    struct errmsg msg = {.text = ""};
+    const struct status s =
+        p == NULL ? status_of(STATUS_UNAVAILABLE) : may_propose(c, now, &d->space, &msg);
+    if (status_is_ok(s)) {
+        const struct command cmd = {.type = COMMAND_NAMESPACE_END,
+                                    .by = p->by,
+                                    .command_namespace_end = {.name = d->space.text}};
+        admin_submit(c, now, d->peer, d->request, &cmd);
+    } else if (p == NULL || now.mono_us >= d->until_us) {
+        send_reply(c, d->peer, d->request, s.code, msg.text);
+    } else {
+        d->look_us = c->functions_pending > 0 ? 0 : now.mono_us + LOOK_US;
+        return;
+    }
+    deletion_free(c, d);
+}
+
+void namespace_deletions_begin(struct core *c, struct core_time now, uint64_t peer,
+                               const struct message *m)
+{
+    struct errmsg msg = {.text = ""};
+    struct name space;
+    struct status s = name_parse("namespace", m->admin.name, strlen(m->admin.name), &space, &msg);
+    struct namespace_deletion *d;
+    int waiting;
+    DL_COUNT(c->deletions, d, waiting);
+    if (!status_is_ok(s)) {
+        send_reply(c, peer, m->request, s.code, msg.text);
+    } else if (waiting >= DELETIONS_MAX) {
+        send_reply(c, peer, m->request, STATUS_LIMIT,
+                   "too many namespaces are being deleted; try again");
+    } else {
+        d = mem_must(mem_zalloc(1, sizeof *d));
+        d->peer = peer;
+        d->request = m->request;
+        d->until_us = now.mono_us + DELETION_WAIT_MS * UINT64_C(1000);
+        d->space = space;
+        DL_APPEND(c->deletions, d);
+        deletion_look(c, now, d);
+    }
+}
+
+void namespace_deletions_tick(struct core *c, struct core_time now)
+{
+    struct namespace_deletion *d, *next;
+    DL_FOREACH_SAFE(c->deletions, d, next) {
+        if (!c->leader) {
+            send_not_leader(c, d->peer,
+                            &(struct message){.type = MESSAGE_ADMIN, .request = d->request});
+            deletion_free(c, d);
+        } else if (now.mono_us >= d->look_us) {
+            deletion_look(c, now, d);
+        }
+    }
+}
+
+void namespace_deletions_close(struct core *c)
+{
+    while (c->deletions != NULL) {
+        deletion_free(c, c->deletions);
+    }
+}
+
+void namespace_deleted(struct core *c, const char *space)
+{
+    for (struct node *n = c->nodes; n != NULL; n = n->hh.next) {
+        node_snapshots_sweep(c, n);
+        node_volumes_sweep(c, n);
+    }
+    uploads_forget(c, space);
+}

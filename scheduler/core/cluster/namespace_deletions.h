@@ -1,0 +1,36 @@
+/* Deleting a namespace without leaving anything of it on the nodes.
+ *
+ *     request -> waits until every node has reported or is lost, and none has an instance or a
+ *                memory snapshot of the namespace -> command_namespace_end
+ *             -> still something left after DELETION_WAIT_MS: CONFLICT, which names it
+ *
+ * A revision's id depends only on its manifest and code. So a later namespace of the same name
+ * could otherwise adopt the instances and restore the snapshots, with the former team's data. */
+#ifndef SCHEDULER_CORE_CLUSTER_NAMESPACE_DELETIONS_H
+#define SCHEDULER_CORE_CLUSTER_NAMESPACE_DELETIONS_H
+
+#include "scheduler/core/base/parts.h"
+
+enum { DELETION_WAIT_MS = 5000, DELETIONS_MAX = 64 };
+
+/* Goes on with the waiting requests. A scheduler that no longer leads refuses them. */
+void namespace_deletions_tick(struct core *c, struct core_time now);
+void namespace_deletions_close(struct core *c);
+/* Drops the soft state of a namespace whose deletion was applied. */
+void namespace_deleted(struct core *c, const char *space);
+
+/* When the namespace of a qualified name was created: 0 for default, UINT64_MAX if it does not
+ * exist. */
+uint64_t namespace_created_ms(const struct core *c, const char *function);
+
+/* Follows an instance that the agent reports and the leader does not track, until it has ended. */
+void strays_note(struct node *n, const struct instance_report *r);
+void strays_clear(struct node *n);
+
+/* Whether the snapshot is a deleted namespace's, as a node that was lost may have. This compares
+ * the node's clock with cluster time. log_predates_namespace does the same for instances. */
+bool snapshot_is_orphan(const struct core *c, const struct snapshot_report *s);
+/* Tells the agent to delete the snapshot, unless it has. Returns whether the snapshot exists. */
+bool snapshot_discard(struct core *c, const struct node *n, const struct snapshot_report *s);
+
+#endif

@@ -1,0 +1,96 @@
+#include "scheduler/core/cluster/quotes.h"
+
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
+#include "scheduler/core/scaling/release_runs.h"
+#include "scheduler/core/stats/activity.h"
+
+#include <stdio.h>
+#include <string.h>
+
+/* A pass over all decisions or all functions takes a few seconds at most, which is within the
+ * shortest sweep (common/retention.h). */
+enum { SLICE_EVERY_US = 50000, SLICE_OBJECTS = 512 };
+
+static bool has_quote(const char *text)
+{
+    return strstr(text, ": ") != NULL;
+}
+
+bool quote_has_expired(const struct core *c, struct core_time now, uint64_t quoted_ms)
+{
+    return jobs_gone_ms(&c->catalog.jobs, quoted_ms) <= durable_wall_ms(c, now);
+}
+
+bool quote_of_error_is_allowed(const struct core *c, struct id128 invocation)
+{
+    return jobs_find(&c->catalog.jobs, invocation) != NULL &&
+           !core_invocation_sensitive(c, invocation);
+}
+
+/* An ID begins with the time at which it was made. */
+static uint64_t instance_created_ms(const struct instance *i)
+{
+    return i->id.high >> 16;
+}
+
+static void function_expire(const struct core *c, struct core_time now, struct function_state *f)
+{
+    if (quote_has_expired(c, now, f->trial.words_ms)) {
+        quote_erase(f->trial.words, sizeof f->trial.words);
+    }
+    if (f->release != NULL && quote_has_expired(c, now, f->release->error_ms)) {
+        quote_erase(f->release->error, sizeof f->release->error);
+    }
+    for (struct instance *i = f->instances; i != NULL; i = i->next) {
+        if (f->current == NULL || quote_has_expired(c, now, instance_created_ms(i))) {
+            quote_erase(i->start.why, sizeof i->start.why);
+        }
+    }
+}
+
+void quotes_tick(struct core *c, struct core_time now)
+{
+    struct retention_watch *w = &c->retention;
+    if (now.mono_us < w->quotes_due_us) {
+        return;
+    }
+    w->quotes_due_us = now.mono_us + SLICE_EVERY_US;
+    decisions_expire(c, now, SLICE_OBJECTS);
+    struct function_state *f = function_state_find(c, w->quotes_next);
+    f = f != NULL ? f : c->functions;
+    for (size_t seen = 0; f != NULL && seen < SLICE_OBJECTS; f = f->hh.next) {
+        function_expire(c, now, f);
+        seen += 1 + f->instances_count / 4;
+    }
+    (void)snprintf(w->quotes_next, sizeof w->quotes_next, "%s", f != NULL ? f->name : "");
+}
+
+void core_quotes(const struct core *c,
+                 void (*fn)(void *data, const char *function, uint64_t quoted_ms), void *data)
+{
+    for (const struct decision *e = c->decisions.quoting; e != NULL; e = e->quoting_next) {
+        fn(data, e->function, e->quoted_ms);
+    }
+    for (const struct activity *a = c->activities->all; a != NULL; a = a->hh.next) {
+        for (const struct failure_entry *e = a->failures.entries; e != NULL; e = e->next) {
+            if (e->failure.message[0] != '\0') {
+                fn(data, a->key.name.text, e->failure.time_ms);
+            }
+        }
+    }
+    for (const struct function_state *f = c->functions; f != NULL; f = f->hh.next) {
+        if (has_quote(f->trial.words)) {
+            fn(data, f->name, f->trial.words_ms);
+        }
+        if (f->release != NULL && has_quote(f->release->error)) {
+            fn(data, f->name, f->release->error_ms);
+        }
+        for (const struct instance *i = f->instances; i != NULL; i = i->next) {
+            if (has_quote(i->start.why)) {
+                fn(data, f->name, instance_created_ms(i));
+            }
+        }
+    }
+}

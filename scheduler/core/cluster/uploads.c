@@ -1,0 +1,370 @@
+#include "scheduler/core/cluster/uploads.h"
+
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/state/image_quota.h"
+#include "scheduler/state/sso.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+enum {
+    COLLECT_EVERY_US = 600 * 1000000,
+    REFUSAL_SHOWN_US = 600 * 1000000,
+    LAYERS_LOOK_US = 60 * 1000000,
+    RECOUNT_US = 10 * 1000000,
+    IMPORT_MS_MAX = 24 * 3600 * 1000,
+    /* A namespace's further chunks are counted as if they all differed. */
+    CHUNKS_COMPARED_MAX = 1 << 18,
+};
+
+struct uploader {
+    struct access_scope space;
+    uint64_t period, bytes, bytes_before; /* uploaded in that period, and in the one before it */
+    uint64_t deployed_bytes, recount_us;
+    uint64_t refused_until_us;
+    struct stored_use refused;
+    UT_hash_handle hh;
+};
+
+struct uploads {
+    uint64_t store_bytes, store_bytes_max;
+    uint64_t collect_us; /* no collection is proposed before */
+    uint64_t layers_us;  /* when to look for unused layers */
+    /* The first and the latest of a run of uploads for images or a restore, in monotonic time. */
+    uint64_t import_first_ms, import_last_ms;
+    struct uploader *uploaders;
+};
+
+void uploads_store(struct core *c, uint64_t bytes, uint64_t bytes_max)
+{
+    if (c->uploads == NULL) {
+        c->uploads = mem_must(mem_zalloc(1, sizeof *c->uploads));
+    }
+    c->uploads->store_bytes = bytes;
+    c->uploads->store_bytes_max = bytes_max;
+}
+
+static struct uploader *uploader_find(const struct core *c, const char *space)
+{
+    struct uploader *u = NULL;
+    if (c->uploads != NULL) {
+        HASH_FIND_STR(c->uploads->uploaders, space, u);
+    }
+    return u;
+}
+
+void uploads_forget(struct core *c, const char *space)
+{
+    struct uploader *u = uploader_find(c, space);
+    if (u != NULL) {
+        HASH_DEL(c->uploads->uploaders, u);
+        mem_free(u);
+    }
+}
+
+void uploads_close(struct core *c)
+{
+    while (c->uploads != NULL && c->uploads->uploaders != NULL) {
+        uploads_forget(c, c->uploads->uploaders->space.text);
+    }
+    mem_free(c->uploads);
+    c->uploads = NULL;
+}
+
+/* ---- What a namespace uses ---- */
+
+struct chunk_seen {
+    UT_hash_handle hh;
+};
+
+struct chunk_count {
+    struct arena arena;
+    struct chunk_seen *seen;
+    uint64_t compared, bytes;
+};
+
+uint64_t uploads_tail_bytes(const struct function_spec *spec)
+{
+    const uint64_t chunks = spec->chunks.size / DIGEST_BYTES;
+    const uint64_t before = chunks == 0 ? 0 : (chunks - 1) * CHUNK_BYTES_MAX;
+    return spec->package_bytes > before ? spec->package_bytes - before : CHUNK_BYTES_MAX;
+}
+
+static void count_revision(struct chunk_count *n, const struct function_spec *spec)
+{
+    const size_t chunks = spec->chunks.size / DIGEST_BYTES;
+    size_t i = 0;
+    for (; i < chunks && n->compared < CHUNKS_COMPARED_MAX; i++, n->compared++) {
+        const uint8_t *digest = spec->chunks.data + i * DIGEST_BYTES;
+        struct chunk_seen *s;
+        HASH_FIND(hh, n->seen, digest, DIGEST_BYTES, s);
+        if (s != NULL) {
+            continue;
+        }
+        n->bytes += i + 1 < chunks ? CHUNK_BYTES_MAX : uploads_tail_bytes(spec);
+        s = arena_zalloc(&n->arena, 1, sizeof *s);
+        if (s != NULL) {
+            HASH_ADD_KEYPTR(hh, n->seen, digest, DIGEST_BYTES, s);
+        }
+    }
+    n->bytes += i < chunks ? (chunks - 1 - i) * CHUNK_BYTES_MAX + uploads_tail_bytes(spec) : 0;
+}
+
+static uint64_t deployed_bytes(const struct core *c, const char *space)
+{
+    struct chunk_count n = {.arena = {.bytes_max = SIZE_MAX / 2}};
+    for (const struct catalog_function *f = c->catalog.functions; f != NULL; f = f->hh.next) {
+        struct name own;
+        qname_namespace(f->name, &own);
+        const struct catalog_revision *r = strcmp(own.text, space) == 0 ? f->revisions : NULL;
+        for (; r != NULL; r = r->next) {
+            count_revision(&n, &r->spec);
+        }
+    }
+    HASH_CLEAR(hh, n.seen);
+    arena_close(&n.arena);
+    return n.bytes + image_quota_use(&c->catalog, space).used;
+}
+
+static uint64_t recent_bytes(const struct uploader *u, struct core_time now)
+{
+    const uint64_t age = u == NULL ? UINT64_MAX : now.unix_ms / UPLOADS_GRACE_MS - u->period;
+    return age == 0 ? u->bytes + u->bytes_before : age == 1 ? u->bytes : 0;
+}
+
+static struct stored_use use_of(const struct core *c, uint64_t deployed, uint64_t recent)
+{
+    const uint64_t total = c->uploads == NULL ? 0 : c->uploads->store_bytes;
+    const uint64_t max = c->uploads == NULL ? 0 : c->uploads->store_bytes_max;
+    const uint64_t most = deployed > recent ? deployed : recent;
+    const struct share_use use = {.own = most < total ? most : total, .total = total};
+    const uint64_t left = total - use.own < max ? max - (total - use.own) : 0;
+    return (struct stored_use){.name = "code_bytes",
+                               .noun = "bytes of code and recent uploads",
+                               .used = use.own,
+                               .bound =
+                                   namespaces_are_shared(c) ? share_bound_within(use, max) : left};
+}
+
+struct stored_use uploads_use(const struct core *c, struct core_time now, const char *space)
+{
+    return use_of(c, deployed_bytes(c, space), recent_bytes(uploader_find(c, space), now));
+}
+
+void uploads_full(const struct core *c, struct core_time now,
+                  void (*fn)(void *data, const char *space, const struct stored_use *use),
+                  void *data)
+{
+    const struct uploader *u = c->uploads == NULL ? NULL : c->uploads->uploaders;
+    for (; u != NULL; u = u->hh.next) {
+        if (now.mono_us < u->refused_until_us) {
+            fn(data, u->space.text, &u->refused);
+        }
+    }
+}
+
+/* ---- Whose an upload is ---- */
+
+/* The first scope in which the asker may deploy; the cluster if there is none. */
+static struct access_scope deploy_scope(const struct core *c, const struct peer *p)
+{
+    const struct access *a = &c->catalog.access;
+    if (p->by_token) {
+        const struct access_token *k = access_token_shown(a, &p->token, 0);
+        return k == NULL ? access_cluster : k->scope;
+    }
+    const struct access_user *u = access_user_find(a, p->who.name.text);
+    const struct access_user *part;
+    for (size_t i = 0; (part = sso_user_or_group(u, i)) != NULL; i++) {
+        for (const struct access_holding *h = part->holdings; h != NULL; h = h->hh.next) {
+            if (gate_may(c, MAY(FUNCTION_DEPLOY), &h->scope)) {
+                return h->scope;
+            }
+        }
+    }
+    return access_cluster;
+}
+
+/* The function that the chunk names counts only if the asker may deploy it. False: the chunk is
+ * part of an image or a backup, which belong to no namespace. */
+static bool namespace_find(const struct core *c, const struct peer *p, const char *function,
+                           struct access_scope *out)
+{
+    const bool named = function != NULL && function[0] != '\0';
+    struct access_scope scope = named ? access_scope_of(function) : access_cluster;
+    if (!named && gate_may(c, MAY(IMAGE_CHANGE) | MAY(BACKUP_RESTORE), &access_cluster)) {
+        return false;
+    }
+    if (!named || !gate_may(c, MAY(FUNCTION_DEPLOY), &scope)) {
+        scope = deploy_scope(c, p);
+    }
+    *out = access_scope_namespace(&scope);
+    if (!access_has_namespace(&c->catalog.access, out->text)) {
+        *out = (struct access_scope){.text = NAMESPACE_DEFAULT};
+    }
+    return true;
+}
+
+static bool namespace_of(struct core *c, struct core_time now, const struct upload *upload,
+                         struct access_scope *out)
+{
+    const struct peer *p = peer_find(c, upload->peer);
+    CHECK(c->uploads != NULL);
+    c->gate.now = now;
+    c->gate.asker = p;
+    const bool found = p != NULL && namespace_find(c, p, upload->function, out);
+    c->gate.asker = NULL;
+    return found;
+}
+
+/* ---- Collecting ---- */
+
+static bool import_goes_on(const struct uploads *all, struct core_time now)
+{
+    return all->import_last_ms != 0 && now.mono_us / 1000 - all->import_last_ms < UPLOADS_GRACE_MS;
+}
+
+static void import_note(struct uploads *all, struct core_time now)
+{
+    if (!import_goes_on(all, now)) {
+        all->import_first_ms = now.mono_us / 1000;
+    }
+    all->import_last_ms = now.mono_us / 1000;
+}
+
+/* The upload of an image may take longer than a period. */
+static uint64_t grace_ms(const struct uploads *all, struct core_time now)
+{
+    const uint64_t ms = import_goes_on(all, now) ? now.mono_us / 1000 - all->import_first_ms : 0;
+    return UPLOADS_GRACE_MS + (ms < IMPORT_MS_MAX ? ms : IMPORT_MS_MAX);
+}
+
+static void on_collected(void *data, struct status s, const char *message, uint64_t index)
+{
+    (void)data;
+    (void)s;
+    (void)message;
+    (void)index;
+}
+
+/* Through the log, because a scheduler whose state is behind cannot tell what is unused. Nothing
+ * names the code of a restore until its last piece is applied. */
+static void collect(struct core *c, struct core_time now)
+{
+    if (now.mono_us < c->uploads->collect_us || c->restore.total != 0 ||
+        core_cluster_version(c) < NAMESPACE_LIMITS_VERSION) {
+        return;
+    }
+    c->uploads->collect_us = now.mono_us + COLLECT_EVERY_US;
+    const struct command cmd = {
+        .type = COMMAND_IMAGE_GC,
+        .by = "scheduler",
+        .command_image_gc = {.grace_ms = grace_ms(c->uploads, now), .chunks_only = true}};
+    core_submit(c, now, &cmd, on_collected, NULL);
+}
+
+void uploads_tick(struct core *c, struct core_time now)
+{
+    if (c->uploads == NULL || now.mono_us < c->uploads->layers_us) {
+        return;
+    }
+    c->uploads->layers_us = now.mono_us + LAYERS_LOOK_US;
+    if (c->catalog.images.images != NULL && now.unix_ms > LAYER_GRACE_MS &&
+        layers_unused(&c->catalog, now.unix_ms - LAYER_GRACE_MS, NULL) > 0) {
+        collect(c, now);
+    }
+}
+
+/* ---- Admitting ---- */
+
+static struct uploader *uploader_get(struct core *c, struct core_time now,
+                                     const struct access_scope *space)
+{
+    struct uploader *u = uploader_find(c, space->text);
+    if (u == NULL) {
+        u = mem_must(mem_zalloc(1, sizeof *u));
+        u->space = *space;
+        HASH_ADD_STR(c->uploads->uploaders, space.text, u);
+    }
+    if (u->period != now.unix_ms / UPLOADS_GRACE_MS) {
+        u->bytes_before = recent_bytes(u, now);
+        u->bytes = 0;
+        u->period = now.unix_ms / UPLOADS_GRACE_MS;
+    }
+    return u;
+}
+
+static struct stored_use uploader_use(const struct core *c, struct core_time now,
+                                      struct uploader *u, uint64_t renewed)
+{
+    if (now.mono_us >= u->recount_us) {
+        u->deployed_bytes = deployed_bytes(c, u->space.text);
+        u->recount_us = now.mono_us + RECOUNT_US;
+    }
+    return use_of(c, u->deployed_bytes, recent_bytes(u, now) + renewed);
+}
+
+static struct status uploader_fits(const struct core *c, struct core_time now, struct uploader *u,
+                                   uint64_t bytes, struct errmsg *msg)
+{
+    const struct stored_use use = uploader_use(c, now, u, 0);
+    if (use.used + bytes <= use.bound) {
+        return status_ok();
+    }
+    u->refused = use;
+    u->refused_until_us = now.mono_us + REFUSAL_SHOWN_US;
+    return status_fail(msg, STATUS_LIMIT,
+                       "namespace %s would have %" PRIu64 " %s, and its limit is %" PRIu64
+                       "; delete unused functions and try again later, or raise limits.chunks",
+                       u->space.text, use.used + bytes, use.noun, use.bound);
+}
+
+/* Below that, every namespace is within its bound. */
+static bool half_full(const struct core *c, uint64_t more)
+{
+    return c->uploads->store_bytes + more > c->uploads->store_bytes_max / 2;
+}
+
+struct status uploads_admit(struct core *c, struct core_time now, const struct upload *upload,
+                            struct errmsg *msg)
+{
+    struct access_scope space;
+    if (!namespace_of(c, now, upload, &space)) {
+        import_note(c->uploads, now);
+        return status_ok();
+    }
+    /* A follower must keep the capacity for what the leader admits. */
+    if (!c->leader && namespaces_are_shared(c)) {
+        return status_fail(msg, STATUS_NOT_LEADER, "this scheduler is not the leader");
+    }
+    struct uploader *u = uploader_get(c, now, &space);
+    if (c->leader && half_full(c, upload->bytes)) {
+        collect(c, now);
+        TRY(namespaces_are_shared(c) ? uploader_fits(c, now, u, upload->bytes, msg) : status_ok());
+    }
+    u->bytes += upload->bytes;
+    u->refused_until_us = 0;
+    return status_ok();
+}
+
+bool uploads_renew(struct core *c, struct core_time now, const struct upload *renewal)
+{
+    struct access_scope space;
+    if (renewal->bytes == 0 || !namespaces_are_shared(c) ||
+        !namespace_of(c, now, renewal, &space)) {
+        return true;
+    }
+    if (!c->leader) {
+        return false;
+    }
+    struct uploader *u = uploader_get(c, now, &space);
+    if (half_full(c, 0)) {
+        const struct stored_use use = uploader_use(c, now, u, renewal->bytes);
+        if (use.used > use.bound) {
+            return false;
+        }
+    }
+    u->bytes += renewal->bytes;
+    return true;
+}

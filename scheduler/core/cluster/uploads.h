@@ -1,0 +1,54 @@
+/* Divides a scheduler's chunk store between namespaces, by share_fits_within.
+ *
+ * A namespace uses what its revisions refer to, or what it has uploaded and renewed in this period
+ * and the last if that is more. So a chunk counts for as long as it is too young to be collected.
+ * Older chunks that nothing refers to belong to nobody, and the leader has them collected when an
+ * upload finds the store half full.
+ *
+ * Thread: the core's. */
+#ifndef SCHEDULER_CORE_CLUSTER_UPLOADS_H
+#define SCHEDULER_CORE_CLUSTER_UPLOADS_H
+
+#include "scheduler/core/core.h"
+#include "scheduler/state/namespace_limits.h"
+
+/* Longer than an upload takes, whose chunks are named by nothing yet, and than clocks differ. */
+enum { UPLOADS_GRACE_MS = 3600 * 1000 };
+
+/* Bytes of chunks that a user puts or renews. */
+struct upload {
+    uint64_t peer;
+    const char *function; /* as the user claims; may be empty */
+    uint64_t bytes;
+};
+
+/* The Unix time at which the current period began. */
+static inline uint64_t uploads_period_ms(struct core_time now)
+{
+    return now.unix_ms - now.unix_ms % UPLOADS_GRACE_MS;
+}
+
+/* Reports the bytes in the chunk store, and its capacity. */
+void uploads_store(struct core *c, uint64_t bytes, uint64_t bytes_max);
+/* Judges and counts a user's chunk that the store lacks. LIMIT names the namespace and its bound;
+ * NOT_LEADER. */
+NODISCARD struct status uploads_admit(struct core *c, struct core_time now,
+                                      const struct upload *upload, struct errmsg *msg);
+/* The same for stored chunks that were last put or renewed in an earlier period. False: they must
+ * not be renewed. */
+bool uploads_renew(struct core *c, struct core_time now, const struct upload *renewal);
+/* The size that a revision's last chunk is counted with. The others count as full. */
+uint64_t uploads_tail_bytes(const struct function_spec *spec);
+
+struct stored_use uploads_use(const struct core *c, struct core_time now, const char *space);
+/* Calls fn for each namespace whose last upload was refused a short time ago. */
+void uploads_full(const struct core *c, struct core_time now,
+                  void (*fn)(void *data, const char *space, const struct stored_use *use),
+                  void *data);
+void uploads_forget(struct core *c, const char *space);
+void uploads_close(struct core *c);
+
+/* On the leader: proposes a collection when layers are unused. */
+void uploads_tick(struct core *c, struct core_time now);
+
+#endif

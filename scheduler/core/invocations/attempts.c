@@ -1,0 +1,180 @@
+/* An attempt is what runs in a slot of an instance: a call's, or one of a durable invocation. This
+ * file knows how an attempt takes its slot and leaves it; what its end means is for calls.c and
+ * durable.c to say, and dispatch.c decides who gets the next slot.
+ *
+ *     attempt_run -> (the agent works) -> attempt_leave -> attempt_free
+ *          |
+ *          +-> attempt_abandon: nobody waits any more. The slot stays taken, as a foreigner of the
+ *              instance, until the agent reports the end. */
+#include "scheduler/core/invocations/attempts.h"
+
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/invocations/call_faults.h"
+#include "scheduler/core/invocations/nested_waits.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
+#include "scheduler/core/model/nodes.h"
+#include "scheduler/core/scaling/keep_warm.h"
+#include "scheduler/core/scaling/release_split.h"
+#include "scheduler/core/scaling/rollout.h"
+
+#include <string.h>
+
+struct attempt *attempt_find(const struct core *c, struct id128 invocation)
+{
+    struct attempt *a;
+    HASH_FIND(hh, c->attempts, &invocation, sizeof invocation, a);
+    return a;
+}
+
+struct attempt *attempt_new(struct bytes trace)
+{
+    struct attempt *a = mem_zalloc(1, sizeof *a + trace.size);
+    if (a != NULL && trace.size > 0) {
+        a->trace_size = (uint16_t)trace.size;
+        memcpy(a->trace, trace.data, trace.size);
+    }
+    return a;
+}
+
+void attempt_free(struct core *c, struct attempt *a)
+{
+    CHECK(a->instance == NULL);
+    wheel_remove(&a->deadline);
+    if (a->wait != NULL) {
+        nested_wait_end(c, a->wait);
+    }
+    struct peer *p = peer_find(c, a->peer);
+    if (p != NULL) {
+        p->calls--;
+        DL_DELETE2(p->called, a, peer_prev, peer_next);
+    }
+    HASH_DEL(c->attempts, a);
+    mem_free(a->payload);
+    mem_free(a);
+}
+
+struct instance *attempt_place_on(const struct core *c, const struct function_state *f,
+                                  const struct revision_state *side, size_t bytes, bool durable)
+{
+    const struct function_spec *spec = &f->current->spec;
+    if (f->slots >= (uint64_t)f->bounds.max * spec->concurrency) {
+        return NULL; /* Instances of the revision before end what they run. */
+    }
+    struct instance *i = side != NULL && side == f->canary ? f->canary_free : f->free;
+    for (; i != NULL; i = i->free_next) {
+        if ((side == NULL || i->side == side) &&
+            (c->env.room == NULL || c->env.room(c->env.data, i->node->peer, bytes, durable))) {
+            return i;
+        }
+    }
+    return NULL;
+}
+
+struct instance *attempt_place(const struct core *c, const struct function_state *f, size_t bytes,
+                               bool durable)
+{
+    struct instance *i = f->canary_free != NULL && release_split_is_due(f)
+                             ? attempt_place_on(c, f, f->canary, bytes, durable)
+                             : NULL;
+    return i != NULL ? i : attempt_place_on(c, f, NULL, bytes, durable);
+}
+
+void attempt_enter(struct core_time now, struct attempt *a, struct instance *i)
+{
+    CHECK(a->instance == NULL);
+    CHECK(i->inflight + i->foreign < i->concurrency);
+    a->state = ATTEMPT_RUNNING;
+    a->instance = i;
+    a->ran_on = i->id;
+    a->sent_us = now.mono_us;
+    DL_APPEND(i->attempts, a);
+    i->inflight++;
+    i->function->slots++;
+    i->side->slots++;
+    rollout_slots(now, i->function);
+    keep_warm_entered(now, i, a->job);
+}
+
+void attempt_leave(struct attempt *a)
+{
+    struct instance *i = a->instance;
+    DL_DELETE(i->attempts, a);
+    i->inflight--;
+    i->function->slots--;
+    i->side->slots--;
+    a->instance = NULL;
+}
+
+void attempt_run(struct core *c, struct core_time now, struct attempt *a, struct instance *i,
+                 const struct attempt_input *input)
+{
+    CHECK(i->in_free);
+    if (i->function->canary != NULL && a->pin == NULL) {
+        release_split_sent(c, i);
+    }
+    attempt_enter(now, a, i);
+    scale_buffer_note(c, now, i->function);
+    a->attempt++;
+    a->waited = i->just_ready;
+    i->used_us = now.mono_us;
+    instance_refile(c, i);
+    if (c->runs == NULL || !call_faults_hold(c, now, a)) {
+        attempt_send(c, now, a, input);
+    }
+}
+
+void attempt_send(struct core *c, struct core_time now, const struct attempt *a,
+                  const struct attempt_input *input)
+{
+    const struct instance *i = a->instance;
+    /* The function's timeout is of one attempt: waiting for a cold start does not use it up. */
+    uint64_t left_us = a->due_us > now.mono_us ? a->due_us - now.mono_us : 0;
+    uint64_t attempt_us = a->attempt_ms * 1000 - (now.mono_us - a->sent_us);
+    left_us = left_us < attempt_us ? left_us : attempt_us;
+    struct message m = {
+        .type = MESSAGE_INVOKE,
+        .term = c->term,
+        .invoke = {.invocation = a->id,
+                   .attempt = a->attempt,
+                   .instance = i->id,
+                   .timeout_ms = left_us == 0 ? 1 : (uint32_t)((left_us + 999) / 1000),
+                   .payload = input->payload,
+                   .durable = a->job != NULL,
+                   .kind = a->stream.kind,
+                   .stream = a->stream.mode,
+                   .depth = a->depth,
+                   .payload_ref = input->ref,
+                   .payload_bytes = input->ref_bytes}};
+    if (a->trace_size > 0) {
+        m.invoke.trace = attempt_trace(a);
+        m.invoke.queue_us = now.mono_us > a->arrived_us ? now.mono_us - a->arrived_us : 0;
+        m.invoke.cold = a->cold || a->waited;
+    }
+    c->env.send(c->env.data, i->node->peer, &m);
+}
+
+void attempt_abandon(struct core *c, struct attempt *a, const char *reason)
+{
+    struct instance *i = a->instance;
+    if (a->held != HELD_NOT) {
+        attempt_leave(a);
+        instance_refile(c, i);
+        function_wake(c, i->function);
+        return;
+    }
+    const struct message m = {
+        .type = MESSAGE_CANCEL,
+        .term = c->term,
+        .cancel = {
+            .invocation = a->id, .attempt = a->attempt, .instance = i->id, .reason = reason}};
+    attempt_leave(a);
+    instance_foreign_add(i, a->id, a->attempt);
+    c->env.send(c->env.data, i->node->peer, &m);
+}
+
+bool attempt_refused(enum status_code code)
+{
+    return code == STATUS_CONFLICT || code == STATUS_UNAVAILABLE || code == STATUS_NOT_FOUND ||
+           code == STATUS_LIMIT;
+}

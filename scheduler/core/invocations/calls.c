@@ -1,0 +1,493 @@
+/* Calls: from a client's message to a slot of an instance and back. Everything here is in memory
+ * and waits for no disk. A call that finds no slot waits in its function's queue; dispatch.c says
+ * when the next one runs. */
+#include "scheduler/core/invocations/calls.h"
+
+#include "common/trace_context.h"
+#include "scheduler/core/access/function_names.h"
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/invocations/attempts.h"
+#include "scheduler/core/invocations/dispatch.h"
+#include "scheduler/core/invocations/former_calls.h"
+#include "scheduler/core/invocations/pinned_calls.h"
+#include "scheduler/core/invocations/work_bounds.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
+#include "scheduler/core/model/nodes.h"
+#include "scheduler/core/scaling/keep_warm.h"
+#include "scheduler/core/scaling/release_runs.h"
+#include "scheduler/core/scaling/trials.h"
+#include "scheduler/state/function_spec.h"
+
+#include <stdio.h>
+#include <string.h>
+
+enum {
+    REFUSALS_MAX = 5,
+    RETRY_AFTER_MS = 200,
+    PASSED_OVER_MAX = 1024, /* calls of congested callers at the head of a queue */
+};
+
+static void refuse(struct core *c, uint64_t peer, const struct message *m, enum status_code code,
+                   const char *text)
+{
+    if (code == STATUS_LIMIT) {
+        c->stats.calls_limit++;
+    }
+    const struct message answer = {
+        .type = MESSAGE_CALL_REPLY,
+        .request = m->request,
+        .call_reply = {.code = code,
+                       .message = text,
+                       .retry_after_ms = code == STATUS_LIMIT ? RETRY_AFTER_MS : 0}};
+    c->env.send(c->env.data, peer, &answer);
+}
+
+static void refuse_for_limit(struct core *c, struct core_time now, uint64_t peer,
+                             const struct message *m, struct function_state *f, const char *text)
+{
+    usage_ended(c, now, f,
+                &(struct usage_end){.code = STATUS_LIMIT, .refused = true, .message = text});
+    refuse(c, peer, m, STATUS_LIMIT, text);
+}
+
+static void leave_queue(struct attempt *a)
+{
+    if (a->pin != NULL) {
+        pinned_calls_leave(a);
+    } else {
+        DL_DELETE(a->function->queue, a);
+        a->function->queued--;
+    }
+    a->state = ATTEMPT_RUNNING;
+}
+
+static void enter_queue(struct core *c, struct attempt *a, bool first)
+{
+    function_wake(c, a->function);
+    a->state = ATTEMPT_QUEUED;
+    if (a->pin != NULL) {
+        pinned_calls_enter(a, first);
+        return;
+    }
+    if (first) {
+        DL_PREPEND(a->function->queue, a);
+    } else {
+        DL_APPEND(a->function->queue, a);
+    }
+    a->function->queued++;
+}
+
+size_t calls_bytes(const struct attempt *a)
+{
+    return a->job == NULL ? a->payload_size + a->trace_size : 0;
+}
+
+static void count_open(struct core *c, const struct attempt *a, bool in)
+{
+    struct call_load *const loads[] = {&a->function->calls, &a->function->space->calls, &c->calls};
+    const uint64_t bytes = calls_bytes(a);
+    for (size_t k = 0; k < sizeof loads / sizeof loads[0]; k++) {
+        loads[k]->count += in ? 1 : UINT64_MAX;
+        loads[k]->bytes += in ? bytes : -bytes;
+        if (a->stream.mode != STREAM_OFF) {
+            loads[k]->streams += in ? 1 : UINT64_MAX;
+        }
+    }
+}
+
+static void call_free(struct core *c, struct attempt *a)
+{
+    count_open(c, a, false);
+    attempt_free(c, a);
+}
+
+void calls_count_end(struct core *c, enum status_code code)
+{
+    uint64_t *counter = code == STATUS_OK        ? &c->stats.calls_ok
+                        : code == STATUS_TIMEOUT ? &c->stats.calls_timeout
+                        : code == STATUS_CRASHED ? &c->stats.calls_crashed
+                        : code == STATUS_UNKNOWN ? &c->stats.calls_unknown
+                                                 : &c->stats.calls_failed;
+    (*counter)++;
+}
+
+/* Answers the client and frees the call, which has left its list. */
+static void call_end(struct core *c, struct core_time now, struct attempt *a,
+                     const struct call_reply *reply)
+{
+    struct message answer = {
+        .type = MESSAGE_CALL_REPLY, .request = a->request, .call_reply = *reply};
+    answer.call_reply.invocation = a->id;
+    answer.call_reply.cold = a->cold;
+    /* The server queues outputs by namespace. */
+    answer.call_reply.function = reply->output.size > 0 ? a->function->name : "";
+    streams_conclude(c, &a->stream, a->function->name, &answer.call_reply);
+    const struct usage_end end = {.code = (enum status_code)answer.call_reply.code,
+                                  .since_us = a->arrived_us,
+                                  .attempt = a,
+                                  .message = answer.call_reply.message};
+    calls_count_end(c, end.code);
+    usage_ended(c, now, a->function, &end);
+    uint64_t until = a->sent_us != 0 ? a->sent_us : now.mono_us;
+    answer.call_reply.queue_us = until > a->arrived_us ? until - a->arrived_us : 0;
+    c->env.send(c->env.data, a->peer, &answer);
+    call_free(c, a);
+}
+
+void calls_fail(struct core *c, struct core_time now, struct attempt *a, enum status_code code,
+                const char *message)
+{
+    CHECK(a->job == NULL);
+    const struct call_reply reply = {.code = code, .message = message};
+    call_end(c, now, a, &reply);
+}
+
+void calls_fail_queued(struct core *c, struct core_time now, struct attempt *a,
+                       enum status_code code, const char *message)
+{
+    leave_queue(a);
+    calls_fail(c, now, a, code, message);
+}
+
+static void run(struct core *c, struct core_time now, struct attempt *a, struct instance *i)
+{
+    const struct attempt_input input = {.payload = bytes_of(a->payload, a->payload_size)};
+    if (a->function->canary != NULL && instance_is_live(i)) {
+        a->attempt_ms = i->side->revision->spec.timeout_ms;
+    }
+    attempt_run(c, now, a, i, &input);
+}
+
+static bool is_congested(const struct core *c, uint64_t peer, const struct function_state *f)
+{
+    return c->env.congested != NULL && c->env.congested(c->env.data, peer, f->name);
+}
+
+/* Finds the oldest call whose caller's connection can take another output. So that the search is
+ * bounded and finds the other callers, it refuses the calls beyond those that it may pass over. */
+static struct attempt *call_next(struct core *c, struct core_time now, struct function_state *f)
+{
+    uint64_t congested = 0;
+    uint32_t passed = 0;
+    for (struct attempt *a = f->queue, *next; a != NULL; a = next) {
+        next = a->next;
+        if (a->peer != congested && !is_congested(c, a->peer, f)) {
+            return a;
+        }
+        congested = a->peer;
+        if (++passed > PASSED_OVER_MAX + DISPATCH_ENDS_MAX) {
+            break;
+        }
+        if (passed > PASSED_OVER_MAX) {
+            leave_queue(a);
+            calls_fail(
+                c, now, a, STATUS_LIMIT,
+                "too many of your calls wait for a slow connection to the leader; try again");
+        }
+    }
+    return NULL;
+}
+
+bool calls_run(struct core *c, struct core_time now, struct function_state *f)
+{
+    struct instance *i = NULL;
+    struct attempt *a = f->pinned > 0 ? pinned_calls_next(c, f, &i) : NULL;
+    if (a == NULL) {
+        a = call_next(c, now, f);
+        i = a == NULL ? NULL : attempt_place(c, f, a->payload_size, false);
+    }
+    if (i == NULL) {
+        return false;
+    }
+    leave_queue(a);
+    run(c, now, a, i);
+    return true;
+}
+
+/* The deadline of a call that has none is set before its side is chosen, so it suits both. */
+static uint64_t default_timeout_ms(const struct function_state *f)
+{
+    uint64_t longest = 0;
+    for (const struct revision_state *s = f->sides; s != NULL; s = s->next) {
+        const struct catalog_revision *r = s->revision;
+        const uint64_t ms = r == NULL ? 0 : r->spec.startup_timeout_ms + r->spec.timeout_ms;
+        longest = ms > longest ? ms : longest;
+    }
+    return longest;
+}
+
+static struct attempt *call_new(struct core *c, struct core_time now, uint64_t peer,
+                                const struct message *m, struct function_state *f,
+                                enum stream_mode mode)
+{
+    struct attempt *a = attempt_new(trace_context_checked(m->call.trace));
+    uint8_t *payload = mem_dup(m->call.payload.data, m->call.payload.size);
+    if (a == NULL || payload == NULL) {
+        mem_free(a);
+        mem_free(payload);
+        return NULL;
+    }
+    a->id = core_new_id(c, now);
+    a->function = f;
+    a->peer = peer;
+    a->request = m->request;
+    a->depth = m->call.caller_count == 1 ? m->call.caller->depth + 1 : 0;
+    a->payload = payload;
+    a->payload_size = m->call.payload.size;
+    a->stream.mode = mode;
+    a->stream.kind = m->call.kind == ITEM_KIND_HTTP ? ITEM_KIND_HTTP : ITEM_KIND_NONE;
+    a->arrived_us = now.mono_us;
+    uint64_t timeout_ms = m->call.timeout_ms != 0 ? m->call.timeout_ms : default_timeout_ms(f);
+    if (timeout_ms > CORE_TIMEOUT_MS_MAX) {
+        timeout_ms = CORE_TIMEOUT_MS_MAX;
+    }
+    a->due_us = now.mono_us + timeout_ms * 1000;
+    a->attempt_ms = f->current->spec.timeout_ms;
+    wheel_add(&c->wheel, &a->deadline, a->due_us);
+    HASH_ADD(hh, c->attempts, id, sizeof a->id, a);
+    count_open(c, a, true);
+    struct peer *p = peer_find(c, peer);
+    p->calls++;
+    DL_APPEND2(p->called, a, peer_prev, peer_next);
+    return a;
+}
+
+static void receive_pinned(struct core *c, struct core_time now, uint64_t peer,
+                           const struct message *m, struct function_state *f, enum stream_mode mode)
+{
+    struct errmsg msg;
+    struct revision_state *side;
+    const struct status found = pinned_calls_side(f, m->call.revision, &side, &msg);
+    if (!status_is_ok(found)) {
+        refuse(c, peer, m, found.code, msg.text);
+        return;
+    }
+    const bool waits = attempt_place_on(c, f, side, m->call.payload.size, false) == NULL;
+    if (f->pinned >= PINNED_CALLS_MAX ||
+        (waits && f->queued + f->pinned >= f->current->spec.queue_max)) {
+        refuse_for_limit(c, now, peer, m, f,
+                         "too many calls of the function are queued; try again");
+        return;
+    }
+    struct attempt *a = call_new(c, now, peer, m, f, mode);
+    if (a == NULL) {
+        refuse_for_limit(c, now, peer, m, f, "the scheduler is out of memory; try again");
+        return;
+    }
+    a->pin = side;
+    a->cold = side->ready == 0;
+    enter_queue(c, a, false);
+    dispatch(c, now, f);
+    allocation_request(c, now, f);
+}
+
+void calls_receive(struct core *c, struct core_time now, uint64_t peer, const struct message *m)
+{
+    if (!c->leader || c->refuses_work) {
+        send_not_leader(c, peer, m);
+        return;
+    }
+    if (peer_find(c, peer) == NULL || m->request == 0) {
+        c->stats.messages_refused++;
+        return;
+    }
+    c->stats.calls++;
+    struct function_state *f = function_state_find(c, m->call.function);
+    if (f == NULL || f->current == NULL) {
+        struct errmsg msg = {.text = ""};
+        refuse(c, peer, m, function_unknown(c, m->call.function, SEE_FUNCTION_LIST, &msg).code,
+               msg.text);
+        return;
+    }
+    if (m->call.payload.size > PAYLOAD_BYTES_MAX) {
+        refuse_for_limit(c, now, peer, m, f, "the payload is larger than 4 MiB");
+        return;
+    }
+    struct errmsg full;
+    if (spec_is_sensitive(&f->current->spec) && !status_is_ok(encryption_admit_input(c, &full))) {
+        refuse(c, peer, m, STATUS_DENIED, full.text);
+        return;
+    }
+    const size_t bytes = m->call.payload.size + trace_context_checked(m->call.trace).size;
+    if (!status_is_ok(work_bounds_call(c, now, f, bytes, &full))) {
+        refuse_for_limit(c, now, peer, m, f, full.text);
+        return;
+    }
+    enum stream_mode mode = STREAM_OFF;
+    if (m->call.stream != STREAM_OFF &&
+        !status_is_ok(work_bounds_stream(c, now, f, m->call.stream, &mode, &full))) {
+        refuse_for_limit(c, now, peer, m, f, full.text);
+        return;
+    }
+    if (m->call.revision != NULL && m->call.revision[0] != '\0') {
+        receive_pinned(c, now, peer, m, f, mode);
+        return;
+    }
+    struct instance *at_once = f->queue == NULL && !is_congested(c, peer, f)
+                                   ? attempt_place(c, f, m->call.payload.size, false)
+                                   : NULL;
+    if (at_once == NULL && f->queued >= f->current->spec.queue_max) {
+        char text[REASON_BYTES_MAX];
+        (void)snprintf(text, sizeof text,
+                       "%u calls of %s are queued, as many as scaling.queue allows; try again",
+                       f->queued, f->name);
+        refuse_for_limit(c, now, peer, m, f, text);
+        return;
+    }
+    struct attempt *a = call_new(c, now, peer, m, f, mode);
+    if (a == NULL) {
+        refuse_for_limit(c, now, peer, m, f, "the scheduler is out of memory; try again");
+        return;
+    }
+    if (at_once != NULL) {
+        run(c, now, a, at_once);
+        return;
+    }
+    a->cold = f->side->ready == 0 && !f->handover.old_serves;
+    enter_queue(c, a, false);
+    keep_warm_queued(now, f);
+    allocation_request(c, now, f);
+    if (m->call.timeout_ms == 0 && f->pending_us != 0 && f->obstacles.boot_ms != 0) {
+        /* The function's timeouts allow for the start of an instance, not of a machine. */
+        a->due_us += f->obstacles.boot_ms * 1000;
+        wheel_remove(&a->deadline);
+        wheel_add(&c->wheel, &a->deadline, a->due_us);
+    }
+}
+
+/* ---- Ends ---- */
+
+void calls_ended(struct core *c, struct core_time now, struct attempt *a, const struct result *r,
+                 const struct instance *i, struct start_phase *phases, size_t phases_count)
+{
+    const struct call_reply reply = {.code = status_from_wire(r->code),
+                                     .message = r->message,
+                                     .output = r->output,
+                                     .kind = r->kind,
+                                     .offset = r->offset,
+                                     .instance = i->id,
+                                     .node = i->node->name,
+                                     .run_us = r->run_us,
+                                     .origin = phases_count > 0 ? i->start.origin : "",
+                                     .phases = phases,
+                                     .phases_count = phases_count};
+    call_end(c, now, a, &reply);
+}
+
+void calls_refused(struct core *c, struct core_time now, struct attempt *a, const struct result *r)
+{
+    if (stream_has_begun(&a->stream)) {
+        calls_fail(c, now, a, STATUS_UNKNOWN, r->message);
+        return;
+    }
+    a->refused += r->code != STATUS_LIMIT;
+    if (a->refused >= REFUSALS_MAX) {
+        /* An agent may know of a new leader before this scheduler does. */
+        calls_fail(c, now, a, r->code == STATUS_CONFLICT ? STATUS_NOT_LEADER : STATUS_UNAVAILABLE,
+                   r->message);
+        return;
+    }
+    if (a->function->current == NULL) {
+        calls_fail(c, now, a, STATUS_NOT_FOUND, "the function was deleted");
+        return;
+    }
+    if (a->pin != NULL && a->pin->revision == NULL) {
+        calls_fail(c, now, a, STATUS_CONFLICT, PINNED_GONE_TEXT);
+        return;
+    }
+    if (now.mono_us >= a->due_us) {
+        calls_fail(c, now, a, STATUS_TIMEOUT,
+                   "the deadline passed before an instance took the call");
+        return;
+    }
+    a->sent_us = 0;
+    enter_queue(c, a, true);
+}
+
+void calls_lost(struct core *c, struct core_time now, struct attempt *a)
+{
+    if (a->state == ATTEMPT_QUEUED || a->held != HELD_NOT) {
+        if (a->state == ATTEMPT_QUEUED) {
+            leave_queue(a);
+        } else {
+            attempt_leave(a);
+        }
+        calls_fail(c, now, a, STATUS_NOT_LEADER, "this scheduler is no longer the leader");
+        return;
+    }
+    bool kept = former_calls_keep(c, now, a);
+    attempt_leave(a);
+    if (kept) {
+        call_free(c, a);
+    } else {
+        calls_fail(c, now, a, STATUS_UNKNOWN, CALLS_LOST_TEXT);
+    }
+}
+
+static void timeout_count(struct queue_timeouts *t, struct core_time now)
+{
+    if (t->count == 0 || now.mono_us - t->last_us >= QUEUE_TIMEOUTS_US) {
+        *t = (struct queue_timeouts){.first_us = now.mono_us};
+    }
+    t->count++;
+    t->last_us = now.mono_us;
+}
+
+void calls_expire(struct core *c, struct core_time now, struct attempt *a)
+{
+    struct function_state *f = a->function;
+    char text[2 * REASON_BYTES_MAX], obstacle[REASON_BYTES_MAX];
+    timeout_count(&f->timeouts, now);
+    trial_obstacle(c, f, obstacle, sizeof obstacle);
+    (void)snprintf(text, sizeof text,
+                   "the deadline passed while the call waited for an instance%s; see skep why "
+                   "%s%s%s%s",
+                   f->pending_us != 0 && !f->obstacles.quota ? ", which fits on no node" : "",
+                   f->name, obstacle[0] == '\0' ? "" : " (", obstacle,
+                   obstacle[0] == '\0' ? "" : ")");
+    leave_queue(a);
+    calls_fail(c, now, a, STATUS_TIMEOUT,
+               is_congested(c, a->peer, f)
+                   ? "the deadline passed before the call started: your earlier outputs still wait "
+                     "for a slow connection to the leader"
+                   : text);
+}
+
+void calls_fail_queue(struct core *c, struct core_time now, struct function_state *f,
+                      enum status_code code, const char *message)
+{
+    /* The next rounds fail the rest. */
+    for (uint32_t n = 0; f->queue != NULL && n < DISPATCH_ENDS_MAX; n++) {
+        struct attempt *a = f->queue;
+        leave_queue(a);
+        call_end(c, now, a,
+                 &(struct call_reply){.code = code, .message = message, .unserved = true});
+    }
+    f->pending_us = 0;
+}
+
+void calls_forget_peer(struct core *c, uint64_t peer, uint64_t request)
+{
+    const struct peer *p = peer_find(c, peer);
+    for (struct attempt *a = p == NULL ? NULL : p->called, *next; a != NULL; a = next) {
+        next = a->peer_next;
+        if (request != 0 && a->request != request) {
+            continue;
+        }
+        if (a->state == ATTEMPT_QUEUED) {
+            leave_queue(a);
+        } else {
+            if (a->function->canary != NULL) { /* A caller that got nothing may have given up. */
+                release_run_result(c, c->gate.now, a,
+                                   stream_has_begun(&a->stream) ? STATUS_OK : STATUS_TIMEOUT,
+                                   "the caller disconnected");
+            }
+            attempt_abandon(c, a, "the caller disconnected");
+        }
+        call_free(c, a);
+        if (request != 0) {
+            return;
+        }
+    }
+}

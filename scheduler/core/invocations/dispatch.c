@@ -1,0 +1,297 @@
+/* Who gets a free slot, and whose the end of an attempt is: calls and durable invocations share
+ * the instances of their function.
+ *
+ *     a slot is free -> dispatch -> the next call, or the next durable invocation
+ *     the agent's result, a deadline, the end of an instance or of leadership -> the attempt's
+ *     owner */
+#include "scheduler/core/invocations/dispatch.h"
+
+#include "scheduler/core/base/clock.h"
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/invocations/attempts.h"
+#include "scheduler/core/invocations/call_faults.h"
+#include "scheduler/core/invocations/calls.h"
+#include "scheduler/core/invocations/durable.h"
+#include "scheduler/core/invocations/finishing.h"
+#include "scheduler/core/invocations/limit_turns.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
+#include "scheduler/core/model/nodes.h"
+#include "scheduler/core/model/start_phases.h"
+#include "scheduler/core/scaling/keep_warm.h"
+#include "scheduler/core/scaling/preemption.h"
+#include "scheduler/core/scaling/release_runs.h"
+#include "scheduler/core/scaling/rollout.h"
+
+enum { CALLS_PER_JOB = 3 }; /* when both wait, calls take so many slots for each durable attempt */
+
+/* ---- Slots ---- */
+
+void dispatch(struct core *c, struct core_time now, struct function_state *f)
+{
+    keep_warm_load(now, f);
+    bool durable = core_settled(c, now), calls = true;
+    for (uint32_t starts = 0; (f->free != NULL || f->canary_free != NULL) && f->current != NULL;
+         starts++) {
+        if (starts == DISPATCH_STARTS_MAX) {
+            c->round_soon = true;
+            return;
+        }
+        calls = calls && (f->queue != NULL || f->pinned > 0);
+        bool calls_turn = calls && (!durable || f->turn++ % (CALLS_PER_JOB + 1) != 0);
+        if (!calls_turn && durable && durable_run(c, now, f)) {
+            continue;
+        }
+        /* No durable invocation may start now: the calls have the rest. */
+        durable = durable && calls_turn;
+        /* When no call can be sent, durable work still has its own part of the send queue. */
+        calls = calls && calls_run(c, now, f);
+        if (!calls && !durable) {
+            return;
+        }
+    }
+}
+
+void dispatch_job(struct core *c, struct core_time now, const struct job *j)
+{
+    if (j->lane == NULL) {
+        return;
+    }
+    struct function_state *f = j->function->state;
+    if (f == NULL) {
+        return;
+    }
+    const bool has_slot = f->free != NULL;
+    if (has_slot || f->canary_free != NULL) {
+        dispatch(c, now, f);
+    }
+    if (!has_slot && revision_state_staying(f->side) == 0 && f->jobs->waiting == 1) {
+        allocation_request(c, now, f); /* More than the first waits for the tick. */
+    }
+}
+
+/* ---- Results ---- */
+
+/* Called before the attempt leaves its instance. */
+static void release_count(struct core *c, struct core_time now, struct attempt *a,
+                          enum status_code code, const char *message)
+{
+    if (a->function->canary != NULL) {
+        release_run_result(c, now, a, code, message);
+    }
+}
+
+/* Functions that wait for capacity are offered an idle instance before it gets new work. */
+static void slot_freed(struct core *c, struct core_time now, struct instance *i)
+{
+    instance_refile(c, i);
+    if (c->allocation.waiting > 0 && i->inflight + i->foreign == 0) {
+        preemption_offer(c, now, i);
+    }
+    dispatch(c, now, i->function);
+}
+
+/* Another function may be next under a limit that the attempt has counted against. */
+static void job_ended(struct core *c, struct core_time now, struct attempt *a,
+                      const struct result *r, const struct node *n)
+{
+    struct function_state *next = limit_turns_pass(c, now, a->function, a->job);
+    durable_ended(c, now, a, r, n->peer, n->name);
+    if (next != NULL) {
+        dispatch(c, now, next);
+    }
+}
+
+/* An attempt that nobody waits for has ended: its slot is free again, if it was counted here. It
+ * was not when it had ended before its agent registered, and only its result came later. */
+static void late_result(struct core *c, struct core_time now, const struct result *r)
+{
+    c->stats.results_late++;
+    struct instance *i = instance_find(c, r->instance);
+    if (i != NULL && instance_foreign_take(i, r->invocation, r->attempt)) {
+        slot_freed(c, now, i);
+    }
+}
+
+/* A call whose instance was ended by force may have been done. Of durable attempts the agent says
+ * so itself. */
+static struct result as_forced(const struct result *r, const struct instance *i)
+{
+    struct result lost = *r;
+    if (i->forced && !r->durable && r->code == STATUS_CRASHED) {
+        lost.code = STATUS_UNKNOWN;
+        lost.message = "the drain deadline of its node passed; the call may have been done";
+    }
+    return lost;
+}
+
+/* The agent did not start the attempt: it may be tried again. */
+static void take_refusal(struct core *c, struct core_time now, struct attempt *a,
+                         struct instance *i, const struct result *r)
+{
+    enum status_code code = status_from_wire(r->code);
+    c->stats.calls_requeued++;
+    if (a->job != NULL) {
+        durable_refused(c, now, a);
+    } else {
+        if (code == STATUS_LIMIT) {
+            /* No more than it has, until the tick tries one more. */
+            i->withheld = i->concurrency - i->inflight - i->foreign;
+            i->withheld_us = now.mono_us;
+        }
+        calls_refused(c, now, a, r);
+    }
+}
+
+void dispatch_result(struct core *c, struct core_time now, uint64_t peer, const struct result *r)
+{
+    struct instance *i = instance_find(c, r->instance);
+    if (i != NULL && i->node->peer != peer) {
+        c->stats.messages_refused++;
+        return;
+    }
+    if (r->durable && clock_latest_ms(c, now) != durable_wall_ms(c, now)) {
+        return; /* Its outcome could be out of date at once. The agent sends it again. */
+    }
+    struct attempt *a = attempt_find(c, r->invocation);
+    if (a == NULL || a->state != ATTEMPT_RUNNING || a->attempt != r->attempt || a->instance != i ||
+        (a->job != NULL && a->attempt_term != r->attempt_term)) {
+        late_result(c, now, r);
+        if (r->durable) {
+            durable_late(c, now, peer, r);
+        }
+        return;
+    }
+    struct function_state *f = a->function;
+    enum status_code code = status_from_wire(r->code);
+    struct start_phase phases[STARTS_PHASES_MAX];
+    size_t phases_count = a->waited && !attempt_refused(code) ? start_waited(c, now, a, phases) : 0;
+    rollout_slots(now, f); /* A function whose work is long rests meanwhile. */
+    if (!attempt_refused(code)) {
+        run_times_note_attempt(&f->times, (int64_t)(now.mono_us - a->sent_us));
+        if (a->stream.kind == ITEM_KIND_HTTP && code == STATUS_OK &&
+            !stream_has_begun(&a->stream)) {
+            a->stream.http_status = streams_http_status(r->output);
+        }
+        release_count(c, now, a, i->forced && code != STATUS_OK ? STATUS_UNKNOWN : code,
+                      r->message);
+        failing_calls_note(now, a, i, code);
+    }
+    attempt_leave(a);
+    i->used_us = now.mono_us;
+    if (attempt_refused(code)) {
+        take_refusal(c, now, a, i, r);
+        if (code == STATUS_NOT_FOUND) {
+            instance_gone(c, now, i, STATUS_UNKNOWN, "the agent does not know this instance");
+            return;
+        }
+    } else if (a->job != NULL) {
+        job_ended(c, now, a, r, i->node);
+    } else {
+        const struct result ended = as_forced(r, i);
+        calls_ended(c, now, a, &ended, i, phases, phases_count);
+    }
+    slot_freed(c, now, i);
+}
+
+/* ---- Ends without a result ---- */
+
+/* The attempt has left its instance. */
+static void job_failed(struct core *c, struct core_time now, struct attempt *a,
+                       enum status_code code, const char *message, const char *node)
+{
+    const struct result r = {.invocation = a->id,
+                             .attempt = a->attempt,
+                             .attempt_term = a->attempt_term,
+                             .code = code,
+                             .message = message};
+    durable_ended(c, now, a, &r, 0, node);
+}
+
+void dispatch_end_held(struct core *c, struct core_time now, struct attempt *a,
+                       enum status_code code, const char *message)
+{
+    struct instance *i = a->instance;
+    attempt_leave(a);
+    if (a->job != NULL) {
+        job_failed(c, now, a, code, message, i->node->name);
+    } else {
+        calls_ended(c, now, a, &(struct result){.code = code, .message = message}, i, NULL, 0);
+    }
+    slot_freed(c, now, i);
+}
+
+void dispatch_expire(struct core *c, struct core_time now)
+{
+    for (uint32_t n = 0; n < DISPATCH_ENDS_MAX; n++) {
+        struct wheel_entry *e = wheel_expired(&c->wheel, now.mono_us);
+        if (e == NULL) {
+            return;
+        }
+        struct attempt *a = WHEEL_OWNER(e, struct attempt, deadline);
+        if (a->state == ATTEMPT_QUEUED) {
+            calls_expire(c, now, a);
+        } else if (a->held != HELD_NOT) {
+            call_faults_release(c, now, a);
+        } else if (now.mono_us < a->due_us + DISPATCH_TIMEOUT_GRACE_US) {
+            wheel_add(&c->wheel, e, a->due_us + DISPATCH_TIMEOUT_GRACE_US);
+        } else if (a->unsent) {
+            attempt_abandon(c, a, "its input was not sent in time");
+            durable_refused(c, now, a);
+        } else if (a->job != NULL && a->instance->ending) {
+            /* The agent answers once its process is gone: until then it would run beside the next
+             * attempt. */
+            wheel_add(&c->wheel, e, now.mono_us + DISPATCH_TIMEOUT_GRACE_US);
+        } else if (a->job != NULL) {
+            const char *node = a->instance->node->name;
+            release_count(c, now, a, STATUS_TIMEOUT, "");
+            attempt_abandon(c, a, "deadline");
+            job_failed(c, now, a, STATUS_TIMEOUT, "the attempt did not finish in time", node);
+        } else {
+            release_count(c, now, a, STATUS_TIMEOUT, "");
+            attempt_abandon(c, a, "deadline");
+            calls_fail(c, now, a, STATUS_TIMEOUT, "the deadline passed while the call ran");
+        }
+    }
+}
+
+void dispatch_fail_one(struct core *c, struct core_time now, struct attempt *a,
+                       enum status_code code, const char *message)
+{
+    const struct instance *i = a->instance;
+    if (code == STATUS_CRASHED) {
+        failing_calls_note(now, a, i, code);
+    }
+    release_count(c, now, a, code == STATUS_CRASHED ? code : STATUS_UNKNOWN, message);
+    attempt_leave(a);
+    if (a->job != NULL) {
+        /* An instance that ended for another reason (killed for an attempt before this one,
+         * stopped, lost) is not this attempt's failure. */
+        code = code == STATUS_CRASHED ? code : STATUS_UNKNOWN;
+        job_failed(c, now, a, code, message, i->node->name);
+        return;
+    }
+    const struct result r = {.code = code, .message = message};
+    calls_ended(c, now, a, &r, i, NULL, 0);
+}
+
+void dispatch_fail_instance(struct core *c, struct core_time now, struct instance *i,
+                            enum status_code code, const char *message)
+{
+    while (i->attempts != NULL) {
+        dispatch_fail_one(c, now, i->attempts, code, message);
+    }
+}
+
+void dispatch_fail_all(struct core *c, struct core_time now)
+{
+    struct attempt *a, *next;
+    HASH_ITER(hh, c->attempts, a, next) {
+        if (a->job != NULL) {
+            durable_back(c, now, a);
+        } else {
+            calls_lost(c, now, a);
+        }
+    }
+    CHECK(c->calls.count == 0);
+}

@@ -1,0 +1,504 @@
+/* Durable invocations, the leader's side, between spawns.c and finishing.c:
+ *
+ *     committed -> lane -> free slot -> invoke
+ *
+ * What runs is not replicated: a new leader learns it from the agents' reports, and starts nothing
+ * before they had time to report. */
+#include "scheduler/core/invocations/durable.h"
+
+#include "scheduler/core/base/clock.h"
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/invocations/attempts.h"
+#include "scheduler/core/invocations/evictions.h"
+#include "scheduler/core/invocations/finishing.h"
+#include "scheduler/core/invocations/limit_turns.h"
+#include "scheduler/core/invocations/nested_cancels.h"
+#include "scheduler/core/invocations/outcomes.h"
+#include "scheduler/core/invocations/payload_parts.h"
+#include "scheduler/core/invocations/schedules.h"
+#include "scheduler/core/invocations/tenants.h"
+#include "scheduler/core/invocations/unstored.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
+#include "scheduler/core/scaling/release_runs.h"
+#include "scheduler/core/scaling/release_split.h"
+#include "scheduler/state/function_spec.h"
+
+#include <stdio.h>
+#include <string.h>
+
+enum {
+    /* How long an invoke may be on its way, since the agent counts the timeout from its arrival.
+     * Longer than one waits for its payload outside the log. */
+    INVOKE_WAY_US = 12000000,
+    PASSED_MAX = 64, /* large inputs that one dispatch passes over */
+    WAKE_MAX = 2000,
+    COLLECT_MAX = 5000,
+    COLLECT_APPLY_MAX = 8,
+    SCHEDULES_EVERY_US = 1000000,
+};
+
+/* ---- What the state machine tells ---- */
+
+static void running_more(struct job *j)
+{
+    j->function->running++;
+    j->function->space->running++;
+    j->tenant->running++;
+}
+
+static void running_less(struct job *j)
+{
+    CHECK(j->function->running > 0);
+    CHECK(j->tenant->running > 0);
+    j->function->running--;
+    j->function->space->running--;
+    j->tenant->running--;
+}
+
+static void count_end(struct core *c, const struct job *j)
+{
+    c->stats.jobs_done += j->state == INVOCATION_DONE;
+    c->stats.jobs_dead += j->state == INVOCATION_DEAD;
+    c->stats.jobs_canceled += j->state == INVOCATION_CANCELED;
+}
+
+/* ---- Attempts ---- */
+
+/* Since when it could have run, on the events' clock. */
+static uint64_t job_arrived_us(const struct core *c, struct core_time now,
+                               const struct state_job *content)
+{
+    uint64_t since_ms =
+        content->not_before_ms > content->created_ms ? content->not_before_ms : content->created_ms;
+    uint64_t wall_ms = durable_wall_ms(c, now);
+    uint64_t waited_us = wall_ms > since_ms ? (wall_ms - since_ms) * 1000 : 0;
+    return waited_us < now.mono_us ? now.mono_us - waited_us : 0;
+}
+
+/* Begins the attempt's time, anew if it has begun. */
+static void clock_start(struct core *c, struct core_time now, struct attempt *a)
+{
+    wheel_remove(&a->deadline);
+    a->due_us = now.mono_us + a->attempt_ms * 1000 + INVOKE_WAY_US;
+    wheel_add(&c->wheel, &a->deadline, a->due_us);
+}
+
+void core_input_sent(struct core *c, struct core_time now, const struct message *m)
+{
+    struct attempt *a = attempt_find(c, m->invoke.invocation);
+    if (a != NULL && a->unsent && a->attempt == m->invoke.attempt && a->attempt_term == m->term) {
+        a->unsent = false;
+        clock_start(c, now, a);
+    }
+}
+
+/* An attempt of j that runs on i. attempt 0: the next one is sent; otherwise an agent has said that
+ * this one runs there. */
+static void run_job(struct core *c, struct core_time now, struct job *j,
+                    const struct state_job *content, struct instance *i, uint32_t attempt,
+                    uint64_t attempt_term)
+{
+    struct attempt *a = mem_must(attempt_new(content->trace));
+    const struct function_spec *spec =
+        instance_is_live(i) ? &i->side->revision->spec : &i->function->current->spec;
+    a->id = j->id;
+    a->job = j;
+    /* It returns to the canary only if the old revision cannot start, and then its failure
+     * counts. */
+    a->on_canary = !instance_is_current(i) && (attempt != 0 || !j->avoids_canary) &&
+                   release_run_covers(c, i->function, i);
+    a->function = i->function;
+    a->arrived_us = job_arrived_us(c, now, content);
+    a->attempt_ms = content->timeout_ms != 0 ? content->timeout_ms : spec->timeout_ms;
+    a->unsent = attempt == 0 && !digest_is_zero(&content->payload_ref);
+    a->attempt_term = attempt_term;
+    clock_start(c, now, a);
+    HASH_ADD(hh, c->attempts, id, sizeof a->id, a);
+    j->running = a;
+    if (attempt == 0) {
+        const struct attempt_input input = {.payload = content->payload,
+                                            .ref = content->payload_ref,
+                                            .ref_bytes = content->payload_bytes};
+        a->attempt = j->attempt > j->attempts ? j->attempt : j->attempts;
+        attempt_run(c, now, a, i, &input);
+    } else {
+        a->attempt = attempt;
+        attempt_enter(now, a, i);
+        instance_refile(c, i);
+    }
+    j->attempt = a->attempt;
+}
+
+/* The attempt is over. */
+static void release_job(struct core *c, struct attempt *a)
+{
+    if (a->instance != NULL) {
+        attempt_leave(a);
+    }
+    a->job->running = NULL;
+    attempt_free(c, a);
+}
+
+static void on_changed(void *data, struct job *j, enum job_change change)
+{
+    struct core *c = data;
+    if (change == JOB_QUEUED) {
+        j->busy = j->running != NULL; /* The end of its attempt, if any, is what was committed. */
+        return;
+    }
+    if (change == JOB_ENDED) {
+        count_end(c, j);
+        nested_cancels_job(c, j);
+    }
+    if (j->running != NULL) {
+        running_less(j);
+        attempt_abandon(c, j->running, "the invocation has finished");
+        release_job(c, j->running);
+    }
+    outcomes_tell(c, j, change);
+}
+
+static void on_payload_dropped(void *data, const struct digest *payload)
+{
+    struct core *c = data;
+    if (c->env.payload_dropped != NULL) {
+        c->env.payload_dropped(c->env.data, payload);
+    }
+}
+
+static void on_waits(void *data, const struct job_function *f)
+{
+    if (f->state != NULL) {
+        function_wake(data, f->state);
+    }
+}
+
+void durable_init(struct core *c)
+{
+    wheel_init(&c->waits, 0);
+    c->too_old_pending.count_max = TOO_OLD_PENDING_MAX;
+    c->catalog.jobs.changed = on_changed;
+    c->catalog.jobs.waits = on_waits;
+    c->catalog.jobs.payload_dropped = on_payload_dropped;
+    c->catalog.jobs.data = c;
+}
+
+/* The invocation that a command_spawn gave: a new one, or the one that was accepted by its key. */
+static struct job *spawned(const struct core *c, const struct command_spawn *s,
+                           enum status_code outcome)
+{
+    return outcome == STATUS_OK       ? jobs_find(&c->catalog.jobs, s->invocation)
+           : outcome == STATUS_EXISTS ? jobs_spawned_before(&c->catalog.jobs, s)
+                                      : NULL;
+}
+
+const struct job *durable_applied(struct core *c, const struct command *cmd,
+                                  enum status_code outcome, struct id128 *invocation)
+{
+    jobs_collect(&c->catalog.jobs, COLLECT_APPLY_MAX);
+    if (!c->leader) {
+        return NULL;
+    }
+    struct job *j = NULL;
+    switch (cmd->type) {
+    case COMMAND_SPAWN:
+        j = spawned(c, &cmd->command_spawn, outcome);
+        if (j != NULL) {
+            *invocation = j->id;
+            nested_cancels_job(c, j);
+            if (j->tenant->jobs == 1) {
+                tenant_limits(c, j->tenant);
+            }
+            if (j->function->jobs == 1) {
+                tenants_namespace_limits(c, j->function->space);
+            }
+        }
+        return j;
+    case COMMAND_FINISH:
+        return jobs_find(&c->catalog.jobs, cmd->command_finish.invocation);
+    case COMMAND_REDRIVE:
+        return jobs_find(&c->catalog.jobs, cmd->command_redrive.invocation);
+    case COMMAND_RELEASE:
+        j = jobs_find(&c->catalog.jobs, cmd->command_release.invocation);
+        if (j != NULL && j->release == OUTPUT_EVICTABLE && unstored_blocks(c, j->function)) {
+            evictions_ask(c, &j->function->space->name);
+        }
+        return NULL;
+    case COMMAND_SETTING:
+    case COMMAND_RESTORE:
+        tenants_limits(c);
+        return NULL;
+    default:
+        return NULL;
+    }
+}
+
+/* ---- Starting ---- */
+
+bool durable_is_held(const struct core *c, const struct job *j)
+{
+    return j->state == INVOCATION_QUEUED && !j->busy && durable_hold(c) != NULL;
+}
+
+static bool may_start(const struct core *c, const struct function_state *f)
+{
+    return f->jobs != NULL && f->current != NULL && f->jobs->waiting > 0 &&
+           durable_hold(c) == NULL && !unstored_blocks(c, f->jobs);
+}
+
+static uint64_t smaller(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+/* Under a rate, demand includes the tokens that accrue until an instance is ready, or until an
+ * attempt has ended and freed its slot. */
+static uint64_t rate_horizon_us(const struct function_state *f)
+{
+    const uint64_t mean_us = (uint64_t)run_times_mean_us(&f->times);
+    return mean_us == 0 ? (uint64_t)f->times.start_us
+                        : smaller(mean_us, (uint64_t)f->times.start_us);
+}
+
+uint64_t durable_own_allowance(const struct core *c, uint64_t now_us,
+                               const struct function_state *f)
+{
+    if (!may_start(c, f)) {
+        return 0;
+    }
+    const struct function_spec *spec = &f->current->spec;
+    return smaller(jobs_running_allowance(f->jobs->running, spec->running_max),
+                   bucket_allowance(f->jobs->bucket, spec_rate_nano(spec), spec->rate_burst, now_us,
+                                    rate_horizon_us(f)));
+}
+
+uint32_t durable_demand(const struct core *c, const struct function_state *f)
+{
+    /* With a free slot it is a limit that they wait for. */
+    const uint64_t own = f->free != NULL ? 0 : durable_own_allowance(c, c->round_us, f);
+    if (own == 0) {
+        return 0;
+    }
+    uint64_t count = f->jobs->waiting;
+    if (c->shared_limits) {
+        count = jobs_startable(&c->catalog.jobs, f->jobs, c->round_us, rate_horizon_us(f));
+    }
+    /* A function gives up its turn while it waits for capacity, but not its claim. */
+    if (count == 0 && f->pending_us != 0 && f->instances == NULL) {
+        count = 1;
+    }
+    return (uint32_t)smaller(smaller(count, own), CORE_INSTANCES_MAX);
+}
+
+/* Work that has waited longer than limits.queue_age fails as too old, instead of being done in a
+ * wave after an outage. */
+static bool is_too_old(const struct core *c, struct core_time now, const struct function_state *f,
+                       const struct job *j, char text[REASON_BYTES_MAX])
+{
+    uint64_t age_max = f->current->spec.queue_age_ms;
+    uint64_t since = j->not_before_ms > j->created_ms ? j->not_before_ms : j->created_ms;
+    uint64_t wall_ms = durable_wall_ms(c, now);
+    if (age_max == 0 || j->attempts > 0 || wall_ms < since + age_max) {
+        return false;
+    }
+    (void)snprintf(text, REASON_BYTES_MAX,
+                   "too old: it waited %llu ms, limits.queue_age is %llu ms",
+                   (unsigned long long)(wall_ms - since), (unsigned long long)age_max);
+    return true;
+}
+
+/* Takes the next job, and changes *i if a large input needs another instance. A large input that no
+ * free instance takes goes to the end of its lane, so that other jobs pass it. */
+static struct job *pick(struct core *c, struct core_time now, struct function_state *f,
+                        struct instance **i)
+{
+    struct job *passed[PASSED_MAX], *j;
+    size_t count = 0;
+    while ((j = jobs_pick(&c->catalog.jobs, f->jobs, now.mono_us)) != NULL && j->large) {
+        struct instance *taker = payload_parts_place(c, *i);
+        if (taker != NULL) {
+            *i = taker;
+            break;
+        }
+        bucket_give(&j->tenant->bucket, j->tenant->rate_nano);
+        passed[count++] = j;
+        j = NULL;
+        if (count == PASSED_MAX) {
+            break;
+        }
+    }
+    for (size_t k = 0; k < count; k++) {
+        jobs_unbusy(&c->catalog.jobs, passed[k], durable_wall_ms(c, now), false);
+    }
+    return j;
+}
+
+/* What a former leader has seen. A record names no revision if the instance was not known. */
+static bool has_failed_on_canary(const struct core *c, const struct function_state *f,
+                                 const struct job *j)
+{
+    struct arena a = {0};
+    struct state_job content;
+    bool failed = false;
+    jobs_content(&c->catalog.jobs, j, &a, &content);
+    for (size_t k = 0; k < content.records_count; k++) {
+        const struct attempt_record *r = &content.records[k];
+        failed = failed || (r->code != STATUS_OK && r->code != STATUS_UNKNOWN &&
+                            digest_compare(&r->revision, &f->current->id) != 0);
+    }
+    arena_close(&a);
+    return failed;
+}
+
+/* Takes the next job as pick does. One that has failed on a canary waits for the old revision. */
+static struct job *pick_side(struct core *c, struct core_time now, struct function_state *f,
+                             struct instance **i)
+{
+    struct job *j = pick(c, now, f, i);
+    if (j == NULL || (*i)->side != f->canary) {
+        return j;
+    }
+    j->avoids_canary = j->avoids_canary || (j->attempts > 0 && has_failed_on_canary(c, f, j));
+    if (!j->avoids_canary || release_split_overflows(f)) {
+        return j;
+    }
+    *i = attempt_place_on(c, f, NULL, SPAWN_INLINE_BYTES_MAX, true);
+    if (*i != NULL && (!j->large || (*i = payload_parts_place(c, *i)) != NULL)) {
+        return j;
+    }
+    bucket_give(&j->tenant->bucket, j->tenant->rate_nano);
+    jobs_unbusy(&c->catalog.jobs, j, durable_wall_ms(c, now), true);
+    return NULL;
+}
+
+bool durable_run(struct core *c, struct core_time now, struct function_state *f)
+{
+    if (!may_start(c, f) || now.mono_us < f->jobs_pause_us) {
+        return false;
+    }
+    const struct function_spec *spec = &f->current->spec;
+    if (jobs_running_allowance(f->jobs->running, spec->running_max) == 0 ||
+        jobs_namespace_allowance(f->jobs, now.mono_us) == 0) {
+        return false;
+    }
+    /* A larger payload lies outside the log, and is sent when there is room for it. */
+    struct instance *i = attempt_place(c, f, SPAWN_INLINE_BYTES_MAX, true);
+    if (i == NULL ||
+        !bucket_take(&f->jobs->bucket, spec_rate_nano(spec), spec->rate_burst, now.mono_us)) {
+        return false;
+    }
+    struct job *j = pick_side(c, now, f, &i);
+    if (j == NULL) {
+        bucket_give(&f->jobs->bucket, spec_rate_nano(spec));
+        return false;
+    }
+    char too_old[REASON_BYTES_MAX];
+    if (is_too_old(c, now, f, j, too_old)) {
+        bucket_give(&f->jobs->bucket, spec_rate_nano(spec));
+        bucket_give(&j->tenant->bucket, j->tenant->rate_nano);
+        bool proposed = finishing_too_old(c, now, j, too_old);
+        if (!proposed) {
+            jobs_unbusy(&c->catalog.jobs, j, durable_wall_ms(c, now), true);
+        }
+        return proposed;
+    }
+    struct arena a = {0};
+    struct state_job content;
+    jobs_content(&c->catalog.jobs, j, &a, &content);
+    c->stats.attempts_durable++;
+    running_more(j);
+    run_job(c, now, j, &content, i, 0, c->term);
+    limit_turns_use(c, now, f, j);
+    arena_close(&a);
+    return true;
+}
+
+bool durable_adopt(struct core *c, struct core_time now, struct instance *i,
+                   const struct attempt_report *r)
+{
+    struct job *j = r->durable ? jobs_find(&c->catalog.jobs, r->invocation) : NULL;
+    bool room = i->inflight + i->foreign < i->concurrency;
+    if (j == NULL || j->state != INVOCATION_QUEUED || j->busy || !room || r->attempt == 0 ||
+        i->function->current == NULL || j->function->state != i->function) {
+        return false;
+    }
+    struct arena a = {0};
+    struct state_job content;
+    jobs_content(&c->catalog.jobs, j, &a, &content);
+    jobs_take(&c->catalog.jobs, j);
+    running_more(j);
+    run_job(c, now, j, &content, i, r->attempt, r->attempt_term);
+    arena_close(&a);
+    return true;
+}
+
+/* ---- Attempts that leave without an end ---- */
+
+void durable_leave(struct core *c, struct attempt *a)
+{
+    running_less(a->job);
+    release_job(c, a);
+}
+
+static void wait_again(struct core *c, struct core_time now, struct attempt *a, bool first)
+{
+    struct job *j = a->job;
+    durable_leave(c, a);
+    jobs_unbusy(&c->catalog.jobs, j, durable_wall_ms(c, now), first);
+}
+
+/* Behind the others of its lane: what is refused again and again must not keep them waiting. */
+void durable_refused(struct core *c, struct core_time now, struct attempt *a)
+{
+    struct job *j = a->job;
+    if (j->attempt == a->attempt) {
+        j->attempt--; /* It did not run: the next attempt has its number. */
+    }
+    a->function->jobs_pause_us = now.mono_us + REFUSED_PAUSE_US;
+    wait_again(c, now, a, false);
+}
+
+void durable_back(struct core *c, struct core_time now, struct attempt *a)
+{
+    wait_again(c, now, a, true);
+}
+
+/* ---- Role and time ---- */
+
+void durable_role_lost(struct core *c, struct core_time now)
+{
+    finishing_role_lost(c, now);
+    unstored_role_lost(c, now);
+    evictions_role_lost(c);
+    outcomes_role_lost(c);
+}
+
+static void expire_done(void *data, struct status s, const char *message, uint64_t index)
+{
+    (void)s;
+    (void)message;
+    (void)index;
+    struct core *c = data;
+    c->expiring = false;
+}
+
+void durable_tick(struct core *c, struct core_time now)
+{
+    outcomes_expire(c, now);
+    unstored_tick(c, now);
+    evictions_tick(c, now);
+    jobs_collect(&c->catalog.jobs, COLLECT_MAX);
+    uint64_t wall_ms = durable_wall_ms(c, now);
+    (void)jobs_wake(&c->catalog.jobs, wall_ms, WAKE_MAX);
+    if (!c->expiring && jobs_next_end(&c->catalog.jobs) <= wall_ms) {
+        c->expiring = true;
+        const struct command cmd = {
+            .type = COMMAND_EXPIRE, .by = "", .command_expire = {.max = JOB_EXPIRE_MAX}};
+        core_submit(c, now, &cmd, expire_done, c);
+    }
+    if (now.mono_us - c->jobs_tick_us >= SCHEDULES_EVERY_US) {
+        c->jobs_tick_us = now.mono_us;
+        durable_schedules(c, now);
+    }
+}

@@ -1,0 +1,300 @@
+/* From a result to a committed end:
+ *
+ *     result -> command_finish -> (applied) result_ack; whoever waits gets the outcome
+ *
+ * Attempts that fail, crash or are lost with their node end with a command_finish too: the state
+ * machine decides what comes next. */
+#include "scheduler/core/invocations/finishing.h"
+
+#include "proto/part_list.h"
+#include "scheduler/core/base/clock.h"
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/base/decisions.h"
+#include "scheduler/core/invocations/attempts.h"
+#include "scheduler/core/invocations/dispatch.h"
+#include "scheduler/core/invocations/durable.h"
+#include "scheduler/core/invocations/unstored.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
+#include "scheduler/core/model/nodes.h"
+#include "scheduler/core/scaling/release_runs.h"
+#include "scheduler/state/attempt_records.h"
+
+#include <stdio.h>
+
+/* longer than agents wait before they send a result again */
+enum { RESULT_PAUSE_US = 6000000 };
+
+/* The end of an attempt on its way into the log. */
+struct attempt_end {
+    struct core *core;
+    struct result_ack ack;
+    uint64_t peer;                 /* the agent to acknowledge to, 0: none */
+    struct pending_share *too_old; /* NULL: it is the end of an attempt that was started */
+    bool canary;                   /* as in command_finish */
+    struct attempt_end *prev, *next;
+};
+
+/* An invocation with ends in flight: several when older attempts report late. */
+struct finishing {
+    struct id128 invocation;
+    struct attempt_end *ends;
+    UT_hash_handle hh;
+};
+
+static struct result_ack ack_of(const struct result *r)
+{
+    return (struct result_ack){
+        .invocation = r->invocation, .attempt = r->attempt, .attempt_term = r->attempt_term};
+}
+
+static void send_ack(struct core *c, uint64_t peer, struct result_ack ack)
+{
+    if (peer != 0) {
+        const struct message m = {.type = MESSAGE_RESULT_ACK, .term = c->term, .result_ack = ack};
+        c->env.send(c->env.data, peer, &m);
+    }
+}
+
+static struct finishing *finishing_find(const struct core *c, struct id128 invocation)
+{
+    struct finishing *f;
+    HASH_FIND(hh, c->finishing, &invocation, sizeof invocation, f);
+    return f;
+}
+
+static struct attempt_end *end_add(struct core *c, const struct result *r, uint64_t peer)
+{
+    struct finishing *f = finishing_find(c, r->invocation);
+    if (f == NULL) {
+        f = mem_must(mem_zalloc(1, sizeof *f));
+        f->invocation = r->invocation;
+        HASH_ADD(hh, c->finishing, invocation, sizeof f->invocation, f);
+    }
+    struct attempt_end *e = mem_must(mem_zalloc(1, sizeof *e));
+    *e = (struct attempt_end){.core = c, .ack = ack_of(r), .peer = peer};
+    DL_APPEND(f->ends, e);
+    return e;
+}
+
+/* Returns whether it was the last end of its invocation. */
+static bool end_remove(struct core *c, struct attempt_end *e)
+{
+    struct finishing *f = finishing_find(c, e->ack.invocation);
+    DL_DELETE(f->ends, e);
+    if (e->too_old != NULL) {
+        pending_shares_give(&c->too_old_pending, e->too_old, 0);
+    }
+    mem_free(e);
+    if (f->ends != NULL) {
+        return false;
+    }
+    HASH_DEL(c->finishing, f);
+    mem_free(f);
+    return true;
+}
+
+static struct attempt_end *end_find(const struct core *c, const struct result *r)
+{
+    const struct finishing *f = finishing_find(c, r->invocation);
+    struct attempt_end *e = f == NULL ? NULL : f->ends;
+    while (e != NULL && (e->ack.attempt != r->attempt || e->ack.attempt_term != r->attempt_term)) {
+        e = e->next;
+    }
+    return e;
+}
+
+static void finish_done(void *data, struct status s, const char *message, uint64_t index)
+{
+    (void)message;
+    const struct attempt_end e = *(struct attempt_end *)data;
+    struct core *c = e.core;
+    bool last = end_remove(c, data);
+    bool committed = index != 0 && s.code != STATUS_UNKNOWN;
+    struct job *j = jobs_find(&c->catalog.jobs, e.ack.invocation);
+    struct function_state *r = j == NULL ? NULL : j->function->state;
+    bool idle = j != NULL && j->state == INVOCATION_QUEUED && j->busy && j->running == NULL;
+    if (committed) {
+        send_ack(c, e.peer, e.ack);
+    }
+    /* Not committed: its agent, which was not told to forget it, sends the result again. Committed
+     * and refused: the end of an attempt that was taken over after it had been given up. */
+    if (idle && (!committed || s.code == STATUS_CONFLICT) && last) {
+        if (r != NULL && !committed) {
+            /* With an agent that holds the result: until it has come again. Work that is done must
+             * not be done over while the log is refused. */
+            uint64_t pause_us = e.peer != 0 ? RESULT_PAUSE_US : REFUSED_PAUSE_US;
+            r->jobs_pause_us = c->applying.mono_us + pause_us;
+        }
+        jobs_unbusy(&c->catalog.jobs, j, durable_wall_ms(c, c->applying), true);
+    }
+    if (committed && e.too_old != NULL && r != NULL) {
+        dispatch(c, c->applying, r);
+    }
+}
+
+/* Since which version of the cluster a failure can be final. Before, it is tried again. */
+enum { FINAL_VERSION = 3 };
+
+/* took_us: as the leader saw it. Of an attempt that a former leader has sent, the agent knows
+ * more. */
+static struct attempt_record record_of(const struct core *c, struct core_time now,
+                                       struct id128 instance, const struct result *r,
+                                       uint64_t took_us)
+{
+    const struct instance *i = instance_find(c, instance);
+    const uint64_t wall_ms = durable_wall_ms(c, now);
+    const uint64_t took_ms = (took_us > r->run_us ? took_us : r->run_us) / 1000;
+    return (struct attempt_record){.instance = instance,
+                                   .revision = i == NULL ? (struct digest){{0}} : i->side->id,
+                                   .started_ms = wall_ms > took_ms ? wall_ms - took_ms : 0};
+}
+
+static void end_submit(struct attempt_end *e, struct core_time now, const struct result *r,
+                       const char *node, struct attempt_record record)
+{
+    struct core *c = e->core;
+    const bool recorded = r->attempt != 0 && core_cluster_version(c) >= ATTEMPT_RECORDS_VERSION;
+    char text[JOB_MESSAGE_BYTES_MAX];
+    (void)snprintf(text, sizeof text, "%s", r->message == NULL ? "" : r->message);
+    const bool parts = core_cluster_version(c) >= PART_LIST_VERSION;
+    const struct command cmd = {
+        .type = COMMAND_FINISH,
+        .by = "",
+        .command_finish = {.invocation = r->invocation,
+                           .attempt = r->attempt,
+                           .attempt_term = r->attempt_term,
+                           .code = r->code,
+                           .message = text,
+                           .output = r->output,
+                           .output_ref = r->output_ref,
+                           .output_bytes = r->output_bytes,
+                           .upload_bytes = parts ? r->upload_bytes : 0,
+                           .run_us = r->run_us,
+                           .node = node,
+                           .record = &record,
+                           .record_count = recorded,
+                           .canary = e->canary,
+                           .crashed = status_from_wire(r->code) == STATUS_CRASHED,
+                           .final = r->final && core_cluster_version(c) >= FINAL_VERSION}};
+    core_submit_end(c, now, &cmd, finish_done, e);
+}
+
+/* A failure on a canary is not the invocation's. The next attempt runs on the old revision. */
+static struct attempt_end *end_excuse(struct attempt_end *e, struct job *j, const struct result *r,
+                                      bool on_canary)
+{
+    e->canary = on_canary && r->attempt != 0 && r->code != STATUS_OK && r->code != STATUS_UNKNOWN;
+    j->avoids_canary = j->avoids_canary || e->canary;
+    e->core->stats.attempts_canary_retried += e->canary;
+    return e;
+}
+
+bool finishing_too_old(struct core *c, struct core_time now, const struct job *j,
+                       const char *message)
+{
+    struct pending_share *share = pending_shares_take(&c->too_old_pending, j->function->name, 0);
+    if (share == NULL) {
+        return false;
+    }
+    const struct result r = {.invocation = j->id, .code = STATUS_TIMEOUT, .message = message};
+    struct attempt_end *e = end_add(c, &r, 0);
+    e->too_old = share;
+    end_submit(e, now, &r, "", (struct attempt_record){0});
+    return true;
+}
+
+static void journal_failure(struct core *c, struct core_time now, const struct attempt *a,
+                            const struct result *r, const char *node)
+{
+    char id[ID_STRING_BYTES];
+    id_format(a->id, INVOCATION_PREFIX, id);
+    decisions_of(c, now,
+                 ABOUT(.function = a->function->name, .subject = id, .quotes = true, .job = a->job),
+                 "attempt %u of %s on %s ended with %s: %.100s", a->attempt, a->function->name,
+                 node, status_name((enum status_code)r->code), r->message);
+}
+
+void durable_ended(struct core *c, struct core_time now, struct attempt *a, const struct result *r,
+                   uint64_t peer, const char *node)
+{
+    struct job *j = a->job;
+    enum status_code code = status_from_wire(r->code);
+    if (code != STATUS_OK) {
+        journal_failure(c, now, a, r, node);
+        c->stats.attempts_lost += code == STATUS_UNKNOWN;
+    }
+    usage_ended(
+        c, now, a->function,
+        &(struct usage_end){.code = code, .since_us = a->sent_us, .durable = true, .attempt = a});
+    const struct attempt_record record = record_of(c, now, a->ran_on, r, now.mono_us - a->sent_us);
+    const bool on_canary = a->on_canary;
+    durable_leave(c, a);
+    if (j->state == INVOCATION_QUEUED) {
+        CHECK(j->busy);
+        end_submit(end_excuse(end_add(c, r, peer), j, r, on_canary), now, r, node, record);
+    }
+}
+
+void core_input_lost(struct core *c, struct core_time now, uint64_t peer, const struct result *r)
+{
+    struct attempt *a = attempt_find(c, r->invocation);
+    if (a == NULL || a->job == NULL || a->attempt != r->attempt ||
+        a->attempt_term != r->attempt_term) {
+        dispatch_result(c, now, peer, r); /* Given up meanwhile; its slot may be taken still. */
+        return;
+    }
+    struct instance *i = a->instance;
+    /* The end of attempt 0 is the invocation's, whatever is left of its retries. */
+    const struct result lost = {
+        .invocation = r->invocation, .code = STATUS_CORRUPT, .message = r->message};
+    durable_ended(c, now, a, &lost, 0, i->node->name);
+    instance_refile(c, i);
+    dispatch(c, now, i->function);
+}
+
+/* An older attempt's result, or one of before this leader's time. A success is a success: the first
+ * one that is committed counts. A failure counts unless another attempt has taken its place. */
+void durable_late(struct core *c, struct core_time now, uint64_t peer, const struct result *r)
+{
+    if (!c->leader) {
+        return;
+    }
+    struct attempt_end *known = end_find(c, r);
+    if (known != NULL) {
+        known->peer = peer; /* Sent again while its end is on its way: acknowledged with that. */
+        return;
+    }
+    unstored_end(c, now, r->invocation);
+    enum status_code code = status_from_wire(r->code);
+    struct job *j = jobs_find(&c->catalog.jobs, r->invocation);
+    const struct peer *p = peer_find(c, peer);
+    const char *node = p == NULL ? "" : p->who.name.text;
+    bool open = j != NULL && j->state == INVOCATION_QUEUED && r->attempt > 0 &&
+                r->attempt <= JOB_ATTEMPTS_MAX;
+    if (open && code != STATUS_OK) {
+        open = !j->busy && r->attempt > j->attempts && code != STATUS_CANCELED;
+    }
+    if (!open || attempt_refused(code)) {
+        send_ack(c, peer, ack_of(r));
+        return;
+    }
+    if (!j->busy) {
+        jobs_take(&c->catalog.jobs, j);
+    }
+    j->attempt = r->attempt > j->attempt ? r->attempt : j->attempt;
+    const struct function_state *f = j->function->state;
+    const bool on_canary = f != NULL && release_run_covers(c, f, instance_find(c, r->instance));
+    end_submit(end_excuse(end_add(c, r, peer), j, r, on_canary), now, r, node,
+               record_of(c, now, r->instance, r, 0));
+}
+
+void finishing_role_lost(struct core *c, struct core_time now)
+{
+    for (const struct finishing *f = c->finishing; f != NULL; f = f->hh.next) {
+        struct job *j = jobs_find(&c->catalog.jobs, f->invocation);
+        if (j != NULL && j->busy && j->running == NULL) {
+            jobs_unbusy(&c->catalog.jobs, j, durable_wall_ms(c, now), true);
+        }
+    }
+}

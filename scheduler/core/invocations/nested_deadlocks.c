@@ -1,0 +1,340 @@
+#include "scheduler/core/invocations/nested_deadlocks.h"
+
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/invocations/attempts.h"
+#include "scheduler/core/invocations/calls.h"
+#include "scheduler/core/invocations/nested_waits.h"
+#include "scheduler/core/invocations/outcomes.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
+#include "scheduler/core/model/nodes.h"
+
+#include <stdio.h>
+#include <string.h>
+
+enum {
+    PASSES_MAX = 32,
+    PARENTS_NAMED_MAX = 3,
+    /* One failure often frees the others, so a check fails only one of so many stuck parents. */
+    FAILED_ONE_IN = 4,
+    TEXT_BYTES = 3 * REASON_BYTES_MAX,
+};
+
+/* A child that waits for a slot. */
+struct queued {
+    struct function_state *function;
+    const struct job_tenant *tenant; /* NULL: a call */
+};
+
+/* Why such children cannot start; NULL: they can. Valid for one pass. */
+struct verdict {
+    struct queued key;
+    const char *why;
+    UT_hash_handle hh;
+};
+
+struct check {
+    struct core *core;
+    struct verdict *verdicts;
+};
+
+/* ---- What stuck parents hold ---- */
+
+static bool is_blocked(const struct instance *i)
+{
+    return i->stuck > 0 && i->stuck >= i->inflight + i->foreign;
+}
+
+/* An idle instance that scaling.min keeps would have been evicted by now, if that were allowed. */
+static bool stays(const struct instance *i)
+{
+    return is_blocked(i) || (i->shelf != SHELF_NONE && function_surplus(i->function) == 0);
+}
+
+static const char *quota_obstacle(const struct function_state *f)
+{
+    struct resources freed[HOLDINGS] = {{0}}, all[HOLDINGS] = {{0}};
+    for (const struct function_state *g = f->space->functions; g != NULL; g = g->space_next) {
+        for (const struct instance *i = g->instances; i != NULL; i = i->next) {
+            const struct resources held = instance_resources(i);
+            freed[i->holding] = resources_add(freed[i->holding], held, !stays(i));
+            all[i->holding] = resources_add(all[i->holding], held, !stays(i) || is_blocked(i));
+        }
+    }
+    return quota_exceeded(f, freed) != QUOTA_RESOURCES && quota_exceeded(f, all) == QUOTA_RESOURCES
+               ? "the quota of its namespace"
+               : NULL;
+}
+
+/* What the node lacks for f while the instances that stay are there; NULL: nothing. */
+static const char *node_lack(const struct node *n, const struct function_state *f, bool *blocked)
+{
+    struct resources after = function_request(f);
+    for (const struct instance *i = n->instances; i != NULL; i = i->node_next) {
+        after = resources_add(after, instance_resources(i), stays(i));
+        *blocked = *blocked || is_blocked(i);
+    }
+    return after.memory_bytes > resources_bytes(n->memory_bytes) ? "the memory that it needs"
+           : function_next_spec(f)->gpu_count > 0 &&
+                   after.gpu_millis > (int64_t)n->gpu.gpus_count * 1000
+               ? "the GPUs that it needs"
+           : resources_cpu_reserved(after) > n->cpu_millis ? "the CPU that it needs"
+                                                           : NULL;
+}
+
+/* The search ends at the first node that stuck parents do not fill. */
+static const char *nodes_obstacle(const struct core *c, const struct function_state *f)
+{
+    const char *why = NULL;
+    for (const struct node *n = c->nodes; n != NULL; n = n->hh.next) {
+        if (!node_starts_cells(n) || n->mode != NODE_MODE_NORMAL || obstacles_lasting(n, f) != 0) {
+            continue;
+        }
+        bool blocked = false;
+        const char *lack = node_lack(n, f, &blocked);
+        if (lack == NULL) {
+            return NULL;
+        }
+        why = blocked ? lack : why;
+    }
+    return why;
+}
+
+static const char *slot_obstacle(const struct core *c, const struct function_state *f)
+{
+    const bool full = f->slots >= (uint64_t)f->bounds.max * f->current->spec.concurrency;
+    if (f->free != NULL && !full) {
+        return NULL;
+    }
+    for (const struct instance *i = f->instances; i != NULL; i = i->next) {
+        if (!is_blocked(i) && (i->side != f->canary || instance_works(i))) {
+            return NULL;
+        }
+    }
+    if (f->instances != NULL && (full || f->side->ready - f->side->leaving >= f->bounds.max)) {
+        return "all the instances that its scaling.max allows";
+    }
+    if (f->pending_us == 0 || f->obstacles.never) {
+        return NULL;
+    }
+    if (!quota_allows(f)) {
+        return quota_obstacle(f);
+    }
+    return f->obstacles.booting || f->obstacles.boot_ms != 0 ? NULL : nodes_obstacle(c, f);
+}
+
+static bool is_reached(uint32_t running, uint32_t max)
+{
+    return jobs_running_allowance(running, max) == 0;
+}
+
+static const char *limit_obstacle(const struct core *c, const struct queued *q)
+{
+    const struct job_function *f = q->function->jobs;
+    const uint32_t own_max = q->function->current->spec.running_max;
+    if (!is_reached(f->running, own_max) && !is_reached(f->space->running, f->space->running_max) &&
+        !is_reached(q->tenant->running, q->tenant->running_max)) {
+        return NULL;
+    }
+    uint32_t own = 0, space = 0, tenant = 0;
+    for (const struct nested_parent *p = c->nested->parents; p != NULL; p = p->hh.next) {
+        const struct job *j = p->stuck ? jobs_find(&c->catalog.jobs, p->key.invocation) : NULL;
+        if (j != NULL && j->running != NULL) {
+            own += j->function == f;
+            space += j->function->space == f->space;
+            tenant += j->tenant == q->tenant;
+        }
+    }
+    return is_reached(own, own_max) ? "all the attempts that its limits.running allows"
+           : is_reached(space, f->space->running_max)
+               ? "all the running attempts that its namespace may have"
+           : is_reached(tenant, q->tenant->running_max)
+               ? "all the running attempts that its tenant may have"
+               : NULL;
+}
+
+/* ---- Children ---- */
+
+static const char *obstacle_of(struct check *k, const struct queued *q)
+{
+    struct verdict *v;
+    HASH_FIND(hh, k->verdicts, q, sizeof *q, v);
+    if (v == NULL) {
+        v = mem_must(mem_zalloc(1, sizeof *v));
+        v->key = *q;
+        v->why = q->tenant != NULL ? limit_obstacle(k->core, q) : NULL;
+        v->why = v->why != NULL ? v->why : slot_obstacle(k->core, q->function);
+        HASH_ADD(hh, k->verdicts, key, sizeof v->key, v);
+    }
+    return v->why;
+}
+
+static void verdicts_clear(struct check *k)
+{
+    struct verdict *v, *next;
+    HASH_ITER(hh, k->verdicts, v, next) {
+        HASH_DEL(k->verdicts, v);
+        mem_free(v);
+    }
+}
+
+static bool is_queued(const struct nested_wait *w, struct queued *out)
+{
+    const struct job *j = w->waiter != NULL ? w->waiter->job : NULL;
+    *out = j != NULL && j->lane != NULL ? (struct queued){j->function->state, j->tenant}
+           : w->call != NULL && w->call->state == ATTEMPT_QUEUED
+               ? (struct queued){w->call->function, NULL}
+               : (struct queued){0};
+    return out->function != NULL && out->function->current != NULL;
+}
+
+static bool wait_is_stuck(struct check *k, const struct nested_wait *w)
+{
+    struct queued q;
+    if (is_queued(w, &q)) {
+        return obstacle_of(k, &q) != NULL;
+    }
+    const struct attempt *a = w->waiter != NULL ? w->waiter->job->running : w->call;
+    const struct nested_parent *child = a == NULL || a->instance == NULL
+                                            ? NULL
+                                            : nested_parent_find(k->core, a->id, a->instance->id);
+    return child != NULL && child->stuck;
+}
+
+/* ---- Parents ---- */
+
+static void stuck_set(const struct core *c, struct nested_parent *p, bool stuck)
+{
+    struct instance *i = nested_parent_instance(c, p);
+    if (i != NULL && p->stuck != stuck) {
+        p->stuck = stuck;
+        i->stuck += stuck ? 1 : UINT32_MAX;
+    }
+}
+
+/* Returns whether a parent was found not to be stuck. Children come before their parents. */
+static bool pass(struct check *k)
+{
+    const struct nested_parent *head = k->core->nested->parents;
+    bool changed = false;
+    verdicts_clear(k);
+    for (struct nested_parent *p = ELMT_FROM_HH(head->hh.tbl, head->hh.tbl->tail); p != NULL;
+         p = p->hh.prev) {
+        for (const struct nested_wait *w = p->waits; w != NULL && p->stuck; w = w->next) {
+            if (!wait_is_stuck(k, w)) {
+                stuck_set(k->core, p, false);
+                changed = true;
+            }
+        }
+    }
+    return changed;
+}
+
+/* Names the parent, and other stuck parents of its own namespace. */
+static void parents_name(const struct core *c, const struct nested_parent *own, char *out,
+                         size_t size)
+{
+    char id[ID_STRING_BYTES];
+    id_format(own->key.invocation, INVOCATION_PREFIX, id);
+    size_t used = (size_t)snprintf(out, size, "%s (%s)", own->function.text, id), named = 1;
+    for (const struct nested_parent *p = c->nested->parents; p != NULL; p = p->hh.next) {
+        if (p == own || !p->stuck || p->space != own->space) {
+            continue;
+        }
+        if (named++ == PARENTS_NAMED_MAX) {
+            (void)snprintf(out + used, size - used, " and more");
+            return;
+        }
+        id_format(p->key.invocation, INVOCATION_PREFIX, id);
+        used += (size_t)snprintf(out + used, size - used, ", %s (%s)", p->function.text, id);
+    }
+}
+
+/* A wait that is to fail. Failing one changes no other wait. */
+struct deadlock_end {
+    struct nested_wait *wait;
+    char text[TEXT_BYTES];
+    struct deadlock_end *next;
+};
+
+/* Chooses the first wait for a queued child: an error that the handler catches ends the parent's
+ * other waits, or leaves them for the next check. */
+static struct deadlock_end *failure_new(struct check *k, struct core_time now,
+                                        const struct nested_parent *p)
+{
+    struct queued q;
+    struct nested_wait *w = p->waits;
+    while (w != NULL && !is_queued(w, &q)) {
+        w = w->next;
+    }
+    if (w == NULL) {
+        return NULL;
+    }
+    char parents[2 * REASON_BYTES_MAX], id[ID_STRING_BYTES];
+    const char *why = obstacle_of(k, &q);
+    struct deadlock_end *f = mem_must(mem_zalloc(1, sizeof *f));
+    f->wait = w;
+    parents_name(k->core, p, parents, sizeof parents);
+    (void)snprintf(f->text, sizeof f->text,
+                   "deadlock: %s cannot start, since parents that wait for children hold %s: %s",
+                   q.function->name, why, parents);
+    id_format(p->key.invocation, INVOCATION_PREFIX, id);
+    decisions_of(k->core, now, ABOUT(.function = p->function.text, .subject = id),
+                 "a deadlock ended its wait for %s, since waiting parents hold %s",
+                 decisions_other(p->function.text, q.function->name), why);
+    return f;
+}
+
+static bool has_queued_child(const struct nested_parent *p)
+{
+    struct queued q;
+    const struct nested_wait *w = p->waits;
+    while (w != NULL && !is_queued(w, &q)) {
+        w = w->next;
+    }
+    return w != NULL;
+}
+
+/* The newest parents have done the least work. */
+static struct deadlock_end *failures_choose(struct check *k, struct core_time now, bool settled)
+{
+    const struct nested_parent *head = k->core->nested->parents;
+    struct deadlock_end *all = NULL;
+    uint32_t due = 0;
+    for (struct nested_parent *p = ELMT_FROM_HH(head->hh.tbl, head->hh.tbl->tail); p != NULL;
+         p = p->hh.prev) {
+        p->stuck_us = !p->stuck || !settled ? 0 : p->stuck_us != 0 ? p->stuck_us : now.mono_us;
+        if (p->stuck_us != 0 && now.mono_us - p->stuck_us >= NESTED_DEADLOCK_MS * 1000 &&
+            has_queued_child(p) && due++ % FAILED_ONE_IN == 0) {
+            struct deadlock_end *f = failure_new(k, now, p);
+            LL_PREPEND(all, f);
+        }
+    }
+    return all;
+}
+
+void nested_deadlocks_break(struct core *c, struct core_time now)
+{
+    struct check k = {.core = c};
+    struct nested_parent *p;
+    for (p = c->nested->parents; p != NULL; p = p->hh.next) {
+        stuck_set(c, p, true);
+    }
+    bool changed = true;
+    for (uint32_t n = 0; n < PASSES_MAX && changed; n++) {
+        changed = pass(&k);
+    }
+    struct deadlock_end *failures = failures_choose(&k, now, !changed), *f, *next;
+    verdicts_clear(&k);
+    for (p = c->nested->parents; p != NULL; p = p->hh.next) {
+        stuck_set(c, p, false);
+    }
+    LL_FOREACH_SAFE(failures, f, next) {
+        if (f->wait->call != NULL) {
+            calls_fail_queued(c, now, f->wait->call, STATUS_LIMIT, f->text);
+        } else {
+            outcomes_fail_waiter(c, f->wait->waiter, STATUS_LIMIT, f->text);
+        }
+        mem_free(f);
+    }
+}

@@ -1,0 +1,447 @@
+#include "scheduler/core/invocations/nested_gate.h"
+
+#include "common/share.h"
+#include "common/store/digest.h"
+#include "proto/nested.h"
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/invocations/attempts.h"
+#include "scheduler/core/invocations/calls.h"
+#include "scheduler/core/invocations/nested_cancels.h"
+#include "scheduler/core/invocations/nested_waits.h"
+#include "scheduler/core/invocations/outcomes.h"
+#include "scheduler/core/invocations/payload_parts.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
+#include "scheduler/core/model/nodes.h"
+#include "scheduler/state/function_spec.h"
+#include "scheduler/state/jobs_family.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#define TENANT_PREFIX "function."
+
+enum { BY_BYTES = sizeof "function/" + NAME_BYTES_MAX, RESPAWNS_MAX = 100 };
+
+/* ---- Who asks ---- */
+
+struct asker {
+    struct id128 invocation;
+    struct instance *instance;
+    const char *function;
+    const struct catalog_revision *revision;
+    uint32_t depth;
+};
+
+static bool runs_on(const struct core *c, struct id128 invocation, const struct instance *i)
+{
+    const struct attempt *a = attempt_find(c, invocation);
+    const struct foreign *n = i->foreigners;
+    while (n != NULL && id_compare(n->invocation, invocation) != 0) {
+        n = n->next;
+    }
+    return (a != NULL && a->instance == i) || n != NULL;
+}
+
+/* Of a call that a former leader has started, only its agent knows the depth. */
+static uint32_t depth_of(const struct core *c, const struct caller *caller)
+{
+    const struct job *j = jobs_find(&c->catalog.jobs, caller->invocation);
+    const struct attempt *a = attempt_find(c, caller->invocation);
+    if (j != NULL) {
+        return j->child != NULL ? j->child->depth : 0;
+    }
+    return a != NULL ? a->depth : caller->depth;
+}
+
+static struct status asker_find(const struct core *c, uint64_t peer, const struct caller *caller,
+                                struct asker *out, struct errmsg *msg)
+{
+    if (caller == NULL) {
+        return status_fail(msg, STATUS_DENIED, "an agent may ask only for a running invocation");
+    }
+    struct instance *i = instance_find(c, caller->instance);
+    if (i == NULL || i->node->peer != peer || !runs_on(c, caller->invocation, i)) {
+        return status_fail(msg, STATUS_UNAVAILABLE,
+                           "the leader does not know that the calling invocation runs here");
+    }
+    const struct catalog_function *f = catalog_function_find(&c->catalog, i->function->name);
+    const struct job *j = jobs_find(&c->catalog.jobs, caller->invocation);
+    if (f == NULL || (j != NULL && j->state != INVOCATION_QUEUED)) {
+        return status_fail(msg, STATUS_CANCELED,
+                           "the calling invocation has finished, or its function was deleted");
+    }
+    const struct catalog_revision *r = catalog_revision_find(f, &i->side->id);
+    if (r == NULL) {
+        return status_fail(msg, STATUS_DENIED, "the calling revision of %s is no longer stored",
+                           f->name);
+    }
+    *out = (struct asker){.invocation = caller->invocation,
+                          .instance = i,
+                          .function = i->function->name,
+                          .revision = r,
+                          .depth = depth_of(c, caller)};
+    return status_ok();
+}
+
+static void by_of(const struct asker *k, char out[BY_BYTES])
+{
+    (void)snprintf(out, BY_BYTES, "function/%s", k->function);
+}
+
+/* Keys are per tenant, so no two functions may have the same. Only a name with a digest has two
+ * dots in a row. */
+static void tenant_of(const char *function, struct name *out)
+{
+    const struct bytes name = bytes_of(function, strlen(function));
+    if (strchr(function, '.') == NULL && name.size + strlen(TENANT_PREFIX) <= NAME_BYTES_MAX) {
+        (void)snprintf(out->text, sizeof out->text, TENANT_PREFIX "%.54s", function);
+    } else {
+        struct digest d;
+        char hex[DIGEST_STRING_BYTES];
+        (void)mem_must(status_is_ok(digest_of(&name, 1, &d)) ? out : NULL);
+        digest_format(&d, hex);
+        (void)snprintf(out->text, sizeof out->text, TENANT_PREFIX "%.28s..%.24s", function, hex);
+    }
+    char *slash = strchr(out->text, '/');
+    if (slash != NULL) {
+        *slash = '.';
+    }
+}
+
+/* ---- What it may do ---- */
+
+static bool same_namespace(const char *a, const char *b)
+{
+    struct name x, y;
+    qname_namespace(a, &x);
+    qname_namespace(b, &y);
+    return strcmp(x.text, y.text) == 0;
+}
+
+static struct status unnamed(const struct asker *k, const char *callee, struct errmsg *msg)
+{
+    const struct function_spec *spec = &k->revision->spec;
+    const char *slash = strchr(callee, '/');
+    const bool own = same_namespace(k->function, callee);
+    const char *prefix = !own && slash == NULL ? NAMESPACE_DEFAULT "/" : "";
+    char others[REASON_BYTES_MAX / 2] = "";
+    size_t used = 0;
+    for (size_t i = 0; i < spec->calls_count && used < sizeof others; i++) {
+        used += (size_t)snprintf(others + used, sizeof others - used, "%s, ", spec->calls[i].text);
+    }
+    return status_fail(msg, STATUS_DENIED,
+                       "%s may not call %s%s; add this line to its skep.yaml and deploy it again: "
+                       "calls: [%s%s%s]",
+                       k->function, prefix, callee, used < sizeof others ? others : "..., ", prefix,
+                       own && slash != NULL ? slash + 1 : callee);
+}
+
+/* The same for a callee that does not exist, so that the answer reveals no name. */
+static struct status callee_check(const struct core *c, const struct asker *k, const char *callee,
+                                  struct errmsg *msg)
+{
+    if (!nested_names(&k->revision->spec, callee)) {
+        return unnamed(k, callee, msg);
+    }
+    struct name space;
+    qname_namespace(callee, &space);
+    const struct access_namespace *n;
+    HASH_FIND_STR(c->catalog.access.namespaces, space.text, n);
+    if (n == NULL || same_namespace(k->function, callee)) {
+        return status_ok();
+    }
+    /* The deploy was authorized for the namespace as it was then. */
+    const bool created = (gate_enforces(c) || n->is_private) && n->time_ms > k->revision->time_ms;
+    if (created || n->private_ms > k->revision->time_ms) {
+        return status_fail(msg, STATUS_DENIED,
+                           "namespace %s %s after this revision of %s; deploy a new revision to "
+                           "call %s",
+                           space.text, created ? "was created" : "became private", k->function,
+                           callee);
+    }
+    return status_ok();
+}
+
+static struct status child_check(const struct core *c, const struct asker *k, const char *callee,
+                                 struct errmsg *msg)
+{
+    TRY(callee_check(c, k, callee, msg));
+    const struct catalog_function *f = catalog_function_find(&c->catalog, callee);
+    if (f == NULL) {
+        return status_fail(msg, STATUS_NOT_FOUND, "no function is named %s; deploy it", callee);
+    }
+    if (spec_is_sensitive(&k->revision->spec) && !spec_is_sensitive(&catalog_current(f)->spec)) {
+        return status_fail(msg, STATUS_DENIED,
+                           "%s has data_class: phi, so it may call only such functions; add "
+                           "data_class: phi to %s",
+                           k->function, callee);
+    }
+    if (k->depth >= NESTED_DEPTH_MAX) {
+        return status_fail(msg, STATUS_LIMIT,
+                           "%s cannot call %s: calls between functions nest at most %d deep",
+                           k->function, callee, NESTED_DEPTH_MAX);
+    }
+    return status_ok();
+}
+
+static struct status own_check(const struct core *c, const struct asker *k, struct id128 id,
+                               struct errmsg *msg)
+{
+    const struct job *j = jobs_find(&c->catalog.jobs, id);
+    const bool own = j != NULL && j->child != NULL &&
+                     strcmp(j->child->family->function.text, k->function) == 0 &&
+                     status_is_ok(callee_check(c, k, j->function->name, NULL));
+    return own ? status_ok() : jobs_unknown(id, msg);
+}
+
+/* ---- Spawns ---- */
+
+/* A redriven parent asks for the children that were canceled with it. Their keys are taken, so
+ * their successors get a suffix. */
+static void key_renew(const struct core *c, struct nested_spawn *n, struct command_spawn *s)
+{
+    char parent[ID_STRING_BYTES];
+    const char *key = s->key;
+    id_format(n->lineage.parent, INVOCATION_PREFIX, parent);
+    if (strncmp(key, parent, strlen(parent)) != 0 || strlen(key) + sizeof "~100" > sizeof n->key) {
+        return;
+    }
+    for (unsigned k = 1; k <= RESPAWNS_MAX; k++) {
+        const struct job *j = jobs_spawned_before(&c->catalog.jobs, s);
+        if (j == NULL || !nested_canceled_with_parent(c, j)) {
+            return;
+        }
+        (void)snprintf(n->key, sizeof n->key, "%s~%u", key, k);
+        s->key = n->key;
+    }
+}
+
+static void spawn_fill(const struct core *c, const struct asker *k, const struct spawn *m,
+                       struct nested_spawn *n, struct command_spawn *s)
+{
+    n->lineage = (struct lineage){.parent = k->invocation,
+                                  .function = k->function,
+                                  .depth = k->depth + 1,
+                                  .detached = m->caller->detach};
+    tenant_of(k->function, &n->tenant);
+    s->tenant = n->tenant.text;
+    s->lineage = &n->lineage;
+    s->lineage_count = 1;
+    key_renew(c, n, s);
+}
+
+struct status nested_spawn_fill(const struct core *c, uint64_t peer, const struct spawn *m,
+                                struct nested_spawn *n, struct command_spawn *s, struct errmsg *msg)
+{
+    struct asker k;
+    TRY(asker_find(c, peer, m->caller_count == 1 ? m->caller : NULL, &k, msg));
+    spawn_fill(c, &k, m, n, s);
+    return status_ok();
+}
+
+struct status nested_tenant(const struct core *c, uint64_t peer, const struct caller *caller,
+                            struct name *out, struct errmsg *msg)
+{
+    struct asker k;
+    TRY(asker_find(c, peer, caller, &k, msg));
+    tenant_of(k.function, out);
+    return status_ok();
+}
+
+/* Spawns that are not committed yet do not count: NESTED_PARENT_REQUESTS_MAX bounds those. */
+static struct status spawn_check(const struct core *c, const struct asker *k, const struct spawn *m,
+                                 struct errmsg *msg)
+{
+    const struct job_table *t = &c->catalog.jobs;
+    struct nested_spawn n;
+    struct command_spawn s = {.function = m->function, .key = m->key};
+    TRY(child_check(c, k, m->function, msg));
+    spawn_fill(c, k, m, &n, &s);
+    if (t->families == NULL || jobs_spawned_before(t, &s) != NULL) {
+        return status_ok();
+    }
+    const struct job_family *f = job_family_find(t, k->invocation);
+    if (f != NULL && f->queued >= NESTED_PARENT_CHILDREN_MAX) {
+        return status_fail(msg, STATUS_LIMIT,
+                           "this invocation of %s has %d unfinished children, the most that one "
+                           "may have; wait for results before you spawn more",
+                           k->function, NESTED_PARENT_CHILDREN_MAX);
+    }
+    const struct share_use use = {job_families_queued(t, k->function) + 1, t->families->queued + 1};
+    return share_fits(use, NESTED_CHILDREN_MAX)
+               ? status_ok()
+               : status_fail(msg, STATUS_LIMIT,
+                             "the functions of namespace %s have %" PRIu64
+                             " unfinished children, as many as the namespace may have",
+                             k->instance->function->space->name.text, use.own - 1);
+}
+
+/* ---- Requests ---- */
+
+static struct status request_check(const struct core *c, const struct asker *k,
+                                   const struct message *m, struct errmsg *msg)
+{
+    switch (m->type) {
+    case MESSAGE_SPAWN:
+        return spawn_check(c, k, &m->spawn, msg);
+    case MESSAGE_CALL:
+        TRY(child_check(c, k, m->call.function, msg));
+        return nested_waits_check(c, k->instance, msg);
+    case MESSAGE_PART_PUT: /* Without a function, it is of the caller's own output. */
+        return m->part_put.function[0] == '\0' ? status_ok()
+                                               : child_check(c, k, m->part_put.function, msg);
+    case MESSAGE_OUTCOME_QUERY:
+        if (m->outcome_query.input) {
+            return id_compare(m->outcome_query.invocation, k->invocation) == 0 &&
+                           jobs_find(&c->catalog.jobs, k->invocation) != NULL
+                       ? status_ok()
+                       : jobs_unknown(m->outcome_query.invocation, msg);
+        }
+        TRY(own_check(c, k, m->outcome_query.invocation, msg));
+        return m->outcome_query.wait_ms == 0 ? status_ok()
+                                             : nested_waits_check(c, k->instance, msg);
+    default:
+        return m->child_change.change == CHILD_AWAITED
+                   ? nested_waits_check(c, k->instance, msg)
+                   : own_check(c, k, m->child_change.invocation, msg);
+    }
+}
+
+static void request_count(struct core *c, const struct asker *k, const struct message *m,
+                          enum status_code code)
+{
+    char by[BY_BYTES];
+    by_of(k, by);
+    if (m->type == MESSAGE_CALL) {
+        audit_count(c, by, "call", m->call.function, code);
+    } else if (m->type == MESSAGE_SPAWN && code != STATUS_OK) { /* Its command counts the rest. */
+        audit_count(c, by, "spawn", m->spawn.function, code);
+    } else if (m->type == MESSAGE_OUTCOME_QUERY && code == STATUS_OK && !m->outcome_query.input) {
+        const struct job *j = jobs_find(&c->catalog.jobs, m->outcome_query.invocation);
+        audit_count(c, by, "outcome_query", j->function->name, code);
+    }
+}
+
+bool core_admit_nested(struct core *c, struct core_time now, uint64_t peer, const struct message *m)
+{
+    struct asker k;
+    struct errmsg msg = {.text = "this scheduler is not the leader"};
+    c->gate.now = now;
+    struct status s =
+        c->leader ? asker_find(c, peer, message_caller(m), &k, &msg) : status_of(STATUS_NOT_LEADER);
+    if (status_is_ok(s)) {
+        s = request_check(c, &k, m, &msg);
+        request_count(c, &k, m, s.code);
+    }
+    const bool silent = m->type == MESSAGE_CHILD_CHANGE && m->child_change.change == CHILD_AWAITED;
+    if (!status_is_ok(s) && !silent) {
+        gate_refuse(c, peer, m, s.code, msg.text);
+    }
+    return status_is_ok(s);
+}
+
+/* The wait begins first, so that the callee's start already finds the CPU that the parent lends. */
+static void call_take(struct core *c, struct core_time now, uint64_t peer, const struct asker *k,
+                      const struct message *m)
+{
+    const struct peer *p = peer_find(c, peer);
+    const uint32_t before = p->calls;
+    struct nested_wait *w = nested_wait_begin(c, now, k->instance, k->invocation, k->depth);
+    nested_lend_for(c, k->instance, function_state_find(c, m->call.function));
+    struct caller caller = *m->call.caller;
+    struct message call = *m;
+    caller.depth = k->depth;
+    call.call.caller = &caller;
+    call.call.stream = STREAM_OFF;
+    call.call.kind = ITEM_KIND_NONE;
+    calls_receive(c, now, peer, &call);
+    struct attempt *a = p->calls > before ? p->called->peer_prev : NULL;
+    if (a != NULL && a->request == m->request && a->wait == NULL) {
+        w->call = a;
+        a->wait = w;
+    } else {
+        nested_wait_end(c, w);
+    }
+}
+
+static void outcome_take(struct core *c, struct core_time now, uint64_t peer, const struct asker *k,
+                         const struct message *m)
+{
+    const struct peer *p = peer_find(c, peer);
+    outcomes_receive(c, now, peer, m);
+    struct waiter *w = p->waiters == NULL ? NULL : p->waiters->peer_prev;
+    if (w != NULL && w->key.request == m->request && w->wait == NULL) {
+        w->wait = nested_wait_begin(c, now, k->instance, k->invocation, k->depth);
+        w->wait->waiter = w;
+        nested_lend_for(c, k->instance, w->job->function->state);
+    }
+}
+
+static void input_take(struct core *c, uint64_t peer, const struct asker *k,
+                       const struct message *m)
+{
+    const struct job *j = jobs_find(&c->catalog.jobs, k->invocation);
+    if (j != NULL) {
+        payload_parts_send(c, peer, m, j);
+    } else {
+        gate_refuse(c, peer, m, STATUS_NOT_FOUND, "the calling invocation is not durable");
+    }
+}
+
+struct changing {
+    struct core *core;
+    uint64_t peer, request;
+};
+
+static void change_done(void *data, struct status s, const char *message, uint64_t index)
+{
+    (void)index;
+    struct changing *w = data;
+    send_reply(w->core, w->peer, w->request, s.code, message);
+    mem_free(w);
+}
+
+static void change_take(struct core *c, struct core_time now, uint64_t peer, const struct asker *k,
+                        const struct message *m)
+{
+    const struct child_change *x = &m->child_change;
+    char by[BY_BYTES];
+    struct name tenant;
+    by_of(k, by);
+    tenant_of(k->function, &tenant);
+    struct command cmd = {.type = COMMAND_RELEASE, .by = by, .command_release = {x->invocation}};
+    if (x->change == CHILD_CANCEL) {
+        /* A function's text may quote its input, which must not reach the log. */
+        cmd.type = COMMAND_INVOCATION_CANCEL;
+        cmd.command_invocation_cancel = (struct command_invocation_cancel){
+            x->invocation, spec_is_sensitive(&k->revision->spec) ? "" : x->reason};
+    } else if (x->change != CHILD_RELEASE) {
+        send_reply(c, peer, m->request, STATUS_UNSUPPORTED, "the leader does not know this change");
+        return;
+    }
+    const struct changing w = {c, peer, m->request};
+    core_submit_work(c, now, &cmd, tenant.text, change_done, mem_must(mem_dup(&w, sizeof w)));
+}
+
+void nested_receive(struct core *c, struct core_time now, uint64_t peer, const struct message *m)
+{
+    struct asker k;
+    struct errmsg msg = {.text = ""};
+    const struct status s = asker_find(c, peer, message_caller(m), &k, &msg);
+    if (!status_is_ok(s)) {
+        gate_refuse(c, peer, m, s.code, msg.text);
+    } else if (m->type == MESSAGE_CALL) {
+        call_take(c, now, peer, &k, m);
+    } else if (m->type == MESSAGE_OUTCOME_QUERY && m->outcome_query.input) {
+        input_take(c, peer, &k, m);
+    } else if (m->type == MESSAGE_OUTCOME_QUERY) {
+        outcome_take(c, now, peer, &k, m);
+    } else if (m->child_change.change == CHILD_AWAITED) {
+        nested_wait_keep(c, nested_wait_begin(c, now, k.instance, k.invocation, k.depth), peer,
+                         m->request);
+    } else {
+        change_take(c, now, peer, &k, m);
+    }
+}

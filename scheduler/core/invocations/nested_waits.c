@@ -1,0 +1,213 @@
+#include "scheduler/core/invocations/nested_waits.h"
+
+#include "common/share.h"
+#include "proto/nested.h"
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/invocations/nested_cancels.h"
+#include "scheduler/core/invocations/nested_deadlocks.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
+#include "scheduler/core/scaling/idle_cpu.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+enum {
+    CHECK_US = 250000,
+    CHECK_US_PER_WAIT = 20, /* A check walks all waits, so many make checks rarer. */
+};
+
+struct nested_space {
+    struct name name;
+    uint64_t waits;
+    UT_hash_handle hh;
+};
+
+struct nested *nested_get(struct core *c)
+{
+    if (c->nested == NULL) {
+        c->nested = mem_must(mem_zalloc(1, sizeof *c->nested));
+    }
+    return c->nested;
+}
+
+void nested_close(struct core *c)
+{
+    if (c->nested != NULL) {
+        nested_waits_forget(c, 0, 0);
+        nested_cancels_clear(c);
+        CHECK(c->nested->parents == NULL);
+        mem_free(c->nested);
+        c->nested = NULL;
+    }
+}
+
+/* ---- Parents ---- */
+
+struct nested_parent *nested_parent_find(const struct core *c, struct id128 invocation,
+                                         struct id128 instance)
+{
+    const struct nested_parent_key key = {invocation, instance};
+    struct nested_parent *p = NULL;
+    if (c->nested != NULL) {
+        HASH_FIND(hh, c->nested->parents, &key, sizeof key, p);
+    }
+    return p;
+}
+
+struct instance *nested_parent_instance(const struct core *c, const struct nested_parent *p)
+{
+    struct instance *i = instance_find(c, p->key.instance);
+    return i != NULL && i->sequence == p->sequence ? i : NULL;
+}
+
+static struct nested_space *space_find(const struct core *c, const struct instance *i)
+{
+    struct nested_space *n = NULL;
+    if (c->nested != NULL) {
+        HASH_FIND_STR(c->nested->spaces, i->function->space->name.text, n);
+    }
+    return n;
+}
+
+static struct nested_parent *parent_new(struct core *c, const struct instance *i,
+                                        struct id128 invocation)
+{
+    struct nested *all = nested_get(c);
+    struct nested_parent *p = mem_must(mem_zalloc(1, sizeof *p));
+    p->key = (struct nested_parent_key){invocation, i->id};
+    memcpy(p->function.text, i->function->name, sizeof p->function.text);
+    p->space = space_find(c, i);
+    if (p->space == NULL) {
+        p->space = mem_must(mem_zalloc(1, sizeof *p->space));
+        p->space->name = i->function->space->name;
+        HASH_ADD_STR(all->spaces, name.text, p->space);
+    }
+    HASH_ADD(hh, all->parents, key, sizeof p->key, p);
+    return p;
+}
+
+static void parent_free(struct core *c, struct nested_parent *p)
+{
+    struct instance *i = nested_parent_instance(c, p);
+    if (i != NULL) {
+        i->waiting--;
+        if (i->cpu_released && instance_works(i)) {
+            idle_cpu_take_back(c, i);
+        }
+    }
+    if (p->space->waits == 0) {
+        HASH_DEL(c->nested->spaces, p->space);
+        mem_free(p->space);
+    }
+    HASH_DEL(c->nested->parents, p);
+    mem_free(p);
+}
+
+/* ---- Waits ---- */
+
+struct status nested_waits_check(const struct core *c, const struct instance *i, struct errmsg *msg)
+{
+    const struct nested_space *n = space_find(c, i);
+    return n == NULL || share_fits((struct share_use){n->waits + 1, c->nested->waits + 1},
+                                   NESTED_WAITS_MAX)
+               ? status_ok()
+               : status_fail(msg, STATUS_LIMIT,
+                             "the functions of namespace %s wait for %" PRIu64
+                             " children, as many as the namespace may",
+                             n->name.text, n->waits);
+}
+
+struct nested_wait *nested_wait_begin(struct core *c, struct core_time now, struct instance *i,
+                                      struct id128 invocation, uint32_t depth)
+{
+    struct nested_parent *p = nested_parent_find(c, invocation, i->id);
+    if (p == NULL) {
+        p = parent_new(c, i, invocation);
+        p->depth = depth;
+        p->since_us = now.mono_us;
+    }
+    if (p->sequence != i->sequence) { /* It is new, or its instance was lost and adopted. */
+        p->sequence = i->sequence;
+        i->waiting++;
+    }
+    struct nested_wait *w = mem_must(mem_zalloc(1, sizeof *w));
+    w->parent = p;
+    DL_APPEND(p->waits, w);
+    p->space->waits++;
+    c->nested->waits++;
+    return w;
+}
+
+void nested_wait_end(struct core *c, struct nested_wait *w)
+{
+    struct nested_parent *p = w->parent;
+    if (w->key.peer != 0) {
+        HASH_DEL(c->nested->former, w);
+    }
+    DL_DELETE(p->waits, w);
+    mem_free(w);
+    p->space->waits--;
+    c->nested->waits--;
+    if (p->waits == NULL) {
+        parent_free(c, p);
+    }
+}
+
+void nested_wait_keep(struct core *c, struct nested_wait *w, uint64_t peer, uint64_t request)
+{
+    nested_waits_forget(c, peer, request);
+    w->key = (struct nested_wait_key){peer, request};
+    HASH_ADD(hh, c->nested->former, key, sizeof w->key, w);
+}
+
+void nested_waits_forget(struct core *c, uint64_t peer, uint64_t request)
+{
+    struct nested_wait *w, *next;
+    if (c->nested == NULL) {
+        return;
+    }
+    if (request != 0) {
+        const struct nested_wait_key key = {peer, request};
+        HASH_FIND(hh, c->nested->former, &key, sizeof key, w);
+        if (w != NULL) {
+            nested_wait_end(c, w);
+        }
+        return;
+    }
+    HASH_ITER(hh, c->nested->former, w, next) {
+        if (peer == 0 || w->key.peer == peer) {
+            nested_wait_end(c, w);
+        }
+    }
+}
+
+/* ---- Lending ---- */
+
+void nested_lend_for(struct core *c, struct instance *i, const struct function_state *callee)
+{
+    if (callee != NULL && callee->free == NULL) {
+        idle_cpu_lend(c, i);
+    }
+}
+
+void nested_tick(struct core *c, struct core_time now)
+{
+    struct nested *n = c->nested;
+    if (n == NULL) {
+        return;
+    }
+    nested_cancels_tick(c, now);
+    if (n->parents == NULL ||
+        now.mono_us - n->checked_us < CHECK_US + n->waits * CHECK_US_PER_WAIT) {
+        return;
+    }
+    n->checked_us = now.mono_us;
+    for (const struct nested_parent *p = n->parents; p != NULL; p = p->hh.next) {
+        struct instance *i = nested_parent_instance(c, p);
+        if (i != NULL && now.mono_us - p->since_us >= CHECK_US) {
+            idle_cpu_lend(c, i);
+        }
+    }
+    nested_deadlocks_break(c, now);
+}

@@ -1,0 +1,76 @@
+/* The running invocations that wait for children: for a call, or for the outcome of a spawn.
+ *
+ * An instance whose attempts all wait releases its CPU as an idle one does (idle_cpu.h), and takes
+ * it back without asking when a wait ends. Its memory, GPUs, slots and quota stay taken, so a child
+ * may still be unable to start: nested_deadlocks.h. */
+#ifndef SCHEDULER_CORE_INVOCATIONS_NESTED_WAITS_H
+#define SCHEDULER_CORE_INVOCATIONS_NESTED_WAITS_H
+
+#include "scheduler/core/base/parts.h"
+
+struct nested_wait {
+    struct nested_parent *parent;
+    /* At most one of these is set. Neither: a call that a former leader runs, known by key. */
+    struct attempt *call;
+    struct waiter *waiter;
+    struct nested_wait_key {
+        uint64_t peer, request;
+    } key;
+    struct nested_wait *prev, *next; /* of the parent */
+    UT_hash_handle hh;
+};
+
+/* It lives while it has waits, which may be longer than its instance. */
+struct nested_parent {
+    struct nested_parent_key {
+        struct id128 invocation, instance;
+    } key;
+    uint64_t sequence; /* of the instance */
+    struct name function;
+    struct nested_space *space;
+    uint32_t depth;
+    struct nested_wait *waits;
+    uint64_t since_us;
+    /* nested_deadlocks.c */
+    bool stuck;
+    uint64_t stuck_us; /* since when every check has found it stuck; 0: the last one did not */
+    UT_hash_handle hh;
+};
+
+struct nested {
+    struct nested_parent *parents; /* oldest first */
+    struct nested_space *spaces;
+    struct nested_wait *former; /* those known by key */
+    uint64_t waits;
+    uint64_t checked_us;
+    struct nested_cancel *cancels; /* nested_cancels.c, like the next */
+    uint32_t cancels_pending;
+};
+
+/* Finds or creates core.nested. */
+struct nested *nested_get(struct core *c);
+/* Frees it; no call or waiter is left, and no proposal is open. */
+void nested_close(struct core *c);
+void nested_tick(struct core *c, struct core_time now);
+
+/* LIMIT if the namespace of the instance may begin no further wait. */
+NODISCARD struct status nested_waits_check(const struct core *c, const struct instance *i,
+                                           struct errmsg *msg);
+struct nested_wait *nested_wait_begin(struct core *c, struct core_time now, struct instance *i,
+                                      struct id128 invocation, uint32_t depth);
+void nested_wait_end(struct core *c, struct nested_wait *w);
+/* Keeps a wait for a call of a former leader until nested_waits_forget names it. */
+void nested_wait_keep(struct core *c, struct nested_wait *w, uint64_t peer, uint64_t request);
+/* request 0: all of the peer's; peer 0: those of all peers. */
+void nested_waits_forget(struct core *c, uint64_t peer, uint64_t request);
+/* Lends the instance's CPU at once if the callee, which may be NULL, needs an instance. Otherwise
+ * the tick does so, since that is too dear for each warm call. */
+void nested_lend_for(struct core *c, struct instance *i, const struct function_state *callee);
+
+/* NULL: that attempt does not wait. */
+struct nested_parent *nested_parent_find(const struct core *c, struct id128 invocation,
+                                         struct id128 instance);
+/* NULL: the instance is gone. */
+struct instance *nested_parent_instance(const struct core *c, const struct nested_parent *p);
+
+#endif

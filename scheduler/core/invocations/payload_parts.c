@@ -1,0 +1,203 @@
+#include "scheduler/core/invocations/payload_parts.h"
+
+#include "scheduler/core/access/function_names.h"
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/invocations/nested_gate.h"
+#include "scheduler/core/invocations/work_bounds.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
+#include "scheduler/core/model/nodes.h"
+#include "scheduler/state/function_spec.h"
+#include "scheduler/state/jobs_uploads.h"
+
+#include <stdio.h>
+#include <string.h>
+
+enum { RETRY_AFTER_MS = 500 };
+
+/* ---- In ---- */
+
+/* A command_part with the memory that it points to. */
+struct part_command {
+    struct command cmd;
+    struct upload_key key;
+    struct name sender; /* whose share of uncommitted work it takes */
+};
+
+/* core_admit_nested has checked that an agent's caller runs on its node, and may call the
+ * function. */
+static struct status key_fill(const struct core *c, const struct peer *from,
+                              const struct part_put *p, struct part_command *out,
+                              struct errmsg *msg)
+{
+    out->sender = from->who.name;
+    out->key =
+        (struct upload_key){.function = p->function, .tenant = out->sender.text, .name = p->upload};
+    if (from->who.role != ROLE_AGENT) {
+        return status_ok();
+    }
+    const struct caller *caller = p->caller_count == 1 ? p->caller : NULL;
+    TRY(nested_tenant(c, from->handle, caller, &out->sender, msg));
+    if (p->function[0] != '\0') {
+        return status_ok();
+    }
+    const struct job *j = jobs_find(&c->catalog.jobs, p->caller->invocation);
+    if (j == NULL) {
+        return status_fail(msg, STATUS_CANCELED, "the invocation is not durable, or has ended");
+    }
+    out->key = (struct upload_key){.function = j->function->name,
+                                   .tenant = "",
+                                   .name = "",
+                                   .invocation = j->id,
+                                   .attempt = p->attempt,
+                                   .attempt_term = p->attempt_term};
+    return status_ok();
+}
+
+static struct status command_make(struct core *c, uint64_t peer, const struct part_put *p,
+                                  struct part_command *out, struct errmsg *msg)
+{
+    const struct peer *from = peer_find(c, peer);
+    if (!c->leader || from == NULL) {
+        return status_fail(msg, STATUS_NOT_LEADER, "this scheduler is not the leader");
+    }
+    TRY(key_fill(c, from, p, out, msg));
+    out->cmd = (struct command){.type = COMMAND_PART,
+                                .by = "",
+                                .command_part = {.key = &out->key,
+                                                 .number = p->number,
+                                                 .ref = p->ref,
+                                                 .bytes = p->bytes,
+                                                 .drop = p->drop}};
+    TRY(upgrade_allows(c, &out->cmd, msg));
+    const struct function_state *f = function_state_find(c, out->key.function);
+    if (f == NULL || f->current == NULL) {
+        const struct peer *asker = c->gate.asker;
+        c->gate.asker = from; /* The error suggests only names that this user may see. */
+        const struct status s = function_unknown(c, out->key.function, SEE_FUNCTION_LIST, msg);
+        c->gate.asker = asker;
+        return s;
+    }
+    TRY(upload_key_check(&out->key, msg));
+    if (p->drop) {
+        return status_ok();
+    }
+    if (p->number < 1 || p->number > PART_LIST_ENTRIES_MAX || p->bytes < 1 ||
+        p->bytes > PART_BYTES) {
+        return status_fail(msg, STATUS_INVALID,
+                           "part %u with %u bytes: a payload has parts 1 to %d, each of 1 to %d "
+                           "bytes",
+                           p->number, p->bytes, PART_LIST_ENTRIES_MAX, PART_BYTES);
+    }
+    return spec_is_sensitive(&f->current->spec) ? encryption_admit_input(c, msg) : status_ok();
+}
+
+struct status payload_parts_check(struct core *c, struct core_time now, uint64_t peer,
+                                  const struct part_put *p, const struct core_storing *storing,
+                                  struct errmsg *msg)
+{
+    struct part_command made;
+    TRY(command_make(c, peer, p, &made, msg));
+    TRY(work_bounds_part(c, now, &made.cmd.command_part, storing, msg));
+    return work_bounds_request(c, now, &made.cmd, made.sender.text, msg);
+}
+
+struct putting {
+    struct core *core;
+    uint64_t peer, request;
+};
+
+static void put_answer(const struct putting *w, enum status_code code, const char *text,
+                       uint64_t index)
+{
+    struct core *c = w->core;
+    const struct message m = {
+        .type = MESSAGE_REPLY,
+        .request = w->request,
+        .reply = {.code = code,
+                  .message = text,
+                  .index = index,
+                  .leader = code == STATUS_NOT_LEADER ? c->leader_address : "",
+                  .retry_after_ms = code == STATUS_LIMIT ? RETRY_AFTER_MS : 0}};
+    c->env.send(c->env.data, w->peer, &m);
+}
+
+static void put_done(void *data, struct status s, const char *message, uint64_t index)
+{
+    put_answer(data, s.code, message, index);
+    mem_free(data);
+}
+
+void payload_parts_put(struct core *c, struct core_time now, uint64_t peer, const struct message *m)
+{
+    const struct putting w = {c, peer, m->request};
+    struct part_command made;
+    struct errmsg msg = {.text = ""};
+    struct status s = command_make(c, peer, &m->part_put, &made, &msg);
+    if (status_is_ok(s) && !m->part_put.drop) {
+        s = work_bounds_part(c, now, &made.cmd.command_part, &(struct core_storing){0}, &msg);
+    }
+    if (status_is_ok(s)) {
+        core_submit_work(c, now, &made.cmd, made.sender.text, put_done,
+                         mem_must(mem_dup(&w, sizeof w)));
+    } else {
+        put_answer(&w, s.code, msg.text, 0);
+    }
+}
+
+/* ---- Out ---- */
+
+void payload_parts_send(struct core *c, uint64_t peer, const struct message *m, const struct job *j)
+{
+    const struct outcome_query *q = &m->outcome_query;
+    struct arena a = {0};
+    struct state_job s;
+    jobs_content(&c->catalog.jobs, j, &a, &s);
+    const struct part_entry e = part_list_get(q->input ? s.payload_parts : s.output_parts, q->part);
+    arena_close(&a);
+    const struct message answer = {
+        .type = MESSAGE_OUTCOME,
+        .request = m->request,
+        .outcome = {.code = e.bytes > 0 ? STATUS_OK : STATUS_NOT_FOUND,
+                    .message = e.bytes > 0 ? "" : "the invocation's payload has no such part",
+                    .invocation = j->id,
+                    .function = j->function->name,
+                    .state = INVOCATION_DONE, /* Only such an outcome has an output. */
+                    .output_ref = e.digest,
+                    .output_bytes = e.bytes}};
+    c->env.send(c->env.data, peer, &answer);
+}
+
+/* ---- Placing ---- */
+
+static bool takes_parts(const struct instance *i)
+{
+    return i->node->reads >= PART_LIST_VERSION;
+}
+
+struct instance *payload_parts_place(const struct core *c, struct instance *chosen)
+{
+    const struct function_state *f = chosen->function;
+    if (chosen->side == f->canary && takes_parts(chosen)) {
+        return chosen;
+    }
+    for (struct instance *i = f->free; i != NULL; i = i->free_next) {
+        if (takes_parts(i) &&
+            (c->env.room == NULL || c->env.room(c->env.data, i->node->peer, 0, true))) {
+            return i;
+        }
+    }
+    return NULL;
+}
+
+void payload_parts_explain(const struct job *j, char *text, size_t size)
+{
+    const struct instance *i = j->function->state == NULL ? NULL : j->function->state->free;
+    if (j->large && j->lane != NULL && i != NULL && !takes_parts(i)) {
+        const size_t used = strlen(text);
+        (void)snprintf(text + used, size - used,
+                       "; its input is over 4 MiB, and the agent of %s is too old for that: "
+                       "upgrade or drain the node",
+                       i->node->name);
+    }
+}

@@ -1,0 +1,34 @@
+/* The leader's side of payloads in parts (proto/part_list.h):
+ *
+ *     part_put -> checked -> stored by scheduler/payloads -> command_part -> (applied) reply
+ *     outcome_query with a part -> an outcome that names the part -> sent with its bytes
+ *
+ * A part is found only through an invocation or an upload that the sender may use. */
+#ifndef SCHEDULER_CORE_INVOCATIONS_PAYLOAD_PARTS_H
+#define SCHEDULER_CORE_INVOCATIONS_PAYLOAD_PARTS_H
+
+#include "scheduler/core/core.h"
+
+struct function_state;
+struct instance;
+struct job;
+
+/* Checks a part before it is stored; p has `bytes` in place of the data. Returns the error with
+ * which payload_parts_put would refuse it now. */
+NODISCARD struct status payload_parts_check(struct core *c, struct core_time now, uint64_t peer,
+                                            const struct part_put *p,
+                                            const struct core_storing *storing, struct errmsg *msg);
+/* Takes a part_put whose data is stored, or one that drops an upload. */
+void payload_parts_put(struct core *c, struct core_time now, uint64_t peer,
+                       const struct message *m);
+/* Answers an outcome_query for a part of j, which the peer may read. */
+void payload_parts_send(struct core *c, uint64_t peer, const struct message *m,
+                        const struct job *j);
+
+/* Returns an instance with a free slot whose agent takes a large input, in place of the one that
+ * attempt_place has chosen; NULL: none. */
+struct instance *payload_parts_place(const struct core *c, struct instance *chosen);
+/* Appends to `text` why j waits, if its large input meets only older agents. */
+void payload_parts_explain(const struct job *j, char *text, size_t size);
+
+#endif

@@ -1,0 +1,174 @@
+#include "scheduler/core/invocations/streams.h"
+
+#include "proto/item_credit.h"
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/invocations/attempts.h"
+#include "scheduler/core/invocations/calls.h"
+#include "scheduler/core/invocations/former_calls.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
+#include "scheduler/core/model/nodes.h"
+#include "scheduler/core/scaling/release_runs.h"
+
+#include <string.h>
+
+#define GAP_TEXT "the stream broke off: an item was lost, or sent without credit"
+
+static struct id128 invocation_of(const struct message *m)
+{
+    return m->type == MESSAGE_ITEMS ? m->items.invocation : m->credit.invocation;
+}
+
+static bool route_find(const struct core *c, struct id128 invocation, struct stream_route *out)
+{
+    struct attempt *a = attempt_find(c, invocation);
+    if (a == NULL) {
+        return former_calls_route(c, invocation, out) && out->stream->mode != STREAM_OFF;
+    }
+    if (a->stream.mode == STREAM_OFF || a->instance == NULL || a->held != HELD_NOT) {
+        return false;
+    }
+    *out = (struct stream_route){.stream = &a->stream,
+                                 .attempt = a->attempt,
+                                 .caller = a->peer,
+                                 .request = a->request,
+                                 .agent = a->instance->node->peer,
+                                 .function = a->function->name};
+    return true;
+}
+
+uint64_t streams_caller(const struct core *c, const struct message *m)
+{
+    struct stream_route r;
+    return route_find(c, invocation_of(m), &r) ? r.caller : 0;
+}
+
+/* Cancels the handler, and answers the caller. */
+static void stream_break(struct core *c, struct core_time now, struct id128 invocation,
+                         const char *why)
+{
+    struct attempt *a = attempt_find(c, invocation);
+    if (a == NULL) {
+        former_calls_abort(c, invocation, why);
+        return;
+    }
+    attempt_abandon(c, a, "the stream broke off");
+    calls_fail(c, now, a, STATUS_UNKNOWN, why);
+}
+
+/* The gateway parses the response in full. Here only the digits of its status line matter. */
+uint32_t streams_http_status(struct bytes response)
+{
+    enum { STATUS_AT = sizeof "HTTP/1.1", LINE_MIN = STATUS_AT + 3 };
+    const uint8_t *at = response.data;
+    for (size_t left = response.size;
+         left >= LINE_MIN && memcmp(at, "HTTP/1.", strlen("HTTP/1.")) == 0;) {
+        uint32_t status = 0;
+        for (size_t k = STATUS_AT; k < LINE_MIN && at[k] >= '0' && at[k] <= '9'; k++) {
+            status = status * 10 + (uint32_t)(at[k] - '0');
+        }
+        if (status < 100 || status == 101 || status >= 200) {
+            return status < 100 ? 0 : status;
+        }
+        const uint8_t *end = memmem(at, left, "\r\n\r\n", 4); /* of an interim response */
+        left = end == NULL ? 0 : left - (size_t)(end + 4 - at);
+        at = end == NULL ? at : end + 4;
+    }
+    return 0;
+}
+
+/* A response may last for hours, so a release counts it by its head. */
+static void head_note(struct core *c, struct core_time now, const struct stream_route *r,
+                      const struct items *items)
+{
+    struct attempt *a = attempt_find(c, items->invocation);
+    r->stream->http_status = streams_http_status(items->items[0].data);
+    if (a != NULL && a->function->canary != NULL) {
+        release_run_result(c, now, a, STATUS_OK, "");
+    }
+}
+
+static void output_pass(struct core *c, struct core_time now, const struct stream_route *r,
+                        const struct items *items)
+{
+    if (!items_take(&r->stream->output, items)) {
+        stream_break(c, now, items->invocation, GAP_TEXT);
+        return;
+    }
+    if (items->offset == 0 && r->stream->kind == ITEM_KIND_HTTP) {
+        head_note(c, now, r, items);
+    }
+    struct message m = {.type = MESSAGE_ITEMS, .request = r->request, .items = *items};
+    m.items.function = r->function; /* The server queues outputs by namespace. */
+    c->stats.stream_items += items->items_count;
+    c->env.send(c->env.data, r->caller, &m);
+}
+
+static void input_pass(struct core *c, struct core_time now, const struct stream_route *r,
+                       const struct items *items)
+{
+    struct stream_state *s = r->stream;
+    if (s->kind != ITEM_KIND_HTTP || !stream_has_begun(s) || !items_take(&s->input, items)) {
+        stream_break(c, now, items->invocation,
+                     "the stream broke off: input was unexpected, lost, or sent without credit");
+        return;
+    }
+    struct message m = {.type = MESSAGE_ITEMS, .items = *items};
+    m.items.attempt = r->attempt;
+    m.items.function = r->function;
+    c->stats.stream_items += items->items_count;
+    c->env.send(c->env.data, r->agent, &m);
+}
+
+static void credit_pass(struct core *c, const struct stream_route *r, bool of_agent,
+                        const struct credit *k)
+{
+    struct item_flow *flow = of_agent ? &r->stream->input : &r->stream->output;
+    if (item_credit_relay(flow, k->until)) {
+        const struct message m = {.type = MESSAGE_CREDIT,
+                                  .request = of_agent ? r->request : 0,
+                                  .credit = {.invocation = k->invocation,
+                                             .attempt = r->attempt,
+                                             .until = item_flow_until(flow)}};
+        c->env.send(c->env.data, of_agent ? r->caller : r->agent, &m);
+    }
+}
+
+void streams_receive(struct core *c, struct core_time now, uint64_t peer, const struct message *m)
+{
+    struct stream_route r;
+    if (!route_find(c, invocation_of(m), &r)) {
+        return; /* It was on its way when the call ended. */
+    }
+    const uint32_t attempt = m->type == MESSAGE_ITEMS ? m->items.attempt : m->credit.attempt;
+    const bool of_agent = peer == r.agent && attempt == r.attempt;
+    if (!of_agent && peer != r.caller) {
+        c->stats.messages_refused++;
+    } else if (m->type == MESSAGE_CREDIT) {
+        credit_pass(c, &r, of_agent, &m->credit);
+    } else if (of_agent) {
+        output_pass(c, now, &r, &m->items);
+    } else {
+        input_pass(c, now, &r, &m->items);
+    }
+}
+
+void streams_conclude(struct core *c, const struct stream_state *s, const char *function,
+                      struct call_reply *reply)
+{
+    if (reply->code == STATUS_OK && reply->offset != s->output.offset) {
+        reply->code = STATUS_UNKNOWN;
+        reply->message = GAP_TEXT;
+        reply->output = bytes_of(NULL, 0);
+    }
+    reply->offset = s->output.offset;
+    if (!stream_has_begun(s)) {
+        return;
+    }
+    reply->function = function; /* It must wait in the same queue as the items. */
+    if (reply->code == STATUS_NOT_LEADER || attempt_refused((enum status_code)reply->code)) {
+        reply->code = STATUS_UNKNOWN;
+        reply->leader = "";
+    }
+    c->stats.streams_broken += reply->code == STATUS_UNKNOWN;
+}

@@ -1,0 +1,49 @@
+/* Calls whose output reaches the caller in items (common/runner/item_kind.h). The scheduler keeps
+ * no item: it checks the order and the credit, and passes the message on.
+ *
+ *     agent -> items -> caller -> credit -> agent -> ... -> result -> call_reply
+ *
+ * After an HTTP upgrade, items and credit also go the opposite ways. A stream goes on when this
+ * scheduler loses leadership (former_calls.h). Once an item is out, the call is never run again. */
+#ifndef SCHEDULER_CORE_INVOCATIONS_STREAMS_H
+#define SCHEDULER_CORE_INVOCATIONS_STREAMS_H
+
+#include "proto/items.h"
+#include "scheduler/core/core.h"
+
+/* Open calls that take items, under the rule of common/share.h. */
+enum { STREAMS_MAX = 8192 };
+
+/* A call's part of all this. All zeros: a plain call. */
+struct stream_state {
+    enum stream_mode mode;
+    enum item_kind kind;  /* of the call's payload */
+    uint32_t http_status; /* of the response to an HTTP request; 0: not known yet */
+    struct item_flow output, input;
+};
+
+/* Where the items of a running call come from and go to. Valid until the next event. */
+struct stream_route {
+    struct stream_state *stream;
+    uint32_t attempt;
+    uint64_t caller, request, agent;
+    const char *function;
+};
+
+static inline bool stream_has_begun(const struct stream_state *s)
+{
+    return s->output.offset > 0;
+}
+
+/* Takes items or credit, from the call's agent or from its caller; ignores those of others. */
+void streams_receive(struct core *c, struct core_time now, uint64_t peer, const struct message *m);
+/* The status of the HTTP response that begins with these bytes; 0: they do not tell. */
+uint32_t streams_http_status(struct bytes response);
+/* Returns the peer that has made the call which the items or the credit name; 0: it is over. */
+uint64_t streams_caller(const struct core *c, const struct message *m);
+/* Makes a reply fit the items before it. reply->offset is the agent's. A success with missing items
+ * becomes an error, and no error invites the caller to try again once an item is out. */
+void streams_conclude(struct core *c, const struct stream_state *s, const char *function,
+                      struct call_reply *reply);
+
+#endif

@@ -1,0 +1,329 @@
+/* Durable attempts that are over while their output is being stored, or cannot be: payload stores
+ * are full, or too few of the schedulers that must have it answer. Their agents keep the result and
+ * send it again.
+ *
+ *     running -> core_output_waits: the slot is free, the invocation is not done over
+ *        -> the result comes with its output stored -> unstored_end, and on as any late result
+ *        -> it is not sent again in time -> the invocation waits for another attempt
+ *
+ * While an output that the stores have refused waits, its namespace is blocked: more attempts would
+ * only make more outputs that cannot be stored. But when the namespace's inputs take space,
+ * attempts free that space. Then each function goes on until UNSTORED_REFUSED_MAX of its outputs
+ * wait. */
+#include "scheduler/core/invocations/unstored.h"
+
+#include "scheduler/core/base/clock.h"
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/base/decisions.h"
+#include "scheduler/core/invocations/attempts.h"
+#include "scheduler/core/invocations/dispatch.h"
+#include "scheduler/core/invocations/durable.h"
+#include "scheduler/core/invocations/evictions.h"
+#include "scheduler/core/invocations/finishing.h"
+#include "scheduler/core/invocations/work_bounds.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
+#include "scheduler/core/model/nodes.h"
+
+#include <stdio.h>
+
+enum { WAIT_US = 12000000 }; /* longer than agents take to send a result twice */
+
+/* The refused outputs of a function. */
+struct refusals {
+    char function[NAME_BYTES_MAX + 1];
+    uint32_t outputs;
+    UT_hash_handle hh;
+};
+
+/* A namespace with refused outputs. */
+struct blockage {
+    struct name space;
+    uint32_t outputs;
+    struct refusals *functions;
+    uint64_t since_us;
+    char function[NAME_BYTES_MAX + 1], why[REASON_BYTES_MAX]; /* of the last refusal */
+    UT_hash_handle hh;
+};
+
+/* An invocation that was done and whose output is not stored yet. */
+struct unstored {
+    struct id128 invocation;
+    uint64_t until_us;         /* the result must have come again */
+    struct blockage *blockage; /* NULL: the output was not refused */
+    struct refusals *refusals; /* of its function, in the blockage */
+    UT_hash_handle hh;
+};
+
+static void end(struct core *c, struct core_time now, struct unstored *u)
+{
+    struct job *j = jobs_find(&c->catalog.jobs, u->invocation);
+    if (j != NULL && j->state == INVOCATION_QUEUED && j->busy && j->running == NULL) {
+        jobs_unbusy(&c->catalog.jobs, j, durable_wall_ms(c, now), true);
+    }
+    if (u->blockage != NULL && --u->refusals->outputs == 0) {
+        HASH_DEL(u->blockage->functions, u->refusals);
+        mem_free(u->refusals);
+    }
+    if (u->blockage != NULL && --u->blockage->outputs == 0) {
+        HASH_DEL(c->blockages, u->blockage);
+        mem_free(u->blockage);
+    }
+    HASH_DEL(c->unstored, u);
+    mem_free(u);
+}
+
+static struct unstored *find(const struct core *c, struct id128 invocation)
+{
+    struct unstored *u;
+    HASH_FIND(hh, c->unstored, &invocation, sizeof invocation, u);
+    return u;
+}
+
+/* Last in the table, which keeps the order of insertion: the first one is due first. */
+static void put(struct core *c, struct core_time now, struct id128 invocation)
+{
+    struct unstored *u = find(c, invocation);
+    if (u != NULL) {
+        HASH_DEL(c->unstored, u);
+    } else {
+        u = mem_must(mem_zalloc(1, sizeof *u));
+        u->invocation = invocation;
+    }
+    u->until_us = now.mono_us + WAIT_US;
+    HASH_ADD(hh, c->unstored, invocation, sizeof u->invocation, u);
+}
+
+static void wait_for_output(struct core *c, struct core_time now, const struct result *r, bool ran)
+{
+    struct job *j = jobs_find(&c->catalog.jobs, r->invocation);
+    if (j == NULL || j->state != INVOCATION_QUEUED) {
+        return;
+    }
+    /* A new leader has not known the attempt, or it was given up: it is done all the same. */
+    if (!j->busy && status_from_wire(r->code) == STATUS_OK) {
+        jobs_take(&c->catalog.jobs, j);
+        ran = true;
+    }
+    if (ran || find(c, r->invocation) != NULL) {
+        put(c, now, r->invocation);
+    }
+}
+
+/* ---- Blocked namespaces ---- */
+
+static struct blockage *blockage_find(const struct core *c, const struct job_function *f)
+{
+    struct blockage *b;
+    HASH_FIND_STR(c->blockages, f->space->name.text, b);
+    return b;
+}
+
+static struct refusals *refusals_find(const struct blockage *b, const struct job_function *f)
+{
+    struct refusals *r;
+    HASH_FIND_STR(b->functions, f->name, r);
+    return r;
+}
+
+static void refusal_count(struct blockage *b, struct unstored *u, const struct job_function *f)
+{
+    struct refusals *r = refusals_find(b, f);
+    if (r == NULL) {
+        r = mem_must(mem_zalloc(1, sizeof *r));
+        (void)snprintf(r->function, sizeof r->function, "%s", f->name);
+        HASH_ADD_STR(b->functions, function, r);
+    }
+    r->outputs++;
+    b->outputs++;
+    u->refusals = r;
+    u->blockage = b;
+}
+
+/* max: the refused outputs at which a function stops although attempts may free space. */
+static bool is_stopped(const struct blockage *b, const struct job_function *f, uint32_t max)
+{
+    const struct refusals *r = b == NULL ? NULL : refusals_find(b, f);
+    return b != NULL && (f->space->input_file_bytes == 0 || (r != NULL && r->outputs >= max));
+}
+
+static void block(struct core *c, struct core_time now, struct unstored *u,
+                  const struct job_function *f, const char *why)
+{
+    struct blockage *b = u->blockage != NULL ? u->blockage : blockage_find(c, f);
+    if (b == NULL) {
+        b = mem_must(mem_zalloc(1, sizeof *b));
+        b->space = f->space->name;
+        b->since_us = now.mono_us;
+        HASH_ADD_STR(c->blockages, space.text, b);
+    }
+    if (u->blockage == NULL) {
+        refusal_count(b, u, f);
+    }
+    (void)snprintf(b->function, sizeof b->function, "%s", f->name);
+    (void)snprintf(b->why, sizeof b->why, "%s", why);
+    evictions_ask(c, &b->space);
+}
+
+static void take_refusal(struct core *c, struct core_time now, uint64_t peer,
+                         const struct result *r, const char *why)
+{
+    const struct job *j = jobs_find(&c->catalog.jobs, r->invocation);
+    struct unstored *u = find(c, r->invocation);
+    if (j == NULL || j->state != INVOCATION_QUEUED) {
+        /* Canceled or expired meanwhile: the agent is told to forget the output. */
+        durable_late(c, now, peer, r);
+    } else if (u != NULL) {
+        block(c, now, u, j->function, why);
+    }
+}
+
+/* Small outputs are stored in the replicated state. */
+static bool memory_is_full(const struct core *c, const struct job_function *f, struct errmsg *msg)
+{
+    return f->state != NULL && !status_is_ok(work_bounds_outputs(c, f->state, msg));
+}
+
+bool unstored_blocks(const struct core *c, const struct job_function *f)
+{
+    return is_stopped(blockage_find(c, f), f, UNSTORED_REFUSED_MAX) || memory_is_full(c, f, NULL);
+}
+
+static void blockage_text(const struct blockage *b, char out[UNSTORED_TEXT_BYTES])
+{
+    (void)snprintf(out, UNSTORED_TEXT_BYTES,
+                   "outputs of namespace %s cannot be stored, so no attempt starts: %s; free space "
+                   "with skep release, or raise limits.payloads",
+                   b->space.text, b->why);
+}
+
+void unstored_explain(const struct core *c, const struct job_function *f, const struct job *j,
+                      char out[UNSTORED_TEXT_BYTES])
+{
+    const struct blockage *b = blockage_find(c, f);
+    out[0] = '\0';
+    if (j != NULL && (j->state != INVOCATION_QUEUED || j->running != NULL || j->delayed)) {
+        return;
+    }
+    struct errmsg msg;
+    if (is_stopped(b, f, 1)) {
+        blockage_text(b, out);
+    } else if (j != NULL && memory_is_full(c, f, &msg)) {
+        (void)snprintf(out, UNSTORED_TEXT_BYTES, "%s", msg.text);
+    }
+}
+
+void unstored_alert(struct core *c, struct core_time now)
+{
+    for (const struct blockage *b = c->blockages; b != NULL; b = b->hh.next) {
+        char text[UNSTORED_TEXT_BYTES], command[ALERT_COMMAND_BYTES];
+        blockage_text(b, text);
+        (void)snprintf(command, sizeof command, "skep why %s", b->function);
+        const struct alert_found found = {.kind = ALERT_OUTPUTS_BLOCKED,
+                                          .object = b->space.text,
+                                          .since_us = b->since_us,
+                                          .count = b->outputs,
+                                          .command = command};
+        alert_raise(c, now, &found, "%s", text);
+    }
+}
+
+/* ---- Events ---- */
+
+/* The attempt is over, and its invocation waits for the result. Returns the instance whose slot
+ * that has freed, or NULL. */
+static struct instance *attempt_over(struct core *c, struct core_time now, const struct result *r,
+                                     const char *why)
+{
+    struct instance *i = instance_find(c, r->instance);
+    struct attempt *a = attempt_find(c, r->invocation);
+    bool runs = a != NULL && a->job != NULL && a->instance == i && a->attempt == r->attempt &&
+                a->attempt_term == r->attempt_term;
+    if (runs) {
+        if (why[0] != '\0') {
+            char id[ID_STRING_BYTES];
+            id_format(a->id, INVOCATION_PREFIX, id);
+            decisions_of(c, now, ABOUT(.function = a->function->name, .subject = id),
+                         "attempt %u of %s is over; its output waits to be stored: %.150s",
+                         a->attempt, a->function->name, why);
+        }
+        durable_leave(c, a);
+    }
+    wait_for_output(c, now, r, runs);
+    if (i == NULL || !(runs || instance_foreign_take(i, r->invocation, r->attempt))) {
+        return NULL;
+    }
+    i->used_us = now.mono_us;
+    instance_refile(c, i);
+    return i;
+}
+
+static bool may_report(const struct core *c, uint64_t peer, struct id128 instance)
+{
+    const struct instance *i = instance_find(c, instance);
+    return c->leader && (i == NULL || i->node->peer == peer);
+}
+
+static void output_waits(struct core *c, struct core_time now, uint64_t peer,
+                         const struct result *r, const char *why, bool refused)
+{
+    if (!may_report(c, peer, r->instance)) {
+        return;
+    }
+    struct instance *freed = attempt_over(c, now, r, why);
+    if (refused) {
+        take_refusal(c, now, peer, r, why);
+    }
+    if (freed != NULL) {
+        dispatch(c, now, freed->function);
+    }
+}
+
+void unstored_reported(struct core *c, struct core_time now, uint64_t peer,
+                       const struct node_register *r)
+{
+    for (size_t k = 0; k < r->finished_count; k++) {
+        const struct attempt_report *f = &r->finished[k];
+        const struct result follows = {.invocation = f->invocation,
+                                       .attempt = f->attempt,
+                                       .attempt_term = f->attempt_term,
+                                       .instance = f->instance};
+        if (may_report(c, peer, f->instance)) {
+            (void)attempt_over(c, now, &follows, "");
+        }
+    }
+}
+
+void core_output_waits(struct core *c, struct core_time now, uint64_t peer, const struct result *r,
+                       const char *why)
+{
+    output_waits(c, now, peer, r, why, false);
+}
+
+void core_output_refused(struct core *c, struct core_time now, uint64_t peer,
+                         const struct result *r, const char *why)
+{
+    output_waits(c, now, peer, r, why, true);
+}
+
+void unstored_end(struct core *c, struct core_time now, struct id128 invocation)
+{
+    struct unstored *u = find(c, invocation);
+    if (u != NULL) {
+        end(c, now, u);
+    }
+}
+
+void unstored_tick(struct core *c, struct core_time now)
+{
+    while (c->unstored != NULL && c->unstored->until_us <= now.mono_us) {
+        end(c, now, c->unstored);
+    }
+}
+
+void unstored_role_lost(struct core *c, struct core_time now)
+{
+    while (c->unstored != NULL) {
+        end(c, now, c->unstored);
+    }
+}

@@ -1,0 +1,61 @@
+/* The bounds that keep one namespace's calls and durable invocations from exhausting what all
+ * namespaces share (common/share.h). The leader checks them before it accepts or proposes anything,
+ * so no replica's state depends on them.
+ *
+ * Each check returns LIMIT with a text that names the namespace or function, and the bound. */
+#ifndef SCHEDULER_CORE_INVOCATIONS_WORK_BOUNDS_H
+#define SCHEDULER_CORE_INVOCATIONS_WORK_BOUNDS_H
+
+#include "scheduler/core/base/parts.h"
+#include "scheduler/core/invocations/streams.h"
+
+enum {
+    /* Only a namespace that keeps replacing its users and tokens can have more. */
+    WORK_TENANTS_MAX = 60000,
+};
+
+/* One more open call of f, with an input of that size. */
+NODISCARD struct status work_bounds_call(struct core *c, struct core_time now,
+                                         const struct function_state *f, size_t bytes,
+                                         struct errmsg *msg);
+/* One more call of f that asks for items; *mode is what it gets. At the bound, a caller that has
+ * not asked for all items gets them joined. */
+NODISCARD struct status work_bounds_stream(struct core *c, struct core_time now,
+                                           const struct function_state *f, uint32_t asked,
+                                           enum stream_mode *mode, struct errmsg *msg);
+/* One more request that waits for the end of j. */
+NODISCARD struct status work_bounds_waiter(struct core *c, struct core_time now,
+                                           const struct job *j, struct errmsg *msg);
+/* A spawn. storing: the payloads that are being replicated and are not proposed yet. A spawn whose
+ * key is known stores nothing, and passes. */
+NODISCARD struct status work_bounds_spawn(struct core *c, struct core_time now,
+                                          const struct command_spawn *s,
+                                          const struct core_storing *storing, struct errmsg *msg);
+/* A part of an upload, for a function that exists. A part that the upload has already passes. */
+NODISCARD struct status work_bounds_part(struct core *c, struct core_time now,
+                                         const struct command_part *p,
+                                         const struct core_storing *storing, struct errmsg *msg);
+/* A user's command about durable invocations, just before it is proposed. */
+NODISCARD struct status work_bounds_request(struct core *c, struct core_time now,
+                                            const struct command *cmd, const char *user,
+                                            struct errmsg *msg);
+/* Whether the leader's memory takes more outputs of f's namespace. If not, none of its attempts
+ * should start. Costs no lookup; msg may be NULL. core_output_check is for payload files. */
+NODISCARD struct status work_bounds_outputs(const struct core *c, const struct function_state *f,
+                                            struct errmsg *msg);
+/* Has evictable outputs deleted while work_bounds_outputs holds f's work. */
+void work_bounds_round(struct core *c, const struct function_state *f);
+
+/* Returns LIMIT, with the reason, while a bound of f's namespace refuses or holds work. */
+NODISCARD struct status work_bounds_reached(const struct core *c, struct core_time now,
+                                            const struct function_state *f, struct errmsg *msg);
+/* Raises namespace_full. A pass over all functions checks each namespace once. */
+void work_bounds_alert(struct core *c, struct core_time now, const struct function_state *f);
+
+/* What a spawn keeps in memory, beside what every invocation does. */
+static inline size_t work_bounds_spawn_bytes(const struct command_spawn *s)
+{
+    return s->payload.size + s->trace.size;
+}
+
+#endif

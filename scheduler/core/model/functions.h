@@ -1,0 +1,158 @@
+/* What the leader remembers of each function.
+ *
+ * A function is awake while a round has anything to decide about it (rounds.c). Whoever gives it
+ * work, or changes its instances, wakes it. */
+#ifndef SCHEDULER_CORE_MODEL_FUNCTIONS_H
+#define SCHEDULER_CORE_MODEL_FUNCTIONS_H
+
+#include "scheduler/core/base/parts.h"
+#include "scheduler/core/model/namespace_states.h"
+#include "scheduler/core/scaling/claims.h"
+#include "scheduler/core/scaling/crash_loops.h"
+#include "scheduler/core/scaling/failing_calls.h"
+#include "scheduler/core/scaling/fair_share.h"
+#include "scheduler/core/scaling/obstacles.h"
+#include "scheduler/core/scaling/restarts.h"
+#include "scheduler/core/scaling/revision_records.h"
+#include "scheduler/core/scaling/rollout.h"
+#include "scheduler/core/scaling/scale_buffer.h"
+#include "scheduler/core/scaling/snapshot_starts.h"
+#include "scheduler/core/scaling/trials.h"
+#include "scheduler/placement/run_times.h"
+
+/* The state of one revision of a function. It lives while the revision is the current one or the
+ * canary, or has instances. */
+struct revision_state {
+    struct digest id;
+    const struct catalog_revision *revision; /* NULL unless it is the current one or the canary */
+    uint32_t slots;                          /* in use */
+    struct attempt *pinned;                  /* calls that wait for it: pinned_calls.h */
+    uint32_t pinned_count;
+    uint32_t instances;
+    uint32_t starting, ready; /* without those that their agents end */
+    uint32_t leaving;         /* of the ready ones: instance_is_leaving */
+    uint32_t failures;        /* starts that failed in a row */
+    uint64_t backoff_until_us;
+    /* starts that agents refused since one began, since when, and what the last one said */
+    uint32_t refused;
+    uint64_t refused_us;
+    uint64_t refused_changes; /* core.node_changes when the wait was set */
+    char refused_why[REASON_BYTES_MAX];
+    struct crash_loop crash_loop;
+    struct revision_state *prev, *next;
+};
+
+/* Calls that timed out in the queue, each less than QUEUE_TIMEOUTS_US after the one before. */
+struct queue_timeouts {
+    uint64_t count, first_us, last_us;
+};
+enum { QUEUE_TIMEOUTS_US = 60000000 };
+
+/* The leader's state of a function. It lives as long as the function, or as long as an instance or
+ * call of it. */
+struct function_state {
+    char name[NAME_BYTES_MAX + 1];
+    const struct catalog_revision *current; /* NULL once the function is deleted */
+    /* of current; of the digest zero once it is deleted */
+    struct revision_state *side;
+    struct revision_state *sides;
+    struct revision_state *canary; /* NULL without an open release, and on a follower */
+    struct release_run *release;   /* release_runs.h; not NULL while there is a canary */
+    /* side or canary: the revision of the next start, which the claim and the group are for */
+    struct revision_state *next;
+    uint64_t index;    /* of the command that made it current */
+    uint64_t used_ms;  /* the catalog's time when current became that, or when it was loaded */
+    uint32_t priority; /* placement.priority, 1 to MANIFEST_PRIORITY_MAX */
+    /* scaling.min, max and buffer with their overrides. Read these, never those of the spec. */
+    struct scale_bounds bounds;
+    struct scale_buffer buffer;
+    struct namespace_state *space;
+    struct function_state *space_prev, *space_next;
+    struct fleet_group *group;
+    struct instance *instances;
+    uint32_t instances_count;
+    uint32_t draining; /* instances on draining nodes */
+    uint32_t outdated; /* instances with an old secret, plus those that are misplaced */
+    struct function_share share;
+    struct instance *free;
+    struct instance *canary_free; /* the canary's instances are not in `free` */
+    struct instance *kept;        /* idle instances that scaling.min keeps */
+    struct call_load calls;       /* queued and running */
+    struct attempt *queue;
+    uint32_t queued;
+    uint32_t pinned;           /* the sum of its sides' pinned_count */
+    uint32_t slots;            /* in use, of all its instances */
+    struct job_function *jobs; /* its durable invocations */
+    uint32_t turn;             /* whose turn it is: a call's or a durable invocation's */
+    uint64_t jobs_pause_us;    /* no durable attempt starts before */
+    uint64_t job_started_us;   /* when its last durable attempt started */
+    struct run_times times;
+    uint64_t ready_us; /* when an instance last became ready */
+    /* It has evicted an instance of its own, and no replacement has become ready since. */
+    bool replacing;
+    bool awake;
+    struct function_state *awake_prev, *awake_next;
+    struct claim claim;
+    struct handover handover;
+    struct trial trial;
+    struct restart restart;
+    struct snapshot_start snapshot_start;
+    struct keep_warm *warm; /* NULL unless scaling.idle is auto */
+    struct revision_records records;
+    struct obstacles obstacles;
+    struct queue_timeouts timeouts;
+    struct failing_calls failing;
+    struct usage *usage;   /* NULL: it was not used */
+    uint64_t pending_us;   /* since when no node has room for an instance; 0: not so */
+    uint64_t lacked_us;    /* function_waits.h */
+    bool pending_for_good; /* no node that is in use could have room */
+    char pending_why[REASON_BYTES_MAX];
+    UT_hash_handle hh;
+};
+
+/* The spec of the next instance of a function that is not deleted. */
+static inline const struct function_spec *function_next_spec(const struct function_state *f)
+{
+    return &f->next->revision->spec;
+}
+
+/* The instances that are ready or start, and that nothing replaces. */
+static inline uint32_t revision_state_staying(const struct revision_state *s)
+{
+    return s->ready - s->leaving + s->starting;
+}
+
+struct function_state *function_state_find(const struct core *c, const char *name);
+/* Follows the catalog's function of that name, after a command has named it. */
+void function_state_sync(struct core *c, struct core_time now, const char *name);
+/* Follows all of the catalog's functions. */
+void function_states_sync(struct core *c, struct core_time now);
+/* Frees the state of a deleted function once nothing of it is left. */
+void function_state_release(struct core *c, struct function_state *f);
+/* Frees all states; instances and calls are gone before. */
+void function_states_clear(struct core *c);
+
+/* Makes the next start one of that side. What the function has claimed for the other is lost. */
+void function_next_set(struct core *c, struct function_state *f, struct revision_state *next);
+
+void function_wake(struct core *c, struct function_state *f);
+void function_rest(struct core *c, struct function_state *f);
+
+/* The instances that take calls, those of the revision before among them. */
+uint32_t function_serving(const struct function_state *f);
+/* The same without those on draining nodes, or with an old secret. */
+uint32_t function_staying(const struct function_state *f);
+/* How many of those scaling.min does not ask for. */
+uint32_t function_surplus(const struct function_state *f);
+/* The calls and durable invocations that wait for a slot. */
+uint32_t function_demand(const struct core *c, const struct function_state *f);
+
+/* Finds the function's side of a revision; NULL: it has none. */
+struct revision_state *revision_state_find(const struct function_state *f,
+                                           const struct digest *revision);
+/* Finds the function's side of a revision, or makes it. */
+struct revision_state *revision_state_get(struct function_state *f, const struct digest *revision);
+/* Frees a side that is neither current nor the canary, and has no instances. */
+void revision_state_release(struct function_state *f, struct revision_state *s);
+
+#endif

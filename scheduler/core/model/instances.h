@@ -1,0 +1,150 @@
+/* Instances as the leader sees them. */
+#ifndef SCHEDULER_CORE_MODEL_INSTANCES_H
+#define SCHEDULER_CORE_MODEL_INSTANCES_H
+
+#include "scheduler/core/base/parts.h"
+#include "scheduler/core/scaling/fair_share.h"
+#include "scheduler/core/scaling/secret_updates.h"
+#include "scheduler/core/scaling/waves.h"
+
+/* An attempt that runs in an instance, and whose answer nobody waits for. */
+struct foreign {
+    struct id128 invocation;
+    uint32_t attempt;
+    struct foreign *prev, *next;
+};
+
+/* Where an idle instance is listed. */
+enum shelf {
+    SHELF_NONE,
+    SHELF_IDLE, /* core.idle, least recently used first: it may be evicted */
+    SHELF_KEPT, /* its function's kept: scaling.min asks for it, and nobody looks at it */
+};
+
+/* The limit that an instance exceeds. It then takes no new work, and stops as soon as it is
+ * idle. */
+enum excess { EXCESS_NONE, EXCESS_QUOTA, EXCESS_NODE, EXCESS_MAX };
+
+enum { INSTANCE_LEVELS = 8 };
+
+/* What an instance is: STARTING -> READY -> STOPPING -> ENDED (then it is gone); any state ->
+ * ENDED. */
+struct instance {
+    struct id128 id;
+    struct function_state *function;
+    struct revision_state *side;
+    struct node *node;
+    uint32_t state;   /* enum instance_state */
+    uint32_t counted; /* the state that its side counts it in; 0: none */
+    uint32_t concurrency;
+    uint32_t inflight; /* calls of this leader that run here */
+    uint32_t foreign;  /* how many foreigners there are */
+    uint32_t waiting;  /* of both kinds, those that wait for children: nested_waits.h */
+    uint32_t stuck;    /* of those; 0 outside of nested_deadlocks.c */
+    uint32_t withheld; /* slots left free, since the agent refused calls for lack of room */
+    bool counted_leaving;
+    bool in_free;
+    bool ending;        /* its agent stops it, and would refuse what comes */
+    bool unheard;       /* its agent has not said what became of its start */
+    bool given_up;      /* it is to leave, and no other instance takes over from it */
+    bool forced;        /* ended before its work was: by a drain or a preemption */
+    bool cpu_released;  /* it is idle or waits, and reserves no CPU: idle_cpu.h */
+    bool pause_renewed; /* set while preemption.c updates the pauses of a claim */
+    bool reported;      /* the registration being taken names it */
+    /* set while its READY event is handled: calls that it gets meanwhile have waited for it */
+    bool just_ready;
+    uint64_t misplaced_us; /* since when it must leave its node (label_updates.h); 0: it may stay */
+    uint64_t restarted_ms; /* the function's last restart before this instance began: restarts.h */
+    enum holding holding;
+    enum excess excess;
+    enum shelf shelf;
+    struct attempt *attempts; /* running here */
+    /* of the function's instances with a free slot; most recently used first */
+    struct instance *free_prev, *free_next;
+    struct instance **free_list; /* which list that is, while in_free */
+    struct instance *shelf_prev, *shelf_next;
+    struct wheel_entry watch; /* when instance_watch.c looks at it */
+    uint64_t sequence;        /* grows in the order in which this leader learns of instances */
+    uint64_t created_us, used_us, stop_sent_us, startup_us;
+    /* keep_warm.c, until the instance is used again */
+    bool prewarmed;
+    uint32_t kept_for;      /* enum auto_idle_reason */
+    uint64_t kept_until_us; /* 0: not decided */
+
+    uint64_t withheld_us;   /* when the agent last refused a call for lack of room */
+    uint64_t start_seen_us; /* when the agent last said that it fetches, waits or starts */
+    uint64_t place_us;      /* of its start: not the agent's part */
+    uint64_t ready_us;      /* when it became ready; 0: not under this leader */
+    uint64_t fetch_bytes, fetched_bytes; /* as in instance_report */
+    struct foreign *foreigners;
+    struct fleet_hold *hold;
+    uint32_t cpu_millis;
+    uint64_t memory_bytes;
+    uint32_t gpus, gpu_millis;         /* devices that it has; what it holds of them together */
+    struct function_state *paused_for; /* whose claim keeps it from new work; NULL: none */
+    struct instance *paused_prev, *paused_next;
+    struct instance *prev, *next;           /* of the function, oldest first */
+    struct instance *node_prev, *node_next; /* of the node, oldest first */
+    struct instance_usage usage;
+    uint64_t usage_us;                /* when that was reported; 0: never */
+    uint32_t levels[INSTANCE_LEVELS]; /* what it adds to the meters: usage_levels.h */
+    struct secret_updates rotation;
+    struct wave_entry wave;
+    struct instance_start start; /* the agent's part of the start's phases */
+    UT_hash_handle hh;
+};
+
+/* A starting instance that holds so much of the node; claim->owner is not read. The caller sets its
+ * concurrency, then calls instance_changed. */
+struct instance *instance_new(struct core *c, struct core_time now, struct function_state *f,
+                              struct node *n, struct id128 id, const struct fleet_claim *claim);
+struct instance *instance_find(const struct core *c, struct id128 id);
+/* Puts the instance on the lists that its slots and state ask for, and sets its watch. */
+void instance_refile(struct core *c, struct instance *i);
+/* The same after a change of its state, which its function counts. */
+void instance_changed(struct core *c, struct instance *i);
+bool instance_usable(const struct instance *i);
+bool instance_is_current(const struct instance *i);
+/* Whether it is of the current revision or of the canary. */
+bool instance_is_live(const struct instance *i);
+/* Whether an attempt runs there that does not wait for children. */
+bool instance_works(const struct instance *i);
+/* Whether the instance counts towards neither scaling.min nor scaling.max. */
+bool instance_is_leaving(const struct instance *i);
+/* Whether anything but durable attempts of this leader runs there. */
+bool instance_runs_calls(const struct instance *i);
+/* Moves an instance of SHELF_IDLE to SHELF_KEPT. */
+void instance_keep(struct core *c, struct instance *i);
+/* Moves the function's kept instances back once it has more than scaling.min. */
+void instances_unkeep(struct core *c, struct function_state *f);
+/* Notes an attempt that nobody waits for. Each is known by its number, so that the result of
+ * another attempt frees no slot. */
+void instance_foreign_add(struct instance *i, struct id128 invocation, uint32_t attempt);
+bool instance_foreign_take(struct instance *i, struct id128 invocation, uint32_t attempt);
+void instance_foreign_clear(struct instance *i);
+/* Keeps the progress of the fetch that the instance's start waits for. */
+void instance_fetch_note(struct instance *i, const struct instance_report *r);
+/* Describes that progress. False: the instance waits for no fetch. */
+bool instance_fetch_explain(const struct instance *i, char *out, size_t out_size);
+/* Tells an agent to stop an instance, which the leader need not know. */
+void instance_send_stop(struct core *c, uint64_t peer, struct id128 id, bool kill,
+                        const char *reason);
+/* Gives it no more work, and stops it once what runs there has ended. */
+void instance_finish(struct core *c, struct core_time now, struct instance *i, const char *reason);
+/* Stops an instance on which nothing runs; it is killed if it takes too long. */
+void instance_retire(struct core *c, struct core_time now, struct instance *i, const char *reason);
+/* Ends it with all that runs there. */
+void instance_kill(struct core *c, struct core_time now, struct instance *i, const char *reason);
+/* Frees it, and perhaps its function's state; no other instance. */
+void instance_gone(struct core *c, struct core_time now, struct instance *i, enum status_code code,
+                   const char *message);
+void instances_event(struct core *c, struct core_time now, struct node *n,
+                     const struct instance_report *r, enum status_code code);
+/* Forgets all instances; nothing runs on them. */
+void instances_clear(struct core *c);
+/* The function of an instance that runs, or is one of the last that ended; "" of any other. */
+const char *instance_function_name(const struct core *c, struct id128 id);
+/* Those that have ended in a namespace that is deleted are no longer of its name. */
+void instances_forget(struct core *c, const char *space);
+
+#endif

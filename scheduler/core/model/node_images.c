@@ -1,0 +1,85 @@
+/* Which nodes have which images, as far as their instances tell: one that is ready runs in its
+ * image. A node may have more, and may have lost one since; whoever asks it hears that. */
+#include "scheduler/core/model/node_images.h"
+
+#include "common/store/image_map.h"
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/model/nodes.h"
+
+static bool digest_of_pin(const char *pin, struct digest *out)
+{
+    struct image_ref ref;
+    if (pin == NULL || pin[0] == '\0' || !status_is_ok(image_ref_parse(pin, &ref, NULL)) ||
+        !ref.pinned) {
+        return false;
+    }
+    *out = ref.digest;
+    return true;
+}
+
+/* A node with a function's layer very likely has its root image too, but not the reverse. */
+bool node_image_of(const struct function_spec *spec, struct digest *out)
+{
+    return digest_of_pin(spec->layers_count > 0 ? spec->layers[0].value : spec->image, out);
+}
+
+uint32_t node_images_version(const struct core *c, const struct function_spec *spec)
+{
+    struct catalog_image *images[SPEC_IMAGES_MAX];
+    for (size_t k = images_of_spec(&c->catalog.images, spec, images); k > 0; k--) {
+        if (images[k - 1]->spec.bytes > IMAGE_FIXED_BYTES_MAX) {
+            return IMAGE_CONTENT_VERSION;
+        }
+    }
+    return 0;
+}
+
+static bool has(const struct node *n, const struct digest *image)
+{
+    for (uint32_t i = 0; i < n->images_count && i < NODE_IMAGES_MAX; i++) {
+        if (digest_compare(&n->images[i], image) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void pin_add(struct core *c, struct node *n, const char *pin)
+{
+    struct digest image;
+    if (!digest_of_pin(pin, &image) || has(n, &image)) {
+        return;
+    }
+    struct digest *slot = &n->images[n->images_count % NODE_IMAGES_MAX];
+    if (n->images_count++ >= NODE_IMAGES_MAX) {
+        fleet_node_stock(c->fleet, n->placed, FLEET_STOCK_IMAGE, slot, false);
+    }
+    *slot = image;
+    fleet_node_stock(c->fleet, n->placed, FLEET_STOCK_IMAGE, slot, true);
+}
+
+void node_image_add(struct core *c, struct node *n, const struct function_spec *spec)
+{
+    pin_add(c, n, spec->image);
+    for (size_t i = 0; i < spec->layers_count; i++) {
+        pin_add(c, n, spec->layers[i].value);
+    }
+}
+
+void node_images_forget(struct core *c, struct node *n)
+{
+    for (uint32_t i = 0; i < n->images_count && i < NODE_IMAGES_MAX; i++) {
+        fleet_node_stock(c->fleet, n->placed, FLEET_STOCK_IMAGE, &n->images[i], false);
+    }
+    n->images_count = 0;
+}
+
+size_t node_image_source(const struct core *c, const struct node *n, const char *pin, uint64_t turn,
+                         struct pair *out)
+{
+    struct digest image;
+    if (!digest_of_pin(pin, &image) || has(n, &image)) {
+        return 0;
+    }
+    return nodes_with(c, FLEET_STOCK_IMAGE, &image, turn, out, 1);
+}

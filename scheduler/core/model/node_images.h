@@ -1,0 +1,19 @@
+/* Which images nodes have. */
+#ifndef SCHEDULER_CORE_MODEL_NODE_IMAGES_H
+#define SCHEDULER_CORE_MODEL_NODE_IMAGES_H
+
+#include "scheduler/core/base/parts.h"
+
+/* Notes that an instance of that function is ready on n, so that n has its images. */
+void node_image_add(struct core *c, struct node *n, const struct function_spec *spec);
+void node_images_forget(struct core *c, struct node *n);
+/* The digest of the image or layer that placement prefers nodes by. False: it has none. */
+bool node_image_of(const struct function_spec *spec, struct digest *out);
+/* The version that an agent needs to fetch the function's images; 0: any. */
+uint32_t node_images_version(const struct core *c, const struct function_spec *spec);
+/* Finds another node that n can get the image NAME@sha256:DIGEST from, none when n has it: name and
+ * address, borrowed from the node. turn spreads the choice. Returns how many, 0 or 1. */
+size_t node_image_source(const struct core *c, const struct node *n, const char *pin, uint64_t turn,
+                         struct pair *out);
+
+#endif

@@ -1,0 +1,50 @@
+/* The condition of a pool's machines, as the leader sees it now. Nothing here changes state. */
+#ifndef SCHEDULER_CORE_MODEL_POOL_MACHINES_H
+#define SCHEDULER_CORE_MODEL_POOL_MACHINES_H
+
+#include "scheduler/core/base/parts.h"
+#include "scheduler/state/pools.h"
+
+struct pool_watch;
+
+enum { POOL_FAILURES_SICK = 3 }; /* From so many on, one machine is tried every half hour. */
+
+/* serving, booting, leaving, lost, held and removing add up to all. */
+struct pool_counts {
+    uint32_t serving;
+    uint32_t booting; /* WANTED and BOOTING */
+    uint32_t leaving;
+    uint32_t lost;     /* JOINED, but its node is lost */
+    uint32_t held;     /* cordoned or drained by an operator */
+    uint32_t removing; /* REMOVING and STRAY */
+    uint32_t all;
+    uint32_t outdated; /* of those that serve */
+    uint32_t unproven; /* serve and are not outdated, but their GPUs do not work yet */
+    uint32_t leaving_outdated, leaving_lost; /* of those that leave */
+};
+
+struct pool_counts pool_count(const struct core *c, const struct catalog_pool *p);
+/* JOINED, not lost, and neither cordoned nor draining. Its node may not have connected to a new
+ * leader yet. */
+bool machine_serves(const struct core *c, const struct catalog_machine *m);
+/* For how long the node of a JOINED or LEAVING machine has been silent; 0: it is not lost. */
+uint64_t machine_lost_us(const struct core *c, const struct catalog_machine *m);
+/* Its node has not started a cell, or has a GPU that has failed or is not checked yet. */
+bool machine_is_faulty(const struct core *c, const struct catalog_machine *m);
+/* The last list shows several running machines of its name. A `remove` ends all of them. */
+bool machine_is_doubled(const struct core *c, const struct catalog_machine *m);
+/* Why the machine is to be replaced; NULL: it is not. */
+const char *machine_outdated(const struct core *c, const struct catalog_machine *m);
+/* "wanted", "booting", "ready", "lost", "cordoned", "leaving", "removing" or "stray". */
+const char *machine_condition(const struct core *c, const struct catalog_machine *m);
+
+/* Whether so many nodes are lost that a common cause is likelier than broken machines. Nothing is
+ * replaced then. */
+bool pool_is_braked(const struct pool_counts *n);
+/* Why the pool cannot add a machine now, apart from its max; NULL: it can. */
+const char *pool_obstacle(const struct core *c, const struct catalog_pool *p,
+                          char out[REASON_BYTES_MAX]);
+/* "pool/NAME": the subject of its decisions, and the object of its alerts. */
+void pool_subject(const char *pool, char out[NAME_BYTES_MAX + 1]);
+
+#endif

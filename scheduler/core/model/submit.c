@@ -1,0 +1,249 @@
+/* Commands on their way into the log: limits their number, stamps and proposes them, and reports
+ * each result to its submitter exactly once.
+ *
+ *     core_submit -> core_env.propose -> core_apply -> core_proposed -> done */
+#include "common/share.h"
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/base/state_size.h"
+#include "scheduler/core/invocations/durable.h"
+#include "scheduler/core/invocations/work_bounds.h"
+#include "scheduler/core/model/work_in_flight.h"
+
+#include <stdio.h>
+#include <string.h>
+
+/* Since which version of the cluster its state has a secret. */
+enum { SECRET_VERSION = 3 };
+
+struct proposal {
+    uint64_t ticket;
+    core_done done;
+    void *data;
+    bool change;                 /* counts towards CORE_PENDING_MAX */
+    struct access_scope holder;  /* whose share of that it takes; empty: nobody's */
+    uint64_t growth;             /* state_size_growth */
+    bool functions;              /* changes a function */
+    struct pending_share *share; /* whose room it takes, and how much; NULL: nobody's */
+    size_t bytes;
+    struct work_in_flight work;
+    UT_hash_handle hh;
+};
+
+const char *command_function(const struct command *cmd)
+{
+    switch (cmd->type) {
+    case COMMAND_DEPLOY:
+        return cmd->command_deploy.spec->name;
+    case COMMAND_FUNCTION_DELETE:
+        return cmd->command_function_delete.name;
+    case COMMAND_FUNCTION_ROLLBACK:
+        return cmd->command_function_rollback.name;
+    case COMMAND_FUNCTION_SCALE:
+        return cmd->command_function_scale.name;
+    case COMMAND_FUNCTION_RESTART:
+        return cmd->command_function_restart.name;
+    case COMMAND_RELEASE_MOVE:
+        return cmd->command_release_move.name;
+    default:
+        return NULL;
+    }
+}
+
+/* It is over, whatever became of it: its room is free. */
+static void proposal_remove(struct core *c, struct proposal *p)
+{
+    HASH_DEL(c->proposals, p);
+    c->changes_pending -= p->change;
+    c->changes_pending_bytes -= p->growth;
+    c->functions_pending -= p->functions;
+    if (p->share != NULL) {
+        pending_shares_give(&c->work_pending, p->share, p->bytes);
+    }
+    work_in_flight_remove(c, &p->work);
+    mem_free(p);
+}
+
+void submit_close(struct core *c)
+{
+    struct proposal *o, *next;
+    HASH_ITER(hh, c->proposals, o, next) {
+        struct proposal done = *o;
+        proposal_remove(c, o);
+        done.done(done.data, status_of(STATUS_UNKNOWN),
+                  "the scheduler stopped; the change may or may not have happened", 0);
+    }
+}
+
+/* The first spawn brings the secret under which the state compares inputs. */
+static void secret_offer(const struct core *c, struct command *cmd,
+                         uint64_t secret[JOB_SECRET_BYTES / sizeof(uint64_t)])
+{
+    if (cmd->type != COMMAND_SPAWN || c->catalog.jobs.has_secret ||
+        core_cluster_version(c) < SECRET_VERSION) {
+        return;
+    }
+    for (size_t i = 0; i < JOB_SECRET_BYTES / sizeof secret[0]; i++) {
+        secret[i] = c->env.random(c->env.data);
+    }
+    cmd->command_spawn.input_secret = bytes_of(secret, JOB_SECRET_BYTES);
+}
+
+/* False: done was told why not. */
+static bool may_submit(struct core *c, struct core_time now, const struct command *cmd,
+                       core_done done, void *data)
+{
+    c->applying = now; /* done may be called at once, and then acts at this time. */
+    if (!c->leader) {
+        done(data, status_of(STATUS_NOT_LEADER), "this scheduler is not the leader", 0);
+        return false;
+    }
+    struct errmsg msg = {.text = ""};
+    struct status allowed = upgrade_allows(c, cmd, &msg);
+    if (!status_is_ok(allowed)) {
+        done(data, allowed, msg.text, 0);
+        return false;
+    }
+    return true;
+}
+
+static void submit(struct core *c, struct core_time now, const struct command *cmd,
+                   const struct proposal *like)
+{
+    struct command stamped = *cmd;
+    stamped.time_ms = durable_wall_ms(c, now);
+    uint64_t secret[JOB_SECRET_BYTES / sizeof(uint64_t)];
+    secret_offer(c, &stamped, secret);
+    struct proposal *p = mem_must(mem_zalloc(1, sizeof *p));
+    *p = *like;
+    p->ticket = ++c->ticket_last;
+    p->functions = command_function(cmd) != NULL;
+    p->work = work_in_flight_add(c, cmd, p->share != NULL);
+    HASH_ADD(hh, c->proposals, ticket, sizeof p->ticket, p);
+    c->changes_pending += p->change;
+    c->changes_pending_bytes += p->growth;
+    c->functions_pending += p->functions;
+    struct status s = c->env.propose(c->env.data, p->ticket, &stamped);
+    if (!status_is_ok(s)) {
+        proposal_remove(c, p);
+        const char *why =
+            s.code == STATUS_LIMIT && c->env.refusal != NULL ? c->env.refusal(c->env.data) : NULL;
+        like->done(like->data, s, why == NULL ? status_text(s.code) : why, 0);
+    }
+}
+
+/* The namespace that the change is for, if its members can ask for it. Revocations name no
+ * namespace, and share one holder. */
+static struct access_scope holder_of(const struct command *cmd)
+{
+    struct access_scope s = {.text = ""};
+    if (command_function(cmd) != NULL) {
+        s = access_scope_of(command_function(cmd));
+    } else if (cmd->type == COMMAND_EXERCISE && cmd->command_exercise.function != NULL &&
+               cmd->command_exercise.function[0] != '\0') {
+        s = access_scope_of(cmd->command_exercise.function);
+    } else if (cmd->type == COMMAND_SECRET_PUT) {
+        s = access_scope_of(cmd->command_secret_put.name);
+    } else if (cmd->type == COMMAND_SECRET_DELETE) {
+        s = access_scope_of(cmd->command_secret_delete.name);
+    } else if (cmd->type == COMMAND_BINDING_PUT) {
+        (void)snprintf(s.text, sizeof s.text, "%s", cmd->command_binding_put.scope);
+    } else if (cmd->type == COMMAND_API_TOKEN_PUT) {
+        (void)snprintf(s.text, sizeof s.text, "%s", cmd->command_api_token_put.scope);
+    } else if (cmd->type == COMMAND_BINDING_END || cmd->type == COMMAND_API_TOKEN_END ||
+               cmd->type == COMMAND_API_TOKEN_ROTATE || cmd->type == COMMAND_ACCESS_KEEP ||
+               cmd->type == COMMAND_NAMESPACE_SET) {
+        s = access_cluster;
+    }
+    return access_scope_namespace(&s);
+}
+
+static bool change_fits(const struct core *c, const struct access_scope *holder)
+{
+    const uint64_t total = c->changes_pending + 1;
+    if (holder->text[0] == '\0' || !namespaces_are_shared(c) ||
+        share_fits_within((struct share_use){total, total}, CORE_PENDING_MAX)) {
+        return total <= CORE_PENDING_MAX;
+    }
+    struct share_use use = {1, total};
+    for (const struct proposal *p = c->proposals; p != NULL; p = p->hh.next) {
+        use.own += strcmp(p->holder.text, holder->text) == 0;
+    }
+    return share_fits_within(use, CORE_PENDING_MAX);
+}
+
+void core_submit(struct core *c, struct core_time now, const struct command *cmd, core_done done,
+                 void *data)
+{
+    if (!may_submit(c, now, cmd, done, data)) {
+        return;
+    }
+    struct errmsg msg;
+    const uint64_t growth = state_size_growth(cmd);
+    const struct status fits = state_size_takes_change(c, growth, &msg);
+    if (!status_is_ok(fits)) {
+        done(data, fits, msg.text, 0);
+        return;
+    }
+    const struct access_scope holder = holder_of(cmd);
+    if (!change_fits(c, &holder)) {
+        done(data, status_of(STATUS_LIMIT), "too many changes are in flight; try again", 0);
+        return;
+    }
+    submit(c, now, cmd,
+           &(struct proposal){
+               .done = done, .data = data, .change = true, .holder = holder, .growth = growth});
+}
+
+void core_submit_work(struct core *c, struct core_time now, const struct command *cmd,
+                      const char *user, core_done done, void *data)
+{
+    if (!may_submit(c, now, cmd, done, data)) {
+        return;
+    }
+    struct errmsg msg;
+    struct status fits = work_bounds_request(c, now, cmd, user, &msg);
+    if (!status_is_ok(fits)) {
+        done(data, fits, msg.text, 0);
+        return;
+    }
+    size_t bytes = cmd->type == COMMAND_SPAWN ? work_bounds_spawn_bytes(&cmd->command_spawn) : 0;
+    struct pending_share *share = pending_shares_add(&c->work_pending, user, bytes);
+    submit(c, now, cmd,
+           &(struct proposal){.done = done, .data = data, .share = share, .bytes = bytes});
+}
+
+void core_submit_end(struct core *c, struct core_time now, const struct command *cmd,
+                     core_done done, void *data)
+{
+    if (may_submit(c, now, cmd, done, data)) {
+        submit(c, now, cmd, &(struct proposal){.done = done, .data = data});
+    }
+}
+
+void core_proposed(struct core *c, struct core_time now, uint64_t ticket, struct status s,
+                   uint64_t index)
+{
+    c->applying = now;
+    c->gate.now = now;
+    struct proposal *p;
+    HASH_FIND(hh, c->proposals, &ticket, sizeof ticket, p);
+    if (p == NULL) {
+        return;
+    }
+    struct proposal done = *p;
+    proposal_remove(c, p);
+    if (!status_is_ok(s)) {
+        const char *text = s.code == STATUS_UNKNOWN
+                               ? "leadership was lost; the change may or may not have happened"
+                               : status_text(s.code);
+        done.done(done.data, s, text, 0);
+        return;
+    }
+    const struct applied *o = &c->outcomes[index % OUTCOMES_MAX];
+    if (o->index != index) {
+        done.done(done.data, status_of(STATUS_UNKNOWN), "the outcome of the change was not kept",
+                  index);
+        return;
+    }
+    done.done(done.data, status_of(o->code), o->message, index);
+}

@@ -1,0 +1,148 @@
+#include "scheduler/core/model/usage_levels.h"
+
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/model/instances.h"
+#include "scheduler/core/model/node_gpus.h"
+#include "scheduler/core/model/nodes.h"
+#include "scheduler/core/stats/meter.h"
+
+_Static_assert(SERIES_INSTANCES + INSTANCE_LEVELS == SERIES_SEEN, "instances have those levels");
+
+enum {
+    RATE_US_MIN = 100000, /* between two readings of a CPU time, for a meaningful rate */
+    HEARTBEAT_US = 1000000,
+};
+
+static uint64_t memory_units(uint64_t bytes)
+{
+    return bytes / SERIES_MEMORY_UNIT + (bytes % SERIES_MEMORY_UNIT != 0);
+}
+
+static uint32_t bounded(uint64_t value)
+{
+    return value < UINT32_MAX ? (uint32_t)value : UINT32_MAX;
+}
+
+static void level_set(struct core *c, struct instance *i, enum series_value level, uint64_t value)
+{
+    uint32_t *own = &i->levels[level - SERIES_INSTANCES];
+    if (*own == bounded(value)) {
+        return;
+    }
+    struct meter *meters[USAGE_METERS_MAX];
+    const size_t count = usage_meters(c, i->function, i->node, meters);
+    for (size_t k = 0; k < count; k++) {
+        struct meter *m = meters[k];
+        if (m->kind != ACTIVITY_NODE || level < SERIES_CPU_USED) {
+            meter_level_set(c, m, level, m->levels[level] - *own + bounded(value));
+        }
+    }
+    *own = count > 0 ? bounded(value) : *own;
+}
+
+void usage_levels_instance(struct core *c, struct instance *i)
+{
+    if (i->state == INSTANCE_ENDED) {
+        for (enum series_value level = SERIES_INSTANCES; level < SERIES_SEEN; level++) {
+            level_set(c, i, level, 0);
+        }
+        return;
+    }
+    level_set(c, i, SERIES_INSTANCES, 1);
+    level_set(c, i, SERIES_CPU_RESERVED, i->cpu_released ? 0 : i->cpu_millis);
+    level_set(c, i, SERIES_MEMORY_RESERVED, memory_units(i->memory_bytes));
+    level_set(c, i, SERIES_GPU_RESERVED, i->gpu_millis);
+}
+
+/* The first reading gives the mean since the start, whose time is in the instance's ID. */
+static void instance_measured(struct core *c, struct instance *i, const struct instance_usage *u,
+                              uint64_t read_us)
+{
+    const uint64_t started_ms = i->id.high >> 16, now_ms = c->usages.now_ms;
+    const uint64_t age_us = now_ms > started_ms ? (now_ms - started_ms) * 1000 : 0;
+    const uint64_t span_us = i->usage_us == 0 ? (age_us > HEARTBEAT_US ? age_us : HEARTBEAT_US)
+                             : read_us > i->usage_us ? read_us - i->usage_us
+                                                     : 0;
+    if (span_us >= RATE_US_MIN && u->cpu_us >= i->usage.cpu_us) {
+        level_set(c, i, SERIES_CPU_USED, (u->cpu_us - i->usage.cpu_us) / (span_us / 1000));
+    }
+    level_set(c, i, SERIES_MEMORY_USED, memory_units(u->memory_bytes));
+    i->usage = *u;
+    i->usage_us = read_us;
+}
+
+struct gpu_use {
+    uint64_t busy_millis, memory_units;
+};
+
+static void gpu_use_add(struct gpu_use *use, const struct gpu_report *g, size_t users)
+{
+    const uint32_t percent = g->busy_percent < 100 ? g->busy_percent : 100;
+    use->busy_millis += (g->known & GPU_KNOWS_BUSY) != 0 ? percent * 10 / users : 0;
+    use->memory_units +=
+        (g->known & GPU_KNOWS_MEMORY) != 0 ? memory_units(g->memory_used_bytes) / users : 0;
+}
+
+/* The driver reports devices, so the instances that share one get equal parts. */
+static void instance_gpus_measured(struct core *c, struct instance *i)
+{
+    const struct gpu_inventory *all = &i->node->gpu;
+    struct gpu_use use = {0};
+    for (size_t k = 0; k < all->gpus_count; k++) {
+        const struct gpu_report *g = &all->gpus[k];
+        const size_t users =
+            fleet_hold_has_gpu(i->hold, g->uuid) ? node_gpu_users(i->node, g->uuid).count : 0;
+        if (users > 0) {
+            gpu_use_add(&use, g, users);
+        }
+    }
+    level_set(c, i, SERIES_GPU_BUSY, use.busy_millis);
+    level_set(c, i, SERIES_GPU_MEMORY, use.memory_units);
+}
+
+static void node_measured(struct core *c, struct node *n, const struct heartbeat *h)
+{
+    struct gpu_use use = {0};
+    for (size_t k = 0; k < n->gpu.gpus_count; k++) {
+        const struct gpu_report *g = &n->gpu.gpus[k];
+        if (g->parent == NULL || g->parent[0] == '\0') { /* A MIG instance is part of its GPU. */
+            gpu_use_add(&use, g, 1);
+        }
+    }
+    meter_level_set(c, n->meter, SERIES_CPU_USED, h->cpu_used_millis);
+    meter_level_set(c, n->meter, SERIES_MEMORY_USED, bounded(memory_units(h->memory_used_bytes)));
+    meter_level_set(c, n->meter, SERIES_GPU_BUSY, use.busy_millis);
+    meter_level_set(c, n->meter, SERIES_GPU_MEMORY, bounded(use.memory_units));
+    meter_level_set(c, n->meter, SERIES_SEEN, SERIES_SEEN_LEVEL);
+}
+
+void usage_levels_heartbeat(struct core *c, struct core_time now, struct node *n,
+                            const struct heartbeat *h)
+{
+    c->usages.now_ms = now.unix_ms;
+    /* Heartbeats may arrive in a burst, so the agent's clock measures the time between them. */
+    const uint64_t read_us = h->unix_ms != 0 ? h->unix_ms * 1000 : now.mono_us;
+    for (size_t k = 0; k < h->instances_count; k++) {
+        struct instance *i = instance_find(c, h->instances[k].instance);
+        if (i != NULL && i->node == n) {
+            instance_measured(c, i, &h->instances[k], read_us);
+        }
+    }
+    const bool gpus_are_new = h->gpu_count > 0 && n->gpu.gpus_count > 0;
+    for (struct instance *i = gpus_are_new ? n->instances : NULL; i != NULL; i = i->node_next) {
+        if (i->gpus > 0) {
+            instance_gpus_measured(c, i);
+        }
+    }
+    if (meter_ensure(&n->meter, ACTIVITY_NODE, n->name)) {
+        node_measured(c, n, h);
+    }
+}
+
+void usage_levels_node_lost(struct core *c, struct node *n)
+{
+    for (enum series_value level = SERIES_CPU_USED; level < SERIES_VALUES && n->meter != NULL;
+         level++) {
+        meter_level_set(c, n->meter, level, 0);
+    }
+}

@@ -1,0 +1,119 @@
+#include "scheduler/core/nodes/label_updates.h"
+
+#include "scheduler/core/access/access_rows.h"
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/base/decisions.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
+#include "scheduler/core/model/nodes.h"
+#include "scheduler/state/function_spec.h"
+#include "scheduler/state/node_labels.h"
+
+#include <string.h>
+
+/* Each argument is a label; an empty value removes it. */
+struct status make_node_label(const struct action *a, struct command *out)
+{
+    if (a->admin->args_count == 0) {
+        return status_fail(a->msg, STATUS_INVALID, "give labels: KEY=VALUE, or KEY- to remove one");
+    }
+    out->type = COMMAND_NODE_LABEL;
+    out->command_node_label = (struct command_node_label){
+        .name = a->admin->name, .labels = a->admin->args, .labels_count = a->admin->args_count};
+    return status_ok();
+}
+
+void label_updates_follow(const struct core *c, struct node *n)
+{
+    struct arena *a = &n->labels_arena;
+    arena_reset(a);
+    size_t count;
+    const struct node_label *all =
+        node_labels_list(&c->catalog, n->name, n->claims, n->claims_count, a, &count);
+    n->labels = mem_must(arena_zalloc(a, count, sizeof n->labels[0]));
+    n->labels_count = 0;
+    for (size_t i = 0; i < count; i++) {
+        const struct node_label *l = &all[i];
+        if (l->source != LABEL_IGNORED) {
+            n->labels[n->labels_count++] =
+                (struct pair){.key = mem_must(arena_text(a, l->key, strlen(l->key))),
+                              .value = mem_must(arena_text(a, l->value, strlen(l->value)))};
+        }
+    }
+}
+
+static bool has_label(const struct node *n, const struct pair *label)
+{
+    for (size_t k = 0; k < n->labels_count; k++) {
+        if (strcmp(n->labels[k].key, label->key) == 0 &&
+            strcmp(n->labels[k].value, label->value) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* NULL: the instance's node has every required label. */
+static const struct pair *label_missing(const struct core *c, const struct instance *i)
+{
+    const struct function_spec *spec = secret_updates_spec(c, i);
+    for (size_t k = 0; spec != NULL && k < spec->require_count; k++) {
+        if (!has_label(i->node, &spec->require[k])) {
+            return &spec->require[k];
+        }
+    }
+    return NULL;
+}
+
+static bool lacks_encryption(const struct core *c, const struct instance *i)
+{
+    const struct function_spec *spec = secret_updates_spec(c, i);
+    return spec != NULL && spec_is_sensitive(spec) && encryption_excludes(c, i->node);
+}
+
+const char *label_updates_reason(const struct core *c, const struct instance *i)
+{
+    return lacks_encryption(c, i) ? "its node lacks the encryption that data_class phi needs"
+                                  : "its node lacks a required label";
+}
+
+void label_updates_look(struct core *c, struct core_time now, struct node *n)
+{
+    for (struct instance *i = n->instances; i != NULL; i = i->node_next) {
+        const struct pair *missing = label_missing(c, i);
+        const bool exposed = lacks_encryption(c, i), misplaced = missing != NULL || exposed;
+        if (misplaced == (i->misplaced_us != 0) && (!exposed || i->given_up)) {
+            continue;
+        }
+        if (misplaced && i->misplaced_us == 0) {
+            i->misplaced_us = now.mono_us > 0 ? now.mono_us : 1;
+            i->function->outdated++;
+        }
+        if (exposed) {
+            i->given_up = true; /* It gets no further input while a replacement starts. */
+            decisions_of(c, now, ABOUT(.function = i->function->name),
+                         "an instance on %s is replaced: %s; see skep key status", n->name,
+                         label_updates_reason(c, i));
+        } else if (misplaced) {
+            decisions_of(c, now, ABOUT(.function = i->function->name),
+                         "an instance on %s is replaced: the node lacks the label %s=%s", n->name,
+                         missing->key, missing->value);
+        } else {
+            i->misplaced_us = 0;
+            i->function->outdated--;
+            i->given_up = i->given_up && (n->drain.on || i->rotation.outdated);
+        }
+        instance_changed(c, i);
+        if (exposed) {
+            instance_refile(c, i);
+        }
+    }
+}
+
+void label_updates_instance(struct core *c, struct core_time now, struct instance *i)
+{
+    if (i->misplaced_us != 0 && !i->given_up && drain_waits_in_vain(now, i, i->misplaced_us)) {
+        i->given_up = true;
+        instance_refile(c, i);
+    }
+}

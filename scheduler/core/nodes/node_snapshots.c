@@ -1,0 +1,114 @@
+/* Which memory snapshots nodes have: soft state, from what agents report. */
+#include "scheduler/core/nodes/node_snapshots.h"
+
+#include "proto/volumes.h"
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/cluster/namespace_deletions.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/nodes.h"
+
+#include <string.h>
+
+static bool is_offered(const struct snapshot_inventory *all, size_t hint, const struct digest *id)
+{
+    for (size_t k = 0; k < all->snapshots_count; k++) {
+        const struct snapshot_report *s = &all->snapshots[(hint + k) % all->snapshots_count];
+        if (digest_compare(&s->revision, id) == 0) {
+            return s->state == SNAPSHOT_OFFERED;
+        }
+    }
+    return false;
+}
+
+/* No instance of a revision starts from memory unless its manifest says so. */
+static bool is_unwanted(const struct core *c, const struct snapshot_report *s)
+{
+    const struct function_state *f = function_state_find(c, s->function);
+    const struct revision_state *side = f == NULL ? NULL : revision_state_find(f, &s->revision);
+    return side != NULL && side->revision != NULL && !snapshot_is_wanted(&side->revision->spec);
+}
+
+/* Takes off the node's stock what it does not offer any more. */
+static void drop(struct core *c, struct node *n, const struct snapshot_inventory *next)
+{
+    for (size_t k = 0; k < n->snapshots.snapshots_count; k++) {
+        const struct digest *id = &n->snapshots.snapshots[k].revision;
+        if (!is_offered(next, k, id)) {
+            fleet_node_stock(c->fleet, n->placed, FLEET_STOCK_SNAPSHOT, id, false);
+        }
+    }
+    arena_reset(&n->snapshots_arena);
+    n->snapshots = (struct snapshot_inventory){0};
+    n->snapshots_said = false;
+}
+
+void node_snapshots_forget(struct core *c, struct node *n)
+{
+    drop(c, n, &(struct snapshot_inventory){0});
+}
+
+void node_snapshots_keep(struct core *c, struct node *n, const struct snapshot_inventory *snapshots)
+{
+    drop(c, n, snapshots);
+    n->snapshots_said =
+        status_is_ok(snapshot_inventory_copy(&n->snapshots_arena, snapshots, &n->snapshots));
+    for (size_t k = 0; k < snapshots->snapshots_count; k++) {
+        const struct snapshot_report *s = &snapshots->snapshots[k];
+        bool kept = k < n->snapshots.snapshots_count;
+        if (s->state == SNAPSHOT_OFFERED && !is_unwanted(c, s)) {
+            fleet_node_stock(c->fleet, n->placed, FLEET_STOCK_SNAPSHOT, &s->revision, kept);
+        }
+    }
+    node_snapshots_sweep(c, n);
+}
+
+void node_snapshots_sweep(struct core *c, struct node *n)
+{
+    size_t count = 0;
+    for (size_t k = 0; k < n->snapshots.snapshots_count; k++) {
+        const struct snapshot_report *s = &n->snapshots.snapshots[k];
+        if (!snapshot_is_orphan(c, s) && !restart_outdates(c, s)) {
+            n->snapshots.snapshots[count++] = *s;
+            continue;
+        }
+        fleet_node_stock(c->fleet, n->placed, FLEET_STOCK_SNAPSHOT, &s->revision, false);
+        if (c->leader && n->peer != 0) {
+            (void)snapshot_discard(c, n, s);
+        }
+    }
+    n->snapshots.snapshots_count = count;
+}
+
+const struct snapshot_report *node_snapshot_find(const struct node *n,
+                                                 const struct digest *revision)
+{
+    for (size_t k = 0; k < n->snapshots.snapshots_count; k++) {
+        if (digest_compare(&n->snapshots.snapshots[k].revision, revision) == 0) {
+            return &n->snapshots.snapshots[k];
+        }
+    }
+    return NULL;
+}
+
+bool snapshot_is_wanted(const struct function_spec *spec)
+{
+    return spec->snapshot != NULL && strcmp(spec->snapshot, "memory") == 0;
+}
+
+bool node_offers_snapshot(const struct node *n, const struct catalog_revision *r)
+{
+    const struct snapshot_report *s =
+        snapshot_is_wanted(&r->spec) ? node_snapshot_find(n, &r->id) : NULL;
+    return s != NULL && s->state == SNAPSHOT_OFFERED;
+}
+
+size_t node_snapshot_sources(const struct core *c, const struct node *n,
+                             const struct catalog_revision *r, uint64_t turn,
+                             struct pair out[SNAPSHOT_SOURCES_MAX])
+{
+    /* A snapshot refers to the files in its own node's caches. */
+    if (!snapshot_is_wanted(&r->spec) || node_offers_snapshot(n, r) || spec_has_caches(&r->spec)) {
+        return 0;
+    }
+    return nodes_with(c, FLEET_STOCK_SNAPSHOT, &r->id, turn, out, SNAPSHOT_SOURCES_MAX);
+}

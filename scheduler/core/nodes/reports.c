@@ -1,0 +1,193 @@
+/* A registration lists a node's instances and attempts. What the leader knows and the list lacks is
+ * gone; what the list has and the leader does not know is adopted, or stopped. The work grows with
+ * that node alone. */
+#include "scheduler/core/nodes/reports.h"
+
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/base/decisions.h"
+#include "scheduler/core/cluster/namespace_deletions.h"
+#include "scheduler/core/invocations/attempts.h"
+#include "scheduler/core/invocations/dispatch.h"
+#include "scheduler/core/invocations/durable.h"
+#include "scheduler/core/invocations/unstored.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
+#include "scheduler/core/model/log_owners.h"
+#include "scheduler/core/model/node_images.h"
+#include "scheduler/core/model/nodes.h"
+#include "scheduler/core/scaling/idle_cpu.h"
+#include "scheduler/core/scaling/rollout.h"
+#include "scheduler/core/scaling/trials.h"
+
+/* Why the leader does not take the instance over, although its function wants it; NULL: it does.
+ * What works for somebody may end on a node that was given less than runs there; what is idle
+ * stops. */
+static const char *no_room(const struct core *c, const struct node *n,
+                           const struct instance_report *r)
+{
+    if (n->instances_count >= NODE_INSTANCES_MAX ||
+        HASH_COUNT(c->instances) >= CORE_INSTANCES_MAX) {
+        return "more instances than the leader can track";
+    }
+    const struct fleet_use use = fleet_node_use(n->placed);
+    bool full = (!n->idle_frees_cpu && use.cpu_millis >= n->cpu_millis) ||
+                use.memory_bytes >= n->memory_bytes;
+    return full && r->inflight == 0 ? "more instances than the node has capacity for" : NULL;
+}
+
+/* An instance takes what its revision says, even when its agent says less. of: NULL for another
+ * revision than the current one or the canary. */
+static struct fleet_claim claim_of(const struct instance_report *r,
+                                   const struct catalog_revision *of)
+{
+    uint32_t cpu_min = of == NULL ? 0 : of->spec.cpu_millis;
+    uint64_t memory_min = of == NULL ? 0 : of->spec.memory_bytes;
+    uint64_t said =
+        r->memory_bytes < MANIFEST_MEMORY_BYTES_MAX ? r->memory_bytes : MANIFEST_MEMORY_BYTES_MAX;
+    uint32_t share = of == NULL ? r->gpu_share_millis : of->spec.gpu_share_millis;
+    return (struct fleet_claim){.revision = &r->revision,
+                                .cpu_millis = r->cpu_millis > cpu_min ? r->cpu_millis : cpu_min,
+                                .memory_bytes = said > memory_min ? said : memory_min,
+                                .gpus = r->gpus,
+                                .gpus_count = r->gpus_count < GPUS_MAX ? r->gpus_count : GPUS_MAX,
+                                .gpu_share_millis = share < 1000 ? share : 0};
+}
+
+static void adopt(struct core *c, struct core_time now, struct node *n,
+                  const struct instance_report *r)
+{
+    struct function_state *f = function_state_find(c, r->function);
+    bool known =
+        f != NULL && f->current != NULL && !log_predates_namespace(c, r->function, r->instance);
+    const struct revision_state *side = known ? revision_state_find(f, &r->revision) : NULL;
+    const struct catalog_revision *live = side == NULL ? NULL : side->revision;
+    const bool current = live != NULL; /* or the canary */
+    /* It takes nothing new, but what runs there goes on. */
+    bool ending = r->state == INSTANCE_STOPPING && r->inflight > 0;
+    bool alive = r->state == INSTANCE_READY || r->state == INSTANCE_STARTING || ending;
+    /* One of another revision serves until the current one is ready, or ends what runs there; the
+     * tick stops it once nobody needs it. */
+    bool needed =
+        known && !current && r->state == INSTANCE_READY && rollout_adopt(c, f, &r->revision);
+    bool wanted = current || needed || (known && r->inflight > 0);
+    const char *refused =
+        !wanted || !alive || r->concurrency == 0 ? "its revision is not current" : no_room(c, n, r);
+    if (refused != NULL) {
+        bool holds = alive ? !wanted && r->gpus_count > 0 : r->state == INSTANCE_STOPPING;
+        if (known && holds && no_room(c, n, r) == NULL) {
+            /* Until it has ended, its agent refuses a start that needs what it holds. */
+            const struct fleet_claim held = claim_of(r, NULL);
+            instance_retire(c, now, instance_new(c, now, f, n, r->instance, &held), refused);
+        } else if (r->state != INSTANCE_ENDED) {
+            instance_send_stop(c, n->peer, r->instance, false, refused);
+            strays_note(n, r);
+        }
+        return;
+    }
+    const struct fleet_claim claim = claim_of(r, live);
+    struct instance *i = instance_new(c, now, f, n, r->instance, &claim);
+    i->concurrency = r->concurrency;
+    i->state = ending ? INSTANCE_READY : r->state;
+    i->ending = ending;
+    i->startup_us = r->startup_us;
+    instance_fetch_note(i, r);
+    instance_start_keep(&i->start, r);
+    secret_updates_adopt(c, i);
+    idle_cpu_adopt(c, i, r->state == INSTANCE_READY && r->inflight == 0);
+    instance_changed(c, i);
+    if (r->state == INSTANCE_READY) {
+        trial_ready(c, i);
+        if (r->startup_us > 0 && r->startup_us <= (uint64_t)CORE_TIMEOUT_MS_MAX * 1000) {
+            run_times_note_start(&f->times, (int64_t)r->startup_us); /* for its time slice */
+        }
+    } else if (i->state == INSTANCE_STARTING) {
+        wave_note_turn(c, i, r->turn);
+    }
+    if (current && i->state == INSTANCE_READY) {
+        node_image_add(c, n, &live->spec);
+    }
+    decisions_of(c, now, ABOUT(.function = f->name), "adopted an instance on %s", n->name);
+}
+
+/* Marks the node's instances that the report names, so that each list is gone through once. */
+static void mark_instances(struct core *c, const struct node *n, const struct node_register *r)
+{
+    for (size_t k = 0; k < r->instances_count; k++) {
+        struct instance *i = instance_find(c, r->instances[k].instance);
+        if (i != NULL && i->node == n && r->instances[k].state != INSTANCE_ENDED) {
+            i->reported = true;
+        }
+    }
+}
+
+/* The same for the attempts in its instances. */
+static void mark_attempts(struct core *c, const struct node *n, const struct node_register *r)
+{
+    for (size_t k = 0; k < r->attempts_count; k++) {
+        struct attempt *w = attempt_find(c, r->attempts[k].invocation);
+        if (w != NULL && w->instance != NULL && w->instance->node == n &&
+            w->attempt == r->attempts[k].attempt) {
+            w->reported = true;
+        }
+    }
+}
+
+/* Calls that ran here but that the agent no longer knows, and attempts it runs that nobody here
+ * waits for. */
+static void sync_attempts(struct core *c, struct core_time now, struct node *n,
+                          const struct node_register *r)
+{
+    mark_attempts(c, n, r);
+    for (struct instance *i = n->instances; i != NULL; i = i->node_next) {
+        instance_foreign_clear(i);
+        struct attempt *w, *next;
+        DL_FOREACH_SAFE(i->attempts, w, next) {
+            bool gone = !w->reported && w->held == HELD_NOT;
+            w->reported = false;
+            if (gone) {
+                dispatch_fail_one(c, now, w, STATUS_UNKNOWN,
+                                  "the agent restarted while the call ran; it may have been done");
+            }
+        }
+    }
+    for (size_t k = 0; k < r->attempts_count; k++) {
+        struct instance *i = instance_find(c, r->attempts[k].instance);
+        const struct attempt *w = attempt_find(c, r->attempts[k].invocation);
+        bool ours = w != NULL && w->instance == i;
+        if (i == NULL || i->node != n || ours || durable_adopt(c, now, i, &r->attempts[k])) {
+            continue;
+        }
+        if (i->inflight + i->foreign < i->concurrency) {
+            instance_foreign_add(i, r->attempts[k].invocation, r->attempts[k].attempt);
+        }
+    }
+}
+
+void reports_take(struct core *c, struct core_time now, struct node *n,
+                  const struct node_register *r)
+{
+    struct instance *i, *next;
+    unstored_reported(c, now, n->peer, r);
+    strays_clear(n);
+    mark_instances(c, n, r);
+    DL_FOREACH_SAFE2(n->instances, i, next, node_next)
+    {
+        bool gone = !i->reported;
+        i->reported = false;
+        if (gone) {
+            instance_gone(c, now, i,
+                          i->state == INSTANCE_STARTING ? STATUS_UNAVAILABLE : STATUS_UNKNOWN,
+                          "the instance was gone when its agent reported");
+        }
+    }
+    for (size_t k = 0; k < r->instances_count; k++) {
+        const struct instance_report *report = &r->instances[k];
+        i = instance_find(c, report->instance);
+        if (i == NULL) {
+            adopt(c, now, n, report);
+        } else if (i->node == n) {
+            instances_event(c, now, n, report, STATUS_OK);
+        }
+    }
+    sync_attempts(c, now, n, r);
+}

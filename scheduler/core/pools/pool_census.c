@@ -1,0 +1,473 @@
+#include "scheduler/core/pools/pool_census.h"
+
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/invocations/attempts.h"
+#include "scheduler/core/invocations/durable.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
+#include "scheduler/core/model/nodes.h"
+#include "scheduler/core/model/pool_machines.h"
+#include "scheduler/core/scaling/release_starts.h"
+#include "scheduler/placement/pool_forecast.h"
+
+#include <stdio.h>
+#include <string.h>
+
+static_assert((int)POOLS_MAX <= (int)PACKING_POOLS_MAX, "each pool has a bit");
+
+enum {
+    SLICE_OBJECTS_MAX = 2048, /* functions, instances and nodes */
+    SLICE_LOOKS_MAX = 8192,
+    RUN_US_ASSUMED = 1000000,
+    ROLLOUT_PATIENCE_US = 15000000,
+};
+
+/* A node's bin, or what is left of a namespace's quota. */
+struct census_entry {
+    struct packing_bin *bin;
+    struct resources quota;      /* beside the instances that are held or placed */
+    struct resources load_quota; /* beside the instances that count as load */
+    UT_hash_handle hh;
+};
+
+/* A function's instances on nodes that keep them. */
+struct tally {
+    uint64_t busy, starting, resting;
+    uint64_t staying_busy;   /* of the busy and starting ones: nothing replaces them */
+    uint64_t youngest_us;    /* the age of the latest attempt that runs; 0: none runs */
+    uint64_t draining_slots; /* in use on draining nodes */
+};
+
+static uint64_t smaller(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+static uint64_t larger(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
+static uint64_t less(uint64_t a, uint64_t b)
+{
+    return a > b ? a - b : 0;
+}
+
+static const char *name_keep(struct pool_census *s, const char *name)
+{
+    return mem_must(arena_text(&s->packing.arena, name, strlen(name)));
+}
+
+static struct census_entry *entry_find(struct census_entry *all, const char *name)
+{
+    struct census_entry *e;
+    HASH_FIND(hh, all, name, strlen(name), e);
+    return e;
+}
+
+static struct census_entry *entry_add(struct pool_census *s, struct census_entry **all,
+                                      const char *kept_name)
+{
+    struct census_entry *e = mem_must(arena_zalloc(&s->packing.arena, 1, sizeof *e));
+    HASH_ADD_KEYPTR(hh, *all, kept_name, strlen(kept_name), e);
+    return e;
+}
+
+static struct resources capacity_of(const struct node *n)
+{
+    return (struct resources){.cpu_millis = n->cpu_millis,
+                              .memory_bytes = resources_bytes(n->memory_bytes),
+                              .gpu_millis = (int64_t)fleet_node_gpus(n->placed) * 1000};
+}
+
+static struct packing_bin *bin_of(struct pool_census *s, const struct node *n)
+{
+    struct census_entry *e = entry_find(s->bins, n->name);
+    if (e == NULL) {
+        const struct packing_bin bin = {
+            .node = name_keep(s, n->name), .pool = PACKING_NO_POOL, .capacity = capacity_of(n)};
+        e = entry_add(s, &s->bins, bin.node);
+        e->bin = packing_bin_new(&s->packing, &bin);
+    }
+    return e->bin;
+}
+
+static struct census_entry *quotas_of(struct pool_census *s, const struct namespace_state *n)
+{
+    struct census_entry *e = entry_find(s->quotas, n->name.text);
+    if (e == NULL) {
+        e = entry_add(s, &s->quotas, name_keep(s, n->name.text));
+        e->quota = (struct resources){.cpu_millis = n->quota.limits[QUOTA_CPU],
+                                      .memory_bytes = n->quota.limits[QUOTA_MEMORY],
+                                      .gpu_millis = n->quota.limits[QUOTA_GPUS]};
+        e->load_quota = e->quota;
+    }
+    return e;
+}
+
+/* ---- Functions ---- */
+
+static bool stays_on_node(const struct instance *i)
+{
+    return i->holding != HOLDING_NONE && !i->ending && i->node->mode != NODE_MODE_DRAINING;
+}
+
+static bool is_busy(const struct instance *i)
+{
+    return i->inflight + i->foreign > 0 || (i->state == INSTANCE_STARTING && !i->prewarmed);
+}
+
+/* It is between two attempts, which may both be too short for a census to see them. */
+static bool is_resting(const struct pool_census *s, const struct instance *i)
+{
+    return !is_busy(i) && !i->prewarmed && i->used_us >= s->since_us;
+}
+
+static struct tally tally_of(const struct pool_census *s, struct core_time now,
+                             const struct function_state *f)
+{
+    struct tally t = {.youngest_us = 0};
+    for (const struct instance *i = f->instances; i != NULL; i = i->next) {
+        if (i->attempts != NULL) {
+            const uint64_t age_us = now.mono_us - i->attempts->prev->sent_us + 1;
+            t.youngest_us = t.youngest_us == 0 ? age_us : smaller(t.youngest_us, age_us);
+        }
+        if (!stays_on_node(i)) {
+            t.draining_slots += i->holding == HOLDING_NONE ? 0 : i->inflight + i->foreign;
+        } else if (is_busy(i)) {
+            t.busy++;
+            t.starting += i->state == INSTANCE_STARTING;
+            t.staying_busy += i->holding == HOLDING_STAYING;
+        } else {
+            t.resting += is_resting(s, i);
+        }
+    }
+    return t;
+}
+
+/* The slots that waiting work needs, without what a limit of the function or of a tenant holds
+ * back. If all running attempts are older than the mean, the mean is out of date. */
+static uint64_t backlog_slots(const struct core *c, const struct function_state *f,
+                              const struct tally *t, uint64_t boot_ms)
+{
+    if (f->free != NULL) {
+        return 0;
+    }
+    const uint64_t mean_us = (uint64_t)run_times_mean_us(&f->times);
+    const uint64_t run_us = larger(mean_us != 0 ? mean_us : RUN_US_ASSUMED, t->youngest_us);
+    uint64_t startable = durable_demand(c, f);
+    if (startable == 1 && c->shared_limits) {
+        startable = smaller(1, jobs_startable(&c->catalog.jobs, f->jobs, c->round_us, 0));
+    }
+    const uint64_t waiting = f->queued + (startable > 0 ? f->jobs->waiting : 0);
+    return smaller(pool_backlog_slots(waiting, run_us, boot_ms), f->queued + startable);
+}
+
+/* The most instances that may be needed: a revision that has not started yet is tried once. */
+static uint64_t instances_max(const struct function_state *f)
+{
+    const bool doubtful = rollout_is_unproven(f) || (f->side->failures > 0 && f->side->ready == 0);
+    return doubtful ? 1 : f->bounds.max;
+}
+
+/* The part of a machine that an instance takes; 0: the pool keeps no spare capacity for it. */
+static double machine_share(const struct catalog_pool *p, const struct function_state *f)
+{
+    const struct function_spec *spec = function_next_spec(f);
+    const int64_t count = packing_per_machine(pool_capacity(p), spec_request(spec));
+    if (count == 0 || !pool_size_is_known(p) ||
+        (pool_size(p)->gpu_count > 0) != (spec->gpu_count > 0)) {
+        return 0;
+    }
+    return fleet_groups_clash(f->group, f->group) ? 1 : 1 / (double)count;
+}
+
+/* The instances that work or that the backlog needs. A backlog beyond the namespace's quota is no
+ * load: its growth would bring spare machines for the functions of other namespaces. */
+static uint64_t within_quota(struct pool_census *s, const struct function_state *f,
+                             uint64_t running, uint64_t wanted)
+{
+    struct resources *left = &quotas_of(s, f->space)->load_quota;
+    const struct resources size = function_request(f);
+    const uint64_t allowed = smaller(wanted, (uint64_t)packing_per_quota(*left, size));
+    *left = resources_add(*left, size, -(int64_t)allowed);
+    return larger(running, allowed);
+}
+
+/* Sets the need's counts. So far, all but its busy instances are lacking. */
+static void demand_count(struct pool_census *s, const struct function_state *f,
+                         const struct tally *t, struct packing_need *need)
+{
+    struct pool_load none = {.work = 0};
+    const uint32_t first = need->pools == 0 ? 0 : (uint32_t)__builtin_ctzll(need->pools);
+    const struct catalog_pool *p = s->list.pools[first];
+    struct pool_load *load = need->pools == 0 ? &none : &s->loads[first];
+    const uint64_t concurrency = larger(f->current->spec.concurrency, 1), max = instances_max(f);
+    const uint64_t slots = backlog_slots(s->core, f, t, pool_boot_ms(p));
+    const uint64_t moving = (t->draining_slots + concurrency - 1) / concurrency;
+    const uint64_t backlog = (slots + concurrency - 1) / concurrency + moving;
+    const uint64_t running = less(t->staying_busy, t->starting);
+    const uint64_t wanted = larger(running, smaller(running + backlog, max));
+    const uint64_t working = within_quota(s, f, running, wanted);
+    const uint64_t replacing =
+        rollout_wanted(f) == 0 ? 0 : rollout_wanted(f) + f->handover.ready + f->side->starting;
+    const uint64_t floor = larger(larger(scale_buffer_floor(f), replacing), f->snapshot_start.due);
+    const uint64_t needed = larger(larger(working, t->staying_busy), smaller(floor, max));
+    need->each = need->pools == 0 ? 0 : machine_share(p, f);
+    need->working = (uint32_t)working;
+    need->reserved = (uint32_t)(needed - working);
+    /* Work that a limit holds back would hold back the work for spare instances too. */
+    need->max = (uint32_t)(f->jobs->waiting > durable_demand(s->core, f) ? working : max);
+    load->work += (double)working * need->each;
+    load->busy += t->busy - t->starting;
+    load->waiting += slots == 0 ? 0 : function_demand(s->core, f);
+    load->backlog += working - running;
+    load->reserved += needed - working;
+    /* The packing divides what is left of the quota among the namespace's functions. */
+    need->lacking = (uint32_t)(larger(needed, wanted) - t->staying_busy);
+}
+
+/* False: the node is overbooked. */
+static bool hold(struct pool_census *s, const struct instance *i, struct packing_need *need,
+                 bool resting)
+{
+    const bool held = packing_hold(&s->packing, bin_of(s, i->node), need, resting);
+    if (held && i->holding == HOLDING_STAYING) {
+        *need->quota = resources_add(*need->quota, need->size, -1);
+    }
+    return held;
+}
+
+/* Instances of another revision than the next have a size of their own. */
+static struct packing_need *outgoing_add(struct pool_census *s, const struct instance *i,
+                                         const struct packing_need *current)
+{
+    const struct packing_need need = {.function = current->function,
+                                      .size = instance_resources(i),
+                                      .exclusive = current->exclusive,
+                                      .outgoing = true,
+                                      .quota = current->quota};
+    return packing_need_add(&s->packing, &need);
+}
+
+/* A rolling update evicts an old instance if nothing else has capacity, so it asks for no machine
+ * until that has failed. An old instance that a canary may not evict keeps its room, even idle. */
+static void instances_hold(struct pool_census *s, struct core_time now,
+                           const struct function_state *f, struct packing_need *need)
+{
+    struct packing_need *outgoing = NULL;
+    uint32_t replaced = 0, overbooked = 0;
+    const uint32_t canaries = f->next == f->canary ? release_starts_lacking(s->core, f) : 0;
+    const bool old_stay = canaries > 0 && !release_starts_may_evict(f);
+    for (const struct instance *i = f->instances; i != NULL; i = i->next) {
+        const bool staying = i->holding == HOLDING_STAYING;
+        const bool serves = !staying && rollout_is_of(i) && rollout_serves(i);
+        const bool canary = i->side == f->canary;
+        const bool reserved =
+            staying ? canary || need->lacking > 0 : serves && replaced < f->bounds.min;
+        const bool fixed = is_busy(i) || reserved || (staying && old_stay);
+        if (!stays_on_node(i) || !(fixed || is_resting(s, i))) {
+            continue;
+        }
+        if (outgoing == NULL && i->side != f->next) {
+            outgoing = outgoing_add(s, i, need);
+        }
+        const bool held = hold(s, i, i->side == f->next ? need : outgoing, !fixed);
+        need->lacking -= staying && reserved && !is_busy(i) && !canary;
+        overbooked += staying && !held;
+        replaced += serves;
+    }
+    need->lacking += overbooked + canaries;
+    if (f->pending_us == 0 || now.mono_us - f->pending_us < ROLLOUT_PATIENCE_US) {
+        need->lacking = (uint32_t)less(need->lacking, replaced);
+    }
+}
+
+static void function_count(struct pool_census *s, struct core_time now,
+                           const struct function_state *f)
+{
+    if (f->current == NULL) {
+        return;
+    }
+    const struct tally t = tally_of(s, now, f);
+    if (!f->awake && t.busy + t.resting + t.draining_slots + f->bounds.min == 0) {
+        return;
+    }
+    struct packing_need need = {.function = name_keep(s, f->name),
+                                .size = function_request(f),
+                                .pools = pool_list_taking(&s->list, s->core, f),
+                                .exclusive = fleet_group_is_exclusive(f->group),
+                                .quota = &quotas_of(s, f->space)->quota};
+    demand_count(s, f, &t, &need);
+    instances_hold(s, now, f, packing_need_add(&s->packing, &need));
+}
+
+static bool stage_stops(struct pool_census *s, const char *next)
+{
+    (void)snprintf(s->next, sizeof s->next, "%s", next != NULL ? next : "");
+    s->stage += next == NULL;
+    return true;
+}
+
+static bool stage_functions(struct pool_census *s, struct core_time now, uint64_t *left)
+{
+    const struct function_state *f =
+        s->next[0] == '\0' ? s->core->functions : function_state_find(s->core, s->next);
+    if (f == NULL && s->next[0] != '\0') {
+        return false;
+    }
+    for (; f != NULL && *left > 0; f = f->hh.next) {
+        function_count(s, now, f);
+        *left = less(*left, 1 + (uint64_t)f->instances_count);
+    }
+    return stage_stops(s, f != NULL ? f->name : NULL);
+}
+
+/* ---- Nodes ---- */
+
+static uint32_t place_in_list(const struct pool_list *l, const struct catalog_pool *p)
+{
+    uint32_t k = 0;
+    while (k < l->count && l->pools[k] != p) {
+        k++;
+    }
+    return k < l->count ? k : PACKING_NO_POOL;
+}
+
+static bool all_gpus_fail(const struct node *n)
+{
+    bool all = n->gpu.gpus_count > 0 || n->gpu.state == GPU_STATE_FAILING;
+    for (size_t i = 0; i < n->gpu.gpus_count; i++) {
+        all = all && (n->gpu.gpus[i].mig || n->gpu.gpus[i].health == GPU_HEALTH_FAILED);
+    }
+    return all;
+}
+
+/* A machine whose node has not said what it has counts as booting. So does a machine whose cells or
+ * GPUs all fail, until it is replaced: a broken machine image would otherwise fill the pool. */
+static void node_count(struct pool_census *s, const struct node *n)
+{
+    const struct catalog_machine *m = catalog_machine_find(&s->core->catalog, n->name);
+    const uint32_t pool = m == NULL ? PACKING_NO_POOL : place_in_list(&s->list, m->pool);
+    const bool gpus_unknown = !n->gpu_said || n->gpu.state == GPU_STATE_SILENT ||
+                              n->gpu.state == GPU_STATE_STARTING || all_gpus_fail(n);
+    if (n->cpu_millis == 0 || n->lost || node_cells_fail(n) || n->mode != NODE_MODE_NORMAL ||
+        (pool != PACKING_NO_POOL &&
+         (!machine_serves(s->core, m) || (pool_size(m->pool)->gpu_count > 0 && gpus_unknown)))) {
+        return;
+    }
+    struct packing_bin *b = bin_of(s, n);
+    b->pool = pool;
+    packing_bin_offer(&s->packing, b);
+}
+
+/* The provider of a blocked pool may never confirm a machine, and after a failed boot the next
+ * machine may not join either. */
+static uint32_t boots_expected(const struct catalog_pool *p, uint32_t booting)
+{
+    uint32_t count = 0;
+    for (const struct catalog_machine *m = p->machines;
+         m != NULL && booting > 0 && p->failures == 0; m = m->next) {
+        count += m->state == MACHINE_BOOTING;
+    }
+    return count;
+}
+
+static void pool_count_in(struct pool_census *s, uint32_t k)
+{
+    const struct catalog_pool *p = s->list.pools[k];
+    const struct pool_counts counts = pool_count(s->core, p);
+    struct packing_pool *pool = &s->packing.pools[k];
+    char why[REASON_BYTES_MAX];
+    const struct pool_load *load = &s->loads[k];
+    s->present[k] = counts.serving + counts.booting;
+    pool->size = pool_capacity(p);
+    pool->spare_share =
+        load->work > 0 && load->prepared > load->work ? load->prepared / load->work - 1 : 0;
+    pool->blocked = pool_obstacle(s->core, p, why) != NULL;
+    pool->max = (uint32_t)less(pool_machines_max(p), (uint64_t)counts.held + counts.lost);
+    pool->min = (uint32_t)smaller(p->spec.min, pool->max);
+    const uint64_t coming = pool->blocked ? counts.serving + boots_expected(p, counts.booting)
+                                          : larger(counts.serving + counts.booting, pool->min);
+    const struct packing_bin booting = {.pool = k, .kind = BIN_BOOTING, .capacity = pool->size};
+    while (pool->machines < coming) {
+        packing_bin_offer(&s->packing, packing_bin_new(&s->packing, &booting));
+    }
+}
+
+static bool stage_nodes(struct pool_census *s, uint64_t *left)
+{
+    const struct node *n = s->next[0] == '\0' ? s->core->nodes : node_find(s->core, s->next);
+    if (n == NULL && s->next[0] != '\0') {
+        return false;
+    }
+    for (; n != NULL && *left > 0; n = n->hh.next, --*left) {
+        node_count(s, n);
+    }
+    return stage_stops(s, n != NULL ? n->name : NULL);
+}
+
+static void stage_pools(struct pool_census *s, uint64_t *left)
+{
+    for (; *left > 0 && s->pools_counted < s->list.count; s->pools_counted++) {
+        pool_count_in(s, s->pools_counted);
+        *left = less(*left, s->list.pools[s->pools_counted]->machines_count);
+    }
+    s->stage = s->pools_counted < s->list.count ? CENSUS_POOLS : CENSUS_PACKING;
+}
+
+/* ---- Packing ---- */
+
+static bool admits(void *data, const struct packing_need *need, const struct packing_bin *b)
+{
+    const struct pool_census *s = data;
+    if (b->node == NULL) {
+        return (need->pools >> b->pool & 1) != 0;
+    }
+    const struct function_state *f = function_state_find(s->core, need->function);
+    const struct node *n = node_find(s->core, b->node);
+    return f != NULL && f->current != NULL && n != NULL && obstacles_lasting(n, f) == 0;
+}
+
+static bool clash(void *data, const struct packing_need *a, const struct packing_need *b)
+{
+    const struct pool_census *s = data;
+    const struct function_state *f = function_state_find(s->core, a->function);
+    const struct function_state *g = function_state_find(s->core, b->function);
+    return f != NULL && g != NULL && (f != g || a->outgoing == b->outgoing) &&
+           fleet_groups_clash(f->group, g->group);
+}
+
+void pool_census_begin(struct pool_census *s, struct core *c, uint64_t since_us)
+{
+    pool_census_close(s);
+    s->core = c;
+    s->since_us = since_us;
+    pool_list_init(&s->list, c);
+    s->packing.env = (struct packing_env){.data = s, .admits = admits, .clash = clash};
+    s->packing.pools_count = s->list.count;
+    s->packing.arena.bytes_max = SIZE_MAX;
+}
+
+enum census_outcome pool_census_step(struct pool_census *s, struct core_time now)
+{
+    uint64_t left = SLICE_OBJECTS_MAX;
+    pool_list_init(&s->list, s->core);
+    if ((s->stage == CENSUS_FUNCTIONS && !stage_functions(s, now, &left)) ||
+        (s->stage == CENSUS_NODES && !stage_nodes(s, &left))) {
+        return CENSUS_VOID;
+    }
+    if (s->stage == CENSUS_POOLS) {
+        stage_pools(s, &left);
+    }
+    return s->stage == CENSUS_PACKING && packing_run(&s->packing, SLICE_LOOKS_MAX) ? CENSUS_DONE
+                                                                                   : CENSUS_GOES_ON;
+}
+
+void pool_census_close(struct pool_census *s)
+{
+    HASH_CLEAR(hh, s->bins);
+    HASH_CLEAR(hh, s->quotas);
+    packing_close(&s->packing);
+    *s = (struct pool_census){.stage = CENSUS_FUNCTIONS};
+}

@@ -1,0 +1,177 @@
+/* Brings a managed pool to the size that pool_sizing.h wants, and replaces its outdated machines.
+ *
+ *     too few:   take back what leaves -> add
+ *     too many:  cancel what the provider has not confirmed -> drain the outdated, the emptiest
+ *     right:     add successors for a tenth of the outdated -> drain one as each successor serves
+ *
+ * A machine whose node is lost counts until machine_life.c gives it up. */
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/model/nodes.h"
+#include "scheduler/core/pools/pool_moves.h"
+
+#include <stdio.h>
+#include <string.h>
+
+enum { REPLACE_PARTS = 10 };
+
+/* An operator who drains a leaving node gives the drain another reason, and means it to stay. A
+ * new leader knows no node as lost during its first lease, so the node must have registered. */
+static bool may_take_back(const struct pool_look *k, const struct catalog_machine *m)
+{
+    const struct catalog_node *n = catalog_node_find(&k->core->catalog, m->name);
+    const struct node *live = node_find(k->core, m->name);
+    return m->state == MACHINE_LEAVING && n != NULL && strcmp(n->reason, m->why) == 0 &&
+           live != NULL && node_starts_cells(live) && machine_outdated(k->core, m) == NULL;
+}
+
+static uint32_t room_to_add(const struct pool_look *k)
+{
+    const struct catalog_pool *p = k->pool;
+    char obstacle[REASON_BYTES_MAX];
+    if (k->watch->listed_us == 0 || k->counts.all >= p->spec.max ||
+        pool_obstacle(k->core, p, obstacle) != NULL) {
+        return 0;
+    }
+    /* While attempts fail, one machine finds out whether they still do. */
+    return p->failures >= POOL_FAILURES_SICK || k->watch->add_fault.count > 0
+               ? k->counts.booting == 0
+               : p->spec.max - k->counts.all;
+}
+
+static void machines_add(struct pool_look *k, uint32_t count, bool replaces, const char *why)
+{
+    static const char digits[] = "0123456789abcdefghjkmnpqrstvwxyz";
+    const uint32_t room = room_to_add(k);
+    for (uint32_t i = 0; i < count && i < room && pool_may_propose(k); i++) {
+        char name[NAME_BYTES_MAX + 1], suffix[MACHINE_SUFFIX_BYTES + 1] = "";
+        uint64_t bits = k->core->env.random(k->core->env.data);
+        for (size_t d = 0; d < MACHINE_SUFFIX_BYTES; d++, bits /= sizeof digits - 1) {
+            suffix[d] = digits[bits % (sizeof digits - 1)];
+        }
+        (void)snprintf(name, sizeof name, "%.*s-%s", POOL_NAME_BYTES_MAX, k->pool->name, suffix);
+        if (machine_watch_find(k->watch, name) == NULL) {
+            machine_watch_get(k->watch, name)->replaces = replaces;
+            machine_propose(k, (struct command_machine_move){
+                                   .name = name, .state = MACHINE_WANTED, .why = why});
+        }
+    }
+}
+
+static void grow(struct pool_look *k, uint32_t missing)
+{
+    for (const struct catalog_machine *m = k->pool->machines; m != NULL && missing > 0;
+         m = m->next) {
+        if (may_take_back(k, m)) {
+            machine_send(k, m, MACHINE_JOINED, k->watch->want.why);
+            missing--;
+        }
+    }
+    machines_add(k, missing, false, k->watch->want.why);
+}
+
+/* The oldest first. Returns how many of count are left. */
+static uint32_t outdated_drain_where(struct pool_look *k, uint32_t count, bool broken)
+{
+    for (const struct catalog_machine *m = k->pool->machines; m != NULL && count > 0; m = m->next) {
+        const char *why = machine_outdated(k->core, m);
+        if (why != NULL && machine_serves(k->core, m) &&
+            broken == (machine_is_faulty(k->core, m) || machine_is_doubled(k->core, m))) {
+            machine_send(k, m, MACHINE_LEAVING, why);
+            count--;
+        }
+    }
+    return count;
+}
+
+/* Broken machines go first, so an image whose cells or GPUs fail displaces no machine that
+ * works. */
+static void outdated_drain(struct pool_look *k, uint32_t count)
+{
+    (void)outdated_drain_where(k, outdated_drain_where(k, count, true), false);
+}
+
+/* The newest first. A successor stays while a machine is outdated. */
+static void unconfirmed_cancel(struct pool_look *k, uint32_t surplus)
+{
+    const struct catalog_machine *first = k->pool->machines;
+    for (const struct catalog_machine *m = first->prev; surplus > 0; m = m->prev) {
+        const struct machine_watch *w = machine_watch_get(k->watch, m->name);
+        if (m->state == MACHINE_WANTED && w->order.number == 0 &&
+            !(w->replaces && k->counts.outdated > 0)) {
+            machine_send(k, m, MACHINE_REMOVING, "it is no longer needed");
+            surplus--;
+        }
+        if (m == first) {
+            break;
+        }
+    }
+}
+
+static void shrink(struct pool_look *k, uint32_t surplus)
+{
+    if (k->counts.outdated > 0) {
+        outdated_drain(k, surplus > k->counts.unproven ? surplus - k->counts.unproven : 0);
+        return;
+    }
+    const struct catalog_machine *m = pool_sizing_emptiest(k->core, k->pool);
+    if (m != NULL) {
+        machine_send(k, m, MACHINE_LEAVING, k->watch->want.why);
+    }
+}
+
+/* Counts the successors that have begun to serve since the last look. */
+static uint32_t successors_take(const struct pool_look *k)
+{
+    uint32_t count = 0;
+    for (const struct catalog_machine *m = k->pool->machines; m != NULL; m = m->next) {
+        struct machine_watch *w = machine_watch_get(k->watch, m->name);
+        if (w->replaces && machine_serves(k->core, m) && !machine_is_faulty(k->core, m)) {
+            w->replaces = false;
+            count++;
+        }
+    }
+    return count;
+}
+
+static void replace(struct pool_look *k)
+{
+    const struct pool_counts *n = &k->counts;
+    const uint32_t at_once = (n->serving + n->leaving_outdated + REPLACE_PARTS - 1) / REPLACE_PARTS;
+    char obstacle[REASON_BYTES_MAX];
+    if (n->outdated == 0 || n->booting + n->unproven > 0 || n->leaving_outdated >= at_once ||
+        pool_obstacle(k->core, k->pool, obstacle) != NULL) {
+        return;
+    }
+    const uint32_t free = at_once - n->leaving_outdated;
+    const uint32_t count = n->outdated < free ? n->outdated : free;
+    if (n->all < k->pool->spec.max) {
+        machines_add(k, count, true, "it replaces an outdated machine");
+    } else if (n->leaving + n->removing + n->lost == 0 && k->pool->failures == 0 &&
+               k->watch->listed_us != 0) {
+        outdated_drain(k, count); /* max leaves no room for the successor to come first. */
+    }
+}
+
+void pool_resize(struct pool_look *k)
+{
+    const struct pool_counts *n = &k->counts;
+    const uint32_t want = k->watch->want.machines, have = n->serving + n->booting + n->lost;
+    if (have < want) {
+        grow(k, want - have);
+        return;
+    }
+    if (!pool_has_runner(k->watch, k->now)) {
+        return;
+    }
+    if (!pool_is_braked(n)) {
+        outdated_drain(k, successors_take(k));
+    }
+    if (k->proposed == 0 && have > want) {
+        unconfirmed_cancel(k, have - want);
+    }
+    if (k->proposed == 0 && n->serving > want) {
+        shrink(k, n->serving - want);
+    } else if (k->proposed == 0 && !pool_is_braked(n)) {
+        replace(k);
+    }
+}

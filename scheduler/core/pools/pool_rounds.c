@@ -1,0 +1,166 @@
+#include "scheduler/core/pools/pool_rounds.h"
+
+#include "common/function/labels.h"
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/model/nodes.h"
+#include "scheduler/core/pools/pool_moves.h"
+#include "scheduler/core/rounds.h"
+
+#include <string.h>
+
+/* A round looks at pools until it has seen so many machines. */
+enum { LOOK_EVERY_US = 1000000, ROUND_MACHINES_MAX = POOL_MACHINES_MAX };
+
+/* Borrows from the node. A GPU that is split into MIG instances counts as those. */
+static struct machine_size size_of(const struct node *n, struct pair labels[POOL_PAIRS_MAX])
+{
+    struct machine_size size = {.cpu_millis = n->cpu_millis,
+                                .memory_bytes = n->memory_bytes,
+                                .gpu_model = "",
+                                .gvisor = n->gvisor[0] != '\0',
+                                .no_images = n->no_images[0] != '\0',
+                                .egress = n->egress,
+                                .labels = labels};
+    for (size_t i = 0; n->gpu_said && i < n->gpu.gpus_count && size.gpu_count < POOL_GPUS_MAX;
+         i++) {
+        const struct gpu_report *g = &n->gpu.gpus[i];
+        if ((!g->mig || g->parent[0] != '\0') && size.gpu_count++ == 0) {
+            size.gpu_model = strlen(g->model) < MACHINE_TEXT_BYTES ? g->model : "";
+            size.gpu_memory_bytes = g->memory_bytes;
+        }
+    }
+    for (size_t i = 0; i < n->claims_count && size.labels_count < POOL_PAIRS_MAX; i++) {
+        if (status_is_ok(label_check(n->claims[i].key, n->claims[i].value, NULL))) {
+            labels[size.labels_count++] = n->claims[i];
+        }
+    }
+    return size;
+}
+
+static bool shows_its_size(const struct node *n)
+{
+    const uint32_t gpus = n != NULL && n->gpu_said ? n->gpu.state : GPU_STATE_NONE;
+    return n != NULL && node_ready(n) && gpus != GPU_STATE_STARTING && gpus != GPU_STATE_FAILING &&
+           gpus != GPU_STATE_SILENT;
+}
+
+/* The newest machine is the best guess for the next one. */
+static void size_learn(struct pool_look *k)
+{
+    const struct catalog_pool *p = k->pool;
+    const struct node *newest = NULL;
+    for (const struct catalog_machine *m = p->machines; m != NULL; m = m->next) {
+        const struct node *n = node_find(k->core, m->name);
+        if (m->state == MACHINE_JOINED && m->generation == p->generation && shows_its_size(n)) {
+            newest = n;
+        }
+    }
+    if (newest == NULL) {
+        return;
+    }
+    struct pair labels[POOL_PAIRS_MAX];
+    struct machine_size size = size_of(newest, labels);
+    k->watch->no_cdi = size.gpu_count > 0 && newest->gpu.no_cdi;
+    if (p->learned == NULL || !machine_sizes_equal(p->learned, &size)) {
+        pool_propose(k, &(struct command){.type = COMMAND_POOL_LEARN,
+                                          .command_pool_learn = {.name = p->name,
+                                                                 .generation = p->generation,
+                                                                 .size = &size}});
+    }
+}
+
+static void want_update(struct pool_look *k)
+{
+    struct pool_watch *w = k->watch;
+    w->want = k->pool->spec.managed && !k->pool->deleting
+                  ? pool_sizing_want(k->core, k->now, k->pool)
+                  : (struct pool_want){.machines = 0};
+    w->at_max_us = !w->want.at_max ? 0 : w->at_max_us != 0 ? w->at_max_us : k->now.mono_us;
+}
+
+/* It may show a machine that has no record. */
+static bool first_list_comes(const struct pool_look *k)
+{
+    return k->watch->listed_us == 0 && k->watch->list_fault.count == 0 &&
+           pool_has_runner(k->watch, k->now);
+}
+
+static void look(struct pool_look *k)
+{
+    const struct catalog_pool *p = k->pool;
+    want_update(k);
+    if (p->paused) {
+        return;
+    }
+    machine_life_look(k);
+    if (k->proposed > 0) {
+        return;
+    }
+    if (!p->deleting) {
+        if (p->spec.managed) {
+            pool_resize(k);
+        }
+        size_learn(k);
+    } else if (p->machines == NULL && !first_list_comes(k)) {
+        pool_propose(k, &(struct command){.type = COMMAND_POOL_CHANGE,
+                                          .command_pool_change = {p->name, POOL_END}});
+    }
+}
+
+void pool_rounds_tick(struct core *c, struct core_time now)
+{
+    pool_sizing_tick(c, now);
+    uint32_t seen = 0;
+    for (const struct catalog_pool *p = c->catalog.pools; p != NULL; p = p->hh.next) {
+        struct pool_watch *w = pool_watch_get(c, now, p);
+        if (w->proposals > 0 || now.mono_us < w->due_us || seen >= ROUND_MACHINES_MAX ||
+            !core_settled(c, now)) {
+            continue;
+        }
+        seen += p->machines_count;
+        w->due_us = now.mono_us + LOOK_EVERY_US;
+        look(&(struct pool_look){c, now, core_wall_ms(c, now), p, w, pool_count(c, p), 0});
+    }
+}
+
+static void machine_moved(struct core *c, struct core_time now,
+                          const struct command_machine_move *move)
+{
+    node_sync(c, move->name);
+    if (move->state == MACHINE_REMOVING || move->state == MACHINE_GONE) {
+        node_removed(c, now, move->name, "removed from its pool");
+    }
+}
+
+static void node_admitted(struct core *c, struct core_time now, const char *name)
+{
+    const struct catalog_machine *m = catalog_machine_find(&c->catalog, name);
+    struct pool_watch *w = m == NULL ? NULL : pool_watch_find(c, m->pool->name);
+    if (w != NULL) {
+        char subject[NAME_BYTES_MAX + 1];
+        pool_subject(w->name, subject);
+        decisions_add(c, now, subject, "%s joined", name);
+        w->due_us = 0;
+        rounds_node_gained(c, now); /* Until now it got no work. */
+    }
+}
+
+void pool_rounds_applied(struct core *c, struct core_time now, const struct command *cmd)
+{
+    if (cmd->type == COMMAND_MACHINE_MOVE) {
+        machine_moved(c, now, &cmd->command_machine_move);
+    } else if (cmd->type == COMMAND_TOKEN_USE) {
+        node_sync(c, cmd->command_token_use.name);
+    } else if (cmd->type == COMMAND_NODE_ADMIT) {
+        node_admitted(c, now, cmd->command_node_admit.name);
+    } else if (cmd->type == COMMAND_POOL_PUT || cmd->type == COMMAND_RESTORE) {
+        nodes_sync(c);
+    } else if (cmd->type == COMMAND_POOL_CHANGE &&
+               catalog_pool_find(&c->catalog, cmd->command_pool_change.name) == NULL) {
+        struct pool_watch *w = pool_watch_find(c, cmd->command_pool_change.name);
+        if (w != NULL) {
+            pool_watch_free(c, w);
+        }
+        nodes_sync(c);
+    }
+}

@@ -1,0 +1,342 @@
+#include "scheduler/core/scaling/claims.h"
+
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
+#include "scheduler/core/model/nodes.h"
+#include "scheduler/placement/preemption_policy.h"
+
+enum { OVERDUE_WINDOW_US = 15000000 };
+
+/* ---- Reservations ---- */
+
+void scope_release(struct capacity_scope *s)
+{
+    if (s->holder != NULL) {
+        s->holder->claim.granted -= s->granted && s->node != NULL;
+        DL_DELETE(s->holder->claim.reserved, s);
+        s->holder = NULL;
+        s->granted = false;
+    }
+}
+
+static struct resources node_free_resources(const struct node *n)
+{
+    const struct fleet_use use = fleet_node_use(n->placed);
+    return (struct resources){.cpu_millis = (int64_t)n->cpu_millis - (int64_t)use.cpu_millis,
+                              .memory_bytes = resources_bytes(n->memory_bytes) -
+                                              resources_bytes(use.memory_bytes)};
+}
+
+void claim_reserve(struct function_state *f, struct capacity_scope *s, struct resources freed,
+                   uint64_t until_us)
+{
+    scope_release(s);
+    s->holder = f;
+    s->until_us = until_us;
+    DL_APPEND(f->claim.reserved, s);
+    if (s->node != NULL) {
+        freed.cpu_millis = resources_cpu_reserved(freed);
+        freed.idle_cpu_millis = 0;
+        s->slack = resources_add(node_free_resources(s->node), freed, 1);
+        s->slack = resources_add(s->slack, function_request(f), -1);
+    }
+}
+
+void claim_grant(struct function_state *f, struct capacity_scope *s, struct resources freed,
+                 uint64_t until_us)
+{
+    claim_reserve(f, s, freed, until_us);
+    s->granted = true;
+    f->claim.granted += s->node != NULL;
+}
+
+static int64_t times_in(int64_t amount, int64_t one)
+{
+    return one == 0 ? NODE_INSTANCES_MAX : amount > 0 ? amount / one : 0;
+}
+
+int64_t claim_expected(const struct function_state *f)
+{
+    int64_t count = f->claim.granted;
+    for (const struct capacity_scope *s = count == 0 ? NULL : f->claim.reserved; s != NULL;
+         s = s->next) {
+        const struct resources request = function_request(f);
+        if (s->granted && s->node != NULL && request.gpu_millis == 0) {
+            const int64_t by_cpu = times_in(s->slack.cpu_millis, request.cpu_millis);
+            const int64_t by_memory = times_in(s->slack.memory_bytes, request.memory_bytes);
+            count += by_cpu < by_memory ? by_cpu : by_memory;
+        }
+    }
+    return count;
+}
+
+/* A quota stays granted while the function looks for a node. */
+void claim_expire(struct core_time now, struct function_state *f)
+{
+    struct capacity_scope *s, *next;
+    DL_FOREACH_SAFE(f->claim.reserved, s, next) {
+        if (!s->granted || s->node == NULL) {
+            continue;
+        }
+        const bool clearing = s->node->stopping > 0 || s->node->gpu_unchecked;
+        if (!node_starts_cells(s->node) || (!clearing && now.mono_us > s->until_us)) {
+            scope_release(s);
+        }
+    }
+}
+
+/* Backfill: whether f would be done with the capacity well before the holder can use it. A first
+ * instance cannot be evicted by an equal during its time slice. */
+static bool can_backfill(struct core_time now, const struct capacity_scope *s,
+                         const struct function_state *f)
+{
+    const int64_t window_us = (int64_t)s->until_us - (int64_t)now.mono_us;
+    if (f->priority == s->holder->priority && holdings_total(f->share.held).instances == 0) {
+        return 2 * preemption_time_slice_us(f->times.start_us) < window_us;
+    }
+    return run_times_fit(&f->times, f->times.start_us, window_us);
+}
+
+/* Whether f has long had no instance, and expects capacity soon. */
+static bool is_overdue(struct core_time now, const struct function_state *f, uint64_t until_us)
+{
+    return holdings_total(f->share.held).instances == 0 && f->claim.since_us != 0 &&
+           now.mono_us >= f->claim.since_us + PREEMPTION_STARVATION_US &&
+           until_us <= now.mono_us + OVERDUE_WINDOW_US;
+}
+
+/* An overdue claim comes first within its priority. Otherwise functions that rank earlier could
+ * begin one time slice after another, and a large function would never find them all ended. */
+bool scope_yields(const struct core *c, struct core_time now, const struct capacity_scope *s,
+                  const struct function_state *f, uint64_t until_us)
+{
+    const bool overdue = is_overdue(now, f, until_us),
+               holder_overdue = is_overdue(now, s->holder, s->until_us);
+    if (f->priority != s->holder->priority || (!overdue && !holder_overdue)) {
+        return fair_share_precedes(c, f, s->holder);
+    }
+    return overdue && (!holder_overdue || f->claim.since_us < s->holder->claim.since_us);
+}
+
+/* Whether an overdue claim waits for the quota that f's next instance would use. */
+static bool quota_is_awaited(const struct core *c, struct core_time now,
+                             const struct function_state *f)
+{
+    const struct capacity_scope *s = &f->space->scope;
+    if (s->holder == NULL || s->holder == f || s->granted || f->claim.granted > 0 ||
+        !is_overdue(now, s->holder, s->until_us) || scope_yields(c, now, s, f, now.mono_us)) {
+        return false;
+    }
+    const struct resources nothing[HOLDINGS] = {{0}};
+    const enum quota_resource lacking = quota_exceeded(s->holder, nothing);
+    return lacking != QUOTA_RESOURCES && quota_amount(function_request(f), lacking) > 0;
+}
+
+bool scope_excludes(const struct core *c, struct core_time now, const struct capacity_scope *s,
+                    const struct function_state *f)
+{
+    if (s->node != NULL && quota_is_awaited(c, now, f)) {
+        return true;
+    }
+    if (s->holder == NULL || s->holder == f || f->priority > s->holder->priority) {
+        return false;
+    }
+    return s->granted || (!scope_yields(c, now, s, f, now.mono_us) && !can_backfill(now, s, f));
+}
+
+static bool fits_slack(const struct capacity_scope *s, const struct function_state *f)
+{
+    const struct resources request = function_request(f);
+    /* The holder may have evicted an instance only for anti-affinity. */
+    if (function_next_spec(s->holder)->anti_affinity_count +
+            function_next_spec(f)->anti_affinity_count >
+        0) {
+        return false;
+    }
+    return request.cpu_millis <= s->slack.cpu_millis &&
+           request.memory_bytes <= s->slack.memory_bytes &&
+           (request.gpu_millis == 0 || function_request(s->holder).gpu_millis == 0);
+}
+
+bool node_is_reserved(const struct core *c, struct core_time now, const struct node *n,
+                      const struct function_state *f)
+{
+    return scope_excludes(c, now, &n->scope, f) &&
+           (quota_is_awaited(c, now, f) || !fits_slack(&n->scope, f));
+}
+
+/* ---- Watches ---- */
+
+static void watch_remove(struct function_state *f, struct capacity_scope *s)
+{
+    uint32_t k = 0;
+    while (s->watchers[k] != f) {
+        k++;
+    }
+    s->watchers[k] = s->watchers[--s->watchers_count];
+    for (k = 0; f->claim.watches[k] != s;) {
+        k++;
+    }
+    f->claim.watches[k] = f->claim.watches[--f->claim.watches_count];
+}
+
+void claim_watch(const struct core *c, struct function_state *f, struct capacity_scope *s)
+{
+    CHECK(f->claim.watches_count < CLAIM_WATCHES_MAX);
+    if (s->watchers_count == SCOPE_WATCHERS_MAX) {
+        struct function_state *last = f;
+        for (uint32_t k = 0; k < s->watchers_count; k++) {
+            last = fair_share_precedes(c, last, s->watchers[k]) ? s->watchers[k] : last;
+        }
+        if (last == f) {
+            return;
+        }
+        watch_remove(last, s);
+    }
+    s->watchers[s->watchers_count++] = f;
+    f->claim.watches[f->claim.watches_count++] = s;
+}
+
+void claim_unwatch(struct function_state *f)
+{
+    while (f->claim.watches_count > 0) {
+        watch_remove(f, f->claim.watches[0]);
+    }
+    struct capacity_scope *s, *next;
+    DL_FOREACH_SAFE(f->claim.reserved, s, next) {
+        if (!s->granted) {
+            scope_release(s);
+        }
+    }
+}
+
+/* ---- Pauses ---- */
+
+void claim_pause(struct core *c, struct function_state *f, struct instance *i)
+{
+    CHECK(i->paused_for == NULL);
+    i->paused_for = f;
+    DL_APPEND2(f->claim.paused, i, paused_prev, paused_next);
+    instance_refile(c, i);
+}
+
+void claim_resume(struct core *c, struct instance *i)
+{
+    if (i->paused_for != NULL) {
+        DL_DELETE2(i->paused_for->claim.paused, i, paused_prev, paused_next);
+        i->paused_for = NULL;
+        const struct function_state *f = i->function;
+        if (f->queued + f->jobs->waiting > 0 && i->used_us < c->round_us) {
+            i->used_us = c->round_us; /* It was kept from that work, and is not spare. */
+        }
+        instance_refile(c, i);
+    }
+}
+
+/* ---- Life ---- */
+
+bool claim_is_open(const struct function_state *f)
+{
+    return f->claim.since_us != 0 || f->claim.reserved != NULL;
+}
+
+void claim_withdraw(struct core *c, struct function_state *f)
+{
+    claim_unwatch(f);
+    f->claim.target = NULL;
+    while (f->claim.paused != NULL) {
+        claim_resume(c, f->claim.paused);
+    }
+}
+
+void claim_close(struct core *c, struct function_state *f)
+{
+    if (!claim_is_open(f)) {
+        return;
+    }
+    claim_withdraw(c, f);
+    while (f->claim.reserved != NULL) {
+        scope_release(f->claim.reserved);
+    }
+    f->claim = (struct claim){0};
+}
+
+void claim_fulfilled(struct core *c, struct function_state *f, struct node *n)
+{
+    if (n->scope.holder == f) {
+        scope_release(&n->scope);
+    } else if (n->scope.holder != NULL) {
+        n->scope.slack = resources_add(n->scope.slack, function_request(f), -1);
+    }
+    if (f->space->scope.holder == f) {
+        scope_release(&f->space->scope);
+    }
+    claim_withdraw(c, f);
+    f->claim.search_us = 0;
+}
+
+void claims_forget_node(struct core *c, struct node *n)
+{
+    struct capacity_scope *s = &n->scope;
+    scope_release(s);
+    while (s->watchers_count > 0) {
+        watch_remove(s->watchers[0], s);
+    }
+    c->allocation.cursor = c->allocation.cursor == n ? NULL : c->allocation.cursor;
+    for (struct function_state *f = c->awake; f != NULL; f = f->awake_next) {
+        f->claim.cursor = f->claim.cursor == n ? NULL : f->claim.cursor;
+        f->claim.target = f->claim.target == s ? NULL : f->claim.target;
+    }
+}
+
+/* ---- Invariants ---- */
+
+/* What refers to claims, less what the claims list. */
+struct balance {
+    int64_t watches, reservations, pauses;
+};
+
+static void check_scope(const struct capacity_scope *s, struct balance *b)
+{
+    CHECK_IMPLIES(s->granted, s->holder != NULL);
+    b->watches += s->watchers_count;
+    b->reservations += s->holder != NULL;
+}
+
+static void check_claim(const struct function_state *f, struct balance *b)
+{
+    const struct claim *k = &f->claim;
+    uint32_t granted = 0;
+    for (const struct capacity_scope *s = k->reserved; s != NULL; s = s->next) {
+        CHECK(s->holder == f);
+        granted += s->granted && s->node != NULL;
+        b->reservations--;
+    }
+    for (const struct instance *i = k->paused; i != NULL; i = i->paused_next) {
+        CHECK(i->paused_for == f);
+        b->pauses--;
+    }
+    for (const struct instance *i = f->instances; i != NULL; i = i->next) {
+        b->pauses += i->paused_for != NULL;
+    }
+    b->watches -= k->watches_count;
+    CHECK(granted == k->granted);
+    CHECK_IMPLIES(k->paused != NULL || k->watches_count > 0 || k->cursor != NULL, k->since_us != 0);
+    CHECK_IMPLIES(claim_is_open(f), f->awake && f->current != NULL);
+}
+
+void claims_check(const struct core *c)
+{
+    struct balance b = {0};
+    for (const struct node *n = c->nodes; n != NULL; n = n->hh.next) {
+        check_scope(&n->scope, &b);
+    }
+    for (const struct namespace_state *n = c->namespaces; n != NULL; n = n->hh.next) {
+        check_scope(&n->scope, &b);
+    }
+    for (const struct function_state *f = c->functions; f != NULL; f = f->hh.next) {
+        check_claim(f, &b);
+    }
+    CHECK(b.watches == 0 && b.reservations == 0 && b.pauses == 0);
+}

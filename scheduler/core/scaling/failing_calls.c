@@ -1,0 +1,165 @@
+#include "scheduler/core/scaling/failing_calls.h"
+
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/invocations/attempts.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
+#include "scheduler/state/isolation_policy.h"
+
+#include <stdio.h>
+
+enum {
+    RECENT_MAX = 64,
+    FAILURES_MIN = 3,     /* fewer are no pattern */
+    SUCCESSES_MIN = 5,    /* in a row, to end the alert */
+    RECOVERED_ONE_IN = 3, /* calls may fail when the alert ends: fewer than raise it */
+    /* A busy function fails some calls in a row by chance, but not for so long. */
+    STREAK_US = 10000000,
+    BLAME_FACTOR = 4, /* by which a revision must fail more often than the one before */
+    DAY_MS = 24 * 3600 * 1000,
+    SHOWN = 12, /* digits of a revision in texts */
+};
+
+/* ---- Counting ---- */
+
+static uint32_t recent_failures(const struct failing_calls *k)
+{
+    return (uint32_t)__builtin_popcountll(k->recent);
+}
+
+static bool most_failed(const struct failing_calls *k)
+{
+    return recent_failures(k) >= FAILURES_MIN && 2 * recent_failures(k) > k->recent_count;
+}
+
+/* How many of the newest results are set. */
+static uint32_t streak(uint64_t bits)
+{
+    return bits == UINT64_MAX ? RECENT_MAX : (uint32_t)__builtin_ctzll(~bits);
+}
+
+/* A revision that fails most calls also has some successes in a row, by chance. So the newest
+ * successes must outnumber the earlier ones. */
+static bool has_recovered(const struct failing_calls *k)
+{
+    const uint32_t successes = k->recent_count - recent_failures(k);
+    const uint32_t newest = streak(~k->recent);
+    return (newest >= SUCCESSES_MIN && 2 * newest > successes) ||
+           RECOVERED_ONE_IN * recent_failures(k) <= k->recent_count;
+}
+
+void failing_calls_note(struct core_time now, const struct attempt *a, const struct instance *i,
+                        enum status_code code)
+{
+    struct failing_calls *k = &i->function->failing;
+    const bool failed = attempt_has_failed(a, code);
+    /* The retries of one bad input are not several failures. */
+    const bool repeated = a->job != NULL && a->job->failures + a->job->crashes > 0;
+    if (!instance_is_current(i) || i->forced || (failed ? repeated : code != STATUS_OK)) {
+        return;
+    }
+    k->current.count++;
+    k->current.failed += failed;
+    k->recent = k->recent << 1 | failed;
+    k->recent_count += k->recent_count < RECENT_MAX;
+    if (failed) {
+        k->failed_us = now.mono_us;
+        k->failed_code = code;
+        k->raised = k->raised || most_failed(k);
+        return;
+    }
+    k->succeeded_us = now.mono_us;
+    if (k->raised && has_recovered(k)) {
+        k->raised = false;
+        k->recent = 0;
+        k->recent_count = SUCCESSES_MIN;
+    }
+}
+
+static bool is_worse(const struct call_results *r, const struct call_results *before)
+{
+    const double share = r->count == 0 ? 0 : (double)r->failed / (double)r->count;
+    return share > 0.5 && BLAME_FACTOR * (double)before->failed <= share * (double)before->count;
+}
+
+/* A fix that fails too is compared with the revision before the broken one. */
+void failing_calls_changed(struct function_state *f)
+{
+    struct failing_calls *k = &f->failing;
+    const bool blamed = !digest_is_zero(&k->before.revision) && is_worse(&k->current, &k->before);
+    const struct call_results before = blamed ? k->before : k->current;
+    *k = f->current == NULL
+             ? (struct failing_calls){0}
+             : (struct failing_calls){.current.revision = f->current->id, .before = before};
+}
+
+/* ---- Judging ---- */
+
+bool failing_calls_found(struct core_time now, const struct function_state *f)
+{
+    const struct failing_calls *k = &f->failing;
+    const bool lasts =
+        streak(k->recent) >= FAILURES_MIN && now.mono_us - k->succeeded_us >= STREAK_US;
+    return (k->raised || lasts) && now.mono_us - k->failed_us < DAY_MS * UINT64_C(1000);
+}
+
+/* A canary also stands behind the current revision, but has not been current. */
+static bool came_back(const struct catalog_revision *current)
+{
+    const struct catalog_revision *r = current->next;
+    while (r != NULL && r->order == 0 && r->proof != PROOF_UNKNOWN) {
+        r = r->next;
+    }
+    return r != NULL;
+}
+
+/* NULL: the revision has worked, came back by a rollback, or fails hardly more than the one before.
+ * If this scheduler did not see it become current, only the first day counts as its deploy. */
+static const struct catalog_revision *rollback_target(const struct core *c,
+                                                      const struct function_state *f)
+{
+    const struct failing_calls *k = &f->failing;
+    const struct catalog_function *known = catalog_function_find(&c->catalog, f->name);
+    const bool is_new =
+        !digest_is_zero(&k->before.revision) || c->catalog.time_ms - f->current->time_ms < DAY_MS;
+    if (came_back(f->current) || !is_new || !is_worse(&k->current, &k->before)) {
+        return NULL;
+    }
+    const struct catalog_revision *to = catalog_revision_find(known, &k->before.revision);
+    if (to == NULL || to == f->current || revision_is_rolled_back(f, to) ||
+        !proof_may_have_served(revision_proof(f, to))) {
+        to = revision_previous(f, known);
+    }
+    struct errmsg ignored;
+    return to != NULL && proof_may_have_served(revision_proof(f, to)) &&
+                   status_is_ok(isolation_allow(&c->catalog, &to->spec, "", &ignored))
+               ? to
+               : NULL;
+}
+
+bool failing_calls_explain(const struct core *c, struct core_time now,
+                           const struct function_state *f, struct calls_verdict *out)
+{
+    if (!failing_calls_found(now, f)) {
+        return false;
+    }
+    const struct failing_calls *k = &f->failing;
+    char revision[DIGEST_STRING_BYTES], blame[64] = "";
+    out->failures = k->raised ? recent_failures(k) : streak(k->recent);
+    out->rollback = rollback_target(c, f);
+    if (out->rollback == NULL) {
+        (void)snprintf(out->command, sizeof out->command, "skep logs %s", f->name);
+    } else {
+        digest_format(&f->current->id, revision);
+        (void)snprintf(blame, sizeof blame, "; that began with revision %.*s", SHOWN, revision);
+        digest_format(&out->rollback->id, revision);
+        (void)snprintf(out->command, sizeof out->command,
+                       "skep function rollback %s --revision %.*s", f->name, SHOWN, revision);
+    }
+    (void)snprintf(
+        out->text, sizeof out->text, "%u of its last %u calls failed, the last with %s%s",
+        out->failures, k->raised ? k->recent_count : out->failures,
+        k->failed_code == STATUS_OK ? "an HTTP status of 500 or more" : status_name(k->failed_code),
+        blame);
+    return true;
+}

@@ -1,0 +1,322 @@
+#include "scheduler/core/scaling/fair_share.h"
+
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
+#include "scheduler/core/model/node_gpus.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+static int64_t smaller(int64_t a, int64_t b)
+{
+    return a < b ? a : b;
+}
+
+struct resources spec_request(const struct function_spec *spec)
+{
+    return (struct resources){.cpu_millis = spec->cpu_millis,
+                              .memory_bytes = resources_bytes(spec->memory_bytes),
+                              .gpu_millis = gpu_millis_of(spec->gpu_count, spec->gpu_share_millis),
+                              .instances = 1};
+}
+
+struct resources function_request(const struct function_state *f)
+{
+    return f->current == NULL ? (struct resources){0} : spec_request(function_next_spec(f));
+}
+
+struct resources instance_resources(const struct instance *i)
+{
+    return (struct resources){.cpu_millis = i->cpu_millis,
+                              .memory_bytes = resources_bytes(i->memory_bytes),
+                              .gpu_millis = i->gpu_millis,
+                              .instances = 1,
+                              .idle_cpu_millis = i->cpu_released ? i->cpu_millis : 0};
+}
+
+struct resources holdings_total(const struct resources held[HOLDINGS])
+{
+    return resources_add(held[HOLDING_STAYING], held[HOLDING_LEAVING], 1);
+}
+
+/* ---- Shares ---- */
+
+/* In thousandths of a GPU, or of a CPU with the memory that the cluster has for it. Memory is
+ * rounded for each instance, so that equal instances add equal shares. */
+static int64_t share_of(const struct core *c, struct resources r, enum share_kind kind)
+{
+    if (kind == SHARE_GPU) {
+        return smaller(r.gpu_millis, SHARE_MAX);
+    }
+    const int64_t ratio = c->shares.bytes_per_cpu_milli;
+    const int64_t count = r.instances > 1 ? r.instances : 1;
+    const int64_t memory = ratio == 0 ? 0 : r.memory_bytes / count / ratio * count;
+    const int64_t cpu = resources_cpu_reserved(r);
+    return smaller(memory > cpu ? memory : cpu, SHARE_MAX);
+}
+
+/* How many instances come before any function's surplus. */
+static int64_t base_count(const struct function_state *f)
+{
+    return f->bounds.min == 0 ? 1 : f->bounds.min;
+}
+
+static struct share_parts parts_of(const struct core *c, const struct function_state *f,
+                                   enum share_kind kind)
+{
+    const struct resources all = holdings_total(f->share.held);
+    const int64_t held = share_of(c, all, kind);
+    const int64_t one = share_of(c, function_request(f), kind);
+    const int64_t base = smaller(held, one * base_count(f));
+    if (held == 0) {
+        return (struct share_parts){0};
+    }
+    /* An earlier revision's instances may be far larger. They must not count as millions. */
+    int64_t step = one > 0 ? one : 1;
+    while (all.instances > 0 && (held - base) / step > 2 * all.instances) {
+        step *= 2;
+    }
+    return (struct share_parts){
+        .first = smaller(held, one), .base = base, .surplus = held - base, .step = step};
+}
+
+static void parts_set(struct function_state *f, enum share_kind kind, struct share_parts parts)
+{
+    struct share_sums **sums = &f->space->share.sums[f->share.priority][kind];
+    if (*sums == NULL && parts.base + parts.surplus > 0) {
+        *sums = mem_must(mem_zalloc(1, sizeof **sums));
+    }
+    if (*sums != NULL) {
+        share_sums_change(*sums, f->share.parts[kind], parts);
+    }
+    f->share.parts[kind] = parts;
+}
+
+static void parts_update(const struct core *c, struct function_state *f)
+{
+    for (enum share_kind kind = 0; kind < SHARE_KINDS && f->share.priority != f->priority; kind++) {
+        parts_set(f, kind, (struct share_parts){0});
+    }
+    f->share.priority = f->priority;
+    for (enum share_kind kind = 0; kind < SHARE_KINDS; kind++) {
+        parts_set(f, kind, parts_of(c, f, kind));
+    }
+}
+
+void fair_share_follow(struct core *c, struct function_state *f)
+{
+    struct function_share *s = &f->share;
+    if (s->prev != NULL) {
+        DL_DELETE2(c->shares.holders[s->priority], f, share.prev, share.next);
+        s->prev = NULL;
+    }
+    parts_update(c, f);
+    if (holdings_total(s->held).instances > 0) {
+        DL_APPEND2(c->shares.holders[s->priority], f, share.prev, share.next);
+    }
+}
+
+static enum holding holding_of(const struct instance *i)
+{
+    if (i->state == INSTANCE_STOPPING || i->state == INSTANCE_ENDED) {
+        return HOLDING_NONE;
+    }
+    return instance_is_leaving(i) ? HOLDING_LEAVING : HOLDING_STAYING;
+}
+
+static void holdings_add(struct resources held[HOLDINGS], const struct instance *i, int64_t times)
+{
+    if (i->holding != HOLDING_NONE) {
+        held[i->holding] = resources_add(held[i->holding], instance_resources(i), times);
+    }
+}
+
+void fair_share_count(struct core *c, struct instance *i)
+{
+    struct function_state *f = i->function;
+    const enum holding holding = holding_of(i);
+    if (holding == i->holding) {
+        return;
+    }
+    holdings_add(f->share.held, i, -1);
+    holdings_add(f->space->share.held, i, -1);
+    i->holding = holding;
+    holdings_add(f->share.held, i, 1);
+    holdings_add(f->space->share.held, i, 1);
+    fair_share_follow(c, f);
+    allocation_holdings_changed(c, i);
+}
+
+void fair_share_release_cpu(const struct core *c, struct instance *i, bool released)
+{
+    struct function_state *f = i->function;
+    holdings_add(f->share.held, i, -1);
+    holdings_add(f->space->share.held, i, -1);
+    i->cpu_released = released;
+    holdings_add(f->share.held, i, 1);
+    holdings_add(f->space->share.held, i, 1);
+    parts_update(c, f);
+}
+
+void fair_share_exclude(const struct core *c, const struct instance *i, bool gone)
+{
+    holdings_add(i->function->share.held, i, gone ? -1 : 1);
+    parts_update(c, i->function);
+}
+
+void fair_share_rescale(struct core *c)
+{
+    const struct fleet_totals all = fleet_totals(c->fleet);
+    if (all.cpu_millis == 0) {
+        return;
+    }
+    const int64_t exact = resources_bytes(all.memory_bytes / all.cpu_millis);
+    const int64_t ratio = exact > 0 ? exact : 1;
+    /* A small change is not worth a pass over all functions. */
+    if (llabs(ratio - c->shares.bytes_per_cpu_milli) > ratio / 10) {
+        c->shares.bytes_per_cpu_milli = ratio;
+        for (struct function_state *f = c->functions; f != NULL; f = f->hh.next) {
+            parts_update(c, f);
+        }
+    }
+}
+
+void namespace_share_close(struct namespace_share *s)
+{
+    for (uint32_t priority = 0; priority <= MANIFEST_PRIORITY_MAX; priority++) {
+        for (enum share_kind kind = 0; kind < SHARE_KINDS; kind++) {
+            if (s->sums[priority][kind] != NULL) {
+                share_sums_close(s->sums[priority][kind]);
+            }
+            mem_free(s->sums[priority][kind]);
+        }
+    }
+    *s = (struct namespace_share){0};
+}
+
+/* ---- Ranks ---- */
+
+/* The namespace is charged only for what comes before this instance. So a small function does not
+ * pay for a backlog beside it, and splitting a backlog into several functions gains nothing. In CPU
+ * and memory, first instances fill evenly too, so that a small one does not pay for a large one. */
+struct rank fair_share_rank(const struct core *c, const struct function_state *f,
+                            struct resources before, enum share_kind kind)
+{
+    const struct share_sums *sums = f->space->share.sums[f->priority][kind];
+    const struct share_parts own = f->share.parts[kind];
+    int64_t level = 0, total = share_of(c, before, kind);
+    if (before.instances >= base_count(f)) {
+        level = total - (base_count(f) - 1) * share_of(c, function_request(f), kind);
+        level = level > 0 ? level : 1;
+    }
+    if (sums != NULL && before.instances == 0) {
+        const int64_t size = kind == SHARE_GPU ? SHARE_MAX : share_of(c, function_request(f), kind);
+        total += share_tree_filled(&sums->first, size, own.first);
+    } else if (sums != NULL) {
+        total += sums->base - own.base;
+        total += share_levels_through(&sums->surplus, level) - share_parts_through(own, level);
+    }
+    return (struct rank){.priority = f->priority,
+                         .space = f->space,
+                         .function_share = level,
+                         .namespace_share = (double)total / f->space->quota.weight};
+}
+
+/* A replacement ranks as the instance that it replaces. The old instances of a rolling update count
+ * only once the new revision has started, so that its first instance comes early. */
+struct rank fair_share_rank_next(const struct core *c, const struct function_state *f,
+                                 enum share_kind kind)
+{
+    const bool old_count = f->handover.old_serves && !rollout_is_unproven(f);
+    const struct resources held =
+        old_count ? holdings_total(f->share.held) : f->share.held[HOLDING_STAYING];
+    return fair_share_rank(c, f, resources_add(held, function_request(f), claim_expected(f)), kind);
+}
+
+struct rank fair_share_rank_of(const struct core *c, const struct instance *i, enum share_kind kind)
+{
+    const struct function_state *f = i->function;
+    return fair_share_rank(
+        c, f, resources_add(f->share.held[i->holding], instance_resources(i), -1), kind);
+}
+
+int rank_compare(struct rank a, struct rank b)
+{
+    if (a.priority != b.priority) {
+        return a.priority < b.priority ? 1 : -1;
+    }
+    if (a.space == b.space) {
+        return (a.function_share > b.function_share) - (a.function_share < b.function_share);
+    }
+    return (a.namespace_share > b.namespace_share) - (a.namespace_share < b.namespace_share);
+}
+
+bool fair_share_precedes(const struct core *c, const struct function_state *f,
+                         const struct function_state *g)
+{
+    const bool gpus = function_request(f).gpu_millis > 0 && function_request(g).gpu_millis > 0;
+    const enum share_kind kind = gpus ? SHARE_GPU : SHARE_COMPUTE;
+    const int order =
+        rank_compare(fair_share_rank_next(c, f, kind), fair_share_rank_next(c, g, kind));
+    return order != 0 ? order < 0 : f->claim.since_us != 0 && f->claim.since_us < g->claim.since_us;
+}
+
+/* ---- Invariants ---- */
+
+static void check_function(const struct core *c, const struct function_state *f,
+                           struct resources total[HOLDINGS])
+{
+    struct resources held[HOLDINGS] = {{0}};
+    for (const struct instance *i = f->instances; i != NULL; i = i->next) {
+        CHECK(i->holding == holding_of(i));
+        holdings_add(held, i, 1);
+        holdings_add(total, i, 1);
+    }
+    CHECK(memcmp(held, f->share.held, sizeof held) == 0);
+    CHECK((f->share.prev != NULL) == (holdings_total(held).instances > 0));
+    CHECK_IMPLIES(f->share.prev != NULL, f->share.priority == f->priority);
+    for (enum share_kind kind = 0; kind < SHARE_KINDS; kind++) {
+        const struct share_parts parts = parts_of(c, f, kind);
+        CHECK(memcmp(&parts, &f->share.parts[kind], sizeof parts) == 0);
+    }
+}
+
+/* The surplus is recounted in full, and up to the level of the first function. */
+static void check_sums(const struct namespace_state *n, uint32_t priority, enum share_kind kind)
+{
+    const struct share_sums *kept = n->share.sums[priority][kind];
+    if (kept == NULL) {
+        return;
+    }
+    const int64_t level = n->functions == NULL ? 0 : n->functions->share.parts[kind].surplus;
+    struct share_sums sums = {0};
+    int64_t surplus = 0, through = 0;
+    for (const struct function_state *f = n->functions; f != NULL; f = f->space_next) {
+        const struct share_parts parts = f->share.parts[kind];
+        if (f->share.priority == priority) {
+            share_sums_change(&sums, (struct share_parts){0},
+                              (struct share_parts){.first = parts.first, .base = parts.base});
+            surplus += parts.surplus;
+            through += share_parts_through(parts, level);
+        }
+    }
+    CHECK(sums.base == kept->base && memcmp(&sums.first, &kept->first, sizeof sums.first) == 0);
+    CHECK(surplus == share_levels_through(&kept->surplus, 2 * SHARE_MAX));
+    CHECK(through == share_levels_through(&kept->surplus, level));
+}
+
+void fair_share_check(const struct core *c)
+{
+    for (const struct namespace_state *n = c->namespaces; n != NULL; n = n->hh.next) {
+        struct resources total[HOLDINGS] = {{0}};
+        for (const struct function_state *f = n->functions; f != NULL; f = f->space_next) {
+            check_function(c, f, total);
+        }
+        CHECK(memcmp(total, n->share.held, sizeof total) == 0);
+        for (uint32_t priority = 0; priority <= MANIFEST_PRIORITY_MAX; priority++) {
+            check_sums(n, priority, SHARE_COMPUTE);
+            check_sums(n, priority, SHARE_GPU);
+        }
+    }
+}

@@ -1,0 +1,142 @@
+#include "scheduler/core/scaling/idle_cpu.h"
+
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/base/decisions.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
+#include "scheduler/core/model/nodes.h"
+#include "scheduler/core/model/usage_levels.h"
+
+enum {
+    /* A release moves the node in placement's index, which is too dear for each call. */
+    RELEASE_AFTER_US = 1000000,
+    OVERBOOKED_US_MAX = 1000000,
+    OVERBOOKED_LOOK_US = 250000,
+    EVICTIONS_A_LOOK_MAX = 16,
+    EARLY_RELEASES_MAX = 256,
+};
+
+static bool is_overbooked(const struct node *n)
+{
+    return n->idle_frees_cpu && fleet_node_use(n->placed).cpu_millis > n->cpu_millis;
+}
+
+static void released_set(struct core *c, struct instance *i, bool released)
+{
+    fair_share_release_cpu(c, i, released);
+    usage_levels_instance(c, i);
+    fleet_hold_cpu(c->fleet, i->hold, released ? 0 : i->cpu_millis);
+    c->fleet_changes++;
+}
+
+/* ---- Instances ---- */
+
+uint64_t idle_cpu_due_us(const struct instance *i)
+{
+    return i->cpu_released || !i->node->idle_frees_cpu || i->shelf == SHELF_NONE
+               ? UINT64_MAX
+               : i->used_us + RELEASE_AFTER_US;
+}
+
+void idle_cpu_look(struct core *c, struct core_time now, struct instance *i)
+{
+    if (now.mono_us >= idle_cpu_due_us(i) && function_demand(c, i->function) == 0) {
+        released_set(c, i, true);
+    }
+}
+
+bool idle_cpu_release_early(struct core *c)
+{
+    bool released = false;
+    struct instance *i = c->idle;
+    for (uint32_t k = 0; k < EARLY_RELEASES_MAX && i != NULL; k++) {
+        i = i->shelf_prev;
+        if (idle_cpu_due_us(i) != UINT64_MAX && function_demand(c, i->function) == 0) {
+            released_set(c, i, true);
+            released = true;
+        }
+        i = i == c->idle ? NULL : i;
+    }
+    return released;
+}
+
+void idle_cpu_adopt(struct core *c, struct instance *i, bool idle)
+{
+    if (idle && is_overbooked(i->node)) {
+        released_set(c, i, true);
+    }
+}
+
+void idle_cpu_lend(struct core *c, struct instance *i)
+{
+    if (!i->cpu_released && i->node->idle_frees_cpu && i->waiting > 0 && !instance_works(i)) {
+        released_set(c, i, true);
+    }
+}
+
+void idle_cpu_take_back(struct core *c, struct instance *i)
+{
+    released_set(c, i, false);
+    if (is_overbooked(i->node)) {
+        node_look_at(c, i->node, 0);
+    }
+}
+
+/* ---- Overbooked nodes ---- */
+
+static bool works_and_stays(const struct instance *i)
+{
+    return i->holding == HOLDING_STAYING && !i->ending && instance_works(i);
+}
+
+static bool has_excess_at_work(const struct node *n)
+{
+    uint64_t cpu_millis = 0;
+    for (const struct instance *i = n->instances; i != NULL; i = i->node_next) {
+        cpu_millis += works_and_stays(i) ? i->cpu_millis : 0;
+    }
+    return cpu_millis > n->cpu_millis;
+}
+
+/* Among equals, the newest instance goes. */
+static void evict_last(struct core *c, struct core_time now, const struct node *n)
+{
+    struct instance *last = NULL;
+    struct rank last_rank = {0};
+    for (struct instance *i = n->instances; i != NULL; i = i->node_next) {
+        if (!works_and_stays(i)) {
+            continue;
+        }
+        const struct rank rank = fair_share_rank_of(c, i, SHARE_COMPUTE);
+        if (last == NULL || rank_compare(rank, last_rank) >= 0) {
+            last = i;
+            last_rank = rank;
+        }
+    }
+    CHECK(last != NULL);
+    decisions_of(c, now, ABOUT(.function = last->function->name),
+                 "an instance on %s is evicted: idle instances there got work, and the node's CPU "
+                 "is overbooked",
+                 n->name);
+    c->stats.instances_overbooked++;
+    last->excess = EXCESS_NODE;
+    instance_changed(c, last);
+}
+
+void idle_cpu_look_node(struct core *c, struct core_time now, struct node *n)
+{
+    if (!is_overbooked(n) || !node_ready(n)) {
+        n->overbooked_us = 0;
+        return;
+    }
+    node_look_at(c, n, now.mono_us + OVERBOOKED_LOOK_US);
+    if (!has_excess_at_work(n) || !core_settled(c, now)) {
+        n->overbooked_us = 0;
+    } else if (n->overbooked_us == 0) {
+        n->overbooked_us = now.mono_us;
+    } else if (now.mono_us - n->overbooked_us >= OVERBOOKED_US_MAX) {
+        for (uint32_t k = 0; k < EVICTIONS_A_LOOK_MAX && has_excess_at_work(n); k++) {
+            evict_last(c, now, n);
+        }
+    }
+}

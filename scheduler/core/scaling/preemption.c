@@ -1,0 +1,398 @@
+#include "scheduler/core/scaling/preemption.h"
+
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/base/decisions.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
+#include "scheduler/core/model/nodes.h"
+#include "scheduler/core/scaling/preemption_search.h"
+#include "scheduler/core/scaling/scale.h"
+
+#include <stdio.h>
+
+enum {
+    SEARCH_EVERY_US = 250000,
+    SEARCH_IN_VAIN_EVERY_US = 1000000,
+    START_US_MIN = 250000,
+    TARGET_MARGIN_US = 1000000,
+    LAST_OLD_BUSY_US = 30000000,
+    STARVED_EXPIRES_US = 5000000,
+};
+
+static int64_t larger(int64_t a, int64_t b)
+{
+    return a > b ? a : b;
+}
+
+/* ---- How much to ask for ---- */
+
+/* How many more instances would work off the queue within the time that a start takes. */
+static int64_t instances_for_queue(const struct core *c, const struct function_state *f,
+                                   int64_t start_us)
+{
+    const double work_us = (double)function_demand(c, f) * (double)run_times_mean_us(&f->times);
+    const double needed = work_us / (double)start_us / f->current->spec.concurrency;
+    return (int64_t)(needed < CORE_INSTANCES_MAX ? needed : CORE_INSTANCES_MAX) -
+           function_serving(f);
+}
+
+uint32_t preemption_wanted(const struct core *c, struct core_time now,
+                           const struct function_state *f)
+{
+    const int64_t wanted = scale_wanted(c, now, f);
+    if (wanted == 0 || f->obstacles.never ||
+        (f->claim.granted > 0 && !quota_allows_more(f, f->claim.granted))) {
+        return 0;
+    }
+    if (f->next == f->canary) {
+        return f->claim.granted == 0 && f->canary->starting == 0;
+    }
+    const int64_t ready = f->side->ready - f->side->leaving, starting = f->side->starting;
+    const int64_t granted = claim_expected(f);
+    const int64_t start_us = larger(f->times.start_us, START_US_MIN);
+    const int64_t required = larger(f->bounds.min - ready - starting, rollout_wanted(f));
+    const int64_t waited_us =
+        (int64_t)now.mono_us - larger((int64_t)f->claim.since_us, (int64_t)f->ready_us);
+    /* A shortage that has outlasted a start may double the instances. */
+    const bool lasting = function_serving(f) == 0 || required > 0 || waited_us > start_us;
+    int64_t count = larger(lasting ? larger(ready, 1) : 0, instances_for_queue(c, f, start_us));
+    count = larger(count - starting, f->handover.old_serves ? 0 : required);
+    return (uint32_t)larger((count < wanted ? count : wanted) - granted, 0);
+}
+
+/* ---- Evicting ---- */
+
+static void reason_write(const struct function_state *f, const struct victim *v,
+                         char out[REASON_BYTES_MAX])
+{
+    const struct instance *i = v->instance;
+    const char *other = decisions_other(i->function->name, f->name);
+    if (i->function == f) {
+        (void)snprintf(out, REASON_BYTES_MAX, "%s",
+                       f->next == f->canary   ? "evicted for the canary revision"
+                       : !instance_is_live(i) ? "evicted for the new revision"
+                       : i->rotation.outdated ? "it has an old secret"
+                                              : "evicted for its replacement");
+    } else if (i->function->priority < f->priority && v->verdict.rule != PREEMPT_SPARE) {
+        (void)snprintf(out, REASON_BYTES_MAX, "preempted by %s, which has a higher priority",
+                       other);
+    } else if (i->inflight > 0) {
+        (void)snprintf(out, REASON_BYTES_MAX, "preempted by %s after placement.reclaim_after",
+                       other);
+    } else {
+        (void)snprintf(out, REASON_BYTES_MAX, "evicted for %s%s", other,
+                       v->verdict.rule == PREEMPT_OVER_SHARE ? ", which has less than its share"
+                                                             : "");
+    }
+}
+
+static void evict(struct core *c, struct core_time now, struct function_state *f,
+                  const struct victim *v)
+{
+    struct instance *i = v->instance;
+    char reason[REASON_BYTES_MAX];
+    reason_write(f, v, reason);
+    if (v->verdict.rule == PREEMPT_REPLACED && f->next->ready == f->next->leaving) {
+        f->replacing = true;
+    } else if (v->verdict.rule == PREEMPT_STARVATION) {
+        f->space->starvation_next_us = now.mono_us + PREEMPTION_STARVATION_US;
+    }
+    claim_resume(c, i);
+    CHECK(!instance_runs_calls(i));
+    if (i->inflight == 0) {
+        instance_retire(c, now, i, reason);
+    } else {
+        i->forced = true; /* Its attempts end as those of a lost node: they use up no retry. */
+        c->stats.attempts_preempted += i->inflight;
+        instance_kill(c, now, i, reason);
+    }
+    rollout_update(c, now, i->function);
+}
+
+static void plan_execute(struct core *c, struct core_time now, struct function_state *f,
+                         const struct preemption_plan *p)
+{
+    claim_grant(f, p->scope, p->freed, now.mono_us + CLAIM_GRANT_US);
+    for (size_t k = 0; k < p->count; k++) {
+        if (p->victims[k].instance->holding != HOLDING_NONE) {
+            evict(c, now, f, &p->victims[k]);
+        }
+    }
+    claim_withdraw(c, f);
+    f->claim.search_us = 0;
+}
+
+/* ---- Waiting for victims ---- */
+
+/* Pausing a function's last old instance would block its other slots until its longest attempt
+ * ends. That is acceptable only after a wait, and if attempts are short. */
+static bool must_keep_serving(const struct claimant *k, const struct instance *i)
+{
+    const struct function_state *f = k->function;
+    return i->function == f && !instance_is_live(i) && i->concurrency > 1 &&
+           function_serving(f) <= 1 &&
+           (k->waited_us < LAST_OLD_BUSY_US ||
+            f->current->spec.timeout_ms > LAST_OLD_BUSY_US / 1000);
+}
+
+/* Such an instance may never become idle, so a reservation for it could last forever. */
+static bool is_open_ended(const struct claimant *k, const struct preemption_plan *p)
+{
+    for (size_t n = 0; n < p->count && k->waited_us >= LAST_OLD_BUSY_US; n++) {
+        if (must_keep_serving(k, p->victims[n].instance)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Work that ends well before the plan is ready does not delay it. */
+static bool should_pause(const struct claimant *k, const struct preemption_plan *p,
+                         const struct victim *v)
+{
+    const struct instance *i = v->instance;
+    return i->holding != HOLDING_NONE && v->verdict.grace_us == 0 &&
+           !run_times_fit(&i->function->times, 0, p->ready_us) && !must_keep_serving(k, i);
+}
+
+static void pause_victims(struct core *c, const struct claimant *k, struct function_state *f,
+                          const struct preemption_plan *p)
+{
+    for (size_t n = 0; n < p->count; n++) {
+        struct instance *i = p->victims[n].instance;
+        if (!should_pause(k, p, &p->victims[n])) {
+            continue;
+        }
+        if (i->paused_for == NULL) {
+            claim_pause(c, f, i);
+            decisions_of(c, k->now, ABOUT(.function = i->function->name),
+                         "an instance on %s takes no new work while %s waits for its capacity",
+                         i->node->name,
+                         i->function == f ? "its replacement"
+                                          : decisions_other(i->function->name, f->name));
+        }
+        i->pause_renewed = i->pause_renewed || i->paused_for == f;
+    }
+}
+
+/* Resumes the instances that no plan has paused since the last call. */
+static void resume_others(struct core *c, struct function_state *f)
+{
+    for (struct instance *i = f->claim.paused, *next; i != NULL; i = next) {
+        next = i->paused_next;
+        if (!i->pause_renewed) {
+            claim_resume(c, i);
+        }
+        i->pause_renewed = false;
+    }
+}
+
+static void starvation_line_up(struct core_time now, const struct function_state *f,
+                               const struct preemption_plan *p)
+{
+    struct namespace_state *s = f->space;
+    if (now.mono_us < s->starved_expires_us && s->starved_since_us < f->claim.since_us) {
+        return;
+    }
+    for (size_t n = 0; n < p->count; n++) {
+        if (p->victims[n].verdict.rule == PREEMPT_STARVATION) {
+            s->starved_since_us = f->claim.since_us;
+            s->starved_expires_us = now.mono_us + STARVED_EXPIRES_US;
+        }
+    }
+}
+
+static void plan_await(struct core *c, struct core_time now, struct function_state *f,
+                       const struct preemption_plan *p)
+{
+    struct capacity_scope *s = p->scope;
+    const struct claimant k = claimant_of(c, now, f);
+    f->claim.target = s;
+    const uint64_t until_us = now.mono_us + (uint64_t)p->ready_us;
+    if (!is_open_ended(&k, p) &&
+        (s->holder == NULL ||
+         (!s->granted && (s->holder == f || scope_yields(c, now, s, f, until_us))))) {
+        claim_reserve(f, s, p->freed, until_us);
+    }
+    pause_victims(c, &k, f, p);
+    starvation_line_up(now, f, p);
+}
+
+/* The claim keeps its scope unless another is twice as near, since moving wastes the pauses. */
+static struct preemption_plan *plan_to_await(const struct function_state *f,
+                                             struct preemption_plan *plans, size_t count)
+{
+    for (size_t k = 0; k < count; k++) {
+        if ((plans[k].scope == f->claim.target || plans[k].scope->holder == f) &&
+            plans[k].ready_us <= 2 * plans[0].ready_us + TARGET_MARGIN_US) {
+            return &plans[k];
+        }
+    }
+    return &plans[0];
+}
+
+static void search_await(struct core *c, struct core_time now, struct function_state *f,
+                         struct preemption_search *s)
+{
+    const struct preemption_plan *best = plan_to_await(f, s->plans, s->count);
+    claim_unwatch(f);
+    claim_watch(c, f, best->scope);
+    for (size_t k = 0; k < s->count && f->claim.watches_count < CLAIM_WATCHES_MAX; k++) {
+        if (&s->plans[k] != best) {
+            claim_watch(c, f, s->plans[k].scope);
+        }
+    }
+    plan_await(c, now, f, best);
+    resume_others(c, f);
+}
+
+/* The first plan is for the quota, and the others are for nodes. */
+static bool needs_quota_and_node(const struct preemption_search *s)
+{
+    return s->count > 1 && s->plans[0].scope->node == NULL;
+}
+
+static bool search_is_ready(const struct preemption_search *s)
+{
+    return s->plans[0].ready_us == 0 && (!needs_quota_and_node(s) || s->plans[1].ready_us == 0);
+}
+
+/* The victims of both plans stop together, so each plan waits as long as the later one. */
+static void search_await_both(struct core *c, struct core_time now, struct function_state *f,
+                              struct preemption_search *s)
+{
+    struct preemption_plan *quota = &s->plans[0];
+    struct preemption_plan *node = plan_to_await(f, s->plans + 1, s->count - 1);
+    quota->ready_us = node->ready_us = larger(quota->ready_us, node->ready_us);
+    claim_unwatch(f);
+    claim_watch(c, f, node->scope);
+    plan_await(c, now, f, quota);
+    plan_await(c, now, f, node);
+    resume_others(c, f);
+}
+
+/* ---- Searching ---- */
+
+/* The node comes first, because its victims may free the quota too. */
+static void search_execute_both(struct core *c, struct core_time now, struct function_state *f,
+                                struct preemption_search *s)
+{
+    const struct claimant k = claimant_of(c, now, f); /* as it is without the node */
+    struct preemption_plan quota;
+    plan_execute(c, now, f, &s->plans[1]);
+    if (preemption_plan_open(&quota, &k, s->plans[0].scope, &s->steps)) {
+        if (quota.ready_us == 0) {
+            plan_execute(c, now, f, &quota);
+        }
+        preemption_plan_close(&quota);
+    }
+}
+
+/* Each plan after the first is made again, because the evictions before it have changed ranks. */
+static void search_execute(struct core *c, struct core_time now, struct function_state *f,
+                           struct preemption_search *s)
+{
+    plan_execute(c, now, f, &s->plans[0]);
+    for (size_t n = 1; n < s->count && s->plans[n].ready_us == 0; n++) {
+        if (preemption_wanted(c, now, f) == 0) {
+            return;
+        }
+        const struct claimant k = claimant_of(c, now, f);
+        struct preemption_plan plan;
+        if (preemption_plan_open(&plan, &k, s->plans[n].scope, &s->steps)) {
+            if (plan.ready_us == 0) {
+                plan_execute(c, now, f, &plan);
+            }
+            preemption_plan_close(&plan);
+        }
+    }
+}
+
+/* Searches in vain become rarer as more functions wait, so that all get their part of the
+ * effort. */
+static void search_failed(struct core *c, struct core_time now, struct function_state *f,
+                          uint64_t steps)
+{
+    const int64_t every_us = function_serving(f) == 0 ? SEARCH_EVERY_US : SEARCH_IN_VAIN_EVERY_US;
+    const uint64_t all_us = steps * c->allocation.waiting * 1000 / EFFORT_STEPS_A_MS;
+    claim_withdraw(c, f);
+    if (f->space->scope.holder == f && f->claim.granted == 0) {
+        scope_release(&f->space->scope);
+    }
+    f->claim.entitled_us = 0;
+    f->claim.search_us = now.mono_us + (uint64_t)larger(every_us, (int64_t)all_us);
+}
+
+void preemption_search(struct core *c, struct core_time now, struct function_state *f)
+{
+    struct preemption_search s;
+    preemption_search_open(&s, c, now, f);
+    s.steps += EFFORT_STEPS_FREE + 1; /* Many small searches add up, so each one counts. */
+    if (s.count > 0 && f->claim.entitled_us == 0) {
+        f->claim.entitled_us = now.mono_us;
+    }
+    if (s.count == 0) {
+        search_failed(c, now, f, s.steps);
+    } else if (search_is_ready(&s)) {
+        (needs_quota_and_node(&s) ? search_execute_both : search_execute)(c, now, f, &s);
+    } else {
+        (needs_quota_and_node(&s) ? search_await_both : search_await)(c, now, f, &s);
+        f->claim.search_us = now.mono_us + SEARCH_EVERY_US;
+    }
+    effort_spend(&c->effort, s.steps);
+    preemption_search_close(&s);
+}
+
+/* ---- Offers ---- */
+
+static void offer_to(struct core *c, struct core_time now, struct function_state *f,
+                     struct instance *i, struct capacity_scope *scope)
+{
+    const struct claimant k = claimant_of(c, now, f);
+    if (victim_assess(&k, i).ready_us > 0 || !preemption_may_plan(&k, scope) ||
+        quota_allows(f) != (scope->node != NULL) || preemption_wanted(c, now, f) == 0) {
+        return;
+    }
+    struct preemption_plan plan;
+    uint64_t steps = 0;
+    if (preemption_plan_open(&plan, &k, scope, &steps)) {
+        if (plan.ready_us == 0) {
+            plan_execute(c, now, f, &plan);
+        } else if (f->claim.target == scope) {
+            plan_await(c, now, f, &plan); /* The idle instance may replace a busy victim. */
+            resume_others(c, f);
+        }
+        preemption_plan_close(&plan);
+    }
+    effort_spend(&c->effort, steps);
+}
+
+static void offer_in(struct core *c, struct core_time now, struct instance *i,
+                     struct capacity_scope *scope)
+{
+    if (scope->watchers_count == 0 ||
+        (preemption_plan_size(scope) >= EFFORT_STEPS_FREE && !effort_allows(&c->effort, false))) {
+        return;
+    }
+    struct function_state *watchers[SCOPE_WATCHERS_MAX];
+    const uint32_t count = scope->watchers_count;
+    for (uint32_t k = 0; k < count; k++) {
+        uint32_t at = k;
+        for (; at > 0 && fair_share_precedes(c, scope->watchers[k], watchers[at - 1]); at--) {
+            watchers[at] = watchers[at - 1];
+        }
+        watchers[at] = scope->watchers[k];
+    }
+    for (uint32_t k = 0; k < count && i->holding != HOLDING_NONE; k++) {
+        offer_to(c, now, watchers[k], i, scope);
+    }
+}
+
+void preemption_offer(struct core *c, struct core_time now, struct instance *i)
+{
+    struct capacity_scope *node = &i->node->scope, *quota = &i->function->space->scope;
+    const bool quota_first = quota->holder != NULL && node->holder != NULL &&
+                             fair_share_precedes(c, quota->holder, node->holder);
+    offer_in(c, now, i, quota_first ? quota : node);
+    offer_in(c, now, i, quota_first ? node : quota);
+}

@@ -1,0 +1,277 @@
+/* The sample has the best nodes of the last search, a few nodes that are likely to have victims,
+ * and the next nodes from a cursor that eventually visits all. */
+#include "scheduler/core/scaling/preemption_search.h"
+
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
+#include "scheduler/core/model/nodes.h"
+
+#include <stdlib.h>
+
+enum {
+    HINT_NODES_MAX = 5,  /* from each source of likely victims */
+    HINT_STEPS_MAX = 64, /* to find those */
+};
+
+struct sample {
+    const struct function_state *function;
+    struct node *nodes[SEARCH_NODES_MAX];
+    size_t count;
+    uint64_t steps;
+    size_t count_max; /* bounds of the current source */
+    uint64_t steps_max;
+};
+
+/* ---- The sample ---- */
+
+static void sample_add(struct sample *s, struct node *n)
+{
+    s->steps++;
+    for (size_t k = 0; k < s->count; k++) {
+        if (s->nodes[k] == n) {
+            return;
+        }
+    }
+    if (fleet_failing_empty(s->function->group, n->placed) == 0) {
+        CHECK(s->count < SEARCH_NODES_MAX);
+        s->nodes[s->count++] = n;
+    }
+}
+
+static void hint_begin(struct sample *s)
+{
+    s->count_max = s->count + HINT_NODES_MAX;
+    s->steps_max = s->steps + HINT_STEPS_MAX;
+}
+
+static bool hint_continues(const struct sample *s)
+{
+    return s->count < s->count_max && s->steps < s->steps_max;
+}
+
+static void hint_idle(struct sample *s, struct core *c)
+{
+    hint_begin(s);
+    for (struct instance *i = c->idle, *next; i != NULL && hint_continues(s); i = next) {
+        next = i->shelf_next;
+        if (function_surplus(i->function) == 0) {
+            instance_keep(c, i); /* No later search passes it. */
+        } else {
+            sample_add(s, i->node);
+        }
+    }
+}
+
+static void hint_lower_priorities(struct sample *s, const struct core *c)
+{
+    hint_begin(s);
+    for (uint32_t priority = 1; priority < s->function->priority; priority++) {
+        const struct function_state *g = c->shares.holders[priority];
+        for (; g != NULL && hint_continues(s); g = g->share.next) {
+            for (struct instance *i = g->instances; i != NULL && hint_continues(s); i = i->next) {
+                sample_add(s, i->node);
+            }
+        }
+    }
+}
+
+static void hint_own_leaving(struct sample *s)
+{
+    hint_begin(s);
+    struct instance *i = rollout_is_on(s->function) ? s->function->instances : NULL;
+    for (; i != NULL && hint_continues(s); i = i->next, s->steps++) {
+        if (i->holding == HOLDING_LEAVING) {
+            sample_add(s, i->node);
+        }
+    }
+}
+
+/* A new claim begins where the last search of any function ended, so that claims spread. */
+static void sample_from_cursor(struct sample *s, struct core *c, struct claim *claim)
+{
+    struct node *n = claim->cursor != NULL ? claim->cursor : c->allocation.cursor;
+    n = n != NULL ? n : c->nodes;
+    for (uint32_t left = HASH_COUNT(c->nodes); left > 0 && s->count < SEARCH_NODES_MAX; left--) {
+        sample_add(s, n);
+        n = n->hh.next != NULL ? n->hh.next : c->nodes;
+    }
+    if (claim->cursor == NULL) {
+        c->allocation.cursor = n;
+    }
+    claim->cursor = n;
+}
+
+static void sample_take(struct sample *s, struct core *c, struct function_state *f)
+{
+    *s = (struct sample){.function = f};
+    if (f->claim.target != NULL && f->claim.target->node != NULL) {
+        sample_add(s, f->claim.target->node);
+    }
+    for (uint32_t k = 0; k < f->claim.watches_count; k++) {
+        if (f->claim.watches[k]->node != NULL) {
+            sample_add(s, f->claim.watches[k]->node);
+        }
+    }
+    hint_own_leaving(s);
+    hint_idle(s, c);
+    hint_lower_priorities(s, c);
+    sample_from_cursor(s, c, &f->claim);
+}
+
+/* ---- Plans ---- */
+
+static bool is_as_large(const struct function_state *f, const struct function_state *g)
+{
+    const struct resources more = resources_add(function_request(f), function_request(g), -1);
+    return more.cpu_millis >= 0 && more.memory_bytes >= 0 && more.gpu_millis >= 0;
+}
+
+/* A reservation protects a claim from smaller ones, which would take its capacity piece by piece.
+ * It does not keep others from reclaiming what the holder has no right to interrupt. Nothing is
+ * reclaimed within a quota, and a claim that ranks earlier needs no such exception: only an overdue
+ * holder excludes it. */
+bool preemption_may_plan(const struct claimant *k, const struct capacity_scope *scope)
+{
+    if (scope->holder == k->function) {
+        return scope->node == NULL ||
+               (!scope->granted && !scope_excludes(k->core, k->now, scope, k->function));
+    }
+    if (scope->node != NULL && scope->holder != NULL && !scope->granted &&
+        k->core->allocation.reclaim_after_us > 0 &&
+        scope->holder->priority == k->function->priority &&
+        is_as_large(k->function, scope->holder) &&
+        !fair_share_precedes(k->core, k->function, scope->holder)) {
+        return true;
+    }
+    return !scope_excludes(k->core, k->now, scope, k->function);
+}
+
+static void plan_on(struct preemption_search *s, const struct claimant *k,
+                    struct capacity_scope *scope)
+{
+    if (preemption_may_plan(k, scope)) {
+        s->count += preemption_plan_open(&s->plans[s->count], k, scope, &s->steps);
+    }
+}
+
+/* Whether a node of the sample has a plan; keeps none. */
+static bool any_node(struct preemption_search *s, const struct claimant *k,
+                     const struct sample *sample)
+{
+    for (size_t n = 0; n < sample->count && s->count == 0; n++) {
+        plan_on(s, k, &sample->nodes[n]->scope);
+    }
+    const bool found = s->count > 0;
+    preemption_search_close(s);
+    return found;
+}
+
+static void plan_on_nodes(struct preemption_search *s, const struct claimant *k,
+                          const struct sample *sample)
+{
+    const size_t first = s->count;
+    for (size_t n = 0; n < sample->count; n++) {
+        plan_on(s, k, &sample->nodes[n]->scope);
+    }
+    qsort(s->plans + first, s->count - first, sizeof s->plans[0], preemption_plan_compare);
+}
+
+static bool evicts_an_only_instance(const struct preemption_plan *p)
+{
+    for (size_t k = 0; k < p->count; k++) {
+        if (p->victims[k].verdict.rule == PREEMPT_TIME_SLICE) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool plan_has(const struct preemption_plan *p, const struct instance *i)
+{
+    for (size_t n = 0; n < p->count; n++) {
+        if (p->victims[n].instance == i) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void exclude_victims(const struct claimant *k, const struct preemption_plan *p, bool gone)
+{
+    for (size_t n = 0; n < p->count; n++) {
+        fair_share_exclude(k->core, p->victims[n].instance, gone);
+    }
+}
+
+/* Whether a victim on the node could no longer be evicted once the quota's victims are gone. */
+static bool quota_plan_protects(const struct claimant *k, const struct preemption_plan *quota,
+                                const struct preemption_plan *node)
+{
+    bool protects = false;
+    exclude_victims(k, quota, true);
+    for (size_t n = 0; n < node->count; n++) {
+        struct instance *i = node->victims[n].instance;
+        if (!plan_has(quota, i)) {
+            protects = protects || victim_assess(k, i).ready_us == PREEMPTION_NEVER;
+            fair_share_exclude(k->core, i, true);
+        }
+    }
+    for (size_t n = 0; n < node->count; n++) {
+        if (!plan_has(quota, node->victims[n].instance)) {
+            fair_share_exclude(k->core, node->victims[n].instance, false);
+        }
+    }
+    exclude_victims(k, quota, false);
+    return protects;
+}
+
+/* Several victims on a node may take long to become idle. A function that lost its only instance
+ * for the quota would be down for all that time. So the node's plans stay in the search then, and
+ * also if evicting for the quota first would make them impossible. */
+static void plan_on_quota(struct preemption_search *s, const struct claimant *k,
+                          const struct sample *sample, bool has_node)
+{
+    plan_on(s, k, &k->function->space->scope);
+    if (has_node || s->count == 0) {
+        return;
+    }
+    plan_on_nodes(s, k, sample);
+    const bool together =
+        s->count > 1 && ((s->plans[1].count > 1 && evicts_an_only_instance(&s->plans[0])) ||
+                         quota_plan_protects(k, &s->plans[0], &s->plans[1]));
+    while (s->count > 1 && !together) {
+        preemption_plan_close(&s->plans[--s->count]);
+    }
+}
+
+void preemption_search_open(struct preemption_search *s, struct core *c, struct core_time now,
+                            struct function_state *f)
+{
+    struct sample sample;
+    sample_take(&sample, c, f);
+    s->count = 0;
+    s->steps = sample.steps;
+    struct claimant k = claimant_of(c, now, f);
+    if (f->share.held[HOLDING_LEAVING].instances > 0) {
+        k.spares_own = true;
+        f->claim.no_other_victims = !any_node(s, &k, &sample);
+        k.spares_own = false;
+    }
+    if (quota_allows(f)) {
+        plan_on_nodes(s, &k, &sample);
+        return;
+    }
+    struct fleet_choice choice;
+    const bool has_node = fleet_choose(c->fleet, f->group, now.mono_us, &choice);
+    if (has_node || any_node(s, &k, &sample)) {
+        plan_on_quota(s, &k, &sample, has_node);
+    }
+}
+
+void preemption_search_close(struct preemption_search *s)
+{
+    while (s->count > 0) {
+        preemption_plan_close(&s->plans[--s->count]);
+    }
+}

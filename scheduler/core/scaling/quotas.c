@@ -1,0 +1,258 @@
+#include "scheduler/core/scaling/quotas.h"
+
+#include "common/units.h"
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/base/decisions.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
+#include "scheduler/core/model/nodes.h"
+#include "scheduler/state/settings.h"
+
+#include <stdio.h>
+#include <string.h>
+
+enum { EVICTIONS_A_ROUND_MAX = 64 };
+
+/* scale: how many units of struct resources the setting's unit has. */
+static const struct {
+    const char *key;
+    enum unit unit;
+    int64_t scale;
+} quotas[QUOTA_RESOURCES] = {
+    [QUOTA_CPU] = {"cpu", UNIT_CPU, 1},
+    [QUOTA_MEMORY] = {"memory", UNIT_BYTES, 1},
+    [QUOTA_GPUS] = {"gpus", UNIT_COUNT, 1000},
+};
+
+int64_t quota_amount(struct resources r, enum quota_resource resource)
+{
+    return resource == QUOTA_CPU      ? r.cpu_millis
+           : resource == QUOTA_MEMORY ? r.memory_bytes
+                                      : r.gpu_millis;
+}
+
+/* ---- Settings ---- */
+
+static bool setting_read(const struct catalog *k, const char *space, const char *word,
+                         enum unit unit, uint64_t *out)
+{
+    char key[CATALOG_TEXT_BYTES_MAX];
+    (void)snprintf(key, sizeof key, NAMESPACE_SETTINGS "%s.%s", space, word);
+    const char *value = catalog_setting_find(k, key, NULL);
+    return value != NULL && status_is_ok(unit_parse(unit, value, strlen(value), out, NULL));
+}
+
+struct quota quota_read(const struct catalog *k, const char *space)
+{
+    struct quota q = {.weight = 1};
+    uint64_t value;
+    if (setting_read(k, space, "weight", UNIT_COUNT, &value) && value >= 1 &&
+        value <= NAMESPACE_WEIGHT_MAX) {
+        q.weight = (uint32_t)value;
+    }
+    for (enum quota_resource r = 0; r < QUOTA_RESOURCES; r++) {
+        const bool set = setting_read(k, space, quotas[r].key, quotas[r].unit, &value) &&
+                         value < (uint64_t)(QUOTA_NONE / quotas[r].scale);
+        q.limits[r] = set ? (int64_t)value * quotas[r].scale : QUOTA_NONE;
+    }
+    return q;
+}
+
+void quotas_follow(struct core *c)
+{
+    for (struct namespace_state *n = c->namespaces; n != NULL; n = n->hh.next) {
+        n->quota = quota_read(&c->catalog, n->name.text);
+        quota_watch(c, n);
+    }
+    const uint64_t ms = setting_duration_ms(catalog_setting_find(&c->catalog, RECLAIM_SETTING, ""));
+    c->allocation.reclaim_after_us = ms <= RECLAIM_MS_MAX ? (int64_t)ms * 1000 : 0;
+}
+
+/* ---- Admission ---- */
+
+/* The first quota that `held` exceeds, among the resources of which `request` has some. */
+static enum quota_resource first_exceeded(const struct quota *q, struct resources held,
+                                          struct resources request)
+{
+    enum quota_resource r = 0;
+    while (r < QUOTA_RESOURCES &&
+           (quota_amount(request, r) == 0 || quota_amount(held, r) <= q->limits[r])) {
+        r++;
+    }
+    return r;
+}
+
+/* The part of the quota that was freed for another function, which has not started yet. */
+static struct resources reserved_against(const struct function_state *f)
+{
+    const struct capacity_scope *s = &f->space->scope;
+    const bool binds = s->granted && s->holder != f && s->holder->priority >= f->priority;
+    return binds ? function_request(s->holder) : (struct resources){0};
+}
+
+enum quota_resource quota_exceeded(const struct function_state *f,
+                                   const struct resources freed[HOLDINGS])
+{
+    const struct namespace_state *n = f->space;
+    const struct resources request = function_request(f);
+    struct resources after = resources_add(n->share.held[HOLDING_STAYING], reserved_against(f), 1);
+    after = resources_add(resources_add(after, freed[HOLDING_STAYING], -1), request, 1);
+    const enum quota_resource lasting = first_exceeded(&n->quota, after, request);
+    after = resources_add(after, n->share.held[HOLDING_LEAVING], 1);
+    after = resources_add(after, freed[HOLDING_LEAVING], -1);
+    /* An extra instance would undo a grant, whose holder would then evict again. */
+    if (f->share.held[HOLDING_LEAVING].instances > 0 && reserved_against(f).instances == 0) {
+        after = resources_add(after, request, -1);
+    }
+    return lasting != QUOTA_RESOURCES ? lasting : first_exceeded(&n->quota, after, request);
+}
+
+bool quota_is_full(const struct function_state *f)
+{
+    const struct resources request = function_request(f);
+    const struct resources after = resources_add(f->space->share.held[HOLDING_STAYING], request, 1);
+    return first_exceeded(&f->space->quota, after, request) != QUOTA_RESOURCES;
+}
+
+static const struct resources nothing[HOLDINGS];
+
+bool quota_allows(const struct function_state *f)
+{
+    return quota_exceeded(f, nothing) == QUOTA_RESOURCES;
+}
+
+bool quota_allows_more(const struct function_state *f, uint32_t count)
+{
+    const struct resources taken[HOLDINGS] = {
+        [HOLDING_STAYING] = resources_add(nothing[0], function_request(f), -(int64_t)count)};
+    return quota_exceeded(f, taken) == QUOTA_RESOURCES;
+}
+
+static void amount_format(enum quota_resource r, int64_t amount, char out[UNIT_STRING_BYTES])
+{
+    if (r == QUOTA_GPUS) {
+        (void)snprintf(out, UNIT_STRING_BYTES, "%.10g", (double)amount / 1000);
+    } else {
+        unit_format(quotas[r].unit, (uint64_t)amount, out);
+    }
+}
+
+/* False: one instance is within all quotas. */
+static bool explain_too_large(const struct quota *q, const char *space, struct resources request,
+                              char out[REASON_BYTES_MAX])
+{
+    const enum quota_resource r = first_exceeded(q, request, request);
+    if (r == QUOTA_RESOURCES) {
+        return false;
+    }
+    char limit[UNIT_STRING_BYTES], wanted[UNIT_STRING_BYTES];
+    amount_format(r, q->limits[r], limit);
+    amount_format(r, quota_amount(request, r), wanted);
+    (void)snprintf(out, REASON_BYTES_MAX,
+                   "the quota namespace.%s.%s is %s, and one instance requests %s", space,
+                   quotas[r].key, limit, wanted);
+    return true;
+}
+
+bool quota_explain(const struct function_state *f, char out[REASON_BYTES_MAX])
+{
+    const struct namespace_state *n = f->space;
+    if (explain_too_large(&n->quota, n->name.text, function_request(f), out)) {
+        return true;
+    }
+    const enum quota_resource r = quota_exceeded(f, nothing);
+    CHECK(r < QUOTA_RESOURCES);
+    const struct resources held =
+        resources_add(holdings_total(n->share.held), reserved_against(f), 1);
+    char limit[UNIT_STRING_BYTES], used[UNIT_STRING_BYTES];
+    amount_format(r, n->quota.limits[r], limit);
+    amount_format(r, quota_amount(held, r), used);
+    (void)snprintf(out, REASON_BYTES_MAX, "the quota namespace.%s.%s is %s, and %s is in use",
+                   n->name.text, quotas[r].key, limit, used);
+    return false;
+}
+
+struct status core_quota_check(const struct core *c, const struct function_spec *spec,
+                               struct errmsg *msg)
+{
+    struct name space;
+    char text[REASON_BYTES_MAX];
+    qname_namespace(spec->name, &space);
+    const struct quota q = quota_read(&c->catalog, space.text);
+    return explain_too_large(&q, space.text, spec_request(spec), text)
+               ? status_fail(msg, STATUS_INVALID, "%s could never start: %s", spec->name, text)
+               : status_ok();
+}
+
+/* ---- A namespace above its quota ---- */
+
+/* The quota that is exceeded, among the resources that `held` has. */
+static enum quota_resource excess_of(const struct namespace_state *n, struct resources held)
+{
+    return first_exceeded(&n->quota, n->share.held[HOLDING_STAYING], held);
+}
+
+static bool has_excess(const struct namespace_state *n)
+{
+    return excess_of(n, n->share.held[HOLDING_STAYING]) != QUOTA_RESOURCES;
+}
+
+void quota_watch(struct core *c, const struct namespace_state *n)
+{
+    c->allocation.over_quota = c->allocation.over_quota || has_excess(n);
+}
+
+/* The function that ranks last among those that hold an exceeded resource. */
+static struct function_state *last_function(const struct core *c, const struct namespace_state *n)
+{
+    struct function_state *last = NULL;
+    struct rank last_rank = {0};
+    for (struct function_state *f = n->functions; f != NULL; f = f->space_next) {
+        const struct resources held = f->share.held[HOLDING_STAYING];
+        const enum quota_resource r = excess_of(n, held);
+        if (r == QUOTA_RESOURCES) {
+            continue;
+        }
+        const struct rank rank = fair_share_rank(c, f, resources_add(held, function_request(f), -1),
+                                                 r == QUOTA_GPUS ? SHARE_GPU : SHARE_COMPUTE);
+        const int order = last == NULL ? 1 : rank_compare(rank, last_rank);
+        if (order > 0 ||
+            (order == 0 && held.instances > last->share.held[HOLDING_STAYING].instances)) {
+            last = f;
+            last_rank = rank;
+        }
+    }
+    return last;
+}
+
+static void evict_least_busy(struct core *c, struct core_time now, struct function_state *f)
+{
+    struct instance *least = NULL;
+    for (struct instance *i = f->instances; i != NULL; i = i->next) {
+        if (i->holding == HOLDING_STAYING &&
+            (least == NULL || i->inflight + i->foreign <= least->inflight + least->foreign)) {
+            least = i;
+        }
+    }
+    CHECK(least != NULL);
+    decisions_of(c, now, ABOUT(.function = f->name),
+                 "an instance on %s is evicted: its namespace exceeds the quota of %s",
+                 least->node->name,
+                 quotas[excess_of(f->space, f->share.held[HOLDING_STAYING])].key);
+    least->excess = EXCESS_QUOTA;
+    instance_changed(c, least);
+}
+
+void quotas_enforce(struct core *c, struct core_time now)
+{
+    if (!c->allocation.over_quota || !core_settled(c, now)) {
+        return;
+    }
+    uint32_t left = EVICTIONS_A_ROUND_MAX;
+    for (const struct namespace_state *n = c->namespaces; n != NULL; n = n->hh.next) {
+        for (; left > 0 && has_excess(n); left--) {
+            evict_least_busy(c, now, last_function(c, n));
+        }
+    }
+    c->allocation.over_quota = left == 0;
+}

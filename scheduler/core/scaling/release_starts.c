@@ -1,0 +1,151 @@
+#include "scheduler/core/scaling/release_starts.h"
+
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
+#include "scheduler/core/scaling/release_runs.h"
+#include "scheduler/core/scaling/release_split.h"
+#include "scheduler/core/scaling/scale.h"
+#include "scheduler/core/scaling/start_failures.h"
+
+#include <string.h>
+
+/* Longer than a claim waits for other victims before it evicts an instance of its own function. */
+enum { TURN_US = 5000000 };
+
+static uint64_t smaller(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+static uint64_t divided_up(uint64_t a, uint64_t b)
+{
+    return (a + b - 1) / b;
+}
+
+/* One, or enough for the canary's share of the slots that were busy lately. */
+static uint32_t wanted(const struct core *c, const struct function_state *f)
+{
+    const struct release_run *run = f->release;
+    const uint32_t concurrency = f->canary->revision->spec.concurrency;
+    const uint64_t share =
+        release_split_overflows(f)
+            ? (uint64_t)f->slots + function_demand(c, f)
+            : divided_up((uint64_t)f->handover.slots * release_weight(run->record),
+                         RELEASE_WEIGHT_ALL);
+    const uint64_t slots =
+        smaller(share, release_rule_window(&run->total.canary)) + f->canary->pinned_count;
+    const uint64_t count = f->canary->ready == 0 || concurrency == 0
+                               ? 1
+                               : smaller(divided_up(slots, concurrency), f->bounds.max);
+    return count > 1 ? (uint32_t)count : 1;
+}
+
+uint32_t release_starts_lacking(const struct core *c, const struct function_state *f)
+{
+    const uint32_t want = wanted(c, f), have = revision_state_staying(f->canary);
+    const bool ends = f->release->worse || f->release->proposed == RELEASE_BACK;
+    return want > have && !ends && f->canary->revision->spec.concurrency > 0 ? want - have : 0;
+}
+
+bool release_starts_exceed(const struct core *c, const struct function_state *f)
+{
+    return f->canary->ready - f->canary->leaving > wanted(c, f);
+}
+
+/* The canary's instances count, so that a full cluster can make room for them. While the canary
+ * takes all invocations, none waits for the old revision, which must still be tried again. */
+uint32_t release_starts_old_min(const struct function_state *f)
+{
+    const uint32_t canaries = revision_state_staying(f->canary), min = f->bounds.min;
+    return min > canaries ? min - canaries : min > 0 || release_split_overflows(f);
+}
+
+bool release_starts_may_evict(const struct function_state *f)
+{
+    const uint64_t old = f->side->ready - f->side->leaving;
+    const uint64_t canaries = revision_state_staying(f->canary);
+    return old > 1 && (canaries == 0 || (canaries + 1) * RELEASE_WEIGHT_ALL <=
+                                            (canaries + old) * release_weight(f->release->record));
+}
+
+/* ---- Whose start is next ---- */
+
+static struct revision_state *next_choose(const struct core *c, struct core_time now,
+                                          const struct function_state *f)
+{
+    const struct release_run *run = f->release;
+    if (release_starts_lacking(c, f) == 0) {
+        return f->side;
+    }
+    if (scale_current_wanted(c, now, f) == 0 || start_backs_off(c, now, f, f->side)) {
+        return f->canary; /* Also between its failed starts, whose nodes the fleet remembers. */
+    }
+    if (f->claim.granted > 0) {
+        return f->next;
+    }
+    const bool old_is_down = revision_state_staying(f->side) == 0 && !run->old_lacks_capacity;
+    if (old_is_down || start_backs_off(c, now, f, f->canary)) {
+        return f->side;
+    }
+    /* A turn that ended while its victims are paused would waste the pause. */
+    const bool first_awaits_victims =
+        f->next == f->canary && f->claim.target != NULL && revision_state_staying(f->canary) == 0;
+    const bool goes_on = run->turn_us != 0 && now.mono_us - run->turn_us < TURN_US;
+    return goes_on || first_awaits_victims ? f->next : f->next == f->side ? f->canary : f->side;
+}
+
+void release_starts_choose(struct core *c, struct core_time now, struct function_state *f)
+{
+    struct revision_state *next = next_choose(c, now, f);
+    if (next != f->next) {
+        f->release->turn_us = now.mono_us;
+        function_next_set(c, f, next);
+    }
+}
+
+/* ---- Rounds ---- */
+
+/* What the claim has found is lost when the turn passes, so it is kept here. */
+static void capacity_note(struct core_time now, const struct function_state *f)
+{
+    struct release_run *run = f->release;
+    if (f->side->ready + f->side->starting > 0) {
+        run->old_lacks_capacity = false;
+    } else if (f->next == f->side && f->pending_us != 0) {
+        run->old_lacks_capacity = f->claim.granted == 0;
+    }
+    if (revision_state_staying(f->canary) > 0) {
+        run->lacking_us = 0;
+        run->lacking_why[0] = '\0';
+    } else if (f->next == f->canary && f->pending_us != 0) {
+        const bool awaits_victims = f->claim.target != NULL || f->claim.granted > 0;
+        run->lacking_us = awaits_victims ? 0 : run->lacking_us != 0 ? run->lacking_us : now.mono_us;
+        run->never_fits = f->obstacles.never;
+        run->boot_ms = f->obstacles.boot_ms;
+        memcpy(run->lacking_why, f->pending_why, sizeof run->lacking_why);
+    }
+}
+
+/* An instance that has been replaced does not serve again. */
+static void leaving_update(struct core *c, struct function_state *f)
+{
+    const bool serves = f->canary->leaving > 0 && f->canary->ready == f->canary->leaving;
+    if (serves == f->release->leaving_serves) {
+        return;
+    }
+    f->release->leaving_serves = serves;
+    for (struct instance *i = f->instances; i != NULL; i = i->next) {
+        if (i->side == f->canary && rollout_is_of(i)) {
+            i->given_up = i->given_up || !serves;
+            instance_refile(c, i);
+        }
+    }
+}
+
+void release_starts_tick(struct core *c, struct core_time now, struct function_state *f)
+{
+    capacity_note(now, f);
+    leaving_update(c, f);
+    release_starts_choose(c, now, f);
+}

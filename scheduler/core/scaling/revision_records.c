@@ -1,0 +1,180 @@
+#include "scheduler/core/scaling/revision_records.h"
+
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/rounds.h"
+
+#include <string.h>
+
+enum {
+    RECORDS_PENDING_MAX = 64, /* after an upgrade, every function may have a record to commit */
+    AGAIN_US = 1000000,
+};
+
+/* ---- Observations ---- */
+
+static const struct revision_note *note_find(const struct function_state *f,
+                                             const struct digest *id)
+{
+    for (size_t n = 0; f != NULL && n < CATALOG_REVISIONS_MAX; n++) {
+        if (digest_compare(&f->records.notes[n].id, id) == 0) {
+            return &f->records.notes[n];
+        }
+    }
+    return NULL;
+}
+
+/* r is in the history of k, so a note is free or belongs to a dropped revision. */
+static struct revision_note *note_get(struct function_state *f, const struct catalog_function *k,
+                                      const struct catalog_revision *r)
+{
+    struct revision_note *notes = f->records.notes;
+    const struct revision_note *found = note_find(f, &r->id);
+    if (found != NULL) {
+        return &notes[found - notes];
+    }
+    size_t n = 0;
+    while (n < CATALOG_REVISIONS_MAX - 1 && catalog_revision_find(k, &notes[n].id) != NULL) {
+        n++;
+    }
+    notes[n] = (struct revision_note){.id = r->id};
+    return &notes[n];
+}
+
+static void note_rolled_back(struct function_state *f, const struct catalog_function *k)
+{
+    for (const struct catalog_revision *r = f->current; r != NULL; r = r->next) {
+        note_get(f, k, r)->rolled_back = r != f->current;
+    }
+}
+
+void revision_records_begin(const struct core *c, struct function_state *f)
+{
+    f->records = (struct revision_records){.due = false};
+    note_rolled_back(f, catalog_function_find(&c->catalog, f->name));
+}
+
+void revision_records_changed(const struct core *c, struct function_state *f)
+{
+    if (f->current == NULL) {
+        revision_records_begin(c, f); /* Another function may get the name. */
+        return;
+    }
+    const struct catalog_function *k = catalog_function_find(&c->catalog, f->name);
+    note_rolled_back(f, k);
+    if (f->current->index == c->catalog.index) {
+        note_get(f, k, f->current)->proof = PROOF_UNTRIED;
+    }
+}
+
+void revision_records_prove(struct core *c, struct function_state *f, const struct digest *revision,
+                            enum revision_proof proof)
+{
+    const struct catalog_function *k = catalog_function_find(&c->catalog, f->name);
+    const struct catalog_revision *r = k == NULL ? NULL : catalog_revision_find(k, revision);
+    if (r != NULL && proof > revision_proof(f, r)) {
+        note_get(f, k, r)->proof = proof;
+        revision_records_due(c, f);
+    }
+}
+
+enum revision_proof revision_proof(const struct function_state *f, const struct catalog_revision *r)
+{
+    const struct revision_note *n = note_find(f, &r->id);
+    return (enum revision_proof)(n != NULL && n->proof > r->proof ? n->proof : r->proof);
+}
+
+bool revision_is_rolled_back(const struct function_state *f, const struct catalog_revision *r)
+{
+    const struct revision_note *n = note_find(f, &r->id);
+    return r->rolled_back || (n != NULL && n->rolled_back);
+}
+
+const struct catalog_revision *revision_previous(const struct function_state *f,
+                                                 const struct catalog_function *k)
+{
+    const struct catalog_revision *served = NULL, *untried = NULL, *current = catalog_current(k);
+    for (const struct catalog_revision *r = k->revisions; r != current; r = r->next) {
+        if (!revision_is_rolled_back(f, r)) {
+            served = proof_may_have_served(revision_proof(f, r)) ? r : served;
+            untried = revision_proof(f, r) == PROOF_UNTRIED ? r : untried;
+        }
+    }
+    return served != NULL ? served : untried;
+}
+
+/* ---- Committing ---- */
+
+void revision_records_due(struct core *c, struct function_state *f)
+{
+    if (c->leader && core_cluster_version(c) >= REVISION_HISTORY_VERSION) {
+        f->records.due = true;
+        rounds_hasten(c);
+        function_wake(c, f);
+    }
+}
+
+void revision_records_upgraded(struct core *c)
+{
+    for (struct function_state *f = c->functions; f != NULL; f = f->hh.next) {
+        revision_records_due(c, f);
+    }
+}
+
+struct record_sent {
+    struct core *core;
+    char function[NAME_BYTES_MAX + 1];
+};
+
+static void on_recorded(void *data, struct status s, const char *message, uint64_t index)
+{
+    (void)message;
+    (void)index;
+    struct record_sent *sent = data;
+    struct core *c = sent->core;
+    struct function_state *f = function_state_find(c, sent->function);
+    c->records_pending--;
+    if (f != NULL) {
+        f->records.pending = false;
+        f->records.again_us = status_is_ok(s) ? 0 : c->applying.mono_us + AGAIN_US;
+    }
+    mem_free(sent);
+}
+
+/* False: the replicated record lacks nothing. */
+static bool record_next(const struct function_state *f, const struct catalog_function *k,
+                        struct command_revision_record *out)
+{
+    const struct catalog_revision *r = k->revisions;
+    while (r != NULL && revision_proof(f, r) == r->proof) {
+        r = r->next;
+    }
+    const struct catalog_revision *about = r != NULL ? r : f->current;
+    *out = (struct command_revision_record){.name = f->name,
+                                            .revision = about->id,
+                                            .proof = revision_proof(f, about),
+                                            .finished_order = rollout_finished_order(f),
+                                            .restart_finished_ms = f->restart.finished_ms};
+    return r != NULL || out->finished_order > k->finished_order ||
+           out->restart_finished_ms > k->restart_finished_ms;
+}
+
+void revision_records_tick(struct core *c, struct core_time now, struct function_state *f)
+{
+    struct revision_records *own = &f->records;
+    if (!own->due || own->pending || now.mono_us < own->again_us ||
+        c->records_pending >= RECORDS_PENDING_MAX) {
+        return;
+    }
+    struct command cmd = {.type = COMMAND_REVISION_RECORD, .by = "scheduler"};
+    own->due = f->current != NULL && record_next(f, catalog_function_find(&c->catalog, f->name),
+                                                 &cmd.command_revision_record);
+    if (own->due) {
+        struct record_sent *sent = mem_must(mem_zalloc(1, sizeof *sent));
+        sent->core = c;
+        memcpy(sent->function, f->name, sizeof sent->function);
+        own->pending = true;
+        c->records_pending++;
+        core_submit_end(c, now, &cmd, on_recorded, sent);
+    }
+}

@@ -1,0 +1,46 @@
+/* What the leader knows about a function's revisions: the replicated record
+ * (scheduler/state/revision_history.h), and its own observations until they are committed. A
+ * cluster before REVISION_HISTORY_VERSION commits none, so they end with the leader's term. */
+#ifndef SCHEDULER_CORE_SCALING_REVISION_RECORDS_H
+#define SCHEDULER_CORE_SCALING_REVISION_RECORDS_H
+
+#include "scheduler/core/base/parts.h"
+#include "scheduler/state/revision_history.h"
+
+struct revision_note {
+    struct digest id;
+    uint32_t proof; /* enum revision_proof */
+    bool rolled_back;
+};
+
+struct revision_records {
+    struct revision_note notes[CATALOG_REVISIONS_MAX];
+    bool due;          /* the replicated record may lack an observation */
+    bool pending;      /* a command is in flight */
+    uint64_t again_us; /* after a failed command, the next waits until then */
+};
+
+/* Forgets all observations, when this scheduler begins to lead or has restored a backup. */
+void revision_records_begin(const struct core *c, struct function_state *f);
+/* Follows a deploy, a rollback or a deletion of the function. */
+void revision_records_changed(const struct core *c, struct function_state *f);
+/* Raises the proof of a revision. A revision that the history has dropped is ignored. */
+void revision_records_prove(struct core *c, struct function_state *f, const struct digest *revision,
+                            enum revision_proof proof);
+/* Has the next round commit what the function's record lacks. */
+void revision_records_due(struct core *c, struct function_state *f);
+/* The same for all functions, after the cluster version has changed. */
+void revision_records_upgraded(struct core *c);
+/* Proposes the next command that is due. */
+void revision_records_tick(struct core *c, struct core_time now, struct function_state *f);
+
+/* In the next three, f may be NULL. */
+enum revision_proof revision_proof(const struct function_state *f,
+                                   const struct catalog_revision *r);
+bool revision_is_rolled_back(const struct function_state *f, const struct catalog_revision *r);
+/* The target of a rollback that names no revision: the latest earlier revision that has served and
+ * was not rolled back. Without such a revision, the latest that was never tried; otherwise NULL. */
+const struct catalog_revision *revision_previous(const struct function_state *f,
+                                                 const struct catalog_function *k);
+
+#endif

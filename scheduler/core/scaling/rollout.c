@@ -1,0 +1,321 @@
+/* After a deploy the instances of the revision that served go on taking calls and durable attempts
+ * until the new revision has taken over:
+ *
+ *     deployed -> one instance of the new revision starts -> ready: it gets calls first
+ *     -> more start as the work needs -> enough: the old ones end what runs there, and stop
+ *
+ * then the failures: no start succeeds, and the old ones serve on (trials.c says what follows); no
+ * node has capacity, and an old instance may be evicted (victims.c). A new leader learns from the
+ * agents which revision serves.
+ *
+ * A rollout finishes when enough new instances are ready, or when no old instance is left that
+ * could serve. That is replicated (revision_records.h) and final: an old instance that still runs a
+ * job, or whose node returns, gets no new work.
+ *
+ * In the same way instances elsewhere take over from those on a draining node, as many as were busy
+ * or scaling.min asks for; drain.c says when nobody waits for them any longer. So do new instances
+ * from those with an old secret (secret_updates.c), whose node has lost a required label
+ * (label_updates.c), or whose function was restarted (restarts.c).
+ *
+ * All together never use more slots than scaling.max allows (attempt_place). */
+#include "scheduler/core/scaling/rollout.h"
+
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/base/decisions.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
+#include "scheduler/core/model/nodes.h"
+#include "scheduler/core/scaling/quotas.h"
+#include "scheduler/core/scaling/release_runs.h"
+
+enum { SLOTS_LATELY_US = 60000000, BUSY_LATELY_US = 1000000, WAITING_US = 2000000 };
+
+static bool is_old(const struct instance *i)
+{
+    const struct handover *h = &i->function->handover;
+    return !digest_is_zero(&h->revision) && digest_compare(&i->side->id, &h->revision) == 0 &&
+           !instance_is_live(i);
+}
+
+static bool could_serve(const struct instance *i)
+{
+    return i->state == INSTANCE_READY && node_ready(i->node) && !i->ending &&
+           i->excess == EXCESS_NONE && !i->given_up && !restart_excludes(i);
+}
+
+static bool leaves(const struct instance *i)
+{
+    return i->node->drain.on || i->rotation.outdated || i->misplaced_us != 0 || restart_replaces(i);
+}
+
+bool rollout_is_of(const struct instance *i)
+{
+    return !instance_is_live(i) || leaves(i);
+}
+
+static uint32_t at_most(uint64_t wanted, uint32_t max)
+{
+    return wanted < max ? (uint32_t)wanted : max;
+}
+
+/* As many instances as the work of the last minute needed at once. */
+static uint64_t needed_lately(const struct function_state *f)
+{
+    uint32_t concurrency = f->current->spec.concurrency;
+    return concurrency == 0 ? 0 : ((uint64_t)f->handover.slots + concurrency - 1) / concurrency;
+}
+
+/* So many instances of the current revision must be ready before those of the one before end: one
+ * at least, as many as scaling.min says, and for what ran at once lately as many as there are old
+ * ones. */
+static uint32_t enough_new(const struct function_state *f)
+{
+    const struct handover *h = &f->handover;
+    uint64_t busy = needed_lately(f) < h->old ? needed_lately(f) : h->old;
+    uint64_t wanted = busy > f->bounds.min ? busy : f->bounds.min;
+    return at_most(wanted > 1 ? wanted : 1, f->bounds.max);
+}
+
+/* So many must be ready on other nodes before those on draining ones end. A restart also replaces
+ * idle instances, as a deploy does. */
+static uint32_t enough_elsewhere(const struct function_state *f)
+{
+    const struct handover *h = &f->handover;
+    const uint32_t had = h->busy > h->restarted ? h->busy : h->restarted;
+    uint64_t busy = needed_lately(f) < had ? needed_lately(f) : had;
+    busy += busy == 0 && h->restarted > 0;
+    return at_most(busy > f->bounds.min ? busy : f->bounds.min, f->bounds.max);
+}
+
+/* A full quota admits no more replacements. To wait for them would keep the namespace over its
+ * quota for good. */
+static bool has_taken_over(const struct function_state *f, uint32_t enough)
+{
+    const uint32_t ready = f->handover.ready;
+    return ready >= enough || (ready > 0 && f->side->starting == 0 && quota_is_full(f));
+}
+
+static bool is_recorded(const struct core *c, const struct function_state *f)
+{
+    const struct catalog_function *k = catalog_function_find(&c->catalog, f->name);
+    return k == NULL || k->revisions->next == NULL ||
+           (f->current->order != 0 && k->finished_order >= f->current->order);
+}
+
+void rollout_begin(const struct core *c, struct function_state *f, const struct digest *before,
+                   uint32_t ready)
+{
+    f->handover.finished = is_recorded(c, f);
+    if (ready > 0 && !f->handover.finished) {
+        f->handover.revision = *before;
+    }
+}
+
+void rollout_resume(struct core *c, struct function_state *f)
+{
+    f->handover = (struct handover){.finished = is_recorded(c, f)};
+    function_wake(c, f);
+}
+
+uint64_t rollout_finished_order(const struct function_state *f)
+{
+    return f->handover.finished ? f->current->order : f->handover.finished_order;
+}
+
+/* Did r become current after `than`? Without a record, the history's order decides. */
+static bool is_later(const struct catalog_revision *r, const struct catalog_revision *than)
+{
+    if (than == NULL || r->order != than->order) {
+        return than == NULL || r->order > than->order;
+    }
+    while (than != NULL && than->next != r) {
+        than = than->next;
+    }
+    return than != NULL;
+}
+
+/* Others may serve now. */
+static void refile(struct core *c, struct function_state *f)
+{
+    struct instance *i;
+    DL_FOREACH(f->instances, i) {
+        if (rollout_is_of(i)) {
+            instance_refile(c, i);
+        }
+    }
+}
+
+bool rollout_adopt(struct core *c, struct function_state *f, const struct digest *revision)
+{
+    struct handover *h = &f->handover;
+    const struct catalog_function *k = catalog_function_find(&c->catalog, f->name);
+    /* Before all nodes have reported, nobody knows what there is. */
+    bool settled = c->round_us >= c->settle_until_us;
+    const struct catalog_revision *r = k == NULL ? NULL : catalog_revision_find(k, revision);
+    if (r == NULL || h->finished || r->order < k->finished_order || r->order < h->finished_order ||
+        (settled && f->side->ready >= enough_new(f))) {
+        return false;
+    }
+    if (is_later(r, catalog_revision_find(k, &h->revision))) {
+        h->revision = *revision;
+        function_wake(c, f);
+        refile(c, f);
+    }
+    return digest_compare(revision, &h->revision) == 0;
+}
+
+void rollout_slots(struct core_time now, struct function_state *f)
+{
+    struct handover *h = &f->handover;
+    if (f->slots >= h->slots || now.mono_us - h->slots_us > SLOTS_LATELY_US) {
+        h->slots = f->slots;
+        h->slots_us = now.mono_us;
+    }
+}
+
+/* True: the function has instances that others take over from. */
+static bool count(struct core_time now, struct function_state *f)
+{
+    struct handover *h = &f->handover;
+    bool left = false;
+    struct instance *i;
+    h->old = h->leaving = h->ready = h->busy = h->restarted = 0;
+    DL_FOREACH(f->instances, i) {
+        left = left || is_old(i);
+        if (!could_serve(i) || !(is_old(i) || instance_is_current(i))) {
+            continue;
+        }
+        bool old = is_old(i), leaving = !old && leaves(i);
+        h->old += old;
+        h->leaving += leaving;
+        h->restarted += leaving && restart_awaits_replacement(now, i);
+        h->ready += !old && !leaving;
+        h->busy +=
+            !old && (i->inflight + i->foreign > 0 || now.mono_us - i->used_us < BUSY_LATELY_US);
+    }
+    if (!left) {
+        h->revision = (struct digest){{0}};
+    }
+    return left || h->leaving > 0;
+}
+
+void rollout_stops(const struct instance *i)
+{
+    struct handover *h = &i->function->handover;
+    h->old -= h->old > 0 && is_old(i) && could_serve(i);
+}
+
+/* An instance on a disconnected node, or one that is being evicted, may serve again. */
+static bool old_remains(const struct function_state *f)
+{
+    for (const struct instance *i = f->instances; i != NULL; i = i->next) {
+        if (is_old(i) && i->state == INSTANCE_READY) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void finish(struct core *c, struct function_state *f)
+{
+    struct handover *h = &f->handover;
+    h->finished = true;
+    h->finished_order = f->current->order;
+    h->revision = (struct digest){{0}};
+    h->old = 0;
+    revision_records_due(c, f);
+}
+
+/* Is an old instance kept by its work or by a disconnected node? Others stop within a round. */
+static bool old_is_held(const struct function_state *f)
+{
+    for (const struct instance *i = f->instances; i != NULL; i = i->next) {
+        if (is_old(i) && i->state == INSTANCE_READY &&
+            (i->inflight + i->foreign > 0 || !node_ready(i->node))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+const char *rollout_state(const struct core *c, struct core_time now,
+                          const struct function_state *f)
+{
+    const struct handover *h = &f->handover;
+    if (h->finished) {
+        return f->current->order == 0 || is_recorded(c, f) ? "finished" : "running";
+    }
+    bool no_room = f->pending_us != 0 && now.mono_us - f->pending_us > WAITING_US;
+    bool fails = f->side->failures >= TRIAL_FAILURES_MAX;
+    bool held = !h->old_serves && f->side->starting == 0 && core_settled(c, now) && old_is_held(f);
+    return no_room || fails || held ? "waiting" : "running";
+}
+
+bool rollout_is_on(const struct function_state *f)
+{
+    const struct handover *h = &f->handover;
+    return !h->finished || f->draining > 0 || f->outdated > 0 || h->leaving_serves ||
+           restart_is_on(f);
+}
+
+/* An instance that has been replaced does not serve again when its replacement stops as idle. */
+static void give_up_leaving(struct function_state *f)
+{
+    for (struct instance *i = f->instances; i != NULL; i = i->next) {
+        i->given_up = i->given_up || (instance_is_current(i) && leaves(i));
+    }
+}
+
+void rollout_update(struct core *c, struct core_time now, struct function_state *f)
+{
+    struct handover *h = &f->handover;
+    rollout_slots(now, f);
+    if (!rollout_is_on(f)) {
+        return;
+    }
+    bool some = count(now, f) && f->current != NULL, settled = core_settled(c, now);
+    if (c->leader && settled && !h->finished && f->current != NULL &&
+        (has_taken_over(f, enough_new(f)) || !old_remains(f))) {
+        finish(c, f);
+    }
+    bool old_serves = some && h->old > 0 && settled && !has_taken_over(f, enough_new(f));
+    bool leaving_serves =
+        some && h->leaving > 0 && (!settled || !has_taken_over(f, enough_elsewhere(f)));
+    if (some && h->leaving_serves && !leaving_serves && h->ready > 0) {
+        give_up_leaving(f);
+    }
+    if (old_serves != h->old_serves || leaving_serves != h->leaving_serves) {
+        h->old_serves = old_serves;
+        h->leaving_serves = leaving_serves;
+        refile(c, f);
+    }
+    instances_unkeep(c, f);
+}
+
+bool rollout_serves(const struct instance *i)
+{
+    const struct handover *h = &i->function->handover;
+    const struct function_state *f = i->function;
+    const bool leaving_serves = i->side == f->canary ? f->release->leaving_serves
+                                                     : instance_is_current(i) && h->leaving_serves;
+    return !i->given_up && !restart_excludes(i) && (is_old(i) ? h->old_serves : leaving_serves);
+}
+
+uint32_t rollout_wanted(const struct function_state *f)
+{
+    const struct handover *h = &f->handover;
+    uint32_t wanted = 0, here = h->ready + f->side->starting;
+    if (h->old_serves) {
+        /* The first one shows whether the revision starts at all. */
+        wanted = rollout_is_unproven(f) ? 1 : enough_new(f);
+    }
+    if (h->leaving_serves && enough_elsewhere(f) > wanted) {
+        wanted = enough_elsewhere(f);
+    }
+    return wanted > here ? wanted - here : 0;
+}
+
+bool rollout_is_unproven(const struct function_state *f)
+{
+    return f->handover.old_serves && f->handover.ready + f->handover.leaving == 0;
+}

@@ -1,0 +1,267 @@
+/* How many instances a function lacks is placement/autoscale.c's to say, where each goes
+ * placement/fleet.h's. */
+#include "scheduler/core/scaling/scale.h"
+
+#include "common/manifest/web.h"
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/base/decisions.h"
+#include "scheduler/core/cluster/namespace_deletions.h"
+#include "scheduler/core/invocations/attempts.h"
+#include "scheduler/core/invocations/durable.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
+#include "scheduler/core/model/log_owners.h"
+#include "scheduler/core/model/node_images.h"
+#include "scheduler/core/model/nodes.h"
+#include "scheduler/core/nodes/node_snapshots.h"
+#include "scheduler/core/scaling/release_starts.h"
+#include "scheduler/core/scaling/rollout.h"
+#include "scheduler/core/scaling/start_failures.h"
+#include "scheduler/placement/autoscale.h"
+#include "scheduler/state/access_private.h"
+
+enum {
+    CALLS_ROOM_WAIT_MS = 1000, /* for room towards a node, until another instance is asked for */
+    FULL_WAVES_SKIPPED_MAX = 32,
+};
+
+static void start_send(struct core *c, struct instance *i, struct text *gpus)
+{
+    const struct catalog_revision *r = i->side->revision;
+    struct function_spec spec = r->spec;
+    struct pair sources[SNAPSHOT_SOURCES_MAX], image_source;
+    struct secret_value secrets[MANIFEST_SECRETS_MAX];
+    const struct catalog_image *image =
+        images_find_pinned(&c->catalog.images, spec.name, spec.image);
+    struct image_spec layers[LAYER_KINDS] = {0};
+    struct pair layer_sources[LAYER_KINDS] = {0};
+    const size_t layers_count = spec.layers_count < LAYER_KINDS ? spec.layers_count : LAYER_KINDS;
+    for (size_t k = 0; k < layers_count; k++) {
+        const char *pin = spec.layers[k].value;
+        const struct catalog_image *layer = images_find_pinned(&c->catalog.images, spec.name, pin);
+        layers[k] = layer == NULL ? layers[k] : layer->spec;
+        (void)node_image_source(c, i->node, pin, i->id.low, &layer_sources[k]);
+    }
+    const bool runs_image = image != NULL && spec_runs_entrypoint(&spec);
+    const struct message m = {
+        .type = MESSAGE_START,
+        .term = c->term,
+        .start = {.instance = i->id,
+                  .revision = r->id,
+                  .spec = &spec,
+                  .namespace_ms = namespace_created_ms(c, spec.name),
+                  .restarted_ms = i->restarted_ms,
+                  .image_lists = image == NULL ? (struct bytes){0} : image->spec.lists,
+                  .image_bytes = image == NULL ? 0 : image->spec.bytes,
+                  .image_content_lists =
+                      image == NULL ? (struct bytes){0} : image->spec.content_lists,
+                  .image_content_chunks = image == NULL ? 0 : image->spec.content_chunks,
+                  .image_env = image == NULL ? NULL : image->spec.env,
+                  .image_env_count = image == NULL ? 0 : image->spec.env_count,
+                  .image_workdir = runs_image ? image->spec.workdir : "",
+                  .image_entrypoint = runs_image ? image->spec.entrypoint : NULL,
+                  .image_entrypoint_count = runs_image ? image->spec.entrypoint_count : 0,
+                  .layers = layers,
+                  .layers_count = layers_count,
+                  .layer_sources = layer_sources,
+                  .layer_sources_count = layers_count,
+                  .secrets = secrets,
+                  .secrets_count = secret_updates_start(c, i, secrets),
+                  .gpus = gpus,
+                  .gpus_count = spec.gpu_count,
+                  .sources = sources,
+                  .sources_count = node_snapshot_sources(c, i->node, r, i->id.low, sources),
+                  .image_sources = &image_source,
+                  .image_sources_count =
+                      node_image_source(c, i->node, spec.image, i->id.low, &image_source)}};
+    c->env.send(c->env.data, i->node->peer, &m);
+}
+
+static struct instance *start(struct core *c, struct core_time now, struct function_state *f,
+                              const struct fleet_choice *choice)
+{
+    const struct function_spec *spec = function_next_spec(f);
+    struct node *n = fleet_node_owner(choice->node);
+    struct text gpus[GPUS_MAX];
+    for (uint32_t k = 0; k < spec->gpu_count; k++) {
+        gpus[k].text = n->gpu.gpus[choice->gpus[k]].uuid;
+    }
+    const struct fleet_claim claim = {.revision = &f->next->id,
+                                      .spec = spec,
+                                      .cpu_millis = spec->cpu_millis,
+                                      .memory_bytes = spec->memory_bytes,
+                                      .gpus = gpus,
+                                      .gpus_count = spec->gpu_count,
+                                      .gpu_share_millis = spec->gpu_share_millis};
+    const struct core_time began = {.unix_ms = log_start_ms(c, now, f->name)};
+    struct instance *i = instance_new(c, now, f, n, core_new_id(c, began), &claim);
+    i->concurrency = spec->concurrency;
+    instance_changed(c, i);
+    c->stats.cold_starts++;
+    usage_started(c, now, f, n);
+    wave_enter(i, choice->snapshot);
+    if (choice->avoided && f->next->refused > 0) {
+        /* It is tried again: the others that refused have their turn. */
+        start_avoid(c, i, now.mono_us + REFUSED_AVOID_US);
+    }
+    claim_fulfilled(c, f, n);
+    start_send(c, i, gpus);
+    return i;
+}
+
+static void start_for_demand(struct core *c, struct core_time now, struct function_state *f,
+                             const struct fleet_choice *choice)
+{
+    const struct node *n = start(c, now, f, choice)->node;
+    decisions_of(c, now, ABOUT(.function = f->name),
+                 "start an instance%s on %s%s: %u queued, %u starting, %u ready",
+                 f->next == f->canary ? " of the canary revision" : "", n->name,
+                 choice->snapshot ? ", which holds its memory snapshot" : "", function_demand(c, f),
+                 f->next->starting, f->next->ready);
+}
+
+/* Skips the nodes that are reserved for others. */
+static bool place_find(struct core *c, struct core_time now, const struct function_state *f,
+                       struct fleet_choice *out)
+{
+    if (!quota_allows(f)) {
+        return false;
+    }
+    struct node *skipped = NULL;
+    bool found = false;
+    while (fleet_choose(c->fleet, f->group, now.mono_us, out)) {
+        struct node *n = fleet_node_owner(out->node);
+        found = !node_is_reserved(c, now, n, f);
+        if (found || out->avoided) {
+            break;
+        }
+        fleet_group_avoid(c->fleet, f->group, n->placed, UINT64_MAX);
+        n->skipped_next = skipped;
+        skipped = n;
+    }
+    for (; skipped != NULL; skipped = skipped->skipped_next) {
+        fleet_group_avoid(c->fleet, f->group, skipped->placed, 0);
+    }
+    return found;
+}
+
+/* Whether waiting for a wave on `first` is better than a start on `other`. */
+static bool is_worse(const struct fleet_choice *other, const struct fleet_choice *first)
+{
+    const struct node *a = fleet_node_owner(other->node), *b = fleet_node_owner(first->node);
+    return other->avoided || (first->snapshot && !other->snapshot) ||
+           (a->gpu.gpus_count > 0 && b->gpu.gpus_count == 0);
+}
+
+/* The wave of the chosen node is full. A slow node must not hold up the starts on all others, so
+ * the start is ordered if the wave of a comparable node admits it. It moves to that node, unless
+ * the manifest or the packing of GPUs chose the first. False: the start has to wait. */
+static bool full_wave_pass(struct core *c, struct core_time now, const struct function_state *f,
+                           struct fleet_choice *choice)
+{
+    struct fleet_node *skipped[FULL_WAVES_SKIPPED_MAX];
+    struct fleet_choice other = *choice;
+    size_t count = 0;
+    bool comparable = !choice->avoided, admitted = false;
+    while (comparable && !admitted && count < FULL_WAVES_SKIPPED_MAX) {
+        skipped[count++] = other.node;
+        fleet_group_avoid(c->fleet, f->group, other.node, UINT64_MAX);
+        comparable = place_find(c, now, f, &other) && !is_worse(&other, choice);
+        admitted = comparable && wave_admits(fleet_node_owner(other.node), f);
+    }
+    while (count > 0) {
+        fleet_group_avoid(c->fleet, f->group, skipped[--count], 0);
+    }
+    const struct function_spec *spec = function_next_spec(f);
+    if (admitted && spec->gpu_count == 0 && spec->prefer_count == 0 &&
+        (spec->spread == NULL || spec->spread[0] == '\0')) {
+        *choice = other;
+    }
+    return admitted;
+}
+
+uint32_t scale_current_wanted(const struct core *c, struct core_time now,
+                              const struct function_state *f)
+{
+    const struct function_spec *spec = &f->current->spec;
+    if (spec->concurrency == 0) {
+        return 0; /* No deploy lets that in; the round tells those who wait. */
+    }
+    /* With a free slot it is room on the way to it that calls wait for; others may have some. */
+    bool passing = f->free != NULL && f->queue != NULL &&
+                   now.mono_us - f->queue->arrived_us < CALLS_ROOM_WAIT_MS * 1000;
+    const struct autoscale_view load = {.queued = function_demand(c, f) - (passing ? f->queued : 0),
+                                        .starting = f->side->starting,
+                                        .ready = f->side->ready - f->side->leaving,
+                                        .concurrency = spec->concurrency,
+                                        .scale_min = f->canary == NULL ? f->bounds.min
+                                                                       : release_starts_old_min(f),
+                                        .scale_max = f->bounds.max};
+    uint32_t wanted = autoscale_start(&load), handover = rollout_wanted(f);
+    if (rollout_is_unproven(f)) {
+        return handover; /* What would fail is not tried many times at once. */
+    }
+    return wanted > handover ? wanted : handover;
+}
+
+/* A backup restore can bring a function without gVisor into a namespace that requires it. */
+static bool isolation_suffices(const struct core *c, const struct function_state *f)
+{
+    return status_is_ok(access_gvisor_check(&c->catalog.access, function_next_spec(f), NULL));
+}
+
+uint32_t scale_wanted(const struct core *c, struct core_time now, const struct function_state *f)
+{
+    if (!c->leader || f->current == NULL || start_backs_off(c, now, f, f->next) ||
+        !core_settled(c, now) || HASH_COUNT(c->instances) >= CORE_INSTANCES_MAX ||
+        !isolation_suffices(c, f)) {
+        return 0;
+    }
+    return f->next == f->canary ? release_starts_lacking(c, f) : scale_current_wanted(c, now, f);
+}
+
+bool scale_fits(struct core *c, struct core_time now, const struct function_state *f)
+{
+    struct fleet_choice choice;
+    return place_find(c, now, f, &choice);
+}
+
+enum scale_outcome scale_start(struct core *c, struct core_time now, struct function_state *f)
+{
+    struct fleet_choice choice;
+    if (!place_find(c, now, f, &choice)) {
+        return SCALE_NO_CAPACITY;
+    }
+    f->pending_us = 0;
+    const struct node *n = fleet_node_owner(choice.node);
+    /* Capacity that was freed for the function must not lie unused. */
+    const bool admitted = wave_admits(n, f) || (n->scope.granted && n->scope.holder == f) ||
+                          full_wave_pass(c, now, f, &choice);
+    if (!admitted ||
+        !secret_updates_start_fits(c, function_next_spec(f), fleet_node_owner(choice.node))) {
+        return SCALE_DEFERRED;
+    }
+    start_for_demand(c, now, f, &choice);
+    return SCALE_STARTED;
+}
+
+struct instance *scale_prewarm(struct core *c, struct core_time now, struct function_state *f,
+                               const char *why)
+{
+    struct fleet_choice choice;
+    if (f->next != f->side || f->side->failures > 0 || start_backs_off(c, now, f, f->side) ||
+        !isolation_suffices(c, f)) {
+        return NULL;
+    }
+    if (HASH_COUNT(c->instances) >= CORE_INSTANCES_MAX || !place_find(c, now, f, &choice) ||
+        !secret_updates_start_fits(c, function_next_spec(f), fleet_node_owner(choice.node))) {
+        decisions_of(c, now, ABOUT(.function = f->name), "no instance is pre-warmed: %s",
+                     quota_allows(f) ? "there is no free capacity for it"
+                                     : "it would exceed a quota of its namespace");
+        return NULL;
+    }
+    struct instance *i = start(c, now, f, &choice);
+    decisions_of(c, now, ABOUT(.function = f->name), "pre-warm an instance on %s: %s",
+                 i->node->name, why);
+    return i;
+}

@@ -1,0 +1,67 @@
+/* Whether a new revision starts, and the way back where it does not. */
+#ifndef SCHEDULER_CORE_SCALING_TRIALS_H
+#define SCHEDULER_CORE_SCALING_TRIALS_H
+
+#include "scheduler/core/base/parts.h"
+
+enum { TRIAL_FAILURES_MAX = 3, TRIAL_NODES_MAX = 3 };
+
+/* Whether the current revision starts. */
+struct trial {
+    struct digest latest, replaced; /* the current revision, and the one before; zero: unknown */
+    uint64_t started_ms; /* when the newest instance of it that became ready was started */
+    /* the nodes on which its starts failed since an instance was ready */
+    struct name nodes[TRIAL_NODES_MAX];
+    uint32_t nodes_count;
+    bool elsewhere;    /* those are too few to judge it, and another node can take the next start */
+    bool own;          /* the last failure was the revision's own fault */
+    uint32_t failures; /* its starts that failed by its own fault, since it became current */
+    bool undoing;      /* the way back is on its way into the log */
+    bool stays;        /* the way back was refused for good */
+    /* the last revision whose start failed, how often in a row, and the last one's words */
+    struct digest failed;
+    uint32_t failed_count;
+    char words[REASON_BYTES_MAX];
+    uint64_t words_ms; /* the cluster's time of that failure */
+};
+
+/* Called for each function when this scheduler begins to lead, or has restored a backup. */
+void trial_begin(struct core *c, struct function_state *f);
+/* The function was deployed, rolled back or deleted. */
+void trial_changed(struct core *c, struct function_state *f);
+/* The instance is ready, and its revision serves. */
+void trial_ready(struct core *c, const struct instance *i);
+/* A start of the current revision failed on that node, which is avoided already. UNAVAILABLE: for a
+ * reason that is not known. */
+void trial_failed(struct core *c, struct core_time now, struct function_state *f, const char *node,
+                  enum status_code code, const char *message);
+/* Whether those who waited for that start may go on waiting, for another try or for the revision
+ * before. */
+bool trial_goes_on(const struct core *c, const struct function_state *f);
+/* Goes back to the revision that served before, where that is due. */
+void trial_tick(struct core *c, struct core_time now, struct function_state *f);
+/* What became of the start of the current revision, for people and `skep deploy`. */
+enum trial_state { TRIAL_IDLE, TRIAL_STARTING, TRIAL_WAITING, TRIAL_READY, TRIAL_FAILED };
+/* Why no instance has started lately; empty: nothing has kept one from it. */
+void trial_obstacle(const struct core *c, const struct function_state *f, char *out,
+                    size_t out_size);
+struct trial_withheld {
+    char why[128], command[128];
+};
+/* Whether the current revision fails to start and only a user may roll it back. Fills `out`
+ * then. */
+bool trial_withheld(const struct core *c, const struct function_state *f,
+                    struct trial_withheld *out);
+/* Why the last start failed, as far as who asks may read it. */
+const char *trial_words(const struct core *c, const struct function_state *f);
+enum trial_state trial_state(const struct core *c, struct core_time now,
+                             const struct function_state *f);
+/* Whether starts of the current revision keep failing, even if earlier instances of it serve. */
+bool trial_fails(const struct core *c, struct core_time now, const struct function_state *f);
+/* Writes "the current revision does not start", and which secrets changed since it last did. */
+void trial_verdict(const struct core *c, const struct function_state *f,
+                   char out[REASON_BYTES_MAX]);
+/* Whether the current revision is not known to have started, and a rollback has a target. */
+bool trial_suggests_rollback(const struct core *c, const struct function_state *f);
+
+#endif

@@ -1,0 +1,213 @@
+#include "scheduler/core/scaling/victims.h"
+
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/invocations/attempts.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
+#include "scheduler/core/model/nodes.h"
+#include "scheduler/core/scaling/keep_warm.h"
+#include "scheduler/core/scaling/release_starts.h"
+
+enum { UNKNOWN_ATTEMPT_US_MIN = 1000000 };
+
+static int64_t since(struct core_time now, uint64_t then_us)
+{
+    return (int64_t)now.mono_us - (int64_t)then_us;
+}
+
+struct claimant claimant_of(const struct core *c, struct core_time now,
+                            const struct function_state *f)
+{
+    const bool has_none = holdings_total(f->share.held).instances + f->claim.granted == 0;
+    return (struct claimant){
+        .core = c,
+        .now = now,
+        .function = f,
+        .next = {fair_share_rank_next(c, f, SHARE_COMPUTE), fair_share_rank_next(c, f, SHARE_GPU)},
+        .waited_us = f->claim.since_us == 0 ? 0 : since(now, f->claim.since_us),
+        .starved = has_none && function_demand(c, f) > 0};
+}
+
+enum share_kind victim_share_kind(const struct claimant *k, const struct instance *i)
+{
+    return i->gpus > 0 && function_next_spec(k->function)->gpu_count > 0 ? SHARE_GPU
+                                                                         : SHARE_COMPUTE;
+}
+
+/* An instance that was resumed in this round is about to get the waiting jobs. Until then its free
+ * slot hides them from function_demand. */
+static bool awaits_dispatch(const struct core *c, const struct function_state *f)
+{
+    return f->jobs->waiting > 0 && f->free != NULL && f->free->used_us >= c->round_us;
+}
+
+static bool is_idle(const struct core *c, const struct instance *i)
+{
+    return i->state == INSTANCE_READY && i->inflight + i->foreign == 0 &&
+           function_demand(c, i->function) == 0 && !awaits_dispatch(c, i->function);
+}
+
+static bool is_stopping(const struct instance *i)
+{
+    return i->holding == HOLDING_NONE || i->ending || i->excess != EXCESS_NONE ||
+           (i->holding == HOLDING_LEAVING && !rollout_serves(i));
+}
+
+/* Until a replacement has become ready, a function gives up capacity of its own only once. So a
+ * revision that does not start cannot take the function down. */
+static void view_own(const struct claimant *k, const struct instance *i, struct preemption_view *v)
+{
+    const struct function_state *f = k->function;
+    const uint32_t serving = function_serving(f);
+    const bool needed = f->next->ready == f->next->leaving || serving <= v->scale_min;
+    v->siblings = serving > 0 ? serving - 1 : 0;
+    const bool yields = f->next == f->canary && i->side == f->side
+                            ? i->state == INSTANCE_READY && release_starts_may_evict(f)
+                            : i->holding == HOLDING_LEAVING;
+    v->replaceable = yields && !k->spares_own && !f->replacing;
+    v->prefers_others = needed && !f->claim.no_other_victims;
+}
+
+/* The namespace's function that has waited longest gets a head start. A large function needs time
+ * to drain its victims, in which a small function would take every turn. */
+static int64_t starvation_wait_us(const struct claimant *k)
+{
+    const struct namespace_state *s = k->function->space;
+    uint64_t next_us = s->starvation_next_us;
+    if (k->now.mono_us < s->starved_expires_us &&
+        s->starved_since_us < k->function->claim.since_us) {
+        const uint64_t due_us = s->starved_since_us + PREEMPTION_STARVATION_US;
+        next_us = (due_us > next_us ? due_us : next_us) + PREEMPTION_STARVATION_US;
+    }
+    return -since(k->now, next_us);
+}
+
+static struct preemption_view view_of(const struct claimant *k, const struct instance *i)
+{
+    const struct function_state *f = k->function, *g = i->function;
+    struct preemption_view v = {.priority_order = (int)f->priority - (int)g->priority,
+                                .same_function = f == g,
+                                .same_namespace = f->space == g->space,
+                                .stopping = is_stopping(i),
+                                .starting = i->state == INSTANCE_STARTING,
+                                .siblings = g->share.held[i->holding].instances - 1,
+                                .scale_min = g->bounds.min,
+                                .start_us = g->times.start_us,
+                                .age_us = since(k->now, i->created_us),
+                                .idle_us = is_idle(k->core, i) ? since(k->now, i->used_us) : 0,
+                                .forecast = keep_warm_is_forecast(k->core, k->now, i) &&
+                                            !awaits_dispatch(k->core, g),
+                                .waited_us = k->waited_us,
+                                .starved = k->starved,
+                                .starvation_wait_us = starvation_wait_us(k)};
+    if (g->canary != NULL && i->holding == HOLDING_STAYING) { /* Neither side replaces the other. */
+        v.siblings = revision_state_staying(i->side) - (i->counted != 0);
+        v.scale_min = i->side == g->canary ? 1 : release_starts_old_min(g);
+    }
+    if (f == g) {
+        view_own(k, i, &v);
+    }
+    return v;
+}
+
+/* Until the victim's durable attempts may be interrupted. A revision that does not start interrupts
+ * nothing. */
+static int64_t interrupt_in_us(const struct claimant *k, const struct victim *v)
+{
+    const struct function_state *f = k->function, *g = v->instance->function;
+    const int64_t reclaim_us = k->core->allocation.reclaim_after_us;
+    if (f->next->ready == 0 && f->next->failures >= TRIAL_FAILURES_MAX) {
+        return PREEMPTION_NEVER;
+    }
+    if (g->priority < f->priority) {
+        return 0;
+    }
+    if (reclaim_us == 0 || !v->outranked || g->space == f->space) {
+        return PREEMPTION_NEVER;
+    }
+    return reclaim_us - (f->claim.entitled_us == 0 ? 0 : since(k->now, f->claim.entitled_us));
+}
+
+/* Calls are never interrupted, nor are attempts of which this leader knows nothing. */
+static void wait_for_attempts(const struct claimant *k, struct victim *v)
+{
+    const struct instance *i = v->instance;
+    const int64_t interrupt_us = interrupt_in_us(k, v);
+    if (i->foreign > 0) {
+        const int64_t left_us = since(k->now, i->used_us) + UNKNOWN_ATTEMPT_US_MIN;
+        v->ready_us = left_us > v->ready_us ? left_us : v->ready_us;
+    }
+    for (const struct attempt *a = i->attempts; a != NULL; a = a->next) {
+        const int64_t age_us = since(k->now, a->sent_us);
+        int64_t left_us = run_times_remaining_us(&i->function->times, age_us);
+        left_us = a->job != NULL && interrupt_us < left_us ? interrupt_us : left_us;
+        v->ready_us = left_us > v->ready_us ? left_us : v->ready_us;
+        v->lost_us += age_us + 1;
+    }
+}
+
+/* A GPU function that lacks only CPU or memory must also come first by those. Otherwise three
+ * functions could evict each other in a circle: two of them by GPUs, and the third by CPU. */
+static bool is_kept_by_compute(const struct claimant *k, const struct instance *i)
+{
+    const uint32_t gpu_checks = 1u << FLEET_CHECK_GPU | 1u << FLEET_CHECK_GPU_DIRTY;
+    return !k->starved && quota_allows(k->function) &&
+           (fleet_failing(k->function->group, i->node->placed, NULL, 0) & gpu_checks) == 0 &&
+           rank_compare(fair_share_rank_of(k->core, i, SHARE_COMPUTE), k->next[SHARE_COMPUTE]) <= 0;
+}
+
+struct victim victim_assess(const struct claimant *k, struct instance *i)
+{
+    struct victim v = {.instance = i, .verdict = {.rule = PREEMPT_STOPPING}};
+    if (i->holding == HOLDING_NONE) {
+        return v;
+    }
+    struct preemption_view view = view_of(k, i);
+    if (!view.same_function && view.priority_order >= 0) {
+        const enum share_kind kind = victim_share_kind(k, i);
+        const struct rank rank = fair_share_rank_of(k->core, i, kind);
+        view.rank_order = rank_compare(rank, k->next[kind]);
+        if (kind == SHARE_GPU && view.rank_order > 0 && is_kept_by_compute(k, i)) {
+            view.rank_order = 0;
+        }
+        v.outranked = view.rank_order > 0;
+        v.excess = rank.namespace_share;
+    }
+    v.verdict = preemption_policy_decide(&view);
+    v.ready_us = v.verdict.grace_us;
+    if (v.verdict.rule == PREEMPT_SPARE) {
+        v.excess = (double)view.idle_us;
+    }
+    if (v.ready_us != PREEMPTION_NEVER) {
+        wait_for_attempts(k, &v);
+    }
+    return v;
+}
+
+#define ORDER(a, b) (((a) > (b)) - ((a) < (b)))
+
+/* 0 for victims that nobody misses; otherwise the priority. */
+static uint32_t harm_of(const struct victim *v)
+{
+    const bool unused = v->verdict.rule == PREEMPT_STOPPING || v->verdict.rule == PREEMPT_SPARE;
+    return unused && v->lost_us == 0 ? 0 : v->instance->function->priority;
+}
+
+int victim_compare(const void *a, const void *b)
+{
+    const struct victim *x = a, *y = b;
+    const int orders[] = {
+        ORDER(x->instance->holding != HOLDING_NONE, y->instance->holding != HOLDING_NONE),
+        ORDER(x->ready_us, y->ready_us),
+        ORDER(harm_of(x), harm_of(y)),
+        ORDER(x->lost_us, y->lost_us),
+        ORDER(y->excess, x->excess),
+        ORDER(x->instance->used_us, y->instance->used_us),
+    };
+    for (size_t k = 0; k < sizeof orders / sizeof orders[0]; k++) {
+        if (orders[k] != 0) {
+            return orders[k];
+        }
+    }
+    return ORDER(x->instance->sequence, y->instance->sequence);
+}

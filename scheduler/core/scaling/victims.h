@@ -1,0 +1,37 @@
+/* Assesses one instance as a victim for a function that lacks capacity: what the policy says
+ * (placement/preemption_policy.h), and when the instance's work is expected to end. */
+#ifndef SCHEDULER_CORE_SCALING_VICTIMS_H
+#define SCHEDULER_CORE_SCALING_VICTIMS_H
+
+#include "scheduler/core/scaling/fair_share.h"
+#include "scheduler/placement/preemption_policy.h"
+
+/* A function that lacks capacity, at one moment. Stale once any instance starts or stops. */
+struct claimant {
+    const struct core *core;
+    struct core_time now;
+    const struct function_state *function;
+    struct rank next[SHARE_KINDS];
+    int64_t waited_us;
+    bool starved;    /* it has work and no instance */
+    bool spares_own; /* its own old instances are no candidates */
+};
+
+struct victim {
+    struct instance *instance;
+    struct preemption_verdict verdict;
+    bool outranked;   /* it ranks after the claimant's next instance */
+    int64_t ready_us; /* until it can be evicted; 0: now; PREEMPTION_NEVER */
+    int64_t lost_us;  /* the run time of its attempts, which an eviction now would lose */
+    double excess;    /* of otherwise equal victims, the one with the most is evicted first */
+};
+
+struct claimant claimant_of(const struct core *c, struct core_time now,
+                            const struct function_state *f);
+/* How the instance and the claimant are compared. */
+enum share_kind victim_share_kind(const struct claimant *k, const struct instance *i);
+struct victim victim_assess(const struct claimant *k, struct instance *i);
+/* For qsort: the soonest first, then the least harmful. */
+int victim_compare(const void *a, const void *b);
+
+#endif

@@ -1,0 +1,229 @@
+#include "scheduler/core/stats/activity_copies.h"
+
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/stats/activity.h"
+
+#include <string.h>
+
+enum {
+    BATCH_COPIES_MAX = 256,
+    BATCH_BYTES = 64 << 10, /* A batch is sent once it has so many. */
+    COPY_OVERHEAD_BYTES = 96,
+    FAILURE_OVERHEAD_BYTES = 224,
+};
+
+struct follower {
+    uint64_t peer;
+    bool copying;          /* it lacks whole subjects ... */
+    struct activity *next; /* ... from this one on */
+};
+
+struct activity_feed {
+    struct follower followers[ACTIVITY_FOLLOWERS_MAX];
+    size_t followers_count;
+    /* The batch; between ticks, it has the steps that all followers get. */
+    struct arena arena;
+    struct activity_copy copies[BATCH_COPIES_MAX];
+    size_t count, bytes;
+};
+
+/* ---- Batches ---- */
+
+static const char *text_keep(struct activity_feed *feed, const char *text, bool *kept)
+{
+    const char *copy = arena_text(&feed->arena, text, strlen(text));
+    feed->bytes += strlen(text);
+    *kept = *kept && copy != NULL;
+    return copy;
+}
+
+/* A whole subject has the failures that were sent before; a step has the others. Without memory,
+ * the followers miss it. */
+static void batch_add(struct activity_feed *feed, const struct activity *a, bool whole,
+                      struct bytes steps)
+{
+    const struct failures *own = &a->failures;
+    const uint32_t sent = own->count - own->unsent, wanted = whole ? sent : own->unsent;
+    struct activity_copy copy = {
+        .kind = a->key.kind,
+        .born_ms = a->born_ms,
+        .whole = whole,
+        .steps =
+            bytes_of(arena_text(&feed->arena, (const char *)steps.data, steps.size), steps.size),
+        .failures = arena_zalloc(&feed->arena, wanted + 1, sizeof *copy.failures)};
+    bool kept = copy.steps.data != NULL && copy.failures != NULL;
+    copy.name = text_keep(feed, a->key.name.text, &kept);
+    uint32_t at = 0;
+    for (const struct failure_entry *e = own->entries; kept && e != NULL; e = e->next, at++) {
+        if ((at < sent) == whole) {
+            struct failure *f = &copy.failures[copy.failures_count++];
+            *f = e->failure;
+            f->message = text_keep(feed, f->message, &kept);
+            f->node = text_keep(feed, f->node, &kept);
+            f->trace_id = text_keep(feed, f->trace_id, &kept);
+        }
+    }
+    feed->bytes += COPY_OVERHEAD_BYTES + steps.size + (size_t)wanted * FAILURE_OVERHEAD_BYTES;
+    if (kept) {
+        feed->copies[feed->count++] = copy;
+    }
+}
+
+static bool batch_is_full(const struct activity_feed *feed)
+{
+    return feed->count == BATCH_COPIES_MAX || feed->bytes >= BATCH_BYTES;
+}
+
+static bool has_room(const struct core *c, const struct follower *to, size_t bytes)
+{
+    return c->env.room == NULL || c->env.room(c->env.data, to->peer, bytes, false);
+}
+
+static void copying_begin(const struct core *c, struct follower *to)
+{
+    to->copying = true;
+    to->next = c->activities->all;
+}
+
+static void batch_send(struct core *c, struct follower *to, size_t count)
+{
+    struct activity_feed *feed = c->activities->feed;
+    const struct message m = {
+        .type = MESSAGE_ACTIVITY_COPIES,
+        .term = c->term,
+        .activity_copies = {.copies = feed->copies, .copies_count = feed->count}};
+    for (size_t k = 0; k < count && feed->count > 0; k++) {
+        if (has_room(c, &to[k], feed->bytes)) {
+            c->env.send(c->env.data, to[k].peer, &m);
+        } else {
+            copying_begin(c, &to[k]);
+        }
+    }
+    arena_close(&feed->arena); /* It has functions' texts, which must not linger. */
+    feed->count = feed->bytes = 0;
+}
+
+/* ---- The leader ---- */
+
+void core_activity_followers(struct core *c, const uint64_t *peers, size_t count)
+{
+    struct activity_feed *feed = c->activities->feed;
+    if (!c->leader || count == 0) {
+        if (feed != NULL) {
+            arena_close(&feed->arena);
+        }
+        mem_free(feed);
+        c->activities->feed = NULL;
+        return;
+    }
+    if (feed == NULL && (feed = c->activities->feed = mem_zalloc(1, sizeof *feed)) == NULL) {
+        return;
+    }
+    CHECK(count <= ACTIVITY_FOLLOWERS_MAX);
+    struct follower now[ACTIVITY_FOLLOWERS_MAX];
+    for (size_t k = 0; k < count; k++) {
+        now[k].peer = peers[k];
+        copying_begin(c, &now[k]);
+        for (size_t i = 0; i < feed->followers_count; i++) {
+            now[k] = feed->followers[i].peer == peers[k] ? feed->followers[i] : now[k];
+        }
+    }
+    memcpy(feed->followers, now, count * sizeof now[0]);
+    feed->followers_count = count;
+}
+
+void activity_copies_step(struct core *c, struct activity *a, const struct series_step *step)
+{
+    struct activity_feed *feed = c->activities->feed;
+    if (feed != NULL) {
+        uint8_t encoded[SERIES_STEP_BYTES_MAX];
+        batch_add(feed, a, false, bytes_of(encoded, series_step_encode(step, encoded)));
+        if (batch_is_full(feed)) {
+            batch_send(c, feed->followers, feed->followers_count);
+        }
+    }
+    a->failures.unsent = 0;
+}
+
+static void whole_add(struct activity_feed *feed, const struct activity *a)
+{
+    struct buffer steps = {0};
+    if (a != NULL && status_is_ok(series_encode(&a->series, &steps))) {
+        batch_add(feed, a, true, bytes_of(steps.data, steps.size));
+    }
+    buffer_close(&steps);
+}
+
+static void copying_continue(struct core *c, struct follower *to)
+{
+    struct activity_feed *feed = c->activities->feed;
+    while (to->copying && !batch_is_full(feed)) {
+        const struct activity *a = to->next;
+        if (a == NULL) {
+            whole_add(feed, activity_find(c, ACTIVITY_CLUSTER, ""));
+            to->copying = false;
+        } else {
+            whole_add(feed, a->key.kind == ACTIVITY_CLUSTER ? NULL : a);
+            to->next = a->hh.next;
+        }
+    }
+    batch_send(c, to, 1);
+}
+
+void activity_copies_tick(struct core *c)
+{
+    struct activity_feed *feed = c->activities->feed;
+    if (feed == NULL) {
+        return;
+    }
+    batch_send(c, feed->followers, feed->followers_count);
+    for (struct follower *to = feed->followers; to < feed->followers + feed->followers_count;
+         to++) {
+        if (to->copying && has_room(c, to, (size_t)4 * BATCH_BYTES)) {
+            copying_continue(c, to);
+        }
+    }
+}
+
+void activity_copies_forget(struct core *c, const struct activity *a)
+{
+    struct activity_feed *feed = c->activities->feed;
+    for (size_t k = 0; feed != NULL && k < feed->followers_count; k++) {
+        struct follower *to = &feed->followers[k];
+        to->next = to->next == a ? a->hh.next : to->next;
+    }
+}
+
+/* ---- A follower ---- */
+
+static bool copy_take(struct core *c, const struct activity_copy *copy)
+{
+    const bool named = copy->kind < ACTIVITY_KINDS && strlen(copy->name) <= NAME_BYTES_MAX &&
+                       (copy->name[0] == '\0') == (copy->kind == ACTIVITY_CLUSTER);
+    struct activity *a =
+        named ? activity_get_born(c, (enum activity_kind)copy->kind, copy->name, copy->born_ms)
+              : NULL;
+    struct series_step step;
+    if (a == NULL || (copy->whole ? !status_is_ok(series_decode(&a->series, copy->steps))
+                                  : !series_step_decode(copy->steps, &step))) {
+        return false;
+    }
+    if (copy->whole) {
+        failures_clear(&c->activities->failure_shares, &a->failures);
+    } else {
+        series_put(&a->series, &step);
+    }
+    for (size_t k = 0; k < copy->failures_count && copy->kind == ACTIVITY_FUNCTION; k++) {
+        failures_add(&c->activities->failure_shares, &a->failures, copy->name, &copy->failures[k]);
+        a->failures.unsent = 0;
+    }
+    return true;
+}
+
+void activity_copies_receive(struct core *c, const struct message *m)
+{
+    const struct activity_copies *all = &m->activity_copies;
+    for (size_t k = 0; k < all->copies_count && !c->leader && m->term >= c->term; k++) {
+        c->stats.messages_refused += !copy_take(c, &all->copies[k]);
+    }
+}

@@ -1,0 +1,31 @@
+/* The leader copies its activities (activity.h) to the followers, so that the next leader has them:
+ *
+ *     a follower connects -> every subject, whole, a part per tick -> from then on each closed step
+ *
+ * Nothing is acknowledged. A follower whose connection is congested misses steps, and gets
+ * everything again. The cluster's subject is copied last: it says which times were seen, so a
+ * follower with half a copy shows gaps rather than zeros.
+ *
+ * Thread: the core's. */
+#ifndef SCHEDULER_CORE_STATS_ACTIVITY_COPIES_H
+#define SCHEDULER_CORE_STATS_ACTIVITY_COPIES_H
+
+#include "scheduler/core/core.h"
+
+struct activity;
+struct series_step;
+
+enum { ACTIVITY_VERSION = 10, ACTIVITY_FOLLOWERS_MAX = 16 };
+
+/* For the edge: the peers that get copies from now on, each of which reads ACTIVITY_VERSION. A
+ * scheduler that does not lead sends none. */
+void core_activity_followers(struct core *c, const uint64_t *peers, size_t count);
+
+/* Sends a step that was just closed, with the subject's new failures. */
+void activity_copies_step(struct core *c, struct activity *a, const struct series_step *step);
+void activity_copies_tick(struct core *c);
+/* The activity is about to be freed. */
+void activity_copies_forget(struct core *c, const struct activity *a);
+void activity_copies_receive(struct core *c, const struct message *m);
+
+#endif

@@ -1,0 +1,313 @@
+#include "scheduler/core/stats/series.h"
+
+#include "common/mem.h"
+
+#include <string.h>
+
+enum { MINUTE_MS = 60000, AREA_UNIT = 1000, GROWTH_BYTES = 128 };
+
+#define NUMBER_MAX (UINT64_MAX / SERIES_STEP_MS / 2)
+
+/* A step's length is a multiple of the length before, and at most the span of that tier. */
+const struct series_tier series_tiers[SERIES_TIERS] = {{SERIES_STEP_MS, SERIES_STEPS_MAX},
+                                                       {MINUTE_MS, 60},
+                                                       {5 * MINUTE_MS, 72},
+                                                       {20 * MINUTE_MS, 72},
+                                                       {120 * MINUTE_MS, 84}};
+
+/* ---- Sums ---- */
+
+uint64_t series_step_requests(const struct series_step *step)
+{
+    const uint64_t *v = step->values;
+    return v[SERIES_HTTP_2XX] + v[SERIES_HTTP_3XX] + v[SERIES_HTTP_4XX] + v[SERIES_HTTP_5XX];
+}
+
+void series_sum_add(struct series_sum *sum, const struct series_step *step, bool later)
+{
+    for (unsigned v = 0; v < SERIES_VALUES; v++) {
+        const uint64_t value = step->values[v];
+        if (v >= SERIES_P50 && v < SERIES_FIRST_LEVEL && value > 0) {
+            const uint64_t weight =
+                v < SERIES_HTTP_P50 ? step->values[SERIES_CALLS] : series_step_requests(step);
+            usage_spread_add(&sum->spreads[v - SERIES_P50], value,
+                             weight < UINT32_MAX ? (uint32_t)weight : UINT32_MAX);
+        } else if (later && v >= SERIES_FIRST_LEVEL && v < SERIES_FIRST_AREA) {
+            sum->values[v] = value > sum->values[v] ? value : sum->values[v];
+        } else {
+            sum->values[v] += value;
+        }
+    }
+}
+
+struct series_step series_sum_get(const struct series_sum *sum)
+{
+    struct series_step step = {.number = 0};
+    memcpy(step.values, sum->values, sizeof step.values);
+    for (unsigned k = 0; k < SERIES_PERCENTILES; k++) {
+        step.values[SERIES_P50 + k] = usage_spread_percentile(&sum->spreads[k], k % 2 ? 99 : 50);
+    }
+    return step;
+}
+
+/* ---- The encoding ---- */
+
+static size_t varint_put(uint8_t *out, uint64_t value)
+{
+    size_t size = 0;
+    for (; value >= 0x80; value >>= 7) {
+        out[size++] = (uint8_t)(value | 0x80);
+    }
+    out[size++] = (uint8_t)value;
+    return size;
+}
+
+static uint64_t varint_take(struct reader *r)
+{
+    uint64_t value = 0;
+    for (size_t i = 0; i < r->rest.size && i < 10; i++) {
+        value |= (uint64_t)(r->rest.data[i] & 0x7f) << (7 * i);
+        if (r->rest.data[i] < 0x80) {
+            r->rest = bytes_of(r->rest.data + i + 1, r->rest.size - i - 1);
+            return value;
+        }
+    }
+    *r = (struct reader){.failed = true};
+    return 0;
+}
+
+size_t series_step_encode(const struct series_step *step, uint8_t out[SERIES_STEP_BYTES_MAX])
+{
+    uint64_t stored[SERIES_VALUES], mask = 0;
+    for (unsigned v = 0; v < SERIES_VALUES; v++) {
+        const uint64_t value = step->values[v];
+        stored[v] = v < SERIES_FIRST_AREA ? value : (value + AREA_UNIT / 2) / AREA_UNIT;
+        mask |= (uint64_t)(stored[v] != 0) << v;
+    }
+    size_t size = varint_put(out, step->number);
+    size += varint_put(out + size, mask);
+    for (unsigned v = 0; v < SERIES_VALUES; v++) {
+        size += stored[v] == 0 ? 0 : varint_put(out + size, stored[v]);
+    }
+    return size;
+}
+
+/* Skips the values of later versions. False: at the end, or the bytes are malformed. */
+static bool step_take(struct reader *r, struct series_step *out)
+{
+    if (r->rest.size == 0) {
+        return false;
+    }
+    *out = (struct series_step){.number = varint_take(r)};
+    for (uint64_t mask = varint_take(r); mask != 0; mask &= mask - 1) {
+        const unsigned v = (unsigned)__builtin_ctzll(mask);
+        const uint64_t value = varint_take(r);
+        if (v < SERIES_VALUES) {
+            out->values[v] = v < SERIES_FIRST_AREA ? value : value * AREA_UNIT;
+        }
+    }
+    r->failed = r->failed || out->number > NUMBER_MAX;
+    return !r->failed;
+}
+
+static struct reader tier_reader(const struct series_bytes *t)
+{
+    return reader_of(bytes_of(t->data, t->size));
+}
+
+bool series_step_decode(struct bytes encoded, struct series_step *out)
+{
+    struct reader r = reader_of(encoded);
+    return step_take(&r, out) && r.rest.size == 0;
+}
+
+/* ---- Tiers ---- */
+
+/* The number that a step of one tier has in a coarser tier. */
+static uint64_t number_in(uint64_t number, unsigned from, unsigned to)
+{
+    return number / (series_tiers[to].step_ms / series_tiers[from].step_ms);
+}
+
+static size_t capacity_of(size_t size)
+{
+    return (size + GROWTH_BYTES - 1) / GROWTH_BYTES * GROWTH_BYTES;
+}
+
+void series_close(struct series *s)
+{
+    for (unsigned k = 0; k < SERIES_TIERS; k++) {
+        mem_free(s->tiers[k].data);
+    }
+    memset(s, 0, sizeof *s);
+}
+
+/* Also drops the steps that have become too old. */
+static void tier_append(struct series_bytes *t, uint32_t steps, const struct series_step *step)
+{
+    uint8_t encoded[SERIES_STEP_BYTES_MAX];
+    const size_t size = series_step_encode(step, encoded);
+    struct reader r = tier_reader(t);
+    struct bytes kept = r.rest;
+    for (struct series_step old; step_take(&r, &old) && old.number + steps <= step->number;) {
+        kept = r.rest;
+    }
+    const size_t capacity = capacity_of(kept.size + size);
+    uint8_t *data = capacity == capacity_of(t->size) ? t->data : mem_alloc(capacity);
+    if (data == NULL) {
+        return;
+    }
+    if (kept.size > 0) {
+        memmove(data, kept.data, kept.size);
+    }
+    memcpy(data + kept.size, encoded, size);
+    if (data != t->data) {
+        mem_free(t->data);
+    }
+    *t = (struct series_bytes){.data = data, .size = kept.size + size, .last = step->number};
+}
+
+/* Whether the step of tier k is not yet part of tier k + 1. */
+static bool is_pending(const struct series *s, unsigned k, uint64_t number)
+{
+    return number_in(number, k, k + 1) == number_in(s->tiers[k].last, k, k + 1);
+}
+
+static struct series_step pending_sum(const struct series *s, unsigned k)
+{
+    struct series_sum sum = {0};
+    struct series_step step;
+    for (struct reader r = tier_reader(&s->tiers[k]); step_take(&r, &step);) {
+        if (is_pending(s, k, step.number)) {
+            series_sum_add(&sum, &step, true);
+        }
+    }
+    step = series_sum_get(&sum);
+    step.number = number_in(s->tiers[k].last, k, k + 1);
+    return step;
+}
+
+void series_put(struct series *s, const struct series_step *step)
+{
+    if (s->tiers[0].last >= step->number + SERIES_STEPS_MAX) {
+        series_close(s);
+    }
+    struct series_step next = *step;
+    bool more = true;
+    for (unsigned k = 0; more && (s->tiers[k].size == 0 || next.number > s->tiers[k].last); k++) {
+        const struct series_step own = next;
+        more = k + 1 < SERIES_TIERS && s->tiers[k].size > 0 && !is_pending(s, k, own.number);
+        if (more) {
+            next = pending_sum(s, k);
+        }
+        tier_append(&s->tiers[k], series_tiers[k].steps, &own);
+    }
+}
+
+/* ---- Reading ---- */
+
+/* The parts of one wanted step. Most have a single part, which needs no sum. */
+struct gathering {
+    const struct series_reader *reader;
+    unsigned parts;
+    struct series_step first;
+    struct series_sum sum;
+};
+
+static void gathering_end(struct gathering *g)
+{
+    struct series_step step = g->parts > 1 ? series_sum_get(&g->sum) : g->first;
+    step.number = g->first.number;
+    if (g->parts > 0) {
+        g->reader->visit(g->reader->data, &step);
+    }
+    g->parts = 0;
+}
+
+static void gathering_add(struct gathering *g, unsigned tier, const struct series_step *step)
+{
+    const uint64_t number = number_in(step->number, tier, g->reader->tier);
+    if (number < g->reader->first || number > g->reader->last) {
+        return;
+    }
+    if (g->parts == 0 || number != g->first.number) {
+        gathering_end(g);
+        g->first = *step;
+        g->first.number = number;
+    } else {
+        if (g->parts == 1) {
+            memset(&g->sum, 0, sizeof g->sum);
+            series_sum_add(&g->sum, &g->first, true);
+        }
+        series_sum_add(&g->sum, step, true);
+    }
+    g->parts++;
+}
+
+void series_read(const struct series *s, const struct series_reader *r)
+{
+    struct gathering g = {.reader = r};
+    for (unsigned k = r->tier + 1; s != NULL && k-- > 0;) {
+        struct series_step step;
+        for (struct reader bytes = tier_reader(&s->tiers[k]); step_take(&bytes, &step);) {
+            if (k == r->tier || is_pending(s, k, step.number)) {
+                gathering_add(&g, k, &step);
+            }
+        }
+    }
+    for (size_t i = 0; i < r->open_count; i++) {
+        if (s == NULL || s->tiers[0].size == 0 || r->open[i].number > s->tiers[0].last) {
+            gathering_add(&g, 0, &r->open[i]);
+        }
+    }
+    gathering_end(&g);
+}
+
+/* ---- Copies ---- */
+
+struct status series_encode(const struct series *s, struct buffer *out)
+{
+    for (unsigned k = 0; k < SERIES_TIERS; k++) {
+        TRY(buffer_put_blob(out, bytes_of(s->tiers[k].data, s->tiers[k].size)));
+    }
+    return status_ok();
+}
+
+static struct status tier_decode(struct series_bytes *t, uint32_t steps, struct bytes encoded)
+{
+    struct reader r = reader_of(encoded);
+    struct series_step step;
+    for (uint32_t count = 0; step_take(&r, &step); count++) {
+        if (count == steps || (count > 0 && step.number <= t->last)) {
+            return status_of(STATUS_INVALID);
+        }
+        t->last = step.number;
+    }
+    if (r.failed || encoded.size == 0) {
+        return status_of(r.failed ? STATUS_INVALID : STATUS_OK);
+    }
+    t->data = mem_alloc(capacity_of(encoded.size));
+    if (t->data == NULL) {
+        return status_of(STATUS_NOMEM);
+    }
+    memcpy(t->data, encoded.data, encoded.size);
+    t->size = encoded.size;
+    return status_ok();
+}
+
+struct status series_decode(struct series *s, struct bytes encoded)
+{
+    struct series made = {0};
+    struct reader r = reader_of(encoded);
+    struct status status = status_ok();
+    for (unsigned k = 0; k < SERIES_TIERS && status_is_ok(status); k++) {
+        const uint32_t steps = series_tiers[k].steps;
+        const struct bytes tier = reader_blob(&r, (size_t)steps * SERIES_STEP_BYTES_MAX);
+        status = r.failed ? status_of(STATUS_INVALID) : tier_decode(&made.tiers[k], steps, tier);
+    }
+    series_close(status_is_ok(status) ? s : &made);
+    if (status_is_ok(status)) {
+        *s = made;
+    }
+    return status;
+}

@@ -1,0 +1,723 @@
+/* Scheduled backups: see backups.h. One step at a time, each on a thread of its own:
+ *
+ *     LOOKING (what does the target hold?) -> due -> MAKING -> STORING (put, list, remove) -> IDLE
+ *
+ * With each new schedule (backup_settings.h) every scheduler is TRYING whether it could write
+ * there, and not only who leads.
+ *
+ * A backup goes before its oldest invocation reaches the limit (common/retention.h), and a new one
+ * is made before that. Where this is sooner than `keep` would have it, one without payloads is made
+ * first: a twin, which keeps the functions.
+ *
+ * Every step of the sweep, and once the leader has stored one elsewhere, it is TIDYING: backups
+ * whose time is over are removed. In a bucket only who leads does so, in a
+ * folder everybody: it may hold what this scheduler made when it led. The newest one stays, unless
+ * no other scheduler uses the folder and the leader has a newer one elsewhere: the setting
+ * backup.stored says who stored the last one, and when. That another leads says nothing: it may
+ * have no place for backups, or one that is full. Without a leader nothing is removed: what is
+ * elsewhere may be lost.
+ *
+ * An empty cluster makes none: it has nothing to lose, and what the target holds may be all that is
+ * left of one that had. So backups from before the cluster was founded do not count either. The
+ * setting backup.since says when that was; a restore brings back that of the cluster which made the
+ * backup.
+ *
+ * A failure is logged, counted, and reported for the alert backup_fails until the same step
+ * succeeds. The leader tries again after RETRY_MS or `every`, whichever is sooner. A backup that
+ * cannot be made for a moment (UNAVAILABLE) is a failure after BACKUP_PIN_MS. */
+#include "common/dates.h"
+#include "common/log.h"
+#include "common/mem.h"
+#include "scheduler/backup/target.h"
+#include "scheduler/core/access/access_rows.h"
+#include "scheduler/core/cluster/retention_watch.h"
+#include "scheduler/server/archive/backup_settings.h"
+#include "scheduler/server/archive/backups_internal.h"
+#include "scheduler/server/base/offload.h"
+#include "scheduler/state/settings.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+enum {
+    RETRY_MS = 60 * 1000,
+    /* So many steps before its oldest invocation reaches the limit, a backup gets a successor, and
+     * goes. Either may come a step late. */
+    RENEW_STEPS = 4,
+    REMOVE_STEPS = 2,
+    MOMENT_MS = 1000,
+    QUERIES_MAX = 16,
+    ROW_FIELDS = 6,
+    TEXT_BYTES = 32
+};
+
+enum schedule_step {
+    STEP_IDLE,
+    STEP_TRYING,
+    STEP_TIDYING,
+    STEP_LOOKING,
+    STEP_MAKING,
+    STEP_STORING
+};
+
+/* In the order in which they are reported. */
+enum failed_step { FAILED_STORE, FAILED_LIST, FAILED_TRY, FAILED_RETAIN, FAILED_TIDY, FAILURES };
+
+static const char *const failure_events[FAILURES] = {
+    [FAILED_STORE] = "scheduled backup failed",
+    [FAILED_LIST] = "the backup target cannot be listed",
+    [FAILED_TRY] = "backups cannot be stored",
+    [FAILED_RETAIN] = "old backups were not removed",
+    [FAILED_TIDY] = "old backups were not removed",
+};
+
+/* A user who asks what there is; answered by the next look. */
+struct waiting {
+    uint64_t session, request;
+};
+
+struct backup_schedule {
+    struct backups *b;
+    struct config_backup config; /* `to` NULL: no schedule. Changes only in STEP_IDLE */
+    enum schedule_step step;
+    struct offload offload;
+    struct making *making;
+    bool leader;                                   /* at the last idle tick */
+    char failures[FAILURES][BACKUP_FAILURE_BYTES]; /* empty: the step does not fail */
+    uint64_t newest_ms; /* of this cluster's newest in the target; 0: not known */
+    uint64_t try_us;    /* when to try the target next */
+    bool empty_told;
+    atomic_bool canceled;
+    uint64_t look_us;           /* when to look next */
+    uint64_t tidy_us;           /* when to remove old ones next */
+    uint64_t refused_us;        /* since when it cannot be made; 0: it was not tried, or was made */
+    struct retention retention; /* changes only while no thread runs */
+    bool twin;                  /* the one under way, or else the last one, is a twin */
+    uint64_t spawned_ms;        /* of the oldest invocation in the one under way; 0: none is told */
+    struct waiting waiting[QUERIES_MAX];
+    size_t waiting_count;
+    /* What the thread works on and leaves. */
+    int fd;
+    uint64_t since_ms; /* older ones are not this cluster's */
+    uint64_t now_ms;
+    uint64_t elsewhere_ms; /* of the leader's own newest, if nobody shares the target; or 0 */
+    uint64_t stay_ms;      /* of target_stay */
+    uint64_t made_ms;
+    char name[TARGET_NAME_BYTES];
+    uint64_t bytes;
+    struct target_list list;
+    uint64_t removed;
+    bool stored;
+    struct status status;
+    struct errmsg msg;
+    uint64_t begun_us;
+};
+
+/* ---- On the thread ---- */
+
+static struct status look(struct backup_schedule *c, struct target *t)
+{
+    target_list_close(&c->list);
+    return target_list(t, &c->list, &c->msg);
+}
+
+static struct status retain(struct backup_schedule *c, struct target *t)
+{
+    TRY(look(c, t));
+    size_t before = c->list.count;
+    struct status s = target_retain(t, &c->list, c->since_ms, c->config.keep, c->name, &c->msg);
+    c->removed = before - c->list.count;
+    return s;
+}
+
+static struct status tidy(struct backup_schedule *c, struct target *t)
+{
+    bool shared;
+    target_stay(t, c->stay_ms);
+    TRY(target_use(t, &c->b->server->config->id, &shared, &c->msg));
+    TRY(look(c, t));
+    size_t before = c->list.count;
+    struct status s =
+        target_expire(t, &c->list, c->since_ms, c->now_ms, shared ? 0 : c->elsewhere_ms, &c->msg);
+    c->removed = before - c->list.count;
+    return s;
+}
+
+static void on_thread(void *data)
+{
+    struct backup_schedule *c = data;
+    struct target *t = NULL;
+    struct status s =
+        target_open(&t, &c->config, &c->b->server->config->cluster, &c->canceled, &c->msg);
+    if (status_is_ok(s) && c->step == STEP_STORING) {
+        s = target_put(t, c->name, c->fd, c->bytes, &c->msg);
+        c->stored = status_is_ok(s);
+        s = status_is_ok(s) ? retain(c, t) : s;
+    } else if (status_is_ok(s) && c->step == STEP_TIDYING) {
+        s = tidy(c, t);
+    } else if (status_is_ok(s)) {
+        s = c->step == STEP_TRYING ? target_try(t, &c->msg) : look(c, t);
+    }
+    target_close(t);
+    c->status = s;
+}
+
+/* ---- Answers ---- */
+
+static void records_send(struct backup_schedule *c, struct session *to, uint64_t request)
+{
+    struct arena a = {0};
+    struct record *rows = arena_zalloc(&a, c->list.count + 1, sizeof *rows);
+    size_t count = 0;
+    for (; rows != NULL && count < c->list.count; count++) {
+        const struct target_entry *e = &c->list.items[count];
+        struct pair *p = arena_zalloc(&a, ROW_FIELDS, sizeof *p);
+        char *texts = arena_alloc(&a, 4 * TEXT_BYTES);
+        if (p == NULL || texts == NULL) {
+            break;
+        }
+        (void)snprintf(texts, TEXT_BYTES, "%" PRIu64, e->index);
+        (void)snprintf(texts + TEXT_BYTES, TEXT_BYTES, "%" PRIu64, e->bytes);
+        (void)snprintf(texts + 2 * TEXT_BYTES, TEXT_BYTES, "%" PRIu64, e->time_ms);
+        date_format(e->time_ms, texts + 3 * TEXT_BYTES);
+        p[0] = (struct pair){.key = "name", .value = e->name};
+        p[1] = (struct pair){.key = "time", .value = texts + 3 * TEXT_BYTES};
+        p[2] = (struct pair){.key = "time_ms", .value = texts + 2 * TEXT_BYTES, .value_kind = 1};
+        p[3] = (struct pair){.key = "index", .value = texts, .value_kind = 1};
+        p[4] = (struct pair){.key = "bytes", .value = texts + TEXT_BYTES, .value_kind = 1};
+        p[5] = (struct pair){.key = "payloads", .value = e->payloads ? "yes" : "no"};
+        rows[count] = (struct record){.fields = p, .fields_count = ROW_FIELDS};
+    }
+    const struct message m = {
+        .type = MESSAGE_RECORDS,
+        .request = request,
+        .records = {.message = "", .leader = "", .rows = rows, .rows_count = count}};
+    if (rows == NULL || count < c->list.count) {
+        session_records_fail(c->b->server, to, request, STATUS_NOMEM, "out of memory");
+    } else {
+        session_send(c->b->server, to, &m);
+    }
+    arena_close(&a);
+}
+
+static void answer_all(struct backup_schedule *c)
+{
+    struct server *s = c->b->server;
+    if (!backup_settings_are(s, &c->config)) {
+        return; /* They get the list of the new target. */
+    }
+    for (size_t i = 0; i < c->waiting_count; i++) {
+        struct session *to = session_find(s, c->waiting[i].session);
+        if (to != NULL && status_is_ok(c->status)) {
+            records_send(c, to, c->waiting[i].request);
+        } else if (to != NULL) {
+            session_records_fail(s, to, c->waiting[i].request, c->status.code, c->msg.text);
+        }
+    }
+    c->waiting_count = 0;
+}
+
+/* ---- Whose they are ---- */
+
+uint64_t backups_since_ms(const struct server *s)
+{
+    uint64_t ms = 0;
+    const char *text = catalog_setting_find(core_catalog(s->core), BACKUP_SINCE_SETTING, "");
+    return text[0] != '\0' && status_is_ok(date_parse(text, &ms, NULL)) ? ms : 0;
+}
+
+static void on_recorded(void *data, struct status status, const char *message, uint64_t index)
+{
+    (void)index;
+    if (!status_is_ok(status)) {
+        LOG_WARN("cannot record a time of backups", LOG_STR("setting", data),
+                 LOG_STR("code", status_name(status.code)), LOG_STR("why", message));
+    }
+}
+
+static void record(struct server *s, char *setting, char *value)
+{
+    const struct command cmd = {.type = COMMAND_SETTING,
+                                .by = "scheduler",
+                                .command_setting = {.key = setting, .value = value}};
+    core_submit(s->core, server_now(s), &cmd, on_recorded, setting);
+}
+
+void backups_founded(struct server *s)
+{
+    static char since[] = BACKUP_SINCE_SETTING;
+    char date[DATE_STRING_BYTES];
+    /* The next second: names tell no less, and a backup of this one is older. */
+    date_format(server_now(s).unix_ms + 1000, date);
+    record(s, since, date);
+}
+
+static void stored_record(const struct backup_schedule *c)
+{
+    static char stored[] = BACKUP_STORED_SETTING;
+    char value[DATE_STRING_BYTES + 1 + NAME_BYTES_MAX];
+    date_format(c->made_ms, value);
+    size_t size = strlen(value);
+    (void)snprintf(value + size, sizeof value - size, " %s", c->b->server->config->id.text);
+    record(c->b->server, stored, value);
+}
+
+/* When another scheduler, which leads now, stored its newest; 0: none did. */
+static uint64_t elsewhere_ms(struct server *s)
+{
+    uint64_t ms = 0;
+    const char *by = setting_backup_stored(
+        catalog_setting_find(core_catalog(s->core), BACKUP_STORED_SETTING, ""), &ms);
+    const char *leader = members_name(s, replica_status(s->replica).leader_id);
+    return !core_is_leader(s->core) && by != NULL && leader[0] != '\0' && strcmp(by, leader) == 0
+               ? ms
+               : 0;
+}
+
+/* The limit may have been raised while a follower was away, and its folder may be the leader's too.
+ * So a short limit removes only what was over at the time of the state that tells it. */
+static uint64_t stay_ms(const struct backup_schedule *c)
+{
+    const struct server *s = c->b->server;
+    const struct retention longest = retention_of(0);
+    struct core_time now = server_now(s);
+    uint64_t state_ms = core_is_leader(s->core) ? now.unix_ms : core_wall_ms(s->core, now);
+    uint64_t lag_ms = now.unix_ms > state_ms ? now.unix_ms - state_ms : 0;
+    uint64_t ms = c->retention.limit_ms - REMOVE_STEPS * c->retention.step_ms + lag_ms;
+    uint64_t max_ms = longest.limit_ms - REMOVE_STEPS * longest.step_ms;
+    return ms < max_ms ? ms : max_ms;
+}
+
+/* ---- Steps ---- */
+
+/* A step at the latest: the newest backup may need a successor by then. */
+static void look_after(struct backup_schedule *c, uint64_t from_us, uint64_t ms)
+{
+    c->look_us = from_us + (ms < c->retention.step_ms ? ms : c->retention.step_ms) * 1000;
+}
+
+static uint64_t retry_ms(const struct backup_schedule *c)
+{
+    return c->config.every_ms < RETRY_MS ? c->config.every_ms : RETRY_MS;
+}
+
+static uint64_t retry_at_us(const struct backup_schedule *c)
+{
+    return server_now(c->b->server).mono_us + retry_ms(c) * 1000;
+}
+
+static void look_again(struct backup_schedule *c)
+{
+    look_after(c, server_now(c->b->server).mono_us, retry_ms(c));
+}
+
+static void succeeded(struct backup_schedule *c, enum failed_step step)
+{
+    c->failures[step][0] = '\0';
+}
+
+static void failed(struct backup_schedule *c, enum failed_step step, struct status s,
+                   const char *why)
+{
+    if (step == FAILED_STORE || step == FAILED_LIST) {
+        look_again(c);
+    }
+    c->step = STEP_IDLE;
+    if (s.code != STATUS_CANCELED) {
+        c->b->store_failures++;
+        (void)snprintf(c->failures[step], sizeof c->failures[step],
+                       "%.40s (%.100s, on %.63s): %.230s", failure_events[step], c->config.to,
+                       c->b->server->config->id.text, why);
+        LOG_ERROR(failure_events[step], LOG_STR("to", c->config.to),
+                  LOG_STR("code", status_name(s.code)), LOG_STR("why", why));
+    }
+}
+
+static void run(struct backup_schedule *c, enum schedule_step step, void (*done)(void *data))
+{
+    struct backups *b = c->b;
+    c->step = step;
+    c->removed = 0;
+    c->stored = false;
+    c->since_ms = backups_since_ms(b->server);
+    c->now_ms = server_now(b->server).unix_ms;
+    c->elsewhere_ms = elsewhere_ms(b->server);
+    c->stay_ms = stay_ms(c);
+    c->msg.text[0] = '\0';
+    c->status = status_fail(&c->msg, STATUS_UNAVAILABLE, "cannot start a thread");
+    c->offload = (struct offload){.work = on_thread, .done = done, .data = c};
+    b->under_way++;
+    if (!status_is_ok(offload_start(&c->offload, b->server->loop, &c->msg))) {
+        done(c);
+    }
+}
+
+static void fd_close(struct backup_schedule *c)
+{
+    if (c->fd >= 0) {
+        (void)close(c->fd);
+        c->fd = -1;
+    }
+}
+
+static void on_stored(void *data)
+{
+    struct backup_schedule *c = data;
+    struct backups *b = c->b;
+    struct core_time now = server_now(b->server);
+    fd_close(c);
+    b->removed += c->removed;
+    /* A twin stands for no backup of the work: that may fail next. */
+    if (c->stored && !c->twin) {
+        b->stored_at_s = now.unix_ms / 1000;
+        b->stored_bytes = c->bytes;
+        b->stored_us = now.mono_us - c->begun_us;
+        c->newest_ms = c->made_ms;
+        succeeded(c, FAILED_STORE);
+        stored_record(c);
+    }
+    if (c->stored) {
+        b->stored++;
+        LOG_INFO("scheduled backup stored", LOG_STR("to", c->config.to), LOG_STR("name", c->name),
+                 LOG_UINT("bytes", c->bytes), LOG_UINT("removed", c->removed),
+                 LOG_UINT("took_ms", (now.mono_us - c->begun_us) / 1000));
+    }
+    if (!status_is_ok(c->status)) {
+        failed(c, c->stored ? FAILED_RETAIN : FAILED_STORE, c->status, c->msg.text);
+    } else {
+        succeeded(c, FAILED_RETAIN);
+    }
+    if (c->stored) {
+        look_after(c, c->begun_us, c->twin ? 0 : c->config.every_ms);
+    }
+    c->step = STEP_IDLE;
+    answer_all(c);
+    backups_ended(b);
+}
+
+static void on_made(void *data, const struct made *made)
+{
+    struct backup_schedule *c = data;
+    struct backups *b = c->b;
+    c->making = NULL;
+    if (!status_is_ok(made->status)) {
+        b->failed += made->status.code != STATUS_CANCELED;
+        failed(c, FAILED_STORE, made->status, made->why);
+    } else if (atomic_load(&c->canceled)) {
+        (void)close(made->fd);
+        c->step = STEP_IDLE;
+    } else {
+        b->made++;
+        c->fd = made->fd;
+        c->bytes = made->bytes;
+        c->made_ms = made->time_ms;
+        const struct name *cluster = &b->server->config->cluster;
+        if (c->spawned_ms != 0) {
+            target_name_since(cluster, made->time_ms, made->index, c->spawned_ms, c->name);
+        } else {
+            target_name(cluster, made->time_ms, made->index,
+                        !c->config.without_payloads && !c->twin, c->name);
+        }
+        run(c, STEP_STORING, on_stored);
+    }
+    backups_ended(b);
+}
+
+/* By this machine's clock, as all times in names are; 0: there is none, or names do not tell. */
+static uint64_t oldest_spawn_ms(const struct server *s, struct core_time now)
+{
+    const struct job *j = core_cluster_version(s->core) < RETENTION_VERSION
+                              ? NULL
+                              : jobs_oldest(&core_catalog(s->core)->jobs);
+    if (j == NULL) {
+        return 0;
+    }
+    uint64_t cluster_ms = core_wall_ms(s->core, now);
+    uint64_t age_ms = cluster_ms > j->created_ms ? cluster_ms - j->created_ms : 0;
+    return now.unix_ms - (age_ms < RETENTION_MS_MAX ? age_ms : RETENTION_MS_MAX);
+}
+
+/* Never two in a row, and never more often than `every`. */
+static bool twin_is_due(const struct backup_schedule *c, const struct target_list *own,
+                        uint64_t spawned_ms, uint64_t now_ms)
+{
+    const struct config_backup *k = &c->config;
+    const struct target_entry *last = target_list_newest(own, false, now_ms);
+    return !c->twin && spawned_ms != 0 &&
+           spawned_ms + c->retention.kept_ms < now_ms + k->every_ms * k->keep &&
+           (last == NULL || now_ms - last->time_ms >= k->every_ms);
+}
+
+static void make(struct backup_schedule *c, const struct target_list *own)
+{
+    struct errmsg msg = {.text = ""};
+    struct core_time now = server_now(c->b->server);
+    uint64_t spawned_ms = c->config.without_payloads ? 0 : oldest_spawn_ms(c->b->server, now);
+    bool twin = twin_is_due(c, own, spawned_ms, now.unix_ms);
+    c->begun_us = now.mono_us;
+    struct status s = making_start(c->b->server, c->config.without_payloads || twin, on_made, c,
+                                   &c->making, &msg);
+    if (s.code == STATUS_UNAVAILABLE) {
+        c->refused_us = c->refused_us == 0 ? c->begun_us : c->refused_us;
+        if (c->begun_us - c->refused_us < (uint64_t)BACKUP_PIN_MS * 1000) {
+            c->look_us = c->begun_us + (uint64_t)MOMENT_MS * 1000;
+            return;
+        }
+    }
+    c->refused_us = 0;
+    if (status_is_ok(s)) {
+        c->twin = twin;
+        c->spawned_ms = twin ? 0 : spawned_ms;
+        c->step = STEP_MAKING;
+        c->b->under_way++;
+    } else {
+        failed(c, FAILED_STORE, s, msg.text);
+    }
+}
+
+/* Of the newest backup that has all which the configuration wants; UINT64_MAX: there is
+ * none, or it goes soon. */
+static uint64_t newest_age_ms(const struct backup_schedule *c, const struct target_list *own,
+                              uint64_t now_ms)
+{
+    const struct retention *r = &c->retention;
+    const struct target_entry *e = target_list_newest(own, true, now_ms);
+    if (c->config.without_payloads) {
+        return target_list_age_ms(own, now_ms);
+    }
+    if (e == NULL) {
+        return UINT64_MAX;
+    }
+    bool goes =
+        e->spawned_ms != 0 && e->spawned_ms + r->limit_ms <= now_ms + RENEW_STEPS * r->step_ms;
+    return goes && now_ms - e->time_ms >= r->step_ms ? UINT64_MAX : now_ms - e->time_ms;
+}
+
+static void make_when_due(struct backup_schedule *c)
+{
+    struct server *s = c->b->server;
+    struct core_time now = server_now(s);
+    struct target_list own = c->list;
+    own.count = target_list_since(&c->list, c->since_ms);
+    uint64_t age_ms = newest_age_ms(c, &own, now.unix_ms);
+    bool empty = catalog_is_empty(core_catalog(s->core));
+    if (empty && !c->empty_told) {
+        LOG_INFO("no scheduled backup", LOG_STR("why", "the cluster is empty"));
+    }
+    c->empty_told = empty;
+    const struct target_entry *newest =
+        target_list_newest(&own, !c->config.without_payloads, now.unix_ms);
+    c->newest_ms = newest != NULL ? newest->time_ms : 0;
+    if (empty || age_ms < c->config.every_ms) {
+        succeeded(c, FAILED_STORE);
+    }
+    if (empty) {
+        look_again(c);
+    } else if (age_ms >= c->config.every_ms) {
+        make(c, &own);
+    } else {
+        look_after(c, now.mono_us, c->config.every_ms - age_ms);
+    }
+}
+
+static void on_looked(void *data)
+{
+    struct backup_schedule *c = data;
+    c->step = STEP_IDLE;
+    succeeded(c, FAILED_LIST);
+    if (!status_is_ok(c->status)) {
+        failed(c, FAILED_LIST, c->status, c->msg.text);
+    }
+    answer_all(c);
+    if (status_is_ok(c->status) && core_is_leader(c->b->server->core) &&
+        !atomic_load(&c->canceled) && backup_settings_are(c->b->server, &c->config)) {
+        make_when_due(c);
+    }
+    backups_ended(c->b);
+}
+
+static void on_tried(void *data)
+{
+    struct backup_schedule *c = data;
+    c->step = STEP_IDLE;
+    c->try_us = UINT64_MAX;
+    succeeded(c, FAILED_TRY);
+    if (!status_is_ok(c->status)) {
+        failed(c, FAILED_TRY, c->status, c->msg.text);
+        c->try_us = c->leader ? retry_at_us(c) : UINT64_MAX;
+        c->tidy_us = server_now(c->b->server).mono_us + c->retention.step_ms * 1000;
+    }
+    backups_ended(c->b);
+}
+
+static void on_tidied(void *data)
+{
+    struct backup_schedule *c = data;
+    c->step = STEP_IDLE;
+    c->b->removed += c->removed;
+    if (c->removed > 0) {
+        LOG_INFO("old backups removed", LOG_UINT("removed", c->removed),
+                 LOG_STR("why", "they held inputs and outputs past the retention limit"));
+    }
+    succeeded(c, FAILED_TIDY);
+    if (!status_is_ok(c->status)) {
+        failed(c, FAILED_TIDY, c->status, c->msg.text);
+        c->tidy_us = c->leader && retry_at_us(c) < c->tidy_us ? retry_at_us(c) : c->tidy_us;
+    }
+    backups_ended(c->b);
+}
+
+/* False as long as it is not known whose backups there are: a scheduler that has just been added or
+ * founded has an empty state. */
+static bool may_tidy(const struct backup_schedule *c)
+{
+    const struct server *s = c->b->server;
+    bool known = backups_since_ms(s) != 0 || !catalog_is_empty(core_catalog(s->core));
+    bool led = replica_status(s->replica).leader_id != 0;
+    return known && (core_is_leader(s->core) || (config_backup_is_folder(&c->config) && led));
+}
+
+/* A backup that is made in the second of the founding would pass for an earlier cluster's, and
+ * never be removed. */
+static bool is_founding_second(const struct server *s)
+{
+    uint64_t since_ms = backups_since_ms(s), now_ms = server_now(s).unix_ms;
+    return now_ms < since_ms && since_ms - now_ms <= 1000;
+}
+
+static void config_warn(const struct config_backup *k)
+{
+    if (!k->without_payloads && k->every_ms * k->keep > TARGET_PAYLOADS_MS) {
+        LOG_WARN(
+            "backups are kept for 7 days only",
+            LOG_STR("why",
+                    "they contain inputs and outputs; set payloads: no to keep backups longer"),
+            LOG_UINT("keep", k->keep));
+    }
+    if (k->endpoint != NULL && strncmp(k->endpoint, "http://", strlen("http://")) == 0) {
+        LOG_WARN("backups are sent without TLS", LOG_STR("endpoint", k->endpoint));
+    }
+}
+
+/* What was found out about another schedule, or before this scheduler led, may be wrong now. */
+static void changes_follow(struct backup_schedule *c)
+{
+    struct server *s = c->b->server;
+    bool changed = !backup_settings_are(s, &c->config), leader = core_is_leader(s->core);
+    if (changed) {
+        config_backup_close(&c->config);
+        backup_settings_copy(s, &c->config);
+        config_warn(&c->config);
+        c->twin = false;
+    }
+    if (changed || (leader && !c->leader)) {
+        memset(c->failures, 0, sizeof c->failures);
+        c->newest_ms = 0;
+        c->try_us = 0;
+        c->look_us = 0;
+        c->tidy_us = 0;
+    }
+    c->leader = leader;
+    if (c->empty_told && !catalog_is_empty(core_catalog(s->core))) {
+        c->empty_told = false;
+        c->look_us = 0;
+    }
+}
+
+void schedule_report(const struct backups *b, struct backup_report *out)
+{
+    const struct backup_schedule *c = b->schedule;
+    *out = (struct backup_report){.every_ms = c->config.every_ms, .newest_ms = c->newest_ms};
+    for (size_t i = 0; i < FAILURES && out->failure[0] == '\0'; i++) {
+        (void)snprintf(out->failure, sizeof out->failure, "%s", c->failures[i]);
+    }
+}
+
+void schedule_tick(struct backups *b, uint64_t now_us)
+{
+    struct backup_schedule *c = b->schedule;
+    if (!core_is_leader(b->server->core)) {
+        c->refused_us = 0;
+    }
+    if (c->step != STEP_IDLE || b->server->stopping) {
+        return;
+    }
+    changes_follow(c);
+    if (c->config.to == NULL) {
+        c->status = status_fail(&c->msg, STATUS_NOT_FOUND, BACKUP_SETTINGS_NONE);
+        answer_all(c);
+        return;
+    }
+    const struct retention r = core_retention(b->server->core);
+    if (r.limit_ms != c->retention.limit_ms) {
+        c->retention = r;
+        c->look_us = 0;
+        c->tidy_us = 0;
+    }
+    if (now_us >= c->try_us) {
+        run(c, STEP_TRYING, on_tried);
+    } else if (c->waiting_count > 0 || (core_is_leader(b->server->core) && now_us >= c->look_us)) {
+        if (!is_founding_second(b->server)) {
+            run(c, STEP_LOOKING, on_looked);
+        }
+    } else if (now_us >= c->tidy_us || elsewhere_ms(b->server) > c->elsewhere_ms) {
+        bool may = may_tidy(c);
+        c->tidy_us = now_us + (may ? c->retention.step_ms : MOMENT_MS) * 1000;
+        if (may) {
+            run(c, STEP_TIDYING, on_tidied);
+        }
+    }
+}
+
+/* Lists the backups in the target. */
+void backups_query(struct server *s, struct session *from, const struct message *m)
+{
+    struct backups *b = s->backups;
+    struct backup_schedule *c = b->schedule;
+    if (c->waiting_count == QUERIES_MAX) {
+        session_records_fail(s, from, m->request, STATUS_LIMIT,
+                             "too many concurrent requests; try again");
+    } else {
+        c->waiting[c->waiting_count++] =
+            (struct waiting){.session = from->handle, .request = m->request};
+        schedule_tick(b, 0);
+    }
+}
+
+/* ---- Opening and closing ---- */
+
+struct status schedule_open(struct backups *b, struct errmsg *msg)
+{
+    b->schedule = mem_zalloc(1, sizeof *b->schedule);
+    if (b->schedule == NULL) {
+        return status_fail(msg, STATUS_NOMEM, "out of memory");
+    }
+    b->schedule->b = b;
+    b->schedule->fd = -1;
+    return status_ok();
+}
+
+void schedule_stop(struct backups *b)
+{
+    struct backup_schedule *c = b->schedule;
+    if (c != NULL) {
+        atomic_store(&c->canceled, true);
+        if (c->making != NULL) {
+            making_cancel(c->making);
+        }
+    }
+}
+
+void schedule_close(struct backups *b)
+{
+    struct backup_schedule *c = b->schedule;
+    if (c != NULL) {
+        fd_close(c);
+        config_backup_close(&c->config);
+        target_list_close(&c->list);
+        mem_free(c);
+        b->schedule = NULL;
+    }
+}

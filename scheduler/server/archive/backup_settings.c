@@ -1,0 +1,370 @@
+#include "scheduler/server/archive/backup_settings.h"
+
+#include "common/cleanup.h"
+#include "common/log.h"
+#include "common/mem.h"
+#include "common/units.h"
+#include "scheduler/backup/s3.h"
+#include "scheduler/core/access/access_rows.h"
+#include "scheduler/core/base/answer_table.h"
+#include "scheduler/core/cluster/recovery_watch.h"
+#include "scheduler/server/archive/backups_internal.h"
+#include "scheduler/server/members/seals.h"
+#include "scheduler/state/backup_spec.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <string.h>
+#include <unistd.h>
+
+enum { SECTION_RETRY_US = 2000000 };
+
+/* ---- Between the state's form and the configuration's ---- */
+
+static const char *text_or_empty(const char *text)
+{
+    return text == NULL ? "" : text;
+}
+
+static char *text_copy(const char *text)
+{
+    return text_or_empty(text)[0] == '\0' ? NULL : mem_must(mem_strdup(text));
+}
+
+/* Borrows from b. */
+static struct backup_spec spec_of(const struct config_backup *b, enum backup_origin origin)
+{
+    return (struct backup_spec){.to = text_or_empty(b->to),
+                                .every_ms = b->every_ms,
+                                .keep = b->keep,
+                                .without_payloads = b->without_payloads,
+                                .endpoint = text_or_empty(b->endpoint),
+                                .region = text_or_empty(b->region),
+                                .endpoint_ca = text_or_empty(b->endpoint_ca_text),
+                                .credentials = text_or_empty(b->credentials_text),
+                                .endpoint_ca_file = text_or_empty(b->endpoint_ca),
+                                .credentials_file = text_or_empty(b->credentials),
+                                .origin = origin,
+                                .by = ""};
+}
+
+static struct config_backup config_of(const struct backup_spec *k)
+{
+    return (struct config_backup){.to = text_copy(k->to),
+                                  .every_ms = k->every_ms,
+                                  .keep = k->keep,
+                                  .without_payloads = k->without_payloads,
+                                  .endpoint = text_copy(k->endpoint),
+                                  .endpoint_ca = text_copy(k->endpoint_ca_file),
+                                  .region = text_copy(k->region),
+                                  .credentials = text_copy(k->credentials_file),
+                                  .endpoint_ca_text = text_copy(k->endpoint_ca),
+                                  .credentials_text = text_copy(k->credentials)};
+}
+
+static struct status spec_check(const struct backup_spec *k, struct errmsg *msg)
+{
+    struct config_backup b = config_of(k);
+    struct status s = config_backup_check(&b, msg);
+    config_backup_close(&b);
+    return s;
+}
+
+/* ---- The schedule that applies ---- */
+
+/* Borrows until the next command is applied. Without a schedule, `to` is empty. */
+static struct backup_spec in_force(const struct server *s)
+{
+    const struct backup_spec *k = core_catalog(s->core)->backup;
+    const struct config_backup *own = &s->config->backup;
+    if (k != NULL &&
+        (k->origin == BACKUP_BY_COMMAND || (k->origin == BACKUP_BY_SECTION && own->to == NULL))) {
+        return *k;
+    }
+    return spec_of(own->to != NULL ? own : &(struct config_backup){.to = NULL}, BACKUP_BY_SECTION);
+}
+
+void backup_settings_copy(const struct server *s, struct config_backup *out)
+{
+    const struct backup_spec k = in_force(s);
+    *out = config_of(&k);
+}
+
+bool backup_settings_are(const struct server *s, const struct config_backup *copy)
+{
+    const struct backup_spec k = in_force(s), copied = spec_of(copy, k.origin);
+    return backup_spec_equal(&k, &copied);
+}
+
+/* ---- Copying a section ---- */
+
+static void on_section_copied(void *data, struct status status, const char *message, uint64_t index)
+{
+    (void)data;
+    (void)index;
+    if (!status_is_ok(status)) {
+        LOG_WARN("cannot replicate the backup section", LOG_STR("code", status_name(status.code)),
+                 LOG_STR("why", message));
+    }
+}
+
+/* An empty k->to ends the schedule. */
+static void section_copy(struct server *s, struct backup_spec *k, const char *scheduler)
+{
+    char by[2 * NAME_BYTES_MAX];
+    (void)snprintf(by, sizeof by, BACKUP_SPEC_BY_SCHEDULER "%s", scheduler);
+    const struct command cmd = {
+        .type = COMMAND_BACKUP_SCHEDULE,
+        .by = by,
+        .command_backup_schedule = {.spec = k, .spec_count = k->to[0] != '\0'}};
+    if (k->to[0] == '\0') {
+        LOG_WARN("scheduled backups end", LOG_STR("why", "the backup section was removed"),
+                 LOG_STR("scheduler", scheduler));
+    }
+    core_submit(s->core, server_now(s), &cmd, on_section_copied, NULL);
+}
+
+/* Whether that scheduler's section, or with an empty k->to its removal, changes the state. */
+static bool section_is_news(const struct server *s, const struct backup_spec *k,
+                            const char *scheduler)
+{
+    const struct backup_spec *stored = core_catalog(s->core)->backup;
+    if (stored == NULL || stored->origin != BACKUP_BY_SECTION) {
+        return k->to[0] != '\0' && (stored == NULL || stored->origin == BACKUP_BY_RESTORE);
+    }
+    const char *source = backup_spec_scheduler(stored->by);
+    if (strcmp(source, scheduler) == 0) {
+        return !backup_spec_equal(stored, k);
+    }
+    return k->to[0] != '\0' && !members_has(s, member_id_of(source));
+}
+
+/* Returns whether this scheduler has a section, or had a section since its log began. The marker
+ * file tells an edited scheduler.yaml from a replacement under the same name. */
+static bool section_remember(struct server *s)
+{
+    char path[CONFIG_PATH_BYTES_MAX + 32];
+    (void)snprintf(path, sizeof path, "%s/raft/had-backup-section", s->config->data);
+    if (s->config->backup.to == NULL) {
+        return access(path, F_OK) == 0;
+    }
+    AUTO_CLOSE int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+    if (fd < 0) {
+        LOG_WARN("cannot create a file", LOG_STR("path", path), LOG_STR("why", strerror(errno)));
+    }
+    return true;
+}
+
+void backup_settings_tick(struct server *s, uint64_t now_us)
+{
+    struct backups *b = s->backups;
+    if (now_us < b->section_us || s->stopping ||
+        core_cluster_version(s->core) < BACKUP_SPEC_VERSION) {
+        return;
+    }
+    if (b->section_us == 0 && !section_remember(s)) {
+        b->section_us = UINT64_MAX;
+        return;
+    }
+    b->section_us = now_us;
+    const struct backup_spec *k = core_catalog(s->core)->backup;
+    struct backup_spec own = spec_of(&s->config->backup, BACKUP_BY_SECTION);
+    bool news = section_is_news(s, &own, s->config->id.text);
+    if (core_is_leader(s->core)) {
+        if (news ||
+            (own.to[0] != '\0' && k->origin == BACKUP_BY_SECTION && !backup_spec_equal(k, &own))) {
+            b->section_us = now_us + SECTION_RETRY_US;
+            section_copy(s, &own, s->config->id.text);
+        }
+        return;
+    }
+    uint64_t leader_id = news ? replica_status(s->replica).leader_id : 0;
+    struct session *leader = leader_id == 0 ? NULL : members_session(s, leader_id, false);
+    if (leader != NULL && leader->hello && leader->speaks.max >= BACKUP_SPEC_VERSION) {
+        b->section_us = now_us + SECTION_RETRY_US;
+        session_send(
+            s, leader,
+            &(struct message){.type = MESSAGE_BACKUP_SECTION, .backup_section = {.spec = &own}});
+    }
+}
+
+void backup_settings_receive(struct server *s, struct session *from, const struct message *m)
+{
+    const char *name = link_peer(from->link)->name.text;
+    struct backup_spec k = *m->backup_section.spec;
+    k.origin = BACKUP_BY_SECTION;
+    k.credentials = "";
+    if (!core_is_leader(s->core) || core_cluster_version(s->core) < BACKUP_SPEC_VERSION ||
+        !members_has(s, member_id_of(name)) || !section_is_news(s, &k, name)) {
+        return;
+    }
+    if (s->config->backup.to != NULL) {
+        struct backup_spec own = spec_of(&s->config->backup, BACKUP_BY_SECTION);
+        section_copy(s, &own, s->config->id.text);
+    } else if (k.to[0] == '\0' || status_is_ok(spec_check(&k, NULL))) {
+        section_copy(s, &k, name);
+    }
+}
+
+/* ---- Setting and ending ---- */
+
+struct change {
+    struct server *server;
+    uint64_t session, request;
+    bool ends;
+};
+
+static void on_changed(void *data, struct status status, const char *message, uint64_t index)
+{
+    struct change *c = data;
+    if (status_is_ok(status) && c->ends && c->server->config->backup.to != NULL) {
+        message = "the backup section of the leader's scheduler.yaml applies again";
+    }
+    session_reply_detail(c->server, c->session, c->request, status, message, index,
+                         bytes_of(NULL, 0));
+    mem_free(c);
+}
+
+/* k NULL: ends the schedule. */
+static void change_submit(struct server *s, struct session *from, uint64_t request,
+                          struct backup_spec *k)
+{
+    char by[2 * NAME_BYTES_MAX];
+    session_who(from, by);
+    const struct change change = {
+        .server = s, .session = from->handle, .request = request, .ends = k == NULL};
+    const struct command cmd = {.type = COMMAND_BACKUP_SCHEDULE,
+                                .by = by,
+                                .command_backup_schedule = {.spec = k, .spec_count = k != NULL}};
+    core_submit(s->core, server_now(s), &cmd, on_changed,
+                mem_must(mem_dup(&change, sizeof change)));
+}
+
+/* Without the argument, *out stays. */
+static struct status number_read(const struct admin *a, const char *key, enum unit unit,
+                                 uint64_t *out, struct errmsg *msg)
+{
+    const char *text = arg_find(a, key);
+    if (text[0] != '\0' && !status_is_ok(unit_parse(unit, text, strlen(text), out, msg))) {
+        return status_prefix(msg, status_of(STATUS_INVALID), "%s", key);
+    }
+    return status_ok();
+}
+
+static struct status spec_read(const struct admin *a, struct backup_spec *k, struct errmsg *msg)
+{
+    uint64_t keep = CONFIG_BACKUP_KEEP_DEFAULT;
+    *k = (struct backup_spec){.to = a->name,
+                              .every_ms = CONFIG_BACKUP_EVERY_MS_DEFAULT,
+                              .without_payloads = arg_find(a, "no_payloads")[0] != '\0',
+                              .endpoint = arg_find(a, "endpoint"),
+                              .region = arg_find(a, "region"),
+                              .endpoint_ca = arg_find(a, "endpoint_ca"),
+                              .credentials = arg_find(a, "credentials"),
+                              .origin = BACKUP_BY_COMMAND};
+    TRY(number_read(a, "every", UNIT_DURATION, &k->every_ms, msg));
+    TRY(number_read(a, "keep", UNIT_COUNT, &keep, msg));
+    k->keep = keep < UINT32_MAX ? (uint32_t)keep : UINT32_MAX;
+    if (strncmp(k->to, CONFIG_BACKUP_S3, strlen(CONFIG_BACKUP_S3)) == 0 && k->region[0] == '\0') {
+        k->region = S3_REGION_DEFAULT;
+    }
+    if (strlen(k->credentials) > BACKUP_SPEC_TEXT_BYTES_MAX ||
+        strlen(k->endpoint_ca) > BACKUP_SPEC_TEXT_BYTES_MAX) {
+        return status_fail(msg, STATUS_LIMIT,
+                           "credentials and endpoint_ca may have at most %d bytes each",
+                           BACKUP_SPEC_TEXT_BYTES_MAX);
+    }
+    return spec_check(k, msg);
+}
+
+static struct status credentials_check(struct server *s, const char *text, struct errmsg *msg)
+{
+    if (seals_keyring(s) == NULL) {
+        return status_fail(msg, STATUS_UNSUPPORTED,
+                           "storing a bucket's credentials needs encryption at rest: set "
+                           "seal.cluster_key on every scheduler, or use the backup section of "
+                           "scheduler.yaml");
+    }
+    struct s3_credentials parsed;
+    struct status status = s3_credentials_parse("credentials", text, strlen(text), &parsed, msg);
+    mem_wipe(&parsed, sizeof parsed);
+    return status;
+}
+
+void backup_settings_set(struct server *s, struct session *from, const struct message *m)
+{
+    struct errmsg msg = {.text = ""};
+    struct backup_spec k;
+    struct status status = spec_read(&m->admin, &k, &msg);
+    if (status_is_ok(status) && k.credentials[0] != '\0') {
+        status = credentials_check(s, k.credentials, &msg);
+    }
+    if (status_is_ok(status)) {
+        change_submit(s, from, m->request, &k);
+    } else {
+        session_reply(s, from, m->request, status.code, msg.text);
+    }
+}
+
+void backup_settings_end(struct server *s, struct session *from, const struct message *m)
+{
+    struct errmsg msg = {.text = ""};
+    if (s->config->backup.to != NULL && in_force(s).origin != BACKUP_BY_COMMAND) {
+        struct status refused = status_fail(
+            &msg, STATUS_CONFLICT,
+            "scheduler %s has a backup section: remove it from every scheduler.yaml, and restart "
+            "the schedulers",
+            s->config->id.text);
+        session_reply(s, from, m->request, refused.code, msg.text);
+    } else {
+        change_submit(s, from, m->request, NULL);
+    }
+}
+
+/* ---- Showing ---- */
+
+static void spec_row(struct server *s, const struct backup_spec *k, struct table *t)
+{
+    static const char *const sources[BACKUP_ORIGINS] = {[BACKUP_BY_COMMAND] = "command",
+                                                        [BACKUP_BY_SECTION] = "scheduler.yaml",
+                                                        [BACKUP_BY_RESTORE] = "restore"};
+    const struct backup_spec *stored = core_catalog(s->core)->backup;
+    const struct backup_times times = core_backup_times(s->core, t->now);
+    struct backup_report report;
+    schedule_report(s->backups, &report);
+    row_begin(t);
+    put(t, "to", VALUE_TEXT, k->to);
+    put_number(t, "every_ms", k->every_ms);
+    put_number(t, "keep", k->keep);
+    put(t, "payloads", VALUE_TEXT, k->without_payloads ? "no" : "yes");
+    put(t, "endpoint", VALUE_TEXT, k->endpoint);
+    put(t, "region", VALUE_TEXT, k->region);
+    put(t, "credentials", VALUE_TEXT, k->credentials[0] != '\0' ? "(stored)" : k->credentials_file);
+    put(t, "source", VALUE_TEXT, sources[k->origin]);
+    put(t, "set_by", VALUE_TEXT, stored != NULL && stored->origin == k->origin ? stored->by : "");
+    put_bool(t, "active", k->origin != BACKUP_BY_RESTORE);
+    put_number(t, "stored_ms", times.last_ms);
+    put_number(t, "overdue_at_ms", times.deadline_ms);
+    put(t, "failure", VALUE_TEXT, report.failure);
+}
+
+void backup_settings_query(struct server *s, struct session *from, const struct message *m)
+{
+    const struct backup_spec k = in_force(s);
+    const struct backup_spec *shown = k.to[0] != '\0' ? &k : core_catalog(s->core)->backup;
+    if (shown == NULL) {
+        session_records_fail(s, from, m->request, STATUS_NOT_FOUND, BACKUP_SETTINGS_NONE);
+        return;
+    }
+    struct table t = {.now = server_now(s)};
+    spec_row(s, shown, &t);
+    if (t.full) {
+        session_records_fail(s, from, m->request, STATUS_NOMEM, "out of memory");
+    } else {
+        session_send(s, from,
+                     &(struct message){.type = MESSAGE_RECORDS,
+                                       .request = m->request,
+                                       .records = {.rows = t.rows, .rows_count = t.count}});
+    }
+    arena_close(&t.arena);
+}

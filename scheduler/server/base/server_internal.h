@@ -1,0 +1,453 @@
+/* State and functions that the files of the scheduler's front end share. Nothing outside
+ * scheduler/server includes this. */
+#ifndef SCHEDULER_SERVER_BASE_SERVER_INTERNAL_H
+#define SCHEDULER_SERVER_BASE_SERVER_INTERNAL_H
+
+#include "common/build_version.h"
+#include "common/config/config.h"
+#include "common/digests.h"
+#include "common/hash.h"
+#include "common/manifest/release.h"
+#include "common/metrics.h"
+#include "common/net/link.h"
+#include "common/net/revocations.h"
+#include "common/net/tls.h"
+#include "common/seal/payload_name.h"
+#include "common/share.h"
+#include "common/store/chunks.h"
+#include "proto/codec.h"
+#include "proto/version.h"
+#include "scheduler/core/base/pending_shares.h"
+#include "scheduler/core/core.h"
+#include "scheduler/replica/log_origin.h"
+#include "scheduler/replica/replica.h"
+#include "scheduler/server/base/answer_queue.h"
+#include "scheduler/server/deploy/chunk_pull.h"
+#include "scheduler/server/deploy/fixed_chunks.h"
+#include "scheduler/server/deploy/proof_queue.h"
+#include "scheduler/server/server.h"
+#include "scheduler/state/catalog.h"
+
+#include <uv.h>
+
+enum {
+    OUTBOUND_MAX = REPLICA_MEMBERS_MAX,
+    RELAYS_MAX = 4096,
+    DEPLOYS_MAX = 64,          /* divided between namespaces as common/share.h says */
+    DEPLOY_TIMEOUT_MS = 30000, /* without any progress */
+    DEPLOY_ASK_MS = 2000,      /* until a question to another scheduler is put again */
+    DEPLOY_BATCH = 32,         /* chunks that another scheduler is asked about at once */
+    CERTIFICATE_VALID_S = 7 * 24 * 3600,
+    RENEW_CHECK_MS = 60 * 1000,
+    MAINTENANCE_MS = 250,
+    FORWARDS_PRUNE_MS = 10000,
+    RECORD_MS = 5000,     /* until the leader looks again whether the catalog has all schedulers */
+    RANDOM_POOL = 256,    /* numbers drawn at once */
+    PULL_CHUNKS_MAX = 16, /* asked for at once from another scheduler */
+    SERVER_PATH_BYTES = CONFIG_PATH_BYTES_MAX + 16,
+    HEARD_MAX = 2 * REPLICA_MEMBERS_MAX,
+};
+
+/* What agent_sessions.c keeps of an agent's session. */
+struct session_agent {
+    uint64_t boot, term; /* of its hello */
+    uint64_t since_us;
+    uint64_t heartbeats;
+    bool leased;                      /* as its last heartbeat says */
+    bool standby;                     /* another session has the node's name */
+    bool told;                        /* that it is refused */
+    uint64_t rival, rival_heartbeats; /* that session, and its count when it became the rival */
+};
+
+/* A connection that has passed the handshake; hello tells whether it speaks our protocol. */
+struct session {
+    uint64_t handle;
+    struct link *link;
+    uint64_t opened_us;
+    struct identity who; /* who asks: the link's peer, or the token that skep-web has forwarded */
+    struct session *carrier; /* of a token: skep-web's session, whose link it shares; else NULL */
+    struct session *carried; /* of skep-web: its tokens' sessions, by their hashes */
+    struct digest token;
+    bool ended; /* its token was gone at the last look */
+    UT_hash_handle by_token;
+    struct outbound *outbound; /* when this scheduler dialled it */
+    bool hello;
+    struct version_range speaks;                /* the versions of its hello */
+    char build[BUILD_VERSION_BYTES];            /* and its version of Skep */
+    char address[CONFIG_ADDRESS_BYTES_MAX + 1]; /* that a scheduler or a forward has named */
+    int64_t renewed_until_s; /* the end of the certificate that was signed for it here */
+    uint64_t told_index;     /* a scheduler: the last outside_index that it was told here */
+    bool told_keys;
+    bool has_calls;             /* as its last hello says */
+    struct chunk_census chunks; /* likewise, of a scheduler */
+    bool outside;               /* it says that this scheduler is no member */
+    struct cluster_id cluster;  /* of a scheduler's last hello */
+    bool foreign;               /* a scheduler of another cluster */
+    struct session_agent agent;
+    struct session *aside_prev, *aside_next; /* of server.foreign or server.standby */
+    bool refused_logged;
+    bool dropped_logged;         /* a Raft message */
+    struct session *prev, *next; /* of server.inbound; prev is NULL outside of it */
+    struct session *scheduler_prev, *scheduler_next; /* likewise of server.schedulers */
+    UT_hash_handle hh;
+};
+
+/* Another scheduler that this one dials: one connection for small messages and one for snapshots
+ * and chunks. */
+struct outbound {
+    uint64_t member_id;
+    char name[NAME_BYTES_MAX + 1]; /* empty: not known yet */
+    char address[CONFIG_ADDRESS_BYTES_MAX + 1];
+    struct session *sessions[2]; /* [1] is the bulk one; NULL while not connected */
+    uint64_t silent_since_us;    /* while [0] is NULL and this scheduler leads; 0: not */
+    bool used;
+};
+
+/* What a scheduler, member or not, said of itself in its last hello. */
+struct heard {
+    char name[NAME_BYTES_MAX + 1]; /* empty: free */
+    char build[BUILD_VERSION_BYTES];
+    struct version_range speaks;
+};
+
+/* A request that another program answers: the answer goes to the client who asked. */
+struct relay {
+    uint64_t id; /* the request number towards the target */
+    uint64_t client, request;
+    uint64_t target;             /* 0 for logs */
+    struct log_relay *logs;      /* NULL: a request for metrics */
+    struct name function;        /* whose log it is; empty: not known */
+    struct pending_share *share; /* of the function's namespace */
+    UT_hash_handle hh;
+};
+
+/* A deploy or an image that waits until a majority of the schedulers has its chunks. */
+struct deploy_job {
+    uint64_t id;
+    uint64_t client, request;
+    struct arena arena;
+    struct function_spec spec; /* of a deploy */
+    struct image_spec image;   /* of an image */
+    bool is_image;
+    struct proof_entry check; /* its proof is NULL when none is needed, or it is complete */
+    struct name space;        /* empty for a shared image */
+    uint64_t space_ms;        /* when that namespace was created */
+    struct digest revision;
+    uint64_t check_index;
+    struct release_step steps[RELEASE_STEPS_MAX]; /* as in command_deploy, like the next two */
+    size_t steps_count;
+    bool hold;
+    uint64_t deadline_us;
+    struct digests digests; /* the chunks */
+    struct deploy_peer {
+        size_t have;     /* that outbound scheduler has so many chunks, from the first on */
+        uint64_t ask;    /* the request number of the question about the next ones; 0: none */
+        uint64_t ask_us; /* when it was asked */
+    } peers[OUTBOUND_MAX];
+    bool submitted;
+    struct server *server;
+    char by[2 * NAME_BYTES_MAX];
+    struct bytes inventory; /* in arena */
+    UT_hash_handle hh;
+};
+
+/* The part of image.gc that each scheduler does by itself: see chunks_collect. */
+struct collection {
+    uint64_t done_index;   /* of the last finished gc; 0: none since the start */
+    uint64_t index;        /* of the one under way */
+    struct digests named;  /* sorted: what must stay */
+    struct digests images; /* sorted: digests of the lists of the images that `named` covers */
+    uint64_t named_index;  /* catalog.chunks_index when they were listed */
+    struct chunk_collection parts;
+};
+
+struct server {
+    uv_loop_t *loop;
+    const struct scheduler_config *config;
+    struct link_hub *hub;
+    struct injector *injector; /* NULL once the server is closing */
+    struct replica *replica;
+    struct core *core;
+    struct chunk_store *chunks;
+    struct chunk_queue *chunk_queue;
+    struct chunk_encryption *chunk_encryption;
+    struct payload_store *payload_store;
+    struct payload_names payload_names; /* of its files */
+    struct payloads *payloads;
+    bool start_log_known;
+    uint64_t start_log_last; /* the log's last entry at the start */
+    struct revocations *revocations;
+    struct metrics *metrics;
+    char *ca_pem, *cert_pem, *key_pem;
+    char *ca_key_pem;    /* NULL: this scheduler signs nothing */
+    bool ca_key_awaited; /* a member is given it */
+    size_t ca_key_turn;
+    unsigned ca_key_asked;   /* so many times */
+    uint64_t ca_key_next_us; /* not before this */
+    struct identity own;
+    int64_t expiry_told_s; /* when the last warning was logged */
+    uint64_t handle_last, request_last;
+    struct session *sessions;
+    struct session *inbound;    /* those that other schedulers made, the newest first */
+    struct session *schedulers; /* all of other schedulers that have said hello */
+    struct session *foreign;    /* of schedulers of another cluster */
+    struct session *standby;    /* of agents whose name another session has */
+    struct log_origin origin;
+    bool bootstrapped; /* this process has written the first configuration */
+    struct outbound outbound[OUTBOUND_MAX];
+    uint64_t outside_index;                     /* the highest that a member told */
+    bool outside;                               /* of the cluster: see nonmembers.c */
+    char sent_on[CONFIG_ADDRESS_BYTES_MAX + 1]; /* where the core sends agents and people then */
+    bool removing_dead;                         /* one at a time */
+    struct change_job *removals; /* that wait until this scheduler has all payloads */
+    unsigned recording;          /* addresses of schedulers on their way into the catalog */
+    uint64_t recorded_us;
+    struct heard heard[HEARD_MAX];
+    size_t heard_next;
+    struct relay *relays;
+    struct pending_shares relays_by_namespace;
+    struct gather *gathers;
+    struct drills *drills;         /* NULL until an exercise needs it */
+    struct own_faults *own_faults; /* own_faults.h */
+    struct deploy_job *deploys;
+    struct arena decode; /* reset for each message */
+    struct buffer encode;
+    struct answer_queue answers; /* see answers.h */
+    uint64_t answers_dropped;
+    uv_timer_t tick, maintenance;
+    uint64_t renewed_check_us;
+    uint64_t pulled_index, pulled_misses; /* when all chunks were there: see chunks_pull */
+    uint64_t pull_turn;
+    struct chunk_pull pull;
+    struct proof_queue proofs;
+    struct fixed_chunks fixed_chunks;
+    struct collection collection;
+    char leader_address[CONFIG_ADDRESS_BYTES_MAX + 1];
+    struct server_metrics *own_metrics;
+    struct seals *seals; /* NULL: nothing on disk is sealed */
+    struct backups *backups;
+    struct audit_files *audit;
+    struct surveys *surveys;
+    struct {
+        struct login_job *jobs;
+        uint64_t sweep_us;
+        void (*stopped)(struct server *s);
+    } logins;               /* logins.h */
+    struct making *makings; /* backups that are being made */
+    uint64_t random[RANDOM_POOL];
+    size_t random_left;
+    struct stopping *stop; /* NULL until server_stop */
+    bool told_has_calls;
+    bool stopping, closing;
+    unsigned timers_closed;
+    uint16_t port;
+    uint64_t refused_role, refused_hello, refused_malformed, refused_credential;
+    uint64_t prune_us;     /* when forwards_prune looks next */
+    uint64_t raft_dropped; /* messages of other schedulers that the replica did not take */
+    void (*on_stopped)(void *data);
+    void (*on_fatal)(void *data, const char *why);
+    void *data;
+};
+
+/* server.c */
+struct core_time server_now(const struct server *s);
+/* Makes a folder unless it is there. Its parent must be: a mistyped path is an error, not a new
+ * cluster. */
+NODISCARD struct status server_make_folder(const char *folder, struct errmsg *msg);
+void server_replica_path(const struct server *s, char out[SERVER_PATH_BYTES]);
+/* Whether this start makes a new cluster. Call it before the replica is opened. */
+bool server_founds(const struct server *s);
+/* Whether the log known at the start has been applied, and a leader is known. */
+bool server_is_caught_up(struct server *s);
+
+/* core_env.c */
+/* What the core and the replica call, without their data: the server. */
+const struct core_env *core_env_table(void);
+const struct replica_events *core_env_events(void);
+uint64_t core_env_random(void *server);
+/* Proposes an encoded command, sealed where the cluster has a key. */
+NODISCARD struct status core_env_propose(struct server *s, uint64_t ticket, enum command_type type,
+                                         struct bytes command);
+
+/* sessions.c */
+/* What links call, without their data: the server. */
+const struct link_events *sessions_events(void);
+struct session *session_find(const struct server *s, uint64_t handle);
+/* Tells everybody that the session is gone, and frees it. */
+void session_free(struct server *s, struct session *p);
+/* Encodes a message and queues it. A failure closes the session, which could not follow any
+ * more. */
+void session_send(struct server *s, struct session *to, const struct message *m);
+void session_reply(struct server *s, struct session *to, uint64_t request, enum status_code code,
+                   const char *text);
+void session_reply_detail(struct server *s, uint64_t handle, uint64_t request, struct status status,
+                          const char *text, uint64_t index, struct bytes detail);
+/* Answers, and closes the session. Logged once a session, whatever it goes on to send. */
+void session_refuse(struct server *s, struct session *p, uint64_t request, enum status_code code,
+                    const char *text);
+/* Answers a query with an error. */
+void session_records_fail(struct server *s, struct session *to, uint64_t request,
+                          enum status_code code, const char *text);
+/* "role/name" of the peer. */
+void session_who(const struct session *p, char out[2 * NAME_BYTES_MAX]);
+
+/* Says hello again, to a scheduler. */
+void session_hello(struct server *s, struct session *p, uint64_t outside_index, struct bytes keys);
+
+/* nonmembers.c: tells a scheduler that has no vote what it needs to know; nothing for others. */
+void nonmembers_tell(struct server *s, struct session *p);
+/* The same over all of that scheduler's connections. */
+void nonmembers_tell_named(struct server *s, const char *name);
+void nonmembers_tick(struct server *s);
+void nonmembers_hear(struct server *s, struct session *from, const struct hello *hello);
+/* Where one outside of the cluster sends whoever asks it; "" when it knows no member, or is one. */
+const char *nonmembers_way(const struct server *s);
+
+/* requests.c: hands on one message of a session that has said hello. */
+void requests_receive(struct server *s, struct session *from, const struct message *m);
+
+/* The same for one that needs no more judging. */
+void requests_admitted(void *server, uint64_t handle, const struct message *m);
+
+/* forwards.c: what skep-web says for the holders of tokens. */
+void forwards_receive(struct server *s, struct session *from, const struct message *m);
+/* Answers a forward without a message: whether this scheduler, leader or not, knows the token. */
+void forwards_check_token(struct server *s, struct session *from, const struct message *m);
+/* Ends the sessions that a session carries. */
+void forwards_close(struct server *s, struct session *carrier);
+/* Ends the sessions of tokens that are no more. */
+void forwards_prune(struct server *s);
+
+/* deploys.c */
+void deploys_receive(struct server *s, struct session *from, const struct message *m);
+void image_put_receive(struct server *s, struct session *from, const struct message *m);
+void deploys_receive_missing(struct server *s, struct session *from, const struct message *m);
+void deploys_tick(struct server *s, uint64_t now_us);
+
+/* chunk_service.c */
+void chunks_receive(struct server *s, struct session *from, const struct message *m);
+/* Asks other schedulers for chunks that the catalog names and the store lacks. */
+void chunks_pull(struct server *s);
+/* Tells the core how full the chunk store is. */
+void chunks_report(struct server *s);
+
+/* joins.c */
+void joins_receive(struct server *s, struct session *from, const struct message *m);
+void renew_receive(struct server *s, struct session *from, const struct message *m);
+
+/* ca_key.c: reads the key that the configuration names, and asks other members for one that is to
+ * be handed over. */
+struct status ca_key_open(struct server *s, struct errmsg *msg);
+void ca_key_tick(struct server *s);
+/* A member's question, or the answer to ours. */
+void ca_key_receive(struct server *s, struct session *from, const struct message *m);
+/* Can this scheduler sign? NOT_LEADER: not yet; UNSUPPORTED: no. */
+struct status ca_key_check(const struct server *s, struct errmsg *msg);
+/* UNSUPPORTED, with what to upgrade, when a scheduler that joins by that session would not ask for
+ * the key as a member. */
+struct status ca_key_check_joiner(const struct session *p, const char *name, struct errmsg *msg);
+
+/* names.c: whether anybody in the cluster has that name. A user is forgotten when nothing is left
+ * of him but a certificate. */
+bool names_known(const struct server *s, enum role role, const char *name);
+
+/* own_certificate.c: reads the certificate and the CA; renews the certificate, or warns that it
+ * expires. */
+struct status own_certificate_open(struct server *s, struct errmsg *msg);
+void own_certificate_renew(struct server *s);
+
+/* relays.c. log_of: the function whose log is relayed, empty if it is not known; NULL for metrics.
+ * relay_new returns NULL when the namespace has its share of RELAYS_MAX, or without memory. */
+struct relay *relay_new(struct server *s, struct session *client, uint64_t request, uint64_t target,
+                        const struct name *log_of);
+/* How many relays the relay's namespace has, and all. */
+struct share_use relay_share(const struct server *s, const struct relay *r);
+void relay_free(struct server *s, struct relay *r);
+/* Hands an answer on to the client who asked. False when no relay waits for it. */
+bool relays_answer(struct server *s, struct session *from, const struct message *m);
+void relays_session_closed(struct server *s, uint64_t handle);
+
+/* relay_logs.c */
+void logs_receive(struct server *s, struct session *from, const struct message *m);
+/* Takes an agent's log_data. May free the relay. */
+void relay_logs_answer(struct server *s, struct relay *r, struct session *from,
+                       const struct message *m);
+void relay_logs_agent_lost(struct server *s, struct relay *r, uint64_t agent);
+/* Frees the stream, and tells the agents to stop. Does nothing for a relay of metrics. */
+void relay_logs_stop(struct server *s, struct relay *r);
+/* Adds the agent to the requests that follow logs. */
+void relays_agent_registered(struct server *s, const struct session *agent);
+/* Stops following logs for that request of the client. */
+void relays_cancel(struct server *s, uint64_t client, uint64_t request);
+/* Goes on with the logs, and ends those whose readers have lost the permission. */
+void relays_tick(struct server *s);
+
+/* relay_metrics.c */
+void metrics_receive(struct server *s, struct session *from, const struct message *m);
+
+/* metrics_gather.c: answers a metrics_query whose target begins with METRICS_TARGET_ALL, unless
+ * this call fails: INVALID, NOT_LEADER, LIMIT. */
+NODISCARD struct status metrics_gather_start(struct server *s, struct session *from,
+                                             const struct message *m, struct errmsg *msg);
+/* False when no gather waits for this answer. */
+bool metrics_gather_answer(struct server *s, struct session *from, const struct message *m);
+void metrics_gather_session_closed(struct server *s, uint64_t handle);
+void metrics_gather_tick(struct server *s, uint64_t now_us);
+
+/* function_metrics.c: appends the families by function. NOMEM; what was appended stays. */
+NODISCARD struct status function_metrics_print(const struct core *c, struct core_time now,
+                                               struct buffer *out);
+/* pool_metrics.c: the same by pool. */
+NODISCARD struct status pool_metrics_print(const struct core *c, struct buffer *out);
+/* namespace_metrics.c: the same by namespace. */
+NODISCARD struct status namespace_metrics_print(const struct core *c, struct buffer *out);
+
+/* members_dial.c */
+/* Dials the current members, and stops dialling former members. */
+void members_dial(struct server *s);
+/* A scheduler has said hello, over a connection that either side made. */
+void members_connected(struct server *s, struct session *p);
+/* Any session has ended. */
+void members_disconnected(struct server *s, struct session *p);
+/* The connection by which that scheduler gets messages (bulk: snapshots); NULL: there is none. */
+struct session *members_session(struct server *s, uint64_t member_id, bool bulk);
+bool members_is_connected(struct server *s, uint64_t id);
+/* The connection to a member that this scheduler made; NULL: there is none. */
+const struct session *members_dialled(struct server *s, uint64_t id);
+/* How long a member has been disconnected from this leader; 0: it is connected; 1: it is not even
+ * dialled. */
+uint64_t members_silent_ms(struct server *s, uint64_t member_id, uint64_t now_us);
+
+/* members.c */
+void members_role(struct server *s);
+void members_maintain(struct server *s);
+void members_close(struct server *s);
+const char *members_leader_address(struct server *s);
+size_t members_majority(struct server *s);
+/* Empty: not known. */
+const char *members_name(struct server *s, uint64_t id);
+/* Whether Raft's configuration has that scheduler. */
+bool members_has(const struct server *s, uint64_t id);
+
+/* member_versions.c. The first three answer UNSUPPORTED, with what to upgrade, for a scheduler that
+ * does not read the cluster's version: one that says hello, one that joins by that session, and one
+ * that was heard at some time. */
+struct status versions_hello(struct server *s, const struct session *p, struct errmsg *msg);
+struct status versions_check_joiner(const struct server *s, const struct session *p,
+                                    const char *name, struct errmsg *msg);
+struct status versions_check_known(struct server *s, const char *name, struct errmsg *msg);
+/* Tells the core what the members read. */
+void versions_tell(struct server *s);
+/* The cluster's version has risen, or came with a snapshot. */
+void versions_risen(struct server *s);
+
+/* server_metrics.c */
+struct status server_metrics_open(struct server *s, struct errmsg *msg);
+/* Counts, by node and check, that a probe got through a wall, and logs it. */
+void server_metrics_isolation_failed(void *server, const char *node, const char *check,
+                                     const char *detail);
+/* Records how long a start took, or, when phase is not "", that phase of one. */
+void server_metrics_start_took(void *server, const char *origin, const char *phase, uint64_t us);
+struct status server_metrics_print(struct server *s, struct buffer *out);
+
+#endif

@@ -1,0 +1,180 @@
+#include "scheduler/server/deploy/chunk_queue.h"
+
+#include "common/log.h"
+#include "common/mem.h"
+#include "scheduler/server/base/offload.h"
+#include "scheduler/server/deploy/chunk_encryption.h"
+#include "scheduler/server/deploy/chunk_service.h"
+
+#include <string.h>
+
+struct item {
+    struct item *prev, *next;
+    uint64_t peer, request;
+    bool is_query;
+    struct digest digest;
+    size_t size;
+    uint8_t data[]; /* the chunk, or the digests of a query */
+};
+
+struct chunk_queue {
+    struct server *server;
+    struct item *items;
+    size_t count, bytes;
+    struct offload offload;
+    struct chunk_write batch[CHUNK_BATCH_MAX]; /* of the first items */
+    size_t batch_count;                        /* 0: no thread runs */
+    void (*stopped)(struct server *s);
+};
+
+static void answer(struct server *s, uint64_t peer, uint64_t request, const struct chunk_write *w)
+{
+    if (request == 0 && !status_is_ok(w->status)) {
+        LOG_WARN("cannot store a chunk", LOG_STR("why", w->msg.text));
+    }
+    session_reply_detail(s, peer, request, w->status, w->msg.text, 0, bytes_of(NULL, 0));
+}
+
+static bool push(struct chunk_queue *q, const struct item *head, struct bytes data)
+{
+    const bool fits =
+        q->count < CHUNK_QUEUE_ITEMS_MAX && data.size <= CHUNK_QUEUE_BYTES_MAX - q->bytes;
+    struct item *item = fits ? mem_zalloc(1, sizeof *item + data.size) : NULL;
+    if (item == NULL) {
+        return false;
+    }
+    *item = *head;
+    item->size = data.size;
+    if (data.size > 0) {
+        memcpy(item->data, data.data, data.size);
+    }
+    DL_APPEND(q->items, item);
+    q->count++;
+    q->bytes += data.size;
+    return true;
+}
+
+static void pop(struct chunk_queue *q)
+{
+    struct item *item = q->items;
+    DL_DELETE(q->items, item);
+    q->count--;
+    q->bytes -= item->size;
+    mem_free(item);
+}
+
+static void on_thread(void *data)
+{
+    struct chunk_queue *q = data;
+    chunk_store_put_all(q->server->chunks, q->batch, q->batch_count);
+}
+
+static void batch_end(struct chunk_queue *q)
+{
+    for (size_t i = 0; i < q->batch_count; i++) {
+        answer(q->server, q->items->peer, q->items->request, &q->batch[i]);
+        pop(q);
+    }
+    q->batch_count = 0;
+}
+
+static void on_done(void *data)
+{
+    struct chunk_queue *q = data;
+    batch_end(q);
+    if (q->stopped != NULL) {
+        q->stopped(q->server);
+        return;
+    }
+    chunks_report(q->server);
+    chunk_queue_tick(q->server);
+    chunk_pull_continue(q->server);
+}
+
+void chunk_queue_tick(struct server *s)
+{
+    struct chunk_queue *q = s->chunk_queue;
+    if (q->batch_count > 0 || s->closing) {
+        return;
+    }
+    while (q->items != NULL && q->items->is_query) {
+        struct session *from = session_find(s, q->items->peer);
+        if (from != NULL) {
+            chunks_answer(s, from, q->items->request, bytes_of(q->items->data, q->items->size));
+        }
+        pop(q);
+    }
+    if (q->items == NULL || !chunk_encryption_decide(s)) {
+        return;
+    }
+    for (const struct item *i = q->items;
+         i != NULL && !i->is_query && q->batch_count < CHUNK_BATCH_MAX; i = i->next) {
+        struct chunk_write *w = &q->batch[q->batch_count++];
+        w->digest = i->digest;
+        w->data = bytes_of(i->data, i->size);
+        w->status = status_fail(&w->msg, STATUS_UNAVAILABLE, "cannot start a thread");
+    }
+    q->offload = (struct offload){.work = on_thread, .done = on_done, .data = q};
+    if (!status_is_ok(offload_start(&q->offload, s->loop, NULL))) {
+        batch_end(q);
+    }
+}
+
+void chunk_queue_put(struct server *s, uint64_t peer, uint64_t request, const struct digest *digest,
+                     struct bytes data)
+{
+    if (data.size <= CHUNK_BYTES &&
+        push(s->chunk_queue, &(struct item){.peer = peer, .request = request, .digest = *digest},
+             data)) {
+        chunk_queue_tick(s);
+        return;
+    }
+    struct chunk_write w = {.digest = *digest, .data = data};
+    if (chunk_encryption_decide(s)) {
+        chunk_store_put_all(s->chunks, &w, 1);
+    } else {
+        w.status = status_fail(&w.msg, STATUS_UNAVAILABLE, "the scheduler is still starting");
+    }
+    answer(s, peer, request, &w);
+}
+
+void chunk_queue_query(struct server *s, struct session *from, uint64_t request,
+                       struct bytes digests)
+{
+    const struct item head = {.peer = from->handle, .request = request, .is_query = true};
+    if (s->chunk_queue->items == NULL || !push(s->chunk_queue, &head, digests)) {
+        chunks_answer(s, from, request, digests);
+    }
+}
+
+uint64_t chunk_queue_bytes(const struct server *s)
+{
+    return s->chunk_queue == NULL ? 0 : s->chunk_queue->bytes;
+}
+
+struct status chunk_queue_open(struct server *s, struct errmsg *msg)
+{
+    s->chunk_queue = mem_zalloc(1, sizeof *s->chunk_queue);
+    if (s->chunk_queue == NULL) {
+        return status_fail(msg, STATUS_NOMEM, "out of memory");
+    }
+    s->chunk_queue->server = s;
+    return status_ok();
+}
+
+void chunk_queue_stop(struct server *s, void (*next)(struct server *s))
+{
+    s->chunk_queue->stopped = next;
+    if (s->chunk_queue->batch_count == 0) {
+        next(s);
+    }
+}
+
+void chunk_queue_close(struct server *s)
+{
+    while (s->chunk_queue != NULL && s->chunk_queue->items != NULL) {
+        pop(s->chunk_queue);
+    }
+    mem_free(s->chunk_queue);
+    s->chunk_queue = NULL;
+}

@@ -1,0 +1,29 @@
+/* Chunks on their way to the disk. One thread hashes, encrypts and writes what has arrived since
+ * its last batch, so that the loop, which runs Raft, never waits for the disk.
+ *
+ *     chunk_queue_put -> waits for the batch before -> chunk_store_put_all -> the reply
+ *
+ * Thread: the loop's. */
+#ifndef SCHEDULER_SERVER_DEPLOY_CHUNK_QUEUE_H
+#define SCHEDULER_SERVER_DEPLOY_CHUNK_QUEUE_H
+
+#include "scheduler/server/base/server_internal.h"
+
+/* A full queue refuses nothing: the loop then writes the chunk itself, which slows all senders. */
+enum { CHUNK_QUEUE_BYTES_MAX = 64 << 20, CHUNK_QUEUE_ITEMS_MAX = 4096 };
+
+NODISCARD struct status chunk_queue_open(struct server *s, struct errmsg *msg);
+/* Drops what waits, and calls next once no thread runs. */
+void chunk_queue_stop(struct server *s, void (*next)(struct server *s));
+void chunk_queue_close(struct server *s);
+void chunk_queue_tick(struct server *s);
+
+/* Copies the chunk, and replies once it is on disk. request 0: a failure is only logged. */
+void chunk_queue_put(struct server *s, uint64_t peer, uint64_t request, const struct digest *digest,
+                     struct bytes data);
+/* Calls chunks_answer once the chunks that are queued now are written. */
+void chunk_queue_query(struct server *s, struct session *from, uint64_t request,
+                       struct bytes digests);
+uint64_t chunk_queue_bytes(const struct server *s);
+
+#endif

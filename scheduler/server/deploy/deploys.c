@@ -1,0 +1,527 @@
+/* Code on its way into the cluster. The client asks which chunks the leader lacks and sends those;
+ * then it sends deploy. The leader makes sure that a majority of the voters has every chunk (it
+ * asks each scheduler with chunk_query and sends what is missing) and only then proposes the
+ * revision: a committed revision's code survives what the commit survives. Schedulers that were
+ * away pull the chunks later (chunk_pull.c). */
+#include "common/manifest/keys.h"
+#include "common/manifest/packages.h"
+#include "common/manifest/release.h"
+#include "common/manifest/revision.h"
+#include "common/manifest/web.h"
+#include "common/mem.h"
+#include "common/vuln/package_inventory.h"
+#include "proto/upload_refusal.h"
+#include "scheduler/core/access/audit.h"
+#include "scheduler/core/cluster/encryption.h"
+#include "scheduler/core/cluster/uploads.h"
+#include "scheduler/core/model/upgrade.h"
+#include "scheduler/server/base/server_internal.h"
+#include "scheduler/server/deploy/chunk_service.h"
+#include "scheduler/server/deploy/egress_notices.h"
+#include "scheduler/server/deploy/image_chunks.h"
+#include "scheduler/server/deploy/image_proof.h"
+#include "scheduler/state/function_spec.h"
+#include "scheduler/state/image_quota.h"
+#include "scheduler/state/isolation_policy.h"
+
+#include <stdio.h>
+#include <string.h>
+
+/* Of all jobs, divided as common/share.h says. Each takes about 80 bytes until its job ends, and a
+ * few list chunks can name a million. */
+enum { CHUNKS_IN_PROGRESS_MAX = 2 * IMAGE_CONTENT_CHUNKS_MAX };
+
+static void job_free(struct server *s, struct deploy_job *job)
+{
+    HASH_DEL(s->deploys, job);
+    digests_close(&job->digests);
+    arena_close(&job->arena);
+    mem_free(job);
+}
+
+static void job_fail(struct server *s, struct deploy_job *job, enum status_code code,
+                     const char *text)
+{
+    session_reply_detail(s, job->client, job->request, status_of(code), text, 0, bytes_of(NULL, 0));
+    job_free(s, job);
+}
+
+/* Asks another scheduler which of the next few chunks it lacks. */
+static void ask_peer(struct server *s, struct deploy_job *job, size_t at)
+{
+    struct deploy_peer *p = &job->peers[at];
+    struct session *to = s->outbound[at].used ? s->outbound[at].sessions[1] : NULL;
+    size_t left = job->digests.count - p->have;
+    if (to == NULL || !to->hello || left == 0 || job->submitted) {
+        return;
+    }
+    p->ask = ++s->request_last;
+    p->ask_us = server_now(s).mono_us;
+    size_t count = left < DEPLOY_BATCH ? left : DEPLOY_BATCH;
+    const struct message ask = {
+        .type = MESSAGE_CHUNK_QUERY,
+        .request = p->ask,
+        .chunk_query = {.digests = bytes_of(&job->digests.items[p->have], count * DIGEST_BYTES)}};
+    session_send(s, to, &ask);
+}
+
+static void send_chunks(struct server *s, struct session *to, struct bytes digests)
+{
+    struct buffer data = {0};
+    size_t count = digests.size / DIGEST_BYTES;
+    for (size_t i = 0; i < count && i < DEPLOY_BATCH; i++) {
+        if (!status_is_ok(chunk_store_get(s->chunks, digest_at(digests, i), &data, NULL))) {
+            continue;
+        }
+        const struct message put = {.type = MESSAGE_CHUNK_PUT,
+                                    .chunk_put = {.digest = *digest_at(digests, i),
+                                                  .data = bytes_of(data.data, data.size)}};
+        session_send(s, to, &put);
+    }
+    buffer_close(&data);
+}
+
+static bool majority_has(const struct server *s, const struct deploy_job *job);
+static void job_submit(struct server *s, struct deploy_job *job);
+
+/* What the outbound scheduler lacks has come back: an empty list means that it has everything it
+ * was asked about. What is sent is asked about again, behind it. */
+void deploys_receive_missing(struct server *s, struct session *from, const struct message *m)
+{
+    struct bytes missing = m->chunk_missing.digests;
+    if (from->outbound == NULL || missing.size % DIGEST_BYTES != 0) {
+        return;
+    }
+    size_t at = (size_t)(from->outbound - s->outbound);
+    struct deploy_job *job = s->deploys;
+    while (job != NULL && job->peers[at].ask != m->request) {
+        job = job->hh.next;
+    }
+    if (job == NULL || m->request == 0) {
+        return;
+    }
+    struct deploy_peer *p = &job->peers[at];
+    p->ask = 0;
+    if (missing.size == 0) {
+        size_t left = job->digests.count - p->have;
+        p->have += left < DEPLOY_BATCH ? left : DEPLOY_BATCH;
+        job->deadline_us = server_now(s).mono_us + (uint64_t)DEPLOY_TIMEOUT_MS * 1000;
+    } else {
+        send_chunks(s, from, missing);
+    }
+    ask_peer(s, job, at);
+    if (!job->submitted && majority_has(s, job)) {
+        job_submit(s, job);
+    }
+}
+
+static void ask_others(struct server *s, struct deploy_job *job)
+{
+    uint64_t now_us = server_now(s).mono_us;
+    for (size_t i = 0; i < OUTBOUND_MAX; i++) {
+        const struct deploy_peer *p = &job->peers[i];
+        if (p->ask == 0 || now_us - p->ask_us > (uint64_t)DEPLOY_ASK_MS * 1000) {
+            ask_peer(s, job, i);
+        }
+    }
+}
+
+static bool has_all(const struct server *s, const struct deploy_job *job, uint64_t member_id)
+{
+    for (size_t i = 0; i < OUTBOUND_MAX; i++) {
+        if (s->outbound[i].used && s->outbound[i].member_id == member_id) {
+            return job->peers[i].have == job->digests.count;
+        }
+    }
+    return false;
+}
+
+/* Only voters count: the next leader is one of them. */
+static bool majority_has(const struct server *s, const struct deploy_job *job)
+{
+    struct replica_member members[REPLICA_MEMBERS_MAX];
+    size_t count = replica_members(s->replica, members), voters = 0, holders = 1;
+    for (size_t i = 0; i < count; i++) {
+        if (members[i].role == REPLICA_VOTER) {
+            voters++;
+            holders += has_all(s, job, members[i].id);
+        }
+    }
+    return holders > voters / 2;
+}
+
+static void on_deployed(void *data, struct status status, const char *message, uint64_t index)
+{
+    struct deploy_job *job = data;
+    struct server *s = job->server;
+    session_reply_detail(s, job->client, job->request, status, message, index,
+                         bytes_of(&job->revision, sizeof job->revision));
+    job_free(s, job);
+}
+
+/* 0 for default, and for a namespace that does not exist. */
+static uint64_t namespace_created_ms(const struct server *s, const struct name *space)
+{
+    const struct access_namespace *n;
+    HASH_FIND_STR(core_catalog(s->core)->access.namespaces, space->text, n);
+    return n == NULL ? 0 : n->time_ms;
+}
+
+static struct command_deploy deploy_command(struct deploy_job *job)
+{
+    return (struct command_deploy){.spec = &job->spec,
+                                   .revision = job->revision,
+                                   .check_index = job->check_index,
+                                   .inventory = job->inventory,
+                                   .steps = job->steps,
+                                   .steps_count = job->steps_count,
+                                   .hold = job->hold};
+}
+
+static void job_submit(struct server *s, struct deploy_job *job)
+{
+    /* The deploy was authorized when it arrived. A new namespace of that name is another team's. */
+    if (job->space_ms != namespace_created_ms(s, &job->space)) {
+        job_fail(s, job, STATUS_CONFLICT, "the namespace was deleted or created during the deploy");
+        return;
+    }
+    job->submitted = true;
+    struct command cmd = {.by = job->by};
+    if (job->is_image) {
+        cmd.type = COMMAND_IMAGE_PUT;
+        cmd.command_image_put.spec = &job->image;
+        cmd.command_image_put.inventory = job->inventory;
+    } else {
+        cmd.type = COMMAND_DEPLOY;
+        cmd.command_deploy = deploy_command(job);
+    }
+    core_submit(s->core, server_now(s), &cmd, on_deployed, job);
+}
+
+static void job_replicate(struct server *s, struct deploy_job *job)
+{
+    job->deadline_us = server_now(s).mono_us + (uint64_t)DEPLOY_TIMEOUT_MS * 1000;
+    if (majority_has(s, job)) {
+        job_submit(s, job);
+    } else {
+        ask_others(s, job);
+    }
+}
+
+static void on_proved(void *data, struct status status, const char *message)
+{
+    struct deploy_job *job = data;
+    struct server *s = job->server;
+    if (!status_is_ok(status)) {
+        job_fail(s, job, status.code, message);
+    } else if (s->closing || !core_is_leader(s->core)) {
+        job_fail(s, job, STATUS_NOT_LEADER, "this scheduler is no longer the leader");
+    } else {
+        job_replicate(s, job);
+    }
+}
+
+static void on_listed(void *data, struct digests digests)
+{
+    struct deploy_job *job = data;
+    digests_close(&job->digests);
+    job->digests = digests;
+    job->server->collection.named_index = UINT64_MAX;
+}
+
+/* From here on no collection removes the job's digests. Those of an image are only its lists until
+ * on_listed; the proof notices a chunk that was removed before then. */
+static void job_start(struct server *s, struct session *from, uint64_t request,
+                      struct deploy_job *job)
+{
+    job->server = s;
+    job->id = ++s->request_last;
+    job->client = from->handle;
+    job->request = request;
+    session_who(from, job->by);
+    HASH_ADD(hh, s->deploys, id, sizeof job->id, job);
+    s->collection.named_index = UINT64_MAX; /* A collection under way must spare its chunks. */
+    if (job->check.proof == NULL) {
+        job_replicate(s, job);
+        return;
+    }
+    job->check = (struct proof_entry){.proof = job->check.proof,
+                                      .space = &job->space,
+                                      .take_digests = on_listed,
+                                      .done = on_proved,
+                                      .data = job};
+    proof_queue_add(&s->proofs, s->loop, s->chunks, &job->check);
+}
+
+static struct status job_complete(struct server *s, const struct session *from,
+                                  const struct deploy_job *job, struct errmsg *msg)
+{
+    struct buffer missing = {0};
+    struct status status =
+        chunks_missing(s, from, job->spec.name,
+                       bytes_of(job->digests.items, job->digests.count * DIGEST_BYTES), &missing);
+    bool complete = status_is_ok(status) && missing.size == 0;
+    buffer_close(&missing);
+    return complete ? status_ok() : status_fail(msg, STATUS_CONFLICT, UPLOAD_INCOMPLETE("code"));
+}
+
+/* In a cluster of an earlier version the leader looks itself whether a function is new. */
+static struct status check_index_take(const struct server *s, const struct deploy *deploy,
+                                      uint64_t *out, struct errmsg *msg)
+{
+    *out = deploy->check_index;
+    if (*out != CHECK_INDEX_NEW || core_cluster_version(s->core) >= CATALOG_VERSION_CHECK_NEW) {
+        return status_ok();
+    }
+    *out = 0;
+    return catalog_function_find(core_catalog(s->core), deploy->spec->name) == NULL
+               ? status_ok()
+               : status_fail(msg, STATUS_CONFLICT, "function %s already exists",
+                             deploy->spec->name);
+}
+
+/* A namespace's use of the store is counted by package_bytes, so it must not be too small. */
+static struct status package_bytes_check(struct server *s, const struct deploy_job *job,
+                                         struct errmsg *msg)
+{
+    struct buffer last = {0};
+    const struct status got =
+        chunk_store_get(s->chunks, &job->digests.items[job->digests.count - 1], &last, msg);
+    const bool understated = status_is_ok(got) && last.size > uploads_tail_bytes(&job->spec);
+    buffer_close(&last);
+    return understated
+               ? status_fail(msg, STATUS_INVALID, "package_bytes: less than the chunks hold")
+               : status_ok();
+}
+
+enum { RATE_REST_VERSION = 3 }; /* of the cluster: proto/since.h */
+
+/* A layer may have been collected since the client saw it. The client uploads again after this
+ * refusal. */
+static struct status layers_check(const struct catalog *c, const struct function_spec *spec,
+                                  struct errmsg *msg)
+{
+    TRY(packages_built_check(spec, msg));
+    bool there = spec->packages_debian_count == 0 ||
+                 images_find_pinned(&c->images, spec->name, spec->image) != NULL;
+    for (size_t i = 0; i < spec->layers_count; i++) {
+        there = there && images_find_pinned(&c->images, spec->name, spec->layers[i].value) != NULL;
+    }
+    return there ? status_ok() : status_fail(msg, STATUS_CONFLICT, UPLOAD_INCOMPLETE("layers"));
+}
+
+static struct status deploy_fill(struct server *s, const struct session *from,
+                                 struct deploy_job *job, const struct deploy *deploy,
+                                 struct errmsg *msg)
+{
+    TRY(function_spec_check(deploy->spec, MANIFEST_NEW, msg));
+    TRY(isolation_allow(core_catalog(s->core), deploy->spec, from->who.name.text, msg));
+    TRY(spec_is_sensitive(deploy->spec) ? encryption_admit_code(s->core, msg) : status_ok());
+    TRY(core_quota_check(s->core, deploy->spec, msg));
+    TRY(function_spec_copy(&job->arena, deploy->spec, &job->spec));
+    TRY(spec_release_steps(&job->spec, job->steps, &job->steps_count, msg));
+    job->hold = job->spec.release_hold;
+    spec_release_clear(&job->spec);
+    if (core_cluster_version(s->core) < RATE_REST_VERSION && job->spec.rate_milli > 0) {
+        job->spec.rate_rest = 0; /* Its schedulers count in thousandths of a second's work. */
+    }
+    if (core_cluster_version(s->core) < IDLE_AUTO_VERSION) {
+        job->spec.idle_auto = false;
+    }
+    TRY(layers_check(core_catalog(s->core), &job->spec, msg));
+    if (job->spec.image[0] != '\0') {
+        /* A name means what it means now; the revision is bound to that version. */
+        const struct catalog_image *image;
+        TRY(images_resolve_for(&core_catalog(s->core)->images, job->spec.name, job->spec.image,
+                               &image, msg));
+        if (spec_runs_entrypoint(&job->spec) && image->spec.entrypoint_count == 0) {
+            return status_fail(msg, STATUS_INVALID,
+                               "image %s has neither ENTRYPOINT nor CMD; name the program with "
+                               "server: [...]",
+                               image->spec.name);
+        }
+        job->spec.image = arena_text(&job->arena, image->pin, strlen(image->pin));
+        TRY(status_of(job->spec.image == NULL ? STATUS_NOMEM : STATUS_OK));
+    }
+    TRY(manifest_revision(&job->spec, &job->revision));
+    for (size_t i = 0; i < job->spec.chunks.size / DIGEST_BYTES; i++) {
+        TRY(digests_add(&job->digests, digest_at(job->spec.chunks, i)));
+    }
+    TRY(check_index_take(s, deploy, &job->check_index, msg));
+    TRY(job_complete(s, from, job, msg));
+    return package_bytes_check(s, job, msg);
+}
+
+/* An image counts in full before its lists are read. */
+static uint64_t job_chunks(const struct deploy_job *job)
+{
+    const struct image_lists lists = image_spec_stored(&job->image);
+    return job->is_image ? image_lists_chunks(&lists) : job->digests.count;
+}
+
+static struct status chunks_admit(const struct server *s, const struct deploy_job *job,
+                                  struct image_lists lists, struct errmsg *msg)
+{
+    const uint64_t chunks = image_lists_chunks(&lists);
+    struct share_use use = {.own = chunks, .total = chunks};
+    for (const struct deploy_job *other = s->deploys; other != NULL; other = other->hh.next) {
+        use.own += strcmp(other->space.text, job->space.text) == 0 ? job_chunks(other) : 0;
+        use.total += job_chunks(other);
+    }
+    return share_fits(use, CHUNKS_IN_PROGRESS_MAX)
+               ? status_ok()
+               : status_fail(msg, STATUS_LIMIT,
+                             "too many chunks of images are being verified or replicated; try "
+                             "again when other imports have finished");
+}
+
+/* The stored chunks of such a version are collected afterwards, while functions may use it. */
+static bool replaces_chunks(const struct server *s, const struct image_spec *spec)
+{
+    char ref[CATALOG_IMAGE_REF_BYTES];
+    const struct catalog_image *known;
+    image_spec_ref(spec, ref);
+    HASH_FIND_STR(core_catalog(s->core)->images.images, ref, known);
+    return known != NULL && known->spec.content_chunks == 0 && spec->content_chunks > 0;
+}
+
+/* Also a known version is verified: it may be deleted before this command is applied. */
+static struct status image_fill(struct server *s, struct deploy_job *job,
+                                const struct image_put *put, struct errmsg *msg)
+{
+    job->is_image = true;
+    TRY(image_spec_check(put->spec, msg));
+    if (put->spec->content_chunks > 0 && core_cluster_version(s->core) < IMAGE_CONTENT_VERSION) {
+        return status_fail(msg, STATUS_UNSUPPORTED,
+                           "content-defined chunks need cluster version %d", IMAGE_CONTENT_VERSION);
+    }
+    TRY(image_quota_check(core_catalog(s->core), put->spec, msg));
+    TRY(chunks_admit(s, job, image_spec_stored(put->spec), msg));
+    TRY(image_spec_copy(&job->arena, put->spec, &job->image));
+    TRY(image_list_digests(&job->image, &job->digests));
+    for (size_t i = 0; i < job->digests.count; i++) {
+        if (!chunk_store_has(s->chunks, &job->digests.items[i])) {
+            return status_fail(msg, STATUS_CONFLICT, UPLOAD_INCOMPLETE("image"));
+        }
+    }
+    TRY(image_proof_new(&job->image, &job->check.proof));
+    if (replaces_chunks(s, &job->image)) {
+        image_proof_hash_all(job->check.proof);
+    }
+    return status_ok();
+}
+
+/* An older cluster cannot store an inventory, and a very large manifest leaves no space for it in
+ * the command. The deploy succeeds without it. */
+static struct status inventory_fill(struct server *s, struct deploy_job *job, struct bytes text,
+                                    struct errmsg *msg)
+{
+    struct package_summary summary;
+    if (text.size == 0 || core_cluster_version(s->core) < VULNS_VERSION ||
+        (!job->is_image && function_spec_bytes(&job->spec) > REPLICA_COMMAND_BYTES_MAX / 2)) {
+        return status_ok();
+    }
+    TRY(package_inventory_check(text, &summary, msg));
+    job->inventory =
+        bytes_of(arena_text(&job->arena, (const char *)text.data, text.size), text.size);
+    return status_of(job->inventory.data == NULL ? STATUS_NOMEM : STATUS_OK);
+}
+
+static struct status job_admit(const struct server *s, const struct message *m,
+                               struct deploy_job *job, struct errmsg *msg)
+{
+    if (m->type == MESSAGE_DEPLOY) {
+        qname_namespace(m->deploy.spec->name, &job->space);
+    } else {
+        (void)snprintf(job->space.text, sizeof job->space.text, "%s", m->image_put.spec->space);
+    }
+    job->space_ms = namespace_created_ms(s, &job->space);
+    struct share_use use = {.own = 1, .total = HASH_COUNT(s->deploys) + 1};
+    for (const struct deploy_job *other = s->deploys; other != NULL; other = other->hh.next) {
+        use.own += strcmp(other->space.text, job->space.text) == 0;
+    }
+    return share_fits(use, DEPLOYS_MAX)
+               ? status_ok()
+               : status_fail(msg, STATUS_LIMIT,
+                             "%u deploys are in progress%s%s, which is the limit; try again",
+                             (unsigned)use.own - 1,
+                             job->space.text[0] == '\0' ? "" : " in namespace ", job->space.text);
+}
+
+/* The checks that the command would meet between its proposal and its commit. */
+static struct status job_try(const struct server *s, struct deploy_job *job, struct errmsg *msg)
+{
+    const struct command cmd = {.type = COMMAND_DEPLOY, .command_deploy = deploy_command(job)};
+    TRY(upgrade_allows(s->core, &cmd, msg));
+    return catalog_deploy_check(core_catalog(s->core), &cmd.command_deploy, msg);
+}
+
+static void job_receive(struct server *s, struct session *from, const struct message *m)
+{
+    struct errmsg msg = {.text = ""};
+    if (!core_is_leader(s->core)) {
+        session_reply(s, from, m->request, STATUS_NOT_LEADER, "this scheduler is not the leader");
+        return;
+    }
+    struct deploy_job *job = mem_zalloc(1, sizeof *job);
+    struct status status = job == NULL ? status_of(STATUS_NOMEM) : job_admit(s, m, job, &msg);
+    if (status_is_ok(status)) {
+        status = m->type == MESSAGE_DEPLOY ? deploy_fill(s, from, job, &m->deploy, &msg)
+                                           : image_fill(s, job, &m->image_put, &msg);
+    }
+    if (status_is_ok(status)) {
+        status = inventory_fill(s, job,
+                                job->is_image ? m->image_put.inventory : m->deploy.inventory, &msg);
+    }
+    if (status_is_ok(status) && m->type == MESSAGE_DEPLOY && m->deploy.dry_run) {
+        status = job_try(s, job, &msg);
+    } else if (status_is_ok(status)) {
+        job_start(s, from, m->request, job);
+        return;
+    }
+    if (status.code == STATUS_DENIED && m->type == MESSAGE_DEPLOY) {
+        session_who(from, job->by);
+        audit_count(s->core, job->by, "deploy", m->deploy.spec->name, STATUS_DENIED);
+    }
+    session_reply(s, from, m->request, status.code,
+                  status.code == STATUS_NOMEM ? "out of memory" : msg.text);
+    if (job != NULL) {
+        image_proof_free(job->check.proof);
+        digests_close(&job->digests);
+        arena_close(&job->arena);
+        mem_free(job);
+    }
+}
+
+void deploys_receive(struct server *s, struct session *from, const struct message *m)
+{
+    if (!m->deploy.dry_run) {
+        egress_notices_send(s, from, m);
+    }
+    job_receive(s, from, m);
+}
+
+void image_put_receive(struct server *s, struct session *from, const struct message *m)
+{
+    job_receive(s, from, m);
+}
+
+void deploys_tick(struct server *s, uint64_t now_us)
+{
+    struct deploy_job *job, *next;
+    HASH_ITER(hh, s->deploys, job, next) {
+        if (job->submitted || job->check.proof != NULL) {
+            continue;
+        }
+        if (!core_is_leader(s->core)) {
+            job_fail(s, job, STATUS_NOT_LEADER, "this scheduler is no longer the leader");
+        } else if (majority_has(s, job)) {
+            job_submit(s, job);
+        } else if (now_us > job->deadline_us) {
+            job_fail(s, job, STATUS_UNAVAILABLE,
+                     "the code was not replicated to a quorum of schedulers in time");
+        } else {
+            ask_others(s, job);
+        }
+    }
+}

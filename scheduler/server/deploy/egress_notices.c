@@ -1,0 +1,78 @@
+#include "scheduler/server/deploy/egress_notices.h"
+
+#include "common/function/egress_rule.h"
+#include "common/function/manifest_limits.h"
+
+#include <arpa/inet.h>
+#include <ifaddrs.h>
+#include <stdio.h>
+#include <string.h>
+
+/* host: as it stands before the port of an address, with the colon. */
+static bool is_at(const char *address, const char *host)
+{
+    return strncmp(address, host, strlen(host)) == 0;
+}
+
+static bool is_of_this_machine(const struct ip_range *r)
+{
+    struct ifaddrs *all;
+    bool found = false;
+    if (getifaddrs(&all) != 0) {
+        return false;
+    }
+    for (const struct ifaddrs *i = all; i != NULL && !found; i = i->ifa_next) {
+        const void *a = i->ifa_addr;
+        if (a != NULL && i->ifa_addr->sa_family == (r->v6 ? AF_INET6 : AF_INET)) {
+            found = r->v6
+                        ? memcmp(&((const struct sockaddr_in6 *)a)->sin6_addr, r->address, 16) == 0
+                        : memcmp(&((const struct sockaddr_in *)a)->sin_addr, r->address, 4) == 0;
+        }
+    }
+    freeifaddrs(all);
+    return found;
+}
+
+/* An agent that connects over loopback has all addresses of this machine. */
+static bool is_of_cluster(const struct server *s, const struct ip_range *r)
+{
+    char ip[INET6_ADDRSTRLEN] = "", host[sizeof ip + sizeof "[]:"];
+    (void)inet_ntop(r->v6 ? AF_INET6 : AF_INET, r->address, ip, sizeof ip);
+    (void)snprintf(host, sizeof host, r->v6 ? "[%s]:" : "%s:", ip);
+    bool found = false, local = false;
+    for (const struct catalog_setting *k = core_catalog(s->core)->schedulers; k != NULL;
+         k = k->hh.next) {
+        found = found || is_at(k->value, host);
+    }
+    for (const struct session *p = s->sessions; p != NULL && !found; p = p->hh.next) {
+        const char *address = p->who.role == ROLE_AGENT ? link_address(p->link) : "";
+        found = is_at(address, host);
+        local = local || is_at(address, "127.") || is_at(address, "[::1]");
+    }
+    return found || (local && is_of_this_machine(r));
+}
+
+void egress_notices_send(struct server *s, struct session *to, const struct message *deploy)
+{
+    const struct function_spec *spec = deploy->deploy.spec;
+    for (size_t i = 0;
+         i < spec->egress_count && i < MANIFEST_EGRESS_MAX && to->speaks.max >= ACCESS_VERSION;
+         i++) {
+        struct egress_rule rule;
+        if (!status_is_ok(egress_rule_parse(spec->egress[i].text, &rule, NULL)) ||
+            rule.to.bits != (rule.to.v6 ? IP_V6_BITS : IP_V4_BITS) || !is_of_cluster(s, &rule.to)) {
+            continue;
+        }
+        char text[ERRMSG_BYTES_MAX];
+        (void)snprintf(text, sizeof text,
+                       "network.egress %s names a node or scheduler, and a function reaches "
+                       "neither its own node nor a scheduler; to call other functions, name them "
+                       "in calls: and use import skep",
+                       spec->egress[i].text);
+        /* skep-web finds the caller by the request's number. */
+        const struct message notice = {.type = MESSAGE_NOTICE,
+                                       .request = to->carrier != NULL ? deploy->request : 0,
+                                       .notice = {.text = text}};
+        session_send(s, to, &notice);
+    }
+}

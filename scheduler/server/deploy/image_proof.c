@@ -1,0 +1,143 @@
+#include "scheduler/server/deploy/image_proof.h"
+
+#include "common/mem.h"
+#include "scheduler/server/deploy/image_chunks.h"
+
+enum { STEP_LOOKUPS = 4096, STEP_READS = 128 };
+
+struct image_proof {
+    const struct image_spec *spec;
+    bool hashes;
+    bool listed;            /* the maps are read */
+    struct digest list;     /* the last list that was read */
+    struct digests digests; /* until they are taken */
+    struct image_map stored;
+    struct image_map fixed;      /* empty unless the image has both forms */
+    uint32_t found, hashed;      /* chunks of stored, from the first on */
+    uint32_t fixed_hashed;       /* the same of fixed */
+    struct digester whole, part; /* part: of the next fixed-size chunk */
+    struct buffer chunk;
+};
+
+struct status image_proof_new(const struct image_spec *spec, struct image_proof **out)
+{
+    struct image_proof *p = mem_zalloc(1, sizeof *p);
+    if (p == NULL) {
+        return status_of(STATUS_NOMEM);
+    }
+    p->spec = spec;
+    p->hashes = image_is_owned(spec);
+    *out = p;
+    return status_ok();
+}
+
+void image_proof_hash_all(struct image_proof *p)
+{
+    p->hashes = true;
+}
+
+void image_proof_free(struct image_proof *p)
+{
+    if (p != NULL) {
+        digests_close(&p->digests);
+        image_map_close(&p->stored);
+        image_map_close(&p->fixed);
+        digester_close(&p->whole);
+        digester_close(&p->part);
+        buffer_close(&p->chunk);
+        mem_free(p);
+    }
+}
+
+bool image_proof_is_complete(const struct image_proof *p)
+{
+    return p->listed && p->found == p->stored.count && p->hashed == p->stored.count;
+}
+
+const struct digest *image_proof_chunk(const struct image_proof *p)
+{
+    return p->listed ? &p->stored.chunks[p->found < p->stored.count ? p->found : p->hashed].digest
+                     : &p->list;
+}
+
+struct digests image_proof_take_digests(struct image_proof *p)
+{
+    const struct digests taken = p->digests;
+    p->digests = (struct digests){.count = 0};
+    return taken;
+}
+
+static struct status lists_read(struct image_proof *p, const struct chunk_store *chunks,
+                                struct errmsg *msg)
+{
+    TRY(image_map_read(chunks, image_spec_stored(p->spec), &p->stored, &p->list, msg));
+    if (image_spec_has_both_forms(p->spec)) {
+        TRY(image_map_read(chunks, image_spec_fixed(p->spec), &p->fixed, &p->list, msg));
+    }
+    TRY(image_list_digests(p->spec, &p->digests));
+    TRY(image_map_digests(&p->stored, &p->digests));
+    p->hashed = p->hashes ? 0 : p->stored.count;
+    p->listed = true;
+    return status_ok();
+}
+
+static struct status digest_expect(struct digester *d, const struct digest *expected)
+{
+    struct digest actual;
+    TRY(digester_finish(d, &actual));
+    return status_of(digest_compare(&actual, expected) == 0 ? STATUS_OK : STATUS_INVALID);
+}
+
+static struct status fixed_add(struct image_proof *p, uint64_t offset, struct bytes data)
+{
+    while (p->fixed.count > 0 && data.size > 0) {
+        const struct image_chunk *c = &p->fixed.chunks[p->fixed_hashed];
+        const size_t left = (size_t)(c->offset + c->size - offset);
+        const size_t size = left < data.size ? left : data.size;
+        TRY(digester_add(&p->part, bytes_of(data.data, size)));
+        if (size == left) {
+            TRY(digest_expect(&p->part, &c->digest));
+            p->fixed_hashed++;
+        }
+        data = bytes_of(data.data + size, data.size - size);
+        offset += size;
+    }
+    return status_ok();
+}
+
+static struct status chunk_hash(struct image_proof *p, const struct chunk_store *chunks,
+                                struct errmsg *msg)
+{
+    const struct image_chunk *c = &p->stored.chunks[p->hashed];
+    TRY(chunk_store_read(chunks, &c->digest, &p->chunk, msg));
+    const struct bytes data = bytes_of(p->chunk.data, p->chunk.size);
+    TRY(data.size == c->size ? digester_add(&p->whole, data) : status_of(STATUS_INVALID));
+    TRY(fixed_add(p, c->offset, data));
+    TRY(p->hashed + 1 < p->stored.count ? status_ok() : digest_expect(&p->whole, &p->spec->digest));
+    p->hashed++;
+    return status_ok();
+}
+
+struct status image_proof_step(struct image_proof *p, const struct chunk_store *chunks,
+                               struct errmsg *msg)
+{
+    if (!p->listed) {
+        return lists_read(p, chunks, msg);
+    }
+    for (unsigned n = 0; p->found < p->stored.count; n++, p->found++) {
+        if (n == STEP_LOOKUPS) {
+            return status_ok();
+        }
+        if (!chunk_store_has(chunks, image_proof_chunk(p))) {
+            return status_of(STATUS_NOT_FOUND);
+        }
+    }
+    struct status s = status_ok();
+    for (unsigned n = 0; n < STEP_READS && p->hashed < p->stored.count && status_is_ok(s); n++) {
+        s = chunk_hash(p, chunks, msg);
+    }
+    return s.code != STATUS_INVALID
+               ? s
+               : status_fail(msg, s.code, "image %s: its chunks do not have its digest and size",
+                             p->spec->name);
+}

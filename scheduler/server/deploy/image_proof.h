@@ -1,0 +1,33 @@
+/* Verifies that the store has all chunks of an image and, for an image of a namespace, that they
+ * are the file that its digest and size name. Nodes keep images by digest, so a namespace that
+ * could claim a digest would get another namespace's files.
+ *
+ * Thread: the loop's, but a step may run on any thread. */
+#ifndef SCHEDULER_SERVER_DEPLOY_IMAGE_PROOF_H
+#define SCHEDULER_SERVER_DEPLOY_IMAGE_PROOF_H
+
+#include "common/digests.h"
+#include "common/store/chunks.h"
+#include "proto/message.h"
+
+struct image_proof;
+
+/* Reads nothing. The spec must outlive the proof. NOMEM. */
+NODISCARD struct status image_proof_new(const struct image_spec *spec, struct image_proof **out);
+/* Before the first step: also a shared image must be the file that its digest names. */
+void image_proof_hash_all(struct image_proof *p);
+void image_proof_free(struct image_proof *p); /* NULL is fine */
+
+bool image_proof_is_complete(const struct image_proof *p);
+/* Goes on for some tens of milliseconds. The first step only reads the lists. INVALID: the lists do
+ * not fit the size, or the chunks are another file. NOT_FOUND or CORRUPT: see image_proof_chunk.
+ * IO, NOMEM. */
+NODISCARD struct status image_proof_step(struct image_proof *p, const struct chunk_store *chunks,
+                                         struct errmsg *msg);
+/* After the first step: the list chunks, and the chunks that the image is stored in. Empty from the
+ * second call on. */
+struct digests image_proof_take_digests(struct image_proof *p);
+/* The chunk that the last step found missing or damaged. */
+const struct digest *image_proof_chunk(const struct image_proof *p);
+
+#endif
