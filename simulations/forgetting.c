@@ -1,6 +1,7 @@
 #include "simulations/forgetting.h"
 
 #include "common/store/digest.h"
+#include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/cluster/retention_watch.h"
 #include "simulations/agents.h"
 #include "simulations/errands.h"

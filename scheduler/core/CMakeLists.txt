@@ -27,6 +27,7 @@ skep_library(scheduler_core
     actions/vuln_requests.c
     base/answer_table.c
     base/clock.c
+    base/core_internal.c
     base/decisions.c
     base/effort.c
     base/memory_room.c

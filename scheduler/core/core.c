@@ -117,35 +117,9 @@ void core_free(struct core *c)
 
 /* ---- Small things ---- */
 
-struct peer *peer_find(const struct core *c, uint64_t handle)
-{
-    struct peer *p;
-    HASH_FIND(hh, c->peers, &handle, sizeof handle, p);
-    return p;
-}
-
-void send_reply(struct core *c, uint64_t peer, uint64_t request, enum status_code code,
-                const char *message)
-{
-    if (request == 0) {
-        return;
-    }
-    const struct message m = {
-        .type = MESSAGE_REPLY,
-        .request = request,
-        .reply = {.code = code, .message = message, .index = c->catalog.index}};
-    c->env.send(c->env.data, peer, &m);
-}
-
 void send_not_leader(struct core *c, uint64_t peer, const struct message *m)
 {
     gate_refuse(c, peer, m, STATUS_NOT_LEADER, "this scheduler is not the leader");
-}
-
-struct id128 core_new_id(struct core *c, struct core_time now)
-{
-    uint64_t high = c->env.random(c->env.data);
-    return id_make(now.unix_ms, high, c->env.random(c->env.data));
 }
 
 /* ---- Peers and messages ---- */
@@ -436,30 +410,7 @@ struct status core_apply(struct core *c, struct core_time now, uint64_t index,
     return s;
 }
 
-struct id128 core_applied_invocation(const struct core *c, uint64_t index)
-{
-    const struct applied *o = &c->outcomes[index % OUTCOMES_MAX];
-    return index != 0 && o->index == index ? o->invocation : (struct id128){0};
-}
-
 /* ---- Role and time ---- */
-
-bool core_settled(const struct core *c, struct core_time now)
-{
-    return now.mono_us >= c->settle_until_us || c->nodes_reported == HASH_COUNT(c->catalog.nodes) ||
-           (c->nodes_awaited != 0 && c->nodes_reported >= c->nodes_awaited);
-}
-
-/* Thousands of agents take seconds to find a new leader. What it started meanwhile would run
- * twice. */
-void core_settle_longer(struct core *c, struct core_time now)
-{
-    uint64_t until_us = now.mono_us + (uint64_t)c->config.settle_ms * 1000 / 2;
-    until_us = until_us < c->settle_last_us ? until_us : c->settle_last_us;
-    if (!core_settled(c, now) && until_us > c->settle_until_us) {
-        c->settle_until_us = until_us;
-    }
-}
 
 void core_role(struct core *c, struct core_time now, bool leader, uint64_t term,
                const char *leader_name, const char *leader_address)
@@ -536,21 +487,6 @@ void core_tick(struct core *c, struct core_time now)
 }
 
 /* ---- State in and out ---- */
-
-const struct catalog *core_catalog(const struct core *c)
-{
-    return &c->catalog;
-}
-
-uint64_t core_wall_ms(const struct core *c, struct core_time now)
-{
-    return durable_wall_ms(c, now);
-}
-
-bool core_is_leader(const struct core *c)
-{
-    return c->leader;
-}
 
 struct core_stats core_stats(const struct core *c)
 {

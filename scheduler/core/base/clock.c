@@ -60,6 +60,11 @@ uint64_t durable_wall_ms(const struct core *c, struct core_time now)
     return follow && now.unix_ms > paced ? now.unix_ms : paced;
 }
 
+uint64_t core_wall_ms(const struct core *c, struct core_time now)
+{
+    return durable_wall_ms(c, now);
+}
+
 uint64_t clock_latest_ms(const struct core *c, struct core_time now)
 {
     uint64_t wall_ms = durable_wall_ms(c, now);

@@ -1,4 +1,4 @@
-/* The core's state, and what its parts ask of core.c. Nothing outside scheduler/core includes
+/* The core's state, and the functions that all layers use. Nothing outside scheduler/core includes
  * this. */
 #ifndef SCHEDULER_CORE_BASE_CORE_INTERNAL_H
 #define SCHEDULER_CORE_BASE_CORE_INTERNAL_H
@@ -191,5 +191,6 @@ void core_settle_longer(struct core *c, struct core_time now);
 /* Proposes the command, and answers the request with what comes of it. */
 void admin_submit(struct core *c, struct core_time now, uint64_t peer, uint64_t request,
                   const struct command *cmd);
+struct retention core_retention(const struct core *c);
 
 #endif

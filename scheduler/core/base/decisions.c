@@ -1,7 +1,6 @@
 #include "scheduler/core/base/decisions.h"
 
 #include "scheduler/core/base/core_internal.h"
-#include "scheduler/core/cluster/quotes.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -168,6 +167,17 @@ static void entry_put(struct decisions *d, struct decision_group *g, struct deci
     } else if (d->namespaces.count > DECISIONS_TOTAL_MAX) {
         oldest_remove(d, group_largest(&d->namespaces));
     }
+}
+
+bool quote_has_expired(const struct core *c, struct core_time now, uint64_t quoted_ms)
+{
+    return jobs_gone_ms(&c->catalog.jobs, quoted_ms) <= durable_wall_ms(c, now);
+}
+
+static bool quote_of_error_is_allowed(const struct core *c, struct id128 invocation)
+{
+    return jobs_find(&c->catalog.jobs, invocation) != NULL &&
+           !core_invocation_sensitive(c, invocation);
 }
 
 static bool has_expired(const struct core *c, struct core_time now, const struct decision *e)

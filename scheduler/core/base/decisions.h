@@ -91,5 +91,7 @@ void decisions_each(const struct core *c, void (*fn)(void *data, const struct de
 /* Writes the entry's text, without a quote that has expired. */
 void decision_text(const struct core *c, struct core_time now, const struct decision *e,
                    char out[REASON_BYTES_MAX]);
+/* quoted_ms: the cluster's time from which the age counts. */
+bool quote_has_expired(const struct core *c, struct core_time now, uint64_t quoted_ms);
 
 #endif

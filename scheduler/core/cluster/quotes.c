@@ -1,6 +1,7 @@
 #include "scheduler/core/cluster/quotes.h"
 
 #include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/base/decisions.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/scaling/release_runs.h"
@@ -16,17 +17,6 @@ enum { SLICE_EVERY_US = 50000, SLICE_OBJECTS = 512 };
 static bool has_quote(const char *text)
 {
     return strstr(text, ": ") != NULL;
-}
-
-bool quote_has_expired(const struct core *c, struct core_time now, uint64_t quoted_ms)
-{
-    return jobs_gone_ms(&c->catalog.jobs, quoted_ms) <= durable_wall_ms(c, now);
-}
-
-bool quote_of_error_is_allowed(const struct core *c, struct id128 invocation)
-{
-    return jobs_find(&c->catalog.jobs, invocation) != NULL &&
-           !core_invocation_sensitive(c, invocation);
 }
 
 /* An ID begins with the time at which it was made. */

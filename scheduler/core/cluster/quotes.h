@@ -14,10 +14,6 @@
 
 #include "scheduler/core/core.h"
 
-/* quoted_ms: the cluster's time from which the age counts. */
-bool quote_has_expired(const struct core *c, struct core_time now, uint64_t quoted_ms);
-bool quote_of_error_is_allowed(const struct core *c, struct id128 invocation);
-
 /* Erases expired quotes, a slice at a time. A former leader has quotes too. */
 void quotes_tick(struct core *c, struct core_time now);
 /* For a retention scan: visits each quote, with its function and the time from which its age

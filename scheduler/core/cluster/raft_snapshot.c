@@ -5,7 +5,6 @@
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/nodes.h"
-#include "scheduler/state/function_spec.h"
 
 #include <string.h>
 
@@ -181,12 +180,4 @@ const char *core_invocation_function(const struct core *c, struct id128 invocati
 {
     const struct job *j = jobs_find(&c->catalog.jobs, invocation);
     return j == NULL ? "" : j->function->name;
-}
-
-bool core_invocation_sensitive(const struct core *c, struct id128 invocation)
-{
-    const struct job *j = jobs_find(&c->catalog.jobs, invocation);
-    const struct catalog_function *f =
-        j == NULL ? NULL : catalog_function_find(&c->catalog, j->function->name);
-    return f != NULL && spec_is_sensitive(&catalog_current(f)->spec);
 }

@@ -13,11 +13,6 @@ enum {
     RESTORE_IDLE_MS_MIN = 10 * 60 * 1000,
 };
 
-struct retention core_retention(const struct core *c)
-{
-    return jobs_retention(&c->catalog.jobs);
-}
-
 /* ---- Cutting ---- */
 
 void retention_watch_again(struct core *c)

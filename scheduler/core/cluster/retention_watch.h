@@ -34,7 +34,6 @@ void retention_watch_again(struct core *c);
 /* Raises the alert kept_too_long. */
 void retention_watch_alert(struct core *c, struct core_time now);
 
-struct retention core_retention(const struct core *c);
 /* Writes the text of the marker that is due. False: none is. A cluster has markers from its first
  * spawn on, while it has functions. */
 bool core_marker_due(const struct core *c, struct core_time now, char text[MARKER_TEXT_BYTES]);

@@ -1,4 +1,5 @@
 /* The last failed calls and attempts (failures.h), newest first. q->object: of one invocation. */
+#include "scheduler/core/base/decisions.h"
 #include "scheduler/core/cluster/quotes.h"
 #include "scheduler/core/query/query_internal.h"
 #include "scheduler/core/stats/activity.h"

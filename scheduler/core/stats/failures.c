@@ -3,6 +3,7 @@
 #include "common/share.h"
 #include "common/trace_context.h"
 #include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/base/decisions.h"
 #include "scheduler/core/cluster/quotes.h"
 #include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/model/functions.h"

@@ -30,6 +30,7 @@
 #include "common/mem.h"
 #include "scheduler/backup/target.h"
 #include "scheduler/core/access/access_rows.h"
+#include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/cluster/retention_watch.h"
 #include "scheduler/server/archive/backup_settings.h"
 #include "scheduler/server/archive/backups_internal.h"

@@ -5,6 +5,7 @@
 #include "common/store/digest.h"
 #include "scheduler/core/access/access_rows.h"
 #include "scheduler/core/access/audit.h"
+#include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/cluster/survey.h"
 #include "scheduler/payloads/payloads.h"
 #include "scheduler/server/archive/survey_own.h"
