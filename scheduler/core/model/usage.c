@@ -7,6 +7,7 @@
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/stats/activity_copies.h"
+#include "scheduler/core/stats/failures.h"
 #include "scheduler/core/stats/meter.h"
 
 enum { TICK_MAX = 64 };
@@ -218,11 +219,6 @@ static size_t range_of(uint64_t us)
         range++;
     }
     return range;
-}
-
-uint64_t usage_end_us(struct core_time now, const struct usage_end *end)
-{
-    return !end->refused && now.mono_us > end->since_us ? now.mono_us - end->since_us : 0;
 }
 
 void usage_ended(struct core *c, struct core_time now, struct function_state *f,

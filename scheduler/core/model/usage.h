@@ -53,7 +53,6 @@ struct usage_end {
     const struct attempt *attempt; /* may be NULL, like the next */
     const char *message;
 };
-uint64_t usage_end_us(struct core_time now, const struct usage_end *end);
 void usage_ended(struct core *c, struct core_time now, struct function_state *f,
                  const struct usage_end *end);
 void usage_started(struct core *c, struct core_time now, struct function_state *f, struct node *n);

@@ -4,7 +4,6 @@
 #include "common/trace_context.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/base/decisions.h"
-#include "scheduler/core/cluster/quotes.h"
 #include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
@@ -119,6 +118,11 @@ static void message_keep(const struct core *c, uint64_t now_ms, const struct fun
         f->trial.words_ms + jobs_retention(&c->catalog.jobs).step_ms < now_ms) {
         (void)quote_erase(out, REASON_BYTES_MAX);
     }
+}
+
+uint64_t usage_end_us(struct core_time now, const struct usage_end *end)
+{
+    return !end->refused && now.mono_us > end->since_us ? now.mono_us - end->since_us : 0;
 }
 
 void failures_note(struct core *c, struct core_time now, const struct function_state *f,

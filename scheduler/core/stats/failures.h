@@ -41,5 +41,6 @@ struct usage_end;
 /* Records the end of a call or an attempt of f. i: where it ran; may be NULL. */
 void failures_note(struct core *c, struct core_time now, const struct function_state *f,
                    const struct instance *i, const struct usage_end *end);
+uint64_t usage_end_us(struct core_time now, const struct usage_end *end);
 
 #endif
