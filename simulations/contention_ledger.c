@@ -1,6 +1,7 @@
 #include "simulations/contention_ledger.h"
 
 #include "scheduler/core/model/instances.h"
+#include "scheduler/core/scaling/instance_states.h"
 #include "scheduler/state/catalog.h"
 #include "simulations/replay/arrivals.h"
 #include "simulations/replay/model_manifest.h"

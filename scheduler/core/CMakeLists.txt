@@ -2,6 +2,7 @@
 skep_library(scheduler_core
   SOURCES
     alert_checks.c
+    alert_passes.c
     core.c
     invariants.c
     rounds.c
@@ -36,7 +37,6 @@ skep_library(scheduler_core
     base/wheel.c
     cluster/audit_summary.c
     cluster/backup_restore.c
-    cluster/encryption.c
     cluster/exercise_runs.c
     cluster/gateways.c
     cluster/log_stream.c
@@ -57,6 +57,8 @@ skep_library(scheduler_core
     invocations/evictions.c
     invocations/finishing.c
     invocations/former_calls.c
+    invocations/function_sync.c
+    invocations/instance_events.c
     invocations/limit_turns.c
     invocations/nested_cancels.c
     invocations/nested_deadlocks.c
@@ -72,6 +74,7 @@ skep_library(scheduler_core
     invocations/unstored.c
     invocations/work_bounds.c
     model/alerts.c
+    model/encryption.c
     model/functions.c
     model/instances.c
     model/log_owners.c
@@ -90,6 +93,8 @@ skep_library(scheduler_core
     nodes/conflicts.c
     nodes/isolation.c
     nodes/label_updates.c
+    nodes/lead_messages.c
+    nodes/node_events.c
     nodes/node_snapshots.c
     nodes/node_volumes.c
     nodes/reports.c
@@ -106,6 +111,7 @@ skep_library(scheduler_core
     query/job_search.c
     query/query.c
     query/query_access.c
+    query/query_alerts.c
     query/query_allocation.c
     query/query_attempts.c
     query/query_changes.c
@@ -139,10 +145,12 @@ skep_library(scheduler_core
     scaling/claim_queue.c
     scaling/claims.c
     scaling/crash_loops.c
+    scaling/demand.c
     scaling/drain.c
     scaling/failing_calls.c
     scaling/fair_share.c
     scaling/idle_cpu.c
+    scaling/instance_states.c
     scaling/instance_watch.c
     scaling/keep_warm.c
     scaling/keep_warm_texts.c

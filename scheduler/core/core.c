@@ -4,6 +4,7 @@
 #include "scheduler/core/access/access_rows.h"
 #include "scheduler/core/access/audit.h"
 #include "scheduler/core/actions/vuln_requests.h"
+#include "scheduler/core/alert_passes.h"
 #include "scheduler/core/base/clock.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/base/decisions.h"
@@ -17,6 +18,8 @@
 #include "scheduler/core/invocations/dispatch.h"
 #include "scheduler/core/invocations/durable.h"
 #include "scheduler/core/invocations/former_calls.h"
+#include "scheduler/core/invocations/function_sync.h"
+#include "scheduler/core/invocations/instance_events.h"
 #include "scheduler/core/invocations/nested_cancels.h"
 #include "scheduler/core/invocations/nested_gate.h"
 #include "scheduler/core/invocations/nested_waits.h"
@@ -29,11 +32,15 @@
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/model/pool_states.h"
+#include "scheduler/core/model/submit.h"
 #include "scheduler/core/nodes/conflicts.h"
 #include "scheduler/core/nodes/isolation.h"
+#include "scheduler/core/nodes/lead_messages.h"
+#include "scheduler/core/nodes/node_events.h"
 #include "scheduler/core/nodes/snapshot_orders.h"
 #include "scheduler/core/pools/pool_rounds.h"
 #include "scheduler/core/rounds.h"
+#include "scheduler/core/scaling/instance_states.h"
 #include "scheduler/core/scaling/trials.h"
 #include "scheduler/core/stats/activity.h"
 #include "scheduler/core/stats/activity_copies.h"
@@ -93,6 +100,7 @@ void core_free(struct core *c)
     }
     instances_clear(c);
     function_states_clear(c);
+    pool_sizing_clear(c);
     pool_states_clear(c);
     nodes_clear(c);
     usage_role_lost(c);
@@ -425,6 +433,7 @@ void core_role(struct core *c, struct core_time now, bool leader, uint64_t term,
         c->leader = false;
         alerts_clear(c);
         gateways_forget(c, 0);
+        pool_sizing_clear(c);
         pool_states_clear(c);
         dispatch_fail_all(c, now);
         durable_role_lost(c, now);

@@ -8,6 +8,7 @@
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/rounds.h"
+#include "scheduler/core/scaling/instance_states.h"
 #include "scheduler/core/scaling/instance_watch.h"
 #include "scheduler/state/pools.h"
 

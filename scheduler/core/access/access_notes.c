@@ -2,18 +2,13 @@
 
 #include "proto/version.h"
 #include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/model/upgrade.h"
 #include "scheduler/state/access_holders.h"
 
 struct binding_note {
     uint64_t id, time_ms;
     UT_hash_handle hh;
 };
-
-bool access_founding(const struct core *c)
-{
-    return c->catalog.access.mode == ACCESS_UNSET && c->config.access.mode != ACCESS_UNSET &&
-           catalog_is_empty(&c->catalog) && version_own.max >= ACCESS_VERSION;
-}
 
 static void note_put(struct core *c, const struct access_use_key *key, uint64_t now_ms)
 {

@@ -23,8 +23,6 @@ struct access_notes {
     bool sending;
 };
 
-/* Whether the configuration says how access begins, and the state does not have it yet. */
-bool access_founding(const struct core *c);
 /* scope: empty for "somewhere". */
 void access_note(struct core *c, const char *user, const struct access_scope *scope,
                  unsigned permission, uint64_t now_ms);

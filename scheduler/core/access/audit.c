@@ -6,6 +6,7 @@
 #include "scheduler/core/access/audit_counts.h"
 #include "scheduler/core/access/gate.h"
 #include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/model/submit.h"
 #include "scheduler/state/audit_rows.h"
 
 #include <inttypes.h>

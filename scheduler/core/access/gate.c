@@ -8,6 +8,7 @@
 #include "scheduler/core/access/audit.h"
 #include "scheduler/core/access/demands.h"
 #include "scheduler/core/access/public_calls.h"
+#include "scheduler/core/model/upgrade.h"
 #include "scheduler/state/access_holders.h"
 #include "scheduler/state/sso.h"
 

@@ -6,6 +6,7 @@
 #include "scheduler/core/actions/bulk.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/cluster/uploads.h"
+#include "scheduler/core/invocations/work_bounds.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/nodes/isolation.h"
 #include "scheduler/core/scaling/drain.h"

@@ -1,6 +1,7 @@
 #include "scheduler/core/actions/bulk.h"
 
 #include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/invocations/work_bounds.h"
 
 #include <stdio.h>
 #include <string.h>

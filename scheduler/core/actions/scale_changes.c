@@ -6,6 +6,8 @@
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
+#include "scheduler/core/model/submit.h"
+#include "scheduler/core/scaling/instance_states.h"
 
 #include <string.h>
 

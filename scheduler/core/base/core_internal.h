@@ -13,10 +13,10 @@
 #include "scheduler/core/base/pending_shares.h"
 #include "scheduler/core/cluster/audit_summary.h"
 #include "scheduler/core/cluster/backup_restore.h"
-#include "scheduler/core/cluster/encryption.h"
 #include "scheduler/core/cluster/recovery_watch.h"
 #include "scheduler/core/cluster/retention_watch.h"
 #include "scheduler/core/model/alerts.h"
+#include "scheduler/core/model/encryption.h"
 #include "scheduler/core/model/namespace_states.h"
 #include "scheduler/core/model/upgrade.h"
 #include "scheduler/core/model/usage.h"
@@ -168,19 +168,6 @@ struct id128 core_new_id(struct core *c, struct core_time now);
 /* The invocation that the command_spawn at that index of the log gave; zero when it gave none, or
  * its outcome is no longer kept. */
 struct id128 core_applied_invocation(const struct core *c, uint64_t index);
-
-/* submit.c */
-/* The function that the command changes; NULL: it is of another kind. */
-const char *command_function(const struct command *cmd);
-/* Ends every open proposal with UNKNOWN. */
-void submit_close(struct core *c);
-/* As core_submit, for what a user asks of durable work. */
-void core_submit_work(struct core *c, struct core_time now, const struct command *cmd,
-                      const char *user, core_done done, void *data);
-/* As core_submit, without a limit: for the ends of attempts, which have one of their own, and for
- * barriers. */
-void core_submit_end(struct core *c, struct core_time now, const struct command *cmd,
-                     core_done done, void *data);
 
 /* Whether the leader knows what runs: all nodes have reported, or it has waited long enough. */
 bool core_settled(const struct core *c, struct core_time now);

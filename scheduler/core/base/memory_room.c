@@ -8,7 +8,6 @@
 
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/base/state_size.h"
-#include "scheduler/core/invocations/work_bounds.h"
 
 enum {
     WORK_PART = 5, /* of the process's memory: one in so many */

@@ -13,4 +13,10 @@ NODISCARD struct status memory_take_work(const struct core *c, const struct comm
 /* Returns what so many invocations, with frames of so many bytes, take of work_bytes_max. */
 struct share_use memory_use(struct share_use count, struct share_use bytes);
 
+/* What a spawn keeps in memory, beside what every invocation does. */
+static inline size_t work_bounds_spawn_bytes(const struct command_spawn *s)
+{
+    return s->payload.size + s->trace.size;
+}
+
 #endif

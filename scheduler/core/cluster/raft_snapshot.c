@@ -3,6 +3,7 @@
 #include "proto/codec.h"
 #include "scheduler/core/base/clock.h"
 #include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/invocations/function_sync.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/nodes.h"
 

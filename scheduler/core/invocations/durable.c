@@ -20,6 +20,7 @@
 #include "scheduler/core/invocations/unstored.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
+#include "scheduler/core/scaling/instance_states.h"
 #include "scheduler/core/scaling/release_runs.h"
 #include "scheduler/core/scaling/release_split.h"
 #include "scheduler/state/function_spec.h"

@@ -1,6 +1,7 @@
 #include "scheduler/core/invocations/evictions.h"
 
 #include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/model/submit.h"
 
 #include <string.h>
 

@@ -10,6 +10,7 @@
 #include "scheduler/core/invocations/nested_waits.h"
 #include "scheduler/core/invocations/outcomes.h"
 #include "scheduler/core/invocations/payload_parts.h"
+#include "scheduler/core/invocations/work_bounds.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"

@@ -11,6 +11,7 @@
 #include "scheduler/core/invocations/schedules.h"
 #include "scheduler/core/invocations/unstored.h"
 #include "scheduler/core/invocations/work_bounds.h"
+#include "scheduler/core/model/submit.h"
 
 #include <stddef.h>
 

@@ -7,6 +7,7 @@
 #include "scheduler/core/invocations/evictions.h"
 #include "scheduler/core/invocations/tenants.h"
 #include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/submit.h"
 #include "scheduler/core/model/work_in_flight.h"
 #include "scheduler/state/jobs_uploads.h"
 
@@ -271,6 +272,21 @@ struct status work_bounds_request(struct core *c, struct core_time now, const st
 }
 
 /* ---- Outputs ---- */
+
+void core_submit_work(struct core *c, struct core_time now, const struct command *cmd,
+                      const char *user, core_done done, void *data)
+{
+    if (!submit_is_allowed(c, now, cmd, done, data)) {
+        return;
+    }
+    struct errmsg msg;
+    struct status fits = work_bounds_request(c, now, cmd, user, &msg);
+    if (!status_is_ok(fits)) {
+        done(data, fits, msg.text, 0);
+        return;
+    }
+    submit_admitted_work(c, now, cmd, user, done, data);
+}
 
 static bool outputs_fit(struct share_use use, uint64_t limit)
 {

@@ -51,11 +51,8 @@ NODISCARD struct status work_bounds_reached(const struct core *c, struct core_ti
                                             const struct function_state *f, struct errmsg *msg);
 /* Raises namespace_full. A pass over all functions checks each namespace once. */
 void work_bounds_alert(struct core *c, struct core_time now, const struct function_state *f);
-
-/* What a spawn keeps in memory, beside what every invocation does. */
-static inline size_t work_bounds_spawn_bytes(const struct command_spawn *s)
-{
-    return s->payload.size + s->trace.size;
-}
+/* As core_submit, for what a user asks of durable work. */
+void core_submit_work(struct core *c, struct core_time now, const struct command *cmd,
+                      const char *user, core_done done, void *data);
 
 #endif

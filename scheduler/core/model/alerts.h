@@ -80,9 +80,7 @@ enum alerts_stage {
     ALERTS_AT_JOBS,
 };
 
-struct alert;
 struct alert_share;
-struct table;
 
 /* All zeros: none, and no pass is under way. */
 struct alerts {
@@ -106,20 +104,36 @@ struct alert_found {
     const char *command, *options;
 };
 
+struct alert {
+    char object[NAME_BYTES_MAX + 1];
+    bool of_function;
+    uint64_t pass; /* the last that found it */
+    uint64_t since_us, since_ms;
+    uint64_t count;
+    char text[ALERT_TEXT_BYTES];
+    char command[ALERT_COMMAND_BYTES];
+    char taken_by[NAME_BYTES_MAX + 1]; /* "": nobody */
+    uint64_t taken_ms;
+    struct alert_share *share;
+    UT_hash_handle hh;
+};
+
 /* For the checks: it is wrong now. The format gives the text. */
 void alert_raise(struct core *c, struct core_time now, const struct alert_found *found,
                  const char *format, ...) __attribute__((format(printf, 4, 5)));
 
-/* Does the next slice of a pass, when one is due. */
-void alerts_tick(struct core *c, struct core_time now);
 /* Forgets all, as whoever stops leading does. */
 void alerts_clear(struct core *c);
 /* How many alerts of the kind are shown, as the last pass found them. */
 uint64_t alerts_firing(const struct core *c, enum alert_kind kind, struct core_time now);
 const char *alert_kind_name(enum alert_kind kind);
-/* Fills the answer to the query "alerts", after a whole pass. */
-void alerts_list(struct core *c, struct table *t);
-/* Adds rows of `why` for the alerts of that object, as the last pass found them. */
-void alerts_explain(const struct core *c, const char *object, struct table *t);
+/* Whether an alert that began at since_us is shown by now. */
+bool alert_has_lasted(enum alert_kind kind, uint64_t since_us, struct core_time now);
+/* NULL: the last pass found no such alert. */
+struct alert *alert_find(const struct alerts *s, enum alert_kind kind, const char *object);
+/* Forgets what the current pass has not found. */
+void alerts_sweep(struct alerts *s);
+/* id: KIND/OBJECT. NULL: no such alert is shown. */
+struct alert *alert_find_shown(const struct alerts *s, const char *id, struct core_time now);
 
 #endif

@@ -1,23 +1,8 @@
-/* The functions' states follow the catalog: a command that names a function changes that one alone,
- * on every replica. A scheduler that begins to lead, or loads a state, follows all of them. */
+/* The table of function states. invocations/function_sync.c fills it from the catalog. */
 #include "scheduler/core/model/functions.h"
 
-#include "scheduler/core/actions/scale_changes.h"
 #include "scheduler/core/base/core_internal.h"
-#include "scheduler/core/invocations/calls.h"
-#include "scheduler/core/invocations/durable.h"
-#include "scheduler/core/invocations/pinned_calls.h"
-#include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/node_images.h"
-#include "scheduler/core/scaling/keep_warm.h"
-#include "scheduler/core/scaling/release_runs.h"
-#include "scheduler/core/scaling/rollout.h"
-#include "scheduler/core/scaling/start_failures.h"
-#include "scheduler/core/scaling/trials.h"
-#include "scheduler/core/stats/meter.h"
-#include "scheduler/state/function_spec.h"
-
-#include <string.h>
 
 struct function_state *function_state_find(const struct core *c, const char *name)
 {
@@ -61,11 +46,6 @@ uint32_t function_surplus(const struct function_state *f)
     return staying > min ? staying - min : 0;
 }
 
-uint32_t function_demand(const struct core *c, const struct function_state *f)
-{
-    return f->queued + f->side->pinned_count + durable_demand(c, f);
-}
-
 /* ---- Revisions ---- */
 
 struct revision_state *revision_state_find(const struct function_state *f,
@@ -98,188 +78,11 @@ void revision_state_release(struct function_state *f, struct revision_state *s)
     }
 }
 
-/* ---- Life ---- */
-
-static struct function_state *function_state_new(struct core *c, const char *name)
-{
-    struct function_state *f = mem_must(mem_zalloc(1, sizeof *f));
-    memcpy(f->name, name, strlen(name) + 1);
-    f->next = f->side = revision_state_get(f, &(struct digest){{0}});
-    f->group = fleet_group_new(c->fleet, f->name);
-    f->priority = MANIFEST_PRIORITY_DEFAULT;
-    HASH_ADD_STR(c->functions, name, f);
-    namespace_state_enter(c, f);
-    return f;
-}
-
-static void function_state_free(struct core *c, struct function_state *f)
-{
-    CHECK(f->instances == NULL && f->queue == NULL);
-    claim_close(c, f);
-    usage_forget(c, f);
-    keep_warm_close(f);
-    function_rest(c, f);
-    if (f->jobs != NULL) {
-        f->jobs->state = NULL;
-        jobs_function_release(&c->catalog.jobs, f->jobs);
-    }
-    fleet_group_free(c->fleet, f->group);
-    namespace_state_leave(c, f);
-    HASH_DEL(c->functions, f);
-    release_run_close(f);
-    mem_free(f->canary);
-    mem_free(f->side);
-    mem_free(f);
-}
-
-void function_state_release(struct core *c, struct function_state *f)
-{
-    if (f->current == NULL && f->instances == NULL && f->queue == NULL) {
-        function_state_free(c, f);
-    }
-}
-
-void function_states_clear(struct core *c)
-{
-    while (c->functions != NULL) {
-        function_state_free(c, c->functions);
-    }
-}
-
-/* ---- Following the catalog ---- */
-
-static void group_ask(struct core *c, const struct function_state *f)
+void function_group_ask(struct core *c, const struct function_state *f)
 {
     const struct catalog_revision *r = f->next->revision;
     struct digest image;
     fleet_group_need_version(f->group, r == NULL ? 0 : node_images_version(c, &r->spec));
     fleet_group_ask(c->fleet, f->group, r == NULL ? NULL : &r->spec, &f->next->id,
                     r != NULL && node_image_of(&r->spec, &image) ? &image : NULL);
-}
-
-static void claim_forget(struct core *c, struct function_state *f)
-{
-    f->pending_us = 0;
-    f->obstacles = (struct obstacles){.known = false};
-    claim_close(c, f);
-}
-
-void function_next_set(struct core *c, struct function_state *f, struct revision_state *next)
-{
-    f->next = next;
-    claim_forget(c, f);
-    group_ask(c, f);
-    fair_share_follow(c, f);
-}
-
-/* Comes first, because the revisions that the sides point to may have been freed. */
-static void sides_follow(const struct core *c, struct function_state *f,
-                         const struct catalog_function *known)
-{
-    const struct catalog_revision *canary =
-        known != NULL && c->leader ? catalog_canary(known) : NULL;
-    if (f->current == NULL && f->usage != NULL) { /* A deleted function's instances remain. */
-        meter_clear(f->usage->meter);
-    }
-    f->current = known == NULL ? NULL : catalog_current(known);
-    f->side = revision_state_get(f, known == NULL ? &(struct digest){{0}} : &known->current);
-    f->canary = canary == NULL ? NULL : revision_state_get(f, &canary->id);
-    f->next = f->next == f->canary ? f->canary : f->side;
-    for (struct revision_state *s = f->sides; s != NULL; s = s->next) {
-        s->revision = s == f->side ? f->current : s == f->canary ? canary : NULL;
-    }
-}
-
-/* Somebody has deployed it, perhaps as it was, or rolled it back. known: NULL once it is
- * deleted. before: its side until then. */
-static void changed(struct core *c, struct function_state *f, const struct catalog_function *known,
-                    const struct revision_state *before)
-{
-    if (f->side != before) {
-        f->used_ms = c->catalog.time_ms;
-        failing_calls_changed(f);
-        rollout_begin(c, f, &before->id, before->ready);
-    }
-    if (known == NULL) {
-        f->handover = (struct handover){.old = 0}; /* Another function may get the name. */
-    }
-    f->index = known == NULL ? 0 : known->index;
-    start_allowed(f->side); /* Another revision may start where the last one could not. */
-    f->side->crash_loop = (struct crash_loop){0};
-    trial_changed(c, f);
-    f->replacing = false;
-    claim_forget(c, f);
-}
-
-static void follow(struct core *c, struct core_time now, struct function_state *f,
-                   const struct catalog_function *known)
-{
-    const struct revision_state *before = f->side, *canary_before = f->canary;
-    sides_follow(c, f, known);
-    const struct catalog_revision *r = f->current;
-    release_run_follow(c, now, f, known);
-    scale_changes_follow(c, f, known);
-    restart_follow(now, f, known);
-    /* A restored function has the index of another log, which may come again in this one. */
-    if ((known == NULL ? 0 : known->index) != f->index || f->side != before) {
-        changed(c, f, known, before);
-    } else if (f->canary != canary_before) {
-        f->replacing = false;
-        claim_forget(c, f);
-    }
-    /* Also without a change: a state that was loaded has the same revision elsewhere in memory. */
-    group_ask(c, f);
-    if (r != NULL) {
-        uint32_t said = spec_priority(&r->spec);
-        f->priority = said < MANIFEST_PRIORITY_MAX ? said : MANIFEST_PRIORITY_MAX;
-    }
-    fair_share_follow(c, f);
-    keep_warm_follow(c, now, f);
-    f->jobs = jobs_function_get(&c->catalog.jobs, f->name);
-    f->jobs->state = f;
-    if (r == NULL) {
-        calls_fail_queue(c, now, f, STATUS_NOT_FOUND, "the function was deleted");
-    }
-    for (struct revision_state *s = f->sides, *next; s != NULL; s = next) {
-        next = s->next;
-        if (s->revision == NULL) {
-            pinned_calls_fail(c, now, s, STATUS_CONFLICT, PINNED_GONE_TEXT);
-            revision_state_release(f, s);
-        }
-    }
-    struct instance *i;
-    DL_FOREACH(f->instances, i) {
-        instance_changed(c, i);
-    }
-    rollout_update(c, now, f);
-    function_wake(c, f);
-    function_state_release(c, f);
-}
-
-void function_state_sync(struct core *c, struct core_time now, const char *name)
-{
-    const struct catalog_function *known = catalog_function_find(&c->catalog, name);
-    struct function_state *f = function_state_find(c, name);
-    if (f == NULL && known == NULL) {
-        return;
-    }
-    f = f != NULL ? f : function_state_new(c, known->name);
-    const bool deployed = known != NULL && digest_compare(&known->current, &f->side->id) != 0;
-    follow(c, now, f, known);
-    if (deployed) {
-        snapshot_start_plan(c, f);
-    }
-}
-
-void function_states_sync(struct core *c, struct core_time now)
-{
-    struct function_state *f, *next;
-    HASH_ITER(hh, c->functions, f, next) {
-        follow(c, now, f, catalog_function_find(&c->catalog, f->name));
-    }
-    for (struct catalog_function *k = c->catalog.functions; k != NULL; k = k->hh.next) {
-        if (function_state_find(c, k->name) == NULL) {
-            follow(c, now, function_state_new(c, k->name), k);
-        }
-    }
 }

@@ -123,17 +123,6 @@ static inline uint32_t revision_state_staying(const struct revision_state *s)
 }
 
 struct function_state *function_state_find(const struct core *c, const char *name);
-/* Follows the catalog's function of that name, after a command has named it. */
-void function_state_sync(struct core *c, struct core_time now, const char *name);
-/* Follows all of the catalog's functions. */
-void function_states_sync(struct core *c, struct core_time now);
-/* Frees the state of a deleted function once nothing of it is left. */
-void function_state_release(struct core *c, struct function_state *f);
-/* Frees all states; instances and calls are gone before. */
-void function_states_clear(struct core *c);
-
-/* Makes the next start one of that side. What the function has claimed for the other is lost. */
-void function_next_set(struct core *c, struct function_state *f, struct revision_state *next);
 
 void function_wake(struct core *c, struct function_state *f);
 void function_rest(struct core *c, struct function_state *f);
@@ -144,8 +133,6 @@ uint32_t function_serving(const struct function_state *f);
 uint32_t function_staying(const struct function_state *f);
 /* How many of those scaling.min does not ask for. */
 uint32_t function_surplus(const struct function_state *f);
-/* The calls and durable invocations that wait for a slot. */
-uint32_t function_demand(const struct core *c, const struct function_state *f);
 
 /* Finds the function's side of a revision; NULL: it has none. */
 struct revision_state *revision_state_find(const struct function_state *f,
@@ -154,5 +141,7 @@ struct revision_state *revision_state_find(const struct function_state *f,
 struct revision_state *revision_state_get(struct function_state *f, const struct digest *revision);
 /* Frees a side that is neither current nor the canary, and has no instances. */
 void revision_state_release(struct function_state *f, struct revision_state *s);
+/* Tells placement what the function's next instance needs. */
+void function_group_ask(struct core *c, const struct function_state *f);
 
 #endif

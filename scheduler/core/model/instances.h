@@ -99,24 +99,13 @@ struct instance {
 struct instance *instance_new(struct core *c, struct core_time now, struct function_state *f,
                               struct node *n, struct id128 id, const struct fleet_claim *claim);
 struct instance *instance_find(const struct core *c, struct id128 id);
-/* Puts the instance on the lists that its slots and state ask for, and sets its watch. */
-void instance_refile(struct core *c, struct instance *i);
-/* The same after a change of its state, which its function counts. */
-void instance_changed(struct core *c, struct instance *i);
-bool instance_usable(const struct instance *i);
 bool instance_is_current(const struct instance *i);
 /* Whether it is of the current revision or of the canary. */
 bool instance_is_live(const struct instance *i);
 /* Whether an attempt runs there that does not wait for children. */
 bool instance_works(const struct instance *i);
-/* Whether the instance counts towards neither scaling.min nor scaling.max. */
-bool instance_is_leaving(const struct instance *i);
 /* Whether anything but durable attempts of this leader runs there. */
 bool instance_runs_calls(const struct instance *i);
-/* Moves an instance of SHELF_IDLE to SHELF_KEPT. */
-void instance_keep(struct core *c, struct instance *i);
-/* Moves the function's kept instances back once it has more than scaling.min. */
-void instances_unkeep(struct core *c, struct function_state *f);
 /* Notes an attempt that nobody waits for. Each is known by its number, so that the result of
  * another attempt frees no slot. */
 void instance_foreign_add(struct instance *i, struct id128 invocation, uint32_t attempt);
@@ -126,22 +115,6 @@ void instance_foreign_clear(struct instance *i);
 void instance_fetch_note(struct instance *i, const struct instance_report *r);
 /* Describes that progress. False: the instance waits for no fetch. */
 bool instance_fetch_explain(const struct instance *i, char *out, size_t out_size);
-/* Tells an agent to stop an instance, which the leader need not know. */
-void instance_send_stop(struct core *c, uint64_t peer, struct id128 id, bool kill,
-                        const char *reason);
-/* Gives it no more work, and stops it once what runs there has ended. */
-void instance_finish(struct core *c, struct core_time now, struct instance *i, const char *reason);
-/* Stops an instance on which nothing runs; it is killed if it takes too long. */
-void instance_retire(struct core *c, struct core_time now, struct instance *i, const char *reason);
-/* Ends it with all that runs there. */
-void instance_kill(struct core *c, struct core_time now, struct instance *i, const char *reason);
-/* Frees it, and perhaps its function's state; no other instance. */
-void instance_gone(struct core *c, struct core_time now, struct instance *i, enum status_code code,
-                   const char *message);
-void instances_event(struct core *c, struct core_time now, struct node *n,
-                     const struct instance_report *r, enum status_code code);
-/* Forgets all instances; nothing runs on them. */
-void instances_clear(struct core *c);
 /* The function of an instance that runs, or is one of the last that ended; "" of any other. */
 const char *instance_function_name(const struct core *c, struct id128 id);
 /* Those that have ended in a namespace that is deleted are no longer of its name. */

@@ -27,6 +27,19 @@ struct namespace_state *namespace_state_hold(struct core *c, const char *functio
     return n;
 }
 
+static void namespace_share_close(struct namespace_share *s)
+{
+    for (uint32_t priority = 0; priority <= MANIFEST_PRIORITY_MAX; priority++) {
+        for (enum share_kind kind = 0; kind < SHARE_KINDS; kind++) {
+            if (s->sums[priority][kind] != NULL) {
+                share_sums_close(s->sums[priority][kind]);
+            }
+            mem_free(s->sums[priority][kind]);
+        }
+    }
+    *s = (struct namespace_share){0};
+}
+
 void namespace_state_release(struct core *c, struct namespace_state *n)
 {
     if (--n->holders == 0) {
@@ -35,15 +48,6 @@ void namespace_state_release(struct core *c, struct namespace_state *n)
         meter_free(c, &n->meter);
         mem_free(n);
     }
-}
-
-void namespace_state_enter(struct core *c, struct function_state *f)
-{
-    f->space = namespace_state_hold(c, f->name);
-    if (f->space->functions == NULL) {
-        f->space->quota = quota_read(&c->catalog, f->space->name.text);
-    }
-    DL_APPEND2(f->space->functions, f, space_prev, space_next);
 }
 
 void namespace_state_leave(struct core *c, struct function_state *f)

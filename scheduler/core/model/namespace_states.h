@@ -56,8 +56,6 @@ struct namespace_state *namespace_state_find(const struct core *c, const char *f
 struct namespace_state *namespace_state_hold(struct core *c, const char *function);
 void namespace_state_release(struct core *c, struct namespace_state *n);
 
-/* Sets f->space, which is valid until namespace_state_leave. */
-void namespace_state_enter(struct core *c, struct function_state *f);
 void namespace_state_leave(struct core *c, struct function_state *f);
 
 /* Whether the cluster has several namespaces; default counts only while it has functions. If not,

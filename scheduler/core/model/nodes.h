@@ -98,12 +98,6 @@ struct node {
 };
 
 struct node *node_find(const struct core *c, const char *name);
-void nodes_register(struct core *c, struct core_time now, uint64_t peer, const struct message *m);
-void nodes_heartbeat(struct core *c, struct core_time now, uint64_t peer, const struct message *m);
-void nodes_peer_open(struct core *c, struct core_time now, uint64_t peer, const char *name);
-void nodes_peer_close(struct core *c, struct core_time now, uint64_t peer);
-/* Loses the nodes whose lease is over, and looks at those that asked for it. */
-void nodes_round(struct core *c, struct core_time now);
 /* A round looks at the node's drain, isolation checks and CPU by then; 0: the next one. */
 void node_look_at(struct core *c, struct node *n, uint64_t due_us);
 /* Tells placement what the node is now. Follows each change of its state, labels or GPUs at once:
@@ -112,20 +106,6 @@ void node_describe(struct core *c, struct node *n);
 /* Follow what the catalog says of one node, or of all. */
 void node_sync(struct core *c, const char *name);
 void nodes_sync(struct core *c);
-/* A new or long absent node has connected, or is about to. More may follow, so for one lease a new
- * leader waits for the reports of all nodes. */
-void nodes_note_arrival(struct core *c, struct core_time now);
-/* Gives every known node one lease to report to a new leader, and decides which reports the leader
- * waits for. */
-void nodes_begin(struct core *c, struct core_time now);
-/* Tells every connected agent who leads, who the schedulers are and what is revoked. */
-void nodes_lead(struct core *c);
-/* Tells them how the last command changed the revocations. */
-void nodes_revoke(struct core *c);
-/* Tells every connected agent where the leader is, when that is known. */
-void nodes_follow(struct core *c);
-void node_removed(struct core *c, struct core_time now, const char *name, const char *why);
-void nodes_clear(struct core *c);
 /* Lists up to max ready nodes from which others can fetch it: name and address, borrowed from the
  * nodes. turn spreads who is first. Returns how many. */
 size_t nodes_with(const struct core *c, enum fleet_stock kind, const struct digest *id,
@@ -141,5 +121,12 @@ bool node_encrypts(const struct node *n);
 /* Returns the node whose agent the peer is; NULL when it is none, or when a newer connection took
  * over. */
 struct node *node_of_peer(const struct core *c, uint64_t peer);
+/* An instance runs on the node, or has ended there: its agent must say anew that it holds
+ * nothing. */
+void drain_changed(struct node *n);
+/* Computes the node's labels from the catalog and its claims. node_describe must follow. */
+void label_updates_follow(const struct core *c, struct node *n);
+/* Takes the node's admission, mode and labels from the catalog. */
+void node_follow_catalog(struct core *c, struct node *n);
 
 #endif

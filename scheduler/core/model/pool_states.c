@@ -109,7 +109,6 @@ void pool_watch_free(struct core *c, struct pool_watch *w)
 
 void pool_states_clear(struct core *c)
 {
-    pool_sizing_clear(c);
     if (c->pools == NULL) {
         return;
     }

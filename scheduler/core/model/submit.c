@@ -2,11 +2,11 @@
  * each result to its submitter exactly once.
  *
  *     core_submit -> core_env.propose -> core_apply -> core_proposed -> done */
+#include "scheduler/core/model/submit.h"
 #include "common/share.h"
 #include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/base/memory_room.h"
 #include "scheduler/core/base/state_size.h"
-#include "scheduler/core/invocations/durable.h"
-#include "scheduler/core/invocations/work_bounds.h"
 #include "scheduler/core/model/work_in_flight.h"
 
 #include <stdio.h>
@@ -88,8 +88,7 @@ static void secret_offer(const struct core *c, struct command *cmd,
     cmd->command_spawn.input_secret = bytes_of(secret, JOB_SECRET_BYTES);
 }
 
-/* False: done was told why not. */
-static bool may_submit(struct core *c, struct core_time now, const struct command *cmd,
+bool submit_is_allowed(struct core *c, struct core_time now, const struct command *cmd,
                        core_done done, void *data)
 {
     c->applying = now; /* done may be called at once, and then acts at this time. */
@@ -174,7 +173,7 @@ static bool change_fits(const struct core *c, const struct access_scope *holder)
 void core_submit(struct core *c, struct core_time now, const struct command *cmd, core_done done,
                  void *data)
 {
-    if (!may_submit(c, now, cmd, done, data)) {
+    if (!submit_is_allowed(c, now, cmd, done, data)) {
         return;
     }
     struct errmsg msg;
@@ -194,18 +193,9 @@ void core_submit(struct core *c, struct core_time now, const struct command *cmd
                .done = done, .data = data, .change = true, .holder = holder, .growth = growth});
 }
 
-void core_submit_work(struct core *c, struct core_time now, const struct command *cmd,
-                      const char *user, core_done done, void *data)
+void submit_admitted_work(struct core *c, struct core_time now, const struct command *cmd,
+                          const char *user, core_done done, void *data)
 {
-    if (!may_submit(c, now, cmd, done, data)) {
-        return;
-    }
-    struct errmsg msg;
-    struct status fits = work_bounds_request(c, now, cmd, user, &msg);
-    if (!status_is_ok(fits)) {
-        done(data, fits, msg.text, 0);
-        return;
-    }
     size_t bytes = cmd->type == COMMAND_SPAWN ? work_bounds_spawn_bytes(&cmd->command_spawn) : 0;
     struct pending_share *share = pending_shares_add(&c->work_pending, user, bytes);
     submit(c, now, cmd,
@@ -215,7 +205,7 @@ void core_submit_work(struct core *c, struct core_time now, const struct command
 void core_submit_end(struct core *c, struct core_time now, const struct command *cmd,
                      core_done done, void *data)
 {
-    if (may_submit(c, now, cmd, done, data)) {
+    if (submit_is_allowed(c, now, cmd, done, data)) {
         submit(c, now, cmd, &(struct proposal){.done = done, .data = data});
     }
 }

@@ -2,7 +2,7 @@
 
 #include "common/units.h"
 #include "proto/need.h"
-#include "scheduler/core/access/access_notes.h"
+#include "proto/version.h"
 #include "scheduler/core/access/access_rows.h"
 #include "scheduler/core/base/core_internal.h"
 
@@ -237,6 +237,12 @@ uint32_t core_version_needed(const struct core *c)
 {
     uint32_t has = catalog_cluster_version(&c->catalog);
     return c->upgrade.raising > has ? c->upgrade.raising : has;
+}
+
+bool access_founding(const struct core *c)
+{
+    return c->catalog.access.mode == ACCESS_UNSET && c->config.access.mode != ACCESS_UNSET &&
+           catalog_is_empty(&c->catalog) && version_own.max >= ACCESS_VERSION;
 }
 
 void core_upgrade(const struct core *c, struct core_time now, struct core_upgrade *out)

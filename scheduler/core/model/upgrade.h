@@ -49,5 +49,7 @@ NODISCARD struct status upgrade_allows(const struct core *c, const struct comman
                                        struct errmsg *msg);
 /* The highest version that a member reads, or the cluster's. */
 uint32_t upgrade_possible(const struct core *c);
+/* Whether the configuration says how access begins, and the state does not have it yet. */
+bool access_founding(const struct core *c);
 
 #endif

@@ -1,7 +1,7 @@
 #include "scheduler/core/model/work_in_flight.h"
 
 #include "scheduler/core/base/core_internal.h"
-#include "scheduler/core/invocations/work_bounds.h"
+#include "scheduler/core/base/memory_room.h"
 
 #include <string.h>
 

@@ -6,8 +6,8 @@
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
+#include "scheduler/core/scaling/instance_states.h"
 #include "scheduler/state/function_spec.h"
-#include "scheduler/state/node_labels.h"
 
 #include <string.h>
 
@@ -21,25 +21,6 @@ struct status make_node_label(const struct action *a, struct command *out)
     out->command_node_label = (struct command_node_label){
         .name = a->admin->name, .labels = a->admin->args, .labels_count = a->admin->args_count};
     return status_ok();
-}
-
-void label_updates_follow(const struct core *c, struct node *n)
-{
-    struct arena *a = &n->labels_arena;
-    arena_reset(a);
-    size_t count;
-    const struct node_label *all =
-        node_labels_list(&c->catalog, n->name, n->claims, n->claims_count, a, &count);
-    n->labels = mem_must(arena_zalloc(a, count, sizeof n->labels[0]));
-    n->labels_count = 0;
-    for (size_t i = 0; i < count; i++) {
-        const struct node_label *l = &all[i];
-        if (l->source != LABEL_IGNORED) {
-            n->labels[n->labels_count++] =
-                (struct pair){.key = mem_must(arena_text(a, l->key, strlen(l->key))),
-                              .value = mem_must(arena_text(a, l->value, strlen(l->value)))};
-        }
-    }
 }
 
 static bool has_label(const struct node *n, const struct pair *label)

@@ -7,8 +7,6 @@
 
 #include "scheduler/core/base/parts.h"
 
-/* Computes the node's labels from the catalog and its claims. node_describe must follow. */
-void label_updates_follow(const struct core *c, struct node *n);
 /* Marks the node's misplaced instances, before the functions are looked at. */
 void label_updates_look(struct core *c, struct core_time now, struct node *n);
 /* Says why an instance is misplaced. */

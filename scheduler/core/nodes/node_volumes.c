@@ -8,6 +8,7 @@
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/nodes/snapshot_orders.h"
+#include "scheduler/core/scaling/instance_states.h"
 
 #include <stdio.h>
 #include <string.h>

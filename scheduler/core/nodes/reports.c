@@ -9,6 +9,7 @@
 #include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/invocations/dispatch.h"
 #include "scheduler/core/invocations/durable.h"
+#include "scheduler/core/invocations/instance_events.h"
 #include "scheduler/core/invocations/unstored.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
@@ -16,6 +17,7 @@
 #include "scheduler/core/model/node_images.h"
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/scaling/idle_cpu.h"
+#include "scheduler/core/scaling/instance_states.h"
 #include "scheduler/core/scaling/rollout.h"
 #include "scheduler/core/scaling/trials.h"
 

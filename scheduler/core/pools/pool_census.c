@@ -7,6 +7,7 @@
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/model/pool_machines.h"
+#include "scheduler/core/scaling/demand.h"
 #include "scheduler/core/scaling/release_starts.h"
 #include "scheduler/placement/pool_forecast.h"
 

@@ -3,6 +3,7 @@
 #include "common/function/labels.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/model/nodes.h"
+#include "scheduler/core/nodes/node_events.h"
 #include "scheduler/core/pools/pool_moves.h"
 #include "scheduler/core/rounds.h"
 

@@ -1,7 +1,6 @@
 /* Runs a query's handler and sends its table as records, which the CLI prints as a table or JSON.
  * Also has the queries that are too small for a file of their own. */
 #include "scheduler/core/access/function_names.h"
-#include "scheduler/core/model/alerts.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
@@ -191,16 +190,7 @@ void query_run(struct core *c, struct core_time now, uint64_t peer, const struct
     answer(c, peer, m, &t, s, &msg);
 }
 
-/* Listing the alerts updates them, which a QUERY handler cannot do. */
-void alerts_query(struct core *c, struct core_time now, uint64_t peer, const struct message *m)
-{
-    struct table t = {.now = now, .page = m->query.page, .pages = m->query.pages};
-    struct errmsg msg = {.text = ""};
-    alerts_list(c, &t);
-    answer(c, peer, m, &t, status_ok(), &msg);
-}
-
-/* Likewise, since an order that is given out is noted. */
+/* An order that is given out is noted, which a QUERY handler cannot do. */
 void pool_orders_query(struct core *c, struct core_time now, uint64_t peer, const struct message *m)
 {
     struct table t = {.now = now};

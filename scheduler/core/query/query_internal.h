@@ -108,4 +108,11 @@ void why_scale_overrides(const struct core *c, const char *function, const char 
 void family_put(const struct core *c, struct table *t, const struct job *j);
 void why_family(const struct core *c, const char *name, struct table *t);
 
+/* query_alerts.c */
+/* Fills the answer to the query "alerts" with what the last pass found. */
+NODISCARD struct status alerts_list(const struct core *c, const struct query *q, struct table *t,
+                                    struct errmsg *msg);
+/* Adds rows of `why` for the alerts of that object, as the last pass found them. */
+void alerts_explain(const struct core *c, const char *object, struct table *t);
+
 #endif

@@ -4,6 +4,7 @@
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
+#include "scheduler/core/scaling/instance_states.h"
 #include "scheduler/placement/preemption_policy.h"
 
 enum { OVERDUE_WINDOW_US = 15000000 };
@@ -339,4 +340,11 @@ void claims_check(const struct core *c)
         check_claim(f, &b);
     }
     CHECK(b.watches == 0 && b.reservations == 0 && b.pauses == 0);
+}
+
+void claim_forget(struct core *c, struct function_state *f)
+{
+    f->pending_us = 0;
+    f->obstacles = (struct obstacles){.known = false};
+    claim_close(c, f);
 }

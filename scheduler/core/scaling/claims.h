@@ -102,5 +102,7 @@ void claims_forget_node(struct core *c, struct node *n);
 
 /* Aborts unless each pause, watch and reservation belongs to an open claim. */
 void claims_check(const struct core *c);
+/* Closes the claim, and forgets since when and why the function waits for capacity. */
+void claim_forget(struct core *c, struct function_state *f);
 
 #endif

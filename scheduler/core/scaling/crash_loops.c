@@ -2,6 +2,7 @@
 
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
+#include "scheduler/core/scaling/demand.h"
 
 #include <stdio.h>
 

@@ -16,6 +16,7 @@
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
+#include "scheduler/core/scaling/instance_states.h"
 #include "scheduler/core/scaling/rollout.h"
 
 #include <errno.h>
@@ -148,11 +149,6 @@ void drain_explain(const struct instance *i, struct core_time now, char *out, si
 }
 
 /* ---- What the agent says ---- */
-
-void drain_changed(struct node *n)
-{
-    n->drain.clean = false;
-}
 
 void drain_heartbeat(struct node *n, const struct heartbeat *h)
 {

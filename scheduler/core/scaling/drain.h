@@ -26,9 +26,6 @@ void drain_look(struct core *c, struct core_time now, struct node *n);
 void drain_instance(struct core *c, struct core_time now, struct instance *i);
 /* Whether an instance that has waited since then for its replacement should stop waiting. */
 bool drain_waits_in_vain(struct core_time now, const struct instance *i, uint64_t since_us);
-/* An instance runs on the node, or has ended there: its agent must say anew that it holds
- * nothing. */
-void drain_changed(struct node *n);
 void drain_heartbeat(struct node *n, const struct heartbeat *h);
 /* Nothing runs on the node, no result is held there, and nothing more comes. */
 bool drain_is_over(const struct node *n);

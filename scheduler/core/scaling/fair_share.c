@@ -4,6 +4,7 @@
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/node_gpus.h"
+#include "scheduler/core/scaling/instance_states.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -180,19 +181,6 @@ void fair_share_rescale(struct core *c)
             parts_update(c, f);
         }
     }
-}
-
-void namespace_share_close(struct namespace_share *s)
-{
-    for (uint32_t priority = 0; priority <= MANIFEST_PRIORITY_MAX; priority++) {
-        for (enum share_kind kind = 0; kind < SHARE_KINDS; kind++) {
-            if (s->sums[priority][kind] != NULL) {
-                share_sums_close(s->sums[priority][kind]);
-            }
-            mem_free(s->sums[priority][kind]);
-        }
-    }
-    *s = (struct namespace_share){0};
 }
 
 /* ---- Ranks ---- */

@@ -75,7 +75,6 @@ void fair_share_rescale(struct core *c);
 /* Makes ranks ignore the instance (gone), or count it again. The caller undoes each exclusion
  * before anything else reads the shares. */
 void fair_share_exclude(const struct core *c, const struct instance *i, bool gone);
-void namespace_share_close(struct namespace_share *s);
 
 /* The rank of the instance that f would get when it holds `before`. */
 struct rank fair_share_rank(const struct core *c, const struct function_state *f,

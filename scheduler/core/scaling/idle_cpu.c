@@ -6,6 +6,8 @@
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/model/usage_levels.h"
+#include "scheduler/core/scaling/demand.h"
+#include "scheduler/core/scaling/instance_states.h"
 
 enum {
     /* A release moves the node in placement's index, which is too dear for each call. */

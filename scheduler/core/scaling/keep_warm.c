@@ -7,6 +7,7 @@
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/nodes/node_snapshots.h"
+#include "scheduler/core/scaling/demand.h"
 #include "scheduler/core/scaling/keep_warm_texts.h"
 #include "scheduler/core/scaling/scale.h"
 

@@ -5,6 +5,8 @@
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
+#include "scheduler/core/scaling/demand.h"
+#include "scheduler/core/scaling/instance_states.h"
 #include "scheduler/core/scaling/preemption_search.h"
 #include "scheduler/core/scaling/scale.h"
 

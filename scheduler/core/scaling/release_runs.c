@@ -4,6 +4,7 @@
 #include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
+#include "scheduler/core/model/submit.h"
 #include "scheduler/core/rounds.h"
 #include "scheduler/core/scaling/release_split.h"
 #include "scheduler/core/scaling/release_starts.h"

@@ -3,6 +3,8 @@
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
+#include "scheduler/core/scaling/demand.h"
+#include "scheduler/core/scaling/instance_states.h"
 #include "scheduler/core/scaling/release_runs.h"
 #include "scheduler/core/scaling/release_split.h"
 #include "scheduler/core/scaling/scale.h"
@@ -93,6 +95,15 @@ static struct revision_state *next_choose(const struct core *c, struct core_time
         f->next == f->canary && f->claim.target != NULL && revision_state_staying(f->canary) == 0;
     const bool goes_on = run->turn_us != 0 && now.mono_us - run->turn_us < TURN_US;
     return goes_on || first_awaits_victims ? f->next : f->next == f->side ? f->canary : f->side;
+}
+
+/* Makes the next start one of that side. What the function has claimed for the other is lost. */
+static void function_next_set(struct core *c, struct function_state *f, struct revision_state *next)
+{
+    f->next = next;
+    claim_forget(c, f);
+    function_group_ask(c, f);
+    fair_share_follow(c, f);
 }
 
 void release_starts_choose(struct core *c, struct core_time now, struct function_state *f)

@@ -44,12 +44,6 @@ struct status make_function_restart(const struct action *a, struct command *out)
 
 /* ---- Instances and snapshots ---- */
 
-uint64_t restart_generation(const struct function_state *f, struct id128 id, bool adopted)
-{
-    const uint64_t started_ms = id.high >> 16;
-    return adopted && started_ms < f->restart.began_ms ? started_ms : f->restart.began_ms;
-}
-
 bool restart_replaces(const struct instance *i)
 {
     return i->restarted_ms < i->function->restart.began_ms;

@@ -21,8 +21,6 @@ void restart_applied(struct core *c, struct core_time now, const struct command 
 void restart_tick(struct core *c, struct core_time now, struct function_state *f);
 bool restart_is_on(const struct function_state *f);
 
-/* The restarted_ms of a new instance. Of an adopted instance, only the time in its ID is known. */
-uint64_t restart_generation(const struct function_state *f, struct id128 id, bool adopted);
 /* Whether the instance is from before the last restart. */
 bool restart_replaces(const struct instance *i);
 /* The same, and it is not so idle that it may stop without a replacement. */

@@ -2,6 +2,7 @@
 
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/submit.h"
 #include "scheduler/core/rounds.h"
 
 #include <string.h>

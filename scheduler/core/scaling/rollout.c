@@ -25,6 +25,7 @@
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
+#include "scheduler/core/scaling/instance_states.h"
 #include "scheduler/core/scaling/quotas.h"
 #include "scheduler/core/scaling/release_runs.h"
 

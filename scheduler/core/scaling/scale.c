@@ -14,6 +14,8 @@
 #include "scheduler/core/model/node_images.h"
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/nodes/node_snapshots.h"
+#include "scheduler/core/scaling/demand.h"
+#include "scheduler/core/scaling/instance_states.h"
 #include "scheduler/core/scaling/release_starts.h"
 #include "scheduler/core/scaling/rollout.h"
 #include "scheduler/core/scaling/start_failures.h"

@@ -2,7 +2,7 @@
 
 #include "common/log.h"
 #include "common/mem.h"
-#include "scheduler/core/cluster/encryption.h"
+#include "scheduler/core/model/encryption.h"
 #include "scheduler/server/base/offload.h"
 #include "scheduler/server/members/seals.h"
 

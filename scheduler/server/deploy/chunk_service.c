@@ -2,8 +2,8 @@
 
 #include "common/check.h"
 #include "common/log.h"
-#include "scheduler/core/cluster/encryption.h"
 #include "scheduler/core/cluster/uploads.h"
+#include "scheduler/core/model/encryption.h"
 #include "scheduler/server/base/server_internal.h"
 #include "scheduler/server/deploy/chunk_encryption.h"
 #include "scheduler/server/deploy/chunk_queue.h"

@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "scheduler/core/cluster/encryption.h"
+#include "scheduler/core/model/encryption.h"
 #include "scheduler/state/settings.h"
 #include "tests/unit/scheduler/world.h"
 

@@ -1,4 +1,4 @@
-#include "scheduler/core/cluster/encryption.h"
+#include "scheduler/core/model/encryption.h"
 
 #include "scheduler/core/access/access_rows.h"
 #include "scheduler/core/base/answer_table.h"

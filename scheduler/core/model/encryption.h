@@ -6,8 +6,8 @@
  *     a node does not encrypt everything                -> placement avoids it; instances move
  *
  * Thread: the core's. */
-#ifndef SCHEDULER_CORE_CLUSTER_ENCRYPTION_H
-#define SCHEDULER_CORE_CLUSTER_ENCRYPTION_H
+#ifndef SCHEDULER_CORE_MODEL_ENCRYPTION_H
+#define SCHEDULER_CORE_MODEL_ENCRYPTION_H
 
 #include "scheduler/core/core.h"
 

@@ -1,0 +1,18 @@
+/* Creates, updates and frees the functions' states as the catalog changes. A command that names a
+ * function updates only that function, on every replica. A scheduler that begins to lead, or loads
+ * a state, updates all functions. */
+#ifndef SCHEDULER_CORE_INVOCATIONS_FUNCTION_SYNC_H
+#define SCHEDULER_CORE_INVOCATIONS_FUNCTION_SYNC_H
+
+#include "scheduler/core/base/parts.h"
+
+/* Follows the catalog's function of that name, after a command has named it. */
+void function_state_sync(struct core *c, struct core_time now, const char *name);
+/* Follows all of the catalog's functions. */
+void function_states_sync(struct core *c, struct core_time now);
+/* Frees the state of a deleted function once nothing of it is left. */
+void function_state_release(struct core *c, struct function_state *f);
+/* Frees all states; instances and calls are gone before. */
+void function_states_clear(struct core *c);
+
+#endif

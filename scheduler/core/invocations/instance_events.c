@@ -1,0 +1,145 @@
+#include "scheduler/core/invocations/instance_events.h"
+
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/cluster/namespace_deletions.h"
+#include "scheduler/core/invocations/dispatch.h"
+#include "scheduler/core/invocations/function_sync.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
+#include "scheduler/core/model/node_gpus.h"
+#include "scheduler/core/model/node_images.h"
+#include "scheduler/core/model/nodes.h"
+#include "scheduler/core/model/start_phases.h"
+#include "scheduler/core/scaling/crash_loops.h"
+#include "scheduler/core/scaling/instance_states.h"
+#include "scheduler/core/scaling/keep_warm.h"
+#include "scheduler/core/scaling/release_runs.h"
+#include "scheduler/core/scaling/revision_records.h"
+#include "scheduler/core/scaling/rollout.h"
+#include "scheduler/core/scaling/snapshot_keeps.h"
+#include "scheduler/core/scaling/snapshot_starts.h"
+#include "scheduler/core/scaling/start_failures.h"
+#include "scheduler/core/scaling/trials.h"
+#include "scheduler/core/scaling/waves.h"
+#include "scheduler/placement/run_times.h"
+#include "scheduler/state/revision_history.h"
+
+#include <string.h>
+
+enum { FAILED_AVOID_US = 300000000 }; /* a node on which a start failed comes last for so long */
+
+void instance_gone(struct core *c, struct core_time now, struct instance *i, enum status_code code,
+                   const char *message)
+{
+    struct function_state *f = i->function;
+    struct node *n = i->node;
+    const char *node = n->name;
+    bool starting = i->state == INSTANCE_STARTING;
+    bool wanted = i->state != INSTANCE_STOPPING;
+    char explained[REASON_BYTES_MAX];
+    if (starting && instance_is_live(i)) {
+        message = start_failure_explain(i->side, code, message, explained, sizeof explained);
+    }
+    if (wanted) {
+        char text[ID_STRING_BYTES];
+        id_format(i->id, INSTANCE_PREFIX, text);
+        decisions_of(c, now, ABOUT(.function = f->name, .quotes = true),
+                     "instance %s on %s ended: %s", text, i->node->name, message);
+    }
+    enum status_code lost = i->forced ? STATUS_UNKNOWN : code == STATUS_OK ? STATUS_CRASHED : code;
+    dispatch_fail_instance(c, now, i, lost, message);
+    struct revision_state *live = instance_is_live(i) ? i->side : NULL;
+    const bool unheard = i->unheard;
+    bool began = !starting || !start_is_refused(code);
+    if (began || i->gpu_millis % 1000 != 0) { /* Others may have used a shared device before. */
+        node_gpus_doubt(c, now, i);
+    }
+    struct instance_past *past = &c->pasts[c->pasts_count++ % INSTANCE_PASTS_MAX];
+    past->id = i->id;
+    memcpy(past->function, f->name, sizeof past->function);
+    if (starting && began) {
+        start_avoid(c, i, now.mono_us + FAILED_AVOID_US);
+    }
+    const bool awaited =
+        starting && live != NULL && (live == f->canary || !snapshot_start_is_alone(c, f));
+    snapshot_keeps_plan(c, now, i);
+    instance_remove(c, i);
+    if (awaited && start_is_refused(code)) {
+        start_refused(c, now, live, node, message);
+    } else if (awaited) {
+        const enum status_code known = unheard ? STATUS_UNAVAILABLE : code;
+        if (live == f->side) {
+            trial_failed(c, now, f, node, known, message);
+        } else if (start_is_own_fault(known)) {
+            revision_records_prove(c, f, &live->id, PROOF_FAILED);
+            release_run_start_failed(c, now, f, message);
+        }
+        start_failed(c, now, f, live, code, message);
+        allocation_start_failed(f, n);
+    }
+    allocation_instance_gone(c, now, f, n);
+    function_state_release(c, f);
+}
+
+void instances_event(struct core *c, struct core_time now, struct node *n,
+                     const struct instance_report *r, enum status_code code)
+{
+    struct instance *i = instance_find(c, r->instance);
+    if (i == NULL || i->node != n) {
+        c->stats.reports_stale++;
+        strays_note(n, r);
+        if (r->state != INSTANCE_ENDED) {
+            instance_send_stop(c, n->peer, r->instance, true, "not known to the leader");
+        }
+        return;
+    }
+    if (r->state == INSTANCE_ENDED) {
+        if (i->state == INSTANCE_STARTING && start_is_refused(code)) {
+            start_avoid(c, i, now.mono_us + REFUSED_AVOID_US);
+        }
+        const char *message = r->message[0] != '\0' ? r->message : status_text(code);
+        crash_loop_ended(now, i, code);
+        release_run_exited(c, now, i, code, message);
+        instance_gone(c, now, i, code, message);
+        return;
+    }
+    /* An agent that restarts may let one go on that was to end. */
+    bool ending = r->state == INSTANCE_STOPPING;
+    if (i->ending != ending) {
+        i->ending = ending;
+        instance_changed(c, i);
+    }
+    if (r->state == INSTANCE_STARTING && i->state == INSTANCE_STARTING) {
+        i->start_seen_us = now.mono_us;
+        instance_fetch_note(i, r);
+        wave_note_turn(c, i, r->turn);
+    } else if (r->state == INSTANCE_READY && i->state == INSTANCE_STARTING) {
+        i->state = INSTANCE_READY;
+        if (r->concurrency > i->inflight + i->foreign && r->concurrency < i->concurrency) {
+            i->concurrency = r->concurrency; /* Its runner takes fewer than the manifest says. */
+        }
+        start_avoid(c, i, 0);
+        start_ready(c, now, i, r);
+        keep_warm_ready(i);
+        run_times_note_start(&i->function->times, (int64_t)(now.mono_us - i->created_us));
+        i->function->ready_us = now.mono_us;
+        i->used_us = now.mono_us;
+        i->ready_us = now.mono_us;
+        if (instance_is_live(i)) {
+            node_image_add(c, n, &i->side->revision->spec);
+            start_allowed(i->side);
+            i->function->replacing = false;
+        }
+        if (instance_is_live(i) || rollout_adopt(c, i->function, &i->side->id)) {
+            trial_ready(c, i);
+        }
+        instance_changed(c, i);
+        rollout_update(c, now, i->function);
+        i->just_ready = true;
+        dispatch(c, now, i->function);
+        i->just_ready = false;
+        if (n->processors > 0) {
+            allocation_request(c, now, i->function); /* Its place in the wave is free. */
+        }
+    }
+}

@@ -1,0 +1,25 @@
+/* What changes a node's state: connections, registrations, heartbeats and the end of its lease.
+ *
+ *     joining (connected) -> ready (registered) -> suspect (not connected, within its lease) ->
+ *     ready | lost */
+#ifndef SCHEDULER_CORE_NODES_NODE_EVENTS_H
+#define SCHEDULER_CORE_NODES_NODE_EVENTS_H
+
+#include "scheduler/core/base/parts.h"
+
+void nodes_register(struct core *c, struct core_time now, uint64_t peer, const struct message *m);
+void nodes_heartbeat(struct core *c, struct core_time now, uint64_t peer, const struct message *m);
+void nodes_peer_open(struct core *c, struct core_time now, uint64_t peer, const char *name);
+void nodes_peer_close(struct core *c, struct core_time now, uint64_t peer);
+/* Loses the nodes whose lease is over, and looks at those that asked for it. */
+void nodes_round(struct core *c, struct core_time now);
+/* A new or long absent node has connected, or is about to. More may follow, so for one lease a new
+ * leader waits for the reports of all nodes. */
+void nodes_note_arrival(struct core *c, struct core_time now);
+/* Gives every known node one lease to report to a new leader, and decides which reports the leader
+ * waits for. */
+void nodes_begin(struct core *c, struct core_time now);
+void node_removed(struct core *c, struct core_time now, const char *name, const char *why);
+void nodes_clear(struct core *c);
+
+#endif

@@ -1,0 +1,71 @@
+/* The alerts as rows of `skep alerts` and `skep why`. */
+#include "scheduler/core/base/answer_table.h"
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/query/query_internal.h"
+
+#include <stdio.h>
+#include <string.h>
+
+enum { ALERT_ID_BYTES = 2 * (NAME_BYTES_MAX + 1) };
+
+static void alert_row(const struct core *c, struct table *t, enum alert_kind kind,
+                      const struct alert *a)
+{
+    char id[ALERT_ID_BYTES] = "", text[ALERT_TEXT_BYTES];
+    memcpy(text, a->text, sizeof text);
+    if (kind == ALERT_START_FAILS) {
+        gate_cut_words(c, a->object, text);
+    }
+    if (a->object[0] != '\0') {
+        (void)snprintf(id, sizeof id, "%s/%s", alert_kind_name(kind), a->object);
+    }
+    row_begin(t);
+    put(t, "alert", VALUE_TEXT, id);
+    put(t, "kind", VALUE_TEXT, alert_kind_name(kind));
+    put(t, "object", VALUE_TEXT, a->object);
+    put_number(t, "since_ms", a->since_ms);
+    put_number(t, "count", a->count);
+    put(t, "text", VALUE_TEXT, text);
+    put(t, "command", VALUE_TEXT, a->command);
+    put(t, "taken_by", VALUE_TEXT, a->taken_by);
+    put_number(t, "taken_ms", a->taken_ms);
+}
+
+struct status alerts_list(const struct core *c, const struct query *q, struct table *t,
+                          struct errmsg *msg)
+{
+    (void)q;
+    (void)msg;
+    const struct alerts *s = &c->alerts;
+    for (enum alert_kind kind = 0; kind < ALERT_KINDS; kind++) {
+        for (const struct alert *a = s->of_kind[kind]; a != NULL; a = a->hh.next) {
+            if (alert_has_lasted(kind, a->since_us, t->now)) {
+                alert_row(c, t, kind, a);
+            }
+        }
+        if (s->more[kind] > 0 && alerts_firing(c, kind, t->now) > 0) {
+            struct alert rest = {.count = s->more[kind]};
+            (void)snprintf(rest.text, sizeof rest.text,
+                           "%llu more alerts of kind %s are not listed",
+                           (unsigned long long)rest.count, alert_kind_name(kind));
+            alert_row(c, t, kind, &rest);
+        }
+    }
+    return status_ok();
+}
+
+void alerts_explain(const struct core *c, const char *object, struct table *t)
+{
+    for (enum alert_kind kind = 0; kind < ALERT_KINDS; kind++) {
+        const struct alert *a = alert_find(&c->alerts, kind, object);
+        /* start_fails quotes a function, and the decisions have the same text. */
+        if (a != NULL && kind != ALERT_START_FAILS && alert_has_lasted(kind, a->since_us, t->now)) {
+            char text[ALERT_ID_BYTES + ALERT_TEXT_BYTES];
+            (void)snprintf(text, sizeof text, "alert %s: %s", alert_kind_name(kind), a->text);
+            row_begin(t);
+            put_number(t, "time_ms", a->since_ms);
+            put(t, "subject", VALUE_TEXT, object);
+            put(t, "decision", VALUE_TEXT, text);
+        }
+    }
+}

@@ -1,0 +1,33 @@
+/* Changes of an instance's state, up to its stop and removal. Each change updates the lists and
+ * counters of its function, revision and node, so that nothing has to count them again. */
+#ifndef SCHEDULER_CORE_SCALING_INSTANCE_STATES_H
+#define SCHEDULER_CORE_SCALING_INSTANCE_STATES_H
+
+#include "scheduler/core/base/parts.h"
+
+/* Puts the instance on the lists that its slots and state ask for, and sets its watch. */
+void instance_refile(struct core *c, struct instance *i);
+/* The same after a change of its state, which its function counts. */
+void instance_changed(struct core *c, struct instance *i);
+bool instance_usable(const struct instance *i);
+/* Whether the instance counts towards neither scaling.min nor scaling.max. */
+bool instance_is_leaving(const struct instance *i);
+/* Moves an instance of SHELF_IDLE to SHELF_KEPT. */
+void instance_keep(struct core *c, struct instance *i);
+/* Moves the function's kept instances back once it has more than scaling.min. */
+void instances_unkeep(struct core *c, struct function_state *f);
+/* Tells an agent to stop an instance, which the leader need not know. */
+void instance_send_stop(struct core *c, uint64_t peer, struct id128 id, bool kill,
+                        const char *reason);
+/* Gives it no more work, and stops it once what runs there has ended. */
+void instance_finish(struct core *c, struct core_time now, struct instance *i, const char *reason);
+/* Stops an instance on which nothing runs; it is killed if it takes too long. */
+void instance_retire(struct core *c, struct core_time now, struct instance *i, const char *reason);
+/* Ends it with all that runs there. */
+void instance_kill(struct core *c, struct core_time now, struct instance *i, const char *reason);
+/* Forgets all instances; nothing runs on them. */
+void instances_clear(struct core *c);
+/* Frees an instance that runs no attempt of this leader. */
+void instance_remove(struct core *c, struct instance *i);
+
+#endif
