@@ -406,7 +406,7 @@
 /* To a user, beside the answers: what mode enforce would refuse. */
 #define FIELDS_notice(F, L, M) F(STR, text)
 
-/* ---- Web endpoints: skep-web and the leader (scheduler/core/cluster/gateways.h). Since version 9.
+/* ---- Web endpoints: skep-web and the leader (scheduler/core/access/gateways.h). Since version 9.
  * ---- */
 /* How a skep-web serves functions. domain: its functions.domain; may be empty. port: in HTTPS URLs.
  * local_port: of plain HTTP on loopback; 0: none. hosts: the names of the API. certificate: the

@@ -4,6 +4,7 @@ skep_library(scheduler_core
     alert_checks.c
     alert_passes.c
     core.c
+    handlers.c
     invariants.c
     rounds.c
     access/access_alerts.c
@@ -14,6 +15,7 @@ skep_library(scheduler_core
     access/demands.c
     access/function_names.c
     access/gate.c
+    access/gateways.c
     access/public_calls.c
     access/revision_rights.c
     actions/admin.c
@@ -38,7 +40,6 @@ skep_library(scheduler_core
     cluster/audit_summary.c
     cluster/backup_restore.c
     cluster/exercise_runs.c
-    cluster/gateways.c
     cluster/log_stream.c
     cluster/namespace_deletions.c
     cluster/namespace_usage.c
@@ -84,6 +85,7 @@ skep_library(scheduler_core
     model/nodes.c
     model/pool_machines.c
     model/pool_states.c
+    model/revision_notes.c
     model/start_phases.c
     model/submit.c
     model/upgrade.c

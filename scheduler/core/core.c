@@ -3,16 +3,17 @@
 #include "proto/nested.h"
 #include "scheduler/core/access/access_rows.h"
 #include "scheduler/core/access/audit.h"
+#include "scheduler/core/access/gateways.h"
 #include "scheduler/core/actions/vuln_requests.h"
 #include "scheduler/core/alert_passes.h"
 #include "scheduler/core/base/clock.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/base/decisions.h"
 #include "scheduler/core/cluster/exercise_runs.h"
-#include "scheduler/core/cluster/gateways.h"
 #include "scheduler/core/cluster/namespace_deletions.h"
 #include "scheduler/core/cluster/quotes.h"
 #include "scheduler/core/cluster/uploads.h"
+#include "scheduler/core/handlers.h"
 #include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/invocations/calls.h"
 #include "scheduler/core/invocations/dispatch.h"
@@ -124,11 +125,6 @@ void core_free(struct core *c)
 }
 
 /* ---- Small things ---- */
-
-void send_not_leader(struct core *c, uint64_t peer, const struct message *m)
-{
-    gate_refuse(c, peer, m, STATUS_NOT_LEADER, "this scheduler is not the leader");
-}
 
 /* ---- Peers and messages ---- */
 
@@ -292,7 +288,7 @@ static void route(struct core *c, struct core_time now, uint64_t peer, const str
         break;
     case MESSAGE_ADMIN:
     case MESSAGE_QUERY:
-        access_row_run(c, now, peer, m);
+        handlers_run(c, now, peer, m);
         break;
     default:
         c->stats.messages_refused++;

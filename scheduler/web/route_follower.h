@@ -1,4 +1,4 @@
-/* Follows the leader's routes and domains (scheduler/core/cluster/gateways.h). One request for each
+/* Follows the leader's routes and domains (scheduler/core/access/gateways.h). One request for each
  * list is always under way, and goes to each new leader. The lists stay in force while there is no
  * leader.
  *

@@ -1,7 +1,6 @@
-/* Finds a request's row in the table, and runs the handler that the row names in the core. */
+/* Finds a request's row in the table. The handlers are in scheduler/core/handlers.c. */
 #include "scheduler/core/access/access_rows.h"
 
-#include "scheduler/core/base/core_internal.h"
 #include "scheduler/state/access.h"
 
 #include <string.h>
@@ -16,14 +15,8 @@ enum {
     RIGHTS_ANYBODY = 0,
 };
 
-#define ROW_QUERY(fn) .handler = HANDLER_QUERY, .query = (fn)
-#define ROW_COMMAND(fn) .handler = HANDLER_COMMAND, .command = (fn)
-#define ROW_CORE(fn) .handler = HANDLER_CORE, .core = (fn)
-#define ROW_SERVER(fn) .handler = HANDLER_NOT_IN_CORE
-#define ROW_LOCAL(fn) .handler = HANDLER_NOT_IN_CORE
-#define ROW_CHECKED(check, fn) ROW_COMMAND(fn)
 #define ROW(name, permission, object, audit, handler)                                              \
-    {name, RIGHTS_##permission, OBJECT_##object, AUDITED_##audit, ROW_##handler},
+    {name, RIGHTS_##permission, OBJECT_##object, AUDITED_##audit},
 #define MESSAGE_ROW(upper, ...) [MESSAGE_##upper] = ROW(__VA_ARGS__, LOCAL(none))
 
 static const struct access_row messages[MESSAGE_TYPE_COUNT_] = {USER_MESSAGES(MESSAGE_ROW)};
@@ -48,20 +41,4 @@ const struct access_row *access_row_of(const struct message *m)
         return row_named(m);
     }
     return messages[m->type].name != NULL ? &messages[m->type] : NULL;
-}
-
-void access_row_run(struct core *c, struct core_time now, uint64_t peer, const struct message *m)
-{
-    const struct access_row *row = access_row_of(m);
-    if (!c->leader) {
-        send_not_leader(c, peer, m);
-    } else if (row == NULL || row->handler == HANDLER_NOT_IN_CORE) {
-        gate_refuse_unknown(c, peer, m);
-    } else if (row->handler == HANDLER_QUERY) {
-        query_run(c, now, peer, m, row->query);
-    } else if (row->handler == HANDLER_COMMAND) {
-        admin_run(c, now, peer, m, row->command);
-    } else {
-        row->core(c, now, peer, m);
-    }
 }

@@ -294,18 +294,10 @@ struct access_row {
     uint32_t rights; /* one of them is needed */
     enum access_object object;
     enum access_audit audit;
-    enum { HANDLER_NOT_IN_CORE, HANDLER_QUERY, HANDLER_COMMAND, HANDLER_CORE } handler;
-    union {
-        query_handler *query;
-        command_handler *command;
-        core_handler *core;
-    };
 };
 
 /* The row of a user's message, or of its query or action; NULL: there is none. */
 const struct access_row *access_row_of(const struct message *m);
-/* Runs the core's handler of a query or an action. A follower answers NOT_LEADER. */
-void access_row_run(struct core *c, struct core_time now, uint64_t peer, const struct message *m);
 /* Run a QUERY handler (query/query.c) and a COMMAND handler (admin.c), and answer the peer. */
 void query_run(struct core *c, struct core_time now, uint64_t peer, const struct message *m,
                query_handler *ask);

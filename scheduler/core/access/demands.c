@@ -2,10 +2,9 @@
 
 #include "proto/nested.h"
 #include "scheduler/core/access/access_rows.h"
+#include "scheduler/core/access/gateways.h"
 #include "scheduler/core/access/revision_rights.h"
 #include "scheduler/core/actions/bulk.h"
-#include "scheduler/core/actions/domain_requests.h"
-#include "scheduler/core/cluster/gateways.h"
 #include "scheduler/core/model/log_owners.h"
 #include "scheduler/state/access_holders.h"
 #include "scheduler/state/domains.h"
@@ -269,6 +268,13 @@ static void demand_exercise(const struct core *c, const struct admin *a, struct 
     if (function[0] != '\0') {
         demand(r, forget ? r->row->rights : MAY(FUNCTION_DEPLOY), &scope);
     }
+}
+
+const struct domain *domain_renewed_by(const struct catalog *c, const struct admin *a)
+{
+    const struct domain *d = domains_find(c, a->name);
+    const char *space = arg_find(a, "namespace");
+    return d != NULL && (space[0] == '\0' || strcmp(space, d->record.space) == 0) ? d : NULL;
 }
 
 /* A refusal names the cluster, so that it does not tell who has the domain. A wildcard that

@@ -58,5 +58,8 @@ bool redrive_exposes_input(const struct core *c, const struct peer *p, const str
 /* r->row is set, and the rest of r is zero. r borrows from m and from the state. */
 void demands_fill(const struct core *c, const struct peer *p, const struct asker *k,
                   const struct message *m, struct request *r);
+/* Finds the domain whose certificate a domain.add replaces. NULL: the action adds a domain, or
+ * names another namespace. */
+const struct domain *domain_renewed_by(const struct catalog *c, const struct admin *a);
 
 #endif

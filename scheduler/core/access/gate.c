@@ -385,6 +385,11 @@ static bool continues_call(const struct message *m)
     return m->type == MESSAGE_CREDIT || m->type == MESSAGE_ITEMS || m->type == MESSAGE_CALL_CANCEL;
 }
 
+void send_not_leader(struct core *c, uint64_t peer, const struct message *m)
+{
+    gate_refuse(c, peer, m, STATUS_NOT_LEADER, "this scheduler is not the leader");
+}
+
 static bool judge(struct core *c, uint64_t peer, const struct message *m, bool recorded)
 {
     struct peer *p = peer_find(c, peer);

@@ -57,5 +57,6 @@ void gate_refuse(struct core *c, uint64_t peer, const struct message *m, enum st
 bool gate_refuse_ended_token(struct core *c, uint64_t peer, uint64_t request);
 /* Answers INVALID to a request that has no row, or no handler in the core. */
 void gate_refuse_unknown(struct core *c, uint64_t peer, const struct message *m);
+void send_not_leader(struct core *c, uint64_t peer, const struct message *m);
 
 #endif

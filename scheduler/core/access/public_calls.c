@@ -3,6 +3,7 @@
 #include "common/manifest/web.h"
 #include "common/runner/item_kind.h"
 #include "proto/public_caller.h"
+#include "scheduler/core/access/gate.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/model/functions.h"
 

@@ -3,6 +3,7 @@
 #include "common/manifest/web.h"
 #include "proto/nested.h"
 #include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/revision_notes.h"
 #include "scheduler/state/function_spec.h"
 #include "scheduler/state/isolation_policy.h"
 

@@ -8,6 +8,7 @@
 #include "scheduler/core/cluster/uploads.h"
 #include "scheduler/core/invocations/work_bounds.h"
 #include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/revision_notes.h"
 #include "scheduler/core/nodes/isolation.h"
 #include "scheduler/core/scaling/drain.h"
 #include "scheduler/state/function_spec.h"

@@ -3,22 +3,15 @@
 #include "common/dates.h"
 #include "common/manifest/web.h"
 #include "scheduler/core/access/access_rows.h"
+#include "scheduler/core/access/demands.h"
+#include "scheduler/core/access/gateways.h"
 #include "scheduler/core/base/core_internal.h"
-#include "scheduler/core/cluster/gateways.h"
 #include "scheduler/state/domains.h"
 
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
 /* ---- Actions ---- */
-
-const struct domain *domain_renewed_by(const struct catalog *c, const struct admin *a)
-{
-    const struct domain *d = domains_find(c, a->name);
-    const char *space = arg_find(a, "namespace");
-    return d != NULL && (space[0] == '\0' || strcmp(space, d->record.space) == 0) ? d : NULL;
-}
 
 /* domain_check_add has read the certificate, and has set expires_ms. A wildcard may cover default
  * hosts: it then supplies their certificate. */

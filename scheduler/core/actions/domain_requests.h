@@ -7,9 +7,6 @@
 
 #define CERTIFICATE_WARN_MS (UINT64_C(14) * 24 * 3600 * 1000)
 
-/* Finds the domain whose certificate a domain.add replaces. NULL: the action adds a domain, or
- * names another namespace. */
-const struct domain *domain_renewed_by(const struct catalog *c, const struct admin *a);
 /* Raises certificate_expires for domains, and for the certificate files of each skep-web. */
 void certificate_alerts(struct core *c, struct core_time now);
 

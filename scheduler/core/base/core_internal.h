@@ -162,7 +162,6 @@ struct core {
 struct peer *peer_find(const struct core *c, uint64_t handle);
 void send_reply(struct core *c, uint64_t peer, uint64_t request, enum status_code code,
                 const char *message);
-void send_not_leader(struct core *c, uint64_t peer, const struct message *m);
 struct id128 core_new_id(struct core *c, struct core_time now);
 
 /* The invocation that the command_spawn at that index of the log gave; zero when it gave none, or

@@ -2,6 +2,7 @@
 
 #include "proto/snapshot_deleted.h"
 #include "scheduler/core/access/access_rows.h"
+#include "scheduler/core/access/gate.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/cluster/uploads.h"
 #include "scheduler/core/model/functions.h"

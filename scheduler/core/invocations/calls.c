@@ -5,6 +5,7 @@
 
 #include "common/trace_context.h"
 #include "scheduler/core/access/function_names.h"
+#include "scheduler/core/access/gate.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/invocations/dispatch.h"

@@ -3,6 +3,7 @@
 #include "scheduler/core/invocations/outcomes.h"
 
 #include "common/share.h"
+#include "scheduler/core/access/gate.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/invocations/dispatch.h"
 #include "scheduler/core/invocations/durable.h"

@@ -7,6 +7,7 @@
 #include "common/units.h"
 #include "proto/part_list.h"
 #include "scheduler/core/access/function_names.h"
+#include "scheduler/core/access/gate.h"
 #include "scheduler/core/base/clock.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/invocations/nested_gate.h"

@@ -4,6 +4,7 @@
 #include "scheduler/core/access/function_names.h"
 #include "scheduler/core/access/gate.h"
 #include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/revision_notes.h"
 #include "scheduler/core/query/query_internal.h"
 #include "scheduler/core/scaling/trials.h"
 

@@ -1,7 +1,7 @@
 /* Questions about web endpoints: a function's URL, why it has none, and the domains. No answer
  * holds a key. */
 #include "common/manifest/web.h"
-#include "scheduler/core/cluster/gateways.h"
+#include "scheduler/core/access/gateways.h"
 #include "scheduler/core/query/query_internal.h"
 #include "scheduler/state/domains.h"
 

@@ -4,6 +4,7 @@
 #include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
+#include "scheduler/core/model/revision_notes.h"
 #include "scheduler/state/isolation_policy.h"
 
 #include <stdio.h>

@@ -2,6 +2,7 @@
 
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/revision_notes.h"
 #include "scheduler/core/model/submit.h"
 #include "scheduler/core/rounds.h"
 
@@ -14,23 +15,12 @@ enum {
 
 /* ---- Observations ---- */
 
-static const struct revision_note *note_find(const struct function_state *f,
-                                             const struct digest *id)
-{
-    for (size_t n = 0; f != NULL && n < CATALOG_REVISIONS_MAX; n++) {
-        if (digest_compare(&f->records.notes[n].id, id) == 0) {
-            return &f->records.notes[n];
-        }
-    }
-    return NULL;
-}
-
 /* r is in the history of k, so a note is free or belongs to a dropped revision. */
 static struct revision_note *note_get(struct function_state *f, const struct catalog_function *k,
                                       const struct catalog_revision *r)
 {
     struct revision_note *notes = f->records.notes;
-    const struct revision_note *found = note_find(f, &r->id);
+    const struct revision_note *found = revision_note_find(f, &r->id);
     if (found != NULL) {
         return &notes[found - notes];
     }
@@ -77,31 +67,6 @@ void revision_records_prove(struct core *c, struct function_state *f, const stru
         note_get(f, k, r)->proof = proof;
         revision_records_due(c, f);
     }
-}
-
-enum revision_proof revision_proof(const struct function_state *f, const struct catalog_revision *r)
-{
-    const struct revision_note *n = note_find(f, &r->id);
-    return (enum revision_proof)(n != NULL && n->proof > r->proof ? n->proof : r->proof);
-}
-
-bool revision_is_rolled_back(const struct function_state *f, const struct catalog_revision *r)
-{
-    const struct revision_note *n = note_find(f, &r->id);
-    return r->rolled_back || (n != NULL && n->rolled_back);
-}
-
-const struct catalog_revision *revision_previous(const struct function_state *f,
-                                                 const struct catalog_function *k)
-{
-    const struct catalog_revision *served = NULL, *untried = NULL, *current = catalog_current(k);
-    for (const struct catalog_revision *r = k->revisions; r != current; r = r->next) {
-        if (!revision_is_rolled_back(f, r)) {
-            served = proof_may_have_served(revision_proof(f, r)) ? r : served;
-            untried = revision_proof(f, r) == PROOF_UNTRIED ? r : untried;
-        }
-    }
-    return served != NULL ? served : untried;
 }
 
 /* ---- Committing ---- */

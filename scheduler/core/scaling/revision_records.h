@@ -34,13 +34,4 @@ void revision_records_upgraded(struct core *c);
 /* Proposes the next command that is due. */
 void revision_records_tick(struct core *c, struct core_time now, struct function_state *f);
 
-/* In the next three, f may be NULL. */
-enum revision_proof revision_proof(const struct function_state *f,
-                                   const struct catalog_revision *r);
-bool revision_is_rolled_back(const struct function_state *f, const struct catalog_revision *r);
-/* The target of a rollback that names no revision: the latest earlier revision that has served and
- * was not rolled back. Without such a revision, the latest that was never tried; otherwise NULL. */
-const struct catalog_revision *revision_previous(const struct function_state *f,
-                                                 const struct catalog_function *k);
-
 #endif

@@ -11,6 +11,7 @@
 #include "scheduler/core/scaling/secret_updates.h"
 
 #include "common/function/manifest_limits.h"
+#include "scheduler/core/access/gate.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/base/decisions.h"
 #include "scheduler/core/model/functions.h"

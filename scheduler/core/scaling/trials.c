@@ -20,6 +20,7 @@
 #include "scheduler/core/invocations/durable.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
+#include "scheduler/core/model/revision_notes.h"
 #include "scheduler/core/scaling/demand.h"
 #include "scheduler/core/scaling/rollout.h"
 #include "scheduler/core/scaling/start_failures.h"

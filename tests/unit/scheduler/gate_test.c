@@ -24,6 +24,9 @@ static void a_person_without_a_binding_is_refused_everywhere(void **state)
     expect(w, "u1 records 7 INVALID rows=0 no such question: no-such\n");
 }
 
+#define ROW_HANDLER(name, permission, object, audit, handler) #handler,
+static const char *const handlers[] = {QUERIES(ROW_HANDLER) ACTIONS(ROW_HANDLER)};
+
 static void the_core_runs_its_own_handlers_and_refuses_the_servers(void **state)
 {
     struct world *w = *state;
@@ -31,9 +34,11 @@ static void the_core_runs_its_own_handlers_and_refuses_the_servers(void **state)
         struct any r;
         const struct access_row *row = any_fill(&r, n, "a/f", "");
         assert_true(pass(w, ALICE, &r.m));
+        bool of_server =
+            strncmp(handlers[n], "SERVER(", 7) == 0 || strncmp(handlers[n], "LOCAL(", 6) == 0;
         bool refused = strstr(w->text, "no such question") != NULL ||
                        strstr(w->text, "no such action") != NULL;
-        if (strstr(w->text, "u1 re") == NULL || refused != (row->handler == HANDLER_NOT_IN_CORE)) {
+        if (strstr(w->text, "u1 re") == NULL || refused != of_server) {
             fail_msg("%s: %s", row->name, w->text);
         }
     }

@@ -4,8 +4,8 @@
  *     web_list_get -> (waits while the list has not changed) -> web_list, a page at a time
  *
  * All of this is soft state. Each skep-web asks a new leader at once. */
-#ifndef SCHEDULER_CORE_CLUSTER_GATEWAYS_H
-#define SCHEDULER_CORE_CLUSTER_GATEWAYS_H
+#ifndef SCHEDULER_CORE_ACCESS_GATEWAYS_H
+#define SCHEDULER_CORE_ACCESS_GATEWAYS_H
 
 #include "common/arena.h"
 #include "scheduler/core/base/parts.h"

@@ -1,7 +1,8 @@
-#include "scheduler/core/cluster/gateways.h"
+#include "scheduler/core/access/gateways.h"
 
 #include "common/manifest/web.h"
 #include "common/mem.h"
+#include "scheduler/core/access/gate.h"
 #include "scheduler/core/access/public_calls.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/model/functions.h"
