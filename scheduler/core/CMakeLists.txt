@@ -59,6 +59,7 @@ skep_library(scheduler_core
     invocations/finishing.c
     invocations/former_calls.c
     invocations/function_sync.c
+    invocations/instance_deadlines.c
     invocations/instance_events.c
     invocations/limit_turns.c
     invocations/nested_cancels.c
@@ -75,6 +76,7 @@ skep_library(scheduler_core
     invocations/unstored.c
     invocations/work_bounds.c
     model/alerts.c
+    model/blockages.c
     model/encryption.c
     model/functions.c
     model/instances.c
@@ -82,10 +84,12 @@ skep_library(scheduler_core
     model/namespace_states.c
     model/node_gpus.c
     model/node_images.c
+    model/node_snapshots.c
     model/nodes.c
     model/pool_machines.c
     model/pool_states.c
     model/revision_notes.c
+    model/schedule_times.c
     model/start_phases.c
     model/submit.c
     model/upgrade.c
@@ -97,7 +101,6 @@ skep_library(scheduler_core
     nodes/label_updates.c
     nodes/lead_messages.c
     nodes/node_events.c
-    nodes/node_snapshots.c
     nodes/node_volumes.c
     nodes/reports.c
     nodes/shutdown_drain.c

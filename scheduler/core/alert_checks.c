@@ -16,6 +16,7 @@
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/nodes/conflicts.h"
 #include "scheduler/core/pools/pool_rounds.h"
+#include "scheduler/core/scaling/demand.h"
 #include "scheduler/core/scaling/release_runs.h"
 #include "scheduler/state/access_holders.h"
 #include "scheduler/state/pools.h"

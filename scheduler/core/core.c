@@ -41,6 +41,7 @@
 #include "scheduler/core/nodes/snapshot_orders.h"
 #include "scheduler/core/pools/pool_rounds.h"
 #include "scheduler/core/rounds.h"
+#include "scheduler/core/scaling/demand.h"
 #include "scheduler/core/scaling/instance_states.h"
 #include "scheduler/core/scaling/trials.h"
 #include "scheduler/core/stats/activity.h"

@@ -9,15 +9,14 @@
 #include "scheduler/core/invocations/calls.h"
 #include "scheduler/core/invocations/dispatch.h"
 #include "scheduler/core/invocations/function_sync.h"
+#include "scheduler/core/invocations/instance_deadlines.h"
 #include "scheduler/core/invocations/limit_turns.h"
 #include "scheduler/core/invocations/work_bounds.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/namespace_states.h"
-#include "scheduler/core/model/nodes.h"
 #include "scheduler/core/nodes/node_events.h"
 #include "scheduler/core/nodes/snapshot_orders.h"
 #include "scheduler/core/pools/pool_rounds.h"
-#include "scheduler/core/scaling/instance_watch.h"
 #include "scheduler/core/scaling/keep_warm.h"
 #include "scheduler/core/scaling/release_runs.h"
 #include "scheduler/core/scaling/rollout.h"
@@ -32,7 +31,6 @@ enum {
     ROUND_US_PER_AWAKE = 20, /* A round walks all awake functions, so many make rounds rarer. */
     /* Rarer rounds would leave effort to the searches that can wait, at the cost of the others. */
     ROUND_US_MAX = EFFORT_DEBT_MAX / 2 / EFFORT_STEPS_A_MS * 1000,
-    AT_ONCE_MAX = 64, /* awake functions that are served without waiting for the next round */
 };
 
 bool rounds_may_rest(const struct function_state *f)
@@ -60,15 +58,10 @@ static void serve(struct core *c, struct core_time now, struct function_state *f
     }
 }
 
-void rounds_hasten(struct core *c)
-{
-    c->round_soon = c->round_soon || c->awake_count <= AT_ONCE_MAX;
-}
-
 void rounds_node_gained(struct core *c, struct core_time now)
 {
     c->node_changes++;
-    if (c->awake_count > AT_ONCE_MAX) {
+    if (c->awake_count > AWAKE_AT_ONCE_MAX) {
         c->round_soon = true;
         return;
     }

@@ -9,6 +9,7 @@
 #include "scheduler/core/invocations/work_bounds.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/revision_notes.h"
+#include "scheduler/core/model/submit.h"
 #include "scheduler/core/nodes/isolation.h"
 #include "scheduler/core/scaling/drain.h"
 #include "scheduler/state/function_spec.h"
@@ -18,12 +19,6 @@
 
 #include <stdio.h>
 #include <string.h>
-
-struct pending {
-    struct core *core;
-    uint64_t peer, request;
-    char success[REASON_BYTES_MAX]; /* the reply's text on success; empty: the command's own */
-};
 
 /* The argument if_index; 0 without it. */
 static struct status if_index_take(const struct admin *a, uint64_t *out, struct errmsg *msg)
@@ -158,31 +153,6 @@ struct status make_setting_set(const struct action *a, struct command *out)
 
 /* ---- Proposing and answering ---- */
 
-static void on_done(void *data, struct status s, const char *message, uint64_t index)
-{
-    struct pending *p = data;
-    const struct message answer = {
-        .type = MESSAGE_REPLY,
-        .request = p->request,
-        .reply = {.code = s.code,
-                  .message = status_is_ok(s) && p->success[0] != '\0' ? p->success : message,
-                  .index = index,
-                  .leader = s.code == STATUS_NOT_LEADER ? p->core->leader_address : ""}};
-    p->core->env.send(p->core->env.data, p->peer, &answer);
-    mem_free(p);
-}
-
-static struct pending *pending_new(struct core *c, uint64_t peer, uint64_t request)
-{
-    return mem_must(mem_dup(&(struct pending){c, peer, request, ""}, sizeof(struct pending)));
-}
-
-void admin_submit(struct core *c, struct core_time now, uint64_t peer, uint64_t request,
-                  const struct command *cmd)
-{
-    core_submit(c, now, cmd, on_done, pending_new(c, peer, request));
-}
-
 void admin_run(struct core *c, struct core_time now, uint64_t peer, const struct message *m,
                command_handler *make)
 {
@@ -195,12 +165,12 @@ void admin_run(struct core *c, struct core_time now, uint64_t peer, const struct
     struct command cmd = {.by = p->by};
     struct status s = make(&(struct action){c, now, &m->admin, &arena, &msg}, &cmd);
     if (status_is_ok(s)) {
-        struct pending *pending = pending_new(c, peer, m->request);
+        struct pending_reply *pending = pending_reply_new(c, peer, m->request);
         if (cmd.type == COMMAND_FUNCTION_ROLLBACK) {
             (void)snprintf(pending->success, sizeof pending->success, "%.*s", REASON_BYTES_MAX - 1,
                            msg.text);
         }
-        core_submit(c, now, &cmd, on_done, pending);
+        core_submit(c, now, &cmd, pending_reply_send, pending);
     } else {
         audit_count(c, p->by, m->admin.action, m->admin.name, s.code);
         send_reply(c, peer, m->request, s.code, msg.text);
@@ -266,7 +236,8 @@ static void work_change(struct core *c, struct core_time now, uint64_t peer,
     } else if (many) {
         bulk_start(c, now, peer, m, &cmd);
     } else {
-        core_submit_work(c, now, &cmd, p->who.name.text, on_done, pending_new(c, peer, m->request));
+        core_submit_work(c, now, &cmd, p->who.name.text, pending_reply_send,
+                         pending_reply_new(c, peer, m->request));
     }
 }
 

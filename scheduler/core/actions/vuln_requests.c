@@ -4,6 +4,7 @@
 #include "scheduler/core/access/access_rows.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/model/nodes.h"
+#include "scheduler/core/model/submit.h"
 #include "scheduler/state/vulns.h"
 
 #include <string.h>

@@ -174,9 +174,6 @@ bool core_settled(const struct core *c, struct core_time now);
 /* A node has reported to this leader. */
 void core_settle_longer(struct core *c, struct core_time now);
 
-/* Proposes the command, and answers the request with what comes of it. */
-void admin_submit(struct core *c, struct core_time now, uint64_t peer, uint64_t request,
-                  const struct command *cmd);
 struct retention core_retention(const struct core *c);
 
 #endif

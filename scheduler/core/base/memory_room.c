@@ -48,3 +48,8 @@ struct status memory_take_work(const struct core *c, const struct command_spawn 
         "some, let outcomes expire sooner (--ttl), or give the schedulers more memory",
         HASH_COUNT(c->catalog.jobs.jobs), (unsigned long long)(c->catalog.jobs.bytes >> 20));
 }
+
+uint64_t nearest_mib(uint64_t bytes)
+{
+    return (bytes + (1 << 19)) >> 20;
+}

@@ -5,6 +5,8 @@
 #include "common/share.h"
 #include "scheduler/core/base/parts.h"
 
+#define FREE_RESULTS "release outputs, cancel or purge invocations, or lower --ttl"
+
 /* Whether there is room for an invocation with such an input. */
 bool memory_has_room(const struct core *c, size_t input_bytes);
 /* The same for a spawn; LIMIT says what to do. */
@@ -18,5 +20,8 @@ static inline size_t work_bounds_spawn_bytes(const struct command_spawn *s)
 {
     return s->payload.size + s->trace.size;
 }
+
+/* For the texts of refusals. */
+uint64_t nearest_mib(uint64_t bytes);
 
 #endif

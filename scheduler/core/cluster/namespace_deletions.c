@@ -1,14 +1,14 @@
 #include "scheduler/core/cluster/namespace_deletions.h"
 
-#include "proto/snapshot_deleted.h"
 #include "scheduler/core/access/access_rows.h"
 #include "scheduler/core/access/gate.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/cluster/uploads.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
+#include "scheduler/core/model/node_snapshots.h"
 #include "scheduler/core/model/nodes.h"
-#include "scheduler/core/nodes/node_snapshots.h"
+#include "scheduler/core/model/submit.h"
 #include "scheduler/core/nodes/node_volumes.h"
 
 #include <stdio.h>
@@ -36,13 +36,6 @@ static bool is_in(const char *function, const struct name *space)
     return strcmp(own.text, space->text) == 0;
 }
 
-static const struct access_namespace *namespace_find(const struct core *c, const char *name)
-{
-    const struct access_namespace *n;
-    HASH_FIND_STR(c->catalog.access.namespaces, name, n);
-    return n;
-}
-
 /* ---- What nodes have ---- */
 
 void strays_note(struct node *n, const struct instance_report *r)
@@ -68,41 +61,6 @@ void strays_clear(struct node *n)
         HASH_DEL(n->strays, s);
         mem_free(s);
     }
-}
-
-uint64_t namespace_created_ms(const struct core *c, const char *function)
-{
-    struct name space;
-    qname_namespace(function, &space);
-    const struct access_namespace *n = namespace_find(c, space.text);
-    return n != NULL ? n->time_ms : strcmp(space.text, NAMESPACE_DEFAULT) == 0 ? 0 : UINT64_MAX;
-}
-
-/* A snapshot that was never completed has no time. It is its namespace's if the revision is. */
-bool snapshot_is_orphan(const struct core *c, const struct snapshot_report *s)
-{
-    const uint64_t since_ms = namespace_created_ms(c, s->function);
-    if (s->made_ms != 0 && s->made_ms < since_ms) {
-        return true;
-    }
-    const struct catalog_function *f = catalog_function_find(&c->catalog, s->function);
-    return since_ms != 0 && s->state != SNAPSHOT_MAKING &&
-           (s->made_ms == 0 || snapshot_is_deleted(s)) &&
-           (f == NULL || catalog_revision_find(f, &s->revision) == NULL);
-}
-
-bool snapshot_discard(struct core *c, const struct node *n, const struct snapshot_report *s)
-{
-    if (snapshot_is_deleted(s)) {
-        return false;
-    }
-    /* No order has this number, so the reply is dropped. The next inventory shows the result. */
-    const struct message m = {.type = MESSAGE_SNAPSHOT_ORDER,
-                              .request = CORE_SNAPSHOT_REQUEST,
-                              .term = c->term,
-                              .snapshot_order = {.revision = s->revision, .action = "delete"}};
-    c->env.send(c->env.data, n->peer, &m);
-    return true;
 }
 
 /* ---- What a deletion waits for ---- */
@@ -185,7 +143,7 @@ static struct status may_propose(struct core *c, struct core_time now, const str
     if (c->functions_pending > 0) { /* The last function may be on its way out, or a new one in. */
         return status_fail(msg, STATUS_CONFLICT, "functions are being changed; try again");
     }
-    if (namespace_find(c, space->text) == NULL || has_functions(c, space)) {
+    if (access_namespace_find(&c->catalog.access, space->text) == NULL || has_functions(c, space)) {
         return status_ok();
     }
     TRY(instances_ended(c, space, msg));

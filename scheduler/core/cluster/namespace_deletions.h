@@ -19,18 +19,8 @@ void namespace_deletions_close(struct core *c);
 /* Drops the soft state of a namespace whose deletion was applied. */
 void namespace_deleted(struct core *c, const char *space);
 
-/* When the namespace of a qualified name was created: 0 for default, UINT64_MAX if it does not
- * exist. */
-uint64_t namespace_created_ms(const struct core *c, const char *function);
-
 /* Follows an instance that the agent reports and the leader does not track, until it has ended. */
 void strays_note(struct node *n, const struct instance_report *r);
 void strays_clear(struct node *n);
-
-/* Whether the snapshot is a deleted namespace's, as a node that was lost may have. This compares
- * the node's clock with cluster time. log_predates_namespace does the same for instances. */
-bool snapshot_is_orphan(const struct core *c, const struct snapshot_report *s);
-/* Tells the agent to delete the snapshot, unless it has. Returns whether the snapshot exists. */
-bool snapshot_discard(struct core *c, const struct node *n, const struct snapshot_report *s);
 
 #endif

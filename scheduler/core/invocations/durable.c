@@ -18,8 +18,10 @@
 #include "scheduler/core/invocations/schedules.h"
 #include "scheduler/core/invocations/tenants.h"
 #include "scheduler/core/invocations/unstored.h"
+#include "scheduler/core/model/blockages.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
+#include "scheduler/core/scaling/demand.h"
 #include "scheduler/core/scaling/instance_states.h"
 #include "scheduler/core/scaling/release_runs.h"
 #include "scheduler/core/scaling/release_split.h"
@@ -242,56 +244,6 @@ bool durable_is_held(const struct core *c, const struct job *j)
     return j->state == INVOCATION_QUEUED && !j->busy && durable_hold(c) != NULL;
 }
 
-static bool may_start(const struct core *c, const struct function_state *f)
-{
-    return f->jobs != NULL && f->current != NULL && f->jobs->waiting > 0 &&
-           durable_hold(c) == NULL && !unstored_blocks(c, f->jobs);
-}
-
-static uint64_t smaller(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
-/* Under a rate, demand includes the tokens that accrue until an instance is ready, or until an
- * attempt has ended and freed its slot. */
-static uint64_t rate_horizon_us(const struct function_state *f)
-{
-    const uint64_t mean_us = (uint64_t)run_times_mean_us(&f->times);
-    return mean_us == 0 ? (uint64_t)f->times.start_us
-                        : smaller(mean_us, (uint64_t)f->times.start_us);
-}
-
-uint64_t durable_own_allowance(const struct core *c, uint64_t now_us,
-                               const struct function_state *f)
-{
-    if (!may_start(c, f)) {
-        return 0;
-    }
-    const struct function_spec *spec = &f->current->spec;
-    return smaller(jobs_running_allowance(f->jobs->running, spec->running_max),
-                   bucket_allowance(f->jobs->bucket, spec_rate_nano(spec), spec->rate_burst, now_us,
-                                    rate_horizon_us(f)));
-}
-
-uint32_t durable_demand(const struct core *c, const struct function_state *f)
-{
-    /* With a free slot it is a limit that they wait for. */
-    const uint64_t own = f->free != NULL ? 0 : durable_own_allowance(c, c->round_us, f);
-    if (own == 0) {
-        return 0;
-    }
-    uint64_t count = f->jobs->waiting;
-    if (c->shared_limits) {
-        count = jobs_startable(&c->catalog.jobs, f->jobs, c->round_us, rate_horizon_us(f));
-    }
-    /* A function gives up its turn while it waits for capacity, but not its claim. */
-    if (count == 0 && f->pending_us != 0 && f->instances == NULL) {
-        count = 1;
-    }
-    return (uint32_t)smaller(smaller(count, own), CORE_INSTANCES_MAX);
-}
-
 /* Work that has waited longer than limits.queue_age fails as too old, instead of being done in a
  * wave after an outage. */
 static bool is_too_old(const struct core *c, struct core_time now, const struct function_state *f,
@@ -375,7 +327,7 @@ static struct job *pick_side(struct core *c, struct core_time now, struct functi
 
 bool durable_run(struct core *c, struct core_time now, struct function_state *f)
 {
-    if (!may_start(c, f) || now.mono_us < f->jobs_pause_us) {
+    if (!durable_may_start(c, f) || now.mono_us < f->jobs_pause_us) {
         return false;
     }
     const struct function_spec *spec = &f->current->spec;

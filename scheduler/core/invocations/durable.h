@@ -18,11 +18,6 @@ void durable_refused(struct core *c, struct core_time now, struct attempt *w);
 /* Starts the next durable invocation on a free instance. False when none may start at the
  * moment. */
 bool durable_run(struct core *c, struct core_time now, struct function_state *f);
-/* Returns how many durable invocations could start if there were slots. */
-uint32_t durable_demand(const struct core *c, const struct function_state *f);
-/* Returns how many attempts the function's own limits let start at that time. */
-uint64_t durable_own_allowance(const struct core *c, uint64_t now_us,
-                               const struct function_state *f);
 /* Takes over an attempt that an agent reports as running. False: it is not taken over. */
 bool durable_adopt(struct core *c, struct core_time now, struct instance *i,
                    const struct attempt_report *r);

@@ -2,8 +2,10 @@
 
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/cluster/namespace_deletions.h"
+#include "scheduler/core/invocations/calls.h"
 #include "scheduler/core/invocations/dispatch.h"
 #include "scheduler/core/invocations/function_sync.h"
+#include "scheduler/core/invocations/pinned_calls.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/node_gpus.h"
@@ -14,6 +16,7 @@
 #include "scheduler/core/scaling/instance_states.h"
 #include "scheduler/core/scaling/keep_warm.h"
 #include "scheduler/core/scaling/release_runs.h"
+#include "scheduler/core/scaling/release_split.h"
 #include "scheduler/core/scaling/revision_records.h"
 #include "scheduler/core/scaling/rollout.h"
 #include "scheduler/core/scaling/snapshot_keeps.h"
@@ -24,9 +27,27 @@
 #include "scheduler/placement/run_times.h"
 #include "scheduler/state/revision_history.h"
 
+#include <stdio.h>
 #include <string.h>
 
 enum { FAILED_AVOID_US = 300000000 }; /* a node on which a start failed comes last for so long */
+
+/* After a failed start, fails the calls that no other instance can serve. */
+static void waiting_calls_fail(struct core *c, struct core_time now, struct function_state *f,
+                               struct revision_state *s, enum status_code code, const char *message)
+{
+    if (s != f->side || s->ready + s->starting > 0) {
+        return;
+    }
+    char text[REASON_BYTES_MAX];
+    (void)snprintf(text, sizeof text, "an instance could not start: %s", message);
+    code = code == STATUS_OK ? STATUS_CRASHED : code;
+    pinned_calls_fail(c, now, s, code, text);
+    if (!f->handover.old_serves && !trial_goes_on(c, f) &&
+        (f->canary == NULL || !release_split_overflows(f))) {
+        calls_fail_queue(c, now, f, code, text);
+    }
+}
 
 void instance_gone(struct core *c, struct core_time now, struct instance *i, enum status_code code,
                    const char *message)
@@ -74,7 +95,8 @@ void instance_gone(struct core *c, struct core_time now, struct instance *i, enu
             revision_records_prove(c, f, &live->id, PROOF_FAILED);
             release_run_start_failed(c, now, f, message);
         }
-        start_failed(c, now, f, live, code, message);
+        start_failed(c, now, live);
+        waiting_calls_fail(c, now, f, live, code, message);
         allocation_start_failed(f, n);
     }
     allocation_instance_gone(c, now, f, n);

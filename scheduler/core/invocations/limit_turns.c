@@ -3,6 +3,7 @@
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/invocations/durable.h"
 #include "scheduler/core/model/functions.h"
+#include "scheduler/core/scaling/demand.h"
 
 #include <string.h>
 

@@ -13,6 +13,7 @@
 #include "scheduler/core/invocations/unstored.h"
 #include "scheduler/core/invocations/work_bounds.h"
 #include "scheduler/core/model/submit.h"
+#include "scheduler/core/scaling/demand.h"
 
 #include <stddef.h>
 

@@ -6,7 +6,6 @@
  * this, and so is a full queue. */
 #include "scheduler/core/invocations/schedules.h"
 
-#include "common/function/zone.h"
 #include "common/share.h"
 #include "scheduler/core/base/clock.h"
 #include "scheduler/core/base/core_internal.h"
@@ -14,8 +13,9 @@
 #include "scheduler/core/invocations/work_bounds.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
+#include "scheduler/core/model/schedule_times.h"
+#include "scheduler/core/scaling/demand.h"
 #include "scheduler/state/function_spec.h"
-#include "scheduler/state/settings.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -76,41 +76,14 @@ static bool fire(struct core *c, struct core_time now, const struct catalog_func
     return true;
 }
 
-struct times {
-    struct cron cron;
-    struct zone zone;
-    bool local;
-};
-
-/* False: an older build may have known more; these texts were checked when it was deployed. */
-static bool times_read(const struct schedule_spec *k, struct times *out)
-{
-    out->local = k->zone_rule[0] != '\0';
-    return status_is_ok(cron_parse(k->cron, &out->cron, NULL)) &&
-           (!out->local ||
-            (status_is_ok(zone_parse(k->zone_rule, &out->zone, NULL)) &&
-             status_is_ok(zone_parse_exceptions(k->zone_exceptions, &out->zone, NULL))));
-}
-
-static uint64_t times_next(const struct times *t, uint64_t after_ms)
-{
-    return t->local ? zone_next(&t->cron, &t->zone, after_ms) : cron_next(&t->cron, after_ms);
-}
-
-uint64_t durable_schedule_next(const struct schedule_spec *k, uint64_t after_ms)
-{
-    struct times t;
-    return times_read(k, &t) ? times_next(&t, after_ms) : 0;
-}
-
 /* The times after `since` that have come, the latest last; at most max + 1 of them are kept. */
-static size_t times_due(const struct times *t, uint64_t since_ms, uint64_t wall_ms, size_t keep,
-                        uint64_t out[MANIFEST_CATCH_UP_MAX + 1])
+static size_t times_due(const struct schedule_times *t, uint64_t since_ms, uint64_t wall_ms,
+                        size_t keep, uint64_t out[MANIFEST_CATCH_UP_MAX + 1])
 {
     size_t count = 0;
     uint64_t at = since_ms;
     for (int i = 0; i < MISSED_MAX; i++) {
-        at = times_next(t, at);
+        at = schedule_times_next(t, at);
         if (at == 0 || at > wall_ms) {
             break;
         }
@@ -225,8 +198,8 @@ static void fire_alone(struct core *c, struct core_time now, const struct catalo
 static void look(struct core *c, struct core_time now, const struct catalog_function *f,
                  const struct schedule_spec *k, uint32_t pending_max)
 {
-    struct times times;
-    if (!times_read(k, &times)) {
+    struct schedule_times times;
+    if (!schedule_times_read(k, &times)) {
         return;
     }
     uint64_t since = durable_schedule_since(c, f, k);
@@ -249,21 +222,6 @@ static void look(struct core *c, struct core_time now, const struct catalog_func
         if (!fire(c, now, f, k, due[i])) {
             return;
         }
-    }
-}
-
-const char *durable_hold(const struct core *c)
-{
-    return catalog_setting_find(&c->catalog, HOLD_SETTING, NULL);
-}
-
-void durable_hold_text(const struct core *c, char out[REASON_BYTES_MAX])
-{
-    const char *why = durable_hold(c);
-    out[0] = '\0';
-    if (why != NULL) {
-        (void)snprintf(out, REASON_BYTES_MAX,
-                       "durable work and schedules are held (%s) until " HOLD_FREE, why);
     }
 }
 

@@ -20,7 +20,7 @@
 #include "scheduler/core/invocations/durable.h"
 #include "scheduler/core/invocations/evictions.h"
 #include "scheduler/core/invocations/finishing.h"
-#include "scheduler/core/invocations/work_bounds.h"
+#include "scheduler/core/model/blockages.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
@@ -29,23 +29,6 @@
 #include <stdio.h>
 
 enum { WAIT_US = 12000000 }; /* longer than agents take to send a result twice */
-
-/* The refused outputs of a function. */
-struct refusals {
-    char function[NAME_BYTES_MAX + 1];
-    uint32_t outputs;
-    UT_hash_handle hh;
-};
-
-/* A namespace with refused outputs. */
-struct blockage {
-    struct name space;
-    uint32_t outputs;
-    struct refusals *functions;
-    uint64_t since_us;
-    char function[NAME_BYTES_MAX + 1], why[REASON_BYTES_MAX]; /* of the last refusal */
-    UT_hash_handle hh;
-};
 
 /* An invocation that was done and whose output is not stored yet. */
 struct unstored {
@@ -113,23 +96,9 @@ static void wait_for_output(struct core *c, struct core_time now, const struct r
 
 /* ---- Blocked namespaces ---- */
 
-static struct blockage *blockage_find(const struct core *c, const struct job_function *f)
-{
-    struct blockage *b;
-    HASH_FIND_STR(c->blockages, f->space->name.text, b);
-    return b;
-}
-
-static struct refusals *refusals_find(const struct blockage *b, const struct job_function *f)
-{
-    struct refusals *r;
-    HASH_FIND_STR(b->functions, f->name, r);
-    return r;
-}
-
 static void refusal_count(struct blockage *b, struct unstored *u, const struct job_function *f)
 {
-    struct refusals *r = refusals_find(b, f);
+    struct refusals *r = blockage_refusals_find(b, f);
     if (r == NULL) {
         r = mem_must(mem_zalloc(1, sizeof *r));
         (void)snprintf(r->function, sizeof r->function, "%s", f->name);
@@ -139,13 +108,6 @@ static void refusal_count(struct blockage *b, struct unstored *u, const struct j
     b->outputs++;
     u->refusals = r;
     u->blockage = b;
-}
-
-/* max: the refused outputs at which a function stops although attempts may free space. */
-static bool is_stopped(const struct blockage *b, const struct job_function *f, uint32_t max)
-{
-    const struct refusals *r = b == NULL ? NULL : refusals_find(b, f);
-    return b != NULL && (f->space->input_file_bytes == 0 || (r != NULL && r->outputs >= max));
 }
 
 static void block(struct core *c, struct core_time now, struct unstored *u,
@@ -179,17 +141,6 @@ static void take_refusal(struct core *c, struct core_time now, uint64_t peer,
     }
 }
 
-/* Small outputs are stored in the replicated state. */
-static bool memory_is_full(const struct core *c, const struct job_function *f, struct errmsg *msg)
-{
-    return f->state != NULL && !status_is_ok(work_bounds_outputs(c, f->state, msg));
-}
-
-bool unstored_blocks(const struct core *c, const struct job_function *f)
-{
-    return is_stopped(blockage_find(c, f), f, UNSTORED_REFUSED_MAX) || memory_is_full(c, f, NULL);
-}
-
 static void blockage_text(const struct blockage *b, char out[UNSTORED_TEXT_BYTES])
 {
     (void)snprintf(out, UNSTORED_TEXT_BYTES,
@@ -207,9 +158,9 @@ void unstored_explain(const struct core *c, const struct job_function *f, const 
         return;
     }
     struct errmsg msg;
-    if (is_stopped(b, f, 1)) {
+    if (blockage_stops(b, f, 1)) {
         blockage_text(b, out);
-    } else if (j != NULL && memory_is_full(c, f, &msg)) {
+    } else if (j != NULL && blockage_by_memory(c, f, &msg)) {
         (void)snprintf(out, UNSTORED_TEXT_BYTES, "%s", msg.text);
     }
 }

@@ -4,12 +4,8 @@
 
 #include "scheduler/core/base/parts.h"
 
-enum { UNSTORED_TEXT_BYTES = 2 * REASON_BYTES_MAX, UNSTORED_REFUSED_MAX = 16 };
+enum { UNSTORED_TEXT_BYTES = 2 * REASON_BYTES_MAX };
 
-/* Whether the payload stores have refused an output of the function's namespace that still waits,
- * or the namespace has filled its share of the memory. No attempt of the function starts
- * meanwhile. False while its attempts may still free the space of inputs. */
-bool unstored_blocks(const struct core *c, const struct job_function *f);
 /* Writes why that keeps the function's invocation j from finishing, or "". j NULL: any invocation,
  * and only for refused outputs. */
 void unstored_explain(const struct core *c, const struct job_function *f, const struct job *j,

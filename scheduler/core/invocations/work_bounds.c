@@ -3,9 +3,9 @@
 #include "common/share.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/base/memory_room.h"
-#include "scheduler/core/base/state_size.h"
 #include "scheduler/core/invocations/evictions.h"
 #include "scheduler/core/invocations/tenants.h"
+#include "scheduler/core/model/blockages.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/submit.h"
 #include "scheduler/core/model/work_in_flight.h"
@@ -14,22 +14,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-enum {
-    REFUSAL_SHOWN_US = 15000000, /* so that the alert does not flap while clients retry */
-    /* Spawns stop at three quarters of the memory and outputs at 15/16, because an invocation is a
-     * little larger once it has ended. */
-    OUTPUTS_FREE_PART = 15,
-    /* A namespace that is full of inputs must run them to get below its bound. So it may always
-     * keep outputs of this part of their size. */
-    OUTPUTS_PER_INPUTS_PART = 8,
-};
-
-#define FREE_RESULTS "release outputs, cancel or purge invocations, or lower --ttl"
-
-static uint64_t mib(uint64_t bytes)
-{
-    return (bytes + (1 << 19)) >> 20;
-}
+enum { REFUSAL_SHOWN_US = 15000000 }; /* so that the alert does not flap while clients retry */
 
 /* Remembers a refusal for the alert, and returns s. */
 static struct status noted(struct namespace_state *n, struct core_time now, struct status s,
@@ -70,7 +55,7 @@ struct status work_bounds_call(struct core *c, struct core_time now, const struc
                              " MiB); try again",
                              function ? "function" : "namespace",
                              function ? f->name : f->space->name.text, held->count,
-                             mib(held->bytes)),
+                             nearest_mib(held->bytes)),
                  msg);
 }
 
@@ -146,7 +131,7 @@ static struct status stored_check(const struct core *c, const struct growth *g, 
     return status_fail(msg, STATUS_LIMIT,
                        "namespace %s has reached its limit of stored invocations (%" PRIu64
                        ", with %" PRIu64 " MiB); " FREE_RESULTS,
-                       g->stored->name.text, g->stored->jobs, mib(g->stored->bytes));
+                       g->stored->name.text, g->stored->jobs, nearest_mib(g->stored->bytes));
 }
 
 static struct share_use files_use(const struct core *c, const struct growth *g)
@@ -163,10 +148,11 @@ static struct status files_check(const struct core *c, const struct growth *g, s
         share_fits_within(use, c->config.payload_files_bytes_max)) {
         return status_ok();
     }
-    return status_fail(
-        msg, STATUS_LIMIT,
-        "namespace %s has reached its share of limits.payloads (%" PRIu64 " of %" PRIu64 " MiB)",
-        g->stored->name.text, mib(use.own - g->file_bytes), mib(c->config.payload_files_bytes_max));
+    return status_fail(msg, STATUS_LIMIT,
+                       "namespace %s has reached its share of limits.payloads (%" PRIu64
+                       " of %" PRIu64 " MiB)",
+                       g->stored->name.text, nearest_mib(use.own - g->file_bytes),
+                       nearest_mib(c->config.payload_files_bytes_max));
 }
 
 static struct status space_check(const struct core *c, const struct growth *g, struct errmsg *msg)
@@ -288,30 +274,6 @@ void core_submit_work(struct core *c, struct core_time now, const struct command
     submit_admitted_work(c, now, cmd, user, done, data);
 }
 
-static bool outputs_fit(struct share_use use, uint64_t limit)
-{
-    return use.total <= limit && use.own / OUTPUTS_FREE_PART <= limit - use.total;
-}
-
-struct status work_bounds_outputs(const struct core *c, const struct function_state *f,
-                                  struct errmsg *msg)
-{
-    const struct job_table *t = &c->catalog.jobs;
-    const struct job_namespace *n = f->jobs->space;
-    const struct share_use count = {n->jobs, HASH_COUNT(t->jobs)}, bytes = {n->bytes, t->bytes};
-    TRY(state_size_takes_outputs(c, msg));
-    if (!namespaces_are_shared(c) ||
-        n->bytes - n->queued_bytes <= n->queued_bytes / OUTPUTS_PER_INPUTS_PART ||
-        (outputs_fit(bytes, CORE_WORK_BYTES_MAX) &&
-         outputs_fit(memory_use(count, bytes), c->work_bytes_max))) {
-        return status_ok();
-    }
-    return status_fail(msg, STATUS_LIMIT,
-                       "namespace %s has reached its limit of stored invocations (%" PRIu64
-                       ", with %" PRIu64 " MiB), so no attempt starts; " FREE_RESULTS,
-                       n->name.text, n->jobs, mib(n->bytes));
-}
-
 void work_bounds_round(struct core *c, const struct function_state *f)
 {
     if (f->jobs->waiting > 0 && !status_is_ok(work_bounds_outputs(c, f, NULL))) {
@@ -378,7 +340,7 @@ static struct status upload_size_check(const struct core *c, const struct job_na
                : status_fail(msg, STATUS_INVALID,
                              "the payload is larger than the %" PRIu64
                              " MiB that namespace %s can store; raise limits.payloads",
-                             mib(bound), n->name.text);
+                             nearest_mib(bound), n->name.text);
 }
 
 struct status work_bounds_part(struct core *c, struct core_time now, const struct command_part *p,

@@ -39,10 +39,6 @@ NODISCARD struct status work_bounds_part(struct core *c, struct core_time now,
 NODISCARD struct status work_bounds_request(struct core *c, struct core_time now,
                                             const struct command *cmd, const char *user,
                                             struct errmsg *msg);
-/* Whether the leader's memory takes more outputs of f's namespace. If not, none of its attempts
- * should start. Costs no lookup; msg may be NULL. core_output_check is for payload files. */
-NODISCARD struct status work_bounds_outputs(const struct core *c, const struct function_state *f,
-                                            struct errmsg *msg);
 /* Has evictable outputs deleted while work_bounds_outputs holds f's work. */
 void work_bounds_round(struct core *c, const struct function_state *f);
 

@@ -29,6 +29,11 @@ void function_rest(struct core *c, struct function_state *f)
     }
 }
 
+void rounds_hasten(struct core *c)
+{
+    c->round_soon = c->round_soon || c->awake_count <= AWAKE_AT_ONCE_MAX;
+}
+
 uint32_t function_serving(const struct function_state *f)
 {
     return function_staying(f) + (f->handover.leaving_serves ? f->handover.leaving : 0);

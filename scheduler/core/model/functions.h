@@ -122,6 +122,9 @@ static inline uint32_t revision_state_staying(const struct revision_state *s)
     return s->ready - s->leaving + s->starting;
 }
 
+/* So many awake functions are served without waiting for the next round. */
+enum { AWAKE_AT_ONCE_MAX = 64 };
+
 struct function_state *function_state_find(const struct core *c, const char *name);
 
 void function_wake(struct core *c, struct function_state *f);
@@ -143,5 +146,7 @@ struct revision_state *revision_state_get(struct function_state *f, const struct
 void revision_state_release(struct function_state *f, struct revision_state *s);
 /* Tells placement what the function's next instance needs. */
 void function_group_ask(struct core *c, const struct function_state *f);
+/* Capacity has come free: the next tick has a round, unless rounds are expensive. */
+void rounds_hasten(struct core *c);
 
 #endif

@@ -87,3 +87,11 @@ bool namespaces_are_shared(const struct core *c)
     const struct namespace_state *n = named == 1 ? namespace_state_find(c, "") : NULL;
     return named > 1 || (n != NULL && n->functions != NULL);
 }
+
+uint64_t namespace_created_ms(const struct core *c, const char *function)
+{
+    struct name space;
+    qname_namespace(function, &space);
+    const struct access_namespace *n = access_namespace_find(&c->catalog.access, space.text);
+    return n != NULL ? n->time_ms : strcmp(space.text, NAMESPACE_DEFAULT) == 0 ? 0 : UINT64_MAX;
+}

@@ -61,5 +61,8 @@ void namespace_state_leave(struct core *c, struct function_state *f);
 /* Whether the cluster has several namespaces; default counts only while it has functions. If not,
  * nothing is kept free for others. */
 bool namespaces_are_shared(const struct core *c);
+/* When the namespace of a qualified name was created: 0 for default, UINT64_MAX if it does not
+ * exist. */
+uint64_t namespace_created_ms(const struct core *c, const char *function);
 
 #endif

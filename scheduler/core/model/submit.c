@@ -237,3 +237,29 @@ void core_proposed(struct core *c, struct core_time now, uint64_t ticket, struct
     }
     done.done(done.data, status_of(o->code), o->message, index);
 }
+
+void pending_reply_send(void *data, struct status s, const char *message, uint64_t index)
+{
+    struct pending_reply *p = data;
+    const struct message answer = {
+        .type = MESSAGE_REPLY,
+        .request = p->request,
+        .reply = {.code = s.code,
+                  .message = status_is_ok(s) && p->success[0] != '\0' ? p->success : message,
+                  .index = index,
+                  .leader = s.code == STATUS_NOT_LEADER ? p->core->leader_address : ""}};
+    p->core->env.send(p->core->env.data, p->peer, &answer);
+    mem_free(p);
+}
+
+struct pending_reply *pending_reply_new(struct core *c, uint64_t peer, uint64_t request)
+{
+    return mem_must(
+        mem_dup(&(struct pending_reply){c, peer, request, ""}, sizeof(struct pending_reply)));
+}
+
+void admin_submit(struct core *c, struct core_time now, uint64_t peer, uint64_t request,
+                  const struct command *cmd)
+{
+    core_submit(c, now, cmd, pending_reply_send, pending_reply_new(c, peer, request));
+}

@@ -4,6 +4,12 @@
 
 #include "scheduler/core/base/parts.h"
 
+struct pending_reply {
+    struct core *core;
+    uint64_t peer, request;
+    char success[REASON_BYTES_MAX]; /* the reply's text on success; empty: the command's own */
+};
+
 /* The function that the command changes; NULL: it is of another kind. */
 const char *command_function(const struct command *cmd);
 /* Ends every open proposal with UNKNOWN. */
@@ -19,5 +25,11 @@ bool submit_is_allowed(struct core *c, struct core_time now, const struct comman
 /* Proposes a command that has passed the checks of core_submit_work, and counts it for the user. */
 void submit_admitted_work(struct core *c, struct core_time now, const struct command *cmd,
                           const char *user, core_done done, void *data);
+/* The data and the callback of a proposal whose result answers a request. */
+struct pending_reply *pending_reply_new(struct core *c, uint64_t peer, uint64_t request);
+void pending_reply_send(void *data, struct status s, const char *message, uint64_t index);
+/* Proposes the command, and answers the request with what comes of it. */
+void admin_submit(struct core *c, struct core_time now, uint64_t peer, uint64_t request,
+                  const struct command *cmd);
 
 #endif

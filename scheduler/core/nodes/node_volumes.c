@@ -6,6 +6,7 @@
 #include "scheduler/core/cluster/namespace_deletions.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
+#include "scheduler/core/model/namespace_states.h"
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/nodes/snapshot_orders.h"
 #include "scheduler/core/scaling/instance_states.h"

@@ -7,8 +7,10 @@
 #include "scheduler/core/invocations/schedules.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
+#include "scheduler/core/model/schedule_times.h"
 #include "scheduler/core/query/job_search.h"
 #include "scheduler/core/query/query_internal.h"
+#include "scheduler/core/scaling/demand.h"
 
 #include <string.h>
 

@@ -1,6 +1,6 @@
 /* What people ask about memory snapshots. */
+#include "scheduler/core/model/node_snapshots.h"
 #include "scheduler/core/model/nodes.h"
-#include "scheduler/core/nodes/node_snapshots.h"
 #include "scheduler/core/query/query_internal.h"
 
 #include <stdio.h>

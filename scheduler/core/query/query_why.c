@@ -13,6 +13,7 @@
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/model/start_phases.h"
 #include "scheduler/core/query/query_internal.h"
+#include "scheduler/core/scaling/demand.h"
 #include "scheduler/core/scaling/drain.h"
 #include "scheduler/core/scaling/keep_warm.h"
 #include "scheduler/core/scaling/trials.h"

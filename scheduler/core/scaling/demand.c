@@ -1,8 +1,77 @@
 #include "scheduler/core/scaling/demand.h"
 
+#include "common/manifest/keys.h"
 #include "scheduler/core/base/core_internal.h"
-#include "scheduler/core/invocations/durable.h"
+#include "scheduler/core/model/blockages.h"
 #include "scheduler/core/model/functions.h"
+#include "scheduler/state/settings.h"
+
+#include <stdio.h>
+
+const char *durable_hold(const struct core *c)
+{
+    return catalog_setting_find(&c->catalog, HOLD_SETTING, NULL);
+}
+
+void durable_hold_text(const struct core *c, char out[REASON_BYTES_MAX])
+{
+    const char *why = durable_hold(c);
+    out[0] = '\0';
+    if (why != NULL) {
+        (void)snprintf(out, REASON_BYTES_MAX,
+                       "durable work and schedules are held (%s) until " HOLD_FREE, why);
+    }
+}
+
+bool durable_may_start(const struct core *c, const struct function_state *f)
+{
+    return f->jobs != NULL && f->current != NULL && f->jobs->waiting > 0 &&
+           durable_hold(c) == NULL && !unstored_blocks(c, f->jobs);
+}
+
+static uint64_t smaller(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+/* Under a rate, demand includes the tokens that accrue until an instance is ready, or until an
+ * attempt has ended and freed its slot. */
+static uint64_t rate_horizon_us(const struct function_state *f)
+{
+    const uint64_t mean_us = (uint64_t)run_times_mean_us(&f->times);
+    return mean_us == 0 ? (uint64_t)f->times.start_us
+                        : smaller(mean_us, (uint64_t)f->times.start_us);
+}
+
+uint64_t durable_own_allowance(const struct core *c, uint64_t now_us,
+                               const struct function_state *f)
+{
+    if (!durable_may_start(c, f)) {
+        return 0;
+    }
+    const struct function_spec *spec = &f->current->spec;
+    return smaller(jobs_running_allowance(f->jobs->running, spec->running_max),
+                   bucket_allowance(f->jobs->bucket, spec_rate_nano(spec), spec->rate_burst, now_us,
+                                    rate_horizon_us(f)));
+}
+
+uint32_t durable_demand(const struct core *c, const struct function_state *f)
+{
+    /* With a free slot it is a limit that they wait for. */
+    const uint64_t own = f->free != NULL ? 0 : durable_own_allowance(c, c->round_us, f);
+    if (own == 0) {
+        return 0;
+    }
+    uint64_t count = f->jobs->waiting;
+    if (c->shared_limits) {
+        count = jobs_startable(&c->catalog.jobs, f->jobs, c->round_us, rate_horizon_us(f));
+    }
+    /* A function gives up its turn while it waits for capacity, but not its claim. */
+    if (count == 0 && f->pending_us != 0 && f->instances == NULL) {
+        count = 1;
+    }
+    return (uint32_t)smaller(smaller(count, own), CORE_INSTANCES_MAX);
+}
 
 uint32_t function_demand(const struct core *c, const struct function_state *f)
 {

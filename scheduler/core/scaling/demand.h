@@ -6,5 +6,17 @@
 
 /* The calls and durable invocations that wait for a slot. */
 uint32_t function_demand(const struct core *c, const struct function_state *f);
+/* Why no durable work starts and no schedule fires: the setting work.hold; NULL without it. */
+const char *durable_hold(const struct core *c);
+/* What keeps work from starting, and what ends that; empty: no hold. */
+void durable_hold_text(const struct core *c, char out[REASON_BYTES_MAX]);
+/* Returns how many durable invocations could start if there were slots. */
+uint32_t durable_demand(const struct core *c, const struct function_state *f);
+/* Returns how many attempts the function's own limits let start at that time. */
+uint64_t durable_own_allowance(const struct core *c, uint64_t now_us,
+                               const struct function_state *f);
+/* Whether durable invocations of the function wait, and neither a hold nor a blockage stops
+ * them. */
+bool durable_may_start(const struct core *c, const struct function_state *f);
 
 #endif

@@ -4,29 +4,20 @@
  * whose agent refuses calls, are looked at in every round. */
 #include "scheduler/core/scaling/instance_watch.h"
 
-#include "scheduler/core/actions/scale_changes.h"
 #include "scheduler/core/base/core_internal.h"
-#include "scheduler/core/invocations/instance_events.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
-#include "scheduler/core/model/nodes.h"
-#include "scheduler/core/nodes/label_updates.h"
-#include "scheduler/core/scaling/demand.h"
-#include "scheduler/core/scaling/drain.h"
 #include "scheduler/core/scaling/idle_cpu.h"
-#include "scheduler/core/scaling/instance_states.h"
 #include "scheduler/core/scaling/keep_warm.h"
-#include "scheduler/core/scaling/release_starts.h"
 #include "scheduler/core/scaling/rollout.h"
-#include "scheduler/placement/autoscale.h"
 
-static uint64_t start_due_us(const struct instance *i)
+uint64_t instance_start_due_us(const struct instance *i)
 {
     uint64_t own_ms = instance_is_live(i) ? i->side->revision->spec.startup_timeout_ms : 0;
     return i->start_seen_us + (START_GUARD_MS + own_ms) * 1000 + 1;
 }
 
-static uint64_t stop_due_us(const struct instance *i)
+uint64_t instance_stop_due_us(const struct instance *i)
 {
     return i->stop_sent_us + STOP_REPEAT_MS * UINT64_C(1000) + 1;
 }
@@ -37,7 +28,7 @@ static uint64_t life_due_us(const struct instance *i)
         return 0;
     }
     if (i->state == INSTANCE_STARTING || i->state == INSTANCE_STOPPING) {
-        return i->state == INSTANCE_STARTING ? start_due_us(i) : stop_due_us(i);
+        return i->state == INSTANCE_STARTING ? instance_start_due_us(i) : instance_stop_due_us(i);
     }
     if (i->inflight + i->foreign > 0 || i->shelf == SHELF_KEPT) {
         return UINT64_MAX;
@@ -60,106 +51,5 @@ void instance_watch_set(struct core *c, struct instance *i)
     uint64_t due_us = instance_watch_due_us(i);
     if (due_us != UINT64_MAX) {
         wheel_advance(&c->watches, &i->watch, due_us);
-    }
-}
-
-/* After a while one more is tried, or an eighth more, and so on: each may be refused, and what is
- * sent in vain is large. */
-static void try_withheld(struct core *c, struct core_time now, struct instance *i)
-{
-    if (i->withheld == 0 || now.mono_us - i->withheld_us < REFUSED_BACKOFF_MS * 1000) {
-        return;
-    }
-    uint32_t more = (i->concurrency - i->withheld) / 8 + 1;
-    i->withheld -= more < i->withheld ? more : i->withheld;
-    instance_refile(c, i);
-}
-
-/* Why an instance on which nothing runs stops now; NULL: it stays. */
-static const char *stop_reason(const struct core *c, struct core_time now, struct instance *i,
-                               char text[REASON_BYTES_MAX])
-{
-    const struct function_state *f = i->function;
-    bool current = instance_is_live(i);
-    if (i->excess != EXCESS_NONE) {
-        return i->excess == EXCESS_QUOTA  ? "its namespace exceeds its quota"
-               : i->excess == EXCESS_NODE ? "the CPU of its node is overbooked"
-                                          : SCALE_MAX_EXCEEDED;
-    }
-    if (rollout_is_of(i) && !rollout_serves(i)) {
-        return restart_replaces(i)               ? RESTART_STOP_REASON
-               : current && i->rotation.outdated ? "it has an old secret"
-               : current && i->misplaced_us != 0 ? label_updates_reason(c, i)
-               : current                         ? "the node is draining"
-               : core_settled(c, now)            ? "its revision is not current"
-                                                 : NULL;
-    }
-    if (i->side == f->canary) {
-        const bool idle = now.mono_us - i->used_us >= i->side->revision->spec.idle_ms * 1000;
-        return idle && release_starts_exceed(c, f) ? "the canary revision has more than it needs"
-                                                   : NULL;
-    }
-    const struct function_spec *spec = &f->current->spec;
-    const struct autoscale_view view = {.queued = function_demand(c, f),
-                                        .ready = function_staying(f),
-                                        .concurrency = i->concurrency,
-                                        .scale_min = scale_buffer_floor(f),
-                                        .scale_max = f->bounds.max};
-    if (f->warm != NULL) {
-        return autoscale_may_stop(&view, 0, 0) && keep_warm_stops(c, now, i, text) ? text : NULL;
-    }
-    return autoscale_may_stop(&view, (now.mono_us - i->used_us) / 1000, spec->idle_ms)
-               ? "idle for scaling.idle"
-               : NULL;
-}
-
-static void look_idle(struct core *c, struct core_time now, struct instance *i)
-{
-    char text[REASON_BYTES_MAX];
-    const char *reason = stop_reason(c, now, i, text);
-    if (reason != NULL) {
-        instance_retire(c, now, i, reason);
-    } else if (i->shelf == SHELF_IDLE && function_surplus(i->function) == 0 &&
-               i->side != i->function->canary) {
-        instance_keep(c, i);
-    }
-}
-
-static void look(struct core *c, struct core_time now, struct instance *i)
-{
-    try_withheld(c, now, i);
-    drain_instance(c, now, i);
-    label_updates_instance(c, now, i);
-    secret_updates_look(c, now, i);
-    bool overdue = i->state == INSTANCE_STARTING && now.mono_us >= start_due_us(i);
-    if (i->state == INSTANCE_STOPPING && now.mono_us >= stop_due_us(i)) {
-        i->stop_sent_us = now.mono_us;
-        instance_send_stop(c, i->node->peer, i->id, true, "again");
-    } else if (i->state == INSTANCE_STARTING && i->node->drain.on) {
-        instance_retire(c, now, i, "the node is draining");
-    } else if (i->state == INSTANCE_STARTING && i->misplaced_us != 0) {
-        instance_retire(c, now, i, label_updates_reason(c, i));
-    } else if (i->state == INSTANCE_STARTING && restart_replaces(i)) {
-        instance_retire(c, now, i, RESTART_STOP_REASON);
-    } else if (overdue && !instance_is_live(i)) {
-        instance_kill(c, now, i, "its revision was replaced while it started");
-    } else if (overdue) {
-        instance_send_stop(c, i->node->peer, i->id, true, "did not become ready in time");
-        i->unheard = true;
-        instance_gone(c, now, i, STATUS_TIMEOUT, "it did not become ready in time");
-        return;
-    } else if (i->state == INSTANCE_READY && i->inflight + i->foreign == 0) {
-        look_idle(c, now, i);
-        idle_cpu_look(c, now, i);
-    }
-    instance_watch_set(c, i);
-}
-
-void instance_watch_round(struct core *c, struct core_time now)
-{
-    struct wheel_entry due;
-    wheel_collect(&c->watches, now.mono_us, &due);
-    for (struct wheel_entry *e = wheel_next(&due); e != NULL; e = wheel_next(&due)) {
-        look(c, now, WHEEL_OWNER(e, struct instance, watch));
     }
 }

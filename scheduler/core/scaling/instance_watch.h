@@ -1,4 +1,4 @@
-/* What happens to an instance by time alone. */
+/* When an instance is next checked. invocations/instance_deadlines.c does the check. */
 #ifndef SCHEDULER_CORE_SCALING_INSTANCE_WATCH_H
 #define SCHEDULER_CORE_SCALING_INSTANCE_WATCH_H
 
@@ -8,7 +8,9 @@
 uint64_t instance_watch_due_us(const struct instance *i);
 /* Sees to it that the instance is looked at by then. */
 void instance_watch_set(struct core *c, struct instance *i);
-/* Looks at the instances whose time has come. */
-void instance_watch_round(struct core *c, struct core_time now);
+/* When the leader gives up the instance's start. */
+uint64_t instance_start_due_us(const struct instance *i);
+/* When the leader repeats the instance's stop. */
+uint64_t instance_stop_due_us(const struct instance *i);
 
 #endif

@@ -16,8 +16,8 @@
 #include "scheduler/core/base/decisions.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
+#include "scheduler/core/model/node_snapshots.h"
 #include "scheduler/core/model/nodes.h"
-#include "scheduler/core/nodes/node_snapshots.h"
 #include "scheduler/core/scaling/start_failures.h"
 
 #include <stdio.h>
@@ -60,12 +60,6 @@ bool restart_awaits_replacement(struct core_time now, const struct instance *i)
     return restart_replaces(i) &&
            now.mono_us < larger(i->used_us, f->restart.since_us) +
                              larger(f->current->spec.idle_ms * 1000, IDLE_US_MIN);
-}
-
-bool restart_outdates(const struct core *c, const struct snapshot_report *s)
-{
-    const struct catalog_function *f = catalog_function_find(&c->catalog, s->function);
-    return f != NULL && s->state == SNAPSHOT_OFFERED && s->made_ms < f->restarted_ms;
 }
 
 /* ---- The course of a restart ---- */

@@ -27,8 +27,6 @@ bool restart_replaces(const struct instance *i);
 bool restart_awaits_replacement(struct core_time now, const struct instance *i);
 /* Whether the instance is from before a finished restart, and so gets no more work. */
 bool restart_excludes(const struct instance *i);
-/* Whether the node's memory snapshot is from before its function's last restart. */
-bool restart_outdates(const struct core *c, const struct snapshot_report *s);
 
 /* "finished" once no old instance can get a new invocation, under any leader; "failed" while the
  * replacements do not start; "waiting" while they lack capacity; otherwise "running". */

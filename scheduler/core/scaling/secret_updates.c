@@ -17,6 +17,7 @@
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
+#include "scheduler/core/model/submit.h"
 #include "scheduler/core/scaling/instance_states.h"
 #include "scheduler/core/scaling/instance_watch.h"
 #include "scheduler/core/scaling/rollout.h"

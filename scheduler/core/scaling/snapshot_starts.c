@@ -4,7 +4,7 @@
 #include "scheduler/core/base/decisions.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
-#include "scheduler/core/nodes/node_snapshots.h"
+#include "scheduler/core/model/node_snapshots.h"
 #include "scheduler/core/scaling/demand.h"
 #include "scheduler/core/scaling/pool_fit.h"
 #include "scheduler/core/scaling/scale.h"

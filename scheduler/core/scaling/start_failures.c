@@ -2,18 +2,13 @@
  *
  *     refused by the agent (no room, a full disk, no lease): another node at once; when all nodes
  *     have refused, a little later each time
- *     failed: later each time, and on another node first; with nobody else to serve, those who
- *     wait are told why */
+ *     failed: later each time, and on another node first */
 #include "scheduler/core/scaling/start_failures.h"
 
 #include "scheduler/core/base/core_internal.h"
-#include "scheduler/core/invocations/calls.h"
-#include "scheduler/core/invocations/pinned_calls.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
-#include "scheduler/core/scaling/release_split.h"
-#include "scheduler/core/scaling/trials.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -101,23 +96,11 @@ const char *start_failure_explain(const struct revision_state *s, enum status_co
     return out;
 }
 
-void start_failed(struct core *c, struct core_time now, struct function_state *f,
-                  struct revision_state *s, enum status_code code, const char *message)
+void start_failed(struct core *c, struct core_time now, struct revision_state *s)
 {
     c->stats.starts_failed++;
     s->refused_changes = c->node_changes;
     s->backoff_until_us =
         now.mono_us + doubled(START_BACKOFF_MS_MIN, s->failures, START_BACKOFF_MS_MAX) * 1000;
     s->failures++;
-    if (s != f->side || s->ready + s->starting > 0) {
-        return;
-    }
-    char text[REASON_BYTES_MAX];
-    (void)snprintf(text, sizeof text, "an instance could not start: %s", message);
-    code = code == STATUS_OK ? STATUS_CRASHED : code;
-    pinned_calls_fail(c, now, s, code, text);
-    if (!f->handover.old_serves && !trial_goes_on(c, f) &&
-        (f->canary == NULL || !release_split_overflows(f))) {
-        calls_fail_queue(c, now, f, code, text);
-    }
 }

@@ -16,11 +16,10 @@ bool start_is_refused(enum status_code code);
 bool start_is_own_fault(enum status_code code);
 /* Nothing speaks against the side's next start any more. */
 void start_allowed(struct revision_state *s);
-/* Set when the side's next start may be tried, and tell those who wait if nobody serves them. */
+/* Set when the side's next start may be tried. */
 void start_refused(const struct core *c, struct core_time now, struct revision_state *s,
                    const char *node, const char *message);
-void start_failed(struct core *c, struct core_time now, struct function_state *f,
-                  struct revision_state *s, enum status_code code, const char *message);
+void start_failed(struct core *c, struct core_time now, struct revision_state *s);
 /* Returns the message of a failed start of the side, or out, which adds advice. */
 const char *start_failure_explain(const struct revision_state *s, enum status_code code,
                                   const char *message, char *out, size_t size);

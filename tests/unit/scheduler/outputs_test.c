@@ -9,6 +9,7 @@
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/invocations/evictions.h"
 #include "scheduler/core/invocations/unstored.h"
+#include "scheduler/core/model/blockages.h"
 #include "tests/unit/scheduler/durable_kit.h"
 
 static void version(struct world *w, uint32_t number)

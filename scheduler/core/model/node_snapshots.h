@@ -1,6 +1,6 @@
 /* Which memory snapshots nodes have. */
-#ifndef SCHEDULER_CORE_NODES_NODE_SNAPSHOTS_H
-#define SCHEDULER_CORE_NODES_NODE_SNAPSHOTS_H
+#ifndef SCHEDULER_CORE_MODEL_NODE_SNAPSHOTS_H
+#define SCHEDULER_CORE_MODEL_NODE_SNAPSHOTS_H
 
 #include "scheduler/core/base/parts.h"
 
@@ -22,5 +22,7 @@ bool node_offers_snapshot(const struct node *n, const struct catalog_revision *r
 size_t node_snapshot_sources(const struct core *c, const struct node *n,
                              const struct catalog_revision *r, uint64_t turn,
                              struct pair out[SNAPSHOT_SOURCES_MAX]);
+/* Tells the agent to delete the snapshot, unless it has. Returns whether the snapshot exists. */
+bool snapshot_discard(struct core *c, const struct node *n, const struct snapshot_report *s);
 
 #endif

@@ -1,9 +1,9 @@
 /* Which memory snapshots nodes have: soft state, from what agents report. */
-#include "scheduler/core/nodes/node_snapshots.h"
+#include "scheduler/core/model/node_snapshots.h"
 
+#include "proto/snapshot_deleted.h"
 #include "proto/volumes.h"
 #include "scheduler/core/base/core_internal.h"
-#include "scheduler/core/cluster/namespace_deletions.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/nodes.h"
 
@@ -60,6 +60,42 @@ void node_snapshots_keep(struct core *c, struct node *n, const struct snapshot_i
         }
     }
     node_snapshots_sweep(c, n);
+}
+
+/* Whether the snapshot is a deleted namespace's, as a node that was lost may have. This compares
+ * the node's clock with cluster time. log_predates_namespace does the same for instances. */
+/* A snapshot that was never completed has no time. It is its namespace's if the revision is. */
+static bool snapshot_is_orphan(const struct core *c, const struct snapshot_report *s)
+{
+    const uint64_t since_ms = namespace_created_ms(c, s->function);
+    if (s->made_ms != 0 && s->made_ms < since_ms) {
+        return true;
+    }
+    const struct catalog_function *f = catalog_function_find(&c->catalog, s->function);
+    return since_ms != 0 && s->state != SNAPSHOT_MAKING &&
+           (s->made_ms == 0 || snapshot_is_deleted(s)) &&
+           (f == NULL || catalog_revision_find(f, &s->revision) == NULL);
+}
+
+bool snapshot_discard(struct core *c, const struct node *n, const struct snapshot_report *s)
+{
+    if (snapshot_is_deleted(s)) {
+        return false;
+    }
+    /* No order has this number, so the reply is dropped. The next inventory shows the result. */
+    const struct message m = {.type = MESSAGE_SNAPSHOT_ORDER,
+                              .request = CORE_SNAPSHOT_REQUEST,
+                              .term = c->term,
+                              .snapshot_order = {.revision = s->revision, .action = "delete"}};
+    c->env.send(c->env.data, n->peer, &m);
+    return true;
+}
+
+/* Whether the node's memory snapshot is from before its function's last restart. */
+static bool restart_outdates(const struct core *c, const struct snapshot_report *s)
+{
+    const struct catalog_function *f = catalog_function_find(&c->catalog, s->function);
+    return f != NULL && s->state == SNAPSHOT_OFFERED && s->made_ms < f->restarted_ms;
 }
 
 void node_snapshots_sweep(struct core *c, struct node *n)
