@@ -78,6 +78,7 @@ skep_library(scheduler_core
     model/alerts.c
     model/blockages.c
     model/encryption.c
+    model/exercise_states.c
     model/functions.c
     model/instances.c
     model/log_owners.c
@@ -98,7 +99,6 @@ skep_library(scheduler_core
     model/work_in_flight.c
     nodes/conflicts.c
     nodes/isolation.c
-    nodes/label_updates.c
     nodes/lead_messages.c
     nodes/node_events.c
     nodes/node_volumes.c
@@ -159,6 +159,7 @@ skep_library(scheduler_core
     scaling/instance_watch.c
     scaling/keep_warm.c
     scaling/keep_warm_texts.c
+    scaling/label_updates.c
     scaling/namespace_capacity.c
     scaling/obstacles.c
     scaling/pool_fit.c

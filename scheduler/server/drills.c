@@ -5,6 +5,7 @@
 #include "scheduler/core/access/access_rows.h"
 #include "scheduler/core/base/answer_table.h"
 #include "scheduler/core/cluster/exercise_runs.h"
+#include "scheduler/core/model/exercise_states.h"
 #include "scheduler/server/base/own_faults.h"
 
 #include <stdio.h>

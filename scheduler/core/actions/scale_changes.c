@@ -83,14 +83,6 @@ struct status make_function_scale(const struct action *a, struct command *out)
 
 /* ---- Following the catalog ---- */
 
-void scale_changes_follow(struct core *c, struct function_state *f,
-                          const struct catalog_function *known)
-{
-    f->bounds = known == NULL ? (struct scale_bounds){0} : scale_bounds_of(known);
-    const uint64_t due_ms = known == NULL ? UINT64_MAX : scale_overrides_due_ms(&known->overrides);
-    c->scale_ends_ms = due_ms < c->scale_ends_ms ? due_ms : c->scale_ends_ms;
-}
-
 /* A rollout's replacements do not count. */
 bool scale_changes_exceed(const struct function_state *f)
 {

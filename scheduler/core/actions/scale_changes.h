@@ -7,9 +7,6 @@
 
 #define SCALE_MAX_EXCEEDED "the function has more instances than scaling.max"
 
-/* Sets f->bounds from the catalog's function; known is NULL once the function is deleted. */
-void scale_changes_follow(struct core *c, struct function_state *f,
-                          const struct catalog_function *known);
 /* Whether the function has more instances than a lowered max allows. */
 bool scale_changes_exceed(const struct function_state *f);
 /* Stops such instances, each once it runs nothing. */

@@ -88,7 +88,7 @@ struct core {
     struct wheel leases, node_looks;
     struct pool_states *pools;    /* pool_states.h; NULL until the leader has a pool */
     struct pool_sizings *sizings; /* pool_sizing.h */
-    struct exercise_runs *runs;   /* exercise_runs.h; NULL until the leader has a run */
+    struct exercise_runs *runs;   /* exercise_states.h; NULL until the leader has a run */
     struct gateway *gateways;     /* gateways.h */
     struct fleet *fleet;
     enum fleet_policy policy;

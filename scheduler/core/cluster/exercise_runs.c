@@ -2,6 +2,7 @@
 
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/invocations/call_faults.h"
+#include "scheduler/core/model/exercise_states.h"
 #include "scheduler/core/model/nodes.h"
 
 #include <stdio.h>
@@ -15,55 +16,14 @@ enum {
     GRACE_US = 1500000,
 };
 
-struct run_stop {
-    struct id128 run;
-    char by[2 * NAME_BYTES_MAX];
-    UT_hash_handle hh;
-};
-
-struct exercise_runs *exercise_runs_of(struct core *c)
-{
-    if (c->runs == NULL) {
-        c->runs = mem_must(mem_zalloc(1, sizeof *c->runs));
-    }
-    return c->runs;
-}
-
-/* all: also those of runs that are still open. */
-static void stops_prune(struct core *c, bool all)
-{
-    struct run_stop *s, *next;
-    HASH_ITER(hh, c->runs->stops, s, next) {
-        const struct state_exercise *e = exercise_of_run(&c->catalog, s->run);
-        if (all || e == NULL || e->verdict != EXERCISE_RUNNING) {
-            HASH_DEL(c->runs->stops, s);
-            mem_free(s);
-        }
-    }
-}
-
 void exercise_runs_close(struct core *c)
 {
     if (c->runs != NULL) {
         call_faults_clear(c);
-        stops_prune(c, true);
+        exercise_stops_prune(c, true);
         mem_free(c->runs);
         c->runs = NULL;
     }
-}
-
-const char *exercise_runs_stopper(const struct core *c, struct id128 run)
-{
-    const struct run_stop *s = NULL;
-    if (c->runs != NULL) {
-        HASH_FIND(hh, c->runs->stops, &run, sizeof run, s);
-    }
-    return s == NULL ? NULL : s->by;
-}
-
-bool exercise_runs_goes_on(const struct core *c, const struct state_exercise *e)
-{
-    return e->verdict == EXERCISE_RUNNING && exercise_runs_stopper(c, e->run) == NULL;
 }
 
 /* ---- Ends that the leader commits ---- */
@@ -105,7 +65,7 @@ static void look(struct core *c, struct core_time now)
 {
     struct exercise_runs *r = exercise_runs_of(c);
     r->look_us = now.mono_us + LOOK_EVERY_US;
-    stops_prune(c, false);
+    exercise_stops_prune(c, false);
     if (!c->leader) {
         call_faults_clear(c);
         return;
@@ -165,15 +125,6 @@ void exercise_runs_applied(struct core *c, struct core_time now, const struct co
 
 /* ---- Stops ---- */
 
-static void stop_note(struct core *c, const struct state_exercise *e, const char *by)
-{
-    struct exercise_runs *r = exercise_runs_of(c);
-    struct run_stop *s = mem_must(mem_zalloc(1, sizeof *s));
-    s->run = e->run;
-    (void)snprintf(s->by, sizeof s->by, "%s", by);
-    HASH_ADD(hh, r->stops, run, sizeof s->run, s);
-}
-
 static bool stop_covers(const struct core *c, struct id128 run, const struct state_exercise *e)
 {
     return exercise_runs_goes_on(c, e) && (id_is_zero(run) || id_compare(run, e->run) == 0);
@@ -183,7 +134,7 @@ void exercise_runs_stop(struct core *c, struct core_time now, struct id128 run, 
 {
     for (const struct catalog_exercise *x = c->catalog.exercises; x != NULL; x = x->next) {
         if (stop_covers(c, run, &x->record)) {
-            stop_note(c, &x->record, by);
+            exercise_stop_note(c, &x->record, by);
         }
     }
     look(c, now);
@@ -210,7 +161,7 @@ struct status exercise_runs_take_stop(struct core *c, struct core_time now, uint
          x = x->next) {
         const struct state_exercise *e = &x->record;
         if (stop_covers(c, run, e) && may_stop(c, e)) {
-            stop_note(c, e, p->by);
+            exercise_stop_note(c, e, p->by);
             stopped = e;
             count++;
         } else if (stop_covers(c, run, e)) {

@@ -11,26 +11,12 @@
 #include "scheduler/core/core.h"
 #include "scheduler/state/exercises.h"
 
-struct call_fault;
-struct run_stop;
 struct table;
 
-struct exercise_runs {
-    struct call_fault *faults; /* call_faults.h */
-    struct run_stop *stops;
-    uint64_t look_us;        /* when the tick looks at the records next */
-    uint64_t term, leads_us; /* the last term that this scheduler led in, and since when */
-    uint32_t pending;        /* proposals */
-};
-
-/* Returns core.runs, which it creates on first use. */
-struct exercise_runs *exercise_runs_of(struct core *c);
 void exercise_runs_close(struct core *c);
 void exercise_runs_tick(struct core *c, struct core_time now);
 /* Follows a command that was applied with success. */
 void exercise_runs_applied(struct core *c, struct core_time now, const struct command *cmd);
-/* Whether the run is open, and no stop of it waits to be committed. */
-bool exercise_runs_goes_on(const struct core *c, const struct state_exercise *e);
 
 /* query/query_exercises.c */
 void exercise_alerts(struct core *c, struct core_time now);
@@ -46,8 +32,6 @@ void exercise_runs_stop(struct core *c, struct core_time now, struct id128 run, 
 NODISCARD struct status exercise_runs_take_stop(struct core *c, struct core_time now, uint64_t peer,
                                                 struct id128 run, bool *of_cluster,
                                                 struct errmsg *msg);
-/* The user whose stop of that run is not committed yet; NULL: there is none. */
-const char *exercise_runs_stopper(const struct core *c, struct id128 run);
 /* Answers a drill whose fault the leader causes itself, as a daemon would. target: "agent/NAME", or
  * "function/NAME". The order itself is the committed step. out->message is valid until the next
  * event. */

@@ -11,7 +11,6 @@
 #include "scheduler/core/model/submit.h"
 #include "scheduler/core/nodes/node_volumes.h"
 
-#include <stdio.h>
 #include <string.h>
 
 enum { LOOK_US = 250000 };
@@ -23,12 +22,6 @@ struct namespace_deletion {
     struct namespace_deletion *prev, *next;
 };
 
-struct stray {
-    struct id128 id;
-    struct name function;
-    UT_hash_handle hh;
-};
-
 static bool is_in(const char *function, const struct name *space)
 {
     struct name own;
@@ -37,31 +30,6 @@ static bool is_in(const char *function, const struct name *space)
 }
 
 /* ---- What nodes have ---- */
-
-void strays_note(struct node *n, const struct instance_report *r)
-{
-    struct stray *s;
-    HASH_FIND(hh, n->strays, &r->instance, sizeof r->instance, s);
-    if (s != NULL && r->state == INSTANCE_ENDED) {
-        HASH_DEL(n->strays, s);
-        mem_free(s);
-    } else if (s == NULL && r->state != INSTANCE_ENDED &&
-               HASH_COUNT(n->strays) < NODE_INSTANCES_MAX) {
-        s = mem_must(mem_zalloc(1, sizeof *s));
-        s->id = r->instance;
-        (void)snprintf(s->function.text, sizeof s->function.text, "%s", r->function);
-        HASH_ADD(hh, n->strays, id, sizeof s->id, s);
-    }
-}
-
-void strays_clear(struct node *n)
-{
-    struct stray *s, *next;
-    HASH_ITER(hh, n->strays, s, next) {
-        HASH_DEL(n->strays, s);
-        mem_free(s);
-    }
-}
 
 /* ---- What a deletion waits for ---- */
 

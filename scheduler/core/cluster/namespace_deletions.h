@@ -19,8 +19,4 @@ void namespace_deletions_close(struct core *c);
 /* Drops the soft state of a namespace whose deletion was applied. */
 void namespace_deleted(struct core *c, const char *space);
 
-/* Follows an instance that the agent reports and the leader does not track, until it has ended. */
-void strays_note(struct node *n, const struct instance_report *r);
-void strays_clear(struct node *n);
-
 #endif

@@ -1,9 +1,9 @@
 #include "scheduler/core/invocations/call_faults.h"
 
 #include "scheduler/core/base/core_internal.h"
-#include "scheduler/core/cluster/exercise_runs.h"
 #include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/invocations/dispatch.h"
+#include "scheduler/core/model/exercise_states.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"

@@ -1,6 +1,5 @@
 #include "scheduler/core/invocations/function_sync.h"
 
-#include "scheduler/core/actions/scale_changes.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/invocations/calls.h"
 #include "scheduler/core/invocations/pinned_calls.h"
@@ -114,6 +113,15 @@ static void changed(struct core *c, struct function_state *f, const struct catal
     trial_changed(c, f);
     f->replacing = false;
     claim_forget(c, f);
+}
+
+/* Sets f->bounds from the catalog's function; known is NULL once the function is deleted. */
+static void scale_changes_follow(struct core *c, struct function_state *f,
+                                 const struct catalog_function *known)
+{
+    f->bounds = known == NULL ? (struct scale_bounds){0} : scale_bounds_of(known);
+    const uint64_t due_ms = known == NULL ? UINT64_MAX : scale_overrides_due_ms(&known->overrides);
+    c->scale_ends_ms = due_ms < c->scale_ends_ms ? due_ms : c->scale_ends_ms;
 }
 
 static void follow(struct core *c, struct core_time now, struct function_state *f,

@@ -1,7 +1,6 @@
 #include "scheduler/core/invocations/instance_events.h"
 
 #include "scheduler/core/base/core_internal.h"
-#include "scheduler/core/cluster/namespace_deletions.h"
 #include "scheduler/core/invocations/calls.h"
 #include "scheduler/core/invocations/dispatch.h"
 #include "scheduler/core/invocations/function_sync.h"

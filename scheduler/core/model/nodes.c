@@ -6,6 +6,7 @@
 #include "scheduler/state/node_labels.h"
 #include "scheduler/state/pools.h"
 
+#include <stdio.h>
 #include <string.h>
 
 enum { SOURCES_TRIED = 16 }; /* Some nodes have no address for others. */
@@ -133,4 +134,29 @@ struct node *node_of_peer(const struct core *c, uint64_t peer)
     const struct peer *p = peer_find(c, peer);
     struct node *n = p == NULL || p->who.role != ROLE_AGENT ? NULL : node_find(c, p->who.name.text);
     return n != NULL && n->peer == peer ? n : NULL;
+}
+
+void strays_note(struct node *n, const struct instance_report *r)
+{
+    struct stray *s;
+    HASH_FIND(hh, n->strays, &r->instance, sizeof r->instance, s);
+    if (s != NULL && r->state == INSTANCE_ENDED) {
+        HASH_DEL(n->strays, s);
+        mem_free(s);
+    } else if (s == NULL && r->state != INSTANCE_ENDED &&
+               HASH_COUNT(n->strays) < NODE_INSTANCES_MAX) {
+        s = mem_must(mem_zalloc(1, sizeof *s));
+        s->id = r->instance;
+        (void)snprintf(s->function.text, sizeof s->function.text, "%s", r->function);
+        HASH_ADD(hh, n->strays, id, sizeof s->id, s);
+    }
+}
+
+void strays_clear(struct node *n)
+{
+    struct stray *s, *next;
+    HASH_ITER(hh, n->strays, s, next) {
+        HASH_DEL(n->strays, s);
+        mem_free(s);
+    }
 }

@@ -97,6 +97,13 @@ struct node {
     UT_hash_handle hh;
 };
 
+/* An instance that its node has reported, and that the leader does not know. */
+struct stray {
+    struct id128 id;
+    struct name function;
+    UT_hash_handle hh;
+};
+
 struct node *node_find(const struct core *c, const char *name);
 /* A round looks at the node's drain, isolation checks and CPU by then; 0: the next one. */
 void node_look_at(struct core *c, struct node *n, uint64_t due_us);
@@ -128,5 +135,8 @@ void drain_changed(struct node *n);
 void label_updates_follow(const struct core *c, struct node *n);
 /* Takes the node's admission, mode and labels from the catalog. */
 void node_follow_catalog(struct core *c, struct node *n);
+/* Follows an instance that the agent reports and the leader does not track, until it has ended. */
+void strays_note(struct node *n, const struct instance_report *r);
+void strays_clear(struct node *n);
 
 #endif

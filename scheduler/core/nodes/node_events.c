@@ -12,7 +12,6 @@
 #include "scheduler/core/model/usage_levels.h"
 #include "scheduler/core/nodes/conflicts.h"
 #include "scheduler/core/nodes/isolation.h"
-#include "scheduler/core/nodes/label_updates.h"
 #include "scheduler/core/nodes/lead_messages.h"
 #include "scheduler/core/nodes/node_volumes.h"
 #include "scheduler/core/nodes/reports.h"
@@ -20,6 +19,7 @@
 #include "scheduler/core/scaling/drain.h"
 #include "scheduler/core/scaling/idle_cpu.h"
 #include "scheduler/core/scaling/instance_states.h"
+#include "scheduler/core/scaling/label_updates.h"
 #include "scheduler/core/stats/meter.h"
 
 #include <stdio.h>

@@ -2,6 +2,7 @@
 #include "common/units.h"
 #include "scheduler/core/cluster/exercise_runs.h"
 #include "scheduler/core/invocations/call_faults.h"
+#include "scheduler/core/model/exercise_states.h"
 #include "scheduler/core/query/query_internal.h"
 
 #include <stdio.h>

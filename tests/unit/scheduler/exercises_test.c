@@ -6,6 +6,7 @@
 #include <cmocka.h>
 
 #include "scheduler/core/cluster/exercise_runs.h"
+#include "scheduler/core/model/exercise_states.h"
 #include "scheduler/state/audit_rows.h"
 #include "tests/unit/scheduler/durable_kit.h"
 #include "tests/unit/scheduler/namespace_kit.h"

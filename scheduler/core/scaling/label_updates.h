@@ -2,8 +2,8 @@
  * change. An instance whose node lacks a label of placement.require is misplaced: another instance
  * takes over from it, as on a draining node (rollout.c). So is an instance with data_class phi on
  * a node that encryption.h excludes. */
-#ifndef SCHEDULER_CORE_NODES_LABEL_UPDATES_H
-#define SCHEDULER_CORE_NODES_LABEL_UPDATES_H
+#ifndef SCHEDULER_CORE_SCALING_LABEL_UPDATES_H
+#define SCHEDULER_CORE_SCALING_LABEL_UPDATES_H
 
 #include "scheduler/core/base/parts.h"
 

@@ -1,4 +1,4 @@
-#include "scheduler/core/nodes/label_updates.h"
+#include "scheduler/core/scaling/label_updates.h"
 
 #include "scheduler/core/access/access_rows.h"
 #include "scheduler/core/base/core_internal.h"
