@@ -10,7 +10,6 @@
 #include "scheduler/core/invocations/dispatch.h"
 #include "scheduler/core/invocations/function_sync.h"
 #include "scheduler/core/invocations/instance_deadlines.h"
-#include "scheduler/core/invocations/limit_turns.h"
 #include "scheduler/core/invocations/work_bounds.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/namespace_states.h"
@@ -44,34 +43,6 @@ bool rounds_may_rest(const struct function_state *f)
     return f->side->ready - f->side->leaving + f->side->starting >= f->bounds.min;
 }
 
-/* attempts: the count of durable attempts when the pass began. The end of a hold can fill every
- * slot. */
-static void serve(struct core *c, struct core_time now, struct function_state *f, uint64_t attempts)
-{
-    if (f->free != NULL && c->stats.attempts_durable >= attempts + DISPATCH_STARTS_MAX) {
-        c->round_soon = true;
-        return;
-    }
-    dispatch(c, now, f);
-    if (f->jobs->waiting > 0) {
-        limit_turns_enter(c, now, f);
-    }
-}
-
-void rounds_node_gained(struct core *c, struct core_time now)
-{
-    c->node_changes++;
-    if (c->awake_count > AWAKE_AT_ONCE_MAX) {
-        c->round_soon = true;
-        return;
-    }
-    uint64_t attempts = c->stats.attempts_durable;
-    for (struct function_state *f = c->awake; f != NULL; f = f->awake_next) {
-        serve(c, now, f, attempts);
-    }
-    allocation_round(c, now);
-}
-
 static void functions_serve(struct core *c, struct core_time now)
 {
     struct function_state *f, *next;
@@ -81,7 +52,7 @@ static void functions_serve(struct core *c, struct core_time now)
         if (f->share.held[HOLDING_LEAVING].instances == 0 && rollout_wanted(f) > 0) {
             rollout_update(c, now, f); /* What was to be replaced has just stopped as idle. */
         }
-        serve(c, now, f, attempts);
+        dispatch_in_pass(c, now, f, attempts);
         if (f->current == NULL) {
             calls_fail_queue(c, now, f, STATUS_NOT_FOUND, "the function was deleted");
         } else if (f->current->spec.concurrency == 0) {

@@ -7,8 +7,6 @@
 
 /* Runs a round if one is due. */
 void rounds_tick(struct core *c, struct core_time now);
-/* A node has come, or can do more than before: what waits may go there. */
-void rounds_node_gained(struct core *c, struct core_time now);
 /* Whether a round would find nothing to do for the function, however much time passes. */
 bool rounds_may_rest(const struct function_state *f);
 

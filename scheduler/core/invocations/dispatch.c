@@ -297,3 +297,16 @@ void dispatch_fail_all(struct core *c, struct core_time now)
     }
     CHECK(c->calls.count == 0);
 }
+
+void dispatch_in_pass(struct core *c, struct core_time now, struct function_state *f,
+                      uint64_t attempts)
+{
+    if (f->free != NULL && c->stats.attempts_durable >= attempts + DISPATCH_STARTS_MAX) {
+        c->round_soon = true;
+        return;
+    }
+    dispatch(c, now, f);
+    if (f->jobs->waiting > 0) {
+        limit_turns_enter(c, now, f);
+    }
+}

@@ -31,5 +31,9 @@ void dispatch_fail_all(struct core *c, struct core_time now);
 /* Ends an attempt that an exercise has held, as a result with that code would. */
 void dispatch_end_held(struct core *c, struct core_time now, struct attempt *a,
                        enum status_code code, const char *message);
+/* Dispatches for one function of a pass over all awake functions. attempts: the count of durable
+ * attempts when the pass began. The end of a hold can fill every slot. */
+void dispatch_in_pass(struct core *c, struct core_time now, struct function_state *f,
+                      uint64_t attempts);
 
 #endif

@@ -1,9 +1,10 @@
 #include "scheduler/core/nodes/node_events.h"
 
 #include "scheduler/core/base/core_internal.h"
-#include "scheduler/core/cluster/namespace_deletions.h"
+#include "scheduler/core/invocations/dispatch.h"
 #include "scheduler/core/invocations/instance_events.h"
 #include "scheduler/core/invocations/nested_cancels.h"
+#include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/node_gpus.h"
 #include "scheduler/core/model/node_images.h"
@@ -15,7 +16,6 @@
 #include "scheduler/core/nodes/lead_messages.h"
 #include "scheduler/core/nodes/node_volumes.h"
 #include "scheduler/core/nodes/reports.h"
-#include "scheduler/core/rounds.h"
 #include "scheduler/core/scaling/drain.h"
 #include "scheduler/core/scaling/idle_cpu.h"
 #include "scheduler/core/scaling/instance_states.h"
@@ -229,6 +229,20 @@ static void keep_encryption(struct node *n, const char *method, const char *why,
     (void)snprintf(e->method, sizeof e->method, "%s", method == NULL ? "" : method);
     (void)snprintf(e->why, sizeof e->why, "%s", why == NULL ? "" : why);
     (void)snprintf(e->plaintext, sizeof e->plaintext, "%s", plaintext == NULL ? "" : plaintext);
+}
+
+void rounds_node_gained(struct core *c, struct core_time now)
+{
+    c->node_changes++;
+    if (c->awake_count > AWAKE_AT_ONCE_MAX) {
+        c->round_soon = true;
+        return;
+    }
+    uint64_t attempts = c->stats.attempts_durable;
+    for (struct function_state *f = c->awake; f != NULL; f = f->awake_next) {
+        dispatch_in_pass(c, now, f, attempts);
+    }
+    allocation_round(c, now);
 }
 
 void nodes_register(struct core *c, struct core_time now, uint64_t peer, const struct message *m)

@@ -5,7 +5,6 @@
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/nodes/node_events.h"
 #include "scheduler/core/pools/pool_moves.h"
-#include "scheduler/core/rounds.h"
 
 #include <string.h>
 
