@@ -12,6 +12,7 @@ skep_library(scheduler_server
     relays.c
     requests.c
     server.c
+    session_events.c
     stopping.c
     archive/audit_files.c
     archive/audit_leader.c
@@ -30,6 +31,7 @@ skep_library(scheduler_server
     base/offload.c
     base/own_faults.c
     base/roles.c
+    base/server_internal.c
     base/sessions.c
     deploy/chunk_encryption.c
     deploy/chunk_pull.c

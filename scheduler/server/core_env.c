@@ -17,8 +17,6 @@
 #include "scheduler/server/payload_adapter.h"
 #include "scheduler/state/revoked_list.h"
 
-#include <openssl/rand.h>
-
 /* Work on its way into the log leaves room for every other change. */
 _Static_assert((int)CORE_WORK_PENDING_BYTES_MAX <= (int)REPLICA_PROPOSAL_BYTES_MAX / 2,
                "the replica takes more than durable work may fill");
@@ -82,17 +80,6 @@ static const char *core_refusal(void *data)
 {
     struct server *s = data;
     return replica_refusal(s->replica);
-}
-
-/* From a pool: each draw from OpenSSL costs a system call, and every call takes two numbers. */
-uint64_t core_env_random(void *data)
-{
-    struct server *s = data;
-    if (s->random_left == 0) {
-        CHECK(RAND_bytes((unsigned char *)s->random, sizeof s->random) == 1);
-        s->random_left = RANDOM_POOL;
-    }
-    return s->random[--s->random_left];
 }
 
 const struct core_env *core_env_table(void)

@@ -1,6 +1,6 @@
 /* The scheduler as a whole: opens its parts in their order, gives them time, and stops them in the
- * reverse order. sessions.c has the connections, core_env.c what lies between the core and the
- * replica. */
+ * reverse order. session_events.c has the connections, and core_env.c what lies between the core
+ * and the replica. */
 #include "common/log.h"
 #include "common/mem.h"
 #include "common/memory_limit.h"
@@ -24,30 +24,8 @@
 #include "scheduler/server/payload_adapter.h"
 #include "scheduler/server/stopping.h"
 
-#include <errno.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/stat.h>
-#include <time.h>
-
-struct core_time server_now(const struct server *s)
-{
-    (void)s;
-    struct timespec t;
-    (void)clock_gettime(CLOCK_REALTIME, &t);
-    return (struct core_time){.mono_us = uv_hrtime() / 1000,
-                              .unix_ms = (uint64_t)t.tv_sec * 1000 + (uint64_t)t.tv_nsec / 1000000};
-}
-
-/* FNV-1a: a scheduler's name is its Raft id, so that no number has to be kept in step with it. */
-uint64_t member_id_of(const char *name)
-{
-    uint64_t h = UINT64_C(0xcbf29ce484222325);
-    for (; *name != '\0'; name++) {
-        h = (h ^ (uint8_t)*name) * UINT64_C(0x100000001b3);
-    }
-    return h == 0 ? 1 : h;
-}
 
 /* ---- Opening ---- */
 
@@ -109,14 +87,6 @@ static void on_maintenance(uv_timer_t *timer)
     }
 }
 
-struct status server_make_folder(const char *folder, struct errmsg *msg)
-{
-    if (mkdir(folder, 0700) != 0 && errno != EEXIST) {
-        return status_fail(msg, status_from_errno(errno), "%s: %s", folder, strerror(errno));
-    }
-    return status_ok();
-}
-
 static struct core_access access_of(const struct config_access *from)
 {
     static const uint32_t modes[] = {[CONFIG_ACCESS_OFF] = ACCESS_OFF,
@@ -163,30 +133,6 @@ static struct status open_parts(struct server *s, struct errmsg *msg)
     events.data = s;
     TRY(link_hub_open(&s->hub, s->loop, &own, &limits, &events, msg));
     return payload_adapter_open(s, msg); /* Last: it cannot be taken apart outside the loop. */
-}
-
-void server_replica_path(const struct server *s, char out[SERVER_PATH_BYTES])
-{
-    (void)snprintf(out, SERVER_PATH_BYTES, "%s/raft", s->config->data);
-}
-
-bool server_founds(const struct server *s)
-{
-    char folder[SERVER_PATH_BYTES];
-    server_replica_path(s, folder);
-    return s->config->bootstrap && replica_folder_empty(folder) && !replica_folder_waits(folder);
-}
-
-bool server_is_caught_up(struct server *s)
-{
-    struct replica_status st = replica_status(s->replica);
-    if (!s->start_log_known) {
-        s->start_log_known = true;
-        s->start_log_last = st.last_index;
-    }
-    /* A new leader may have cut off what the log ended with. */
-    uint64_t last = s->start_log_last < st.last_index ? s->start_log_last : st.last_index;
-    return (st.leader || st.leader_id != 0) && st.applied_index >= last;
 }
 
 static struct status open_replica(struct server *s, struct errmsg *msg)

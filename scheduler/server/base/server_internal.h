@@ -249,7 +249,7 @@ struct server {
     void *data;
 };
 
-/* server.c */
+/* server_internal.c */
 struct core_time server_now(const struct server *s);
 /* Makes a folder unless it is there. Its parent must be: a mistyped path is an error, not a new
  * cluster. */
@@ -259,22 +259,27 @@ void server_replica_path(const struct server *s, char out[SERVER_PATH_BYTES]);
 bool server_founds(const struct server *s);
 /* Whether the log known at the start has been applied, and a leader is known. */
 bool server_is_caught_up(struct server *s);
+uint64_t core_env_random(void *server);
+/* Where one outside of the cluster sends whoever asks it; "" when it knows no member, or is one. */
+const char *nonmembers_way(const struct server *s);
+const char *members_leader_address(struct server *s);
 
 /* core_env.c */
 /* What the core and the replica call, without their data: the server. */
 const struct core_env *core_env_table(void);
 const struct replica_events *core_env_events(void);
-uint64_t core_env_random(void *server);
 /* Proposes an encoded command, sealed where the cluster has a key. */
 NODISCARD struct status core_env_propose(struct server *s, uint64_t ticket, enum command_type type,
                                          struct bytes command);
 
-/* sessions.c */
+/* session_events.c */
 /* What links call, without their data: the server. */
 const struct link_events *sessions_events(void);
-struct session *session_find(const struct server *s, uint64_t handle);
 /* Tells everybody that the session is gone, and frees it. */
 void session_free(struct server *s, struct session *p);
+
+/* sessions.c */
+struct session *session_find(const struct server *s, uint64_t handle);
 /* Encodes a message and queues it. A failure closes the session, which could not follow any
  * more. */
 void session_send(struct server *s, struct session *to, const struct message *m);
@@ -300,8 +305,6 @@ void nonmembers_tell(struct server *s, struct session *p);
 void nonmembers_tell_named(struct server *s, const char *name);
 void nonmembers_tick(struct server *s);
 void nonmembers_hear(struct server *s, struct session *from, const struct hello *hello);
-/* Where one outside of the cluster sends whoever asks it; "" when it knows no member, or is one. */
-const char *nonmembers_way(const struct server *s);
 
 /* requests.c: hands on one message of a session that has said hello. */
 void requests_receive(struct server *s, struct session *from, const struct message *m);
@@ -422,7 +425,6 @@ uint64_t members_silent_ms(struct server *s, uint64_t member_id, uint64_t now_us
 void members_role(struct server *s);
 void members_maintain(struct server *s);
 void members_close(struct server *s);
-const char *members_leader_address(struct server *s);
 size_t members_majority(struct server *s);
 /* Empty: not known. */
 const char *members_name(struct server *s, uint64_t id);

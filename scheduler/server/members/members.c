@@ -49,16 +49,6 @@ bool members_has(const struct server *s, uint64_t id)
 
 /* ---- Role ---- */
 
-const char *members_leader_address(struct server *s)
-{
-    struct replica_status st = replica_status(s->replica);
-    (void)snprintf(s->leader_address, sizeof s->leader_address, "%s",
-                   st.leader                      ? s->config->advertise
-                   : st.leader_address[0] == '\0' ? nonmembers_way(s)
-                                                  : st.leader_address);
-    return s->leader_address;
-}
-
 static uint32_t voters_count(struct server *s)
 {
     struct replica_member members[REPLICA_MEMBERS_MAX];

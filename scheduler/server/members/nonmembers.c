@@ -103,17 +103,6 @@ void nonmembers_tick(struct server *s)
     }
 }
 
-const char *nonmembers_way(const struct server *s)
-{
-    for (size_t i = 0; s->outside && i < OUTBOUND_MAX; i++) {
-        const struct outbound *o = &s->outbound[i];
-        if (o->used && o->sessions[0] != NULL && o->sessions[0]->outside) {
-            return o->address;
-        }
-    }
-    return "";
-}
-
 static bool is_peer(const struct server *s, const char *name)
 {
     bool known = members_has(s, member_id_of(name));
