@@ -1,5 +1,5 @@
 /* Asks the leader with a certificate that is in memory, and asks again while no leader answers. All
- * requests of `skep host` may be repeated. scheduler/server/members/own_requests.h lists those of
+ * requests of `skep host` may be repeated. scheduler/server/own_requests.h lists those of
  * machines.
  *
  * Thread: one, blocking. */

@@ -6,6 +6,9 @@ skep_library(scheduler_server
     core_env.c
     drills.c
     forwards.c
+    member_changes.c
+    nonmembers.c
+    own_requests.c
     payload_adapter.c
     relay_logs.c
     relay_metrics.c
@@ -53,10 +56,8 @@ skep_library(scheduler_server
     members/members_policy.c
     members/members_status.c
     members/names.c
-    members/nonmembers.c
     members/origins.c
     members/own_certificate.c
-    members/own_requests.c
     members/seals.c
     members/seals_admin.c
     members/seals_agents.c

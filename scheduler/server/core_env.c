@@ -45,17 +45,6 @@ static bool core_room(void *data, uint64_t peer, uint64_t bytes, bool durable)
     return queued == 0 || queued + bytes <= quarter * (durable ? 3 : 2);
 }
 
-struct status core_env_propose(struct server *s, uint64_t ticket, enum command_type type,
-                               struct bytes command)
-{
-    struct bytes entry;
-    if (seals_wait(s, type)) {
-        return seals_hold(s, ticket, type, command);
-    }
-    TRY(seals_seal_entry(s, type, command, &entry));
-    return replica_propose(s->replica, ticket, entry);
-}
-
 static struct status core_propose(void *data, uint64_t ticket, const struct command *c)
 {
     struct server *s = data;

@@ -11,7 +11,7 @@
 #include "scheduler/server/base/server_internal.h"
 #include "scheduler/server/members/logins.h"
 #include "scheduler/server/members/origins.h"
-#include "scheduler/server/members/own_requests.h"
+#include "scheduler/server/own_requests.h"
 #include "scheduler/server/stopping.h"
 
 #include <stdio.h>

@@ -268,9 +268,6 @@ const char *members_leader_address(struct server *s);
 /* What the core and the replica call, without their data: the server. */
 const struct core_env *core_env_table(void);
 const struct replica_events *core_env_events(void);
-/* Proposes an encoded command, sealed where the cluster has a key. */
-NODISCARD struct status core_env_propose(struct server *s, uint64_t ticket, enum command_type type,
-                                         struct bytes command);
 
 /* session_events.c */
 /* What links call, without their data: the server. */
@@ -421,10 +418,13 @@ const struct session *members_dialled(struct server *s, uint64_t id);
  * dialled. */
 uint64_t members_silent_ms(struct server *s, uint64_t member_id, uint64_t now_us);
 
-/* members.c */
+/* member_changes.c */
 void members_role(struct server *s);
 void members_maintain(struct server *s);
 void members_close(struct server *s);
+
+/* members.c */
+uint32_t members_voters(struct server *s);
 size_t members_majority(struct server *s);
 /* Empty: not known. */
 const char *members_name(struct server *s, uint64_t id);

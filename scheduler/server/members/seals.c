@@ -4,6 +4,7 @@
 #include "common/mem.h"
 #include "common/seal/keys_file.h"
 #include "common/seal/snapshot_seal.h"
+#include "scheduler/server/members/seals.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -409,6 +410,17 @@ struct status seals_hold(struct server *s, uint64_t ticket, enum command_type ty
     k->held[k->held_count++] = (struct held){ticket, type, copy, command.size};
     k->held_bytes += command.size;
     return status_ok();
+}
+
+struct status core_env_propose(struct server *s, uint64_t ticket, enum command_type type,
+                               struct bytes command)
+{
+    struct bytes entry;
+    if (seals_wait(s, type)) {
+        return seals_hold(s, ticket, type, command);
+    }
+    TRY(seals_seal_entry(s, type, command, &entry));
+    return replica_propose(s->replica, ticket, entry);
 }
 
 /* The first data key is there: what waited for it goes on, in its order. */

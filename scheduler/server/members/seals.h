@@ -96,5 +96,8 @@ NODISCARD struct status seals_restore(struct server *s, struct bytes stored, str
 void seals_tell_agent(struct server *s, struct session *agent);
 /* Sends the secrets to all agents. Call it after a new data key. */
 void seals_tell_agents(struct server *s);
+/* Proposes an encoded command, sealed where the cluster has a key. */
+NODISCARD struct status core_env_propose(struct server *s, uint64_t ticket, enum command_type type,
+                                         struct bytes command);
 
 #endif

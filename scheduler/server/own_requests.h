@@ -10,8 +10,8 @@
  * These requests need no hello. A machine's connection without one is never taken for its daemon.
  *
  * Thread: the loop's. */
-#ifndef SCHEDULER_SERVER_MEMBERS_OWN_REQUESTS_H
-#define SCHEDULER_SERVER_MEMBERS_OWN_REQUESTS_H
+#ifndef SCHEDULER_SERVER_OWN_REQUESTS_H
+#define SCHEDULER_SERVER_OWN_REQUESTS_H
 
 #include "scheduler/server/base/server_internal.h"
 

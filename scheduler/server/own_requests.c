@@ -1,4 +1,4 @@
-#include "scheduler/server/members/own_requests.h"
+#include "scheduler/server/own_requests.h"
 
 #include "common/mem.h"
 #include "scheduler/core/access/access_rows.h"
