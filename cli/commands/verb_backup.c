@@ -3,7 +3,6 @@
 #include "cli/common/backup_file.h"
 #include "cli/common/backup_source.h"
 #include "cli/common/cli.h"
-#include "cli/common/gateway_settings.h"
 
 #include "common/dates.h"
 #include "common/json_buffer.h"
@@ -17,29 +16,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
-
-/* ---- The CA that a backup must be signed under ---- */
-
-struct status signer_ca_read(struct cli *cli, char **pem, struct errmsg *msg)
-{
-    if (cli->options.ca != NULL) {
-        return pki_read(cli->options.ca, false, pem, msg);
-    }
-    if (gateway_is_chosen(cli)) {
-        return status_fail(
-            msg, STATUS_INVALID,
-            "with SKEP_URL, give the certificate of the cluster's CA with --ca FILE");
-    }
-    const struct context *context = NULL;
-    if (cli->contexts == NULL) {
-        TRY(contexts_load(&cli->contexts, msg));
-    }
-    if (!status_is_ok(context_find(cli->contexts, cli->options.context, &context, NULL))) {
-        return status_fail(msg, STATUS_INVALID,
-                           "no cluster is configured: give its CA's certificate with --ca FILE");
-    }
-    return pki_read(context->ca, false, pem, msg);
-}
 
 /* The signature covers the content, but not the name: whoever can write to the target could give an
  * old backup, or another cluster's, a new name. listed NULL: the user has named a file. */

@@ -5,6 +5,7 @@
 #include "cli/common/gateway_settings.h"
 
 #include "common/mem.h"
+#include "common/pki/pki.h"
 #include "proto/upload_refusal.h"
 
 #include <errno.h>
@@ -445,4 +446,25 @@ bool cli_confirm(struct cli *cli, const char *format, ...)
     (void)fputs(" [y/N] ", stderr);
     char answer[16] = "";
     return fgets(answer, sizeof answer, stdin) != NULL && (answer[0] == 'y' || answer[0] == 'Y');
+}
+
+struct status signer_ca_read(struct cli *cli, char **pem, struct errmsg *msg)
+{
+    if (cli->options.ca != NULL) {
+        return pki_read(cli->options.ca, false, pem, msg);
+    }
+    if (gateway_is_chosen(cli)) {
+        return status_fail(
+            msg, STATUS_INVALID,
+            "with SKEP_URL, give the certificate of the cluster's CA with --ca FILE");
+    }
+    const struct context *context = NULL;
+    if (cli->contexts == NULL) {
+        TRY(contexts_load(&cli->contexts, msg));
+    }
+    if (!status_is_ok(context_find(cli->contexts, cli->options.context, &context, NULL))) {
+        return status_fail(msg, STATUS_INVALID,
+                           "no cluster is configured: give its CA's certificate with --ca FILE");
+    }
+    return pki_read(context->ca, false, pem, msg);
 }
