@@ -1,7 +1,8 @@
 """The folders of the product include each other in one direction only: a cycle is an error, and so is a path that is not rooted.
 
-usage: folders.py           checks
-       folders.py --print   prints which folder includes which, lowest first
+layers.py checks the calls, which needs a build.
+
+usage: folders.py
 """
 
 import os
@@ -102,17 +103,8 @@ def product_files() -> dict[str, str]:
 
 
 def main() -> None:
-    options = sys.argv[1:]
-    if options not in ([], ["--print"]):
-        sys.exit("usage: folders.py [--print]")
     os.chdir(os.path.join(HERE, "..", ".."))
-    texts = product_files()
-    if options:
-        places = included(texts)
-        for folder in in_order(places):
-            print(f"{folder}: {' '.join(sorted(places.get(folder, {}))) or '-'}")
-        return
-    wrong = list(check(texts))
+    wrong = list(check(product_files()))
     print("\n".join(wrong), end="\n" if wrong else "")
     sys.exit(1 if wrong else 0)
 

@@ -16,6 +16,7 @@ sys.dont_write_bytecode = True
 
 import docs  # noqa: E402
 import folders  # noqa: E402
+import layers  # noqa: E402
 import packages  # noqa: E402
 import rules  # noqa: E402
 import texts  # noqa: E402
@@ -48,6 +49,40 @@ class Folders(unittest.TestCase):
     def test_a_path_without_its_folder_is_told(self):
         texts = {"agent/a.c": '#include "b.h"\n', "agent/b.h": ""}
         self.assertEqual(list(folders.check(texts)), ['agent/a.c: include-rooted: "b.h": write "agent/b.h"'])
+
+
+class Layers(unittest.TestCase):
+    def rules(self, *pairs):
+        return [finding.split(": ")[1] for finding in layers.check([layers.Reference(user, "f", owner) for user, owner in pairs])]
+
+    def test_a_call_upward_is_refused_without_a_cycle(self):
+        for low, high in (("core/base", "core/stats"), ("core/query", "core"), ("server/members", "server/archive")):
+            self.assertEqual(self.rules((f"scheduler/{low}/a.c", f"scheduler/{high}/b.c")), ["call-upward"])
+            self.assertEqual(self.rules((f"scheduler/{high}/b.c", f"scheduler/{low}/a.c")), [])
+        self.assertEqual(self.rules(("scheduler/server/base/a.c", "scheduler/core/b.c"), ("scheduler/core/base/a.c", "common/b.c")), [])
+
+    def test_other_directories_may_not_call_each_other(self):
+        self.assertEqual(self.rules(("cli/exercise/a.c", "cli/commands/b.c"), ("cli/commands/c.c", "cli/exercise/d.c")), ["directory-cycle"])
+
+    def test_a_cycle_in_the_core_has_at_most_35_files(self):
+        for count, expected in ((35, []), (36, ["file-cycle"])):
+            files = [f"scheduler/core/scaling/{n}.c" for n in range(count)]
+            self.assertEqual(self.rules(*zip(files, files[1:] + files[:1]), ("scheduler/core/a.c", files[0])), expected)
+
+    def test_a_directory_has_at_most_60_files_and_a_known_layer(self):
+        files = [f"agent/{n}.c" for n in range(61)]
+        self.assertEqual(list(layers.check_directories(files[:60])), [])
+        self.assertIn("61 C files", *layers.check_directories(files))
+        self.assertIn("unknown-layer", *layers.check_directories(["scheduler/core/new/a.c"]))
+
+    def test_objects_show_calls_and_tables_but_no_overrides_of_libc(self):
+        sources = {"a.c": "int f(void), fsync(int); extern int table[]; int g(void) { return f() + fsync(table[0]); }",
+                   "b.c": "int table[1]; int f(void) { return 0; } int fsync(int fd) { return fd; }"}
+        with tempfile.TemporaryDirectory() as scratch:
+            objects = {f"{scratch}/{name}.o": name for name in sources}
+            for path, name in objects.items():
+                subprocess.run(["gcc", "-xc", "-c", "-", "-o", path], input=sources[name], text=True, check=True)
+            self.assertEqual(layers.references(objects), [("a.c", "f", "b.c"), ("a.c", "table", "b.c")])
 
 
 class Bans(unittest.TestCase):

@@ -17,6 +17,7 @@ from session import Session
 from tiers import Tier
 
 DESCRIPTION = "Installs the packages that the tests need, builds, and runs tests. Without options: the tier quick, in less than ten minutes."
+PRODUCT_TARGETS = [f"{name}/all" for name in ("agent", "cli", "common", "proto", "scheduler", "simulations")]
 
 
 def parse_options(all_tiers: Mapping[str, Tier]) -> argparse.Namespace:
@@ -28,7 +29,7 @@ def parse_options(all_tiers: Mapping[str, Tier]) -> argparse.Namespace:
     mode.add_argument("--full", nargs="*", metavar="TIER", help="every tier, or the named tiers, with new random inputs")
     mode.add_argument("--clean", dest="full", action="store_const", const=["clean"], help="the same as --full clean")
     mode.add_argument("--examples", dest="full", action="store_const", const=["examples"], help="the same as --full examples")
-    mode.add_argument("--lint", action="store_true", help="lint only")
+    mode.add_argument("--lint", action="store_true", help="lint only; builds the product to check its layers")
     mode.add_argument("--preset", metavar="NAME", help="all tests of one CMake preset: release, debug, asan, tsan, clang, fuzz or coverage")
     parser.add_argument("--only", metavar="PATTERN", help="only the tests with this name (with * and ?) or @LABEL")
     parser.add_argument("--plan", action="store_true", help="print the seed and the tests of each tier, and run nothing")
@@ -98,6 +99,8 @@ def main() -> int:
     if options.lint:
         if session.install(["--dev"]):
             session.command("lint", "tests/lint/lint.sh")
+            if session.prepare("build the product", lambda: presets.build("release", PRODUCT_TARGETS, ())):
+                session.command("layers", all_tiers["quick"].commands["layers"])
         return session.finish()
 
     files = tree.read()
