@@ -25,6 +25,7 @@ endforeach()
 # Debian's nng ships a CMake package and no pkg-config file.
 find_package(nng REQUIRED)
 find_program(PROTOC_C protoc-c REQUIRED)
+find_package(Python3 3.11 REQUIRED COMPONENTS Interpreter)
 
 include(deploy/cmake/CompilerCache.cmake)
 include(deploy/cmake/ProjectOptions.cmake)

@@ -16,7 +16,7 @@ enum {
     LEFTOVERS_WHOLE_BYTES = 1024,
 };
 
-/* As retention_finding of proto/rows.h. */
+/* As RetentionFinding in proto/skep.proto. */
 struct finding {
     const char *kind; /* lives for ever */
     uint64_t count, age_ms, limit_ms;

@@ -2,8 +2,8 @@
 
 #include "common/check.h"
 #include "proto/need.h"
+#include "proto/skep.pb-c.h"
 #include "proto/version.h"
-#include "skep.pb-c.h"
 
 #include <string.h>
 

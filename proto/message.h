@@ -1,5 +1,12 @@
-/* The plain structs that Skep's programs speak in: what the cores see. Made from the rows of
- * rows.h, where each field is listed.
+/* The plain structs that Skep's programs speak in: what the cores see. skep.proto declares and
+ * explains their fields, and the build generates these macros from it:
+ *
+ *     FIELDS_type(F, L, M)       a row for each field: F(KIND, name) for a scalar, L(type, name)
+ *                                for a list of a nested type, M(type, name) for exactly one
+ *     PARTS(P)                   P(type, Type) for each nested type, after those that it contains
+ *     MESSAGES(X), COMMANDS(X)   X(type, Type, TYPE) for each body of Envelope and of Command
+ *
+ * KIND is U32, U64, BOOL, STR (never NULL after decoding), BYTES, ID or DIGEST.
  *
  * A row F(STR, function) of message `call` is `const char *function` in `struct call`; L(pair,
  * labels) is `struct pair *labels` with `size_t labels_count`; M(function_spec, spec) is `struct
@@ -12,7 +19,8 @@
 
 #include "common/buffer.h"
 #include "common/ids.h"
-#include "proto/rows.h"
+#include "proto/gpu_cdi.h"
+#include "proto/skep.rows.h"
 
 #include <stdint.h>
 
@@ -154,8 +162,6 @@ enum gpu_known {
 enum { GPUS_MAX = 64, GPU_TEXT_BYTES = 96 };
 /* The limit of gpu_report.why and gpu_report.fix, which may name paths and commands. */
 enum { GPU_WHY_BYTES = 256 };
-/* Writes a node's CDI file. */
-#define GPU_CDI_COMMAND "nvidia-ctk cdi generate --output=/etc/cdi/nvidia.yaml"
 /* "ok", "silent"; "unknown" for numbers outside. */
 const char *gpu_state_name(uint32_t state);
 const char *gpu_health_name(uint32_t health);

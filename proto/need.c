@@ -1,15 +1,34 @@
 /* A walker a type: it notes the type's own version, then each later field that is set, then looks
  * into the nested parts. Types without anything later below them cost nothing: the compiler sees
- * that their walkers do nothing. */
+ * that their walkers do nothing.
+ *
+ * The build generates these macros from the options in skep.proto:
+ *
+ *     SINCE_TYPES(T)       T(type, version, "name") for each replicated type, nested types first
+ *     SINCE_FIELDS(F, L)   F(KIND, type, field, version, "name") for each field that was added to
+ *                          its type later, or L(type, field, version, "name") if it is a list */
 #include "proto/need.h"
 
-#include "proto/since.h"
+#include "proto/skep.since.h"
 #include "proto/version.h"
 
 #include <assert.h>
 #include <string.h>
 
 enum { NAMESPACES_SINCE = 5, INTERNET_SINCE = 9 };
+
+/* The versions of the settings that do harm if a leader of an earlier build ignores them. */
+/* clang-format off */
+#define SINCE_SETTINGS(S)                                                                          \
+    S("work.hold", 3) S("placement.policy", 4) S("retention.payloads", 5)                          \
+    S("namespaces.queued", 6) S("namespaces.running", 6) S("placement.reclaim_after", 7)    \
+    S("exercises.allowed", 7) S("seal.required", 8) \
+    S("access.review_every", 8) S("namespaces.images", 8) S("vuln.critical", 8) S("vuln.high", 8)  \
+    S("vuln.medium", 8) S("vuln.low", 8) S("vuln.scan_every", 8)
+/* The same for the last word of namespace.NAME.WORD. */
+#define SINCE_NAMESPACE_SETTINGS(S)                                                                \
+    S(".weight", 7) S(".cpu", 7) S(".memory", 7) S(".gpus", 7) S(".images", 8)
+/* clang-format on */
 
 static void note(struct need *n, uint32_t version, const char *what)
 {
@@ -44,9 +63,8 @@ SINCE_FIELDS(SINCE_IS_SET_F, SINCE_IS_SET_L)
 /* ---- Walkers. ---- */
 
 enum part {
-#define SINCE_PART_A(type, fields) PART_##type,
-#define SINCE_PART_N(type, fields, since, name) PART_##type,
-    SINCE_TYPES(SINCE_PART_A, SINCE_PART_N)
+#define SINCE_PART(type, since, name) PART_##type,
+    SINCE_TYPES(SINCE_PART)
 };
 
 /* An earlier build refuses a function's name with a namespace. */
@@ -72,17 +90,12 @@ static inline void need_egress(enum part part, const void *m, struct need *n)
 }
 
 /* THIS is the walker's own type. */
-#define SINCE_COUNT_F(kind, type, field, since, name) +((int)PART_##type == (int)THIS)
-#define SINCE_COUNT_L(type, field, since, name) +((int)PART_##type == (int)THIS)
 #define SINCE_NOTE_F(kind, type, field, since, name)                                               \
-    static_assert((since) <= VERSION_LATEST, "raise VERSION_LATEST");                              \
     if ((int)PART_##type == (int)THIS && has_##type##_##field(m)) {                                \
         note(n, since, name);                                                                      \
     }
 #define SINCE_NOTE_L(type, field, since, name) SINCE_NOTE_F(, type, field, since, name)
 
-#define ROW_COUNT_F(kind, name) +1
-#define ROW_COUNT_LM(type, name) +1
 #define ROW_WALK_F(kind, name)
 #define ROW_WALK_L(type, name)                                                                     \
     for (size_t i = 0; i < m->name##_count; i++) {                                                 \
@@ -93,22 +106,17 @@ static inline void need_egress(enum part part, const void *m, struct need *n)
         need_##type(m->name, n);                                                                   \
     }
 
-#define SINCE_WALKER_N(type, fields, since, name)                                                  \
+#define SINCE_WALKER(type, since, name)                                                            \
     static void need_##type(const struct type *m, struct need *n)                                  \
     {                                                                                              \
         enum { THIS = PART_##type };                                                               \
-        static_assert(0 FIELDS_##type(ROW_COUNT_F, ROW_COUNT_LM, ROW_COUNT_LM) ==                  \
-                          (fields)SINCE_FIELDS(SINCE_COUNT_F, SINCE_COUNT_L),                      \
-                      "a field was added: give it a row in SINCE_FIELDS (proto/since.h)");         \
-        static_assert((since) <= VERSION_LATEST, "raise VERSION_LATEST");                          \
         note(n, since, name);                                                                      \
         need_name(PART_##type, m, n);                                                              \
         need_egress(PART_##type, m, n);                                                            \
         SINCE_FIELDS(SINCE_NOTE_F, SINCE_NOTE_L)                                                   \
         FIELDS_##type(ROW_WALK_F, ROW_WALK_L, ROW_WALK_M)                                          \
     }
-#define SINCE_WALKER_A(type, fields) SINCE_WALKER_N(type, fields, 1, "")
-SINCE_TYPES(SINCE_WALKER_A, SINCE_WALKER_N)
+SINCE_TYPES(SINCE_WALKER)
 
 /* ---- Whole ones. ---- */
 

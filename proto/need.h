@@ -1,6 +1,6 @@
 /* Which cluster version reads a command, or a part of the replicated state: the lowest that has
- * everything in it, by the table of since.h. A field at its default value is not in the encoded
- * bytes, and needs nothing.
+ * everything in it, by the options in skep.proto. A field at its default value is not in the
+ * encoded bytes, and needs nothing.
  *
  * Thread: any; no shared state. */
 #ifndef PROTO_NEED_H

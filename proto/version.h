@@ -14,7 +14,7 @@
  * To change the log or a file (CONTRIBUTING.md has the same list):
  *
  * 1. Raise VERSION_LATEST, once for all that reaches the main branch together.
- * 2. Give each new command, type and field its row in since.h; what is missing does not compile.
+ * 2. Give each new command, type and field its version in skep.proto, or the build fails.
  *    The leader refuses to write it in an older cluster, and says why.
  * 3. Make state without a new field of a command, and files in a new form, only where
  *    core_cluster_version is that version or more. A CHECK stops a scheduler that would put such

@@ -224,11 +224,11 @@ void agent_core_volumes(struct agent_core *c, struct volume_inventory *volumes);
 
 /* Sets no_cells of registrations and heartbeats. The text is borrowed, and may change in place. */
 void agent_core_no_cells(struct agent_core *c, const char *why);
-/* Sets gVisor's state that registrations and heartbeats report (node_register in proto/rows.h),
+/* Sets gVisor's state that registrations and heartbeats report (NodeRegister in skep.proto),
  * borrowed until the next call; both are "" at the beginning. */
 void agent_core_gvisor(struct agent_core *c, const char *platform, const char *why);
 
-/* As the fields of node_register in proto/rows.h. */
+/* As the fields of NodeRegister in skep.proto. */
 struct agent_encryption {
     const char *method, *why, *plaintext;
 };

@@ -18,7 +18,7 @@
 #include <string.h>
 #include <unistd.h>
 
-enum { ZONE_EXCEPTIONS_VERSION = 7 }; /* of the cluster: proto/since.h */
+enum { ZONE_EXCEPTIONS_VERSION = 7 }; /* of the cluster: proto/skep.proto */
 enum { DRY_RUN_VERSION = 9 };
 
 /* ---- The directory ---- */

@@ -1,4 +1,4 @@
-/* The fields of each message as data, made from proto/rows.h. JSON bodies, query strings and the
+/* The fields of each message as data, made from skep.proto. JSON bodies, query strings and the
  * OpenAPI document all follow them.
  *
  * Thread: any; constants. */

@@ -87,7 +87,6 @@ target_link_libraries(queue_peers PRIVATE project_options project_warnings skep_
 # That the benchmarks of durable work run, and that nothing is lost in them (spawn only counts: it keeps no journal); their
 # figures are of no use here.
 if(NOT SKEP_SANITIZE AND NOT SKEP_COVERAGE AND NOT SKEP_FUZZ)
-  find_package(Python3 3.11 REQUIRED COMPONENTS Interpreter)
   function(bench_smoke name)
     add_test(NAME bench_${name} COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/${name}_bench.py
       ${CMAKE_BINARY_DIR} ${ARGN})

@@ -1,5 +1,4 @@
 # Real processes on hosts of their own, broken in many ways under load.
-find_package(Python3 3.11 REQUIRED COMPONENTS Interpreter)
 add_custom_command(OUTPUT once/once COMMAND ${CMAKE_COMMAND} -E copy $<TARGET_FILE:skep_probe> once/once DEPENDS skep_probe)
 add_custom_target(chaos_once ALL DEPENDS once/once)
 configure_file(once/skep.yaml ${CMAKE_BINARY_DIR}/tests/chaos/once/skep.yaml COPYONLY)

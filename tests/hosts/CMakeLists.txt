@@ -2,7 +2,6 @@
 if(SKEP_SANITIZE)
   return()
 endif()
-find_package(Python3 3.11 REQUIRED COMPONENTS Interpreter)
 add_test(NAME hosts COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/lifecycle.py ${CMAKE_BINARY_DIR})
 set_tests_properties(hosts PROPERTIES
   TIMEOUT 1500

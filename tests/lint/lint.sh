@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Everything that can be checked without building: banned constructs (rules.py), the order of directories (folders.py), the manual against the
-# code (docs.py, metrics_page.py), wording (words.py), the test tiers (tier_members.py), clang-format, flake8, the clients' types and shellcheck.
+# code (docs.py, metrics_page.py), wording (words.py), the test tiers (tier_members.py), clang-format, flake8, type checks and shellcheck.
 # selftest.py shows that these checks can fail.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
@@ -20,7 +20,7 @@ tests/lint/format.sh || bad=1
 
 mapfile -t modules < <(tests/lint/files.sh python)
 flake8 "${modules[@]}" || bad=1
-mypy --strict --python-version 3.9 --no-error-summary --cache-dir build/mypy clients/python || bad=1
+mypy --strict --python-version 3.9 --no-error-summary --cache-dir build/mypy clients/python proto/generate.py || bad=1
 tsc --noEmit --strict --target es2022 --skipDefaultLibCheck clients/node/skep.d.mts || bad=1
 mapfile -t scripts < <(tests/lint/files.sh shell)
 shellcheck --external-sources "${scripts[@]}" || bad=1

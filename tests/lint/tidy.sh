@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# clang-tidy 14 with .clang-tidy and clang's own warnings, under the flags of the clang preset. Nothing is built but the header that is generated.
+# clang-tidy 14 with .clang-tidy and clang's own warnings, under the flags of the clang preset. Nothing is built but the generated headers.
 #   tests/lint/tidy.sh            the files that differ from the main branch's last commit
 #   tests/lint/tidy.sh --all      all of ours
 #   tests/lint/tidy.sh FILE...    these
@@ -13,7 +13,7 @@ if grep -qx 'VERSION_ID="13"' /etc/os-release; then
 fi
 
 cmake --preset clang --log-level=WARNING >/dev/null
-cmake --build --preset clang --target proto/skep.pb-c.h >/dev/null
+cmake --build --preset clang --target skep_proto_sources >/dev/null
 
 case "${1:-}" in
 --all) mapfile -t files < <(tests/lint/files.sh c | grep '\.c$') ;;

@@ -1,3 +1,2 @@
-find_package(Python3 3.11 REQUIRED COMPONENTS Interpreter)
 add_test(NAME test_runner COMMAND ${Python3_EXECUTABLE} -B -m unittest -v runner_test WORKING_DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR})
 set_tests_properties(test_runner PROPERTIES TIMEOUT ${SKEP_TEST_TIMEOUT} LABELS unit)

@@ -1,7 +1,7 @@
 #include "agent/check/program/driver.h"
 
 #include "agent/check/program/check_program.h"
-#include "proto/message.h"
+#include "proto/gpu_cdi.h"
 
 #include <dlfcn.h>
 #include <stdio.h>

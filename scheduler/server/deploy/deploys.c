@@ -294,7 +294,7 @@ static struct status package_bytes_check(struct server *s, const struct deploy_j
                : status_ok();
 }
 
-enum { RATE_REST_VERSION = 3 }; /* of the cluster: proto/since.h */
+enum { RATE_REST_VERSION = 3 }; /* of the cluster: proto/skep.proto */
 
 /* A layer may have been collected since the client saw it. The client uploads again after this
  * refusal. */

@@ -2,7 +2,6 @@
 if(SKEP_SANITIZE)
   return()
 endif()
-find_package(Python3 3.11 REQUIRED COMPONENTS Interpreter)
 foreach(theme python node installed)
   add_test(NAME clients_${theme}
     COMMAND ${Python3_EXECUTABLE} -B -X dev -m unittest -v ${theme}_test

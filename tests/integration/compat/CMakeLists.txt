@@ -1,5 +1,4 @@
 # Ordinary programs in a cell, compared with outside; docs/reference/runtime-environment.md lists the differences.
-find_package(Python3 3.11 REQUIRED COMPONENTS Interpreter)
 if(NOT SKEP_SANITIZE AND NOT SKEP_COVERAGE AND NOT SKEP_FUZZ)
   add_test(NAME compat COMMAND ${Python3_EXECUTABLE} -B -m unittest -v compat_test
     WORKING_DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR})

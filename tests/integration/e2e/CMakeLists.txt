@@ -28,7 +28,6 @@ set_target_properties(without PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY
 
 # End-to-end tests in Python: each file starts a cluster of its own from the programs of this build. They wait for a third of
 # their time, so the presets run one job more than the smallest machine has processors.
-find_package(Python3 3.11 REQUIRED COMPONENTS Interpreter)
 set(themes smoke tutorials ordinary access owners audit backup hold disaster durable examples failover agents abuse security cluster bad_input logs web payloads seal secrets private retention upgrade gpu walls egress gvisor gvisor_egress gvisor_exchange isolation snapshot snapshot_exchange gpu_snapshot)
 # Runners with a sanitizer need its library, which is in none of the images that the tests make.
 if(NOT SKEP_SANITIZE)

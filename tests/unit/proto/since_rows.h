@@ -4,9 +4,7 @@
 #define TESTS_UNIT_PROTO_SINCE_ROWS_H
 
 #include "proto/need.h"
-#include "proto/since.h"
-
-#include <assert.h>
+#include "proto/skep.since.h"
 
 #undef SINCE_FIELDS
 #define SINCE_FIELDS(F, L)                                                                         \
@@ -18,7 +16,5 @@
     F(DIGEST, command_spawn, payload_ref, 2, "a digest")                                           \
     F(U64, command_spawn, ttl_ms, 2, "a ttl")                                                      \
     F(BOOL, command_finish, crashed, 2, "a crash")
-/* The real table counts these fields to version 1. */
-#define _Static_assert(condition, text) struct nothing
 
 #endif

@@ -1,7 +1,7 @@
 #include "tests/unit/proto/values.h"
 
 #include "common/mem.h"
-#include "proto/since.h"
+#include "proto/skep.since.h"
 #include "proto/version.h"
 
 #include <stdio.h>
@@ -76,7 +76,7 @@ static unsigned later_values(const char *type)
     static const struct {
         const char *of, *kind;
     } rows[] = {SINCE_FIELDS(LATER_F, LATER_L)};
-    /* since.h does not list the fields of messages. */
+    /* SINCE_FIELDS does not list the fields of messages. */
     unsigned count = strcmp(type, "instance_report") == 0 ? 3 : 0; /* fetch, turn */
     count += strcmp(type, "gpu_report") == 0 ? 2 : 0;              /* graphics, fix */
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
@@ -245,9 +245,8 @@ struct function_spec value_spec(struct arena *a)
 SINCE_FIELDS(CLEARER_F, CLEARER_L)
 
 enum part {
-#define PART_A(type, fields) PART_##type,
-#define PART_N(type, fields, since, name) PART_##type,
-    SINCE_TYPES(PART_A, PART_N)
+#define PART(type, since, name) PART_##type,
+    SINCE_TYPES(PART)
 };
 
 static void clear_later(void *m, enum part part)
