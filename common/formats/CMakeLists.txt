@@ -4,4 +4,5 @@ skep_library(skep_formats
     archive_lib.c
     yamldoc.c
     yamldoc_schema.c
+    yamlkeys.c
   LINK skep_common PkgConfig::libcyaml)

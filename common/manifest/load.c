@@ -1,13 +1,12 @@
 #include "common/manifest/load.h"
 
-#include "common/formats/yamldoc.h"
+#include "common/formats/yamlkeys.h"
 #include "common/function/zone_file.h"
 #include "common/manifest/check.h"
 #include "common/manifest/defaults.h"
 #include "common/manifest/packages.h"
 #include "common/manifest/release.h"
 #include "common/manifest/web.h"
-#include "common/nearest.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -33,85 +32,16 @@ static struct status text_copy(struct arena *a, const char *text, const char **o
     return status_of(*out == NULL ? STATUS_NOMEM : STATUS_OK);
 }
 
-/* ---- Which keys the file has ---- */
-
-/* The node at the first `size` bytes of a dotted path; NULL if it is missing or has no value. */
-static const struct yamlnode *node_at(const struct yamlnode *n, const char *path, size_t size)
+static struct status keys_check(const struct loader *l, const struct manifest_key *keys,
+                                const struct yamlnode *map)
 {
-    for (size_t at = 0; n != NULL && at < size;) {
-        size_t part = strcspn(path + at, ".");
-        n = n->kind == YAMLNODE_MAP ? n->first : NULL;
-        while (n != NULL && (strncmp(n->key, path + at, part) != 0 || n->key[part] != '\0')) {
-            n = n->next;
-        }
-        at += part + 1;
-    }
-    return n != NULL && !n->empty ? n : NULL;
-}
-
-/* Appends the keys of a section to the message. The top level has too many to list. */
-static struct status keys_tell(const struct loader *l, struct status s,
-                               const struct manifest_key *keys, const char *prefix, size_t size)
-{
-    if (l->msg == NULL || (keys == manifest_keys && size == 0)) {
-        return s;
-    }
-    const char *last = NULL;
+    struct yamlkeys known = {.top = keys == manifest_keys, .suggest = "functions"};
     for (const struct manifest_key *k = keys; k->path != NULL; k++) {
-        if (strncmp(k->path, prefix, size) != 0 || (k->flags & KEY_DERIVED) != 0) {
-            continue;
-        }
-        const char *part = k->path + size;
-        const size_t length = strcspn(part, "."), used = strlen(l->msg->text);
-        if (last == NULL || strncmp(last, part, length + 1) != 0) {
-            (void)snprintf(l->msg->text + used, sizeof l->msg->text - used, "%s%.*s",
-                           last == NULL ? "; the keys are " : ", ", (int)length, part);
-        }
-        last = part;
-    }
-    return s;
-}
-
-/* Refuses unknown keys in a mapping and its sections. The mapping's own path, with its dot, is the
- * first `size` bytes of prefix. */
-static struct status section_check(const struct loader *l, const struct manifest_key *keys,
-                                   const struct yamlnode *map, const char *prefix, size_t size)
-{
-    if (map->kind != YAMLNODE_MAP) {
-        return keys_tell(l, REFUSE(l, map, "must be a mapping of keys to values"), keys, prefix,
-                         size);
-    }
-    for (const struct yamlnode *n = map->first; n != NULL; n = n->next) {
-        struct nearest near = nearest_to(n->key);
-        const struct manifest_key *k = keys;
-        if (map->parent == NULL) {
-            nearest_offer(&near, "functions");
-        }
-        for (; k->path != NULL; k++) {
-            if (strncmp(k->path, prefix, size) != 0 || (k->flags & KEY_DERIVED) != 0) {
-                continue;
-            }
-            char part[MANIFEST_KEY_BYTES];
-            (void)snprintf(part, sizeof part, "%.*s", (int)strcspn(k->path + size, "."),
-                           k->path + size);
-            if (strcmp(part, n->key) == 0) {
-                break;
-            }
-            nearest_offer(&near, part);
-        }
-        if (k->path == NULL) {
-            const struct status s = yamldoc_unknown_key(l->doc, n, near.name, l->msg);
-            return near.name[0] != '\0' || n->empty ? s : keys_tell(l, s, keys, prefix, size);
-        }
-        size_t end = size + strlen(n->key);
-        if (n->empty && k->path[end] == '\0' && (k->flags & KEY_REQUIRED) != 0) {
-            return REFUSE(l, n, "has no value");
-        }
-        if (!n->empty && k->path[end] == '.') {
-            TRY(section_check(l, keys, n, k->path, end + 1));
+        if ((k->flags & KEY_DERIVED) == 0) {
+            yamlkeys_add(&known, k->path, (k->flags & KEY_REQUIRED) != 0);
         }
     }
-    return status_ok();
+    return yamlkeys_check(&known, l->doc, map, l->msg);
 }
 
 /* ---- Values ---- */
@@ -184,7 +114,7 @@ static struct status entry_load(const struct loader *l, const struct manifest_ke
         return text_load(l, k, n, &p->value);
     }
     if (n->kind != YAMLNODE_SCALAR || (k->flags & KEY_SHORTHAND) == 0) {
-        TRY(section_check(l, k->entry, n, "", 0));
+        TRY(keys_check(l, k->entry, n));
     }
     TRY(record_load(l, k->entry, n, entry));
     return (k->flags & KEY_KEYED) != 0 ? text_copy(l->arena, n->key, entry) : status_ok();
@@ -277,16 +207,19 @@ static struct status key_load(const struct loader *l, const struct manifest_key 
     return n == NULL ? status_ok() : list_load(l, k, n, record);
 }
 
-/* n is a mapping that has passed section_check, or the single value of the first key. */
+/* n is a mapping that has passed keys_check, or the single value of the first key. */
 static struct status record_load(const struct loader *l, const struct manifest_key *keys,
                                  const struct yamlnode *n, void *record)
 {
     for (const struct manifest_key *k = keys; k->path != NULL; k++) {
         const struct yamlnode *value =
-            n->kind == YAMLNODE_SCALAR && k == keys ? n : node_at(n, k->path, strlen(k->path));
-        if ((k->flags & KEY_WITH_SECTION) != 0 &&
-            node_at(n, k->path, (size_t)(strrchr(k->path, '.') - k->path)) == NULL) {
-            continue;
+            n->kind == YAMLNODE_SCALAR && k == keys ? n : yamlkeys_value(n, k->path);
+        if ((k->flags & KEY_WITH_SECTION) != 0) {
+            const struct yamlnode *section =
+                yamlkeys_find(n, k->path, (size_t)(strrchr(k->path, '.') - k->path));
+            if (section == NULL || section->empty) {
+                continue;
+            }
         }
         TRY(key_load(l, k, value != NULL && says_default(k, value) ? NULL : value, record));
     }
@@ -309,7 +242,7 @@ static struct status runtime_resolve(const struct loader *l, struct function_spe
 
 static struct status idle_resolve(const struct loader *l, struct function_spec *spec)
 {
-    const struct yamlnode *n = node_at(l->doc->root, "scaling.idle", strlen("scaling.idle"));
+    const struct yamlnode *n = yamlkeys_value(l->doc->root, "scaling.idle");
     spec->idle_auto = n == NULL || strcmp(n->text, "auto") == 0;
     return spec->idle_auto || spec->warm[0] == '\0'
                ? status_ok()
@@ -337,14 +270,14 @@ static void server_resolve(const struct loader *l, struct function_spec *spec)
         spec->runtime = "server";
     }
     if (spec->web && spec->batch_max == 0 &&
-        node_at(l->doc->root, "scaling.concurrency", strlen("scaling.concurrency")) == NULL) {
+        yamlkeys_value(l->doc->root, "scaling.concurrency") == NULL) {
         spec->concurrency = WEB_CONCURRENCY_DEFAULT;
     }
 }
 
 static bool is_omitted(const struct loader *l, const char *path)
 {
-    return node_at(l->doc->root, path, strlen(path)) == NULL;
+    return yamlkeys_value(l->doc->root, path) == NULL;
 }
 
 /* GPU frameworks start many threads, and compile kernels into the home directory, which is /tmp.
@@ -447,7 +380,7 @@ static struct status spec_load(const struct loader *l, struct manifest_functions
     if (l->doc->root == NULL) {
         return status_fail(l->msg, STATUS_INVALID, "%s: is empty", l->doc->name);
     }
-    TRY(section_check(l, manifest_keys, l->doc->root, "", 0));
+    TRY(keys_check(l, manifest_keys, l->doc->root));
     static const char *const protections[] = {"data_class", "isolation", NULL};
     TRY(yamldoc_need_values(l->doc, protections, l->msg));
     TRY(record_load(l, manifest_keys, l->doc->root, spec));
@@ -467,7 +400,7 @@ static struct status function_load(const struct loader *l, const struct yamlnode
     if (n->kind != YAMLNODE_MAP) {
         return REFUSE(l, n, "must be a mapping, such as {handler: main.py:handle}");
     }
-    if (node_at(n, "name", strlen("name")) != NULL) {
+    if (yamlkeys_value(n, "name") != NULL) {
         return REFUSE(l, n, "has a name, but the key in functions is the name");
     }
     struct yamldoc merged = *l->doc;
