@@ -18,10 +18,11 @@ option(SKEP_COVERAGE "Build with coverage counters" OFF)
 
 find_package(PkgConfig REQUIRED)
 find_package(Threads REQUIRED)
-foreach(lib libuv libprotobuf-c openssl liblz4 libcyaml cmocka libseccomp libcap libarchive cjose jansson popt libcurl libzstd)
+foreach(lib libuv libprotobuf-c openssl liblz4 cmocka libseccomp libcap libarchive cjose jansson popt libcurl libzstd)
   string(REPLACE "-" "_" var ${lib})
   pkg_check_modules(${var} REQUIRED IMPORTED_TARGET ${lib})
 endforeach()
+pkg_check_modules(libyaml REQUIRED IMPORTED_TARGET yaml-0.1)
 # Debian's nng ships a CMake package and no pkg-config file.
 find_package(nng REQUIRED)
 find_program(PROTOC_C protoc-c REQUIRED)

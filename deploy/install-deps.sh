@@ -97,14 +97,14 @@ esac
 
 # What the programs load and start.
 run_packages=(
-    "libuv1$t64" libnng1 "libssl3$t64" libprotobuf-c1 libcyaml1 libyaml-0-2 libjansson4 libpopt0
+    "libuv1$t64" libnng1 "libssl3$t64" libprotobuf-c1 libyaml-0-2 libjansson4 libpopt0
     libzstd1 liblz4-1 "libarchive13$t64" "libcurl4$t64" libnftables1 libmnl0 libcjose0
     libnghttp2-14 "${llhttp_run_packages[@]}"
     python3 erofs-utils e2fsprogs ca-certificates
 )
 build_packages=(
     gcc libc6-dev make cmake ninja-build pkg-config protobuf-c-compiler
-    libuv1-dev libnng-dev libssl-dev liblz4-dev libprotobuf-c-dev libcyaml-dev libyaml-dev libcmocka-dev
+    libuv1-dev libnng-dev libssl-dev liblz4-dev libprotobuf-c-dev libyaml-dev libcmocka-dev
     libseccomp-dev libcap-dev libarchive-dev libjansson-dev uthash-dev libbsd-dev libpopt-dev
     libzstd-dev libcurl4-openssl-dev libnghttp2-dev "${llhttp_packages[@]}"
     libnftables-dev libmnl-dev libcjose-dev nettle-dev tzdata valgrind

@@ -2,7 +2,7 @@
  * once at start; errors are one line, FILE:LINE: KEY: what is wrong. Unknown keys are errors. Paths
  * are absolute, addresses HOST:PORT ([HOST]:PORT for IPv6).
  *
- * docs/reference/configuration.md describes every key; lint compares them.
+ * Each key is a row of a table (config_table.h), which also gives its reference page.
  *
  * Thread: the owner's; no shared state. */
 #ifndef COMMON_CONFIG_CONFIG_H

@@ -2,7 +2,8 @@
 #include "common/config/config.h"
 
 #include "common/cleanup.h"
-#include "common/formats/yamldoc.h"
+#include "common/config/config_table.h"
+#include "common/config/context_yaml.h"
 #include "common/mem.h"
 
 #include <errno.h>
@@ -13,54 +14,35 @@
 #include <string.h>
 #include <sys/stat.h>
 
-static const cyaml_schema_value_t address_schema = {
-    CYAML_VALUE_STRING(CYAML_FLAG_POINTER, char, 1, YAMLDOC_BYTES_MAX)};
-
-static const cyaml_schema_field_t context_fields[] = {
-    YAMLDOC_REQUIRED_TEXT("name", struct context, name),
-    CYAML_FIELD_SEQUENCE("schedulers", CYAML_FLAG_POINTER, struct context, schedulers,
-                         &address_schema, 1, CONFIG_SCHEDULERS_MAX),
-    YAMLDOC_REQUIRED_TEXT("ca", struct context, ca),
-    YAMLDOC_TEXT("cert", struct context, cert),
-    YAMLDOC_TEXT("key", struct context, key),
-    CYAML_FIELD_END,
+/* The rows do not check texts, because context_check does that for context_put too. */
+/* clang-format off */
+#define RECORD struct context
+static const struct config_key context_keys[] = {
+    {KEY("name", name), TEXT(NULL), .required = true, .help = "The context's name"},
+    {LIST("schedulers", schedulers, 1, CONFIG_SCHEDULERS_MAX), TEXT(NULL), .required = true,
+     .help = "Scheduler addresses; one must be reachable"},
+    {KEY("ca", ca), TEXT(NULL), .required = true, .help = "CA certificate, a PEM file"},
+    {KEY("cert", cert), TEXT(NULL), .default_help = "from `skep login`",
+     .help = "Your certificate, a PEM file"},
+    {KEY("key", key), TEXT(NULL), .default_help = "from `skep login`",
+     .help = "Your private key, a PEM file. Set both `cert` and `key`, or neither"},
+    {0},
 };
-static const cyaml_schema_value_t context_schema = {
-    CYAML_VALUE_MAPPING(CYAML_FLAG_DEFAULT, struct context, context_fields)};
+#undef RECORD
 
-static const cyaml_schema_field_t contexts_fields[] = {
-    YAMLDOC_TEXT("current", struct context_config, current),
-    CYAML_FIELD_SEQUENCE("contexts", CYAML_FLAG_POINTER, struct context_config, contexts,
-                         &context_schema, 0, CONFIG_CONTEXTS_MAX),
-    CYAML_FIELD_END,
+#define RECORD struct context_config
+static const struct config_key file_keys[] = {
+    {KEY("current", current), TEXT(NULL), .default_help = "the only context",
+     .help = "Context used without `--context`"},
+    {LIST("contexts", contexts, 0, CONFIG_CONTEXTS_MAX), RECORDS(context_keys), .required = true,
+     .help = "Clusters, each with your identity in it"},
+    {0},
 };
-static const cyaml_schema_value_t contexts_schema = {
-    CYAML_VALUE_MAPPING(CYAML_FLAG_POINTER, struct context_config, contexts_fields)};
-
-static void context_close(struct context *c)
-{
-    mem_free(c->name);
-    for (uint32_t i = 0; i < c->schedulers_count; i++) {
-        mem_free(c->schedulers[i]);
-    }
-    mem_free(c->schedulers);
-    mem_free(c->ca);
-    mem_free(c->cert);
-    mem_free(c->key);
-    *c = (struct context){0};
-}
+/* clang-format on */
 
 void context_config_close(struct context_config *c)
 {
-    if (c == NULL) {
-        return;
-    }
-    for (uint32_t i = 0; i < c->contexts_count; i++) {
-        context_close(&c->contexts[i]);
-    }
-    mem_free(c->contexts);
-    mem_free(c->current);
-    mem_free(c);
+    config_table_free(&context_config_table, c);
 }
 
 struct context_config *context_config_new(void)
@@ -167,30 +149,20 @@ static struct status logins_fill(const char *file, struct context_config *all)
     return status_ok();
 }
 
-/* Takes the document. */
-static struct status contexts_take(struct yamldoc *d, const char *file, struct context_config **out,
-                                   struct errmsg *msg)
+static struct status contexts_finish(const struct yamldoc *d, void *record, struct errmsg *msg)
 {
-    void *raw = NULL;
-    struct status s = yamldoc_load(d, &contexts_schema, &raw, msg);
-    s = status_is_ok(s) ? logins_fill(file, raw) : s;
-    if (status_is_ok(s)) {
-        s = contexts_check(d, raw, msg);
-    }
-    yamldoc_close(d);
-    if (!status_is_ok(s)) {
-        yamldoc_unload(&contexts_schema, raw);
-        return s;
-    }
-    *out = raw; /* cyaml's memory is ours: yamldoc loads with mem_alloc */
-    return status_ok();
+    TRY(logins_fill(d->name, record));
+    return contexts_check(d, record, msg);
 }
+
+const struct config_table context_config_table = {
+    .keys = file_keys, .size = sizeof(RECORD), .finish = contexts_finish};
 
 struct status context_config_load(const char *path, struct context_config **out, struct errmsg *msg)
 {
     struct yamldoc *d;
     TRY(yamldoc_open(&d, path, msg));
-    return contexts_take(d, path, out, msg);
+    return config_table_take(&context_config_table, d, out, msg);
 }
 
 struct status context_config_parse(const char *name, struct bytes text, struct context_config **out,
@@ -198,7 +170,7 @@ struct status context_config_parse(const char *name, struct bytes text, struct c
 {
     struct yamldoc *d;
     TRY(yamldoc_parse(&d, name, text, msg));
-    return contexts_take(d, name, out, msg);
+    return config_table_take(&context_config_table, d, out, msg);
 }
 
 struct status context_find(const struct context_config *c, const char *name,
@@ -245,7 +217,7 @@ static struct status context_copy(const struct context *from, struct context *to
         c.schedulers_count++;
     }
     if (!whole) {
-        context_close(&c);
+        config_record_close(context_keys, &c);
         return status_of(STATUS_NOMEM);
     }
     *to = c;
@@ -291,7 +263,7 @@ struct status context_put(struct context_config *c, const struct context *contex
     if (added) {
         c->contexts_count++;
     } else {
-        context_close(slot);
+        config_record_close(context_keys, slot);
     }
     *slot = copy;
     if (current) {
@@ -311,7 +283,7 @@ struct status context_remove(struct context_config *c, const char *name)
         mem_free(c->current);
         c->current = NULL;
     }
-    context_close(gone);
+    config_record_close(context_keys, gone);
     size_t after = (size_t)(&c->contexts[c->contexts_count] - (gone + 1));
     memmove(gone, gone + 1, after * sizeof *gone);
     c->contexts_count--;
@@ -343,13 +315,8 @@ struct status context_config_save(const struct context_config *c, const char *pa
         return status_fail(msg, STATUS_LIMIT, "%.64s...: a path has at most %d bytes", path,
                            CONFIG_PATH_BYTES_MAX);
     }
-    struct context none = {0};
-    struct context_config whole = *c;
-    if (whole.contexts == NULL) {
-        whole.contexts = &none; /* libcyaml takes no NULL, even for an empty list */
-    }
     struct buffer text = {0};
-    struct status s = yamldoc_save(&contexts_schema, &whole, &text);
+    struct status s = context_yaml_write(c, &text);
     if (!status_is_ok(s)) {
         return status_fail(msg, s.code, "%s: %s", path, status_text(s.code));
     }

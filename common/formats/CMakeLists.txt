@@ -3,6 +3,5 @@ skep_library(skep_formats
   SOURCES
     archive_lib.c
     yamldoc.c
-    yamldoc_schema.c
     yamlkeys.c
-  LINK skep_common PkgConfig::libcyaml)
+  LINK skep_common PkgConfig::libyaml)

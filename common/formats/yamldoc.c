@@ -3,7 +3,6 @@
 
 #include "common/check.h"
 #include "common/cleanup.h"
-#include "common/formats/yamldoc_internal.h"
 #include "common/mem.h"
 
 #include <errno.h>
@@ -167,7 +166,7 @@ static struct status fail_line(const struct yamldoc *d, size_t line, enum status
 
 #define NO_BREAK_SPACE "a no-break space; replace it with a plain space"
 
-void yamlnode_free(struct yamlnode *root)
+static void yamlnode_free(struct yamlnode *root)
 {
     struct yamlnode *n = root;
     while (n != NULL) {
@@ -626,17 +625,4 @@ bool yamldoc_off(const char *text)
 {
     bool on;
     return yamldoc_bool(text, &on) && !on;
-}
-
-struct status yamldoc_need_values(const struct yamldoc *d, const char *const *paths,
-                                  struct errmsg *msg)
-{
-    for (; *paths != NULL; paths++) {
-        const struct yamlnode *n = yamldoc_find(d, *paths);
-        if (n != NULL && n->empty) {
-            return yamldoc_fail_node(d, n, STATUS_INVALID, msg,
-                                     "has no value; give it a value, or remove the key");
-        }
-    }
-    return status_ok();
 }

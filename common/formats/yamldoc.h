@@ -1,13 +1,6 @@
-/* YAML files of ours: read with a bound on everything, checked against a libcyaml schema with
- * errors of one line (FILE:LINE: KEY: what is wrong), then loaded by libcyaml.
- *
- * libcyaml explains a refused file in a log of many lines and knows neither duplicate keys nor
- * limits. So a first pass with libyaml builds a small tree that remembers lines, refuses what we
- * never accept (aliases, anchors, tags, duplicate keys, a second document, depth, size), and is
- * walked along the schema; what remains for libcyaml to refuse is out of memory.
- *
- *     yamldoc_open | yamldoc_parse -> yamldoc_load (struct of texts) -> yamldoc_numbers,
- * yamldoc_fail ... -> yamldoc_close
+/* Reads a YAML file into a small tree that remembers lines, so that errors take one line:
+ * FILE:LINE: KEY: problem. It refuses aliases, anchors, tags, duplicate keys and a second document,
+ * and bounds the depth and the size.
  *
  * Thread: the owner's; no shared state. */
 #ifndef COMMON_FORMATS_YAMLDOC_H
@@ -17,7 +10,6 @@
 #include "common/status.h"
 #include "common/units.h"
 
-#include <cyaml/cyaml.h>
 #include <stdint.h>
 
 enum {
@@ -33,7 +25,7 @@ enum yamlnode_kind { YAMLNODE_SCALAR, YAMLNODE_MAP, YAMLNODE_LIST };
 /* A value; siblings are linked in the order of the file. */
 struct yamlnode {
     enum yamlnode_kind kind;
-    bool empty;     /* a key without a value; yamldoc_load forgets it */
+    bool empty;     /* a key without a value: null, ~ or nothing */
     uint32_t line;  /* from 1: of the key where there is one, of the value otherwise */
     uint32_t index; /* among its siblings */
     uint32_t count; /* children */
@@ -67,31 +59,14 @@ NODISCARD struct status yamldoc_parse_within(struct yamldoc **out, const char *n
                                              struct errmsg *msg);
 void yamldoc_close(struct yamldoc *d);
 
-/* Refuses each of the keys (paths, ended by NULL) that is present without a value. For keys whose
- * default turns a protection off: a template's unset variable must not do that silently. Call it
- * before yamldoc_load. INVALID. */
-NODISCARD struct status yamldoc_need_values(const struct yamldoc *d, const char *const *paths,
-                                            struct errmsg *msg);
-
-/* Checks the document against the schema, a mapping by pointer whose values are texts, lists and
- * mappings (further CYAML_IGNORE), and loads it. An optional key without a value (null, ~ or
- * nothing) is as good as not there. *out is freed by yamldoc_unload with the same
- * schema. INVALID, LIMIT, NOMEM. */
-NODISCARD struct status yamldoc_load(struct yamldoc *d, const cyaml_schema_value_t *schema,
-                                     void **out, struct errmsg *msg);
-void yamldoc_unload(const cyaml_schema_value_t *schema, void *loaded);
-
 /* Reads true, yes, on, false, no or off, in any case: YAML tools write them all. Returns false for
  * any other text, and leaves *out unchanged then. */
 bool yamldoc_bool(const char *text, bool *out);
 /* Whether the text is a boolean that is false. */
 bool yamldoc_off(const char *text);
 
-/* Writes what the schema describes as YAML. LIMIT when the text has more than YAMLDOC_BYTES_MAX,
- * NOMEM; *out is untouched then. */
-NODISCARD struct status yamldoc_save(const cyaml_schema_value_t *schema, const void *from,
-                                     struct buffer *out);
-
+/* Writes the node's dotted path, which is cut when it does not fit. */
+void yamlnode_path(const struct yamlnode *n, char path[YAMLDOC_PATH_BYTES]);
 /* The value at a path such as "scaling.max" or "peers[1].id" (from 0); NULL when there is none. */
 const struct yamlnode *yamldoc_find(const struct yamldoc *d, const char *path);
 
@@ -113,37 +88,5 @@ struct status yamldoc_blame_node(const struct yamldoc *d, const struct yamlnode 
 /* Fails with INVALID and the likely cause. nearest: a known key that is close, or "". */
 struct status yamldoc_unknown_key(const struct yamldoc *d, const struct yamlnode *n,
                                   const char *nearest, struct errmsg *msg);
-
-/* Fields of a schema: an optional or required text that is not empty, by pointer. */
-#define YAMLDOC_TEXT(key_, type_, member_)                                                         \
-    CYAML_FIELD_STRING_PTR(key_, CYAML_FLAG_POINTER | CYAML_FLAG_OPTIONAL, type_, member_, 1,      \
-                           YAMLDOC_BYTES_MAX)
-#define YAMLDOC_REQUIRED_TEXT(key_, type_, member_)                                                \
-    CYAML_FIELD_STRING_PTR(key_, CYAML_FLAG_POINTER, type_, member_, 1, YAMLDOC_BYTES_MAX)
-/* An optional part, embedded in the struct around it. */
-#define YAMLDOC_PART(key_, type_, member_, fields_)                                                \
-    CYAML_FIELD_MAPPING(key_, CYAML_FLAG_OPTIONAL, type_, member_, fields_)
-
-/* One amount: the text at text_offset of the loaded struct (NULL: the default that is there stays),
- * read as unit, between min and max, goes to the integer of out_size bytes at out_offset of the
- * result. */
-struct yamldoc_number {
-    const char *path;
-    size_t text_offset;
-    enum unit unit;
-    uint64_t min;
-    uint64_t max;
-    size_t out_offset;
-    size_t out_size; /* 4 or 8 */
-};
-#define YAMLDOC_NUMBER(path_, raw_type, raw_member, unit_, min_, max_, out_type, out_member)       \
-    {                                                                                              \
-        .path = (path_), .text_offset = offsetof(raw_type, raw_member), .unit = (unit_),           \
-        .min = (min_), .max = (max_), .out_offset = offsetof(out_type, out_member),                \
-        .out_size = sizeof(((out_type *)NULL)->out_member)                                         \
-    }
-NODISCARD struct status yamldoc_numbers(const struct yamldoc *d, const struct yamldoc_number *rows,
-                                        size_t count, const void *raw, void *out,
-                                        struct errmsg *msg);
 
 #endif

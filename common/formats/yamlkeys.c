@@ -33,6 +33,16 @@ const struct yamlnode *yamlkeys_value(const struct yamlnode *map, const char *pa
     return n != NULL && !n->empty ? n : NULL;
 }
 
+struct status yamlkeys_need_value(const struct yamldoc *d, const struct yamlnode *map,
+                                  const char *path, struct errmsg *msg)
+{
+    const struct yamlnode *n = yamlkeys_find(map, path, strlen(path));
+    return n != NULL && n->empty
+               ? yamldoc_fail_node(d, n, STATUS_INVALID, msg,
+                                   "has no value; give it a value, or remove the key")
+               : status_ok();
+}
+
 /* Appends the keys of a section to the message. */
 static struct status section_list(const struct yamlkeys *keys, const char *prefix, size_t size,
                                   struct status s, struct errmsg *msg)

@@ -29,4 +29,9 @@ const struct yamlnode *yamlkeys_find(const struct yamlnode *map, const char *pat
 /* Returns the node at a dotted path below map, or NULL if it is missing or has no value. */
 const struct yamlnode *yamlkeys_value(const struct yamlnode *map, const char *path);
 
+/* Refuses a key that is present without a value. Use it where the default turns a protection off,
+ * which a template's unset variable must not do silently. INVALID. */
+NODISCARD struct status yamlkeys_need_value(const struct yamldoc *d, const struct yamlnode *map,
+                                            const char *path, struct errmsg *msg);
+
 #endif

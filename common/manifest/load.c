@@ -381,8 +381,8 @@ static struct status spec_load(const struct loader *l, struct manifest_functions
         return status_fail(l->msg, STATUS_INVALID, "%s: is empty", l->doc->name);
     }
     TRY(keys_check(l, manifest_keys, l->doc->root));
-    static const char *const protections[] = {"data_class", "isolation", NULL};
-    TRY(yamldoc_need_values(l->doc, protections, l->msg));
+    TRY(yamlkeys_need_value(l->doc, l->doc->root, "data_class", l->msg));
+    TRY(yamlkeys_need_value(l->doc, l->doc->root, "isolation", l->msg));
     TRY(record_load(l, manifest_keys, l->doc->root, spec));
     TRY(runtime_resolve(l, spec));
     TRY(idle_resolve(l, spec));

@@ -1,4 +1,4 @@
-"""What the documentation must have, compared with the code: each key of the configuration files, and each setting.
+"""What the documentation must have, compared with the code: each setting of the cluster.
 Its links lead somewhere, the files that it names are there, its scripts can be run, and its lines are not too long.
 The index leads to every page, the pages that sources name exist, and the product has each message that the troubleshooting page quotes.
 
@@ -16,6 +16,7 @@ import texts
 from texts import ROOT, read
 
 INDEX = "docs/README.md"
+CONFIGURATION = "docs/reference/configuration.md"
 TROUBLESHOOTING = "docs/operate/troubleshooting.md"
 SELFTEST = "tests/lint/selftest.py"  # its samples name pages that do not exist
 
@@ -59,20 +60,6 @@ def compare(page, what, code, page_has):
 # ---- The code ----
 
 
-def config_keys(code, fields, prefix=""):
-    """The dotted keys that a libcyaml schema of common/config/ takes."""
-    body = re.search(rf"\b{fields}\[\] = {{(.*?)\n}};", code, re.S).group(1)
-    for key, rest in re.findall(r'\b(?:YAMLDOC|CYAML)_\w+\(\s*"(\w+)"(.*?)\),\n', body, re.S):
-        inner = re.search(r"\b(\w+_fields)\b", rest)
-        entry = re.search(r"&(\w+)_schema\b", rest)
-        if inner:
-            yield from config_keys(code, inner.group(1), f"{prefix}{key}.")
-        elif entry and f" {entry.group(1)}_fields[]" in code:
-            yield from config_keys(code, f"{entry.group(1)}_fields", f"{prefix}{key}[].")
-        else:
-            yield prefix + key
-
-
 def settings(code):
     table = re.search(r"\bsettings\[\] = {(.*?)\n};", code, re.S).group(1)
     names = dict(re.findall(r'^#define (\w+) ("[^"]*")$', code, re.M))
@@ -83,13 +70,8 @@ def settings(code):
 # ---- What must agree ----
 
 
-def check_configuration(page, scheduler, agent, contexts, set_by_command):
-    part = sections(page)
-    path = "docs/reference/configuration.md"
-    for heading, code, fields in (("scheduler.yaml", scheduler, "scheduler_fields"), ("agent.yaml", agent, "agent_fields"),
-                                  ("contexts.yaml", contexts, "contexts_fields")):
-        yield from compare(path, heading, config_keys(code, fields), keys_of(part[heading]))
-    yield from compare(path, "settings", settings(set_by_command), keys_of(part["Settings of the cluster"]))
+def check_settings(page: str, code: str) -> Iterator[str]:
+    yield from compare(CONFIGURATION, "settings", settings(code), keys_of(sections(page)["Settings of the cluster"]))
 
 
 def anchors(page):
@@ -190,13 +172,8 @@ def other_files(pages: dict[str, str]) -> dict[str, str]:
 
 
 def findings():
-    both = read("common/config/config_values.c")
-    yield from check_configuration(read("docs/reference/configuration.md"), read("common/config/config_scheduler.c") + both,
-                                   read("common/config/config_agent.c") + both, read("common/config/config_context.c"),
-                                   "".join(map(read, ("scheduler/state/isolation_policy.h", "scheduler/state/settings.h",
-                                                      "scheduler/state/settings.c", "common/retention.h"))))
-    yield from compare("docs/reference/configuration.md", "web.yaml", config_keys(read("common/config/config_web.c") + both, "web_fields"),
-                       keys_of(sections(read("docs/reference/configuration.md"))["web.yaml"]))
+    sources = ("scheduler/state/isolation_policy.h", "scheduler/state/settings.h", "scheduler/state/settings.c", "common/retention.h")
+    yield from check_settings(read(CONFIGURATION), "".join(map(read, sources)))
     pages = {path: read(path) for path in texts.page_paths()}
     yield from check_links(pages)
     yield from check_reachable(pages)

@@ -189,23 +189,6 @@ class Functions(unittest.TestCase):
 
 
 class Docs(unittest.TestCase):
-    CONFIG = """
-static const cyaml_schema_field_t disk_fields[] = {
-    YAMLDOC_TEXT("size", struct raw_disk, size),
-    CYAML_FIELD_END,
-};
-static const cyaml_schema_field_t scheduler_fields[] = {
-    YAMLDOC_REQUIRED_TEXT("id", struct raw, id),
-    YAMLDOC_PART("disk", struct raw, disk, disk_fields),
-    CYAML_FIELD_SEQUENCE("disks", CYAML_FLAG_POINTER, struct raw, disks,
-                         &disk_schema, 1, 9),
-    CYAML_FIELD_END,
-};
-"""
-
-    def test_keys_within_keys(self):
-        self.assertEqual(list(docs.config_keys(self.CONFIG, "scheduler_fields")), ["id", "disk.size", "disks[].size"])
-
     def test_what_a_page_lacks_and_what_is_gone(self):
         page = "| key | |\n|---|---|\n| `a`, `b.c` | `d` |\n"
         self.assertEqual(list(docs.compare("p.md", "it", ["a", "e"], docs.keys_of(page))),

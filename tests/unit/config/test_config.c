@@ -673,6 +673,43 @@ static void a_gateways_keys_for_functions_are_checked(void **state)
     }
 }
 
+static void an_unjoined_host_may_have_directories_without_data(void **state)
+{
+    (void)state;
+    struct folder f;
+    char path[PATH_BYTES];
+    struct agent_config *c = NULL;
+    folder_open(&f);
+    text_put(&f, "a", "directories: {models: {path: /srv/models/, namespaces: [\"*\"]}}\n");
+    assert_int_equal(agent_config_load_unjoined(folder_path(&f, "a", path), &c, NULL).code,
+                     STATUS_OK);
+    assert_null(c->data);
+    assert_string_equal(c->directories[0].name.text, "models");
+    assert_string_equal(c->directories[0].path, "/srv/models");
+    agent_config_close(c);
+    folder_close(&f);
+}
+
+static void contexts_too_long_to_load_are_not_saved(void **state)
+{
+    (void)state;
+    struct folder f;
+    char path[PATH_BYTES], longest[CONFIG_PATH_BYTES_MAX + 1] = "";
+    memset(longest, '/', CONFIG_PATH_BYTES_MAX);
+    folder_open(&f);
+    struct context_config *c = context_config_new();
+    for (int i = 0; i < CONFIG_CONTEXTS_MAX; i++) {
+        char name[16];
+        (void)snprintf(name, sizeof name, "c%d", i);
+        struct context context = context_of(name);
+        context.ca = context.cert = longest;
+        assert_int_equal(context_put(c, &context, false, NULL).code, STATUS_OK);
+    }
+    assert_int_equal(context_config_save(c, folder_path(&f, "c", path), NULL).code, STATUS_LIMIT);
+    context_config_close(c);
+    folder_close(&f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -700,6 +737,8 @@ int main(void)
         cmocka_unit_test(out_of_memory_in_put_changes_nothing),
         cmocka_unit_test(empty_sections_and_harmless_keys_load_with_a_warning),
         cmocka_unit_test(access_is_off_without_its_section),
+        cmocka_unit_test(an_unjoined_host_may_have_directories_without_data),
+        cmocka_unit_test(contexts_too_long_to_load_are_not_saved),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,4 @@
-# FILE:9: labels: has 33 entries, at most 32 are allowed
+# FILE:9: labels: has 33 entries; 0 to 32 are allowed
 cluster: c
 name: n1
 schedulers: ["h:1"]

@@ -1,4 +1,4 @@
-# FILE:9: peers[0].port: unknown key
+# FILE:9: peers[0].port: unknown key; the keys are id, address
 cluster: c
 id: s1
 listen: 127.0.0.1:7400
