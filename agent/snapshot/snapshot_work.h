@@ -1,5 +1,5 @@
 /* The work with snapshots that blocks: one piece at a time, on libuv's thread pool, with fields
- * that snapshots.c has filled in. A snapshot is open in two files in memory.
+ * that snapshots_disk.c has queued. A snapshot is open in two files in memory.
  *
  * Thread: a worker of the thread pool; nobody else touches the work meanwhile. */
 #ifndef AGENT_SNAPSHOT_SNAPSHOT_WORK_H

@@ -19,6 +19,8 @@
 
 #define SNAPSHOT_RESTARTED "the function was restarted"
 
+enum { BLOCK_BYTES = 512 }; /* the unit of st_blocks */
+
 struct entry {
     struct digest revision;
     struct snapshots *table;
@@ -83,6 +85,11 @@ static inline bool entry_is_open(const struct entry *e)
 }
 
 /* ---- snapshots.c ---- */
+uint64_t snapshots_now_ms(void);
+/* Returns NULL when the table is full or memory is short. */
+struct entry *snapshots_entry_new(struct snapshots *t, const struct digest *revision);
+void snapshots_entry_free(struct entry *e);
+void snapshots_info_take(struct entry *e, const struct snapshot_info *info);
 /* NULL: there is no entry. */
 struct entry *snapshots_find(const struct snapshots *t, const struct digest *revision);
 /* Marks those as stale that would be others if they were made now. */
@@ -91,14 +98,30 @@ void snapshots_all_fit(struct snapshots *t);
 void snapshots_tell_waits(struct entry *e);
 void snapshots_free(struct snapshots *t);
 void snapshots_state_set(struct entry *e, uint32_t state, const char *why);
-/* Begins to read the snapshot from the disk; false when that is not possible now. */
-bool snapshots_open_begin(struct entry *e);
+/* Marks the snapshot as stale if its key is outdated. Returns whether it is still offered. */
+bool snapshots_still_fits(struct entry *e);
+/* Schedules the next attempt to create the snapshot, with exponential backoff. */
+void snapshots_again_later(struct entry *e);
+void snapshots_files_take(struct entry *e, struct cell_restore files);
+/* Duplicates the descriptors of an open snapshot. The caller closes them. */
+struct status snapshots_files_share(const struct entry *e, struct cell_restore *out);
 void snapshots_files_close(struct entry *e);
 
 /* ---- snapshots_cache.c ---- */
 /* Closes snapshots other than `spared` while all are over the limit. A snapshot that is not on the
  * disk is gone then. */
 void snapshots_trim(struct snapshots *t, const struct entry *spared);
+
+/* ---- snapshots_disk.c ---- */
+struct snapshot_work;
+/* Queues a copy of *how, and takes its descriptors on success. NOMEM. */
+struct status snapshots_work_start(struct entry *e, const struct snapshot_work *how);
+/* Begins to read the snapshot from the disk; false when that is not possible now. */
+bool snapshots_open_begin(struct entry *e);
+/* Begins to write the open snapshot to the disk. */
+void snapshots_disk_put(struct entry *e);
+/* Begins to delete the stored snapshot of that name, which may differ from the entry's. */
+void snapshots_disk_forget(struct entry *e, const struct digest *name);
 
 /* ---- snapshots_hooks.c ---- */
 /* Returns a digest of the values of the start's secrets. */

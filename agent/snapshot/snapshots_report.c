@@ -2,6 +2,9 @@
  * for metrics, and orders with their answers. */
 #include "agent/snapshot/snapshots_internal.h"
 
+#include "agent/snapshot/snapshot_work.h"
+#include "proto/snapshot_deleted.h"
+
 #include <string.h>
 
 static size_t key_pairs(struct arena *a, const struct snapshot_key *key, struct pair **out)
@@ -112,4 +115,49 @@ void snapshots_order_take(struct snapshots *t, uint64_t peer, const struct messa
         return;
     }
     snapshots_order(t, &m->snapshot_order, on_done, o);
+}
+
+static struct status delete_one(struct entry *e)
+{
+    if (e->making) {
+        return status_of(STATUS_CONFLICT);
+    }
+    struct digest name = e->name;
+    snapshots_files_close(e);
+    e->name = (struct digest){{0}};
+    snapshots_state_set(e, 0, SNAPSHOT_DELETED_MARK);
+    e->table->config.gone(e->table->config.gone_data, &e->revision);
+    snapshots_disk_forget(e, &name);
+    return status_ok();
+}
+
+void snapshots_order(struct snapshots *t, const struct snapshot_order *order,
+                     void (*done)(void *data, struct status s, const char *message), void *data)
+{
+    struct entry *e = snapshots_find(t, &order->revision);
+    if (e == NULL || (e->state == 0 && strcmp(order->action, "renew") != 0)) {
+        done(data, status_of(STATUS_NOT_FOUND), "this node has no snapshot of the function");
+    } else if (strcmp(order->action, "delete") == 0) {
+        struct status s = delete_one(e);
+        done(data, s, status_is_ok(s) ? "" : "a snapshot is being created");
+    } else if (strcmp(order->action, "renew") == 0) {
+        e->renew = true;
+        e->again_ms = 0;
+        done(data, status_ok(), "");
+    } else if (strcmp(order->action, "verify") == 0) {
+        const struct snapshot_work w = {.kind = WORK_VERIFY,
+                                        .name = e->name,
+                                        .files = {-1, -1},
+                                        .done = done,
+                                        .done_data = data};
+        if (e->state != SNAPSHOT_OFFERED) {
+            done(data, status_of(STATUS_DENIED), e->why);
+        } else if (t->store == NULL || digest_is_zero(&e->name)) {
+            done(data, status_of(STATUS_NOT_FOUND), "it is not on the disk yet");
+        } else if (!status_is_ok(snapshots_work_start(e, &w))) {
+            done(data, status_of(STATUS_NOMEM), "out of memory");
+        }
+    } else {
+        done(data, status_of(STATUS_INVALID), "unknown snapshot operation");
+    }
 }
