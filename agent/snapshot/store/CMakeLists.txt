@@ -10,6 +10,8 @@ skep_library(agent_snapshot_store
     records.c
     sealed.c
     store.c
+    store_files.c
+    store_load.c
   LINK snapshot_state skep_seal skep_store skep_common PkgConfig::jansson PkgConfig::libzstd PkgConfig::openssl Threads::Threads)
 
 # What a snapshot depends on of this node, and its secret.

@@ -1,5 +1,4 @@
-/* State and functions that the files of the store share: store.c (the list of snapshots, and their
- * life), draft.c (putting) and opening.c (getting). Two locks, taken in this order:
+/* State and functions that the files of the store share. Two locks, taken in this order:
  *
  *     changes   held by who removes or replaces snapshots or writes the index; blocks on the disk
  *     lock      guards every field; held shortly
@@ -12,6 +11,8 @@
 
 #include <pthread.h>
 
+#define INDEX_NAME "index"
+#define INDEX_NEW "index.new"
 #define MANIFEST_SUFFIX ".manifest"
 #define PAGES_SUFFIX ".pages"
 
@@ -51,6 +52,8 @@ static inline const struct store_secret *store_secret(struct snapshot_store *s)
 
 /* Frees a snapshot's memory; its files stay. NULL is fine. */
 void snapshot_free(struct snapshot *p);
+/* Takes a snapshot out of the list, and keeps the order of the others. */
+struct snapshot *store_take(struct snapshot_store *s, size_t place);
 
 /* Evicts until `size` more bytes fit. The caller holds no lock. LIMIT when they never will. */
 NODISCARD struct status store_make_room(struct snapshot_store *s, uint64_t size,
@@ -60,6 +63,11 @@ NODISCARD struct status store_make_room(struct snapshot_store *s, uint64_t size,
 NODISCARD struct status store_publish(struct snapshot_store *s, struct snapshot *taken,
                                       struct errmsg *msg);
 
+/* Replaces the index. The caller holds `changes`. */
+struct status store_index_write(struct snapshot_store *s, struct errmsg *msg);
+/* Turns an errno into a status whose message has the file's path. */
+struct status store_file_fail(const struct snapshot_store *s, const char *name, int error,
+                              struct errmsg *msg);
 /* Writes and syncs a new file in the store's folder. LIMIT, IO; it is not there then. */
 NODISCARD struct status store_write(struct snapshot_store *s, const char *name, struct bytes data,
                                     struct errmsg *msg);
