@@ -6,6 +6,8 @@ skep_library(cell_parts
   SOURCES
     cell_usage.c
     cgroup.c
+    cgroup_limits.c
+    cgroup_mounts.c
     fd_packet.c
     landlock.c
     line_set.c
