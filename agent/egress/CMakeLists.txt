@@ -6,6 +6,7 @@ skep_library(agent_egress
     conntrack.c
     egress.c
     egress_host.c
+    egress_network.c
     egress_rules.c
     forwarding.c
     nameserver.c

@@ -1,4 +1,6 @@
-#include "agent/egress/egress_host.h"
+/* Keeps the node's nftables table and its tracked connections in line with the instances' networks.
+ * Only this file takes the table's lock. */
+#include "agent/egress/egress_host_internal.h"
 
 #include "agent/egress/conntrack.h"
 #include "agent/egress/forwarding.h"
@@ -15,40 +17,16 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <ifaddrs.h>
 #include <net/if.h>
-#include <netpacket/packet.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define CELL_LINK "eth0"
-
-enum { RULES_BYTES_MAX = 64 << 10 }; /* of a cell */
-
-struct egress_host {
-    char folder[EGRESS_PATH_BYTES_MAX - ID_STRING_BYTES - 32];
-    char table[EGRESS_TABLE_BYTES];
-    const struct config_network *network;
-    struct shield refused;
-    struct nameservers asked;
-    uint32_t next_slot;
-    _Atomic bool has_table; /* or is to have one */
-    bool forwards;          /* links were told so, while only_cells */
-    /* Held while the table is changed, together with the files that it is made of. */
-    pthread_mutex_t lock;
-    _Atomic bool wrong;      /* the table is to be made (again) */
-    _Atomic bool only_cells; /* as the table says it */
-    struct nft_watch *watch; /* NULL: nobody listens */
-    uint64_t changes;        /* our own, which the watch will tell */
-    const char *leaving;     /* the instance whose network is being removed; or NULL */
-};
-
 /* ---- Files ---- */
 
-static void path_of(const struct egress_host *h, const char *name, const char *suffix,
+void egress_path_of(const struct egress_host *h, const char *name, const char *suffix,
                     char out[EGRESS_PATH_BYTES_MAX])
 {
     (void)snprintf(out, EGRESS_PATH_BYTES_MAX, "%s/%s%s", h->folder, name, suffix);
@@ -115,66 +93,6 @@ void egress_host_close(struct egress_host *h)
     }
 }
 
-/* ---- What is there of a network ---- */
-
-/* Locally administered; the IPv4 address follows. */
-static const uint8_t hardware_prefix[] = {0x02, 0x5B};
-
-/* The IPv4 address of the cell's link. */
-static struct status inside_look(void *arg, struct errmsg *msg)
-{
-    struct ip_range *out = arg;
-    struct ifaddrs *all;
-    if (getifaddrs(&all) != 0) {
-        return status_fail(msg, status_from_errno(errno), "addresses: %s", strerror(errno));
-    }
-    struct status s = status_of(STATUS_NOT_FOUND);
-    for (const struct ifaddrs *a = all; a != NULL; a = a->ifa_next) {
-        const struct sockaddr_ll *link = (const void *)a->ifa_addr;
-        if (link != NULL && link->sll_family == AF_PACKET && strcmp(a->ifa_name, CELL_LINK) == 0 &&
-            memcmp(link->sll_addr, hardware_prefix, sizeof hardware_prefix) == 0) {
-            *out = (struct ip_range){.bits = IP_V4_BITS};
-            memcpy(out->address, link->sll_addr + sizeof hardware_prefix, 4);
-            s = status_ok();
-        }
-    }
-    freeifaddrs(all);
-    return s;
-}
-
-/* Where the instance's pair is. NOT_FOUND when it has none. */
-static struct status address_find(const char *path, struct ip_range *out)
-{
-    AUTO_CLOSE int ns = -1;
-    TRY(netns_open(path, &ns, NULL));
-    return netns_run(ns, inside_look, out, NULL);
-}
-
-/* What the instance's network is; its link tells where, whatever the address ranges are now. A cell
- * whose rules cannot be read reaches nothing. False: it has no network. */
-static bool cell_find(const struct egress_host *h, const char *id, struct egress_cell *out)
-{
-    char path[EGRESS_PATH_BYTES_MAX];
-    char text[RULES_BYTES_MAX];
-    struct egress_cell cell = {.place = {.cell6 = {.v6 = true}}};
-    struct errmsg msg = {{0}};
-    path_of(h, id, "", path);
-    if (!status_is_ok(address_find(path, &cell.place.cell4))) {
-        return false;
-    }
-    egress_link_of(&cell.place.cell4, cell.place.link);
-    path_of(h, id, ".nft", path);
-    AUTO_CLOSE int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
-    ssize_t n = fd < 0 ? 0 : read(fd, text, sizeof text);
-    struct status s = egress_cell_read(bytes_of(text, n > 0 ? (size_t)n : 0), out, &msg);
-    if (!status_is_ok(s) || strcmp(out->place.link, cell.place.link) != 0) {
-        LOG_ERROR("cannot read the rules of a cell's network: its egress is blocked",
-                  LOG_STR("instance", id), LOG_STR("why", msg.text));
-        *out = cell;
-    }
-    return true;
-}
-
 /* ---- The table ---- */
 
 static struct status apply(struct buffer *text, struct status made, struct errmsg *msg)
@@ -222,7 +140,7 @@ static void all_put(void *arg, const char *id)
     struct all *a = arg;
     struct egress_cell cell;
     bool leaves = a->host->leaving != NULL && strcmp(a->host->leaving, id) == 0;
-    if (status_is_ok(a->status) && !leaves && cell_find(a->host, id, &cell)) {
+    if (status_is_ok(a->status) && !leaves && egress_cell_find(a->host, id, &cell)) {
         a->status = egress_cell_text(a->host->table, a->host->network, &cell.place, cell.rules,
                                      cell.count, &a->text);
     }
@@ -273,10 +191,10 @@ static struct status forwarding_on(struct egress_host *h, struct errmsg *msg)
     return status_ok();
 }
 
-static struct status table_make(struct egress_host *h, struct errmsg *msg)
+struct status egress_table_make(struct egress_host *h, struct errmsg *msg)
 {
     char path[EGRESS_PATH_BYTES_MAX];
-    path_of(h, "table", "", path);
+    egress_path_of(h, "table", "", path);
     if (access(path, F_OK) != 0) {
         TRY(text_write(path, h->table, strlen(h->table), msg));
     }
@@ -286,6 +204,48 @@ static struct status table_make(struct egress_host *h, struct errmsg *msg)
     (void)pthread_mutex_unlock(&h->lock);
     TRY(s);
     return forwarding_on(h, msg);
+}
+
+struct status egress_rules_make(struct egress_host *h, const char *id,
+                                const struct egress_place *place, const struct wish *wish,
+                                struct errmsg *msg)
+{
+    char path[EGRESS_PATH_BYTES_MAX];
+    struct buffer text = {0};
+    struct status made =
+        egress_cell_text(h->table, h->network, place, wish->rules, wish->count, &text);
+    egress_path_of(h, id, ".nft", path);
+    (void)pthread_mutex_lock(&h->lock);
+    struct status s =
+        status_is_ok(made) ? text_write(path, text.data, text.size, msg) : status_ok();
+    if (status_is_ok(s) && !status_is_ok(change(h, &text, made, msg))) {
+        s = all_apply(h, msg); /* somebody has just flushed the table */
+    }
+    (void)pthread_mutex_unlock(&h->lock);
+    buffer_close(&text);
+    return s;
+}
+
+void egress_leaving_set(struct egress_host *h, const char *id)
+{
+    (void)pthread_mutex_lock(&h->lock);
+    h->leaving = id;
+    (void)pthread_mutex_unlock(&h->lock);
+}
+
+struct status egress_pair_rules_remove(struct egress_host *h, const struct egress_place *place,
+                                       struct errmsg *msg)
+{
+    struct buffer text = {0};
+    (void)pthread_mutex_lock(&h->lock);
+    struct status s = change(h, &text, egress_cell_remove_text(h->table, place, &text), msg);
+    if (s.code == STATUS_IO) {
+        /* Somebody has flushed all of it, which is not nothing to take away from. */
+        s = all_apply(h, msg);
+    }
+    (void)pthread_mutex_unlock(&h->lock);
+    buffer_close(&text);
+    return s;
 }
 
 /* ---- Connections ---- */
@@ -299,7 +259,7 @@ static void forgotten(struct status s, const struct errmsg *msg)
 
 /* A connection that is still open would stay in the kernel's table for days, and the table is the
  * whole node's. Its network goes all the same when this fails. */
-static void connections_forget(const struct ip_range *cell)
+void egress_connections_forget(const struct ip_range *cell)
 {
     struct errmsg msg = {{0}};
     forgotten(conntrack_forget(cell, &msg), &msg);
@@ -315,7 +275,7 @@ struct judge {
 static void judge_add(void *arg, const char *id)
 {
     struct judge *j = arg;
-    if (j->count < j->room && cell_find(j->host, id, &j->cells[j->count])) {
+    if (j->count < j->room && egress_cell_find(j->host, id, &j->cells[j->count])) {
         j->count++;
     }
 }
@@ -380,233 +340,6 @@ struct status egress_host_schedulers(struct egress_host *h, char *const *address
     return known;
 }
 
-/* ---- One network ---- */
-
-static struct status loopback_up(void *arg, struct errmsg *msg)
-{
-    struct rtnl *r;
-    (void)arg;
-    TRY(rtnl_open(&r, msg));
-    struct status s = rtnl_link_up(r, "lo", msg);
-    rtnl_close(r);
-    return s;
-}
-
-/* Inside: the address, the way out. */
-struct inside {
-    const struct egress_place *place;
-    bool v6;
-};
-
-static struct status inside_fill(struct rtnl *r, const struct inside *in, struct errmsg *msg)
-{
-    uint8_t hardware[RTNL_HARDWARE_BYTES];
-    memcpy(hardware, hardware_prefix, sizeof hardware_prefix);
-    memcpy(hardware + sizeof hardware_prefix, in->place->cell4.address, 4);
-    TRY(rtnl_hardware_set(r, CELL_LINK, hardware, msg));
-    TRY(rtnl_address_add(r, CELL_LINK, &in->place->cell4, msg));
-    if (in->v6) {
-        TRY(rtnl_address_add(r, CELL_LINK, &in->place->cell6, msg));
-    }
-    TRY(rtnl_link_up(r, CELL_LINK, msg));
-    TRY(rtnl_route_add(r, &in->place->host4, msg));
-    return in->v6 ? rtnl_route_add(r, &in->place->host6, msg) : status_ok();
-}
-
-static struct status inside_make(void *arg, struct errmsg *msg)
-{
-    struct rtnl *r;
-    TRY(rtnl_open(&r, msg));
-    struct status s = inside_fill(r, arg, msg);
-    rtnl_close(r);
-    return s;
-}
-
-/* The first free place of the address range: a link's name can be had once on a machine. */
-static struct status pair_make(struct egress_host *h, struct rtnl *r, int ns,
-                               struct egress_place *place, struct errmsg *msg)
-{
-    uint32_t slots = egress_slots(h->network);
-    for (uint32_t i = 0; i < slots; i++) {
-        egress_place_of(h->network, (h->next_slot + i) % slots, place);
-        struct status s = rtnl_veth_add(r, place->link, CELL_LINK, ns, msg);
-        if (s.code != STATUS_EXISTS) {
-            h->next_slot = (h->next_slot + i + 1) % slots;
-            return s;
-        }
-    }
-    return status_fail(msg, STATUS_LIMIT, "network.range: all %u addresses are in use", slots);
-}
-
-static struct status pair_fill(struct rtnl *r, int ns, const struct inside *in, struct errmsg *msg)
-{
-    TRY(rtnl_address_add(r, in->place->link, &in->place->host4, msg));
-    if (in->v6) {
-        TRY(rtnl_address_add(r, in->place->link, &in->place->host6, msg));
-    }
-    return netns_run(ns, inside_make, (void *)(uintptr_t)in, msg);
-}
-
-struct wish {
-    struct egress_rule rules[MANIFEST_EGRESS_MAX];
-    size_t count;
-    bool v6;
-};
-
-static struct status wish_read(const struct egress_host *h, char *const *rules, size_t count,
-                               struct wish *out, struct errmsg *msg)
-{
-    if (count > MANIFEST_EGRESS_MAX) {
-        return status_fail(msg, STATUS_LIMIT, "network.egress: more than %d rules",
-                           MANIFEST_EGRESS_MAX);
-    }
-    *out = (struct wish){.count = count, .v6 = h->network->has_resolver && h->network->resolver.v6};
-    for (size_t i = 0; i < count; i++) {
-        TRY(egress_rule_parse(rules[i], &out->rules[i], msg));
-        out->v6 = out->v6 || out->rules[i].to.v6;
-    }
-    if (out->v6 && !forwarding_has_v6()) {
-        return status_fail(msg, STATUS_UNSUPPORTED,
-                           "an IPv6 rule needs net.ipv6.conf.all.forwarding=1 on the node");
-    }
-    return status_ok();
-}
-
-static struct status rules_make(struct egress_host *h, const char *id,
-                                const struct egress_place *place, const struct wish *wish,
-                                struct errmsg *msg)
-{
-    char path[EGRESS_PATH_BYTES_MAX];
-    struct buffer text = {0};
-    struct status made =
-        egress_cell_text(h->table, h->network, place, wish->rules, wish->count, &text);
-    path_of(h, id, ".nft", path);
-    (void)pthread_mutex_lock(&h->lock);
-    struct status s =
-        status_is_ok(made) ? text_write(path, text.data, text.size, msg) : status_ok();
-    if (status_is_ok(s) && !status_is_ok(change(h, &text, made, msg))) {
-        s = all_apply(h, msg); /* somebody has just flushed the table */
-    }
-    (void)pthread_mutex_unlock(&h->lock);
-    buffer_close(&text);
-    return s;
-}
-
-/* In this order a crash at any place leaves what egress_host_remove removes, and nothing passes
- * before the rules are there. */
-static struct status network_make(struct egress_host *h, struct rtnl *r, int ns, const char *id,
-                                  const struct wish *wish, struct errmsg *msg)
-{
-    struct egress_place place;
-    TRY(netns_run(ns, loopback_up, NULL, msg));
-    TRY(pair_make(h, r, ns, &place, msg));
-    const struct inside in = {.place = &place, .v6 = wish->v6};
-    struct status s = pair_fill(r, ns, &in, msg);
-    if (status_is_ok(s)) {
-        s = rules_make(h, id, &place, wish, msg);
-    }
-    if (status_is_ok(s)) {
-        s = rtnl_link_up(r, place.link, msg);
-    }
-    if (!status_is_ok(s)) {
-        (void)!status_is_ok(rtnl_link_delete(r, place.link, NULL)); /* s says more */
-    }
-    return s;
-}
-
-struct status egress_host_add(struct egress_host *h, const char *id, int netns_fd,
-                              char *const *rules, size_t count, struct errmsg *msg)
-{
-    struct wish wish;
-    char path[EGRESS_PATH_BYTES_MAX];
-    AUTO_CLOSE int ns = -1;
-    struct rtnl *r = NULL;
-    TRY(wish_read(h, rules, count, &wish, msg));
-    TRY(table_make(h, msg));
-    path_of(h, id, "", path);
-    TRY(netns_fd >= 0 ? netns_bind(netns_fd, path, msg) : netns_make(path, msg));
-    struct status s = netns_open(path, &ns, msg);
-    if (status_is_ok(s)) {
-        s = rtnl_open(&r, msg);
-    }
-    if (status_is_ok(s)) {
-        s = network_make(h, r, ns, id, &wish, msg);
-    }
-    rtnl_close(r);
-    if (!status_is_ok(s)) {
-        (void)!status_is_ok(egress_host_remove(h, id, NULL)); /* s says more */
-    }
-    return s;
-}
-
-static void leaving_set(struct egress_host *h, const char *id)
-{
-    (void)pthread_mutex_lock(&h->lock);
-    h->leaving = id;
-    (void)pthread_mutex_unlock(&h->lock);
-}
-
-static struct status pair_rules_remove(struct egress_host *h, const struct egress_place *place,
-                                       struct errmsg *msg)
-{
-    struct buffer text = {0};
-    (void)pthread_mutex_lock(&h->lock);
-    struct status s = change(h, &text, egress_cell_remove_text(h->table, place, &text), msg);
-    if (s.code == STATUS_IO) {
-        /* Somebody has flushed all of it, which is not nothing to take away from. */
-        s = all_apply(h, msg);
-    }
-    (void)pthread_mutex_unlock(&h->lock);
-    buffer_close(&text);
-    return s;
-}
-
-/* Down first: without rules nothing may pass. The pair goes last: as long as its name is there,
- * nobody who adds takes the place, whose rules have that name. The kernel takes many times as long
- * over it as over all else. */
-static struct status pair_remove(struct egress_host *h, struct rtnl *r,
-                                 const struct egress_place *place, struct errmsg *msg)
-{
-    struct status s = rtnl_link_down(r, place->link, msg);
-    if (status_is_ok(s)) {
-        s = pair_rules_remove(h, place, msg);
-    }
-    if (status_is_ok(s)) {
-        connections_forget(&place->cell4);
-        if (forwarding_has_v6()) { /* no cell has IPv6 otherwise */
-            connections_forget(&place->cell6);
-        }
-        s = rtnl_link_delete(r, place->link, msg);
-    }
-    return s.code == STATUS_NOT_FOUND ? status_ok() : s;
-}
-
-static struct status network_remove(struct egress_host *h, const char *id, struct errmsg *msg)
-{
-    char path[EGRESS_PATH_BYTES_MAX];
-    struct egress_cell cell;
-    if (cell_find(h, id, &cell)) {
-        struct rtnl *r;
-        TRY(rtnl_open(&r, msg));
-        struct status s = pair_remove(h, r, &cell.place, msg);
-        rtnl_close(r);
-        TRY(s);
-    }
-    path_of(h, id, "", path);
-    TRY(netns_remove(path, msg));
-    path_of(h, id, ".nft", path);
-    (void)unlink(path);
-    return status_ok();
-}
-
-struct status egress_host_remove(struct egress_host *h, const char *id, struct errmsg *msg)
-{
-    leaving_set(h, id); /* nobody makes its rules again */
-    struct status s = network_remove(h, id, msg);
-    leaving_set(h, NULL);
-    return s;
-}
-
 /* ---- All of them ---- */
 
 void egress_host_each(const struct egress_host *h, void (*fn)(void *arg, const char *id), void *arg)
@@ -629,7 +362,7 @@ static void old_forwarding_end(const struct egress_host *h)
 {
     char path[EGRESS_PATH_BYTES_MAX];
     struct errmsg msg = {""};
-    path_of(h, "ip_forward", "", path);
+    egress_path_of(h, "ip_forward", "", path);
     if (unlink(path) == 0 && !status_is_ok(forwarding_end_for_all(&msg))) {
         LOG_WARN("cannot turn IP forwarding off again", LOG_STR("why", msg.text));
     }
@@ -639,7 +372,7 @@ struct status egress_host_adopt(struct egress_host *h, struct errmsg *msg)
 {
     old_forwarding_end(h);
     h->has_table = true; /* to be looked after, whatever fails here */
-    TRY(table_make(h, msg));
+    TRY(egress_table_make(h, msg));
     connections_judge(h);
     return status_ok();
 }
@@ -744,7 +477,7 @@ static struct status table_remove(const struct egress_host *h, const char *table
     struct status s = apply(&text, egress_table_remove_text(table, &text), msg);
     buffer_close(&text);
     TRY(s);
-    path_of(h, "table", "", path);
+    egress_path_of(h, "table", "", path);
     (void)unlink(path);
     return status_ok();
 }
@@ -757,7 +490,7 @@ void egress_host_end(struct egress_host *h)
         return;
     }
     nameserver_forget(&h->asked, h->folder);
-    path_of(h, "table", "", path);
+    egress_path_of(h, "table", "", path);
     if (access(path, F_OK) != 0) {
         return;
     }
@@ -781,9 +514,9 @@ static void clear_one(void *arg, const char *id)
     struct clearing *c = arg;
     char path[EGRESS_PATH_BYTES_MAX];
     struct ip_range address;
-    path_of(c->host, id, "", path);
+    egress_path_of(c->host, id, "", path);
     struct status s = status_ok();
-    if (status_is_ok(address_find(path, &address))) {
+    if (status_is_ok(egress_address_find(path, &address))) {
         char link[EGRESS_LINK_BYTES];
         struct rtnl *r;
         egress_link_of(&address, link);
@@ -792,12 +525,12 @@ static void clear_one(void *arg, const char *id)
             s = rtnl_link_delete(r, link, c->msg);
             rtnl_close(r);
         }
-        connections_forget(&address);
+        egress_connections_forget(&address);
     }
     if (status_is_ok(s) || s.code == STATUS_NOT_FOUND) {
         s = netns_remove(path, c->msg);
     }
-    path_of(c->host, id, ".nft", path);
+    egress_path_of(c->host, id, ".nft", path);
     (void)unlink(path);
     c->status = status_is_ok(c->status) ? s : c->status;
 }
@@ -811,7 +544,7 @@ struct status egress_host_clear(const char *data, struct errmsg *msg)
     struct clearing c = {.host = &h, .status = status_ok(), .msg = msg};
     egress_host_each(&h, clear_one, &c);
     TRY(c.status);
-    path_of(&h, "table", "", path);
+    egress_path_of(&h, "table", "", path);
     AUTO_CLOSE int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
     if (fd < 0 || read(fd, table, sizeof table - 1) <= 0) {
         return status_ok(); /* there never was one */
