@@ -14,6 +14,7 @@ skep_library(agent_instance
     instance_folders.c
     instance_gpus.c
     instance_images.c
+    instance_meta.c
     instance_parts.c
     instance_runner.c
     instance_secrets.c
