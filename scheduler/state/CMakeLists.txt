@@ -20,6 +20,7 @@ skep_library(scheduler_state
     catalog.c
     catalog_access.c
     catalog_digest.c
+    catalog_functions.c
     catalog_snapshot.c
     domains.c
     exercises.c

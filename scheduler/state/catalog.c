@@ -2,13 +2,11 @@
 
 #include "proto/codec.h"
 #include "scheduler/state/access_internal.h"
-#include "scheduler/state/access_private.h"
 #include "scheduler/state/access_reviews.h"
 #include "scheduler/state/backup_spec.h"
 #include "scheduler/state/domains.h"
 #include "scheduler/state/exercises.h"
 #include "scheduler/state/function_changes.h"
-#include "scheduler/state/function_spec.h"
 #include "scheduler/state/jobs_uploads.h"
 #include "scheduler/state/namespace_limits.h"
 #include "scheduler/state/node_labels.h"
@@ -19,7 +17,6 @@
 #include "scheduler/state/settings.h"
 #include "scheduler/state/vulns.h"
 
-#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -84,27 +81,6 @@ const char *catalog_setting_find(const struct catalog *c, const char *key, const
 
 /* ---- Removal ---- */
 
-static void revision_free(struct catalog *c, struct catalog_function *f, struct catalog_revision *r)
-{
-    DL_DELETE(f->revisions, r);
-    const uint64_t bytes = function_spec_bytes(&r->spec);
-    c->spec_bytes -= bytes;
-    f->spec_bytes -= bytes;
-    arena_close(&r->arena);
-    mem_free(r);
-}
-
-static void function_remove(struct catalog *c, struct catalog_function *f)
-{
-    while (f->revisions != NULL) {
-        revision_free(c, f, f->revisions);
-    }
-    HASH_DEL(c->functions, f);
-    mem_free(f->changes);
-    mem_free(f->release);
-    mem_free(f);
-}
-
 #define REMOVE_ALL(table, type)                                                                    \
     do {                                                                                           \
         struct type *item, *next;                                                                  \
@@ -118,7 +94,7 @@ void catalog_close(struct catalog *c)
 {
     access_close(&c->access);
     while (c->functions != NULL) {
-        function_remove(c, c->functions);
+        catalog_function_remove(c, c->functions);
     }
     pools_close(c);
     exercises_close(c);
@@ -140,237 +116,6 @@ void catalog_close(struct catalog *c)
     secrets_close(&c->secrets);
     backup_spec_close(c);
     *c = (struct catalog){.jobs = c->jobs}; /* Which keeps who is told of changes. */
-}
-
-/* ---- Functions ---- */
-
-void catalog_revision_put(struct catalog *c, struct catalog_function *f, const struct digest *id,
-                          const struct function_spec *spec, uint64_t index, uint64_t time_ms)
-{
-    struct catalog_revision *r = catalog_revision_find(f, id);
-    if (r != NULL) {
-        DL_DELETE(f->revisions, r); /* Deployed again: it becomes the newest. */
-        DL_APPEND(f->revisions, r);
-        r->spec.idle_auto = spec->idle_auto; /* It is not part of the digest. */
-        return;
-    }
-    r = mem_must(mem_zalloc(1, sizeof *r));
-    r->id = *id;
-    r->index = index;
-    r->time_ms = time_ms;
-    struct status copied = function_spec_copy(&r->arena, spec, &r->spec);
-    (void)mem_must(status_is_ok(copied) ? r : NULL);
-    const uint64_t bytes = function_spec_bytes(&r->spec);
-    c->spec_bytes += bytes;
-    f->spec_bytes += bytes;
-    int count;
-    struct catalog_revision *each;
-    DL_COUNT(f->revisions, each, count);
-    if (count >= CATALOG_REVISIONS_MAX) {
-        revision_free(c, f, revision_history_expendable(c, f));
-    }
-    DL_APPEND(f->revisions, r);
-}
-
-void catalog_revision_put_beside(struct catalog *c, struct catalog_function *f,
-                                 const struct digest *id, const struct function_spec *spec)
-{
-    int count;
-    struct catalog_revision *each;
-    DL_COUNT(f->revisions, each, count);
-    if (count >= CATALOG_REVISIONS_MAX && catalog_revision_find(f, id) == NULL) {
-        revision_free(c, f, revision_history_expendable_beside(f));
-    }
-    catalog_revision_put(c, f, id, spec, c->index, c->time_ms);
-}
-
-/* Schedules that come back with a revision of before begin anew: what they did while they were
- * gone, or were meant to do, is not made up for. */
-void catalog_revision_use(struct catalog *c, struct catalog_function *f, struct catalog_revision *r)
-{
-    bool back = r->index != c->index && digest_compare(&f->current, &r->id) != 0;
-    const struct catalog_revision *before = catalog_revision_find(f, &f->current);
-    if (r->spec.web || (before == NULL ? f->index != 0 : before->spec.web)) {
-        c->routes_index = c->index;
-    }
-    revision_history_use(c, f, r);
-    f->current = r->id;
-    f->index = c->index;
-    jobs_schedules_keep(&c->jobs, f->name, &r->spec);
-    for (size_t i = 0; back && i < r->spec.schedules_count; i++) {
-        const char *schedule = r->spec.schedules[i].name;
-        if (jobs_last_fired(&c->jobs, f->name, schedule) == 0) {
-            jobs_fired(&c->jobs, f->name, schedule, c->time_ms);
-        }
-    }
-}
-
-/* Whether a new revision fits the cluster, before NAMESPACE_LIMITS_VERSION. f NULL: a new
- * function. */
-static struct status revision_fits_cluster(const struct catalog *c,
-                                           const struct catalog_function *f,
-                                           const struct function_spec *spec, struct errmsg *msg)
-{
-    uint64_t bytes = c->spec_bytes + function_spec_bytes(spec);
-    if (bytes > CATALOG_SPEC_BYTES_MAX &&
-        catalog_cluster_version(c) >= CATALOG_VERSION_SPEC_BYTES) {
-        return status_fail(msg, STATUS_LIMIT,
-                           "the metadata of all functions and their revisions would take %" PRIu64
-                           " MiB, at most %d are allowed; delete functions that are not needed",
-                           bytes >> 20, CATALOG_SPEC_BYTES_MAX >> 20);
-    }
-    if (f == NULL && HASH_COUNT(c->functions) >= CATALOG_FUNCTIONS_MAX) {
-        return status_fail(msg, STATUS_LIMIT, "the cluster has %d functions, which is the limit",
-                           CATALOG_FUNCTIONS_MAX);
-    }
-    return status_ok();
-}
-
-/* The revision that the new one displaces from the history does not count. */
-static struct status revision_fits(const struct catalog *c, const struct catalog_function *f,
-                                   const struct command_deploy *d, const char *space,
-                                   struct errmsg *msg)
-{
-    const struct function_spec *spec = d->spec;
-    if (catalog_cluster_version(c) < NAMESPACE_LIMITS_VERSION) {
-        return revision_fits_cluster(c, f, spec, msg);
-    }
-    const struct catalog_revision *oldest = f == NULL ? NULL : f->revisions, *each;
-    int count;
-    DL_COUNT(oldest, each, count);
-    const uint64_t bytes = function_spec_bytes(spec);
-    const struct catalog_revision *displaced = count < CATALOG_REVISIONS_MAX ? NULL
-                                               : releases_wanted(f, d)
-                                                   ? revision_history_expendable_beside(f)
-                                                   : revision_history_expendable(c, f);
-    const uint64_t freed = displaced == NULL ? 0 : function_spec_bytes(&displaced->spec);
-    TRY(namespace_fits(c, STORED_FUNCTIONS, space, f == NULL, msg));
-    return namespace_fits(c, STORED_SPEC_BYTES, space, bytes > freed ? bytes - freed : 0, msg);
-}
-
-struct status catalog_spec_usable(const struct catalog *c, const struct function_spec *spec,
-                                  struct errmsg *msg)
-{
-    TRY(images_are_there(&c->images, spec, msg));
-    TRY(secrets_are_there(&c->secrets, spec, msg));
-    TRY(access_gvisor_check(&c->access, spec, msg));
-    return domains_check_routes(c, spec, msg);
-}
-
-struct status catalog_deploy_check(const struct catalog *c, const struct command_deploy *d,
-                                   struct errmsg *msg)
-{
-    const struct catalog_function *f = catalog_function_find(c, d->spec->name);
-    uint64_t index_now = f == NULL ? 0 : f->index;
-    bool new_only = d->check_index == CHECK_INDEX_NEW &&
-                    catalog_cluster_version(c) >= CATALOG_VERSION_CHECK_NEW;
-    if (new_only && f != NULL) {
-        return status_fail(msg, STATUS_CONFLICT, "function %s already exists, at index %" PRIu64,
-                           d->spec->name, index_now);
-    }
-    if (!new_only && d->check_index != 0 && d->check_index != index_now) {
-        return status_fail(msg, STATUS_CONFLICT,
-                           "function %s was changed at index %" PRIu64 ", not at %" PRIu64,
-                           d->spec->name, index_now, d->check_index);
-    }
-    struct name space;
-    qname_namespace(d->spec->name, &space);
-    if (!access_has_namespace(&c->access, space.text)) {
-        return status_fail(
-            msg, STATUS_NOT_FOUND,
-            "no namespace is named %s; a root user can create it: skep namespace create %s",
-            space.text, space.text);
-    }
-    TRY(catalog_spec_usable(c, d->spec, msg));
-    TRY(releases_check(f, d, msg));
-    if (f == NULL || catalog_revision_find(f, &d->revision) == NULL) {
-        TRY(revision_fits(c, f, d, space.text, msg));
-    }
-    return status_ok();
-}
-
-static struct status apply_deploy(struct catalog *c, const struct command *cmd, struct errmsg *msg)
-{
-    const struct command_deploy *d = &cmd->command_deploy;
-    struct catalog_function *f = catalog_function_find(c, d->spec->name);
-    TRY(catalog_deploy_check(c, d, msg));
-    c->chunks_index = c->index;
-    if (releases_wanted(f, d)) {
-        releases_begin(c, f, cmd);
-        return status_ok();
-    }
-    if (f == NULL) {
-        struct name name;
-        TRY(qname_parse("function name", d->spec->name, strlen(d->spec->name), &name, msg));
-        f = mem_must(mem_zalloc(1, sizeof *f));
-        memcpy(f->name, name.text, sizeof f->name);
-        f->created_ms = catalog_cluster_version(c) >= CATALOG_VERSION_CREATED ? c->time_ms : 0;
-        HASH_ADD_STR(c->functions, name, f);
-    }
-    releases_yield(c, f, cmd, &d->revision);
-    catalog_revision_put(c, f, &d->revision, d->spec, c->index, c->time_ms);
-    catalog_revision_use(c, f, catalog_revision_find(f, &d->revision));
-    return status_ok();
-}
-
-static struct status function_or_fail(const struct catalog *c, const char *name,
-                                      struct catalog_function **out, struct errmsg *msg)
-{
-    *out = catalog_function_find(c, name);
-    return *out != NULL ? status_ok()
-                        : status_fail(msg, STATUS_NOT_FOUND, "no function is named %.80s", name);
-}
-
-/* check_index 0 demands nothing. */
-static struct status index_check(const struct catalog_function *f, uint64_t check_index,
-                                 struct errmsg *msg)
-{
-    return check_index == 0 || check_index == f->index
-               ? status_ok()
-               : status_fail(msg, STATUS_CONFLICT,
-                             "function %s was changed at index %" PRIu64 ", not at %" PRIu64,
-                             f->name, f->index, check_index);
-}
-
-static struct status apply_function_delete(struct catalog *c, const struct command *cmd,
-                                           struct errmsg *msg)
-{
-    struct catalog_function *f;
-    TRY(function_or_fail(c, cmd->command_function_delete.name, &f, msg));
-    TRY(index_check(f, cmd->command_function_delete.check_index, msg));
-    const struct job_function *jobs = jobs_function_find(&c->jobs, f->name);
-    if (jobs != NULL && jobs->queued > 0) {
-        return status_fail(msg, STATUS_CONFLICT,
-                           "%" PRIu64 " durable invocations of %s have not finished; wait for them "
-                           "or cancel them: skep cancel --function %s",
-                           jobs->queued, f->name, f->name);
-    }
-    jobs_schedules_keep(&c->jobs, f->name, NULL);
-    jobs_uploads_forget_function(&c->jobs, f->name);
-    exercises_forget_function(c, f->name);
-    c->routes_index = catalog_current(f)->spec.web ? c->index : c->routes_index;
-    function_remove(c, f);
-    return status_ok();
-}
-
-static struct status apply_function_rollback(struct catalog *c, const struct command *cmd,
-                                             struct errmsg *msg)
-{
-    const struct command_function_rollback *r = &cmd->command_function_rollback;
-    struct catalog_function *f;
-    TRY(function_or_fail(c, r->name, &f, msg));
-    TRY(index_check(f, r->check_index, msg));
-    struct catalog_revision *to = catalog_revision_find(f, &r->revision);
-    if (to == NULL) {
-        return status_fail(msg, STATUS_NOT_FOUND,
-                           "function %s has no such revision; see skep function history %s",
-                           f->name, f->name);
-    }
-    const bool aborts = catalog_canary(f) != NULL && to == catalog_current(f);
-    TRY(aborts ? status_ok() : catalog_spec_usable(c, &to->spec, msg));
-    releases_yield(c, f, cmd, &to->id);
-    catalog_revision_use(c, f, to);
-    return status_ok();
 }
 
 /* ---- Nodes ---- */
@@ -689,9 +434,9 @@ struct status catalog_apply(struct catalog *c, uint64_t index, const struct comm
 {
     static struct status (*const appliers[COMMAND_TYPE_COUNT_])(
         struct catalog *, const struct command *, struct errmsg *) = {
-        [COMMAND_DEPLOY] = apply_deploy,
-        [COMMAND_FUNCTION_DELETE] = apply_function_delete,
-        [COMMAND_FUNCTION_ROLLBACK] = apply_function_rollback,
+        [COMMAND_DEPLOY] = catalog_apply_deploy,
+        [COMMAND_FUNCTION_DELETE] = catalog_apply_function_delete,
+        [COMMAND_FUNCTION_ROLLBACK] = catalog_apply_function_rollback,
         [COMMAND_FUNCTION_SCALE] = scale_overrides_apply,
         [COMMAND_FUNCTION_RESTART] = revision_history_restart,
         [COMMAND_RELEASE_MOVE] = releases_apply_move,

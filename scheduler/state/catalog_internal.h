@@ -13,6 +13,9 @@ struct status catalog_texts_put(struct catalog_setting **table, unsigned max, co
 /* As catalog_setting_put, without the limits: a stored state must always load. */
 struct status catalog_setting_load(struct catalog *c, const char *key, const char *value,
                                    struct errmsg *msg);
+void catalog_version_put(struct catalog *c, uint32_t version);
+
+/* catalog_functions.c */
 /* Makes it the function's newest revision; the oldest of too many goes. */
 void catalog_revision_put(struct catalog *c, struct catalog_function *f, const struct digest *id,
                           const struct function_spec *spec, uint64_t index, uint64_t time_ms);
@@ -25,7 +28,13 @@ void catalog_revision_use(struct catalog *c, struct catalog_function *f,
 /* Fails unless the cluster has what the spec needs, and allows what it asks for. */
 struct status catalog_spec_usable(const struct catalog *c, const struct function_spec *spec,
                                   struct errmsg *msg);
-void catalog_version_put(struct catalog *c, uint32_t version);
+void catalog_function_remove(struct catalog *c, struct catalog_function *f);
+struct status catalog_apply_deploy(struct catalog *c, const struct command *cmd,
+                                   struct errmsg *msg);
+struct status catalog_apply_function_delete(struct catalog *c, const struct command *cmd,
+                                            struct errmsg *msg);
+struct status catalog_apply_function_rollback(struct catalog *c, const struct command *cmd,
+                                              struct errmsg *msg);
 
 /* catalog_access.c */
 /* Revokes the certificates of that name, and deletes the node if there is one. LIMIT. */
