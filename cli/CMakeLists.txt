@@ -77,10 +77,12 @@ skep_library(skep_cli
     common/cluster_context.c
     common/gateway_settings.c
     common/input.c
+    common/invocation_ids.c
     common/large_payload.c
     common/lines.c
     common/login_redirect.c
     common/login_wait.c
+    common/outcomes.c
     common/output.c
     common/payload_lines.c
     common/progress.c

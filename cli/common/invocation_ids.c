@@ -1,0 +1,125 @@
+/* Reads invocation IDs from arguments and standard input, and resolves their prefixes. */
+#include "cli/common/durable.h"
+
+#include "cli/common/lines.h"
+#include "common/mem.h"
+
+#include <inttypes.h>
+#include <string.h>
+#include <unistd.h>
+
+enum { ID_LINE_BYTES_MAX = 256 };
+
+struct status id_list_put(struct id_list *l, struct id128 id)
+{
+    if (l->count == IDS_MAX) {
+        return status_of(STATUS_LIMIT);
+    }
+    if (l->count == l->capacity) {
+        size_t capacity = l->capacity == 0 ? 256 : 2 * l->capacity;
+        struct id128 *items = mem_realloc(l->items, capacity * sizeof *items);
+        if (items == NULL) {
+            return status_of(STATUS_NOMEM);
+        }
+        l->items = items;
+        l->capacity = capacity;
+    }
+    l->items[l->count++] = id;
+    return status_ok();
+}
+
+void id_list_close(struct id_list *l)
+{
+    mem_free(l->items);
+    *l = (struct id_list){0};
+}
+
+static int ambiguous(const char *text, const struct records *r)
+{
+    char list[ERRMSG_BYTES_MAX];
+    size_t used = (size_t)snprintf(list, sizeof list, "%.30s is ambiguous; it matches", text);
+    for (size_t i = 0; i < r->rows_count && i < 5 && used < sizeof list; i++) {
+        used += (size_t)snprintf(list + used, sizeof list - used, "%s %.40s", i == 0 ? "" : ",",
+                                 record_value(&r->rows[i], "invocation"));
+    }
+    if (r->rows_count > 5 && used < sizeof list) {
+        (void)snprintf(list + used, sizeof list - used, " and %zu more", r->rows_count - 5);
+    }
+    return cli_fail(status_of(STATUS_INVALID), list);
+}
+
+bool invocation_find(struct cli *cli, struct client *c, const char *text, struct id128 *out,
+                     int *code)
+{
+    struct errmsg msg = {.text = ""};
+    if (strlen(text) >= ID_STRING_BYTES - 1 || strncmp(text, "v-", ID_PREFIX_BYTES) != 0) {
+        struct status s = id_parse(text, INVOCATION_PREFIX, out, &msg);
+        *code = status_is_ok(s) ? *code : cli_fail(s, msg.text);
+        return status_is_ok(s);
+    }
+    struct arena a = {0};
+    struct message answer;
+    bool found = false;
+    const struct message m = {.type = MESSAGE_QUERY, .query = {.what = "invocation", .name = text}};
+    if (cli_ask(cli, c, &m, CLIENT_REQUEST_MS, &a, &answer, code)) {
+        if (answer.type != MESSAGE_RECORDS || answer.records.rows_count == 0) {
+            *code = cli_fail(status_of(STATUS_NOT_FOUND), "no invocation has this id");
+        } else if (answer.records.rows_count > 1) {
+            *code = ambiguous(text, &answer.records);
+        } else {
+            struct status s = id_parse(record_value(&answer.records.rows[0], "invocation"),
+                                       INVOCATION_PREFIX, out, &msg);
+            found = status_is_ok(s);
+            *code = found ? *code : cli_fail(s, msg.text);
+        }
+    }
+    arena_close(&a);
+    return found;
+}
+
+/* A line without the blanks around it. */
+static void line_text(struct bytes line, char out[ID_LINE_BYTES_MAX + 1])
+{
+    while (line.size > 0 && (line.data[0] == ' ' || line.data[0] == '\t')) {
+        line = bytes_of(line.data + 1, line.size - 1);
+    }
+    while (line.size > 0 && strchr(" \t\r", line.data[line.size - 1]) != NULL &&
+           line.data[line.size - 1] != '\0') {
+        line.size--;
+    }
+    memcpy(out, line.data, line.size);
+    out[line.size] = '\0';
+}
+
+bool ids_read(struct cli *cli, struct client *c, struct id_list *out, int *code)
+{
+    struct lines l = {.fd = STDIN_FILENO, .line_bytes_max = ID_LINE_BYTES_MAX};
+    struct errmsg msg = {.text = ""};
+    struct bytes line;
+    struct status s = status_ok();
+    enum lines_next next;
+    while (status_is_ok(s) && (next = lines_take(&l, true, &line, &s, &msg)) != LINES_END &&
+           next != LINES_FAILED) {
+        char text[ID_LINE_BYTES_MAX + 1];
+        struct id128 id;
+        if (next == LINES_LATER) {
+            continue;
+        }
+        line_text(line, text);
+        if (text[0] == '\0') {
+            continue;
+        }
+        if (!invocation_find(cli, c, text, &id, code)) {
+            (void)fprintf(stderr, "skep: that is line %" PRIu64 " of standard input\n", l.number);
+            lines_close(&l);
+            return false;
+        }
+        s = id_list_put(out, id);
+        if (!status_is_ok(s)) {
+            s = status_fail(&msg, STATUS_INVALID, "at most %d ids are allowed", IDS_MAX);
+        }
+    }
+    lines_close(&l);
+    *code = status_is_ok(s) ? *code : cli_fail(s, msg.text);
+    return status_is_ok(s);
+}
