@@ -79,6 +79,7 @@ skep_library(skep_cli
     common/input.c
     common/invocation_ids.c
     common/large_payload.c
+    common/leader_link.c
     common/lines.c
     common/login_redirect.c
     common/login_wait.c
@@ -128,7 +129,6 @@ skep_library(skep_cli
     exercise/exercise_value.c
     exercise/findings.c
     exercise/inventory.c
-    exercise/leader_link.c
     exercise/lease.c
     exercise/measure.c
     exercise/observer.c

@@ -145,7 +145,7 @@ static const char *state_check(struct check *c, const struct host_role *r,
 static void member_check(struct check *c, const struct host_role *r, const struct membership *m)
 {
     const bool active = host_unit_is_active(&c->host, r->program);
-    struct asker a = {.credentials = &m->credentials, .patience_ms = CHECK_LEADER_MS};
+    struct asker a = {.link.credentials = &m->credentials, .patience_ms = CHECK_LEADER_MS};
     char ca[DIGEST_STRING_BYTES] = "";
     if (m->credentials.ca_pem != NULL) {
         struct digest digest;

@@ -272,7 +272,8 @@ static struct status cluster_finish(struct init *in, struct errmsg *msg)
     (void)snprintf(in->as_root.addresses[0], sizeof in->as_root.addresses[0], "%s",
                    in->keys.scheduler);
     in->as_root.addresses_count = 1;
-    in->asker = (struct asker){.credentials = &in->as_root, .patience_ms = in->host.timeout_ms};
+    in->asker =
+        (struct asker){.link.credentials = &in->as_root, .patience_ms = in->host.timeout_ms};
     if (host_exists(in->pending)) {
         TRY(bootstrap_finish(in, msg));
     }

@@ -96,7 +96,7 @@ static int drain_or_resume(struct cli *cli, bool drains)
     struct errmsg msg = {.text = ""};
     const char *state = "";
     struct status s = host_open(&h, cli->options.timeout, drains ? DRAIN_MS : UINT64_MAX / 4, &msg);
-    struct asker a = {.credentials = &m.credentials,
+    struct asker a = {.link.credentials = &m.credentials,
                       .patience_ms = drains ? LEADER_MS : h.timeout_ms};
     s = status_is_ok(s) ? host_need_root(&h, &msg) : s;
     s = status_is_ok(s) ? membership_read(&m, &h, agent, &msg) : s;
@@ -293,7 +293,7 @@ static struct status role_leave(const struct host *h, const struct host_role *r,
                                 struct errmsg *msg)
 {
     struct membership m;
-    struct asker a = {.credentials = &m.credentials,
+    struct asker a = {.link.credentials = &m.credentials,
                       .patience_ms = force ? LEADER_MS : CLIENT_REQUEST_MS};
     struct status s = membership_read(&m, h, r, msg);
     s = status_is_ok(s) ? data_check(h, r, &m, msg) : s;

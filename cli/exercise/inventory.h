@@ -5,7 +5,7 @@
 #define CLI_EXERCISE_INVENTORY_H
 
 #include "cli/common/backup_file.h"
-#include "cli/exercise/leader_link.h"
+#include "cli/common/leader_link.h"
 #include "cli/exercise/trial.h"
 
 enum inventory_kind {

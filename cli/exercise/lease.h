@@ -4,7 +4,7 @@
 #ifndef CLI_EXERCISE_LEASE_H
 #define CLI_EXERCISE_LEASE_H
 
-#include "cli/exercise/leader_link.h"
+#include "cli/common/leader_link.h"
 
 #include <pthread.h>
 #include <stdatomic.h>

@@ -48,15 +48,9 @@ static void number_add(struct request *r, const char *key, uint64_t value)
 static struct status request_send(struct leader_link *link, const struct request *r,
                                   uint32_t within_ms, struct message *answer, struct errmsg *msg)
 {
-    const uint64_t until_us = trial_now_us(r->trial) + (uint64_t)within_ms * 1000;
-    for (;;) {
-        struct status s = leader_link_ask(link, &r->message,
-                                          within_ms < ASK_MS ? within_ms : ASK_MS, answer, msg);
-        if (!leader_link_may_pass(s) || trial_now_us(r->trial) >= until_us) {
-            return s;
-        }
-        client_pause(link->client, REPEAT_MS);
-    }
+    const uint32_t ask_ms = within_ms < ASK_MS ? within_ms : ASK_MS;
+    const struct leader_retry retry = {within_ms, ask_ms, ask_ms, REPEAT_MS};
+    return leader_link_retry(link, &r->message, retry, answer, msg);
 }
 
 /* A lost zone's members still reach each other. */

@@ -5,7 +5,7 @@
 #ifndef CLI_EXERCISE_ORDERS_H
 #define CLI_EXERCISE_ORDERS_H
 
-#include "cli/exercise/leader_link.h"
+#include "cli/common/leader_link.h"
 #include "cli/exercise/trial.h"
 
 /* Whether the cluster's state refused a request, as opposed to the user's permissions. */

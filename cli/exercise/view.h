@@ -5,7 +5,7 @@
 #define CLI_EXERCISE_VIEW_H
 
 #include "cli/client/health.h"
-#include "cli/exercise/leader_link.h"
+#include "cli/common/leader_link.h"
 
 #define TARGET_SCHEDULER "scheduler/"
 #define TARGET_AGENT "agent/"

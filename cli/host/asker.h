@@ -1,20 +1,18 @@
-/* Asks the leader with a certificate that is in memory, and asks again while no leader answers. All
- * requests of `skep host` may be repeated. scheduler/server/own_requests.h lists those of
- * machines.
+/* The requests of `skep host`, all of which may be repeated while no leader answers.
+ * scheduler/server/own_requests.h lists those of machines.
  *
  * Thread: one, blocking. */
 #ifndef CLI_HOST_ASKER_H
 #define CLI_HOST_ASKER_H
 
 #include "cli/common/cli.h"
+#include "cli/common/leader_link.h"
 #include "common/pki/pki.h"
 
 struct asker {
-    const struct pki_token *credentials; /* borrowed: certificate, key, CA and addresses */
-    uint64_t patience_ms;                /* how long one request waits for a leader */
-    struct client *client;               /* NULL at first */
-    struct arena arena;
-    struct message answer; /* the last one, until the next request */
+    struct leader_link link; /* the owner sets its credentials */
+    uint64_t patience_ms;    /* how long one request waits for a leader */
+    struct message answer;   /* the last one, until the next request */
 };
 
 void asker_close(struct asker *a);

@@ -31,35 +31,29 @@ bool node_is_connected(const struct record *node)
 
 bool cluster_view_open(struct cluster_view *v, struct cli *cli, int *code)
 {
-    *v = (struct cluster_view){.cli = cli, .client = cli_connect(cli, code)};
-    return v->client != NULL;
+    *v = (struct cluster_view){.cli = cli, .link.client = cli_connect(cli, code)};
+    return v->link.client != NULL;
 }
 
 void cluster_view_close(struct cluster_view *v)
 {
-    arena_close(&v->answer);
-    client_close(v->client);
-    v->client = NULL;
+    leader_link_close(&v->link);
 }
 
 enum step_result step_of_request(struct status s)
 {
-    bool passes = s.code == STATUS_UNAVAILABLE || s.code == STATUS_NOT_LEADER ||
-                  s.code == STATUS_UNKNOWN || s.code == STATUS_TIMEOUT;
-    return passes ? STEP_WAIT : step_of(s);
+    return leader_link_may_pass(s) ? STEP_WAIT : step_of(s);
 }
 
-static struct status exchange(struct cluster_view *v, const struct message *m, uint32_t timeout_ms,
+/* With within_ms 0, the request is sent once. */
+static struct status exchange(struct cluster_view *v, const struct message *m, uint64_t within_ms,
                               struct message *answer, struct errmsg *msg)
 {
-    const char *text, *leader;
-    TRY(client_ask(v->client, m, timeout_ms, &v->answer, answer, msg));
-    struct status s = client_answer_status(answer, &text, &leader);
-    if (!status_is_ok(s)) {
-        return status_fail(msg, s.code, "%s", text[0] != '\0' ? text : status_text(s.code));
-    }
+    const uint32_t ask_ms = m->type == MESSAGE_QUERY ? CLIENT_CONNECT_MS : CLIENT_REQUEST_MS;
+    const struct leader_retry retry = {within_ms, ask_ms, ask_ms, AGAIN_MS};
+    TRY(leader_link_retry(&v->link, m, retry, answer, msg));
     return answer->type == (m->type == MESSAGE_QUERY ? MESSAGE_RECORDS : MESSAGE_REPLY)
-               ? s
+               ? status_ok()
                : status_fail(msg, STATUS_INTERNAL, "unexpected response type");
 }
 
@@ -68,7 +62,7 @@ struct status cluster_view_ask(struct cluster_view *v, const char *what, const c
 {
     struct message answer;
     const struct message m = {.type = MESSAGE_QUERY, .query = {.what = what, .name = name}};
-    TRY(exchange(v, &m, CLIENT_CONNECT_MS, &answer, msg));
+    TRY(exchange(v, &m, 0, &answer, msg));
     *out = answer.records;
     return status_ok();
 }
@@ -78,12 +72,7 @@ struct status cluster_view_act(struct cluster_view *v, const struct admin *actio
 {
     struct message answer;
     const struct message m = {.type = MESSAGE_ADMIN, .admin = *action};
-    uint64_t until_ms = rolling_now_ms() + ACT_MS;
-    struct status s = exchange(v, &m, CLIENT_REQUEST_MS, &answer, msg);
-    while (step_of_request(s) == STEP_WAIT && rolling_now_ms() < until_ms) {
-        client_pause(v->client, AGAIN_MS);
-        s = exchange(v, &m, CLIENT_REQUEST_MS, &answer, msg);
-    }
+    struct status s = exchange(v, &m, ACT_MS, &answer, msg);
     if (status_is_ok(s) && detail != NULL) {
         *detail = answer.reply.detail;
     }
@@ -108,12 +97,13 @@ struct status cluster_view_command(const struct cli *cli, struct child *c, const
 
 bool cluster_view_nodes(struct cluster_view *v, struct arena *a, struct records *out, int *code)
 {
-    if (!cli_leader_find(v->client, CLIENT_REQUEST_MS, code)) {
+    if (!cli_leader_find(v->link.client, CLIENT_REQUEST_MS, code)) {
         return false;
     }
-    for (uint64_t until_ms = rolling_now_ms() + SETTLE_MS;; client_pause(v->client, AGAIN_MS)) {
+    for (uint64_t until_ms = rolling_now_ms() + SETTLE_MS;;
+         client_pause(v->link.client, AGAIN_MS)) {
         arena_reset(a);
-        if (!cli_records(v->cli, v->client, "nodes", "", a, out, code)) {
+        if (!cli_records(v->cli, v->link.client, "nodes", "", a, out, code)) {
             return false;
         }
         size_t absent = 0;
@@ -137,7 +127,7 @@ bool cluster_view_machines(struct cluster_view *v, const char *pool, struct aren
         *out = (struct records){.rows_count = 0};
         return true;
     }
-    return cli_records(v->cli, v->client, "machines", pool, a, out, code);
+    return cli_records(v->cli, v->link.client, "machines", pool, a, out, code);
 }
 
 struct status cluster_view_ca(struct cli *cli, uint64_t *ca, struct errmsg *msg)
@@ -186,7 +176,7 @@ enum step_result cluster_view_isolation(struct cluster_view *v, struct rolling_i
         struct message answer;
         const struct message m = {.type = MESSAGE_ADMIN,
                                   .admin = {.action = "isolation.run", .name = node}};
-        s = exchange(v, &m, CLIENT_REQUEST_MS, &answer, &item->why);
+        s = exchange(v, &m, 0, &answer, &item->why);
         item->started = status_is_ok(s);
         return item->started ? step_because(item, STEP_WAIT, "the isolation checks are running")
                              : step_of_request(s);

@@ -6,13 +6,13 @@
 #define CLI_REMOTE_CLUSTER_VIEW_H
 
 #include "cli/common/cli.h"
+#include "cli/common/leader_link.h"
 #include "cli/remote/rolling.h"
 
 struct cluster_view {
     struct cli *cli;
-    struct client *client;
-    struct arena answer; /* of the last request */
-    size_t absent;       /* nodes that were not connected in the last list */
+    struct leader_link link;
+    size_t absent; /* nodes that were not connected in the last list */
 };
 
 /* As cli_connect. */

@@ -88,7 +88,7 @@ struct status test_call_run(struct cluster_view *v, const char *node, struct err
     if (!status_is_ok(s) && s.code != STATUS_DENIED) {
         return status_prefix(msg, s, "test call");
     }
-    rolling_say(node != NULL ? node : client_cluster(v->client), "test call %s%s",
+    rolling_say(node != NULL ? node : client_cluster(v->link.client), "test call %s%s",
                 status_is_ok(s) ? "succeeded" : "skipped: ", status_is_ok(s) ? "" : msg->text);
     return status_ok();
 }

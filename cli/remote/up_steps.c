@@ -58,7 +58,7 @@ static bool run_on(struct up *u, const struct rolling_step *steps,
 {
     const struct rolling loop = {.steps = steps,
                                  .data = u,
-                                 .client = u->view.client,
+                                 .client = u->view.link.client,
                                  .keep_going = batch > 1,
                                  .batch = batch};
     return rolling_run(&loop, items, count);

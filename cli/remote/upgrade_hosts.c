@@ -149,7 +149,7 @@ static int role_search(struct search *s, size_t role, const struct records *daem
     }
     const struct rolling loop = {.steps = steps,
                                  .data = s,
-                                 .client = s->view->client,
+                                 .client = s->view->link.client,
                                  .keep_going = true,
                                  .batch = REMOTE_AT_ONCE};
     if (!rolling_run(&loop, s->hosts->items + known, s->hosts->count - known)) {

@@ -34,9 +34,10 @@ static int survey_take(struct up *u, struct survey *s, enum health_state wanted,
 {
     int code = CLI_DONE;
     u->known.members = u->known.nodes = NULL;
-    for (uint64_t until_ms = rolling_now_ms() + wait_ms;; client_pause(u->view.client, AGAIN_MS)) {
+    for (uint64_t until_ms = rolling_now_ms() + wait_ms;;
+         client_pause(u->view.link.client, AGAIN_MS)) {
         survey_close(s);
-        health_ask(&s->health, u->view.client, HEALTH_ASK_MS, 0);
+        health_ask(&s->health, u->view.link.client, HEALTH_ASK_MS, 0);
         if (s->health.state >= wanted || rolling_now_ms() >= until_ms) {
             break;
         }
@@ -131,9 +132,9 @@ static int context_look(struct up *u, struct survey *s)
     if (!cluster_view_open(&u->view, u->cli, &code)) {
         return code;
     }
-    if (strcmp(client_cluster(u->view.client), u->known.cluster) != 0) {
+    if (strcmp(client_cluster(u->view.link.client), u->known.cluster) != 0) {
         return cli_usage("the context %s belongs to cluster %s", u->known.cluster,
-                         client_cluster(u->view.client));
+                         client_cluster(u->view.link.client));
     }
     return survey_take(u, s, HEALTH_DEGRADED, LEADER_MS);
 }

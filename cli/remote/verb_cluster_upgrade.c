@@ -55,7 +55,7 @@ static enum step_result hand_over(struct upgrade *u, struct remote_host *h)
     /* Whether it has worked shows at the next look. */
     struct status s = cluster_view_act(&u->view, &action, NULL, &h->item.why);
     if (!status_is_ok(s) && s.code != STATUS_DENIED) {
-        client_pause(u->view.client, 1000);
+        client_pause(u->view.link.client, 1000);
     }
     return s.code == STATUS_DENIED ? STEP_FAILED : STEP_WAIT;
 }
@@ -70,7 +70,7 @@ static enum step_result step_may_restart(void *data, struct rolling_item *item)
         return STEP_DONE;
     }
     struct health health;
-    health_ask(&health, u->view.client, HEALTH_ASK_MS, 0);
+    health_ask(&health, u->view.link.client, HEALTH_ASK_MS, 0);
     const struct record *own = records_find(&health.rows, "name", h->role_names[HOST_SCHEDULER]);
     enum step_result result = STEP_DONE;
     u->commit = health.commit;
@@ -114,7 +114,7 @@ static enum step_result step_scheduler_back(void *data, struct rolling_item *ite
         return STEP_DONE;
     }
     struct health health;
-    health_ask(&health, u->view.client, HEALTH_ASK_MS, u->commit);
+    health_ask(&health, u->view.link.client, HEALTH_ASK_MS, u->commit);
     const struct record *own = records_find(&health.rows, "name", h->role_names[HOST_SCHEDULER]);
     enum step_result result = STEP_DONE;
     if (own == NULL || !record_is(own, "answered", "true") ||
@@ -256,8 +256,8 @@ static struct status backup_make(struct upgrade *u, struct errmsg *msg)
     struct tm tm;
     const time_t now = time(NULL);
     (void)strftime(when, sizeof when, "%Y%m%dT%H%M%SZ", gmtime_r(&now, &tm));
-    (void)snprintf(file, sizeof file, "%s-upgrade-%s.skepbackup", client_cluster(u->view.client),
-                   when);
+    (void)snprintf(file, sizeof file, "%s-upgrade-%s.skepbackup",
+                   client_cluster(u->view.link.client), when);
     const char *path = u->options->backup != NULL ? u->options->backup : file;
     struct child c = {.pid = 0};
     rolling_say("backup", "writing %s", path);
@@ -324,7 +324,7 @@ static int hosts_upgrade(struct upgrade *u)
     const struct rolling loop = {.steps = steps,
                                  .data = u,
                                  .timeout_ms = u->timeout_ms,
-                                 .client = u->view.client,
+                                 .client = u->view.link.client,
                                  .admit = admit};
     (void)rolling_run(&loop, u->hosts.items + first, count);
     const struct remote_host *failed = NULL;
@@ -351,7 +351,7 @@ static int plan_make(struct upgrade *u)
         return code;
     }
     struct health health;
-    health_ask(&health, u->view.client, HEALTH_ASK_MS, 0);
+    health_ask(&health, u->view.link.client, HEALTH_ASK_MS, 0);
     struct status s =
         health.rows.rows_count == 0
             ? status_fail(&msg, STATUS_UNAVAILABLE, "%s", health.why)
@@ -389,7 +389,7 @@ int verb_cluster_upgrade(struct cli *cli)
         code = plan_make(&u);
     }
     if (code == CLI_DONE) {
-        rolling_say(client_cluster(u.view.client), "to %s, nodes in batches of %zu",
+        rolling_say(client_cluster(u.view.link.client), "to %s, nodes in batches of %zu",
                     u.packages.version, u.parallel);
         code = o->plan != 0 ? remote_hosts_print(&u.hosts, cli->json) : hosts_upgrade(&u);
     }

@@ -309,7 +309,7 @@ static size_t admit(void *data, struct rolling_item *const *next, size_t count)
                         "waiting: %zu of the nodes are cordoned, draining or lost, and %zu may be",
                         away, r->away_max);
         }
-        client_pause(r->view.client, ADMIT_AGAIN_MS);
+        client_pause(r->view.link.client, ADMIT_AGAIN_MS);
     }
 }
 
@@ -516,7 +516,7 @@ static int roll_run(struct roll *r)
     const struct rolling loop = {.steps = steps,
                                  .data = r,
                                  .timeout_ms = r->timeout_ms,
-                                 .client = r->view.client,
+                                 .client = r->view.link.client,
                                  .admit = admit};
     return outcome_settle(r, rolling_run(&loop, r->items + r->first, r->count - r->first));
 }

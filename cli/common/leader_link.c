@@ -1,11 +1,12 @@
-#include "cli/exercise/leader_link.h"
+#include "cli/common/leader_link.h"
 
 #include "cli/common/cli.h"
+#include "common/clock.h"
 
 #include <stdlib.h>
-#include <string.h>
+#include <uv.h>
 
-enum { PAGES_MAX = 1024 };
+enum { PAGES_MAX = 1024, VERSION_OWN_REQUESTS = 7 };
 
 struct status leader_link_open(struct leader_link *link, const struct context *context,
                                struct errmsg *msg)
@@ -31,10 +32,20 @@ struct status leader_link_ask(struct leader_link *link, const struct message *m,
                               uint32_t timeout_ms, struct message *answer, struct errmsg *msg)
 {
     *answer = (struct message){.request = 0};
+    if (link->client == NULL) {
+        TRY(client_open_token(&link->client, link->credentials, msg));
+    }
     struct status s = client_ask(link->client, m, timeout_ms, &link->arena, answer, msg);
+    uint32_t reads = link->credentials != NULL ? client_leader_reads(link->client) : 0;
+    if (reads != 0 && reads < VERSION_OWN_REQUESTS) {
+        return status_fail(msg, STATUS_UNSUPPORTED,
+                           "the scheduler at %s is too old for skep host: upgrade it first",
+                           client_server(link->client));
+    }
     if (!status_is_ok(s)) {
-        struct client *fresh;
-        if (status_is_ok(client_open(&fresh, link->context, NULL))) {
+        struct client *fresh = NULL;
+        if (link->credentials != NULL ||
+            (link->context != NULL && status_is_ok(client_open(&fresh, link->context, NULL)))) {
             client_close(link->client);
             link->client = fresh;
         }
@@ -42,7 +53,31 @@ struct status leader_link_ask(struct leader_link *link, const struct message *m,
     }
     const char *text, *leader;
     s = client_answer_status(answer, &text, &leader);
-    return status_is_ok(s) ? s : status_fail(msg, s.code, "%s", text);
+    return status_is_ok(s)
+               ? s
+               : status_fail(msg, s.code, "%s", text[0] != '\0' ? text : status_text(s.code));
+}
+
+struct status leader_link_retry(struct leader_link *link, const struct message *m,
+                                struct leader_retry retry, struct message *answer,
+                                struct errmsg *msg)
+{
+    const uint64_t until_ms = clock_now_ms(clock_real()) + retry.within_ms;
+    for (;;) {
+        uint64_t now_ms = clock_now_ms(clock_real());
+        uint64_t left_ms =
+            until_ms > now_ms + retry.ask_ms_min ? until_ms - now_ms : retry.ask_ms_min;
+        uint32_t ask_ms = left_ms < retry.ask_ms_max ? (uint32_t)left_ms : retry.ask_ms_max;
+        struct status s = leader_link_ask(link, m, ask_ms, answer, msg);
+        if (!leader_link_may_pass(s) || clock_now_ms(clock_real()) >= until_ms) {
+            return s;
+        }
+        if (link->client != NULL) {
+            client_pause(link->client, retry.pause_ms);
+        } else {
+            uv_sleep(retry.pause_ms);
+        }
+    }
 }
 
 struct status leader_link_rows(struct leader_link *link, struct query q, uint32_t timeout_ms,

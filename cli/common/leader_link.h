@@ -2,13 +2,16 @@
  * keeps its connections open, so the link reconnects after a request without an answer.
  *
  * Thread: its owner's, blocking. */
-#ifndef CLI_EXERCISE_LEADER_LINK_H
-#define CLI_EXERCISE_LEADER_LINK_H
+#ifndef CLI_COMMON_LEADER_LINK_H
+#define CLI_COMMON_LEADER_LINK_H
 
 #include "cli/client/client.h"
 
+/* Set at most one of the first two members, which are borrowed. With neither, the owner supplies
+ * the client, and the link never replaces it. The link closes its client. */
 struct leader_link {
-    const struct context *context; /* borrowed */
+    const struct context *context;
+    const struct pki_token *credentials; /* for skep host: a request connects if client is NULL */
     struct client *client;
     struct arena arena; /* of the last answer */
 };
@@ -23,6 +26,17 @@ NODISCARD struct status leader_link_ask(struct leader_link *link, const struct m
                                         struct errmsg *msg);
 /* Whether a request that ended so may succeed when it is sent again. */
 bool leader_link_may_pass(struct status s);
+
+struct leader_retry {
+    uint64_t within_ms;              /* a failure after this time is final */
+    uint32_t ask_ms_min, ask_ms_max; /* an attempt gets the remaining time, within these bounds */
+    uint32_t pause_ms;
+};
+/* Repeats leader_link_ask while leader_link_may_pass holds. That includes an unknown outcome, so
+ * the request must be idempotent. */
+NODISCARD struct status leader_link_retry(struct leader_link *link, const struct message *m,
+                                          struct leader_retry retry, struct message *answer,
+                                          struct errmsg *msg);
 
 /* Calls `each` for the rows of all pages of a query. */
 typedef void (*leader_link_each)(void *data, const struct record *row);
