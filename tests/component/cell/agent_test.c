@@ -10,11 +10,14 @@
 #include "tests/component/cell/harness.h"
 
 #include <errno.h>
+#include <mntent.h>
 #include <poll.h>
+#include <sched.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/mount.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
@@ -369,6 +372,30 @@ static void every_cell_can_have_its_own_outside_user(void **state)
     harness_close(&h);
 }
 
+/* The kernel refuses a new /proc while a mount hides part of each old one, as in many containers.
+ * This test runs last, because the process stays in its own mount namespace. */
+static void a_refused_proc_means_nothing_runs(void **state)
+{
+    (void)state;
+    HARNESS_NEEDS_ROOT();
+    assert_int_equal(unshare(CLONE_NEWNS), 0);
+    assert_int_equal(mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL), 0);
+    FILE *mounts = setmntent("/proc/self/mounts", "re");
+    assert_non_null(mounts);
+    for (const struct mntent *m; (m = getmntent(mounts)) != NULL;) {
+        if (strcmp(m->mnt_type, "proc") == 0) {
+            char path[HARNESS_PATH_BYTES];
+            (void)snprintf(path, sizeof path, "%s/version", m->mnt_dir);
+            (void)mount("/dev/null", path, NULL, MS_BIND, NULL); /* A partial mount lacks it. */
+        }
+    }
+    (void)endmntent(mounts);
+    struct harness h;
+    harness_open(&h, "hello", NULL);
+    run_failing(&h, "step mount proc /proc: Operation not permitted");
+    harness_close(&h);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -391,6 +418,7 @@ int main(void)
         cmocka_unit_test(a_restored_cell_has_state_and_memory),
         cmocka_unit_test(a_restored_cell_without_a_snapshot_means_nothing_runs),
         cmocka_unit_test(every_cell_can_have_its_own_outside_user),
+        cmocka_unit_test(a_refused_proc_means_nothing_runs),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
