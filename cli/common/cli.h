@@ -113,8 +113,6 @@ bool cli_ask(struct cli *cli, struct client *c, const struct message *m, uint32_
 /* Has the connection follow to the leader, by a question that needs no permission; uploads would go
  * astray otherwise. False: a failure was printed, with *code set. */
 bool cli_leader_find(struct client *c, uint32_t timeout_ms, int *code);
-/* Whether a refusal says that the leader lacks uploaded chunks. */
-bool cli_upload_is_incomplete(struct status s, const char *text);
 /* Uploads, then asks for what needs the upload. A new leader may lack what the last one was given:
  * then it gets it too. Otherwise as cli_ask. */
 bool cli_upload(struct client *c, bool (*upload)(void *data, int *code), void *data,

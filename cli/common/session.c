@@ -214,12 +214,6 @@ bool cli_leader_find(struct client *c, uint32_t timeout_ms, int *code)
     return status_is_ok(s);
 }
 
-bool cli_upload_is_incomplete(struct status s, const char *text)
-{
-    static const char incomplete[] = UPLOAD_INCOMPLETE_PREFIX;
-    return s.code == STATUS_CONFLICT && strncmp(text, incomplete, strlen(incomplete)) == 0;
-}
-
 bool cli_upload(struct client *c, bool (*upload)(void *data, int *code), void *data,
                 const struct message *m, uint32_t timeout_ms, struct arena *a,
                 struct message *answer, int *code)
@@ -231,6 +225,7 @@ bool cli_upload(struct client *c, bool (*upload)(void *data, int *code), void *d
             return false;
         }
         struct status s = client_ask(c, m, timeout_ms, a, answer, &msg);
+        const bool incomplete = status_is_ok(s) && upload_is_incomplete(answer);
         if (status_is_ok(s)) {
             s = client_answer_status(answer, &text, &leader);
         }
@@ -239,7 +234,7 @@ bool cli_upload(struct client *c, bool (*upload)(void *data, int *code), void *d
         }
         /* The address proves nothing: the connection may have gone to another scheduler and
          * back. */
-        if (!cli_upload_is_incomplete(s, text) || moves == MOVES_MAX) {
+        if (!incomplete || moves == MOVES_MAX) {
             *code = cli_fail(s, text);
             return false;
         }

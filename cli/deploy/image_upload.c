@@ -3,6 +3,7 @@
 #include "cli/deploy/chunk_upload.h"
 #include "common/mem.h"
 #include "common/store/chunks.h"
+#include "proto/upload_refusal.h"
 
 #include <inttypes.h>
 #include <string.h>
@@ -25,7 +26,8 @@ struct transfer {
     const char *owner; /* a name in the namespace that the chunks count against; may be empty */
     const struct image_map *stored; /* the form that the cluster gets */
     struct digest fixed_lists[IMAGE_LISTS_MAX], content_lists[IMAGE_CONTENT_LISTS_MAX];
-    uint32_t next; /* where the search for a missing chunk goes on */
+    uint32_t next;   /* where the search for a missing chunk goes on */
+    bool incomplete; /* the last answer to the record said that the leader lacks chunks */
 };
 
 static bool put(struct transfer *im, const struct digest *digest, struct bytes data, int *code)
@@ -141,8 +143,7 @@ static bool upload(struct transfer *im, int *code)
 
 /* Sends the image's record. CONFLICT: the leader lacks chunks. The leader may answer only after
  * minutes, and a record that is put twice does no harm, so a lost connection is no failure. */
-static struct status record_try(const struct transfer *im, const struct message *m,
-                                struct errmsg *msg)
+static struct status record_try(struct transfer *im, const struct message *m, struct errmsg *msg)
 {
     const uint32_t timeout_ms = PUT_MS + (uint32_t)(im->image->bytes >> 20) * PUT_MIB_MS;
     struct arena a = {0};
@@ -152,6 +153,7 @@ static struct status record_try(const struct transfer *im, const struct message 
     for (unsigned tries = 0; s.code == STATUS_UNKNOWN && tries < TRIES_MAX; tries++) {
         s = client_ask(im->to->client, m, timeout_ms, &a, &answer, msg);
     }
+    im->incomplete = status_is_ok(s) && upload_is_incomplete(&answer);
     if (status_is_ok(s)) {
         s = client_answer_status(&answer, &text, &leader);
         (void)snprintf(msg->text, sizeof msg->text, "%s", status_is_ok(s) ? "" : text);
@@ -221,7 +223,7 @@ bool image_upload_run(struct image_upload *to, int *code)
     struct errmsg msg = {.text = ""};
     struct status s = form_choose(&im, &m, &msg);
     to->chunks = im.stored->count;
-    for (unsigned tries = 0; cli_upload_is_incomplete(s, msg.text) && tries < TRIES_MAX; tries++) {
+    for (unsigned tries = 0; im.incomplete && tries < TRIES_MAX; tries++) {
         if (!upload(&im, code)) {
             return false;
         }

@@ -145,6 +145,7 @@ struct deploy_job {
         uint64_t ask_us; /* when it was asked */
     } peers[OUTBOUND_MAX];
     bool submitted;
+    bool incomplete; /* it is refused for chunks that the client must upload */
     struct server *server;
     char by[2 * NAME_BYTES_MAX];
     struct bytes inventory; /* in arena */

@@ -39,10 +39,17 @@ static void job_free(struct server *s, struct deploy_job *job)
     mem_free(job);
 }
 
+static struct bytes refusal_detail(const struct deploy_job *job)
+{
+    const char *code = job != NULL && job->incomplete ? UPLOAD_INCOMPLETE_DETAIL : "";
+    return bytes_of(code, strlen(code));
+}
+
 static void job_fail(struct server *s, struct deploy_job *job, enum status_code code,
                      const char *text)
 {
-    session_reply_detail(s, job->client, job->request, status_of(code), text, 0, bytes_of(NULL, 0));
+    session_reply_detail(s, job->client, job->request, status_of(code), text, 0,
+                         refusal_detail(job));
     job_free(s, job);
 }
 
@@ -213,6 +220,7 @@ static void on_proved(void *data, struct status status, const char *message)
     struct deploy_job *job = data;
     struct server *s = job->server;
     if (!status_is_ok(status)) {
+        job->incomplete = status.code == STATUS_CONFLICT;
         job_fail(s, job, status.code, message);
     } else if (s->closing || !core_is_leader(s->core)) {
         job_fail(s, job, STATUS_NOT_LEADER, "this scheduler is no longer the leader");
@@ -254,7 +262,7 @@ static void job_start(struct server *s, struct session *from, uint64_t request,
 }
 
 static struct status job_complete(struct server *s, const struct session *from,
-                                  const struct deploy_job *job, struct errmsg *msg)
+                                  struct deploy_job *job, struct errmsg *msg)
 {
     struct buffer missing = {0};
     struct status status =
@@ -262,6 +270,7 @@ static struct status job_complete(struct server *s, const struct session *from,
                        bytes_of(job->digests.items, job->digests.count * DIGEST_BYTES), &missing);
     bool complete = status_is_ok(status) && missing.size == 0;
     buffer_close(&missing);
+    job->incomplete = !complete;
     return complete ? status_ok() : status_fail(msg, STATUS_CONFLICT, UPLOAD_INCOMPLETE("code"));
 }
 
@@ -298,15 +307,17 @@ enum { RATE_REST_VERSION = 3 }; /* of the cluster: proto/skep.proto */
 
 /* A layer may have been collected since the client saw it. The client uploads again after this
  * refusal. */
-static struct status layers_check(const struct catalog *c, const struct function_spec *spec,
+static struct status layers_check(const struct catalog *c, struct deploy_job *job,
                                   struct errmsg *msg)
 {
+    const struct function_spec *spec = &job->spec;
     TRY(packages_built_check(spec, msg));
     bool there = spec->packages_debian_count == 0 ||
                  images_find_pinned(&c->images, spec->name, spec->image) != NULL;
     for (size_t i = 0; i < spec->layers_count; i++) {
         there = there && images_find_pinned(&c->images, spec->name, spec->layers[i].value) != NULL;
     }
+    job->incomplete = !there;
     return there ? status_ok() : status_fail(msg, STATUS_CONFLICT, UPLOAD_INCOMPLETE("layers"));
 }
 
@@ -328,7 +339,7 @@ static struct status deploy_fill(struct server *s, const struct session *from,
     if (core_cluster_version(s->core) < IDLE_AUTO_VERSION) {
         job->spec.idle_auto = false;
     }
-    TRY(layers_check(core_catalog(s->core), &job->spec, msg));
+    TRY(layers_check(core_catalog(s->core), job, msg));
     if (job->spec.image[0] != '\0') {
         /* A name means what it means now; the revision is bound to that version. */
         const struct catalog_image *image;
@@ -401,6 +412,7 @@ static struct status image_fill(struct server *s, struct deploy_job *job,
     TRY(image_list_digests(&job->image, &job->digests));
     for (size_t i = 0; i < job->digests.count; i++) {
         if (!chunk_store_has(s->chunks, &job->digests.items[i])) {
+            job->incomplete = true;
             return status_fail(msg, STATUS_CONFLICT, UPLOAD_INCOMPLETE("image"));
         }
     }
@@ -483,8 +495,9 @@ static void job_receive(struct server *s, struct session *from, const struct mes
         session_who(from, job->by);
         audit_count(s->core, job->by, "deploy", m->deploy.spec->name, STATUS_DENIED);
     }
-    session_reply(s, from, m->request, status.code,
-                  status.code == STATUS_NOMEM ? "out of memory" : msg.text);
+    session_reply_detail(s, from->handle, m->request, status,
+                         status.code == STATUS_NOMEM ? "out of memory" : msg.text, 0,
+                         refusal_detail(job));
     if (job != NULL) {
         image_proof_free(job->check.proof);
         digests_close(&job->digests);

@@ -93,11 +93,27 @@ static void a_follower_answers_only_cluster_timeout_and_stop(void **state)
     }
 }
 
+static void a_deploy_without_its_chunks_is_refused_with_a_code(void **state)
+{
+    (void)state;
+    static const char code[] = "upload_incomplete";
+    const struct digest absent = {{1}};
+    start(NULL);
+    server_fixture_deploy(&fixture);
+    struct function_spec spec = server_fixture_spec(&absent, 4);
+    struct message m = {.type = MESSAGE_DEPLOY, .deploy.spec = &spec}, got;
+    server_fixture_ask(&fixture, &m, MESSAGE_REPLY, &got);
+    assert_int_equal(got.reply.code, STATUS_CONFLICT);
+    assert_true(bytes_equal(got.reply.detail, bytes_of(code, strlen(code))));
+    assert_string_equal(got.reply.message, "not all chunks of the code have been uploaded");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_teardown(the_leader_has_a_handler_for_every_row, teardown),
         cmocka_unit_test_teardown(a_follower_answers_only_cluster_timeout_and_stop, teardown),
+        cmocka_unit_test_teardown(a_deploy_without_its_chunks_is_refused_with_a_code, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

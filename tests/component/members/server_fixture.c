@@ -135,26 +135,31 @@ void server_fixture_ask(struct server_fixture *f, struct message *m, enum messag
                            answer->request == m->request);
 }
 
+struct function_spec server_fixture_spec(const struct digest *chunk, uint64_t bytes)
+{
+    return (struct function_spec){.name = "f",
+                                  .runtime = "python",
+                                  .handler = "f.py:f",
+                                  .chunks = bytes_of(chunk, sizeof *chunk),
+                                  .package_bytes = bytes,
+                                  .cpu_millis = 100,
+                                  .memory_bytes = 64 << 20,
+                                  .processes_max = 10,
+                                  .scale_max = 1,
+                                  .concurrency = 1,
+                                  .queue_max = 1,
+                                  .idle_ms = 1000,
+                                  .timeout_ms = 1000,
+                                  .startup_timeout_ms = 1000};
+}
+
 void server_fixture_deploy(struct server_fixture *f)
 {
     struct message answer;
     const struct bytes code = bytes_of("code", 4);
     struct digest digest;
     assert_true(status_is_ok(digest_of(&code, 1, &digest)));
-    struct function_spec spec = {.name = "f",
-                                 .runtime = "python",
-                                 .handler = "f.py:f",
-                                 .chunks = bytes_of(&digest, sizeof digest),
-                                 .package_bytes = code.size,
-                                 .cpu_millis = 100,
-                                 .memory_bytes = 64 << 20,
-                                 .processes_max = 10,
-                                 .scale_max = 1,
-                                 .concurrency = 1,
-                                 .queue_max = 1,
-                                 .idle_ms = 1000,
-                                 .timeout_ms = 1000,
-                                 .startup_timeout_ms = 1000};
+    struct function_spec spec = server_fixture_spec(&digest, code.size);
     struct message put = {.type = MESSAGE_CHUNK_PUT, .chunk_put = {.digest = digest, .data = code}};
     struct message m = {.type = MESSAGE_DEPLOY, .deploy = {.spec = &spec}};
     server_fixture_ask(f, &put, MESSAGE_REPLY, &answer);

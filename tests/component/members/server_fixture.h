@@ -38,6 +38,8 @@ const struct message *server_fixture_last(struct server_fixture *f, const struct
 /* Sends m as the net fixture's client, and waits for its answer, a message of that type. */
 void server_fixture_ask(struct server_fixture *f, struct message *m, enum message_type type,
                         struct message *answer);
+/* The function "f", whose code is one chunk. It borrows the digest. */
+struct function_spec server_fixture_spec(const struct digest *chunk, uint64_t bytes);
 /* That client deploys "f", once the scheduler leads. */
 void server_fixture_deploy(struct server_fixture *f);
 

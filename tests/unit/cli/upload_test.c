@@ -9,6 +9,7 @@
 #include "cli/common/cli.h"
 
 static const char *refusal;
+static struct bytes detail;
 static unsigned refusals, uploads;
 
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp): the linker's names */
@@ -20,8 +21,9 @@ struct status __wrap_client_ask(struct client *c, const struct message *m, uint3
 {
     (void)c, (void)m, (void)timeout_ms, (void)a, (void)msg;
     enum status_code code = uploads <= refusals ? STATUS_CONFLICT : STATUS_OK;
-    *answer = (struct message){.type = MESSAGE_REPLY,
-                               .reply = {.code = code, .message = refusal, .leader = ""}};
+    *answer = (struct message){
+        .type = MESSAGE_REPLY,
+        .reply = {.code = code, .message = refusal, .leader = "", .detail = detail}};
     return status_ok();
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
@@ -63,11 +65,22 @@ static void another_conflict_is_final(void **state)
     assert_int_equal(uploads, 1);
 }
 
+static void the_code_decides_whatever_the_message_says(void **state)
+{
+    (void)state;
+    static const char code[] = "upload_incomplete";
+    detail = bytes_of(code, sizeof code - 1);
+    assert_true(deploy("chunks are missing", 1));
+    assert_int_equal(uploads, 2);
+    detail = bytes_of(NULL, 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_leader_that_lacks_chunks_gets_them_again),
         cmocka_unit_test(another_conflict_is_final),
+        cmocka_unit_test(the_code_decides_whatever_the_message_says),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
