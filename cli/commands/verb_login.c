@@ -5,6 +5,7 @@
 #include "cli/common/login_wait.h"
 #include "common/hex.h"
 #include "common/mem.h"
+#include "common/net/refusals.h"
 #include "common/pki/pki.h"
 #include "common/store/digest.h"
 #include "common/units.h"
@@ -118,7 +119,7 @@ static struct status ask(const struct login *l, const struct message *m, struct 
     TRY(client_open_guest(&c, l->ca, &l->context, msg));
     struct status s = client_ask(c, m, CLIENT_REQUEST_MS, a, answer, msg);
     client_close(c);
-    if (s.code == STATUS_DENIED && strstr(msg->text, "requires a certificate") != NULL) {
+    if (s.code == STATUS_DENIED && strstr(msg->text, REFUSED_AS_GUEST) != NULL) {
         return status_fail(msg, s.code,
                            "this cluster has no single sign-on; a root can set it up with skep sso "
                            "set, or invite you with skep ca token");

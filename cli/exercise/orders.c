@@ -4,6 +4,7 @@
 #include "cli/exercise/targets.h"
 #include "common/mem.h"
 #include "proto/drill.h"
+#include "proto/refusal_texts.h"
 
 #include <inttypes.h>
 #include <string.h>
@@ -111,7 +112,7 @@ static struct status row_fail(const struct record *row, enum status_code code, s
 bool orders_is_refusal(struct status s, const struct errmsg *msg)
 {
     return s.code == STATUS_CONFLICT ||
-           (s.code == STATUS_DENIED && strstr(msg->text, "exercises.allowed") != NULL);
+           (s.code == STATUS_DENIED && strstr(msg->text, REFUSED_EXERCISES) != NULL);
 }
 
 struct status orders_check(struct leader_link *link, struct trial *t, size_t step,

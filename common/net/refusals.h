@@ -59,5 +59,7 @@ bool refusal_log_admit(struct refusal_log *log, uint64_t now_ms, enum refusal ki
 
 /* How the reason begins when a peer says that our certificate is revoked. */
 #define REFUSED_AS_REVOKED "peer refused our certificate: revoked"
+/* How it begins when a peer accepts no guests. */
+#define REFUSED_AS_GUEST "peer requires a certificate"
 
 #endif

@@ -234,7 +234,7 @@ static const struct alert_row alerts[] = {
     {SSL_AD_UNKNOWN_CA, "peer refused our certificate: not from its cluster's CA"},
     {SSL_AD_DECRYPT_ERROR, "peer refused our certificate: signature does not match"},
     {SSL_AD_ACCESS_DENIED, "peer refused our certificate: access denied"},
-    {TLS13_AD_CERTIFICATE_REQUIRED, "peer requires a certificate and received none"},
+    {TLS13_AD_CERTIFICATE_REQUIRED, REFUSED_AS_GUEST " and received none"},
 };
 
 /* By the peer's clock our certificate has expired or is not valid yet. What does our clock say? */

@@ -1,6 +1,7 @@
 /* The catalog's functions and their revisions: deploy, rollback and deletion. */
 #include "scheduler/state/catalog_internal.h"
 
+#include "proto/refusal_texts.h"
 #include "scheduler/state/access_private.h"
 #include "scheduler/state/domains.h"
 #include "scheduler/state/exercises.h"
@@ -160,7 +161,7 @@ struct status catalog_deploy_check(const struct catalog *c, const struct command
     }
     if (!new_only && d->check_index != 0 && d->check_index != index_now) {
         return status_fail(msg, STATUS_CONFLICT,
-                           "function %s was changed at index %" PRIu64 ", not at %" PRIu64,
+                           "function %s" REFUSED_STALE_INDEX "%" PRIu64 ", not at %" PRIu64,
                            d->spec->name, index_now, d->check_index);
     }
     struct name space;
@@ -218,7 +219,7 @@ static struct status index_check(const struct catalog_function *f, uint64_t chec
     return check_index == 0 || check_index == f->index
                ? status_ok()
                : status_fail(msg, STATUS_CONFLICT,
-                             "function %s was changed at index %" PRIu64 ", not at %" PRIu64,
+                             "function %s" REFUSED_STALE_INDEX "%" PRIu64 ", not at %" PRIu64,
                              f->name, f->index, check_index);
 }
 

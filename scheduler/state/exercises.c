@@ -2,6 +2,7 @@
 
 #include "common/utf8.h"
 #include "proto/probe.h"
+#include "proto/refusal_texts.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -291,7 +292,7 @@ static struct status allowed_check(const struct catalog *c, struct errmsg *msg)
     return exercises_allowed(c)
                ? status_ok()
                : status_fail(msg, STATUS_DENIED,
-                             "exercises are forbidden: the setting " EXERCISES_SETTING " is no");
+                             "exercises are forbidden: the setting " REFUSED_EXERCISES " is no");
 }
 
 /* A namespace's run learns nothing about the run that it waits for, unless that is its own. */

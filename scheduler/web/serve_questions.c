@@ -1,5 +1,6 @@
 /* Routes that are one question or one action. */
 #include "common/function/labels.h"
+#include "proto/refusal_texts.h"
 #include "scheduler/web/etags.h"
 #include "scheduler/web/serve.h"
 
@@ -350,9 +351,8 @@ static void on_action(struct upstream_request *e, const struct message *m)
     struct exchange *x = e->data;
     struct problem p = {.verdict = verdict_of(m, MESSAGE_REPLY)};
     if (p.verdict.code != STATUS_OK) {
-        /* The words of index_check in scheduler/state/catalog.c; a delete has other conflicts. */
         bool stale = p.verdict.code == STATUS_CONFLICT &&
-                     strstr(p.verdict.text, " was changed at index ") != NULL;
+                     strstr(p.verdict.text, REFUSED_STALE_INDEX) != NULL;
         p.status = stale ? 412 : 0;
         exchange_problem(x, &p);
         return;
