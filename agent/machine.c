@@ -1,10 +1,9 @@
 #include "agent/machine.h"
 
-#include "common/cleanup.h"
+#include "common/file.h"
 #include "common/memory_limit.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -13,28 +12,6 @@
 #include <unistd.h>
 
 enum { FILE_BYTES_MAX = 16 << 10 };
-
-/* Reads the beginning of a file, which is all that matters in the files read here. */
-static bool file_read(const char *path, char *text, size_t size)
-{
-    AUTO_CLOSE int fd = open(path, O_RDONLY | O_CLOEXEC);
-    if (fd < 0) {
-        return false;
-    }
-    size_t got = 0;
-    while (got + 1 < size) {
-        ssize_t n = read(fd, text + got, size - 1 - got);
-        if (n < 0) {
-            return false;
-        }
-        if (n == 0) {
-            break;
-        }
-        got += (size_t)n;
-    }
-    text[got] = '\0';
-    return true;
-}
 
 /* cpu user nice system idle iowait irq softirq steal guest guest_nice: guest is in user already. */
 bool machine_parse_stat(const char *text, uint64_t *busy_ticks)
@@ -100,8 +77,8 @@ static uint64_t top_limit(void)
     for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
         char text[64];
         uint64_t value;
-        if (file_read(paths[i], text, sizeof text) && sscanf(text, "%" SCNu64, &value) == 1 &&
-            value > 0) {
+        if (file_read_text(AT_FDCWD, paths[i], 0, text, sizeof text) &&
+            sscanf(text, "%" SCNu64, &value) == 1 && value > 0) {
             return value;
         }
     }
@@ -131,11 +108,14 @@ static uint64_t group_used(const char *group)
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         const char *folder = group[0] != '\0' ? group : rows[i].top;
         (void)snprintf(path, sizeof path, "%s/%s", folder, rows[i].usage);
-        if (!file_read(path, text, sizeof text) || sscanf(text, "%" SCNu64, &used) != 1) {
+        if (!file_read_text(AT_FDCWD, path, 0, text, sizeof text) ||
+            sscanf(text, "%" SCNu64, &used) != 1) {
             continue;
         }
         (void)snprintf(path, sizeof path, "%s/memory.stat", folder);
-        const char *line = file_read(path, text, sizeof text) ? strstr(text, rows[i].files) : NULL;
+        const char *line = file_read_text(AT_FDCWD, path, 0, text, sizeof text)
+                               ? strstr(text, rows[i].files)
+                               : NULL;
         bool known = line != NULL && sscanf(line + strlen(rows[i].files), "%" SCNu64, &files) == 1;
         return known && files < used ? used - files : used;
     }
@@ -156,13 +136,16 @@ static uint32_t psi_read(const char *path)
 {
     char text[512];
     uint32_t milli;
-    return file_read(path, text, sizeof text) && machine_parse_psi(text, &milli) ? milli : 0;
+    return file_read_text(AT_FDCWD, path, 0, text, sizeof text) && machine_parse_psi(text, &milli)
+               ? milli
+               : 0;
 }
 
 static void cpu_read(struct machine *p, uint64_t now_us, char *text, struct machine_sample *out)
 {
     uint64_t busy;
-    if (!file_read("/proc/stat", text, FILE_BYTES_MAX) || !machine_parse_stat(text, &busy)) {
+    if (!file_read_text(AT_FDCWD, "/proc/stat", 0, text, FILE_BYTES_MAX) ||
+        !machine_parse_stat(text, &busy)) {
         return;
     }
     uint64_t elapsed_us = now_us - p->sample_us;
@@ -182,12 +165,12 @@ void machine_read(struct machine *p, uint64_t now_us, struct machine_sample *out
     cpu_read(p, now_us, text, out);
     uint64_t total;
     uint64_t available;
-    if (file_read("/proc/meminfo", text, sizeof text) &&
+    if (file_read_text(AT_FDCWD, "/proc/meminfo", 0, text, sizeof text) &&
         machine_parse_meminfo(text, &total, &available)) {
         uint64_t limit = p->group[0] != '\0' ? memory_limit_with(p->group) : top_limit();
         machine_memory(out, total, available, limit, limit < total ? group_used(p->group) : 0);
     }
-    if (file_read("/proc/loadavg", text, sizeof text)) {
+    if (file_read_text(AT_FDCWD, "/proc/loadavg", 0, text, sizeof text)) {
         (void)machine_parse_milli(text, &out->load1_milli);
     }
     out->psi_cpu_milli = psi_read("/proc/pressure/cpu");

@@ -1,11 +1,10 @@
 #include "agent/precedence.h"
 
-#include "common/cleanup.h"
+#include "common/file.h"
 #include "common/log.h"
 
 #include <dirent.h>
 #include <errno.h>
-#include <fcntl.h>
 #include <sched.h>
 #include <stdbool.h>
 #include <stdio.h>
@@ -24,8 +23,7 @@ static bool is_of_connections(const char *thread)
     static const char name[] = "nng:";
     char path[64], text[sizeof name] = "";
     (void)snprintf(path, sizeof path, "/proc/self/task/%.16s/comm", thread);
-    AUTO_CLOSE int fd = open(path, O_RDONLY | O_CLOEXEC);
-    return fd >= 0 && read(fd, text, sizeof text - 1) > 0 && strcmp(text, name) == 0;
+    return file_read_text(AT_FDCWD, path, 0, text, sizeof text) && strcmp(text, name) == 0;
 }
 
 /* What the thread starts does not inherit it (sched(7), SCHED_RESET_ON_FORK). */
@@ -59,9 +57,9 @@ static int threads_prefer(void)
  * value counts within its session alone. Each cell has a session of its own. */
 static void session_prefer(void)
 {
-    AUTO_CLOSE int fd =
-        getsid(0) == getpid() ? open("/proc/self/autogroup", O_WRONLY | O_CLOEXEC) : -1;
-    (void)(fd >= 0 && write(fd, PRECEDENCE_TEXT, sizeof PRECEDENCE_TEXT - 1) > 0);
+    if (getsid(0) == getpid()) {
+        (void)file_write_setting(AT_FDCWD, "/proc/self/autogroup", PRECEDENCE_TEXT);
+    }
 }
 
 void precedence_take(void)

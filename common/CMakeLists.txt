@@ -11,7 +11,7 @@ skep_library(skep_common
     descriptors.c
     disk_fault.c
     fault_kind.c
-    file_range.c
+    file.c
     folders.c
     histogram.c
     hex.c

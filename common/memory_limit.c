@@ -1,5 +1,7 @@
 #include "common/memory_limit.h"
 
+#include "common/file.h"
+
 #include <inttypes.h>
 #include <limits.h>
 #include <stdbool.h>
@@ -14,13 +16,10 @@ static uint64_t lower(uint64_t a, uint64_t b)
 /* "max", and a file that is not there, are no limit. */
 static uint64_t limit_read(const char *path)
 {
-    FILE *f = fopen(path, "re");
+    char text[32];
     uint64_t bytes;
-    if (f == NULL) {
-        return UINT64_MAX;
-    }
-    bool known = fscanf(f, "%" SCNu64, &bytes) == 1 && bytes > 0;
-    (void)fclose(f);
+    bool known = file_read_text(AT_FDCWD, path, 0, text, sizeof text) &&
+                 sscanf(text, "%" SCNu64, &bytes) == 1 && bytes > 0;
     return known ? bytes : UINT64_MAX;
 }
 

@@ -1,9 +1,8 @@
 #include "common/process_stat.h"
 
-#include "common/cleanup.h"
+#include "common/file.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -42,15 +41,9 @@ struct status process_start_time(pid_t pid, uint64_t *ticks)
 {
     char path[64];
     (void)snprintf(path, sizeof path, "/proc/%d/stat", (int)pid);
-    AUTO_CLOSE int fd = open(path, O_RDONLY | O_CLOEXEC);
-    if (fd < 0) {
-        return status_of(status_from_errno(errno));
-    }
     char text[STAT_BYTES_MAX];
-    ssize_t size = read(fd, text, sizeof text - 1);
-    if (size < 0) {
+    if (!file_read_text(AT_FDCWD, path, 0, text, sizeof text)) {
         return status_of(errno == ESRCH ? STATUS_NOT_FOUND : status_from_errno(errno));
     }
-    text[size] = '\0';
     return process_start_time_parse(text, ticks);
 }

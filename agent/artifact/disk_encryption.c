@@ -1,6 +1,7 @@
 #include "agent/artifact/disk_encryption.h"
 
 #include "common/cleanup.h"
+#include "common/file.h"
 
 #include <dirent.h>
 #include <fcntl.h>
@@ -19,8 +20,7 @@ static bool is_dm_crypt(int device)
     static const char *const types[] = {"CRYPT-LUKS", "CRYPT-PLAIN-", "CRYPT-TCRYPT-",
                                         "CRYPT-BITLK-", "CRYPT-LOOPAES-"};
     char uuid[32] = "";
-    AUTO_CLOSE int fd = openat(device, "dm/uuid", O_RDONLY | O_CLOEXEC);
-    if (fd < 0 || read(fd, uuid, sizeof uuid - 1) < 0) {
+    if (!file_read_text(device, "dm/uuid", 0, uuid, sizeof uuid)) {
         return false;
     }
     for (size_t i = 0; i < sizeof types / sizeof types[0]; i++) {

@@ -3,7 +3,7 @@
 #include "agent/artifact/loop_device.h"
 #include "common/check.h"
 #include "common/cleanup.h"
-#include "common/file_range.h"
+#include "common/file.h"
 #include "common/function/image_ref.h"
 
 #include <dirent.h>
@@ -142,15 +142,7 @@ struct status image_file_put(const char *folder, const struct digest *image,
     if (fd < 0) {
         return fail(part, "open", errno, msg);
     }
-    for (size_t done = 0; done < data.size;) {
-        ssize_t wrote =
-            pwrite(fd, data.data + done, data.size - done, (off_t)(chunk->offset + done));
-        if (wrote < 0 && errno != EINTR) {
-            return fail(part, "write", errno, msg);
-        }
-        done += wrote > 0 ? (size_t)wrote : 0;
-    }
-    return status_ok();
+    return file_write_at(fd, data, chunk->offset) ? status_ok() : fail(part, "write", errno, msg);
 }
 
 static struct status range_hash(int fd, uint64_t from, uint64_t to, struct digester *d,
@@ -222,8 +214,7 @@ struct status image_file_finish(const char *folder, const struct digest *image,
                            "the image's digest is wrong although its chunks are intact: it was not "
                            "created by skep image import");
     }
-    AUTO_CLOSE int dir = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (rename(part, whole) != 0 || dir < 0 || fsync(dir) != 0) {
+    if (rename(part, whole) != 0 || !file_sync_name(AT_FDCWD, whole)) {
         return fail(whole, "name", errno, msg);
     }
     return status_ok();

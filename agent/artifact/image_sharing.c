@@ -1,6 +1,7 @@
 #include "agent/artifact/image_sharing.h"
 
 #include "agent/artifact/image_file.h"
+#include "common/file.h"
 
 #include <dirent.h>
 #include <stdio.h>
@@ -17,11 +18,8 @@ void image_sharing_offer(const char *folder, const struct digest *image,
 {
     char path[IMAGE_FILE_PATH_BYTES];
     image_file_path(folder, image, "chunks", path);
-    FILE *f = fopen(path, "we");
-    if (f != NULL) {
-        (void)fwrite(map->chunks, sizeof map->chunks[0], map->count, f);
-        (void)fclose(f);
-    }
+    (void)file_write_path(AT_FDCWD, path, O_CREAT | O_TRUNC, 0666,
+                          bytes_of(map->chunks, map->count * sizeof map->chunks[0]));
 }
 
 /* A chunk of the new image; these are sorted by digest. */

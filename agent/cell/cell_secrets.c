@@ -1,10 +1,9 @@
 #include "agent/cell/cell_secrets.h"
 
-#include "common/cleanup.h"
+#include "common/file.h"
 #include "common/mem.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <linux/capability.h>
 #include <stdio.h>
 #include <string.h>
@@ -48,8 +47,7 @@ struct status cell_secrets_keep_user(const struct cell_secrets *s, struct errmsg
 static bool file_has(int folder_fd, const struct secret_entry *e)
 {
     static uint8_t now[SECRET_BYTES_MAX + 1];
-    AUTO_CLOSE int fd = openat(folder_fd, e->name.text, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
-    ssize_t size = fd < 0 ? -1 : read(fd, now, sizeof now);
+    ssize_t size = file_read_path(folder_fd, e->name.text, O_NOFOLLOW, now, sizeof now);
     if (size < 0) {
         return false;
     }
@@ -61,16 +59,13 @@ static bool file_has(int folder_fd, const struct secret_entry *e)
 /* Whoever opens the name gets the old value or the new one, whole. */
 static struct status file_put(int folder_fd, const struct secret_entry *e, struct errmsg *msg)
 {
-    AUTO_CLOSE int fd = openat(folder_fd, NEW_FILE, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0400);
-    errno = fd < 0 ? errno : ENOSPC; /* What a short write means. */
-    if (fd >= 0 && write(fd, e->value.data, e->value.size) == (ssize_t)e->value.size &&
-        renameat(folder_fd, NEW_FILE, folder_fd, e->name.text) == 0) {
+    AUTO_DRAFT struct file_draft d = {0};
+    if (file_draft_open(&d, folder_fd, e->name.text, NEW_FILE, 0400) &&
+        file_draft_commit(&d, e->value, FILE_UNSYNCED)) {
         return status_ok();
     }
-    struct status s = status_fail(msg, STATUS_IO, "write " CELL_SECRETS_FOLDER "/%s: %s",
-                                  e->name.text, strerror(errno));
-    (void)unlinkat(folder_fd, NEW_FILE, 0);
-    return s;
+    return status_fail(msg, STATUS_IO, "write " CELL_SECRETS_FOLDER "/%s: %s", e->name.text,
+                       strerror(errno));
 }
 
 static struct status files_put(const struct cell_secrets *s, const struct secret_set *set,

@@ -7,6 +7,7 @@
 #include "agent/cell/walls.h"
 #include "common/check.h"
 #include "common/cleanup.h"
+#include "common/file.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -58,12 +59,8 @@ static struct status proc_write(pid_t pid, const char *file, const char *text, s
 {
     char path[64];
     (void)snprintf(path, sizeof path, "/proc/%d/%s", (int)pid, file);
-    AUTO_CLOSE int fd = open(path, O_WRONLY | O_CLOEXEC);
-    if (fd < 0 || write(fd, text, strlen(text)) != (ssize_t)strlen(text)) {
-        return status_fail(msg, status_from_errno(errno), "step user map: %s: %s", file,
-                           strerror(errno));
-    }
-    return status_ok();
+    return file_write_setting(AT_FDCWD, path, text) ? status_ok()
+                                                    : file_error(msg, "step user map:", file);
 }
 
 static struct status maps_write(pid_t pid, uint32_t uid, struct errmsg *msg)

@@ -2,6 +2,7 @@
 
 #include "agent/cell/filter/filter.h"
 #include "common/cleanup.h"
+#include "common/file.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -73,8 +74,7 @@ static bool swap_write(pid_t pid, const char *file, uint32_t a, uint32_t b)
     }
     map_add(text, high + 1, high + 1, UINT32_MAX - 1 - high);
     (void)snprintf(path, sizeof path, "/proc/%d/%s", (int)pid, file);
-    AUTO_CLOSE int fd = open(path, O_WRONLY | O_CLOEXEC);
-    return fd >= 0 && write(fd, text, strlen(text)) == (ssize_t)strlen(text);
+    return file_write_setting(AT_FDCWD, path, text);
 }
 
 /* Only a process can begin a user namespace; this one just waits. Returns the namespace, or -1 and

@@ -7,6 +7,7 @@
 #include "agent/cell/filter/filter.h"
 #include "agent/cell/sentry/sentry.h"
 #include "common/check.h"
+#include "common/file.h"
 #include "common/runner/runner_protocol.h"
 
 #include <errno.h>
@@ -165,15 +166,9 @@ static int do_LINK(struct builder *b, const struct step *s)
 static int do_FILE(struct builder *b, const struct step *s)
 {
     (void)b;
-    int fd = open(s->path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW, 0644);
-    if (fd < 0) {
-        return errno;
-    }
-    size_t size = strlen(s->text);
-    ssize_t written = write(fd, s->text, size);
-    int error = written == (ssize_t)size ? 0 : written < 0 ? errno : EIO;
-    (void)close(fd);
-    return error;
+    const struct bytes text = bytes_of(s->text, strlen(s->text));
+    const int flags = O_CREAT | O_EXCL | O_NOFOLLOW;
+    return file_write_path(AT_FDCWD, s->path, flags, 0644, text) ? 0 : errno;
 }
 
 static int make_mount_point(const struct step *s)
@@ -299,11 +294,7 @@ int walls_loopback_up(void)
  * be written, those below 1024 stay closed. */
 void walls_ports_open(void)
 {
-    int fd = open("/proc/sys/net/ipv4/ip_unprivileged_port_start", O_WRONLY | O_CLOEXEC);
-    if (fd >= 0) {
-        (void)!write(fd, "0", 1);
-        (void)close(fd);
-    }
+    (void)file_write_setting(AT_FDCWD, "/proc/sys/net/ipv4/ip_unprivileged_port_start", "0");
 }
 
 static int do_LOOPBACK(struct builder *b, const struct step *s)

@@ -1,10 +1,9 @@
 #include "agent/egress/forwarding.h"
 
-#include "common/cleanup.h"
+#include "common/file.h"
 
 #include <dirent.h>
 #include <errno.h>
-#include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -18,17 +17,12 @@
 static bool setting_is_on(const char *path)
 {
     char c = '0';
-    AUTO_CLOSE int fd = open(path, O_RDONLY | O_CLOEXEC);
-    return fd >= 0 && read(fd, &c, 1) == 1 && c != '0';
+    return file_read_path(AT_FDCWD, path, 0, &c, 1) == 1 && c != '0';
 }
 
 static struct status setting_put(const char *path, const char *value, struct errmsg *msg)
 {
-    AUTO_CLOSE int fd = open(path, O_WRONLY | O_CLOEXEC);
-    if (fd < 0 || write(fd, value, 1) != 1) {
-        return status_fail(msg, status_from_errno(errno), "write %s: %s", path, strerror(errno));
-    }
-    return status_ok();
+    return file_write_setting(AT_FDCWD, path, value) ? status_ok() : file_error(msg, "write", path);
 }
 
 bool forwarding_is_for_all(void)

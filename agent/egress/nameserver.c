@@ -3,8 +3,8 @@
 #include "agent/egress/egress_rules.h"
 #include "common/check.h"
 #include "common/cleanup.h"
+#include "common/file.h"
 
-#include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
@@ -15,22 +15,13 @@
 
 enum { PATH_BYTES = 4096, FILE_BYTES_MAX = 2 * NAMESERVERS_MAX * IP_RANGE_BYTES };
 
-/* "" when there is none. */
-static void file_read(const char *path, char out[FILE_BYTES_MAX])
-{
-    AUTO_CLOSE int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
-    ssize_t n = fd < 0 ? 0 : read(fd, out, FILE_BYTES_MAX - 1);
-    out[n > 0 ? n : 0] = '\0';
-}
-
 /* In place: running cells have the file itself. */
-static struct status file_write(const char *path, const char *text, struct errmsg *msg)
+static struct status text_write(const char *path, const char *text, struct errmsg *msg)
 {
-    AUTO_CLOSE int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0644);
-    if (fd < 0 || write(fd, text, strlen(text)) != (ssize_t)strlen(text)) {
-        return status_fail(msg, status_from_errno(errno), "write %s: %s", path, strerror(errno));
-    }
-    return status_ok();
+    return file_write_path(AT_FDCWD, path, O_CREAT | O_TRUNC | O_NOFOLLOW, 0644,
+                           bytes_of(text, strlen(text)))
+               ? status_ok()
+               : file_error(msg, "write", path);
 }
 
 static void address_put(const struct ip_range *r, char out[IP_RANGE_BYTES])
@@ -64,11 +55,11 @@ static void former_read(struct nameservers *out, const char *asked, const char *
 {
     char text[FILE_BYTES_MAX];
     char *rest = text;
-    file_read(asked, text);
+    (void)file_read_text(AT_FDCWD, asked, O_NOFOLLOW, text, FILE_BYTES_MAX);
     for (char *line = strsep(&rest, "\n"); line != NULL; line = strsep(&rest, "\n")) {
         former_put(out, line);
     }
-    file_read(resolv, text);
+    (void)file_read_text(AT_FDCWD, resolv, O_NOFOLLOW, text, FILE_BYTES_MAX);
     text[strcspn(text, "\n")] = '\0';
     if (strncmp(text, NAMESERVER, strlen(NAMESERVER)) == 0) {
         former_put(out, text + strlen(NAMESERVER));
@@ -85,7 +76,7 @@ static struct status former_write(const struct nameservers *all, const char *ask
         address_put(&all->former[i], address);
         size += (size_t)snprintf(text + size, sizeof text - size, "%s\n", address);
     }
-    return size > 0 ? file_write(asked, text, msg) : status_ok();
+    return size > 0 ? text_write(asked, text, msg) : status_ok();
 }
 
 void nameserver_forget(struct nameservers *n, const char *folder)
@@ -120,7 +111,7 @@ struct status nameserver_write(struct nameservers *out, const char *folder,
         (void)snprintf(text, sizeof text, NAMESERVER "%s\n", address);
     }
     if (network->has_resolver || (cells_run && access(resolv, F_OK) == 0)) {
-        TRY(file_write(resolv, text, msg));
+        TRY(text_write(resolv, text, msg));
     } else {
         (void)unlink(resolv);
     }

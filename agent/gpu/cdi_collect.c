@@ -2,10 +2,10 @@
 #include "agent/gpu/cdi.h"
 
 #include "common/cleanup.h"
+#include "common/file.h"
 #include "common/hash.h"
 
 #include <dirent.h>
-#include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -25,30 +25,22 @@ static int is_cdi(const struct dirent *e)
            name_ends(e->d_name, ".yml");
 }
 
-static struct status file_read(const char *path, struct buffer *out, struct errmsg *msg)
+static struct status text_read(const char *path, struct buffer *out, struct errmsg *msg)
 {
     AUTO_CLOSE int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY);
-    uint8_t bytes[16 << 10];
-    ssize_t n;
-    if (fd < 0) {
-        return status_fail(msg, status_from_errno(errno), "open %s: %s", path, strerror(errno));
+    if (fd < 0 || !file_read_all(fd, CDI_BYTES_MAX + 1, out)) {
+        return file_error(msg, fd < 0 ? "open" : "read", path);
     }
-    while ((n = read(fd, bytes, sizeof bytes)) > 0) {
-        TRY(buffer_append(out, bytes, (size_t)n));
-        if (out->size > CDI_BYTES_MAX) {
-            return status_fail(msg, STATUS_LIMIT, "%s: more than %d bytes", path, CDI_BYTES_MAX);
-        }
-    }
-    return n == 0
+    return out->size <= CDI_BYTES_MAX
                ? status_ok()
-               : status_fail(msg, status_from_errno(errno), "read %s: %s", path, strerror(errno));
+               : status_fail(msg, STATUS_LIMIT, "%s: more than %d bytes", path, CDI_BYTES_MAX);
 }
 
 static struct status file_load(const char *path, struct cdi_files *files, struct errmsg *msg)
 {
     struct buffer text = {0};
     struct cdi_spec spec;
-    struct status s = file_read(path, &text, msg);
+    struct status s = text_read(path, &text, msg);
     if (status_is_ok(s)) {
         s = cdi_parse(path, bytes_of(text.data, text.size), !name_ends(path, ".json"), &spec, msg);
     }

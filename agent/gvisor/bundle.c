@@ -2,6 +2,7 @@
 
 #include "agent/cell/root_scan.h"
 #include "common/cleanup.h"
+#include "common/file.h"
 #include "common/json_buffer.h"
 
 #include <errno.h>
@@ -248,9 +249,8 @@ static struct status file_put(int root_fd, const char *path, const char *text, s
     AUTO_CLOSE int parent = -1;
     const char *name = NULL;
     TRY(parent_open(root_fd, path, &parent, &name, msg));
-    AUTO_CLOSE int fd =
-        openat(parent, name, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0644);
-    return fd >= 0 && write(fd, text, strlen(text)) == (ssize_t)strlen(text)
+    return file_write_path(parent, name, O_CREAT | O_TRUNC | O_NOFOLLOW, 0644,
+                           bytes_of(text, strlen(text)))
                ? status_ok()
                : point_fail(msg, path, errno);
 }

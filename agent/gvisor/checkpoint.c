@@ -5,6 +5,7 @@
 #include "agent/gvisor/sandbox.h"
 #include "agent/snapshot/format/runsc_image.h"
 #include "common/cleanup.h"
+#include "common/file.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -128,6 +129,5 @@ struct status checkpoint_write(pid_t pid, int state_fd, int memory_fd, uint64_t 
     TRY(runsc_checkpoint(pidfd, folder_fd, msg));
     TRY(image_copy(folder_fd, memory_fd, msg));
     struct bytes state = bytes_of(RUNSC_IMAGE_STATE, strlen(RUNSC_IMAGE_STATE));
-    return write(state_fd, state.data, state.size) == (ssize_t)state.size ? status_ok()
-                                                                          : fail(msg, "the state");
+    return file_write(state_fd, state) ? status_ok() : fail(msg, "the state");
 }

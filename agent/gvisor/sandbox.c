@@ -6,6 +6,7 @@
 #include "agent/gvisor/runsc.h"
 #include "common/check.h"
 #include "common/cleanup.h"
+#include "common/file.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -141,8 +142,8 @@ static void oom_score_set(void)
 
 static bool file_put(const char *path, const struct buffer *text)
 {
-    AUTO_CLOSE int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    return fd >= 0 && write(fd, text->data, text->size) == (ssize_t)text->size;
+    return file_write_path(AT_FDCWD, path, O_CREAT | O_EXCL, 0600,
+                           bytes_of(text->data, text->size));
 }
 
 /* Memory that swap may take, as any other. */

@@ -1,14 +1,12 @@
 #include "agent/instance/cpu_demand.h"
 
-#include "common/cleanup.h"
+#include "common/file.h"
 
-#include <fcntl.h>
 #include <inttypes.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 enum {
     PROCESSES_MAX = 16,
@@ -26,9 +24,7 @@ static void text_read(const char *proc, int pid, const char *name, char text[TEX
 {
     char path[PATH_MAX];
     (void)snprintf(path, sizeof path, "%s/%d/task/%d/%s", proc, pid, pid, name);
-    AUTO_CLOSE int fd = open(path, O_RDONLY | O_CLOEXEC);
-    const ssize_t size = fd >= 0 ? read(fd, text, TEXT_BYTES - 1) : -1;
-    text[size > 0 ? size : 0] = '\0';
+    (void)file_read_text(AT_FDCWD, path, 0, text, TEXT_BYTES);
 }
 
 static void process_add(struct processes *p, long pid)

@@ -4,6 +4,7 @@
 #include "agent/instance/log_class.h"
 #include "agent/instance/log_spans.h"
 #include "common/cleanup.h"
+#include "common/file.h"
 
 #include <fcntl.h>
 #include <limits.h>
@@ -32,9 +33,8 @@ struct name ended_log_function(const char *path)
 {
     char file[PATH_MAX], line[NAME_BYTES_MAX + 2];
     struct name name;
-    AUTO_CLOSE int fd = open(beside(path, ENDED_LOG_FUNCTION_SUFFIX, file),
-                             O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
-    ssize_t size = fd < 0 ? 0 : read(fd, line, sizeof line);
+    ssize_t size = file_read_path(AT_FDCWD, beside(path, ENDED_LOG_FUNCTION_SUFFIX, file),
+                                  O_NOFOLLOW | O_NONBLOCK, line, sizeof line);
     bool valid = size > 1 && line[size - 1] == '\n' &&
                  status_is_ok(qname_parse("function", line, (size_t)size - 1, &name, NULL));
     return valid ? name : (struct name){.text = ""};

@@ -4,19 +4,19 @@
 #include "agent/snapshot/format/touched.h"
 #include "agent/snapshot/store/node.h"
 #include "common/cleanup.h"
+#include "common/file.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
-#include <unistd.h>
 
 /* A sealed file in memory with that content. */
 static struct status state_file(struct bytes state, int *out, struct errmsg *msg)
 {
     AUTO_CLOSE int fd = memfd_create("skep-state", MFD_CLOEXEC | MFD_ALLOW_SEALING);
-    if (fd < 0 || write(fd, state.data, state.size) != (ssize_t)state.size ||
+    if (fd < 0 || !file_write(fd, state) ||
         fcntl(fd, F_ADD_SEALS, F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_WRITE | F_SEAL_SEAL) != 0) {
         return status_fail(msg, status_from_errno(errno), "create a memory file: %s",
                            strerror(errno));

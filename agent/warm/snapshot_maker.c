@@ -7,6 +7,7 @@
 #include "common/check.h"
 #include "common/cleanup.h"
 #include "common/clock.h"
+#include "common/file.h"
 #include "common/log.h"
 #include "common/mem.h"
 #include "common/retention.h"
@@ -344,8 +345,8 @@ static uint64_t resident_bytes(int pid)
 {
     char path[32], text[128] = "";
     (void)snprintf(path, sizeof path, "/proc/%d/statm", pid);
-    AUTO_CLOSE int fd = open(path, O_RDONLY | O_CLOEXEC);
-    const char *second = fd >= 0 && read(fd, text, sizeof text - 1) > 0 ? strchr(text, ' ') : NULL;
+    const char *second =
+        file_read_text(AT_FDCWD, path, 0, text, sizeof text) ? strchr(text, ' ') : NULL;
     return second == NULL ? 0 : strtoull(second, NULL, 10) * (uint64_t)sysconf(_SC_PAGESIZE);
 }
 

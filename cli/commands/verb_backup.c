@@ -5,6 +5,7 @@
 #include "cli/common/cli.h"
 
 #include "common/dates.h"
+#include "common/file.h"
 #include "common/json_buffer.h"
 #include "common/mem.h"
 #include "common/pki/pki.h"
@@ -84,8 +85,8 @@ static int finish(struct cli *cli, int fd, const char *temporary, const char *pa
         int error = errno;
         s = status_fail(&msg, status_from_errno(error), "%s: %s", path, strerror(error));
     }
-    if (status_is_ok(s)) {
-        s = pki_sync_folder(path, &msg);
+    if (status_is_ok(s) && !file_sync_name(AT_FDCWD, path)) {
+        s = file_error(&msg, "write", path);
     }
     if (status_is_ok(s)) {
         char digest[DIGEST_STRING_BYTES];

@@ -16,6 +16,7 @@
 
 #include "common/cleanup.h"
 #include "common/clock.h"
+#include "common/file.h"
 #include "common/hash.h"
 #include "common/manifest/load.h"
 #include "common/manifest/release.h"
@@ -234,8 +235,7 @@ static struct status payload_keep(const struct cli *cli, int input, struct errms
 {
     struct buffer payload = {0};
     struct status s = payload_read(cli, &payload, msg);
-    if (status_is_ok(s) && payload.size > 0 &&
-        pwrite(input, payload.data, payload.size, 0) != (ssize_t)payload.size) {
+    if (status_is_ok(s) && !file_write_at(input, bytes_of(payload.data, payload.size), 0)) {
         s = status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     buffer_close(&payload);

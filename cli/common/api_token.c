@@ -1,10 +1,10 @@
 #include "cli/common/api_token.h"
 
 #include "cli/common/cli.h"
+#include "common/file.h"
 #include "common/hex.h"
 #include "common/json_buffer.h"
 #include "common/mem.h"
-#include "common/pki/pki.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -123,7 +123,7 @@ struct status web_file_write(const char *path, const struct web_file *f, struct 
     }
     if (status_is_ok(s)) {
         parents_make(path);
-        s = pki_write_bytes(path, true, bytes_of(text.data, text.size), msg);
+        s = file_replace(path, 0600, bytes_of(text.data, text.size), msg);
     }
     buffer_close(&text);
     return s;

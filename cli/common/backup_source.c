@@ -1,5 +1,6 @@
 #include "cli/common/backup_source.h"
 
+#include "common/file.h"
 #include "common/mem.h"
 #include "scheduler/backup/s3.h"
 #include "scheduler/state/backup_spec.h"
@@ -16,19 +17,6 @@
 enum { MAKE_MS = 30 * 60 * 1000, TRIES_MAX = 3 };
 
 /* ---- From a scheduler ---- */
-
-static bool write_all(int fd, struct bytes data, struct errmsg *msg)
-{
-    for (size_t done = 0; done < data.size;) {
-        ssize_t wrote = write(fd, data.data + done, data.size - done);
-        if (wrote < 0 && errno != EINTR) {
-            (void)status_fail(msg, STATUS_IO, "write the backup: %s", strerror(errno));
-            return false;
-        }
-        done += wrote > 0 ? (size_t)wrote : 0;
-    }
-    return true;
-}
 
 static void show(uint64_t done, uint64_t all)
 {
@@ -63,7 +51,8 @@ static int pull(struct cli *cli, struct client *c, const char *name, int fd, boo
         } else if (answer.type != MESSAGE_BACKUP_DATA || answer.backup_data.offset != offset ||
                    answer.backup_data.data.size == 0) {
             code = cli_fail(status_of(STATUS_INTERNAL), "unexpected response type");
-        } else if (!write_all(fd, answer.backup_data.data, &msg)) {
+        } else if (!file_write(fd, answer.backup_data.data)) {
+            (void)file_error(&msg, "write", "the backup");
             code = cli_fail(status_of(STATUS_IO), msg.text);
         } else {
             offset += answer.backup_data.data.size;

@@ -2,6 +2,7 @@
 
 #include "common/check.h"
 #include "common/cleanup.h"
+#include "common/file.h"
 #include "common/mem.h"
 
 #include <errno.h>
@@ -10,33 +11,18 @@
 #include <signal.h>
 #include <spawn.h>
 #include <string.h>
-#include <sys/mman.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 
 enum { SAID_BYTES = 360, POLL_MS = 10, SIGNALED = 128 };
 
-static struct status memory_file_open(int *fd, struct errmsg *msg)
-{
-    *fd = memfd_create("skep", MFD_CLOEXEC);
-    return *fd >= 0 ? status_ok()
-                    : status_fail(msg, status_from_errno(errno),
-                                  "cannot create a file in memory: %s", strerror(errno));
-}
-
 struct status child_input(struct bytes data, int *fd, struct errmsg *msg)
 {
-    AUTO_CLOSE int made = -1;
-    TRY(memory_file_open(&made, msg));
-    for (size_t at = 0; at < data.size;) {
-        ssize_t written = pwrite(made, data.data + at, data.size - at, (off_t)at);
-        if (written < 0) {
-            return status_fail(msg, status_from_errno(errno), "cannot write a file in memory: %s",
-                               strerror(errno));
-        }
-        at += (size_t)written;
+    const int made = file_in_memory("skep", data);
+    if (made < 0) {
+        return file_error(msg, "cannot create", "a file in memory");
     }
-    *fd = fd_steal(&made);
+    *fd = made;
     return status_ok();
 }
 
@@ -121,8 +107,8 @@ struct status child_start(struct child *c, const char *const *argv, int input, s
     AUTO_CLOSE int output = -1;
     AUTO_CLOSE int errors = -1;
     child_close(c);
-    TRY(memory_file_open(&output, msg));
-    TRY(memory_file_open(&errors, msg));
+    TRY(child_input(bytes_of(NULL, 0), &output, msg));
+    TRY(child_input(bytes_of(NULL, 0), &errors, msg));
     c->captured = true;
     TRY(spawn(c, argv, (const int[]){input, output, errors}, msg));
     c->files[0] = fd_steal(&output);

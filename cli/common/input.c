@@ -3,6 +3,7 @@
 
 #include "common/clock.h"
 #include "common/dates.h"
+#include "common/file.h"
 #include "common/units.h"
 
 #include <errno.h>
@@ -20,21 +21,11 @@ struct status input_read(const char *path, size_t max, struct buffer *out, struc
         return status_fail(msg, status_from_errno(errno), "%s: %s", path, strerror(errno));
     }
     struct status s = status_ok();
-    for (;;) {
-        s = buffer_reserve(out, 64 << 10);
-        ssize_t got = status_is_ok(s) ? read(fd, out->data + out->size, 64 << 10) : 0;
-        if (got < 0) {
-            s = status_fail(msg, status_from_errno(errno), "%s: %s", path, strerror(errno));
-        }
-        if (got <= 0) {
-            break;
-        }
-        out->size += (size_t)got;
-        if (out->size > max) {
-            s = status_fail(msg, STATUS_INVALID,
-                            "%s is larger than the %zu bytes that a payload may have", path, max);
-            break;
-        }
+    if (!file_read_all(fd, max + 1, out)) {
+        s = status_fail(msg, status_from_errno(errno), "%s: %s", path, strerror(errno));
+    } else if (out->size > max) {
+        s = status_fail(msg, STATUS_INVALID,
+                        "%s is larger than the %zu bytes that a payload may have", path, max);
     }
     if (!standard) {
         (void)close(fd);

@@ -1,7 +1,7 @@
 #include "cli/deploy/deploy_warnings.h"
 
 #include "cli/common/cli.h"
-#include "common/cleanup.h"
+#include "common/file.h"
 #include "common/function/cron.h"
 #include "common/manifest/keys.h"
 #include "common/manifest/packages.h"
@@ -9,6 +9,7 @@
 #include <fcntl.h>
 #include <fnmatch.h>
 #include <string.h>
+#include <unistd.h>
 
 #define VENV ".venv"
 
@@ -97,8 +98,7 @@ static bool name_is_among(const char *path, const char *const *patterns)
 static bool has_private_key(const struct package_list *files, const char *path)
 {
     char start[16 << 10];
-    AUTO_CLOSE int fd = openat(files->root, path, O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOFOLLOW);
-    ssize_t size = fd >= 0 ? read(fd, start, sizeof start) : 0;
+    ssize_t size = file_read_path(files->root, path, O_NONBLOCK | O_NOFOLLOW, start, sizeof start);
     static const char mark[] = "PRIVATE KEY-----";
     return size > 0 && memmem(start, (size_t)size, mark, sizeof mark - 1) != NULL;
 }

@@ -1,6 +1,7 @@
 #include "cli/dev/dev_walls.h"
 
 #include "common/cleanup.h"
+#include "common/file.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -38,22 +39,6 @@ void dev_walls_read(const char *table, struct dev_walls *out)
     }
 }
 
-static bool read_all(int fd, char *out, size_t size)
-{
-    size_t used = 0;
-    for (;;) {
-        ssize_t got = read(fd, out + used, size - 1 - used);
-        if (got < 0 && errno == EINTR) {
-            continue;
-        }
-        out[used + (got > 0 ? (size_t)got : 0)] = '\0';
-        if (got <= 0) {
-            return got == 0 && used > 0;
-        }
-        used += (size_t)got;
-    }
-}
-
 struct status dev_walls_find(const char *agent, struct dev_walls *out, struct errmsg *msg)
 {
     extern char **environ;
@@ -79,11 +64,12 @@ struct status dev_walls_find(const char *agent, struct dev_walls *out, struct er
     }
     cleanup_close(&to);
     to = -1;
-    bool whole = read_all(from, table, sizeof table);
+    const ssize_t size = file_read(from, table, sizeof table - 1);
     (void)waitpid(pid, NULL, 0);
-    if (!whole) {
+    if (size <= 0) {
         return status_fail(msg, STATUS_IO, "%s walls: no output", program);
     }
+    table[size] = '\0';
     dev_walls_read(table, out);
     return status_ok();
 }
@@ -99,8 +85,7 @@ static bool has_groups(const char *groups)
     (void)snprintf(path, sizeof path,
                    "%s/user.slice/user-%u.slice/user@%u.service/cgroup.controllers", groups, user,
                    user);
-    AUTO_FILE FILE *f = fopen(path, "re");
-    return f != NULL && fgets(controllers, sizeof controllers, f) != NULL &&
+    return file_read_text(AT_FDCWD, path, 0, controllers, sizeof controllers) &&
            strstr(controllers, "memory") != NULL;
 }
 

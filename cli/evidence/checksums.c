@@ -2,8 +2,8 @@
 
 #include "common/buffer.h"
 #include "common/cleanup.h"
+#include "common/file.h"
 #include "common/mem.h"
-#include "common/pki/pki.h"
 #include "common/store/digest.h"
 
 #include <dirent.h>
@@ -130,7 +130,7 @@ struct status checksums_write(const char *directory, const char *subdirectory,
     struct listing l = {.directory = directory};
     struct status s = path_of(&l, CHECKSUMS_FILE, path, msg);
     s = status_is_ok(s) ? listing_fill(&l, subdirectory, out, msg) : s;
-    s = status_is_ok(s) ? pki_write_bytes(path, true, bytes_of(l.text.data, l.text.size), msg) : s;
+    s = status_is_ok(s) ? file_replace(path, 0600, bytes_of(l.text.data, l.text.size), msg) : s;
     buffer_close(&l.text);
     return s;
 }
@@ -141,13 +141,10 @@ struct status checksums_write(const char *directory, const char *subdirectory,
 static struct status stored_read(const struct listing *l, struct buffer *out, struct errmsg *msg)
 {
     AUTO_CLOSE int fd = -1;
-    uint8_t block[BLOCK_BYTES];
-    ssize_t size = 0;
     TRY(file_open(l, CHECKSUMS_FILE, &fd, msg));
-    while (out->size <= TEXT_BYTES_MAX && (size = read(fd, block, sizeof block)) > 0) {
-        TRY(buffer_append(out, block, (size_t)size));
-    }
-    return size >= 0 ? status_ok() : file_fail(l, CHECKSUMS_FILE, STATUS_IO, strerror(errno), msg);
+    return file_read_all(fd, TEXT_BYTES_MAX + BLOCK_BYTES, out)
+               ? status_ok()
+               : file_fail(l, CHECKSUMS_FILE, STATUS_IO, strerror(errno), msg);
 }
 
 static bool contains(const struct buffer *text, const uint8_t *part, size_t size)

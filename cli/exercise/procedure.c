@@ -8,12 +8,12 @@
 #include "cli/host/recovery_file.h"
 #include "common/cleanup.h"
 #include "common/dates.h"
+#include "common/file.h"
 #include "common/mem.h"
 
 #include <errno.h>
 #include <inttypes.h>
 #include <string.h>
-#include <sys/mman.h>
 #include <sys/stat.h>
 
 /* ---- The backup ---- */
@@ -40,9 +40,8 @@ static void source_close(struct source *s)
 
 static struct status memory_file(const char *text, int *fd, struct errmsg *msg)
 {
-    *fd = memfd_create("skep-shadow", MFD_CLOEXEC);
-    return *fd >= 0 && fchmod(*fd, 0600) == 0 &&
-                   write(*fd, text, strlen(text)) == (ssize_t)strlen(text)
+    *fd = file_in_memory("skep-shadow", bytes_of(text, strlen(text)));
+    return *fd >= 0 && fchmod(*fd, 0600) == 0
                ? status_ok()
                : status_fail(msg, STATUS_IO, "memfd_create: %s", strerror(errno));
 }

@@ -2,6 +2,7 @@
 
 #include "cli/exercise/report_forms.h"
 #include "common/cleanup.h"
+#include "common/file.h"
 #include "common/folders.h"
 #include "common/mem.h"
 #include "common/store/digest.h"
@@ -27,16 +28,15 @@ struct status report_prepare(const char *dir, struct errmsg *msg)
 }
 
 /* The file is on disk before its digest is in the audit log. */
-static struct status file_write(const struct files *f, const char *ending, struct bytes content,
-                                struct digest *digest, struct errmsg *msg)
+static struct status file_create(const struct files *f, const char *ending, struct bytes content,
+                                 struct digest *digest, struct errmsg *msg)
 {
     char path[PATH_MAX];
     if (snprintf(path, sizeof path, "%s/%s.%s", f->dir, f->report->stem, ending) >= PATH_MAX) {
         return status_fail(msg, STATUS_INVALID, "the path of the report is too long");
     }
-    AUTO_FILE FILE *to = fopen(path, "wxe");
-    if (to == NULL || fwrite(content.data, 1, content.size, to) != content.size ||
-        fflush(to) != 0 || fsync(fileno(to)) != 0) {
+    AUTO_CLOSE int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0666);
+    if (fd < 0 || !file_write(fd, content) || fsync(fd) != 0) {
         return status_fail(msg, STATUS_IO, "cannot write %s: %s", path, strerror(errno));
     }
     return digest_of(&content, 1, digest);
@@ -47,7 +47,7 @@ static struct status file_add(struct files *f, const char *ending, struct bytes 
 {
     struct digest digest;
     char text[DIGEST_STRING_BYTES];
-    TRY(file_write(f, ending, content, &digest, msg));
+    TRY(file_create(f, ending, content, &digest, msg));
     digest_format(&digest, text);
     return buffer_printf(&f->list, "%s  %s.%s\n", text, f->report->stem, ending);
 }
@@ -76,7 +76,7 @@ static struct status files_write(struct files *f, struct digest *digest, struct 
     if (found != NULL && found->journal.size > 0) {
         TRY(file_add(f, "journal", bytes_of(found->journal.data, found->journal.size), msg));
     }
-    return file_write(f, "sha256", bytes_of(f->list.data, f->list.size), digest, msg);
+    return file_create(f, "sha256", bytes_of(f->list.data, f->list.size), digest, msg);
 }
 
 struct status report_write(const struct cli *cli, const struct trial *t, struct measure *m,

@@ -10,6 +10,7 @@
 #include "cli/exercise/rehearsal.h"
 #include "cli/exercise/shadow.h"
 #include "common/cleanup.h"
+#include "common/file.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -34,17 +35,11 @@ static struct status checked(bool ok, const char *what, struct errmsg *msg)
               : status_fail(msg, STATUS_UNAVAILABLE, "cannot %s: %s", what, strerror(errno));
 }
 
-static bool text_write(const char *path, const char *text)
-{
-    AUTO_CLOSE int fd = open(path, O_WRONLY | O_CLOEXEC);
-    return fd >= 0 && write(fd, text, strlen(text)) == (ssize_t)strlen(text);
-}
-
 static bool id_map(const char *path, unsigned id)
 {
     char text[32];
     (void)snprintf(text, sizeof text, "%u %u 1", id, id);
-    return text_write(path, text);
+    return file_write_setting(AT_FDCWD, path, text);
 }
 
 static struct status namespaces_enter(struct errmsg *msg)
@@ -52,7 +47,7 @@ static struct status namespaces_enter(struct errmsg *msg)
     const unsigned user = geteuid(), group = getegid();
     if (unshare(CLONE_NEWNET | CLONE_NEWPID) != 0) {
         TRY(checked(unshare(CLONE_NEWUSER | CLONE_NEWNET | CLONE_NEWPID) == 0 &&
-                        text_write("/proc/self/setgroups", "deny") &&
+                        file_write_setting(AT_FDCWD, "/proc/self/setgroups", "deny") &&
                         id_map("/proc/self/uid_map", user) && id_map("/proc/self/gid_map", group),
                     "create a network namespace (run as root, or allow user namespaces)", msg));
     }

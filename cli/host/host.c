@@ -2,12 +2,12 @@
 
 #include "cli/common/child.h"
 #include "common/cleanup.h"
+#include "common/file.h"
 #include "common/folders.h"
 #include "common/mem.h"
 #include "common/pki/pki.h"
 
 #include <ctype.h>
-#include <errno.h>
 #include <fcntl.h>
 #include <jansson.h>
 #include <pwd.h>
@@ -24,12 +24,6 @@ const struct host_role host_roles[HOST_ROLES] = {
     [HOST_WEB] = {ROLE_WEB, "web", "skep-web", "skep-scheduler", "skep-web", 8443},
 };
 
-static struct status fail_errno(struct errmsg *msg, const char *verb, const char *path)
-{
-    int error = errno;
-    return status_fail(msg, status_from_errno(error), "%s %s: %s", verb, path, strerror(error));
-}
-
 struct status host_open(struct host *h, const char *timeout, uint64_t default_ms,
                         struct errmsg *msg)
 {
@@ -42,7 +36,7 @@ struct status host_open(struct host *h, const char *timeout, uint64_t default_ms
     }
     (void)snprintf(h->root, sizeof h->root, "%s", root == NULL ? "" : root);
     if (readlink("/proc/self/exe", h->bin, sizeof h->bin - 1) <= 0) {
-        return fail_errno(msg, "read", "/proc/self/exe");
+        return file_error(msg, "read", "/proc/self/exe");
     }
     *strrchr(h->bin, '/') = '\0';
     uint32_t given_ms = 0;
@@ -171,13 +165,13 @@ struct status host_lock(struct host *h, struct errmsg *msg)
     /* Any user who can open the file can hold the lock. */
     h->lock_fd = open(lock.text, O_RDONLY | O_CREAT | O_CLOEXEC, 0600);
     if (h->lock_fd < 0) {
-        return fail_errno(msg, "open", lock.text);
+        return file_error(msg, "open", lock.text);
     }
     if (flock(h->lock_fd, LOCK_EX | LOCK_NB) == 0) {
         return status_ok();
     }
     (void)fputs("skep: waiting for another skep host command to end\n", stderr);
-    return flock(h->lock_fd, LOCK_EX) == 0 ? status_ok() : fail_errno(msg, "lock", lock.text);
+    return flock(h->lock_fd, LOCK_EX) == 0 ? status_ok() : file_error(msg, "lock", lock.text);
 }
 
 struct status host_need_program(const struct host *h, const struct host_role *r, struct errmsg *msg)
@@ -202,7 +196,7 @@ static struct status give(const struct host *h, const struct host_role *r, const
                            r->user);
     }
     return chown(path, user->pw_uid, user->pw_gid) == 0 ? status_ok()
-                                                        : fail_errno(msg, "chown", path);
+                                                        : file_error(msg, "chown", path);
 }
 
 struct status host_data_prepare(const struct host *h, const struct host_role *r, struct errmsg *msg)
@@ -227,7 +221,7 @@ static struct status cluster_key_set_aside(const struct host *h, const char *pat
         (void)snprintf(aside, sizeof aside, "%s.old%u", path, ++number);
     } while (access(aside, F_OK) == 0);
     if (rename(path, aside) != 0) {
-        return fail_errno(msg, "rename", path);
+        return file_error(msg, "rename", path);
     }
     (void)fprintf(stderr, "skep: another cluster key was installed; it is now %s\n", aside);
     return status_ok();
@@ -263,7 +257,7 @@ struct status host_run(const char *const *argv, struct bytes input, struct errms
     }
     int outcome = 0;
     if (waitpid(pid, &outcome, 0) != pid) {
-        return fail_errno(msg, "wait for", argv[0]);
+        return file_error(msg, "wait for", argv[0]);
     }
     return outcome == 0 ? status_ok()
                         : status_fail(msg, STATUS_FAILED, "%s %s failed", argv[0], argv[1]);

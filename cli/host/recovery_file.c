@@ -1,6 +1,7 @@
 #include "cli/host/recovery_file.h"
 
 #include "cli/common/cli.h"
+#include "common/file.h"
 #include "common/mem.h"
 #include "common/seal/wrap.h"
 
@@ -118,7 +119,7 @@ struct status recovery_file_write(const struct recovery_file *f, const char *pat
     struct status s = status_fail(msg, STATUS_LIMIT, "%s: the keys are too large", path);
     if (size > 0 && size < RECOVERY_BYTES_MAX) {
         text[size++] = '\n';
-        s = pki_write_bytes(path, true, bytes_of(text, size), msg);
+        s = file_replace(path, 0600, bytes_of(text, size), msg);
     }
     mem_wipe(text, RECOVERY_BYTES_MAX);
     mem_free(text);

@@ -6,7 +6,7 @@
 #include "cli/image/layout.h"
 #include "cli/image/unpack.h"
 #include "common/cleanup.h"
-#include "common/file_range.h"
+#include "common/file.h"
 #include "common/formats/archive_lib.h"
 #include "common/mem.h"
 #include "common/store/chunks.h"

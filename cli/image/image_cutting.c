@@ -1,6 +1,6 @@
 #include "cli/image/image_cutting.h"
 
-#include "common/file_range.h"
+#include "common/file.h"
 #include "common/mem.h"
 #include "common/store/digest.h"
 

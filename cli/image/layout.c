@@ -5,6 +5,7 @@
 #include "common/buffer.h"
 #include "common/check.h"
 #include "common/cleanup.h"
+#include "common/file.h"
 #include "common/mem.h"
 #include "common/store/digest.h"
 #include "common/units.h"
@@ -54,24 +55,17 @@ static struct status file_open(int folder, const char *path, int *out, struct er
 }
 
 /* A small file, whole. */
-static struct status file_read(int folder, const char *path, struct buffer *out, struct errmsg *msg)
+static struct status document_read(int folder, const char *path, struct buffer *out,
+                                   struct errmsg *msg)
 {
     int opened = -1;
     TRY(file_open(folder, path, &opened, msg));
     AUTO_CLOSE int fd = opened;
     out->size = 0;
-    TRY(buffer_reserve(out, OCI_JSON_BYTES_MAX + 1));
-    for (;;) {
-        size_t room = OCI_JSON_BYTES_MAX + 1 - out->size;
-        ssize_t got = room == 0 ? 0 : read(fd, out->data + out->size, room);
-        if (got < 0) {
-            return status_fail(msg, status_from_errno(errno), "%s: %s", path, strerror(errno));
-        }
-        if (got == 0) {
-            return status_ok(); /* One over the limit is refused by who decodes it. */
-        }
-        out->size += (size_t)got;
-    }
+    /* The decoder refuses a file that is over the limit. */
+    return file_read_all(fd, OCI_JSON_BYTES_MAX + 1, out)
+               ? status_ok()
+               : status_fail(msg, status_from_errno(errno), "%s: %s", path, strerror(errno));
 }
 
 enum { BLOB_PATH_BYTES = sizeof "blobs/sha256/" + DIGEST_STRING_BYTES };
@@ -88,7 +82,7 @@ static struct status blob_read(struct finder *f, const struct oci_blob *blob, st
     char path[BLOB_PATH_BYTES];
     struct digest actual;
     blob_path(f->form, &blob->digest, path);
-    TRY(file_read(f->folder, path, &f->json, msg));
+    TRY(document_read(f->folder, path, &f->json, msg));
     const struct bytes part = bytes_of(f->json.data, f->json.size);
     TRY(digest_of(&part, 1, &actual));
     return digest_compare(&actual, &blob->digest) == 0
@@ -265,7 +259,7 @@ static struct status docker_take(struct finder *f, struct layout_image *out, str
     struct docker_manifest m;
     struct layout_image image = {.layers_count = 0};
     TRY(docker_manifest_decode(bytes_of(f->json.data, f->json.size), f->arena, &m, msg));
-    TRY(file_read(f->folder, m.config, &f->json, msg));
+    TRY(document_read(f->folder, m.config, &f->json, msg));
     TRY(config_check(m.config, &f->json, msg));
     TRY(image_begin(f, m.layers_count, &image, msg));
     for (size_t i = 0; i < m.layers_count; i++) {
@@ -280,7 +274,7 @@ struct status layout_find(int folder, enum layout_form form, struct arena *a,
 {
     struct finder f = {.folder = folder, .form = form, .arena = a};
     struct status s =
-        file_read(folder, form == LAYOUT_OCI ? "index.json" : "manifest.json", &f.json, msg);
+        document_read(folder, form == LAYOUT_OCI ? "index.json" : "manifest.json", &f.json, msg);
     if (status_is_ok(s)) {
         s = form == LAYOUT_OCI      ? index_take(&f, 0, out, msg)
             : form == LAYOUT_DOCKER ? docker_take(&f, out, msg)
@@ -303,7 +297,7 @@ static enum layout_form manifest_form(int folder)
     struct buffer json = {0};
     enum oci_json kind = OCI_JSON_OTHER;
     if (has(folder, "manifest.json") &&
-        status_is_ok(file_read(folder, "manifest.json", &json, NULL))) {
+        status_is_ok(document_read(folder, "manifest.json", &json, NULL))) {
         kind = oci_json_kind(bytes_of(json.data, json.size));
     }
     buffer_close(&json);

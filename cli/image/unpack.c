@@ -4,6 +4,7 @@
 #include "cli/image/packed.h"
 #include "common/check.h"
 #include "common/cleanup.h"
+#include "common/file.h"
 #include "common/formats/archive_lib.h"
 #include "common/mem.h"
 #include "common/units.h"
@@ -219,20 +220,6 @@ static struct status folder_make(struct unpack_entry *x, struct errmsg *msg)
     return status_ok();
 }
 
-static struct status piece_write(int fd, const void *data, size_t size, int64_t offset,
-                                 const char *path, struct errmsg *msg)
-{
-    for (size_t done = 0; done < size;) {
-        ssize_t wrote =
-            pwrite(fd, (const uint8_t *)data + done, size - done, offset + (int64_t)done);
-        if (wrote < 0 && errno != EINTR) {
-            return fail_errno(msg, path, errno);
-        }
-        done += wrote > 0 ? (size_t)wrote : 0;
-    }
-    return status_ok();
-}
-
 static struct status fail_archive(struct archive *a, struct errmsg *msg)
 {
     if (archive_errno(a) == ENOMEM) {
@@ -268,7 +255,9 @@ static struct status file_fill(struct unpack_entry *x, int fd, int64_t size, str
         if (offset < 0 || offset > size || piece > (uint64_t)(size - offset)) {
             return fail_path(msg, STATUS_CORRUPT, x->path, "holds more than its size says");
         }
-        TRY(piece_write(fd, data, piece, offset, x->path, msg));
+        if (!file_write_at(fd, bytes_of(data, piece), (uint64_t)offset)) {
+            return fail_errno(msg, x->path, errno);
+        }
         done = offset + (int64_t)piece;
     }
 }

@@ -2,6 +2,7 @@
 
 #include "cli/common/child.h"
 #include "common/cleanup.h"
+#include "common/file.h"
 #include "common/mem.h"
 
 #include <dirent.h>
@@ -121,7 +122,7 @@ struct status build_read(struct build *b, const char *path, char **text)
                            path, BUILD_FILE_BYTES_MAX >> 20);
     }
     char *data = mem_must(arena_zalloc(&b->project->arena, (size_t)st.st_size + 1, 1));
-    if (read(fd, data, (size_t)st.st_size) < 0) {
+    if (file_read(fd, data, (size_t)st.st_size) < 0) {
         return file_fail(b, path);
     }
     if (strlen(data) != (size_t)st.st_size) {
@@ -136,19 +137,11 @@ struct status build_write(struct build *b, const char *path, const char *text)
 {
     struct stat old;
     const char *to = build_path(b, path), *fresh = build_text(b, "%s.%d.tmp", to, (int)getpid());
-    const size_t size = strlen(text);
-    AUTO_CLOSE int fd = open(fresh, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0666);
-    if (fd < 0) {
-        return file_fail(b, path);
-    }
-    errno = ENOSPC; /* what a short write means */
-    if (write(fd, text, size) == (ssize_t)size &&
-        (stat(to, &old) != 0 || fchmod(fd, old.st_mode & 0777) == 0) && rename(fresh, to) == 0) {
-        return status_ok();
-    }
-    const struct status s = file_fail(b, path);
-    (void)unlink(fresh);
-    return s;
+    AUTO_DRAFT struct file_draft d = {0};
+    const bool written = file_draft_open(&d, AT_FDCWD, to, fresh, 0666) &&
+                         (stat(to, &old) != 0 || fchmod(d.fd, old.st_mode & 0777) == 0) &&
+                         file_draft_commit(&d, bytes_of(text, strlen(text)), FILE_UNSYNCED);
+    return written ? status_ok() : file_fail(b, path);
 }
 
 struct words build_list(struct build *b, const char *folder)

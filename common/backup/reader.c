@@ -2,6 +2,7 @@
  * other order, size or digest is CORRUPT. */
 #include "common/backup/backup_internal.h"
 #include "common/backup/signature.h"
+#include "common/file.h"
 #include "common/mem.h"
 #include "common/store/chunks.h"
 
@@ -31,12 +32,9 @@ struct backup_reader {
 
 struct status backup_source_fd(void *fd, void *into, size_t size, size_t *got, struct errmsg *msg)
 {
-    ssize_t n;
-    do {
-        n = read(*(const int *)fd, into, size);
-    } while (n < 0 && errno == EINTR);
+    const ssize_t n = file_read(*(const int *)fd, into, size);
     if (n < 0) {
-        return status_fail(msg, status_from_errno(errno), "read the backup: %s", strerror(errno));
+        return file_error(msg, "read", "the backup");
     }
     *got = (size_t)n;
     return status_ok();

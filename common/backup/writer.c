@@ -2,9 +2,9 @@
  * file. */
 #include "common/backup/backup_internal.h"
 #include "common/backup/signature.h"
+#include "common/file.h"
 #include "common/mem.h"
 
-#include <errno.h>
 #include <openssl/evp.h>
 #include <stdio.h>
 #include <string.h>
@@ -29,15 +29,7 @@ static struct status put(struct backup_writer *w, struct bytes bytes, bool diges
     if (digested && EVP_DigestUpdate(w->sha, bytes.data, bytes.size) != 1) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
-    for (size_t done = 0; done < bytes.size;) {
-        ssize_t wrote = write(w->fd, bytes.data + done, bytes.size - done);
-        if (wrote < 0 && errno != EINTR) {
-            return status_fail(msg, status_from_errno(errno), "write the backup: %s",
-                               strerror(errno));
-        }
-        done += wrote > 0 ? (size_t)wrote : 0;
-    }
-    return status_ok();
+    return file_write(w->fd, bytes) ? status_ok() : file_error(msg, "write", "the backup");
 }
 
 static struct bytes text_bytes(const char *text)
@@ -240,10 +232,7 @@ struct status backup_writer_finish(struct backup_writer *w, uint64_t dropped, co
     buffer_close(&signature);
     TRY(s);
     TRY(put(w, bytes_of(w->out.data, w->out.size), false, msg));
-    if (fsync(w->fd) != 0) {
-        return status_fail(msg, status_from_errno(errno), "write the backup: %s", strerror(errno));
-    }
-    return status_ok();
+    return fsync(w->fd) == 0 ? status_ok() : file_error(msg, "write", "the backup");
 }
 
 struct backup_totals backup_writer_totals(const struct backup_writer *w)

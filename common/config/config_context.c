@@ -1,12 +1,11 @@
 /* The command line's contexts: the half of config.h that is also written. */
 #include "common/config/config.h"
 
-#include "common/cleanup.h"
 #include "common/config/config_table.h"
 #include "common/config/context_yaml.h"
+#include "common/file.h"
 #include "common/mem.h"
 
-#include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
 #include <stdio.h>
@@ -292,26 +291,10 @@ struct status context_remove(struct context_config *c, const char *name)
 
 /* ---- Writing ---- */
 
-static struct status file_write(int fd, struct bytes text)
-{
-    while (text.size > 0) {
-        ssize_t wrote = write(fd, text.data, text.size);
-        if (wrote < 0 && errno != EINTR) {
-            return status_of(status_from_errno(errno));
-        }
-        if (wrote > 0) {
-            text = bytes_of(text.data + wrote, text.size - (size_t)wrote);
-        }
-    }
-    return fsync(fd) == 0 ? status_ok() : status_of(status_from_errno(errno));
-}
-
 struct status context_config_save(const struct context_config *c, const char *path,
                                   struct errmsg *msg)
 {
-    char temporary[CONFIG_PATH_BYTES_MAX + 16];
-    int used = snprintf(temporary, sizeof temporary, "%s.XXXXXX", path);
-    if (used < 0 || (size_t)used >= sizeof temporary) {
+    if (strlen(path) > CONFIG_PATH_BYTES_MAX) {
         return status_fail(msg, STATUS_LIMIT, "%.64s...: a path has at most %d bytes", path,
                            CONFIG_PATH_BYTES_MAX);
     }
@@ -320,20 +303,7 @@ struct status context_config_save(const struct context_config *c, const char *pa
     if (!status_is_ok(s)) {
         return status_fail(msg, s.code, "%s: %s", path, status_text(s.code));
     }
-    AUTO_CLOSE int fd = mkostemp(temporary, O_CLOEXEC); /* mode 0600 */
-    if (fd < 0) {
-        s = status_fail(msg, status_from_errno(errno), "%s: %s", temporary, strerror(errno));
-        buffer_close(&text);
-        return s;
-    }
-    s = file_write(fd, bytes_of(text.data, text.size));
+    s = file_replace(path, 0600, bytes_of(text.data, text.size), msg);
     buffer_close(&text);
-    if (status_is_ok(s) && rename(temporary, path) != 0) {
-        s = status_of(status_from_errno(errno));
-    }
-    if (!status_is_ok(s)) {
-        (void)status_fail(msg, s.code, "%s: %s", path, strerror(errno));
-        (void)unlink(temporary);
-    }
     return s;
 }

@@ -1,6 +1,6 @@
 #include "common/config/config_edit.h"
 
-#include "common/cleanup.h"
+#include "common/file.h"
 #include "common/formats/yamldoc.h"
 #include "common/mem.h"
 
@@ -109,36 +109,14 @@ static bool take_after(int fd, const struct config_edit *e)
            fchmod(fd, e->was_there ? e->old.st_mode & 07777 : MODE_NEW) == 0;
 }
 
-static bool write_all(int fd, struct bytes text)
-{
-    for (size_t used = 0; used < text.size;) {
-        ssize_t n = write(fd, text.data + used, text.size - used);
-        if (n < 0 && errno != EINTR) {
-            return false;
-        }
-        used += n < 0 ? 0 : (size_t)n;
-    }
-    return true;
-}
-
 /* keep false: only tries whether it could be done. */
 static struct status write_file(const struct config_edit *e, bool keep, struct errmsg *msg)
 {
-    char temporary[PATH_MAX + 8];
-    (void)snprintf(temporary, sizeof temporary, "%s.XXXXXX", e->path);
-    AUTO_CLOSE int fd = mkostemp(temporary, O_CLOEXEC);
-    bool able = fd >= 0 && take_after(fd, e);
-    if (able && keep) {
-        able = write_all(fd, bytes_of(e->doc->bytes, e->doc->size)) && fsync(fd) == 0 &&
-               rename(temporary, e->path) == 0;
-    }
-    int error = errno;
-    if (fd >= 0 && !(able && keep)) {
-        (void)unlink(temporary);
-    }
-    return able ? status_ok()
-                : status_fail(msg, status_from_errno(error), "write %s: %s", e->path,
-                              strerror(error));
+    AUTO_DRAFT struct file_draft d = {0};
+    const bool able =
+        file_draft_open(&d, AT_FDCWD, e->path, NULL, 0600) && take_after(d.fd, e) &&
+        (!keep || file_draft_commit(&d, bytes_of(e->doc->bytes, e->doc->size), FILE_SYNCED));
+    return able ? status_ok() : file_error(msg, "write", e->path);
 }
 
 struct status config_edit_open(struct config_edit **out, const char *path, struct errmsg *msg)

@@ -3,6 +3,7 @@
 
 #include "common/check.h"
 #include "common/cleanup.h"
+#include "common/file.h"
 #include "common/mem.h"
 
 #include <errno.h>
@@ -595,14 +596,9 @@ struct status yamldoc_open(struct yamldoc **out, const char *path, struct errmsg
     if (bytes == NULL) {
         return status_fail(msg, STATUS_NOMEM, "%s: out of memory", path);
     }
-    size_t size = 0;
-    ssize_t got;
-    do {
-        got = read(fd, bytes + size, room - size);
-        size += got > 0 ? (size_t)got : 0;
-    } while ((got > 0 && size < room) || (got < 0 && errno == EINTR));
+    const ssize_t got = file_read(fd, bytes, room);
     struct status s = got < 0 ? status_fail(msg, STATUS_IO, "%s: %s", path, strerror(errno))
-                              : yamldoc_parse(out, path, bytes_of(bytes, size), msg);
+                              : yamldoc_parse(out, path, bytes_of(bytes, (size_t)got), msg);
     mem_free(bytes);
     return s;
 }

@@ -1,6 +1,7 @@
 #include "common/function/ignore.h"
 
 #include "common/cleanup.h"
+#include "common/file.h"
 #include "common/mem.h"
 #include "common/utf8.h"
 
@@ -215,14 +216,9 @@ struct status ignore_load(struct ignore *i, const char *base, int directory, str
     if (text == NULL) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
-    size_t size = 0;
-    ssize_t got;
-    do {
-        got = read(fd, text + size, IGNORE_BYTES_MAX + 1 - size);
-        size += got > 0 ? (size_t)got : 0;
-    } while (got > 0 || (got < 0 && errno == EINTR));
+    const ssize_t got = file_read(fd, text, IGNORE_BYTES_MAX + 1);
     return got < 0 ? read_failed(i, base, errno, msg)
-                   : ignore_parse(i, base, bytes_of(text, size), msg);
+                   : ignore_parse(i, base, bytes_of(text, (size_t)got), msg);
 }
 
 void ignore_drop(struct ignore *i, size_t count)

@@ -1,6 +1,7 @@
 #include "common/function/package.h"
 
 #include "common/cleanup.h"
+#include "common/file.h"
 #include "common/formats/archive_lib.h"
 #include "common/mem.h"
 
@@ -25,10 +26,7 @@ static struct status data_write(struct archive *a, const struct package_list *li
     }
     uint64_t left = e->size;
     for (;;) {
-        ssize_t got = read(fd, piece, PIECE_BYTES);
-        if (got < 0 && errno == EINTR) {
-            continue;
-        }
+        ssize_t got = file_read(fd, piece, PIECE_BYTES);
         if (got < 0) {
             return package_fail_errno(msg, e->path, errno);
         }

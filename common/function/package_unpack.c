@@ -4,6 +4,7 @@
 
 #include "common/check.h"
 #include "common/cleanup.h"
+#include "common/file.h"
 #include "common/formats/archive_lib.h"
 #include "common/mem.h"
 #include "common/units.h"
@@ -90,20 +91,6 @@ static struct status folder_make(struct unpack *u, int parent, const char *name,
     return status_ok();
 }
 
-static struct status piece_write(int fd, const void *data, size_t size, int64_t offset,
-                                 const char *path, struct errmsg *msg)
-{
-    for (size_t done = 0; done < size;) {
-        ssize_t wrote =
-            pwrite(fd, (const uint8_t *)data + done, size - done, offset + (int64_t)done);
-        if (wrote < 0 && errno != EINTR) {
-            return fail_entry_errno(msg, path, errno);
-        }
-        done += wrote > 0 ? (size_t)wrote : 0;
-    }
-    return status_ok();
-}
-
 static struct status fail_archive(struct unpack *u, struct archive *a, struct errmsg *msg)
 {
     if (!status_is_ok(u->read_status)) {
@@ -136,7 +123,9 @@ static struct status file_fill(struct unpack *u, struct archive *a, int fd, int6
         if (offset < end || offset > size || piece > (uint64_t)(size - offset)) {
             return fail_entry(msg, STATUS_CORRUPT, path, "holds more than its size says");
         }
-        TRY(piece_write(fd, data, piece, offset, path, msg));
+        if (!file_write_at(fd, bytes_of(data, piece), (uint64_t)offset)) {
+            return fail_entry_errno(msg, path, errno);
+        }
         end = offset + (int64_t)piece;
     }
     return end == size ? status_ok()

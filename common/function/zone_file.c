@@ -1,6 +1,7 @@
 #include "common/function/zone_file.h"
 
 #include "common/cleanup.h"
+#include "common/file.h"
 #include "common/mem.h"
 #include "common/units.h"
 
@@ -154,11 +155,7 @@ struct status zone_find(const char *name, struct zone_texts *out, struct errmsg 
         return fd < 0 ? status_fail(msg, status_from_errno(errno), "%s: %s", path, strerror(errno))
                       : status_fail(msg, STATUS_NOMEM, "out of memory");
     }
-    size_t size = 0;
-    ssize_t got;
-    do {
-        got = read(fd, data + size, FILE_BYTES_MAX - size);
-        size += got > 0 ? (size_t)got : 0;
-    } while (got > 0 || (got < 0 && errno == EINTR));
+    const ssize_t got = file_read(fd, data, FILE_BYTES_MAX);
+    const size_t size = got > 0 ? (size_t)got : 0;
     return status_prefix(msg, zone_decode(bytes_of(data, size), out, msg), "%s", path);
 }

@@ -3,6 +3,7 @@
 #include "common/build_version.h"
 #include "common/check.h"
 #include "common/cleanup.h"
+#include "common/file.h"
 #include "common/folders.h"
 #include "common/join/join_key.h"
 #include "common/mem.h"
@@ -12,7 +13,6 @@
 #include "proto/codec.h"
 #include "proto/version.h"
 
-#include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
 #include <stdio.h>
@@ -414,24 +414,16 @@ struct status join_token_read(const char *path, struct pki_token *out, struct er
     AUTO_CLOSE int fd =
         strcmp(path, "-") == 0 ? dup(STDIN_FILENO) : open(path, O_RDONLY | O_CLOEXEC);
     if (fd < 0) {
-        return status_fail(msg, status_from_errno(errno), "open %s: %s", path, strerror(errno));
+        return file_error(msg, "open", path);
     }
     char text[PKI_TOKEN_BYTES_MAX + 1];
-    size_t size = 0;
-    for (;;) {
-        ssize_t n = read(fd, text + size, sizeof text - size);
-        if (n < 0) {
-            return status_fail(msg, status_from_errno(errno), "read %s: %s", path, strerror(errno));
-        }
-        if (n == 0) {
-            break;
-        }
-        size += (size_t)n;
-        if (size == sizeof text) {
-            return status_fail(msg, STATUS_LIMIT, "%s: not a token: too long", path);
-        }
+    const ssize_t size = file_read(fd, text, sizeof text);
+    struct status s = size < 0 ? file_error(msg, "read", path) : status_ok();
+    if (size > PKI_TOKEN_BYTES_MAX) {
+        s = status_fail(msg, STATUS_LIMIT, "%s: not a token: too long", path);
+    } else if (size >= 0) {
+        s = pki_token_parse(text, (size_t)size, out, msg);
     }
-    struct status s = pki_token_parse(text, size, out, msg);
     mem_wipe(text, sizeof text);
     return s;
 }

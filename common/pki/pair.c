@@ -1,11 +1,11 @@
 /* A certificate and its key in files that are replaced together.
  *
  * Thread: any; blocks on the disk. */
+#include "common/file.h"
 #include "common/mem.h"
 #include "common/pki/pki.h"
 #include "common/pki/x509.h"
 
-#include <errno.h>
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
@@ -20,10 +20,9 @@ static struct status new_key_rename(const struct pki_pair *p, struct errmsg *msg
     char path[PATH_MAX];
     new_key_path(p, path);
     if (rename(path, p->key_path) != 0) {
-        int error = errno;
-        return status_fail(msg, status_from_errno(error), "rename %s: %s", path, strerror(error));
+        return file_error(msg, "rename", path);
     }
-    return pki_sync_folder(path, msg);
+    return file_sync_name(AT_FDCWD, path) ? status_ok() : file_error(msg, "write", path);
 }
 
 /* The certificate was replaced, its key not yet. */
@@ -114,7 +113,7 @@ static struct status both_write(const char *path, const char *old_pem, const cha
 {
     struct buffer both = {0};
     struct status s = buffer_printf(&both, "%s\n%s", old_pem, new_pem);
-    s = status_is_ok(s) ? pki_write_bytes(path, false, bytes_of(both.data, both.size), msg)
+    s = status_is_ok(s) ? file_replace(path, 0644, bytes_of(both.data, both.size), msg)
                         : status_fail(msg, s.code, "write %s: out of memory", path);
     buffer_close(&both);
     return s;

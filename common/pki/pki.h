@@ -114,9 +114,6 @@ NODISCARD struct status pki_read(const char *path, bool secret, char **pem, stru
  * otherwise. LIMIT, DENIED, NOT_FOUND (no such folder), IO. */
 NODISCARD struct status pki_write(const char *path, bool secret, const char *pem,
                                   struct errmsg *msg);
-/* The same for any bytes, of any size. */
-NODISCARD struct status pki_write_bytes(const char *path, bool secret, struct bytes data,
-                                        struct errmsg *msg);
 /* A certificate and its private key, each in a file of its own. */
 struct pki_pair {
     const char *cert_path, *key_path; /* borrowed */
@@ -140,7 +137,5 @@ NODISCARD struct status pki_identity_write(const struct pki_pair *p, const char 
                                            const char *ca_pem, struct errmsg *msg);
 /* Frees the texts. Safe on zeroed memory and twice. */
 void pki_pair_close(struct pki_pair *p);
-/* Makes sure that the path's name is on the disk: syncs its folder. */
-NODISCARD struct status pki_sync_folder(const char *path, struct errmsg *msg);
 
 #endif

@@ -3,9 +3,8 @@
 #include "common/seal/keys_file.h"
 
 #include "common/cleanup.h"
-#include "common/pki/pki.h"
+#include "common/file.h"
 
-#include <errno.h>
 #include <fcntl.h>
 #include <openssl/evp.h>
 #include <string.h>
@@ -13,12 +12,6 @@
 
 static const char mark[] = "skep-data-keys-v1\n";
 enum { MARK_BYTES = sizeof mark - 1, SUM_BYTES = 32, HEAD_BYTES = MARK_BYTES + SUM_BYTES };
-
-static struct status fail_errno(struct errmsg *msg, const char *verb, const char *path)
-{
-    int error = errno;
-    return status_fail(msg, status_from_errno(error), "%s %s: %s", verb, path, strerror(error));
-}
 
 static bool sum_of(struct bytes content, uint8_t out[SUM_BYTES])
 {
@@ -42,35 +35,13 @@ struct status keys_file_write(const char *path, struct bytes content, struct err
 {
     struct buffer file = {0};
     struct status s = file_make(content, &file);
-    s = status_is_ok(s) ? pki_write_bytes(path, true, bytes_of(file.data, file.size), msg)
+    s = status_is_ok(s) ? file_replace(path, 0600, bytes_of(file.data, file.size), msg)
                         : status_fail(msg, s.code, "write %s: out of memory", path);
     buffer_close(&file);
     return s;
 }
 
 /* ---- Reading ---- */
-
-static struct status read_all(int fd, const char *path, size_t size, struct buffer *out,
-                              struct errmsg *msg)
-{
-    if (!status_is_ok(buffer_reserve(out, size))) {
-        return status_fail(msg, STATUS_NOMEM, "read %s: out of memory", path);
-    }
-    size_t used = 0;
-    while (used < size) {
-        ssize_t n = read(fd, out->data + out->size + used, size - used);
-        if (n < 0 && errno == EINTR) {
-            continue;
-        }
-        if (n <= 0) {
-            return n < 0 ? fail_errno(msg, "read", path)
-                         : status_fail(msg, STATUS_CORRUPT, "read %s: truncated", path);
-        }
-        used += (size_t)n;
-    }
-    out->size += size;
-    return status_ok();
-}
 
 static struct status check_content(const char *path, struct bytes all, struct errmsg *msg)
 {
@@ -88,7 +59,7 @@ struct status keys_file_read(const char *path, struct buffer *out, struct errmsg
     AUTO_CLOSE int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY);
     struct stat st;
     if (fd < 0 || fstat(fd, &st) != 0) {
-        return fail_errno(msg, "read", path);
+        return file_error(msg, "read", path);
     }
     if (!S_ISREG(st.st_mode) || st.st_size < HEAD_BYTES) {
         return status_fail(msg, STATUS_CORRUPT, "%s is damaged", path);
@@ -97,10 +68,10 @@ struct status keys_file_read(const char *path, struct buffer *out, struct errmsg
         return status_fail(msg, STATUS_LIMIT, "read %s: over %d bytes", path, KEYS_FILE_BYTES_MAX);
     }
     size_t before = out->size;
-    struct status s = read_all(fd, path, (size_t)st.st_size, out, msg);
-    if (status_is_ok(s)) {
-        s = check_content(path, bytes_of(out->data + before, out->size - before), msg);
-    }
+    struct status s =
+        file_read_all(fd, (size_t)st.st_size, out)
+            ? check_content(path, bytes_of(out->data + before, out->size - before), msg)
+            : file_error(msg, "read", path);
     if (!status_is_ok(s)) {
         out->size = before;
         return s;

@@ -1,6 +1,7 @@
 #include "common/seal/payload_seal.h"
 
 #include "common/cleanup.h"
+#include "common/file.h"
 #include "common/mem.h"
 
 #include <errno.h>
@@ -128,12 +129,6 @@ struct status payload_open(struct keyring *k, const struct digest *digest, struc
 
 /* ---- Deleting ---- */
 
-static struct status fail_errno(struct errmsg *msg, const char *path)
-{
-    int error = errno;
-    return status_fail(msg, status_from_errno(error), "shred %s: %s", path, strerror(error));
-}
-
 /* In place: the blocks that held the key are written again. */
 static struct status overwrite(int fd, const char *path, struct errmsg *msg)
 {
@@ -142,30 +137,20 @@ static struct status overwrite(int fd, const char *path, struct errmsg *msg)
         memset(noise, 0, sizeof noise);
     }
     noise[0] = SHREDDED;
-    size_t written = 0;
-    while (written < sizeof noise) {
-        ssize_t n = pwrite(fd, noise + written, sizeof noise - written, (off_t)written);
-        if (n < 0 && errno == EINTR) {
-            continue;
-        }
-        if (n < 0) {
-            return fail_errno(msg, path);
-        }
-        written += (size_t)n;
-    }
-    return fdatasync(fd) == 0 ? status_ok() : fail_errno(msg, path);
+    const bool written = file_write_at(fd, bytes_of(noise, sizeof noise), 0);
+    return written && fdatasync(fd) == 0 ? status_ok() : file_error(msg, "shred", path);
 }
 
 struct status payload_key_shred(const char *key_path, struct errmsg *msg)
 {
     AUTO_CLOSE int fd = open(key_path, O_WRONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
     if (fd < 0) {
-        return errno == ENOENT ? status_ok() : fail_errno(msg, key_path);
+        return errno == ENOENT ? status_ok() : file_error(msg, "shred", key_path);
     }
     struct stat st;
     if (fstat(fd, &st) != 0 || !S_ISREG(st.st_mode)) {
         return status_fail(msg, STATUS_INVALID, "shred %s: not a file", key_path);
     }
     TRY(overwrite(fd, key_path, msg));
-    return unlink(key_path) == 0 ? status_ok() : fail_errno(msg, key_path);
+    return unlink(key_path) == 0 ? status_ok() : file_error(msg, "shred", key_path);
 }

@@ -5,10 +5,8 @@
  * Thread: any; one conversion at a time. */
 #include "common/store/chunk_store_internal.h"
 
-#include "common/cleanup.h"
+#include "common/file.h"
 #include "common/mem.h"
-
-#include <fcntl.h>
 
 struct conversion {
     const atomic_bool *canceled;
@@ -37,8 +35,8 @@ static bool is_due(const struct chunk_store *s, const struct chunk_file *f, uint
 {
     if (f->sealed) {
         uint8_t head[SEAL_EXTRA_BYTES];
-        AUTO_CLOSE int fd = openat(s->folder, f->name, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
-        if (fd >= 0 && read(fd, head, sizeof head) == (ssize_t)sizeof head &&
+        if (file_read_path(s->folder, f->name, O_NOFOLLOW, head, sizeof head) ==
+                (ssize_t)sizeof head &&
             seal_key_id(bytes_of(head, sizeof head)) == key_id) {
             return false;
         }

@@ -3,6 +3,7 @@
 
 #include "common/check.h"
 #include "common/cleanup.h"
+#include "common/file.h"
 #include "common/folders.h"
 
 #include <errno.h>
@@ -194,28 +195,19 @@ static struct status digest_verify(const struct digest *digest, struct bytes dat
 }
 
 /* Reads up to one byte more than a file may have. */
-static struct status file_read(const struct chunk_store *s, const char *name, struct buffer *out,
-                               struct errmsg *msg)
+static struct status stored_read(const struct chunk_store *s, const char *name, struct buffer *out,
+                                 struct errmsg *msg)
 {
     AUTO_CLOSE int fd = openat(s->folder, name, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
     if (fd < 0) {
         return errno == ENOENT ? status_fail(msg, STATUS_NOT_FOUND, "there is no chunk %s", name)
                                : chunk_store_fail(s, name, errno, msg);
     }
-    struct status st = buffer_reserve(out, FILE_BYTES_MAX + 1);
-    if (!status_is_ok(st)) {
-        return status_fail(msg, st.code, "chunk %s: out of memory", name);
+    if (file_read_all(fd, FILE_BYTES_MAX + 1, out)) {
+        return status_ok();
     }
-    for (;;) {
-        ssize_t got = read(fd, out->data + out->size, FILE_BYTES_MAX + 1 - out->size);
-        if (got < 0 && errno != EINTR) {
-            return chunk_store_fail(s, name, errno, msg);
-        }
-        if (got == 0) {
-            return status_ok();
-        }
-        out->size += got > 0 ? (size_t)got : 0;
-    }
+    return errno == ENOMEM ? status_fail(msg, STATUS_NOMEM, "chunk %s: out of memory", name)
+                           : chunk_store_fail(s, name, errno, msg);
 }
 
 struct status chunk_file_read(const struct chunk_store *s, const struct chunk_file *f,
@@ -223,7 +215,7 @@ struct status chunk_file_read(const struct chunk_store *s, const struct chunk_fi
 {
     struct buffer sealed = {0};
     out->size = 0;
-    struct status st = file_read(s, f->name, f->sealed ? &sealed : out, msg);
+    struct status st = stored_read(s, f->name, f->sealed ? &sealed : out, msg);
     if (status_is_ok(st)) {
         st = f->sealed ? chunk_open(s, digest, bytes_of(sealed.data, sealed.size), out)
                        : digest_verify(digest, bytes_of(out->data, out->size));

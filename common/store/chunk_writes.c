@@ -8,6 +8,7 @@
 
 #include "common/check.h"
 #include "common/cleanup.h"
+#include "common/file.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -78,21 +79,14 @@ static struct status reserve(struct chunk_store *s, struct draft *d)
                               s->path, (unsigned long long)s->bytes_max);
 }
 
-static struct status file_write(struct chunk_store *s, struct draft *d, struct bytes data)
+static struct status temporary_write(struct chunk_store *s, struct draft *d, struct bytes data)
 {
     (void)snprintf(d->temporary, sizeof d->temporary, CHUNK_TEMPORARY_PREFIX "%llu",
                    (unsigned long long)s->puts++);
     d->fd =
         openat(s->folder, d->temporary, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600);
-    if (d->fd < 0) {
+    if (d->fd < 0 || !file_write(d->fd, data)) {
         return chunk_store_fail(s, d->temporary, errno, &d->write->msg);
-    }
-    for (size_t done = 0; done < data.size;) {
-        ssize_t wrote = write(d->fd, data.data + done, data.size - done);
-        if (wrote < 0 && errno != EINTR) {
-            return chunk_store_fail(s, d->temporary, errno, &d->write->msg);
-        }
-        done += wrote > 0 ? (size_t)wrote : 0;
     }
     (void)sync_file_range(d->fd, 0, 0, SYNC_FILE_RANGE_WRITE); /* fsync reports the errors. */
     return status_ok();
@@ -113,7 +107,7 @@ static struct status draft_write(struct chunk_store *s, struct draft *d, bool re
     }
     if (!s->encrypts) {
         d->file = d->plain;
-        return file_write(s, d, w->data);
+        return temporary_write(s, d, w->data);
     }
     struct buffer sealed = {0};
     d->key_id = keyring_current(s->names->ring);
@@ -121,7 +115,7 @@ static struct status draft_write(struct chunk_store *s, struct draft *d, bool re
                                   : status_of(STATUS_NOMEM);
     d->file = files[names - 1];
     st = status_is_ok(st)
-             ? file_write(s, d, bytes_of(sealed.data, sealed.size))
+             ? temporary_write(s, d, bytes_of(sealed.data, sealed.size))
              : status_fail(&w->msg, st.code, "encrypt a chunk: %s", status_text(st.code));
     buffer_close(&sealed);
     return st;
@@ -183,10 +177,7 @@ static void draft_publish(struct chunk_store *s, struct draft *d, bool rewrites,
 
 static int fan_sync(const struct chunk_store *s, const struct draft *d)
 {
-    char fan[CHUNK_FAN_BYTES + 1];
-    fan_of(d, fan);
-    AUTO_CLOSE int fd = openat(s->folder, fan, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    return fd >= 0 && fsync(fd) == 0 ? 0 : errno;
+    return file_sync_name(s->folder, d->file.name) ? 0 : errno;
 }
 
 static void batch_write(struct chunk_store *s, struct chunk_write *writes, size_t count,

@@ -1,7 +1,7 @@
 #include "common/store/chunks.h"
 
 #include "common/check.h"
-#include "common/file_range.h"
+#include "common/file.h"
 #include "common/mem.h"
 
 #include <errno.h>

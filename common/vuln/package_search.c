@@ -1,6 +1,7 @@
 #include "common/vuln/package_search.h"
 
 #include "common/cleanup.h"
+#include "common/file.h"
 #include "common/folders.h"
 #include "common/vuln/package_files.h"
 
@@ -24,8 +25,8 @@ struct search {
     char path[PATH_MAX];
 };
 
-static void file_read(int root, const char *path, enum package_file kind,
-                      struct package_inventory *to)
+static void packages_read(int root, const char *path, enum package_file kind,
+                          struct package_inventory *to)
 {
     struct stat st;
     AUTO_CLOSE int fd = openat(root, path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
@@ -40,7 +41,8 @@ static void file_read(int root, const char *path, enum package_file kind,
     struct buffer content = {0};
     if (size <= PACKAGE_FILE_BYTES_MAX && !status_is_ok(buffer_reserve(&content, size))) {
         to->out_of_memory = true;
-    } else if (size > PACKAGE_FILE_BYTES_MAX || read(fd, content.data, size) != (ssize_t)size) {
+    } else if (size > PACKAGE_FILE_BYTES_MAX ||
+               file_read(fd, content.data, size) != (ssize_t)size) {
         to->unreadable = true;
     } else {
         package_file_read(kind, bytes_of(content.data, size), to);
@@ -52,7 +54,7 @@ void package_search_file(int root, const char *path, struct package_inventory *t
 {
     const enum package_file kind = package_file_of(path);
     if (kind != PACKAGE_FILE_NONE) {
-        file_read(root, path, kind, to);
+        packages_read(root, path, kind, to);
     }
 }
 
@@ -65,7 +67,7 @@ static void installed_read(struct search *s)
         kind = package_file_of(below);
     }
     if (kind != PACKAGE_FILE_NONE && kind < PACKAGE_FILE_REQUIREMENTS) {
-        file_read(s->root, s->path, kind, &s->found);
+        packages_read(s->root, s->path, kind, &s->found);
     }
 }
 

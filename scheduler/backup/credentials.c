@@ -1,6 +1,7 @@
 #include "scheduler/backup/s3.h"
 
 #include "common/cleanup.h"
+#include "common/file.h"
 #include "common/mem.h"
 
 #include <errno.h>
@@ -8,7 +9,6 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <unistd.h>
 
 enum { FILE_BYTES_MAX = 64 << 10 };
 
@@ -110,19 +110,14 @@ struct status s3_credentials_read(const char *path, struct s3_credentials *out, 
                            path);
     }
     char text[FILE_BYTES_MAX];
-    size_t size = 0;
-    ssize_t got = 1;
-    while (got > 0 && size < sizeof text) {
-        got = read(fd, text + size, sizeof text - size);
-        size += got > 0 ? (size_t)got : 0;
-    }
+    const ssize_t got = file_read(fd, text, sizeof text);
     struct status s = status_ok();
     if (got < 0) {
         s = status_fail(msg, status_from_errno(errno), "%s: %s", path, strerror(errno));
-    } else if (size == sizeof text) {
+    } else if (got == FILE_BYTES_MAX) {
         s = status_fail(msg, STATUS_LIMIT, "%s: over %d bytes", path, FILE_BYTES_MAX - 1);
     } else {
-        s = s3_credentials_parse(path, text, size, out, msg);
+        s = s3_credentials_parse(path, text, (size_t)got, out, msg);
     }
     mem_wipe(text, sizeof text);
     return s;

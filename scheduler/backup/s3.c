@@ -1,5 +1,6 @@
 #include "scheduler/backup/s3.h"
 
+#include "common/file.h"
 #include "common/mem.h"
 #include "common/store/chunks.h"
 #include "common/store/disk_space.h"
@@ -544,10 +545,8 @@ static size_t on_download(char *data, size_t one, size_t size, void *arg)
                          ? "the disk for temporary files is nearly full"
                          : NULL;
     }
-    for (size_t done = 0; done < size && d->failure == NULL;) {
-        ssize_t wrote = write(d->fd, data + done, size - done);
-        d->failure = wrote < 0 && errno != EINTR ? strerror(errno) : NULL;
-        done += wrote > 0 ? (size_t)wrote : 0;
+    if (d->failure == NULL && !file_write(d->fd, bytes_of(data, size))) {
+        d->failure = strerror(errno);
     }
     d->bytes += size;
     return d->failure == NULL ? size : 0;

@@ -2,6 +2,7 @@
 
 #include "common/cleanup.h"
 #include "common/dates.h"
+#include "common/file.h"
 #include "common/mem.h"
 #include "scheduler/backup/s3.h"
 
@@ -264,21 +265,12 @@ static struct status copy_piece(const struct target *t, int from, int to, uint64
     if (atomic_load(t->canceled)) {
         return status_fail(msg, STATUS_CANCELED, "the scheduler is stopping");
     }
-    for (size_t have = 0; have < size;) {
-        ssize_t got = pread(from, piece + have, size - have, (off_t)(at + have));
-        if (got <= 0) {
-            return folder_fail(t, "read the backup", got < 0 ? errno : EIO, msg);
-        }
-        have += (size_t)got;
+    const ssize_t got = file_read_at(from, piece, size, at);
+    if (got != (ssize_t)size) {
+        return folder_fail(t, "read the backup", got < 0 ? errno : EIO, msg);
     }
-    for (size_t done = 0; done < size;) {
-        ssize_t wrote = write(to, piece + done, size - done);
-        if (wrote < 0 && errno != EINTR) {
-            return folder_fail(t, "write", errno, msg);
-        }
-        done += wrote > 0 ? (size_t)wrote : 0;
-    }
-    return status_ok();
+    return file_write(to, bytes_of(piece, size)) ? status_ok()
+                                                 : folder_fail(t, "write", errno, msg);
 }
 
 static struct status copy(const struct target *t, int from, int to, uint64_t bytes,
@@ -295,9 +287,6 @@ static struct status copy(const struct target *t, int from, int to, uint64_t byt
         at += want;
     }
     mem_free(piece);
-    if (status_is_ok(s) && fsync(to) != 0) {
-        s = folder_fail(t, "write", errno, msg);
-    }
     return s;
 }
 
@@ -310,18 +299,13 @@ static struct status folder_put(const struct target *t, const char *name, int fd
     }
     char temporary[TARGET_NAME_BYTES + sizeof temporary_prefix];
     (void)snprintf(temporary, sizeof temporary, "%s%s", temporary_prefix, name);
-    AUTO_CLOSE int to = openat(folder, temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    if (to < 0) {
+    AUTO_DRAFT struct file_draft d = {0};
+    if (!file_draft_open(&d, folder, name, temporary, 0600)) {
         return folder_fail(t, temporary, errno, msg);
     }
-    struct status s = copy(t, fd, to, bytes, msg);
-    if (status_is_ok(s) && (renameat(folder, temporary, folder, name) != 0 || fsync(folder) != 0)) {
-        s = folder_fail(t, name, errno, msg);
-    }
-    if (!status_is_ok(s)) {
-        (void)unlinkat(folder, temporary, 0);
-    }
-    return s;
+    TRY(copy(t, fd, d.fd, bytes, msg));
+    return file_draft_commit(&d, bytes_of(NULL, 0), FILE_SYNCED) ? status_ok()
+                                                                 : folder_fail(t, name, errno, msg);
 }
 
 static struct status folder_try(const struct target *t, struct errmsg *msg)

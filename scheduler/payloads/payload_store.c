@@ -2,6 +2,7 @@
 
 #include "common/check.h"
 #include "common/cleanup.h"
+#include "common/file.h"
 #include "common/mem.h"
 #include "common/store/chunks.h"
 #include "common/store/disk_space.h"
@@ -245,32 +246,20 @@ bool payload_store_has(const struct payload_store *s, const struct digest *diges
 }
 
 /* Replaces what out holds by the file, of which max bytes are read at most. */
-static struct status file_read(const struct payload_store *s, const char *name, size_t max,
-                               struct buffer *out, struct errmsg *msg)
+static struct status stored_read(const struct payload_store *s, const char *name, size_t max,
+                                 struct buffer *out, struct errmsg *msg)
 {
     AUTO_CLOSE int fd = openat(s->folder, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
-    struct stat st;
-    if (fd < 0 || fstat(fd, &st) != 0) {
+    if (fd < 0) {
         return errno == ENOENT ? status_fail(msg, STATUS_NOT_FOUND, "there is no payload %s", name)
                                : payload_fail(s, name, errno, msg);
     }
-    size_t size = (uint64_t)st.st_size < max ? (size_t)st.st_size : max;
     out->size = 0;
-    struct status status = buffer_reserve(out, size + 1);
-    if (!status_is_ok(status)) {
-        return status_fail(msg, status.code, "payload %s: out of memory", name);
+    if (file_read_all(fd, max, out)) {
+        return status_ok();
     }
-    while (out->size < size) {
-        ssize_t got = read(fd, out->data + out->size, size - out->size);
-        if (got < 0 && errno != EINTR) {
-            return payload_fail(s, name, errno, msg);
-        }
-        if (got == 0) {
-            break; /* cut: the digest tells */
-        }
-        out->size += got > 0 ? (size_t)got : 0;
-    }
-    return status_ok();
+    return errno == ENOMEM ? status_fail(msg, STATUS_NOMEM, "payload %s: out of memory", name)
+                           : payload_fail(s, name, errno, msg);
 }
 
 static struct status digest_check(const struct digest *digest, struct bytes data, const char *name,
@@ -315,8 +304,8 @@ static struct status read_checked(const struct payload_store *s, const struct di
     char key_file[KEY_NAME_BYTES];
     struct buffer key = {0};
     payload_file_key(name, key_file);
-    TRY(file_read(s, name, PAYLOAD_STORE_BYTES_MAX + SEAL_ROOM_BYTES, out, msg));
-    struct status status = file_read(s, key_file, SEAL_ROOM_BYTES, &key, msg);
+    TRY(stored_read(s, name, PAYLOAD_STORE_BYTES_MAX + SEAL_ROOM_BYTES, out, msg));
+    struct status status = stored_read(s, key_file, SEAL_ROOM_BYTES, &key, msg);
     if (status_is_ok(status)) {
         status = unseal(s, digest, name, bytes_of(key.data, key.size), out, msg);
     } else if (status.code == STATUS_NOT_FOUND) {
@@ -377,13 +366,7 @@ struct writing {
 static int write_all(const struct payload_store *s, int fd, struct bytes data)
 {
     int error = payload_fault(s, PAYLOAD_STEP_WRITE);
-    for (size_t done = 0; error == 0 && done < data.size;) {
-        ssize_t wrote = write(fd, data.data + done, data.size - done);
-        if (wrote < 0 && errno != EINTR) {
-            error = errno;
-        }
-        done += wrote > 0 ? (size_t)wrote : 0;
-    }
+    error = error == 0 && !file_write(fd, data) ? errno : error;
     error = error == 0 ? payload_fault(s, PAYLOAD_STEP_SYNC) : error;
     return error == 0 && fsync(fd) != 0 ? errno : error;
 }
@@ -398,7 +381,7 @@ static struct status writing_end(struct writing *w, int error, struct errmsg *ms
 }
 
 /* Writes, syncs and names one file; the folder is the caller's to sync. */
-static struct status file_write(struct writing *w, struct bytes data, struct errmsg *msg)
+static struct status stored_write(struct writing *w, struct bytes data, struct errmsg *msg)
 {
     struct payload_store *s = w->store;
     (void)snprintf(w->temporary, sizeof w->temporary, TEMPORARY_PREFIX "%llu",
@@ -441,13 +424,13 @@ static struct status payload_write(struct payload_store *s, const char *name, st
     struct status status = status_ok();
     if (key_file.size > 0) {
         of_key.name = key;
-        status = file_write(&of_key, key_file, msg);
+        status = stored_write(&of_key, key_file, msg);
     } else if (unlinkat(s->folder, key, 0) != 0 && errno != ENOENT) {
         status = payload_fail(s, key, errno, msg); /* It would not belong to this file. */
     }
     if (status_is_ok(status)) {
         of_file.name = name;
-        status = file_write(&of_file, file, msg);
+        status = stored_write(&of_file, file, msg);
     }
     if (status_is_ok(status)) {
         int error = payload_fault(s, PAYLOAD_STEP_FOLDER);

@@ -6,6 +6,7 @@
 #include "scheduler/replica/uv_host.h"
 
 #include "common/cleanup.h"
+#include "common/file.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -23,12 +24,6 @@ bool replica_folder_empty(const char *folder)
         return errno == ENOENT;
     }
     return faccessat(dir, "metadata1", F_OK, 0) != 0 && faccessat(dir, "metadata2", F_OK, 0) != 0;
-}
-
-static struct status io_failed(struct errmsg *msg, const char *what, const char *path)
-{
-    int error = errno;
-    return status_fail(msg, status_from_errno(error), "%s %s: %s", what, path, strerror(error));
 }
 
 struct status replica_configuration(const struct replica_member *members, size_t count,
@@ -114,18 +109,18 @@ static struct status move_out(const char *staging, const char *folder, int folde
 {
     DIR *dir = opendir(staging);
     if (dir == NULL) {
-        return io_failed(msg, "open", staging);
+        return file_error(msg, "open", staging);
     }
     struct status s = status_ok();
     for (struct dirent *e = readdir(dir); e != NULL && status_is_ok(s); e = readdir(dir)) {
         if (e->d_name[0] != '.' && is_metadata(e->d_name) == metadata &&
             renameat(dirfd(dir), e->d_name, folder_fd, e->d_name) != 0) {
-            s = io_failed(msg, "move bootstrap files to", folder);
+            s = file_error(msg, "move bootstrap files to", folder);
         }
     }
     (void)closedir(dir);
     if (status_is_ok(s) && fsync(folder_fd) != 0) {
-        s = io_failed(msg, "sync", folder);
+        s = file_error(msg, "sync", folder);
     }
     return s;
 }
@@ -146,11 +141,11 @@ struct status replica_bootstrap(const struct replica_config *config,
     }
     AUTO_CLOSE int folder_fd = open(config->folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (folder_fd < 0) {
-        return io_failed(msg, "open", config->folder);
+        return file_error(msg, "open", config->folder);
     }
     folder_staging_remove(config->folder);
     if (mkdir(staging, 0700) != 0) {
-        return io_failed(msg, "make", staging);
+        return file_error(msg, "make", staging);
     }
     struct raft_configuration conf;
     struct status s = replica_configuration(members, count, &conf, msg);

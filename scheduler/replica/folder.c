@@ -2,6 +2,7 @@
 
 #include "common/buffer.h"
 #include "common/cleanup.h"
+#include "common/file.h"
 #include "common/folders.h"
 #include "common/log.h"
 
@@ -35,12 +36,6 @@ static int folder_open(const char *folder)
     return open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 }
 
-static struct status io_failed(struct errmsg *msg, const char *what, const char *path)
-{
-    int error = errno;
-    return status_fail(msg, status_from_errno(error), "%s %s: %s", what, path, strerror(error));
-}
-
 /* ---- What is missing ---- */
 
 /* The version in a metadata file; 0: none, or torn. */
@@ -49,8 +44,7 @@ static uint64_t metadata_version(int dir, int number)
     char name[16];
     uint64_t words[METADATA_BYTES / 8];
     (void)snprintf(name, sizeof name, "metadata%d", number);
-    AUTO_CLOSE int fd = openat(dir, name, O_RDONLY | O_CLOEXEC);
-    if (fd < 0 || pread(fd, words, sizeof words, 0) != (ssize_t)sizeof words) {
+    if (file_read_path(dir, name, 0, words, sizeof words) != (ssize_t)sizeof words) {
         return 0;
     }
     return le64toh(words[1]);
@@ -85,7 +79,7 @@ struct status folder_check(const char *folder, struct errmsg *msg)
 {
     AUTO_CLOSE int dir = folder_open(folder);
     if (dir < 0) {
-        return io_failed(msg, "open", folder);
+        return file_error(msg, "open", folder);
     }
     bool present[METADATA_FILES] = {exists(dir, "metadata1"), exists(dir, "metadata2")};
     if (!present[0] && !present[1]) {
@@ -115,17 +109,17 @@ struct status folder_lock(const char *folder, int *out, struct errmsg *msg)
 {
     AUTO_CLOSE int dir = folder_open(folder);
     if (dir < 0) {
-        return io_failed(msg, "open", folder);
+        return file_error(msg, "open", folder);
     }
     AUTO_CLOSE int fd = openat(dir, FOLDER_LOCK, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
     if (fd < 0) {
-        return io_failed(msg, "open the lock in", folder);
+        return file_error(msg, "open the lock in", folder);
     }
     if (flock(fd, LOCK_EX | LOCK_NB) != 0) {
         if (errno == EWOULDBLOCK) {
             return status_fail(msg, STATUS_CONFLICT, "%s is in use by another process", folder);
         }
-        return io_failed(msg, "lock", folder);
+        return file_error(msg, "lock", folder);
     }
     *out = fd_steal(&fd);
     return status_ok();
@@ -135,7 +129,7 @@ struct status folder_fill_segments(const char *folder, uint64_t segment_bytes, s
 {
     DIR *d = opendir(folder);
     if (d == NULL) {
-        return io_failed(msg, "open", folder);
+        return file_error(msg, "open", folder);
     }
     struct status s = status_ok();
     for (struct dirent *e = readdir(d); e != NULL && status_is_ok(s); e = readdir(d)) {
@@ -147,7 +141,7 @@ struct status folder_fill_segments(const char *folder, uint64_t segment_bytes, s
         }
         AUTO_CLOSE int fd = openat(dirfd(d), e->d_name, O_RDWR | O_NOFOLLOW | O_CLOEXEC);
         if (fd < 0 || ftruncate(fd, (off_t)segment_bytes) != 0) {
-            s = io_failed(msg, "extend a segment in", folder);
+            s = file_error(msg, "extend a segment in", folder);
         } else {
             LOG_WARN("open segment was cut short", LOG_STR("folder", folder),
                      LOG_STR("file", e->d_name), LOG_UINT("bytes", (uint64_t)st.st_size));
@@ -170,8 +164,8 @@ uint64_t folder_mark_read(const char *folder)
 {
     uint8_t bytes[MARK_BYTES];
     AUTO_CLOSE int dir = folder_open(folder);
-    AUTO_CLOSE int fd = dir < 0 ? -1 : openat(dir, FOLDER_MARK, O_RDONLY | O_CLOEXEC);
-    if (fd < 0 || pread(fd, bytes, sizeof bytes, 0) != (ssize_t)sizeof bytes) {
+    if (dir < 0 ||
+        file_read_path(dir, FOLDER_MARK, 0, bytes, sizeof bytes) != (ssize_t)sizeof bytes) {
         return 0;
     }
     struct reader r = reader_of(bytes_of(bytes, sizeof bytes));
@@ -190,9 +184,8 @@ struct status folder_mark_write(const char *folder, uint64_t index)
     memcpy(bytes, words, sizeof words);
     memcpy(bytes + sizeof words, longs, sizeof longs);
     AUTO_CLOSE int dir = folder_open(folder);
-    AUTO_CLOSE int fd =
-        dir < 0 ? -1 : openat(dir, FOLDER_MARK, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
-    if (fd < 0 || pwrite(fd, bytes, sizeof bytes, 0) != (ssize_t)sizeof bytes) {
+    if (dir < 0 ||
+        !file_write_path(dir, FOLDER_MARK, O_CREAT, 0600, bytes_of(bytes, sizeof bytes))) {
         return status_of(STATUS_IO);
     }
     return status_ok();

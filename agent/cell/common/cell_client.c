@@ -3,6 +3,7 @@
 #include "agent/cell/common/fd_packet.h"
 #include "common/check.h"
 #include "common/cleanup.h"
+#include "common/file.h"
 #include "common/process_stat.h"
 
 #include <assert.h>
@@ -14,7 +15,6 @@
 #include <spawn.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/mman.h>
 #include <sys/socket.h>
 #include <sys/syscall.h>
 #include <sys/un.h>
@@ -141,8 +141,9 @@ struct status cell_spec_memory(const struct cell_spec *spec, int *fd, struct err
 {
     struct buffer json = {0};
     struct status s = cell_spec_encode(spec, &json, msg);
-    AUTO_CLOSE int made = status_is_ok(s) ? memfd_create("skep-spec", MFD_CLOEXEC) : -1;
-    if (status_is_ok(s) && (made < 0 || write(made, json.data, json.size) != (ssize_t)json.size)) {
+    AUTO_CLOSE int made =
+        status_is_ok(s) ? file_in_memory("skep-spec", bytes_of(json.data, json.size)) : -1;
+    if (status_is_ok(s) && made < 0) {
         s = fail_errno(msg, "write the specification to", "memory", errno);
     }
     buffer_close(&json);
@@ -359,8 +360,8 @@ void cell_client_close(struct cell_client *client)
     *client = (struct cell_client){0};
 }
 
-static struct status file_read(const char *folder, const char *file, char *text, size_t text_size,
-                               size_t *size, struct errmsg *msg)
+static struct status record_read(const char *folder, const char *file, char *text, size_t text_size,
+                                 size_t *size, struct errmsg *msg)
 {
     AUTO_CLOSE int folder_fd = open(folder, O_PATH | O_DIRECTORY | O_CLOEXEC);
     AUTO_CLOSE int fd =
@@ -370,20 +371,11 @@ static struct status file_read(const char *folder, const char *file, char *text,
         return status_fail(msg, status_from_errno(errno), "open %s/%s: %s", folder, file,
                            strerror(errno));
     }
-    *size = 0;
-    while (*size < text_size) {
-        ssize_t n = read(fd, text + *size, text_size - *size);
-        if (n < 0 && errno == EINTR) {
-            continue;
-        }
-        if (n < 0) {
-            return status_fail(msg, STATUS_IO, "read %s/%s: %s", folder, file, strerror(errno));
-        }
-        if (n == 0) {
-            break;
-        }
-        *size += (size_t)n;
+    const ssize_t got = file_read(fd, text, text_size);
+    if (got < 0) {
+        return status_fail(msg, STATUS_IO, "read %s/%s: %s", folder, file, strerror(errno));
     }
+    *size = (size_t)got;
     return status_ok();
 }
 
@@ -410,7 +402,7 @@ struct status cell_pid_read(const char *folder, struct cell_pid *out, struct err
 {
     char text[PID_TEXT_BYTES_MAX];
     size_t size = 0;
-    TRY(file_read(folder, "cell.pid", text, sizeof text, &size, msg));
+    TRY(record_read(folder, "cell.pid", text, sizeof text, &size, msg));
     return cell_pid_decode(bytes_of(text, size), out, msg);
 }
 
@@ -435,6 +427,6 @@ struct status cell_exit_read(const char *folder, struct cell_event *out, struct 
 {
     char text[CELL_EXIT_BYTES_MAX + 1];
     size_t size = 0;
-    TRY(file_read(folder, "exit.json", text, sizeof text, &size, msg));
+    TRY(record_read(folder, "exit.json", text, sizeof text, &size, msg));
     return cell_exit_decode(bytes_of(text, size), out, msg);
 }

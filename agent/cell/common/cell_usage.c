@@ -1,14 +1,12 @@
 #include "agent/cell/common/cell_usage.h"
 
-#include "common/cleanup.h"
+#include "common/file.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 enum { FILE_BYTES_MAX = 4096 };
 
@@ -32,21 +30,18 @@ bool cell_usage_find(const char *text, const char *key, uint64_t *value)
     return false;
 }
 
-static struct status file_read(const struct cgroup_mount *mount, const char *path, const char *file,
+static struct status text_read(const struct cgroup_mount *mount, const char *path, const char *file,
                                char text[FILE_BYTES_MAX], struct errmsg *msg)
 {
     char full[CGROUP_MOUNT_BYTES_MAX + CGROUP_PATH_BYTES_MAX + 64];
     if ((size_t)snprintf(full, sizeof full, "%s/%s/%s", mount->path, path, file) >= sizeof full) {
         return status_fail(msg, STATUS_LIMIT, "cgroup path is too long");
     }
-    AUTO_CLOSE int fd = open(full, O_RDONLY | O_CLOEXEC);
-    ssize_t size = fd < 0 ? -1 : read(fd, text, FILE_BYTES_MAX - 1);
-    if (size < 0) {
+    if (!file_read_text(AT_FDCWD, full, 0, text, FILE_BYTES_MAX)) {
         /* A group removed between open and read answers ENODEV. */
         enum status_code code = errno == ENODEV ? STATUS_NOT_FOUND : status_from_errno(errno);
         return status_fail(msg, code, "%s: %s", full, strerror(errno));
     }
-    text[size] = '\0';
     return status_ok();
 }
 
@@ -54,7 +49,7 @@ static struct status number_read(const struct cgroup_mount *mount, const char *p
                                  const char *file, uint64_t *out, struct errmsg *msg)
 {
     char text[FILE_BYTES_MAX];
-    TRY(file_read(mount, path, file, text, msg));
+    TRY(text_read(mount, path, file, text, msg));
     return sscanf(text, "%" SCNu64, out) == 1
                ? status_ok()
                : status_fail(msg, STATUS_IO, "%s/%s/%s: not a number", mount->path, path, file);
@@ -74,7 +69,7 @@ static struct status cpu_read(const struct cgroup_mounts *mounts, const char *pa
         return status_ok();
     }
     char text[FILE_BYTES_MAX];
-    TRY(file_read(cpu, path, "cpu.stat", text, msg));
+    TRY(text_read(cpu, path, "cpu.stat", text, msg));
     return cell_usage_find(text, "usage_usec", out)
                ? status_ok()
                : status_fail(msg, STATUS_IO, "%s/%s/cpu.stat: no usage_usec", cpu->path, path);

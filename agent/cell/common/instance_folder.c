@@ -1,6 +1,7 @@
 #include "agent/cell/common/instance_folder.h"
 
 #include "common/cleanup.h"
+#include "common/file.h"
 #include "common/mem.h"
 #include "common/process_stat.h"
 
@@ -95,12 +96,10 @@ struct status instance_folder_put(const char *file, struct bytes data, struct er
     char temporary[64];
     (void)snprintf(temporary, sizeof temporary, "%s.new", file);
     (void)unlink(temporary);
-    AUTO_CLOSE int fd = open(temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    if (fd < 0 || write(fd, data.data, data.size) != (ssize_t)data.size ||
-        rename(temporary, file) != 0) {
-        return status_fail(msg, status_from_errno(errno), "write %s: %s", file, strerror(errno));
-    }
-    return status_ok();
+    AUTO_DRAFT struct file_draft d = {0};
+    const bool written = file_draft_open(&d, AT_FDCWD, file, temporary, 0600) &&
+                         file_draft_commit(&d, data, FILE_UNSYNCED);
+    return written ? status_ok() : file_error(msg, "write", file);
 }
 
 struct status instance_folder_put_pid(struct errmsg *msg)
@@ -125,19 +124,12 @@ static struct status spec_read(int fd, struct cell_spec *spec, struct errmsg *ms
     }
     struct buffer json = {0};
     struct status s = buffer_reserve(&json, room);
-    ssize_t n = 0;
-    while (status_is_ok(s) && json.size < room) {
-        n = pread(fd, json.data + json.size, room - json.size, (off_t)json.size);
-        if (n <= 0) {
-            break;
-        }
-        json.size += (size_t)n;
-    }
+    const ssize_t n = status_is_ok(s) ? file_read_at(fd, json.data, room, 0) : 0;
     if (n < 0) {
         s = status_fail(msg, STATUS_IO, "read: %s", strerror(errno));
     }
     if (status_is_ok(s)) {
-        s = cell_spec_decode(bytes_of(json.data, json.size), spec, msg);
+        s = cell_spec_decode(bytes_of(json.data, (size_t)n), spec, msg);
     }
     buffer_close(&json);
     return s;

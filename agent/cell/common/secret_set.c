@@ -1,11 +1,10 @@
 #include "agent/cell/common/secret_set.h"
 
-#include "common/cleanup.h"
+#include "common/file.h"
 #include "common/mem.h"
 
 #include <errno.h>
 #include <string.h>
-#include <sys/mman.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -63,11 +62,11 @@ static struct status encode(const struct secret_set *s, struct buffer *out)
 
 static struct status memory_write(const struct buffer *text, int *fd, struct errmsg *msg)
 {
-    AUTO_CLOSE int made = memfd_create("skep-secrets", MFD_CLOEXEC);
-    if (made < 0 || write(made, text->data, text->size) != (ssize_t)text->size) {
+    const int made = file_in_memory("skep-secrets", bytes_of(text->data, text->size));
+    if (made < 0) {
         return status_fail(msg, STATUS_IO, "write the secrets to memory: %s", strerror(errno));
     }
-    *fd = fd_steal(&made);
+    *fd = made;
     return status_ok();
 }
 
@@ -105,7 +104,7 @@ static struct status memory_read(int fd, int bytes_max, struct buffer *text, str
                            bytes_max);
     }
     TRY(buffer_reserve(text, (size_t)st.st_size + 1));
-    ssize_t size = pread(fd, text->data, (size_t)st.st_size, 0);
+    ssize_t size = file_read_at(fd, text->data, (size_t)st.st_size, 0);
     if (size < 0) {
         return status_fail(msg, STATUS_IO, "read the secrets: %s", strerror(errno));
     }

@@ -4,6 +4,7 @@
 #include "agent/cell/common/landlock.h"
 #include "common/check.h"
 #include "common/cleanup.h"
+#include "common/file.h"
 #include "common/mem.h"
 
 #include <errno.h>
@@ -273,12 +274,7 @@ static int proc_write(pid_t pid, const char *file, const char *text)
 {
     char path[64];
     (void)snprintf(path, sizeof path, "/proc/%d/%s", (int)pid, file);
-    AUTO_CLOSE int fd = open(path, O_WRONLY | O_CLOEXEC);
-    if (fd < 0) {
-        return errno;
-    }
-    ssize_t size = (ssize_t)strlen(text);
-    return write(fd, text, (size_t)size) == size ? 0 : errno;
+    return file_write_setting(AT_FDCWD, path, text) ? 0 : errno;
 }
 
 static int map_write(pid_t pid, uint32_t uid)

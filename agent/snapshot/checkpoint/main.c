@@ -6,11 +6,11 @@
  * before it. */
 #include "agent/snapshot/checkpoint/descriptors.h"
 #include "agent/snapshot/checkpoint/process.h"
+#include "common/file.h"
 
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <unistd.h>
 
 enum { MIB_DEFAULT = 32 << 10 };
 enum { EXIT_WRITTEN = 0, EXIT_REFUSED = 1, EXIT_USAGE = 2, EXIT_FAILED = 3 };
@@ -26,7 +26,7 @@ static struct status write_state(const struct tree *t, int fd, struct errmsg *ms
         s = status_prefix(msg, snapshot_state_check(bytes_of(state.data, state.size), msg),
                           "the checkpoint's own state");
     }
-    if (status_is_ok(s) && write(fd, state.data, state.size) != (ssize_t)state.size) {
+    if (status_is_ok(s) && !file_write(fd, bytes_of(state.data, state.size))) {
         s = status_fail(msg, status_from_errno(errno), "write the state");
     }
     buffer_close(&state);

@@ -3,6 +3,7 @@
 #include "agent/snapshot/format/layout.h"
 #include "agent/snapshot/format/refusal.h"
 #include "common/check.h"
+#include "common/file.h"
 #include "common/mem.h"
 
 #include <errno.h>
@@ -50,20 +51,11 @@ static struct status limits_check(const struct memory *m, size_t size, struct er
 struct status memory_put(struct memory *m, const void *data, size_t size, uint64_t offset,
                          struct errmsg *msg)
 {
-    const uint8_t *at = data;
     TRY(limits_check(m, size, msg));
     m->left -= size;
-    while (size > 0) {
-        ssize_t written = pwrite(m->fd, at, size, (off_t)offset);
-        if (written <= 0) {
-            return status_fail(msg, status_from_errno(errno), "write the memory: %s",
-                               strerror(errno));
-        }
-        at += written;
-        offset += (uint64_t)written;
-        size -= (size_t)written;
-    }
-    return status_ok();
+    return file_write_at(m->fd, bytes_of(data, size), offset)
+               ? status_ok()
+               : file_error(msg, "write", "the memory");
 }
 
 static bool is_zero(const uint8_t *page, size_t size)

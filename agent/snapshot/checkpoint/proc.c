@@ -1,6 +1,7 @@
 #include "agent/snapshot/checkpoint/proc.h"
 
 #include "common/cleanup.h"
+#include "common/file.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -8,8 +9,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
-
-enum { READ_BYTES = 64 << 10 };
 
 int proc_open(pid_t pid, const char *name, int flags)
 {
@@ -21,24 +20,12 @@ int proc_open(pid_t pid, const char *name, int flags)
 struct status proc_read(pid_t pid, const char *name, struct buffer *text, struct errmsg *msg)
 {
     AUTO_CLOSE int fd = proc_open(pid, name, O_RDONLY);
-    if (fd < 0) {
+    text->size = 0;
+    if (fd < 0 || !file_read_all(fd, SIZE_MAX, text)) {
         return status_fail(msg, status_from_errno(errno), "/proc/%d/%s: %s", (int)pid, name,
                            strerror(errno));
     }
-    text->size = 0;
-    for (;;) {
-        TRY(buffer_reserve(text, READ_BYTES));
-        ssize_t got = read(fd, text->data + text->size, READ_BYTES - 1);
-        if (got < 0) {
-            return status_fail(msg, status_from_errno(errno), "/proc/%d/%s: %s", (int)pid, name,
-                               strerror(errno));
-        }
-        text->size += (size_t)got;
-        if (got == 0) {
-            text->data[text->size] = '\0';
-            return status_ok();
-        }
-    }
+    return status_ok();
 }
 
 const char *proc_find(const char *text, const char *key)

@@ -3,6 +3,7 @@
 #include "common/audit/audit_head.h"
 #include "common/cleanup.h"
 #include "common/dates.h"
+#include "common/file.h"
 #include "common/hex.h"
 #include "common/log.h"
 #include "scheduler/backup/target.h"
@@ -16,7 +17,6 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/mman.h>
 
 enum { FLUSHES_MAX = 8, HAVE_US = 2000000, RETRY_US = 2000000, SIGN_RETRY_US = 60 * 1000000 };
 #define TRIM_US (UINT64_C(3600) * 1000000)
@@ -108,8 +108,8 @@ struct status audit_leader_sign(const struct audit_files *a, bool of_export, str
 
 static struct status put(const struct scheduler_config *config, struct audit_putting *p)
 {
-    AUTO_CLOSE int fd = memfd_create("head", MFD_CLOEXEC);
-    if (fd < 0 || write(fd, p->text.data, p->text.size) != (ssize_t)p->text.size) {
+    AUTO_CLOSE int fd = file_in_memory("head", bytes_of(p->text.data, p->text.size));
+    if (fd < 0) {
         return status_fail(&p->msg, STATUS_IO, "create an in-memory file: %s", strerror(errno));
     }
     struct target *t = NULL;

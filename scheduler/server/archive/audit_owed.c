@@ -6,8 +6,8 @@
  * A scheduler that is handed them while it does not lead owes them in its turn. */
 #include "common/cleanup.h"
 #include "common/dates.h"
+#include "common/file.h"
 #include "common/log.h"
-#include "common/pki/pki.h"
 #include "proto/codec.h"
 #include "scheduler/core/access/audit.h"
 #include "scheduler/server/archive/audit_internal.h"
@@ -62,7 +62,7 @@ static void owed_write(const struct audit_files *a)
     char path[PATH_MAX];
     struct errmsg msg = {.text = ""};
     path_of(a, path);
-    if (!status_is_ok(pki_write_bytes(path, true, bytes_of(a->owed.data, a->owed.size), &msg))) {
+    if (!status_is_ok(file_replace(path, 0600, bytes_of(a->owed.data, a->owed.size), &msg))) {
         LOG_ERROR("an audit record waits in memory only", LOG_STR("why", msg.text));
     }
 }
@@ -116,9 +116,8 @@ void audit_owed_load(struct audit_files *a)
     if (fd < 0 && (errno == ENOENT || errno == ENOTDIR)) {
         return;
     }
-    if (fd >= 0 && status_is_ok(buffer_reserve(&a->owed, OWED_BYTES_MAX))) {
-        ssize_t got = read(fd, a->owed.data, OWED_BYTES_MAX);
-        a->owed.size = got > 0 ? (size_t)got : 0;
+    if (fd >= 0 && !file_read_all(fd, OWED_BYTES_MAX, &a->owed)) {
+        a->owed.size = 0;
     }
     struct arena arena = {0};
     if (owed_read(a, &arena).counts_count == 0) {

@@ -1,8 +1,8 @@
 #include "scheduler/server/archive/audit_shelf.h"
 
 #include "common/cleanup.h"
+#include "common/file.h"
 #include "common/mem.h"
-#include "common/pki/pki.h"
 #include "common/seal/keyring.h"
 
 #include <dirent.h>
@@ -211,7 +211,7 @@ static int by_last(const void *x, const void *y)
 struct status audit_shelf_scan(const char *folder, struct audit_shelf *out, struct errmsg *msg)
 {
     if (mkdir(folder, 0700) == 0) {
-        TRY(pki_sync_folder(folder, msg));
+        TRY(file_sync_name(AT_FDCWD, folder) ? status_ok() : file_error(msg, "write", folder));
     } else if (errno != EEXIST) {
         return fail_errno(folder, msg);
     }
@@ -273,7 +273,7 @@ struct status audit_file_write(const char *folder, struct keyring *ring, const s
     struct buffer content = {0};
     path_of(folder, f, path);
     struct status s = content_make(ring, f, lines, &content);
-    s = status_is_ok(s) ? pki_write_bytes(path, true, bytes_of(content.data, content.size), msg)
+    s = status_is_ok(s) ? file_replace(path, 0600, bytes_of(content.data, content.size), msg)
                         : status_fail(msg, s.code, "encrypt %s: %s", path, status_text(s.code));
     buffer_close(&content);
     return s;
@@ -309,14 +309,9 @@ static struct status content_read(const char *path, struct buffer *out, struct e
     if (fd < 0) {
         return fail_errno(path, msg);
     }
-    TRY(buffer_reserve(out, FILE_BYTES_MAX + 1));
-    for (ssize_t got = 1; got != 0 && out->size <= FILE_BYTES_MAX;) {
-        got = read(fd, out->data + out->size, FILE_BYTES_MAX + 1 - out->size);
-        if (got < 0 && errno != EINTR) {
-            (void)fail_errno(path, msg);
-            return status_of(STATUS_CORRUPT);
-        }
-        out->size += got > 0 ? (size_t)got : 0;
+    if (!file_read_all(fd, FILE_BYTES_MAX + 1, out)) {
+        const struct status s = fail_errno(path, msg);
+        return s.code == STATUS_NOMEM ? s : status_of(STATUS_CORRUPT);
     }
     return status_ok();
 }
