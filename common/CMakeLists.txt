@@ -6,6 +6,7 @@ skep_library(skep_common
     build_stamp.c
     build_version.c
     check.c
+    child_spawn.c
     clock.c
     dates.c
     descriptors.c

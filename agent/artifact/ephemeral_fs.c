@@ -1,6 +1,7 @@
 #include "agent/artifact/ephemeral_fs.h"
 
 #include "agent/artifact/loop_device.h"
+#include "common/child_spawn.h"
 #include "common/cleanup.h"
 #include "common/mem.h"
 
@@ -8,7 +9,6 @@
 #include <fcntl.h>
 #include <limits.h>
 #include <linux/fscrypt.h>
-#include <spawn.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -18,7 +18,6 @@
 #include <sys/resource.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #define FS_BYTES_MAX (UINT64_C(8) << 40) /* A file on ext4 has less than 16 TiB. */
@@ -65,25 +64,16 @@ struct status ephemeral_fs_format(int file, const char *features, struct errmsg 
         "/proc/self/fd/0",
         NULL};
     char *const env[] = {NULL};
-    posix_spawn_file_actions_t files;
+    const struct child_options options = {.fds = {file, -1, -1},
+                                          .count = 3,
+                                          .keep_mask = true,
+                                          .reset = CHILD_RESET_NONE,
+                                          .env = env};
     pid_t pid = 0;
-    int error = posix_spawn_file_actions_init(&files);
-    if (error != 0) {
-        return fail("run " MKFS_PROGRAM, error, msg);
+    if (!status_is_ok(child_spawn(args[0], args, &options, &pid, NULL))) {
+        return fail("run " MKFS_PROGRAM " (package e2fsprogs)", errno, msg);
     }
-    error = posix_spawn_file_actions_adddup2(&files, file, STDIN_FILENO);
-    for (int fd = STDOUT_FILENO; fd <= STDERR_FILENO && error == 0; fd++) {
-        error = posix_spawn_file_actions_addopen(&files, fd, "/dev/null", O_WRONLY, 0);
-    }
-    if (error == 0) {
-        error = posix_spawn(&pid, args[0], &files, NULL, (char *const *)(uintptr_t)args, env);
-    }
-    (void)posix_spawn_file_actions_destroy(&files);
-    if (error != 0) {
-        return fail("run " MKFS_PROGRAM " (package e2fsprogs)", error, msg);
-    }
-    int ended = 0;
-    if (TEMP_FAILURE_RETRY(waitpid(pid, &ended, 0)) != pid || ended != 0) {
+    if (child_wait(pid) != 0) {
         return status_fail(msg, STATUS_UNSUPPORTED, MKFS_PROGRAM " failed; the disk may be full");
     }
     return status_ok();

@@ -1,8 +1,8 @@
 /* skep login and skep logout. The CLI makes a key, sends the user to the identity provider, and
  * gives the code to the leader, which redeems it (scheduler/server/members/logins.h). */
-#include "cli/common/child.h"
 #include "cli/common/cli.h"
 #include "cli/common/login_wait.h"
+#include "common/child_spawn.h"
 #include "common/hex.h"
 #include "common/mem.h"
 #include "common/net/refusals.h"
@@ -263,7 +263,7 @@ static void browser_open(const char *url)
 {
     const bool display = variable("DISPLAY") != NULL || variable("WAYLAND_DISPLAY") != NULL;
     const char *program = variable("BROWSER") != NULL ? variable("BROWSER") : "xdg-open";
-    const struct child_files files = {
+    const struct child_options files = {
         .fds = {-1, -1, -1}, .count = 3, .only = true, .detached = true};
     pid_t pid;
     if (display || variable("BROWSER") != NULL) {

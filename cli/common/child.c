@@ -1,6 +1,6 @@
 #include "cli/common/child.h"
 
-#include "common/check.h"
+#include "common/child_spawn.h"
 #include "common/cleanup.h"
 #include "common/file.h"
 #include "common/mem.h"
@@ -9,7 +9,6 @@
 #include <fcntl.h>
 #include <poll.h>
 #include <signal.h>
-#include <spawn.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
@@ -23,63 +22,6 @@ struct status child_input(struct bytes data, int *fd, struct errmsg *msg)
         return file_error(msg, "cannot create", "a file in memory");
     }
     *fd = made;
-    return status_ok();
-}
-
-/* Returns an errno value. The copies lie above the numbers that the child gets, so that no
- * descriptor replaces another before it is passed on. */
-static int files_add(posix_spawn_file_actions_t *actions, const struct child_files *files,
-                     int copies[CHILD_FILES_MAX])
-{
-    int error = 0;
-    for (int i = 0; i < files->count && error == 0; i++) {
-        if (files->fds[i] < 0) {
-            error = posix_spawn_file_actions_addopen(actions, i, "/dev/null", O_RDWR, 0);
-            continue;
-        }
-        copies[i] = fcntl(files->fds[i], F_DUPFD_CLOEXEC, CHILD_FILES_MAX);
-        error = copies[i] < 0 ? errno : posix_spawn_file_actions_adddup2(actions, copies[i], i);
-    }
-    return error != 0 || !files->only
-               ? error
-               : posix_spawn_file_actions_addclosefrom_np(actions, files->count);
-}
-
-struct status child_spawn(const char *program, const char *const *argv,
-                          const struct child_files *files, pid_t *pid, struct errmsg *msg)
-{
-    CHECK(files->count <= CHILD_FILES_MAX);
-    posix_spawn_file_actions_t actions;
-    posix_spawnattr_t attributes;
-    sigset_t none, ignored_here;
-    int copies[CHILD_FILES_MAX];
-    memset(copies, -1, sizeof copies);
-    (void)sigemptyset(&none);
-    (void)sigemptyset(&ignored_here);
-    (void)sigaddset(&ignored_here, SIGPIPE);
-    (void)posix_spawnattr_init(&attributes);
-    (void)posix_spawnattr_setsigmask(&attributes, &none);
-    (void)posix_spawnattr_setsigdefault(&attributes, &ignored_here);
-    (void)posix_spawnattr_setflags(&attributes,
-                                   (short)(POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF |
-                                           (files->detached ? POSIX_SPAWN_SETSID : 0)));
-    (void)posix_spawn_file_actions_init(&actions);
-    pid_t started = 0;
-    int error = files_add(&actions, files, copies);
-    if (error == 0) {
-        error = posix_spawnp(&started, program, &actions, &attributes,
-                             (char *const *)(uintptr_t)argv, environ);
-    }
-    (void)posix_spawnattr_destroy(&attributes);
-    (void)posix_spawn_file_actions_destroy(&actions);
-    for (int i = 0; i < files->count; i++) {
-        cleanup_close(&copies[i]);
-    }
-    if (error != 0) {
-        return status_fail(msg, status_from_errno(error), "cannot run %.200s: %s", program,
-                           strerror(error));
-    }
-    *pid = started;
     return status_ok();
 }
 
@@ -97,7 +39,7 @@ static struct status spawn(struct child *c, const char *const *argv, const int f
                                argv[0], strerror(errno));
         }
     }
-    const struct child_files files = {
+    const struct child_options files = {
         .fds = {input, fds[1], fds[2]}, .count = 3, .detached = c->captured};
     return child_spawn(argv[0], argv, &files, &c->pid, msg);
 }

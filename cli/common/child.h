@@ -43,20 +43,4 @@ void child_close(struct child *c);
 /* A file in memory with these bytes, as a child's input. The caller closes *fd. */
 NODISCARD struct status child_input(struct bytes data, int *fd, struct errmsg *msg);
 
-enum { CHILD_FILES_MAX = 8 };
-
-/* What a process gets from child_spawn. */
-struct child_files {
-    int fds[CHILD_FILES_MAX]; /* borrowed; fds[i] becomes descriptor i, and -1 is /dev/null */
-    int count;
-    bool only;     /* also close the other descriptors that the CLI itself inherited */
-    bool detached; /* a session of its own: no terminal, and no signals of our process group */
-};
-
-/* Starts a program, found by PATH, for a caller that reads its output and waits for it in its own
- * way. The program inherits neither blocked signals nor an ignored SIGPIPE. */
-NODISCARD struct status child_spawn(const char *program, const char *const *argv,
-                                    const struct child_files *files, pid_t *pid,
-                                    struct errmsg *msg);
-
 #endif

@@ -1,13 +1,14 @@
 #include "cli/dev/dev_process.h"
 
+#include "common/child_spawn.h"
 #include "common/cleanup.h"
 #include "common/clock.h"
+#include "common/file.h"
 #include "common/mem.h"
 #include "common/process_stat.h"
 
 #include <fcntl.h>
 #include <signal.h>
-#include <spawn.h>
 #include <string.h>
 #include <sys/wait.h>
 #include <time.h>
@@ -31,30 +32,10 @@ void dev_process_pause(void)
 static struct status spawn(const char *const *argv, char *const *env, const char *log, pid_t *pid,
                            struct errmsg *msg)
 {
-    posix_spawn_file_actions_t files;
-    posix_spawnattr_t attributes;
-    sigset_t none;
-    (void)sigemptyset(&none);
-    (void)posix_spawn_file_actions_init(&files);
-    (void)posix_spawnattr_init(&attributes);
-    int error = posix_spawn_file_actions_addopen(&files, STDIN_FILENO, "/dev/null", O_RDONLY, 0);
-    error = error != 0 ? error
-                       : posix_spawn_file_actions_addopen(&files, STDOUT_FILENO, log,
-                                                          O_WRONLY | O_CREAT | O_APPEND, 0600);
-    error =
-        error != 0 ? error : posix_spawn_file_actions_adddup2(&files, STDOUT_FILENO, STDERR_FILENO);
-    error = error != 0 ? error
-                       : posix_spawnattr_setflags(&attributes,
-                                                  POSIX_SPAWN_SETSID | POSIX_SPAWN_SETSIGMASK);
-    error = error != 0 ? error : posix_spawnattr_setsigmask(&attributes, &none);
-    error = error != 0 ? error
-                       : posix_spawn(pid, argv[0], &files, &attributes,
-                                     (char *const *)(uintptr_t)argv, env);
-    (void)posix_spawn_file_actions_destroy(&files);
-    (void)posix_spawnattr_destroy(&attributes);
-    return error == 0
-               ? status_ok()
-               : status_fail(msg, status_from_errno(error), "%s: %s", argv[0], strerror(error));
+    AUTO_CLOSE int fd = open(log, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
+    const struct child_options options = {
+        .fds = {-1, fd, fd}, .count = 3, .detached = true, .reset = CHILD_RESET_NONE, .env = env};
+    return fd < 0 ? file_error(msg, "open", log) : child_spawn(argv[0], argv, &options, pid, msg);
 }
 
 static struct status daemon_spawn(const struct dev *d, struct daemon *k, const char *const *argv,

@@ -1,12 +1,12 @@
 #include "cli/dev/dev_walls.h"
 
+#include "common/child_spawn.h"
 #include "common/cleanup.h"
 #include "common/file.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
-#include <spawn.h>
 #include <string.h>
 #include <sys/wait.h>
 
@@ -41,33 +41,23 @@ void dev_walls_read(const char *table, struct dev_walls *out)
 
 struct status dev_walls_find(const char *agent, struct dev_walls *out, struct errmsg *msg)
 {
-    extern char **environ;
-    char program[PATH_MAX];
-    char verb[] = "walls";
-    char *argv[] = {program, verb, NULL};
     char table[TABLE_BYTES_MAX];
     int ends[2];
     pid_t pid = 0;
-    posix_spawn_file_actions_t files;
-    (void)snprintf(program, sizeof program, "%s", agent);
     if (pipe2(ends, O_CLOEXEC) != 0) {
         return status_fail(msg, status_from_errno(errno), "pipe: %s", strerror(errno));
     }
     AUTO_CLOSE int from = ends[0];
     AUTO_CLOSE int to = ends[1];
-    (void)posix_spawn_file_actions_init(&files);
-    int error = posix_spawn_file_actions_adddup2(&files, to, STDOUT_FILENO);
-    error = error != 0 ? error : posix_spawn(&pid, program, &files, NULL, argv, environ);
-    (void)posix_spawn_file_actions_destroy(&files);
-    if (error != 0) {
-        return status_fail(msg, status_from_errno(error), "%s: %s", program, strerror(error));
-    }
+    const struct child_options options = {
+        .fds = {CHILD_FD_INHERIT, to}, .count = 2, .keep_mask = true, .reset = CHILD_RESET_NONE};
+    TRY(child_spawn(agent, (const char *const[]){agent, "walls", NULL}, &options, &pid, msg));
     cleanup_close(&to);
     to = -1;
     const ssize_t size = file_read(from, table, sizeof table - 1);
     (void)waitpid(pid, NULL, 0);
     if (size <= 0) {
-        return status_fail(msg, STATUS_IO, "%s walls: no output", program);
+        return status_fail(msg, STATUS_IO, "%s walls: no output", agent);
     }
     table[size] = '\0';
     dev_walls_read(table, out);

@@ -1,13 +1,13 @@
 #include "cli/dev/run_cluster.h"
 
 #include "cli/common/cli.h"
+#include "common/child_spawn.h"
 #include "common/cleanup.h"
 #include "common/clock.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
-#include <spawn.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
@@ -39,25 +39,18 @@ void run_cluster_path(const struct run_cluster *r, const char *file,
 int run_cluster_spawn(const struct run_cluster *r, const char *const *args, const int fds[3],
                       pid_t *pid)
 {
-    extern char **environ;
     char program[CONFIG_PATH_BYTES_MAX + 1];
-    char *argv[RUN_CLUSTER_ARGS_MAX + 2] = {program};
+    const char *argv[RUN_CLUSTER_ARGS_MAX + 2] = {program};
     (void)snprintf(program, sizeof program, "%s/skep", r->dev.bin);
     for (size_t i = 0; args[i] != NULL && i < RUN_CLUSTER_ARGS_MAX; i++) {
-        argv[i + 1] = (char *)(uintptr_t)args[i];
+        argv[i + 1] = args[i];
     }
-    posix_spawn_file_actions_t files;
-    (void)posix_spawn_file_actions_init(&files);
+    struct child_options options = {.count = 3, .keep_mask = true, .reset = CHILD_RESET_NONE};
     for (int fd = 0; fd < 3; fd++) {
-        if (fds[fd] == NOWHERE) {
-            (void)posix_spawn_file_actions_addopen(&files, fd, "/dev/null", O_RDWR, 0);
-        } else if (fds[fd] != fd) {
-            (void)posix_spawn_file_actions_adddup2(&files, fds[fd], fd);
-        }
+        options.fds[fd] = fds[fd] == fd ? CHILD_FD_INHERIT : fds[fd];
     }
-    int error = posix_spawn(pid, program, &files, NULL, argv, environ);
-    (void)posix_spawn_file_actions_destroy(&files);
-    return error == 0 ? CLI_DONE : cli_fail(status_of(status_from_errno(error)), strerror(error));
+    const struct status s = child_spawn(program, argv, &options, pid, NULL);
+    return status_is_ok(s) ? CLI_DONE : cli_fail(s, strerror(errno));
 }
 
 int run_cluster_wait(pid_t pid)

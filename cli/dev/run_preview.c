@@ -1,7 +1,7 @@
 #include "cli/dev/run_preview.h"
 
-#include "cli/common/child.h"
 #include "cli/common/cli.h"
+#include "common/child_spawn.h"
 #include "common/manifest/web.h"
 
 #include <inttypes.h>
@@ -36,7 +36,7 @@ static struct status start(struct run_preview *p, const struct run_cluster *clus
     for (size_t i = 0; i < ROUTE_ARGS; i++, at += strlen(at) + 1) {
         argv[6 + i] = at;
     }
-    const struct child_files files = {.fds = {-1, STDOUT_FILENO, STDERR_FILENO}, .count = 3};
+    const struct child_options files = {.fds = {-1, STDOUT_FILENO, STDERR_FILENO}, .count = 3};
     return status_prefix(msg, child_spawn(program, argv, &files, &p->pid, msg),
                          "--port needs skep-web, from the package skep-scheduler");
 }

@@ -1,10 +1,10 @@
 #include "cli/exercise/rehearsal.h"
 
-#include "cli/common/child.h"
 #include "cli/dev/dev_process.h"
 #include "cli/exercise/inventory.h"
 #include "cli/exercise/shadow.h"
 #include "cli/exercise/view.h"
+#include "common/child_spawn.h"
 #include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/function/package.h"
@@ -66,7 +66,7 @@ static struct status command(const struct rehearsal *r, const char *const *argv,
     if (output < 0) {
         return status_fail(msg, STATUS_UNAVAILABLE, "%.200s: %s", log, strerror(errno));
     }
-    const struct child_files files = {.fds = {-1, output, output}, .count = 3};
+    const struct child_options files = {.fds = {-1, output, output}, .count = 3};
     pid_t pid = 0;
     int result = 0;
     if (!status_is_ok(child_spawn(program, argv, &files, &pid, msg))) {

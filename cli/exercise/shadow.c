@@ -1,6 +1,6 @@
 #include "cli/exercise/shadow.h"
 
-#include "cli/common/child.h"
+#include "common/child_spawn.h"
 #include "common/cleanup.h"
 #include "common/function/package.h"
 
@@ -83,9 +83,9 @@ static struct status start(const struct shadow_order *order, int socket, pid_t *
         argv[count++] = order->cluster_key;
     }
     /* A signal to the conductor's process group must leave the keeper time to clean up. */
-    struct child_files files = {.fds = {socket, STDOUT_FILENO, STDERR_FILENO},
-                                .count = FIRST_FILE + SHADOW_FILES,
-                                .detached = true};
+    struct child_options files = {.fds = {socket, STDOUT_FILENO, STDERR_FILENO},
+                                  .count = FIRST_FILE + SHADOW_FILES,
+                                  .detached = true};
     memcpy(&files.fds[FIRST_FILE], order->files, sizeof order->files);
     return status_is_ok(child_spawn("/proc/self/exe", argv, &files, pid, msg))
                ? status_ok()

@@ -1,6 +1,7 @@
 #include "cli/host/host.h"
 
 #include "cli/common/child.h"
+#include "common/child_spawn.h"
 #include "common/cleanup.h"
 #include "common/file.h"
 #include "common/folders.h"
@@ -251,7 +252,8 @@ struct status host_run(const char *const *argv, struct bytes input, struct errms
     AUTO_CLOSE int in = -1;
     TRY(child_input(input, &in, msg));
     pid_t pid = 0;
-    const struct child_files files = {.fds = {in, -1, STDERR_FILENO}, .count = 3, .detached = true};
+    const struct child_options files = {
+        .fds = {in, -1, STDERR_FILENO}, .count = 3, .detached = true};
     if (!status_is_ok(child_spawn(argv[0], argv, &files, &pid, msg))) {
         return status_of(STATUS_FAILED);
     }

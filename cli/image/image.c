@@ -5,6 +5,7 @@
 #include "cli/image/image_cutting.h"
 #include "cli/image/layout.h"
 #include "cli/image/unpack.h"
+#include "common/child_spawn.h"
 #include "common/cleanup.h"
 #include "common/file.h"
 #include "common/formats/archive_lib.h"
@@ -19,12 +20,10 @@
 #include <limits.h>
 #include <locale.h>
 #include <signal.h>
-#include <spawn.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 static const char erofs_uuid[] = "5ce9a7e1-0f5e-4b1d-9c61-736b65700001";
@@ -203,27 +202,20 @@ static struct status source_take(struct build *b, struct errmsg *msg)
 
 static struct status process_run(const char *const *args, struct errmsg *msg)
 {
-    static const char *const env[] = {"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "LC_ALL=C", NULL};
-    posix_spawn_file_actions_t files;
+    static char *const env[] = {"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "LC_ALL=C", NULL};
+    const struct child_options options = {
+        .fds = {-1, -1}, .count = 2, .keep_mask = true, .reset = CHILD_RESET_NONE, .env = env};
     pid_t pid;
-    int status;
-    if (posix_spawn_file_actions_init(&files) != 0) {
-        return status_fail(msg, STATUS_NOMEM, "out of memory");
+    const struct status s = child_spawn(args[0], args, &options, &pid, NULL);
+    if (!status_is_ok(s)) {
+        return status_fail(msg, s.code == STATUS_NOT_FOUND ? STATUS_UNSUPPORTED : s.code,
+                           "%s: %s; Debian has it in erofs-utils", args[0], strerror(errno));
     }
-    (void)posix_spawn_file_actions_addopen(&files, STDIN_FILENO, "/dev/null", O_RDONLY, 0);
-    (void)posix_spawn_file_actions_addopen(&files, STDOUT_FILENO, "/dev/null", O_WRONLY, 0);
-    int rc = posix_spawnp(&pid, args[0], &files, NULL, (char *const *)args, (char *const *)env);
-    (void)posix_spawn_file_actions_destroy(&files);
-    if (rc != 0) {
-        return status_fail(msg, rc == ENOENT ? STATUS_UNSUPPORTED : status_from_errno(rc),
-                           "%s: %s; Debian has it in erofs-utils", args[0], strerror(rc));
+    const int outcome = child_wait(pid);
+    if (outcome < 0) {
+        return status_fail(msg, STATUS_IO, "%s: %s", args[0], strerror(errno));
     }
-    while (waitpid(pid, &status, 0) < 0) {
-        if (errno != EINTR) {
-            return status_fail(msg, STATUS_IO, "%s: %s", args[0], strerror(errno));
-        }
-    }
-    return WIFEXITED(status) && WEXITSTATUS(status) == 0
+    return outcome == 0
                ? status_ok()
                : status_fail(msg, STATUS_FAILED, "%s failed; see its output above", args[0]);
 }

@@ -1,6 +1,7 @@
 #include "cli/packages/build.h"
 
 #include "cli/common/child.h"
+#include "common/child_spawn.h"
 #include "common/cleanup.h"
 #include "common/file.h"
 #include "common/mem.h"
@@ -13,7 +14,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 /* ---- Texts ---- */
@@ -190,16 +190,14 @@ struct status build_run(struct build *b, const char *tool, const char *folder,
     WORDS_ADD(b, &argv, "/usr/bin/env", "--unset=SKEP_TOKEN", "--unset=SKEP_TOKEN_FILE", "--chdir",
               folder);
     words_add_all(b, &argv, command->items);
-    const struct child_files files = {.fds = {-1, STDERR_FILENO, STDERR_FILENO}, .count = 3};
+    const struct child_options files = {.fds = {-1, STDERR_FILENO, STDERR_FILENO}, .count = 3};
     pid_t pid;
-    int outcome = 0;
     TRY(child_spawn(argv.items[0], argv.items, &files, &pid, b->msg));
-    while (waitpid(pid, &outcome, 0) < 0) {
-        if (errno != EINTR) {
-            return file_fail(b, tool);
-        }
+    const int outcome = child_wait(pid);
+    if (outcome < 0) {
+        return file_fail(b, tool);
     }
-    return WIFEXITED(outcome) && WEXITSTATUS(outcome) == 0
+    return outcome == 0
                ? status_ok()
                : status_fail(b->msg, STATUS_FAILED, "%s failed; see its output above", tool);
 }

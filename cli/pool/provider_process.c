@@ -1,6 +1,7 @@
 #include "cli/pool/provider_process.h"
 
 #include "cli/common/child.h"
+#include "common/child_spawn.h"
 #include "common/cleanup.h"
 
 #include <errno.h>
@@ -61,7 +62,7 @@ struct status provider_process_start(struct provider_process *p, char *const *ar
     if (fcntl(from, F_SETFL, O_NONBLOCK) != 0) {
         return start_failed(argv[0], errno, msg);
     }
-    const struct child_files files = {
+    const struct child_options files = {
         .fds = {input, to, STDERR_FILENO}, .count = 3, .only = true, .detached = true};
     TRY(child_spawn(argv[0], (const char *const *)argv, &files, &pid, msg));
     *p = (struct provider_process){

@@ -1,5 +1,6 @@
 #include "scheduler/web/dashboard.h"
 
+#include "common/child_spawn.h"
 #include "common/cleanup.h"
 #include "common/hex.h"
 #include "common/mem.h"
@@ -10,7 +11,6 @@
 #include <fcntl.h>
 #include <openssl/rand.h>
 #include <signal.h>
-#include <spawn.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -42,19 +42,13 @@ static void browser_open(struct dashboard *d, const char *address)
     }
     (void)dprintf(fd, "<!doctype html><meta http-equiv=\"refresh\" content=\"0;url=%s\">\n",
                   address);
-    char program[] = "xdg-open";
-    char *argv[] = {program, d->door, NULL};
-    posix_spawnattr_t attributes;
-    sigset_t all;
-    pid_t pid;
-    (void)sigfillset(&all);
-    (void)posix_spawnattr_init(&attributes);
+    const char *const argv[] = {"xdg-open", d->door, NULL};
     /* Ctrl-C is not meant for the browser. */
-    (void)posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSID | POSIX_SPAWN_SETSIGDEF);
-    (void)posix_spawnattr_setsigdefault(&attributes, &all);
+    const struct child_options options = {
+        .detached = true, .keep_mask = true, .reset = CHILD_RESET_ALL};
+    pid_t pid;
     (void)signal(SIGCHLD, SIG_IGN);
-    (void)posix_spawnp(&pid, program, NULL, &attributes, argv, environ);
-    (void)posix_spawnattr_destroy(&attributes);
+    (void)status_is_ok(child_spawn(argv[0], argv, &options, &pid, NULL));
 }
 
 static struct status preview_tell(const struct web_route *route, uint16_t port, struct errmsg *msg)
