@@ -218,6 +218,7 @@ struct status dev_state_write(struct dev *d, struct errmsg *msg)
     dev_path(d, "dev.state", "", state);
     /* The first write claims the directory. Later ones replace the file whole, for its readers. */
     dev_path(d, d->ours ? "dev.state.new" : "dev.state", "", path);
+    /* lint: allow private-replace: the first write creates the file under its final name. */
     AUTO_FILE FILE *f = fopen(path, d->ours ? "we" : "wxe");
     if (f == NULL && errno == EEXIST) {
         return status_fail(msg, STATUS_EXISTS, "another skep dev is starting a cluster at %s",

@@ -386,8 +386,9 @@ static struct status stored_write(struct writing *w, struct bytes data, struct e
     struct payload_store *s = w->store;
     (void)snprintf(w->temporary, sizeof w->temporary, TEMPORARY_PREFIX "%llu",
                    (unsigned long long)atomic_fetch_add(&s->temporary, 1));
-    AUTO_CLOSE int fd =
-        openat(s->folder, w->temporary, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600);
+    /* lint: allow private-replace: tests inject a crash between any two steps. */
+    const int flags = O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC;
+    AUTO_CLOSE int fd = openat(s->folder, w->temporary, flags, 0600);
     int error = fd < 0 ? errno : write_all(s, fd, data);
     error = error == 0 ? payload_fault(s, PAYLOAD_STEP_NAME) : error;
     if (error == 0 && renameat(s->folder, w->temporary, s->folder, w->name) != 0) {

@@ -75,7 +75,14 @@ RULES = [
          "generated code is touched only by the codec beside proto/"),
     Rule("signal-unsafe", C_FILES, re.compile(r"^(tests/|docs/|agent/runners/)"),
          re.compile(r"(?<![\w.>])(?:(?:vfork|system|popen)\s*\(|signal\s*\((?![^()]*\bSIG_(?:IGN|DFL)\s*\)))"),
-         "sigaction, posix_spawn: signal and vfork differ between systems, system and popen run a shell"),
+         "sigaction, child_spawn: signal and vfork differ between systems, system and popen run a shell"),
+    Rule("private-spawn", C_FILES, re.compile(r"^(common/child_spawn\.c|agent/cell/|agent/runners/|tests/|docs/)"),
+         calls("posix_spawn", "posix_spawnp"),
+         "common/child_spawn.h starts programs, so that descriptors and signals are handled in one place"),
+    # Matches a function that creates a file and later renames one.
+    Rule("private-replace", C_FILES, re.compile(r"^(common/file\.c|tests/|docs/)"),
+         re.compile(r"\b(?:O_CREAT|mko?stemps?|fopen)\b(?=(?:(?!\n\}).)*?(?<![\w.>])rename(?:at2?)?\s*\()", re.S),
+         "common/file.h replaces files, syncs them and their directory, and removes the temporary file after a failure"),
 ]
 
 

@@ -94,6 +94,8 @@ class Bans(unittest.TestCase):
             "strtok": "p = strtok(text, s);",
             "malloc": "p = strdup(text);",
             "signal-unsafe": "system(text);",
+            "private-spawn": "posix_spawnp(&pid, name, NULL, NULL, argv, env);",
+            "private-replace": "fd = mkostemp(a, 0);\nrename(a, b);",
         }
         for rule, line in cases.items():
             with self.subTest(rule=rule):
@@ -101,6 +103,15 @@ class Bans(unittest.TestCase):
 
     def test_names_that_only_contain_a_banned_one_pass(self):
         self.assertEqual(findings("cli/a.c", "mem_strdup(p);\nstrtok_r(a, b, c);\nops->malloc(p);\nraft_malloc(3);\n"), [])
+
+    def test_only_the_module_cells_and_runners_spawn(self) -> None:
+        for path in ("common/child_spawn.c", "agent/cell/common/a.c", "agent/runners/http/a.c"):
+            self.assertEqual(findings(path, "posix_spawn(a);\n"), [])
+        self.assertEqual(findings("agent/gpu/a.c", "posix_spawn(a);\n"), ["private-spawn"])
+
+    def test_a_rename_in_another_function_is_no_replacement(self) -> None:
+        text = "void f(void)\n{\n    open(a, O_CREAT);\n}\n\nvoid g(void)\n{\n    rename(a, b);\n}\n"
+        self.assertEqual(findings("cli/a.c", text), [])
 
     def test_comments_and_strings_are_not_code(self):
         self.assertEqual(findings("cli/a.c", '/* strcpy(a, b) */\nchar *s = "malloc(p)";\n// gets(a)\n'), [])
