@@ -2,6 +2,7 @@
 
 #include "common/check.h"
 #include "common/cleanup.h"
+#include "common/file.h"
 #include "common/mem.h"
 
 #include <errno.h>
@@ -293,13 +294,8 @@ struct status pack_write(const struct chunk_files *f, const struct pack *p, stru
                          struct errmsg *msg)
 {
     CHECK(p->fd >= 0);
-    for (size_t done = 0; done < sealed.size;) {
-        ssize_t wrote =
-            pwrite(p->fd, sealed.data + done, sealed.size - done, (off_t)(p->end + done));
-        if (wrote < 0 && errno != EINTR) {
-            return pack_fail(f, &p->id, errno, msg);
-        }
-        done += wrote > 0 ? (size_t)wrote : 0;
+    if (!file_write_at(p->fd, sealed, p->end)) {
+        return pack_fail(f, &p->id, errno, msg);
     }
     write_behind(p, sealed.size);
     return status_ok();

@@ -2,6 +2,7 @@
 
 #include "common/check.h"
 #include "common/cleanup.h"
+#include "common/file.h"
 #include "common/mem.h"
 
 #include <errno.h>
@@ -276,18 +277,10 @@ static struct status state_put(struct putting *p, struct bytes state, struct err
 /* Reads what the file has there; what is missing at its end reads as zeros. */
 static struct status memory_read(int fd, uint64_t at, uint8_t *out, size_t size, struct errmsg *msg)
 {
-    size_t done = 0;
-    while (done < size) {
-        ssize_t got = pread(fd, out + done, size - done, (off_t)(at + done));
-        if (got < 0 && errno != EINTR) {
-            return status_fail(msg, STATUS_IO, "read the memory: %s", strerror(errno));
-        }
-        if (got == 0) {
-            return status_fail(msg, STATUS_IO, "read the memory: it became shorter");
-        }
-        done += got > 0 ? (size_t)got : 0;
-    }
-    return status_ok();
+    const ssize_t got = file_read_at(fd, out, size, at);
+    return got == (ssize_t)size ? status_ok()
+                                : status_fail(msg, STATUS_IO, "read the memory: %s",
+                                              got < 0 ? strerror(errno) : "it became shorter");
 }
 
 /* Chunk by chunk, skipping holes. */

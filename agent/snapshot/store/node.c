@@ -6,6 +6,7 @@
 #include "agent/snapshot/format/state.h"
 #include "agent/snapshot/store/programs.h"
 #include "common/cleanup.h"
+#include "common/file.h"
 #include "common/seal/seal.h"
 #include "common/store/chunks.h"
 
@@ -32,14 +33,8 @@ static struct status file_append(const char *folder, const char *name, struct bu
     char path[PATH_BYTES];
     (void)snprintf(path, sizeof path, "%s/%s", folder, name);
     AUTO_CLOSE int fd = open(path, O_RDONLY | O_CLOEXEC);
-    uint8_t piece[4096];
-    ssize_t n = -1;
-    while (fd >= 0 && (n = read(fd, piece, sizeof piece)) > 0) {
-        TRY(buffer_append(all, piece, (size_t)n));
-    }
-    return n == 0
-               ? status_ok()
-               : status_fail(msg, status_from_errno(errno), "read %s: %s", path, strerror(errno));
+    return fd >= 0 && file_read_all(fd, SIZE_MAX, all) ? status_ok()
+                                                       : file_error(msg, "read", path);
 }
 
 /* The content of the files, as the first digits of its digest. names ends with NULL. */
@@ -172,10 +167,10 @@ static struct status secret_make(const char *path, struct snapshot_secret *out, 
     (void)snprintf(temporary, sizeof temporary, "%s.new", path);
     (void)unlink(temporary);
     TRY(status_prefix(msg, seal_key_make(&key), "random bytes for a key"));
-    AUTO_CLOSE int fd = open(temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    if (fd < 0 || write(fd, key.v, sizeof key.v) != (ssize_t)sizeof key.v || fsync(fd) != 0 ||
-        rename(temporary, path) != 0) {
-        return status_fail(msg, status_from_errno(errno), "write %s: %s", path, strerror(errno));
+    AUTO_DRAFT struct file_draft d = {0};
+    if (!file_draft_open(&d, AT_FDCWD, path, temporary, 0600) ||
+        !file_draft_commit(&d, bytes_of(key.v, sizeof key.v), FILE_SYNCED)) {
+        return file_error(msg, "write", path);
     }
     memcpy(out->bytes, key.v, sizeof out->bytes);
     return status_ok();

@@ -8,6 +8,7 @@
 
 #include "common/check.h"
 #include "common/cleanup.h"
+#include "common/file.h"
 #include "common/mem.h"
 
 #include <errno.h>
@@ -105,17 +106,12 @@ struct status sealed_read(const struct reading *r, int fd, const struct stored_c
                    ? pack_fail(r, c, STATUS_CORRUPT, "the file is missing", msg)
                    : pack_fail(r, c, status_from_errno(errno), strerror(errno), msg);
     }
-    for (size_t done = 0; done < c->size;) {
-        ssize_t got = pread(fd, out + done, c->size - done, (off_t)(c->offset + done));
-        if (got == 0) {
-            return pack_fail(r, c, STATUS_CORRUPT, "the file is truncated", msg);
-        }
-        if (got < 0 && errno != EINTR) {
-            return pack_fail(r, c, status_from_errno(errno), strerror(errno), msg);
-        }
-        done += got > 0 ? (size_t)got : 0;
+    const ssize_t got = file_read_at(fd, out, c->size, c->offset);
+    if (got < 0) {
+        return pack_fail(r, c, status_from_errno(errno), strerror(errno), msg);
     }
-    return status_ok();
+    return (size_t)got == c->size ? status_ok()
+                                  : pack_fail(r, c, STATUS_CORRUPT, "the file is truncated", msg);
 }
 
 static int lane_pack(struct lane *l, uint32_t number)
@@ -169,14 +165,11 @@ static struct status memory_write(int fd, const uint8_t *content, size_t size, u
         while (to < size && (size - to < PAGE_BYTES || !is_zero_page(content + to))) {
             to += size - to < PAGE_BYTES ? size - to : PAGE_BYTES;
         }
-        while (from < to) {
-            ssize_t wrote = pwrite(fd, content + from, to - from, (off_t)(at + from));
-            if (wrote < 0 && errno != EINTR) {
-                return status_fail(msg, errno == ENOSPC ? STATUS_NOMEM : status_from_errno(errno),
-                                   "write the memory: %s", strerror(errno));
-            }
-            from += wrote > 0 ? (size_t)wrote : 0;
+        if (!file_write_at(fd, bytes_of(content + from, to - from), at + from)) {
+            return status_fail(msg, errno == ENOSPC ? STATUS_NOMEM : status_from_errno(errno),
+                               "write the memory: %s", strerror(errno));
         }
+        from = to;
     }
     return status_ok();
 }

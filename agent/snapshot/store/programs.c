@@ -3,6 +3,7 @@
 #include "agent/snapshot/store/pip_record.h"
 #include "common/arena.h"
 #include "common/cleanup.h"
+#include "common/file.h"
 #include "common/mem.h"
 #include "common/store/chunks.h"
 
@@ -222,20 +223,14 @@ static struct status content_sum(const struct look *l, struct program *p, struct
         return status_ok();
     }
     TRY(buffer_reserve(content, size));
-    AUTO_CLOSE int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
-    if (fd < 0) {
+    const ssize_t got =
+        file_read_path(AT_FDCWD, path, O_NOFOLLOW | O_NONBLOCK, content->data, size);
+    if (got < 0) {
         return is_missing(errno) ? status_ok() : status_of(status_from_errno(errno));
     }
-    ssize_t n = 1;
-    while (n > 0 && content->size < size) {
-        n = read(fd, content->data + content->size, size - content->size);
-        content->size += n > 0 ? (size_t)n : 0;
-    }
-    if (n < 0 && is_missing(errno)) {
-        return status_ok();
-    }
+    content->size = (size_t)got;
     const struct bytes all = bytes_of(content->data, content->size);
-    TRY(n < 0 ? status_of(status_from_errno(errno)) : digest_of(&all, 1, &p->sum));
+    TRY(digest_of(&all, 1, &p->sum));
     p->summed = true;
     return status_ok();
 }
