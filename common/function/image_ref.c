@@ -42,8 +42,3 @@ uint32_t image_chunks_count(uint64_t bytes)
 {
     return (uint32_t)((bytes + IMAGE_CHUNK_BYTES - 1) / IMAGE_CHUNK_BYTES);
 }
-
-uint32_t image_lists_count(uint64_t bytes)
-{
-    return (image_chunks_count(bytes) + IMAGE_LIST_CHUNKS - 1) / IMAGE_LIST_CHUNKS;
-}

@@ -41,9 +41,7 @@ NODISCARD struct status image_ref_parse(const char *text, struct image_ref *out,
 /* NAME@sha256:DIGEST */
 void image_ref_format(const char *name, const struct digest *digest, char out[IMAGE_REF_BYTES]);
 
-/* How many fixed-size chunks, and how many chunks of their digests, an image of so many bytes
- * has. */
+/* How many fixed-size chunks an image of so many bytes has. */
 uint32_t image_chunks_count(uint64_t bytes);
-uint32_t image_lists_count(uint64_t bytes);
 
 #endif
