@@ -11,6 +11,7 @@
 #include "agent/egress/rtnl.h"
 #include "common/check.h"
 #include "common/cleanup.h"
+#include "common/file.h"
 #include "common/log.h"
 #include "common/mem.h"
 
@@ -34,11 +35,9 @@ void egress_path_of(const struct egress_host *h, const char *name, const char *s
 
 static struct status text_write(const char *path, const void *text, size_t size, struct errmsg *msg)
 {
-    AUTO_CLOSE int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0644);
-    if (fd < 0 || write(fd, text, size) != (ssize_t)size) {
-        return status_fail(msg, status_from_errno(errno), "write %s: %s", path, strerror(errno));
-    }
-    return status_ok();
+    const bool written =
+        file_write_path(AT_FDCWD, path, O_CREAT | O_TRUNC | O_NOFOLLOW, 0644, bytes_of(text, size));
+    return written ? status_ok() : file_error(msg, "write", path);
 }
 
 static void count_one(void *arg, const char *id)
@@ -545,8 +544,7 @@ struct status egress_host_clear(const char *data, struct errmsg *msg)
     egress_host_each(&h, clear_one, &c);
     TRY(c.status);
     egress_path_of(&h, "table", "", path);
-    AUTO_CLOSE int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
-    if (fd < 0 || read(fd, table, sizeof table - 1) <= 0) {
+    if (file_read_path(AT_FDCWD, path, O_NOFOLLOW, table, sizeof table - 1) <= 0) {
         return status_ok(); /* there never was one */
     }
     return table_remove(&h, table, msg);

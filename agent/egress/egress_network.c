@@ -5,10 +5,10 @@
 #include "agent/egress/netns.h"
 #include "agent/egress/rtnl.h"
 #include "common/cleanup.h"
+#include "common/file.h"
 #include "common/log.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <ifaddrs.h>
 #include <netpacket/packet.h>
 #include <string.h>
@@ -60,8 +60,7 @@ bool egress_cell_find(const struct egress_host *h, const char *id, struct egress
     }
     egress_link_of(&cell.place.cell4, cell.place.link);
     egress_path_of(h, id, ".nft", path);
-    AUTO_CLOSE int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
-    ssize_t n = fd < 0 ? 0 : read(fd, text, sizeof text);
+    ssize_t n = file_read_path(AT_FDCWD, path, O_NOFOLLOW, text, sizeof text);
     struct status s = egress_cell_read(bytes_of(text, n > 0 ? (size_t)n : 0), out, &msg);
     if (!status_is_ok(s) || strcmp(out->place.link, cell.place.link) != 0) {
         LOG_ERROR("cannot read the rules of a cell's network: its egress is blocked",

@@ -2,17 +2,14 @@
 #include "agent/instance/instance_files.h"
 
 #include "agent/instance/attempt_file.h"
-#include "common/cleanup.h"
+#include "common/file.h"
 #include "common/function/image_ref.h"
 #include "common/function/manifest_limits.h"
 #include "common/json_buffer.h"
 
-#include <errno.h>
-#include <fcntl.h>
 #include <jansson.h>
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
 void instance_meta_of(const struct start *s, const char *cgroup, struct instance_meta *out)
 {
@@ -223,33 +220,18 @@ struct status instance_meta_decode(struct bytes json, struct instance_meta *out,
     return s;
 }
 
-static struct status file_write(const char *folder, const char *name, const struct buffer *text,
-                                struct errmsg *msg)
-{
-    char path[INSTANCE_PATH_BYTES_MAX];
-    (void)snprintf(path, sizeof path, "%s/%s", folder, name);
-    AUTO_CLOSE int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0600);
-    if (fd < 0) {
-        return status_fail(msg, status_from_errno(errno), "open %s: %s", path, strerror(errno));
-    }
-    for (size_t done = 0; done < text->size;) {
-        ssize_t n = write(fd, text->data + done, text->size - done);
-        if (n < 0) {
-            return status_fail(msg, status_from_errno(errno), "write %s: %s", path,
-                               strerror(errno));
-        }
-        done += (size_t)n;
-    }
-    return status_ok();
-}
-
 struct status instance_meta_write(const char *folder, const struct instance_meta *meta,
                                   struct errmsg *msg)
 {
     struct buffer json = {0};
     struct status status = instance_meta_encode(meta, &json);
     if (status_is_ok(status)) {
-        status = file_write(folder, "meta.json", &json, msg);
+        char path[INSTANCE_PATH_BYTES_MAX];
+        (void)snprintf(path, sizeof path, "%s/meta.json", folder);
+        if (!file_write_path(AT_FDCWD, path, O_CREAT | O_TRUNC | O_NOFOLLOW, 0600,
+                             bytes_of(json.data, json.size))) {
+            status = file_error(msg, "write", path);
+        }
     }
     buffer_close(&json);
     return status;
@@ -259,14 +241,8 @@ struct status instance_meta_read(const char *folder, struct instance_meta *out, 
 {
     char path[INSTANCE_PATH_BYTES_MAX];
     (void)snprintf(path, sizeof path, "%s/meta.json", folder);
-    AUTO_CLOSE int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
-    if (fd < 0) {
-        return status_fail(msg, status_from_errno(errno), "open %s: %s", path, strerror(errno));
-    }
     char text[INSTANCE_META_BYTES_MAX + 1];
-    ssize_t n = pread(fd, text, sizeof text, 0);
-    if (n < 0) {
-        return status_fail(msg, status_from_errno(errno), "read %s: %s", path, strerror(errno));
-    }
-    return instance_meta_decode(bytes_of(text, (size_t)n), out, msg);
+    ssize_t n = file_read_path(AT_FDCWD, path, O_NOFOLLOW, text, sizeof text);
+    return n < 0 ? file_error(msg, "read", path)
+                 : instance_meta_decode(bytes_of(text, (size_t)n), out, msg);
 }

@@ -4,6 +4,7 @@
 #include "agent/cell/common/cell_usage.h"
 #include "common/check.h"
 #include "common/cleanup.h"
+#include "common/file.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -21,8 +22,7 @@ enum { MAKE_TRIES_MAX = 8, ROOM_TRIES_MAX = 100, CLOSE_PAUSE_MS = 1 };
 struct status cgroup_file_write(const struct cgroup_place *p, const char *file, const char *text,
                                 struct errmsg *msg)
 {
-    AUTO_CLOSE int fd = openat(p->fd, file, O_WRONLY | O_CLOEXEC);
-    if (fd < 0 || write(fd, text, strlen(text)) != (ssize_t)strlen(text)) {
+    if (!file_write_setting(p->fd, file, text)) {
         return status_fail(msg, status_from_errno(errno), "%s/%s: %s", p->dir, file,
                            strerror(errno));
     }
@@ -76,7 +76,7 @@ static struct status v2_room_make(const char *top, struct errmsg *msg)
         return status_ok();
     }
     (void)snprintf(procs, sizeof procs, "%s/init/cgroup.procs", top);
-    for (int i = 0; i < ROOM_TRIES_MAX && cgroup_file_read(fd, "cgroup.procs", list, sizeof list);
+    for (int i = 0; i < ROOM_TRIES_MAX && file_read_text(fd, "cgroup.procs", 0, list, sizeof list);
          i++) {
         if (list[0] == '\0') {
             return status_ok();
@@ -330,7 +330,7 @@ static uint64_t number_read(const struct cgroup_place *p, const char *file)
 {
     char text[FILE_BYTES_MAX];
     uint64_t value = 0;
-    if (!cgroup_file_read(p->fd, file, text, sizeof text) ||
+    if (!file_read_text(p->fd, file, 0, text, sizeof text) ||
         sscanf(text, "%" SCNu64, &value) != 1) {
         return 0;
     }
@@ -341,7 +341,7 @@ static uint64_t keyed_read(const struct cgroup_place *p, const char *file, const
 {
     char text[FILE_BYTES_MAX];
     uint64_t value = 0;
-    if (!cgroup_file_read(p->fd, file, text, sizeof text) || !cell_usage_find(text, key, &value)) {
+    if (!file_read_text(p->fd, file, 0, text, sizeof text) || !cell_usage_find(text, key, &value)) {
         return 0;
     }
     return value;

@@ -11,8 +11,6 @@ extern const char *const cgroup_controllers[CGROUP_CONTROLLERS_COUNT_]; /* their
 const char *cgroup_v1_name(size_t controller);
 /* True when the list, separated by any of `separators`, has the word. */
 bool cgroup_list_has(const char *list, const char *separators, const char *word);
-/* Reads a small file below a directory, NUL-terminated. Sets errno on failure. */
-bool cgroup_file_read(int folder_fd, const char *file, char *text, size_t text_size);
 
 /* ---- cgroup.c ---- */
 struct status cgroup_file_write(const struct cgroup_place *p, const char *file, const char *text,

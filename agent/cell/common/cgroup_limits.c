@@ -2,6 +2,7 @@
 #include "agent/cell/common/cgroup_internal.h"
 
 #include "common/cleanup.h"
+#include "common/file.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -52,7 +53,7 @@ static struct status disks_limit(const struct cgroup_place *p, const char *const
         }
         if (disks++ == DISKS_MAX) {
             s = status_fail(msg, STATUS_LIMIT, "more than %d disks", DISKS_MAX);
-        } else if (!cgroup_file_read(dirfd(dir), path, number, sizeof number)) {
+        } else if (!file_read_text(dirfd(dir), path, 0, number, sizeof number)) {
             s = status_fail(msg, STATUS_IO, "/sys/block/%s: %s", path, strerror(errno));
         }
         number[strcspn(number, "\n")] = '\0';

@@ -2,6 +2,7 @@
 #include "agent/cell/common/cgroup_internal.h"
 
 #include "common/cleanup.h"
+#include "common/file.h"
 #include "common/mem.h"
 
 #include <assert.h>
@@ -134,30 +135,6 @@ bool cgroup_own_parse(const char *text, const char *mount, char out[CGROUP_MOUNT
     return used > 0 && used < CGROUP_MOUNT_BYTES_MAX;
 }
 
-bool cgroup_file_read(int folder_fd, const char *file, char *text, size_t text_size)
-{
-    AUTO_CLOSE int fd = openat(folder_fd, file, O_RDONLY | O_CLOEXEC);
-    if (fd < 0) {
-        return false;
-    }
-    size_t size = 0;
-    while (size + 1 < text_size) {
-        ssize_t n = read(fd, text + size, text_size - 1 - size);
-        if (n < 0 && errno == EINTR) {
-            continue;
-        }
-        if (n < 0) {
-            return false;
-        }
-        if (n == 0) {
-            break;
-        }
-        size += (size_t)n;
-    }
-    text[size] = '\0';
-    return true;
-}
-
 bool cgroup_is_handed_over(const char *group, const char *text)
 {
     static const char *const names[] = {"trusted.delegate", "user.delegate"};
@@ -195,7 +172,7 @@ static void own_group_take(struct cgroup_mounts *found)
     char group[CGROUP_MOUNT_BYTES_MAX];
     bool root = geteuid() == 0;
     if ((root || access(found->v2, W_OK) != 0) &&
-        cgroup_file_read(AT_FDCWD, "/proc/self/cgroup", text, sizeof text) &&
+        file_read_text(AT_FDCWD, "/proc/self/cgroup", 0, text, sizeof text) &&
         cgroup_own_parse(text, found->v2, group) &&
         (root ? cgroup_is_handed_over(group, text) : access(group, W_OK) == 0)) {
         cgroup_follow_apart(group);
@@ -210,7 +187,7 @@ struct status cgroup_mounts_find(struct cgroup_mounts *out, struct errmsg *msg)
     if (text == NULL) {
         return status_of(STATUS_NOMEM);
     }
-    if (!cgroup_file_read(AT_FDCWD, "/proc/self/mountinfo", text, MOUNTINFO_BYTES_MAX)) {
+    if (!file_read_text(AT_FDCWD, "/proc/self/mountinfo", 0, text, MOUNTINFO_BYTES_MAX)) {
         mem_free(text);
         return status_fail(msg, STATUS_IO, "read /proc/self/mountinfo: %s", strerror(errno));
     }
@@ -222,7 +199,7 @@ struct status cgroup_mounts_find(struct cgroup_mounts *out, struct errmsg *msg)
         char controllers[FILE_BYTES_MAX];
         AUTO_CLOSE int fd = open(found.v2, O_PATH | O_DIRECTORY | O_CLOEXEC);
         if (fd >= 0 &&
-            cgroup_file_read(fd, "cgroup.controllers", controllers, sizeof controllers)) {
+            file_read_text(fd, "cgroup.controllers", 0, controllers, sizeof controllers)) {
             cgroup_mounts_add_v2(&found, controllers);
         }
     }

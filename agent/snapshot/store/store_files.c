@@ -2,6 +2,7 @@
 #include "agent/snapshot/store/store_internal.h"
 
 #include "common/cleanup.h"
+#include "common/file.h"
 #include "common/mem.h"
 
 #include <errno.h>
@@ -17,24 +18,12 @@ struct status store_file_fail(const struct snapshot_store *s, const char *name, 
     return status_fail(msg, status_from_errno(error), "%s/%s: %s", s->path, name, strerror(error));
 }
 
-static int write_all(int fd, struct bytes data)
-{
-    for (size_t done = 0; done < data.size;) {
-        ssize_t wrote = write(fd, data.data + done, data.size - done);
-        if (wrote < 0 && errno != EINTR) {
-            return -1;
-        }
-        done += wrote > 0 ? (size_t)wrote : 0;
-    }
-    return fsync(fd);
-}
-
 struct status store_write(struct snapshot_store *s, const char *name, struct bytes data,
                           struct errmsg *msg)
 {
     AUTO_CLOSE int fd =
         openat(s->folder, name, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0600);
-    if (fd < 0 || write_all(fd, data) != 0) {
+    if (fd < 0 || !file_write(fd, data) || fsync(fd) != 0) {
         struct status st = store_file_fail(s, name, errno, msg);
         (void)unlinkat(s->folder, name, 0);
         return st;
@@ -55,22 +44,12 @@ struct status store_read(const struct snapshot_store *s, const char *name, size_
     if (!S_ISREG(st.st_mode) || st.st_size < 0 || (uint64_t)st.st_size > max) {
         return status_fail(msg, STATUS_CORRUPT, "%s/%s: wrong file type", s->path, name);
     }
-    size_t size = (size_t)st.st_size;
-    if (!status_is_ok(buffer_reserve(out, size))) {
-        return status_fail(msg, STATUS_NOMEM, "%s/%s: out of memory", s->path, name);
+    /* A file that was truncated meanwhile fails to decrypt. */
+    if (file_read_all(fd, (size_t)st.st_size, out)) {
+        return status_ok();
     }
-    while (size > 0) {
-        ssize_t got = read(fd, out->data + out->size, size);
-        if (got < 0 && errno != EINTR) {
-            return store_file_fail(s, name, errno, msg);
-        }
-        if (got == 0) {
-            break; /* Cut meanwhile: it does not open. */
-        }
-        out->size += got > 0 ? (size_t)got : 0;
-        size -= got > 0 ? (size_t)got : 0;
-    }
-    return status_ok();
+    return errno == ENOMEM ? status_fail(msg, STATUS_NOMEM, "%s/%s: out of memory", s->path, name)
+                           : store_file_fail(s, name, errno, msg);
 }
 
 /* ---- The index ---- */
