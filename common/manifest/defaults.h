@@ -1,5 +1,5 @@
 /* `functions` in skep.yaml: gives each function the top-level keys as defaults. Private to
- * manifest/.
+ * common/manifest/.
  *
  * Thread: any; no shared state. */
 #ifndef COMMON_MANIFEST_DEFAULTS_H

@@ -1,4 +1,4 @@
-/* The rules that involve more than one manifest key. Private to manifest/.
+/* The rules that involve more than one manifest key. Private to common/manifest/.
  *
  * Thread: any; no shared state. */
 #ifndef COMMON_MANIFEST_RULES_H

@@ -125,8 +125,6 @@ void core_free(struct core *c)
     mem_free(c);
 }
 
-/* ---- Small things ---- */
-
 /* ---- Peers and messages ---- */
 
 void core_peer_open(struct core *c, struct core_time now, uint64_t peer, const struct identity *who)
@@ -492,7 +490,7 @@ void core_tick(struct core *c, struct core_time now)
     uploads_tick(c, now);
 }
 
-/* ---- State in and out ---- */
+/* ---- Statistics and lookups ---- */
 
 struct core_stats core_stats(const struct core *c)
 {

@@ -51,7 +51,7 @@ static struct status core_propose(void *data, uint64_t ticket, const struct comm
     struct buffer bytes = {0};
     struct status status = command_encode(c, &bytes);
     if (status_is_ok(status)) {
-        status = core_env_propose(s, ticket, c->type, bytes_of(bytes.data, bytes.size));
+        status = seals_propose(s, ticket, c->type, bytes_of(bytes.data, bytes.size));
     }
     buffer_close(&bytes);
     return status;

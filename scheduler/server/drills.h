@@ -17,7 +17,4 @@ void drills_tick(struct server *s, struct core_time now);
 /* Call it after the core is freed, which ends the steps that wait for the log. */
 void drills_close(struct server *s);
 
-/* exercise_metrics.c: appends the families by exercise. NOMEM; what was appended stays. */
-NODISCARD struct status exercise_metrics_print(const struct core *c, struct buffer *out);
-
 #endif

@@ -29,8 +29,6 @@ static bool is_in(const char *function, const struct name *space)
     return strcmp(own.text, space->text) == 0;
 }
 
-/* ---- What nodes have ---- */
-
 /* ---- What a deletion waits for ---- */
 
 static struct status instance_lives(const struct name *space, const char *function,

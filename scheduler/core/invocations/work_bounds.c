@@ -257,8 +257,6 @@ struct status work_bounds_request(struct core *c, struct core_time now, const st
                              n->name.text);
 }
 
-/* ---- Outputs ---- */
-
 void core_submit_work(struct core *c, struct core_time now, const struct command *cmd,
                       const char *user, core_done done, void *data)
 {
@@ -273,6 +271,8 @@ void core_submit_work(struct core *c, struct core_time now, const struct command
     }
     submit_admitted_work(c, now, cmd, user, done, data);
 }
+
+/* ---- Outputs ---- */
 
 void work_bounds_round(struct core *c, const struct function_state *f)
 {

@@ -122,7 +122,7 @@ static inline uint32_t revision_state_staying(const struct revision_state *s)
     return s->ready - s->leaving + s->starting;
 }
 
-/* So many awake functions are served without waiting for the next round. */
+/* Up to this many awake functions are served without waiting for the next round. */
 enum { AWAKE_AT_ONCE_MAX = 64 };
 
 struct function_state *function_state_find(const struct core *c, const char *name);

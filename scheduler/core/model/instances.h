@@ -63,7 +63,7 @@ struct instance {
     struct instance *free_prev, *free_next;
     struct instance **free_list; /* which list that is, while in_free */
     struct instance *shelf_prev, *shelf_next;
-    struct wheel_entry watch; /* when instance_watch.c looks at it */
+    struct wheel_entry watch; /* when instance_deadlines.c checks it */
     uint64_t sequence;        /* grows in the order in which this leader learns of instances */
     uint64_t created_us, used_us, stop_sent_us, startup_us;
     /* keep_warm.c, until the instance is used again */

@@ -3,7 +3,6 @@
 #include "proto/volumes.h"
 #include "scheduler/core/access/access_rows.h"
 #include "scheduler/core/base/core_internal.h"
-#include "scheduler/core/cluster/namespace_deletions.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/namespace_states.h"

@@ -5,7 +5,6 @@
 
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/base/decisions.h"
-#include "scheduler/core/cluster/namespace_deletions.h"
 #include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/invocations/dispatch.h"
 #include "scheduler/core/invocations/durable.h"

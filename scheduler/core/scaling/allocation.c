@@ -4,7 +4,6 @@
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
-#include "scheduler/core/rounds.h"
 #include "scheduler/core/scaling/claim_queue.h"
 #include "scheduler/core/scaling/idle_cpu.h"
 #include "scheduler/core/scaling/preemption.h"

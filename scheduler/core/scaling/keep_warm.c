@@ -3,7 +3,6 @@
 #include "proto/snapshot_costs.h"
 #include "scheduler/core/base/clock.h"
 #include "scheduler/core/base/core_internal.h"
-#include "scheduler/core/invocations/schedules.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/node_snapshots.h"

@@ -5,7 +5,6 @@
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/submit.h"
-#include "scheduler/core/rounds.h"
 #include "scheduler/core/scaling/release_split.h"
 #include "scheduler/core/scaling/release_starts.h"
 #include "scheduler/core/scaling/start_failures.h"

@@ -4,7 +4,6 @@
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/revision_notes.h"
 #include "scheduler/core/model/submit.h"
-#include "scheduler/core/rounds.h"
 
 #include <string.h>
 

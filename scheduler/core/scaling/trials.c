@@ -17,7 +17,6 @@
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/base/decisions.h"
 #include "scheduler/core/invocations/attempts.h"
-#include "scheduler/core/invocations/durable.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/revision_notes.h"

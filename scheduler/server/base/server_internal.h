@@ -402,6 +402,8 @@ NODISCARD struct status function_metrics_print(const struct core *c, struct core
 NODISCARD struct status pool_metrics_print(const struct core *c, struct buffer *out);
 /* namespace_metrics.c: the same by namespace. */
 NODISCARD struct status namespace_metrics_print(const struct core *c, struct buffer *out);
+/* exercise_metrics.c: appends the families by exercise. NOMEM; what was appended stays. */
+NODISCARD struct status exercise_metrics_print(const struct core *c, struct buffer *out);
 
 /* members_dial.c */
 /* Dials the current members, and stops dialling former members. */

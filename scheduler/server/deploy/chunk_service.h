@@ -19,8 +19,8 @@ static inline const struct digest *digest_at(struct bytes digests, size_t i)
 }
 
 /* Appends the digests of the list that the store lacks. The other chunks are protected from garbage
- * collection for a while, if they fit the asker's namespace (core/uploads.h). function may be
- * empty. NOMEM. */
+ * collection for a while, if they fit the asker's namespace (core/cluster/uploads.h). function may
+ * be empty. NOMEM. */
 NODISCARD struct status chunks_missing(struct server *s, const struct session *from,
                                        const char *function, struct bytes digests,
                                        struct buffer *out);

@@ -412,8 +412,8 @@ struct status seals_hold(struct server *s, uint64_t ticket, enum command_type ty
     return status_ok();
 }
 
-struct status core_env_propose(struct server *s, uint64_t ticket, enum command_type type,
-                               struct bytes command)
+struct status seals_propose(struct server *s, uint64_t ticket, enum command_type type,
+                            struct bytes command)
 {
     struct bytes entry;
     if (seals_wait(s, type)) {
@@ -430,8 +430,7 @@ static void held_release(struct server *s)
     size_t count = k->held_count;
     for (size_t i = 0; i < count; i++) {
         struct held *h = &k->held[i];
-        struct status status =
-            core_env_propose(s, h->ticket, h->type, bytes_of(h->command, h->size));
+        struct status status = seals_propose(s, h->ticket, h->type, bytes_of(h->command, h->size));
         if (!status_is_ok(status)) {
             core_proposed(s->core, server_now(s), h->ticket, status, 0);
         }

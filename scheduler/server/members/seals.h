@@ -49,6 +49,9 @@ void seals_close(struct server *s);
  * seals_wait. */
 NODISCARD struct status seals_seal_entry(struct server *s, enum command_type type,
                                          struct bytes command, struct bytes *entry);
+/* Proposes an encoded command, sealed where the cluster has a key. */
+NODISCARD struct status seals_propose(struct server *s, uint64_t ticket, enum command_type type,
+                                      struct bytes command);
 /* The first data key is not there yet: what is proposed now is held until then (seals_hold). */
 bool seals_wait(const struct server *s, enum command_type type);
 NODISCARD struct status seals_hold(struct server *s, uint64_t ticket, enum command_type type,
@@ -96,8 +99,5 @@ NODISCARD struct status seals_restore(struct server *s, struct bytes stored, str
 void seals_tell_agent(struct server *s, struct session *agent);
 /* Sends the secrets to all agents. Call it after a new data key. */
 void seals_tell_agents(struct server *s);
-/* Proposes an encoded command, sealed where the cluster has a key. */
-NODISCARD struct status core_env_propose(struct server *s, uint64_t ticket, enum command_type type,
-                                         struct bytes command);
 
 #endif

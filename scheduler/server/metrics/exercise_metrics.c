@@ -1,6 +1,6 @@
 /* The metrics of exercises. Every scheduler has them, so that they outlast the loss of the leader,
  * which many exercises cause. Names of exercises and functions need no escapes. */
-#include "scheduler/server/drills.h"
+#include "scheduler/server/base/server_internal.h"
 #include "scheduler/state/exercises.h"
 
 #include <inttypes.h>

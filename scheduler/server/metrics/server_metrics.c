@@ -6,7 +6,6 @@
 #include "scheduler/server/archive/backups_internal.h"
 #include "scheduler/server/archive/surveys.h"
 #include "scheduler/server/base/server_internal.h"
-#include "scheduler/server/drills.h"
 #include "scheduler/server/metrics/vuln_metrics.h"
 #include "scheduler/state/access_reviews.h"
 
