@@ -365,7 +365,6 @@ NODISCARD struct status network_range_parse(const char *text, bool v6, struct ip
                                             struct errmsg *msg);
 NODISCARD struct status network_resolver_parse(const char *text, struct ip_range *out,
                                                struct errmsg *msg);
-void network_defaults(struct config_network *n);
 /* What is wrong with advertise; NULL: nothing. */
 const char *agent_advertise_fault(const struct agent_config *c);
 

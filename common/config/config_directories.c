@@ -15,6 +15,9 @@ static struct status namespace_parse(const struct yamlnode *n, void *name, struc
 }
 
 /* clang-format off */
+_Static_assert(CONFIG_DIRECTORIES_MAX == 32 && CONFIG_DIRECTORY_NAMESPACES_MAX == 64,
+               "the rows name these limits in `expected`");
+
 #define RECORD struct config_directory
 const struct config_key config_directory_keys[] = {
     {KEY("path", path), PATH, .needs_value = true, .default_help = "required",

@@ -100,15 +100,3 @@ const char *agent_advertise_fault(const struct agent_config *c)
     }
     return NULL;
 }
-
-void network_defaults(struct config_network *n)
-{
-    *n = (struct config_network){
-        .bandwidth = CONFIG_BANDWIDTH_DEFAULT,
-        .connections = CONFIG_CELL_CONNECTIONS_DEFAULT,
-    };
-    struct status s = network_range_parse(CONFIG_RANGE_DEFAULT, false, &n->range, NULL);
-    CHECK(status_is_ok(s));
-    s = network_range_parse(CONFIG_RANGE6_DEFAULT, true, &n->range6, NULL);
-    CHECK(status_is_ok(s));
-}

@@ -72,7 +72,7 @@ static const struct config_key web_keys[] = {
     {KEY("functions.listen", functions_listen), LISTEN,
      .help = "For `skep dev`: address for plain HTTP on loopback"},
     {KEY("functions.token_file", functions_token_file), PATH,
-     .help = "For `skep dev`: the token behind the `skep_key` of `functions.listen`"},
+     .help = "For `skep dev`: file with the token that a URL's `skep_key` stands for"},
 
     {KEY("acme.webroot", acme_webroot), PATH,
      .help = "Directory for [ACME challenges](../guides/web-endpoints.md#acme)"},

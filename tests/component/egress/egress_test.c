@@ -9,6 +9,7 @@
 #include <cmocka.h>
 
 #include "agent/egress/egress.h"
+#include "tests/lib/network_defaults.h"
 
 #include <net/if.h>
 #include <sched.h>

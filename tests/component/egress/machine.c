@@ -2,6 +2,7 @@
 
 #include "agent/egress/netns.h"
 #include "agent/egress/nft.h"
+#include "tests/lib/network_defaults.h"
 
 #include <arpa/inet.h>
 #include <dirent.h>

@@ -2,6 +2,7 @@
  * same. */
 #include "agent/egress/egress_rules.h"
 #include "common/check.h"
+#include "tests/lib/network_defaults.h"
 
 #include <string.h>
 

@@ -2,6 +2,7 @@
  * breaks out of its line in the text for nft. */
 #include "agent/egress/egress_rules.h"
 #include "common/check.h"
+#include "tests/lib/network_defaults.h"
 
 #include <string.h>
 

@@ -7,6 +7,7 @@
 #include <cmocka.h>
 
 #include "agent/egress/egress_rules.h"
+#include "tests/lib/network_defaults.h"
 
 #include <string.h>
 
