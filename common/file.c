@@ -26,12 +26,13 @@ static bool fail_with(int error)
 static ssize_t read_fully(int fd, uint8_t *out, size_t size, const uint64_t *offset)
 {
     size_t done = 0;
-    for (ssize_t n = 1; n != 0 && done<size; done += n> 0 ? (size_t)n : 0) {
+    for (ssize_t n = 1; n != 0 && done < size;) {
         n = offset == NULL ? read(fd, out + done, size - done)
                            : pread(fd, out + done, size - done, (off_t)(*offset + done));
         if (n < 0 && errno != EINTR) {
             return -1;
         }
+        done += n > 0 ? (size_t)n : 0;
     }
     return (ssize_t)done;
 }
@@ -178,7 +179,9 @@ bool file_draft_commit(struct file_draft *d, struct bytes data, enum file_durabi
     }
     d->path = NULL;
     (void)close(d->fd);
-    return durability == FILE_UNSYNCED || file_sync_name(d->dir, path);
+    /* An unreadable directory cannot be synced, and some file systems sync no directories. */
+    return durability == FILE_UNSYNCED || file_sync_name(d->dir, path) || errno == EACCES ||
+           errno == EINVAL;
 }
 
 void file_draft_close(struct file_draft *d)

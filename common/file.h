@@ -43,9 +43,9 @@ NODISCARD int file_in_memory(const char *name, struct bytes data);
 /* Makes the name `path` durable by syncing the directory that contains it. */
 NODISCARD bool file_sync_name(int dir, const char *path);
 
-/* Replaces or creates a file atomically and durably, with mode 0600 or with a wider mode that the
- * umask does not reduce. A failure leaves no temporary file. It also leaves the old content, unless
- * the last step failed, which syncs the directory. */
+/* Replaces or creates a file atomically and durably. The umask applies only to mode 0600. A failure
+ * leaves no temporary file. It also leaves the old content, unless the last step failed, which
+ * syncs the directory where that is possible. */
 NODISCARD struct status file_replace(const char *path, mode_t mode, struct bytes data,
                                      struct errmsg *msg);
 
@@ -59,8 +59,8 @@ struct file_draft {
 
 enum file_durability { FILE_SYNCED, FILE_UNSYNCED };
 
-/* Creates the file `temporary`, which must not exist. If that is NULL, the name is PATH.XXXXXX, the
- * mode is as for file_replace, and dir must be AT_FDCWD. */
+/* Creates the file `temporary`, which must not exist, under the umask. If `temporary` is NULL, the
+ * name is PATH.XXXXXX, the mode is as for file_replace, and dir must be AT_FDCWD. */
 NODISCARD bool file_draft_open(struct file_draft *d, int dir, const char *path,
                                const char *temporary, mode_t mode);
 /* Appends the data, and renames the temporary file to its path. */

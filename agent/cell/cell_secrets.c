@@ -60,6 +60,7 @@ static bool file_has(int folder_fd, const struct secret_entry *e)
 static struct status file_put(int folder_fd, const struct secret_entry *e, struct errmsg *msg)
 {
     AUTO_DRAFT struct file_draft d = {0};
+    (void)unlinkat(folder_fd, NEW_FILE, 0);
     if (file_draft_open(&d, folder_fd, e->name.text, NEW_FILE, 0400) &&
         file_draft_commit(&d, e->value, FILE_UNSYNCED)) {
         return status_ok();

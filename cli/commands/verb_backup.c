@@ -8,7 +8,6 @@
 #include "common/file.h"
 #include "common/json_buffer.h"
 #include "common/mem.h"
-#include "common/pki/pki.h"
 
 #include <errno.h>
 #include <fcntl.h>

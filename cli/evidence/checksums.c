@@ -144,7 +144,8 @@ static struct status stored_read(const struct listing *l, struct buffer *out, st
     TRY(file_open(l, CHECKSUMS_FILE, &fd, msg));
     return file_read_all(fd, TEXT_BYTES_MAX + BLOCK_BYTES, out)
                ? status_ok()
-               : file_fail(l, CHECKSUMS_FILE, STATUS_IO, strerror(errno), msg);
+               : file_fail(l, CHECKSUMS_FILE, errno == ENOMEM ? STATUS_NOMEM : STATUS_IO,
+                           strerror(errno), msg);
 }
 
 static bool contains(const struct buffer *text, const uint8_t *part, size_t size)

@@ -20,6 +20,7 @@
 #include "common/check.h"
 #include "common/cleanup.h"
 #include "common/clock.h"
+#include "common/file.h"
 #include "common/hex.h"
 
 #include <assert.h>
@@ -141,24 +142,6 @@ static uint64_t head_bytes(const struct logring *r)
     return r->state == LOGRING_PLAIN ? PLAIN_HEAD_BYTES : SEALED_HEAD_BYTES;
 }
 
-static bool pwrite_all(int fd, const void *data, size_t size, uint64_t at)
-{
-    const uint8_t *from = data;
-    while (size > 0) {
-        ssize_t n = pwrite(fd, from, size, (off_t)at);
-        if (n < 0 && errno == EINTR) {
-            continue;
-        }
-        if (n <= 0) {
-            return false;
-        }
-        from += n;
-        size -= (size_t)n;
-        at += (uint64_t)n;
-    }
-    return true;
-}
-
 static bool header_read(int fd, struct header *out)
 {
     return pread(fd, out, sizeof *out, 0) == (ssize_t)sizeof *out;
@@ -185,7 +168,7 @@ static bool header_write(const struct logring *r, uint64_t reserved)
     struct header h = {
         .ring_bytes = r->ring_bytes, .reserved = reserved, .end = r->end, .hole = r->hole};
     memcpy(h.magic, r->state == LOGRING_PLAIN ? magic_plain : magic_sealed, sizeof h.magic);
-    return pwrite_all(r->fd, &h, sizeof h, 0);
+    return file_write_at(r->fd, bytes_of(&h, sizeof h), 0);
 }
 
 /* ---- Opening ---- */
@@ -232,7 +215,7 @@ static bool file_renew(const struct logring *r, const struct lock *lock)
     return ftruncate(r->fd, 0) == 0 &&
            ftruncate(r->fd, (off_t)(head_bytes(r) + r->ring_bytes)) == 0 &&
            (r->state == LOGRING_PLAIN ||
-            pwrite_all(r->fd, lock, sizeof *lock, sizeof(struct header)));
+            file_write_at(r->fd, bytes_of(lock, sizeof *lock), sizeof(struct header)));
 }
 
 /* ---- Times ---- */
@@ -427,7 +410,8 @@ struct status logring_replace_note(struct logring *r, const char *path,
     CHECK(r->state == LOGRING_UNLOCKED);
     AUTO_CLOSE int fd = open(path, O_WRONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
     if (fd < 0 || fstat(fd, &st) != 0 ||
-        !pwrite_all(fd, note, LOGRING_NOTE_BYTES, sizeof(struct header) + CHECK_BYTES)) {
+        !file_write_at(fd, bytes_of(note, LOGRING_NOTE_BYTES),
+                       sizeof(struct header) + CHECK_BYTES)) {
         return status_fail(msg, status_from_errno(errno), "write %s: %s", path, strerror(errno));
     }
     const struct timespec times[2] = {st.st_atim, st.st_mtim};
@@ -452,13 +436,13 @@ static bool piece_write(const struct logring *r, uint64_t offset, struct bytes d
 {
     uint64_t at = head_bytes(r) + offset % r->ring_bytes;
     if (r->state == LOGRING_PLAIN) {
-        return pwrite_all(r->fd, data.data, data.size, at);
+        return file_write_at(r->fd, data, at);
     }
     uint8_t sealed[PIECE_BYTES];
     for (size_t done = 0; done < data.size;) {
         size_t size = data.size - done < sizeof sealed ? data.size - done : sizeof sealed;
         stream_xor(r->key, 0, offset + done, sealed, data.data + done, size);
-        if (!pwrite_all(r->fd, sealed, size, at + done)) {
+        if (!file_write_at(r->fd, bytes_of(sealed, size), at + done)) {
             return false;
         }
         done += size;
@@ -499,24 +483,6 @@ void logring_write(struct logring *r, struct bytes data)
 
 /* ---- Reading ---- */
 
-static bool pread_all(int fd, void *to, size_t size, uint64_t at)
-{
-    uint8_t *out = to;
-    while (size > 0) {
-        ssize_t n = pread(fd, out, size, (off_t)at);
-        if (n < 0 && errno == EINTR) {
-            continue;
-        }
-        if (n <= 0) {
-            return false;
-        }
-        out += n;
-        size -= (size_t)n;
-        at += (uint64_t)n;
-    }
-    return true;
-}
-
 static uint64_t oldest(const struct logring *r, uint64_t reserved)
 {
     return reserved > r->ring_bytes ? reserved - r->ring_bytes : 0;
@@ -542,8 +508,8 @@ static bool pieces_read(const struct logring *r, uint64_t start, uint8_t *to, si
 {
     uint64_t at = start % r->ring_bytes;
     size_t first = size < r->ring_bytes - at ? size : (size_t)(r->ring_bytes - at);
-    return pread_all(r->fd, to, first, head_bytes(r) + at) &&
-           pread_all(r->fd, to + first, size - first, head_bytes(r));
+    return file_read_at(r->fd, to, first, head_bytes(r) + at) == (ssize_t)first &&
+           file_read_at(r->fd, to + first, size - first, head_bytes(r)) == (ssize_t)(size - first);
 }
 
 struct status logring_read(const struct logring *r, uint64_t *offset, size_t max,
@@ -627,8 +593,9 @@ static bool zeros_write(int fd, uint64_t at, uint64_t size)
         return true;
     }
     for (uint64_t done = 0; done < size; done += sizeof zeros) {
-        if (!pwrite_all(fd, zeros, size - done < sizeof zeros ? size - done : sizeof zeros,
-                        at + done)) {
+        if (!file_write_at(fd,
+                           bytes_of(zeros, size - done < sizeof zeros ? size - done : sizeof zeros),
+                           at + done)) {
             return false;
         }
     }
@@ -660,7 +627,7 @@ struct status logring_forget(const struct logring *r, const char *path, uint64_t
     AUTO_CLOSE int fd = open(path, O_WRONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
     AUTO_CLOSE int times = fd < 0 ? -1 : times_open(AT_FDCWD, path, O_WRONLY | O_CREAT);
     if (fd < 0 || !erase(r, fd, until) || fdatasync(fd) != 0 || times < 0 ||
-        !pwrite_all(times, &until, sizeof until, (uint64_t)floor_at)) {
+        !file_write_at(times, bytes_of(&until, sizeof until), (uint64_t)floor_at)) {
         return status_fail(msg, status_from_errno(errno), "erase in %s: %s", path, strerror(errno));
     }
     return status_ok();

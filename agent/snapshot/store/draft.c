@@ -1,13 +1,13 @@
 #include "agent/snapshot/store/draft.h"
 
 #include "common/check.h"
-#include "common/cleanup.h"
 #include "common/file.h"
 #include "common/mem.h"
 
 #include <errno.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 struct status draft_open(struct draft *d, struct snapshot_store *s, struct errmsg *msg)
 {
@@ -274,7 +274,6 @@ static struct status state_put(struct putting *p, struct bytes state, struct err
     return status_ok();
 }
 
-/* Reads what the file has there; what is missing at its end reads as zeros. */
 static struct status memory_read(int fd, uint64_t at, uint8_t *out, size_t size, struct errmsg *msg)
 {
     const ssize_t got = file_read_at(fd, out, size, at);

@@ -25,6 +25,7 @@ static char top[] = "/tmp/file-test-XXXXXX";
 /* The steps are w (write), f (sync a file), r (rename) and d (sync a directory). */
 static struct {
     char steps[64], failing;
+    int error;     /* of the failing step; 0: ENOSPC */
     bool stutters; /* every other write is interrupted, and the rest take one byte */
     mode_t mode_at_write;
     ino_t synced;
@@ -36,7 +37,7 @@ static bool step(char name)
     if (count < sizeof disk.steps - 1) {
         disk.steps[count] = name;
     }
-    errno = name == disk.failing ? ENOSPC : errno;
+    errno = name != disk.failing ? errno : disk.error != 0 ? disk.error : ENOSPC;
     return name != disk.failing;
 }
 
@@ -245,6 +246,17 @@ static void a_failed_step_leaves_one_whole_file(void **state)
     }
 }
 
+static void only_a_directory_may_lack_support_for_syncs(void **state)
+{
+    (void)state;
+    disk.error = EINVAL;
+    disk.failing = 'f';
+    assert_false(status_is_ok(file_replace("d/a", 0600, TEXT("new"), NULL)));
+    disk.failing = 'd';
+    assert_int_equal(file_replace("d/a", 0600, TEXT("new"), NULL).code, STATUS_OK);
+    assert_only_file_has("new");
+}
+
 static void the_temporary_name_must_fit_in_a_path(void **state)
 {
     (void)state;
@@ -306,6 +318,7 @@ int main(void)
         cmocka_unit_test_setup(the_file_is_synced_before_the_rename_and_its_directory_after, reset),
         cmocka_unit_test_setup(the_mode_is_set_before_any_data, reset),
         cmocka_unit_test_setup(a_failed_step_leaves_one_whole_file, reset),
+        cmocka_unit_test_setup(only_a_directory_may_lack_support_for_syncs, reset),
         cmocka_unit_test_setup(the_temporary_name_must_fit_in_a_path, reset),
         cmocka_unit_test_setup(an_unsynced_draft_only_writes_and_renames, reset),
         cmocka_unit_test_setup(an_edited_configuration_is_synced_with_its_directory, reset),
