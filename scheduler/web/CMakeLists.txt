@@ -1,4 +1,4 @@
-# skep-web links nothing of the scheduler: no Raft, no state, no payload store.
+# skep-web links no Raft, state, core or payload store.
 skep_library(scheduler_web_json
   SOURCES etags.c json_in.c json_out.c log_event_id.c message_fields.c message_json.c params.c request_table.c
   LINK skep_message skep_common)

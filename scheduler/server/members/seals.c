@@ -366,8 +366,11 @@ static bool stays_open(enum command_type type)
     return type == COMMAND_KEY_PUT || type == COMMAND_CLUSTER_VERSION;
 }
 
-struct status seals_seal_entry(struct server *s, enum command_type type, struct bytes command,
-                               struct bytes *entry)
+/* The bytes of a command as the log keeps them, good until the next call: sealed, or as they are
+ * when there is no cluster key. LIMIT: the data key has sealed as much as it may. Not while
+ * seals_wait. */
+static struct status seals_seal_entry(struct server *s, enum command_type type,
+                                      struct bytes command, struct bytes *entry)
 {
     struct seals *k = s->seals;
     if (k == NULL || stays_open(type)) {
@@ -396,8 +399,8 @@ bool seals_wait(const struct server *s, enum command_type type)
     return s->seals != NULL && !stays_open(type) && keys_current(keys_of(s)) == NULL;
 }
 
-struct status seals_hold(struct server *s, uint64_t ticket, enum command_type type,
-                         struct bytes command)
+static struct status seals_hold(struct server *s, uint64_t ticket, enum command_type type,
+                                struct bytes command)
 {
     struct seals *k = s->seals;
     if (k->held_count == SEALS_HELD_MAX || command.size > SEALS_HELD_BYTES_MAX - k->held_bytes) {

@@ -44,18 +44,11 @@ NODISCARD struct status seals_open(struct server *s, struct errmsg *msg);
 /* Closes the module. Call it after the core was freed. */
 void seals_close(struct server *s);
 
-/* The bytes of a command as the log keeps them, good until the next call: sealed, or as they are
- * when there is no cluster key. LIMIT: the data key has sealed as much as it may. Not while
- * seals_wait. */
-NODISCARD struct status seals_seal_entry(struct server *s, enum command_type type,
-                                         struct bytes command, struct bytes *entry);
 /* Proposes an encoded command, sealed where the cluster has a key. */
 NODISCARD struct status seals_propose(struct server *s, uint64_t ticket, enum command_type type,
                                       struct bytes command);
-/* The first data key is not there yet: what is proposed now is held until then (seals_hold). */
+/* The first data key is not there yet: what is proposed now is held until then. */
 bool seals_wait(const struct server *s, enum command_type type);
-NODISCARD struct status seals_hold(struct server *s, uint64_t ticket, enum command_type type,
-                                   struct bytes command);
 /* Opens a committed entry and returns its command, borrowed until the next call. CORRUPT,
  * NOT_FOUND. */
 NODISCARD struct status seals_open_entry(struct server *s, struct bytes entry, struct bytes *out,
