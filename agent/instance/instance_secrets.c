@@ -15,7 +15,6 @@
 
 #include "agent/cell/common/logmask.h"
 #include "agent/cell/common/secret_set.h"
-#include "common/check.h"
 #include "common/cleanup.h"
 #include "common/log.h"
 
@@ -71,7 +70,8 @@ static struct status placeholders_write(struct instance *i, const struct functio
     for (size_t k = 0; k < spec->secrets_count; k++) {
         TRY(secret_set_add(&set, bytes_of_text(spec->secrets[k].name), none, none, msg));
     }
-    CHECK(i->secrets_watch_fd < 0);
+    /* The specification may be written again before the launch. */
+    cleanup_close(&i->secrets_watch_fd);
     i->secrets_watch_fd = inotify_init1(IN_NONBLOCK | IN_CLOEXEC);
     if (i->secrets_watch_fd < 0) {
         return status_fail(msg, status_from_errno(errno), "inotify_init1: %s", strerror(errno));

@@ -6,6 +6,7 @@ import unittest
 
 from cluster import cmdline, descendants, pid_alive, wait_for
 from gpus import GpuCase
+from projects import write_wheel
 
 NVML, CUDA = os.environ["SKEP_FAKE_NVML"], os.environ["SKEP_FAKE_CUDA"]
 DEADLINE = 60
@@ -77,10 +78,10 @@ class GpuSnapshots(GpuCase):
         self.configure("n1", f"gpu: {{library: {NVML}, cdi: [{folder}]}}\n")
         self.showing("n1", lambda r: r["gpu_count"] == 1 and r["gpu_driver"] == driver, "the driver's GPU")
 
-    def deploy(self, name, code):
+    def deploy(self, name, code, **more):
         settings = {"snapshot": "memory", "resources": "{gpu: {model: H100}, cpu: 1, memory: 128Mi}", "scaling": "{idle: 300ms}"}
         with self.cluster.first_start_by_call(name):
-            self.cluster.deploy_python(name, code, **settings)
+            self.cluster.deploy_python(name, code, **settings, **more)
         self.addCleanup(self.cluster.skep, "function", "delete", name, "--yes", check=False)
 
     def why(self, name):
@@ -94,9 +95,9 @@ class GpuSnapshots(GpuCase):
     def wait_gone(self, name):
         wait_for(lambda: not self.cluster.ps(name), f"{name} has no instance", DEADLINE)
 
-    def made(self, name):
+    def made(self, name, **more):
         """A function with an offered snapshot and no instance; returns its first, cold answer."""
-        self.deploy(name, PROGRAM)
+        self.deploy(name, PROGRAM, **more)
         answer = self.cluster.call_json(name)
         self.assertEqual(answer["origin"], "cold")
         wait_for(lambda: self.why(name) == "from memory", f"{name} has a snapshot", DEADLINE)
@@ -133,6 +134,16 @@ class GpuSnapshots(GpuCase):
         answer = self.cluster.call_json("moved")
         wanted = {**cold, "device": 1, "gpus": GPUS[1], "visible": GPUS[1]}
         self.assertEqual((answer["origin"], json.loads(answer["output"])), ("restored", wanted))
+
+    def test_a_function_with_a_secret_and_a_layer_gets_a_snapshot(self):
+        """The first instance's end unmounts the layer, so the snapshot's instance waits for it and is specified twice."""
+        cluster, wheels = self.cluster, f"{self.cluster.folder}/wheels"
+        self.node()
+        write_wheel(wheels, "weights", "1.0")
+        cluster.environ.update(XDG_CACHE_HOME=f"{cluster.folder}/cache", PIP_NO_INDEX="1", PIP_FIND_LINKS=wheels)
+        cluster.skep("secret", "set", "token", "--file", "-", input=b"a secret value")
+        self.made("layered", packages="{python: [weights]}", secrets="[token]")
+        self.assertEqual(cluster.call_json("layered")["origin"], "restored")
 
     def test_a_restore_that_fails_is_a_cold_start(self):
         """The driver does not find the device where it was."""
