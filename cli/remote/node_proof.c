@@ -8,6 +8,7 @@ static struct node_proof proof_of(const struct records *gpus)
     for (size_t i = 0; i < gpus->rows_count; i++) {
         const bool ok = record_is(&gpus->rows[i], "health", "ok");
         p.healthy += ok && record_is(&gpus->rows[i], "parent", "");
+        p.usable += ok && !record_is(&gpus->rows[i], "mig", "true");
         p.unhealthy += !ok;
     }
     return p;
@@ -31,7 +32,8 @@ static enum step_result gpus_await(const struct node_proof *before, const struct
     if (records_find(gpus, "dirty", NODE_CHECKS_CUDA_PENDING) != NULL) {
         return step_because(item, STEP_WAIT, "its GPUs are being checked");
     }
-    if (now.healthy >= before->healthy && now.unhealthy <= before->unhealthy) {
+    if (now.healthy >= before->healthy && now.unhealthy <= before->unhealthy &&
+        (now.usable > 0 || before->usable == 0)) {
         return STEP_DONE;
     }
     return step_because(item, STEP_WAIT, "fewer GPUs work than before%s%s; see skep node show %s",

@@ -10,6 +10,7 @@
 struct node_proof {
     bool known;
     size_t healthy;   /* whole GPUs, so that a rollout may change the MIG instances */
+    size_t usable;    /* healthy devices, except GPUs in MIG mode */
     size_t unhealthy; /* devices of any kind */
 };
 

@@ -3,14 +3,14 @@
  *     node roll 1a2b3c4d: TEXT                  TEXT says how far the roll is, or why it failed
  *     node roll 1a2b3c4d (was cordoned): TEXT   TEXT is the reason that an operator had given
  *
- * so a later roll knows where an equal one stopped, and which mode the node must get back.
+ * so a later roll knows where an equal one stopped, and which mode the node must get back. On a
+ * node with GPUs, TEXT follows their counts from before the roll's command.
  *
  * Thread: any; no shared state. */
 #ifndef CLI_REMOTE_ROLL_MARK_H
 #define CLI_REMOTE_ROLL_MARK_H
 
-#include <stdbool.h>
-#include <stdint.h>
+#include "cli/remote/node_proof.h"
 
 enum { ROLL_REASON_BYTES = 256 }; /* as the cluster keeps them, with the NUL */
 
@@ -19,6 +19,7 @@ enum roll_hold { ROLL_HOLD_NONE, ROLL_HOLD_CORDONED, ROLL_HOLD_DRAINED };
 struct roll_mark {
     uint32_t roll;       /* a hash of the roll's command and selection */
     enum roll_hold hold; /* what an operator had done to the node */
+    struct node_proof gpus;
     char text[ROLL_REASON_BYTES];
 };
 

@@ -75,6 +75,7 @@ static struct status mode_set(struct roll *r, struct roll_node *n, bool drain, c
 {
     char reason[ROLL_REASON_BYTES], left[24];
     struct roll_mark mark = n->mark;
+    mark.gpus = n->proof;
     if (mark.hold == ROLL_HOLD_NONE) {
         (void)snprintf(mark.text, sizeof mark.text, "%.255s", text);
     }
@@ -220,7 +221,9 @@ static enum step_result step_back(void *data, struct rolling_item *item)
 
 static enum step_result step_note_gpus(void *data, struct rolling_item *item)
 {
-    return node_proof_begin(&node_of(item)->proof, &((struct roll *)data)->view, item, item->name);
+    struct node_proof *before = &node_of(item)->proof;
+    return before->known ? STEP_DONE
+                         : node_proof_begin(before, &((struct roll *)data)->view, item, item->name);
 }
 
 static enum step_result step_works(void *data, struct rolling_item *item)
@@ -351,6 +354,9 @@ static struct status node_offer(struct roll *r, const struct record *row, struct
     struct roll_node n = {.item = {.name = record_value(row, "name")}};
     struct records shown;
     hold_note(r, &n, row);
+    if (n.resumes) {
+        n.proof = n.mark.gpus; /* The earlier run may have broken GPUs. */
+    }
     if (r->options->label != NULL && !n.resumes) {
         TRY(cluster_view_ask(&r->view, "node", n.item.name, &shown, msg));
         if (shown.rows_count == 0 ||

@@ -97,6 +97,29 @@ class SelfCheck(GpuCase):
         self.fails(FAILED, *ROLL, "sh", "-c", breaks, says="fewer GPUs work than before: a CDI file is needed")
         self.assertIn("nvidia-ctk cdi generate", self.show("n1")["gpu_images_why"])
 
+    def test_a_roll_that_removes_all_mig_instances_fails_until_they_are_back(self):
+        whole = ["0.mig=1", "0.xid=13"]  # Each new error makes the agent read the device at once.
+        parts = [*whole, f"0:0.uuid=MIG{gpu_uuid(0)[3:]}", "0:0.name=L4 MIG 1g.6gb", "0:0.procs=0"]
+        directory = self.driver.directory
+        self.driver.describe(nodes={"0:0": 0})
+        self.driver.report(*whole, "0.xid_number=2")
+        (directory / "nvml").rename(directory / "after")
+        self.driver.report(*parts, "0.xid_number=1")
+
+        def wait_for_the_instance():
+            self.last_gpu(lambda gpu: gpu["parent"] and (gpu["health"], gpu["dirty"]) == ("ok", ""), "the instance is offered")
+
+        self.configure("n1", self.driver.config)
+        wait_for_the_instance()
+        self.addCleanup(self.cluster.skep, "node", "uncordon", "n1")
+        once = f"mv {directory}/after {directory}/nvml || exit 0; for _ in $(seq 200); do {BIN}/skep node show n1 | grep -q MIG- || break; sleep 0.1; done"
+        for _ in range(2):
+            self.fails(FAILED, *ROLL, "sh", "-c", once, says="fewer GPUs work than before")
+        self.driver.report(*parts, "0.xid_number=3")
+        wait_for_the_instance()
+        self.cluster.skep("node", "roll", "--no-restart", "--no-drain", "--", "sh", "-c", once)
+        self.assertEqual(self.show("n1")["state"], "ready")
+
 
 if __name__ == "__main__":
     unittest.main()

@@ -201,6 +201,13 @@ static void a_mark_keeps_the_hold_and_whole_characters(void **state)
     assert_true(read.roll == mark.roll && read.hold == mark.hold);
     assert_true(strlen(read.text) > 200 && strlen(read.text) % 2 == 0);
     assert_false(roll_mark_parse("node roll tomorrow: ask Bob", &read));
+    mark = (struct roll_mark){.gpus = {.known = true, .healthy = 7, .usable = 49, .unhealthy = 1},
+                              .text = " [x]"};
+    roll_mark_format(&mark, reason);
+    assert_true(roll_mark_parse(reason, &read));
+    assert_true(read.gpus.known && read.gpus.healthy == 7 && read.gpus.usable == 49 &&
+                read.gpus.unhealthy == 1);
+    assert_string_equal(read.text, mark.text);
 }
 
 /* ---- up ---- */
