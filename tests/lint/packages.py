@@ -38,8 +38,8 @@ USERS = (
 # The benchmarks' peers that CMake builds only where it finds their library. Every other object must build with the default list.
 PEER_OBJECTS = re.compile(r"tests/bench/.*/(gearman_peer|queue_rabbitmq)\.c\.o$")
 # Scripts do without them, or are run by hand on a machine that has them; nodes with GPUs have their driver's libraries. Only the
-# workstation from which you install a cluster needs ssh.
-OPTIONAL = {"sudo", "ssh", "micromamba", "node", "npm", "libcuda.so.1", "libnvidia-ml.so.1"}
+# workstation from which you install a cluster needs ssh. Without xdg-open, you open the printed address yourself.
+OPTIONAL = {"sudo", "ssh", "micromamba", "node", "npm", "xdg-open", "libcuda.so.1", "libnvidia-ml.so.1"}
 
 COMMAND = re.compile(
     r"""(?:^|[;&|({`!]|\b(?:if|then|else|elif|while|until|do|exec|env|sudo|command\ -v|setsid|time)\b|"\$\{\w+\[@\]\}"
