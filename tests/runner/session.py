@@ -89,7 +89,7 @@ class Session:
             if not tests and preset in tier.patterns and self.only is None:
                 print(f"the tier {tier.name} selects no test in the preset {preset}")
                 return False
-            return not (tests or commands) or presets.build(preset, tier.build, tests)
+            return not (tests or commands) or presets.build(preset, tier.build.get(preset), tests)
 
         if not self.prepare(f"{tier.name}: build {preset}", build):
             return

@@ -30,7 +30,7 @@ class Tier:
     rest: bool = False
     directories: list[str] = field(default_factory=list)
     install: list[str] = field(default_factory=lambda: ["--dev"])
-    build: list[str] | None = None
+    build: dict[str, list[str]] = field(default_factory=dict)  # by preset
     commands: dict[str, str] = field(default_factory=dict)
 
     def selects(self, preset: str, test: Test) -> bool:
