@@ -16,4 +16,11 @@ struct disk_room {
  * is less? out is filled in when so. A file system that does not tell has room. */
 bool disk_is_short(int fd, uint64_t bytes_min, struct disk_room *out);
 
+/* The free space that chunks, payloads and backups leave on a scheduler's disk. It is above
+ * raft.free_min, so that they are refused before the Raft log is. */
+uint64_t disk_floor_bytes(uint64_t total_bytes, uint64_t raft_free_min);
+/* The free space below which the alert disk_low fires, for a disk whose refusals begin at the
+ * floor. */
+uint64_t disk_alert_bytes(uint64_t total_bytes, uint64_t floor_bytes);
+
 #endif
