@@ -470,7 +470,9 @@ static const struct verb_row verbs[] = {
  ACTION("cluster.promote", "promoted")},
 {"cluster", "remove", "NAME", PROMPTS, "Remove a scheduler", "s2",
  .confirm = "Remove scheduler %s?", ACTION("cluster.remove", "removed"),
- OPTIONS(SENT("force", NULL, "Even if the cluster would lose its quorum", .flag_value = "yes"))},
+ .details = "Waits up to 30 s until a quorum of the other schedulers has all code, images and "
+            "payloads. A dead scheduler is removed without that, with a warning.",
+ OPTIONS(SENT("force", NULL, "Even if no healthy quorum would remain", .flag_value = "yes"))},
 {"cluster", "transfer", "[NAME]", ASKS, "Transfer leadership to another scheduler", "s3",
  ACTION("cluster.transfer", "transferred")},
 {"cluster", "finalize", "", ASKS, "Raise the cluster version after an upgrade", "--context prod",

@@ -32,6 +32,7 @@ struct trial_step {
     bool ordered; /* false: the run ended before this step */
     /* The order was sent; the targets had confirmed it; the fault or the wait was over. */
     uint64_t ordered_us, begun_us, ended_us;
+    bool spares_quorum;   /* a quorum of the voters is not among the targets */
     bool took_effect;     /* as the CLI observed it, whatever the targets confirmed */
     const char *evidence; /* what was observed, or what is missing */
 };

@@ -4,7 +4,7 @@
 
 #include <sys/statvfs.h>
 
-enum { LEAST_FRACTION = 20 };
+enum { LEAST_FRACTION = 20, MARGIN_FRACTION = 32 };
 
 bool disk_is_short(int fd, uint64_t bytes_min, struct disk_room *out)
 {
@@ -25,14 +25,13 @@ bool disk_is_short(int fd, uint64_t bytes_min, struct disk_room *out)
 
 static uint64_t margin_bytes(uint64_t total_bytes, uint64_t bytes_max)
 {
-    const uint64_t part = total_bytes / LEAST_FRACTION;
+    const uint64_t part = total_bytes / MARGIN_FRACTION;
     return part < bytes_max ? part : bytes_max;
 }
 
 uint64_t disk_floor_bytes(uint64_t total_bytes, uint64_t raft_free_min)
 {
-    /* Raft accepts writes again at an eighth above its minimum. */
-    return raft_free_min + raft_free_min / 8 + margin_bytes(total_bytes, UINT64_C(256) << 20);
+    return raft_free_min + margin_bytes(total_bytes, UINT64_C(320) << 20);
 }
 
 uint64_t disk_alert_bytes(uint64_t total_bytes, uint64_t floor_bytes)

@@ -46,7 +46,7 @@ groups:
           command: skep node list
       # Without `daemon`, so that a leader change neither resolves nor repeats an alert.
       - alert: SkepNeedsYouNow
-        expr: max without (daemon, role) (skep_alert{kind=~"isolation_breach|emergency|foreign_scheduler|scheduler_away|leader_full|outputs_blocked|audit_unwritten|audit_fills_disk|clock_apart"}) > 0
+        expr: max without (daemon, role) (skep_alert{kind=~"isolation_breach|emergency|foreign_scheduler|scheduler_away|data_lost|disk_low|leader_full|outputs_blocked|audit_unwritten|audit_fills_disk|clock_apart"}) > 0
         for: 1m
         labels: {severity: page}
         annotations:
@@ -56,7 +56,7 @@ groups:
       - alert: SkepNeedsYou
         expr: >
           max without (daemon, role)
-          (skep_alert{kind!~"isolation_breach|emergency|foreign_scheduler|scheduler_away|leader_full|outputs_blocked|audit_unwritten|audit_fills_disk|clock_apart|backup_fails|backup_overdue|no_redundancy|exercise_failed|exercise_overdue"}) > 0
+          (skep_alert{kind!~"isolation_breach|emergency|foreign_scheduler|scheduler_away|data_lost|disk_low|leader_full|outputs_blocked|audit_unwritten|audit_fills_disk|clock_apart|backup_fails|backup_overdue|no_redundancy|exercise_failed|exercise_overdue"}) > 0
           unless max without (daemon, role, function) (skep_function_alert)
         for: 15m
         labels: {severity: ticket}

@@ -41,6 +41,7 @@ skep_library(scheduler_core
     cluster/backup_restore.c
     cluster/exercise_runs.c
     cluster/log_stream.c
+    cluster/member_health.c
     cluster/namespace_deletions.c
     cluster/namespace_usage.c
     cluster/quotes.c

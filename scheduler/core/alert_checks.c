@@ -128,6 +128,7 @@ void alert_check_cluster(struct core *c, struct core_time now)
     audit_alert(c, now);
     namespace_usage_alert(c, now);
     check_members(c, now);
+    member_health_alert(c, now);
     check_clock(c, now);
     conflicts_alert(c, now);
     retention_watch_alert(c, now);

@@ -325,6 +325,7 @@ struct replica_status replica_status(const struct replica *r)
         .proposals = proposals_count(&r->proposals),
         .unwritten_bytes = r->pressure.unwritten_bytes,
         .disk_free_bytes = r->pressure.free_bytes,
+        .disk_low = r->pressure.disk_low,
     };
     if (raft->state == RAFT_LEADER && !st.leader) {
         return st; /* nobody can be asked yet */

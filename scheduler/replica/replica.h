@@ -57,6 +57,7 @@ struct replica_status {
     uint64_t proposals;
     uint64_t unwritten_bytes; /* of entries on their way to the disk */
     uint64_t disk_free_bytes; /* UINT64_MAX: not known */
+    bool disk_low;            /* proposals are refused for lack of space */
 };
 
 struct replica_config {

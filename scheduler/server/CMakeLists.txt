@@ -7,6 +7,9 @@ skep_library(scheduler_server
     drills.c
     forwards.c
     member_changes.c
+    member_removals.c
+    member_reports.c
+    members_status.c
     nonmembers.c
     own_requests.c
     payload_adapter.c
@@ -39,6 +42,7 @@ skep_library(scheduler_server
     deploy/chunk_encryption.c
     deploy/chunk_pull.c
     deploy/chunk_queue.c
+    deploy/chunk_scan.c
     deploy/chunk_service.c
     deploy/deploys.c
     deploy/egress_notices.c
@@ -54,7 +58,6 @@ skep_library(scheduler_server
     members/members.c
     members/members_dial.c
     members/members_policy.c
-    members/members_status.c
     members/names.c
     members/origins.c
     members/own_certificate.c

@@ -12,6 +12,7 @@
 #include "scheduler/server/archive/backup_make.h"
 #include "scheduler/server/base/answers.h"
 #include "scheduler/server/base/server_internal.h"
+#include "scheduler/server/deploy/chunk_pull.h"
 #include "scheduler/server/members/origins.h"
 #include "scheduler/server/members/seals.h"
 #include "scheduler/server/payload_adapter.h"
@@ -153,7 +154,7 @@ static void on_apply(void *data, uint64_t index, uint64_t term, struct bytes byt
         versions_risen(s);
     }
     if (cmd.type == COMMAND_RESTORE) {
-        s->pulled_index = 0; /* The indexes of a backup are another cluster's. */
+        chunk_pull_restored(s);
     }
     seals_applied(s, &cmd, applied);
     payload_adapter_applied(s, &cmd, applied);
@@ -199,7 +200,7 @@ static struct status on_restore(void *data, struct bytes bytes)
         LOG_ERROR("cannot restore the state", LOG_STR("why", msg.text));
         return status;
     }
-    s->pulled_index = 0; /* A backup may have been restored meanwhile. */
+    chunk_pull_restored(s);
     payloads_restored(s->payloads);
     revocations_refresh(s);
     versions_risen(s);

@@ -36,6 +36,12 @@ static bool settled(void *data)
     return server_is_caught_up(data);
 }
 
+static uint64_t applied_index(void *data)
+{
+    const struct server *s = data;
+    return core_catalog(s->core)->index;
+}
+
 static size_t majority(void *data)
 {
     return members_majority(data);
@@ -231,6 +237,7 @@ struct status payload_adapter_open(struct server *s, struct errmsg *msg)
     static const struct payloads_env env = {.now_us = now_us,
                                             .leader = leader,
                                             .settled = settled,
+                                            .index = applied_index,
                                             .majority = majority,
                                             .others = others,
                                             .peer_open = peer_open,

@@ -15,9 +15,12 @@
 #include "scheduler/server/base/own_faults.h"
 #include "scheduler/server/base/server_internal.h"
 #include "scheduler/server/deploy/chunk_encryption.h"
+#include "scheduler/server/deploy/chunk_pull.h"
 #include "scheduler/server/deploy/chunk_queue.h"
 #include "scheduler/server/deploy/image_chunks.h"
 #include "scheduler/server/drills.h"
+#include "scheduler/server/member_removals.h"
+#include "scheduler/server/member_reports.h"
 #include "scheduler/server/members/logins.h"
 #include "scheduler/server/members/origins.h"
 #include "scheduler/server/members/seals.h"
@@ -77,7 +80,8 @@ static void on_maintenance(uv_timer_t *timer)
     chunk_encryption_tick(s);
     chunk_queue_tick(s);
     logins_tick(s, now);
-    chunks_pull(s);
+    member_reports_tick(s);
+    member_removals_tick(s);
     chunks_collect(s);
     chunks_report(s);
     if (now.mono_us - s->renewed_check_us > (uint64_t)RENEW_CHECK_MS * 1000) {
@@ -121,6 +125,7 @@ static struct status open_parts(struct server *s, struct errmsg *msg)
     TRY(chunk_store_open(&s->chunks, folder, s->config->chunk_bytes_max, msg));
     TRY(chunk_encryption_open(s, msg));
     TRY(chunk_queue_open(s, msg));
+    TRY(chunk_pull_open(s, msg));
     TRY(backups_open(s, msg));
     TRY(audit_files_open(s, msg));
     TRY(surveys_open(s, msg));
@@ -174,14 +179,14 @@ static void server_free(struct server *s)
 {
     stopping_close(s);
     backups_close(s);
-    members_close(s);
     core_free(s->core);
+    member_removals_close(s);
     drills_close(s);
     audit_files_close(s);
     surveys_close(s);
     seals_close(s);
     collection_close(&s->collection);
-    chunk_pull_close(&s->pull);
+    chunk_pull_close(s);
     fixed_chunks_close(&s->fixed_chunks);
     chunk_store_close(s->chunks);
     chunk_queue_close(s);
@@ -296,9 +301,14 @@ static void stop_proofs(struct server *s)
     proof_queue_stop(&s->proofs, stop_chunk_queue, s);
 }
 
+static void stop_pull(struct server *s)
+{
+    chunk_pull_stop(s, stop_proofs);
+}
+
 static void stop_surveys(struct server *s)
 {
-    surveys_stop(s, stop_proofs);
+    surveys_stop(s, stop_pull);
 }
 
 static void stop_audit(struct server *s)

@@ -140,8 +140,10 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
         NUMBERS = "held breached not_applicable not_run off time_ms round interval_ms"},
     [SHAPE_SCHEDULER] = {.name = "Scheduler",
         TEXTS = "name address role skep build? web_builds? protocol cluster_version_why "
-                "work_hold access_mode? cluster_id? log?",
-        NUMBERS = "term commit_index applied_index cluster_version cluster_version_possible",
+                "work_hold access_mode? cluster_id? log? storage? storage_why?",
+        NUMBERS = "term commit_index applied_index cluster_version cluster_version_possible "
+                  "complete_index? chunks_missing? chunks_lost? payloads_missing? payloads_lost? "
+                  "disk_free_bytes? disk_total_bytes?",
         BOOLS = "leader connected answered encrypted? bootstrapping? has_code?"},
     [SHAPE_BACKUP] = {.name = "Backup",
         TEXTS = "name time payloads", NUMBERS = "time_ms index bytes"},

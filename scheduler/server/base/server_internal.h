@@ -18,11 +18,11 @@
 #include "proto/codec.h"
 #include "proto/version.h"
 #include "scheduler/core/base/pending_shares.h"
+#include "scheduler/core/cluster/member_health.h"
 #include "scheduler/core/core.h"
 #include "scheduler/replica/log_origin.h"
 #include "scheduler/replica/replica.h"
 #include "scheduler/server/base/answer_queue.h"
-#include "scheduler/server/deploy/chunk_pull.h"
 #include "scheduler/server/deploy/fixed_chunks.h"
 #include "scheduler/server/deploy/proof_queue.h"
 #include "scheduler/server/server.h"
@@ -41,9 +41,8 @@ enum {
     RENEW_CHECK_MS = 60 * 1000,
     MAINTENANCE_MS = 250,
     FORWARDS_PRUNE_MS = 10000,
-    RECORD_MS = 5000,     /* until the leader looks again whether the catalog has all schedulers */
-    RANDOM_POOL = 256,    /* numbers drawn at once */
-    PULL_CHUNKS_MAX = 16, /* asked for at once from another scheduler */
+    RECORD_MS = 5000,  /* until the leader looks again whether the catalog has all schedulers */
+    RANDOM_POOL = 256, /* numbers drawn at once */
     SERVER_PATH_BYTES = CONFIG_PATH_BYTES_MAX + 16,
     HEARD_MAX = 2 * REPLICA_MEMBERS_MAX,
 };
@@ -100,6 +99,8 @@ struct outbound {
     char address[CONFIG_ADDRESS_BYTES_MAX + 1];
     struct session *sessions[2]; /* [1] is the bulk one; NULL while not connected */
     uint64_t silent_since_us;    /* while [0] is NULL and this scheduler leads; 0: not */
+    struct member_storage storage;
+    uint64_t reported_by; /* the session on which that report came */
     bool used;
 };
 
@@ -199,9 +200,10 @@ struct server {
     uint64_t outside_index;                     /* the highest that a member told */
     bool outside;                               /* of the cluster: see nonmembers.c */
     char sent_on[CONFIG_ADDRESS_BYTES_MAX + 1]; /* where the core sends agents and people then */
-    bool removing_dead;                         /* one at a time */
-    struct change_job *removals; /* that wait until this scheduler has all payloads */
-    unsigned recording;          /* addresses of schedulers on their way into the catalog */
+    struct removal *removals;                   /* member_removals.h */
+    struct member_storage storage;              /* member_reports.h */
+    uint64_t handover_us; /* a full disk causes no handover before this time */
+    unsigned recording;   /* addresses of schedulers on their way into the catalog */
     uint64_t recorded_us;
     struct heard heard[HEARD_MAX];
     size_t heard_next;
@@ -217,9 +219,7 @@ struct server {
     uint64_t answers_dropped;
     uv_timer_t tick, maintenance;
     uint64_t renewed_check_us;
-    uint64_t pulled_index, pulled_misses; /* when all chunks were there: see chunks_pull */
-    uint64_t pull_turn;
-    struct chunk_pull pull;
+    struct chunk_pull *pull;
     struct proof_queue proofs;
     struct fixed_chunks fixed_chunks;
     struct collection collection;
@@ -327,8 +327,6 @@ void deploys_tick(struct server *s, uint64_t now_us);
 
 /* chunk_service.c */
 void chunks_receive(struct server *s, struct session *from, const struct message *m);
-/* Asks other schedulers for chunks that the catalog names and the store lacks. */
-void chunks_pull(struct server *s);
 /* Tells the core how full the chunk store is. */
 void chunks_report(struct server *s);
 
@@ -424,7 +422,8 @@ uint64_t members_silent_ms(struct server *s, uint64_t member_id, uint64_t now_us
 /* member_changes.c */
 void members_role(struct server *s);
 void members_maintain(struct server *s);
-void members_close(struct server *s);
+/* As members_remove, for a host that deletes its data afterwards. */
+void members_leave(struct server *s, struct session *from, const struct message *m);
 
 /* members.c */
 uint32_t members_voters(struct server *s);

@@ -4,6 +4,7 @@
 #include "common/mem.h"
 #include "scheduler/server/base/offload.h"
 #include "scheduler/server/deploy/chunk_encryption.h"
+#include "scheduler/server/deploy/chunk_pull.h"
 #include "scheduler/server/deploy/chunk_service.h"
 
 #include <string.h>

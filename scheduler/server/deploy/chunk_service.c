@@ -6,6 +6,7 @@
 #include "scheduler/core/model/encryption.h"
 #include "scheduler/server/base/server_internal.h"
 #include "scheduler/server/deploy/chunk_encryption.h"
+#include "scheduler/server/deploy/chunk_pull.h"
 #include "scheduler/server/deploy/chunk_queue.h"
 #include "scheduler/server/deploy/image_chunks.h"
 #include "scheduler/state/function_spec.h"
@@ -138,14 +139,6 @@ static void answer_get(struct server *s, struct session *from, const struct mess
     buffer_close(&data);
 }
 
-static void take_data(struct server *s, const struct message *m)
-{
-    if (m->chunk_data.code == STATUS_OK) { /* Otherwise the next pull asks another scheduler. */
-        chunk_queue_put(s, 0, 0, &m->chunk_data.digest, m->chunk_data.data);
-    }
-    chunk_pull_answered(s);
-}
-
 void chunks_receive(struct server *s, struct session *from, const struct message *m)
 {
     switch (m->type) {
@@ -160,7 +153,7 @@ void chunks_receive(struct server *s, struct session *from, const struct message
         break;
     default:
         CHECK(m->type == MESSAGE_CHUNK_DATA);
-        take_data(s, m);
+        chunk_pull_receive(s, m);
         break;
     }
 }

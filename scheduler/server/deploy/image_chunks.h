@@ -8,6 +8,13 @@
 #include "scheduler/server/base/server_internal.h"
 #include "scheduler/state/image_forms.h"
 
+/* The sizes and lists of images, for work that outlasts a change of the catalog. */
+struct image_copies {
+    struct arena arena;
+    struct image_spec *items;
+    size_t count, next;
+};
+
 /* Reads one form of an image from its lists. NOT_FOUND or CORRUPT for a list that the store does
  * not have; INVALID for lists that do not fit the image's size; NOMEM. */
 NODISCARD struct status image_map_load(struct chunk_store *chunks, struct image_lists lists,

@@ -1,4 +1,4 @@
-/* When a scheduler looks for chunks that it lacks, and how it removes those that nothing names. The
+/* How a scheduler verifies chunks, and how it removes those that nothing names. The
  * server here has no links and no loop. */
 #include "scheduler/server/deploy/image_chunks.h"
 #include "scheduler/server/deploy/image_proof.h"
@@ -38,83 +38,12 @@ static int teardown(void **state)
     struct fixture *f = *state;
     void *world = f->world;
     collection_close(&f->server.collection);
-    chunk_pull_close(&f->server.pull);
     fixed_chunks_close(&f->server.fixed_chunks);
     chunk_store_close(f->server.chunks);
     folder_close(&f->folder);
     (void)world_teardown(&world);
     mem_free(f);
     return 0;
-}
-
-static void chunk_path(const struct fixture *f, char out[PATH_BYTES])
-{
-    char hex[DIGEST_STRING_BYTES];
-    digest_format(&f->chunk, hex);
-    (void)snprintf(out, PATH_BYTES, "%s/chunks/%.2s/%s", f->folder.path, hex, hex + 2);
-}
-
-/* Does a pull find that the chunk is not there? */
-static bool pull_sees_the_loss(struct fixture *f)
-{
-    uint64_t before = f->server.pull_turn;
-    chunks_pull(&f->server);
-    return f->server.pull_turn != before;
-}
-
-static void lose_the_chunk(const struct fixture *f)
-{
-    char path[PATH_BYTES];
-    chunk_path(f, path);
-    assert_int_equal(unlink(path), 0);
-}
-
-static void only_commands_that_name_chunks_cause_a_look(void **state)
-{
-    struct fixture *f = *state;
-    assert_false(pull_sees_the_loss(f));
-    lose_the_chunk(f);
-    user_spawn(f->world, 1, 1, &(struct spawn){.function = "f"});
-    user_admin(f->world, 2, "function.delete", "nobody", "", "");
-    assert_false(pull_sees_the_loss(f));
-    world_deploy(f->world, "g", 3);
-    assert_true(pull_sees_the_loss(f));
-    assert_true(pull_sees_the_loss(f)); /* Until it is there. */
-}
-
-static void a_start_from_a_snapshot_causes_a_look(void **state)
-{
-    struct fixture *f = *state;
-    struct buffer whole = {0};
-    lose_the_chunk(f);
-    world_snapshot(f->world, &whole);
-    const struct core_config config = {0};
-    struct world *other = world_new(&config);
-    const struct bytes bytes = bytes_of(whole.data, whole.size);
-    assert_int_equal(core_restore(other->core, other->now, bytes, NULL).code, STATUS_OK);
-    f->server.core = other->core;
-    assert_true(pull_sees_the_loss(f));
-    void *closed = other;
-    (void)world_teardown(&closed);
-    buffer_close(&whole);
-}
-
-static void a_damaged_chunk_causes_a_look(void **state)
-{
-    struct fixture *f = *state;
-    char path[PATH_BYTES];
-    struct buffer data = {0};
-    assert_false(pull_sees_the_loss(f));
-    chunk_path(f, path);
-    assert_int_equal(truncate(path, 1), 0);
-    assert_false(pull_sees_the_loss(f));
-    assert_int_equal(chunk_store_get(f->server.chunks, &f->chunk, &data, NULL).code,
-                     STATUS_CORRUPT);
-    assert_true(pull_sees_the_loss(f));
-    const struct bytes again = bytes_of("code", 4);
-    assert_int_equal(chunk_store_put(f->server.chunks, &f->chunk, again, NULL).code, STATUS_OK);
-    assert_false(pull_sees_the_loss(f));
-    buffer_close(&data);
 }
 
 /* ---- Deploys ---- */
@@ -449,14 +378,11 @@ static void large_images_are_listed_one_in_a_turn_before_any_chunk_goes(void **s
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        CHUNKS(only_commands_that_name_chunks_cause_a_look),
         CHUNKS(an_image_must_have_the_digest_and_size_that_it_claims),
         CHUNKS(only_the_last_chunk_of_an_image_may_be_short),
         CHUNKS(both_forms_of_an_image_must_be_the_same_file),
         CHUNKS(older_agents_get_fixed_size_chunks),
         CHUNKS(large_images_are_listed_one_in_a_turn_before_any_chunk_goes),
-        CHUNKS(a_start_from_a_snapshot_causes_a_look),
-        CHUNKS(a_damaged_chunk_causes_a_look),
         CHUNKS(only_voters_count_towards_the_majority_with_the_code),
         CHUNKS(chunks_go_a_part_at_a_time),
         CHUNKS(what_is_named_meanwhile_stays),
