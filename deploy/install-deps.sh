@@ -114,7 +114,7 @@ build_packages=(
 packaging_packages=(debhelper git apt-utils gpg gpg-agent)
 dev_packages=(
     "${packaging_packages[@]}"
-    clang llvm libclang-rt-dev shellcheck flake8 procps ccache
+    clang lld llvm libclang-rt-dev shellcheck flake8 procps ccache
     softhsm2 libengine-pkcs11-openssl
     nftables faketime strace
     curl python3-jsonschema
