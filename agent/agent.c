@@ -286,7 +286,7 @@ static void free_snapshots(struct agent *a)
 static struct status open_code(struct agent *a, struct errmsg *msg)
 {
     a->chunks.core = a->core;
-    const struct code_store_env code = {&a->chunks, chunk_sources_code};
+    const struct code_store_env code = {&a->chunks, chunk_sources_scheduler};
     TRY(code_store_open(&a->code, a->loop, a->config->data, a->config->chunk_bytes_max, &code,
                         msg));
     a->chunks.code = a->code;
@@ -300,7 +300,7 @@ static void free_code(struct agent *a)
 
 static struct status open_images(struct agent *a, struct errmsg *msg)
 {
-    const struct image_env images = {&a->chunks, chunk_sources_image, chunk_sources_agent};
+    const struct image_env images = {&a->chunks, chunk_sources_scheduler, chunk_sources_agent};
     TRY(image_store_open(&a->images, a->loop, a->config->data, a->config->image_bytes_max, &images,
                          msg));
     a->chunks.images = a->images;

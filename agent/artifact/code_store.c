@@ -44,6 +44,7 @@ struct revision {
     bool damaged;     /* a chunk was not what it should be */
     uint64_t number;  /* of this fetch: answers to older ones are dropped */
     struct status failed;
+    uint8_t tries[CHUNKS_MAX]; /* the requests for each chunk in this fetch */
     char message[ERRMSG_BYTES_MAX];
     UT_hash_handle hh;
 };
@@ -308,22 +309,38 @@ static void revision_here(struct revision *r)
     collect_unused(c);
 }
 
+/* The leader comes first: code is small, and a follower may not have a new revision yet. */
+static void chunk_ask(struct revision *r, uint32_t index)
+{
+    const struct code_store_env *env = &r->code->env;
+    const uint64_t ticket = CODE_STORE_TICKET | r->number << TICKET_INDEX_BITS | index;
+    const struct status s = env->ask(env->data, &r->chunks[index], ticket, ++r->tries[index]);
+    if (status_is_ok(s)) {
+        r->asked++;
+    } else {
+        fetch_fail(r, s, "no scheduler to fetch the code from");
+    }
+}
+
+static void chunk_ask_again(struct revision *r, uint32_t index, struct status why,
+                            const char *message)
+{
+    if (status_is_ok(r->failed) && r->tries[index] < CODE_STORE_TRIES_MAX) {
+        chunk_ask(r, index);
+    } else {
+        fetch_fail(r, why, message);
+    }
+}
+
 static void ask_more(struct revision *r)
 {
-    struct code_store *c = r->code;
     while (status_is_ok(r->failed) && r->asked + r->storing < CODE_STORE_WINDOW &&
            r->next < r->chunks_count) {
         uint32_t index = r->next++;
-        if (!r->missing[index]) {
-            continue;
+        if (r->missing[index]) {
+            r->tries[index] = 0;
+            chunk_ask(r, index);
         }
-        uint64_t ticket = r->number << TICKET_INDEX_BITS | index;
-        struct status s = c->env.ask(c->env.data, &r->chunks[index], ticket);
-        if (!status_is_ok(s)) {
-            fetch_fail(r, s, "no leader to fetch the code from");
-            return;
-        }
-        r->asked++;
     }
 }
 
@@ -419,6 +436,10 @@ static void on_work_done(uv_work_t *work, int status)
         }
     } else if (w->kind == WORK_REMOVE) {
         removed(r, w);
+    } else if (w->kind == WORK_PUT && w->status.code == STATUS_CORRUPT) {
+        r->storing--;
+        chunk_ask_again(r, w->index, w->status, w->msg.text);
+        fetch_next(r);
     } else if (is_to_repeat(r, w)) {
         r->repeats++;
         r->damaged |= w->status.code == STATUS_CORRUPT;
@@ -441,7 +462,7 @@ static void on_work_done(uv_work_t *work, int status)
 void code_store_chunk(struct code_store *c, uint64_t ticket, struct status status,
                       struct bytes data, const char *message)
 {
-    uint64_t number = ticket >> TICKET_INDEX_BITS;
+    uint64_t number = (ticket & ~CODE_STORE_TICKET) >> TICKET_INDEX_BITS;
     uint32_t index = (uint32_t)(ticket & ((1 << TICKET_INDEX_BITS) - 1));
     struct revision *r = c->revisions;
     while (r != NULL && (r->state != REVISION_FETCHING || r->number != number)) {
@@ -452,7 +473,7 @@ void code_store_chunk(struct code_store *c, uint64_t ticket, struct status statu
     }
     r->asked--;
     if (!status_is_ok(status)) {
-        fetch_fail(r, status, message);
+        chunk_ask_again(r, index, status, message);
     } else if (status_is_ok(r->failed)) {
         struct status s = work_start(r, WORK_PUT, index, data);
         if (status_is_ok(s)) {

@@ -1,5 +1,5 @@
-/* The code of revisions on this node: fetched in chunks from the leader, checked, unpacked once,
- * shared by all instances of the revision.
+/* The code of revisions on this node: fetched in chunks from the schedulers, checked, unpacked
+ * once, shared by all instances of the revision.
  *
  *     DATA/chunks/          the chunk store
  *     DATA/code/REVISION/   unpacked; complete when it is there
@@ -7,9 +7,9 @@
  * After code_store_move, both are in the vault (vault.h).
  *
  * A fetch: missing chunks are asked for, a few at a time -> each is checked and stored ->
- * unpacked on libuv's thread pool -> all who wait are told. The first failure ends it
- * and all are told that. Chunks that another fetch has driven out of the full store are asked for
- * again.
+ * unpacked on libuv's thread pool -> all who wait are told. A chunk that a scheduler lacks or
+ * sends damaged is requested from the next scheduler. Any other failure ends the fetch. Chunks that
+ * another fetch has driven out of the full store are asked for again.
  *
  * Thread: the loop's; callbacks come from the loop. */
 #ifndef AGENT_ARTIFACT_CODE_STORE_H
@@ -24,20 +24,23 @@
 
 enum {
     CODE_STORE_WINDOW = 4,           /* chunks asked for at a time, of one revision */
+    CODE_STORE_TRIES_MAX = 17,       /* for one chunk: the leader, then up to 16 schedulers */
     CODE_STORE_REVISIONS_MAX = 4096, /* known at a time */
     /* revisions kept unpacked without an instance; the oldest go */
     CODE_STORE_UNUSED_MAX = 32,
     CODE_STORE_PATH_BYTES_MAX = 4096,
 };
 
+/* This bit is set in the tickets of code, and in no ticket of an image. */
+#define CODE_STORE_TICKET (UINT64_C(1) << 63)
+
 struct code_store;
 
 /* How chunks are asked for. answer is made with code_store_chunk. */
 struct code_store_env {
     void *data;
-    /* Asks the leader for one chunk; code_store_chunk answers it, later. UNAVAILABLE without a
-     * leader. */
-    struct status (*ask)(void *data, const struct digest *digest, uint64_t ticket);
+    /* As `ask` of image_env; code_store_chunk gets the answer. */
+    struct status (*ask)(void *data, const struct digest *digest, uint64_t ticket, uint32_t turn);
 };
 
 /* A start that waits for code. Stays in place until `done` is called, or until

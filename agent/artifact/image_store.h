@@ -37,8 +37,8 @@ struct image_store;
 
 struct image_env {
     void *data;
-    /* Asks a scheduler for one chunk; image_store_chunk answers it, later. turn: 0, or
-     * changes with each failed question; another scheduler each time. UNAVAILABLE without any. */
+    /* Asks a scheduler for one chunk; image_store_chunk answers it, later. turn selects the
+     * scheduler: 0 a follower, 1 the leader, and then each in turn. UNAVAILABLE without any. */
     struct status (*ask)(void *data, const struct digest *digest, uint64_t ticket, uint32_t turn);
     /* The same of another agent: source has its name and address. UNAVAILABLE: not now. */
     struct status (*ask_agent)(void *data, const struct pair *source,

@@ -14,6 +14,7 @@ enum {
 struct question {
     uint64_t ticket;
     struct digest digest;
+    uint32_t turn;
 };
 
 struct coding {
@@ -27,6 +28,7 @@ struct coding {
     uint32_t count;
     const struct digest *late; /* a chunk that comes when this is NULL */
     uv_idle_t scheduler;
+    uint32_t bad_turns; /* Up to this turn, schedulers lack a chunk or send wrong bytes. */
 };
 
 struct getting {
@@ -49,11 +51,11 @@ int __wrap_unlinkat(int at, const char *name, int flags)
     return __real_unlinkat(at, name, flags);
 }
 
-static struct status ask(void *data, const struct digest *digest, uint64_t ticket)
+static struct status ask(void *data, const struct digest *digest, uint64_t ticket, uint32_t turn)
 {
     struct coding *t = data;
     assert_true(t->count < QUESTIONS_MAX);
-    t->questions[t->count++] = (struct question){ticket, *digest};
+    t->questions[t->count++] = (struct question){ticket, *digest, turn};
     return status_ok();
 }
 
@@ -61,6 +63,11 @@ static void answer(struct coding *t, const struct question *q)
 {
     struct buffer chunk = {0};
     struct bytes data = bytes_of(t->other, sizeof t->other);
+    if (q->turn <= t->bad_turns) {
+        code_store_chunk(t->code, q->ticket,
+                         status_of(q->turn % 2 == 1 ? STATUS_NOT_FOUND : STATUS_OK), data, "");
+        return;
+    }
     for (size_t i = 0; i < t->chunks.count; i++) {
         if (digest_compare(&q->digest, &t->chunks.digests[i]) == 0) {
             assert_true(status_is_ok(chunk_of_package(&t->package, i, &chunk, NULL)));
@@ -274,6 +281,18 @@ static void a_damaged_chunk_is_fetched_again(void **state)
     assert_true(has_file(t, 1, "main") && has_file(t, 1, "more"));
 }
 
+static void a_chunk_is_requested_from_each_scheduler(void **state)
+{
+    struct coding *t = *state;
+    struct getting g;
+    t->bad_turns = CODE_STORE_TRIES_MAX;
+    get_begin(t, &g, 0, t->chunks.digests, t->chunks.count);
+    NODES_UNTIL(&t->nodes, g.done);
+    assert_int_equal(g.said.code, STATUS_NOT_FOUND);
+    t->bad_turns--;
+    get(t, 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -282,6 +301,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(two_fetches_share_a_store_for_one, setup, teardown),
         cmocka_unit_test_setup_teardown(lost_code_is_fetched_again, setup, teardown),
         cmocka_unit_test_setup_teardown(a_damaged_chunk_is_fetched_again, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_chunk_is_requested_from_each_scheduler, setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
