@@ -1,6 +1,7 @@
 # What instances are made of: code and images on this node.
 skep_library(agent_artifact
   SOURCES
+    code_repair.c
     code_store.c
     disk_encryption.c
     ephemeral_fs.c

@@ -1,7 +1,9 @@
 #include "agent/artifact/code_store.h"
 
+#include "agent/artifact/code_repair.h"
 #include "agent/artifact/ephemeral_fs.h"
 #include "common/check.h"
+#include "common/clock.h"
 #include "common/function/package.h"
 #include "common/log.h"
 #include "common/mem.h"
@@ -46,6 +48,8 @@ struct revision {
     struct status failed;
     uint8_t tries[CHUNKS_MAX]; /* the requests for each chunk in this fetch */
     char message[ERRMSG_BYTES_MAX];
+    bool doubted;         /* Its files are verified before the next start. */
+    uint64_t verified_ms; /* Unix time */
     UT_hash_handle hh;
 };
 
@@ -106,6 +110,7 @@ static struct revision *revision_new(struct code_store *c, const struct digest *
         return NULL;
     }
     *r = (struct revision){.id = *id, .code = c, .state = state, .failed = status_ok()};
+    r->doubted = state == REVISION_HERE; /* An earlier agent process unpacked it. */
     HASH_ADD(hh, c->revisions, id, sizeof r->id, r);
     if (r->hh.tbl == NULL) {
         mem_free(r);
@@ -154,6 +159,19 @@ static bool keep_of_revision(void *data, const struct digest *digest)
         }
     }
     return false;
+}
+
+/* Creates the directory of the chunks again if somebody has deleted it. */
+static void chunks_reopen(struct code_store *c)
+{
+    char path[CODE_STORE_PATH_BYTES_MAX + 16];
+    struct chunk_store *store;
+    (void)snprintf(path, sizeof path, "%s/../chunks", c->folder);
+    if (access(path, F_OK) != 0 &&
+        status_is_ok(chunk_store_open(&store, path, c->chunk_bytes_max, NULL))) {
+        chunk_store_close(c->store);
+        c->store = store;
+    }
 }
 
 /* Where one chunk was damaged others may be: all are read then, which removes those that are. */
@@ -206,7 +224,7 @@ static void work_unpack(struct work *w)
     struct chunk_reader reader = {.store = w->code->store,
                                   .digests = w->revision->chunks,
                                   .count = w->revision->chunks_count};
-    w->status = package_unpack(chunk_reader_read, &reader, folder, &w->msg);
+    w->status = code_repair_unpack(chunk_reader_read, &reader, folder, &w->msg);
     buffer_close(&reader.buffer);
 }
 
@@ -229,6 +247,7 @@ static void on_work(uv_work_t *work)
     }
     uv_mutex_lock(&w->code->store_lock);
     if (w->kind == WORK_SCAN) {
+        chunks_reopen(w->code);
         work_scan(w);
     } else if (w->kind == WORK_PUT) {
         work_put(w);
@@ -289,6 +308,9 @@ static void fetch_fail(struct revision *r, struct status s, const char *message)
 static void revision_here(struct revision *r)
 {
     struct code_store *c = r->code;
+    const uint64_t now_ms = clock_unix_ms(clock_real());
+    r->verified_ms = now_ms > r->verified_ms ? now_ms : r->verified_ms;
+    r->doubted = false;
     r->state = REVISION_HERE;
     r->repeats = 0;
     r->damaged = false;
@@ -344,7 +366,7 @@ static void ask_more(struct revision *r)
     }
 }
 
-/* Its folder was lost, and instances go on with what they have of it: the next one asks again. */
+/* Its files are lost or unverified. Instances keep what they have; the next start tries again. */
 static void fetch_give_up(struct revision *r)
 {
     mem_free(r->chunks);
@@ -371,7 +393,8 @@ static void fetch_next(struct revision *r)
         struct code_store_wait *waits = r->waits;
         r->waits = NULL;
         struct revision told = {.waits = waits};
-        if (r->refs > 0) {
+        if (r->refs > 0 || r->doubted) {
+            r->code->unused += r->refs == 0;
             fetch_give_up(r);
         } else {
             revision_free(r);
@@ -444,8 +467,7 @@ static void on_work_done(uv_work_t *work, int status)
         r->repeats++;
         r->damaged |= w->status.code == STATUS_CORRUPT;
         fetch_start(r);
-    } else if (!status_is_ok(w->status) &&
-               !(w->kind == WORK_UNPACK && w->status.code == STATUS_EXISTS)) {
+    } else if (!status_is_ok(w->status)) {
         r->storing -= w->kind == WORK_PUT;
         fetch_fail(r, w->status, w->msg.text);
         fetch_next(r);
@@ -544,7 +566,7 @@ struct status code_store_get(struct code_store *c, const struct digest *revision
         return status_fail(msg, STATUS_INVALID, "code: the list of chunks is malformed");
     }
     struct revision *r = revision_find(c, revision);
-    bool lost = r != NULL && r->state == REVISION_HERE && is_lost(r);
+    bool lost = r != NULL && r->state == REVISION_HERE && (r->doubted || is_lost(r));
     if (r != NULL && r->state == REVISION_HERE && !lost) {
         c->unused -= r->refs == 0;
         r->refs++;
@@ -587,6 +609,15 @@ struct status code_store_get(struct code_store *c, const struct digest *revision
     DL_APPEND(r->waits, wait); /* of a revision being removed: fetched anew after that */
     *here = false;
     return status_ok();
+}
+
+void code_store_doubt(struct code_store *c, const struct digest *revision, uint64_t since_ms)
+{
+    struct revision *r = revision_find(c, revision);
+    if (r != NULL && r->state == REVISION_HERE && r->verified_ms < since_ms) {
+        r->doubted = true;
+        r->verified_ms = since_ms; /* The leader's clock may be ahead of the node's. */
+    }
 }
 
 struct fetch_progress code_store_progress(const struct code_store *c, const struct digest *revision)

@@ -79,6 +79,9 @@ void code_store_folder(const struct code_store *c, const struct digest *revision
 NODISCARD struct status code_store_get(struct code_store *c, const struct digest *revision,
                                        struct bytes chunks, struct code_store_wait *wait,
                                        bool *here, struct errmsg *msg);
+/* Has the next code_store_get verify and repair the revision's files, unless they have been
+ * verified since that Unix time. The files of an earlier agent process are always verified. */
+void code_store_doubt(struct code_store *c, const struct digest *revision, uint64_t since_ms);
 /* The progress of a code_store_get whose `done` has not been called. */
 struct fetch_progress code_store_progress(const struct code_store *c,
                                           const struct digest *revision);

@@ -102,13 +102,14 @@ static struct status uid_choose(struct instance_table *t, uint32_t *uid, struct 
                        t->config.uid_count);
 }
 
-/* A TIMEOUT would count against the revision, although the node or its link is at fault. */
+/* TIMEOUT and IO would count against the revision, although the node or its link is at fault. */
 void instance_part_fetched(struct instance *i, struct status s, const char *message)
 {
     if (status_is_ok(s)) {
         instance_fetch_came(i);
     }
-    instance_part_came(i, s.code == STATUS_TIMEOUT ? status_of(STATUS_UNAVAILABLE) : s, message);
+    const bool of_node = s.code == STATUS_TIMEOUT || s.code == STATUS_IO;
+    instance_part_came(i, of_node ? status_of(STATUS_UNAVAILABLE) : s, message);
 }
 
 static void on_code(void *data, struct status s, const char *message)
@@ -343,6 +344,7 @@ static struct status parts_get(struct instance *i, const struct start *s, bool *
         !status_is_ok(start_copy(&i->arena, s, &i->image_start))) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
+    code_store_doubt(t->config.code, &s->revision, s->restarted_ms);
     TRY(code_store_get(t->config.code, &s->revision, s->spec->chunks, &i->wait, here, msg));
     i->code_waiting = !*here;
     i->code_held = *here;

@@ -1,5 +1,6 @@
 /* The code of revisions on a node, without cells: how it comes, and how it goes. */
 #include "agent/artifact/code_store.h"
+#include "common/file.h"
 #include "common/store/chunks.h"
 #include "tests/component/snapshot/nodes.h"
 
@@ -293,6 +294,71 @@ static void a_chunk_is_requested_from_each_scheduler(void **state)
     get(t, 0);
 }
 
+static const char *code_path(const struct coding *t, const char *name)
+{
+    static char path[CODE_STORE_PATH_BYTES_MAX + 16];
+    char folder[CODE_STORE_PATH_BYTES_MAX];
+    const struct digest revision = revision_n(0);
+    code_store_folder(t->code, &revision, folder);
+    (void)snprintf(path, sizeof path, "%s/%s", folder, name);
+    return path;
+}
+
+static void code_damage(const struct coding *t)
+{
+    assert_int_equal(chmod(code_path(t, ""), 0755), 0);
+    assert_int_equal(
+        file_replace(code_path(t, "main"), 0444, bytes_of("a junction", 10), NULL).code, STATUS_OK);
+    assert_int_equal(unlink(code_path(t, "more")), 0);
+}
+
+static void expect_intact(int directory)
+{
+    char text[32];
+    assert_true(file_read_text(directory, "main", 0, text, sizeof text));
+    assert_string_equal(text, "a function");
+    assert_true(file_read_text(directory, "more", 0, text, sizeof text));
+}
+
+static void a_new_agent_repairs_code_under_its_instances(void **state)
+{
+    struct coding *t = *state;
+    const struct code_store_env env = {t, ask};
+    const struct digest revision = revision_n(0);
+    get(t, 0);
+    const int mounted = open(code_path(t, ""), O_RDONLY | O_CLOEXEC);
+    code_damage(t);
+    code_store_close(t->code);
+    assert_true(
+        status_is_ok(code_store_open(&t->code, &t->nodes.loop, t->data, STORE_BYTES, &env, NULL)));
+    assert_true(status_is_ok(code_store_hold(t->code, &revision)));
+    get(t, 0);
+    expect_intact(mounted);
+    assert_int_equal(close(mounted), 0);
+}
+
+static void doubted_code_is_verified_once_even_without_its_chunks(void **state)
+{
+    struct coding *t = *state;
+    const struct digest revision = revision_n(0);
+    struct code_store_wait wait = {0};
+    char path[PATH_BYTES];
+    bool here = false;
+    get(t, 0);
+    const int mounted = open(code_path(t, ""), O_RDONLY | O_CLOEXEC);
+    code_damage(t);
+    assert_true(
+        status_is_ok(package_remove(folder_path(&t->nodes.folder, "data/chunks", path), NULL)));
+    code_store_doubt(t->code, &revision, UINT64_MAX);
+    get(t, 0);
+    expect_intact(mounted);
+    assert_int_equal(close(mounted), 0);
+    code_store_doubt(t->code, &revision, UINT64_MAX);
+    assert_true(status_is_ok(code_store_get(
+        t->code, &revision, bytes_of(t->chunks.digests, DIGEST_BYTES), &wait, &here, NULL)));
+    assert_true(here);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -302,6 +368,10 @@ int main(void)
         cmocka_unit_test_setup_teardown(lost_code_is_fetched_again, setup, teardown),
         cmocka_unit_test_setup_teardown(a_damaged_chunk_is_fetched_again, setup, teardown),
         cmocka_unit_test_setup_teardown(a_chunk_is_requested_from_each_scheduler, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_new_agent_repairs_code_under_its_instances, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(doubted_code_is_verified_once_even_without_its_chunks,
+                                        setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
