@@ -257,6 +257,12 @@ static struct status open_snapshots(struct agent *a, struct errmsg *msg)
                                                              : "limits.snapshot_memory is 0"));
         return status_ok();
     }
+    /* The store opens when the leader sends its secret, and the disk may be full by then. */
+    char path[CONFIG_PATH_BYTES_MAX + 32];
+    (void)snprintf(path, sizeof path, "%s/snapshots", a->config->data);
+    if (a->config->snapshot_bytes_max > 0 && mkdir(path, 0700) != 0 && errno == ENOSPC) {
+        return status_fail(msg, STATUS_LIMIT, "make %s: %s", path, strerror(ENOSPC));
+    }
     const struct snapshots_config config = {
         .loop = a->loop,
         .data = a->config->data,
@@ -332,17 +338,16 @@ static void free_volumes(struct agent *a)
     volume_store_free(a->volumes);
 }
 
-static void on_outgrown(void *data, struct id128 instance)
+static void on_obsolete(void *data, struct id128 instance, const char *why)
 {
     struct agent *a = data;
-    agent_core_instance_retire(a->core, agent_now_us(), instance,
-                               "a larger cache replaces a cache that it mounts");
+    agent_core_instance_retire(a->core, agent_now_us(), instance, why);
     dispatch_arm(a);
 }
 
 static void tick_volumes(struct agent *a)
 {
-    instance_table_outgrown(a->instances, on_outgrown, a);
+    instance_table_obsolete(a->instances, on_obsolete, a);
     volume_store_tick(a->volumes);
 }
 
@@ -510,6 +515,8 @@ static void free_self_check(struct agent *a)
 {
     self_check_free(a->self_check);
 }
+
+CLOSE_WHERE_PRESENT(repair, repair, repair_close)
 
 static uint64_t memory_left(void *data)
 {
@@ -776,6 +783,7 @@ static const struct part {
     {"inventory", open_packages, close_packages, NULL, tick_packages},
     {"self check", open_self_check, close_self_check, free_self_check, tick_self_check},
     {"adoption", open_adoption, NULL, NULL, NULL},
+    {"repair", repair_open, close_repair, NULL, repair_tick},
     {"snapshot maker", open_maker, close_maker, NULL, tick_maker},
     {"standbys", open_standbys, close_standbys, NULL, NULL},
     {"isolation checks", open_isolation, close_isolation, NULL, NULL},

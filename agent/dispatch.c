@@ -71,12 +71,18 @@ bool dispatch_send(void *data, uint64_t peer, const struct message *m)
 static struct status env_start(void *data, const struct start *s, struct errmsg *msg)
 {
     struct agent *a = data;
+    if (repair_fault(a) != NULL) {
+        return status_fail(msg, STATUS_UNAVAILABLE, "%s", repair_fault(a));
+    }
     snapshots_check_restart(a->snapshots, s);
     bool waited = a->standbys != NULL && standbys_take(a->standbys, s);
     struct status status = waited ? status_ok() : instance_table_start(a->instances, s, msg);
     if (!status_is_ok(status)) {
         LOG_WARN("instance cannot start", LOG_STR("function", s->spec->name),
                  LOG_STR("why", msg->text));
+        if (repair_check(a)) {
+            return status_fail(msg, STATUS_UNAVAILABLE, "%s", repair_fault(a));
+        }
     } else if (s->gpus_count == 0) { /* Snapshots with device memory stay on their node. */
         snapshot_exchange_consider(a->exchange, s);
     }
@@ -127,6 +133,22 @@ static void term_write(const struct agent *a, uint64_t term)
     cluster_id_line_write(&a->cluster, &term, 1, text);
     if (!status_is_ok(pki_write(path, false, text, &msg))) {
         LOG_WARN("cannot write the term", LOG_STR("why", msg.text));
+    }
+}
+
+void dispatch_write_again(struct agent *a)
+{
+    if (a->term != 0) {
+        term_write(a, a->term);
+        learnt_write(&a->learnt, a->config->data);
+    }
+    if (a->encryption.key == CLUSTER_KEY_ABSENT) { /* The node then keeps secrets of its own. */
+        const struct agent_secrets none = {.secrets_count = 0};
+        instance_table_secrets(a->instances, &none);
+        snapshots_secrets(a->snapshots, &none);
+    }
+    if (a->snapshots != NULL) {
+        snapshots_retry(a->snapshots);
     }
 }
 
@@ -252,6 +274,10 @@ static void on_ended(void *data, struct id128 instance, enum status_code code, c
     if ((a->isolation != NULL && isolation_round_ended(a->isolation, instance, message)) ||
         (a->maker != NULL && snapshot_maker_ended(a->maker, instance, message))) {
         return;
+    }
+    if (instance_table_start_failed(a->instances, instance) && repair_check(a)) {
+        code = STATUS_UNAVAILABLE; /* The leader tries another node. */
+        message = repair_fault(a);
     }
     agent_core_instance_ended(a->core, agent_now_us(), instance, code, message);
     dispatch_arm(a);

@@ -4,6 +4,7 @@ skep_library(agent_artifact
     code_repair.c
     code_store.c
     disk_encryption.c
+    disk_probe.c
     ephemeral_fs.c
     image_fetch.c
     image_file.c

@@ -730,7 +730,7 @@ bool code_store_is_idle(const struct code_store *c)
 
 struct status code_store_move(struct code_store *c, const char *directory, struct errmsg *msg)
 {
-    CHECK(code_store_is_idle(c) && !c->moved);
+    CHECK(code_store_is_idle(c));
     TRY(folders_open(c, directory, msg));
     c->moved = true;
     revisions_free(c);

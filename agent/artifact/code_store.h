@@ -61,9 +61,9 @@ void code_store_close(struct code_store *c);
 
 /* Whether nothing is being fetched or removed. */
 bool code_store_is_idle(const struct code_store *c);
-/* Continues in the mounted vault's directory, with the code that is there. The store is idle, and
- * moves once. It forgets the code in the data directory and all holds on it, and leaves the files
- * to the caller. Errors as of code_store_open; the store is unchanged then. */
+/* Continues in the mounted vault's directory, with the code that is there. The store is idle. It
+ * forgets the code of the data directory or of a replaced vault, with all holds on it, and leaves
+ * the files to the caller. Errors as of code_store_open; the store is unchanged then. */
 NODISCARD struct status code_store_move(struct code_store *c, const char *directory,
                                         struct errmsg *msg);
 /* Whether the store has moved and the revision's code is still in the data directory. */

@@ -670,10 +670,12 @@ bool image_store_is_idle(const struct image_store *s)
 void image_store_move(struct image_store *s, const char *directory)
 {
     struct errmsg msg = {.text = ""};
-    CHECK(image_store_is_idle(s) && s->folder == s->data_folder);
+    CHECK(image_store_is_idle(s));
     images_free(s);
-    (void)snprintf(s->vault_folder, sizeof s->vault_folder, "%s/images", directory);
-    s->folder = s->vault_folder;
+    if (s->folder == s->data_folder) {
+        (void)snprintf(s->vault_folder, sizeof s->vault_folder, "%s/images", directory);
+        s->folder = s->vault_folder;
+    }
     if (!status_is_ok(folder_scan(s, &msg))) {
         LOG_WARN("cannot read the image cache", LOG_STR("why", msg.text));
     }

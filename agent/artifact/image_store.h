@@ -71,8 +71,8 @@ void image_store_close(struct image_store *s);
 /* Whether nothing is being fetched, mounted or unmounted. */
 bool image_store_is_idle(const struct image_store *s);
 /* Continues in the mounted vault's directory (vault.h), with the images that are there. The store
- * is idle, and moves once. It forgets the images in the data directory and all holds on them, and
- * leaves their files and mounts to the caller. */
+ * is idle, and the directory is the same each time. It forgets the images that it had and all holds
+ * on them, and leaves their files and mounts to the caller. */
 void image_store_move(struct image_store *s, const char *directory);
 
 /* Writes the path where the image is mounted. */

@@ -222,6 +222,8 @@ void agent_core_gpus(struct agent_core *c, struct gpu_inventory *gpu);
 /* The same for the volumes. */
 void agent_core_volumes(struct agent_core *c, struct volume_inventory *volumes);
 
+/* Updates these two members of the configuration. */
+void agent_core_abilities(struct agent_core *c, bool egress, const char *no_images);
 /* Sets no_cells of registrations and heartbeats. The text is borrowed, and may change in place. */
 void agent_core_no_cells(struct agent_core *c, const char *why);
 /* Sets gVisor's state that registrations and heartbeats report (NodeRegister in skep.proto),

@@ -60,7 +60,8 @@ struct instance {
     struct egress_wait net_wait;
     bool net_waiting;
     bool has_net;     /* asked for, or made */
-    bool left_behind; /* its code and images may be in the data directory, which the stores left */
+    bool left_behind; /* its code and images may be in a directory that the stores have left */
+    bool unreadable;  /* that directory's filesystem refuses reads */
     struct instance_image images[INSTANCE_IMAGES];
     bool image_waiting;               /* for any of them */
     struct fetch_progress code_fetch; /* at the last report */
@@ -377,5 +378,9 @@ NODISCARD struct status instance_invoke_flags(const struct instance *i, const st
 void instance_stream_take(struct instance *i, const struct runner_frame *f);
 /* Reports the streams that a former agent process has left. */
 void instance_streams_lost(struct instance *i);
+
+/* ---- instance_damage.c ---- */
+/* Kills an instance for a fault of the node, which does not count against its revision. */
+void instance_abandon(struct instance *i, const char *why);
 
 #endif

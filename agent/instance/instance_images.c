@@ -152,8 +152,7 @@ static bool holds(const struct instance *i, const struct digest *image)
     return false;
 }
 
-/* UNAVAILABLE does not count against the revision. A pre-warmed cell keeps the old mount, with
- * whatever the kernel has cached of it. */
+/* A pre-warmed cell keeps the old mount, with whatever the kernel has cached of it. */
 static void on_damaged(void *data, const struct digest *image)
 {
     struct instance_table *t = data;
@@ -165,11 +164,7 @@ static void on_damaged(void *data, const struct digest *image)
     prewarm_drop(t->prewarm, root);
     for (struct instance *i = t->all; i != NULL; i = i->hh.next) {
         if (holds(i, image)) {
-            i->again = i->restoring = false;
-            instance_waits_forget(i);
-            instance_end_soon(i, STATUS_UNAVAILABLE,
-                              "its image was damaged on the node's disk, and is fetched again");
-            instance_signal(i, true);
+            instance_abandon(i, "its image was damaged on the node's disk, and is fetched again");
         }
     }
 }

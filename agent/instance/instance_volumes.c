@@ -95,19 +95,3 @@ void instance_volumes_put(struct instance *i)
         i->volumes_held = false;
     }
 }
-
-void instance_table_outgrown(struct instance_table *t, void (*fn)(void *arg, struct id128 instance),
-                             void *arg)
-{
-    struct instance *i, *next;
-    HASH_ITER(hh, t->all, i, next) {
-        if (!i->volumes_held || !volume_store_is_outgrown(t->config.volumes, &i->meta.volumes)) {
-            continue;
-        }
-        if (i->own) {
-            instance_table_stop(t, i->id, true);
-        } else {
-            fn(arg, i->id);
-        }
-    }
-}

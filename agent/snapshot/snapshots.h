@@ -78,6 +78,9 @@ void snapshots_close(struct snapshots *t);
  * replace the secret, and all snapshots stay in use. Wipes the secrets in m, which is all it does
  * when t is NULL. */
 void snapshots_secrets(struct snapshots *t, const struct agent_secrets *m);
+/* Call it when the disk works again. Stores the snapshots that are only in memory, and ends the
+ * backoff of those that have failed. */
+void snapshots_retry(struct snapshots *t);
 
 /* Sets gVisor's platform and version on this node, or "" (gvisor_sandbox). Snapshots of instances
  * under another one become stale. */

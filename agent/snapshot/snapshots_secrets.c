@@ -98,6 +98,24 @@ static struct status store_open(struct snapshots *t, const struct snapshot_secre
     return status_ok();
 }
 
+static void unstored_put(struct snapshots *t)
+{
+    for (struct entry *e = t->entries; e != NULL; e = e->hh.next) {
+        if (e->state == SNAPSHOT_OFFERED && digest_is_zero(&e->name) && e->works == 0) {
+            snapshots_state_set(e, SNAPSHOT_OFFERED, "");
+            snapshots_disk_put(e);
+        }
+    }
+}
+
+void snapshots_retry(struct snapshots *t)
+{
+    for (struct entry *e = t->entries; e != NULL; e = e->hh.next) {
+        e->again_ms = 0;
+    }
+    unstored_put(t);
+}
+
 static void secrets_use(struct snapshots *t, const struct agent_secrets *m)
 {
     struct snapshot_secret secrets[SECRETS_MAX];
@@ -120,11 +138,7 @@ static void secrets_use(struct snapshots *t, const struct agent_secrets *m)
     }
     (void)snprintf(t->sealed_by, sizeof t->sealed_by, "%s", newest);
     LOG_INFO("snapshots are encrypted", LOG_STR("secret", newest));
-    for (struct entry *e = t->entries; e != NULL; e = e->hh.next) {
-        if (e->state == SNAPSHOT_OFFERED && digest_is_zero(&e->name) && e->works == 0) {
-            snapshots_disk_put(e);
-        }
-    }
+    unstored_put(t);
 }
 
 void snapshots_secrets(struct snapshots *t, const struct agent_secrets *m)

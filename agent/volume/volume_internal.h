@@ -29,6 +29,7 @@ struct volume {
     bool encrypted, mounted;
     bool uncounted; /* the scratch disk of an instance that the leader does not know */
     bool failed;    /* it could not be made, and never will be */
+    bool damaged;   /* its filesystem refuses writes, so its instances are to stop */
     bool outgrown;  /* a larger cache has replaced it, so its instances are to stop */
     /* The outgrown cache whose space counts toward this one until this one is made; or zero. */
     struct id128 replaces;

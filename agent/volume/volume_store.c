@@ -1,5 +1,6 @@
 #include "agent/volume/volume_internal.h"
 
+#include "agent/artifact/disk_probe.h"
 #include "agent/volume/eviction.h"
 #include "common/check.h"
 #include "common/clock.h"
@@ -271,14 +272,11 @@ static struct status disk_free_up(struct volume_store *t, const struct name *spa
 
 /* ---- Getting and putting ---- */
 
-/* After an error, ext4 has made the filesystem read-only. */
 static bool is_damaged(const struct volume_store *t, const struct volume *v)
 {
     struct volume_fs fs;
-    struct statvfs st;
     volume_fs_of(t, v, &fs);
-    return v->mounted && v != t->working &&
-           (statvfs(fs.mount, &st) != 0 || (st.f_flag & ST_RDONLY) != 0);
+    return v->mounted && v != t->working && disk_probe_damage(fs.mount) != 0;
 }
 
 static struct volume *cache_find(const struct volume_store *t, const char *name,
@@ -481,13 +479,16 @@ struct status volume_store_hold(struct volume_store *t, const struct volume_ids 
     return status_ok();
 }
 
-bool volume_store_is_outgrown(const struct volume_store *t, const struct volume_ids *ids)
+const char *volume_store_why_obsolete(const struct volume_store *t, const struct volume_ids *ids)
 {
-    size_t at = 0;
-    while (at < ids->count && !volume_find(t, ids->all[at])->outgrown) {
-        at++;
+    for (size_t i = 0; i < ids->count; i++) {
+        const struct volume *v = volume_find(t, ids->all[i]);
+        if (v->damaged || v->outgrown) {
+            return v->damaged ? "the filesystem of a volume that it mounts is damaged"
+                              : "a larger cache replaces a cache that it mounts";
+        }
     }
-    return at < ids->count;
+    return NULL;
 }
 
 void volume_store_path(const struct volume_store *t, struct id128 id, char *out, size_t size)
@@ -519,6 +520,17 @@ struct status volume_store_delete(struct volume_store *t, const struct cache_del
     return status_ok();
 }
 
+void volume_store_damaged(struct volume_store *t, struct id128 id)
+{
+    struct volume *v = volume_find(t, id);
+    if (v != NULL && is_damaged(t, v)) {
+        v->damaged = true;
+        if (volume_is_named(v)) {
+            cache_forget(t, v, "its filesystem is damaged");
+        }
+    }
+}
+
 /* ---- The store ---- */
 
 void volume_store_tick(struct volume_store *t)
@@ -526,6 +538,11 @@ void volume_store_tick(struct volume_store *t)
     plain_caches_forget(t);
     work_begin(t);
     directory_watch_tick(t->directories);
+}
+
+bool volume_store_is_idle(const struct volume_store *t)
+{
+    return t->working == NULL;
 }
 
 bool volume_store_is_used(const struct volume_store *t)
@@ -553,6 +570,16 @@ static void capacity_find(struct volume_store *t)
         t->capacity_bytes = 0;
         LOG_WARN("functions with caches or scratch disks cannot run on this node",
                  LOG_STR("why", t->why.text));
+    }
+}
+
+void volume_store_retry(struct volume_store *t)
+{
+    if (t->capacity_bytes == 0 && t->config.agent->disk_bytes != 0 &&
+        status_is_ok(volume_fs_able(NULL))) {
+        t->why.text[0] = '\0';
+        t->changed = true;
+        capacity_find(t);
     }
 }
 

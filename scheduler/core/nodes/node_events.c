@@ -216,6 +216,17 @@ static void keep_cells(struct node *n, const char *why)
     (void)snprintf(n->no_cells, sizeof n->no_cells, "%s", why == NULL ? "" : why);
 }
 
+/* Returns whether the node has gained an ability since it registered. */
+static bool keep_abilities(struct node *n, const struct heartbeat *h)
+{
+    const bool gained = (h->has_egress && !n->egress) || (h->has_images && n->no_images[0] != '\0');
+    n->egress = n->egress || h->has_egress;
+    if (h->has_images) {
+        n->no_images[0] = '\0';
+    }
+    return gained;
+}
+
 static void keep_gvisor(struct node *n, const char *platform, const char *why)
 {
     (void)snprintf(n->gvisor, sizeof n->gvisor, "%s", platform == NULL ? "" : platform);
@@ -366,7 +377,8 @@ void nodes_heartbeat(struct core *c, struct core_time now, uint64_t peer, const 
     bool has = n->gvisor[0] != '\0';
     const bool started = node_starts_cells(n);
     keep_cells(n, m->heartbeat.no_cells);
-    if (started != node_starts_cells(n) || had != has || encrypted != node_encrypts(n)) {
+    const bool gained = keep_abilities(n, &m->heartbeat);
+    if (gained || started != node_starts_cells(n) || had != has || encrypted != node_encrypts(n)) {
         node_describe(c, n);
         node_look_at(c, n, 0);
     }
@@ -381,7 +393,8 @@ void nodes_heartbeat(struct core *c, struct core_time now, uint64_t peer, const 
     }
     usage_levels_heartbeat(c, now, n, &m->heartbeat);
     send_reply(c, peer, m->request, STATUS_OK, "");
-    if ((node_starts_cells(n) && !started) || (has && !had) || (node_encrypts(n) && !encrypted)) {
+    if (gained || (node_starts_cells(n) && !started) || (has && !had) ||
+        (node_encrypts(n) && !encrypted)) {
         rounds_node_gained(c, now);
     }
 }

@@ -622,6 +622,26 @@ static void functions_with_an_image_go_where_it_can_be_mounted(void **state)
     forget_lines(w);
 }
 
+static void a_node_gains_images_and_egress_by_a_heartbeat(void **state)
+{
+    struct world *w = *state;
+    const struct message beat = {.type = MESSAGE_HEARTBEAT,
+                                 .term = WORLD_TERM,
+                                 .heartbeat = {.has_egress = true, .has_images = true}};
+    deploy_with_image(w);
+    set_mode(w, "node.cordon");
+    agent_open(w, 2);
+    agent_register(w, 2, &(struct node_register){.no_images = "no erofs here"});
+    user_call(w, 1, 1, "p", "", 0);
+    agent_heartbeat(w, 2, 9);
+    assert_null(strstr(w->text, "a2 start"));
+    agent_says(w, 2, &beat);
+    assert_non_null(strstr(w->text, "a2 start i1 p\n"));
+    forget_lines(w);
+    user_query(w, 8, "node", "n2");
+    expect_records(w, "egress=true");
+}
+
 static void an_image_with_a_gpu_waits_for_a_cdi_file(void **state)
 {
     enum { AGENT_PEERS = 100 };
@@ -832,6 +852,7 @@ int main(void)
         LED(an_image_over_4_gib_needs_an_agent_of_version_9),
         LED(functions_with_an_image_go_where_it_can_be_mounted),
         LED(a_node_gets_work_once_it_has_started_a_cell),
+        LED(a_node_gains_images_and_egress_by_a_heartbeat),
         LED(a_start_elsewhere_is_told_who_has_the_image),
         cmocka_unit_test_setup_teardown(a_new_leader_waits_while_reports_go_on_coming,
                                         world_setup_led, world_teardown),
