@@ -72,8 +72,8 @@ void encryption_tick(struct agent *a)
     struct encryption *e = &a->encryption;
     if (e->key == CLUSTER_KEY_PRESENT && !e->moved && stores_are_idle(a)) {
         vault_mount(&a->vault);
-        if (a->vault.mounted) {
-            (void)!status_is_ok(encryption_move(a, &a->vault.why));
+        if (a->vault.mounted && !status_is_ok(encryption_move(a, &a->vault.why))) {
+            (void)repair_check(a);
         }
     }
     if (e->moved) {

@@ -635,7 +635,7 @@ static void a_node_gains_images_and_egress_by_a_heartbeat(void **state)
     user_call(w, 1, 1, "p", "", 0);
     agent_heartbeat(w, 2, 9);
     assert_null(strstr(w->text, "a2 start"));
-    agent_says(w, 2, &beat);
+    core_receive(w->core, w->now, 102, &beat); /* The world gives n2 this peer number. */
     assert_non_null(strstr(w->text, "a2 start i1 p\n"));
     forget_lines(w);
     user_query(w, 8, "node", "n2");
