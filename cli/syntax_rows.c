@@ -36,6 +36,7 @@ static const struct option_field fields[] = {
     FLAG("force", 0, force), FLAG("restore", 0, restore), FLAG("web", 0, web),
     TEXT("credentials", 0, credentials), TEXT("endpoint", 0, endpoint), TEXT("every", 0, every),
     TEXT("endpoint-ca", 0, endpoint_ca), TEXT("keep", 0, keep), TEXT("region", 0, region),
+    FLAG("instance-role", 0, instance_role),
     FLAG("no-payloads", 0, no_payloads), FLAG("quick", 0, quick),
     TEXT("scale", 0, scale), TEXT("share", 0, share), TEXT("zone", 0, zone),
     FLAG("all", 0, all), FLAG("apply", 0, apply), FLAG("at-once", 0, at_once),
@@ -103,6 +104,7 @@ static const struct verb_option common[] = {
 #define BACKUP_KEY OPT("cluster-key", "KEY",                                                       \
     "Decryption key: a file, file:PATH, credential:NAME or pkcs11:URI")
 #define BUCKET OPT("credentials", "FILE", "The bucket's keys, in the format of AWS; - is stdin"),  \
+    OPT("instance-role", NULL, "Use the EC2 instance's role instead of --credentials"),            \
     OPT("endpoint", "URL", "S3 endpoint (default: AWS)"),                                          \
     OPT("endpoint-ca", "FILE", "CA certificate of the endpoint"),                                  \
     OPT("region", "NAME", "S3 region (default us-east-1)")

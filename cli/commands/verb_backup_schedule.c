@@ -1,5 +1,5 @@
-/* skep backup schedule: shows the schedule, or replaces it and checks that the leader can list the
- * target. */
+/* skep backup schedule: shows the schedule, or replaces it. The leader refuses a target that it
+ * cannot write. An older leader accepts any target, so the command also lists the target. */
 #include "cli/common/backup_source.h"
 
 #include <string.h>
@@ -52,6 +52,7 @@ static int schedule_set(struct cli *cli, struct client *c, const struct config_b
         {.key = "endpoint", .value = given(b->endpoint)},
         {.key = "region", .value = given(b->region)},
         {.key = "endpoint_ca", .value = given(b->endpoint_ca_text)},
+        {.key = "instance_role", .value = b->instance_role ? "yes" : ""},
         {.key = "credentials", .value = given(b->credentials_text)},
     };
     const struct message m = {.type = MESSAGE_ADMIN,
@@ -88,8 +89,7 @@ int verb_backup_schedule(struct cli *cli)
     const struct options *o = &cli->options;
     if (cli->argc == 0) {
         bool options = o->every != NULL || o->keep != NULL || o->no_payloads != 0 ||
-                       o->credentials != NULL || o->endpoint != NULL || o->endpoint_ca != NULL ||
-                       o->region != NULL;
+                       backup_has_bucket_options(o);
         return options ? cli_usage("name the target: file:/PATH or s3://BUCKET/PREFIX")
                        : cli_forward(cli);
     }

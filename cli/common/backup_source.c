@@ -88,24 +88,17 @@ static char *text_copy(const char *text)
     return text == NULL ? NULL : mem_must(mem_strdup(text));
 }
 
-static struct status text_read(const char *path, char **out, struct errmsg *msg)
+/* Appends a NUL, which b->size does not count. The caller frees b, also after a failure. */
+static struct status text_read(const char *path, struct buffer *b, struct errmsg *msg)
 {
-    struct buffer b = {0};
-    struct status s = input_read(path, BACKUP_SPEC_TEXT_BYTES_MAX, &b, msg);
-    if (b.size > BACKUP_SPEC_TEXT_BYTES_MAX) {
-        s = status_fail(msg, STATUS_INVALID, "%s is larger than %d bytes", path,
-                        BACKUP_SPEC_TEXT_BYTES_MAX);
+    const struct status s = input_read(path, BACKUP_SPEC_TEXT_BYTES_MAX, b, msg);
+    if (b->size > BACKUP_SPEC_TEXT_BYTES_MAX) {
+        return status_fail(msg, STATUS_INVALID, "%s is larger than %d bytes", path,
+                           BACKUP_SPEC_TEXT_BYTES_MAX);
     }
-    if (status_is_ok(s)) {
-        *out = mem_must(mem_zalloc(b.size + 1, 1));
-    }
-    if (b.data != NULL) {
-        if (status_is_ok(s)) {
-            memcpy(*out, b.data, b.size);
-        }
-        mem_wipe(b.data, b.size);
-    }
-    buffer_close(&b);
+    TRY(s);
+    TRY(buffer_put_u8(b, 0));
+    b->size--;
     return s;
 }
 
@@ -113,17 +106,18 @@ static struct status text_read(const char *path, char **out, struct errmsg *msg)
 static struct status credentials_read(const char *path, char **text, struct errmsg *msg)
 {
     struct s3_credentials c;
-    TRY(text_read(path, text, msg));
-    TRY(s3_credentials_parse(path, *text, strlen(*text), &c, msg));
-    mem_wipe(*text, strlen(*text));
-    mem_free(*text);
-    size_t size = sizeof c + 128;
-    *text = mem_must(mem_alloc(size));
-    (void)snprintf(*text, size,
-                   "aws_access_key_id = %s\naws_secret_access_key = %s\naws_session_token = %s\n",
-                   c.access_key, c.secret_key, c.session_token);
+    struct buffer b = {0};
+    struct status s = text_read(path, &b, msg);
+    s = status_is_ok(s) ? s3_credentials_parse(path, (const char *)b.data, b.size, &c, msg) : s;
+    if (status_is_ok(s)) {
+        *text = s3_credentials_format(&c);
+    }
+    if (b.data != NULL) {
+        mem_wipe(b.data, b.size);
+    }
+    buffer_close(&b);
     mem_wipe(&c, sizeof c);
-    return status_ok();
+    return s;
 }
 
 static bool is_bucket(const char *text)
@@ -138,13 +132,17 @@ struct status backup_target_read(const struct options *o, const char *to, struct
     *out = (struct config_backup){.to = text_copy(to),
                                   .every_ms = CONFIG_BACKUP_EVERY_MS_DEFAULT,
                                   .keep = CONFIG_BACKUP_KEEP_DEFAULT,
+                                  .instance_role = o->instance_role != 0,
                                   .endpoint = text_copy(o->endpoint),
                                   .region = text_copy(region)};
     if (o->credentials != NULL) {
         TRY(credentials_read(o->credentials, &out->credentials_text, msg));
     }
     if (o->endpoint_ca != NULL) {
-        TRY(text_read(o->endpoint_ca, &out->endpoint_ca_text, msg));
+        struct buffer ca = {0};
+        const struct status s = text_read(o->endpoint_ca, &ca, msg);
+        out->endpoint_ca_text = (char *)ca.data;
+        TRY(s);
     }
     return config_backup_check(out, msg);
 }
@@ -330,7 +328,7 @@ static int bucket_fetch(struct cli *cli, struct wanted *w, int *fd)
 int backup_fetch(struct cli *cli, const char *arg, struct target_entry *entry, int *fd)
 {
     int code = CLI_DONE;
-    if (cli->options.credentials != NULL) {
+    if (cli->options.credentials != NULL || cli->options.instance_role != 0) {
         struct wanted w;
         wanted_parse(arg, &w);
         code = bucket_fetch(cli, &w, fd);
@@ -343,13 +341,19 @@ int backup_fetch(struct cli *cli, const char *arg, struct target_entry *entry, i
     return code;
 }
 
+bool backup_has_bucket_options(const struct options *o)
+{
+    return o->credentials != NULL || o->instance_role != 0 || o->endpoint != NULL ||
+           o->endpoint_ca != NULL || o->region != NULL;
+}
+
 int backup_source_usage(const struct cli *cli, const char *arg)
 {
     const struct options *o = &cli->options;
-    bool more =
-        o->endpoint != NULL || o->endpoint_ca != NULL || o->region != NULL || o->cluster != NULL;
-    if (o->credentials != NULL ? !is_bucket(arg) : more) {
-        return cli_usage("to read a bucket directly, give s3://BUCKET/PREFIX and --credentials");
+    bool more = backup_has_bucket_options(o) || o->cluster != NULL;
+    if (o->credentials != NULL || o->instance_role != 0 ? !is_bucket(arg) : more) {
+        return cli_usage("to read a bucket directly, give s3://BUCKET/PREFIX and --credentials or "
+                         "--instance-role");
     }
     return CLI_DONE;
 }

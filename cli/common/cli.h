@@ -44,7 +44,7 @@ struct options {
     char *in, *lasting, *overlap, *grant, *url;
     int save, apply, days;
     char *every, *keep, *credentials, *endpoint, *endpoint_ca, *region;
-    int no_payloads;
+    int no_payloads, instance_role;
     char *zone, *share, *scale;
     char *grep, *range;
     int attempt;

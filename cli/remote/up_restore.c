@@ -18,14 +18,17 @@ struct status up_restore_check(const struct up *u, struct errmsg *msg)
 {
     const struct options *o = &u->cli->options;
     bool bucket = is_bucket(o->backups) || is_bucket(o->restore_from);
-    if (!bucket && (o->credentials != NULL || o->endpoint != NULL || o->endpoint_ca != NULL ||
-                    o->region != NULL)) {
+    if (!bucket && backup_has_bucket_options(o)) {
         return status_fail(msg, STATUS_INVALID,
                            "a bucket's options need s3://... in --backups or --restore");
     }
-    if (bucket && (o->credentials == NULL || access(o->credentials, R_OK) != 0)) {
+    if (o->credentials != NULL && o->instance_role != 0) {
+        return status_fail(msg, STATUS_INVALID, "give --credentials or --instance-role, not both");
+    }
+    if (bucket && o->instance_role == 0 &&
+        (o->credentials == NULL || access(o->credentials, R_OK) != 0)) {
         return status_fail(msg, STATUS_INVALID,
-                           "a bucket needs --credentials with a readable file");
+                           "a bucket needs --credentials with a readable file, or --instance-role");
     }
     if (o->restore_from == NULL) {
         return o->hold == 0 ? status_ok()
@@ -64,6 +67,9 @@ static struct status backup_command(struct up *u, const char **words, size_t cou
             words[count++] = bucket[i][0];
             words[count++] = bucket[i][1];
         }
+    }
+    if (is_bucket(object) && o->instance_role != 0) {
+        words[count++] = "--instance-role";
     }
     words[count++] = "--";
     words[count++] = object;

@@ -139,7 +139,8 @@ struct config_backup {
     char *endpoint;        /* NULL: AWS's of the region */
     char *endpoint_ca;     /* whom to trust there; NULL: the system's list */
     char *region;
-    char *credentials; /* a file */
+    char *credentials;  /* a file */
+    bool instance_role; /* instead of credentials */
     /* The contents of these two files, instead of their paths, from skep backup schedule. */
     char *endpoint_ca_text, *credentials_text;
 };

@@ -101,6 +101,15 @@ groups:
         annotations:
           summary: "The scheduled backup is overdue by {{ $value | humanizeDuration }}"
           command: skep backup schedule
+      - alert: SkepNoBackupSchedule
+        expr: >
+          max without (daemon, role, kind) (skep_alert{kind="backup_overdue"}) > 0
+          unless max without (daemon, role) (skep_backup_deadline_time_seconds) > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: The cluster has no backup schedule
+          command: skep backup schedule
       - alert: SkepExerciseNeedsYou
         expr: max without (daemon, role) (skep_alert{kind=~"exercise_failed|exercise_overdue"}) > 0
         for: 1m

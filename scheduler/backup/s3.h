@@ -1,5 +1,5 @@
-/* A bucket that speaks S3, by libcurl, which signs requests (AWS Signature Version 4). Addresses
- * are ENDPOINT/BUCKET/PREFIX/NAME, which every implementation understands.
+/* An S3 client on libcurl. Addresses are ENDPOINT/BUCKET/PREFIX/NAME, which every implementation
+ * understands.
  *
  * Thread: one at a time, blocking. */
 #ifndef SCHEDULER_BACKUP_S3_H
@@ -27,6 +27,14 @@ NODISCARD struct status s3_put_parts(struct s3 *s, const char *name, int fd, uin
                                      uint64_t part_bytes, struct errmsg *msg);
 NODISCARD struct status s3_get(struct s3 *s, const char *name, int fd, struct errmsg *msg);
 NODISCARD struct status s3_remove(struct s3 *s, const char *name, struct errmsg *msg);
+/* Checks that the credentials can write under the prefix, with a small object that is then
+ * deleted. */
+NODISCARD struct status s3_probe(struct s3 *s, struct errmsg *msg);
+/* Finds the old versions of deleted backups. The caller sets the inputs of v (s3_versions.h). */
+struct s3_versions;
+NODISCARD struct status s3_versions_find(const struct config_backup *config,
+                                         const atomic_bool *canceled, struct s3_versions *v,
+                                         struct errmsg *msg);
 
 /* s3_list.c: the part of ListObjectsV2's answer that we need; a bounded decoder of outside bytes.
  * prefix: what stands in keys before our names. Adds our backups to out; token is empty on the last
@@ -34,10 +42,13 @@ NODISCARD struct status s3_remove(struct s3 *s, const char *name, struct errmsg 
 NODISCARD struct status s3_list_parse(struct bytes answer, const char *prefix,
                                       const struct name *cluster, struct target_list *out,
                                       char token[S3_TOKEN_BYTES_MAX], struct errmsg *msg);
+/* Finds the text between the first <name> and </name>. */
+bool s3_element_find(struct bytes in, const char *name, struct bytes *out);
 /* The text of the answer's first element of that name; empty when there is none. For messages. */
 void s3_element(struct bytes answer, const char *element, char *out, size_t out_size);
 
-/* credentials.c: a file of lines KEY = VALUE as AWS's tools write it, of mode 0600. */
+/* credentials.c: an AWS credentials file, shell variables, or the CSV file of the AWS console. Of
+ * several profiles, AWS_PROFILE or else [default] applies. A file must have mode 0600. */
 enum {
     S3_KEY_BYTES_MAX = 2048,
     S3_SESSION_BYTES_MAX = 16 << 10, /* it holds the policies of who asked for it */
@@ -52,5 +63,11 @@ NODISCARD struct status s3_credentials_read(const char *path, struct s3_credenti
                                             struct errmsg *msg);
 NODISCARD struct status s3_credentials_parse(const char *path, const char *text, size_t size,
                                              struct s3_credentials *out, struct errmsg *msg);
+/* Returns the text that a schedule stores, which the caller wipes and frees. */
+char *s3_credentials_format(const struct s3_credentials *c);
+/* Reads the text of a schedule. In a result of s3_credentials_format, quotes and # belong to the
+ * keys. */
+NODISCARD struct status s3_credentials_load(const char *text, struct s3_credentials *out,
+                                            struct errmsg *msg);
 
 #endif

@@ -16,8 +16,7 @@ static struct bytes from(struct bytes in, const char *at)
     return bytes_of(at, in.size - skipped);
 }
 
-/* The text between <name> and </name>. */
-static bool element(struct bytes in, const char *name, struct bytes *out)
+bool s3_element_find(struct bytes in, const char *name, struct bytes *out)
 {
     char open[64], close[64];
     (void)snprintf(open, sizeof open, "<%s>", name);
@@ -38,7 +37,7 @@ static bool element(struct bytes in, const char *name, struct bytes *out)
 void s3_element(struct bytes answer, const char *name, char *out, size_t out_size)
 {
     struct bytes text = bytes_of("", 0);
-    (void)element(answer, name, &text);
+    (void)s3_element_find(answer, name, &text);
     (void)snprintf(out, out_size, "%.*s", (int)(text.size < out_size ? text.size : out_size - 1),
                    (const char *)text.data);
 }
@@ -58,12 +57,12 @@ static struct status object_take(struct bytes object, const char *prefix,
     struct bytes key, size = bytes_of(NULL, 0);
     size_t head = strlen(prefix);
     struct target_entry e;
-    if (!element(object, "Key", &key) || key.size < head ||
+    if (!s3_element_find(object, "Key", &key) || key.size < head ||
         (head > 0 && memcmp(key.data, prefix, head) != 0) ||
         !target_name_parse(cluster, (const char *)key.data + head, key.size - head, &e)) {
         return status_ok();
     }
-    (void)element(object, "Size", &size);
+    (void)s3_element_find(object, "Size", &size);
     e.bytes = number(size);
     return target_list_add(out, &e);
 }
@@ -77,9 +76,9 @@ struct status s3_list_parse(struct bytes answer, const char *prefix, const struc
         return status_fail(msg, STATUS_CORRUPT, "the response is not a bucket listing");
     }
     struct bytes truncated, next;
-    if (element(answer, "IsTruncated", &truncated) && truncated.size == 4 &&
+    if (s3_element_find(answer, "IsTruncated", &truncated) && truncated.size == 4 &&
         memcmp(truncated.data, "true", 4) == 0) {
-        if (!element(answer, "NextContinuationToken", &next) || next.size == 0 ||
+        if (!s3_element_find(answer, "NextContinuationToken", &next) || next.size == 0 ||
             next.size >= S3_TOKEN_BYTES_MAX || memchr(next.data, '\0', next.size) != NULL) {
             return status_fail(msg, STATUS_CORRUPT,
                                "the bucket listing is truncated but has no continuation token");
@@ -88,7 +87,7 @@ struct status s3_list_parse(struct bytes answer, const char *prefix, const struc
         token[next.size] = '\0';
     }
     struct bytes rest = answer, object;
-    while (element(rest, "Contents", &object)) {
+    while (s3_element_find(rest, "Contents", &object)) {
         struct status s = object_take(object, prefix, cluster, out);
         if (!status_is_ok(s)) {
             return status_fail(msg, s.code, "too many backups in the bucket");

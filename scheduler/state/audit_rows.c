@@ -431,6 +431,7 @@ ROW(command_backup_schedule,
     tell(t, m->spec_count > 0 ? "backup.schedule" : "backup.unschedule",
          m->spec_count > 0 ? m->spec->to : ""),
     with(t, "endpoint", m->spec_count > 0 ? m->spec->endpoint : ""),
+    with(t, "instance_role", m->spec_count > 0 && m->spec->instance_role ? "yes" : ""),
     with_number(t, "every_ms", m->spec_count > 0 ? m->spec->every_ms : 0),
     with_number(t, "keep", m->spec_count > 0 ? m->spec->keep : 0))
 ROW(command_image_put, tell(t, "image.put", m->spec->name),

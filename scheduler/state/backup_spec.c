@@ -121,7 +121,8 @@ bool backup_spec_equal(const struct backup_spec *a, const struct backup_spec *b)
         }
     }
     return a->every_ms == b->every_ms && a->keep == b->keep &&
-           a->without_payloads == b->without_payloads && a->origin == b->origin;
+           a->without_payloads == b->without_payloads && a->origin == b->origin &&
+           a->instance_role == b->instance_role;
 }
 
 void backup_spec_export(const struct catalog *c, struct state *out)
@@ -160,6 +161,7 @@ uint64_t backup_spec_digest(const struct catalog *c, uint64_t h)
         const char *text = i == TEXT_CREDENTIALS ? "" : text_get(k, i);
         h = state_hash(h, text, strlen(text) + 1);
     }
+    h = k->instance_role ? state_hash(h, "role", sizeof "role") : h;
     const uint64_t numbers[] = {k->every_ms, k->keep, k->without_payloads, k->origin, k->since_ms};
     return state_hash(h, numbers, sizeof numbers);
 }

@@ -9,7 +9,8 @@ docs.aws.amazon.com/AmazonS3/latest/API/sig-v4-header-based-auth.html describes 
         bucket.uploads      # multipart uploads that are neither complete nor aborted
         bucket.refused      # why requests were refused
         bucket.token = "x"  # of temporary credentials: requests must bring it
-        bucket.checksums = "required"   # as with Object Lock; "unknown": such a header is refused, as by older services
+        bucket.checksums = "required"   # as with Object Lock; "unknown": x-amz-checksum-* is refused, as by older services
+        bucket.delete_markers = True    # as with versioning, for credentials that cannot list versions
 
 It is as strict as the strictest service: what is signed must be there, and all that S3 gives a meaning must be signed.
 """
@@ -65,6 +66,8 @@ class _Handler(http.server.BaseHTTPRequestHandler):
 
     def _answer(self, status, body=b"", content="application/xml", etag=None):
         self.send_response(status)
+        if self.command == "DELETE" and self.server.bucket.delete_markers:
+            self.send_header("x-amz-delete-marker", "true")
         if etag:
             self.send_header("ETag", etag)
         self.send_header("Content-Length", str(len(body)))
@@ -105,12 +108,12 @@ class _Handler(http.server.BaseHTTPRequestHandler):
 
     def _checksum_refusal(self, body):
         """Status and code for a body that is not to be stored."""
-        checksum, wanted = self.headers.get("x-amz-checksum-sha256"), self.server.bucket.checksums
+        checksum, wanted = self.headers.get("Content-MD5"), self.server.bucket.checksums
+        if wanted == "unknown" and any(name.lower().startswith("x-amz-checksum") for name in self.headers):
+            return 400, b"InvalidArgument"
         if checksum is None:
             return (400, b"InvalidRequest") if wanted == "required" else None
-        if wanted == "unknown":
-            return 501, b"NotImplemented"
-        return None if base64.b64decode(checksum) == hashlib.sha256(body).digest() else (400, b"BadDigest")
+        return None if base64.b64decode(checksum) == hashlib.md5(body).digest() else (400, b"BadDigest")
 
     def _handle(self):
         bucket = self.server.bucket
@@ -129,6 +132,8 @@ class _Handler(http.server.BaseHTTPRequestHandler):
         with bucket.lock:
             if bucket.failing:
                 self._answer(503, b"<Error><Code>SlowDown</Code><Message>busy</Message></Error>")
+            elif query.endswith(("versions=", "lifecycle=")):
+                self._answer(403, b"<Error><Code>AccessDenied</Code></Error>")
             elif "upload" in query:
                 self._multipart(key, dict(urllib.parse.parse_qsl(query, keep_blank_values=True)), body)
             elif self.command == "PUT":
@@ -195,7 +200,7 @@ class Bucket:
         self.name, self.access_key, self.secret_key, self.region = name, access_key, secret_key, region
         self.objects, self.refused, self.failing = {}, [], False
         self.uploads, self.failing_parts, self.failing_completion = {}, 0, False
-        self.token, self.checksums = "", ""
+        self.token, self.checksums, self.delete_markers = "", "", False
         self.lock = threading.Lock()
         self._server = http.server.ThreadingHTTPServer((address, 0), _Handler)
         self._server.daemon_threads = True

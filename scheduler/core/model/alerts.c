@@ -35,6 +35,7 @@ static const struct {
     [ALERT_AUDIT_FILLS_DISK] = {"audit_fills_disk", 0},
     [ALERT_BACKUP_OVERDUE] = {"backup_overdue", 0},
     [ALERT_BACKUP_FAILS] = {"backup_fails", 0},
+    [ALERT_BACKUP_VERSIONS_KEPT] = {"backup_versions_kept", 0},
     [ALERT_NO_REDUNDANCY] = {"no_redundancy", 10},
     [ALERT_CERTIFICATE_EXPIRES] = {"certificate_expires", 0},
     [ALERT_CLOCK_APART] = {"clock_apart", 0},

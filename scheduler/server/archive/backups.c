@@ -345,12 +345,20 @@ void backups_session_closed(struct server *s, uint64_t handle)
     }
 }
 
+/* skep dev names its cluster dev, and listens on loopback. */
+static bool is_production(const struct scheduler_config *c)
+{
+    return strcmp(c->cluster.text, "dev") != 0 || strncmp(c->listen, "127.", strlen("127.")) != 0;
+}
+
 static void report(struct server *s)
 {
     struct backups *b = s->backups;
     struct core_time now = server_now(s);
     struct backup_report r;
     schedule_report(b, &r);
+    r.production = is_production(s->config);
+    memcpy(r.old_versions, b->versions.problem, sizeof r.old_versions);
     core_backups_report(s->core, now, &r);
     const struct backup_times t =
         core_is_leader(s->core) ? core_backup_times(s->core, now) : (struct backup_times){0};
@@ -371,6 +379,8 @@ void backups_tick(struct server *s, uint64_t now_us)
     }
     backup_settings_tick(s, now_us);
     schedule_tick(s->backups, now_us);
+    backup_probes_tick(s, now_us);
+    backup_versions_tick(s, now_us);
     report(s);
 }
 
@@ -393,6 +403,8 @@ void backups_stop(struct server *s, void (*stopped)(struct server *s))
         read_drop(r);
     }
     schedule_stop(b);
+    backup_probes_tick(s, UINT64_MAX);
+    backup_versions_stop(s);
     if (b->under_way == 0) {
         stopped(s);
     } else {
@@ -404,6 +416,7 @@ void backups_close(struct server *s)
 {
     if (s->backups != NULL) {
         schedule_close(s->backups);
+        backup_versions_close(s);
         mem_free(s->backups);
         s->backups = NULL;
     }

@@ -32,6 +32,7 @@ const KINDS = new Map(Object.entries({
   outputs_blocked: ["bad", "namespace", "cannot store outputs"],
   leader_full: ["bad", "cluster", "The leader's memory is full"],
   backup_overdue: ["bad", "cluster", "A backup is overdue"],
+  backup_versions_kept: ["bad", "cluster", "The bucket keeps deleted backups"],
   backup_fails: ["bad", "cluster", "Scheduled backups fail"],
   no_redundancy: ["bad", "cluster", "The schedulers have no redundancy"],
   audit_unwritten: ["bad", "cluster", "The audit log cannot be written"],

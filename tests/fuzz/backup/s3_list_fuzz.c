@@ -1,5 +1,6 @@
-/* A bucket's answer to a list, and a credentials file. */
-#include "scheduler/backup/s3.h"
+/* A bucket's listings and lifecycle rules, a credentials file, and an instance role's keys. */
+#include "scheduler/backup/instance_role.h"
+#include "scheduler/backup/s3_versions.h"
 
 #include <stddef.h>
 #include <stdint.h>
@@ -16,6 +17,12 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     target_list_close(&list);
     s3_element(bytes_of(data, size), "Code", text, sizeof text);
     s = s3_credentials_parse("f", (const char *)data, size, &credentials, NULL);
+    uint64_t expires_ms;
+    s = instance_role_parse(bytes_of(data, size), &credentials, &expires_ms, NULL);
+    struct s3_versions versions = {.cluster = &cluster,
+                                   .rule_days =
+                                       s3_versions_rule_days(bytes_of(data, size), "skep/prod-")};
+    s = s3_versions_parse(&versions, bytes_of(data, size), "skep/", NULL);
     (void)s;
     return 0;
 }

@@ -419,8 +419,7 @@ class Replicated(ClusterCase):
         def listed():
             return [row["name"] for row in cluster.rows("backup", "list")]
 
-        self.assertIn(b"SignatureDoesNotMatch", cluster.skep("backup", "schedule", target, *wrong).stderr)
-        wait_for(lambda: "SignatureDoesNotMatch" in backup_alerts(cluster).get("backup_fails", ""), "the alert")
+        self.fails(FAILED, "backup", "schedule", target, *wrong, says="schedule is unchanged.*SignatureDoesNotMatch")
         cluster.skep("backup", "schedule", target, *right, "--every", "1s", "--keep", "1")
         wait_for(listed, "a backup", 60)
         leader = cluster.followers()[0]
