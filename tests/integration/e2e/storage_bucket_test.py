@@ -172,7 +172,8 @@ class InstanceRole(BucketCase):
         cluster.kill("s1", signal.SIGTERM)
         for Metadata.lifetime_s, compare in ((30, self.assertGreater), (3600, self.assertEqual)):
             Metadata.fetches = 0
-            cluster.skep("backup", "verify", f"{TARGET}/latest", *self.role, "--cluster", "dev", "--ca", f"{cluster.data}/ca/ca.crt")
+            cluster.skep("backup", "verify", f"{TARGET}/latest", *self.role, "--cluster", "dev", "--ca", f"{cluster.data}/ca/ca.crt",
+                         "--cluster-key", f"{cluster.data}/cluster.key")
             compare(Metadata.fetches, 1)
         cluster.restart("s1")
         wait_for(cluster.leader, "a leader")
