@@ -254,6 +254,10 @@ class RealBucket:
             wait_for(lambda: server.poll() is not None or self._listens(), "SeaweedFS listens", 120)
             assert server.poll() is None, (directory / "log").read_text("utf-8")[-2000:]
             self.request("PUT")
+            # A new server delays its second write by about 13 seconds.
+            for _ in range(2):
+                self.request("PUT", "warm-up", body=bytes(5000))
+            self.request("DELETE", "warm-up")
             self._stack = stack.pop_all()
         return self
 
