@@ -705,7 +705,7 @@ static struct status versioning_detect(struct s3 *s, bool *versioned, struct err
     (void)curl_lib.easy_setopt(s->curl, CURLOPT_HEADERFUNCTION, on_delete_header);
     (void)curl_lib.easy_setopt(s->curl, CURLOPT_HEADERDATA, versioned);
     const struct status st = perform(s, "DELETE " PROBE_NAME, nothing_digest, NULL, msg);
-    return is_refusal(s, st) ? status_ok() : st;
+    return st.code == STATUS_NOT_FOUND ? status_ok() : st;
 }
 
 struct status s3_versions_find(const struct config_backup *config, const atomic_bool *canceled,

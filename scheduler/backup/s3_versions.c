@@ -159,7 +159,7 @@ void s3_versions_explain(const struct s3_versions *v, char *out, size_t size)
     const char *remedy = "add a lifecycle rule that expires noncurrent versions, or delete them";
     if (v->rule_days > 0) {
         remedy = "its lifecycle rule is too late for the retention limit; delete them, and shorten "
-                 "the rule or lower --keep";
+                 "the rule, lower --keep or use --no-payloads";
     } else if (v->rules_unread) {
         remedy = "delete them, or add a lifecycle rule and allow s3:GetLifecycleConfiguration";
     }

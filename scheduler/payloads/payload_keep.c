@@ -63,6 +63,7 @@ struct payload_missing {
     uint64_t after_index; /* the entry that follows this one has named it; 0: not known */
     bool confirmed;       /* it is certainly not here */
     bool lost;            /* the others have said that they lack it, too */
+    bool was_lost;        /* likewise at some time, though a member may be away now */
     bool looking;         /* op is with the io */
     bool gone;            /* only op keeps it */
     struct payload_op op;
@@ -211,6 +212,7 @@ void keep_fetched(struct payloads *p, const struct digest *digest, bool found, b
         x->retry_ms = x->retry_ms < MISSING_RETRY_MS ? x->retry_ms : MISSING_RETRY_MS;
         missing_confirm(p, x, payloads_after(p, x->retry_ms));
         x->lost = lost;
+        x->was_lost = x->was_lost || lost;
     }
 }
 
@@ -232,8 +234,8 @@ void payloads_report(const struct payloads *p, struct member_report *r)
     r->payloads_lost = 0;
     for (const struct payload_missing *x = p->missing; x != NULL; x = x->hh.next) {
         /* A backup may ask for a payload that the state has dropped since. */
-        r->payloads_lost += x->lost && p->env.is_named(p->env.data, &x->digest);
-        if (!x->lost && x->after_index < r->complete_index) {
+        r->payloads_lost += x->was_lost && p->env.is_named(p->env.data, &x->digest);
+        if (!x->was_lost && x->after_index < r->complete_index) {
             r->complete_index = x->after_index;
         }
     }
@@ -593,10 +595,10 @@ void payloads_named(struct payloads *p, const struct digest *payload)
         return;
     }
     struct payload_missing *x = missing_find(p, payload);
-    if (x == NULL || x->lost) { /* The same bytes may have been stored again elsewhere. */
+    if (x == NULL || x->was_lost) { /* The same bytes may have been stored again elsewhere. */
         x = missing_put(p, payload, payloads_after(p, p->config.check_ms));
         x->after_index = p->env.index(p->env.data) - 1;
-        x->lost = false;
+        x->lost = x->was_lost = false;
     }
 }
 

@@ -140,6 +140,15 @@ void member_explain(const struct member_view *m, enum member_condition condition
 
 /* ---- Decisions ---- */
 
+/* A scheduler that was added again may have data that the others still count as lost. */
+static bool may_have_lost_data(const struct member_health *h, const struct member_view *m,
+                               const struct member_report *other)
+{
+    return m != NULL && !m->older && is_known(h, m) &&
+           (m->storage.report.chunks_missing < other->chunks_lost ||
+            m->storage.report.payloads_missing < other->payloads_lost);
+}
+
 enum removal_verdict member_health_removal(const struct member_health *h, uint64_t id,
                                            uint64_t index, char why[MEMBER_TEXT_BYTES])
 {
@@ -149,10 +158,12 @@ enum removal_verdict member_health_removal(const struct member_health *h, uint64
         if (!m->voter || m->id == id) {
             continue;
         }
-        const enum member_condition condition = member_condition(h, m, index);
+        const bool needs_it = may_have_lost_data(h, member_health_find(h, id), &m->storage.report);
+        enum member_condition condition = member_condition(h, m, index);
+        condition = condition == MEMBER_OK && needs_it ? MEMBER_INCOMPLETE : condition;
         voters++;
         known += condition != MEMBER_UNKNOWN;
-        complete += has_data(h, m, index);
+        complete += has_data(h, m, index) && !needs_it;
         healthy += condition == MEMBER_OK;
         if (condition != MEMBER_OK) {
             char text[MEMBER_TEXT_BYTES];

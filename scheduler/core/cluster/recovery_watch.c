@@ -98,7 +98,7 @@ static void check_backups(struct core *c, struct core_time now)
     } else if (t.deadline_ms != 0 && r->every_ms == 0) {
         alert_raise(c, now, &found,
                     "backups to %.200s have not resumed since the restore: set the schedule "
-                    "again, or run skep backup unschedule",
+                    "again",
                     c->catalog.backup->to);
     } else if (t.deadline_ms != 0 && now.unix_ms >= t.deadline_ms) {
         char every[UNIT_STRING_BYTES], last[DATE_STRING_BYTES] = "";

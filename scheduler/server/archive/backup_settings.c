@@ -6,6 +6,7 @@
 #include "common/units.h"
 #include "scheduler/backup/s3.h"
 #include "scheduler/core/access/access_rows.h"
+#include "scheduler/core/access/audit.h"
 #include "scheduler/core/base/answer_table.h"
 #include "scheduler/core/cluster/recovery_watch.h"
 #include "scheduler/core/model/submit.h"
@@ -215,6 +216,7 @@ void backup_settings_receive(struct server *s, struct session *from, const struc
 struct change {
     struct server *server;
     uint64_t session, request;
+    uint64_t number; /* higher for a later request */
     char by[2 * NAME_BYTES_MAX];
     struct config_backup target; /* `to` NULL: the schedule ends */
 };
@@ -235,6 +237,7 @@ static struct change *change_new(struct server *s, struct session *from, uint64_
 {
     struct change *c = mem_must(mem_alloc(sizeof *c));
     *c = (struct change){.server = s, .session = from->handle, .request = request};
+    c->number = ++s->request_last;
     session_who(from, c->by);
     return c;
 }
@@ -251,6 +254,7 @@ static void change_submit(struct change *c)
 {
     struct backup_spec k = spec_of(&c->target, BACKUP_BY_COMMAND);
     const struct command cmd = command_of(c, &k);
+    c->server->backups->changed_by = c->number;
     core_submit(c->server->core, server_now(c->server), &cmd, on_changed, c);
 }
 
@@ -260,8 +264,19 @@ static void on_probed(void *data, struct status status, const char *why)
 {
     struct change *c = data;
     struct errmsg msg;
-    if (status_is_ok(status)) {
+    if (status_is_ok(status) && c->number > c->server->backups->changed_by) {
         change_submit(c);
+        return;
+    }
+    /* The leader has contacted the target, although no command records that. */
+    if (core_is_leader(c->server->core) && !c->server->closing) {
+        const char *endpoint = c->target.endpoint;
+        audit_note(c->server->core, server_now(c->server), c->by, "backup.schedule",
+                   endpoint != NULL && endpoint[0] != '\0' ? endpoint : c->target.to,
+                   STATUS_FAILED);
+    }
+    if (status_is_ok(status)) {
+        on_changed(c, status_of(STATUS_CONFLICT), "another request has changed the schedule", 0);
         return;
     }
     status = status_fail(

@@ -124,8 +124,6 @@ void chunk_pull_continue(struct server *s)
     const size_t count = pass->scan.missing.count;
     const bool writer_free = chunk_queue_bytes(s) < (uint64_t)ASKS_MAX * CHUNK_BYTES;
     size_t open = 0, steps = 0;
-    /* A lone scheduler needs no space to find that a chunk is lost. */
-    pass->next = p->has_space || s->schedulers == NULL ? pass->next : count;
     for (struct ask *a = pass->asks; a < pass->asks + ASKS_MAX; a++) {
         for (; a->request == 0 && writer_free && pass->next < count && steps < STEPS_MAX; steps++) {
             *a = (struct ask){.chunk = pass->next++};
@@ -142,15 +140,18 @@ void chunk_pull_receive(struct server *s, const struct message *m)
 {
     struct chunk_pull *p = s->pull;
     const struct chunk_data *answer = &m->chunk_data;
-    if (answer->code == STATUS_OK) {
+    if (answer->code == STATUS_OK && p->has_space) {
         chunk_queue_put(s, 0, 0, &answer->digest, answer->data);
+    } else if (answer->code == STATUS_OK && p->stage == STAGE_FETCHING) {
+        /* Without space, a pass can only find out that all missing chunks are lost. */
+        p->pass.next = p->pass.scan.missing.count;
     }
     for (size_t i = 0; p->stage == STAGE_FETCHING && m->request != 0 && i < ASKS_MAX; i++) {
         struct ask *a = &p->pass.asks[i];
         if (a->request == m->request && answer->code == STATUS_OK) {
             a->request = 0;
             p->pass.fates[a->chunk] = FATE_FETCHED;
-            p->fetched_count++;
+            p->fetched_count += p->has_space;
         } else if (a->request == m->request) {
             a->doubt |= answer->code != STATUS_NOT_FOUND && answer->code != STATUS_CORRUPT;
             ask_next(s, a);
@@ -229,6 +230,7 @@ static void on_scanned(void *data)
     }
     if (pass->fates == NULL) {
         LOG_WARN("cannot compare the chunks with the state", LOG_STR("why", pass->msg.text));
+        p->complete_index = 0;
         pass_end(p);
         return;
     }

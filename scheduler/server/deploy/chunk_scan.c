@@ -112,7 +112,7 @@ static struct status owner_digests(struct chunk_scan *scan, const struct chunk_s
     if (status_is_ok(s)) {
         s = image_map_digests(&map, out);
         image_map_close(&map);
-    } else if (s.code == STATUS_CORRUPT || s.code == STATUS_NOT_FOUND) {
+    } else if (s.code == STATUS_CORRUPT || s.code == STATUS_NOT_FOUND || s.code == STATUS_IO) {
         /* The list may arrive before it is looked up, but the image's chunks were not seen. */
         TRY(s.code == STATUS_CORRUPT ? digests_add(&scan->damaged, &list) : status_ok());
         s = digests_add(&scan->missing, &list);

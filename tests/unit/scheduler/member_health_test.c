@@ -114,6 +114,8 @@ static void data_is_lost_only_if_the_leader_lacks_it_too(void **state)
     report(2)->payloads_missing = report(2)->payloads_lost = 1;
     assert_int_equal(condition(2), MEMBER_INCOMPLETE);
     report(1)->payloads_missing = report(1)->payloads_lost = 1;
+    assert_int_equal(without(3), REMOVAL_AT_RISK); /* s3 has it after all. */
+    report(3)->payloads_missing = 1;
     assert_int_equal(without(3), REMOVAL_SAFE);
 }
 
