@@ -34,6 +34,7 @@ struct replica_host {
     uint64_t free_bytes;
     uint64_t total_bytes;
     bool space_known;
+    bool write_waits; /* for disk space */
     /* Have replica_turn called soon. */
     void (*wake)(struct replica_host *h);
     /* Have replica_turn called after that time. Replaces the time of an earlier call. */
