@@ -2,6 +2,7 @@
 
 #include "proto/node_checks.h"
 #include "scheduler/core/access/access_alerts.h"
+#include "scheduler/core/access/gateways.h"
 #include "scheduler/core/actions/domain_requests.h"
 #include "scheduler/core/actions/vuln_requests.h"
 #include "scheduler/core/base/core_internal.h"
@@ -122,6 +123,7 @@ void alert_check_cluster(struct core *c, struct core_time now)
             "durable invocations fill their share of the leader's memory: spawns are refused");
     }
     unstored_alert(c, now);
+    gateways_alert(c, now);
     check_access(c, now);
     access_alerts_raise(c, now);
     encryption_alert(c, now);

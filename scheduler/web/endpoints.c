@@ -8,6 +8,9 @@
 #include <arpa/inet.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/statvfs.h>
+
+enum { DISK_LOW_BYTES = 16 << 20, DISK_LOW_FRACTION = 16 };
 
 /* ---- Hosts ---- */
 
@@ -336,6 +339,19 @@ static void api_hosts_fill(struct endpoints *e)
     e->gateway.hosts_count = count + 1;
 }
 
+/* skep-web needs space only to renew its certificate. Returns whether the report has changed. */
+static bool disk_note(struct endpoints *e)
+{
+    const char *path = e->config->identity.cert;
+    struct statvfs st;
+    const bool was_low = e->gateway.disk_low == path;
+    const bool low = statvfs(path, &st) == 0 && (st.f_flag & ST_RDONLY) == 0 &&
+                     st.f_bavail < st.f_blocks / DISK_LOW_FRACTION &&
+                     st.f_bavail * st.f_frsize < DISK_LOW_BYTES;
+    e->gateway.disk_low = low ? path : "";
+    return low != was_low;
+}
+
 void endpoints_certificate_changed(struct endpoints *e)
 {
     api_hosts_fill(e);
@@ -362,6 +378,7 @@ struct status endpoints_start(struct endpoints *e, uint16_t port, struct errmsg 
     e->records.access_log = c->functions_access_log;
     e->files.config = c;
     (void)expiry_note(e);
+    (void)disk_note(e);
     TRY(acme_start(&e->acme, e->front->loop, c, e->gateway.port, msg));
     e->follower = (struct route_follower){.upstream = e->front->upstream, .gateway = &e->gateway};
     route_follower_ask(&e->follower);
@@ -381,7 +398,8 @@ void endpoints_look(struct endpoints *e)
     if (e->preview) {
         return;
     }
-    if (expiry_note(e)) {
+    const bool disk_changed = disk_note(e);
+    if (expiry_note(e) || disk_changed) {
         route_follower_announce(&e->follower);
     }
     route_follower_ask(&e->follower);

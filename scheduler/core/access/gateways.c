@@ -8,6 +8,7 @@
 #include "scheduler/core/model/functions.h"
 #include "scheduler/state/domains.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -162,6 +163,7 @@ static void said_keep(struct gateway *g, const struct web_gateway *said)
     g->said.domain =
         text_keep(&g->arena, status_is_ok(web_base_check(said->domain, NULL)) ? said->domain : "");
     g->said.certificate = text_keep(&g->arena, said->certificate);
+    g->said.disk_low = text_keep(&g->arena, said->disk_low == NULL ? "" : said->disk_low);
     g->said.hosts_count =
         said->hosts_count < GATEWAY_HOSTS_MAX ? said->hosts_count : GATEWAY_HOSTS_MAX;
     g->said.hosts = mem_must(arena_zalloc(&g->arena, g->said.hosts_count + 1, sizeof(struct text)));
@@ -243,6 +245,25 @@ void gateways_applied(struct core *c, struct core_time now)
 void gateways_tick(struct core *c, struct core_time now)
 {
     waits_look(c, now, true);
+}
+
+void gateways_alert(struct core *c, struct core_time now)
+{
+    for (const struct gateway *g = c->gateways; g != NULL; g = g->next) {
+        if (g->said.disk_low[0] == '\0') {
+            continue;
+        }
+        /* A scheduler or a node on the same host often has the same name. */
+        char object[NAME_BYTES_MAX + 1];
+        (void)snprintf(object, sizeof object, "web/%.*s", (int)(sizeof object - sizeof "web/"),
+                       g->name.text);
+        const struct alert_found found = {
+            .kind = ALERT_DISK_LOW, .object = object, .command = "skep alerts"};
+        alert_raise(c, now, &found,
+                    "the disk of %s is nearly full, so skep-web may fail to renew that "
+                    "certificate; free disk space",
+                    g->said.disk_low);
+    }
 }
 
 void gateways_forget(struct core *c, uint64_t peer)

@@ -36,6 +36,8 @@ void gateways_receive(struct core *c, struct core_time now, uint64_t peer, const
 void gateways_tick(struct core *c, struct core_time now);
 /* The same after a command, for changes of the catalog alone. */
 void gateways_applied(struct core *c, struct core_time now);
+/* Raises disk_low for each skep-web that reports a nearly full disk. */
+void gateways_alert(struct core *c, struct core_time now);
 /* Forgets that peer; 0: all, which are told that this scheduler no longer leads. */
 void gateways_forget(struct core *c, uint64_t peer);
 
