@@ -68,6 +68,7 @@ skep_library(scheduler_core
     invocations/nested_gate.c
     invocations/nested_waits.c
     invocations/outcomes.c
+    invocations/output_queue.c
     invocations/payload_parts.c
     invocations/pinned_calls.c
     invocations/schedules.c
