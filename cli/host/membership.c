@@ -63,6 +63,7 @@ static struct status scheduler_read(struct membership *m, const char *path, stru
     TRY(scheduler_config_load(path, &c, msg));
     m->cluster = c->cluster;
     m->name = c->id;
+    m->raft_free_min = c->free_bytes_min;
     addresses_take(m, c->listen, c->advertise);
     files_read(m, c->data, &c->identity);
     membership_learn(m, c->advertise);

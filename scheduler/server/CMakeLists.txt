@@ -36,6 +36,7 @@ skep_library(scheduler_server
     archive/survey_own.c
     archive/surveys.c
     base/answers.c
+    base/log_reserve.c
     base/offload.c
     base/own_faults.c
     base/roles.c

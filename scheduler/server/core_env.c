@@ -52,7 +52,13 @@ static struct status core_propose(void *data, uint64_t ticket, const struct comm
     struct buffer bytes = {0};
     struct status status = command_encode(c, &bytes);
     if (status_is_ok(status)) {
-        status = seals_propose(s, ticket, c->type, bytes_of(bytes.data, bytes.size));
+        const struct replica_status st = replica_status(s->replica);
+        const enum log_reserve_verdict verdict =
+            log_reserve_admit(&s->log_reserve, s->core, &st, c, bytes.size);
+        status = verdict == LOG_RESERVE_REFUSED
+                     ? status_of(STATUS_LIMIT)
+                     : seals_propose(s, ticket, c->type, bytes_of(bytes.data, bytes.size),
+                                     verdict == LOG_RESERVE_GRANTED);
     }
     buffer_close(&bytes);
     return status;
@@ -69,7 +75,8 @@ static const char *core_address(void *data, uint64_t peer)
 static const char *core_refusal(void *data)
 {
     struct server *s = data;
-    return replica_refusal(s->replica);
+    const char *why = s->log_reserve.why.text;
+    return why[0] != '\0' ? why : replica_refusal(s->replica);
 }
 
 const struct core_env *core_env_table(void)

@@ -185,6 +185,7 @@ static void server_free(struct server *s)
     audit_files_close(s);
     surveys_close(s);
     seals_close(s);
+    log_reserve_close(&s->log_reserve);
     collection_close(&s->collection);
     chunk_pull_close(s);
     fixed_chunks_close(&s->fixed_chunks);

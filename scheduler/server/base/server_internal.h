@@ -23,6 +23,7 @@
 #include "scheduler/replica/log_origin.h"
 #include "scheduler/replica/replica.h"
 #include "scheduler/server/base/answer_queue.h"
+#include "scheduler/server/base/log_reserve.h"
 #include "scheduler/server/deploy/fixed_chunks.h"
 #include "scheduler/server/deploy/proof_queue.h"
 #include "scheduler/server/server.h"
@@ -202,6 +203,7 @@ struct server {
     char sent_on[CONFIG_ADDRESS_BYTES_MAX + 1]; /* where the core sends agents and people then */
     struct removal *removals;                   /* member_removals.h */
     struct member_storage storage;              /* member_reports.h */
+    struct log_reserve log_reserve;
     uint64_t handover_us; /* a full disk causes no handover before this time */
     unsigned recording;   /* addresses of schedulers on their way into the catalog */
     uint64_t recorded_us;

@@ -416,14 +416,15 @@ static struct status seals_hold(struct server *s, uint64_t ticket, enum command_
 }
 
 struct status seals_propose(struct server *s, uint64_t ticket, enum command_type type,
-                            struct bytes command)
+                            struct bytes command, bool reserved)
 {
     struct bytes entry;
     if (seals_wait(s, type)) {
         return seals_hold(s, ticket, type, command);
     }
     TRY(seals_seal_entry(s, type, command, &entry));
-    return replica_propose(s->replica, ticket, entry);
+    return reserved ? replica_propose_reserved(s->replica, ticket, entry)
+                    : replica_propose(s->replica, ticket, entry);
 }
 
 /* The first data key is there: what waited for it goes on, in its order. */
@@ -433,7 +434,8 @@ static void held_release(struct server *s)
     size_t count = k->held_count;
     for (size_t i = 0; i < count; i++) {
         struct held *h = &k->held[i];
-        struct status status = seals_propose(s, h->ticket, h->type, bytes_of(h->command, h->size));
+        struct status status =
+            seals_propose(s, h->ticket, h->type, bytes_of(h->command, h->size), false);
         if (!status_is_ok(status)) {
             core_proposed(s->core, server_now(s), h->ticket, status, 0);
         }

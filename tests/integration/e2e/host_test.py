@@ -99,6 +99,11 @@ class Hosts(unittest.TestCase):
         self.join(h1, self.token("web", "--name", "localhost"), "--address", address())
         check = self.json("host", "check", on=h1)
         self.assertEqual([(r["role"], r["state"]) for r in check["roles"]], [("scheduler", "voter"), ("agent", "ready"), ("web", "accepted")])
+        config = h1 / "etc/skep/scheduler.yaml"
+        usual = config.read_text()
+        config.write_text(usual + "raft: {free_min: 64Ti}\n")
+        self.assertRegex(self.skep("host", "check", "--quick", on=h1, code=FAILED), rb"problem: scheduler s1: the disk has only \d+ MiB free at /")
+        config.write_text(usual)
 
         for cordon, back in ([], ("ready", "")), (["--reason", "disk swap"], ("cordoned", "disk swap")):
             if cordon:
