@@ -174,9 +174,7 @@ static struct payload_missing *missing_put(struct payloads *p, const struct dige
 void keep_lacking(struct payloads *p, const struct digest *digest)
 {
     uint64_t now_us = p->env.now_us(p->env.data);
-    if (p->env.is_named(p->env.data, digest) || p->env.in_use(p->env.data, digest)) {
-        missing_confirm(p, missing_put(p, digest, now_us), now_us);
-    }
+    missing_confirm(p, missing_put(p, digest, now_us), now_us);
 }
 
 void keep_not_found(struct payloads *p, const struct digest *digest)
@@ -230,11 +228,15 @@ bool payloads_lost(struct payloads *p, const struct digest *payload)
 void payloads_report(const struct payloads *p, struct member_report *r)
 {
     r->complete_index = p->reconciled ? r->complete_index : 0;
-    r->payloads_missing = p->missing_count;
+    r->payloads_missing = 0;
     r->payloads_lost = 0;
     for (const struct payload_missing *x = p->missing; x != NULL; x = x->hh.next) {
         /* A backup may ask for a payload that the state has dropped since. */
-        r->payloads_lost += x->was_lost && p->env.is_named(p->env.data, &x->digest);
+        if (!p->env.is_named(p->env.data, &x->digest)) {
+            continue;
+        }
+        r->payloads_missing += x->confirmed;
+        r->payloads_lost += x->was_lost;
         if (!x->was_lost && x->after_index < r->complete_index) {
             r->complete_index = x->after_index;
         }

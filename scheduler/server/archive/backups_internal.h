@@ -21,6 +21,7 @@ struct backups {
     struct backup_probe *probes;
     struct backup_versions versions;
     uint64_t section_us; /* the section is not copied before this; 0: never checked */
+    uint64_t changed_by; /* the number of the last request that changed the schedule */
     unsigned under_way;  /* operations that will call back */
     void (*stopped)(struct server *s);
     /* For metrics. */
