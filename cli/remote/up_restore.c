@@ -2,6 +2,7 @@
 
 #include "cli/common/backup_source.h"
 #include "common/cleanup.h"
+#include "common/units.h"
 
 #include <errno.h>
 #include <string.h>
@@ -53,6 +54,15 @@ struct status up_restore_check(const struct up *u, struct errmsg *msg)
     return status_ok();
 }
 
+static void lines_say(const char *name, const char *text)
+{
+    while (text[0] != '\0') {
+        const size_t size = strcspn(text, "\n");
+        rolling_say(name, "%.*s", (int)size, text);
+        text += size + (text[size] == '\n');
+    }
+}
+
 /* Runs skep backup with the first count words, and the bucket's options if the object is in one. */
 static struct status backup_command(struct up *u, const char **words, size_t count,
                                     const char *object, int input, struct errmsg *msg)
@@ -77,24 +87,37 @@ static struct status backup_command(struct up *u, const char **words, size_t cou
     struct child c = {.pid = 0};
     struct status s = cluster_view_command(u->cli, &c, words, input, msg);
     if (status_is_ok(s)) {
-        rolling_say(words[1], "%s", (const char *)c.text.data);
+        lines_say(words[1], (const char *)c.text.data);
+        /* Warnings. A command that wrote nothing to standard error has its exit code there. */
+        lines_say(words[1], strcmp(c.said.text, "exit code 0") != 0 ? c.said.text : "");
     }
     child_close(&c);
     return status_prefix(msg, s, "skep backup %s", words[1]);
 }
 
-/* A schedule to the same target stays as it is, with its interval. */
+/* An active schedule to the same target stays as it is. Any other schedule passes on its interval
+ * and its number of backups, for which this command has no options. */
 static struct status schedule_set(struct up *u, struct errmsg *msg)
 {
     const char *target = u->cli->options.backups, *words[WORDS_MAX] = {"backup", "schedule"};
     struct records schedule;
-    if (target == NULL ||
-        (status_is_ok(cluster_view_ask(&u->view, "backup_schedule", "", &schedule, NULL)) &&
-         schedule.rows_count > 0 && record_is(&schedule.rows[0], "to", target) &&
-         record_is(&schedule.rows[0], "active", "true"))) {
+    if (target == NULL) {
         return status_ok();
     }
-    return backup_command(u, words, 2, target, -1, msg);
+    if (!status_is_ok(cluster_view_ask(&u->view, "backup_schedule", "", &schedule, NULL)) ||
+        schedule.rows_count == 0) {
+        return backup_command(u, words, 2, target, -1, msg);
+    }
+    const struct record *old = &schedule.rows[0];
+    if (record_is(old, "to", target) && record_is(old, "active", "true")) {
+        return status_ok();
+    }
+    char every[UNIT_STRING_BYTES];
+    unit_format(UNIT_DURATION, record_number(old, "every_ms"), every);
+    const char *kept[WORDS_MAX] = {"backup",       "schedule", "--every",
+                                   every,          "--keep",   record_value(old, "keep"),
+                                   "--no-payloads"};
+    return backup_command(u, kept, record_is(old, "payloads", "no") ? 7 : 6, target, -1, msg);
 }
 
 struct status up_restore_run(struct up *u, struct errmsg *msg)

@@ -140,17 +140,6 @@ struct status backup_spec_import(struct catalog *c, const struct state *s, struc
     return status_ok();
 }
 
-void backup_spec_adopt(struct catalog *c, const struct state *s)
-{
-    if (c->backup == NULL && s->backup_count > 0) {
-        struct backup_spec k = *s->backup;
-        k.origin = BACKUP_BY_RESTORE;
-        k.credentials = "";
-        k.since_ms = c->time_ms;
-        spec_put(c, &k);
-    }
-}
-
 uint64_t backup_spec_digest(const struct catalog *c, uint64_t h)
 {
     const struct backup_spec *k = c->backup;

@@ -24,9 +24,15 @@ static bool is_api_name(const struct endpoints *e, const char *host)
     return named;
 }
 
+/* web.yaml overrides the cluster's setting. */
+static const char *functions_domain(const struct endpoints *e)
+{
+    return e->gateway.domain[0] != '\0' ? e->gateway.domain : e->follower.functions_domain;
+}
+
 static bool is_default_host(const struct endpoints *e, const char *host)
 {
-    return web_host_is_within(host, e->gateway.domain) && strcmp(host, e->gateway.domain) != 0;
+    return web_host_is_within(host, functions_domain(e)) && strcmp(host, functions_domain(e)) != 0;
 }
 
 /* A page of another site can have its name resolved to loopback, but cannot change its Host. */
@@ -42,7 +48,7 @@ static bool label_take(const struct endpoints *e, const char *host,
 {
     const size_t size = strcspn(host, ".");
     if (!is_default_host(e, host) || size > WEB_LABEL_BYTES_MAX ||
-        strcmp(host + size + 1, e->gateway.domain) != 0) {
+        strcmp(host + size + 1, functions_domain(e)) != 0) {
         return false;
     }
     memcpy(label, host, size);
@@ -373,6 +379,7 @@ struct status endpoints_start(struct endpoints *e, uint16_t port, struct errmsg 
         (struct web_gateway){.domain = c->functions_domain != NULL ? c->functions_domain : "",
                              .port = c->functions_port != 0 ? c->functions_port : port,
                              .local_port = local_port,
+                             .follows_setting = true,
                              .hosts = e->api_hosts};
     api_hosts_fill(e);
     e->records.access_log = c->functions_access_log;

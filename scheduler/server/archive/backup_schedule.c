@@ -19,8 +19,7 @@
  *
  * An empty cluster makes none: it has nothing to lose, and what the target holds may be all that is
  * left of one that had. So backups from before the cluster was founded do not count either. The
- * setting backup.since says when that was; a restore brings back that of the cluster which made the
- * backup.
+ * setting backup.since says when that was, or when a backup was restored.
  *
  * A failure is logged, counted, and reported for the alert backup_fails until the same step
  * succeeds. The leader tries again after RETRY_MS or `every`, whichever is sooner. A backup that

@@ -5,6 +5,7 @@
 #include "scheduler/server/archive/backup_fetch.h"
 #include "scheduler/server/archive/backup_settings.h"
 #include "scheduler/server/archive/backups_internal.h"
+#include "scheduler/state/catalog_restore.h"
 
 #include <inttypes.h>
 #include <openssl/rand.h>
@@ -285,6 +286,34 @@ static void on_restored(void *data, struct status status, const char *message, u
     mem_free(r);
 }
 
+/* The certificates that a backup's revocations must not lock out. */
+struct certificates {
+    struct pair items[1 + CATALOG_SCHEDULERS_MAX];
+    char names[1 + CATALOG_SCHEDULERS_MAX][2 * NAME_BYTES_MAX];
+    size_t count;
+};
+
+static void certificate_add(struct certificates *l, const struct identity *id)
+{
+    char *name = l->names[l->count];
+    (void)snprintf(name, sizeof l->names[0], "%s/%s", role_name(id->role), id->name.text);
+    l->items[l->count++] = (struct pair){.key = name, .value = id->serial};
+}
+
+static void certificates_list(struct server *s, const struct session *from, struct certificates *l)
+{
+    certificate_add(l, &from->who);
+    for (const struct catalog_setting *k = core_catalog(s->core)->schedulers; k != NULL;
+         k = k->hh.next) {
+        const struct session *peer = members_session(s, member_id_of(k->key), false);
+        if (strcmp(k->key, s->config->id.text) == 0) {
+            certificate_add(l, link_hub_own(s->hub));
+        } else if (peer != NULL) {
+            certificate_add(l, link_peer(peer->link));
+        }
+    }
+}
+
 static void take_piece(struct backups *b, struct session *from, const struct message *m)
 {
     struct server *s = b->server;
@@ -301,11 +330,18 @@ static void take_piece(struct backups *b, struct session *from, const struct mes
                       "another restore has started; restart this restore");
         return;
     }
+    struct certificates certificates = {.count = 0};
+    if (d->restore_kind == RESTORE_SAME_CA) {
+        certificates_list(s, from, &certificates);
+    }
     const struct command_restore piece = {.restore = b->restore,
                                           .offset = d->offset,
                                           .total = d->total,
                                           .data = d->data,
-                                          .hold = d->hold};
+                                          .hold = d->hold,
+                                          .kind = d->restore_kind,
+                                          .certificates = certificates.items,
+                                          .certificates_count = certificates.count};
     struct errmsg msg = {.text = ""};
     struct status judged = core_restore_judge(s->core, &piece, &msg);
     if (!status_is_ok(judged)) {

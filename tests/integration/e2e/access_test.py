@@ -400,4 +400,5 @@ class Adopting(unittest.TestCase):
         self.skep("safe-1", *report)
         self.skep("carol", "node", "list")
         self.skep("alice", "function", "delete", "wordcount", "--yes")
-        self.assertIn("enforced access, and this one does not", self.skep("alice", "backup", "restore", "enforced", "--yes"))
+        self.assertIn("must be ended again", self.skep("alice", "backup", "restore", "enforced", "--yes"))
+        self.assertEqual(self.skep("bob", "access", "mode"), "enforce\n")
