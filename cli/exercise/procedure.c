@@ -178,6 +178,9 @@ static struct status restore_run(struct cli *cli, struct source *source, struct 
     l->fetch_ms = (trial_now_us(t) - began_us) / 1000;
     struct status s = backup_file_check(&source->file, source->ca, msg);
     s = status_is_ok(s) ? backup_file_rehearse(&source->file, msg) : s;
+    if (status_is_ok(s)) {
+        s = inventory_add_access(&l->restored, bytes_of(f->state.data, f->state.size), msg);
+    }
     if (!status_is_ok(s)) {
         return s.code == STATUS_NOMEM
                    ? s

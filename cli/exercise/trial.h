@@ -61,8 +61,9 @@ struct trial {
     size_t notes_count;
     struct bound values[CRITERIA_COUNT]; /* not set: not measured */
     enum verdict verdict;
-    const char *why; /* of the verdict; "" when it needs no reason */
-    bool quiet;      /* events are not printed */
+    const char *why;    /* of the verdict; "" when it needs no reason */
+    const char *caveat; /* verdict_judge appends it to the reason; may be NULL */
+    bool quiet;         /* events are not printed */
     struct arena arena;
 };
 

@@ -15,7 +15,7 @@ NOBODY = 65534
 UNITS = ("skep-web", "skep-agent", "skep-scheduler")
 
 
-class Hosts(unittest.TestCase):
+class HostsCase(unittest.TestCase):
     def setUp(self):
         if os.geteuid() != 0:
             raise unittest.SkipTest("cells need root")
@@ -75,6 +75,8 @@ class Hosts(unittest.TestCase):
     def members(self):
         return {row["name"]: row["role"] for row in self.json("cluster", "status", "--wait")}
 
+
+class Hosts(HostsCase):
     def test_a_node_joins_drains_returns_and_leaves(self):
         h1 = self.first("s1")
         self.assertEqual(self.recovery.stat().st_mode & 0o777, 0o600)
