@@ -60,12 +60,13 @@ static int schedule_set(struct cli *cli, struct client *c, const struct config_b
                                         .name = b->to,
                                         .args = args,
                                         .args_count = sizeof args / sizeof args[0]}};
-    struct arena a = {0};
+    struct arena a = {0}, former = {0};
     struct errmsg msg = {.text = ""};
     struct message answer;
     struct records listed;
     int code = CLI_DONE;
-    const char *before = cli_leader_find(c, CLIENT_CONNECT_MS, &code) ? target_before(c, &a) : NULL;
+    const char *before =
+        cli_leader_find(c, CLIENT_CONNECT_MS, &code) ? target_before(c, &former) : NULL;
     if (before != NULL && cli_ask(cli, c, &m, CLIENT_REQUEST_MS, &a, &answer, &code)) {
         bool reachable = status_is_ok(query(c, "backups", &a, &listed, &msg));
         struct pair fields[] = {
@@ -81,6 +82,7 @@ static int schedule_set(struct cli *cli, struct client *c, const struct config_b
         }
     }
     arena_close(&a);
+    arena_close(&former);
     return code;
 }
 
