@@ -233,6 +233,24 @@ static void tick_gvisor(struct agent *a)
     gvisor_look(a->gvisor);
 }
 
+static struct status open_budget(struct agent *a, struct errmsg *msg)
+{
+    (void)msg;
+    return disk_budget_open(&a->budget, a->loop, a->config->data);
+}
+
+static void free_budget(struct agent *a)
+{
+    disk_budget_close(a->budget);
+}
+
+static void tick_budget(struct agent *a)
+{
+    if (disk_budget_is_pressed(a->budget)) {
+        instance_table_end_standbys(a->instances, NULL);
+    }
+}
+
 static void snapshot_gone(void *data, const struct digest *revision)
 {
     struct agent *a = data;
@@ -277,6 +295,9 @@ static struct status open_snapshots(struct agent *a, struct errmsg *msg)
         .came = snapshot_came,
     };
     struct status s = snapshots_open(&a->snapshots, &config, msg);
+    if (status_is_ok(s)) {
+        snapshots_use_budget(a->snapshots, a->budget);
+    }
     if (s.code == STATUS_LIMIT) {
         LOG_WARN("memory snapshots are unavailable on this node", LOG_STR("why", msg->text));
         return status_ok();
@@ -295,6 +316,7 @@ static struct status open_code(struct agent *a, struct errmsg *msg)
     const struct code_store_env code = {&a->chunks, chunk_sources_scheduler};
     TRY(code_store_open(&a->code, a->loop, a->config->data, a->config->chunk_bytes_max, &code,
                         msg));
+    code_store_use_budget(a->code, a->budget);
     a->chunks.code = a->code;
     return status_ok();
 }
@@ -309,6 +331,7 @@ static struct status open_images(struct agent *a, struct errmsg *msg)
     const struct image_env images = {&a->chunks, chunk_sources_scheduler, chunk_sources_agent};
     TRY(image_store_open(&a->images, a->loop, a->config->data, a->config->image_bytes_max, &images,
                          msg));
+    image_store_use_budget(a->images, a->budget);
     a->chunks.images = a->images;
     return status_ok();
 }
@@ -321,7 +344,8 @@ static void free_images(struct agent *a)
 static struct status open_volumes(struct agent *a, struct errmsg *msg)
 {
     (void)msg;
-    const struct volume_store_config config = {a->loop, a->config, &a->vault, a->paths->cell};
+    const struct volume_store_config config = {a->loop, a->config, &a->vault, a->paths->cell,
+                                               a->budget};
     return volume_store_open(&a->volumes, &config);
 }
 
@@ -380,6 +404,7 @@ static struct status open_instances(struct agent *a, struct errmsg *msg)
         .egress = a->egress,
         .images = a->images,
         .volumes = a->volumes,
+        .budget = a->budget,
         .gpus = a->gpus,
         .snapshots = a->snapshots,
         .gpu_program = a->paths->gpu,
@@ -772,6 +797,7 @@ static const struct part {
     {"core", open_core, NULL, free_core, NULL},
     {"gpus", open_gpus, NULL, free_gpus, NULL},
     {"gvisor", open_gvisor, close_gvisor, NULL, tick_gvisor},
+    {"disk budget", open_budget, NULL, free_budget, tick_budget},
     {"snapshots", open_snapshots, NULL, free_snapshots, NULL},
     {"code", open_code, NULL, free_code, NULL},
     {"images", open_images, NULL, free_images, NULL},

@@ -12,6 +12,7 @@
 #include "agent/artifact/vault.h"
 #include "agent/check/self_check.h"
 #include "agent/core/agent_core.h"
+#include "agent/disk/disk_owners.h"
 #include "agent/egress/egress.h"
 #include "agent/exchange/chunk_sources.h"
 #include "agent/exchange/snapshot_exchange.h"
@@ -54,6 +55,8 @@ struct agent {
     struct vault vault;
     struct encryption encryption;
     struct repair *repair; /* NULL once the agent is stopping */
+    struct disk_budget *budget;
+    struct disk_owners owners;
     struct code_store *code;
     struct egress *egress;
     struct image_store *images;

@@ -381,6 +381,7 @@ static void metrics_answer(struct agent *a, uint64_t peer, const struct message 
         .core = agent_core_stats(a->core),
         .link = uplink_stats(a->uplink),
         .machine = a->sample,
+        .disk = disk_budget_stats(a->budget),
         .schedulers = uplink_peers_count(a->uplink),
         .lease = agent_core_has_lease(a->core, agent_now_us()),
         .cpu_millis = a->config->cpu_millis,
@@ -493,6 +494,13 @@ static void cache_delete_take(struct agent *a, uint64_t peer, const struct messa
     (void)order_send(a, peer, &reply);
 }
 
+static void stored_owners_take(struct agent *a, uint64_t peer, const struct message *m)
+{
+    if (is_leaders(a, peer, m)) {
+        disk_owners_apply(a->budget, &m->stored_owners, clock_unix_ms(clock_real()));
+    }
+}
+
 static void revocation_take(struct agent *a, uint64_t peer, const struct message *m)
 {
     if (is_leaders(a, peer, m)) {
@@ -543,6 +551,9 @@ static void lead_take(struct agent *a, uint64_t peer, const struct message *m)
 /* A start may name devices that a snapshot is being made on. */
 static void start_take(struct agent *a, uint64_t peer, const struct message *m)
 {
+    if (is_leaders(a, peer, m)) {
+        disk_budget_share(a->budget, m->start.disk_shared);
+    }
     if (a->maker != NULL) {
         snapshot_maker_yield(a->maker, &m->start);
     }
@@ -573,6 +584,7 @@ static const struct route {
     {MESSAGE_SNAPSHOT_ORDER, snapshot_order_take},
     {MESSAGE_SNAPSHOT_KEEP, snapshot_keep_take},
     {MESSAGE_CACHE_DELETE, cache_delete_take},
+    {MESSAGE_STORED_OWNERS, stored_owners_take},
     {MESSAGE_RETENTION_CHECK, retention_check_take},
     {MESSAGE_METRICS_QUERY, metrics_answer},
     {MESSAGE_INVENTORY_HELD, inventory_held_take},

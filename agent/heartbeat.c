@@ -23,6 +23,9 @@ static void beat(struct agent *a)
     uint64_t now = agent_now_us();
     machine_read(&a->machine, now, &a->sample);
     instance_usages_read(&a->usages, a->instances);
+    disk_budget_tick(a->budget);
+    struct disk_report disk = disk_budget_stats(a->budget).report;
+    struct stored_item stored[STORED_ITEMS_MAX];
     bool gpus_changed;
     struct gpu_inventory *gpu = agent_gpus_beat(a->gpus, now, &gpus_changed);
     if (gpus_changed) {
@@ -43,6 +46,10 @@ static void beat(struct agent *a)
         .psi_memory_milli = a->sample.psi_memory_milli,
         .psi_io_milli = a->sample.psi_io_milli,
         .disk_free_bytes = a->sample.disk_free_bytes,
+        .disk = &disk,
+        .disk_count = 1,
+        .stored = stored,
+        .stored_count = disk_owners_ask(&a->owners, a->budget, now / 1000, stored),
         .instances = a->usages.list,
         .instances_count = a->usages.count,
         .gpu = gpu,

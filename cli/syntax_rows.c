@@ -489,7 +489,7 @@ static const struct verb_row verbs[] = {
 {"node", "list", "", LISTS, "List nodes", "--sort -instances",
  LIST("nodes", "no nodes", "name", "state", "?reason", "instances", "cpu=cpu_reserved_millis",
       "memory=memory_reserved_bytes", "?gpus=gpu_count", "?gpu_model", "?pool", "?build",
-      "?encryption", "?cells_why"),
+      "?encryption", "?disk_state", "?cells_why"),
  .request.listing.tell = cells_of_nodes},
 {"node", "show", "NAME", SHOWS, "Show a node with its labels and GPUs", "n1",
  .run = verb_node_show},

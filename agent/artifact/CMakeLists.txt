@@ -12,4 +12,4 @@ skep_library(agent_artifact
     image_store.c
     loop_device.c
     vault.c
-  LINK skep_config skep_function_files skep_store skep_proto skep_common PkgConfig::libuv PkgConfig::openssl)
+  LINK agent_disk skep_config skep_function_files skep_store skep_proto skep_common PkgConfig::libuv PkgConfig::openssl)

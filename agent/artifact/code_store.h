@@ -1,7 +1,7 @@
 /* The code of revisions on this node: fetched in chunks from the schedulers, checked, unpacked
  * once, shared by all instances of the revision.
  *
- *     DATA/chunks/          the chunk store
+ *     DATA/chunks/          the chunks of fetches that have not completed
  *     DATA/code/REVISION/   unpacked; complete when it is there
  *
  * After code_store_move, both are in the vault (vault.h).
@@ -16,6 +16,7 @@
 #define AGENT_ARTIFACT_CODE_STORE_H
 
 #include "agent/artifact/fetch_progress.h"
+#include "agent/disk/disk_budget.h"
 #include "common/buffer.h"
 #include "common/ids.h"
 #include "common/status.h"
@@ -48,6 +49,7 @@ struct code_store_env {
 struct code_store_wait {
     void (*done)(void *data, struct status s, const char *message);
     void *data;
+    const char *function; /* Is charged for the space. Only code_store_get reads the name. */
     struct code_store_wait *prev, *next;
 };
 
@@ -58,6 +60,8 @@ NODISCARD struct status code_store_open(struct code_store **out, uv_loop_t *loop
 /* Calls no more `done`. The memory is freed once the work on the thread pool has ended: run the
  * loop until it is empty. NULL is fine. */
 void code_store_close(struct code_store *c);
+/* Lets the budget admit and evict code, with chunk_bytes_max as the cap. */
+void code_store_use_budget(struct code_store *c, struct disk_budget *budget);
 
 /* Whether nothing is being fetched or removed. */
 bool code_store_is_idle(const struct code_store *c);

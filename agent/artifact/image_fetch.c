@@ -406,6 +406,11 @@ static bool question_close(struct image_fetch *f, uint32_t index)
     return true;
 }
 
+bool image_fetch_has_space(const struct image_fetch *f)
+{
+    return f->prepared || f->running[WORK_PREPARE] > 0;
+}
+
 uint64_t image_fetch_number(uint64_t ticket)
 {
     return ticket >> TICKET_INDEX_BITS;

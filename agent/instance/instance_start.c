@@ -612,14 +612,30 @@ static struct status instance_make(struct instance_table *t, const struct start 
     return status_ok();
 }
 
+static struct status disk_check(const struct instance_table *t, const struct start *s,
+                                const struct instance_how *how, struct errmsg *msg)
+{
+    struct instance_meta meta;
+    if (how->standby && disk_budget_is_pressed(t->config.budget)) {
+        return status_fail(msg, STATUS_LIMIT, "other instances need the disk space");
+    }
+    TRY(instance_images_check(s, msg));
+    instance_meta_of(s, "", &meta);
+    struct digest ids[2 + LAYER_KINDS] = {s->revision, meta.image};
+    memcpy(&ids[2], meta.layers, sizeof meta.layers);
+    return disk_budget_expect(t->config.budget, ids, sizeof ids / sizeof ids[0], msg);
+}
+
 struct status instance_start_as(struct instance_table *t, const struct start *s,
                                 const struct instance_how *how, struct errmsg *msg)
 {
     char code[CODE_STORE_PATH_BYTES_MAX];
     struct instance *i;
     code_store_folder(t->config.code, &s->revision, code);
+    TRY(disk_check(t, s, how, msg));
     TRY(instance_make(t, s, code, how, &i, msg));
-    i->wait = (struct code_store_wait){.done = on_code, .data = i};
+    i->wait =
+        (struct code_store_wait){.done = on_code, .data = i, .function = i->meta.function.text};
     bool here = false;
     struct status status = net_begin(i, s->spec, msg);
     if (status_is_ok(status)) {

@@ -118,6 +118,7 @@ struct instance_table_config {
     struct egress *egress; /* NULL: no instance has a network */
     struct image_store *images;
     struct volume_store *volumes;  /* NULL: no instance has volumes */
+    struct disk_budget *budget;    /* NULL: a full disk refuses no start */
     const struct agent_gpus *gpus; /* NULL: starts with GPUs get variables only */
     struct snapshots *snapshots;   /* NULL: every start is a cold one */
     const char *gpu_program;       /* skep-gpu, for snapshots of instances with GPUs */

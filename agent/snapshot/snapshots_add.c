@@ -130,7 +130,7 @@ struct status snapshots_put(struct snapshots *t, const struct start *s, const ch
     t->made++;
     snapshots_trim(t, e);
     if (snapshots_still_fits(e)) {
-        snapshots_disk_put(e);
+        snapshots_budget_put(e);
     }
     return status_ok();
 }

@@ -2,6 +2,7 @@
  * secret. */
 #include "agent/snapshot/snapshots_internal.h"
 
+#include "agent/disk/disk_reserve.h"
 #include "agent/snapshot/store/node.h"
 #include "common/log.h"
 
@@ -79,6 +80,7 @@ static struct status store_open(struct snapshots *t, const struct snapshot_secre
     (void)snprintf(path, sizeof path, "%s/snapshots", t->config.data);
     const struct snapshot_store_options options = {.folder = path,
                                                    .bytes_max = t->config.disk_bytes_max,
+                                                   .free_min = DISK_RESERVE_BYTES,
                                                    .secret = secrets,
                                                    .older = secrets + 1,
                                                    .older_count = count - 1,
@@ -103,7 +105,7 @@ static void unstored_put(struct snapshots *t)
     for (struct entry *e = t->entries; e != NULL; e = e->hh.next) {
         if (e->state == SNAPSHOT_OFFERED && digest_is_zero(&e->name) && e->works == 0) {
             snapshots_state_set(e, SNAPSHOT_OFFERED, "");
-            snapshots_disk_put(e);
+            snapshots_budget_put(e);
         }
     }
 }

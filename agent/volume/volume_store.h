@@ -15,6 +15,7 @@
 #define AGENT_VOLUME_VOLUME_STORE_H
 
 #include "agent/artifact/vault.h"
+#include "agent/disk/disk_budget.h"
 #include "agent/volume/volume_fs.h"
 #include "common/buffer.h"
 #include "common/config/config.h"
@@ -33,6 +34,7 @@ struct volume_store_config {
     const struct agent_config *agent;
     const struct vault *vault;
     const char *cell_program;
+    struct disk_budget *budget;
 };
 
 /* The caches of an instance in the order of its manifest, then its scratch disk. */

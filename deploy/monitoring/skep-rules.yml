@@ -176,7 +176,7 @@ groups:
           summary: "Another program changed the egress firewall rules on {{ $labels.daemon }}"
           command: "skep node show {{ $labels.daemon }}"
       - alert: SkepDiskAlmostFull
-        expr: skep_node_disk_free_bytes < 1024 * 1024 * 1024
+        expr: (skep_node_disk_free_bytes + skep_agent_disk_evictable_bytes or skep_node_disk_free_bytes) < 1024 * 1024 * 1024
         for: 10m
         labels: {severity: ticket}
         annotations:

@@ -102,6 +102,7 @@ skep_library(scheduler_core
     nodes/conflicts.c
     nodes/isolation.c
     nodes/lead_messages.c
+    nodes/node_disks.c
     nodes/node_events.c
     nodes/node_volumes.c
     nodes/reports.c

@@ -16,6 +16,7 @@
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/nodes/conflicts.h"
+#include "scheduler/core/nodes/node_disks.h"
 #include "scheduler/core/pools/pool_rounds.h"
 #include "scheduler/core/scaling/demand.h"
 #include "scheduler/core/scaling/release_runs.h"
@@ -200,6 +201,7 @@ void alert_check_node(struct core *c, struct core_time now, const struct catalog
         return;
     }
     encryption_alert_node(c, now, n);
+    node_disks_alert(c, now, n);
     if (node_ready(n) && node_cells_fail(n)) {
         const struct alert_found unusable = {.kind = ALERT_NODE_UNUSABLE,
                                              .object = n->name,

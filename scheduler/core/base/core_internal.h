@@ -94,7 +94,8 @@ struct core {
     struct gateway *gateways;     /* gateways.h */
     struct fleet *fleet;
     enum fleet_policy policy;
-    uint64_t fleet_changes; /* of nodes, and of what is held on them */
+    uint64_t fleet_changes;   /* of nodes, and of what is held on them */
+    uint64_t owner_search_us; /* paces the searches of node_disks.c */
     struct instance *instances;
     struct instance *idle; /* of SHELF_IDLE */
     struct wheel watches;

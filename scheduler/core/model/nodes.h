@@ -28,6 +28,8 @@ struct node_encryption {
     char plaintext[NODE_ENCRYPTION_TEXT_BYTES];
 };
 
+enum { NODE_DISK_PATH_BYTES = 256 };
+
 struct node {
     char name[NAME_BYTES_MAX + 1];
     uint64_t peer;   /* 0: not connected */
@@ -89,6 +91,8 @@ struct node {
     uint64_t gpu_doubt_us;
     struct arena volumes_arena;
     struct volume_inventory volumes; /* the last one; what it points to is in the arena */
+    struct disk_report disk;         /* the last report; zeros if the agent sends none */
+    char disk_path[NODE_DISK_PATH_BYTES];
     struct node_isolation isolation;
     struct node_encryption encryption;
     struct drain drain;

@@ -14,6 +14,7 @@
 #include "scheduler/core/nodes/conflicts.h"
 #include "scheduler/core/nodes/isolation.h"
 #include "scheduler/core/nodes/lead_messages.h"
+#include "scheduler/core/nodes/node_disks.h"
 #include "scheduler/core/nodes/node_volumes.h"
 #include "scheduler/core/nodes/reports.h"
 #include "scheduler/core/scaling/drain.h"
@@ -365,6 +366,9 @@ void nodes_heartbeat(struct core *c, struct core_time now, uint64_t peer, const 
     n->beat.snapshots_count = 0;
     n->beat.volumes = NULL;
     n->beat.volumes_count = 0;
+    n->beat.disk = NULL;
+    n->beat.stored = NULL;
+    n->beat.disk_count = n->beat.stored_count = 0;
     n->beat.gvisor = "";
     n->beat.refusal = n->beat.no_cells = "";
     n->beat.gvisor_why = "";
@@ -377,6 +381,7 @@ void nodes_heartbeat(struct core *c, struct core_time now, uint64_t peer, const 
     bool has = n->gvisor[0] != '\0';
     const bool started = node_starts_cells(n);
     keep_cells(n, m->heartbeat.no_cells);
+    node_disks_heartbeat(c, now, n, &m->heartbeat);
     const bool gained = keep_abilities(n, &m->heartbeat);
     if (gained || started != node_starts_cells(n) || had != has || encrypted != node_encrypts(n)) {
         node_describe(c, n);

@@ -24,6 +24,7 @@ struct coding {
     struct package package;
     struct chunk_list chunks;
     struct code_store *code;
+    struct disk_budget *budget;
     uint8_t other[CHUNK_BYTES]; /* a chunk of none of these */
     struct question questions[QUESTIONS_MAX];
     uint32_t count;
@@ -124,6 +125,8 @@ static int setup(void **state)
     package_make(&t);
     assert_true(
         status_is_ok(code_store_open(&t.code, &t.nodes.loop, t.data, STORE_BYTES, &env, &msg)));
+    assert_true(status_is_ok(disk_budget_open(&t.budget, &t.nodes.loop, t.data)));
+    code_store_use_budget(t.code, t.budget);
     assert_int_equal(uv_idle_init(&t.nodes.loop, &t.scheduler), 0);
     t.scheduler.data = &t;
     assert_int_equal(uv_idle_start(&t.scheduler, on_idle), 0);
@@ -135,6 +138,7 @@ static int teardown(void **state)
 {
     struct coding *t = *state;
     code_store_close(t->code);
+    disk_budget_close(t->budget);
     uv_close((uv_handle_t *)&t->scheduler, NULL);
     package_drop(t);
     nodes_close(&t->nodes);
@@ -172,12 +176,12 @@ static void get(struct coding *t, int n)
 {
     struct getting g;
     get_begin(t, &g, n, t->chunks.digests, t->chunks.count);
-    NODES_UNTIL(&t->nodes, g.done);
+    NODES_UNTIL(&t->nodes, g.done && code_store_is_idle(t->code));
     assert_true(status_is_ok(g.said));
 }
 
 /* One more than are kept without an instance: the first is being removed when this returns. */
-static void get_and_put_all(struct coding *t)
+static void get_and_put_all(struct coding *t, unsigned failing_removal)
 {
     for (int n = 0; n < REVISIONS; n++) {
         get(t, n);
@@ -186,12 +190,14 @@ static void get_and_put_all(struct coding *t)
         const struct digest revision = revision_n(n);
         code_store_put(t->code, &revision);
     }
+    removal_fails = failing_removal;
+    disk_budget_tick(t->budget);
 }
 
 static void code_is_wanted_while_it_is_removed(void **state)
 {
     struct coding *t = *state;
-    get_and_put_all(t);
+    get_and_put_all(t, 0);
     get(t, 0);
 }
 
@@ -208,8 +214,7 @@ static bool has_file(const struct coding *t, int n, const char *name)
 static void half_removed_code_does_not_count(void **state)
 {
     struct coding *t = *state;
-    removal_fails = 2;
-    get_and_put_all(t);
+    get_and_put_all(t, 2);
     get(t, 0);
     assert_int_equal(removal_fails, 0);
     assert_true(has_file(t, 0, "main") && has_file(t, 0, "more"));
@@ -275,6 +280,7 @@ static void a_damaged_chunk_is_fetched_again(void **state)
     char hex[DIGEST_STRING_BYTES];
     char name[PATH_BYTES];
     get(t, 0);
+    assert_false(has_chunk(t, &t->chunks.digests[0])); /* Unpacked code keeps no chunks. */
     digest_format(&t->chunks.digests[0], hex);
     (void)snprintf(name, sizeof name, "data/chunks/%.2s/%s", hex, hex + 2);
     text_put(&t->nodes.folder, name, "something else");
