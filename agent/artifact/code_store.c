@@ -93,7 +93,8 @@ struct code_store {
 
 enum {
     TICKET_INDEX_BITS = 16,
-    FETCHES_MAX = 3 /* of one revision, until its chunks are all here */
+    TIMEOUT_TRIES = 6, /* A timeout counts as so many more tries, since it takes long. */
+    FETCHES_MAX = 3    /* of one revision, until its chunks are all here */
 };
 static_assert(CHUNKS_MAX < 1 << TICKET_INDEX_BITS, "a ticket holds a chunk's index");
 
@@ -431,6 +432,7 @@ static void chunk_ask(struct revision *r, uint32_t index)
 static void chunk_ask_again(struct revision *r, uint32_t index, struct status why,
                             const char *message)
 {
+    r->tries[index] = (uint8_t)(r->tries[index] + (why.code == STATUS_TIMEOUT ? TIMEOUT_TRIES : 0));
     if (status_is_ok(r->failed) && r->tries[index] < CODE_STORE_TRIES_MAX) {
         chunk_ask(r, index);
     } else {
@@ -463,6 +465,8 @@ static void fetch_give_up(struct revision *r)
     r->state = REVISION_HERE;
 }
 
+static bool is_lost(const struct revision *r);
+
 /* Goes on with a fetch; frees r when it has failed. Last touch. */
 static void fetch_next(struct revision *r)
 {
@@ -474,6 +478,13 @@ static void fetch_next(struct revision *r)
     ask_more(r);
     if (!status_is_ok(r->failed)) {
         if (r->works > 0) {
+            return;
+        }
+        if (r->doubted && r->failed.code == STATUS_NOT_FOUND && !is_lost(r)) {
+            /* The schedulers have lost the code, so this copy is the best that is left. */
+            LOG_WARN("cannot verify unpacked code", LOG_STR("why", r->message));
+            fetch_give_up(r);
+            revision_here(r);
             return;
         }
         struct status failed = r->failed;

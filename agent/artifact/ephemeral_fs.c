@@ -1,10 +1,10 @@
 #include "agent/artifact/ephemeral_fs.h"
 
 #include "agent/artifact/loop_device.h"
-#include "agent/disk/disk_reserve.h"
 #include "common/child_spawn.h"
 #include "common/cleanup.h"
 #include "common/mem.h"
+#include "common/store/disk_space.h"
 
 #include <errno.h>
 #include <fcntl.h>

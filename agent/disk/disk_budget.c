@@ -1,6 +1,5 @@
 #include "agent/disk/disk_budget.h"
 
-#include "agent/disk/disk_reserve.h"
 #include "common/check.h"
 #include "common/cleanup.h"
 #include "common/clock.h"
@@ -18,8 +17,12 @@ enum {
     POLL_MS = 20,
     RETURN_MS_MAX = 2000, /* From the last deletion until writers stop waiting for its space. */
     PRESSED_MS = 30 * 1000,
+    LONG_IDLE_MS = 10 * 60 * 1000,
+    MARGIN_FRACTION = 16,
     INODES_MIN = 64, /* A disk with fewer free inodes has no usable space. */
 };
+
+#define MARGIN_BYTES_MAX (UINT64_C(5) << 30)
 
 static const struct kind_row {
     const char *noun, *cap;
@@ -452,6 +455,24 @@ static struct disk_report report_of(const struct disk_budget *b, const struct ce
                                 .volume_bytes = bytes[STORED_VOLUME]};
 }
 
+/* A scheduler on the same disk raises its alert, and refuses code, above the node's floor. So data
+ * that has been idle for long must leave a margin. */
+static void margin_plan(struct census *c)
+{
+    const uint64_t now_ms = clock_unix_ms(clock_real());
+    for (size_t k = 0; k < c->count; k++) {
+        struct disk_item *i = &c->items[k];
+        i->in_use = i->in_use || (!i->evict && i->used_ms + LONG_IDLE_MS > now_ms);
+    }
+    for (unsigned kind = 0; kind < STORED_KINDS; kind++) {
+        struct eviction_bound bounds[BOUNDS], *disk = &bounds[BOUND_DISK];
+        const uint64_t part = c->disks[kind].total_bytes / MARGIN_FRACTION;
+        bounds_of(c, kind, bounds);
+        disk->wanted = part < MARGIN_BYTES_MAX ? part : MARGIN_BYTES_MAX;
+        (void)eviction_plan(c->items, c->count, disk);
+    }
+}
+
 void disk_budget_tick(struct disk_budget *b)
 {
     struct census c;
@@ -464,6 +485,7 @@ void disk_budget_tick(struct disk_budget *b)
             (void)eviction_plan(c.items, c.count, &bounds[k]);
         }
     }
+    margin_plan(&c);
     plan_execute(b, &c, &(struct disk_request){.bytes = 0});
     buffer_close(&c.memory);
 }

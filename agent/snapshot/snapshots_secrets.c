@@ -2,9 +2,9 @@
  * secret. */
 #include "agent/snapshot/snapshots_internal.h"
 
-#include "agent/disk/disk_reserve.h"
 #include "agent/snapshot/store/node.h"
 #include "common/log.h"
+#include "common/store/disk_space.h"
 
 #include <stdio.h>
 #include <string.h>

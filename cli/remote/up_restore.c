@@ -120,13 +120,9 @@ static struct status schedule_set(struct up *u, struct errmsg *msg)
     return backup_command(u, kept, record_is(old, "payloads", "no") ? 7 : 6, target, -1, msg);
 }
 
-struct status up_restore_run(struct up *u, struct errmsg *msg)
+static struct status restore(struct up *u, struct errmsg *msg)
 {
     const struct options *o = &u->cli->options;
-    TRY(schedule_set(u, msg));
-    if (o->restore_from == NULL) {
-        return status_ok();
-    }
     struct records functions = {.rows_count = 0};
     struct status s = cluster_view_ask(&u->view, "functions", "", &functions, msg);
     if (s.code == STATUS_LIMIT || functions.rows_count > 0) {
@@ -141,4 +137,21 @@ struct status up_restore_run(struct up *u, struct errmsg *msg)
     const char *words[WORDS_MAX] = {"backup",        "restore",         "--yes",
                                     "--cluster-key", "file:/dev/stdin", "--hold"};
     return backup_command(u, words, o->hold != 0 ? 6 : 5, o->restore_from, key, msg);
+}
+
+/* A target that cannot be written must not prevent the recovery. */
+struct status up_restore_run(struct up *u, struct errmsg *msg)
+{
+    const char *from = u->cli->options.restore_from;
+    struct errmsg why = {.text = ""};
+    const struct status scheduled = schedule_set(u, &why);
+    if (from != NULL && !status_is_ok(scheduled) && backup_is_listed(from)) {
+        return status_fail(
+            msg, scheduled.code,
+            "%.380s; to restore without a schedule, give --restore the backup's file "
+            "or s3:// address",
+            why.text);
+    }
+    TRY(from != NULL ? restore(u, msg) : status_ok());
+    return status_is_ok(scheduled) ? scheduled : status_fail(msg, scheduled.code, "%s", why.text);
 }

@@ -9,6 +9,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+/* The part of an agent's floor that takes the place of raft.free_min. No store writes below it. */
+enum { DISK_RESERVE_BYTES = 64 << 20 };
+
 struct disk_room {
     uint64_t free_bytes;
     uint64_t least_bytes; /* that should stay free */

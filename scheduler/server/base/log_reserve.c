@@ -29,10 +29,15 @@ static const char *class_of(const struct command *cmd)
     case COMMAND_EXPIRE:
     case COMMAND_NAMESPACE_END:
     case COMMAND_NODE_REMOVE:
+    case COMMAND_SCHEDULER_PUT: /* A new scheduler may have a larger disk. */
     case COMMAND_SCHEDULER_REMOVE:
     case COMMAND_REVOKE:
     case COMMAND_ROLE_END:
         return CLUSTER;
+    case COMMAND_TOKEN_CREATE:
+        return strcmp(cmd->command_token_create.role, "scheduler") == 0 ? CLUSTER : NULL;
+    case COMMAND_TOKEN_USE:
+        return strcmp(cmd->command_token_use.role, "scheduler") == 0 ? LOGINS : NULL;
     case COMMAND_SETTING:
         return strcmp(cmd->command_setting.key, "retention.payloads") == 0 ? CLUSTER : NULL;
     case COMMAND_USER_PUT:

@@ -1,7 +1,6 @@
 /* The images of a node as they are mounted, and when its agent begins anew. */
 #include "agent/artifact/image_file.h"
 #include "agent/artifact/image_store.h"
-#include "agent/disk/disk_reserve.h"
 #include "cli/image/image.h"
 #include "common/mem.h"
 #include "common/store/chunks.h"

@@ -123,8 +123,20 @@ static void data_on_another_disk_makes_no_space(void **state)
 static void the_disk_is_not_low_while_eviction_helps(void **state)
 {
     (void)state;
+    disk_use_note(&fake.uses[1], NULL);
     assert_false(report_at(FLOOR_MIB - 1).low);
     assert_true(fake.items[0].leaving && !fake.items[1].leaving);
+}
+
+static void long_idle_data_leaves_a_margin_for_other_programs(void **state)
+{
+    (void)state;
+    disk_use_note(&fake.uses[0], NULL);
+    fake.uses[1].used_ms = 1;
+    (void)report_at(FLOOR_MIB + TOTAL_MIB / 16);
+    assert_false(fake.items[1].leaving);
+    (void)report_at(FLOOR_MIB + 1);
+    assert_true(fake.items[1].leaving && !fake.items[0].leaving);
 }
 
 static void the_disk_is_low_before_it_is_full(void **state)
@@ -163,6 +175,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_start_evicts_its_own_image_last, setup, teardown),
         cmocka_unit_test_setup_teardown(data_on_another_disk_makes_no_space, setup, teardown),
         cmocka_unit_test_setup_teardown(the_disk_is_not_low_while_eviction_helps, setup, teardown),
+        cmocka_unit_test_setup_teardown(long_idle_data_leaves_a_margin_for_other_programs, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(the_disk_is_low_before_it_is_full, setup, teardown),
         cmocka_unit_test_setup_teardown(an_image_is_deleted_once_it_has_stayed_unnamed, setup,
                                         teardown),
