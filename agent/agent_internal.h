@@ -94,6 +94,7 @@ struct agent {
     uint32_t beat_ms;
     uv_timer_t look; /* at the GPUs, while some are checked */
     bool had_lease;
+    bool exit_wait_logged;
     uint64_t term;             /* of the leader that commands */
     uint64_t boot;             /* differs at each start */
     struct cluster_id cluster; /* that leader's, or the stored one */

@@ -75,11 +75,31 @@ static void beat(struct agent *a)
     dispatch_arm(a);
 }
 
-bool agent_may_stop(struct agent *a)
+static void dropped_results_log(const struct agent *a)
 {
-    const enum agent_exit step = agent_core_exit(a->core, agent_now_us());
+    const struct agent_core_stats stats = agent_core_stats(a->core);
+    const struct agent_results results = agent_core_results(a->core, agent_now_us());
+    char oldest[ID_STRING_BYTES];
+    if (results.count > 0) {
+        id_format(results.oldest, INVOCATION_PREFIX, oldest);
+        LOG_WARN("dropping results that no leader has accepted; durable invocations may run again",
+                 LOG_UINT("durable", stats.results_kept), LOG_UINT("calls", stats.results_held),
+                 LOG_STR("oldest", oldest));
+    }
+}
+
+bool agent_may_stop(struct agent *a, bool at_once)
+{
+    const enum agent_exit step =
+        at_once ? AGENT_EXIT_NOW : agent_core_exit(a->core, agent_now_us());
     if (step == AGENT_EXIT_NOTIFY) {
         beat(a);
+    } else if (step == AGENT_EXIT_NOW) {
+        dropped_results_log(a);
+    } else if (!a->exit_wait_logged) {
+        a->exit_wait_logged = true;
+        LOG_INFO("waiting up to a minute to deliver results; a second signal ends the wait",
+                 LOG_UINT("durable", agent_core_stats(a->core).results_kept));
     }
     return step == AGENT_EXIT_NOW;
 }

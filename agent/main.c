@@ -100,7 +100,7 @@ static void on_stopped(void *data)
 static void on_exit_step(uv_timer_t *timer)
 {
     struct daemon *d = timer->data;
-    if (d->signals > 1 || agent_may_stop(d->agent)) {
+    if (agent_may_stop(d->agent, d->signals > 1)) {
         uv_close((uv_handle_t *)timer, NULL);
         agent_stop(d->agent, on_stopped, d);
     }

@@ -59,6 +59,7 @@ enum {
     HEARTBEATS_UNANSWERED_MAX = 64, /* answers to older heartbeats say nothing */
     EXIT_CALLS_MS = 60 * 1000,      /* how long an exit waits for the calls of former leaders */
     EXIT_NOTICE_MS = 3000,          /* and then for the leader to take all results */
+    EXIT_RESULTS_MS = 60 * 1000, /* from its beginning, while durable results are not committed */
 };
 
 /* Requests of heartbeats have this bit, so that they never meet the numbers that the edge gives
@@ -268,7 +269,7 @@ uint64_t agent_core_next_us(const struct agent_core *c);
 /* The steps of an orderly exit. Running attempts do not delay it: the next agent process adopts
  * them. */
 enum agent_exit {
-    AGENT_EXIT_SERVE,  /* former leaders wait for results, which only this process can send them */
+    AGENT_EXIT_SERVE,  /* this process has or expects results that the next cannot deliver */
     AGENT_EXIT_NOTIFY, /* send a heartbeat now: it asks the leader for no more work */
     AGENT_EXIT_NOW,    /* the leader sends no more work and has all results, or the time is up */
 };
