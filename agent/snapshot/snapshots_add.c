@@ -71,6 +71,7 @@ void snapshots_not_made(struct snapshots *t, const struct digest *revision, bool
         return;
     }
     e->making = false;
+    t->changed = true; /* The leader repeats a deletion that was refused meanwhile. */
     snapshots_again_later(e);
     if (e->state == SNAPSHOT_MAKING) {
         snapshots_state_set(e, refused ? SNAPSHOT_REFUSED : SNAPSHOT_QUARANTINED, why);

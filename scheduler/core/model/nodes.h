@@ -80,6 +80,7 @@ struct node {
     struct snapshot_inventory snapshots; /* the last one; what it points to is in the arena */
     /* the agent has reported snapshots; false while the node is lost */
     bool snapshots_said;
+    uint64_t snapshots_term, snapshots_peer; /* of the last inventory that came to a leader */
     /* the agent has reported the walls that it does without */
     bool walls_said;
     char walls_not_needed[WALLS_TEXT_BYTES]; /* "landlock, cgroup_io" */
