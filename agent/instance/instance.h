@@ -57,6 +57,12 @@ struct instance {
     bool code_held;
     struct volume_wait volumes_wait;
     bool volumes_waiting, volumes_held; /* those of meta.volumes */
+    /* The mount that each directory was on at the start, by the manifest's order of volumes. The
+     * file `mounts` holds a copy for the next agent process. */
+    struct instance_mount {
+        uint64_t id; /* 0: the volume is not a directory */
+        struct name directory;
+    } mounts[VOLUMES_MAX];
     struct egress_wait net_wait;
     bool net_waiting;
     bool has_net;     /* asked for, or made */
@@ -244,6 +250,8 @@ NODISCARD struct status instance_volumes_get(struct instance *i, const struct st
 /* Sets the place's volumes, which then lie in the instance's arena. NOMEM. */
 NODISCARD struct status instance_volumes_place(struct instance *i, const struct function_spec *spec,
                                                struct instance_place *place);
+/* Writes the file `mounts` if the instance has a directory. */
+NODISCARD struct status instance_volumes_record(const struct instance *i, struct errmsg *msg);
 /* For an adopted instance. NOT_FOUND if a volume is not mounted; then none is held. */
 NODISCARD struct status instance_volumes_hold(struct instance *i);
 void instance_volumes_forget(struct instance *i);

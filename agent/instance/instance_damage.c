@@ -10,6 +10,14 @@ static const char *why_obsolete(const struct instance *i)
     if (i->unreadable) {
         return "the filesystem with its code is damaged";
     }
+    for (const struct instance_mount *m = i->mounts; m < i->mounts + VOLUMES_MAX; m++) {
+        const uint64_t id =
+            m->id == 0 ? 0
+                       : volume_store_directory_mount(i->table->config.volumes, m->directory.text);
+        if (id != 0 && id != m->id) {
+            return "the filesystem of a directory that it mounts was unmounted or replaced";
+        }
+    }
     return i->volumes_held ? volume_store_why_obsolete(i->table->config.volumes, &i->meta.volumes)
                            : NULL;
 }

@@ -326,6 +326,7 @@ static struct status files_write(struct instance *i, const struct start *s, cons
     TRY(place_choose(i, s, root, i->meta.cgroup, sizeof i->meta.cgroup, &uid, msg));
     i->meta.uid = uid;
     TRY(instance_folder_make(i->folder, true, msg));
+    TRY(instance_volumes_record(i, msg));
     TRY(spec_write(i, s, code, gpu, msg));
     (void)snprintf(attempts, sizeof attempts, "%s/attempts", i->folder);
     TRY(attempt_file_create(&i->attempts, attempts, i->meta.concurrency, msg));

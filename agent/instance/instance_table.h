@@ -251,8 +251,8 @@ void instance_table_tick(struct instance_table *t);
 bool instance_table_is_scrubbing(const struct instance_table *t, const struct start *s);
 /* The revision's snapshot has come from another node: its cold starts switch to it. */
 void instance_table_snapshot_came(struct instance_table *t, const struct digest *revision);
-/* Calls fn for each of the leader's instances that mounts an outgrown cache, a damaged volume or
- * unreadable code, and ends such instances of the agent's own. */
+/* Calls fn for each of the leader's instances that mounts an outgrown cache, a damaged volume, a
+ * replaced filesystem or unreadable code, and ends such instances of the agent's own. */
 void instance_table_obsolete(struct instance_table *t,
                              void (*fn)(void *arg, struct id128 instance, const char *why),
                              void *arg);

@@ -497,6 +497,11 @@ const char *volume_store_directory(const struct volume_store *t, const char *nam
     return d->path;
 }
 
+uint64_t volume_store_directory_mount(const struct volume_store *t, const char *name)
+{
+    return t->directories == NULL ? 0 : directory_watch_mount(t->directories, name);
+}
+
 struct status volume_store_delete(struct volume_store *t, const struct cache_delete *m)
 {
     struct volume *v = cache_find(t, m->name, m->namespace_ms);
