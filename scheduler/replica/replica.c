@@ -572,7 +572,7 @@ struct status replica_propose_reserved(struct replica *r, uint64_t ticket, struc
         return status_of(STATUS_NOT_LEADER);
     }
     TRY(proposals_add(&r->proposals, ticket, command));
-    if (r->pressure.log_bytes > REPLICA_RESERVE_BYTES / 8) {
+    if (r->pressure.disk_low && r->pressure.log_bytes > REPLICA_RESERVE_BYTES / 8) {
         r->pressure.due_ms = 0; /* A snapshot shortens the log, and renews the reserve. */
     }
     wake(r);

@@ -242,6 +242,12 @@ static void host_turn(struct uv_host *h)
         return;
     }
     if (h->base.replica->closing) {
+        /* raft_uv ignores a failed truncation, and appends behind the stale entries. A crash is
+         * safe. */
+        if (h->base.replica->guard.truncating && h->base.replica->pressure.disk_low) {
+            LOG_ERROR("exiting at once: the log cannot be truncated on a full disk");
+            _exit(1);
+        }
         waits_stop(h);
     }
     h->base.write_waits = space_waits_any();

@@ -110,7 +110,9 @@ void output_queue_stored(struct output_upload *u)
 
 enum status_code output_queue_verdict(const struct output_upload *u, enum status_code code)
 {
-    if (u == NULL) {
+    /* An output that never fits must end as a dead letter. */
+    if (u == NULL ||
+        (u->attempt->attempt > OUTPUT_EXCUSED_MAX && (output_queue_is_first(u) || !u->preempted))) {
         return code;
     }
     /* Older runners give up after a minute of refusals. */

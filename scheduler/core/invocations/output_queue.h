@@ -8,13 +8,14 @@
  *     oldest upload is itself preempted after OUTPUT_SHARED_STALL_US.
  *
  * An attempt that is preempted, or that times out after a wait, counts as lost: its parts are
- * deleted, and it runs again without using a retry. All of this is the leader's soft state. */
+ * deleted, and it runs again without using a retry. After OUTPUT_EXCUSED_MAX attempts, that holds
+ * only for a preemption by an older upload. All of this is the leader's soft state. */
 #ifndef SCHEDULER_CORE_INVOCATIONS_OUTPUT_QUEUE_H
 #define SCHEDULER_CORE_INVOCATIONS_OUTPUT_QUEUE_H
 
 #include "scheduler/core/base/parts.h"
 
-enum { OUTPUT_STALL_US = 5000000, OUTPUT_SHARED_STALL_US = 60000000 };
+enum { OUTPUT_STALL_US = 5000000, OUTPUT_SHARED_STALL_US = 60000000, OUTPUT_EXCUSED_MAX = 10 };
 
 /* Returns the upload of that attempt of j, which joins the queue at its first part. NULL: the
  * attempt is not running. The functions below accept NULL. */

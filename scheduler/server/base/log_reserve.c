@@ -139,7 +139,8 @@ enum log_reserve_verdict log_reserve_admit(struct log_reserve *r, struct core *c
     const struct member_view *follower = full_follower_needed(core_member_health(c));
     const bool low = st->disk_low || follower != NULL;
     r->why.text[0] = '\0';
-    if (!low || st->snapshot_index != r->snapshot_index) {
+    /* The leader's snapshot frees nothing on a follower that is too full for a snapshot. */
+    if (!low || (st->disk_low && st->snapshot_index != r->snapshot_index)) {
         log_reserve_close(r);
         r->snapshot_index = st->snapshot_index;
     }
