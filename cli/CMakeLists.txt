@@ -100,6 +100,7 @@ skep_library(skep_cli
     deploy/deployment.c
     deploy/deployment_set.c
     deploy/image_upload.c
+    deploy/reservation.c
     deploy/printed.c
     deploy/release_plan.c
     deploy/release_wait.c

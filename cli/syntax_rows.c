@@ -603,6 +603,8 @@ static const struct verb_row verbs[] = {
       "index")},
 {"key", "rotate", "", ASKS, "Encrypt new data with a new data key", "--context prod",
  ACTION("key.rotate", "rotated")},
+{"key", "reencrypt", "", ASKS, "Rotate the data key, and re-encrypt all code and images",
+ "--context prod", ACTION("key.reencrypt", "rotated")},
 {"key", "rewrap", "", PROMPTS, "Wrap all data keys with the leader's current cluster key", "--yes",
  .confirm = "Wrap all data keys with the leader's cluster key? Every scheduler must have it.",
  ACTION("key.rewrap", "rewrapped")},

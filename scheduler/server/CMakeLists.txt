@@ -42,16 +42,22 @@ skep_library(scheduler_server
     base/roles.c
     base/server_internal.c
     base/sessions.c
+    deploy/chunk_collector.c
     deploy/chunk_encryption.c
     deploy/chunk_pull.c
+    deploy/chunk_queries.c
     deploy/chunk_queue.c
+    deploy/chunk_reads.c
     deploy/chunk_scan.c
     deploy/chunk_service.c
+    deploy/chunk_sweep.c
+    deploy/chunk_tasks.c
     deploy/deploys.c
     deploy/egress_notices.c
     deploy/fixed_chunks.c
     deploy/image_chunks.c
     deploy/image_proof.c
+    deploy/open_uploads.c
     deploy/proof_queue.c
     members/ca_key.c
     members/domain_check.c

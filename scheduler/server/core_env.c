@@ -165,6 +165,7 @@ static void on_apply(void *data, uint64_t index, uint64_t term, struct bytes byt
     }
     seals_applied(s, &cmd, applied);
     payload_adapter_applied(s, &cmd, applied);
+    chunk_collector_applied(s, &cmd, applied);
     arena_close(&a);
 }
 

@@ -171,6 +171,7 @@ uint64_t catalog_digest(const struct catalog *c)
         const struct data_key *k = &c->keys.items[i];
         h = hash_text(state_hash(h, k->wrapped, k->wrapped_size), k->wrapped_by);
         h = state_hash(state_hash(h, &k->time_ms, sizeof k->time_ms), &k->index, sizeof k->index);
+        h = k->reencrypts ? hash_text(h, "reencrypts") : h;
     }
     return hash_settings(hash_settings(h, c->settings), c->schedulers);
 }
