@@ -70,6 +70,7 @@ skep_library(skep_cli
     commands/verb_stats.c
     commands/verb_token.c
     common/api_token.c
+    common/backup_feed.c
     common/backup_file.c
     common/backup_source.c
     common/cells.c

@@ -119,23 +119,27 @@ static bool on_leader(struct restore_run *r)
     return !r->moved;
 }
 
-/* Sends the file's chunks and payloads, or the payloads alone; false, and nothing said, when one
+/* Sends the file's chunks, its payloads, or both; false, and nothing said, when one
  * went elsewhere than to the leader. */
-static bool data_put(struct restore_run *r, bool chunks)
+static bool data_put(struct restore_run *r, bool chunks, bool payloads)
 {
     struct errmsg msg = {.text = ""};
     struct status s = backup_file_rewind(&r->file, &msg);
     struct backup_block b = {.kind = BACKUP_STATE};
-    uint64_t sent = 0, all = r->file.totals.payloads + (chunks ? r->file.totals.chunks : 0);
+    uint64_t sent = 0,
+             all = (payloads ? r->file.totals.payloads : 0) + (chunks ? r->file.totals.chunks : 0);
     r->payloads_begun = 0;
     r->moved = false;
+    if (status_is_ok(s) && !chunks) {
+        backup_reader_skip_objects(r->file.reader);
+    }
     while (status_is_ok(s) && b.kind != BACKUP_END) {
         s = backup_reader_next(r->file.reader, &b, &msg);
         struct message m = {.type = MESSAGE_NONE};
         if (status_is_ok(s) && b.kind == BACKUP_CHUNK && chunks) {
             m.type = MESSAGE_CHUNK_PUT;
             m.chunk_put = (struct chunk_put){.digest = b.digest, .data = b.data};
-        } else if (status_is_ok(s) && b.kind == BACKUP_PAYLOAD) {
+        } else if (status_is_ok(s) && b.kind == BACKUP_PAYLOAD && payloads) {
             r->payloads_begun = r->payloads_begun == 0 ? time(NULL) : r->payloads_begun;
             m.type = MESSAGE_PAYLOAD_PUT;
             m.payload_put = (struct payload_put){.digest = b.digest, .data = b.data};
@@ -157,6 +161,13 @@ static bool data_put(struct restore_run *r, bool chunks)
     return status_is_ok(s);
 }
 
+/* Payloads go last, because they expire until the state names them, but objects are read last. */
+static bool content_put(struct restore_run *r)
+{
+    const bool together = r->file.header.objects.count == 0;
+    return data_put(r, true, together) && (together || data_put(r, false, true));
+}
+
 /* Behind the first piece. */
 static bool state_put(struct restore_run *r)
 {
@@ -176,7 +187,7 @@ static bool prepare(struct restore_run *r)
             return false;
         }
         r->leader = client_server(r->client);
-        if (data_put(r, true) && probe(r) && on_leader(r)) {
+        if (content_put(r) && probe(r) && on_leader(r)) {
             return true;
         }
         if (!r->moved) {
@@ -193,7 +204,7 @@ static bool payloads_again(struct restore_run *r)
     for (unsigned i = 0; i < TRIES_MAX; i++) {
         r->code = CLI_DONE;
         r->leader = client_server(r->client);
-        if (data_put(r, false)) {
+        if (data_put(r, false, true)) {
             return true;
         }
     }

@@ -8,12 +8,9 @@
 #ifndef CLI_COMMON_BACKUP_SOURCE_H
 #define CLI_COMMON_BACKUP_SOURCE_H
 
+#include "cli/common/backup_feed.h"
 #include "cli/common/cli.h"
 #include "scheduler/backup/target.h"
-
-/* Has a scheduler send a backup into fd: the scheduled backup of that name, or a new backup for an
- * empty name. Returns the exit code; a failure was printed. */
-int backup_pull(struct cli *cli, struct client *c, const char *name, int fd);
 
 /* Whether any of a bucket's options is given. */
 bool backup_has_bucket_options(const struct options *o);
@@ -25,9 +22,10 @@ bool backup_is_listed(const char *arg);
  * False: a failure was printed, with *code set. */
 bool backup_resolve(struct cli *cli, struct client *c, const char *arg, struct target_entry *out,
                     int *code);
-/* Fetches such a backup into an unnamed file in TMPDIR, which the caller closes. Returns the exit
- * code; a failure was printed. */
-int backup_fetch(struct cli *cli, const char *arg, struct target_entry *entry, int *fd);
+/* Finds where such a backup can be read; the caller frees *feed. Returns the exit code; a failure
+ * was printed. */
+int backup_locate(struct cli *cli, const char *arg, struct target_entry *entry,
+                  struct backup_feed **feed);
 
 /* Fills in a target from --credentials, --instance-role, --endpoint, --endpoint-ca and --region,
  * with the contents of the files, and checks it. The caller closes *out, also after a failure. */

@@ -5,7 +5,6 @@
 #include "common/file.h"
 #include "common/mem.h"
 #include "common/store/chunks.h"
-#include "common/store/disk_space.h"
 #include "scheduler/backup/curl_lib.h"
 #include "scheduler/backup/instance_role.h"
 #include "scheduler/backup/s3_sign.h"
@@ -30,10 +29,10 @@ enum {
     PAGES_MAX = 100,
     HTTP_NOT_IMPLEMENTED = 501,
     HTTP_OK = 200,
-    FREE_CHECK_BYTES = 32 << 20,
-    PART_BYTES = 512 << 20, /* S3 takes 10,000 parts. */
-    PART_TRIES_MAX = 3,
-    ETAG_BYTES = 128,
+    HTTP_PARTIAL_CONTENT = 206,
+    HTTP_BAD_RANGE = 416,  /* For a range from 0, the object is empty. */
+    LIST_PAGES_MAX = 5000, /* of 1,000 keys each */
+    PUT_TRIES_MAX = 3,
     MD5_BYTES = 16,
 };
 
@@ -62,7 +61,7 @@ struct s3 {
 /* What a PUT reads. */
 struct body {
     int fd;
-    uint64_t offset, at, size; /* at counts from offset */
+    uint64_t at, size;
 };
 
 static struct status credentials_load(struct s3 *s, const struct config_backup *config,
@@ -147,7 +146,7 @@ static size_t on_body(char *into, size_t one, size_t size, void *arg)
     struct body *b = arg;
     uint64_t left = b->size - b->at;
     size_t want = one * size < left ? one * size : (size_t)left;
-    ssize_t got = want == 0 ? 0 : pread(b->fd, into, want, (off_t)(b->offset + b->at));
+    ssize_t got = want == 0 ? 0 : pread(b->fd, into, want, (off_t)b->at);
     if (got < 0 || (got == 0 && want > 0)) {
         return CURL_READFUNC_ABORT;
     }
@@ -306,12 +305,10 @@ static void unescape(char *text)
     *to = '\0';
 }
 
-/* Of keys that begin with the cluster's name. */
-static struct status page_get(struct s3 *s, const struct name *cluster, const char *token,
-                              struct errmsg *msg)
+/* Of keys that begin with `ours`. */
+static struct status page_get(struct s3 *s, const char *ours, const char *token, struct errmsg *msg)
 {
-    char url[URL_BYTES], ours[sizeof s->prefix + sizeof cluster->text + 1];
-    (void)snprintf(ours, sizeof ours, "%s%s-", s->prefix, cluster->text);
+    char url[URL_BYTES];
     char *next = curl_lib.easy_escape(s->curl, token, 0);
     char *prefix = curl_lib.easy_escape(s->curl, ours, 0);
     struct status st = status_fail(msg, STATUS_NOMEM, "out of memory");
@@ -329,20 +326,19 @@ static struct status page_get(struct s3 *s, const struct name *cluster, const ch
     return st;
 }
 
-struct status s3_list(struct s3 *s, const struct name *cluster, struct target_list *out,
-                      struct errmsg *msg)
+struct status s3_list(struct s3 *s, const char *start, struct target_visitor v, struct errmsg *msg)
 {
-    char token[S3_TOKEN_BYTES_MAX] = "";
-    for (unsigned page = 0; page < PAGES_MAX; page++) {
-        TRY(page_get(s, cluster, token, msg));
-        TRY(s3_list_parse(bytes_of(s->answer.data, s->answer.size), s->prefix, cluster, out, token,
-                          msg));
+    char token[S3_TOKEN_BYTES_MAX] = "", ours[sizeof s->prefix + TARGET_PATH_BYTES];
+    (void)snprintf(ours, sizeof ours, "%s%s", s->prefix, start);
+    for (unsigned page = 0; page < LIST_PAGES_MAX; page++) {
+        TRY(page_get(s, ours, token, msg));
+        TRY(s3_list_parse(bytes_of(s->answer.data, s->answer.size), ours, v, token, msg));
         if (token[0] == '\0') {
             return status_ok();
         }
         unescape(token);
     }
-    return status_fail(msg, STATUS_LIMIT, "the bucket's list has over %d pages", PAGES_MAX);
+    return status_fail(msg, STATUS_LIMIT, "the bucket's list has over %d pages", LIST_PAGES_MAX);
 }
 
 /* out has the size of that kind of digest. */
@@ -359,7 +355,7 @@ static struct status body_digest(const struct s3 *s3, const struct body *b, cons
             break;
         }
         size_t want = b->size - at < HASH_BYTES ? (size_t)(b->size - at) : HASH_BYTES;
-        ssize_t got = pread(b->fd, piece, want, (off_t)(b->offset + at));
+        ssize_t got = pread(b->fd, piece, want, (off_t)at);
         if (got <= 0 || EVP_DigestUpdate(sha, piece, (size_t)got) != 1) {
             s = status_fail(msg, STATUS_IO, "the backup cannot be read again");
         }
@@ -408,7 +404,7 @@ static struct status checksums_compute(const struct s3 *s, const struct body *bo
 
 static struct status body_put(struct s3 *s, const char *name, struct body *body, struct errmsg *msg)
 {
-    char url[URL_BYTES], what[TARGET_NAME_BYTES + 16];
+    char url[URL_BYTES], what[TARGET_PATH_BYTES + 16];
     struct checksums sums;
     TRY(checksums_compute(s, body, &sums, msg));
     (void)snprintf(url, sizeof url, "%s/%s%s", s->base, s->prefix, name);
@@ -422,17 +418,10 @@ static struct status body_put(struct s3 *s, const char *name, struct body *body,
 
 /* ---- Multipart uploads ---- */
 
-struct multipart {
-    const char *name;
-    char *id;              /* escaped for a URL; NULL: the upload has not begun */
-    struct buffer listing; /* of the parts, for the request that completes the upload */
-    char etag[ETAG_BYTES]; /* of the last part */
-};
-
 static size_t on_header(char *line, size_t one, size_t size, void *arg)
 {
     static const char key[] = "etag:";
-    struct multipart *u = arg;
+    struct s3_upload *u = arg;
     size_t used = 0;
     (void)one;
     if (size >= sizeof key && strncasecmp(line, key, sizeof key - 1) == 0) {
@@ -469,17 +458,17 @@ static struct status post(struct s3 *s, const char *url, const char *what, struc
                : status_fail(msg, STATUS_UNAVAILABLE, "%s: the bucket returned %s", what, error);
 }
 
-static struct status part_put(struct s3 *s, struct multipart *u, unsigned number, struct body *body,
+static struct status part_put(struct s3 *s, struct s3_upload *u, unsigned number, struct body *body,
                               struct errmsg *msg)
 {
-    char url[URL_BYTES], what[TARGET_NAME_BYTES + 32], line[ETAG_BYTES + 96];
+    char url[URL_BYTES], what[TARGET_PATH_BYTES + 32], line[S3_ETAG_BYTES + 96];
     struct checksums sums;
     TRY(checksums_compute(s, body, &sums, msg));
     (void)snprintf(url, sizeof url, "%s/%s%s?partNumber=%u&uploadId=%s", s->base, s->prefix,
                    u->name, number, u->id);
     (void)snprintf(what, sizeof what, "PUT %s, part %u", u->name, number);
     struct status st = status_of(STATUS_UNAVAILABLE);
-    for (unsigned tries = 0; st.code == STATUS_UNAVAILABLE && tries < PART_TRIES_MAX; tries++) {
+    for (unsigned tries = 0; st.code == STATUS_UNAVAILABLE && tries < PUT_TRIES_MAX; tries++) {
         struct curl_slist *headers = NULL;
         header_add(&headers, sums.md5_header);
         prepare_put(s, url, body);
@@ -494,10 +483,9 @@ static struct status part_put(struct s3 *s, struct multipart *u, unsigned number
     return buffer_append(&u->listing, line, strlen(line));
 }
 
-static struct status parts_put(struct s3 *s, struct multipart *u, struct body all,
-                               uint64_t part_bytes, struct errmsg *msg)
+static struct status upload_begin(struct s3 *s, struct s3_upload *u, struct errmsg *msg)
 {
-    static const char head[] = "<CompleteMultipartUpload>", tail[] = "</CompleteMultipartUpload>";
+    static const char head[] = "<CompleteMultipartUpload>";
     char url[URL_BYTES], id[S3_TOKEN_BYTES_MAX];
     (void)snprintf(url, sizeof url, "%s/%s%s?uploads=", s->base, s->prefix, u->name);
     TRY(post(s, url, "begin a multipart upload", bytes_of("", 0), msg));
@@ -507,28 +495,34 @@ static struct status parts_put(struct s3 *s, struct multipart *u, struct body al
     if (u->id == NULL) {
         return status_fail(msg, STATUS_CORRUPT, "the bucket gave the multipart upload no ID");
     }
-    TRY(buffer_append(&u->listing, head, sizeof head - 1));
-    for (uint64_t at = 0; at < all.size; at += part_bytes) {
-        struct body part = {.fd = all.fd,
-                            .offset = at,
-                            .size = all.size - at < part_bytes ? all.size - at : part_bytes};
-        TRY(part_put(s, u, (unsigned)(at / part_bytes) + 1, &part, msg));
-    }
-    TRY(buffer_append(&u->listing, tail, sizeof tail - 1));
-    (void)snprintf(url, sizeof url, "%s/%s%s?uploadId=%s", s->base, s->prefix, u->name, u->id);
-    return post(s, url, "complete a multipart upload", bytes_of(u->listing.data, u->listing.size),
-                msg);
+    return buffer_append(&u->listing, head, sizeof head - 1);
 }
 
-struct status s3_put_parts(struct s3 *s, const char *name, int fd, uint64_t bytes,
-                           uint64_t part_bytes, struct errmsg *msg)
+struct status s3_upload_part(struct s3 *s, struct s3_upload *u, int fd, uint64_t bytes,
+                             struct errmsg *msg)
 {
-    struct multipart u = {.name = name};
-    const struct status st =
-        parts_put(s, &u, (struct body){.fd = fd, .size = bytes}, part_bytes, msg);
-    if (!status_is_ok(st) && u.id != NULL) {
+    TRY(u->id == NULL ? upload_begin(s, u, msg) : status_ok());
+    return part_put(s, u, ++u->count, &(struct body){.fd = fd, .size = bytes}, msg);
+}
+
+struct status s3_upload_complete(struct s3 *s, struct s3_upload *u, struct errmsg *msg)
+{
+    static const char tail[] = "</CompleteMultipartUpload>";
+    char url[URL_BYTES];
+    TRY(buffer_append(&u->listing, tail, sizeof tail - 1));
+    (void)snprintf(url, sizeof url, "%s/%s%s?uploadId=%s", s->base, s->prefix, u->name, u->id);
+    TRY(post(s, url, "complete a multipart upload", bytes_of(u->listing.data, u->listing.size),
+             msg));
+    curl_lib.free(u->id);
+    u->id = NULL;
+    return status_ok();
+}
+
+void s3_upload_close(struct s3 *s, struct s3_upload *u)
+{
+    if (u->id != NULL) {
         char url[URL_BYTES];
-        (void)snprintf(url, sizeof url, "%s/%s%s?uploadId=%s", s->base, s->prefix, name, u.id);
+        (void)snprintf(url, sizeof url, "%s/%s%s?uploadId=%s", s->base, s->prefix, u->name, u->id);
         prepare(s, url);
         s->method = "DELETE";
         /* Also a scheduler that stops aborts the upload, since the bucket charges for the parts. */
@@ -536,72 +530,68 @@ struct status s3_put_parts(struct s3 *s, const char *name, int fd, uint64_t byte
         (void)curl_lib.easy_setopt(s->curl, CURLOPT_TIMEOUT, (long)CONNECT_S);
         (void)!status_is_ok(perform(s, "abort a multipart upload", nothing_digest, NULL, NULL));
     }
-    curl_lib.free(u.id);
-    buffer_close(&u.listing);
-    return st;
+    curl_lib.free(u->id);
+    u->id = NULL;
+    buffer_close(&u->listing);
 }
 
 struct status s3_put(struct s3 *s, const char *name, int fd, uint64_t bytes, struct errmsg *msg)
 {
-    if (bytes > S3_OBJECT_BYTES_MAX) {
-        return status_fail(msg, STATUS_LIMIT,
-                           "the backup has %llu bytes; the limit of a bucket upload is %llu",
-                           (unsigned long long)bytes, (unsigned long long)S3_OBJECT_BYTES_MAX);
+    struct status st = status_of(STATUS_UNAVAILABLE);
+    for (unsigned tries = 0; st.code == STATUS_UNAVAILABLE && tries < PUT_TRIES_MAX; tries++) {
+        st = body_put(s, name, &(struct body){.fd = fd, .size = bytes}, msg);
     }
-    if (bytes > S3_PUT_BYTES_MAX) {
-        return s3_put_parts(s, name, fd, bytes, PART_BYTES, msg);
-    }
-    return body_put(s, name, &(struct body){.fd = fd, .size = bytes}, msg);
+    return st;
 }
 
 /* Where a GET writes. */
 struct download {
     struct s3 *s3;
-    int fd;
-    uint64_t bytes, check_at;
-    const char *failure; /* NULL: none */
+    struct backup_sink sink;
+    struct status status; /* of the sink, with msg */
+    struct errmsg msg;
 };
 
 static size_t on_download(char *data, size_t one, size_t size, void *arg)
 {
     struct download *d = arg;
-    struct disk_room room;
     long http = 0;
     (void)curl_lib.easy_getinfo(d->s3->curl, CURLINFO_RESPONSE_CODE, &http);
-    if (http != HTTP_OK) {
+    if (http != HTTP_OK && http != HTTP_PARTIAL_CONTENT) {
         return on_answer(data, one, size, d->s3);
     }
-    if (size > S3_OBJECT_BYTES_MAX - d->bytes) {
-        d->failure = "the object is larger than any backup";
-    } else if (d->bytes >= d->check_at) {
-        d->check_at = d->bytes + FREE_CHECK_BYTES;
-        d->failure = disk_is_short(d->fd, TARGET_FREE_BYTES_MIN, &room)
-                         ? "the disk for temporary files is nearly full"
-                         : NULL;
-    }
-    if (d->failure == NULL && !file_write(d->fd, bytes_of(data, size))) {
-        d->failure = strerror(errno);
-    }
-    d->bytes += size;
-    return d->failure == NULL ? size : 0;
+    d->status = d->sink.write(d->sink.data, bytes_of(data, size), &d->msg);
+    return status_is_ok(d->status) ? size : 0;
 }
 
-struct status s3_get(struct s3 *s, const char *name, int fd, struct errmsg *msg)
+struct status s3_get(struct s3 *s, const char *name, size_t bytes, struct backup_sink sink,
+                     struct errmsg *msg)
 {
-    char url[URL_BYTES], what[TARGET_NAME_BYTES + 16];
-    struct download d = {.s3 = s, .fd = fd};
+    char url[URL_BYTES], what[TARGET_PATH_BYTES + 16];
+    struct download d = {.s3 = s, .sink = sink};
     (void)snprintf(url, sizeof url, "%s/%s%s", s->base, s->prefix, name);
     (void)snprintf(what, sizeof what, "GET %s", name);
     prepare(s, url);
     (void)curl_lib.easy_setopt(s->curl, CURLOPT_WRITEFUNCTION, on_download);
     (void)curl_lib.easy_setopt(s->curl, CURLOPT_WRITEDATA, &d);
+    if (bytes > 0) {
+        char range[32];
+        (void)snprintf(range, sizeof range, "0-%zu", bytes - 1);
+        (void)curl_lib.easy_setopt(s->curl, CURLOPT_RANGE, range);
+    }
     struct status st = perform(s, what, nothing_digest, NULL, msg);
-    return d.failure == NULL ? st : status_fail(msg, STATUS_IO, "%s: %s", what, d.failure);
+    long http = 0;
+    (void)curl_lib.easy_getinfo(s->curl, CURLINFO_RESPONSE_CODE, &http);
+    if (http == HTTP_BAD_RANGE) {
+        return status_ok();
+    }
+    return status_is_ok(d.status) ? st
+                                  : status_fail(msg, d.status.code, "%s: %s", what, d.msg.text);
 }
 
 struct status s3_remove(struct s3 *s, const char *name, struct errmsg *msg)
 {
-    char url[URL_BYTES], what[TARGET_NAME_BYTES + 16];
+    char url[URL_BYTES], what[TARGET_PATH_BYTES + 16];
     (void)snprintf(url, sizeof url, "%s/%s%s", s->base, s->prefix, name);
     (void)snprintf(what, sizeof what, "DELETE %s", name);
     prepare(s, url);

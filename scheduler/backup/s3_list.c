@@ -51,25 +51,24 @@ static uint64_t number(struct bytes text)
     return n;
 }
 
-static struct status object_take(struct bytes object, const char *prefix,
-                                 const struct name *cluster, struct target_list *out)
+static struct status object_take(struct bytes object, const char *prefix, struct target_visitor v)
 {
     struct bytes key, size = bytes_of(NULL, 0);
     size_t head = strlen(prefix);
-    struct target_entry e;
+    char name[TARGET_PATH_BYTES];
     if (!s3_element_find(object, "Key", &key) || key.size < head ||
-        (head > 0 && memcmp(key.data, prefix, head) != 0) ||
-        !target_name_parse(cluster, (const char *)key.data + head, key.size - head, &e)) {
+        (head > 0 && memcmp(key.data, prefix, head) != 0) || key.size - head >= sizeof name ||
+        memchr(key.data, '\0', key.size) != NULL) {
         return status_ok();
     }
     (void)s3_element_find(object, "Size", &size);
-    e.bytes = number(size);
-    return target_list_add(out, &e);
+    (void)snprintf(name, sizeof name, "%.*s", (int)(key.size - head),
+                   (const char *)key.data + head);
+    return v.visit(v.data, name, number(size));
 }
 
-struct status s3_list_parse(struct bytes answer, const char *prefix, const struct name *cluster,
-                            struct target_list *out, char token[S3_TOKEN_BYTES_MAX],
-                            struct errmsg *msg)
+struct status s3_list_parse(struct bytes answer, const char *prefix, struct target_visitor v,
+                            char token[S3_TOKEN_BYTES_MAX], struct errmsg *msg)
 {
     token[0] = '\0';
     if (find(answer, "<ListBucketResult") == NULL) {
@@ -88,7 +87,7 @@ struct status s3_list_parse(struct bytes answer, const char *prefix, const struc
     }
     struct bytes rest = answer, object;
     while (s3_element_find(rest, "Contents", &object)) {
-        struct status s = object_take(object, prefix, cluster, out);
+        struct status s = object_take(object, prefix, v);
         if (!status_is_ok(s)) {
             return status_fail(msg, s.code, "too many backups in the bucket");
         }

@@ -26,11 +26,13 @@ skep_library(scheduler_server
     archive/audit_owners.c
     archive/audit_readers.c
     archive/audit_shelf.c
+    archive/backup_chunks.c
     archive/backup_fetch.c
     archive/backup_make.c
     archive/backup_probe.c
     archive/backup_schedule.c
     archive/backup_settings.c
+    archive/backup_stream.c
     archive/backup_versions.c
     archive/backups.c
     archive/survey_own.c

@@ -315,6 +315,11 @@ void chunk_pull_report(const struct server *s, struct member_report *r)
     }
 }
 
+bool chunk_pull_is_lost(const struct server *s, const struct digest *chunk)
+{
+    return digests_find(&s->pull->lost, chunk) != NULL;
+}
+
 const char *chunk_pull_lost_owners(const struct server *s)
 {
     return s->pull->lost_owners;

@@ -30,6 +30,8 @@ void chunk_pull_restored(struct server *s);
 
 /* Fills in the counts of chunks, and lowers complete_index to what the store has. */
 void chunk_pull_report(const struct server *s, struct member_report *r);
+/* Whether all other members have answered that they lack the chunk. */
+bool chunk_pull_is_lost(const struct server *s, const struct digest *chunk);
 /* The names of the revisions and images with lost chunks. Borrowed until the loop's next turn. */
 const char *chunk_pull_lost_owners(const struct server *s);
 

@@ -7,13 +7,6 @@
 
 enum { OWNER_NAME_BYTES = 176, DIGITS_SHOWN = 12 };
 
-struct chunk_owner {
-    struct chunk_owner *next;
-    const char *name;
-    struct bytes code;        /* the digests of a revision */
-    struct image_spec *image; /* NULL for a revision */
-};
-
 static struct chunk_owner *owner_add(struct chunk_scan *scan, const char *name)
 {
     struct chunk_owner *o = arena_zalloc(&scan->arena, 1, sizeof *o);

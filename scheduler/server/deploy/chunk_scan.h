@@ -9,9 +9,16 @@
 #include "scheduler/core/cluster/member_health.h"
 #include "scheduler/state/catalog.h"
 
+struct chunk_owner {
+    struct chunk_owner *next;
+    const char *name;
+    struct bytes code;        /* the digests of a revision */
+    struct image_spec *image; /* NULL for a revision */
+};
+
 struct chunk_scan {
     struct arena arena;
-    struct chunk_owner *owners; /* copies of the revisions and images */
+    struct chunk_owner *owners; /* copies of the revisions and images, in reverse order */
     atomic_bool canceled;
     /* The results. While a chunk list is missing, the other chunks of its image are not listed. */
     struct digests missing; /* sorted, without duplicates */
