@@ -7,9 +7,6 @@
 
 #include <string.h>
 
-/* So many digests are gathered before they are merged. */
-enum { LIST_CHUNKS = 1 << 15 };
-
 static struct status lists_take(const struct chunk_store *chunks, struct bytes digests,
                                 struct image_map *m, struct digest *last, struct errmsg *msg)
 {
@@ -151,23 +148,4 @@ struct status image_copies_make(struct image_copies *out, const struct catalog *
         }
     }
     return status_ok();
-}
-
-struct status image_copies_digests(struct chunk_store *chunks, struct image_copies *images,
-                                   struct digests *out)
-{
-    struct digests more = {.count = 0};
-    struct status s = status_ok();
-    digests_sort(out);
-    while (images->next < images->count && status_is_ok(s)) {
-        struct digest last;
-        s = digests_read(chunks, &images->items[images->next], &more, &last, NULL);
-        images->next += status_is_ok(s);
-        if (status_is_ok(s) && (more.count >= LIST_CHUNKS || images->next == images->count)) {
-            s = digests_merge(out, &more);
-            more.count = 0;
-        }
-    }
-    digests_close(&more);
-    return s;
 }

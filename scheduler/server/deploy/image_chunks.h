@@ -38,10 +38,6 @@ NODISCARD struct status code_digests(const struct catalog *c, uint64_t after_ind
  * also after a failure. */
 NODISCARD struct status image_copies_make(struct image_copies *out, const struct catalog *c,
                                           uint64_t after_index);
-/* On any thread: adds the chunks of all those images, and sorts out. As image_digests, but a
- * damaged list stays in the store; `next` is then the image that failed. */
-NODISCARD struct status image_copies_digests(struct chunk_store *chunks,
-                                             struct image_copies *images, struct digests *out);
 /* Merges `more`, in any order, into the sorted list `all`, without duplicates: versions of an image
  * share most chunks, so only then does the store's size bound the list. Unchanged after NOMEM. */
 NODISCARD struct status digests_merge(struct digests *all, struct digests *more);

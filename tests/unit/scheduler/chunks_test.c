@@ -387,14 +387,6 @@ static void large_images_are_listed_before_any_chunk_goes(void **state)
     collect(f);
     collector_run(f);
     assert_int_equal(left(f), IMAGES + 1);
-    /* A backup lists the same: the code's chunk, the images', and their different lists. */
-    struct image_copies copies;
-    struct digests all = {.count = 0};
-    assert_int_equal(image_copies_make(&copies, core_catalog(f->server.core), 0).code, STATUS_OK);
-    assert_int_equal(image_copies_digests(f->server.chunks, &copies, &all).code, STATUS_OK);
-    assert_int_equal(all.count, 1 + 2 * (IMAGES + 1));
-    arena_close(&copies.arena);
-    digests_close(&all);
     mem_free(c);
 }
 
