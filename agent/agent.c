@@ -233,6 +233,24 @@ static void tick_gvisor(struct agent *a)
     gvisor_look(a->gvisor);
 }
 
+static struct status open_budget(struct agent *a, struct errmsg *msg)
+{
+    (void)msg;
+    return disk_budget_open(&a->budget, a->loop, a->config->data);
+}
+
+static void free_budget(struct agent *a)
+{
+    disk_budget_close(a->budget);
+}
+
+static void tick_budget(struct agent *a)
+{
+    if (disk_budget_is_pressed(a->budget)) {
+        instance_table_end_standbys(a->instances, NULL);
+    }
+}
+
 static void snapshot_gone(void *data, const struct digest *revision)
 {
     struct agent *a = data;
@@ -257,6 +275,12 @@ static struct status open_snapshots(struct agent *a, struct errmsg *msg)
                                                              : "limits.snapshot_memory is 0"));
         return status_ok();
     }
+    /* The store opens when the leader sends its secret, and the disk may be full by then. */
+    char path[CONFIG_PATH_BYTES_MAX + 32];
+    (void)snprintf(path, sizeof path, "%s/snapshots", a->config->data);
+    if (a->config->snapshot_bytes_max > 0 && mkdir(path, 0700) != 0 && errno == ENOSPC) {
+        return status_fail(msg, STATUS_LIMIT, "make %s: %s", path, strerror(ENOSPC));
+    }
     const struct snapshots_config config = {
         .loop = a->loop,
         .data = a->config->data,
@@ -271,6 +295,9 @@ static struct status open_snapshots(struct agent *a, struct errmsg *msg)
         .came = snapshot_came,
     };
     struct status s = snapshots_open(&a->snapshots, &config, msg);
+    if (status_is_ok(s)) {
+        snapshots_use_budget(a->snapshots, a->budget);
+    }
     if (s.code == STATUS_LIMIT) {
         LOG_WARN("memory snapshots are unavailable on this node", LOG_STR("why", msg->text));
         return status_ok();
@@ -286,9 +313,10 @@ static void free_snapshots(struct agent *a)
 static struct status open_code(struct agent *a, struct errmsg *msg)
 {
     a->chunks.core = a->core;
-    const struct code_store_env code = {&a->chunks, chunk_sources_code};
+    const struct code_store_env code = {&a->chunks, chunk_sources_scheduler};
     TRY(code_store_open(&a->code, a->loop, a->config->data, a->config->chunk_bytes_max, &code,
                         msg));
+    code_store_use_budget(a->code, a->budget);
     a->chunks.code = a->code;
     return status_ok();
 }
@@ -300,9 +328,10 @@ static void free_code(struct agent *a)
 
 static struct status open_images(struct agent *a, struct errmsg *msg)
 {
-    const struct image_env images = {&a->chunks, chunk_sources_image, chunk_sources_agent};
+    const struct image_env images = {&a->chunks, chunk_sources_scheduler, chunk_sources_agent};
     TRY(image_store_open(&a->images, a->loop, a->config->data, a->config->image_bytes_max, &images,
                          msg));
+    image_store_use_budget(a->images, a->budget);
     a->chunks.images = a->images;
     return status_ok();
 }
@@ -315,7 +344,8 @@ static void free_images(struct agent *a)
 static struct status open_volumes(struct agent *a, struct errmsg *msg)
 {
     (void)msg;
-    const struct volume_store_config config = {a->loop, a->config, &a->vault, a->paths->cell};
+    const struct volume_store_config config = {a->loop, a->config, &a->vault, a->paths->cell,
+                                               a->budget};
     return volume_store_open(&a->volumes, &config);
 }
 
@@ -332,17 +362,16 @@ static void free_volumes(struct agent *a)
     volume_store_free(a->volumes);
 }
 
-static void on_outgrown(void *data, struct id128 instance)
+static void on_obsolete(void *data, struct id128 instance, const char *why)
 {
     struct agent *a = data;
-    agent_core_instance_retire(a->core, agent_now_us(), instance,
-                               "a larger cache replaces a cache that it mounts");
+    agent_core_instance_retire(a->core, agent_now_us(), instance, why);
     dispatch_arm(a);
 }
 
 static void tick_volumes(struct agent *a)
 {
-    instance_table_outgrown(a->instances, on_outgrown, a);
+    instance_table_obsolete(a->instances, on_obsolete, a);
     volume_store_tick(a->volumes);
 }
 
@@ -375,6 +404,7 @@ static struct status open_instances(struct agent *a, struct errmsg *msg)
         .egress = a->egress,
         .images = a->images,
         .volumes = a->volumes,
+        .budget = a->budget,
         .gpus = a->gpus,
         .snapshots = a->snapshots,
         .gpu_program = a->paths->gpu,
@@ -510,6 +540,8 @@ static void free_self_check(struct agent *a)
 {
     self_check_free(a->self_check);
 }
+
+CLOSE_WHERE_PRESENT(repair, repair, repair_close)
 
 static uint64_t memory_left(void *data)
 {
@@ -765,6 +797,7 @@ static const struct part {
     {"core", open_core, NULL, free_core, NULL},
     {"gpus", open_gpus, NULL, free_gpus, NULL},
     {"gvisor", open_gvisor, close_gvisor, NULL, tick_gvisor},
+    {"disk budget", open_budget, NULL, free_budget, tick_budget},
     {"snapshots", open_snapshots, NULL, free_snapshots, NULL},
     {"code", open_code, NULL, free_code, NULL},
     {"images", open_images, NULL, free_images, NULL},
@@ -776,6 +809,7 @@ static const struct part {
     {"inventory", open_packages, close_packages, NULL, tick_packages},
     {"self check", open_self_check, close_self_check, free_self_check, tick_self_check},
     {"adoption", open_adoption, NULL, NULL, NULL},
+    {"repair", repair_open, close_repair, NULL, repair_tick},
     {"snapshot maker", open_maker, close_maker, NULL, tick_maker},
     {"standbys", open_standbys, close_standbys, NULL, NULL},
     {"isolation checks", open_isolation, close_isolation, NULL, NULL},

@@ -34,8 +34,8 @@ NODISCARD struct status agent_open(struct agent **out, uv_loop_t *loop,
                                    const struct agent_config *config,
                                    const struct agent_paths *paths, struct errmsg *msg);
 /* Prepares a stop that loses no invoke and no result. Call it every AGENT_EXIT_STEP_MS until it
- * returns true, then call agent_stop. */
-bool agent_may_stop(struct agent *a);
+ * returns true, then call agent_stop. at_once ends the wait. Results that remain are logged. */
+bool agent_may_stop(struct agent *a, bool at_once);
 /* Stops the agent. on_stopped is called from the loop, once the agent is freed. */
 void agent_stop(struct agent *a, void (*on_stopped)(void *data), void *data);
 

@@ -12,6 +12,7 @@
 #include "agent/artifact/vault.h"
 #include "agent/check/self_check.h"
 #include "agent/core/agent_core.h"
+#include "agent/disk/disk_owners.h"
 #include "agent/egress/egress.h"
 #include "agent/exchange/chunk_sources.h"
 #include "agent/exchange/snapshot_exchange.h"
@@ -53,6 +54,9 @@ struct agent {
     struct pair labels[CONFIG_LABELS_MAX];
     struct vault vault;
     struct encryption encryption;
+    struct repair *repair; /* NULL once the agent is stopping */
+    struct disk_budget *budget;
+    struct disk_owners owners;
     struct code_store *code;
     struct egress *egress;
     struct image_store *images;
@@ -90,6 +94,7 @@ struct agent {
     uint32_t beat_ms;
     uv_timer_t look; /* at the GPUs, while some are checked */
     bool had_lease;
+    bool exit_wait_logged;
     uint64_t term;             /* of the leader that commands */
     uint64_t boot;             /* differs at each start */
     struct cluster_id cluster; /* that leader's, or the stored one */
@@ -117,8 +122,20 @@ void agent_shield(struct agent *a);
 /* After the stores and the instance table have opened, and before the adoption. */
 NODISCARD struct status encryption_open(struct agent *a, struct errmsg *msg);
 void encryption_tick(struct agent *a);
+/* Moves the idle stores into the mounted vault. Errors as of code_store_move. */
+NODISCARD struct status encryption_move(struct agent *a, struct errmsg *msg);
 /* The leader has said whether the cluster has a key. */
 void encryption_key_heard(struct agent *a, bool present);
+
+/* ---- repair.c ---- */
+/* After the self check has opened. NOMEM. */
+NODISCARD struct status repair_open(struct agent *a, struct errmsg *msg);
+void repair_close(struct repair *r, void (*closed)(void *data), void *data);
+void repair_tick(struct agent *a);
+/* Returns why the node's storage allows no start, or NULL. Borrowed until the next check. */
+const char *repair_fault(const struct agent *a);
+/* Checks the storage at once, after a failed start. Returns whether it has a fault. */
+bool repair_check(struct agent *a);
 
 /* ---- own_faults.c ---- */
 NODISCARD struct status own_faults_open(struct agent *a, struct errmsg *msg);
@@ -135,6 +152,8 @@ bool dispatch_send(void *data, uint64_t peer, const struct message *m);
 void dispatch_dial(struct agent *a, const char *address);
 /* What the core, the instances and the uplink are opened with. */
 struct agent_env dispatch_core(struct agent *a);
+/* Writes the files that a full or damaged disk may have refused. */
+void dispatch_write_again(struct agent *a);
 /* Fills in the last term that the agent of this data directory obeyed, and that term's cluster. */
 void dispatch_term_heard(struct agent *a, struct agent_core_config *config);
 struct instance_table_events dispatch_instances(struct agent *a);

@@ -31,6 +31,7 @@ struct row {
 #define SNAPSHOTS {"skep_agent_snapshots", "Memory snapshots on this node.", 1, NULL, 0}, "state"
 #define SNAPSHOT_BYTES                                                                             \
     {"skep_agent_snapshot_bytes", "Size of memory snapshots.", 1, NULL, 0}, "where"
+#define DISK_BYTES {"skep_agent_disk_bytes", "Data in the disk budget.", 1, NULL, 0}, "kind"
 #define INSTANCES {"skep_agent_instances", "Live instances.", 1, NULL, 0}, "state"
 
 static const struct row rows[] = {
@@ -124,6 +125,18 @@ static const struct row rows[] = {
     {PLAIN("skep_node_memory_bytes", "Total host memory."), GAUGE(machine.memory_total_bytes)},
     {PLAIN("skep_node_disk_free_bytes", "Free space for the data directory."),
      GAUGE(machine.disk_free_bytes)},
+    {DISK_BYTES, "code", GAUGE(disk.report.code_bytes)},
+    {DISK_BYTES, "images", GAUGE(disk.report.image_bytes)},
+    {DISK_BYTES, "snapshots", GAUGE(disk.report.snapshot_bytes)},
+    {DISK_BYTES, "volumes", GAUGE(disk.report.volume_bytes)},
+    {PLAIN("skep_agent_disk_floor_bytes", "Free space that eviction maintains."),
+     GAUGE(disk.report.floor_bytes)},
+    {PLAIN("skep_agent_disk_evictable_bytes", "Data that no instance uses."),
+     GAUGE(disk.report.evictable_bytes)},
+    {PLAIN("skep_agent_disk_evictions_total", "Items evicted from the disk."),
+     COUNTER(disk.evictions)},
+    {PLAIN("skep_agent_disk_refusals_total", "Requests for disk space refused."),
+     COUNTER(disk.refusals)},
     {PLAIN("skep_link_dialled_total", "Outgoing connections opened."), COUNTER(link.dialled)},
     {PLAIN("skep_link_closed_total", "Connections closed."), COUNTER(link.closed)},
     {PLAIN("skep_link_connections", "Open connections."), GAUGE(link.connections)},

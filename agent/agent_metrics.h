@@ -5,6 +5,7 @@
 #define AGENT_AGENT_METRICS_H
 
 #include "agent/core/agent_core.h"
+#include "agent/disk/disk_budget.h"
 #include "agent/egress/egress.h"
 #include "agent/instance/prewarm.h"
 #include "agent/machine.h"
@@ -18,6 +19,7 @@ struct agent_counts {
     struct agent_core_stats core;
     struct link_stats link;
     struct machine_sample machine;
+    struct disk_budget_stats disk;
     uint64_t schedulers;               /* connected */
     uint64_t lease;                    /* 1 while held */
     uint64_t cpu_millis, memory_bytes; /* capacity */

@@ -71,12 +71,18 @@ bool dispatch_send(void *data, uint64_t peer, const struct message *m)
 static struct status env_start(void *data, const struct start *s, struct errmsg *msg)
 {
     struct agent *a = data;
+    if (repair_fault(a) != NULL) {
+        return status_fail(msg, STATUS_UNAVAILABLE, "%s", repair_fault(a));
+    }
     snapshots_check_restart(a->snapshots, s);
     bool waited = a->standbys != NULL && standbys_take(a->standbys, s);
     struct status status = waited ? status_ok() : instance_table_start(a->instances, s, msg);
     if (!status_is_ok(status)) {
         LOG_WARN("instance cannot start", LOG_STR("function", s->spec->name),
                  LOG_STR("why", msg->text));
+        if (repair_check(a)) {
+            return status_fail(msg, STATUS_UNAVAILABLE, "%s", repair_fault(a));
+        }
     } else if (s->gpus_count == 0) { /* Snapshots with device memory stay on their node. */
         snapshot_exchange_consider(a->exchange, s);
     }
@@ -127,6 +133,22 @@ static void term_write(const struct agent *a, uint64_t term)
     cluster_id_line_write(&a->cluster, &term, 1, text);
     if (!status_is_ok(pki_write(path, false, text, &msg))) {
         LOG_WARN("cannot write the term", LOG_STR("why", msg.text));
+    }
+}
+
+void dispatch_write_again(struct agent *a)
+{
+    if (a->term != 0) {
+        term_write(a, a->term);
+        learnt_write(&a->learnt, a->config->data);
+    }
+    if (a->encryption.key == CLUSTER_KEY_ABSENT) { /* The node then keeps secrets of its own. */
+        const struct agent_secrets none = {.secrets_count = 0};
+        instance_table_secrets(a->instances, &none);
+        snapshots_secrets(a->snapshots, &none);
+    }
+    if (a->snapshots != NULL) {
+        snapshots_retry(a->snapshots);
     }
 }
 
@@ -253,6 +275,10 @@ static void on_ended(void *data, struct id128 instance, enum status_code code, c
         (a->maker != NULL && snapshot_maker_ended(a->maker, instance, message))) {
         return;
     }
+    if (instance_table_start_failed(a->instances, instance) && repair_check(a)) {
+        code = STATUS_UNAVAILABLE; /* The leader tries another node. */
+        message = repair_fault(a);
+    }
     agent_core_instance_ended(a->core, agent_now_us(), instance, code, message);
     dispatch_arm(a);
 }
@@ -355,6 +381,7 @@ static void metrics_answer(struct agent *a, uint64_t peer, const struct message 
         .core = agent_core_stats(a->core),
         .link = uplink_stats(a->uplink),
         .machine = a->sample,
+        .disk = disk_budget_stats(a->budget),
         .schedulers = uplink_peers_count(a->uplink),
         .lease = agent_core_has_lease(a->core, agent_now_us()),
         .cpu_millis = a->config->cpu_millis,
@@ -467,6 +494,13 @@ static void cache_delete_take(struct agent *a, uint64_t peer, const struct messa
     (void)order_send(a, peer, &reply);
 }
 
+static void stored_owners_take(struct agent *a, uint64_t peer, const struct message *m)
+{
+    if (is_leaders(a, peer, m)) {
+        disk_owners_apply(a->budget, &m->stored_owners, clock_unix_ms(clock_real()));
+    }
+}
+
 static void revocation_take(struct agent *a, uint64_t peer, const struct message *m)
 {
     if (is_leaders(a, peer, m)) {
@@ -517,6 +551,9 @@ static void lead_take(struct agent *a, uint64_t peer, const struct message *m)
 /* A start may name devices that a snapshot is being made on. */
 static void start_take(struct agent *a, uint64_t peer, const struct message *m)
 {
+    if (is_leaders(a, peer, m)) {
+        disk_budget_share(a->budget, m->start.disk_shared);
+    }
     if (a->maker != NULL) {
         snapshot_maker_yield(a->maker, &m->start);
     }
@@ -547,6 +584,7 @@ static const struct route {
     {MESSAGE_SNAPSHOT_ORDER, snapshot_order_take},
     {MESSAGE_SNAPSHOT_KEEP, snapshot_keep_take},
     {MESSAGE_CACHE_DELETE, cache_delete_take},
+    {MESSAGE_STORED_OWNERS, stored_owners_take},
     {MESSAGE_RETENTION_CHECK, retention_check_take},
     {MESSAGE_METRICS_QUERY, metrics_answer},
     {MESSAGE_INVENTORY_HELD, inventory_held_take},

@@ -2,6 +2,7 @@
  * schedulers hear of that. */
 #include "agent/agent_internal.h"
 
+#include "agent/artifact/disk_probe.h"
 #include "common/log.h"
 
 #include <stdio.h>
@@ -17,7 +18,7 @@ static const char *why_plain(struct agent *a)
 {
     struct encryption *e = &a->encryption;
     const struct vault *v = &a->vault;
-    if (e->moved || v->host_method != NULL) {
+    if (e->moved || (v->mounted && repair_fault(a) != NULL) || v->host_method != NULL) {
         return NULL;
     }
     if (e->key == CLUSTER_KEY_ABSENT) {
@@ -44,7 +45,7 @@ static void report(struct agent *a)
                                            .plaintext = plaintext_left(a->encryption.plaintext)});
 }
 
-static struct status stores_move(struct agent *a, struct errmsg *msg)
+struct status encryption_move(struct agent *a, struct errmsg *msg)
 {
     const char *directory = vault_directory(&a->vault);
     TRY(code_store_move(a->code, directory, msg));
@@ -59,7 +60,9 @@ struct status encryption_open(struct agent *a, struct errmsg *msg)
 {
     vault_init(&a->vault, a->config->data, a->config->data_encrypted);
     TRY(plaintext_open(&a->encryption.plaintext, a->loop, a->config->data));
-    TRY(a->vault.mounted ? stores_move(a, msg) : status_ok());
+    if (a->vault.mounted && disk_probe_damage(a->vault.directory) == 0) {
+        TRY(encryption_move(a, msg));
+    }
     report(a);
     return status_ok();
 }
@@ -69,8 +72,8 @@ void encryption_tick(struct agent *a)
     struct encryption *e = &a->encryption;
     if (e->key == CLUSTER_KEY_PRESENT && !e->moved && stores_are_idle(a)) {
         vault_mount(&a->vault);
-        if (a->vault.mounted) {
-            (void)!status_is_ok(stores_move(a, &a->vault.why));
+        if (a->vault.mounted && !status_is_ok(encryption_move(a, &a->vault.why))) {
+            (void)repair_check(a);
         }
     }
     if (e->moved) {

@@ -23,6 +23,9 @@ static void beat(struct agent *a)
     uint64_t now = agent_now_us();
     machine_read(&a->machine, now, &a->sample);
     instance_usages_read(&a->usages, a->instances);
+    disk_budget_tick(a->budget);
+    struct disk_report disk = disk_budget_stats(a->budget).report;
+    struct stored_item stored[STORED_ITEMS_MAX];
     bool gpus_changed;
     struct gpu_inventory *gpu = agent_gpus_beat(a->gpus, now, &gpus_changed);
     if (gpus_changed) {
@@ -43,6 +46,10 @@ static void beat(struct agent *a)
         .psi_memory_milli = a->sample.psi_memory_milli,
         .psi_io_milli = a->sample.psi_io_milli,
         .disk_free_bytes = a->sample.disk_free_bytes,
+        .disk = &disk,
+        .disk_count = 1,
+        .stored = stored,
+        .stored_count = disk_owners_ask(&a->owners, a->budget, now / 1000, stored),
         .instances = a->usages.list,
         .instances_count = a->usages.count,
         .gpu = gpu,
@@ -68,11 +75,31 @@ static void beat(struct agent *a)
     dispatch_arm(a);
 }
 
-bool agent_may_stop(struct agent *a)
+static void dropped_results_log(const struct agent *a)
 {
-    const enum agent_exit step = agent_core_exit(a->core, agent_now_us());
+    const struct agent_core_stats stats = agent_core_stats(a->core);
+    const struct agent_results results = agent_core_results(a->core, agent_now_us());
+    char oldest[ID_STRING_BYTES];
+    if (results.count > 0) {
+        id_format(results.oldest, INVOCATION_PREFIX, oldest);
+        LOG_WARN("dropping results that no leader has accepted; durable invocations may run again",
+                 LOG_UINT("durable", stats.results_kept), LOG_UINT("calls", stats.results_held),
+                 LOG_STR("oldest", oldest));
+    }
+}
+
+bool agent_may_stop(struct agent *a, bool at_once)
+{
+    const enum agent_exit step =
+        at_once ? AGENT_EXIT_NOW : agent_core_exit(a->core, agent_now_us());
     if (step == AGENT_EXIT_NOTIFY) {
         beat(a);
+    } else if (step == AGENT_EXIT_NOW) {
+        dropped_results_log(a);
+    } else if (!a->exit_wait_logged) {
+        a->exit_wait_logged = true;
+        LOG_INFO("waiting up to a minute to deliver results; a second signal ends the wait",
+                 LOG_UINT("durable", agent_core_stats(a->core).results_kept));
     }
     return step == AGENT_EXIT_NOW;
 }

@@ -47,8 +47,6 @@ static bool same(const struct learnt *a, const struct learnt *b)
 void learnt_take(struct learnt *l, const char *data, const struct pair *schedulers, size_t count)
 {
     struct learnt now = {.count = 0};
-    char path[PATH_BYTES], text[sizeof now.addresses + 1] = "";
-    size_t used = 0;
     for (size_t i = 0; i < count; i++) {
         add(&now, schedulers[i].value);
     }
@@ -56,6 +54,13 @@ void learnt_take(struct learnt *l, const char *data, const struct pair *schedule
         return;
     }
     *l = now;
+    learnt_write(l, data);
+}
+
+void learnt_write(const struct learnt *l, const char *data)
+{
+    char path[PATH_BYTES], text[sizeof l->addresses + 1] = "";
+    size_t used = 0;
     for (size_t i = 0; i < l->count; i++) {
         used += (size_t)snprintf(text + used, sizeof text - used, "%s\n", l->addresses[i]);
     }

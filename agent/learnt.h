@@ -18,5 +18,7 @@ void learnt_read(struct learnt *l, const char *data);
 /* Takes the leader's list, and writes it down when it is another one. An empty list changes
  * nothing. */
 void learnt_take(struct learnt *l, const char *data, const struct pair *schedulers, size_t count);
+/* Writes the list, and logs a failure. */
+void learnt_write(const struct learnt *l, const char *data);
 
 #endif

@@ -8,6 +8,7 @@
  *
  * Exit codes: 0 done, 1 failed, 2 usage. */
 #include "agent/agent.h"
+#include "agent/artifact/disk_probe.h"
 #include "agent/artifact/image_file.h"
 #include "agent/artifact/vault.h"
 #include "agent/check/check_cell.h"
@@ -99,7 +100,7 @@ static void on_stopped(void *data)
 static void on_exit_step(uv_timer_t *timer)
 {
     struct daemon *d = timer->data;
-    if (d->signals > 1 || agent_may_stop(d->agent)) {
+    if (agent_may_stop(d->agent, d->signals > 1)) {
         uv_close((uv_handle_t *)timer, NULL);
         agent_stop(d->agent, on_stopped, d);
     }
@@ -222,6 +223,25 @@ static struct status machine_check(const struct agent_config *config, struct err
     return cell_walls_check(config, msg);
 }
 
+/* Only a first start, or a changed configuration, needs disk space. */
+static struct status open_with_space(struct daemon *d, const struct agent_config *config,
+                                     const struct agent_paths *paths, struct errmsg *msg)
+{
+    for (;;) {
+        const struct status s = agent_open(&d->agent, &d->loop, config, paths, msg);
+        if (s.code != STATUS_LIMIT || !disk_probe_is_full(config->data)) {
+            return s;
+        }
+        LOG_ERROR("the disk is full; the agent starts when space is free",
+                  LOG_STR("why", msg->text));
+        (void)uv_run(&d->loop, UV_RUN_DEFAULT);
+        do {
+            (void)sleep(1);
+        } while (disk_probe_is_full(config->data));
+        uv_update_time(&d->loop);
+    }
+}
+
 static int run_daemon(const struct options *o, const struct agent_config *config)
 {
     struct errmsg msg = {{0}};
@@ -239,7 +259,7 @@ static int run_daemon(const struct options *o, const struct agent_config *config
     struct daemon d = {0};
     int rc = uv_loop_init(&d.loop);
     CHECK(rc == 0);
-    struct status s = agent_open(&d.agent, &d.loop, config, &paths, &msg);
+    struct status s = open_with_space(&d, config, &paths, &msg);
     if (status_is_ok(s)) {
         LOG_INFO("agent runs", LOG_STR("node", config->name.text),
                  LOG_STR("cluster", config->cluster.text), LOG_STR("build", build_version));

@@ -25,6 +25,7 @@ skep_library(skep_cli
     parse.c
     syntax.c
     syntax_rows.c
+    commands/restore_advice.c
     commands/verb_access.c
     commands/verb_audit.c
     commands/verb_backup.c
@@ -69,6 +70,7 @@ skep_library(skep_cli
     commands/verb_stats.c
     commands/verb_token.c
     common/api_token.c
+    common/backup_feed.c
     common/backup_file.c
     common/backup_source.c
     common/cells.c
@@ -99,6 +101,7 @@ skep_library(skep_cli
     deploy/deployment.c
     deploy/deployment_set.c
     deploy/image_upload.c
+    deploy/reservation.c
     deploy/printed.c
     deploy/release_plan.c
     deploy/release_wait.c

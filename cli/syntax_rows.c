@@ -36,6 +36,7 @@ static const struct option_field fields[] = {
     FLAG("force", 0, force), FLAG("restore", 0, restore), FLAG("web", 0, web),
     TEXT("credentials", 0, credentials), TEXT("endpoint", 0, endpoint), TEXT("every", 0, every),
     TEXT("endpoint-ca", 0, endpoint_ca), TEXT("keep", 0, keep), TEXT("region", 0, region),
+    FLAG("instance-role", 0, instance_role),
     FLAG("no-payloads", 0, no_payloads), FLAG("quick", 0, quick),
     TEXT("scale", 0, scale), TEXT("share", 0, share), TEXT("zone", 0, zone),
     FLAG("all", 0, all), FLAG("apply", 0, apply), FLAG("at-once", 0, at_once),
@@ -103,6 +104,7 @@ static const struct verb_option common[] = {
 #define BACKUP_KEY OPT("cluster-key", "KEY",                                                       \
     "Decryption key: a file, file:PATH, credential:NAME or pkcs11:URI")
 #define BUCKET OPT("credentials", "FILE", "The bucket's keys, in the format of AWS; - is stdin"),  \
+    OPT("instance-role", NULL, "Use the EC2 instance's role instead of --credentials"),            \
     OPT("endpoint", "URL", "S3 endpoint (default: AWS)"),                                          \
     OPT("endpoint-ca", "FILE", "CA certificate of the endpoint"),                                  \
     OPT("region", "NAME", "S3 region (default us-east-1)")
@@ -470,7 +472,9 @@ static const struct verb_row verbs[] = {
  ACTION("cluster.promote", "promoted")},
 {"cluster", "remove", "NAME", PROMPTS, "Remove a scheduler", "s2",
  .confirm = "Remove scheduler %s?", ACTION("cluster.remove", "removed"),
- OPTIONS(SENT("force", NULL, "Even if the cluster would lose its quorum", .flag_value = "yes"))},
+ .details = "Waits up to 30 s until a quorum of the other schedulers has all code, images and "
+            "payloads. A dead scheduler is removed without that, with a warning.",
+ OPTIONS(SENT("force", NULL, "Even if no healthy quorum would remain", .flag_value = "yes"))},
 {"cluster", "transfer", "[NAME]", ASKS, "Transfer leadership to another scheduler", "s3",
  ACTION("cluster.transfer", "transferred")},
 {"cluster", "finalize", "", ASKS, "Raise the cluster version after an upgrade", "--context prod",
@@ -485,7 +489,7 @@ static const struct verb_row verbs[] = {
 {"node", "list", "", LISTS, "List nodes", "--sort -instances",
  LIST("nodes", "no nodes", "name", "state", "?reason", "instances", "cpu=cpu_reserved_millis",
       "memory=memory_reserved_bytes", "?gpus=gpu_count", "?gpu_model", "?pool", "?build",
-      "?encryption", "?cells_why"),
+      "?encryption", "?disk_state", "?cells_why"),
  .request.listing.tell = cells_of_nodes},
 {"node", "show", "NAME", SHOWS, "Show a node with its labels and GPUs", "n1",
  .run = verb_node_show},
@@ -599,6 +603,8 @@ static const struct verb_row verbs[] = {
       "index")},
 {"key", "rotate", "", ASKS, "Encrypt new data with a new data key", "--context prod",
  ACTION("key.rotate", "rotated")},
+{"key", "reencrypt", "", ASKS, "Rotate the data key, and re-encrypt all code and images",
+ "--context prod", ACTION("key.reencrypt", "rotated")},
 {"key", "rewrap", "", PROMPTS, "Wrap all data keys with the leader's current cluster key", "--yes",
  .confirm = "Wrap all data keys with the leader's cluster key? Every scheduler must have it.",
  ACTION("key.rewrap", "rewrapped")},
@@ -731,9 +737,9 @@ static const struct verb_row verbs[] = {
 {"namespace", "show", "NAME", SHOWS, "Show a namespace", "shop", SHOW("namespace")},
 {"namespace", "usage", "NAME", LISTS, "List a namespace's use of shared resources, and its limits",
  "shop", LIST("namespace_usage", "no resources", "resource", "used", "limit")},
-{"namespace", "delete", "NAME", PROMPTS, "Delete an empty namespace, with its access and settings",
- "shop", .confirm = "Delete namespace %s, with its bindings, tokens and settings?",
- ACTION("namespace.delete", "deleted")},
+{"namespace", "delete", "NAME", PROMPTS, "Delete a namespace that has no functions or secrets",
+ "shop", .confirm = "Delete namespace %s, with its results, dead letters, access and settings?",
+ ACTION("namespace.delete", "deleted"), .request.timeout_ms = 10 * 60 * 1000},
 {"role", "list", "", LISTS, "List roles and their permissions", "-o json",
  LIST("roles", "no roles", "role", "built_in", "may")},
 {"role", "create", "NAME", ASKS, "Create or replace a custom role",

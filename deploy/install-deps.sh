@@ -7,6 +7,7 @@
 #   deploy/install-deps.sh --bench     also the systems and runtimes that tests/bench works with
 #   deploy/install-deps.sh --examples  also the languages and programs of docs/guides/other-languages.md
 #   deploy/install-deps.sh --ec2       also aws and moto, an imitation of EC2, to test the EC2 provider
+#   deploy/install-deps.sh --s3        also SeaweedFS, an S3 server, to test backups
 #   deploy/install-deps.sh --web       also npm's Express, to test web functions
 #   deploy/install-deps.sh --opentelemetry  also OpenTelemetry's Python SDK, to test traces
 #   deploy/install-deps.sh --packages  also to make Debian packages
@@ -23,7 +24,7 @@ fail() {
 }
 
 usage() {
-    echo "usage: deploy/install-deps.sh [--run] [--dev] [--gvisor] [--bench] [--examples] [--ec2] [--trust] [--web] [--opentelemetry] [--packages] [--list]"
+    echo "usage: deploy/install-deps.sh [--run] [--dev] [--gvisor] [--bench] [--examples] [--ec2] [--s3] [--trust] [--web] [--opentelemetry] [--packages] [--list]"
 }
 
 with_build=true
@@ -32,6 +33,7 @@ with_gvisor=false
 with_bench=false
 with_examples=false
 with_ec2=false
+with_s3=false
 with_opentelemetry=false
 with_trust=false
 with_web=false
@@ -45,6 +47,7 @@ for option in "$@"; do
     --bench) with_bench=true ;;
     --examples) with_examples=true ;;
     --ec2) with_ec2=true ;;
+    --s3) with_s3=true ;;
     --trust) with_trust=true ;;
     --web) with_web=true ;;
     --opentelemetry) with_opentelemetry=true ;;
@@ -114,7 +117,7 @@ build_packages=(
 packaging_packages=(debhelper git apt-utils gpg gpg-agent)
 dev_packages=(
     "${packaging_packages[@]}"
-    clang llvm libclang-rt-dev shellcheck flake8 procps ccache
+    clang lld llvm libclang-rt-dev shellcheck flake8 procps ccache
     softhsm2 libengine-pkcs11-openssl
     nftables faketime strace
     curl python3-jsonschema
@@ -376,6 +379,7 @@ if $with_dev; then
     from_conda_forge S3 "$cache/skep-rclone/usr/bin/rclone" copy_static_program 'rclone>=1.65'
     from_conda_forge scanner "$cache/skep-osv-scanner/usr/bin/osv-scanner" copy_static_program 'osv-scanner>=2.2'
 fi
+! $with_s3 || from_conda_forge SeaweedFS "$cache/skep-seaweedfs/usr/bin/weed" copy_static_program 'seaweedfs>=4.18'
 
 # Debian 12 has no OpenTelemetry. Its modules are pure Python, so any interpreter can use a copy.
 copy_python_modules() {

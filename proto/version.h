@@ -45,8 +45,9 @@
  * reviews, private namespaces, encrypted code and images, vulnerabilities, layers, calls between
  * functions. 9: volumes, large images and payloads, batching, streams, web endpoints, domains.
  * 10: canary releases, restarts of functions, trace contexts and attempts of durable invocations,
- * who changed a function. */
-enum { VERSION_LATEST = 10 };
+ * who changed a function. 11: restores of the whole state, backups that share images, reports of
+ * the schedulers' health. */
+enum { VERSION_LATEST = 11 };
 
 struct version_range {
     uint32_t min, max;

@@ -54,6 +54,7 @@ skep_library(simulation
     population.c
     racers.c
     reads.c
+    replacements.c
     residents.c
     restarts.c
     restored.c

@@ -3,7 +3,7 @@
 #include "proto/version.h"
 #include "simulations/canaries.h"
 #include "simulations/checks.h"
-#include "simulations/stores.h"
+#include "simulations/replacements.h"
 #include "simulations/versions.h"
 
 #include <string.h>
@@ -45,7 +45,8 @@ struct operators {
     uint64_t handles[SCHEDULERS_MAX];
     struct step steps[STEPS_MAX];
     size_t count, next;
-    uint64_t try_number; /* answers to older tries are not heard */
+    uint64_t try_number;              /* answers to older tries are not heard */
+    uint64_t leave_term, leave_index; /* of the leader, when it was first asked for this step */
     struct arena decode;
     struct arena changes; /* asks for changes of members: a leader that ends answers none */
     struct buffer encode;
@@ -69,6 +70,7 @@ static void step_next(struct operators *o)
 {
     struct world *w = o->world;
     o->next++;
+    o->leave_term = 0;
     o->try_number++;
     if (o->next < o->count) {
         uint64_t at_us = o->steps[o->next].at_us, now = world_now(w);
@@ -205,8 +207,11 @@ static void try_member(struct operators *o, struct scheduler *leader)
     if (s->kind == STEP_JOIN && who->core == NULL) {
         scheduler_start(who);
     }
-    /* What only the one that leaves has would be lost. */
-    if (s->kind == STEP_LEAVE && !stores_whole_without(o->world, leader, who)) {
+    if (o->leave_term != replica_status(leader->replica).term) {
+        o->leave_term = replica_status(leader->replica).term;
+        o->leave_index = replica_status(leader->replica).commit_index;
+    }
+    if (s->kind == STEP_LEAVE && !replacements_may_leave(leader, who->id, o->leave_index)) {
         step_again(o);
         return;
     }

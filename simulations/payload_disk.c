@@ -7,6 +7,7 @@
 enum {
     WORK_US_MIN = 50,
     WORK_US_MAX = 4000,
+    SLOW_WORK_US_MAX = 100000,
     OLD_MS = 20000, /* a payload that was put longer ago may be an orphan */
 };
 
@@ -58,12 +59,17 @@ static void file_free(struct payload_store *d, struct disk_file *f)
     mem_free(f);
 }
 
-void payload_disk_free(struct payload_store *d)
+void payload_disk_erase(struct payload_store *d)
 {
     struct disk_file *f, *next_file;
     HASH_ITER(hh, d->files, f, next_file) {
         file_free(d, f);
     }
+}
+
+void payload_disk_free(struct payload_store *d)
+{
+    payload_disk_erase(d);
     struct disk_work *k, *next;
     DL_FOREACH_SAFE(d->works, k, next) {
         CHECK(k->over);
@@ -123,7 +129,10 @@ int sim_queue_work(uv_loop_t *loop, uv_work_t *req, uv_work_cb work, uv_after_wo
     struct disk_work *k = mem_must(mem_zalloc(1, sizeof *k));
     *k = (struct disk_work){.disk = d, .req = req, .work = work, .after = after};
     DL_APPEND(d->works, k);
-    world_after(d->world, world_between(d->world, WORK_US_MIN, WORK_US_MAX), on_work, k, 0);
+    const bool slow = d->world->scenario->slow_stores && world_chance(d->world, 100);
+    world_after(d->world,
+                world_between(d->world, WORK_US_MIN, slow ? SLOW_WORK_US_MAX : WORK_US_MAX),
+                on_work, k, 0);
     return 0;
 }
 

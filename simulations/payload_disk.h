@@ -19,6 +19,7 @@
 /* struct payload_store is the disk. */
 struct payload_store *payload_disk_new(struct world *w, const struct endpoint *process);
 void payload_disk_free(struct payload_store *d);
+void payload_disk_erase(struct payload_store *d);
 /* For payloads_new. */
 uv_loop_t *payload_disk_loop(struct payload_store *d);
 /* The process has ended, after payloads_close: what was given to threads comes back at once. */

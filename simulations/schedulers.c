@@ -7,6 +7,7 @@
 #include "simulations/checks.h"
 #include "simulations/keepers.h"
 #include "simulations/reads.h"
+#include "simulations/replacements.h"
 #include "simulations/stores.h"
 #include "simulations/tamper.h"
 #include "simulations/versions.h"
@@ -301,6 +302,7 @@ static void on_opened(void *data, uint64_t handle, struct endpoint *peer)
     if (peer->role == ROLE_SCHEDULER) {
         const struct scheduler *other = peer->owner;
         s->links[other->number] = handle;
+        s->reports[other->number].received_us = 0;
         return;
     }
     struct identity who = {.cluster = {"sim"}, .role = peer->role};
@@ -358,6 +360,11 @@ static void on_message(void *data, uint64_t handle, struct endpoint *peer, struc
     if (!decode(s, payload, &m)) {
         return;
     }
+    if (m.type == MESSAGE_MEMBER_REPORT) {
+        const struct scheduler *from = peer->owner;
+        member_storage_put(&s->reports[from->number], &m.member_report, scheduler_time(s).mono_us);
+        return;
+    }
     if (m.type != MESSAGE_HEARTBEAT) {
         world_trace(s->world, "%s < %s %s %llu", s->name, peer->name, message_type_name(m.type),
                     (unsigned long long)m.request);
@@ -410,6 +417,7 @@ static void on_tick(struct world *w, void *data, uint64_t epoch)
     }
     if (s->ticks++ % TELL_TICKS == 0) {
         versions_tell(s);
+        replacements_tick(s);
     }
     world_after(w, CORE_TICK_MS * MS_US, on_tick, s, epoch);
 }
@@ -436,6 +444,7 @@ void scheduler_start(struct scheduler *s)
     world_trace(w, "%s starts", s->name);
     struct replica_config config = replica_defaults;
     config.snapshot_age_ms = 4000; /* a run lasts a minute */
+    config.free_bytes_min = REPLACEMENTS_FREE_BYTES_MIN;
     config.id = s->id;
     config.address = s->address;
     config.random_seed = world_random(w);
@@ -520,6 +529,9 @@ void scheduler_retire(struct scheduler *s)
         scheduler_crash(s);
     }
     sim_raft_wipe(s->world->raft, s->id);
+    if (s->store != NULL) {
+        store_erase(s->store);
+    }
 }
 
 struct schedulers *schedulers_new(struct world *w, uint32_t founders, uint32_t spares)

@@ -6,6 +6,7 @@
 #ifndef SIMULATIONS_SCHEDULERS_H
 #define SIMULATIONS_SCHEDULERS_H
 
+#include "scheduler/core/cluster/member_health.h"
 #include "scheduler/core/core.h"
 #include "scheduler/state/catalog.h"
 #include "simulations/network.h"
@@ -39,6 +40,9 @@ struct scheduler {
     bool returned;   /* its program is earlier than what the cluster writes */
     bool unreadable; /* it has met something that it cannot read, and stops */
     struct heard_scheduler heard[SCHEDULERS_MAX];
+    struct member_storage reports[SCHEDULERS_MAX]; /* replacements.h, like the next two */
+    uint64_t full_free_bytes;                      /* of a full disk; 0: the disk has space */
+    uint64_t handover_us;
     uint32_t ticks;
     bool disk_fails;          /* or did, since it started: its replica may stop */
     uint64_t clock_offset_us; /* monotonic clocks start anywhere */

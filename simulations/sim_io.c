@@ -755,6 +755,13 @@ void sim_raft_disk_full(struct sim_raft *w, uint64_t id, bool full)
     member_get(w, id)->full = full;
 }
 
+void sim_raft_disk_space(struct sim_raft *w, uint64_t id, uint64_t free_bytes)
+{
+    struct replica_host *host = &member_get(w, id)->host->base;
+    host->space_known = true;
+    host->free_bytes = free_bytes;
+}
+
 void sim_raft_pause(struct sim_raft *w, uint64_t id, bool paused)
 {
     struct member *m = member_find(w, id);

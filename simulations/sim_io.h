@@ -72,6 +72,8 @@ void sim_raft_disk_fail(struct sim_raft *w, uint64_t id, bool fails);
 void sim_raft_disk_errors(struct sim_raft *w, uint64_t id, uint32_t per_million);
 /* Appends and snapshots fail; term and vote can still be written. */
 void sim_raft_disk_full(struct sim_raft *w, uint64_t id, bool full);
+/* Sets the free space that a running member reads. */
+void sim_raft_disk_space(struct sim_raft *w, uint64_t id, uint64_t free_bytes);
 void sim_raft_disk_speed(struct sim_raft *w, uint64_t id, struct sim_disk_speed speed);
 
 /* What is on the disk: the index of the last entry or snapshot that would survive a crash now. */

@@ -20,6 +20,7 @@
 #include "simulations/racers.h"
 #include "simulations/raft_chaos.h"
 #include "simulations/reads.h"
+#include "simulations/replacements.h"
 #include "simulations/residents.h"
 #include "simulations/restarts.h"
 #include "simulations/restored.h"
@@ -532,7 +533,9 @@ static void begin(struct world *w, void *data, uint64_t arg)
     if (w->scenario->releases) {
         releases_plan(w);
     }
-    if (w->scenario->schedulers == 1) {
+    if (w->scenario == &replacements_scenario) {
+        replacements_plan(w);
+    } else if (w->scenario->schedulers == 1) {
         growth_plan(w);
     } else if (w->scenario->spares > 0) {
         members_plan(w);
@@ -613,6 +616,9 @@ static const struct scenario *find_scenario(const char *name, uint64_t seed)
     }
     if (strcmp(name, restarts_scenario.name) == 0) {
         return &restarts_scenario;
+    }
+    if (strcmp(name, replacements_scenario.name) == 0) {
+        return &replacements_scenario;
     }
     if (strcmp(name, canaries_scenario.name) == 0) {
         return &canaries_scenario;
@@ -700,6 +706,7 @@ void simulation_list(FILE *to)
     (void)fprintf(to, "  %-15s %s\n", forgetting_scenario.name, forgetting_scenario.text);
     (void)fprintf(to, "  %-15s %s\n", handovers_scenario.name, handovers_scenario.text);
     (void)fprintf(to, "  %-15s %s\n", restarts_scenario.name, restarts_scenario.text);
+    (void)fprintf(to, "  %-15s %s\n", replacements_scenario.name, replacements_scenario.text);
     (void)fprintf(to, "  %-15s %s\n", streamers_scenario.name, streamers_scenario.text);
     (void)fprintf(to, "  %-15s %s\n", canaries_scenario.name, canaries_scenario.text);
     (void)fprintf(to, "  %-15s %s\n", "contention", "functions compete for a full cluster");

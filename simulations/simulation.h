@@ -50,6 +50,8 @@ enum { SIMULATION_FAILURE_BYTES_MAX = 512 };
     X(STRANGERS, "strangers", "schedulers hear only founders and whom their state names")          \
     X(LOST_WAITS, "lost-waits", "an invocation whose input is lost waits for it")                  \
     X(LOST_EARLY, "lost-early", "a payload counts as lost while a scheduler that has it is down")  \
+    X(HASTY_REMOVAL, "hasty-removal", "a scheduler is removed whatever the others have")           \
+    X(OVERLOOKED, "overlooked", "payloads that are named before a store is complete are ignored")  \
     X(OUTPUT_FAILS, "output-fails", "an attempt whose output must wait has failed")                \
     X(BACKUP_LETS_GO, "backup-lets-go", "payloads are deleted that a backup still reads")          \
     X(OLD_BACKUP, "old-backup", "the scheduler that is the furthest behind makes the backup")      \

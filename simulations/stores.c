@@ -44,6 +44,12 @@ static bool env_settled(void *data)
     return (now.leader || now.leader_id != 0) && now.applied_index >= last;
 }
 
+static uint64_t env_index(void *data)
+{
+    const struct store *st = data;
+    return core_catalog(st->scheduler->core)->index;
+}
+
 static size_t env_majority(void *data)
 {
     const struct store *st = data;
@@ -233,6 +239,7 @@ void store_start(struct store *st)
                                      .now_us = env_now_us,
                                      .leader = env_leader,
                                      .settled = env_settled,
+                                     .index = env_index,
                                      .majority = env_majority,
                                      .others = env_others,
                                      .peer_open = env_peer_open,
@@ -309,6 +316,13 @@ void store_applied(struct store *st, const struct command *cmd, struct status ap
 {
     void (*ended)(struct payloads *, const struct digest *) =
         status_is_ok(applied) ? payloads_named : payloads_refused;
+    if (st->scheduler->world->bug == SIMULATION_BUG_OVERLOOKED) {
+        struct member_report r = {.complete_index = 1};
+        payloads_report(st->payloads, &r);
+        if (r.complete_index == 0) {
+            return;
+        }
+    }
     if (cmd->type == COMMAND_SPAWN) {
         ended(st->payloads, &cmd->command_spawn.payload_ref);
     } else if (cmd->type == COMMAND_FINISH) {
@@ -335,31 +349,16 @@ bool store_lost(struct store *st, const struct digest *payload)
     return payloads_lost(st->payloads, payload);
 }
 
-/* ---- The disk ---- */
-
-struct lookout {
-    const struct store *store;
-    bool lacks;
-};
-
-static void look_for(void *data, const struct digest *payload)
+void store_report(const struct store *st, struct member_report *r)
 {
-    struct lookout *l = data;
-    l->lacks = l->lacks || store_find(l->store, payload) == NULL;
+    payloads_report(st->payloads, r);
 }
 
-bool stores_whole_without(const struct world *w, const struct scheduler *leader,
-                          const struct scheduler *without)
+/* ---- The disk ---- */
+
+void store_erase(struct store *st)
 {
-    struct lookout l = {.lacks = false};
-    for (uint32_t i = 0; i < w->schedulers->count; i++) {
-        const struct scheduler *s = &w->schedulers->each[i];
-        l.store = s->store;
-        if (s != without && s->core != NULL && s->store != NULL) {
-            core_payloads(leader->core, look_for, &l);
-        }
-    }
-    return !l.lacks;
+    payload_disk_erase(st->disk);
 }
 
 const struct buffer *store_find(const struct store *st, const struct digest *payload)

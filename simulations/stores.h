@@ -27,11 +27,11 @@ void store_restored(struct store *st);
 void store_dropped(struct store *st, const struct digest *payload);
 /* As payloads_lost. */
 bool store_lost(struct store *st, const struct digest *payload);
+/* As payloads_report. */
+void store_report(const struct store *st, struct member_report *r);
 
-/* Do all other members have what the leader's state names? */
-bool stores_whole_without(const struct world *w, const struct scheduler *leader,
-                          const struct scheduler *without);
-
+/* Deletes all files of a scheduler that is down. */
+void store_erase(struct store *st);
 /* Whole on this scheduler's disk; NULL: anything else. */
 const struct buffer *store_find(const struct store *st, const struct digest *payload);
 /* Calls fn with what each file holds. */

@@ -60,6 +60,7 @@ struct scenario {
     bool upgrade; /* from version 1 */
     /* Some functions' payloads stay outside the log. */
     bool payloads, backup;
+    bool slow_stores; /* Some operations of the payload stores take as long as a large listing. */
     uint32_t power_failures, full_stores, harmed_stores;
     bool releases;   /* broken revisions and drains, one after another */
     bool keepers;    /* keepers.h */

@@ -1,8 +1,10 @@
 # What instances are made of: code and images on this node.
 skep_library(agent_artifact
   SOURCES
+    code_repair.c
     code_store.c
     disk_encryption.c
+    disk_probe.c
     ephemeral_fs.c
     image_fetch.c
     image_file.c
@@ -10,4 +12,4 @@ skep_library(agent_artifact
     image_store.c
     loop_device.c
     vault.c
-  LINK skep_config skep_function_files skep_store skep_proto skep_common PkgConfig::libuv PkgConfig::openssl)
+  LINK agent_disk skep_config skep_function_files skep_store skep_proto skep_common PkgConfig::libuv PkgConfig::openssl)

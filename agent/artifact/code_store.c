@@ -1,7 +1,9 @@
 #include "agent/artifact/code_store.h"
 
+#include "agent/artifact/code_repair.h"
 #include "agent/artifact/ephemeral_fs.h"
 #include "common/check.h"
+#include "common/clock.h"
 #include "common/function/package.h"
 #include "common/log.h"
 #include "common/mem.h"
@@ -9,7 +11,9 @@
 
 #include <dirent.h>
 #include <errno.h>
+#include <fts.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -31,6 +35,9 @@ struct revision {
     struct code_store *code;
     enum revision_state state;
     uint32_t refs;
+    struct disk_use use;
+    uint64_t bytes; /* of the unpacked files */
+    bool paused;    /* the fetch waits for disk space */
     struct code_store_wait *waits;
     struct digest *chunks;
     uint32_t chunks_count;
@@ -44,7 +51,10 @@ struct revision {
     bool damaged;     /* a chunk was not what it should be */
     uint64_t number;  /* of this fetch: answers to older ones are dropped */
     struct status failed;
+    uint8_t tries[CHUNKS_MAX]; /* the requests for each chunk in this fetch */
     char message[ERRMSG_BYTES_MAX];
+    bool doubted;         /* Its files are verified before the next start. */
+    uint64_t verified_ms; /* Unix time */
     UT_hash_handle hh;
 };
 
@@ -57,6 +67,7 @@ struct work {
     struct status status;
     struct errmsg msg;
     struct buffer data; /* PUT: the chunk */
+    uint64_t bytes;     /* UNPACK: of the unpacked files */
 };
 
 struct code_store {
@@ -69,7 +80,12 @@ struct code_store {
     bool moved; /* out of `data` */
     char folder[CODE_STORE_PATH_BYTES_MAX];
     struct revision *revisions; /* oldest first */
-    uint32_t unused;            /* HERE without references */
+    struct disk_budget *budget;
+    _Atomic uint64_t chunk_bytes; /* of the store, which the loop reads without the lock */
+    /* A sweep deletes the chunks that no running fetch needs. */
+    uv_work_t sweep;
+    struct buffer sweep_spares; /* of digests */
+    bool sweeping, sweep_due;
     uint32_t works;
     uint64_t number_last;
     bool closing;
@@ -77,7 +93,8 @@ struct code_store {
 
 enum {
     TICKET_INDEX_BITS = 16,
-    FETCHES_MAX = 3 /* of one revision, until its chunks are all here */
+    TIMEOUT_TRIES = 6, /* A timeout counts as so many more tries, since it takes long. */
+    FETCHES_MAX = 3    /* of one revision, until its chunks are all here */
 };
 static_assert(CHUNKS_MAX < 1 << TICKET_INDEX_BITS, "a ticket holds a chunk's index");
 
@@ -105,6 +122,7 @@ static struct revision *revision_new(struct code_store *c, const struct digest *
         return NULL;
     }
     *r = (struct revision){.id = *id, .code = c, .state = state, .failed = status_ok()};
+    r->doubted = state == REVISION_HERE; /* An earlier agent process unpacked it. */
     HASH_ADD(hh, c->revisions, id, sizeof r->id, r);
     if (r->hh.tbl == NULL) {
         mem_free(r);
@@ -131,7 +149,6 @@ static void revisions_free(struct code_store *c)
         r->waits = NULL;
         revision_free(r);
     }
-    c->unused = 0;
 }
 
 static void free_all(struct code_store *c)
@@ -153,6 +170,19 @@ static bool keep_of_revision(void *data, const struct digest *digest)
         }
     }
     return false;
+}
+
+/* Creates the directory of the chunks again if somebody has deleted it. */
+static void chunks_reopen(struct code_store *c)
+{
+    char path[CODE_STORE_PATH_BYTES_MAX + 16];
+    struct chunk_store *store;
+    (void)snprintf(path, sizeof path, "%s/../chunks", c->folder);
+    if (access(path, F_OK) != 0 &&
+        status_is_ok(chunk_store_open(&store, path, c->chunk_bytes_max, NULL))) {
+        chunk_store_close(c->store);
+        c->store = store;
+    }
 }
 
 /* Where one chunk was damaged others may be: all are read then, which removes those that are. */
@@ -198,6 +228,50 @@ static void work_put(struct work *w)
     }
 }
 
+/* Many small files take much more space than their archive. */
+static uint64_t directory_bytes(char *path)
+{
+    char *const paths[] = {path, NULL};
+    uint64_t bytes = 0;
+    FTS *tree = fts_open(paths, FTS_PHYSICAL | FTS_NOCHDIR, NULL);
+    if (tree == NULL) {
+        return 0;
+    }
+    for (const FTSENT *e = fts_read(tree); e != NULL; e = fts_read(tree)) {
+        if (e->fts_info == FTS_F || e->fts_info == FTS_D || e->fts_info == FTS_SL) {
+            bytes += (uint64_t)e->fts_statp->st_blocks * S_BLKSIZE;
+        }
+    }
+    (void)fts_close(tree);
+    return bytes;
+}
+
+static int by_digest(const void *a, const void *b)
+{
+    return digest_compare(a, b);
+}
+
+static bool is_spared(void *data, const struct digest *digest)
+{
+    const struct buffer *spares = data;
+    return spares->size > 0 && bsearch(digest, spares->data, spares->size / sizeof *digest,
+                                       sizeof *digest, by_digest) != NULL;
+}
+
+static void on_sweep(uv_work_t *work)
+{
+    struct code_store *c = work->data;
+    struct buffer *spares = &c->sweep_spares;
+    if (spares->size > 0) {
+        qsort(spares->data, spares->size / DIGEST_BYTES, DIGEST_BYTES, by_digest);
+    }
+    uv_mutex_lock(&c->store_lock);
+    /* Chunks that remain are listed as idle, and evicted later. */
+    (void)!status_is_ok(chunk_store_collect(c->store, is_spared, spares, NULL, NULL));
+    c->chunk_bytes = chunk_store_bytes(c->store);
+    uv_mutex_unlock(&c->store_lock);
+}
+
 static void work_unpack(struct work *w)
 {
     char folder[CODE_STORE_PATH_BYTES_MAX];
@@ -205,8 +279,9 @@ static void work_unpack(struct work *w)
     struct chunk_reader reader = {.store = w->code->store,
                                   .digests = w->revision->chunks,
                                   .count = w->revision->chunks_count};
-    w->status = package_unpack(chunk_reader_read, &reader, folder, &w->msg);
+    w->status = code_repair_unpack(chunk_reader_read, &reader, folder, &w->msg);
     buffer_close(&reader.buffer);
+    w->bytes = directory_bytes(folder);
 }
 
 static void on_work(uv_work_t *work)
@@ -228,12 +303,14 @@ static void on_work(uv_work_t *work)
     }
     uv_mutex_lock(&w->code->store_lock);
     if (w->kind == WORK_SCAN) {
+        chunks_reopen(w->code);
         work_scan(w);
     } else if (w->kind == WORK_PUT) {
         work_put(w);
     } else {
         work_unpack(w);
     }
+    w->code->chunk_bytes = chunk_store_bytes(w->code->store);
     uv_mutex_unlock(&w->code->store_lock);
 }
 
@@ -262,7 +339,38 @@ static struct status work_start(struct revision *r, enum work_kind kind, uint32_
     return status_ok();
 }
 
-static void collect_unused(struct code_store *c);
+static void sweep_start(struct code_store *c);
+
+static void on_swept(uv_work_t *work, int status)
+{
+    struct code_store *c = work->data;
+    (void)status;
+    buffer_close(&c->sweep_spares);
+    c->sweeping = false;
+    if (--c->works == 0 && c->closing) {
+        free_all(c);
+    } else if (c->sweep_due && !c->closing) {
+        sweep_start(c);
+    }
+}
+
+static void sweep_start(struct code_store *c)
+{
+    c->sweep_due = c->sweeping;
+    if (c->sweeping) {
+        return;
+    }
+    for (const struct revision *r = c->revisions; r != NULL; r = r->hh.next) {
+        if (r->chunks != NULL) { /* Without memory, the fetch asks for its chunks again. */
+            (void)!status_is_ok(
+                buffer_append(&c->sweep_spares, r->chunks, r->chunks_count * sizeof *r->chunks));
+        }
+    }
+    c->sweeping = true;
+    c->works++;
+    c->sweep.data = c;
+    CHECK(uv_queue_work(c->loop, &c->sweep, on_sweep, on_swept) == 0);
+}
 
 /* Tells all who wait. Each holds the revision when it is there. */
 static void tell(struct revision *r, struct status s, const char *message)
@@ -288,6 +396,9 @@ static void fetch_fail(struct revision *r, struct status s, const char *message)
 static void revision_here(struct revision *r)
 {
     struct code_store *c = r->code;
+    const uint64_t now_ms = clock_unix_ms(clock_real());
+    r->verified_ms = now_ms > r->verified_ms ? now_ms : r->verified_ms;
+    r->doubted = false;
     r->state = REVISION_HERE;
     r->repeats = 0;
     r->damaged = false;
@@ -301,33 +412,47 @@ static void revision_here(struct revision *r)
         waiting++;
     }
     r->refs += waiting;
-    if (r->refs == 0) {
-        c->unused++;
-    }
     tell(r, status_ok(), "");
-    collect_unused(c);
+    sweep_start(c);
+}
+
+/* The leader comes first: code is small, and a follower may not have a new revision yet. */
+static void chunk_ask(struct revision *r, uint32_t index)
+{
+    const struct code_store_env *env = &r->code->env;
+    const uint64_t ticket = CODE_STORE_TICKET | r->number << TICKET_INDEX_BITS | index;
+    const struct status s = env->ask(env->data, &r->chunks[index], ticket, ++r->tries[index]);
+    if (status_is_ok(s)) {
+        r->asked++;
+    } else {
+        fetch_fail(r, s, "no scheduler to fetch the code from");
+    }
+}
+
+static void chunk_ask_again(struct revision *r, uint32_t index, struct status why,
+                            const char *message)
+{
+    r->tries[index] = (uint8_t)(r->tries[index] + (why.code == STATUS_TIMEOUT ? TIMEOUT_TRIES : 0));
+    if (status_is_ok(r->failed) && r->tries[index] < CODE_STORE_TRIES_MAX) {
+        chunk_ask(r, index);
+    } else {
+        fetch_fail(r, why, message);
+    }
 }
 
 static void ask_more(struct revision *r)
 {
-    struct code_store *c = r->code;
     while (status_is_ok(r->failed) && r->asked + r->storing < CODE_STORE_WINDOW &&
            r->next < r->chunks_count) {
         uint32_t index = r->next++;
-        if (!r->missing[index]) {
-            continue;
+        if (r->missing[index]) {
+            r->tries[index] = 0;
+            chunk_ask(r, index);
         }
-        uint64_t ticket = r->number << TICKET_INDEX_BITS | index;
-        struct status s = c->env.ask(c->env.data, &r->chunks[index], ticket);
-        if (!status_is_ok(s)) {
-            fetch_fail(r, s, "no leader to fetch the code from");
-            return;
-        }
-        r->asked++;
     }
 }
 
-/* Its folder was lost, and instances go on with what they have of it: the next one asks again. */
+/* Its files are lost or unverified. Instances keep what they have; the next start tries again. */
 static void fetch_give_up(struct revision *r)
 {
     mem_free(r->chunks);
@@ -340,12 +465,26 @@ static void fetch_give_up(struct revision *r)
     r->state = REVISION_HERE;
 }
 
+static bool is_lost(const struct revision *r);
+
 /* Goes on with a fetch; frees r when it has failed. Last touch. */
 static void fetch_next(struct revision *r)
 {
+    r->paused = status_is_ok(r->failed) && r->next == 0 &&
+                disk_budget_must_wait(r->code->budget, STORED_CODE);
+    if (r->paused) {
+        return;
+    }
     ask_more(r);
     if (!status_is_ok(r->failed)) {
         if (r->works > 0) {
+            return;
+        }
+        if (r->doubted && r->failed.code == STATUS_NOT_FOUND && !is_lost(r)) {
+            /* The schedulers have lost the code, so this copy is the best that is left. */
+            LOG_WARN("cannot verify unpacked code", LOG_STR("why", r->message));
+            fetch_give_up(r);
+            revision_here(r);
             return;
         }
         struct status failed = r->failed;
@@ -354,7 +493,7 @@ static void fetch_next(struct revision *r)
         struct code_store_wait *waits = r->waits;
         r->waits = NULL;
         struct revision told = {.waits = waits};
-        if (r->refs > 0) {
+        if (r->refs > 0 || r->doubted) {
             fetch_give_up(r);
         } else {
             revision_free(r);
@@ -390,6 +529,7 @@ static void removed(struct revision *r, const struct work *w)
     if (!status_is_ok(w->status)) {
         LOG_WARN("cannot remove unused code", LOG_STR("why", w->msg.text));
     }
+    r->bytes = 0;
     if (r->waits != NULL) {
         fetch_start(r);
         return;
@@ -419,16 +559,20 @@ static void on_work_done(uv_work_t *work, int status)
         }
     } else if (w->kind == WORK_REMOVE) {
         removed(r, w);
+    } else if (w->kind == WORK_PUT && w->status.code == STATUS_CORRUPT) {
+        r->storing--;
+        chunk_ask_again(r, w->index, w->status, w->msg.text);
+        fetch_next(r);
     } else if (is_to_repeat(r, w)) {
         r->repeats++;
         r->damaged |= w->status.code == STATUS_CORRUPT;
         fetch_start(r);
-    } else if (!status_is_ok(w->status) &&
-               !(w->kind == WORK_UNPACK && w->status.code == STATUS_EXISTS)) {
+    } else if (!status_is_ok(w->status)) {
         r->storing -= w->kind == WORK_PUT;
         fetch_fail(r, w->status, w->msg.text);
         fetch_next(r);
     } else if (w->kind == WORK_UNPACK) {
+        r->bytes = w->bytes;
         revision_here(r);
     } else {
         r->storing -= w->kind == WORK_PUT;
@@ -441,7 +585,7 @@ static void on_work_done(uv_work_t *work, int status)
 void code_store_chunk(struct code_store *c, uint64_t ticket, struct status status,
                       struct bytes data, const char *message)
 {
-    uint64_t number = ticket >> TICKET_INDEX_BITS;
+    uint64_t number = (ticket & ~CODE_STORE_TICKET) >> TICKET_INDEX_BITS;
     uint32_t index = (uint32_t)(ticket & ((1 << TICKET_INDEX_BITS) - 1));
     struct revision *r = c->revisions;
     while (r != NULL && (r->state != REVISION_FETCHING || r->number != number)) {
@@ -452,7 +596,7 @@ void code_store_chunk(struct code_store *c, uint64_t ticket, struct status statu
     }
     r->asked--;
     if (!status_is_ok(status)) {
-        fetch_fail(r, status, message);
+        chunk_ask_again(r, index, status, message);
     } else if (status_is_ok(r->failed)) {
         struct status s = work_start(r, WORK_PUT, index, data);
         if (status_is_ok(s)) {
@@ -464,25 +608,103 @@ void code_store_chunk(struct code_store *c, uint64_t ticket, struct status statu
     fetch_next(r);
 }
 
-/* Removes the oldest revisions that nobody holds, beyond the number kept. */
-static void collect_unused(struct code_store *c)
+/* ---- The disk budget ---- */
+
+static struct disk_item item_of(struct revision *r)
 {
-    struct revision *r;
-    struct revision *tmp;
-    HASH_ITER(hh, c->revisions, r, tmp) {
-        if (c->unused <= CODE_STORE_UNUSED_MAX) {
-            return;
-        }
-        if (r->state != REVISION_HERE || r->refs > 0) {
-            continue;
-        }
-        if (!status_is_ok(work_start(r, WORK_REMOVE, 0, (struct bytes){0}))) {
-            return;
-        }
-        r->state = REVISION_REMOVING;
-        c->unused--;
+    struct disk_item item = {.kind = STORED_CODE,
+                             .id = r->id,
+                             .record = r,
+                             .use = &r->use,
+                             .bytes = r->bytes,
+                             .capped_bytes = r->bytes,
+                             .in_use = r->refs > 0,
+                             .leaving = r->state == REVISION_REMOVING && r->waits == NULL};
+    if (r->state == REVISION_FETCHING || r->waits != NULL) {
+        /* A fetch needs space for the chunks that it lacks, and for the unpacked files. */
+        const uint32_t asked = r->state == REVISION_FETCHING ? r->next : 0;
+        const uint64_t more = ((uint64_t)r->chunks_count * 2 - asked) * CHUNK_BYTES;
+        item.in_use = true;
+        item.bytes += more;
+        item.pending_bytes = r->unpacking ? 0 : more;
+    }
+    return item;
+}
+
+static void budget_list(void *data, struct disk_listing *out)
+{
+    struct code_store *c = data;
+    struct disk_item chunks = {.kind = STORED_CODE, .bytes = c->chunk_bytes, .unnamed = true};
+    out->directory = c->moved ? c->data : c->folder;
+    out->bytes_max = c->chunk_bytes_max;
+    out->count_max = CODE_STORE_UNUSED_MAX;
+    for (struct revision *r = c->revisions; r != NULL; r = r->hh.next) {
+        const struct disk_item item = item_of(r);
+        chunks.in_use = chunks.in_use || r->state == REVISION_FETCHING;
+        out->count_max += item.in_use;
+        disk_listing_add(out, item);
+    }
+    /* The chunks of a failed fetch stay for its next try, unless their space is needed. */
+    if (chunks.bytes > 0) {
+        chunks.leaving = c->sweeping && !chunks.in_use;
+        out->count_max += !chunks.leaving;
+        disk_listing_add(out, chunks);
     }
 }
+
+static void budget_evict(void *data, const struct disk_item *item)
+{
+    struct revision *r = item->record;
+    if (r == NULL) {
+        sweep_start(data);
+    } else if (status_is_ok(work_start(r, WORK_REMOVE, 0, (struct bytes){0}))) {
+        r->state = REVISION_REMOVING;
+    }
+}
+
+static void budget_resume(void *data)
+{
+    struct code_store *c = data;
+    struct revision *r, *next;
+    HASH_ITER(hh, c->revisions, r, next) {
+        if (r->paused) {
+            fetch_next(r);
+        }
+    }
+}
+
+void code_store_use_budget(struct code_store *c, struct disk_budget *budget)
+{
+    c->budget = budget;
+    disk_budget_attach(budget, STORED_CODE,
+                       (struct disk_store){c, budget_list, budget_evict, budget_resume});
+}
+
+/* Admits a fetch of so many chunks, or with 0, the use of a stored revision. r may be NULL. */
+static struct status budget_admit(struct code_store *c, struct revision *r, size_t chunks,
+                                  const char *function, struct errmsg *msg)
+{
+    const uint64_t bytes = (uint64_t)chunks * CHUNK_BYTES;
+    const struct disk_request request = {STORED_CODE, function, 2 * bytes, r == NULL ? bytes : 0};
+    if (r == NULL) {
+        return disk_budget_admit(c->budget, &request, msg);
+    }
+    disk_use_note(&r->use, function);
+    if (r->state == REVISION_FETCHING || r->waits != NULL || (r->refs > 0 && chunks == 0)) {
+        return status_ok();
+    }
+    r->refs++;
+    const struct status s = disk_budget_admit(c->budget, &request, msg);
+    r->refs--;
+    /* A verification needs space beside the old files. Without them, the next start may fit. */
+    if (!status_is_ok(s) && chunks > 0 && r->refs == 0 && r->state == REVISION_HERE) {
+        const struct disk_item item = item_of(r);
+        disk_budget_evict(c->budget, &item);
+    }
+    return s;
+}
+
+/* ---- Holding ---- */
 
 /* Remembers what the revision is made of, for the fetch. */
 static struct status chunks_keep(struct revision *r, struct bytes chunks)
@@ -523,9 +745,10 @@ struct status code_store_get(struct code_store *c, const struct digest *revision
         return status_fail(msg, STATUS_INVALID, "code: the list of chunks is malformed");
     }
     struct revision *r = revision_find(c, revision);
-    bool lost = r != NULL && r->state == REVISION_HERE && is_lost(r);
-    if (r != NULL && r->state == REVISION_HERE && !lost) {
-        c->unused -= r->refs == 0;
+    bool lost = r != NULL && r->state == REVISION_HERE && (r->doubted || is_lost(r));
+    const bool stored = r != NULL && r->state == REVISION_HERE && !lost;
+    TRY(budget_admit(c, r, stored ? 0 : chunks.size / DIGEST_BYTES, wait->function, msg));
+    if (stored) {
         r->refs++;
         *here = true;
         return status_ok();
@@ -545,6 +768,7 @@ struct status code_store_get(struct code_store *c, const struct digest *revision
         if (r == NULL) {
             return status_fail(msg, STATUS_NOMEM, "code: out of memory");
         }
+        disk_use_note(&r->use, wait->function);
     }
     struct status s = r->chunks == NULL ? chunks_keep(r, chunks) : status_ok();
     if (status_is_ok(s) && (fresh || lost)) {
@@ -552,7 +776,6 @@ struct status code_store_get(struct code_store *c, const struct digest *revision
     }
     if (status_is_ok(s) && (fresh || lost)) {
         r->number = ++c->number_last;
-        c->unused -= lost && r->refs == 0;
         r->state = REVISION_FETCHING;
         r->next = 0;
         r->unpacking = false;
@@ -566,6 +789,15 @@ struct status code_store_get(struct code_store *c, const struct digest *revision
     DL_APPEND(r->waits, wait); /* of a revision being removed: fetched anew after that */
     *here = false;
     return status_ok();
+}
+
+void code_store_doubt(struct code_store *c, const struct digest *revision, uint64_t since_ms)
+{
+    struct revision *r = revision_find(c, revision);
+    if (r != NULL && r->state == REVISION_HERE && r->verified_ms < since_ms) {
+        r->doubted = true;
+        r->verified_ms = since_ms; /* The leader's clock may be ahead of the node's. */
+    }
 }
 
 struct fetch_progress code_store_progress(const struct code_store *c, const struct digest *revision)
@@ -595,7 +827,6 @@ struct status code_store_hold(struct code_store *c, const struct digest *revisio
         return status_of(STATUS_NOT_FOUND);
     }
     CHECK(r->state == REVISION_HERE);
-    c->unused -= r->refs == 0;
     r->refs++;
     return status_ok();
 }
@@ -608,10 +839,21 @@ void code_store_put(struct code_store *c, const struct digest *revision)
     }
     CHECK(r->refs > 0);
     r->refs--;
-    if (r->refs == 0 && r->state == REVISION_HERE) {
-        c->unused++;
-        collect_unused(c);
+}
+
+static struct status revision_adopt(struct code_store *c, const struct digest *id,
+                                    struct errmsg *msg)
+{
+    char path[CODE_STORE_PATH_BYTES_MAX];
+    struct stat st;
+    struct revision *r = revision_new(c, id, REVISION_HERE);
+    if (r == NULL) {
+        return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
+    code_store_folder(c, id, path);
+    r->bytes = directory_bytes(path);
+    r->use.used_ms = stat(path, &st) == 0 ? (uint64_t)st.st_ctime * 1000 : 0;
+    return status_ok();
 }
 
 /* Takes the complete revisions of the folder in; removes what a crash left. */
@@ -630,10 +872,7 @@ static struct status scan_folder(struct code_store *c, struct errmsg *msg)
         }
         if (status_is_ok(digest_parse(e->d_name, &id, NULL)) &&
             HASH_COUNT(c->revisions) < CODE_STORE_REVISIONS_MAX) {
-            if (revision_new(c, &id, REVISION_HERE) == NULL) {
-                s = status_fail(msg, STATUS_NOMEM, "out of memory");
-            }
-            c->unused++;
+            s = revision_adopt(c, &id, msg);
             continue;
         }
         char path[CODE_STORE_PATH_BYTES_MAX + NAME_MAX + 2];
@@ -663,6 +902,7 @@ static struct status folders_open(struct code_store *c, const char *directory, s
     TRY(chunk_store_open(&store, chunks, c->chunk_bytes_max, msg));
     chunk_store_close(c->store);
     c->store = store;
+    c->chunk_bytes = chunk_store_bytes(store);
     memcpy(c->folder, code, sizeof code);
     return status_ok();
 }
@@ -678,7 +918,7 @@ bool code_store_is_idle(const struct code_store *c)
 
 struct status code_store_move(struct code_store *c, const char *directory, struct errmsg *msg)
 {
-    CHECK(code_store_is_idle(c) && !c->moved);
+    CHECK(code_store_is_idle(c));
     TRY(folders_open(c, directory, msg));
     c->moved = true;
     revisions_free(c);

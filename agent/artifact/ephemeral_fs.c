@@ -4,6 +4,7 @@
 #include "common/child_spawn.h"
 #include "common/cleanup.h"
 #include "common/mem.h"
+#include "common/store/disk_space.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -24,8 +25,6 @@
 #define FEATURES                                                                                   \
     "none,encrypt,ext_attr,filetype,extent,dir_index,dir_nlink,flex_bg,sparse_super,"              \
     "sparse_super2,large_file,huge_file,extra_isize,metadata_csum,64bit"
-
-enum { MARGIN_BYTES = 64 << 20 };
 
 static struct status fail(const char *step, int error, struct errmsg *msg)
 {
@@ -158,7 +157,7 @@ struct status ephemeral_fs_room(const char *directory, uint64_t bytes, struct er
 {
     struct statvfs disk;
     if (statvfs(directory, &disk) == 0 &&
-        (uint64_t)disk.f_bavail * disk.f_frsize < bytes + MARGIN_BYTES) {
+        (uint64_t)disk.f_bavail * disk.f_frsize < bytes + DISK_RESERVE_BYTES) {
         return status_fail(msg, STATUS_LIMIT, "%s: %s", directory, strerror(ENOSPC));
     }
     return status_ok();

@@ -19,8 +19,8 @@
  * with the reason. */
 NODISCARD struct status ephemeral_fs_make(const char *directory, int *mount_fd, struct errmsg *msg);
 
-/* Checks that the disk of `directory` has that many bytes free, and a margin. The filesystem's own
- * figures do not tell, because its file is sparse. LIMIT. */
+/* Checks that the disk of `directory` has that many bytes free, and the reserve. The filesystem's
+ * own figures do not tell, because its file is sparse. LIMIT. */
 NODISCARD struct status ephemeral_fs_room(const char *directory, uint64_t bytes,
                                           struct errmsg *msg);
 

@@ -233,7 +233,9 @@ static void ask(struct image_fetch *f, uint32_t index)
     if (list || !f->chunks[index].of_agent) {
         const struct digest *d =
             list ? &f->lists[index - TICKET_LISTS] : &f->map.chunks[index].digest;
-        const struct status s = env->ask(env->data, d, ticket, f->turn);
+        /* A whole window fails at a scheduler that lacks the image, and goes to the leader. */
+        const uint32_t turn = f->turn > 0 && f->turn <= IMAGE_STORE_WINDOW ? 1 : f->turn;
+        const struct status s = env->ask(env->data, d, ticket, turn);
         if (!status_is_ok(s)) {
             fail(f, s, "no scheduler to fetch it from");
         }
@@ -402,6 +404,11 @@ static bool question_close(struct image_fetch *f, uint32_t index)
     f->chunks[index].state = CHUNK_WRITING;
     f->asked--;
     return true;
+}
+
+bool image_fetch_has_space(const struct image_fetch *f)
+{
+    return f->prepared || f->running[WORK_PREPARE] > 0;
 }
 
 uint64_t image_fetch_number(uint64_t ticket)

@@ -41,5 +41,7 @@ void image_fetch_answer(struct image_fetch *f, uint64_t ticket, struct status st
                         struct bytes data, const char *message);
 /* Grows as long as any step of the fetch gets on. */
 uint64_t image_fetch_done_bytes(const struct image_fetch *f);
+/* Whether the fetch has allocated its disk space, or is doing so. */
+bool image_fetch_has_space(const struct image_fetch *f);
 
 #endif

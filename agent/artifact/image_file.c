@@ -48,21 +48,6 @@ static int file_open(const char *folder, const struct digest *image, const char 
     return open(path, flags | O_NOFOLLOW | O_CLOEXEC);
 }
 
-static void evicted_remove(const char *folder)
-{
-    DIR *dir = opendir(folder);
-    if (dir == NULL) {
-        return;
-    }
-    for (const struct dirent *e = readdir(dir); e != NULL; e = readdir(dir)) {
-        struct digest image;
-        if (image_file_name_is(e->d_name, "gone", &image)) {
-            (void)unlinkat(dirfd(dir), e->d_name, 0);
-        }
-    }
-    (void)closedir(dir);
-}
-
 struct status image_file_prepare(const char *folder, const struct digest *image, uint64_t bytes,
                                  bool *resumed, struct errmsg *msg)
 {
@@ -70,7 +55,6 @@ struct status image_file_prepare(const char *folder, const struct digest *image,
     char whole[IMAGE_FILE_PATH_BYTES];
     image_file_path(folder, image, "part", part);
     image_file_path(folder, image, "erofs", whole);
-    evicted_remove(folder);
     (void)rename(whole, part);
     AUTO_CLOSE int fd = open(part, O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
     struct stat st;
@@ -222,14 +206,12 @@ struct status image_file_finish(const char *folder, const struct digest *image,
 
 void image_file_evict(const char *folder, const struct digest *image)
 {
-    char path[IMAGE_FILE_PATH_BYTES], gone[IMAGE_FILE_PATH_BYTES];
-    image_file_path(folder, image, "gone", gone);
-    image_file_path(folder, image, "erofs", path);
-    (void)rename(path, gone);
-    image_file_path(folder, image, "part", path);
-    (void)rename(path, gone);
-    image_file_path(folder, image, "chunks", path);
-    (void)unlink(path);
+    static const char *const suffixes[] = {"chunks", "erofs", "part"};
+    for (size_t k = 0; k < sizeof suffixes / sizeof suffixes[0]; k++) {
+        char path[IMAGE_FILE_PATH_BYTES];
+        image_file_path(folder, image, suffixes[k], path);
+        (void)unlink(path);
+    }
 }
 
 /* ---- The mount ---- */

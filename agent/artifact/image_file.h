@@ -3,7 +3,7 @@
  *     DATA/images/DIGEST.part     being fetched, or to be checked before it is used again
  *     DATA/images/DIGEST.erofs    complete, and checked before it got this name
  *     DATA/images/DIGEST.chunks   see image_sharing.h
- *     DATA/images/DIGEST.gone     evicted; the next fetch removes it
+ *     DATA/images/DIGEST.gone     evicted by an older agent; removed when the store opens
  *     DATA/images/DIGEST.mnt/     where it is mounted, read-only, nodev, nosuid; one mount an image
  *
  * Thread: any, blocking; no shared state. */
@@ -27,7 +27,7 @@ void image_file_path(const char *folder, const struct digest *image, const char 
 /* Whether a name in the folder is DIGEST.SUFFIX. */
 bool image_file_name_is(const char *name, const char *suffix, struct digest *image);
 
-/* Removes evicted files, and makes the part file of the given size, also out of a complete file.
+/* Makes the part file of the given size, also out of a complete file.
  * *resumed: there was such a file, which may have chunks. IO, LIMIT (the disk is full). */
 NODISCARD struct status image_file_prepare(const char *folder, const struct digest *image,
                                            uint64_t bytes, bool *resumed, struct errmsg *msg);
@@ -70,7 +70,7 @@ NODISCARD struct status image_file_mount(const char *folder, const struct digest
 NODISCARD struct status image_file_unmount(const char *folder, const struct digest *image,
                                            struct errmsg *msg);
 bool image_file_mounted(const char *folder, const struct digest *image);
-/* Marks the file, whole or part, for removal. Unlike a removal, this is quick for any size. */
+/* Removes the file, whole or part. */
 void image_file_evict(const char *folder, const struct digest *image);
 
 /* Unmounts all images below the data folder of an agent that has ended. IO for the first that could

@@ -12,7 +12,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <sys/statvfs.h>
+#include <unistd.h>
 
 #define HASH_NONFATAL_OOM 1
 #define uthash_malloc(size) mem_alloc(size)
@@ -20,17 +20,26 @@
 #include <uthash.h>
 #include <utlist.h>
 
-enum { SCRUB_SLICE_BYTES = 16 << 20, DISK_MARGIN_BYTES = 256 << 20 };
+enum { SCRUB_SLICE_BYTES = 16 << 20 };
 
 /* KEPT (a file, not mounted) -> FETCHING -> MOUNTING -> MOUNTED -> UNMOUNTING -> KEPT.
- * A complete file is not fetched. A failure leads back to KEPT. */
-enum image_state { IMAGE_KEPT, IMAGE_FETCHING, IMAGE_MOUNTING, IMAGE_MOUNTED, IMAGE_UNMOUNTING };
+ * A complete file is not fetched. A failure leads back to KEPT. A fetch that waits for disk space
+ * is PAUSED. An evicted image goes from KEPT to REMOVING. */
+enum image_state {
+    IMAGE_KEPT,
+    IMAGE_PAUSED,
+    IMAGE_FETCHING,
+    IMAGE_MOUNTING,
+    IMAGE_MOUNTED,
+    IMAGE_UNMOUNTING,
+    IMAGE_REMOVING
+};
 
 /* What is known of the file. An earlier agent's file is FOUND, and SCRUBBING from its first use,
  * unless it is so small that it is checked before its mount. */
 enum file_state { FILE_INCOMPLETE, FILE_FOUND, FILE_SCRUBBING, FILE_CHECKED, FILE_DAMAGED };
 
-enum work_kind { WORK_MOUNT, WORK_UNMOUNT, WORK_SCRUB };
+enum work_kind { WORK_MOUNT, WORK_UNMOUNT, WORK_SCRUB, WORK_REMOVE };
 
 struct image {
     struct digest id;
@@ -38,6 +47,8 @@ struct image {
     enum image_state state;
     enum file_state file;
     uint64_t bytes;
+    uint64_t removed_bytes; /* what the running removal frees */
+    struct disk_use use;
     uint32_t refs; /* A damaged image may be held while it is not mounted. */
     struct image_wait *waits;
     /* From the last start that waited for it; lists is empty before. */
@@ -69,8 +80,9 @@ struct image_store {
     const char *folder;
     char data_folder[IMAGE_STORE_PATH_BYTES], vault_folder[IMAGE_STORE_PATH_BYTES];
     uint64_t bytes_max;
-    struct image *images; /* the longest unused first */
-    uint32_t works;       /* on the pool, and fetches */
+    struct disk_budget *budget;
+    struct image *images;
+    uint32_t works; /* on the pool, and fetches */
     uint64_t number_last;
     struct image *scrubbed; /* a slice of it is on the pool */
     bool starting;
@@ -174,6 +186,10 @@ static void on_work(uv_work_t *work)
     case WORK_UNMOUNT:
         w->status = image_file_unmount(i->store->folder, &i->id, &w->msg);
         break;
+    case WORK_REMOVE:
+        image_file_evict(i->store->folder, &i->id);
+        w->status = status_ok();
+        break;
     case WORK_SCRUB:
         w->status = range_check(w, &i->scrub, i->scrubbed_bytes, i->scrub_bytes);
         break;
@@ -255,6 +271,10 @@ static struct status fetch_start(struct image *i, struct errmsg *msg)
 /* Mounts a complete file, and fetches any other. */
 static struct status provide(struct image *i, struct errmsg *msg)
 {
+    if (!is_complete(i) && disk_budget_must_wait(i->store->budget, STORED_IMAGE)) {
+        i->state = IMAGE_PAUSED;
+        return status_ok();
+    }
     if (!is_complete(i)) {
         return fetch_start(i, msg);
     }
@@ -433,6 +453,8 @@ static void on_work_done(uv_work_t *work, int status)
         slice_ended(i, &w);
     } else if (w.kind == WORK_MOUNT) {
         mount_ended(i, &w);
+    } else if (w.kind == WORK_REMOVE && i->waits == NULL) {
+        image_free(i);
     } else {
         if (!status_is_ok(w.status)) {
             LOG_WARN("cannot unmount an image", LOG_STR("why", w.msg.text));
@@ -441,56 +463,115 @@ static void on_work_done(uv_work_t *work, int status)
     }
 }
 
-/* ---- Room ---- */
+/* ---- The disk budget ---- */
 
 static bool is_unused(const struct image *i)
 {
     return i->state == IMAGE_KEPT && i->refs == 0 && i != i->store->scrubbed;
 }
 
-/* How many bytes must go for so many more to fit the disk. */
-static uint64_t disk_excess(const struct image_store *s, uint64_t need)
+/* In the sparse vault, a part file without a fetch takes only the space that was written. */
+static uint64_t allocated_bytes(const struct image *i)
 {
-    struct statvfs disk;
-    if (statvfs(s->data_folder, &disk) != 0) {
+    const struct image_store *s = i->store;
+    char path[IMAGE_STORE_PATH_BYTES];
+    if (i->state == IMAGE_REMOVING) {
         return 0;
     }
-    const uint64_t free_bytes = (uint64_t)disk.f_bavail * disk.f_frsize;
-    return need + DISK_MARGIN_BYTES > free_bytes ? need + DISK_MARGIN_BYTES - free_bytes : 0;
+    if (i->file != FILE_INCOMPLETE || (i->fetch != NULL && image_fetch_has_space(i->fetch))) {
+        return i->bytes;
+    }
+    if (s->folder == s->vault_folder) {
+        const uint64_t written = image_file_part_written(s->folder, &i->id);
+        return written < i->bytes ? written : i->bytes;
+    }
+    image_file_path(s->folder, &i->id, "part", path);
+    return access(path, F_OK) == 0 ? i->bytes : 0;
 }
 
-/* Evicts unused images, the longest unused first, until the wanted image fits the quota, the table
- * and, if possible, the disk. own: what a failed fetch has left of that image; NULL: nothing. */
-static struct status room_make(struct image_store *s, const struct image *own, uint64_t need,
-                               struct errmsg *msg)
+static bool is_coming(const struct image *i)
 {
-    const unsigned count_max = IMAGE_STORE_IMAGES_MAX - (own == NULL);
-    uint64_t all = 0, unused = 0, evicted = 0;
-    struct image *i, *next;
-    for (i = s->images; i != NULL; i = i->hh.next) {
-        all += i != own ? i->bytes : 0;
-        unused += i != own && is_unused(i) ? i->bytes : 0;
-    }
-    if (all - unused + need > s->bytes_max) {
-        return status_fail(msg, STATUS_LIMIT,
-                           "image: %llu bytes do not fit beside the images in use; the agent's "
-                           "limits.images allows %llu",
-                           (unsigned long long)need, (unsigned long long)s->bytes_max);
-    }
-    const uint64_t excess = disk_excess(s, need);
-    HASH_ITER(hh, s->images, i, next) {
-        if (i != own && is_unused(i) &&
-            (all - evicted + need > s->bytes_max || evicted < excess ||
-             HASH_COUNT(s->images) > count_max)) {
-            evicted += i->bytes;
-            image_file_evict(s->folder, &i->id);
-            image_free(i);
+    return i->state == IMAGE_PAUSED || i->state == IMAGE_FETCHING || i->waits != NULL;
+}
+
+static void budget_list(void *data, struct disk_listing *out)
+{
+    struct image_store *s = data;
+    out->directory = s->folder == s->data_folder ? s->folder : out->directory;
+    out->bytes_max = s->bytes_max;
+    out->count_max = IMAGE_STORE_IMAGES_MAX - IMAGE_STORE_IMAGES_MAX / 8; /* Removals take time. */
+    for (struct image *i = s->images; i != NULL; i = i->hh.next) {
+        const uint64_t allocated = allocated_bytes(i), bytes = is_coming(i) ? i->bytes : allocated;
+        if (i->state == IMAGE_REMOVING) {
+            disk_listing_add(out, (struct disk_item){.kind = STORED_IMAGE,
+                                                     .bytes = i->removed_bytes,
+                                                     .leaving = true});
+        }
+        if (i->state != IMAGE_REMOVING || is_coming(i)) {
+            disk_listing_add(out, (struct disk_item){.kind = STORED_IMAGE,
+                                                     .id = i->id,
+                                                     .record = i,
+                                                     .use = &i->use,
+                                                     .bytes = bytes,
+                                                     .pending_bytes = bytes - allocated,
+                                                     .capped_bytes = bytes,
+                                                     .in_use = !is_unused(i)});
         }
     }
-    return HASH_COUNT(s->images) <= count_max
-               ? status_ok()
-               : status_fail(msg, STATUS_LIMIT, "image: the node already holds %d images",
-                             IMAGE_STORE_IMAGES_MAX);
+}
+
+static void budget_evict(void *data, const struct disk_item *item)
+{
+    const struct image_store *s = data;
+    struct image *i = item->record;
+    if (s->watcher.evicted != NULL) {
+        s->watcher.evicted(s->watcher.data, &i->id);
+    }
+    if (status_is_ok(work_start(i, WORK_REMOVE, 0))) {
+        i->state = IMAGE_REMOVING;
+        i->file = FILE_INCOMPLETE;
+        i->removed_bytes = item->bytes;
+    }
+}
+
+static void budget_resume(void *data)
+{
+    const struct image_store *s = data;
+    for (struct image *i = s->images; i != NULL; i = i->hh.next) {
+        if (i->state == IMAGE_PAUSED) {
+            kept(i);
+        }
+    }
+}
+
+void image_store_use_budget(struct image_store *s, struct disk_budget *budget)
+{
+    s->budget = budget;
+    disk_budget_attach(budget, STORED_IMAGE,
+                       (struct disk_store){s, budget_list, budget_evict, budget_resume});
+}
+
+/* The function that brings an image into use is charged for it. i is NULL for a new image. */
+static struct status budget_admit(struct image_store *s, struct image *i,
+                                  const struct image_wanted *w, struct errmsg *msg)
+{
+    const uint64_t allocated = i == NULL ? 0 : allocated_bytes(i);
+    const uint64_t bytes = w->lists.bytes > allocated ? w->lists.bytes - allocated : 0;
+    const struct disk_request request = {STORED_IMAGE, w->function, bytes, bytes};
+    if (i == NULL) {
+        return HASH_COUNT(s->images) < IMAGE_STORE_IMAGES_MAX
+                   ? disk_budget_admit(s->budget, &request, msg)
+                   : status_fail(msg, STATUS_LIMIT, "image: the node already holds %d images",
+                                 IMAGE_STORE_IMAGES_MAX);
+    }
+    if (is_coming(i)) {
+        return status_ok();
+    }
+    disk_use_note(&i->use, w->function);
+    i->refs++;
+    const struct status admitted = disk_budget_admit(s->budget, &request, msg);
+    i->refs--;
+    return admitted;
 }
 
 /* ---- Holding ---- */
@@ -536,18 +617,14 @@ struct status image_store_get(struct image_store *s, const struct image_wanted *
         scrub_want(i);
         return status_ok();
     }
-    if (i == NULL || (i->state == IMAGE_KEPT && i->file == FILE_INCOMPLETE)) {
-        TRY(room_make(s, i, w->lists.bytes, msg));
-    }
+    TRY(budget_admit(s, i, w, msg));
     if (i == NULL) {
         i = image_new(s, &w->digest, w->lists.bytes);
     }
     if (i == NULL || !status_is_ok(wanted_keep(i, w))) {
         return status_fail(msg, STATUS_NOMEM, "image: out of memory");
     }
-    HASH_DEL(s->images, i); /* Used last: behind all others. */
-    HASH_ADD(hh, s->images, id, sizeof i->id, i);
-    CHECK(i->hh.tbl != NULL);
+    disk_use_note(&i->use, is_coming(i) ? NULL : w->function);
     scrub_want(i);
     if (i->state == IMAGE_KEPT) {
         TRY(status_prefix(msg, provide(i, msg), "image"));
@@ -622,6 +699,10 @@ static struct status name_take(struct image_store *s, const char *name, struct e
     char path[IMAGE_STORE_PATH_BYTES];
     struct digest id;
     struct stat st;
+    if (image_file_name_is(name, "gone", &id)) {
+        image_file_path(s->folder, &id, "gone", path);
+        (void)unlink(path);
+    }
     const bool whole = image_file_name_is(name, "erofs", &id);
     if (!whole && !image_file_name_is(name, "part", &id)) {
         return status_ok();
@@ -634,6 +715,7 @@ static struct status name_take(struct image_store *s, const char *name, struct e
     if (i == NULL) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
+    i->use.used_ms = (uint64_t)st.st_mtime * 1000;
     i->file = whole ? FILE_FOUND : FILE_INCOMPLETE;
     i->state = whole && image_file_mounted(s->folder, &id) ? IMAGE_MOUNTED : IMAGE_KEPT;
     return status_ok();
@@ -670,10 +752,12 @@ bool image_store_is_idle(const struct image_store *s)
 void image_store_move(struct image_store *s, const char *directory)
 {
     struct errmsg msg = {.text = ""};
-    CHECK(image_store_is_idle(s) && s->folder == s->data_folder);
+    CHECK(image_store_is_idle(s));
     images_free(s);
-    (void)snprintf(s->vault_folder, sizeof s->vault_folder, "%s/images", directory);
-    s->folder = s->vault_folder;
+    if (s->folder == s->data_folder) {
+        (void)snprintf(s->vault_folder, sizeof s->vault_folder, "%s/images", directory);
+        s->folder = s->vault_folder;
+    }
     if (!status_is_ok(folder_scan(s, &msg))) {
         LOG_WARN("cannot read the image cache", LOG_STR("why", msg.text));
     }

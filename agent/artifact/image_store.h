@@ -2,8 +2,7 @@
  * mounted once, shared by all instances that hold them.
  *
  *     get: fetched (image_fetch.h) -> mounted -> all who wait are told
- *     the last one lets go -> unmounted; the file stays until room is needed (the one not used for
- *     longest goes first)
+ *     the last one lets go -> unmounted; the file stays until the disk budget evicts it
  *
  * A file that an earlier agent process left is mounted at once, or taken over as it is mounted,
  * and then scrubbed: read in the background and compared with its digest. If it is damaged, its
@@ -15,6 +14,7 @@
 #define AGENT_ARTIFACT_IMAGE_STORE_H
 
 #include "agent/artifact/fetch_progress.h"
+#include "agent/disk/disk_budget.h"
 #include "common/buffer.h"
 #include "common/function/image_ref.h"
 #include "common/ids.h"
@@ -37,8 +37,8 @@ struct image_store;
 
 struct image_env {
     void *data;
-    /* Asks a scheduler for one chunk; image_store_chunk answers it, later. turn: 0, or
-     * changes with each failed question; another scheduler each time. UNAVAILABLE without any. */
+    /* Asks a scheduler for one chunk; image_store_chunk answers it, later. turn selects the
+     * scheduler: 0 a follower, 1 the leader, and then each in turn. UNAVAILABLE without any. */
     struct status (*ask)(void *data, const struct digest *digest, uint64_t ticket, uint32_t turn);
     /* The same of another agent: source has its name and address. UNAVAILABLE: not now. */
     struct status (*ask_agent)(void *data, const struct pair *source,
@@ -58,21 +58,24 @@ struct image_wanted {
     struct digest digest;
     struct image_lists lists;
     const struct pair *source; /* an agent that has the image; NULL: none is known */
+    const char *function;      /* is charged for the space */
 };
 
-/* Opens DATA/images. bytes_max bounds the files together. IO, DENIED, LIMIT, NOMEM. */
+/* Opens DATA/images. bytes_max is the cap in the disk budget. IO, DENIED, LIMIT, NOMEM. */
 NODISCARD struct status image_store_open(struct image_store **out, uv_loop_t *loop,
                                          const char *data, uint64_t bytes_max,
                                          const struct image_env *env, struct errmsg *msg);
 /* Calls no more `done`; mounts stay, for the instances. The memory is freed once the work on the
  * pool has ended: run the loop until it is empty. NULL is fine. */
 void image_store_close(struct image_store *s);
+/* Lets the budget admit and evict images. */
+void image_store_use_budget(struct image_store *s, struct disk_budget *budget);
 
 /* Whether nothing is being fetched, mounted or unmounted. */
 bool image_store_is_idle(const struct image_store *s);
 /* Continues in the mounted vault's directory (vault.h), with the images that are there. The store
- * is idle, and moves once. It forgets the images in the data directory and all holds on them, and
- * leaves their files and mounts to the caller. */
+ * is idle, and the directory is the same each time. It forgets the images that it had and all holds
+ * on them, and leaves their files and mounts to the caller. */
 void image_store_move(struct image_store *s, const char *directory);
 
 /* Writes the path where the image is mounted. */
@@ -102,6 +105,8 @@ void image_store_settle(struct image_store *s);
 struct image_watcher {
     void *data;
     void (*damaged)(void *data, const struct digest *image);
+    /* Must release the copies of the image's mount, which keep its space. May be NULL. */
+    void (*evicted)(void *data, const struct digest *image);
 };
 void image_store_tick(struct image_store *s, bool starting, struct image_watcher watcher);
 /* Whether the image's file may still turn out to be damaged. */

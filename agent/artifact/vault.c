@@ -3,8 +3,10 @@
 #include "agent/artifact/disk_encryption.h"
 #include "agent/artifact/ephemeral_fs.h"
 #include "agent/artifact/loop_device.h"
+#include "common/buffer.h"
 #include "common/cleanup.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -64,18 +66,89 @@ void vault_close(struct vault *v)
     v->prepared_fd = -1;
 }
 
+static struct status attach(int mount_fd, const char *path, struct errmsg *msg)
+{
+    if ((mkdir(VAULTS, 0700) == 0 || errno == EEXIST) &&
+        (mkdir(path, 0700) == 0 || errno == EEXIST) &&
+        move_mount(mount_fd, "", AT_FDCWD, path, MOVE_MOUNT_F_EMPTY_PATH) == 0) {
+        return status_ok();
+    }
+    const struct status s = status_fail(msg, STATUS_IO, "mount %s: %s", path, strerror(errno));
+    (void)rmdir(path);
+    return s;
+}
+
 void vault_mount(struct vault *v)
 {
-    if (v->prepared_fd < 0) {
+    if (v->prepared_fd >= 0) {
+        v->mounted = status_is_ok(attach(v->prepared_fd, v->path, &v->why));
+        vault_close(v);
+    }
+}
+
+bool vault_lacks_filesystem(const struct vault *v)
+{
+    return !v->mounted && v->host_method == NULL && v->prepared_fd < 0;
+}
+
+/* A copy of a volume's mount, which keeps the volume and its key while the vault is replaced. */
+struct carried_mount {
+    int fd;
+    char path[VAULT_PATH_BYTES + NAME_MAX + 16];
+};
+
+/* The names come from DATA/volumes, because the damaged vault may be unreadable. */
+static void volumes_carry(const struct vault *v, struct buffer *out)
+{
+    char path[PATH_MAX];
+    (void)snprintf(path, sizeof path, "%s/volumes", v->data);
+    DIR *dir = opendir(path);
+    if (dir == NULL) {
         return;
     }
-    v->mounted = (mkdir(VAULTS, 0700) == 0 || errno == EEXIST) &&
-                 (mkdir(v->path, 0700) == 0 || errno == EEXIST) &&
-                 move_mount(v->prepared_fd, "", AT_FDCWD, v->path, MOVE_MOUNT_F_EMPTY_PATH) == 0;
-    if (!v->mounted) {
-        (void)status_fail(&v->why, STATUS_IO, "mount %s: %s", v->path, strerror(errno));
+    for (const struct dirent *e = readdir(dir); e != NULL; e = readdir(dir)) {
+        struct carried_mount m = {.fd = -1};
+        (void)snprintf(m.path, sizeof m.path, "%s/%s", v->directory, e->d_name);
+        if (e->d_name[0] != '.' && path_is_mounted(m.path)) {
+            m.fd = open_tree(AT_FDCWD, m.path, OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC);
+        }
+        if (m.fd >= 0 && !status_is_ok(buffer_append(out, &m, sizeof m))) {
+            (void)close(m.fd);
+        }
     }
+    (void)closedir(dir);
+}
+
+/* A volume that cannot be carried over has no mount point, and so counts as damaged. */
+static struct status replace(const struct vault *v, int mount_fd, struct errmsg *msg)
+{
+    struct buffer carried = {0};
+    struct carried_mount m;
+    volumes_carry(v, &carried);
+    struct status s = vault_discard(v->data, msg);
+    s = status_is_ok(s) ? attach(mount_fd, v->path, msg) : s;
+    for (size_t at = 0; at < carried.size; at += sizeof m) {
+        memcpy(&m, carried.data + at, sizeof m);
+        if (status_is_ok(s)) {
+            (void)!status_is_ok(attach(m.fd, m.path, NULL));
+        }
+        (void)close(m.fd);
+    }
+    buffer_close(&carried);
+    return s;
+}
+
+struct status vault_take(struct vault *v, int mount_fd, struct errmsg *msg)
+{
     vault_close(v);
+    v->prepared_fd = mount_fd;
+    v->why.text[0] = '\0';
+    if (!v->mounted) {
+        return status_ok();
+    }
+    const struct status s = replace(v, mount_fd, msg);
+    vault_close(v);
+    return s;
 }
 
 const char *vault_directory(const struct vault *v)

@@ -34,6 +34,14 @@ void vault_close(struct vault *v);
 /* Mounts the prepared filesystem, if there is one. A failure leaves its reason in `why`. */
 void vault_mount(struct vault *v);
 
+/* Whether the vault needs a filesystem, and the attempt to make or mount one has failed. */
+bool vault_lacks_filesystem(const struct vault *v);
+/* Takes a filesystem of ephemeral_fs_make. Before the first mount, it becomes the prepared
+ * filesystem. Afterwards it replaces the mounted filesystem at the same path, and takes over the
+ * mounts of volumes. Instances keep what they have mounted of the old filesystem, whose space is
+ * freed when the last of them ends. IO. */
+NODISCARD struct status vault_take(struct vault *v, int mount_fd, struct errmsg *msg);
+
 /* Where to create things now: the data directory, and from vault_mount on a directory in the
  * mount. */
 const char *vault_directory(const struct vault *v);

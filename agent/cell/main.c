@@ -332,7 +332,7 @@ int main(int argc, char **argv)
         return SUPERVISOR_EXIT_USAGE;
     }
     if (strcmp(argv[1], CELL_CHECK_DIRECTORY) == 0) {
-        _exit(volume_directory_check(argv[2]));
+        _exit(volume_directory_check(argv[2], STDOUT_FILENO));
     }
     int agent_fd = instance_folder_descriptors(argv[1]);
     if (agent_fd < 0) {

@@ -28,11 +28,54 @@ static int source_open(const char *path, bool links)
     return (int)syscall(SYS_openat2, AT_FDCWD, path, &how, sizeof how);
 }
 
-int volume_directory_check(const char *path)
+/* The kernel's mount ID only finds the mount point, since it is reused and differs between mount
+ * namespaces. A device number is not reused while a sandbox has the filesystem mounted. fd is the
+ * open path. Sets errno on failure. */
+static bool mount_find(int fd, const char *path, struct cell_directory *out)
+{
+    struct statx own, top;
+    char prefix[PATH_MAX];
+    if (statx(fd, "", AT_EMPTY_PATH, STATX_MNT_ID, &own) != 0) {
+        return false;
+    }
+    for (size_t size = 0;; size += 1 + strcspn(path + size + 1, "/")) {
+        (void)snprintf(prefix, sizeof prefix, "%.*s/", (int)size, path);
+        if (statx(AT_FDCWD, prefix, 0, STATX_MNT_ID | STATX_INO, &top) != 0) {
+            return false;
+        }
+        if (top.stx_mnt_id == own.stx_mnt_id) {
+            const uint64_t device = (uint64_t)top.stx_dev_major << 32 | top.stx_dev_minor;
+            out->mount_id = (device * UINT64_C(0x9e3779b97f4a7c15) + top.stx_ino) % INT64_MAX + 1;
+            out->point_bytes = size;
+            return true;
+        }
+        if (path[size] == '\0') {
+            errno = ESTALE;
+            return false;
+        }
+    }
+}
+
+int volume_directory_check(const char *path, int report_fd)
 {
     struct statfs st;
+    struct cell_directory found;
     AUTO_CLOSE int fd = source_open(path, false);
-    return fd >= 0 && fstatfs(fd, &st) == 0 ? 0 : errno;
+    const bool answers = fd >= 0 && fstatfs(fd, &st) == 0 && mount_find(fd, path, &found);
+    return answers && file_write(report_fd, bytes_of(&found, sizeof found)) ? 0 : errno;
+}
+
+/* The mount may have changed since the agent's last check. source is -1 with errno set if the
+ * directory could not be opened. */
+static struct status mount_verify(const struct cell_mount *m, int source, struct errmsg *msg)
+{
+    struct cell_directory found = {0};
+    const bool answers = source >= 0 && mount_find(source, m->source, &found);
+    return answers && found.mount_id == m->mount_id
+               ? status_ok()
+               : status_fail(msg, STATUS_UNAVAILABLE,
+                             CELL_DIRECTORY_LOST "%.128s is unavailable: %s", m->target,
+                             answers ? "its mount has changed" : strerror(errno));
 }
 
 bool volume_directory_is_written(const struct cell_spec *spec)
@@ -130,6 +173,7 @@ static struct status tree_open(const struct cell_mount *m, uint32_t uid, int *ou
     attributes.attr_set |= (m->volume & CELL_VOLUME_WRITE) == 0 ? MOUNT_ATTR_RDONLY : 0;
     attributes.attr_set |= (m->volume & CELL_VOLUME_EXEC) == 0 ? MOUNT_ATTR_NOEXEC : 0;
     AUTO_CLOSE int source = source_open(m->source, !directory);
+    TRY(m->mount_id != 0 ? mount_verify(m, source, msg) : status_ok());
     AUTO_CLOSE int tree =
         source < 0 ? -1
                    : open_tree(source, "", AT_EMPTY_PATH | OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC);

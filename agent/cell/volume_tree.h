@@ -31,7 +31,7 @@ bool volume_directory_is_written(const struct cell_spec *spec);
 int volume_set_id_refuse(void);
 
 /* Whether the directory's filesystem answers: 0 or an errno, ELOOP for a path with a symbolic
- * link. */
-int volume_directory_check(const char *path);
+ * link. On success, writes a struct cell_directory to report_fd. */
+int volume_directory_check(const char *path, int report_fd);
 
 #endif

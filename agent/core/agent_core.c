@@ -467,6 +467,12 @@ void agent_core_no_cells(struct agent_core *c, const char *why)
     c->no_cells = why;
 }
 
+void agent_core_abilities(struct agent_core *c, bool egress, const char *no_images)
+{
+    c->config.egress = egress;
+    c->config.no_images = no_images;
+}
+
 void agent_core_gvisor(struct agent_core *c, const char *platform, const char *why)
 {
     c->gvisor = platform;
@@ -494,6 +500,8 @@ void agent_core_heartbeat(struct agent_core *c, uint64_t now_us, const struct he
     };
     m.heartbeat.sequence = c->sequence;
     m.heartbeat.no_cells = c->no_cells;
+    m.heartbeat.has_egress = c->config.egress;
+    m.heartbeat.has_images = c->config.no_images == NULL;
     m.heartbeat.gvisor = c->gvisor;
     m.heartbeat.gvisor_why = c->gvisor_why;
     m.heartbeat.encryption = c->encryption.method;

@@ -59,6 +59,7 @@ enum {
     HEARTBEATS_UNANSWERED_MAX = 64, /* answers to older heartbeats say nothing */
     EXIT_CALLS_MS = 60 * 1000,      /* how long an exit waits for the calls of former leaders */
     EXIT_NOTICE_MS = 3000,          /* and then for the leader to take all results */
+    EXIT_RESULTS_MS = 60 * 1000, /* from its beginning, while durable results are not committed */
 };
 
 /* Requests of heartbeats have this bit, so that they never meet the numbers that the edge gives
@@ -222,6 +223,8 @@ void agent_core_gpus(struct agent_core *c, struct gpu_inventory *gpu);
 /* The same for the volumes. */
 void agent_core_volumes(struct agent_core *c, struct volume_inventory *volumes);
 
+/* Updates these two members of the configuration. */
+void agent_core_abilities(struct agent_core *c, bool egress, const char *no_images);
 /* Sets no_cells of registrations and heartbeats. The text is borrowed, and may change in place. */
 void agent_core_no_cells(struct agent_core *c, const char *why);
 /* Sets gVisor's state that registrations and heartbeats report (NodeRegister in skep.proto),
@@ -266,7 +269,7 @@ uint64_t agent_core_next_us(const struct agent_core *c);
 /* The steps of an orderly exit. Running attempts do not delay it: the next agent process adopts
  * them. */
 enum agent_exit {
-    AGENT_EXIT_SERVE,  /* former leaders wait for results, which only this process can send them */
+    AGENT_EXIT_SERVE,  /* this process has or expects results that the next cannot deliver */
     AGENT_EXIT_NOTIFY, /* send a heartbeat now: it asks the leader for no more work */
     AGENT_EXIT_NOW,    /* the leader sends no more work and has all results, or the time is up */
 };

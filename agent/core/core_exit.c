@@ -38,7 +38,14 @@ enum agent_exit agent_core_exit(struct agent_core *c, uint64_t now_us)
         c->notice_us = now_us;
         core_peer_await(c, c->leader);
     }
-    bool late = now_us >= after_ms(c->notice_us, EXIT_NOTICE_MS);
-    return is_settled(c) || late || !agent_core_has_lease(c, now_us) ? AGENT_EXIT_NOW
-                                                                     : AGENT_EXIT_NOTIFY;
+    /* An invocation whose result is dropped runs again. */
+    const bool owes_results = c->kept != NULL && now_us < after_ms(c->stop_us, EXIT_RESULTS_MS);
+    const bool lease = agent_core_has_lease(c, now_us);
+    if (owes_results && !lease) {
+        c->notice_us = now_us; /* The next leader gets the full notice. */
+    }
+    if (!lease || now_us >= after_ms(c->notice_us, EXIT_NOTICE_MS)) {
+        return owes_results ? AGENT_EXIT_SERVE : AGENT_EXIT_NOW;
+    }
+    return is_settled(c) ? AGENT_EXIT_NOW : AGENT_EXIT_NOTIFY;
 }

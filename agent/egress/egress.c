@@ -21,7 +21,8 @@ enum work_kind {
     WORK_LOOKUP, /* of schedulers' names, once more */
     WORK_LOOK,   /* whether somebody has changed the rules */
     WORK_WATCH,
-    WORK_TIDY, /* what a former agent has left */
+    WORK_TIDY,  /* what a former agent has left */
+    WORK_PROBE, /* again, after a failure */
     WORK_END
 };
 
@@ -59,7 +60,7 @@ struct egress {
     uint64_t again_ms;    /* between two looks at names that are not known; 0: all are */
     uint64_t again_at_ms; /* all are looked up again */
     bool has_table;       /* or had: to be looked after */
-    bool watching;
+    bool watching, probing;
     uv_poll_t changes; /* readable: somebody may have changed the rules */
     bool listens;      /* the above is open */
     void (*closed)(void *data);
@@ -150,6 +151,9 @@ static void on_work(uv_work_t *running)
     case WORK_WATCH:
         w->status = egress_host_watch(e->host, &w->refused, &w->restored, &w->msg);
         break;
+    case WORK_PROBE:
+        w->status = egress_host_probe(e->host, &w->msg);
+        break;
     case WORK_TIDY:
     case WORK_END:
         egress_host_end(e->host);
@@ -178,6 +182,19 @@ static void found_take(struct egress *e, const struct work *w)
     }
 }
 
+/* The rules that protect the schedulers are queued before any cell's network can be. */
+static void probe_take(struct egress *e, const struct work *w)
+{
+    e->probing = false;
+    if (!status_is_ok(w->status)) {
+        e->why_not = w->msg;
+    } else if (e->closed == NULL && schedulers_put(e, WORK_SCHEDULERS, NULL)) {
+        e->able = true;
+        e->stats.able = 1;
+        LOG_INFO("network egress is available");
+    }
+}
+
 static void work_tell(struct egress *e, const struct work *w)
 {
     bool good = status_is_ok(w->status);
@@ -196,6 +213,9 @@ static void work_tell(struct egress *e, const struct work *w)
         if (w->looked_up && w->status.code == STATUS_UNAVAILABLE) {
             return; /* it was told the first time */
         }
+    } else if (w->kind == WORK_PROBE) {
+        probe_take(e, w);
+        return;
     } else if (w->kind == WORK_LOOKUP) {
         found_take(e, w);
     } else if (w->kind == WORK_LOOK) {
@@ -379,6 +399,15 @@ void egress_close(struct egress *e, void (*closed)(void *data), void *data)
     work_put(e, mem_must(work_new(WORK_END, "")));
 }
 
+void egress_retry(struct egress *e)
+{
+    struct work *w = e->able || e->off || e->probing ? NULL : work_new(WORK_PROBE, "");
+    if (w != NULL) {
+        e->probing = true;
+        work_put(e, w);
+    }
+}
+
 bool egress_able(const struct egress *e, const char **why)
 {
     *why = e->why_not.text;
@@ -557,8 +586,7 @@ static bool schedulers_put(struct egress *e, enum work_kind kind, const struct s
 void egress_schedulers(struct egress *e, const char *const *addresses, size_t count)
 {
     CHECK(count <= EGRESS_SCHEDULERS_MAX);
-    if ((!e->able && !e->off) ||
-        (count == e->schedulers_count && texts_equal(e->schedulers, addresses, count))) {
+    if (count == e->schedulers_count && texts_equal(e->schedulers, addresses, count)) {
         return;
     }
     char **kept = texts_copy(addresses, count);
@@ -568,7 +596,7 @@ void egress_schedulers(struct egress *e, const char *const *addresses, size_t co
     texts_free(e->schedulers, e->schedulers_count);
     e->schedulers = kept;
     e->schedulers_count = count;
-    if (!schedulers_put(e, WORK_SCHEDULERS, NULL)) {
+    if ((e->able || e->off) && !schedulers_put(e, WORK_SCHEDULERS, NULL)) {
         texts_free(e->schedulers, e->schedulers_count);
         e->schedulers = NULL;
         e->schedulers_count = 0;

@@ -44,6 +44,8 @@ void egress_close(struct egress *e, void (*closed)(void *data), void *data);
 
 /* Whether this node can give instances networks. If not, *why says the reason. */
 bool egress_able(const struct egress *e, const char **why);
+/* Probes again in the background, if the node could not make networks. */
+void egress_retry(struct egress *e);
 
 struct egress_wish {
     int netns_fd; /* the namespace that the instance's cell has already, or -1; borrowed */

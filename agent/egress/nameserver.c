@@ -99,7 +99,6 @@ struct status nameserver_write(struct nameservers *out, const char *folder,
     (void)snprintf(asked, sizeof asked, "%s/" ASKED, folder);
     if (cells_run) {
         former_read(&all, asked, resolv);
-        TRY(former_write(&all, asked, msg));
     } else {
         nameserver_forget(&all, folder);
     }
@@ -110,10 +109,13 @@ struct status nameserver_write(struct nameservers *out, const char *folder,
         address_put(&nameserver, address);
         (void)snprintf(text, sizeof text, NAMESERVER "%s\n", address);
     }
-    if (network->has_resolver || (cells_run && access(resolv, F_OK) == 0)) {
-        TRY(text_write(resolv, text, msg));
-    } else {
+    char before[sizeof text + 1];
+    const bool exists = file_read_text(AT_FDCWD, resolv, O_NOFOLLOW, before, sizeof before);
+    if (!network->has_resolver && !(cells_run && exists)) {
         (void)unlink(resolv);
+    } else if (strcmp(before, text) != 0) { /* Without a change, a full disk is no obstacle. */
+        TRY(former_write(&all, asked, msg));
+        TRY(text_write(resolv, text, msg));
     }
     *out = all;
     return status_ok();

@@ -2,16 +2,10 @@
 
 #include "common/mem.h"
 
-/* Gets a chunk, or a status that says why there is none. chunk and message are borrowed for the
- * call. */
-typedef void (*chunk_came)(void *data, uint64_t ticket, struct status s, struct bytes chunk,
-                           const char *message);
-
 /* A chunk that a scheduler has been asked for. */
 struct asked {
     uint64_t ticket;
-    chunk_came came;
-    void *data;
+    const struct chunk_sources *from;
 };
 
 static void on_answer(void *data, struct status s, const struct message *m)
@@ -30,14 +24,22 @@ static void on_answer(void *data, struct status s, const struct message *m)
         s = status_of(code == STATUS_OK ? STATUS_INVALID : code);
         message = m->type == MESSAGE_REPLY ? m->reply.message : "unexpected answer";
     }
-    asked.came(asked.data, asked.ticket, s, chunk, message);
+    if ((asked.ticket & CODE_STORE_TICKET) != 0) {
+        code_store_chunk(asked.from->code, asked.ticket, s, chunk, message);
+    } else {
+        image_store_chunk(asked.from->images, asked.ticket, s, chunk, message);
+    }
 }
 
-/* Asks the peer for a chunk; `came` is called once, later. UNAVAILABLE (also for peer 0), LIMIT,
- * NOMEM: `came` is not called. */
-static struct status chunk_ask(struct uplink *u, uint64_t peer, const struct digest *digest,
-                               uint64_t ticket, chunk_came came, void *data)
+struct status chunk_sources_scheduler(void *data, const struct digest *digest, uint64_t ticket,
+                                      uint32_t turn)
 {
+    const struct chunk_sources *from = data;
+    if (from->uplink == NULL) {
+        return status_of(STATUS_UNAVAILABLE);
+    }
+    const uint64_t peer = uplink_server(from->uplink, agent_core_leader(from->core),
+                                        digest->v[DIGEST_BYTES - 1], turn);
     if (peer == 0) {
         return status_of(STATUS_UNAVAILABLE);
     }
@@ -45,51 +47,13 @@ static struct status chunk_ask(struct uplink *u, uint64_t peer, const struct dig
     if (asked == NULL) {
         return status_of(STATUS_NOMEM);
     }
-    *asked = (struct asked){ticket, came, data};
+    *asked = (struct asked){ticket, from};
     struct message m = {.type = MESSAGE_CHUNK_GET, .chunk_get = {.digest = *digest}};
-    struct status s = uplink_ask(u, peer, &m, on_answer, asked);
+    struct status s = uplink_ask(from->uplink, peer, &m, on_answer, asked);
     if (!status_is_ok(s)) {
         mem_free(asked);
     }
     return s;
-}
-
-static void code_came(void *data, uint64_t ticket, struct status s, struct bytes chunk,
-                      const char *message)
-{
-    const struct chunk_sources *from = data;
-    code_store_chunk(from->code, ticket, s, chunk, message);
-}
-
-static void image_came(void *data, uint64_t ticket, struct status s, struct bytes chunk,
-                       const char *message)
-{
-    const struct chunk_sources *from = data;
-    image_store_chunk(from->images, ticket, s, chunk, message);
-}
-
-struct status chunk_sources_code(void *data, const struct digest *digest, uint64_t ticket)
-{
-    struct chunk_sources *from = data;
-    if (from->uplink == NULL) {
-        return status_of(STATUS_UNAVAILABLE);
-    }
-    return chunk_ask(from->uplink, agent_core_leader(from->core), digest, ticket, code_came, from);
-}
-
-struct status chunk_sources_image(void *data, const struct digest *digest, uint64_t ticket,
-                                  uint32_t turn)
-{
-    struct chunk_sources *from = data;
-    if (from->uplink == NULL) {
-        return status_of(STATUS_UNAVAILABLE);
-    }
-    /* Whole windows fail at once at one that lacks the image: the leader is next for all of
-     * them. */
-    uint32_t step = turn > 0 && turn <= IMAGE_STORE_WINDOW ? 1 : turn;
-    uint64_t peer = uplink_server(from->uplink, agent_core_leader(from->core),
-                                  digest->v[DIGEST_BYTES - 1], step);
-    return chunk_ask(from->uplink, peer, digest, ticket, image_came, from);
 }
 
 struct status chunk_sources_agent(void *data, const struct pair *source,

@@ -21,11 +21,9 @@ struct chunk_sources {
     struct image_fetcher *fetcher; /* NULL: other agents are not asked */
 };
 
-/* The `ask` of code_store_env. */
-struct status chunk_sources_code(void *data, const struct digest *digest, uint64_t ticket);
-/* The `ask` of image_env. */
-struct status chunk_sources_image(void *data, const struct digest *digest, uint64_t ticket,
-                                  uint32_t turn);
+/* The `ask` of code_store_env and of image_env. uplink_server explains `turn`. */
+struct status chunk_sources_scheduler(void *data, const struct digest *digest, uint64_t ticket,
+                                      uint32_t turn);
 struct status chunk_sources_agent(void *data, const struct pair *source,
                                   const struct image_get *question, uint64_t ticket);
 

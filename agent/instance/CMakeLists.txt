@@ -9,6 +9,7 @@ skep_library(agent_instance
     instance.c
     instance_adopt.c
     instance_asks.c
+    instance_damage.c
     instance_fetch.c
     instance_files.c
     instance_folders.c

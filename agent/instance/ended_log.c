@@ -10,7 +10,12 @@
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
+
+/* A log may have none of these files. */
+static const char *const suffixes[] = {LOGRING_TIMES_SUFFIX, LOG_CLASS_SUFFIX, LOG_SPANS_SUFFIX,
+                                       ENDED_LOG_FUNCTION_SUFFIX};
 
 /* Empty for a path that is too long, so that opening it fails. */
 static const char *beside(const char *path, const char *suffix, char out[PATH_MAX])
@@ -40,15 +45,60 @@ struct name ended_log_function(const char *path)
     return valid ? name : (struct name){.text = ""};
 }
 
+static uint64_t allocated_bytes(const char *path)
+{
+    struct stat st;
+    return lstat(path, &st) == 0 ? (uint64_t)st.st_blocks * S_BLKSIZE : 0;
+}
+
+uint64_t ended_log_bytes(const char *path)
+{
+    char file[PATH_MAX];
+    uint64_t bytes = allocated_bytes(path);
+    for (size_t k = 0; k < sizeof suffixes / sizeof suffixes[0]; k++) {
+        bytes += allocated_bytes(beside(path, suffixes[k], file));
+    }
+    return bytes;
+}
+
+uint64_t ended_log_time_ms(const char *path)
+{
+    struct stat st;
+    return stat(path, &st) == 0
+               ? (uint64_t)st.st_mtim.tv_sec * 1000 + (uint64_t)st.st_mtim.tv_nsec / 1000000
+               : 0;
+}
+
+/* The name begins with a dot, so that no version of the agent takes the file for a log. */
+static const char *gap_path(const char *path, char out[PATH_MAX])
+{
+    const char *slash = strrchr(path, '/'), *name = slash == NULL ? path : slash + 1;
+    return snprintf(out, PATH_MAX, "%.*s.%s.gap", (int)(name - path), path, name) < PATH_MAX ? out
+                                                                                             : "";
+}
+
+void ended_log_mark_gap(const char *path)
+{
+    char file[PATH_MAX];
+    (void)file_write_path(AT_FDCWD, gap_path(path, file), O_CREAT | O_NOFOLLOW, 0600,
+                          bytes_of("", 0));
+}
+
+bool ended_log_follows_gap(const char *path)
+{
+    char file[PATH_MAX];
+    return access(gap_path(path, file), F_OK) == 0;
+}
+
 bool ended_log_remove(const char *path)
 {
     char file[PATH_MAX];
     if (unlink(path) != 0) {
         return false;
     }
-    (void)unlink(beside(path, LOGRING_TIMES_SUFFIX, file)); /* A log may have none of them. */
-    (void)unlink(beside(path, LOG_CLASS_SUFFIX, file));
-    (void)unlink(beside(path, LOG_SPANS_SUFFIX, file));
-    (void)unlink(beside(path, ENDED_LOG_FUNCTION_SUFFIX, file));
+    for (size_t k = 0; k < sizeof suffixes / sizeof suffixes[0]; k++) {
+        (void)unlink(beside(path, suffixes[k], file));
+    }
+    (void)unlink(gap_path(path, file));
     return true;
 }

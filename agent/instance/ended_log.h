@@ -14,6 +14,13 @@
 void ended_log_label(const char *path, const char *function);
 /* Empty: the log has no valid name. */
 struct name ended_log_function(const char *path);
+/* The disk space that the log and the files beside it take. */
+uint64_t ended_log_bytes(const char *path);
+/* The Unix time at which the log's instance ended; 0: there is no such log. */
+uint64_t ended_log_time_ms(const char *path);
+/* Records, and tells, that the function's logs before this log were evicted. */
+void ended_log_mark_gap(const char *path);
+bool ended_log_follows_gap(const char *path);
 /* Removes the log and the files beside it. False: the log was not removed. */
 bool ended_log_remove(const char *path);
 

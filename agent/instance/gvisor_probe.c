@@ -83,6 +83,7 @@ static void answer_take(struct gvisor *g)
     size_t size = strcspn(g->answer + 3, " ");
     if (size > 0 && size < sizeof g->platform && strncmp(g->answer, "ok ", 3) == 0) {
         memcpy(g->platform, g->answer + 3, size);
+        g->platform[size] = '\0';
         (void)snprintf(g->sandbox, sizeof g->sandbox, "gVisor %s, runsc%s", g->platform,
                        g->answer + 3 + size);
         why_set(g, "");
@@ -91,8 +92,11 @@ static void answer_take(struct gvisor *g)
     }
     g->platform[0] = '\0';
     g->sandbox[0] = '\0';
-    why_set(g, strncmp(g->answer, "no ", 3) == 0 ? g->answer + 3 : "the probe was killed");
-    LOG_WARN("gVisor is unavailable", LOG_STR("why", g->why));
+    const char *why = strncmp(g->answer, "no ", 3) == 0 ? g->answer + 3 : "the probe was killed";
+    if (strncmp(g->why, why, sizeof g->why - 1) != 0) {
+        why_set(g, why);
+        LOG_WARN("gVisor is unavailable", LOG_STR("why", g->why));
+    }
 }
 
 /* Both the end of the process and that of its output have been seen. */
@@ -209,7 +213,8 @@ static void spawn(struct gvisor *g)
     (void)uv_timer_start(&g->deadline, on_deadline, GVISOR_PROBE_MS_MAX, 0);
 }
 
-static void probe(struct gvisor *g)
+/* A retry keeps the reason of the last failure until it has its own result. */
+static void probe(struct gvisor *g, bool is_retry)
 {
     if (g->config->gvisor_enabled == GVISOR_ENABLED_OFF) {
         why_set(g, "off in the agent's configuration");
@@ -221,7 +226,7 @@ static void probe(struct gvisor *g)
     } else if (geteuid() != 0) {
         why_set(g, "the agent does not run as root");
     } else if (folder_set(g, g->config->data)) {
-        if (g->platform[0] == '\0') {
+        if (g->platform[0] == '\0' && !is_retry) {
             why_set(g, "being probed");
         }
         g->answer_size = 0;
@@ -247,7 +252,15 @@ void gvisor_look(struct gvisor *g)
     /* One that is gone is being replaced, or its instances say so. */
     if (!same && now.st_ino != 0 && g->handles == 0) {
         g->probed = now;
-        probe(g);
+        probe(g, false);
+    }
+}
+
+void gvisor_retry(struct gvisor *g)
+{
+    if (g->platform[0] == '\0' && g->handles == 0) {
+        g->probed = runsc_now(g);
+        probe(g, true);
     }
 }
 
@@ -265,7 +278,7 @@ struct status gvisor_open(struct gvisor **out, uv_loop_t *loop, const struct age
     g->ended = true;
     g->heard = true;
     g->probed = runsc_now(g);
-    probe(g);
+    probe(g, false);
     *out = g;
     return status_ok();
 }

@@ -1,5 +1,5 @@
 /* Finds out whether runsc works on this node, and on which platform. `skep-gvisor probe` runs a
- * sandbox that does nothing, once at the agent's start and once each time runsc is another program.
+ * sandbox that does nothing, at the agent's start, when runsc changes, and again after a failure.
  * The loop goes on meanwhile, and until the first answer is there the node has no gVisor.
  *
  * Thread: the loop's. */
@@ -28,6 +28,8 @@ NODISCARD struct status gvisor_open(struct gvisor **out, uv_loop_t *loop,
                                     const char *runners);
 /* Starts the probe again if runsc has been installed or replaced since. */
 void gvisor_look(struct gvisor *g);
+/* Starts the probe again if the last probe has failed. */
+void gvisor_retry(struct gvisor *g);
 /* The platform's name; "" without gVisor. Borrowed. */
 const char *gvisor_platform(const struct gvisor *g);
 /* Returns the facts that a memory snapshot under gVisor depends on: "gVisor ptrace, runsc

@@ -109,6 +109,13 @@ static void exit_tell(struct instance *i, const struct cell_event *e)
     if (i->channel_open && !i->closing) {
         runner_channel_drain(&i->channel);
     }
+    if (e->end == CELL_END_SETUP && !i->again &&
+        strncmp(e->message, CELL_DIRECTORY_LOST, strlen(CELL_DIRECTORY_LOST)) == 0) {
+        /* Neither the function nor its snapshot is at fault, so the leader tries another node. */
+        i->restoring = false;
+        instance_end_soon(i, STATUS_UNAVAILABLE, e->message);
+        return;
+    }
     if (e->end == CELL_END_EXIT && e->detail == SNAPSHOT_EXIT_STALE && !i->gvisor) {
         instance_restore_stale(i);
     }

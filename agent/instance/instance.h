@@ -57,10 +57,17 @@ struct instance {
     bool code_held;
     struct volume_wait volumes_wait;
     bool volumes_waiting, volumes_held; /* those of meta.volumes */
+    /* The mount that each directory was on at the start, by the manifest's order of volumes. The
+     * file `mounts` holds a copy for the next agent process. */
+    struct instance_mount {
+        uint64_t id; /* 0: the volume is not a directory */
+        struct name directory;
+    } mounts[VOLUMES_MAX];
     struct egress_wait net_wait;
     bool net_waiting;
     bool has_net;     /* asked for, or made */
-    bool left_behind; /* its code and images may be in the data directory, which the stores left */
+    bool left_behind; /* its code and images may be in a directory that the stores have left */
+    bool unreadable;  /* that directory's filesystem refuses reads */
     struct instance_image images[INSTANCE_IMAGES];
     bool image_waiting;               /* for any of them */
     struct fetch_progress code_fetch; /* at the last report */
@@ -243,6 +250,8 @@ NODISCARD struct status instance_volumes_get(struct instance *i, const struct st
 /* Sets the place's volumes, which then lie in the instance's arena. NOMEM. */
 NODISCARD struct status instance_volumes_place(struct instance *i, const struct function_spec *spec,
                                                struct instance_place *place);
+/* Writes the file `mounts` if the instance has a directory. */
+NODISCARD struct status instance_volumes_record(const struct instance *i, struct errmsg *msg);
 /* For an adopted instance. NOT_FOUND if a volume is not mounted; then none is held. */
 NODISCARD struct status instance_volumes_hold(struct instance *i);
 void instance_volumes_forget(struct instance *i);
@@ -377,5 +386,9 @@ NODISCARD struct status instance_invoke_flags(const struct instance *i, const st
 void instance_stream_take(struct instance *i, const struct runner_frame *f);
 /* Reports the streams that a former agent process has left. */
 void instance_streams_lost(struct instance *i);
+
+/* ---- instance_damage.c ---- */
+/* Kills an instance for a fault of the node, which does not count against its revision. */
+void instance_abandon(struct instance *i, const char *why);
 
 #endif

@@ -93,12 +93,16 @@ static struct status stores_hold(struct instance *i)
     return status_ok();
 }
 
-/* While a revision's code is in both places, the instance may use either, and keeps both. */
+/* While a revision's code is in both places, the instance may use either, and keeps both. An
+ * instance whose code the stores lack runs from a vault that has been replaced. */
 static struct status parts_hold(struct instance *i)
 {
-    i->left_behind = code_store_left_behind(i->table->config.code, &i->meta.revision);
-    struct status held = stores_hold(i);
-    return i->left_behind ? status_ok() : held;
+    if (meta_is_own(&i->meta)) {
+        return status_of(STATUS_NOT_FOUND);
+    }
+    i->left_behind = !status_is_ok(stores_hold(i)) ||
+                     code_store_left_behind(i->table->config.code, &i->meta.revision);
+    return status_ok();
 }
 
 /* Agents of before kept the function's environment in files that nobody needs once the cell runs.

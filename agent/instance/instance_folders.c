@@ -47,12 +47,11 @@ struct status instance_folder_make(const char *path, bool fresh, struct errmsg *
 /* Their end is when they were written to last (instance_folder_remove). */
 static bool log_is_due(const struct instance_table *t, const char *path, uint64_t now_ms)
 {
-    struct stat st;
     struct logring ring = {0};
-    if (stat(path, &st) != 0) {
+    const uint64_t ended_ms = ended_log_time_ms(path);
+    if (ended_ms == 0) {
         return false;
     }
-    uint64_t ended_ms = (uint64_t)st.st_mtim.tv_sec * 1000 + (uint64_t)st.st_mtim.tv_nsec / 1000000;
     uint64_t age_ms = now_ms > ended_ms ? now_ms - ended_ms : 0;
     if (age_ms < PHI_LOGS_KEEP_MS_MAX || age_ms >= t->config.logs_keep_ms) {
         return age_ms >= t->config.logs_keep_ms;
@@ -75,7 +74,7 @@ static int is_log(const struct dirent *d)
            !ends_with(d->d_name, ENDED_LOG_FUNCTION_SUFFIX);
 }
 
-/* Removes the logs that are too old, then the oldest of too many. */
+/* Removes the logs that are too old, then those that exceed their share of the space. */
 static void ended_logs_trim(const struct instance_table *t)
 {
     uint64_t now_ms = clock_unix_ms(clock_real());

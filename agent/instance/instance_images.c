@@ -60,6 +60,7 @@ static struct status image_get(struct instance *i, size_t slot, struct image_wan
     struct instance_image *image = &i->images[slot];
     bool here = false;
     wanted.digest = *digest_in(i, slot);
+    wanted.function = i->meta.function.text;
     *image = (struct instance_image){.instance = i, .wait = {.done = on_image, .data = image}};
     TRY(image_store_get(i->table->config.images, &wanted, &image->wait, &here, msg));
     image->waiting = !here;
@@ -152,24 +153,27 @@ static bool holds(const struct instance *i, const struct digest *image)
     return false;
 }
 
-/* UNAVAILABLE does not count against the revision. A pre-warmed cell keeps the old mount, with
- * whatever the kernel has cached of it. */
-static void on_damaged(void *data, const struct digest *image)
+/* A pre-warmed cell keeps the old mount, with its disk space and whatever the kernel has cached. */
+static void prewarmed_drop(void *data, const struct digest *image)
 {
     struct instance_table *t = data;
     char root[IMAGE_STORE_PATH_BYTES];
+    if (!t->closing) {
+        image_store_root(t->config.images, image, root);
+        prewarm_drop(t->prewarm, root);
+    }
+}
+
+static void on_damaged(void *data, const struct digest *image)
+{
+    struct instance_table *t = data;
     if (t->closing) {
         return;
     }
-    image_store_root(t->config.images, image, root);
-    prewarm_drop(t->prewarm, root);
+    prewarmed_drop(t, image);
     for (struct instance *i = t->all; i != NULL; i = i->hh.next) {
         if (holds(i, image)) {
-            i->again = i->restoring = false;
-            instance_waits_forget(i);
-            instance_end_soon(i, STATUS_UNAVAILABLE,
-                              "its image was damaged on the node's disk, and is fetched again");
-            instance_signal(i, true);
+            instance_abandon(i, "its image was damaged on the node's disk, and is fetched again");
         }
     }
 }
@@ -181,7 +185,8 @@ void instance_images_tick(struct instance_table *t)
         starting = !i->own && instance_is_starting(i);
     }
     if (t->config.images != NULL && !t->closing) {
-        image_store_tick(t->config.images, starting, (struct image_watcher){t, on_damaged});
+        image_store_tick(t->config.images, starting,
+                         (struct image_watcher){t, on_damaged, prewarmed_drop});
     }
 }
 

@@ -102,13 +102,14 @@ static struct status uid_choose(struct instance_table *t, uint32_t *uid, struct 
                        t->config.uid_count);
 }
 
-/* A TIMEOUT would count against the revision, although the node or its link is at fault. */
+/* TIMEOUT and IO would count against the revision, although the node or its link is at fault. */
 void instance_part_fetched(struct instance *i, struct status s, const char *message)
 {
     if (status_is_ok(s)) {
         instance_fetch_came(i);
     }
-    instance_part_came(i, s.code == STATUS_TIMEOUT ? status_of(STATUS_UNAVAILABLE) : s, message);
+    const bool of_node = s.code == STATUS_TIMEOUT || s.code == STATUS_IO;
+    instance_part_came(i, of_node ? status_of(STATUS_UNAVAILABLE) : s, message);
 }
 
 static void on_code(void *data, struct status s, const char *message)
@@ -325,6 +326,7 @@ static struct status files_write(struct instance *i, const struct start *s, cons
     TRY(place_choose(i, s, root, i->meta.cgroup, sizeof i->meta.cgroup, &uid, msg));
     i->meta.uid = uid;
     TRY(instance_folder_make(i->folder, true, msg));
+    TRY(instance_volumes_record(i, msg));
     TRY(spec_write(i, s, code, gpu, msg));
     (void)snprintf(attempts, sizeof attempts, "%s/attempts", i->folder);
     TRY(attempt_file_create(&i->attempts, attempts, i->meta.concurrency, msg));
@@ -343,6 +345,7 @@ static struct status parts_get(struct instance *i, const struct start *s, bool *
         !status_is_ok(start_copy(&i->arena, s, &i->image_start))) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
+    code_store_doubt(t->config.code, &s->revision, s->restarted_ms);
     TRY(code_store_get(t->config.code, &s->revision, s->spec->chunks, &i->wait, here, msg));
     i->code_waiting = !*here;
     i->code_held = *here;
@@ -610,14 +613,30 @@ static struct status instance_make(struct instance_table *t, const struct start 
     return status_ok();
 }
 
+static struct status disk_check(const struct instance_table *t, const struct start *s,
+                                const struct instance_how *how, struct errmsg *msg)
+{
+    struct instance_meta meta;
+    if (how->standby && disk_budget_is_pressed(t->config.budget)) {
+        return status_fail(msg, STATUS_LIMIT, "other instances need the disk space");
+    }
+    TRY(instance_images_check(s, msg));
+    instance_meta_of(s, "", &meta);
+    struct digest ids[2 + LAYER_KINDS] = {s->revision, meta.image};
+    memcpy(&ids[2], meta.layers, sizeof meta.layers);
+    return disk_budget_expect(t->config.budget, ids, sizeof ids / sizeof ids[0], msg);
+}
+
 struct status instance_start_as(struct instance_table *t, const struct start *s,
                                 const struct instance_how *how, struct errmsg *msg)
 {
     char code[CODE_STORE_PATH_BYTES_MAX];
     struct instance *i;
     code_store_folder(t->config.code, &s->revision, code);
+    TRY(disk_check(t, s, how, msg));
     TRY(instance_make(t, s, code, how, &i, msg));
-    i->wait = (struct code_store_wait){.done = on_code, .data = i};
+    i->wait =
+        (struct code_store_wait){.done = on_code, .data = i, .function = i->meta.function.text};
     bool here = false;
     struct status status = net_begin(i, s->spec, msg);
     if (status_is_ok(status)) {

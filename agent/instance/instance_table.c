@@ -336,7 +336,7 @@ struct status instance_table_unlock(const struct instance_table *t, struct logri
 void instance_table_leave_behind(struct instance_table *t)
 {
     for (struct instance *i = t->all; i != NULL; i = i->hh.next) {
-        i->left_behind = i->code_held;
+        i->left_behind = i->left_behind || i->code_held;
         i->code_held = false;
         for (size_t k = 0; k < INSTANCE_IMAGES; k++) {
             i->images[k].held = false;

@@ -118,6 +118,7 @@ struct instance_table_config {
     struct egress *egress; /* NULL: no instance has a network */
     struct image_store *images;
     struct volume_store *volumes;  /* NULL: no instance has volumes */
+    struct disk_budget *budget;    /* NULL: a full disk refuses no start */
     const struct agent_gpus *gpus; /* NULL: starts with GPUs get variables only */
     struct snapshots *snapshots;   /* NULL: every start is a cold one */
     const char *gpu_program;       /* skep-gpu, for snapshots of instances with GPUs */
@@ -250,10 +251,17 @@ void instance_table_tick(struct instance_table *t);
 bool instance_table_is_scrubbing(const struct instance_table *t, const struct start *s);
 /* The revision's snapshot has come from another node: its cold starts switch to it. */
 void instance_table_snapshot_came(struct instance_table *t, const struct digest *revision);
-/* Calls fn for each of the leader's instances that mounts an outgrown cache (volume_store.h), and
- * ends the agent's own. */
-void instance_table_outgrown(struct instance_table *t, void (*fn)(void *arg, struct id128 instance),
+/* Calls fn for each of the leader's instances that mounts an outgrown cache, a damaged volume, a
+ * replaced filesystem or unreadable code, and ends such instances of the agent's own. */
+void instance_table_obsolete(struct instance_table *t,
+                             void (*fn)(void *arg, struct id128 instance, const char *why),
                              void *arg);
+/* Ends the starts and pre-warmed cells that use the old vault; call it before the stores move.
+ * Ready instances continue if the old vault is readable, and otherwise become obsolete. */
+void instance_table_vault_replaced(struct instance_table *t, bool readable);
+/* Call it from `ended`. Returns whether the instance failed before it was ready. Its code is then
+ * verified before the next start, at most once a minute. */
+bool instance_table_start_failed(struct instance_table *t, struct id128 instance);
 /* Calls fn for each instance with a cell, with the path of its control group ("" without). */
 void instance_table_cells(const struct instance_table *t,
                           void (*fn)(void *arg, struct id128 instance, const char *cgroup),

@@ -2,6 +2,8 @@
  * cell. */
 #include "agent/instance/instance.h"
 
+#include "common/file.h"
+
 #include <stdio.h>
 
 static void on_volumes(void *data, struct status s, const char *message)
@@ -22,6 +24,14 @@ struct status instance_volumes_get(struct instance *i, const struct start *s, st
     }
     TRY(volume_store_get(store, s, !i->own, &i->meta.volumes, msg));
     i->volumes_held = true;
+    for (size_t k = 0; k < s->spec->volumes_count; k++) {
+        const struct volume_use *use = &s->spec->volumes[k];
+        struct instance_mount *m = &i->mounts[k];
+        if (!volume_is_cache(use)) {
+            m->id = volume_store_directory_mount(store, use->directory);
+            (void)snprintf(m->directory.text, sizeof m->directory.text, "%s", use->directory);
+        }
+    }
     i->volumes_wait = (struct volume_wait){.done = on_volumes, .data = i, .ids = i->meta.volumes};
     i->volumes_waiting = volume_store_await(store, &i->volumes_wait);
     return status_ok();
@@ -60,6 +70,7 @@ struct status instance_volumes_place(struct instance *i, const struct function_s
         use.bytes = k == spec->volumes_count || volume_is_cache(&use) ? use.bytes : 0;
         const uint64_t file_bytes = use.write ? CELL_FILE_BYTES_MAX : use.bytes;
         describe(i, &use, &held, &mounts[k]);
+        mounts[k].mount_id = k < spec->volumes_count ? i->mounts[k].id : 0;
         if (file_bytes > place->file_bytes_max) {
             place->file_bytes_max = file_bytes;
         }
@@ -69,9 +80,35 @@ struct status instance_volumes_place(struct instance *i, const struct function_s
     return status_ok();
 }
 
+struct status instance_volumes_record(const struct instance *i, struct errmsg *msg)
+{
+    char path[INSTANCE_PATH_BYTES_MAX + 8];
+    size_t count = VOLUMES_MAX;
+    while (count > 0 && i->mounts[count - 1].id == 0) {
+        count--;
+    }
+    (void)snprintf(path, sizeof path, "%s/mounts", i->folder);
+    return count == 0 || file_write_path(AT_FDCWD, path, O_CREAT | O_TRUNC | O_NOFOLLOW, 0600,
+                                         bytes_of(i->mounts, count * sizeof i->mounts[0]))
+               ? status_ok()
+               : file_error(msg, "write", path);
+}
+
+/* Without the file, the instance is not replaced for its mounts. Any content is harmless. */
+static void mounts_load(struct instance *i)
+{
+    char path[INSTANCE_PATH_BYTES_MAX + 8];
+    (void)snprintf(path, sizeof path, "%s/mounts", i->folder);
+    (void)!file_read_path(AT_FDCWD, path, O_NOFOLLOW, i->mounts, sizeof i->mounts);
+    for (struct instance_mount *m = i->mounts; m < i->mounts + VOLUMES_MAX; m++) {
+        m->directory.text[sizeof m->directory.text - 1] = '\0';
+    }
+}
+
 struct status instance_volumes_hold(struct instance *i)
 {
     struct volume_store *store = i->table->config.volumes;
+    mounts_load(i);
     if (i->meta.volumes.count == 0) {
         return status_ok();
     }
@@ -93,21 +130,5 @@ void instance_volumes_put(struct instance *i)
     if (i->volumes_held) {
         volume_store_put(i->table->config.volumes, &i->meta.volumes);
         i->volumes_held = false;
-    }
-}
-
-void instance_table_outgrown(struct instance_table *t, void (*fn)(void *arg, struct id128 instance),
-                             void *arg)
-{
-    struct instance *i, *next;
-    HASH_ITER(hh, t->all, i, next) {
-        if (!i->volumes_held || !volume_store_is_outgrown(t->config.volumes, &i->meta.volumes)) {
-            continue;
-        }
-        if (i->own) {
-            instance_table_stop(t, i->id, true);
-        } else {
-            fn(arg, i->id);
-        }
     }
 }

@@ -1,6 +1,6 @@
 #include "agent/instance/log_index.h"
 
-#include "agent/instance/ended_log_shares.h"
+#include "agent/instance/ended_log.h"
 #include "agent/instance/log_select.h"
 #include "common/hash.h"
 #include "common/mem.h"
@@ -25,9 +25,8 @@ struct watch {
     struct logs wanted;
     struct name function; /* that was asked for, or else that of a log that was found */
     bool any_function;
-    uint64_t ends;         /* instance_table_logs has reported so many ended instances */
-    size_t kept, kept_own; /* logs of ended instances: all, and those of the namespace */
-    uint64_t oldest_ms;    /* of the namespace's */
+    uint64_t ends;       /* instance_table_logs has reported so many ended instances */
+    uint64_t evicted_ms; /* logs of the function from before this time were evicted; or 0 */
     struct watched *watched;
     struct watch *prev, *next;
 };
@@ -75,6 +74,9 @@ static bool extent_find(struct watch *w, struct watched *k, bool running)
         k->extent.ended = !running; /* The cell has not made its log yet, or never will. */
         return k->reported ? !running : whole;
     }
+    if (!running && whole && !w->any_function && ended_log_follows_gap(path)) {
+        w->evicted_ms = ended_log_time_ms(path);
+    }
     uint64_t end = logring_end(&ring);
     bool waits = !whole && k->reported && !k->extent.ended, found = false;
     if (!running || end != k->log_end || waits) {
@@ -98,31 +100,9 @@ static bool extent_find(struct watch *w, struct watched *k, bool running)
     return changed;
 }
 
-static void kept_count(struct watch *w, struct id128 instance, const char *function)
-{
-    struct name space, own;
-    qname_namespace(function, &space);
-    qname_namespace(w->function.text, &own);
-    w->kept++;
-    if (strcmp(space.text, own.text) == 0) {
-        uint64_t ms = instance.high >> 16;
-        w->oldest_ms = w->kept_own++ == 0 || ms < w->oldest_ms ? ms : w->oldest_ms;
-    }
-}
-
-/* Before which time the node may have deleted logs of the function's namespace; 0: it has space. */
-static uint64_t deleted_before_ms(const struct watch *w)
-{
-    bool full = w->kept_own >= ENDED_LOGS_NAMESPACE_MAX || w->kept >= ENDED_LOGS_TOTAL_MAX;
-    return full && !w->any_function && id_is_zero(w->wanted.invocation) ? w->oldest_ms : 0;
-}
-
 static void on_log(void *data, struct id128 instance, const char *function, bool running)
 {
     struct watch *w = data;
-    if (!running) {
-        kept_count(w, instance, function);
-    }
     if (!w->any_function && strcmp(function, w->function.text) != 0) {
         return;
     }
@@ -175,7 +155,7 @@ static void watch_look(struct log_index *x, struct watch *w, bool first)
                   (struct log_data){.code = x->failed ? STATUS_NOMEM : STATUS_OK,
                                     .message = x->failed ? "a node is out of memory" : "",
                                     .function = w->function.text,
-                                    .offset = first ? deleted_before_ms(w) : 0,
+                                    .offset = first ? w->evicted_ms : 0,
                                     .extents = (struct log_extent *)(void *)x->extents.data,
                                     .extents_count = x->extents.size / sizeof(struct log_extent)});
     }

@@ -246,12 +246,12 @@ bool prewarm_take(struct prewarm *p, const struct prewarm_kind *kind, struct pre
 void prewarm_drop(struct prewarm *p, const char *root)
 {
     for (size_t i = p->count; i > 0; i--) {
-        if (strcmp(p->cells[i - 1].root, root) == 0) {
+        if (root == NULL || strcmp(p->cells[i - 1].root, root) == 0) {
             prewarmed_cell_end(&p->cells[i - 1]);
             cell_remove(p, i - 1);
         }
     }
-    if (strcmp(p->root, root) == 0) {
+    if (root == NULL || strcmp(p->root, root) == 0) {
         (void)snprintf(p->root, sizeof p->root, "%s", p->config.root);
         p->resolves = false;
     }

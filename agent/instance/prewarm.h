@@ -73,7 +73,7 @@ NODISCARD struct status prewarm_open(struct prewarm **out, const struct prewarm_
 /* Takes a pre-warmed cell of this kind. The caller owns it: begin it, or call prewarmed_cell_end.
  * False when there is none. */
 bool prewarm_take(struct prewarm *p, const struct prewarm_kind *kind, struct prewarmed_cell *out);
-/* Stops the cells with that root, and makes no more until a start asks for it. */
+/* Stops the cells with that root (NULL: all), and makes no more until a start asks for it. */
 void prewarm_drop(struct prewarm *p, const char *root);
 bool prewarm_has_uid(const struct prewarm *p, uint32_t uid);
 void prewarm_count(const struct prewarm *p, struct prewarm_counts *out);

@@ -78,7 +78,7 @@ uint32_t uplink_reads(const struct uplink *u, uint64_t peer);
 uint64_t uplink_queued(const struct uplink *u, uint64_t peer);
 /* Gives up requests that are too old. Call it about once a second. */
 void uplink_tick(struct uplink *u);
-/* Chooses a scheduler for a piece of an image. turn 0: one that does not lead, another for each
+/* Chooses a scheduler for a chunk. turn 0: one that does not lead, another for each
  * piece, since the leader has the cluster to run; turn 1: the leader; after that one after the
  * other. From turn 1 on also used for renewing a certificate. 0 when no scheduler is connected. */
 uint64_t uplink_server(const struct uplink *u, uint64_t leader, uint32_t piece, uint32_t turn);

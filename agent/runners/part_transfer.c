@@ -191,6 +191,9 @@ bool part_transfer_answer(struct part_transfer *t, const struct runner_frame *an
     struct reader in = reader_of(answer->data);
     (void)reader_bytes(&in, RUNNER_ANSWER_HEAD_BYTES);
     const enum status_code code = status_from_wire(answer->status);
+    if (code == STATUS_LIMIT && r == &t->put) {
+        r->failing_since_ms = 0; /* An output waits for space until the attempt's timeout. */
+    }
     if (code == STATUS_OK && r == &t->get) {
         input_arrive(t, in.rest);
     } else if (code == STATUS_OK) {

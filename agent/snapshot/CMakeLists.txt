@@ -9,10 +9,11 @@ skep_library(agent_snapshot
     snapshot_work.c
     snapshots.c
     snapshots_add.c
+    snapshots_budget.c
     snapshots_cache.c
     snapshots_disk.c
     snapshots_hooks.c
     snapshots_look.c
     snapshots_report.c
     snapshots_secrets.c
-  LINK agent_cell agent_core agent_snapshot_node agent_snapshot_store snapshot_state skep_function skep_proto PkgConfig::libuv)
+  LINK agent_cell agent_core agent_disk agent_snapshot_node agent_snapshot_store snapshot_state skep_function skep_proto PkgConfig::libuv)

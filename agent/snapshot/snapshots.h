@@ -14,6 +14,7 @@
 #define AGENT_SNAPSHOT_SNAPSHOTS_H
 
 #include "agent/cell/common/cell_client.h"
+#include "agent/disk/disk_budget.h"
 #include "agent/snapshot/store/key.h"
 #include "proto/message.h"
 
@@ -71,6 +72,8 @@ NODISCARD struct status snapshots_open(struct snapshots **out,
 /* Calls no more callbacks. The memory is freed once the work on the thread pool has ended: run the
  * loop until it is empty. NULL is fine. */
 void snapshots_close(struct snapshots *t);
+/* Lets the budget admit and evict the snapshots on the disk. */
+void snapshots_use_budget(struct snapshots *t, struct disk_budget *budget);
 
 /* Sets the secrets that seal snapshots, as the leader sends them. The first call opens the store on
  * the disk, and blocks; a store that cannot be used is replaced by an empty one, and the log says
@@ -78,6 +81,9 @@ void snapshots_close(struct snapshots *t);
  * replace the secret, and all snapshots stay in use. Wipes the secrets in m, which is all it does
  * when t is NULL. */
 void snapshots_secrets(struct snapshots *t, const struct agent_secrets *m);
+/* Call it when the disk works again. Stores the snapshots that are only in memory, and ends the
+ * backoff of those that have failed. */
+void snapshots_retry(struct snapshots *t);
 
 /* Sets gVisor's platform and version on this node, or "" (gvisor_sandbox). Snapshots of instances
  * under another one become stale. */

@@ -71,6 +71,7 @@ void snapshots_not_made(struct snapshots *t, const struct digest *revision, bool
         return;
     }
     e->making = false;
+    t->changed = true; /* The leader repeats a deletion that was refused meanwhile. */
     snapshots_again_later(e);
     if (e->state == SNAPSHOT_MAKING) {
         snapshots_state_set(e, refused ? SNAPSHOT_REFUSED : SNAPSHOT_QUARANTINED, why);
@@ -130,7 +131,7 @@ struct status snapshots_put(struct snapshots *t, const struct start *s, const ch
     t->made++;
     snapshots_trim(t, e);
     if (snapshots_still_fits(e)) {
-        snapshots_disk_put(e);
+        snapshots_budget_put(e);
     }
     return status_ok();
 }

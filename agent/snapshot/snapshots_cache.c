@@ -4,7 +4,7 @@
 static bool is_busy(const void *owner)
 {
     const struct entry *e = owner;
-    return e->works > 0 || e->waits != NULL;
+    return e->works > 0 || e->put_paused || e->waits != NULL;
 }
 
 /* Standby instances map the snapshot's memory, so they end with it. */

@@ -118,6 +118,14 @@ static void stored(struct entry *e, const struct digest *name)
     e->table->changed = true;
 }
 
+void snapshots_only_in_memory(struct entry *e, const char *reason)
+{
+    char why[SNAPSHOT_TEXT_BYTES];
+    (void)snprintf(why, sizeof why, "its %llu MiB are only in memory: %.190s",
+                   (unsigned long long)e->memory_bytes >> 20, reason);
+    snapshots_state_set(e, SNAPSHOT_OFFERED, why);
+}
+
 static void put_done(struct entry *e, struct snapshot_work *w)
 {
     cleanup_close(&w->files.state_fd);
@@ -129,10 +137,7 @@ static void put_done(struct entry *e, struct snapshot_work *w)
                  LOG_STR("why", w->msg.text));
     }
     if (w->status.code == STATUS_LIMIT && e->state == SNAPSHOT_OFFERED) {
-        char why[SNAPSHOT_TEXT_BYTES];
-        (void)snprintf(why, sizeof why, "its %llu MiB are only in memory: %.190s",
-                       (unsigned long long)e->memory_bytes >> 20, w->msg.text);
-        snapshots_state_set(e, SNAPSHOT_OFFERED, why);
+        snapshots_only_in_memory(e, w->msg.text);
     }
     if (w->status.code == STATUS_CONFLICT) {
         snapshots_stale(e->table, &e->revision, w->msg.text);

@@ -9,6 +9,7 @@
 #include "common/arena.h"
 #include "common/mem.h"
 
+#include <limits.h>
 #include <stdatomic.h>
 
 #define HASH_NONFATAL_OOM 1
@@ -47,6 +48,7 @@ struct entry {
     bool closed;           /* by the limit or the plan: no standby instance opens it again */
     uint64_t memory_bytes, stored_bytes, made_ms, used_ms, uses;
     bool opening;
+    bool put_paused;     /* it is admitted to the disk, and waits for the space */
     bool touched;        /* its working set is known, being read, or none: runsc reads all */
     uint64_t refused_ms; /* when memory was too short to open it: no try follows at once */
     unsigned works;      /* running on the thread pool for it */
@@ -70,6 +72,9 @@ struct snapshots {
     uint64_t look_ms; /* of the loop: no other one before */
     struct entry *entries;
     struct snapshot_cache cache;
+    struct disk_budget *budget;          /* may be NULL */
+    struct snapshot_eviction *evictions; /* that run on the thread pool */
+    char directory[PATH_MAX];
     struct arena arena; /* of the inventory */
     struct snapshot_inventory inventory;
     bool changed;
@@ -107,6 +112,10 @@ void snapshots_files_take(struct entry *e, struct cell_restore files);
 struct status snapshots_files_share(const struct entry *e, struct cell_restore *out);
 void snapshots_files_close(struct entry *e);
 
+/* ---- snapshots_budget.c ---- */
+/* Writes the open snapshot to the disk, once the budget has made space for it. */
+void snapshots_budget_put(struct entry *e);
+
 /* ---- snapshots_cache.c ---- */
 /* Closes snapshots other than `spared` while all are over the limit. A snapshot that is not on the
  * disk is gone then. */
@@ -120,6 +129,8 @@ struct status snapshots_work_start(struct entry *e, const struct snapshot_work *
 bool snapshots_open_begin(struct entry *e);
 /* Begins to write the open snapshot to the disk. */
 void snapshots_disk_put(struct entry *e);
+/* Records why an offered snapshot is not on the disk. */
+void snapshots_only_in_memory(struct entry *e, const char *reason);
 /* Begins to delete the stored snapshot of that name, which may differ from the entry's. */
 void snapshots_disk_forget(struct entry *e, const struct digest *name);
 

@@ -135,6 +135,10 @@ void snapshots_order(struct snapshots *t, const struct snapshot_order *order,
                      void (*done)(void *data, struct status s, const char *message), void *data)
 {
     struct entry *e = snapshots_find(t, &order->revision);
+    if (e != NULL && e->state == 0 && strcmp(order->action, "delete") == 0) {
+        /* The leader waits for this mark, also where the snapshot was evicted. */
+        snapshots_state_set(e, 0, SNAPSHOT_DELETED_MARK);
+    }
     if (e == NULL || (e->state == 0 && strcmp(order->action, "renew") != 0)) {
         done(data, status_of(STATUS_NOT_FOUND), "this node has no snapshot of the function");
     } else if (strcmp(order->action, "delete") == 0) {

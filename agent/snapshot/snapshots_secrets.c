@@ -4,6 +4,7 @@
 
 #include "agent/snapshot/store/node.h"
 #include "common/log.h"
+#include "common/store/disk_space.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -79,6 +80,7 @@ static struct status store_open(struct snapshots *t, const struct snapshot_secre
     (void)snprintf(path, sizeof path, "%s/snapshots", t->config.data);
     const struct snapshot_store_options options = {.folder = path,
                                                    .bytes_max = t->config.disk_bytes_max,
+                                                   .free_min = DISK_RESERVE_BYTES,
                                                    .secret = secrets,
                                                    .older = secrets + 1,
                                                    .older_count = count - 1,
@@ -96,6 +98,24 @@ static struct status store_open(struct snapshots *t, const struct snapshot_secre
     HASH_SRT(hh, t->entries, by_use);
     mem_free(infos);
     return status_ok();
+}
+
+static void unstored_put(struct snapshots *t)
+{
+    for (struct entry *e = t->entries; e != NULL; e = e->hh.next) {
+        if (e->state == SNAPSHOT_OFFERED && digest_is_zero(&e->name) && e->works == 0) {
+            snapshots_state_set(e, SNAPSHOT_OFFERED, "");
+            snapshots_budget_put(e);
+        }
+    }
+}
+
+void snapshots_retry(struct snapshots *t)
+{
+    for (struct entry *e = t->entries; e != NULL; e = e->hh.next) {
+        e->again_ms = 0;
+    }
+    unstored_put(t);
 }
 
 static void secrets_use(struct snapshots *t, const struct agent_secrets *m)
@@ -120,11 +140,7 @@ static void secrets_use(struct snapshots *t, const struct agent_secrets *m)
     }
     (void)snprintf(t->sealed_by, sizeof t->sealed_by, "%s", newest);
     LOG_INFO("snapshots are encrypted", LOG_STR("secret", newest));
-    for (struct entry *e = t->entries; e != NULL; e = e->hh.next) {
-        if (e->state == SNAPSHOT_OFFERED && digest_is_zero(&e->name) && e->works == 0) {
-            snapshots_disk_put(e);
-        }
-    }
+    unstored_put(t);
 }
 
 void snapshots_secrets(struct snapshots *t, const struct agent_secrets *m)

@@ -2,7 +2,6 @@
 skep_library(agent_volume
   SOURCES
     directory_watch.c
-    eviction.c
     volume_files.c
     volume_fs.c
     volume_report.c

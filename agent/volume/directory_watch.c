@@ -1,13 +1,21 @@
 #include "agent/volume/directory_watch.h"
 
 #include "agent/cell/common/cell.h"
+#include "common/cleanup.h"
+#include "common/file.h"
+#include "common/folders.h"
 #include "common/log.h"
 #include "common/mem.h"
 
 #include <errno.h>
+#include <poll.h>
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+enum { PROBLEM_BYTES = 96, POINT_SHOWN_BYTES = 44 };
 
 #define UNCHECKED "it has not been checked yet"
 
@@ -19,15 +27,21 @@ struct directory {
     struct directory_watch *watch;
     const struct config_directory *config;
     struct text namespaces[CONFIG_DIRECTORY_NAMESPACES_MAX];
-    char problem[96];
+    char problem[PROBLEM_BYTES];
+    uint64_t mount_id;
+    /* Lengths of prefixes of the path: the deepest mount point seen, and the one on the disk. */
+    size_t point_bytes, recorded_bytes;
+    int report_fd; /* the stdout of the running check */
     uv_process_t process;
-    bool checking; /* the handle is open or closing */
+    bool checking;  /* the handle is open or closing */
+    bool remounted; /* the host's mounts have changed since the last check began */
     uint64_t begun_ms;
 };
 
 struct directory_watch {
     uv_loop_t *loop;
-    const char *program;
+    const char *program, *data;
+    int mounts_fd; /* signals changes of the host's mounts; may be -1 */
     struct directory_report reports[CONFIG_DIRECTORIES_MAX];
     bool changed;
     size_t handles;
@@ -52,6 +66,72 @@ static void problem_set(struct directory *d, const char *problem)
     d->watch->changed = true;
 }
 
+static void record_path(const struct directory *d, char out[PATH_MAX])
+{
+    (void)snprintf(out, PATH_MAX, "%s/mounts/%s", d->watch->data, d->config->name.text);
+}
+
+/* A record does not apply after the operator has moved the directory out of that mount point. */
+static void record_load(struct directory *d)
+{
+    char path[PATH_MAX], point[PATH_MAX];
+    record_path(d, path);
+    if (d->config->mount == CONFIG_MOUNT_OPTIONAL) {
+        (void)unlink(path);
+    } else if (file_read_text(AT_FDCWD, path, O_NOFOLLOW, point, sizeof point) &&
+               path_is_within(d->config->path, point)) {
+        d->point_bytes = d->recorded_bytes = strlen(point);
+    }
+}
+
+static struct status record_save(struct directory *d, struct errmsg *msg)
+{
+    char path[PATH_MAX];
+    (void)snprintf(path, sizeof path, "%s/mounts", d->watch->data);
+    if ((mkdir(path, 0700) != 0 && errno != EEXIST) || !file_sync_name(AT_FDCWD, path)) {
+        return file_error(msg, "create", path);
+    }
+    record_path(d, path);
+    TRY(file_replace(path, 0600, bytes_of(d->config->path, d->point_bytes), msg));
+    d->recorded_bytes = d->point_bytes;
+    return status_ok();
+}
+
+/* A failed write is repeated at each check, and logged once. */
+static void point_remember(struct directory *d, size_t point_bytes)
+{
+    struct errmsg msg = {.text = ""};
+    const bool first = point_bytes != d->point_bytes;
+    d->point_bytes = point_bytes;
+    if (d->recorded_bytes != point_bytes && !status_is_ok(record_save(d, &msg)) && first) {
+        LOG_WARN("cannot record a directory's mount point", LOG_STR("why", msg.text));
+    }
+}
+
+static void report_read(struct directory *d)
+{
+    struct cell_directory found;
+    char problem[PROBLEM_BYTES] = "";
+    if (file_read_at(d->report_fd, &found, sizeof found, 0) != (ssize_t)sizeof found ||
+        found.point_bytes > strlen(d->config->path)) {
+        problem_set(d, "skep-cell did not report its mount");
+        return;
+    }
+    d->mount_id = found.mount_id;
+    if (found.point_bytes < d->point_bytes) {
+        const int shown =
+            d->point_bytes < POINT_SHOWN_BYTES ? (int)d->point_bytes : POINT_SHOWN_BYTES;
+        (void)snprintf(problem, sizeof problem,
+                       "%.*s%s is not mounted; mount it or set mount: optional", shown,
+                       d->config->path, (size_t)shown < d->point_bytes ? "..." : "");
+    } else if (found.point_bytes == 0 && d->config->mount == CONFIG_MOUNT_REQUIRED) {
+        (void)snprintf(problem, sizeof problem, "it is not mounted, and has mount: required");
+    } else if (d->config->mount != CONFIG_MOUNT_OPTIONAL) {
+        point_remember(d, found.point_bytes);
+    }
+    problem_set(d, problem);
+}
+
 static void maybe_closed(struct directory_watch *w)
 {
     if (w->closed != NULL && w->handles == 0) {
@@ -66,16 +146,20 @@ static void on_closed(uv_handle_t *handle)
 {
     struct directory *d = handle->data;
     d->checking = false;
+    cleanup_close(&d->report_fd);
     d->watch->handles--;
     maybe_closed(d->watch);
 }
 
 static void on_checked(uv_process_t *process, int64_t error, int signal)
 {
-    if (signal == 0) {
-        problem_set(process->data, error == 0       ? ""
-                                   : error == ELOOP ? "its path contains a symbolic link"
-                                                    : strerror((int)error));
+    struct directory *d = process->data;
+    if (signal == 0 && error == 0) {
+        report_read(d);
+    } else if (signal == 0) {
+        /* A path below a mount point vanishes with the mount. No mount has this ID. */
+        d->mount_id = error == ENOENT ? UINT64_MAX : d->mount_id;
+        problem_set(d, error == ELOOP ? "its path contains a symbolic link" : strerror((int)error));
     }
     uv_close((uv_handle_t *)process, on_closed);
 }
@@ -85,10 +169,22 @@ static void check_begin(struct directory *d)
     struct directory_watch *w = d->watch;
     char *args[] = {(char *)(uintptr_t)w->program, CELL_CHECK_DIRECTORY, d->config->path, NULL};
     char *env[] = {NULL};
-    const uv_process_options_t options = {
-        .exit_cb = on_checked, .file = w->program, .args = args, .env = env};
+    d->report_fd = file_in_memory("directory", bytes_of("", 0));
+    if (d->report_fd < 0) {
+        problem_set(d, strerror(errno));
+        return;
+    }
+    uv_stdio_container_t stdio[] = {{.flags = UV_IGNORE},
+                                    {.flags = UV_INHERIT_FD, .data.fd = d->report_fd}};
+    const uv_process_options_t options = {.exit_cb = on_checked,
+                                          .file = w->program,
+                                          .args = args,
+                                          .env = env,
+                                          .stdio = stdio,
+                                          .stdio_count = 2};
     d->process.data = d;
     d->checking = true;
+    d->remounted = false;
     d->begun_ms = uv_now(w->loop);
     w->handles++;
     if (uv_spawn(w->loop, &d->process, &options) != 0) {
@@ -104,11 +200,14 @@ static bool is_running(const struct directory *d)
 
 void directory_watch_tick(struct directory_watch *w)
 {
+    const bool remounted = poll(&(struct pollfd){.fd = w->mounts_fd, .events = POLLPRI}, 1, 0) > 0;
     for (struct directory *d = w->all; d < w->all + w->count; d++) {
         const uint64_t passed_ms = uv_now(w->loop) - d->begun_ms;
+        d->remounted = d->remounted || remounted;
         if (is_running(d) && passed_ms >= DIRECTORY_ANSWER_MS) {
             problem_set(d, "it does not answer");
-        } else if (!d->checking && (d->problem[0] != '\0' || passed_ms >= DIRECTORY_CHECK_MS)) {
+        } else if (!d->checking &&
+                   (d->problem[0] != '\0' || d->remounted || passed_ms >= DIRECTORY_CHECK_MS)) {
             check_begin(d);
         }
     }
@@ -125,6 +224,16 @@ struct directory_report *directory_watch_reports(struct directory_watch *w, size
 {
     *count = w->count;
     return w->reports;
+}
+
+uint64_t directory_watch_mount(const struct directory_watch *w, const char *name)
+{
+    for (const struct directory *d = w->all; d < w->all + w->count; d++) {
+        if (strcmp(d->config->name.text, name) == 0) {
+            return d->mount_id;
+        }
+    }
+    return 0;
 }
 
 struct status directory_watch_admit(const struct directory_watch *w, const struct volume_use *use,
@@ -151,10 +260,13 @@ struct status directory_watch_open(struct directory_watch **out, uv_loop_t *loop
     }
     w->loop = loop;
     w->program = program;
+    w->data = config->data;
+    w->mounts_fd = open("/proc/self/mountinfo", O_RDONLY | O_CLOEXEC);
     for (; w->count < config->directories_count; w->count++) {
         const struct config_directory *c = &config->directories[w->count];
         struct directory *d = &w->all[w->count];
         *d = (struct directory){.watch = w, .config = c, .problem = UNCHECKED};
+        record_load(d);
         for (size_t i = 0; i < c->namespaces_count; i++) {
             d->namespaces[i].text = c->namespaces[i].text;
         }
@@ -172,6 +284,7 @@ void directory_watch_close(struct directory_watch *w, void (*closed)(void *data)
 {
     w->closed = closed;
     w->closed_data = data;
+    cleanup_close(&w->mounts_fd);
     for (struct directory *d = w->all; d < w->all + w->count; d++) {
         if (is_running(d)) {
             (void)uv_process_kill(&d->process, SIGKILL);

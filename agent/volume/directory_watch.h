@@ -1,7 +1,10 @@
-/* Whether the directories of agent.yaml answer.
+/* Whether the directories of agent.yaml answer, and which mounts they are on.
  *
  * A call on a mount whose server is gone may never return, and no signal ends it. So the agent
  * never touches a directory itself: a short-lived process does, at most one per directory.
+ *
+ * DATA/mounts/NAME records the mount point on which a directory was found. The directory is
+ * unavailable while nothing is mounted there, also after a reboot.
  *
  * Thread: the loop's. */
 #ifndef AGENT_VOLUME_DIRECTORY_WATCH_H
@@ -29,6 +32,9 @@ void directory_watch_tick(struct directory_watch *w);
 bool directory_watch_changed(struct directory_watch *w);
 /* Borrowed for the watch's life. */
 struct directory_report *directory_watch_reports(struct directory_watch *w, size_t *count);
+/* The mount_id (struct cell_directory) that the last answer gave. 0: there is no such directory, or
+ * it has not answered yet. */
+uint64_t directory_watch_mount(const struct directory_watch *w, const char *name);
 /* Whether a function of that namespace can mount it now. UNAVAILABLE with the reason. */
 NODISCARD struct status directory_watch_admit(const struct directory_watch *w,
                                               const struct volume_use *use, const char *space,

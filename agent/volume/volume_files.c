@@ -48,6 +48,20 @@ void volume_fs_of(const struct volume_store *t, const struct volume *v, struct v
     }
 }
 
+struct status volume_store_mounts(const struct volume_store *t, struct buffer *out)
+{
+    for (const struct volume *v = t->all; v != NULL; v = v->next) {
+        if (v->users > 0 && v->mounted && !v->damaged) {
+            struct volume_fs fs;
+            struct volume_mount mount = {.id = v->id};
+            volume_fs_of(t, v, &fs);
+            memcpy(mount.path, fs.mount, sizeof mount.path);
+            TRY(buffer_append(out, &mount, sizeof mount));
+        }
+    }
+    return status_ok();
+}
+
 void volume_record_write(const struct volume_store *t, const struct volume *v)
 {
     char path[FILE_PATH_BYTES];

@@ -1,6 +1,6 @@
 /* What the files behind volume_store.h share.
  *
- *     volume_store.c   who holds which volume, what is evicted, and the work on the thread pool
+ *     volume_store.c   who holds which volume, its disk space, and the work on the thread pool
  *     volume_files.c   the records on the disk, and what a former agent left
  *     volume_report.c  the inventory for the leader
  *
@@ -26,9 +26,11 @@ struct volume {
     uint64_t made_bytes; /* that it has; 0: it does not exist yet */
     uint64_t used_ms, used_bytes;
     uint32_t users;
+    struct disk_use use;
     bool encrypted, mounted;
     bool uncounted; /* the scratch disk of an instance that the leader does not know */
     bool failed;    /* it could not be made, and never will be */
+    bool damaged;   /* its filesystem refuses writes, so its instances are to stop */
     bool outgrown;  /* a larger cache has replaced it, so its instances are to stop */
     /* The outgrown cache whose space counts toward this one until this one is made; or zero. */
     struct id128 replaces;

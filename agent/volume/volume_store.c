@@ -1,20 +1,16 @@
 #include "agent/volume/volume_internal.h"
 
-#include "agent/volume/eviction.h"
+#include "agent/artifact/disk_probe.h"
 #include "common/check.h"
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/mem.h"
-#include "common/units.h"
 
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
-
-/* Of the disk's free space, volumes leave this much to code, images and logs. */
-#define MARGIN_BYTES (UINT64_C(256) << 20)
 
 static uint64_t now_ms(void)
 {
@@ -74,12 +70,11 @@ static void on_work(uv_work_t *request)
 
 static void on_work_done(uv_work_t *request, int status);
 
-static uint64_t limit_of(const struct volume_store *t, bool counted);
-
 /* A cache that does not fit beside the cache that it replaces waits for the removal. */
 static bool is_to_prepare(const struct volume_store *t, const struct volume *v)
 {
-    if (v->users == 0 || v->failed || is_ready(v)) {
+    if (v->users == 0 || v->failed || is_ready(v) ||
+        disk_budget_must_wait(t->config.budget, STORED_VOLUME)) {
         return false;
     }
     const struct volume *old = id_is_zero(v->replaces) ? NULL : volume_find(t, v->replaces);
@@ -90,7 +85,8 @@ static bool is_to_prepare(const struct volume_store *t, const struct volume *v)
     for (const struct volume *other = t->all; other != NULL; other = other->next) {
         total += counted_bytes(t, other);
     }
-    return total <= limit_of(t, true);
+    return total <= t->capacity_bytes &&
+           disk_budget_has_spare(t->config.budget, STORED_VOLUME, old->bytes);
 }
 
 /* Removals come first: the next volume may need their space. */
@@ -202,83 +198,70 @@ static void on_work_done(uv_work_t *request, int status)
     maybe_closed(t);
 }
 
-/* ---- Space ---- */
+/* ---- The disk budget ---- */
 
-/* The most that all volumes may have together now, by the capacity and by the disk itself. */
-static uint64_t limit_of(const struct volume_store *t, bool counted)
+static struct disk_item item_of(const struct volume_store *t, struct volume *v)
 {
-    struct statvfs disk;
-    const uint64_t capacity = counted ? t->capacity_bytes : UINT64_MAX;
-    if (!volume_fs_reserves(t->folder) || statvfs(t->folder, &disk) != 0) {
-        return capacity;
+    struct disk_item item = {.kind = STORED_VOLUME,
+                             .cache = v->name.text,
+                             .record = v,
+                             .use = volume_is_named(v) ? &v->use : NULL,
+                             .space = v->space,
+                             .bytes = v->made_bytes,
+                             .capped_bytes = counted_bytes(t, v),
+                             .used_ms = v->used_ms,
+                             .in_use = v->users > 0,
+                             .leaving = is_garbage(v)};
+    const uint64_t bytes = v->uncounted ? v->bytes : item.capped_bytes;
+    if (item.in_use && bytes > v->made_bytes) {
+        item.bytes = bytes;
+        /* The file that is being created may have its blocks already. */
+        item.pending_bytes = v == t->working ? 0 : bytes - v->made_bytes;
     }
-    uint64_t most = (uint64_t)disk.f_bavail * disk.f_frsize;
-    for (const struct volume *v = t->all; v != NULL; v = v->next) {
-        /* The file in the making may have its blocks already; if not, the work finds out. */
-        most += v->uncounted && !is_garbage(v) ? 0 : v == t->working ? v->bytes : v->made_bytes;
-    }
-    most = most > MARGIN_BYTES ? most - MARGIN_BYTES : 0;
-    return most < capacity ? most : capacity;
+    return item;
 }
 
-/* Evicts caches until `wanted` more fits: bytes, or with by_count, caches. */
-static struct status evict_for(struct volume_store *t, const struct name *space, uint64_t wanted,
-                               uint64_t limit, bool by_count)
+static void budget_list(void *data, struct disk_listing *out)
 {
-    struct volume *v;
-    size_t count = 0, at = 0;
-    DL_COUNT(t->all, v, count);
-    struct eviction_item *items = mem_zalloc(count + 1, sizeof *items);
-    if (items == NULL) {
-        return status_of(STATUS_NOMEM);
+    struct volume_store *t = data;
+    out->directory = t->folder;
+    out->sparse = !volume_fs_reserves(t->folder);
+    out->bytes_max = t->capacity_bytes;
+    out->count_max = CACHES_KEPT_MAX;
+    for (struct volume *v = t->all; v != NULL; v = v->next) {
+        out->count_max += v->users > 0 && !volume_is_named(v);
+        disk_listing_add(out, item_of(t, v));
     }
-    DL_FOREACH(t->all, v) {
-        const uint64_t bytes = counted_bytes(t, v);
-        items[at++] = (struct eviction_item){.amount = by_count ? volume_is_named(v) : bytes,
-                                             .used_ms = v->used_ms,
-                                             .own = strcmp(v->space.text, space->text) == 0,
-                                             .in_use = v->users > 0 || !volume_is_named(v)};
-    }
-    const bool fits =
-        eviction_plan(items, count, wanted, limit, by_count ? limit : t->capacity_bytes);
-    at = 0;
-    DL_FOREACH(t->all, v) {
-        if (items[at++].evict) {
-            cache_forget(t, v, "evicted as the least recently used");
-        }
-    }
-    mem_free(items);
-    return status_of(fits ? STATUS_OK : STATUS_LIMIT);
 }
 
-static struct status disk_free_up(struct volume_store *t, const struct name *space, uint64_t bytes,
+static void budget_evict(void *data, const struct disk_item *item)
+{
+    cache_forget(data, item->record,
+                 item->unnamed ? "no revision names it" : "evicted as the least recently used");
+}
+
+static void budget_resume(void *data)
+{
+    work_begin(data);
+}
+
+static struct status budget_admit(struct volume_store *t, const char *function, uint64_t bytes,
                                   bool counted, struct errmsg *msg)
 {
+    const struct disk_request request = {STORED_VOLUME, function, bytes, counted ? bytes : 0};
     if (mkdir(t->folder, 0700) != 0 && errno != EEXIST) {
         return status_fail(msg, STATUS_UNAVAILABLE, "make %s: %s", t->folder, strerror(errno));
     }
-    const uint64_t limit = limit_of(t, counted);
-    const struct status s = evict_for(t, space, bytes, limit, false);
-    if (s.code == STATUS_LIMIT) {
-        char text[UNIT_STRING_BYTES];
-        unit_format(UNIT_BYTES, bytes, text);
-        return status_fail(msg, STATUS_LIMIT, "no disk space for volumes of %s: %s", text,
-                           limit == t->capacity_bytes ? "instances hold the node's capacity.disk"
-                                                      : "the node's disk is too full");
-    }
-    return status_is_ok(s) ? s : status_fail(msg, s.code, "out of memory");
+    return disk_budget_admit(t->config.budget, &request, msg);
 }
 
 /* ---- Getting and putting ---- */
 
-/* After an error, ext4 has made the filesystem read-only. */
 static bool is_damaged(const struct volume_store *t, const struct volume *v)
 {
     struct volume_fs fs;
-    struct statvfs st;
     volume_fs_of(t, v, &fs);
-    return v->mounted && v != t->working &&
-           (statvfs(fs.mount, &st) != 0 || (st.f_flag & ST_RDONLY) != 0);
+    return v->mounted && v != t->working && disk_probe_damage(fs.mount) != 0;
 }
 
 static struct volume *cache_find(const struct volume_store *t, const char *name,
@@ -321,6 +304,7 @@ struct getting {
     struct volume_ids ids;
     uint64_t bytes[VOLUMES_MAX + 1];
     uint64_t more_bytes;
+    bool any_idle; /* A volume had no user before. */
 };
 
 static struct status hold_for(struct getting *g, struct volume *v, uint64_t bytes,
@@ -329,6 +313,7 @@ static struct status hold_for(struct getting *g, struct volume *v, uint64_t byte
     if (v == NULL) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
+    g->any_idle = g->any_idle || v->users == 0;
     v->users++;
     g->more_bytes += bytes > v->bytes ? bytes - v->bytes : 0;
     g->bytes[g->ids.count] = bytes;
@@ -376,8 +361,9 @@ static struct status all_get(struct volume_store *t, const struct start *s, bool
         TRY(hold_for(g, scratch, spec->disk_bytes, msg));
         scratch->uncounted = !counted;
     }
-    return g->more_bytes > 0 ? disk_free_up(t, &g->space, g->more_bytes, counted, msg)
-                             : status_ok();
+    return g->more_bytes > 0 || g->any_idle
+               ? budget_admit(t, spec->name, g->more_bytes, counted, msg)
+               : status_ok();
 }
 
 static void use_note(struct volume_store *t, struct volume *v)
@@ -430,9 +416,9 @@ struct status volume_store_get(struct volume_store *t, const struct start *s, bo
             v = cache_replace(t, v, &g);
         }
         v->bytes = g.bytes[i] > v->bytes ? g.bytes[i] : v->bytes;
+        disk_use_note(&v->use, s->spec->name);
         use_note(t, v);
     }
-    (void)!status_is_ok(evict_for(t, &g.space, 0, CACHES_KEPT_MAX, true));
     t->used = true;
     *out = g.ids;
     work_begin(t);
@@ -481,13 +467,16 @@ struct status volume_store_hold(struct volume_store *t, const struct volume_ids 
     return status_ok();
 }
 
-bool volume_store_is_outgrown(const struct volume_store *t, const struct volume_ids *ids)
+const char *volume_store_why_obsolete(const struct volume_store *t, const struct volume_ids *ids)
 {
-    size_t at = 0;
-    while (at < ids->count && !volume_find(t, ids->all[at])->outgrown) {
-        at++;
+    for (size_t i = 0; i < ids->count; i++) {
+        const struct volume *v = volume_find(t, ids->all[i]);
+        if (v->damaged || v->outgrown) {
+            return v->damaged ? "the filesystem of a volume that it mounts is damaged"
+                              : "a larger cache replaces a cache that it mounts";
+        }
     }
-    return at < ids->count;
+    return NULL;
 }
 
 void volume_store_path(const struct volume_store *t, struct id128 id, char *out, size_t size)
@@ -508,6 +497,11 @@ const char *volume_store_directory(const struct volume_store *t, const char *nam
     return d->path;
 }
 
+uint64_t volume_store_directory_mount(const struct volume_store *t, const char *name)
+{
+    return t->directories == NULL ? 0 : directory_watch_mount(t->directories, name);
+}
+
 struct status volume_store_delete(struct volume_store *t, const struct cache_delete *m)
 {
     struct volume *v = cache_find(t, m->name, m->namespace_ms);
@@ -519,6 +513,17 @@ struct status volume_store_delete(struct volume_store *t, const struct cache_del
     return status_ok();
 }
 
+void volume_store_damaged(struct volume_store *t, struct id128 id)
+{
+    struct volume *v = volume_find(t, id);
+    if (v != NULL && is_damaged(t, v)) {
+        v->damaged = true;
+        if (volume_is_named(v)) {
+            cache_forget(t, v, "its filesystem is damaged");
+        }
+    }
+}
+
 /* ---- The store ---- */
 
 void volume_store_tick(struct volume_store *t)
@@ -526,6 +531,11 @@ void volume_store_tick(struct volume_store *t)
     plain_caches_forget(t);
     work_begin(t);
     directory_watch_tick(t->directories);
+}
+
+bool volume_store_is_idle(const struct volume_store *t)
+{
+    return t->working == NULL;
 }
 
 bool volume_store_is_used(const struct volume_store *t)
@@ -553,6 +563,16 @@ static void capacity_find(struct volume_store *t)
         t->capacity_bytes = 0;
         LOG_WARN("functions with caches or scratch disks cannot run on this node",
                  LOG_STR("why", t->why.text));
+    }
+}
+
+void volume_store_retry(struct volume_store *t)
+{
+    if (t->capacity_bytes == 0 && t->config.agent->disk_bytes != 0 &&
+        status_is_ok(volume_fs_able(NULL))) {
+        t->why.text[0] = '\0';
+        t->changed = true;
+        capacity_find(t);
     }
 }
 
@@ -584,8 +604,8 @@ struct status volume_store_load(struct volume_store *t)
 void volume_store_settle(struct volume_store *t)
 {
     t->settled = true;
-    /* The operator may have lowered the capacity. */
-    (void)!status_is_ok(evict_for(t, &(struct name){.text = ""}, 0, t->capacity_bytes, false));
+    disk_budget_attach(t->config.budget, STORED_VOLUME,
+                       (struct disk_store){t, budget_list, budget_evict, budget_resume});
     volume_store_tick(t);
 }
 

@@ -15,6 +15,9 @@
 #define AGENT_VOLUME_VOLUME_STORE_H
 
 #include "agent/artifact/vault.h"
+#include "agent/disk/disk_budget.h"
+#include "agent/volume/volume_fs.h"
+#include "common/buffer.h"
 #include "common/config/config.h"
 #include "proto/volumes.h"
 
@@ -31,6 +34,7 @@ struct volume_store_config {
     const struct agent_config *agent;
     const struct vault *vault;
     const char *cell_program;
+    struct disk_budget *budget;
 };
 
 /* The caches of an instance in the order of its manifest, then its scratch disk. */
@@ -71,15 +75,32 @@ bool volume_store_await(struct volume_store *t, struct volume_wait *wait);
 void volume_store_forget(struct volume_store *t, struct volume_wait *wait);
 void volume_store_put(struct volume_store *t, const struct volume_ids *ids);
 
-/* Whether a larger cache has replaced one of these held volumes, and may wait for its space. */
-bool volume_store_is_outgrown(const struct volume_store *t, const struct volume_ids *ids);
+/* Returns why an instance that holds these volumes is to stop, or NULL: a volume is damaged, or a
+ * larger cache has replaced it and may wait for its space. */
+const char *volume_store_why_obsolete(const struct volume_store *t, const struct volume_ids *ids);
 /* Writes the path of a held volume's files. */
 void volume_store_path(const struct volume_store *t, struct id128 id, char *out, size_t size);
 /* The path of a directory that volume_store_get has accepted. */
 const char *volume_store_directory(const struct volume_store *t, const char *name);
+/* As directory_watch_mount. */
+uint64_t volume_store_directory_mount(const struct volume_store *t, const char *name);
 
 /* Forgets the cache; its files go with their last user. NOT_FOUND. */
 NODISCARD struct status volume_store_delete(struct volume_store *t, const struct cache_delete *m);
+
+/* A mounted volume, for a check on another thread. */
+struct volume_mount {
+    struct id128 id;
+    char path[VOLUME_PATH_BYTES];
+};
+/* Appends a struct volume_mount for each volume in use that is not known to be damaged. NOMEM. */
+NODISCARD struct status volume_store_mounts(const struct volume_store *t, struct buffer *out);
+/* Gives up a volume whose check has failed, unless it has been removed or repaired since. */
+void volume_store_damaged(struct volume_store *t, struct id128 id);
+/* Whether no volume is being made, mounted or removed. */
+bool volume_store_is_idle(const struct volume_store *t);
+/* Probes again whether the node can make volumes, if it could not. */
+void volume_store_retry(struct volume_store *t);
 
 /* Call it every second or so, and when the vault has been mounted. */
 void volume_store_tick(struct volume_store *t);

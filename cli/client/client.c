@@ -58,12 +58,13 @@ bool client_repeatable(const struct message *m)
     return message_only_reads(m->type) || (m->type == MESSAGE_SPAWN && m->spawn.key[0] != '\0');
 }
 
-/* Is this answer to a spawn or a part one that passes? Then *after_ms says when to ask again. */
+/* Is this answer to a spawn or an upload one that passes? Then *after_ms says when to ask again. */
 bool client_answer_passes(const struct message *asked, const struct message *answer,
                           uint32_t *after_ms)
 {
-    if ((asked->type != MESSAGE_SPAWN && asked->type != MESSAGE_PART_PUT) ||
-        !client_repeatable(asked)) {
+    const bool uploads = asked->type == MESSAGE_PART_PUT || asked->type == MESSAGE_CHUNK_PUT ||
+                         asked->type == MESSAGE_CHUNK_QUERY;
+    if ((asked->type != MESSAGE_SPAWN && !uploads) || !client_repeatable(asked)) {
         return false;
     }
     const char *text, *leader;

@@ -13,7 +13,8 @@ const char *health_name(enum health_state state)
     static const char *const names[] = {
         [HEALTH_UNKNOWN] = "unknown",   [HEALTH_DENIED] = "unknown",
         [HEALTH_OUTSIDE] = "unknown",   [HEALTH_NO_LEADER] = "no leader",
-        [HEALTH_DEGRADED] = "degraded", [HEALTH_GOOD] = "healthy"};
+        [HEALTH_DEGRADED] = "degraded", [HEALTH_DATA_LOST] = "degraded",
+        [HEALTH_GOOD] = "healthy"};
     return names[state];
 }
 
@@ -108,8 +109,8 @@ static void set(struct record *r, const char *key, const char *text, uint32_t ki
 /* The members as the best answer lists them, each with its own word where it gave one. */
 static void make_rows(struct health *h, const struct fanout_scheduler *view)
 {
-    static const char *const own[] = {"term", "commit_index", "applied_index",
-                                      "skep", "protocol",     "has_code"};
+    static const char *const own[] = {"term",     "commit_index", "applied_index", "skep",
+                                      "protocol", "has_code",     "complete_index"};
     size_t count = view->records.rows_count;
     h->rows = (struct records){
         .rows = mem_must(arena_zalloc(&h->survey.arena, count, sizeof(struct record))),
@@ -137,7 +138,7 @@ static void make_rows(struct health *h, const struct fanout_scheduler *view)
 }
 
 struct list {
-    char text[128];
+    char text[192];
     size_t used;
 };
 
@@ -152,11 +153,27 @@ static void list_add(struct list *l, const char *name)
 /* What is wrong with the members, by their names. */
 struct findings {
     struct list silent, voteless, behind, cut, foreign, empty;
-    unsigned voters, live; /* voters that answer */
+    struct list unsafe; /* names with their reasons */
+    uint64_t chunks_lost, payloads_lost;
+    unsigned voters, live; /* voters that answer, and whose storage is healthy */
     const char *leader;
 };
 
-static void look(const struct health *h, uint64_t followed, struct findings *f)
+/* Whether the leader expects to know more of the member's storage soon. */
+static bool is_checking(const struct record *r)
+{
+    return strcmp(value(r, "storage"), "checking") == 0 ||
+           (strcmp(value(r, "storage"), "unknown") == 0 && is_true(r, "connected"));
+}
+
+/* Whether the member lacks log entries up to the first index, or data up to the second. */
+static bool trails(const struct record *r, uint64_t applied, uint64_t complete)
+{
+    return number(r, "applied_index") < applied || is_checking(r) ||
+           (field(r, "complete_index") != NULL && number(r, "complete_index") < complete);
+}
+
+static void look(const struct health *h, uint64_t applied, uint64_t complete, struct findings *f)
 {
     for (size_t i = 0; i < h->rows.rows_count; i++) {
         const struct record *r = &h->rows.rows[i];
@@ -165,10 +182,13 @@ static void look(const struct health *h, uint64_t followed, struct findings *f)
         f->voters += voter;
         bool foreign = strcmp(value(r, "log"), "foreign") == 0;
         bool empty = strcmp(value(r, "log"), "empty") == 0;
-        f->live += voter && answered && !foreign && !empty;
+        const char *unsafe = value(r, "storage_why");
+        f->live += voter && answered && !foreign && !empty && unsafe[0] == '\0';
         /* A follower believes in a dead leader for a moment. */
         if (is_true(r, "leader") && (answered || is_true(r, "connected"))) {
             f->leader = name;
+            f->chunks_lost = number(r, "chunks_lost");
+            f->payloads_lost = number(r, "payloads_lost");
         }
         if (foreign || empty) {
             list_add(foreign ? &f->foreign : &f->empty, name);
@@ -178,7 +198,11 @@ static void look(const struct health *h, uint64_t followed, struct findings *f)
             list_add(&f->voteless, name);
         } else if (!is_true(r, "connected")) {
             list_add(&f->cut, name);
-        } else if (number(r, "applied_index") < followed) {
+        } else if (unsafe[0] != '\0' && !is_checking(r)) {
+            char text[sizeof f->unsafe.text];
+            (void)snprintf(text, sizeof text, "%s %s", name, unsafe);
+            list_add(&f->unsafe, text);
+        } else if (trails(r, applied, complete)) {
             list_add(&f->behind, name);
         }
     }
@@ -187,7 +211,7 @@ static void look(const struct health *h, uint64_t followed, struct findings *f)
 static void describe(struct health *h, const struct findings *f)
 {
     unsigned majority = f->voters / 2 + 1, spare = f->live > majority ? f->live - majority : 0;
-    char wrong[200] = "";
+    char wrong[300] = "";
     const struct {
         const struct list *who;
         const char *what;
@@ -195,12 +219,13 @@ static void describe(struct health *h, const struct findings *f)
                {&f->empty, "with an empty data directory:"},
                {&f->silent, "no answer from"},
                {&f->cut, "the leader is not connected to"},
+               {&f->unsafe, ""},
                {&f->behind, "still catching up:"},
                {&f->voteless, "without a vote (skep cluster promote):"}};
     for (size_t i = 0, used = 0; i < sizeof all / sizeof all[0] && used < sizeof wrong; i++) {
         if (all[i].who->used > 0) {
-            used += (size_t)snprintf(wrong + used, sizeof wrong - used, "%s %s; ", all[i].what,
-                                     all[i].who->text);
+            used += (size_t)snprintf(wrong + used, sizeof wrong - used, "%s%s%s; ", all[i].what,
+                                     all[i].what[0] == '\0' ? "" : " ", all[i].who->text);
         }
     }
     if (f->leader == NULL) {
@@ -218,6 +243,14 @@ static void describe(struct health *h, const struct findings *f)
         (void)snprintf(wrong, sizeof wrong, "still bootstrapping; ");
     }
     h->state = wrong[0] == '\0' ? HEALTH_GOOD : HEALTH_DEGRADED;
+    if (f->chunks_lost + f->payloads_lost > 0) {
+        const size_t used = strlen(wrong);
+        h->state = h->state == HEALTH_GOOD ? HEALTH_DATA_LOST : h->state;
+        (void)snprintf(wrong + used, sizeof wrong - used, "%s are lost (skep alerts); ",
+                       f->payloads_lost == 0 ? "chunks"
+                       : f->chunks_lost == 0 ? "payloads"
+                                             : "chunks and payloads");
+    }
     if (spare == 0) {
         (void)snprintf(h->why, sizeof h->why, "%s%s leads, none may fail", wrong, f->leader);
     } else {
@@ -261,12 +294,13 @@ void health_judge(struct health *h, uint64_t followed)
     uint64_t nearly = h->commit > HEALTH_BEHIND_MAX ? h->commit - HEALTH_BEHIND_MAX
                       : h->commit > 0               ? 1
                                                     : 0;
-    look(h, followed == 0 ? nearly : followed, &f);
+    look(h, followed == 0 ? nearly : followed, followed, &f);
     describe(h, &f);
     for (size_t i = 0; i < h->rows.rows_count; i++) {
         const struct record *r = &h->rows.rows[i];
-        h->trailing |= is_true(r, "answered") &&
-                       number(r, "applied_index") < (followed == 0 ? h->commit : followed);
+        const uint64_t wanted = followed == 0 ? h->commit : followed;
+        h->trailing |= is_true(r, "answered") && trails(r, wanted, wanted);
+        h->checking |= is_true(r, "answered") && is_checking(r);
         set(&h->rows.rows[i], "health", health_name(h->state), 0);
         set(&h->rows.rows[i], "health_why", h->why, 0);
     }

@@ -13,16 +13,18 @@ enum health_state {
     HEALTH_OUTSIDE, /* nobody but schedulers that are no members: why has what they say */
     HEALTH_NO_LEADER,
     HEALTH_DEGRADED,
+    HEALTH_DATA_LOST, /* all members are healthy, but none has some of the data */
     HEALTH_GOOD,
 };
 
 struct health {
     enum health_state state;
-    char why[320];        /* one line, for people */
+    char why[400];        /* one line, for people */
     unsigned members;     /* all that the answers name */
     unsigned answering;   /* of these */
     uint64_t commit;      /* the leader's last committed entry */
-    bool trailing;        /* a member that answers has not applied `followed`, or else `commit` */
+    bool trailing;        /* a member that answers lacks data up to `followed`, or else `commit` */
+    bool checking;        /* the storage of a member that answers is not judged yet */
     bool relayed;         /* only the leader was asked, and speaks for those it is connected to */
     struct fanout survey; /* rows live in its arena */
     struct records rows;  /* the members, with what each said of itself */
@@ -31,8 +33,8 @@ struct health {
 enum { HEALTH_ASK_MS = 3000, HEALTH_BEHIND_MAX = 1000 };
 
 /* Asks the context's schedulers and those that they name. A member counts as one that follows when
- * it has applied everything below `followed`; 0: nearly all that the leader has committed. Close it
- * with health_close, whatever came. */
+ * it has all entries and data up to `followed`; 0: nearly all that the leader has committed. Close
+ * it with health_close, whatever came. */
 void health_ask(struct health *h, const struct client *c, uint32_t timeout_ms, uint64_t followed);
 /* The same, but also with a gateway, which asks only the leader. Not during another request. */
 void health_look(struct health *h, struct client *c, uint64_t followed);

@@ -227,6 +227,9 @@ struct status https_open(struct https **out, uv_loop_t *loop, const struct https
                          const char *type, struct errmsg *msg)
 {
     TRY(status_prefix(msg, curl_lib_load(msg), "SKEP_URL needs libcurl"));
+    if (curl_lib.easy_header == NULL) {
+        return status_fail(msg, STATUS_UNSUPPORTED, "SKEP_URL needs libcurl 7.83 or later");
+    }
     struct https *h = mem_must(mem_zalloc(1, sizeof *h));
     char header[128];
     (void)snprintf(header, sizeof header, "Content-Type: %s", type);

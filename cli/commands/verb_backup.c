@@ -39,16 +39,12 @@ static struct status name_check(const struct backup_file *f, const struct target
 
 /* ---- create and download ---- */
 
-/* Digest and signature of what came; the content of a sealed one stays closed. */
-static struct status check_new(struct cli *cli, const char *path, struct backup_file *f,
-                               struct errmsg *msg)
+/* Adds the objects, and checks digests and signature without decrypting. */
+static struct status check_new(struct cli *cli, struct backup_file *f, struct errmsg *msg)
 {
     char *ca = NULL;
     TRY(signer_ca_read(cli, &ca, msg));
-    struct status s = backup_file_open(f, path, NULL, msg);
-    if (status_is_ok(s)) {
-        s = backup_file_check(f, ca, msg);
-    }
+    const struct status s = backup_file_complete(f, ca, msg);
     mem_free(ca);
     return s;
 }
@@ -65,17 +61,16 @@ static bool name_give(const char *temporary, const char *path)
            renameat2(AT_FDCWD, temporary, AT_FDCWD, path, RENAME_NOREPLACE) == 0;
 }
 
-static int finish(struct cli *cli, int fd, const char *temporary, const char *path,
-                  const struct target_entry *listed)
+/* Takes the feed. */
+static int receive(struct cli *cli, struct backup_feed *feed, int fd, const char *temporary,
+                   const char *path, const struct target_entry *listed)
 {
     struct errmsg msg = {.text = ""};
     struct backup_file f = {.fd = -1};
-    struct status s = status_ok();
-    if (fsync(fd) != 0) {
+    struct status s = backup_file_fetch(&f, feed, fd, temporary, NULL, &msg);
+    s = status_is_ok(s) ? check_new(cli, &f, &msg) : s;
+    if (status_is_ok(s) && fsync(fd) != 0) {
         s = status_fail(&msg, STATUS_IO, "%s: %s", temporary, strerror(errno));
-    }
-    if (status_is_ok(s)) {
-        s = check_new(cli, temporary, &f, &msg);
     }
     if (status_is_ok(s)) {
         s = name_check(&f, listed, &msg);
@@ -128,16 +123,15 @@ static int save(struct cli *cli, const char *name, const char *path)
     int fd = mkostemp(temporary, O_CLOEXEC);
     if (fd < 0) {
         code = cli_fail(status_of(status_from_errno(errno)), strerror(errno));
-    } else {
-        code = backup_pull(cli, c, listed.name, fd);
-        code = code == CLI_DONE ? finish(cli, fd, temporary, path, name != NULL ? &listed : NULL)
-                                : code;
-        (void)close(fd);
-        if (code != CLI_DONE) {
-            (void)unlink(temporary);
-        }
+        client_close(c);
+        return code;
     }
-    client_close(c);
+    code = receive(cli, backup_feed_of_scheduler(cli, c, listed.name), fd, temporary, path,
+                   name != NULL ? &listed : NULL);
+    (void)close(fd);
+    if (code != CLI_DONE) {
+        (void)unlink(temporary);
+    }
     return code;
 }
 
@@ -209,10 +203,12 @@ static void print(const struct cli *cli, const struct backup_file *f)
                     {"keys", s->keys},
                     {"state_bytes", f->totals.state_bytes},
                     {"chunks", f->totals.chunks},
+                    {"objects", f->header.objects.count},
                     {"data_bytes", f->totals.data_bytes}};
         for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
             number_row(object, rows[i].key, rows[i].value);
         }
+        text_row(object, "incomplete", f->incomplete.size > 0 ? backup_file_incomplete(f) : "none");
     }
     if (object != NULL) {
         (void)output_json(stdout, object, JSON_INDENT(2));
@@ -225,23 +221,23 @@ bool backup_examine(struct cli *cli, const char *path, struct backup_file *f, in
     struct errmsg msg = {.text = ""};
     char *ca = NULL;
     struct target_entry listed;
-    int fd = -1;
+    struct backup_feed *feed = NULL;
     bool remote = access(path, F_OK) != 0 && backup_is_listed(path);
     struct status s = signer_ca_read(cli, &ca, &msg);
     *code = status_is_ok(s) ? backup_source_usage(cli, path) : cli_fail(s, msg.text);
-    *code = *code == CLI_DONE && remote ? backup_fetch(cli, path, &listed, &fd) : *code;
+    *code = *code == CLI_DONE && remote ? backup_locate(cli, path, &listed, &feed) : *code;
     if (*code != CLI_DONE) {
         mem_free(ca);
         return false;
     }
     const char *key = cli->options.cluster_key;
-    s = remote ? backup_file_take(f, fd, listed.name, key, &msg)
+    s = remote ? backup_file_fetch(f, feed, -1, listed.name, key, &msg)
                : backup_file_open(f, path, key, &msg);
     if (status_is_ok(s)) {
-        s = backup_file_check(f, ca, &msg);
+        s = name_check(f, remote ? &listed : NULL, &msg);
     }
     if (status_is_ok(s)) {
-        s = name_check(f, remote ? &listed : NULL, &msg);
+        s = backup_file_check(f, ca, &msg);
     }
     if (status_is_ok(s) && f->opened) {
         s = backup_file_rehearse(f, &msg);
@@ -258,6 +254,10 @@ bool backup_examine(struct cli *cli, const char *path, struct backup_file *f, in
                        f->header.wrapped_by);
         *code = cli_fail(status_of(STATUS_FAILED), msg.text);
         return false;
+    }
+    if (f->incomplete.size > 0) {
+        (void)fprintf(stderr, "skep: warning: the backup lacks lost data of %s\n",
+                      backup_file_incomplete(f));
     }
     return true;
 }

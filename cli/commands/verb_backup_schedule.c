@@ -1,5 +1,5 @@
-/* skep backup schedule: shows the schedule, or replaces it and checks that the leader can list the
- * target. */
+/* skep backup schedule: shows the schedule, or replaces it. The leader refuses a target that it
+ * cannot write. An older leader accepts any target, so the command also lists the target. */
 #include "cli/common/backup_source.h"
 
 #include <string.h>
@@ -52,6 +52,7 @@ static int schedule_set(struct cli *cli, struct client *c, const struct config_b
         {.key = "endpoint", .value = given(b->endpoint)},
         {.key = "region", .value = given(b->region)},
         {.key = "endpoint_ca", .value = given(b->endpoint_ca_text)},
+        {.key = "instance_role", .value = b->instance_role ? "yes" : ""},
         {.key = "credentials", .value = given(b->credentials_text)},
     };
     const struct message m = {.type = MESSAGE_ADMIN,
@@ -59,12 +60,13 @@ static int schedule_set(struct cli *cli, struct client *c, const struct config_b
                                         .name = b->to,
                                         .args = args,
                                         .args_count = sizeof args / sizeof args[0]}};
-    struct arena a = {0};
+    struct arena a = {0}, former = {0};
     struct errmsg msg = {.text = ""};
     struct message answer;
     struct records listed;
     int code = CLI_DONE;
-    const char *before = cli_leader_find(c, CLIENT_CONNECT_MS, &code) ? target_before(c, &a) : NULL;
+    const char *before =
+        cli_leader_find(c, CLIENT_CONNECT_MS, &code) ? target_before(c, &former) : NULL;
     if (before != NULL && cli_ask(cli, c, &m, CLIENT_REQUEST_MS, &a, &answer, &code)) {
         bool reachable = status_is_ok(query(c, "backups", &a, &listed, &msg));
         struct pair fields[] = {
@@ -80,6 +82,7 @@ static int schedule_set(struct cli *cli, struct client *c, const struct config_b
         }
     }
     arena_close(&a);
+    arena_close(&former);
     return code;
 }
 
@@ -88,8 +91,7 @@ int verb_backup_schedule(struct cli *cli)
     const struct options *o = &cli->options;
     if (cli->argc == 0) {
         bool options = o->every != NULL || o->keep != NULL || o->no_payloads != 0 ||
-                       o->credentials != NULL || o->endpoint != NULL || o->endpoint_ca != NULL ||
-                       o->region != NULL;
+                       backup_has_bucket_options(o);
         return options ? cli_usage("name the target: file:/PATH or s3://BUCKET/PREFIX")
                        : cli_forward(cli);
     }

@@ -101,6 +101,7 @@ enum {
     STATUS_AGAIN_MS = 200,
     STATUS_FOLLOW_MS = 50,
     STATUS_SILENT_MS = 2000,
+    STATUS_TRAILS_MS = 4000, /* Under load, a member gets so long to reach a commit index. */
 };
 
 /* Is that enough to answer with? */
@@ -127,14 +128,14 @@ static void await_followers(struct client *c, uint64_t until_ms, struct health *
 }
 
 /* Looks again until the cluster is as it is waited for, or the time is up. Who follows has
- * everything that had been committed at the look before. */
+ * everything that had been committed at a recent look. */
 static void look(const struct cli *cli, struct client *c, uint64_t timeout_ms, struct health *h)
 {
     bool wait = cli->options.wait != 0;
     uint64_t tell_ms = now_ms() + STATUS_SILENT_MS, until_ms = now_ms() + timeout_ms;
     char told[sizeof h->why] = "";
     health_look(h, c, 0);
-    uint64_t commit = h->commit;
+    uint64_t commit = h->commit, commit_ms = now_ms();
     bool sure = !wait;
     while (!(is_settled(h, wait) && sure) && h->state != HEALTH_DENIED && now_ms() < until_ms) {
         if (wait && h->state != HEALTH_GOOD && now_ms() >= tell_ms && strcmp(told, h->why) != 0) {
@@ -146,10 +147,13 @@ static void look(const struct cli *cli, struct client *c, uint64_t timeout_ms, s
         health_close(h);
         client_pause(c, STATUS_AGAIN_MS);
         health_look(h, c, wait ? commit : 0);
-        commit = h->commit;
+        if (!h->trailing || commit == 0 || now_ms() >= commit_ms + STATUS_TRAILS_MS) {
+            commit = h->commit;
+            commit_ms = now_ms();
+        }
         sure = true;
     }
-    if (!wait && h->state == HEALTH_GOOD) {
+    if (!wait && (h->state >= HEALTH_DATA_LOST || h->checking)) {
         await_followers(c, until_ms, h);
     }
 }
@@ -178,6 +182,7 @@ static int print_status(struct cli *cli, const struct health *h)
                                           "term",
                                           "commit=commit_index",
                                           "applied=applied_index",
+                                          "storage",
                                           "build",
                                           NULL};
     int code = output_records(stdout, cli->json, &h->rows, columns);

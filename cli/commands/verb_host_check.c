@@ -10,6 +10,7 @@
 #include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/mem.h"
+#include "common/store/disk_space.h"
 
 #include <jansson.h>
 #include <openssl/sha.h>
@@ -142,6 +143,15 @@ static const char *state_check(struct check *c, const struct host_role *r,
     return asker_field(a, "state");
 }
 
+static void disk_check(struct check *c, const struct host_role *r, const struct membership *m)
+{
+    struct errmsg msg = {.text = ""};
+    if (r->role != ROLE_WEB &&
+        !status_is_ok(disk_floor_check(m->data, m->raft_free_min, 0, &msg))) {
+        problem(c, "%s %s: %s", r->name, m->name.text, msg.text);
+    }
+}
+
 static void member_check(struct check *c, const struct host_role *r, const struct membership *m)
 {
     const bool active = host_unit_is_active(&c->host, r->program);
@@ -178,6 +188,7 @@ static void role_check(struct check *c, const struct host_role *r, bool wanted)
                                        !host_exists(host_data(&c->host, r, "pki/cert.pem")));
     if (status_is_ok(s)) {
         member_check(c, r, &m);
+        disk_check(c, r, &m);
     } else if (!unjoined) {
         problem(c, "%s", msg.text);
     } else if (wanted) {

@@ -8,11 +8,13 @@
  *
  * A hold goes with every piece, and comes into force with the state. A cluster whose schedulers
  * might overlook it gets nothing. */
+#include "cli/commands/restore_advice.h"
 #include "cli/common/backup_file.h"
 #include "cli/common/cli.h"
 #include "cli/dev/dev_folder.h"
 
 #include "common/dates.h"
+#include "common/pki/pki.h"
 #include "proto/need.h"
 #include "scheduler/state/settings.h"
 
@@ -43,6 +45,7 @@ struct restore_run {
     bool held;                     /* by the cluster's own setting */
     int code;
     bool enforced; /* the cluster's access is */
+    enum restore_kind kind;
 };
 
 static bool ask(struct restore_run *r, const struct message *m)
@@ -75,7 +78,8 @@ static bool piece_put(struct restore_run *r, uint64_t offset)
                                               .offset = offset,
                                               .total = state->size,
                                               .data = bytes_of(state->data + offset, size),
-                                              .hold = r->hold}};
+                                              .hold = r->hold,
+                                              .restore_kind = r->kind}};
     return ask(r, &m);
 }
 
@@ -96,7 +100,8 @@ static bool probe(struct restore_run *r)
                                               .leader = "",
                                               .total = state->size,
                                               .data = bytes_of(state->data, size),
-                                              .hold = r->hold}};
+                                              .hold = r->hold,
+                                              .restore_kind = r->kind}};
     return size > 0 && ask(r, &m);
 }
 
@@ -114,23 +119,27 @@ static bool on_leader(struct restore_run *r)
     return !r->moved;
 }
 
-/* Sends the file's chunks and payloads, or the payloads alone; false, and nothing said, when one
+/* Sends the file's chunks, its payloads, or both; false, and nothing said, when one
  * went elsewhere than to the leader. */
-static bool data_put(struct restore_run *r, bool chunks)
+static bool data_put(struct restore_run *r, bool chunks, bool payloads)
 {
     struct errmsg msg = {.text = ""};
     struct status s = backup_file_rewind(&r->file, &msg);
     struct backup_block b = {.kind = BACKUP_STATE};
-    uint64_t sent = 0, all = r->file.totals.payloads + (chunks ? r->file.totals.chunks : 0);
+    uint64_t sent = 0,
+             all = (payloads ? r->file.totals.payloads : 0) + (chunks ? r->file.totals.chunks : 0);
     r->payloads_begun = 0;
     r->moved = false;
+    if (status_is_ok(s) && !chunks) {
+        backup_reader_skip_objects(r->file.reader);
+    }
     while (status_is_ok(s) && b.kind != BACKUP_END) {
         s = backup_reader_next(r->file.reader, &b, &msg);
         struct message m = {.type = MESSAGE_NONE};
         if (status_is_ok(s) && b.kind == BACKUP_CHUNK && chunks) {
             m.type = MESSAGE_CHUNK_PUT;
             m.chunk_put = (struct chunk_put){.digest = b.digest, .data = b.data};
-        } else if (status_is_ok(s) && b.kind == BACKUP_PAYLOAD) {
+        } else if (status_is_ok(s) && b.kind == BACKUP_PAYLOAD && payloads) {
             r->payloads_begun = r->payloads_begun == 0 ? time(NULL) : r->payloads_begun;
             m.type = MESSAGE_PAYLOAD_PUT;
             m.payload_put = (struct payload_put){.digest = b.digest, .data = b.data};
@@ -152,6 +161,13 @@ static bool data_put(struct restore_run *r, bool chunks)
     return status_is_ok(s);
 }
 
+/* Payloads go last, because they expire until the state names them, but objects are read last. */
+static bool content_put(struct restore_run *r)
+{
+    const bool together = r->file.header.objects.count == 0;
+    return data_put(r, true, together) && (together || data_put(r, false, true));
+}
+
 /* Behind the first piece. */
 static bool state_put(struct restore_run *r)
 {
@@ -171,7 +187,7 @@ static bool prepare(struct restore_run *r)
             return false;
         }
         r->leader = client_server(r->client);
-        if (data_put(r, true) && probe(r) && on_leader(r)) {
+        if (content_put(r) && probe(r) && on_leader(r)) {
             return true;
         }
         if (!r->moved) {
@@ -188,7 +204,7 @@ static bool payloads_again(struct restore_run *r)
     for (unsigned i = 0; i < TRIES_MAX; i++) {
         r->code = CLI_DONE;
         r->leader = client_server(r->client);
-        if (data_put(r, false)) {
+        if (data_put(r, false, true)) {
             return true;
         }
     }
@@ -217,6 +233,24 @@ static struct need wanted_version(const struct restore_run *r)
                : (struct need){saved, "the backup is of"};
 }
 
+/* Whether the certificates of the backup's cluster are valid in this cluster. Without --ca, the
+ * context's CA has verified the backup already. */
+static bool has_same_ca(struct restore_run *r)
+{
+    const struct context *context = NULL;
+    char *ca = NULL;
+    struct errmsg msg;
+    const bool same =
+        strcmp(r->file.header.cluster, client_cluster(r->client)) == 0 &&
+        (r->cli->options.ca == NULL ||
+         (r->cli->contexts != NULL &&
+          status_is_ok(context_find(r->cli->contexts, r->cli->options.context, &context, &msg)) &&
+          status_is_ok(pki_read(context->ca, false, &ca, &msg)) &&
+          status_is_ok(backup_reader_verify(r->file.reader, ca, r->file.signer, &msg))));
+    mem_free(ca);
+    return same;
+}
+
 /* False, and the code is DONE: not yet. */
 static bool version_rose(struct restore_run *r, bool last)
 {
@@ -228,7 +262,14 @@ static bool version_rose(struct restore_run *r, bool last)
     if (cli_records(r->cli, r->client, "cluster", "", &a, &members, &r->code)) {
         uint32_t has = version_value(&members, "cluster_version");
         bool possible = version_value(&members, "cluster_version_possible") >= wanted;
-        rose = has >= wanted;
+        /* Even an old backup waits for the version that restores its revocations. */
+        const bool rising =
+            has < RESTORE_KINDS_VERSION && !last &&
+            version_value(&members, "cluster_version_possible") >= RESTORE_KINDS_VERSION;
+        rose = has >= wanted && !rising;
+        r->kind = has < RESTORE_KINDS_VERSION ? RESTORE_DATA
+                  : has_same_ca(r)            ? RESTORE_SAME_CA
+                                              : RESTORE_OTHER_CA;
         r->enforced = members.rows_count > 0 &&
                       strcmp(record_value(&members.rows[0], "access_mode"), "enforce") == 0;
         r->held = members.rows_count > 0 && record_value(&members.rows[0], "work_hold")[0] != '\0';
@@ -313,7 +354,7 @@ static void print_restored(const struct restore_run *r)
     static const char *const keys[] = {"functions", "revisions", "invocations", "queued", "index"};
     enum { COUNT = sizeof numbers / sizeof numbers[0] };
     char texts[COUNT][24];
-    struct pair fields[COUNT + 2];
+    struct pair fields[COUNT + 3];
     for (size_t i = 0; i < COUNT; i++) {
         (void)snprintf(texts[i], sizeof texts[i], "%" PRIu64, numbers[i]);
         fields[i] = (struct pair){.key = keys[i], .value = texts[i], .value_kind = 1};
@@ -321,7 +362,10 @@ static void print_restored(const struct restore_run *r)
     fields[COUNT] = (struct pair){.key = "cluster", .value = r->file.header.cluster};
     fields[COUNT + 1] =
         (struct pair){.key = "held", .value = held ? "true" : "false", .value_kind = 2};
-    (void)output_done(r->cli, fields, COUNT + 2,
+    const bool access = r->kind == RESTORE_SAME_CA;
+    fields[COUNT + 2] = (struct pair){
+        .key = "access_restored", .value = access ? "true" : "false", .value_kind = 2};
+    (void)output_done(r->cli, fields, COUNT + 3,
                       "restored %" PRIu64 " functions (%" PRIu64 " revisions) and %" PRIu64
                       " invocations, %" PRIu64 " of them queued, from cluster %s at index %" PRIu64,
                       s->functions, s->revisions, s->jobs, s->queued, r->file.header.cluster,
@@ -329,7 +373,13 @@ static void print_restored(const struct restore_run *r)
     if (held && !r->cli->json) {
         (void)puts("durable work and schedules are held until " HOLD_FREE);
     }
-    if (s->enforced && !r->enforced) {
+    restore_advice_print(r->cli->json ? stderr : stdout, r->client, r->kind,
+                         r->file.header.time_ms);
+    if (access && !s->enforced && r->enforced && s->cluster_version >= ACCESS_VERSION) {
+        (void)fputs("skep: the backup's cluster did not enforce access, so this cluster no longer "
+                    "does; see skep access mode\n",
+                    stderr);
+    } else if (!access && s->enforced && !r->enforced) {
         (void)fputs("skep: the backup's cluster enforced access, and this one does not: here every "
                     "user may do everything; see skep access mode\n",
                     stderr);

@@ -1,5 +1,8 @@
 #include "cli/common/backup_file.h"
 
+#include "cli/common/backup_feed.h"
+#include "common/cleanup.h"
+#include "common/file.h"
 #include "common/hash.h"
 #include "common/seal/wrap.h"
 #include "scheduler/core/core.h"
@@ -12,6 +15,7 @@
 #include <limits.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/sendfile.h>
 #include <unistd.h>
 
 struct backup_set {
@@ -106,32 +110,52 @@ static struct status unwrap(struct backup_file *f, const char *from, struct errm
     return s;
 }
 
+/* Replaces f->fd by a copy in TMPDIR, positioned at its end. */
+static struct status copy_take(struct backup_file *f, struct errmsg *msg)
+{
+    AUTO_CLOSE int copy = -1;
+    off_t at = 0;
+    ssize_t sent = 1;
+    TRY(backup_temporary(&copy, msg));
+    while (sent > 0) {
+        sent = sendfile(copy, f->fd, &at, BACKUP_PIECE_BYTES);
+    }
+    return sent == 0 && dup3(copy, f->fd, O_CLOEXEC) >= 0 ? status_ok()
+                                                          : file_error(msg, "copy", f->path);
+}
+
+/* The reader has reached the file's end when it asks for objects. */
+static struct status object_get(void *data, const struct backup_objects *table, size_t i,
+                                struct buffer *out, struct errmsg *msg)
+{
+    struct backup_file *f = data;
+    if (f->feed == NULL) {
+        TRY(backup_feed_beside(&f->feed, f->path, f->header.cluster, msg));
+        TRY(f->completing ? copy_take(f, msg) : status_ok());
+    }
+    TRY(backup_feed_object(f->feed, table, i, out, msg));
+    return !f->completing || file_write(f->fd, bytes_of(out->data, out->size))
+               ? status_ok()
+               : file_error(msg, "write", "the backup");
+}
+
 static struct status reader_begin(struct backup_file *f, struct errmsg *msg)
 {
     const struct backup_source source = {.data = &f->fd, .read = backup_source_fd};
     TRY(backup_reader_open(&f->reader, &source, msg));
     f->header = *backup_reader_header(f->reader);
+    backup_reader_objects(f->reader, (struct backup_object_source){f, object_get});
     if (f->sealer != NULL) {
         backup_reader_seal(f->reader, &f->seal);
     }
     return status_ok();
 }
 
-struct status backup_file_open(struct backup_file *f, const char *path, const char *cluster_key,
-                               struct errmsg *msg)
+/* Closes f after a failure. */
+static struct status header_read(struct backup_file *f, const char *path, const char *cluster_key,
+                                 struct errmsg *msg)
 {
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
-    if (fd < 0) {
-        return status_fail(msg, status_from_errno(errno), "%s: %s", path, strerror(errno));
-    }
-    return backup_file_take(f, fd, path, cluster_key, msg);
-}
-
-struct status backup_file_take(struct backup_file *f, int fd, const char *path,
-                               const char *cluster_key, struct errmsg *msg)
-{
-    *f = (struct backup_file){.fd = fd};
-    (void)lseek(fd, 0, SEEK_SET); /* A pipe is at its start already. */
+    (void)lseek(f->fd, 0, SEEK_SET); /* A pipe is at its start already. */
     struct status s = reader_begin(f, msg);
     f->sealed = status_is_ok(s) && f->header.wrapped.size > 0;
     if (status_is_ok(s) && f->sealed && cluster_key != NULL) {
@@ -146,12 +170,42 @@ struct status backup_file_take(struct backup_file *f, int fd, const char *path,
     return s;
 }
 
+struct status backup_file_open(struct backup_file *f, const char *path, const char *cluster_key,
+                               struct errmsg *msg)
+{
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0) {
+        return status_fail(msg, status_from_errno(errno), "%s: %s", path, strerror(errno));
+    }
+    *f = (struct backup_file){.fd = fd, .path = mem_must(mem_strdup(path))};
+    return header_read(f, path, cluster_key, msg);
+}
+
+struct status backup_file_fetch(struct backup_file *f, struct backup_feed *feed, int fd,
+                                const char *name, const char *cluster_key, struct errmsg *msg)
+{
+    *f = (struct backup_file){.fd = fd < 0 ? -1 : fcntl(fd, F_DUPFD_CLOEXEC, 0), .feed = feed};
+    struct status s = status_ok();
+    if (f->fd < 0) {
+        s = fd < 0 ? backup_temporary(&f->fd, msg) : file_error(msg, "open", name);
+    }
+    s = status_is_ok(s) ? backup_feed_file(feed, f->fd, msg) : s;
+    if (!status_is_ok(s)) {
+        backup_file_close(f);
+        return s;
+    }
+    return header_read(f, name, cluster_key, msg);
+}
+
 void backup_file_close(struct backup_file *f)
 {
     if (f->fd >= 0) {
         (void)close(f->fd);
     }
     backup_reader_close(f->reader);
+    backup_feed_free(f->feed);
+    mem_free(f->path);
+    buffer_close(&f->incomplete);
     sealer_free(f->sealer);
     seal_key_wipe(&f->key);
     buffer_close(&f->state);
@@ -170,6 +224,18 @@ struct status backup_file_rewind(struct backup_file *f, struct errmsg *msg)
     return reader_begin(f, msg);
 }
 
+/* Keeps a NUL behind the text. */
+static struct status incomplete_add(struct buffer *text, struct bytes name)
+{
+    TRY(buffer_append(text, ", ", text->size > 0 ? strlen(", ") : 0));
+    for (size_t i = 0; i < name.size; i++) {
+        TRY(buffer_put_u8(text, name.data[i] >= ' ' && name.data[i] <= '~' ? name.data[i] : '?'));
+    }
+    TRY(buffer_put_u8(text, 0));
+    text->size--;
+    return status_ok();
+}
+
 struct status backup_file_check(struct backup_file *f, const char *ca_pem, struct errmsg *msg)
 {
     struct backup_block block = {.kind = BACKUP_STATE};
@@ -179,6 +245,10 @@ struct status backup_file_check(struct backup_file *f, const char *ca_pem, struc
             !status_is_ok(buffer_append(&f->state, block.data.data, block.data.size))) {
             return status_fail(msg, STATUS_NOMEM, "out of memory");
         }
+        if (f->opened && block.kind == BACKUP_INCOMPLETE &&
+            !status_is_ok(incomplete_add(&f->incomplete, block.data))) {
+            return status_fail(msg, STATUS_NOMEM, "out of memory");
+        }
         if (f->opened && (block.kind == BACKUP_CHUNK || block.kind == BACKUP_PAYLOAD)) {
             set_add(&f->held, &block.digest);
         }
@@ -186,6 +256,20 @@ struct status backup_file_check(struct backup_file *f, const char *ca_pem, struc
     f->totals = backup_reader_totals(f->reader);
     f->digest = *backup_reader_digest(f->reader);
     return ca_pem == NULL ? status_ok() : backup_reader_verify(f->reader, ca_pem, f->signer, msg);
+}
+
+struct status backup_file_complete(struct backup_file *f, const char *ca_pem, struct errmsg *msg)
+{
+    f->completing = true;
+    const struct status s = backup_file_check(f, ca_pem, msg);
+    backup_feed_free(f->feed);
+    f->feed = NULL;
+    return s;
+}
+
+const char *backup_file_incomplete(const struct backup_file *f)
+{
+    return f->incomplete.size > 0 ? (const char *)f->incomplete.data : "";
 }
 
 /* ---- Rehearsing ---- */
@@ -218,6 +302,13 @@ static void count_payload(void *data, const struct digest *payload)
     f->summary.missing_payloads += !set_has(f->held, payload);
 }
 
+static bool is_incomplete(const struct backup_file *f, const struct catalog_revision *r)
+{
+    char start[BACKUP_TEXT_BYTES_MAX];
+    (void)snprintf(start, sizeof start, "function %s (", r->spec.name);
+    return strstr(backup_file_incomplete(f), start) != NULL;
+}
+
 static struct status count_functions(struct backup_file *f, const struct catalog *c,
                                      struct errmsg *msg)
 {
@@ -229,7 +320,7 @@ static struct status count_functions(struct backup_file *f, const struct catalog
             for (size_t i = 0; i < r->spec.chunks.size / DIGEST_BYTES; i++) {
                 struct digest d;
                 memcpy(d.v, r->spec.chunks.data + i * DIGEST_BYTES, DIGEST_BYTES);
-                if (!set_has(f->held, &d)) {
+                if (!set_has(f->held, &d) && !is_incomplete(f, r)) {
                     return status_fail(msg, STATUS_CORRUPT, "the backup lacks code of function %s",
                                        fn->name);
                 }

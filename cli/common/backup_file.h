@@ -11,6 +11,7 @@
 #include <stdio.h>
 
 struct core;
+struct backup_feed;
 struct backup_set;
 
 /* What a backup would bring back. */
@@ -26,6 +27,10 @@ struct backup_summary {
 /* All zeros but fd (-1) is closed. */
 struct backup_file {
     int fd;
+    char *path;               /* of a local file */
+    struct backup_feed *feed; /* of objects that the file does not contain */
+    bool completing;          /* Those objects are appended to the file as they are read. */
+    struct buffer incomplete;
     struct backup_reader *reader;
     struct backup_header header; /* its wrapped is the reader's */
     struct backup_totals totals;
@@ -45,16 +50,24 @@ struct backup_file {
  * closed. Reads the header. */
 NODISCARD struct status backup_file_open(struct backup_file *f, const char *path,
                                          const char *cluster_key, struct errmsg *msg);
-/* The same for an open file, which f owns from now on; path is for messages. */
-NODISCARD struct status backup_file_take(struct backup_file *f, int fd, const char *path,
-                                         const char *cluster_key, struct errmsg *msg);
+/* The same for a backup that is fetched; f owns the feed from now on, and name is for messages.
+ * The file, without its objects, goes into a duplicate of fd, or into TMPDIR if fd is -1. */
+NODISCARD struct status backup_file_fetch(struct backup_file *f, struct backup_feed *feed, int fd,
+                                          const char *name, const char *cluster_key,
+                                          struct errmsg *msg);
 void backup_file_close(struct backup_file *f);
 /* Reads the whole file: digest, signature by ca_pem (NULL: not checked), and what it holds. */
 NODISCARD struct status backup_file_check(struct backup_file *f, const char *ca_pem,
                                           struct errmsg *msg);
+/* The same, and afterwards f->fd also contains the objects. A local file is not changed: it is
+ * copied to TMPDIR if it lacks its objects. */
+NODISCARD struct status backup_file_complete(struct backup_file *f, const char *ca_pem,
+                                             struct errmsg *msg);
+/* After a check: the revisions and images whose data was lost before the backup; may be empty. */
+const char *backup_file_incomplete(const struct backup_file *f);
 /* After backup_file_check of an open file: restores its state into a state machine of its own and
  * fills in the summary. CORRUPT for a state that cannot be restored, or that names code which the
- * file lacks. */
+ * file lacks without saying so. */
 NODISCARD struct status backup_file_rehearse(struct backup_file *f, struct errmsg *msg);
 /* verb_backup.c: opens or fetches the backup (backup_source.h), checks and rehearses it as the
  * options say; what fails is printed and *code set. */

@@ -1,85 +1,14 @@
 #include "cli/common/backup_source.h"
 
-#include "common/file.h"
 #include "common/mem.h"
 #include "scheduler/backup/s3.h"
 #include "scheduler/state/backup_spec.h"
 
-#include <errno.h>
-#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
-#include <unistd.h>
 
 #define LATEST "latest"
-
-enum { MAKE_MS = 30 * 60 * 1000, TRIES_MAX = 3 };
-
-/* ---- From a scheduler ---- */
-
-static void show(uint64_t done, uint64_t all)
-{
-    if (isatty(STDERR_FILENO) != 0) {
-        (void)fprintf(stderr, "\rbackup %" PRIu64 "/%" PRIu64 " KiB%s", done >> 10, all >> 10,
-                      done == all ? "\n" : "");
-    }
-}
-
-/* Pulls a whole backup into fd. *again: the scheduler we read from is gone; begin anew. */
-static int pull(struct cli *cli, struct client *c, const char *name, int fd, bool *again)
-{
-    uint64_t offset = 0;
-    int code = CLI_DONE;
-    bool end = false;
-    while (!end && code == CLI_DONE) {
-        struct arena a = {0};
-        struct message answer;
-        struct errmsg msg = {.text = ""};
-        const char *text = msg.text, *leader;
-        const struct message ask = {
-            .type = MESSAGE_BACKUP_GET,
-            .backup_get = {.stale = cli->options.stale != 0, .offset = offset, .name = name}};
-        struct status s = client_ask(c, &ask, MAKE_MS, &a, &answer, &msg);
-        bool asked = status_is_ok(s);
-        if (asked) {
-            s = client_answer_status(&answer, &text, &leader);
-        }
-        *again = s.code == STATUS_UNKNOWN || (offset > 0 && s.code == STATUS_CONFLICT);
-        if (!status_is_ok(s)) {
-            code = *again ? CLI_UNKNOWN : cli_fail(s, asked ? text : msg.text);
-        } else if (answer.type != MESSAGE_BACKUP_DATA || answer.backup_data.offset != offset ||
-                   answer.backup_data.data.size == 0) {
-            code = cli_fail(status_of(STATUS_INTERNAL), "unexpected response type");
-        } else if (!file_write(fd, answer.backup_data.data)) {
-            (void)file_error(&msg, "write", "the backup");
-            code = cli_fail(status_of(STATUS_IO), msg.text);
-        } else {
-            offset += answer.backup_data.data.size;
-            end = answer.backup_data.end;
-            show(offset, answer.backup_data.total);
-        }
-        arena_close(&a);
-    }
-    return code;
-}
-
-int backup_pull(struct cli *cli, struct client *c, const char *name, int fd)
-{
-    int code = CLI_UNKNOWN;
-    bool again = true;
-    for (unsigned i = 0; i < TRIES_MAX && again; i++) {
-        if (ftruncate(fd, 0) != 0 || lseek(fd, 0, SEEK_SET) != 0) {
-            return cli_fail(status_of(STATUS_IO), strerror(errno));
-        }
-        code = pull(cli, c, name, fd, &again);
-    }
-    if (code == CLI_UNKNOWN) {
-        return cli_fail(status_of(STATUS_UNAVAILABLE),
-                        "the connection was lost while the backup was read; try again");
-    }
-    return code;
-}
 
 /* ---- The options of a bucket ---- */
 
@@ -88,24 +17,17 @@ static char *text_copy(const char *text)
     return text == NULL ? NULL : mem_must(mem_strdup(text));
 }
 
-static struct status text_read(const char *path, char **out, struct errmsg *msg)
+/* Appends a NUL, which b->size does not count. The caller frees b, also after a failure. */
+static struct status text_read(const char *path, struct buffer *b, struct errmsg *msg)
 {
-    struct buffer b = {0};
-    struct status s = input_read(path, BACKUP_SPEC_TEXT_BYTES_MAX, &b, msg);
-    if (b.size > BACKUP_SPEC_TEXT_BYTES_MAX) {
-        s = status_fail(msg, STATUS_INVALID, "%s is larger than %d bytes", path,
-                        BACKUP_SPEC_TEXT_BYTES_MAX);
+    const struct status s = input_read(path, BACKUP_SPEC_TEXT_BYTES_MAX, b, msg);
+    if (b->size > BACKUP_SPEC_TEXT_BYTES_MAX) {
+        return status_fail(msg, STATUS_INVALID, "%s is larger than %d bytes", path,
+                           BACKUP_SPEC_TEXT_BYTES_MAX);
     }
-    if (status_is_ok(s)) {
-        *out = mem_must(mem_zalloc(b.size + 1, 1));
-    }
-    if (b.data != NULL) {
-        if (status_is_ok(s)) {
-            memcpy(*out, b.data, b.size);
-        }
-        mem_wipe(b.data, b.size);
-    }
-    buffer_close(&b);
+    TRY(s);
+    TRY(buffer_put_u8(b, 0));
+    b->size--;
     return s;
 }
 
@@ -113,17 +35,18 @@ static struct status text_read(const char *path, char **out, struct errmsg *msg)
 static struct status credentials_read(const char *path, char **text, struct errmsg *msg)
 {
     struct s3_credentials c;
-    TRY(text_read(path, text, msg));
-    TRY(s3_credentials_parse(path, *text, strlen(*text), &c, msg));
-    mem_wipe(*text, strlen(*text));
-    mem_free(*text);
-    size_t size = sizeof c + 128;
-    *text = mem_must(mem_alloc(size));
-    (void)snprintf(*text, size,
-                   "aws_access_key_id = %s\naws_secret_access_key = %s\naws_session_token = %s\n",
-                   c.access_key, c.secret_key, c.session_token);
+    struct buffer b = {0};
+    struct status s = text_read(path, &b, msg);
+    s = status_is_ok(s) ? s3_credentials_parse(path, (const char *)b.data, b.size, &c, msg) : s;
+    if (status_is_ok(s)) {
+        *text = s3_credentials_format(&c);
+    }
+    if (b.data != NULL) {
+        mem_wipe(b.data, b.size);
+    }
+    buffer_close(&b);
     mem_wipe(&c, sizeof c);
-    return status_ok();
+    return s;
 }
 
 static bool is_bucket(const char *text)
@@ -138,13 +61,17 @@ struct status backup_target_read(const struct options *o, const char *to, struct
     *out = (struct config_backup){.to = text_copy(to),
                                   .every_ms = CONFIG_BACKUP_EVERY_MS_DEFAULT,
                                   .keep = CONFIG_BACKUP_KEEP_DEFAULT,
+                                  .instance_role = o->instance_role != 0,
                                   .endpoint = text_copy(o->endpoint),
                                   .region = text_copy(region)};
     if (o->credentials != NULL) {
         TRY(credentials_read(o->credentials, &out->credentials_text, msg));
     }
     if (o->endpoint_ca != NULL) {
-        TRY(text_read(o->endpoint_ca, &out->endpoint_ca_text, msg));
+        struct buffer ca = {0};
+        const struct status s = text_read(o->endpoint_ca, &ca, msg);
+        out->endpoint_ca_text = (char *)ca.data;
+        TRY(s);
     }
     return config_backup_check(out, msg);
 }
@@ -198,12 +125,6 @@ static int latest_choose(const struct target_list *list, const char *cluster, st
     w->entry = *e;
     (void)fprintf(stderr, "skep: the latest backup is %s\n", e->name);
     return CLI_DONE;
-}
-
-static const char *temporary_directory(void)
-{
-    const char *directory = getenv("TMPDIR");
-    return directory != NULL && directory[0] != '\0' ? directory : "/tmp";
 }
 
 /* ---- Through the leader ---- */
@@ -265,26 +186,6 @@ bool backup_resolve(struct cli *cli, struct client *c, const char *arg, struct t
     return *code == CLI_DONE;
 }
 
-static int leader_fetch(struct cli *cli, struct client *c, const char *arg,
-                        struct target_entry *entry, int *fd)
-{
-    struct errmsg msg = {.text = ""};
-    int code = CLI_DONE;
-    if (!cli_leader_find(c, CLIENT_CONNECT_MS, &code) ||
-        !backup_resolve(cli, c, arg, entry, &code)) {
-        return code;
-    }
-    struct status s = target_temporary(temporary_directory(), fd, &msg);
-    if (!status_is_ok(s)) {
-        return cli_fail(s, msg.text);
-    }
-    code = backup_pull(cli, c, entry->name, *fd);
-    if (code != CLI_DONE) {
-        (void)close(*fd);
-    }
-    return code;
-}
-
 /* ---- From the bucket directly ---- */
 
 /* Backup names begin with the cluster's name: --cluster, or the context's. */
@@ -302,54 +203,66 @@ static int cluster_choose(struct cli *cli, struct name *out)
     return status_is_ok(s) ? CLI_DONE : cli_usage("%s", msg.text);
 }
 
-static int bucket_fetch(struct cli *cli, struct wanted *w, int *fd)
+static int bucket_locate(struct cli *cli, struct wanted *w, struct backup_feed **feed)
 {
-    static const atomic_bool never;
     struct errmsg msg = {.text = ""};
     struct config_backup config;
-    struct target *t = NULL;
+    struct backup_feed *f = NULL;
     struct target_list list = {.count = 0};
     struct status s = backup_target_read(&cli->options, w->to, &config, &msg);
     int code = status_is_ok(s) && w->latest ? cluster_choose(cli, &w->cluster) : CLI_DONE;
     if (status_is_ok(s) && code == CLI_DONE) {
-        s = target_open(&t, &config, &w->cluster, &never, &msg);
+        s = backup_feed_of_target(&f, &config, &w->cluster, &msg);
     }
-    if (t != NULL && w->latest) {
-        s = target_list(t, &list, &msg);
+    if (f != NULL && w->latest) {
+        s = target_list(backup_feed_target(f), &list, &msg);
         code = status_is_ok(s) ? latest_choose(&list, w->cluster.text, w) : code;
     }
-    if (status_is_ok(s) && code == CLI_DONE) {
-        s = target_get(t, w->entry.name, temporary_directory(), fd, &w->entry.bytes, &msg);
-    }
     target_list_close(&list);
-    target_close(t);
+    if (status_is_ok(s) && code == CLI_DONE) {
+        backup_feed_select(f, w->entry.name);
+        *feed = f;
+    } else {
+        backup_feed_free(f);
+    }
     config_backup_close(&config);
     return status_is_ok(s) ? code : cli_fail(s, msg.text);
 }
 
-int backup_fetch(struct cli *cli, const char *arg, struct target_entry *entry, int *fd)
+int backup_locate(struct cli *cli, const char *arg, struct target_entry *entry,
+                  struct backup_feed **feed)
 {
     int code = CLI_DONE;
-    if (cli->options.credentials != NULL) {
+    if (cli->options.credentials != NULL || cli->options.instance_role != 0) {
         struct wanted w;
         wanted_parse(arg, &w);
-        code = bucket_fetch(cli, &w, fd);
+        code = bucket_locate(cli, &w, feed);
         *entry = w.entry;
         return code;
     }
     struct client *c = cli_connect(cli, &code);
-    code = c != NULL ? leader_fetch(cli, c, arg, entry, fd) : code;
+    if (c != NULL && cli_leader_find(c, CLIENT_CONNECT_MS, &code) &&
+        backup_resolve(cli, c, arg, entry, &code)) {
+        *feed = backup_feed_of_scheduler(cli, c, entry->name);
+        return CLI_DONE;
+    }
     client_close(c);
     return code;
+}
+
+bool backup_has_bucket_options(const struct options *o)
+{
+    return o->credentials != NULL || o->instance_role != 0 || o->endpoint != NULL ||
+           o->endpoint_ca != NULL || o->region != NULL;
 }
 
 int backup_source_usage(const struct cli *cli, const char *arg)
 {
     const struct options *o = &cli->options;
-    bool more =
-        o->endpoint != NULL || o->endpoint_ca != NULL || o->region != NULL || o->cluster != NULL;
-    if (o->credentials != NULL ? !is_bucket(arg) : more) {
-        return cli_usage("to read a bucket directly, give s3://BUCKET/PREFIX and --credentials");
+    bool more = backup_has_bucket_options(o) || o->cluster != NULL;
+    if (o->credentials != NULL || o->instance_role != 0 ? !is_bucket(arg) : more) {
+        return cli_usage("to read a bucket directly, give s3://BUCKET/PREFIX and --credentials or "
+                         "--instance-role");
     }
     return CLI_DONE;
 }

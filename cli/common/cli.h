@@ -44,7 +44,7 @@ struct options {
     char *in, *lasting, *overlap, *grant, *url;
     int save, apply, days;
     char *every, *keep, *credentials, *endpoint, *endpoint_ca, *region;
-    int no_payloads;
+    int no_payloads, instance_role;
     char *zone, *share, *scale;
     char *grep, *range;
     int attempt;
@@ -175,6 +175,8 @@ void records_sort_first(struct records *r);
 /* "" without the key. */
 const char *record_value(const struct record *r, const char *key);
 bool record_is(const struct record *r, const char *key, const char *value);
+/* NULL: no row has this value. */
+const struct record *records_find(const struct records *r, const char *key, const char *value);
 /* Writes a text of a function or a peer with each control character that could rule a terminal as
  * '?'. */
 void output_safe(FILE *to, struct bytes text);

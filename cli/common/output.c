@@ -344,6 +344,16 @@ bool record_is(const struct record *r, const char *key, const char *value)
     return strcmp(record_value(r, key), value) == 0;
 }
 
+const struct record *records_find(const struct records *r, const char *key, const char *value)
+{
+    for (size_t i = 0; i < r->rows_count; i++) {
+        if (record_is(&r->rows[i], key, value)) {
+            return &r->rows[i];
+        }
+    }
+    return NULL;
+}
+
 int output_done(const struct cli *cli, struct pair *fields, size_t count, const char *format, ...)
 {
     if (cli->json) {

@@ -20,7 +20,8 @@ static enum client_fill fill(void *data, uint32_t place, struct message *m)
     if (r->sent == r->all || !status_is_ok(r->status)) {
         return CLIENT_NO_MORE;
     }
-    *m = (struct message){.type = MESSAGE_CHUNK_PUT, .chunk_put = {.function = u->function}};
+    *m = (struct message){.type = MESSAGE_CHUNK_PUT,
+                          .chunk_put = {.function = u->function, .upload = u->upload}};
     memcpy(m->chunk_put.digest.v, u->digests.data + r->sent++ * DIGEST_BYTES, DIGEST_BYTES);
     r->status = u->read(u->data, &m->chunk_put.digest, chunk, &r->msg);
     m->chunk_put.data = bytes_of(chunk->data, chunk->size);

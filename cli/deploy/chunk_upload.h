@@ -12,6 +12,7 @@ enum { CHUNK_UPLOAD_WINDOW = 16 };
 struct chunk_upload {
     struct bytes digests; /* of the chunks to send, concatenated */
     const char *function; /* whose code the chunks are; NULL: of an image */
+    uint64_t upload;      /* see reservation.h; 0: no space is reserved */
     void *data;
     /* Replaces what out holds by the chunk. */
     struct status (*read)(void *data, const struct digest *digest, struct buffer *out,

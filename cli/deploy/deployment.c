@@ -3,6 +3,7 @@
 #include "cli/deploy/chunk_upload.h"
 #include "cli/deploy/deployment_set.h"
 #include "cli/deploy/image_upload.h"
+#include "cli/deploy/reservation.h"
 #include "common/clock.h"
 #include "common/formats/yamldoc.h"
 #include "common/function/zone.h"
@@ -480,8 +481,37 @@ static bool layer_was_put(const struct deployment *d, const struct deployment_la
 
 struct sending {
     struct deployment *deployment;
+    struct reservation reservation;
     bool again; /* the leader has refused the deploy for missing chunks */
 };
+
+/* Only the last chunk of a package may be short. */
+static uint64_t missing_bytes(const struct chunk_list *chunks, const struct digests *missing)
+{
+    const bool with_last = digests_find(missing, &chunks->digests[chunks->count - 1]) != NULL;
+    const uint64_t short_by = (uint64_t)chunks->count * CHUNK_BYTES - chunks->bytes;
+    return (uint64_t)missing->count * CHUNK_BYTES - (with_last ? short_by : 0);
+}
+
+static bool code_put(struct sending *sending, struct bytes digests, int *code)
+{
+    struct deployment *d = sending->deployment;
+    struct digests missing = {.count = 0};
+    reservation_digests_add(&missing, digests);
+    reservation_digests_unique(&missing);
+    const struct chunk_upload chunks = {.digests =
+                                            bytes_of(missing.items, missing.count * DIGEST_BYTES),
+                                        .function = d->spec.name,
+                                        .upload = sending->reservation.upload,
+                                        .data = d,
+                                        .read = chunk_read,
+                                        .stored = progress};
+    const bool ok =
+        reservation_set(&sending->reservation, missing_bytes(&d->chunks, &missing), code) &&
+        chunk_upload_run(d->client, &chunks, code);
+    digests_close(&missing);
+    return ok;
+}
 
 /* Chunks go to the leader: the connection has followed it there. */
 static bool upload(void *data, int *code)
@@ -489,28 +519,18 @@ static bool upload(void *data, int *code)
     struct sending *sending = data;
     struct deployment *d = sending->deployment;
     struct arena a = {0};
-    struct message answer;
-    const struct message ask = {
-        .type = MESSAGE_CHUNK_QUERY,
-        .chunk_query = {.digests = bytes_of(d->chunks.digests, d->chunks.count * DIGEST_BYTES),
-                        .sensitive = spec_is_sensitive(&d->spec)}};
-    bool ok = cli_ask(d->cli, d->client, &ask, CLIENT_REQUEST_MS, &a, &answer, code);
-    const bool lacks = ok && answer.type == MESSAGE_CHUNK_MISSING;
+    struct bytes missing = bytes_of(NULL, 0);
+    const struct chunk_query query = {
+        .digests = bytes_of(d->chunks.digests, d->chunks.count * DIGEST_BYTES),
+        .sensitive = spec_is_sensitive(&d->spec)};
+    bool ok = reservation_query(&sending->reservation, query, &a, &missing, code);
     struct errmsg why;
     /* The right to deploy anywhere allows uploads, so a denial would come only afterwards. */
-    if (lacks && (answer.chunk_missing.digests.size > 0 || d->layers_count > 0) &&
-        deployment_is_denied(d, &why)) {
+    if (ok && (missing.size > 0 || d->layers_count > 0) && deployment_is_denied(d, &why)) {
         *code = cli_fail(status_of(STATUS_DENIED), why.text);
         ok = false;
     }
-    if (ok && lacks) {
-        const struct chunk_upload missing = {.digests = answer.chunk_missing.digests,
-                                             .function = d->spec.name,
-                                             .data = d,
-                                             .read = chunk_read,
-                                             .stored = progress};
-        ok = chunk_upload_run(d->client, &missing, code);
-    }
+    ok = ok && code_put(sending, missing, code);
     /* After the question about the code, which may refuse the function's data class. */
     for (size_t i = 0; i < d->layers_count && ok; i++) {
         struct deployment_layer *layer = &d->layers[i];
@@ -524,7 +544,8 @@ static bool upload(void *data, int *code)
 
 static bool spec_send(struct deployment *d, uint64_t check_index, bool dry_run, int *code)
 {
-    struct sending sending = {.deployment = d};
+    struct sending sending = {.deployment = d,
+                              .reservation = reservation_make(d->cli, d->client, d->spec.name)};
     struct arena a = {0};
     struct message answer;
     const struct message m = {
@@ -539,6 +560,9 @@ static bool spec_send(struct deployment *d, uint64_t check_index, bool dry_run, 
         memcpy(revision.v, answer.reply.detail.data, DIGEST_BYTES);
         digest_format(&revision, d->revision);
         d->index = answer.reply.index;
+    }
+    if (!sent || !dry_run) { /* The deploy that follows a dry run needs the same chunks. */
+        reservation_end(&sending.reservation);
     }
     arena_close(&a);
     return sent;

@@ -1,6 +1,7 @@
 #include "cli/deploy/image_upload.h"
 
 #include "cli/deploy/chunk_upload.h"
+#include "cli/deploy/reservation.h"
 #include "common/mem.h"
 #include "common/store/chunks.h"
 #include "proto/upload_refusal.h"
@@ -23,7 +24,7 @@ enum {
 struct transfer {
     struct image_upload *to;
     const struct image_built *image;
-    const char *owner; /* a name in the namespace that the chunks count against; may be empty */
+    struct reservation reservation;
     const struct image_map *stored; /* the form that the cluster gets */
     struct digest fixed_lists[IMAGE_LISTS_MAX], content_lists[IMAGE_CONTENT_LISTS_MAX];
     uint32_t next;   /* where the search for a missing chunk goes on */
@@ -34,9 +35,11 @@ static bool put(struct transfer *im, const struct digest *digest, struct bytes d
 {
     struct arena a = {0};
     struct message answer;
-    const struct message m = {
-        .type = MESSAGE_CHUNK_PUT,
-        .chunk_put = {.digest = *digest, .data = data, .function = im->owner}};
+    const struct message m = {.type = MESSAGE_CHUNK_PUT,
+                              .chunk_put = {.digest = *digest,
+                                            .data = data,
+                                            .function = im->reservation.function,
+                                            .upload = im->reservation.upload}};
     bool ok = cli_ask(im->to->cli, im->to->client, &m, CLIENT_REQUEST_MS, &a, &answer, code);
     arena_close(&a);
     return ok;
@@ -68,29 +71,74 @@ static void chunk_stored(void *data, size_t count, size_t all)
     }
 }
 
-/* Sends what the leader lacks of count chunks from first on. */
-static bool put_some(struct transfer *im, uint32_t first, uint32_t count, int *code)
+/* Asks which of the QUERY_CHUNKS chunks from first on the leader lacks. Each is listed once. */
+static bool query_some(struct transfer *im, uint32_t first, struct arena *a, struct bytes *missing,
+                       int *code)
+{
+    struct digest chunks[QUERY_CHUNKS];
+    size_t count = 0;
+    for (uint32_t i = first; i < im->stored->count && i < first + QUERY_CHUNKS; i++) {
+        const struct digest *d = &im->stored->chunks[i].digest;
+        size_t at = 0;
+        while (at < count && memcmp(&chunks[at], d, sizeof *d) != 0) {
+            at++;
+        }
+        chunks[at] = *d;
+        count += at == count;
+    }
+    const struct chunk_query query = {.digests = bytes_of(chunks, count * DIGEST_BYTES)};
+    return reservation_query(&im->reservation, query, a, missing, code);
+}
+
+/* Sends what the leader lacks of those chunks. */
+static bool put_some(struct transfer *im, uint32_t first, int *code)
 {
     struct arena a = {0};
-    struct message answer;
-    struct digest chunks[QUERY_CHUNKS];
-    for (uint32_t i = 0; i < count; i++) {
-        chunks[i] = im->stored->chunks[first + i].digest;
-    }
-    const struct message ask = {
-        .type = MESSAGE_CHUNK_QUERY,
-        .chunk_query = {.digests = bytes_of(chunks, (size_t)count * DIGEST_BYTES)}};
-    bool ok = cli_ask(im->to->cli, im->to->client, &ask, CLIENT_REQUEST_MS, &a, &answer, code);
-    if (ok && answer.type == MESSAGE_CHUNK_MISSING) {
-        const struct chunk_upload missing = {.digests = answer.chunk_missing.digests,
-                                             .function = im->owner,
-                                             .data = im,
-                                             .read = chunk_read,
-                                             .stored = chunk_stored};
-        im->next = first;
-        ok = chunk_upload_run(im->to->client, &missing, code);
-    }
+    struct chunk_upload missing = {.function = im->reservation.function,
+                                   .upload = im->reservation.upload,
+                                   .data = im,
+                                   .read = chunk_read,
+                                   .stored = chunk_stored};
+    im->next = first;
+    const bool ok = query_some(im, first, &a, &missing.digests, code) &&
+                    chunk_upload_run(im->to->client, &missing, code);
     arena_close(&a);
+    return ok;
+}
+
+static uint64_t missing_bytes(const struct image_map *m, const struct digests *missing)
+{
+    bool *counted = mem_must(mem_zalloc(missing->count + 1, sizeof *counted));
+    uint64_t bytes = 0;
+    for (uint32_t i = 0; i < m->count; i++) {
+        const struct digest *found = digests_find(missing, &m->chunks[i].digest);
+        if (found != NULL && !counted[found - missing->items]) {
+            counted[found - missing->items] = true;
+            bytes += m->chunks[i].size;
+        }
+    }
+    mem_free(counted);
+    return bytes;
+}
+
+/* Reserves space for the chunks that the leader lacks, and for the lists. */
+static bool reserve(struct transfer *im, int *code)
+{
+    const struct image_map *m = im->stored;
+    struct digests missing = {.count = 0};
+    bool ok = true;
+    for (uint32_t at = 0; at < m->count && ok; at += QUERY_CHUNKS) {
+        struct arena a = {0};
+        struct bytes some = bytes_of(NULL, 0);
+        ok = query_some(im, at, &a, &some, code);
+        reservation_digests_add(&missing, some);
+        arena_close(&a);
+    }
+    reservation_digests_unique(&missing);
+    const uint64_t lists = (uint64_t)im->image->fixed.count * DIGEST_BYTES +
+                           (m->by_content ? (uint64_t)m->count * IMAGE_CONTENT_ENTRY_BYTES : 0);
+    ok = ok && reservation_set(&im->reservation, missing_bytes(m, &missing) + lists, code);
+    digests_close(&missing);
     return ok;
 }
 
@@ -122,17 +170,16 @@ static bool lists_put(struct transfer *im, const struct image_map *m, const stru
 
 static bool upload(struct transfer *im, int *code)
 {
-    bool ok = true;
+    bool ok = reserve(im, code);
     uint64_t renewed_ns = uv_hrtime();
     for (uint32_t at = 0; at < im->stored->count && ok; at += QUERY_CHUNKS) {
         if (uv_hrtime() - renewed_ns >= RENEW_MS * UINT64_C(1000000)) {
             for (uint32_t sent = 0; sent < at && ok; sent += QUERY_CHUNKS) {
-                ok = put_some(im, sent, QUERY_CHUNKS, code);
+                ok = put_some(im, sent, code);
             }
             renewed_ns = uv_hrtime();
         }
-        uint32_t left = im->stored->count - at;
-        ok = ok && put_some(im, at, left < QUERY_CHUNKS ? left : QUERY_CHUNKS, code);
+        ok = ok && put_some(im, at, code);
     }
     if (im->to->sent > 0 && isatty(STDERR_FILENO) != 0) {
         (void)fputs("\nthe schedulers verify and replicate the image\n", stderr);
@@ -189,6 +236,14 @@ static struct status form_choose(struct transfer *im, const struct message *m, s
                              im->image->bytes, IMAGE_CONTENT_VERSION);
 }
 
+/* The upload of a layer ends with its deploy. */
+static void transfer_end(const struct transfer *im)
+{
+    if (im->to->function == NULL) {
+        reservation_end(&im->reservation);
+    }
+}
+
 bool image_upload_run(struct image_upload *to, int *code)
 {
     char owner[2 * NAME_BYTES_MAX + 2] = "";
@@ -196,8 +251,10 @@ bool image_upload_run(struct image_upload *to, int *code)
     if (owned) {
         (void)snprintf(owner, sizeof owner, "%s/i", to->space);
     }
-    struct transfer im = {
-        .to = to, .image = to->image, .owner = to->function != NULL ? to->function : owner};
+    struct transfer im = {.to = to,
+                          .image = to->image,
+                          .reservation = reservation_make(
+                              to->cli, to->client, to->function != NULL ? to->function : owner)};
     const struct oci_config *c = &im.image->config;
     struct text env[IMAGE_ENV_MAX], entrypoint[IMAGE_WORDS_MAX];
     for (size_t i = 0; i < c->env_count; i++) {
@@ -225,10 +282,12 @@ bool image_upload_run(struct image_upload *to, int *code)
     to->chunks = im.stored->count;
     for (unsigned tries = 0; im.incomplete && tries < TRIES_MAX; tries++) {
         if (!upload(&im, code)) {
+            transfer_end(&im);
             return false;
         }
         s = record_try(&im, &m, &msg);
     }
+    transfer_end(&im);
     if (!status_is_ok(s)) {
         *code = cli_fail(s, msg.text);
     }

@@ -48,6 +48,7 @@ void evidence_init(struct evidence *e, struct trial *t, size_t step, const struc
         left += s->voter && !step_has_target(e->step, TARGET_SCHEDULER, s->name.text);
     }
     e->takes_quorum = left <= voters / 2;
+    e->step->spares_quorum = !e->takes_quorum;
     e->sightings =
         mem_must(arena_zalloc(&t->arena, e->step->targets_count + 1, sizeof *e->sightings));
 }
@@ -207,6 +208,11 @@ void evidence_judge(const struct evidence *e, const struct traffic *traffic)
     const struct exercise_step *s = e->step->step;
     if (step_removes(s)) {
         absence_judge(e);
+    } else if (s->fault == STEP_DISK_FULL && e->new_term != 0 &&
+               step_has_target(e->step, TARGET_SCHEDULER, e->leader.text)) {
+        conclude(e, true,
+                 trial_text(e->trial, "%s handed leadership over to %s", e->leader.text,
+                            e->new_leader.text));
     } else if (s->fault == STEP_DISK_FULL) {
         conclude(
             e, traffic->limited > 0,

@@ -107,7 +107,8 @@ static struct outage outage_of_each(const struct findings *f, struct outage_scop
 static bool is_selective(const struct trial_step *s)
 {
     enum step_fault fault = s->step->fault;
-    return fault == STEP_DISK_FULL || fault == STEP_CALLS_FAIL || fault == STEP_CALLS_SLOW;
+    return (fault == STEP_DISK_FULL && !s->spares_quorum) || fault == STEP_CALLS_FAIL ||
+           fault == STEP_CALLS_SLOW;
 }
 
 /* A fault also hits requests that were sent shortly before. So an outage that spans several faults

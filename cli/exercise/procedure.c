@@ -78,13 +78,13 @@ static struct status source_open(struct source *s, struct cli *cli, struct trial
         TRY(backup_file_open(&s->file, name, s->key, msg));
     } else {
         struct target_entry entry;
-        int fd = -1;
-        if (backup_fetch(cli, name, &entry, &fd) != CLI_DONE) {
+        struct backup_feed *feed = NULL;
+        if (backup_locate(cli, name, &entry, &feed) != CLI_DONE) {
             return status_fail(msg, STATUS_NOT_FOUND,
                                "cannot fetch the backup %s: see skep backup list, or give --file",
                                name);
         }
-        TRY(backup_file_take(&s->file, fd, entry.name, s->key, msg));
+        TRY(backup_file_fetch(&s->file, feed, -1, entry.name, s->key, msg));
     }
     if (!s->file.opened) {
         return status_fail(msg, STATUS_DENIED,
@@ -175,11 +175,14 @@ static struct status restore_run(struct cli *cli, struct source *source, struct 
     const struct backup_file *f = &source->file;
     const uint64_t began_us = trial_now_us(t), gone_ms = t->began_unix_ms + began_us / 1000;
     TRY(source_open(source, cli, t, msg));
+    struct status s = backup_file_complete(&source->file, source->ca, msg);
     l->fetch_ms = (trial_now_us(t) - began_us) / 1000;
-    struct status s = backup_file_check(&source->file, source->ca, msg);
     s = status_is_ok(s) ? backup_file_rehearse(&source->file, msg) : s;
+    if (status_is_ok(s)) {
+        s = inventory_add_access(&l->restored, bytes_of(f->state.data, f->state.size), msg);
+    }
     if (!status_is_ok(s)) {
-        return s.code == STATUS_NOMEM
+        return s.code == STATUS_NOMEM || s.code == STATUS_LIMIT || s.code == STATUS_UNAVAILABLE
                    ? s
                    : status_prefix(msg, status_of(STATUS_FAILED), "the backup is unusable");
     }
@@ -188,6 +191,9 @@ static struct status restore_run(struct cli *cli, struct source *source, struct 
     digest_format(&f->digest, digest);
     trial_event(t, "the backup with SHA-256 %s is intact, and signed by %s", digest, f->signer);
     trial_measured(t, CRITERION_RPO, gone_ms > f->header.time_ms ? gone_ms - f->header.time_ms : 0);
+    if (f->incomplete.size > 0) {
+        trial_note(t, "The backup lacks lost data of %.200s.", backup_file_incomplete(f));
+    }
     if (f->summary.missing_payloads > 0) {
         trial_note(t, "%" PRIu64 " payloads were lost before the backup was made.",
                    f->summary.missing_payloads);
@@ -202,6 +208,10 @@ static struct status majority_run(struct cli *cli, struct source *source, struct
 {
     if (uses_backup(cli, l->trial)) {
         TRY(source_open(source, cli, l->trial, msg));
+        TRY(source->file.header.objects.count > 0
+                ? backup_file_complete(&source->file, source->ca, msg)
+                : status_ok());
+        buffer_close(&source->file.state);
     } else {
         trial_note(l->trial, "The shadow had none of your data. Give --cluster-key or --file to "
                              "rehearse with a backup.");

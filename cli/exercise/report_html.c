@@ -108,7 +108,7 @@ static void verdict_write(FILE *to, const struct trial *t)
     (void)fprintf(to, "<div class=\"verdict %s\">", style != NULL ? style : "");
     element(to, "b", NULL, verdict_name(t->verdict));
     element(to, "p", NULL,
-            t->verdict != VERDICT_PASSED ? t->why
+            t->verdict != VERDICT_PASSED || t->why[0] != '\0' ? t->why
             : t->steps_count > 0
                 ? "Each fault was seen to take effect, and each criterion was measured and met."
                 : "Each criterion was measured and met.");

@@ -32,6 +32,7 @@ struct trial_step {
     bool ordered; /* false: the run ended before this step */
     /* The order was sent; the targets had confirmed it; the fault or the wait was over. */
     uint64_t ordered_us, begun_us, ended_us;
+    bool spares_quorum;   /* a quorum of the voters is not among the targets */
     bool took_effect;     /* as the CLI observed it, whatever the targets confirmed */
     const char *evidence; /* what was observed, or what is missing */
 };
@@ -60,8 +61,9 @@ struct trial {
     size_t notes_count;
     struct bound values[CRITERIA_COUNT]; /* not set: not measured */
     enum verdict verdict;
-    const char *why; /* of the verdict; "" when it needs no reason */
-    bool quiet;      /* events are not printed */
+    const char *why;    /* of the verdict; "" when it needs no reason */
+    const char *caveat; /* verdict_judge appends it to the reason; may be NULL */
+    bool quiet;         /* events are not printed */
     struct arena arena;
 };
 

@@ -74,4 +74,7 @@ void verdict_judge(struct trial *t)
     } else {
         trial_decide(t, VERDICT_PASSED, "%s", "");
     }
+    if (t->caveat != NULL && t->caveat[0] != '\0') {
+        t->why = trial_text(t, "%s%s%s", t->why, t->why[0] != '\0' ? "; " : "", t->caveat);
+    }
 }

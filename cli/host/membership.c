@@ -2,6 +2,7 @@
 
 #include "common/cleanup.h"
 #include "common/config/config_web.h"
+#include "common/store/disk_space.h"
 
 #include <string.h>
 #include <time.h>
@@ -63,6 +64,7 @@ static struct status scheduler_read(struct membership *m, const char *path, stru
     TRY(scheduler_config_load(path, &c, msg));
     m->cluster = c->cluster;
     m->name = c->id;
+    m->raft_free_min = c->free_bytes_min;
     addresses_take(m, c->listen, c->advertise);
     files_read(m, c->data, &c->identity);
     membership_learn(m, c->advertise);
@@ -81,6 +83,7 @@ static struct status agent_read(struct membership *m, const char *path, struct e
     TRY(agent_config_load(path, &c, msg));
     m->cluster = c->cluster;
     m->name = c->name;
+    m->raft_free_min = DISK_RESERVE_BYTES;
     addresses_take(m, c->listen, c->advertise != NULL ? c->advertise : c->listen);
     files_read(m, c->data, &c->identity);
     (void)snprintf(learnt, sizeof learnt, "%s/schedulers", c->data);

@@ -12,6 +12,7 @@ struct membership {
     char address[CONFIG_ADDRESS_BYTES_MAX + 1]; /* advertised; may be empty */
     char listen[CONFIG_ADDRESS_BYTES_MAX + 1];  /* may be empty */
     char data[CONFIG_PATH_BYTES_MAX + 1];
+    uint64_t raft_free_min; /* 0 unless it is a scheduler */
     /* With the schedulers that it knows. ca_pem is NULL if unreadable; cert_pem is NULL without a
      * usable certificate, and `why` has the reason. */
     struct pki_token credentials;

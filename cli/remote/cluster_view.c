@@ -13,16 +13,6 @@ enum {
     COMMAND_WORDS_MAX = 32,
 };
 
-const struct record *records_find(const struct records *r, const char *key, const char *value)
-{
-    for (size_t i = 0; i < r->rows_count; i++) {
-        if (record_is(&r->rows[i], key, value)) {
-            return &r->rows[i];
-        }
-    }
-    return NULL;
-}
-
 bool node_is_connected(const struct record *node)
 {
     return record_is(node, "state", "ready") || record_is(node, "state", "cordoned") ||

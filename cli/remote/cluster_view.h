@@ -52,8 +52,6 @@ enum step_result cluster_view_node(struct cluster_view *v, struct rolling_item *
 enum step_result cluster_view_isolation(struct cluster_view *v, struct rolling_item *item,
                                         const char *node);
 
-/* NULL: no row has this value. */
-const struct record *records_find(const struct records *r, const char *key, const char *value);
 bool node_is_connected(const struct record *node);
 
 #endif

@@ -2,6 +2,7 @@
 
 #include "cli/common/backup_source.h"
 #include "common/cleanup.h"
+#include "common/units.h"
 
 #include <errno.h>
 #include <string.h>
@@ -18,14 +19,17 @@ struct status up_restore_check(const struct up *u, struct errmsg *msg)
 {
     const struct options *o = &u->cli->options;
     bool bucket = is_bucket(o->backups) || is_bucket(o->restore_from);
-    if (!bucket && (o->credentials != NULL || o->endpoint != NULL || o->endpoint_ca != NULL ||
-                    o->region != NULL)) {
+    if (!bucket && backup_has_bucket_options(o)) {
         return status_fail(msg, STATUS_INVALID,
                            "a bucket's options need s3://... in --backups or --restore");
     }
-    if (bucket && (o->credentials == NULL || access(o->credentials, R_OK) != 0)) {
+    if (o->credentials != NULL && o->instance_role != 0) {
+        return status_fail(msg, STATUS_INVALID, "give --credentials or --instance-role, not both");
+    }
+    if (bucket && o->instance_role == 0 &&
+        (o->credentials == NULL || access(o->credentials, R_OK) != 0)) {
         return status_fail(msg, STATUS_INVALID,
-                           "a bucket needs --credentials with a readable file");
+                           "a bucket needs --credentials with a readable file, or --instance-role");
     }
     if (o->restore_from == NULL) {
         return o->hold == 0 ? status_ok()
@@ -50,6 +54,15 @@ struct status up_restore_check(const struct up *u, struct errmsg *msg)
     return status_ok();
 }
 
+static void lines_say(const char *name, const char *text)
+{
+    while (text[0] != '\0') {
+        const size_t size = strcspn(text, "\n");
+        rolling_say(name, "%.*s", (int)size, text);
+        text += size + (text[size] == '\n');
+    }
+}
+
 /* Runs skep backup with the first count words, and the bucket's options if the object is in one. */
 static struct status backup_command(struct up *u, const char **words, size_t count,
                                     const char *object, int input, struct errmsg *msg)
@@ -65,39 +78,51 @@ static struct status backup_command(struct up *u, const char **words, size_t cou
             words[count++] = bucket[i][1];
         }
     }
+    if (is_bucket(object) && o->instance_role != 0) {
+        words[count++] = "--instance-role";
+    }
     words[count++] = "--";
     words[count++] = object;
     words[count] = NULL;
     struct child c = {.pid = 0};
     struct status s = cluster_view_command(u->cli, &c, words, input, msg);
     if (status_is_ok(s)) {
-        rolling_say(words[1], "%s", (const char *)c.text.data);
+        lines_say(words[1], (const char *)c.text.data);
+        /* Warnings. A command that wrote nothing to standard error has its exit code there. */
+        lines_say(words[1], strcmp(c.said.text, "exit code 0") != 0 ? c.said.text : "");
     }
     child_close(&c);
     return status_prefix(msg, s, "skep backup %s", words[1]);
 }
 
-/* A schedule to the same target stays as it is, with its interval. */
+/* An active schedule to the same target stays as it is. Any other schedule passes on its interval
+ * and its number of backups, for which this command has no options. */
 static struct status schedule_set(struct up *u, struct errmsg *msg)
 {
     const char *target = u->cli->options.backups, *words[WORDS_MAX] = {"backup", "schedule"};
     struct records schedule;
-    if (target == NULL ||
-        (status_is_ok(cluster_view_ask(&u->view, "backup_schedule", "", &schedule, NULL)) &&
-         schedule.rows_count > 0 && record_is(&schedule.rows[0], "to", target) &&
-         record_is(&schedule.rows[0], "active", "true"))) {
+    if (target == NULL) {
         return status_ok();
     }
-    return backup_command(u, words, 2, target, -1, msg);
+    if (!status_is_ok(cluster_view_ask(&u->view, "backup_schedule", "", &schedule, NULL)) ||
+        schedule.rows_count == 0) {
+        return backup_command(u, words, 2, target, -1, msg);
+    }
+    const struct record *old = &schedule.rows[0];
+    if (record_is(old, "to", target) && record_is(old, "active", "true")) {
+        return status_ok();
+    }
+    char every[UNIT_STRING_BYTES];
+    unit_format(UNIT_DURATION, record_number(old, "every_ms"), every);
+    const char *kept[WORDS_MAX] = {"backup",       "schedule", "--every",
+                                   every,          "--keep",   record_value(old, "keep"),
+                                   "--no-payloads"};
+    return backup_command(u, kept, record_is(old, "payloads", "no") ? 7 : 6, target, -1, msg);
 }
 
-struct status up_restore_run(struct up *u, struct errmsg *msg)
+static struct status restore(struct up *u, struct errmsg *msg)
 {
     const struct options *o = &u->cli->options;
-    TRY(schedule_set(u, msg));
-    if (o->restore_from == NULL) {
-        return status_ok();
-    }
     struct records functions = {.rows_count = 0};
     struct status s = cluster_view_ask(&u->view, "functions", "", &functions, msg);
     if (s.code == STATUS_LIMIT || functions.rows_count > 0) {
@@ -112,4 +137,21 @@ struct status up_restore_run(struct up *u, struct errmsg *msg)
     const char *words[WORDS_MAX] = {"backup",        "restore",         "--yes",
                                     "--cluster-key", "file:/dev/stdin", "--hold"};
     return backup_command(u, words, o->hold != 0 ? 6 : 5, o->restore_from, key, msg);
+}
+
+/* A target that cannot be written must not prevent the recovery. */
+struct status up_restore_run(struct up *u, struct errmsg *msg)
+{
+    const char *from = u->cli->options.restore_from;
+    struct errmsg why = {.text = ""};
+    const struct status scheduled = schedule_set(u, &why);
+    if (from != NULL && !status_is_ok(scheduled) && backup_is_listed(from)) {
+        return status_fail(
+            msg, scheduled.code,
+            "%.380s; to restore without a schedule, give --restore the backup's file "
+            "or s3:// address",
+            why.text);
+    }
+    TRY(from != NULL ? restore(u, msg) : status_ok());
+    return status_is_ok(scheduled) ? scheduled : status_fail(msg, scheduled.code, "%s", why.text);
 }

@@ -251,7 +251,7 @@ static int schedulers_add(struct up *u, struct survey *s)
     }
     /* Agents can be added while a scheduler is down. */
     int code = survey_require(
-        u, s, u->cli->options.scheduler_hosts != NULL ? HEALTH_GOOD : HEALTH_DEGRADED);
+        u, s, u->cli->options.scheduler_hosts != NULL ? HEALTH_DATA_LOST : HEALTH_DEGRADED);
     if (code != CLI_DONE) {
         return code;
     }

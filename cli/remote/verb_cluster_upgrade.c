@@ -76,7 +76,7 @@ static enum step_result step_may_restart(void *data, struct rolling_item *item)
     u->commit = health.commit;
     u->was_down =
         own != NULL && !record_is(own, "answered", "true") && !record_is(own, "connected", "true");
-    if (own == NULL || (!u->was_down && health.state != HEALTH_GOOD)) {
+    if (own == NULL || (!u->was_down && health.state < HEALTH_DATA_LOST)) {
         result = step_because(item, STEP_WAIT, "the cluster is not healthy: %s", health.why);
     } else if (!u->was_down && record_is(own, "leader", "true") && health.members > 1) {
         result = hand_over(u, h);
@@ -119,7 +119,7 @@ static enum step_result step_scheduler_back(void *data, struct rolling_item *ite
     enum step_result result = STEP_DONE;
     if (own == NULL || !record_is(own, "answered", "true") ||
         !record_is(own, "connected", "true") ||
-        health.state < (u->was_down ? HEALTH_DEGRADED : HEALTH_GOOD)) {
+        health.state < (u->was_down ? HEALTH_DEGRADED : HEALTH_DATA_LOST)) {
         result = step_because(item, STEP_WAIT, "the cluster is not healthy: %s", health.why);
     } else if (!upgrade_build_matches(record_value(own, "build"), u->packages.version)) {
         result = step_because(item, STEP_WAIT, "the scheduler runs %s", record_value(own, "build"));

@@ -1,6 +1,7 @@
 # The file that a cluster is backed up in.
 skep_library(skep_backup
   SOURCES
+    backup_object.c
     reader.c
     signature.c
     writer.c

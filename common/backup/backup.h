@@ -1,8 +1,11 @@
-/* A backup of a cluster in one self-contained file, written and read as a stream: one block is in
- * memory at a time. docs/internals/file-formats.md has the format; in short:
+/* A backup of a cluster, written and read as a stream. docs/internals/file-formats.md has the
+ * format; in short:
  *
- *     "SKEPBKUP" | u32 version | u32 size, header | blocks ... | END block |
- *     SHA-256 of everything before | signature | the signer's certificate
+ *     "SKEPBKUP" | u32 version | u32 size, header | [table of objects] | blocks ... | END block |
+ *     SHA-256 of everything before | signature | the signer's certificate | [objects]
+ *
+ * An object is a sequence of chunk blocks that several backups can share. The objects of the table
+ * either follow the certificate, or are stored apart from the file.
  *
  * Blocks hold a piece of the state's frames (core_pin_encode), a chunk of code or a payload; each
  * is compressed (Zstandard) and, in a sealed cluster, sealed. The signature is a scheduler's: its
@@ -20,7 +23,13 @@
 #include <stdint.h>
 
 enum {
-    BACKUP_VERSION = 1,
+    BACKUP_FORMAT_PLAIN = 1,
+    BACKUP_FORMAT_OBJECTS = 2,   /* It has a table of objects. */
+    BACKUP_OBJECTS_VERSION = 11, /* The cluster version for objects and for BACKUP_INCOMPLETE. */
+    BACKUP_OBJECTS_MAX = 1 << 20,
+    BACKUP_OBJECT_BYTES_MAX = 64 << 20,
+    BACKUP_OBJECT_ID_BYTES = 16,
+    BACKUP_OBJECT_NAME_BYTES = 2 * (BACKUP_OBJECT_ID_BYTES + 8 + DIGEST_BYTES) + 3,
     BACKUP_HEADER_BYTES_MAX = 8 << 10,
     BACKUP_TEXT_BYTES_MAX = 255,
     BACKUP_WRAPPED_BYTES_MAX = 4 << 10,
@@ -30,6 +39,25 @@ enum {
     BACKUP_SIGNATURE_BYTES_MAX = 256,
     BACKUP_CERT_BYTES_MAX = 16 << 10,
 };
+
+struct backup_object {
+    uint8_t id[BACKUP_OBJECT_ID_BYTES]; /* Equal for the same chunks under the same data key. */
+    uint64_t run;                       /* Identifies the attempt that uploaded the object. */
+    struct digest digest;               /* of the stored bytes */
+    uint32_t bytes;
+};
+
+struct backup_objects {
+    struct backup_object *items;
+    size_t count, capacity;
+};
+
+/* NOMEM. */
+NODISCARD struct status backup_objects_add(struct backup_objects *l, const struct backup_object *o);
+void backup_objects_close(struct backup_objects *l);
+/* A name is ID-RUN-DIGEST in hexadecimal. Parsing sets `bytes` to 0. */
+void backup_object_name(const struct backup_object *o, char out[BACKUP_OBJECT_NAME_BYTES]);
+bool backup_object_parse(const char *name, struct backup_object *out);
 
 struct backup_header {
     char cluster[BACKUP_TEXT_BYTES_MAX + 1];
@@ -42,9 +70,16 @@ struct backup_header {
      * from the reader. */
     struct bytes wrapped;
     char wrapped_by[BACKUP_TEXT_BYTES_MAX + 1];
+    struct backup_objects objects; /* Borrowed like `wrapped`. */
 };
 
-enum backup_kind { BACKUP_STATE = 1, BACKUP_CHUNK = 2, BACKUP_PAYLOAD = 3, BACKUP_END = 4 };
+enum backup_kind {
+    BACKUP_STATE = 1,
+    BACKUP_CHUNK = 2,
+    BACKUP_PAYLOAD = 3,
+    BACKUP_END = 4,
+    BACKUP_INCOMPLETE = 5, /* The name of a revision or image that has lost chunks. */
+};
 
 /* What a whole backup holds, in its END block. dropped: payloads that the state names and that
  * no scheduler had any more. */
@@ -65,10 +100,18 @@ struct backup_seal {
 
 struct backup_writer;
 
-/* Begins a backup in fd, which stays the caller's. seal NULL: unsealed (header->wrapped must be
- * empty then, and must not be otherwise). seal is borrowed. INVALID for texts over their limits,
- * NOMEM, IO. */
-NODISCARD struct status backup_writer_open(struct backup_writer **out, int fd,
+struct backup_sink {
+    void *data;
+    struct status (*write)(void *data, struct bytes bytes, struct errmsg *msg);
+};
+/* These sinks borrow their argument. */
+struct backup_sink backup_sink_fd(int *fd);
+struct backup_sink backup_sink_buffer(struct buffer *b);
+
+/* Begins a backup, or an object if header is NULL. An object takes only chunks, and is not
+ * finished. seal is borrowed, and is NULL exactly if header->wrapped is empty. INVALID, LIMIT,
+ * NOMEM, and the sink's errors. */
+NODISCARD struct status backup_writer_open(struct backup_writer **out, struct backup_sink sink,
                                            const struct backup_header *header,
                                            const struct backup_seal *seal, struct errmsg *msg);
 void backup_writer_close(struct backup_writer *w); /* frees w; NULL is fine */
@@ -79,7 +122,10 @@ NODISCARD struct status backup_writer_state(struct backup_writer *w, struct byte
 NODISCARD struct status backup_writer_data(struct backup_writer *w, enum backup_kind kind,
                                            const struct digest *digest, struct bytes data,
                                            struct errmsg *msg);
-/* Writes the end, signs and syncs. */
+/* Records that a revision or image has lost chunks. Only after all of the state. */
+NODISCARD struct status backup_writer_incomplete(struct backup_writer *w, const char *name,
+                                                 struct errmsg *msg);
+/* Writes the end and the signature. */
 NODISCARD struct status backup_writer_finish(struct backup_writer *w, uint64_t dropped,
                                              const char *cert_pem, const char *key_pem,
                                              struct errmsg *msg);
@@ -93,6 +139,21 @@ struct backup_source {
     struct status (*read)(void *data, void *into, size_t size, size_t *got, struct errmsg *msg);
 };
 struct status backup_source_fd(void *fd, void *into, size_t size, size_t *got, struct errmsg *msg);
+/* Consumes a struct bytes. */
+struct status backup_source_bytes(void *bytes, void *into, size_t size, size_t *got,
+                                  struct errmsg *msg);
+
+/* Provides the objects that are stored apart. `get` appends object i of the table to out. Each pass
+ * over a backup asks for the objects in order, from 0. */
+struct backup_object_source {
+    void *data;
+    struct status (*get)(void *data, const struct backup_objects *table, size_t i,
+                         struct buffer *out, struct errmsg *msg);
+};
+
+/* Returns how many bytes backup_reader_open reads of a file with that beginning. A result above
+ * start.size may grow when more of the file is known. */
+size_t backup_head_bytes(struct bytes start);
 
 struct backup_reader;
 
@@ -106,6 +167,10 @@ const struct backup_header *backup_reader_header(const struct backup_reader *r);
  * it blocks are stepped over with their data empty: digest and signature are checked all the
  * same. */
 void backup_reader_seal(struct backup_reader *r, const struct backup_seal *seal);
+/* Sets where objects come from if the file does not contain them. */
+void backup_reader_objects(struct backup_reader *r, struct backup_object_source objects);
+/* Makes the backup end before its objects. */
+void backup_reader_skip_objects(struct backup_reader *r);
 
 struct backup_block {
     enum backup_kind kind;
@@ -113,7 +178,7 @@ struct backup_block {
     struct bytes data;    /* good until the next call */
 };
 
-/* The next block. BACKUP_END comes once the file's own digest and totals are found right, and
+/* The next block. BACKUP_END comes once all digests and the totals are found right, and
  * nothing comes after it. CORRUPT says where. */
 NODISCARD struct status backup_reader_next(struct backup_reader *r, struct backup_block *out,
                                            struct errmsg *msg);

@@ -13,6 +13,7 @@ enum {
     /* Zstandard's own bound for what cannot be compressed is below a 256th and 64 bytes. */
     BLOCK_STORED_BYTES_MAX =
         BLOCK_PLAIN_BYTES_MAX + BLOCK_PLAIN_BYTES_MAX / 256 + 64 + BLOCK_SEAL_BYTES_MAX,
+    TABLE_ENTRY_BYTES = BACKUP_OBJECT_ID_BYTES + 8 + DIGEST_BYTES + 4,
     END_BYTES = 5 * 8,
     COMPRESSION_LEVEL = 3,
 };

@@ -1,5 +1,5 @@
-/* Reading, in order: header -> blocks -> END -> digest, signature, certificate -> nothing more. Any
- * other order, size or digest is CORRUPT. */
+/* Reading, in order: header -> blocks -> END -> digest, signature, certificate -> objects ->
+ * nothing more. Any other order, size or digest is CORRUPT. */
 #include "common/backup/backup_internal.h"
 #include "common/backup/signature.h"
 #include "common/file.h"
@@ -23,11 +23,17 @@ struct backup_reader {
     struct buffer head, stored, opened, plain, tail;
     uint64_t at; /* in the file */
     uint64_t ordinal;
-    struct backup_totals counted, said;
+    struct backup_totals counted;
     bool data_begun, ended;
     struct digest digest;
     struct bytes signature; /* in tail */
     char *cert_pem;
+    bool in_objects; /* The certificate has been read. */
+    bool objects_apart, objects_skipped;
+    struct backup_object_source objects;
+    struct buffer object;
+    struct bytes object_rest; /* the unread blocks of `object` */
+    size_t object_next;
 };
 
 struct status backup_source_fd(void *fd, void *into, size_t size, size_t *got, struct errmsg *msg)
@@ -37,6 +43,19 @@ struct status backup_source_fd(void *fd, void *into, size_t size, size_t *got, s
         return file_error(msg, "read", "the backup");
     }
     *got = (size_t)n;
+    return status_ok();
+}
+
+struct status backup_source_bytes(void *bytes, void *into, size_t size, size_t *got,
+                                  struct errmsg *msg)
+{
+    struct bytes *from = bytes;
+    (void)msg;
+    *got = from->size < size ? from->size : size;
+    if (*got > 0) {
+        memcpy(into, from->data, *got);
+        *from = bytes_of(from->data + *got, from->size - *got);
+    }
     return status_ok();
 }
 
@@ -51,11 +70,10 @@ static struct status no_memory(struct errmsg *msg)
     return status_fail(msg, STATUS_NOMEM, "out of memory");
 }
 
-/* Replaces what out holds by exactly size bytes of the file. */
-static struct status take(struct backup_reader *r, struct buffer *out, size_t size, bool digested,
+/* Appends bytes of the file until out has that size. */
+static struct status fill(struct backup_reader *r, struct buffer *out, size_t size,
                           struct errmsg *msg)
 {
-    out->size = 0;
     while (out->size < size) {
         /* As it comes: a size that the file only claims costs no memory. */
         size_t want = size - out->size < BACKUP_PIECE_BYTES ? size - out->size : BACKUP_PIECE_BYTES;
@@ -70,6 +88,25 @@ static struct status take(struct backup_reader *r, struct buffer *out, size_t si
         out->size += got;
         r->at += got;
     }
+    return status_ok();
+}
+
+/* Replaces what out holds by exactly size bytes of the file, or of the current object. */
+static struct status take(struct backup_reader *r, struct buffer *out, size_t size, bool digested,
+                          struct errmsg *msg)
+{
+    out->size = 0;
+    if (r->in_objects) {
+        struct reader in = reader_of(r->object_rest);
+        const struct bytes taken = reader_bytes(&in, size);
+        if (in.failed) {
+            return corrupt(r, msg, "an object ends inside a block");
+        }
+        r->object_rest = in.rest;
+        return status_is_ok(buffer_append(out, taken.data, taken.size)) ? status_ok()
+                                                                        : no_memory(msg);
+    }
+    TRY(fill(r, out, size, msg));
     if (digested && EVP_DigestUpdate(r->sha, out->data, out->size) != 1) {
         return no_memory(msg);
     }
@@ -101,6 +138,46 @@ static bool text_take(struct reader *in, char out[BACKUP_TEXT_BYTES_MAX + 1])
     return true;
 }
 
+size_t backup_head_bytes(struct bytes start)
+{
+    struct reader in = reader_of(start);
+    (void)reader_bytes(&in, BACKUP_MAGIC_BYTES);
+    const uint32_t format = reader_u32(&in), size = reader_u32(&in);
+    const size_t fixed = BACKUP_MAGIC_BYTES + sizeof format + sizeof size;
+    if (size > BACKUP_HEADER_BYTES_MAX) {
+        return fixed;
+    }
+    (void)reader_bytes(&in, size);
+    const uint32_t count = reader_u32(&in);
+    const size_t table = count > BACKUP_OBJECTS_MAX ? 0 : (size_t)count * TABLE_ENTRY_BYTES;
+    return fixed + size + (format == BACKUP_FORMAT_OBJECTS ? sizeof count + table : 0);
+}
+
+static struct status table_take(struct backup_reader *r, struct errmsg *msg)
+{
+    uint32_t count = 0;
+    TRY(take_u32(r, true, &count, msg));
+    if (count > BACKUP_OBJECTS_MAX) {
+        return corrupt(r, msg, "it names too many objects");
+    }
+    TRY(take(r, &r->stored, (size_t)count * TABLE_ENTRY_BYTES, true, msg));
+    struct reader in = reader_of(bytes_of(r->stored.data, r->stored.size));
+    for (uint32_t i = 0; i < count; i++) {
+        struct backup_object o;
+        memcpy(o.id, reader_bytes(&in, sizeof o.id).data, sizeof o.id);
+        o.run = reader_u64(&in);
+        memcpy(o.digest.v, reader_bytes(&in, DIGEST_BYTES).data, DIGEST_BYTES);
+        o.bytes = reader_u32(&in);
+        if (o.bytes == 0 || o.bytes > BACKUP_OBJECT_BYTES_MAX) {
+            return corrupt(r, msg, "an object has an impossible size");
+        }
+        if (!status_is_ok(backup_objects_add(&r->header.objects, &o))) {
+            return no_memory(msg);
+        }
+    }
+    return status_ok();
+}
+
 static struct status header_take(struct backup_reader *r, struct errmsg *msg)
 {
     TRY(take(r, &r->head, BACKUP_MAGIC_BYTES, true, msg));
@@ -109,10 +186,10 @@ static struct status header_take(struct backup_reader *r, struct errmsg *msg)
     }
     uint32_t version = 0, size = 0;
     TRY(take_u32(r, true, &version, msg));
-    if (version != BACKUP_VERSION) {
+    if (version != BACKUP_FORMAT_PLAIN && version != BACKUP_FORMAT_OBJECTS) {
         return status_fail(msg, STATUS_UNSUPPORTED,
-                           "the backup is of format %" PRIu32 ", this skep reads %d", version,
-                           BACKUP_VERSION);
+                           "the backup is of format %" PRIu32 ", this skep reads up to %d", version,
+                           BACKUP_FORMAT_OBJECTS);
     }
     TRY(take_u32(r, true, &size, msg));
     if (size > BACKUP_HEADER_BYTES_MAX) {
@@ -138,7 +215,7 @@ static struct status header_take(struct backup_reader *r, struct errmsg *msg)
         }
         h->wrapped = bytes_of(copy, wrapped.size);
     }
-    return status_ok();
+    return version == BACKUP_FORMAT_OBJECTS ? table_take(r, msg) : status_ok();
 }
 
 struct status backup_reader_open(struct backup_reader **out, const struct backup_source *source,
@@ -174,6 +251,8 @@ void backup_reader_close(struct backup_reader *r)
     EVP_MD_CTX_free(r->sha);
     (void)ZSTD_freeDCtx(r->zstd);
     mem_free((void *)(uintptr_t)r->header.wrapped.data);
+    backup_objects_close(&r->header.objects);
+    buffer_close(&r->object);
     buffer_close(&r->head);
     buffer_close(&r->stored);
     buffer_close(&r->opened);
@@ -193,6 +272,16 @@ void backup_reader_seal(struct backup_reader *r, const struct backup_seal *seal)
     r->seal = seal;
 }
 
+void backup_reader_objects(struct backup_reader *r, struct backup_object_source objects)
+{
+    r->objects = objects;
+}
+
+void backup_reader_skip_objects(struct backup_reader *r)
+{
+    r->objects_skipped = true;
+}
+
 /* ---- Blocks ---- */
 
 struct block_head {
@@ -209,7 +298,9 @@ static struct status head_take(struct backup_reader *r, struct block_head *out, 
     h.plain = reader_u32(&in);
     h.stored = reader_u32(&in);
     bool sealed = (h.flags & BLOCK_SEALED) != 0;
-    if (h.kind < BACKUP_STATE || h.kind > BACKUP_END || zero != 0 ||
+    if (h.kind < BACKUP_STATE || h.kind > BACKUP_INCOMPLETE ||
+        (r->in_objects && h.kind != BACKUP_CHUNK) ||
+        (h.kind == BACKUP_INCOMPLETE && h.plain > BACKUP_TEXT_BYTES_MAX) || zero != 0 ||
         (h.flags & ~(BLOCK_COMPRESSED | BLOCK_SEALED)) != 0 || h.plain > BLOCK_PLAIN_BYTES_MAX ||
         h.stored > BLOCK_STORED_BYTES_MAX || sealed != (r->header.wrapped.size > 0)) {
         return corrupt(r, msg, "a block cannot be read");
@@ -300,10 +391,7 @@ static struct status tail_take(struct backup_reader *r, struct errmsg *msg)
         memcpy(r->cert_pem, r->stored.data, size);
     }
     r->cert_pem[size] = '\0';
-    uint8_t more;
-    size_t got = 0;
-    TRY(r->source.read(r->source.data, &more, 1, &got, msg));
-    return got == 0 ? status_ok() : corrupt(r, msg, "it has trailing data");
+    return status_ok();
 }
 
 static struct status end_take(struct backup_reader *r, struct bytes plain, bool opened,
@@ -311,7 +399,7 @@ static struct status end_take(struct backup_reader *r, struct bytes plain, bool 
 {
     struct reader in = reader_of(plain);
     if (opened) {
-        struct backup_totals *t = &r->said;
+        struct backup_totals said, *t = &said;
         t->state_bytes = reader_u64(&in);
         t->chunks = reader_u64(&in);
         t->payloads = reader_u64(&in);
@@ -323,18 +411,14 @@ static struct status end_take(struct backup_reader *r, struct bytes plain, bool 
             t->data_bytes != c->data_bytes) {
             return corrupt(r, msg, "its totals do not match its content");
         }
-    } else {
-        r->said = r->counted;
+        r->counted.dropped = t->dropped;
     }
     return tail_take(r, msg);
 }
 
-struct status backup_reader_next(struct backup_reader *r, struct backup_block *out,
-                                 struct errmsg *msg)
+static struct status block_take(struct backup_reader *r, struct backup_block *out,
+                                struct errmsg *msg)
 {
-    if (r->ended) {
-        return status_fail(msg, STATUS_INVALID, "the backup has ended");
-    }
     struct block_head h = {.kind = 0};
     TRY(head_take(r, &h, msg));
     TRY(take(r, &r->stored, h.stored, true, msg));
@@ -354,7 +438,9 @@ struct status backup_reader_next(struct backup_reader *r, struct backup_block *o
         }
     } else if (h.kind == BACKUP_END) {
         TRY(end_take(r, plain, opened, msg));
-        r->ended = true;
+        r->in_objects = true;
+    } else if (h.kind == BACKUP_INCOMPLETE) {
+        block.data = plain;
     } else {
         if (opened) {
             TRY(data_take(r, plain, &block, msg));
@@ -367,9 +453,71 @@ struct status backup_reader_next(struct backup_reader *r, struct backup_block *o
     return status_ok();
 }
 
+/* ---- Objects ---- */
+
+static struct status object_load(struct backup_reader *r, size_t i, struct errmsg *msg)
+{
+    const struct backup_object *o = &r->header.objects.items[i];
+    if (!r->objects_apart) {
+        TRY(fill(r, &r->object, o->bytes, msg));
+    } else if (r->objects.get != NULL) {
+        TRY(r->objects.get(r->objects.data, &r->header.objects, i, &r->object, msg));
+    } else {
+        return corrupt(r, msg, "it lacks its objects");
+    }
+    const struct bytes content = bytes_of(r->object.data, r->object.size);
+    struct digest actual;
+    if (!status_is_ok(digest_of(&content, 1, &actual))) {
+        return no_memory(msg);
+    }
+    if (digest_compare(&actual, &o->digest) != 0) {
+        char name[BACKUP_OBJECT_NAME_BYTES];
+        backup_object_name(o, name);
+        return status_fail(msg, STATUS_CORRUPT, "the backup's object %s is damaged", name);
+    }
+    r->object_rest = content;
+    r->ordinal = 0;
+    return status_ok();
+}
+
+/* Loads the next object, or ends the backup. One byte tells whether the file continues. */
+static struct status object_advance(struct backup_reader *r, struct errmsg *msg)
+{
+    const size_t i = r->object_next++, count = r->header.objects.count;
+    r->object.size = 0;
+    if (!status_is_ok(buffer_reserve(&r->object, 1))) {
+        return no_memory(msg);
+    }
+    if (!r->objects_apart) {
+        TRY(r->source.read(r->source.data, r->object.data, 1, &r->object.size, msg));
+        r->at += r->object.size;
+        r->objects_apart = i == 0 && count > 0 && r->object.size == 0;
+    }
+    if (i >= count && r->object.size > 0) {
+        return corrupt(r, msg, "it has trailing data");
+    }
+    r->ended = i >= count || r->objects_skipped;
+    return r->ended ? status_ok() : object_load(r, i, msg);
+}
+
+struct status backup_reader_next(struct backup_reader *r, struct backup_block *out,
+                                 struct errmsg *msg)
+{
+    if (r->ended) {
+        return status_fail(msg, STATUS_INVALID, "the backup has ended");
+    }
+    struct backup_block block = {.kind = BACKUP_END};
+    while (block.kind == BACKUP_END && !r->ended) {
+        TRY(r->in_objects && r->object_rest.size == 0 ? object_advance(r, msg)
+                                                      : block_take(r, &block, msg));
+    }
+    *out = block;
+    return status_ok();
+}
+
 struct backup_totals backup_reader_totals(const struct backup_reader *r)
 {
-    return r->ended ? r->said : r->counted;
+    return r->counted;
 }
 
 const struct digest *backup_reader_digest(const struct backup_reader *r)

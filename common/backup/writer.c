@@ -8,19 +8,40 @@
 #include <openssl/evp.h>
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 #include <zstd.h>
 
 struct backup_writer {
-    int fd;
+    struct backup_sink sink;
     const struct backup_seal *seal;
     EVP_MD_CTX *sha;
     ZSTD_CCtx *zstd;
     struct buffer plain, packed, sealed, out;
     uint64_t ordinal;
     struct backup_totals totals;
-    bool data_begun;
+    bool data_begun, is_object;
 };
+
+static struct status fd_write(void *fd, struct bytes bytes, struct errmsg *msg)
+{
+    return file_write(*(const int *)fd, bytes) ? status_ok()
+                                               : file_error(msg, "write", "the backup");
+}
+
+struct backup_sink backup_sink_fd(int *fd)
+{
+    return (struct backup_sink){.data = fd, .write = fd_write};
+}
+
+static struct status memory_write(void *buffer, struct bytes bytes, struct errmsg *msg)
+{
+    const struct status s = buffer_append(buffer, bytes.data, bytes.size);
+    return status_is_ok(s) ? s : status_fail(msg, s.code, "out of memory");
+}
+
+struct backup_sink backup_sink_buffer(struct buffer *b)
+{
+    return (struct backup_sink){.data = b, .write = memory_write};
+}
 
 /* Writes bytes of the file; digested: they count for its digest. */
 static struct status put(struct backup_writer *w, struct bytes bytes, bool digested,
@@ -29,7 +50,7 @@ static struct status put(struct backup_writer *w, struct bytes bytes, bool diges
     if (digested && EVP_DigestUpdate(w->sha, bytes.data, bytes.size) != 1) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
-    return file_write(w->fd, bytes) ? status_ok() : file_error(msg, "write", "the backup");
+    return w->sink.write(w->sink.data, bytes, msg);
 }
 
 static struct bytes text_bytes(const char *text)
@@ -37,8 +58,22 @@ static struct bytes text_bytes(const char *text)
     return bytes_of(text, strlen(text));
 }
 
+static struct status table_encode(const struct backup_objects *table, struct buffer *out)
+{
+    TRY(buffer_put_u32(out, (uint32_t)table->count));
+    for (size_t i = 0; i < table->count; i++) {
+        const struct backup_object *o = &table->items[i];
+        TRY(buffer_append(out, o->id, sizeof o->id));
+        TRY(buffer_put_u64(out, o->run));
+        TRY(buffer_append(out, o->digest.v, DIGEST_BYTES));
+        TRY(buffer_put_u32(out, o->bytes));
+    }
+    return status_ok();
+}
+
 static struct status header_encode(const struct backup_header *h, struct buffer *out)
 {
+    const uint32_t format = h->objects.count > 0 ? BACKUP_FORMAT_OBJECTS : BACKUP_FORMAT_PLAIN;
     struct buffer body = {0};
     struct status s = buffer_put_blob(&body, text_bytes(h->cluster));
     s = status_is_ok(s) ? buffer_put_blob(&body, text_bytes(h->scheduler)) : s;
@@ -48,18 +83,23 @@ static struct status header_encode(const struct backup_header *h, struct buffer 
     s = status_is_ok(s) ? buffer_put_blob(&body, h->wrapped) : s;
     s = status_is_ok(s) ? buffer_put_blob(&body, text_bytes(h->wrapped_by)) : s;
     s = status_is_ok(s) ? buffer_append(out, BACKUP_MAGIC, BACKUP_MAGIC_BYTES) : s;
-    s = status_is_ok(s) ? buffer_put_u32(out, BACKUP_VERSION) : s;
+    s = status_is_ok(s) ? buffer_put_u32(out, format) : s;
     s = status_is_ok(s) ? buffer_put_blob(out, bytes_of(body.data, body.size)) : s;
     buffer_close(&body);
-    return s;
+    return status_is_ok(s) && h->objects.count > 0 ? table_encode(&h->objects, out) : s;
 }
 
-struct status backup_writer_open(struct backup_writer **out, int fd,
+struct status backup_writer_open(struct backup_writer **out, struct backup_sink sink,
                                  const struct backup_header *header, const struct backup_seal *seal,
                                  struct errmsg *msg)
 {
-    if ((seal == NULL) != (header->wrapped.size == 0) ||
-        header->wrapped.size > BACKUP_WRAPPED_BYTES_MAX) {
+    if (header != NULL && header->objects.count > BACKUP_OBJECTS_MAX) {
+        return status_fail(msg, STATUS_LIMIT,
+                           "code and images exceed a backup's limit of %d objects",
+                           BACKUP_OBJECTS_MAX);
+    }
+    if (header != NULL && ((seal == NULL) != (header->wrapped.size == 0) ||
+                           header->wrapped.size > BACKUP_WRAPPED_BYTES_MAX)) {
         return status_fail(msg, STATUS_INVALID,
                            "the backup's encryption setting does not match its key");
     }
@@ -67,7 +107,8 @@ struct status backup_writer_open(struct backup_writer **out, int fd,
     if (w == NULL) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
-    w->fd = fd;
+    w->sink = sink;
+    w->is_object = header == NULL;
     w->seal = seal;
     w->sha = EVP_MD_CTX_new();
     w->zstd = ZSTD_createCCtx();
@@ -75,10 +116,10 @@ struct status backup_writer_open(struct backup_writer **out, int fd,
     if (w->sha == NULL || w->zstd == NULL || EVP_DigestInit_ex(w->sha, EVP_sha256(), NULL) != 1) {
         s = status_fail(msg, STATUS_NOMEM, "out of memory");
     }
-    if (status_is_ok(s)) {
+    if (status_is_ok(s) && header != NULL) {
         s = header_encode(header, &w->out);
     }
-    if (status_is_ok(s)) {
+    if (status_is_ok(s) && header != NULL) {
         s = put(w, bytes_of(w->out.data, w->out.size), true, msg);
     }
     if (!status_is_ok(s)) {
@@ -158,7 +199,7 @@ static struct status block_put(struct backup_writer *w, enum backup_kind kind, s
         return status_fail(msg, s.code, "out of memory");
     }
     w->ordinal++;
-    return put(w, bytes_of(w->out.data, w->out.size), true, msg);
+    return put(w, bytes_of(w->out.data, w->out.size), !w->is_object, msg);
 }
 
 struct status backup_writer_state(struct backup_writer *w, struct bytes piece, struct errmsg *msg)
@@ -196,6 +237,14 @@ struct status backup_writer_data(struct backup_writer *w, enum backup_kind kind,
     return status_ok();
 }
 
+struct status backup_writer_incomplete(struct backup_writer *w, const char *name,
+                                       struct errmsg *msg)
+{
+    w->data_begun = true;
+    return block_put(w, BACKUP_INCOMPLETE, bytes_of(name, strnlen(name, BACKUP_TEXT_BYTES_MAX)),
+                     msg);
+}
+
 static struct status tail_encode(const struct digest *digest, struct bytes signature,
                                  const char *cert_pem, struct buffer *out)
 {
@@ -231,8 +280,7 @@ struct status backup_writer_finish(struct backup_writer *w, uint64_t dropped, co
     }
     buffer_close(&signature);
     TRY(s);
-    TRY(put(w, bytes_of(w->out.data, w->out.size), false, msg));
-    return fsync(w->fd) == 0 ? status_ok() : file_error(msg, "write", "the backup");
+    return put(w, bytes_of(w->out.data, w->out.size), false, msg);
 }
 
 struct backup_totals backup_writer_totals(const struct backup_writer *w)

@@ -139,7 +139,8 @@ struct config_backup {
     char *endpoint;        /* NULL: AWS's of the region */
     char *endpoint_ca;     /* whom to trust there; NULL: the system's list */
     char *region;
-    char *credentials; /* a file */
+    char *credentials;  /* a file */
+    bool instance_role; /* instead of credentials */
     /* The contents of these two files, instead of their paths, from skep backup schedule. */
     char *endpoint_ca_text, *credentials_text;
 };
@@ -228,12 +229,15 @@ enum { CONFIG_DIRECTORIES_MAX = 32, CONFIG_DIRECTORY_NAMESPACES_MAX = 64 };
 #define CONFIG_DISK_BYTES_AUTO UINT64_MAX
 
 /* A directory of the machine that functions may mount. */
+enum config_mount { CONFIG_MOUNT_AUTO, CONFIG_MOUNT_REQUIRED, CONFIG_MOUNT_OPTIONAL };
+
 struct config_directory {
     struct name name;
     char *path;
     struct name namespaces[CONFIG_DIRECTORY_NAMESPACES_MAX]; /* "*": all */
     size_t namespaces_count;
     bool write;
+    enum config_mount mount;
 };
 
 struct agent_config {

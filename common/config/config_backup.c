@@ -84,8 +84,10 @@ bool config_backup_is_folder(const struct config_backup *b)
 
 static struct status bucket_options_check(const struct config_backup *b, struct errmsg *msg)
 {
-    if (b->credentials == NULL && b->credentials_text == NULL) {
-        return status_fail(msg, STATUS_INVALID, "a bucket needs --credentials FILE");
+    if ((b->credentials != NULL || b->credentials_text != NULL) == b->instance_role) {
+        return status_fail(msg, STATUS_INVALID,
+                           "a bucket needs --credentials FILE or --instance-role%s",
+                           b->instance_role ? ", not both" : "");
     }
     if (b->endpoint != NULL) {
         TRY(status_prefix(msg, backup_endpoint_check(b->endpoint, msg), "endpoint"));
@@ -112,10 +114,11 @@ struct status config_backup_check(const struct config_backup *b, struct errmsg *
         return bucket_options_check(b, msg);
     }
     if (b->endpoint != NULL || b->endpoint_ca != NULL || b->endpoint_ca_text != NULL ||
-        b->region != NULL || b->credentials != NULL || b->credentials_text != NULL) {
-        return status_fail(
-            msg, STATUS_INVALID,
-            "--endpoint, --endpoint-ca, --region and --credentials apply only to a bucket");
+        b->region != NULL || b->credentials != NULL || b->credentials_text != NULL ||
+        b->instance_role) {
+        return status_fail(msg, STATUS_INVALID,
+                           "--endpoint, --endpoint-ca, --region, --instance-role and --credentials "
+                           "apply only to a bucket");
     }
     return status_ok();
 }

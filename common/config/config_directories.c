@@ -14,6 +14,8 @@ static struct status namespace_parse(const struct yamlnode *n, void *name, struc
     return name_parse("namespace", n->text, strlen(n->text), name, msg);
 }
 
+static const char *const mount_words[] = {"auto", "required", "optional", NULL};
+
 /* clang-format off */
 _Static_assert(CONFIG_DIRECTORIES_MAX == 32 && CONFIG_DIRECTORY_NAMESPACES_MAX == 64,
                "the rows name these limits in `expected`");
@@ -27,6 +29,8 @@ const struct config_key config_directory_keys[] = {
      .help = "Namespaces whose functions may mount it, or `[\"*\"]` for all"},
     {KEY("write", write), SWITCH("no"), .needs_value = true,
      .help = "`yes` lets functions mount it for writing"},
+    {KEY("mount", mount), WORD(mount_words, "auto"), .needs_value = true,
+     .help = "Whether the path must be [on a mount](../guides/volumes.md#lost-mounts)"},
     {0},
 };
 /* clang-format on */

@@ -59,10 +59,10 @@ static const struct config_key scheduler_keys[] = {
      .help = "Heartbeat interval, at most a third of the election timeout"},
     {KEY("raft.free_min", free_bytes_min), NUMBER(BYTES, 0, CONFIG_CHUNK_BYTES_MAX),
      .default_number = CONFIG_FREE_BYTES_MIN_DEFAULT,
-     .help = "Free disk space below which writes are refused; 0 disables"},
+     .help = "Free disk space below which only deletions pass; 0 disables"},
     {KEY("raft.ballast", ballast_bytes), NUMBER(BYTES, 0, CONFIG_QUEUE_BYTES_MAX),
      .default_number = CONFIG_BALLAST_BYTES_DEFAULT,
-     .help = "Reserve file, deleted to start on a full disk"},
+     .help = "Reserve file, deleted when the log needs its space"},
     {KEY("raft.snapshot_entries", snapshot_entries),
      NUMBER(COUNT, CONFIG_SNAPSHOT_ENTRIES_MIN, CONFIG_SNAPSHOT_ENTRIES_MAX),
      .default_number = CONFIG_SNAPSHOT_ENTRIES_DEFAULT,
@@ -109,8 +109,10 @@ static const struct config_key scheduler_keys[] = {
      .default_number = CONFIG_BACKUP_KEEP_DEFAULT, .help = "Backups to keep, subject to retention"},
     {KEY("backup.payloads", backup.without_payloads), SWITCH("yes"), .negated = true,
      .needs_value = true, .help = "`no` omits invocations and their payloads"},
-    {KEY("backup.credentials", backup.credentials), PATH, .default_help = "required for S3",
-     .help = "S3 credentials file"},
+    {KEY("backup.credentials", backup.credentials), PATH,
+     .help = "S3 credentials file; a bucket needs this key or `instance_role`"},
+    {KEY("backup.instance_role", backup.instance_role), SWITCH("no"),
+     .help = "`yes` takes S3 credentials from the EC2 instance's role"},
     {KEY("backup.region", backup.region), TEXT(backup_region_check),
      .default_help = "`" REGION_DEFAULT "`", .help = "S3 region"},
     {KEY("backup.endpoint", backup.endpoint), TEXT(backup_endpoint_check), .default_help = "AWS",
@@ -135,14 +137,16 @@ static struct status backup_finish(const struct yamldoc *d, struct config_backup
                    : status_ok();
     }
     const bool s3 = !config_backup_is_folder(b);
-    if (s3 && b->credentials == NULL) {
+    if (s3 && (b->credentials != NULL) == b->instance_role) {
         return yamldoc_fail(d, "backup", STATUS_INVALID, msg,
-                            "needs credentials, a file, for a bucket");
+                            "needs credentials, a file, for a bucket, or instance_role: yes%s",
+                            b->instance_role ? ", not both" : "");
     }
     if (!s3 && (b->endpoint != NULL || b->endpoint_ca != NULL || b->region != NULL ||
-                b->credentials != NULL)) {
-        return yamldoc_fail(d, "backup", STATUS_INVALID, msg,
-                            "endpoint, endpoint_ca, region and credentials apply only to a bucket");
+                b->credentials != NULL || b->instance_role)) {
+        return yamldoc_fail(
+            d, "backup", STATUS_INVALID, msg,
+            "endpoint, endpoint_ca, region, instance_role and credentials apply only to a bucket");
     }
     return s3 ? config_text_default(&b->region, REGION_DEFAULT) : status_ok();
 }

@@ -11,15 +11,6 @@ static struct status proxy_parse(const struct yamlnode *n, void *range, struct e
     return ip_range_parse(n->text, range, msg);
 }
 
-static struct status domain_check(const char *text, struct errmsg *msg)
-{
-    TRY(web_base_check(text, msg));
-    return strlen(text) + WEB_LABEL_BYTES_MAX < WEB_HOST_BYTES_MAX
-               ? status_ok()
-               : status_fail(msg, STATUS_INVALID,
-                             "is too long for a function's label in front of it");
-}
-
 /* clang-format off */
 #define RECORD struct config_certificate
 static const struct config_key certificate_keys[] = {
@@ -63,7 +54,8 @@ static const struct config_key web_keys[] = {
      .default_number = CONFIG_WEB_SHUTDOWN_MS_DEFAULT,
      .help = "How long open requests may run after SIGTERM"},
 
-    {KEY("functions.domain", functions_domain), TEXT(domain_check),
+    {KEY("functions.domain", functions_domain), TEXT(web_parent_check),
+     .default_help = "the setting `functions.domain`",
      .help = "Parent of the [default hosts](../guides/web-endpoints.md)"},
     {KEY("functions.port", functions_port), NUMBER(COUNT, 1, UINT16_MAX),
      .default_help = "of `http.listen`", .help = "Port in URLs"},

@@ -46,6 +46,15 @@ struct status web_base_check(const char *text, struct errmsg *msg)
     return name_refuse(text, name_fault(text), msg);
 }
 
+struct status web_parent_check(const char *text, struct errmsg *msg)
+{
+    TRY(web_base_check(text, msg));
+    return strlen(text) + WEB_LABEL_BYTES_MAX < WEB_HOST_BYTES_MAX
+               ? status_ok()
+               : status_fail(msg, STATUS_INVALID,
+                             "is too long for a function's label in front of it");
+}
+
 struct status web_host_check(const char *text, struct errmsg *msg)
 {
     TRY(web_base_check(text, msg));

@@ -17,6 +17,8 @@ enum {
 NODISCARD struct status web_host_check(const char *text, struct errmsg *msg);
 /* The same, but one label is enough: for the name above the default hosts. */
 NODISCARD struct status web_base_check(const char *text, struct errmsg *msg);
+/* As web_base_check, and the longest label of a function must fit in front of the name. */
+NODISCARD struct status web_parent_check(const char *text, struct errmsg *msg);
 /* A host name, or "*." and a host name. INVALID. */
 NODISCARD struct status web_domain_check(const char *text, struct errmsg *msg);
 /* Whether the domain is the host, or a wildcard for the host's first label. */

@@ -9,6 +9,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <string.h>
+#include <time.h>
 
 enum { FILE_BYTES_MAX = CHUNK_BYTES + SEAL_EXTRA_BYTES };
 
@@ -99,6 +100,22 @@ bool chunk_file_stat(const struct chunk_store *s, const struct chunk_file *f, st
     return fstatat(s->folder, f->name, out, AT_SYMLINK_NOFOLLOW) == 0;
 }
 
+bool chunk_file_is_older(const struct stat *st, uint64_t before_ms)
+{
+    /* Some filesystems store whole seconds. */
+    const uint64_t ms = st->st_mtim.tv_nsec == 0 ? 999 : (uint64_t)st->st_mtim.tv_nsec / 1000000;
+    return st->st_mtim.tv_sec < 0 || (uint64_t)st->st_mtim.tv_sec * 1000 + ms < before_ms;
+}
+
+bool chunk_file_touch(const struct chunk_store *s, const struct chunk_file *f)
+{
+    struct timespec now;
+    (void)clock_gettime(CLOCK_REALTIME, &now);
+    /* Only the file's owner may choose the time. */
+    return utimensat(s->folder, f->name, (struct timespec[]){now, now}, AT_SYMLINK_NOFOLLOW) == 0 ||
+           (errno == EPERM && utimensat(s->folder, f->name, NULL, AT_SYMLINK_NOFOLLOW) == 0);
+}
+
 uint64_t chunk_file_bytes(const struct chunk_file *f, const struct stat *st)
 {
     const uint64_t size = (uint64_t)st->st_size, extra = f->sealed ? SEAL_EXTRA_BYTES : 0;
@@ -125,7 +142,7 @@ struct status chunk_file_remove_older(struct chunk_store *s, const struct chunk_
     struct stat st;
     CHECK(pthread_mutex_lock(&s->lock) == 0);
     int error = chunk_file_stat(s, f, &st) ? 0 : errno;
-    const bool old = error == 0 && st.st_mtim.tv_sec < (time_t)(before_ms / 1000);
+    const bool old = error == 0 && chunk_file_is_older(&st, before_ms);
     if (old && unlinkat(s->folder, f->name, 0) != 0) {
         error = errno;
     }

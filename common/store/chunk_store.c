@@ -2,12 +2,15 @@
 #include "common/store/chunk_store_internal.h"
 
 #include "common/check.h"
+#include "common/disk_fault.h"
 #include "common/folders.h"
 #include "common/mem.h"
+#include "common/store/disk_space.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <string.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 static struct status count_one(struct chunk_store *s, const struct chunk_file *f, void *arg,
@@ -83,6 +86,24 @@ void chunk_store_close(struct chunk_store *s)
 void chunk_store_use_keys(struct chunk_store *s, struct payload_names *names)
 {
     s->names = names;
+    chunk_conversion_load(s);
+}
+
+void chunk_store_use_floor(struct chunk_store *s, uint64_t raft_free_min)
+{
+    s->has_floor = true;
+    s->raft_free_min = raft_free_min;
+}
+
+uint64_t chunk_store_disk_available(const struct chunk_store *s)
+{
+    struct statvfs st;
+    if (!s->has_floor || fstatvfs(s->folder, &st) != 0 || st.f_blocks == 0) {
+        return UINT64_MAX;
+    }
+    const uint64_t free_bytes = disk_fault_free((uint64_t)st.f_bavail * st.f_frsize);
+    const uint64_t floor = disk_floor_bytes((uint64_t)st.f_blocks * st.f_frsize, s->raft_free_min);
+    return free_bytes > floor ? free_bytes - floor : 0;
 }
 
 void chunk_store_encrypt(struct chunk_store *s)
@@ -128,7 +149,7 @@ bool chunk_store_renew(struct chunk_store *s, const struct digest *digest)
     bool found = false;
     CHECK(pthread_mutex_lock(&s->lock) == 0);
     for (size_t i = 0; i < count; i++) {
-        found = utimensat(s->folder, files[i].name, NULL, AT_SYMLINK_NOFOLLOW) == 0 || found;
+        found = chunk_file_touch(s, &files[i]) || found;
     }
     CHECK(pthread_mutex_unlock(&s->lock) == 0);
     return found;
@@ -139,8 +160,7 @@ uint64_t chunk_store_bytes_before(const struct chunk_store *s, const struct dige
 {
     struct stat st;
     uint64_t bytes;
-    return find(s, digest, &bytes, &st) && st.st_mtim.tv_sec < (time_t)(before_ms / 1000) ? bytes
-                                                                                          : 0;
+    return find(s, digest, &bytes, &st) && chunk_file_is_older(&st, before_ms) ? bytes : 0;
 }
 
 /* *last: the file that the status is about. */
@@ -171,9 +191,10 @@ struct status chunk_store_get(struct chunk_store *s, const struct digest *digest
     struct chunk_file file;
     struct errmsg why = {.text = ""};
     struct status st = read_any(s, digest, out, &file, &why);
-    s->misses += st.code == STATUS_NOT_FOUND || st.code == STATUS_CORRUPT;
+    s->misses += st.code == STATUS_NOT_FOUND;
     if (st.code == STATUS_CORRUPT) {
         (void)!status_is_ok(chunk_file_remove(s, &file, NULL));
+        s->misses++; /* Only now does a scan find the chunk missing. */
         return status_fail(msg, STATUS_CORRUPT, "%s; it was removed", why.text);
     }
     return status_is_ok(st) ? st : status_fail(msg, st.code, "%s", why.text);
@@ -192,10 +213,8 @@ static struct status collect_one(struct chunk_store *s, const struct chunk_file 
                                  struct errmsg *msg)
 {
     struct chunk_collection *c = arg;
-    struct stat file;
     c->seen++;
-    if (!chunk_file_stat(s, f, &file) || file.st_mtim.tv_sec < 0 ||
-        (uint64_t)file.st_mtim.tv_sec >= c->before_ms / 1000 || is_wanted(s, f, c)) {
+    if (is_wanted(s, f, c)) {
         return status_ok();
     }
     uint64_t size = 0;

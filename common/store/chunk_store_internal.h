@@ -3,6 +3,7 @@
  *     FOLDER/ab/cdef...   64 hex digits in all: the digest; the file is the chunk
  *     FOLDER/ab/cdef...   80 hex digits in all: the encrypted digest; the file is a sealed text
  *     FOLDER/new.N        while a chunk is written
+ *     FOLDER/converted    what the last conversion has established (chunk_conversion.c)
  *
  * A conversion publishes the encrypted file before it removes the unencrypted file, so a reader
  * that tries them in the order of chunk_files_of never misses both. */
@@ -16,6 +17,7 @@
 #include <sys/stat.h>
 
 #define CHUNK_TEMPORARY_PREFIX "new."
+#define CHUNK_CONVERTED_NAME "converted"
 
 enum { CHUNK_FAN_BYTES = 2, CHUNK_NAME_BYTES = 2 * PAYLOAD_NAME_BYTES + 2 };
 
@@ -28,6 +30,8 @@ struct chunk_store {
     int folder;
     char *path; /* for messages */
     uint64_t bytes_max;
+    bool has_floor;
+    uint64_t raft_free_min;
     struct payload_names *names; /* NULL: there is no cluster key */
     atomic_bool encrypts;
     /* Held while a file gets or loses its name, or is renewed, and the counts follow. */
@@ -39,6 +43,7 @@ struct chunk_store {
     _Atomic uint64_t misses;
     _Atomic uint32_t counted_key; /* the data key that old_key was counted against; 0: none */
     _Atomic uint64_t old_key;
+    struct chunk_key_rule converted; /* all chunks obey it, unless counted_key is 0 */
 };
 
 /* chunk_files.c */
@@ -52,6 +57,11 @@ NODISCARD struct status chunk_file_digest(const struct chunk_store *s, const str
                                           struct digest *out);
 /* False when there is no such file. */
 bool chunk_file_stat(const struct chunk_store *s, const struct chunk_file *f, struct stat *out);
+/* Whether the file was last put or renewed before that Unix time. */
+bool chunk_file_is_older(const struct stat *st, uint64_t before_ms);
+/* Sets the file's time to the process's clock, which the filesystem's clock may lag behind. False
+ * when there is no such file. */
+bool chunk_file_touch(const struct chunk_store *s, const struct chunk_file *f);
 /* The size of the chunk in a file. */
 uint64_t chunk_file_bytes(const struct chunk_file *f, const struct stat *st);
 /* Adds a file to the store's counts, or subtracts it. */
@@ -78,6 +88,9 @@ typedef struct status (*chunk_file_fn)(struct chunk_store *s, const struct chunk
                                        struct errmsg *msg);
 NODISCARD struct status chunk_files_each(struct chunk_store *s, unsigned folder, chunk_file_fn fn,
                                          void *arg, struct errmsg *msg);
+
+/* chunk_conversion.c: reads the result of the last conversion, if there is a valid one. */
+void chunk_conversion_load(struct chunk_store *s);
 
 /* chunk_writes.c: as chunk_store_put_all, for verified chunks that the store has. Each gets a file
  * under the newest data key, which keeps the time of its last renewal. */

@@ -9,6 +9,7 @@
 #include "common/check.h"
 #include "common/cleanup.h"
 #include "common/file.h"
+#include "common/store/disk_space.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -81,6 +82,9 @@ static struct status reserve(struct chunk_store *s, struct draft *d)
 
 static struct status temporary_write(struct chunk_store *s, struct draft *d, struct bytes data)
 {
+    if (s->has_floor) {
+        TRY(disk_floor_check(s->path, s->raft_free_min, data.size, &d->write->msg));
+    }
     (void)snprintf(d->temporary, sizeof d->temporary, CHUNK_TEMPORARY_PREFIX "%llu",
                    (unsigned long long)s->puts++);
     d->fd =
@@ -138,6 +142,9 @@ static int publish(struct chunk_store *s, struct draft *d, bool rewrites)
         return errno;
     }
     d->published = true;
+    if (!rewrites) {
+        (void)chunk_file_touch(s, &d->file);
+    }
     if (d->replaced) {
         chunk_file_count(s, &d->file, &old, false);
     }
@@ -146,6 +153,7 @@ static int publish(struct chunk_store *s, struct draft *d, bool rewrites)
     d->reserved = 0;
     if (d->file.sealed && d->key_id != keyring_current(s->names->ring)) {
         s->counted_key = 0; /* A conversion to the newer key may have passed this name. */
+        (void)unlinkat(s->folder, CHUNK_CONVERTED_NAME, 0);
     }
     return 0;
 }

@@ -2,7 +2,7 @@
  *
  * A store that is given data keys can encrypt its chunks and their file names.
  *
- * Thread: blocking. Any thread may look up, read, put and convert; one owner does the rest. */
+ * Thread: blocking. One owner opens, configures and closes a store; any thread may do the rest. */
 #ifndef COMMON_STORE_CHUNKS_H
 #define COMMON_STORE_CHUNKS_H
 
@@ -50,6 +50,11 @@ struct payload_names;
 NODISCARD struct status chunk_store_open(struct chunk_store **out, const char *folder,
                                          uint64_t bytes_max, struct errmsg *msg);
 void chunk_store_close(struct chunk_store *s); /* frees s; NULL is fine */
+/* From now on every write leaves disk_floor_bytes free. Call it before other threads use the
+ * store. */
+void chunk_store_use_floor(struct chunk_store *s, uint64_t raft_free_min);
+/* The free space above that floor; UINT64_MAX without a floor. */
+uint64_t chunk_store_disk_available(const struct chunk_store *s);
 
 /* Stores a chunk; OK when it is there already. On return it is on disk. CORRUPT when the bytes have
  * another digest, INVALID when empty, LIMIT when longer than CHUNK_BYTES or the store (or the disk)
@@ -75,7 +80,7 @@ uint64_t chunk_store_bytes_before(const struct chunk_store *s, const struct dige
  * known, and the store does not encrypt yet. */
 NODISCARD struct status chunk_store_get(struct chunk_store *s, const struct digest *digest,
                                         struct buffer *out, struct errmsg *msg);
-/* The same on any thread, beside the owner's use: a damaged chunk is left where it is. */
+/* The same, but a damaged chunk is left where it is, and no miss is counted. */
 NODISCARD struct status chunk_store_read(const struct chunk_store *s, const struct digest *digest,
                                          struct buffer *out, struct errmsg *msg);
 /* Removes every chunk that keep does not want. *removed_bytes may be NULL. IO for the first that
@@ -105,13 +110,18 @@ void chunk_store_use_keys(struct chunk_store *s, struct payload_names *names);
 /* From now on chunks are written encrypted. The keyring must have all of the cluster's keys: a
  * chunk under an unknown key counts as damaged. */
 void chunk_store_encrypt(struct chunk_store *s);
-/* Rewrites the chunks that are unencrypted or under an older data key, in a store that encrypts.
- * A damaged chunk is removed and counts as a miss. CANCELED, NOMEM, and the errors of a put. */
-NODISCARD struct status chunk_store_convert(struct chunk_store *s, const atomic_bool *canceled,
-                                            struct errmsg *msg);
-/* Whether a conversion has nothing to do. */
-bool chunk_store_is_converted(const struct chunk_store *s);
-/* old_key is an upper bound until a conversion has counted. */
+/* The data keys that no chunk may stay under. Zeros: all keys may stay in use. */
+struct chunk_key_rule {
+    uint32_t requested_below; /* all keys below this ID */
+    uint32_t expiring_below;  /* the same, except for the first key, which is never dropped */
+};
+/* Rewrites the chunks that are unencrypted or under such a key, in a store that encrypts. A damaged
+ * chunk is removed and counts as a miss. CANCELED, NOMEM, and the errors of a put. */
+NODISCARD struct status chunk_store_convert(struct chunk_store *s, struct chunk_key_rule rule,
+                                            const atomic_bool *canceled, struct errmsg *msg);
+/* Whether a conversion has nothing to do. Do not call it during a conversion. */
+bool chunk_store_is_converted(const struct chunk_store *s, struct chunk_key_rule rule);
+/* old_key is an upper bound: it may include chunks that have been removed. */
 struct chunk_census {
     uint64_t chunks, plain, old_key;
 };

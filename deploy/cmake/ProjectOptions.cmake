@@ -72,6 +72,14 @@ else()
   set(SKEP_TEST_TIMEOUT 120)
 endif()
 
+# Hundreds of test programs link the same libraries, which lld does several times faster than GNU ld.
+find_program(LLD_PROGRAM ld.lld)
+mark_as_advanced(LLD_PROGRAM)
+add_library(test_linker INTERFACE)
+if(LLD_PROGRAM)
+  target_link_options(test_linker INTERFACE -fuse-ld=lld)
+endif()
+
 # skep_test(NAME SOURCES ... LINK ... [LABELS ...] [LAUNCHER PROGRAM]): a cmocka program, run by ctest. Its folder under tests/ (unit, component,
 # integration, security) is always one of its labels. Give `sandbox` to a test that creates namespaces, traces processes or forks
 # from threads. tests/tiers.toml selects tests by these labels.
@@ -82,7 +90,7 @@ function(skep_test name)
   list(APPEND ARG_LABELS ${folder})
   list(REMOVE_DUPLICATES ARG_LABELS)
   add_executable(${name} ${ARG_SOURCES})
-  target_link_libraries(${name} PRIVATE project_options project_warnings ${ARG_LINK} PkgConfig::cmocka)
+  target_link_libraries(${name} PRIVATE project_options project_warnings ${ARG_LINK} PkgConfig::cmocka test_linker)
   set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests)
   add_test(NAME ${name} COMMAND ${ARG_LAUNCHER} $<TARGET_FILE:${name}>)
   set_tests_properties(${name} PROPERTIES TIMEOUT ${SKEP_TEST_TIMEOUT} LABELS "${ARG_LABELS}")
@@ -99,7 +107,7 @@ math(EXPR SKEP_FUZZ_TIMEOUT "${SKEP_FUZZ_SECONDS} + 110")
 function(skep_fuzz name)
   cmake_parse_arguments(ARG "" "CORPUS" "SOURCES;LINK;SEEDS" ${ARGN})
   add_executable(${name} ${ARG_SOURCES})
-  target_link_libraries(${name} PRIVATE project_options project_warnings ${ARG_LINK})
+  target_link_libraries(${name} PRIVATE project_options project_warnings ${ARG_LINK} test_linker)
   set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/fuzz)
   add_dependencies(fuzz_targets ${name})
   if(ARG_SEEDS)

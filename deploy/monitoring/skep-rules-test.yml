@@ -25,6 +25,19 @@ tests:
       - {alertname: SkepBackupOverdue, eval_time: 60m, exp_alerts: []}
       - {alertname: SkepBackupsFail, eval_time: 60m, exp_alerts: []}
 
+  - name: a cluster without a backup schedule is a ticket, until it has a deadline
+    interval: 1m
+    input_series:
+      - {series: 'skep_backup_deadline_time_seconds{daemon="s1", role="scheduler"}', values: 0x14 600x15}
+      - {series: 'skep_alert{daemon="s1", role="scheduler", kind="backup_overdue"}', values: 1x30}
+    alert_rule_test:
+      - alertname: SkepNoBackupSchedule
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {severity: ticket}
+            exp_annotations: {summary: The cluster has no backup schedule, command: skep backup schedule}
+      - {alertname: SkepNoBackupSchedule, eval_time: 30m, exp_alerts: []}
+
   - name: a failure before the first scrape is a single ticket
     interval: 1m
     input_series:

@@ -46,7 +46,7 @@ groups:
           command: skep node list
       # Without `daemon`, so that a leader change neither resolves nor repeats an alert.
       - alert: SkepNeedsYouNow
-        expr: max without (daemon, role) (skep_alert{kind=~"isolation_breach|emergency|foreign_scheduler|scheduler_away|leader_full|outputs_blocked|audit_unwritten|audit_fills_disk|clock_apart"}) > 0
+        expr: max without (daemon, role) (skep_alert{kind=~"isolation_breach|emergency|foreign_scheduler|scheduler_away|data_lost|disk_low|leader_full|outputs_blocked|audit_unwritten|audit_fills_disk|clock_apart"}) > 0
         for: 1m
         labels: {severity: page}
         annotations:
@@ -56,7 +56,7 @@ groups:
       - alert: SkepNeedsYou
         expr: >
           max without (daemon, role)
-          (skep_alert{kind!~"isolation_breach|emergency|foreign_scheduler|scheduler_away|leader_full|outputs_blocked|audit_unwritten|audit_fills_disk|clock_apart|backup_fails|backup_overdue|no_redundancy|exercise_failed|exercise_overdue"}) > 0
+          (skep_alert{kind!~"isolation_breach|emergency|foreign_scheduler|scheduler_away|data_lost|disk_low|leader_full|outputs_blocked|audit_unwritten|audit_fills_disk|clock_apart|backup_fails|backup_overdue|no_redundancy|exercise_failed|exercise_overdue"}) > 0
           unless max without (daemon, role, function) (skep_function_alert)
         for: 15m
         labels: {severity: ticket}
@@ -100,6 +100,15 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "The scheduled backup is overdue by {{ $value | humanizeDuration }}"
+          command: skep backup schedule
+      - alert: SkepNoBackupSchedule
+        expr: >
+          max without (daemon, role, kind) (skep_alert{kind="backup_overdue"}) > 0
+          unless max without (daemon, role) (skep_backup_deadline_time_seconds) > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: The cluster has no backup schedule
           command: skep backup schedule
       - alert: SkepExerciseNeedsYou
         expr: max without (daemon, role) (skep_alert{kind=~"exercise_failed|exercise_overdue"}) > 0
@@ -167,7 +176,7 @@ groups:
           summary: "Another program changed the egress firewall rules on {{ $labels.daemon }}"
           command: "skep node show {{ $labels.daemon }}"
       - alert: SkepDiskAlmostFull
-        expr: skep_node_disk_free_bytes < 1024 * 1024 * 1024
+        expr: (skep_node_disk_free_bytes + skep_agent_disk_evictable_bytes or skep_node_disk_free_bytes) < 1024 * 1024 * 1024
         for: 10m
         labels: {severity: ticket}
         annotations:

@@ -3,7 +3,11 @@ skep_library(scheduler_backup
   SOURCES
     credentials.c
     curl_lib.c
+    instance_role.c
+    object_store.c
     s3.c
     s3_list.c
+    s3_sign.c
+    s3_versions.c
     target.c
-  LINK skep_config skep_store skep_common PkgConfig::openssl)
+  LINK skep_backup skep_config skep_store skep_common PkgConfig::openssl PkgConfig::jansson)

@@ -22,6 +22,9 @@ static void load(void)
     }
     CURL_LIB_FUNCTIONS(X)
 #undef X
+    if (library != NULL) {
+        *(void **)&curl_lib.easy_header = dlsym(library, "curl_easy_header");
+    }
     if (why[0] == '\0' && curl_lib.global_init(CURL_GLOBAL_DEFAULT) != CURLE_OK) {
         why = "it cannot be initialized";
     }

@@ -16,7 +16,7 @@
 #define CURL_LIB_FUNCTIONS(X) \
     X(easy_cleanup) X(easy_escape) X(easy_getinfo) X(easy_init) X(easy_perform) X(easy_reset) \
     X(easy_setopt) X(easy_strerror) X(free) X(global_init) X(slist_append) X(slist_free_all) \
-    X(easy_header) X(multi_add_handle) X(multi_assign) X(multi_cleanup) X(multi_info_read) \
+    X(multi_add_handle) X(multi_assign) X(multi_cleanup) X(multi_info_read) \
     X(multi_init) X(multi_remove_handle) X(multi_setopt) X(multi_socket_action)
 /* clang-format on */
 
@@ -24,6 +24,7 @@ struct curl_lib {
 #define X(name) __typeof__(curl_##name) *name;
     CURL_LIB_FUNCTIONS(X)
 #undef X
+    __typeof__(curl_easy_header) *easy_header; /* NULL before libcurl 7.83 */
 };
 extern struct curl_lib curl_lib;
 

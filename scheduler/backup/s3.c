@@ -1,10 +1,14 @@
 #include "scheduler/backup/s3.h"
 
+#include "common/cleanup.h"
+#include "common/clock.h"
 #include "common/file.h"
 #include "common/mem.h"
 #include "common/store/chunks.h"
-#include "common/store/disk_space.h"
 #include "scheduler/backup/curl_lib.h"
+#include "scheduler/backup/instance_role.h"
+#include "scheduler/backup/s3_sign.h"
+#include "scheduler/backup/s3_versions.h"
 
 #include <errno.h>
 #include <openssl/evp.h>
@@ -13,6 +17,8 @@
 #include <string.h>
 #include <strings.h>
 #include <unistd.h>
+
+#define PROBE_NAME ".skep-write-test"
 
 enum {
     URL_BYTES = CONFIG_PATH_BYTES_MAX + S3_TOKEN_BYTES_MAX * 3 + 512,
@@ -23,10 +29,10 @@ enum {
     PAGES_MAX = 100,
     HTTP_NOT_IMPLEMENTED = 501,
     HTTP_OK = 200,
-    FREE_CHECK_BYTES = 32 << 20,
-    PART_BYTES = 512 << 20, /* S3 takes 10,000 parts. */
-    PART_TRIES_MAX = 3,
-    ETAG_BYTES = 128,
+    HTTP_PARTIAL_CONTENT = 206,
+    HTTP_BAD_RANGE = 416,  /* For a range from 0, the object is empty. */
+    LIST_PAGES_MAX = 5000, /* of 1,000 keys each */
+    PUT_TRIES_MAX = 3,
     MD5_BYTES = 16,
 };
 
@@ -38,22 +44,37 @@ struct s3 {
     CURL *curl;
     char base[CONFIG_PATH_BYTES_MAX + 1];   /* ENDPOINT/BUCKET */
     char prefix[CONFIG_PATH_BYTES_MAX + 1]; /* of keys; ends in a slash when not empty */
-    char signing[CONFIG_PATH_BYTES_MAX + 32];
+    char region[CONFIG_PATH_BYTES_MAX + 1];
+    const char *method; /* of the prepared request */
+    char url[URL_BYTES];
     const char *ca;           /* of the configuration */
     struct curl_blob ca_text; /* likewise */
     struct s3_credentials credentials;
+    bool uses_role;
+    struct instance_role role;
     const atomic_bool *canceled;
     struct buffer answer;
     bool answer_long;
-    bool no_checksum; /* the bucket does not know the header */
     char error[CURL_ERROR_SIZE];
 };
 
 /* What a PUT reads. */
 struct body {
     int fd;
-    uint64_t offset, at, size; /* at counts from offset */
+    uint64_t at, size;
 };
+
+static struct status credentials_load(struct s3 *s, const struct config_backup *config,
+                                      struct errmsg *msg)
+{
+    s->uses_role = config->instance_role;
+    if (s->uses_role) {
+        return status_ok();
+    }
+    return config->credentials_text != NULL
+               ? s3_credentials_load(config->credentials_text, &s->credentials, msg)
+               : s3_credentials_read(config->credentials, &s->credentials, msg);
+}
 
 struct status s3_open(struct s3 **out, const struct config_backup *config,
                       const atomic_bool *canceled, struct errmsg *msg)
@@ -84,11 +105,8 @@ struct status s3_open(struct s3 **out, const struct config_backup *config,
         (void)snprintf(s->base, sizeof s->base, "https://s3.%s.amazonaws.com/%.*s", config->region,
                        bucket_size, bucket);
     }
-    (void)snprintf(s->signing, sizeof s->signing, "aws:amz:%s:s3", config->region);
-    const char *text = config->credentials_text;
-    struct status read =
-        text != NULL ? s3_credentials_parse("credentials", text, strlen(text), &s->credentials, msg)
-                     : s3_credentials_read(config->credentials, &s->credentials, msg);
+    (void)snprintf(s->region, sizeof s->region, "%s", config->region);
+    struct status read = credentials_load(s, config, msg);
     s->curl = status_is_ok(read) ? curl_lib.easy_init() : NULL;
     if (s->curl == NULL) {
         s3_close(s);
@@ -128,7 +146,7 @@ static size_t on_body(char *into, size_t one, size_t size, void *arg)
     struct body *b = arg;
     uint64_t left = b->size - b->at;
     size_t want = one * size < left ? one * size : (size_t)left;
-    ssize_t got = want == 0 ? 0 : pread(b->fd, into, want, (off_t)(b->offset + b->at));
+    ssize_t got = want == 0 ? 0 : pread(b->fd, into, want, (off_t)b->at);
     if (got < 0 || (got == 0 && want > 0)) {
         return CURL_READFUNC_ABORT;
     }
@@ -164,6 +182,8 @@ static void prepare(struct s3 *s, const char *url)
     s->answer.size = 0;
     s->answer_long = false;
     s->error[0] = '\0';
+    s->method = "GET";
+    (void)snprintf(s->url, sizeof s->url, "%s", url);
     (void)curl_lib.easy_setopt(c, CURLOPT_URL, url);
     (void)curl_lib.easy_setopt(c, CURLOPT_NOSIGNAL, 1L);
     (void)curl_lib.easy_setopt(c, CURLOPT_PROTOCOLS_STR, "http,https");
@@ -173,9 +193,6 @@ static void prepare(struct s3 *s, const char *url)
     (void)curl_lib.easy_setopt(c, CURLOPT_LOW_SPEED_TIME, (long)SLOW_S);
     (void)curl_lib.easy_setopt(c, CURLOPT_ERRORBUFFER, s->error);
     (void)curl_lib.easy_setopt(c, CURLOPT_USERAGENT, "skep/" SKEP_VERSION);
-    (void)curl_lib.easy_setopt(c, CURLOPT_AWS_SIGV4, s->signing);
-    (void)curl_lib.easy_setopt(c, CURLOPT_USERNAME, s->credentials.access_key);
-    (void)curl_lib.easy_setopt(c, CURLOPT_PASSWORD, s->credentials.secret_key);
     (void)curl_lib.easy_setopt(c, CURLOPT_WRITEFUNCTION, on_answer);
     (void)curl_lib.easy_setopt(c, CURLOPT_WRITEDATA, s);
     (void)curl_lib.easy_setopt(c, CURLOPT_NOPROGRESS, 0L);
@@ -183,8 +200,6 @@ static void prepare(struct s3 *s, const char *url)
     (void)curl_lib.easy_setopt(c, CURLOPT_XFERINFODATA, s);
     if (s->ca != NULL) {
         (void)curl_lib.easy_setopt(c, CURLOPT_CAINFO, s->ca);
-    } else if (s->ca_text.data != NULL) {
-        (void)curl_lib.easy_setopt(c, CURLOPT_CAINFO_BLOB, &s->ca_text);
     }
 }
 
@@ -203,19 +218,39 @@ static void header_add(struct curl_slist **headers, const char *line)
     *headers = longer == NULL ? *headers : longer;
 }
 
+/* Completes the prepared request with its CA, method and signature. */
+static struct status authenticate(struct s3 *s, const char *body_digest,
+                                  struct curl_slist **headers, struct errmsg *msg)
+{
+    const struct s3_request r = {.method = s->method,
+                                 .url = s->url,
+                                 .region = s->region,
+                                 .body_digest = body_digest,
+                                 .unix_ms = clock_unix_ms(clock_real())};
+    if (s->ca_text.data != NULL &&
+        curl_lib.easy_setopt(s->curl, CURLOPT_CAINFO_BLOB, &s->ca_text) != CURLE_OK) {
+        return status_fail(
+            msg, STATUS_UNSUPPORTED,
+            "--endpoint-ca needs libcurl 7.77 or later: add the CA to the system's CAs instead");
+    }
+    if (s->uses_role) {
+        TRY(instance_role_refresh(&s->role, r.unix_ms, &s->credentials, msg));
+    }
+    (void)curl_lib.easy_setopt(s->curl, CURLOPT_CUSTOMREQUEST, s->method);
+    return status_is_ok(s3_sign(&r, &s->credentials, headers))
+               ? status_ok()
+               : status_fail(msg, STATUS_NOMEM, "out of memory");
+}
+
 /* what: for messages, "PUT NAME". body_digest: of what is sent; it is signed, and the bucket checks
  * the body against it. */
 static struct status perform(struct s3 *s, const char *what, const char *body_digest,
                              struct curl_slist *headers, struct errmsg *msg)
 {
-    char digest_line[128];
-    (void)snprintf(digest_line, sizeof digest_line, "x-amz-content-sha256: %s", body_digest);
-    header_add(&headers, digest_line);
-    if (s->credentials.session_token[0] != '\0') {
-        char line[S3_SESSION_BYTES_MAX + 32];
-        (void)snprintf(line, sizeof line, "x-amz-security-token: %s", s->credentials.session_token);
-        header_add(&headers, line);
-        mem_wipe(line, sizeof line);
+    const struct status ready = authenticate(s, body_digest, &headers, msg);
+    if (!status_is_ok(ready)) {
+        curl_lib.slist_free_all(headers);
+        return ready;
     }
     (void)curl_lib.easy_setopt(s->curl, CURLOPT_HTTPHEADER, headers);
     CURLcode rc = curl_lib.easy_perform(s->curl);
@@ -270,12 +305,10 @@ static void unescape(char *text)
     *to = '\0';
 }
 
-/* Of keys that begin with the cluster's name. */
-static struct status page_get(struct s3 *s, const struct name *cluster, const char *token,
-                              struct errmsg *msg)
+/* Of keys that begin with `ours`. */
+static struct status page_get(struct s3 *s, const char *ours, const char *token, struct errmsg *msg)
 {
-    char url[URL_BYTES], ours[sizeof s->prefix + sizeof cluster->text + 1];
-    (void)snprintf(ours, sizeof ours, "%s%s-", s->prefix, cluster->text);
+    char url[URL_BYTES];
     char *next = curl_lib.easy_escape(s->curl, token, 0);
     char *prefix = curl_lib.easy_escape(s->curl, ours, 0);
     struct status st = status_fail(msg, STATUS_NOMEM, "out of memory");
@@ -293,20 +326,19 @@ static struct status page_get(struct s3 *s, const struct name *cluster, const ch
     return st;
 }
 
-struct status s3_list(struct s3 *s, const struct name *cluster, struct target_list *out,
-                      struct errmsg *msg)
+struct status s3_list(struct s3 *s, const char *start, struct target_visitor v, struct errmsg *msg)
 {
-    char token[S3_TOKEN_BYTES_MAX] = "";
-    for (unsigned page = 0; page < PAGES_MAX; page++) {
-        TRY(page_get(s, cluster, token, msg));
-        TRY(s3_list_parse(bytes_of(s->answer.data, s->answer.size), s->prefix, cluster, out, token,
-                          msg));
+    char token[S3_TOKEN_BYTES_MAX] = "", ours[sizeof s->prefix + TARGET_PATH_BYTES];
+    (void)snprintf(ours, sizeof ours, "%s%s", s->prefix, start);
+    for (unsigned page = 0; page < LIST_PAGES_MAX; page++) {
+        TRY(page_get(s, ours, token, msg));
+        TRY(s3_list_parse(bytes_of(s->answer.data, s->answer.size), ours, v, token, msg));
         if (token[0] == '\0') {
             return status_ok();
         }
         unescape(token);
     }
-    return status_fail(msg, STATUS_LIMIT, "the bucket's list has over %d pages", PAGES_MAX);
+    return status_fail(msg, STATUS_LIMIT, "the bucket's list has over %d pages", LIST_PAGES_MAX);
 }
 
 /* out has the size of that kind of digest. */
@@ -323,7 +355,7 @@ static struct status body_digest(const struct s3 *s3, const struct body *b, cons
             break;
         }
         size_t want = b->size - at < HASH_BYTES ? (size_t)(b->size - at) : HASH_BYTES;
-        ssize_t got = pread(b->fd, piece, want, (off_t)(b->offset + at));
+        ssize_t got = pread(b->fd, piece, want, (off_t)at);
         if (got <= 0 || EVP_DigestUpdate(sha, piece, (size_t)got) != 1) {
             s = status_fail(msg, STATUS_IO, "the backup cannot be read again");
         }
@@ -340,6 +372,7 @@ static struct status body_digest(const struct s3 *s3, const struct body *b, cons
 static void prepare_put(struct s3 *s, const char *url, struct body *body)
 {
     prepare(s, url);
+    s->method = "PUT";
     body->at = 0;
     (void)curl_lib.easy_setopt(s->curl, CURLOPT_UPLOAD, 1L);
     (void)curl_lib.easy_setopt(s->curl, CURLOPT_INFILESIZE_LARGE, (curl_off_t)body->size);
@@ -349,42 +382,46 @@ static void prepare_put(struct s3 *s, const char *url, struct body *body)
     (void)curl_lib.easy_setopt(s->curl, CURLOPT_SEEKDATA, body);
 }
 
-/* Buckets that keep objects for a time (Object Lock) take none without a checksum of its own,
- * though the signature covers the same digest; some others refuse that header. "Expect" is left to
- * libcurl: 7.88 signs a header that is switched off, and MinIO then refuses the signature. */
-static struct status body_put(struct s3 *s, const char *name, int fd, uint64_t bytes,
-                              const struct digest *digest, struct errmsg *msg)
+/* Object Lock requires a checksum besides the signed digest, and every service knows
+ * Content-MD5. */
+struct checksums {
+    char sha256[DIGEST_STRING_BYTES];
+    char md5_header[64];
+};
+
+static struct status checksums_compute(const struct s3 *s, const struct body *body,
+                                       struct checksums *out, struct errmsg *msg)
 {
-    char url[URL_BYTES], hex[DIGEST_STRING_BYTES], what[TARGET_NAME_BYTES + 16];
-    digest_format(digest, hex);
+    struct digest digest;
+    uint8_t md5[MD5_BYTES];
+    TRY(body_digest(s, body, EVP_sha256(), digest.v, msg));
+    TRY(body_digest(s, body, EVP_md5(), md5, msg));
+    digest_format(&digest, out->sha256);
+    const int head = snprintf(out->md5_header, sizeof out->md5_header, "Content-MD5: ");
+    (void)EVP_EncodeBlock((unsigned char *)out->md5_header + head, md5, sizeof md5);
+    return status_ok();
+}
+
+static struct status body_put(struct s3 *s, const char *name, struct body *body, struct errmsg *msg)
+{
+    char url[URL_BYTES], what[TARGET_PATH_BYTES + 16];
+    struct checksums sums;
+    TRY(checksums_compute(s, body, &sums, msg));
     (void)snprintf(url, sizeof url, "%s/%s%s", s->base, s->prefix, name);
     struct curl_slist *headers = NULL;
     header_add(&headers, "Content-Type: application/octet-stream");
-    if (!s->no_checksum) {
-        char line[64 + DIGEST_BYTES * 2];
-        int head = snprintf(line, sizeof line, "x-amz-checksum-sha256: ");
-        (void)EVP_EncodeBlock((unsigned char *)line + head, digest->v, DIGEST_BYTES);
-        header_add(&headers, line);
-    }
-    struct body body = {.fd = fd, .size = bytes};
-    prepare_put(s, url, &body);
+    header_add(&headers, sums.md5_header);
+    prepare_put(s, url, body);
     (void)snprintf(what, sizeof what, "PUT %s", name);
-    return perform(s, what, hex, headers, msg);
+    return perform(s, what, sums.sha256, headers, msg);
 }
 
 /* ---- Multipart uploads ---- */
 
-struct multipart {
-    const char *name;
-    char *id;              /* escaped for a URL; NULL: the upload has not begun */
-    struct buffer listing; /* of the parts, for the request that completes the upload */
-    char etag[ETAG_BYTES]; /* of the last part */
-};
-
 static size_t on_header(char *line, size_t one, size_t size, void *arg)
 {
     static const char key[] = "etag:";
-    struct multipart *u = arg;
+    struct s3_upload *u = arg;
     size_t used = 0;
     (void)one;
     if (size >= sizeof key && strncasecmp(line, key, sizeof key - 1) == 0) {
@@ -408,6 +445,7 @@ static struct status post(struct s3 *s, const char *url, const char *what, struc
     TRY(digest_of(&body, 1, &digest));
     digest_format(&digest, hex);
     prepare(s, url);
+    s->method = "POST";
     header_add(&headers, body.size > 0 ? "Content-Type: application/xml"
                                        : "Content-Type: application/octet-stream");
     (void)curl_lib.easy_setopt(s->curl, CURLOPT_POSTFIELDSIZE_LARGE, (curl_off_t)body.size);
@@ -420,30 +458,24 @@ static struct status post(struct s3 *s, const char *url, const char *what, struc
                : status_fail(msg, STATUS_UNAVAILABLE, "%s: the bucket returned %s", what, error);
 }
 
-/* Object Lock requires a checksum of each part, and every bucket knows Content-MD5. */
-static struct status part_put(struct s3 *s, struct multipart *u, unsigned number, struct body *body,
+static struct status part_put(struct s3 *s, struct s3_upload *u, unsigned number, struct body *body,
                               struct errmsg *msg)
 {
-    char url[URL_BYTES], hex[DIGEST_STRING_BYTES], what[TARGET_NAME_BYTES + 32];
-    char line[ETAG_BYTES + 96] = "Content-MD5: ";
-    struct digest digest;
-    uint8_t md5[MD5_BYTES];
-    TRY(body_digest(s, body, EVP_sha256(), digest.v, msg));
-    TRY(body_digest(s, body, EVP_md5(), md5, msg));
-    digest_format(&digest, hex);
-    (void)EVP_EncodeBlock((unsigned char *)line + strlen(line), md5, sizeof md5);
+    char url[URL_BYTES], what[TARGET_PATH_BYTES + 32], line[S3_ETAG_BYTES + 96];
+    struct checksums sums;
+    TRY(checksums_compute(s, body, &sums, msg));
     (void)snprintf(url, sizeof url, "%s/%s%s?partNumber=%u&uploadId=%s", s->base, s->prefix,
                    u->name, number, u->id);
     (void)snprintf(what, sizeof what, "PUT %s, part %u", u->name, number);
     struct status st = status_of(STATUS_UNAVAILABLE);
-    for (unsigned tries = 0; st.code == STATUS_UNAVAILABLE && tries < PART_TRIES_MAX; tries++) {
+    for (unsigned tries = 0; st.code == STATUS_UNAVAILABLE && tries < PUT_TRIES_MAX; tries++) {
         struct curl_slist *headers = NULL;
-        header_add(&headers, line);
+        header_add(&headers, sums.md5_header);
         prepare_put(s, url, body);
         u->etag[0] = '\0';
         (void)curl_lib.easy_setopt(s->curl, CURLOPT_HEADERFUNCTION, on_header);
         (void)curl_lib.easy_setopt(s->curl, CURLOPT_HEADERDATA, u);
-        st = perform(s, what, hex, headers, msg);
+        st = perform(s, what, sums.sha256, headers, msg);
     }
     TRY(st);
     (void)snprintf(line, sizeof line, "<Part><PartNumber>%u</PartNumber><ETag>%s</ETag></Part>",
@@ -451,10 +483,9 @@ static struct status part_put(struct s3 *s, struct multipart *u, unsigned number
     return buffer_append(&u->listing, line, strlen(line));
 }
 
-static struct status parts_put(struct s3 *s, struct multipart *u, struct body all,
-                               uint64_t part_bytes, struct errmsg *msg)
+static struct status upload_begin(struct s3 *s, struct s3_upload *u, struct errmsg *msg)
 {
-    static const char head[] = "<CompleteMultipartUpload>", tail[] = "</CompleteMultipartUpload>";
+    static const char head[] = "<CompleteMultipartUpload>";
     char url[URL_BYTES], id[S3_TOKEN_BYTES_MAX];
     (void)snprintf(url, sizeof url, "%s/%s%s?uploads=", s->base, s->prefix, u->name);
     TRY(post(s, url, "begin a multipart upload", bytes_of("", 0), msg));
@@ -464,114 +495,224 @@ static struct status parts_put(struct s3 *s, struct multipart *u, struct body al
     if (u->id == NULL) {
         return status_fail(msg, STATUS_CORRUPT, "the bucket gave the multipart upload no ID");
     }
-    TRY(buffer_append(&u->listing, head, sizeof head - 1));
-    for (uint64_t at = 0; at < all.size; at += part_bytes) {
-        struct body part = {.fd = all.fd,
-                            .offset = at,
-                            .size = all.size - at < part_bytes ? all.size - at : part_bytes};
-        TRY(part_put(s, u, (unsigned)(at / part_bytes) + 1, &part, msg));
-    }
-    TRY(buffer_append(&u->listing, tail, sizeof tail - 1));
-    (void)snprintf(url, sizeof url, "%s/%s%s?uploadId=%s", s->base, s->prefix, u->name, u->id);
-    return post(s, url, "complete a multipart upload", bytes_of(u->listing.data, u->listing.size),
-                msg);
+    return buffer_append(&u->listing, head, sizeof head - 1);
 }
 
-struct status s3_put_parts(struct s3 *s, const char *name, int fd, uint64_t bytes,
-                           uint64_t part_bytes, struct errmsg *msg)
+struct status s3_upload_part(struct s3 *s, struct s3_upload *u, int fd, uint64_t bytes,
+                             struct errmsg *msg)
 {
-    struct multipart u = {.name = name};
-    const struct status st =
-        parts_put(s, &u, (struct body){.fd = fd, .size = bytes}, part_bytes, msg);
-    if (!status_is_ok(st) && u.id != NULL) {
+    TRY(u->id == NULL ? upload_begin(s, u, msg) : status_ok());
+    return part_put(s, u, ++u->count, &(struct body){.fd = fd, .size = bytes}, msg);
+}
+
+struct status s3_upload_complete(struct s3 *s, struct s3_upload *u, struct errmsg *msg)
+{
+    static const char tail[] = "</CompleteMultipartUpload>";
+    char url[URL_BYTES];
+    TRY(buffer_append(&u->listing, tail, sizeof tail - 1));
+    (void)snprintf(url, sizeof url, "%s/%s%s?uploadId=%s", s->base, s->prefix, u->name, u->id);
+    TRY(post(s, url, "complete a multipart upload", bytes_of(u->listing.data, u->listing.size),
+             msg));
+    curl_lib.free(u->id);
+    u->id = NULL;
+    return status_ok();
+}
+
+void s3_upload_close(struct s3 *s, struct s3_upload *u)
+{
+    if (u->id != NULL) {
         char url[URL_BYTES];
-        (void)snprintf(url, sizeof url, "%s/%s%s?uploadId=%s", s->base, s->prefix, name, u.id);
+        (void)snprintf(url, sizeof url, "%s/%s%s?uploadId=%s", s->base, s->prefix, u->name, u->id);
         prepare(s, url);
-        (void)curl_lib.easy_setopt(s->curl, CURLOPT_CUSTOMREQUEST, "DELETE");
+        s->method = "DELETE";
         /* Also a scheduler that stops aborts the upload, since the bucket charges for the parts. */
         (void)curl_lib.easy_setopt(s->curl, CURLOPT_NOPROGRESS, 1L);
         (void)curl_lib.easy_setopt(s->curl, CURLOPT_TIMEOUT, (long)CONNECT_S);
         (void)!status_is_ok(perform(s, "abort a multipart upload", nothing_digest, NULL, NULL));
     }
-    curl_lib.free(u.id);
-    buffer_close(&u.listing);
-    return st;
+    curl_lib.free(u->id);
+    u->id = NULL;
+    buffer_close(&u->listing);
 }
 
 struct status s3_put(struct s3 *s, const char *name, int fd, uint64_t bytes, struct errmsg *msg)
 {
-    if (bytes > S3_OBJECT_BYTES_MAX) {
-        return status_fail(msg, STATUS_LIMIT,
-                           "the backup has %llu bytes; the limit of a bucket upload is %llu",
-                           (unsigned long long)bytes, (unsigned long long)S3_OBJECT_BYTES_MAX);
+    struct status st = status_of(STATUS_UNAVAILABLE);
+    for (unsigned tries = 0; st.code == STATUS_UNAVAILABLE && tries < PUT_TRIES_MAX; tries++) {
+        st = body_put(s, name, &(struct body){.fd = fd, .size = bytes}, msg);
     }
-    if (bytes > S3_PUT_BYTES_MAX) {
-        return s3_put_parts(s, name, fd, bytes, PART_BYTES, msg);
-    }
-    struct digest digest;
-    TRY(body_digest(s, &(struct body){.fd = fd, .size = bytes}, EVP_sha256(), digest.v, msg));
-    struct status st = body_put(s, name, fd, bytes, &digest, msg);
-    long http = 0;
-    (void)curl_lib.easy_getinfo(s->curl, CURLINFO_RESPONSE_CODE, &http);
-    if (status_is_ok(st) || http != HTTP_NOT_IMPLEMENTED || s->no_checksum) {
-        return st;
-    }
-    s->no_checksum = true;
-    return body_put(s, name, fd, bytes, &digest, msg);
+    return st;
 }
 
 /* Where a GET writes. */
 struct download {
     struct s3 *s3;
-    int fd;
-    uint64_t bytes, check_at;
-    const char *failure; /* NULL: none */
+    struct backup_sink sink;
+    struct status status; /* of the sink, with msg */
+    struct errmsg msg;
 };
 
 static size_t on_download(char *data, size_t one, size_t size, void *arg)
 {
     struct download *d = arg;
-    struct disk_room room;
     long http = 0;
     (void)curl_lib.easy_getinfo(d->s3->curl, CURLINFO_RESPONSE_CODE, &http);
-    if (http != HTTP_OK) {
+    if (http != HTTP_OK && http != HTTP_PARTIAL_CONTENT) {
         return on_answer(data, one, size, d->s3);
     }
-    if (size > S3_OBJECT_BYTES_MAX - d->bytes) {
-        d->failure = "the object is larger than any backup";
-    } else if (d->bytes >= d->check_at) {
-        d->check_at = d->bytes + FREE_CHECK_BYTES;
-        d->failure = disk_is_short(d->fd, TARGET_FREE_BYTES_MIN, &room)
-                         ? "the disk for temporary files is nearly full"
-                         : NULL;
-    }
-    if (d->failure == NULL && !file_write(d->fd, bytes_of(data, size))) {
-        d->failure = strerror(errno);
-    }
-    d->bytes += size;
-    return d->failure == NULL ? size : 0;
+    d->status = d->sink.write(d->sink.data, bytes_of(data, size), &d->msg);
+    return status_is_ok(d->status) ? size : 0;
 }
 
-struct status s3_get(struct s3 *s, const char *name, int fd, struct errmsg *msg)
+struct status s3_get(struct s3 *s, const char *name, size_t bytes, struct backup_sink sink,
+                     struct errmsg *msg)
 {
-    char url[URL_BYTES], what[TARGET_NAME_BYTES + 16];
-    struct download d = {.s3 = s, .fd = fd};
+    char url[URL_BYTES], what[TARGET_PATH_BYTES + 16];
+    struct download d = {.s3 = s, .sink = sink};
     (void)snprintf(url, sizeof url, "%s/%s%s", s->base, s->prefix, name);
     (void)snprintf(what, sizeof what, "GET %s", name);
     prepare(s, url);
     (void)curl_lib.easy_setopt(s->curl, CURLOPT_WRITEFUNCTION, on_download);
     (void)curl_lib.easy_setopt(s->curl, CURLOPT_WRITEDATA, &d);
+    if (bytes > 0) {
+        char range[32];
+        (void)snprintf(range, sizeof range, "0-%zu", bytes - 1);
+        (void)curl_lib.easy_setopt(s->curl, CURLOPT_RANGE, range);
+    }
     struct status st = perform(s, what, nothing_digest, NULL, msg);
-    return d.failure == NULL ? st : status_fail(msg, STATUS_IO, "%s: %s", what, d.failure);
+    long http = 0;
+    (void)curl_lib.easy_getinfo(s->curl, CURLINFO_RESPONSE_CODE, &http);
+    if (http == HTTP_BAD_RANGE) {
+        return status_ok();
+    }
+    return status_is_ok(d.status) ? st
+                                  : status_fail(msg, d.status.code, "%s: %s", what, d.msg.text);
 }
 
 struct status s3_remove(struct s3 *s, const char *name, struct errmsg *msg)
 {
-    char url[URL_BYTES], what[TARGET_NAME_BYTES + 16];
+    char url[URL_BYTES], what[TARGET_PATH_BYTES + 16];
     (void)snprintf(url, sizeof url, "%s/%s%s", s->base, s->prefix, name);
     (void)snprintf(what, sizeof what, "DELETE %s", name);
     prepare(s, url);
-    (void)curl_lib.easy_setopt(s->curl, CURLOPT_CUSTOMREQUEST, "DELETE");
+    s->method = "DELETE";
     struct status st = perform(s, what, nothing_digest, NULL, msg);
     return st.code == STATUS_NOT_FOUND ? status_ok() : st;
+}
+
+/* Credentials that cannot delete still store backups, and backup_fails reports the deletions. */
+struct status s3_probe(struct s3 *s, struct errmsg *msg)
+{
+    static const char text[] = "Skep checks that it can store backups here.\n";
+    AUTO_CLOSE int fd = file_in_memory("probe", bytes_of(text, sizeof text - 1));
+    if (fd < 0) {
+        return status_fail(msg, STATUS_IO, "create an in-memory file: %s", strerror(errno));
+    }
+    TRY(s3_put(s, PROBE_NAME, fd, sizeof text - 1, msg));
+    (void)!status_is_ok(s3_remove(s, PROBE_NAME, NULL));
+    return status_ok();
+}
+
+/* ---- Old versions ---- */
+
+/* Whether the last request failed because the service lacks the operation or the credentials lack
+ * the permission. */
+static bool is_refusal(const struct s3 *s, struct status st)
+{
+    long http = 0;
+    (void)curl_lib.easy_getinfo(s->curl, CURLINFO_RESPONSE_CODE, &http);
+    return http == HTTP_NOT_IMPLEMENTED || st.code == STATUS_DENIED ||
+           st.code == STATUS_NOT_FOUND || st.code == STATUS_IO || st.code == STATUS_UNSUPPORTED;
+}
+
+static struct status rules_get(struct s3 *s, const char *key_prefix, struct s3_versions *v,
+                               struct errmsg *msg)
+{
+    char url[URL_BYTES];
+    (void)snprintf(url, sizeof url, "%s?lifecycle=", s->base);
+    prepare(s, url);
+    const struct status st = perform(s, "get the lifecycle rules", nothing_digest, NULL, msg);
+    if (status_is_ok(st)) {
+        v->rule_days = s3_versions_rule_days(bytes_of(s->answer.data, s->answer.size), key_prefix);
+    }
+    v->rules_unread = st.code == STATUS_DENIED;
+    return is_refusal(s, st) ? status_ok() : st;
+}
+
+/* Appends NAME=VALUE& unless the value is empty. */
+static void parameter_add(const struct s3 *s, char url[URL_BYTES], const char *name,
+                          const char *value)
+{
+    if (value[0] != '\0') {
+        char *escaped = mem_must(curl_lib.easy_escape(s->curl, value, 0));
+        const size_t used = strlen(url);
+        (void)snprintf(url + used, URL_BYTES - used, "%s=%s&", name, escaped);
+        curl_lib.free(escaped);
+    }
+}
+
+static struct status versions_list(struct s3 *s, const char *key_prefix, struct s3_versions *v,
+                                   struct errmsg *msg)
+{
+    for (unsigned page = 0; page < PAGES_MAX; page++) {
+        char url[URL_BYTES];
+        (void)snprintf(url, sizeof url, "%s?", s->base);
+        parameter_add(s, url, "key-marker", v->next_key);
+        parameter_add(s, url, "prefix", key_prefix);
+        parameter_add(s, url, "version-id-marker", v->next_version);
+        (void)snprintf(url + strlen(url), sizeof url - strlen(url), "versions=");
+        prepare(s, url);
+        TRY(perform(s, "list the bucket's versions", nothing_digest, NULL, msg));
+        TRY(s3_versions_parse(v, bytes_of(s->answer.data, s->answer.size), s->prefix, msg));
+        if (v->next_key[0] == '\0') {
+            return status_ok();
+        }
+        unescape(v->next_key);
+        unescape(v->next_version);
+    }
+    return v->count > 0 ? status_ok()
+                        : status_fail(msg, STATUS_LIMIT,
+                                      "the listing of versions has over %d pages", PAGES_MAX);
+}
+
+static size_t on_delete_header(char *line, size_t one, size_t size, void *arg)
+{
+    static const char marker[] = "x-amz-delete-marker: true";
+    bool *versioned = arg;
+    (void)one;
+    *versioned =
+        *versioned || (size >= sizeof marker && strncasecmp(line, marker, sizeof marker - 1) == 0);
+    return size;
+}
+
+/* With versioning, even the deletion of a missing object creates a delete marker. */
+static struct status versioning_detect(struct s3 *s, bool *versioned, struct errmsg *msg)
+{
+    char url[URL_BYTES];
+    (void)snprintf(url, sizeof url, "%s/%s" PROBE_NAME, s->base, s->prefix);
+    prepare(s, url);
+    s->method = "DELETE";
+    (void)curl_lib.easy_setopt(s->curl, CURLOPT_HEADERFUNCTION, on_delete_header);
+    (void)curl_lib.easy_setopt(s->curl, CURLOPT_HEADERDATA, versioned);
+    const struct status st = perform(s, "DELETE " PROBE_NAME, nothing_digest, NULL, msg);
+    return st.code == STATUS_NOT_FOUND ? status_ok() : st;
+}
+
+struct status s3_versions_find(const struct config_backup *config, const atomic_bool *canceled,
+                               struct s3_versions *v, struct errmsg *msg)
+{
+    struct s3 *s = NULL;
+    struct status st = s3_open(&s, config, canceled, msg);
+    if (s == NULL) {
+        return st;
+    }
+    char key_prefix[sizeof s->prefix + sizeof v->cluster->text + 1];
+    (void)snprintf(key_prefix, sizeof key_prefix, "%s%s-", s->prefix, v->cluster->text);
+    st = rules_get(s, key_prefix, v, msg);
+    st = status_is_ok(st) ? versions_list(s, key_prefix, v, msg) : st;
+    if (is_refusal(s, st)) {
+        st = config->without_payloads ? status_ok() : versioning_detect(s, &v->unlisted, msg);
+    }
+    s3_close(s);
+    return st;
 }

@@ -16,8 +16,7 @@ static struct bytes from(struct bytes in, const char *at)
     return bytes_of(at, in.size - skipped);
 }
 
-/* The text between <name> and </name>. */
-static bool element(struct bytes in, const char *name, struct bytes *out)
+bool s3_element_find(struct bytes in, const char *name, struct bytes *out)
 {
     char open[64], close[64];
     (void)snprintf(open, sizeof open, "<%s>", name);
@@ -38,7 +37,7 @@ static bool element(struct bytes in, const char *name, struct bytes *out)
 void s3_element(struct bytes answer, const char *name, char *out, size_t out_size)
 {
     struct bytes text = bytes_of("", 0);
-    (void)element(answer, name, &text);
+    (void)s3_element_find(answer, name, &text);
     (void)snprintf(out, out_size, "%.*s", (int)(text.size < out_size ? text.size : out_size - 1),
                    (const char *)text.data);
 }
@@ -52,34 +51,33 @@ static uint64_t number(struct bytes text)
     return n;
 }
 
-static struct status object_take(struct bytes object, const char *prefix,
-                                 const struct name *cluster, struct target_list *out)
+static struct status object_take(struct bytes object, const char *prefix, struct target_visitor v)
 {
     struct bytes key, size = bytes_of(NULL, 0);
     size_t head = strlen(prefix);
-    struct target_entry e;
-    if (!element(object, "Key", &key) || key.size < head ||
-        (head > 0 && memcmp(key.data, prefix, head) != 0) ||
-        !target_name_parse(cluster, (const char *)key.data + head, key.size - head, &e)) {
+    char name[TARGET_PATH_BYTES];
+    if (!s3_element_find(object, "Key", &key) || key.size < head ||
+        (head > 0 && memcmp(key.data, prefix, head) != 0) || key.size - head >= sizeof name ||
+        memchr(key.data, '\0', key.size) != NULL) {
         return status_ok();
     }
-    (void)element(object, "Size", &size);
-    e.bytes = number(size);
-    return target_list_add(out, &e);
+    (void)s3_element_find(object, "Size", &size);
+    (void)snprintf(name, sizeof name, "%.*s", (int)(key.size - head),
+                   (const char *)key.data + head);
+    return v.visit(v.data, name, number(size));
 }
 
-struct status s3_list_parse(struct bytes answer, const char *prefix, const struct name *cluster,
-                            struct target_list *out, char token[S3_TOKEN_BYTES_MAX],
-                            struct errmsg *msg)
+struct status s3_list_parse(struct bytes answer, const char *prefix, struct target_visitor v,
+                            char token[S3_TOKEN_BYTES_MAX], struct errmsg *msg)
 {
     token[0] = '\0';
     if (find(answer, "<ListBucketResult") == NULL) {
         return status_fail(msg, STATUS_CORRUPT, "the response is not a bucket listing");
     }
     struct bytes truncated, next;
-    if (element(answer, "IsTruncated", &truncated) && truncated.size == 4 &&
+    if (s3_element_find(answer, "IsTruncated", &truncated) && truncated.size == 4 &&
         memcmp(truncated.data, "true", 4) == 0) {
-        if (!element(answer, "NextContinuationToken", &next) || next.size == 0 ||
+        if (!s3_element_find(answer, "NextContinuationToken", &next) || next.size == 0 ||
             next.size >= S3_TOKEN_BYTES_MAX || memchr(next.data, '\0', next.size) != NULL) {
             return status_fail(msg, STATUS_CORRUPT,
                                "the bucket listing is truncated but has no continuation token");
@@ -88,8 +86,8 @@ struct status s3_list_parse(struct bytes answer, const char *prefix, const struc
         token[next.size] = '\0';
     }
     struct bytes rest = answer, object;
-    while (element(rest, "Contents", &object)) {
-        struct status s = object_take(object, prefix, cluster, out);
+    while (s3_element_find(rest, "Contents", &object)) {
+        struct status s = object_take(object, prefix, v);
         if (!status_is_ok(s)) {
             return status_fail(msg, s.code, "too many backups in the bucket");
         }

@@ -17,7 +17,9 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { COPY_BYTES = 1 << 20, STAMP_BYTES = 16 };
+enum { COPY_BYTES = 32 << 10, STAMP_BYTES = 16 };
+/* S3 takes 10,000 parts, and some services require parts of one size. */
+enum { PARTS_MAX = 9000, PART_BYTES_MIN = 40 << 20, PART_BYTES_MAX = 512 << 20 };
 
 static const char suffix[] = ".skepbackup";
 static const char suffix_without[] = ".no-payloads.skepbackup";
@@ -32,6 +34,15 @@ struct target {
     const atomic_bool *canceled;
     bool kinds_apart; /* for `keep` */
     uint64_t stay_ms;
+};
+
+struct target_upload {
+    struct target *target;
+    char path[TARGET_PATH_BYTES];
+    int fd; /* the file's directory, or a bucket's current part in memory */
+    struct file_draft draft;
+    struct s3_upload parts;
+    size_t part_bytes, filled;
 };
 
 /* ---- Names ---- */
@@ -224,88 +235,96 @@ static struct status folder_fail(const struct target *t, const char *what, int e
 }
 
 /* Removes what a scheduler that was killed while it wrote has left. */
-static void remove_stale(const struct target *t, int folder, const char *name)
+static void remove_stale(const struct target *t, int folder, bool inner, const char *name)
 {
     const size_t head = sizeof temporary_prefix - 1;
     struct target_entry e;
     struct stat st;
     if (strncmp(name, temporary_prefix, head) == 0 &&
-        target_name_parse(&t->cluster, name + head, strlen(name + head), &e) &&
+        (inner || target_name_parse(&t->cluster, name + head, strlen(name + head), &e)) &&
         fstatat(folder, name, &st, AT_SYMLINK_NOFOLLOW) == 0 && S_ISREG(st.st_mode) &&
         time(NULL) - st.st_mtime > TARGET_NEW_S) {
         (void)unlinkat(folder, name, 0);
     }
 }
 
-static struct status folder_list(const struct target *t, struct target_list *out,
-                                 struct errmsg *msg)
+static const char *base_of(const char *path)
 {
-    DIR *dir = opendir(t->folder);
-    if (dir == NULL) {
-        return folder_fail(t, "open", errno, msg);
+    const char *slash = strrchr(path, '/');
+    return slash == NULL ? path : slash + 1;
+}
+
+/* Opens the directory of that path. Fails as open(2) does. */
+static int directory_open(const struct target *t, const char *path, bool create)
+{
+    char inner[TARGET_PATH_BYTES];
+    AUTO_CLOSE int top = open(t->folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (top < 0 || base_of(path) == path) {
+        return fd_steal(&top);
     }
-    struct status s = status_ok();
-    for (struct dirent *d = readdir(dir); d != NULL && status_is_ok(s); d = readdir(dir)) {
-        struct target_entry e;
+    (void)snprintf(inner, sizeof inner, "%.*s", (int)(base_of(path) - path - 1), path);
+    if (create && (mkdirat(top, inner, 0700) == 0 ? fsync(top) != 0 : errno != EEXIST)) {
+        return -1;
+    }
+    return openat(top, inner, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+}
+
+/* An entry that cannot be read fails the listing: an overlooked backup would lose its objects. */
+static struct status entries_visit(const struct target *t, DIR *dir, const char *start,
+                                   struct target_visitor v, struct errmsg *msg)
+{
+    const char *base = base_of(start);
+    for (;;) {
         struct stat st;
-        remove_stale(t, dirfd(dir), d->d_name);
-        if (target_name_parse(&t->cluster, d->d_name, strlen(d->d_name), &e) &&
-            fstatat(dirfd(dir), d->d_name, &st, AT_SYMLINK_NOFOLLOW) == 0 && S_ISREG(st.st_mode)) {
-            e.bytes = (uint64_t)st.st_size;
-            s = target_list_add(out, &e);
+        errno = 0;
+        const struct dirent *d = readdir(dir);
+        if (d == NULL) {
+            return errno == 0 ? status_ok() : folder_fail(t, "list", errno, msg);
+        }
+        remove_stale(t, dirfd(dir), base != start, d->d_name);
+        if (strncmp(d->d_name, base, strlen(base)) != 0) {
+            continue;
+        }
+        const bool found = fstatat(dirfd(dir), d->d_name, &st, AT_SYMLINK_NOFOLLOW) == 0;
+        if (!found && errno != ENOENT) {
+            return folder_fail(t, d->d_name, errno, msg);
+        }
+        const struct status s =
+            found && S_ISREG(st.st_mode)
+                ? v.visit(v.data, d->d_name + strlen(base), (uint64_t)st.st_size)
+                : status_ok();
+        if (!status_is_ok(s)) {
+            return status_fail(msg, s.code, "%s: too many backups", t->folder);
         }
     }
+}
+
+static struct status folder_visit(const struct target *t, const char *start,
+                                  struct target_visitor v, struct errmsg *msg)
+{
+    AUTO_CLOSE int fd = directory_open(t, start, false);
+    DIR *dir = fd < 0 ? NULL : fdopendir(fd);
+    if (dir == NULL) {
+        return errno == ENOENT && base_of(start) != start ? status_ok()
+                                                          : folder_fail(t, "open", errno, msg);
+    }
+    (void)fd_steal(&fd);
+    const struct status s = entries_visit(t, dir, start, v, msg);
     (void)closedir(dir);
-    return status_is_ok(s) ? s : status_fail(msg, s.code, "%s: too many backups", t->folder);
-}
-
-static struct status copy_piece(const struct target *t, int from, int to, uint64_t at, size_t size,
-                                uint8_t *piece, struct errmsg *msg)
-{
-    if (atomic_load(t->canceled)) {
-        return status_fail(msg, STATUS_CANCELED, "the scheduler is stopping");
-    }
-    const ssize_t got = file_read_at(from, piece, size, at);
-    if (got != (ssize_t)size) {
-        return folder_fail(t, "read the backup", got < 0 ? errno : EIO, msg);
-    }
-    return file_write(to, bytes_of(piece, size)) ? status_ok()
-                                                 : folder_fail(t, "write", errno, msg);
-}
-
-static struct status copy(const struct target *t, int from, int to, uint64_t bytes,
-                          struct errmsg *msg)
-{
-    struct status s = status_ok();
-    uint8_t *piece = mem_alloc(COPY_BYTES);
-    if (piece == NULL) {
-        return status_fail(msg, STATUS_NOMEM, "out of memory");
-    }
-    for (uint64_t at = 0; at < bytes && status_is_ok(s);) {
-        size_t want = bytes - at < COPY_BYTES ? (size_t)(bytes - at) : COPY_BYTES;
-        s = copy_piece(t, from, to, at, want, piece, msg);
-        at += want;
-    }
-    mem_free(piece);
     return s;
 }
 
-static struct status folder_put(const struct target *t, const char *name, int fd, uint64_t bytes,
-                                struct errmsg *msg)
+static struct status draft_open(struct target_upload *u, struct errmsg *msg)
 {
-    AUTO_CLOSE int folder = open(t->folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (folder < 0) {
-        return folder_fail(t, "open", errno, msg);
+    char temporary[TARGET_PATH_BYTES + sizeof temporary_prefix];
+    (void)snprintf(temporary, sizeof temporary, "%s%s", temporary_prefix, base_of(u->path));
+    u->fd = directory_open(u->target, u->path, true);
+    if (u->fd < 0) {
+        return folder_fail(u->target, "open", errno, msg);
     }
-    char temporary[TARGET_NAME_BYTES + sizeof temporary_prefix];
-    (void)snprintf(temporary, sizeof temporary, "%s%s", temporary_prefix, name);
-    AUTO_DRAFT struct file_draft d = {0};
-    if (!file_draft_open(&d, folder, name, temporary, 0600)) {
-        return folder_fail(t, temporary, errno, msg);
-    }
-    TRY(copy(t, fd, d.fd, bytes, msg));
-    return file_draft_commit(&d, bytes_of(NULL, 0), FILE_SYNCED) ? status_ok()
-                                                                 : folder_fail(t, name, errno, msg);
+    return file_draft_open(&u->draft, u->fd, base_of(u->path), temporary, 0600)
+               ? status_ok()
+               : folder_fail(u->target, temporary, errno, msg);
 }
 
 static struct status folder_try(const struct target *t, struct errmsg *msg)
@@ -352,19 +371,35 @@ static struct status folder_use(const struct target *t, const char *own, bool *s
 
 static struct status folder_remove(const struct target *t, const char *name, struct errmsg *msg)
 {
-    AUTO_CLOSE int folder = open(t->folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (folder < 0 || (unlinkat(folder, name, 0) != 0 && errno != ENOENT)) {
+    AUTO_CLOSE int folder = directory_open(t, name, false);
+    if (folder < 0 || (unlinkat(folder, base_of(name), 0) != 0 && errno != ENOENT)) {
         return folder_fail(t, name, errno, msg);
     }
     return status_ok();
 }
 
-static struct status folder_get(const struct target *t, const char *name, int *fd,
+static struct status folder_get(const struct target *t, const char *path, struct backup_sink sink,
                                 struct errmsg *msg)
 {
-    AUTO_CLOSE int folder = open(t->folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    *fd = folder < 0 ? -1 : openat(folder, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
-    return *fd < 0 ? folder_fail(t, name, errno, msg) : status_ok();
+    uint8_t piece[COPY_BYTES];
+    struct stat st;
+    AUTO_CLOSE int folder = directory_open(t, path, false);
+    AUTO_CLOSE int fd =
+        folder < 0 ? -1
+                   : openat(folder, base_of(path), O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+    if (fd < 0 || fstat(fd, &st) != 0) {
+        return folder_fail(t, path, errno, msg);
+    }
+    if (!S_ISREG(st.st_mode)) {
+        return status_fail(msg, STATUS_CORRUPT, "%s is not a regular file", path);
+    }
+    for (;;) {
+        const ssize_t got = file_read(fd, piece, sizeof piece);
+        if (got <= 0) {
+            return got == 0 ? status_ok() : folder_fail(t, path, errno, msg);
+        }
+        TRY(sink.write(sink.data, bytes_of(piece, (size_t)got), msg));
+    }
 }
 
 /* ---- Either ---- */
@@ -405,6 +440,11 @@ void target_close(struct target *t)
     }
 }
 
+const struct name *target_cluster(const struct target *t)
+{
+    return &t->cluster;
+}
+
 void target_stay(struct target *t, uint64_t stay_ms)
 {
     t->stay_ms = stay_ms;
@@ -415,11 +455,37 @@ struct status target_try(struct target *t, struct errmsg *msg)
     return t->folder != NULL ? folder_try(t, msg) : status_ok();
 }
 
+struct status target_visit(struct target *t, const char *start, struct target_visitor v,
+                           struct errmsg *msg)
+{
+    return t->folder != NULL ? folder_visit(t, start, v, msg) : s3_list(t->s3, start, v, msg);
+}
+
+struct listing {
+    const struct name *cluster;
+    struct target_list *list;
+};
+
+static struct status backup_take(void *data, const char *rest, uint64_t bytes)
+{
+    const struct listing *l = data;
+    char name[TARGET_PATH_BYTES];
+    struct target_entry e;
+    (void)snprintf(name, sizeof name, "%s-%s", l->cluster->text, rest);
+    if (!target_name_parse(l->cluster, name, strlen(name), &e)) {
+        return status_ok();
+    }
+    e.bytes = bytes;
+    return target_list_add(l->list, &e);
+}
+
 struct status target_list(struct target *t, struct target_list *out, struct errmsg *msg)
 {
     struct target_list list = {.count = 0};
-    struct status s =
-        t->folder != NULL ? folder_list(t, &list, msg) : s3_list(t->s3, &t->cluster, &list, msg);
+    struct listing listing = {&t->cluster, &list};
+    char start[TARGET_NAME_BYTES];
+    (void)snprintf(start, sizeof start, "%s-", t->cluster.text);
+    struct status s = target_visit(t, start, (struct target_visitor){&listing, backup_take}, msg);
     if (!status_is_ok(s)) {
         target_list_close(&list);
         return s;
@@ -431,49 +497,115 @@ struct status target_list(struct target *t, struct target_list *out, struct errm
     return status_ok();
 }
 
-struct status target_put(struct target *t, const char *name, int fd, uint64_t bytes,
-                         struct errmsg *msg)
+struct status target_upload_open(struct target_upload **out, struct target *t, const char *path,
+                                 uint64_t bytes_max, struct errmsg *msg)
 {
-    return t->folder != NULL ? folder_put(t, name, fd, bytes, msg)
-                             : s3_put(t->s3, name, fd, bytes, msg);
-}
-
-struct status target_temporary(const char *directory, int *fd, struct errmsg *msg)
-{
-    char path[CONFIG_PATH_BYTES_MAX + 64];
-    (void)snprintf(path, sizeof path, "%s/skepbackup.XXXXXX", directory);
-    int made = mkostemp(path, O_CLOEXEC);
-    if (made < 0 || unlink(path) != 0) {
-        struct status s =
-            status_fail(msg, status_from_errno(errno), "create a temporary file in %s: %s",
-                        directory, strerror(errno));
-        if (made >= 0) {
-            (void)close(made);
-        }
+    struct target_upload *u = mem_zalloc(1, sizeof *u);
+    if (u == NULL) {
+        return status_fail(msg, STATUS_NOMEM, "out of memory");
+    }
+    const uint64_t part =
+        bytes_max / PARTS_MAX < PART_BYTES_MAX ? bytes_max / PARTS_MAX : PART_BYTES_MAX;
+    u->target = t;
+    u->part_bytes = part > PART_BYTES_MIN ? part : PART_BYTES_MIN;
+    u->parts.name = u->path;
+    (void)snprintf(u->path, sizeof u->path, "%s", path);
+    struct status s;
+    if (t->folder != NULL) {
+        s = draft_open(u, msg);
+    } else {
+        u->fd = file_in_memory("skep-upload", bytes_of("", 0));
+        s = u->fd >= 0 ? status_ok() : file_error(msg, "buffer", path);
+    }
+    if (!status_is_ok(s)) {
+        target_upload_close(u);
         return s;
     }
-    *fd = made;
+    *out = u;
+    return s;
+}
+
+static struct status upload_write(void *data, struct bytes bytes, struct errmsg *msg)
+{
+    struct target_upload *u = data;
+    struct target *t = u->target;
+    if (atomic_load(t->canceled)) {
+        return status_fail(msg, STATUS_CANCELED, "the scheduler is stopping");
+    }
+    if (t->folder != NULL) {
+        return file_write(u->draft.fd, bytes) ? status_ok() : folder_fail(t, "write", errno, msg);
+    }
+    for (size_t at = 0; at < bytes.size;) {
+        if (u->filled == u->part_bytes) {
+            TRY(s3_upload_part(t->s3, &u->parts, u->fd, u->filled, msg));
+            u->filled = 0;
+        }
+        const size_t space = u->part_bytes - u->filled;
+        const size_t size = bytes.size - at < space ? bytes.size - at : space;
+        if (!file_write_at(u->fd, bytes_of(bytes.data + at, size), u->filled)) {
+            return file_error(msg, "buffer", u->path);
+        }
+        u->filled += size;
+        at += size;
+    }
     return status_ok();
 }
 
-struct status target_get(struct target *t, const char *name, const char *temporary, int *fd,
-                         uint64_t *bytes, struct errmsg *msg)
+struct backup_sink target_upload_sink(struct target_upload *u)
 {
-    AUTO_CLOSE int file = -1;
-    struct stat st;
+    return (struct backup_sink){.data = u, .write = upload_write};
+}
+
+struct status target_upload_commit(struct target_upload *u, struct errmsg *msg)
+{
+    struct target *t = u->target;
     if (t->folder != NULL) {
-        TRY(folder_get(t, name, &file, msg));
-    } else {
-        TRY(target_temporary(temporary, &file, msg));
-        TRY(s3_get(t->s3, name, file, msg));
+        return file_draft_commit(&u->draft, bytes_of(NULL, 0), FILE_SYNCED)
+                   ? status_ok()
+                   : folder_fail(t, u->path, errno, msg);
     }
-    if (fstat(file, &st) != 0 || !S_ISREG(st.st_mode) || st.st_size == 0) {
-        return status_fail(msg, STATUS_CORRUPT, "%s is empty or not a regular file", name);
+    if (u->parts.count == 0) {
+        return s3_put(t->s3, u->path, u->fd, u->filled, msg);
     }
-    *fd = file;
-    *bytes = (uint64_t)st.st_size;
-    file = -1;
-    return status_ok();
+    TRY(s3_upload_part(t->s3, &u->parts, u->fd, u->filled, msg));
+    return s3_upload_complete(t->s3, &u->parts, msg);
+}
+
+void target_upload_close(struct target_upload *u)
+{
+    if (u == NULL) {
+        return;
+    }
+    if (u->target->s3 != NULL) {
+        s3_upload_close(u->target->s3, &u->parts);
+    }
+    file_draft_close(&u->draft);
+    cleanup_close(&u->fd);
+    mem_free(u);
+}
+
+struct status target_put(struct target *t, const char *path, struct bytes content,
+                         struct errmsg *msg)
+{
+    struct target_upload *u = NULL;
+    TRY(target_upload_open(&u, t, path, content.size, msg));
+    struct status s = upload_write(u, content, msg);
+    s = status_is_ok(s) ? target_upload_commit(u, msg) : s;
+    target_upload_close(u);
+    return s;
+}
+
+struct status target_get_start(struct target *t, const char *path, size_t bytes,
+                               struct backup_sink sink, struct errmsg *msg)
+{
+    return t->folder != NULL ? folder_get(t, path, sink, msg)
+                             : s3_get(t->s3, path, bytes, sink, msg);
+}
+
+struct status target_get(struct target *t, const char *path, struct backup_sink sink,
+                         struct errmsg *msg)
+{
+    return target_get_start(t, path, 0, sink, msg);
 }
 
 struct status target_remove(struct target *t, const char *name, struct errmsg *msg)

@@ -6,7 +6,8 @@
  *
  * Names tell when a backup was made and from which state, and sort so. `since` is the spawn of its
  * oldest invocation; with the first form it has none, or is of a cluster before RETENTION_VERSION.
- * What has another name, or another cluster's, is neither listed nor removed.
+ * What has another name, or another cluster's, is neither listed nor removed. The objects that
+ * backups share are in the directory CLUSTER.objects (object_store.h).
  *
  * A folder also has .new.NAME while one is written; one that a killed scheduler left is removed by
  * a listing once it is TARGET_NEW_S old. An empty file .used-by-SCHEDULER, renewed now and then,
@@ -16,6 +17,7 @@
 #ifndef SCHEDULER_BACKUP_TARGET_H
 #define SCHEDULER_BACKUP_TARGET_H
 
+#include "common/backup/backup.h"
 #include "common/config/config.h"
 #include "common/status.h"
 
@@ -24,6 +26,7 @@
 
 enum {
     TARGET_NAME_BYTES = 144,
+    TARGET_PATH_BYTES = 256,              /* of NAME or DIRECTORY/NAME */
     TARGET_CLOCKS_APART_MS = 3600 * 1000, /* a user's and a scheduler's */
     TARGET_ENTRIES_MAX = 20000,           /* of one listing */
     TARGET_NEW_S = 3600,
@@ -31,8 +34,6 @@ enum {
 };
 /* How long a backup is kept that may have payloads and does not tell their age. */
 #define TARGET_PAYLOADS_MS (UINT64_C(7) * 24 * 3600 * 1000)
-/* A download leaves so much of its disk free; on a small disk, a share of it. */
-#define TARGET_FREE_BYTES_MIN (UINT64_C(1) << 30)
 
 struct target_entry {
     char name[TARGET_NAME_BYTES];
@@ -49,6 +50,13 @@ struct target_list {
 };
 
 struct target;
+struct target_upload;
+
+/* Receives the files of a listing. A failure ends the listing. */
+struct target_visitor {
+    void *data;
+    struct status (*visit)(void *data, const char *name, uint64_t bytes);
+};
 
 /* Reads the credentials file when there is one. canceled: once it is set, what is under way fails
  * soon; borrowed. INVALID, DENIED (a credentials file that others may read), NOT_FOUND, NOMEM. */
@@ -56,6 +64,7 @@ NODISCARD struct status target_open(struct target **out, const struct config_bac
                                     const struct name *cluster, const atomic_bool *canceled,
                                     struct errmsg *msg);
 void target_close(struct target *t); /* frees t; NULL is fine */
+const struct name *target_cluster(const struct target *t);
 
 /* A backup goes so long after the spawn of its oldest invocation; until this is called,
  * TARGET_PAYLOADS_MS after it. */
@@ -78,15 +87,27 @@ const struct target_entry *target_list_newest(const struct target_list *l, bool 
 const struct target_entry *target_list_latest(const struct target_list *l, uint64_t now_ms);
 /* Returns how many backups were made since then; they come first. */
 size_t target_list_since(const struct target_list *l, uint64_t since_ms);
-/* Copies the whole file of that descriptor; the target then has all of it or nothing. */
-NODISCARD struct status target_put(struct target *t, const char *name, int fd, uint64_t bytes,
+/* Visits the files whose path begins with `start`, which may have a directory. The visitor gets
+ * the rest of each path. A missing directory inside the target is empty. As target_list. */
+NODISCARD struct status target_visit(struct target *t, const char *start, struct target_visitor v,
+                                     struct errmsg *msg);
+/* Stores a file; the target then has all of it or nothing. */
+NODISCARD struct status target_put(struct target *t, const char *path, struct bytes content,
                                    struct errmsg *msg);
-/* Opens a backup for reading; the caller closes *fd. A bucket's backup is downloaded into an
- * unnamed file in the directory `temporary`. As target_list; CORRUPT for an empty file. */
-NODISCARD struct status target_get(struct target *t, const char *name, const char *temporary,
-                                   int *fd, uint64_t *bytes, struct errmsg *msg);
-/* Creates an unnamed file in that directory. */
-NODISCARD struct status target_temporary(const char *directory, int *fd, struct errmsg *msg);
+/* The same for a stream of at most about bytes_max. A bucket's upload holds one part in memory.
+ * Closing an upload without a commit discards it; NULL is fine. */
+NODISCARD struct status target_upload_open(struct target_upload **out, struct target *t,
+                                           const char *path, uint64_t bytes_max,
+                                           struct errmsg *msg);
+struct backup_sink target_upload_sink(struct target_upload *u);
+NODISCARD struct status target_upload_commit(struct target_upload *u, struct errmsg *msg);
+void target_upload_close(struct target_upload *u);
+/* Passes a file to the sink, whose failure ends the download and is returned. As target_list. */
+NODISCARD struct status target_get(struct target *t, const char *path, struct backup_sink sink,
+                                   struct errmsg *msg);
+/* The same, but asks a bucket only for the first bytes. The sink may still get more. */
+NODISCARD struct status target_get_start(struct target *t, const char *path, size_t bytes,
+                                         struct backup_sink sink, struct errmsg *msg);
 /* Removes the oldest backups made since then until `keep` are left, and takes them out of the list.
  * Where the configuration wants payloads, those with and those without count apart. `stored` was
  * stored just now: where a clock was, or is, wrong, it may be the oldest by its name, and names of
@@ -102,7 +123,7 @@ NODISCARD struct status target_expire(struct target *t, struct target_list *l, u
  * shared. */
 NODISCARD struct status target_use(struct target *t, const struct name *scheduler, bool *shared,
                                    struct errmsg *msg);
-/* Removes a backup. A missing one is fine. */
+/* Removes a file. A missing file is fine. */
 NODISCARD struct status target_remove(struct target *t, const char *name, struct errmsg *msg);
 
 void target_name(const struct name *cluster, uint64_t time_ms, uint64_t index, bool payloads,

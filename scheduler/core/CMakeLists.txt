@@ -41,6 +41,7 @@ skep_library(scheduler_core
     cluster/backup_restore.c
     cluster/exercise_runs.c
     cluster/log_stream.c
+    cluster/member_health.c
     cluster/namespace_deletions.c
     cluster/namespace_usage.c
     cluster/quotes.c
@@ -67,6 +68,7 @@ skep_library(scheduler_core
     invocations/nested_gate.c
     invocations/nested_waits.c
     invocations/outcomes.c
+    invocations/output_queue.c
     invocations/payload_parts.c
     invocations/pinned_calls.c
     invocations/schedules.c
@@ -100,6 +102,7 @@ skep_library(scheduler_core
     nodes/conflicts.c
     nodes/isolation.c
     nodes/lead_messages.c
+    nodes/node_disks.c
     nodes/node_events.c
     nodes/node_volumes.c
     nodes/reports.c

@@ -2,6 +2,7 @@
 
 #include "proto/node_checks.h"
 #include "scheduler/core/access/access_alerts.h"
+#include "scheduler/core/access/gateways.h"
 #include "scheduler/core/actions/domain_requests.h"
 #include "scheduler/core/actions/vuln_requests.h"
 #include "scheduler/core/base/core_internal.h"
@@ -15,6 +16,7 @@
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/nodes/conflicts.h"
+#include "scheduler/core/nodes/node_disks.h"
 #include "scheduler/core/pools/pool_rounds.h"
 #include "scheduler/core/scaling/demand.h"
 #include "scheduler/core/scaling/release_runs.h"
@@ -122,12 +124,14 @@ void alert_check_cluster(struct core *c, struct core_time now)
             "durable invocations fill their share of the leader's memory: spawns are refused");
     }
     unstored_alert(c, now);
+    gateways_alert(c, now);
     check_access(c, now);
     access_alerts_raise(c, now);
     encryption_alert(c, now);
     audit_alert(c, now);
     namespace_usage_alert(c, now);
     check_members(c, now);
+    member_health_alert(c, now);
     check_clock(c, now);
     conflicts_alert(c, now);
     retention_watch_alert(c, now);
@@ -197,6 +201,7 @@ void alert_check_node(struct core *c, struct core_time now, const struct catalog
         return;
     }
     encryption_alert_node(c, now, n);
+    node_disks_alert(c, now, n);
     if (node_ready(n) && node_cells_fail(n)) {
         const struct alert_found unusable = {.kind = ALERT_NODE_UNUSABLE,
                                              .object = n->name,

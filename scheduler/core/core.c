@@ -348,7 +348,7 @@ struct status core_apply(struct core *c, struct core_time now, uint64_t index,
     }
     if (cmd->type == COMMAND_RESTORE) {
         local.text[0] = '\0'; /* The catalog does not know it. */
-        s = restore_apply(c, now, &cmd->command_restore, &local);
+        s = restore_apply(c, now, cmd, &local);
     } else {
         restore_check(c);
     }

@@ -4,6 +4,7 @@
 #include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/invocations/calls.h"
 #include "scheduler/core/invocations/outcomes.h"
+#include "scheduler/core/invocations/output_queue.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
@@ -211,7 +212,7 @@ static void check_namespaces(const struct core *c)
         rest.queuing -= n->pending.queuing;
         rest.bytes -= n->pending.bytes;
         rest.file_bytes -= n->pending.file_bytes;
-        holders += n->holders;
+        holders += n->holders - output_queue_count(n->outputs);
     }
     CHECK(load_is_zero(&rest));
     CHECK(c->pending.queuing == c->tenants_queuing.count);

@@ -12,7 +12,7 @@
  * is being made names it, and when all that the log of the start holds has been applied: during a
  * replay, "not named" means nothing. Every comparison lists what the state names and what the store
  * holds, and looks at the difference off the loop; what a command names meanwhile is taken out of
- * its findings.
+ * its findings, and looked for separately.
  *
  * Equal payloads share one file, and a follower's state may lag. So "not named here" alone never
  * justifies an early deletion: a leader may have counted this copy for another command. */
@@ -25,10 +25,11 @@
 #include <time.h>
 
 enum {
-    PLEDGE_MS = 180 * 1000,    /* longer than any job and its commit */
-    ORPHAN_SETTLE_FACTOR = 12, /* orphans wait so many times settle_ms */
-    DELETES_MAX = 512,         /* in flight */
-    LOOKS_MAX = 512,           /* a round of maintenance */
+    PLEDGE_MS = 180 * 1000,     /* longer than any job and its commit */
+    ORPHAN_SETTLE_FACTOR = 12,  /* orphans wait so many times settle_ms */
+    DELETES_MAX = 512,          /* in flight */
+    LOOKS_MAX = 512,            /* a round of maintenance */
+    MISSING_RETRY_MS_MIN = 250, /* doubles after each failed fetch */
     MISSING_RETRY_MS = 10 * 1000,
     SYNC_RETRY_MS = 5 * 1000,
 };
@@ -58,10 +59,13 @@ struct payload_missing {
     struct payloads *p;
     struct digest digest;
     uint64_t due_us;
-    bool confirmed; /* it is certainly not here */
-    bool lost;      /* the others have said that they lack it, too */
-    bool looking;   /* op is with the io */
-    bool gone;      /* only op keeps it */
+    uint32_t retry_ms;
+    uint64_t after_index; /* the entry that follows this one has named it; 0: not known */
+    bool confirmed;       /* it is certainly not here */
+    bool lost;            /* the others have said that they lack it, too */
+    bool was_lost;        /* likewise at some time, though a member may be away now */
+    bool looking;         /* op is with the io */
+    bool gone;            /* only op keeps it */
     struct payload_op op;
     UT_hash_handle hh;
 };
@@ -173,6 +177,13 @@ void keep_lacking(struct payloads *p, const struct digest *digest)
     missing_confirm(p, missing_put(p, digest, now_us), now_us);
 }
 
+void keep_not_found(struct payloads *p, const struct digest *digest)
+{
+    if (p->env.is_named(p->env.data, digest)) {
+        (void)missing_put(p, digest, p->env.now_us(p->env.data));
+    }
+}
+
 /* Asks others for what is missing: as much as may be asked for at once. */
 static void missing_ask(struct payloads *p, uint64_t now_us)
 {
@@ -195,8 +206,11 @@ void keep_fetched(struct payloads *p, const struct digest *digest, bool found, b
         missing_free(p, x);
         missing_ask(p, p->env.now_us(p->env.data));
     } else if (x != NULL) {
-        missing_confirm(p, x, payloads_after(p, MISSING_RETRY_MS));
+        x->retry_ms = x->retry_ms == 0 ? MISSING_RETRY_MS_MIN : 2 * x->retry_ms;
+        x->retry_ms = x->retry_ms < MISSING_RETRY_MS ? x->retry_ms : MISSING_RETRY_MS;
+        missing_confirm(p, x, payloads_after(p, x->retry_ms));
         x->lost = lost;
+        x->was_lost = x->was_lost || lost;
     }
 }
 
@@ -211,13 +225,22 @@ bool payloads_lost(struct payloads *p, const struct digest *payload)
     return false;
 }
 
-bool payloads_fetching(const struct payloads *p)
+void payloads_report(const struct payloads *p, struct member_report *r)
 {
-    const struct payload_missing *x = p->missing;
-    while (x != NULL && x->lost) {
-        x = x->hh.next;
+    r->complete_index = p->reconciled ? r->complete_index : 0;
+    r->payloads_missing = 0;
+    r->payloads_lost = 0;
+    for (const struct payload_missing *x = p->missing; x != NULL; x = x->hh.next) {
+        /* A backup may ask for a payload that the state has dropped since. */
+        if (!p->env.is_named(p->env.data, &x->digest)) {
+            continue;
+        }
+        r->payloads_missing += x->confirmed;
+        r->payloads_lost += x->was_lost;
+        if (!x->was_lost && x->after_index < r->complete_index) {
+            r->complete_index = x->after_index;
+        }
     }
-    return x != NULL || !p->reconciled || p->reconcile_due;
 }
 
 static void on_looked(struct payload_op *op)
@@ -533,6 +556,10 @@ static void pledge_settle(struct payloads *p, struct payload_pledge *g)
 void keep_put_ended(struct payloads *p, const struct payload_op *put)
 {
     struct payload_pledge *g = pledge_find(p, &put->digest);
+    struct payload_missing *x = missing_find(p, &put->digest);
+    if (x != NULL && status_is_ok(put->status) && doomed_find(p, &put->digest) == NULL) {
+        missing_free(p, x);
+    }
     if (g != NULL) {
         g->writing -= g->writing > 0;
         g->stored = g->stored || status_is_ok(put->status);
@@ -560,13 +587,20 @@ void payloads_named(struct payloads *p, const struct digest *payload)
     if (d != NULL && !d->deleting) {
         doomed_free(p, d);
     }
-    /* During the replay of a start every payload is named anew; the comparison after it looks. */
     struct payload_pledge *g = pledge_find(p, payload);
     if (g != NULL) {
         g->refused = false;
     }
-    if (!pledge_release(p, payload) && p->reconciled) {
-        (void)missing_put(p, payload, payloads_after(p, p->config.check_ms));
+    /* The replay of the log names every payload. The first comparison covers those, but not the
+     * payloads that are named while it runs. */
+    if (pledge_release(p, payload) || (!p->reconciled && p->reconcile == NULL)) {
+        return;
+    }
+    struct payload_missing *x = missing_find(p, payload);
+    if (x == NULL || x->was_lost) { /* The same bytes may have been stored again elsewhere. */
+        x = missing_put(p, payload, payloads_after(p, p->config.check_ms));
+        x->after_index = p->env.index(p->env.data) - 1;
+        x->lost = x->was_lost = false;
     }
 }
 
@@ -619,6 +653,7 @@ void payloads_restored(struct payloads *p)
         p->reconcile->cancelled = true;
     }
     p->reconcile_due = true;
+    p->reconciled = false;
     p->unsettled_us = p->env.now_us(p->env.data);
 }
 

@@ -96,6 +96,8 @@ static void on_asked_read(struct payload_op *op)
     } else if (!p->closing) {
         if (op->status.code == STATUS_CORRUPT) {
             keep_lacking(p, &op->digest);
+        } else if (op->status.code == STATUS_NOT_FOUND) {
+            keep_not_found(p, &op->digest);
         }
         data_send(p, ask->peer, ask->request, &op->digest, op->status.code, NULL);
     }

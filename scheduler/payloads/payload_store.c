@@ -98,23 +98,11 @@ struct payload_store_stats payload_store_stats(struct payload_store *s)
 
 /* ---- Room ---- */
 
-static struct status disk_check(const struct payload_store *s, struct errmsg *msg)
-{
-    struct disk_room room;
-    if (disk_is_short(s->folder, s->config.free_bytes_min, &room)) {
-        return status_fail(msg, STATUS_LIMIT,
-                           "the scheduler's disk has only %llu MiB free; payloads over %d KiB are "
-                           "refused below %llu MiB",
-                           (unsigned long long)(room.free_bytes >> 20), 16,
-                           (unsigned long long)(room.least_bytes >> 20));
-    }
-    return status_ok();
-}
-
 /* Takes room for so many bytes. */
 static struct status room_take(struct payload_store *s, uint64_t bytes, struct errmsg *msg)
 {
-    TRY(disk_check(s, msg));
+    TRY(status_prefix(msg, disk_floor_check(s->path, s->config.free_bytes_min, bytes, msg),
+                      "the scheduler cannot store the payload"));
     struct status status = status_ok();
     CHECK(pthread_mutex_lock(&s->lock) == 0);
     if (s->stats.bytes > s->config.bytes_max || bytes > s->config.bytes_max - s->stats.bytes) {

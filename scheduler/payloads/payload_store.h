@@ -61,8 +61,7 @@ enum { PAYLOAD_FAULT_CRASH = -1 };
 struct payload_store_config {
     const char *folder; /* made when it is not there; its parent must be */
     uint64_t bytes_max; /* of all files; what is there may exceed it, then nothing is taken */
-    /* Nothing is taken when less than this is free on the file system (at most a twentieth of it
-     * counts), so that the log beside it can go on. 0: no such limit. */
+    /* raft.free_min. Payloads leave the floor that disk_floor_bytes derives from it. */
     uint64_t free_bytes_min;
     struct payload_sealing sealing;
     /* 0: go on; an errno: this step fails so; PAYLOAD_FAULT_CRASH: the call ends here, nothing is

@@ -68,6 +68,7 @@ struct payloads_env {
     /* Whether the log known at start has been applied and a leader is known. Until then payloads
      * that the state does not name may still be needed. */
     bool (*settled)(void *data);
+    uint64_t (*index)(void *data); /* of the last applied command */
     size_t (*majority)(void *data);
     size_t (*others)(void *data, struct payloads_other out[PAYLOADS_OTHERS_MAX]);
     bool (*peer_open)(void *data, uint64_t peer);
@@ -153,9 +154,8 @@ void payloads_dropped(struct payloads *p, const struct digest *payload);
 /* Whether no scheduler has this payload, which the state names and which is not here. False also
  * while that is not known: the others are asked then. */
 bool payloads_lost(struct payloads *p, const struct digest *payload);
-/* Whether this scheduler lacks a payload, or may lack one, that the state names and that another
- * scheduler may have. */
-bool payloads_fetching(const struct payloads *p);
+/* Fills in the counts of payloads, and lowers complete_index to what the store has. */
+void payloads_report(const struct payloads *p, struct member_report *r);
 /* Called when the whole state was replaced. */
 void payloads_restored(struct payloads *p);
 /* No wait before a deletion is longer than step_ms from now on (common/retention.h). */

@@ -121,6 +121,8 @@ void keep_withdrawn(struct payloads *p, const struct digest *digest);
 void keep_fetched(struct payloads *p, const struct digest *digest, bool found, bool lost);
 /* Notes that a payload that the state names is not here, so that it is fetched. */
 void keep_lacking(struct payloads *p, const struct digest *digest);
+/* Another scheduler has asked for a payload that is not here. */
+void keep_not_found(struct payloads *p, const struct digest *digest);
 void keep_maintain(struct payloads *p);
 void keep_close(struct payloads *p);
 

@@ -36,9 +36,14 @@ skep_library(scheduler_replica
     recover.c
     replica.c
     snapshot_bytes.c
+    space_waits.c
     stored.c
     tasks.c
     uv_host.c
     uv_workarounds.c
     wire.c
   LINK skep_message skep_common PkgConfig::libuv raft::raft)
+# space_waits.h explains these. The archive of libraft comes later, so the linker must take the wrappers before it needs them.
+foreach(call UvOsFallocate UvOsWrite UvOsOpen UvOsRename)
+  target_link_options(scheduler_replica INTERFACE LINKER:--wrap=${call},--undefined=__wrap_${call},--undefined=${call})
+endforeach()

@@ -1,6 +1,7 @@
 #include "scheduler/replica/disk_maintenance.h"
 
 #include "common/check.h"
+#include "common/log.h"
 
 #include <stdio.h>
 
@@ -17,7 +18,11 @@ static void look_at_space(struct disk_maintenance *c)
     if (c->mark > c->written && status_is_ok(folder_mark_write(c->folder, c->mark))) {
         c->written = c->mark;
     }
-    folder_ballast_make(c->folder, c->ballast_bytes, c->keep_free);
+    if (!c->stalled) {
+        folder_ballast_make(c->folder, c->ballast_bytes, c->keep_free);
+    } else if (folder_ballast_drop(c->folder)) {
+        LOG_WARN("disk full, the ballast was given up", LOG_STR("folder", c->folder));
+    }
     c->found_space = status_is_ok(folder_space_read(c->folder, &c->found));
 }
 

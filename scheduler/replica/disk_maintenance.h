@@ -1,6 +1,6 @@
 /* Disk work that is due now and then, or that may take long, done together on another thread:
  *   - kernel AIO contexts are destroyed, removed files closed (uv_workarounds.h);
- *   - the mark is written, the free space read, the ballast made.
+ *   - the mark is written, the free space read, the ballast made or deleted.
  *
  * Thread: disk_maintenance_run on any thread, the rest on the loop's, never both at a time. */
 #ifndef SCHEDULER_REPLICA_DISK_MAINTENANCE_H
@@ -17,7 +17,8 @@ struct disk_maintenance {
     uint64_t keep_free;     /* beside the ballast */
     /* Work for the next run. */
     struct uv_workarounds ends;
-    bool space; /* read the free space and write the mark */
+    bool space;   /* read the free space and write the mark */
+    bool stalled; /* The log waits for space, so the ballast is deleted. */
     uint64_t mark;
     /* Results of the last run. */
     struct folder_space found;

@@ -61,6 +61,7 @@ static int fsm_snapshot(struct raft_fsm *fsm, struct raft_buffer *bufs[], unsign
         r->snapshot_retry_ms = now_ms(r) + SNAPSHOT_RETRY_MS;
         return RAFT_BUSY;
     }
+    r->snapshot_free_bytes = r->pressure.free_bytes;
     r->snapshot_begun_ms = now_ms(r);
     pressure_pinned(&r->pressure, &r->raft, r->snapshot_begun_ms);
     return 0;
@@ -95,7 +96,9 @@ static int fsm_snapshot_async(struct raft_fsm *fsm, struct raft_buffer *bufs[], 
     struct parts state = {0};
     struct status s = r->events.snapshot_encode(r->events.data, r->pin, &state);
     int rv = RAFT_NOMEM;
-    if (status_is_ok(s)) {
+    if (status_is_ok(s) && parts_size(&state) >= r->snapshot_free_bytes) {
+        rv = RAFT_NOSPACE; /* Its write would wait for space, and block the log meanwhile. */
+    } else if (status_is_ok(s)) {
         rv = parts_size(&state) > REPLICA_SNAPSHOT_BYTES_MAX ? RAFT_TOOBIG
                                                              : snapshot_bufs(&state, bufs, n_bufs);
     }

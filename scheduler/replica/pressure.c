@@ -22,6 +22,11 @@ const struct raft_entry *log_entry(const struct raft_log *log, uint64_t index)
     return &log->entries[(log->front + (size_t)(index - log->offset) - 1) % log->size];
 }
 
+static bool space_is_scarce(const struct pressure *p)
+{
+    return p->write_waits || p->free_bytes < p->free_bytes_min / 2;
+}
+
 static void count_anew(struct pressure *p, uint64_t from)
 {
     p->appended = from;
@@ -44,6 +49,7 @@ void pressure_follow(struct pressure *p, const struct raft *raft)
             return;
         }
         p->unwritten_bytes += e->buf.len;
+        p->scarce_bytes += space_is_scarce(p) ? e->buf.len : 0;
         p->appended++;
     }
     while (p->stored < stored) {
@@ -103,6 +109,7 @@ void pressure_pinned(struct pressure *p, struct raft *raft, uint64_t now_ms)
     raft_set_snapshot_threshold(raft, bounded(fair > p->threshold ? fair : p->threshold));
     p->log_bytes = 0;
     p->log_entries = 0;
+    p->scarce_bytes = 0;
 }
 
 void pressure_space(struct pressure *p, uint64_t free_bytes, uint64_t total_bytes)
@@ -111,18 +118,25 @@ void pressure_space(struct pressure *p, uint64_t free_bytes, uint64_t total_byte
     p->total_bytes = total_bytes;
     uint64_t mark = p->free_bytes_min;
     /* Opens again a little later than it closes, so that it does not flutter. */
-    p->disk_low = free_bytes < (p->disk_low ? mark + mark / 8 : mark);
+    p->disk_low = p->write_waits || free_bytes < (p->disk_low ? mark + mark / 8 : mark);
+    p->scarce_bytes = space_is_scarce(p) ? p->scarce_bytes : 0;
 }
 
 const char *pressure_refuses(struct pressure *p)
 {
+    const char *folder = p->folder == NULL ? "its data directory" : p->folder;
+    if (p->write_waits && p->free_bytes >= p->free_bytes_min) {
+        (void)snprintf(p->why, sizeof p->why,
+                       "the scheduler's disk is nearly full: a write waits for space at %.160s; "
+                       "free disk space",
+                       folder);
+        return p->why;
+    }
     if (p->disk_low) {
         (void)snprintf(p->why, sizeof p->why,
                        "the scheduler's disk is nearly full: %" PRIu64 " MiB of %" PRIu64
                        " MiB are free at %.160s, %" PRIu64 " must stay free; free disk space",
-                       p->free_bytes >> 20, p->total_bytes >> 20,
-                       p->folder == NULL ? "its data directory" : p->folder,
-                       p->free_bytes_min >> 20);
+                       p->free_bytes >> 20, p->total_bytes >> 20, folder, p->free_bytes_min >> 20);
         return p->why;
     }
     if (p->unwritten_bytes > PRESSURE_UNWRITTEN_BYTES_MAX) {
@@ -140,14 +154,17 @@ const char *pressure_refuses(struct pressure *p)
     return NULL;
 }
 
-bool pressure_drops(const struct pressure *p)
+bool pressure_drops(const struct pressure *p, bool snapshot)
 {
     return p->unwritten_bytes > PRESSURE_UNWRITTEN_BYTES_MAX ||
-           p->free_bytes < p->free_bytes_min / 2;
+           (space_is_scarce(p) && (snapshot || p->scarce_bytes > PRESSURE_SCARCE_BYTES_MAX));
 }
 
 bool pressure_snapshot_fits(const struct pressure *p)
 {
+    if (p->write_waits) {
+        return false;
+    }
     return p->free_bytes == UINT64_MAX || p->free_bytes_min == 0 ||
            p->free_bytes / 2 > p->snapshot_bytes / 2 + SNAPSHOT_ROOM_BYTES / 2;
 }

@@ -9,8 +9,9 @@
  *     something is applied);
  *   - age: a snapshot is due once the last one is so old, and what that one covers does not stay in
  *     the log behind it. So entries and states leave the disk also where little happens;
- *   - free space: below the mark proposals are refused; below half of it a follower drops entries,
- *     too, and no snapshot is begun that may not fit.
+ *   - free space: below the mark, or while a write waits for space, ordinary proposals are refused.
+ *     Below half of the mark, a follower takes PRESSURE_SCARCE_BYTES_MAX of entries per snapshot of
+ *     its own, and none of the leader's snapshots. No snapshot is begun that may not fit.
  *
  * Thread: the loop's. */
 #ifndef SCHEDULER_REPLICA_PRESSURE_H
@@ -24,6 +25,8 @@
 #define PRESSURE_LOG_BYTES_SNAPSHOT (UINT64_C(128) << 20)
 #define PRESSURE_LOG_BYTES_MAX (UINT64_C(512) << 20)
 #define PRESSURE_TRAILING_BYTES (UINT64_C(64) << 20) /* kept in the log behind a snapshot */
+/* It holds the reserves of three leaders, and fits into the segments that are allocated ahead. */
+#define PRESSURE_SCARCE_BYTES_MAX (UINT64_C(48) << 20)
 enum { PRESSURE_WHY_BYTES_MAX = 320 };
 
 struct pressure {
@@ -43,6 +46,8 @@ struct pressure {
     uint64_t snapshot_bytes; /* of the last snapshot */
     uint64_t free_bytes;     /* UINT64_MAX: not known */
     uint64_t total_bytes;
+    uint64_t scarce_bytes; /* appended below half of the mark, since the last snapshot */
+    bool write_waits;      /* for disk space */
     bool disk_low;
     char why[PRESSURE_WHY_BYTES_MAX];
 };
@@ -61,8 +66,8 @@ void pressure_space(struct pressure *p, uint64_t free_bytes, uint64_t total_byte
 
 /* Returns why no proposal is taken; NULL: proposals are taken. Borrowed until the next call. */
 const char *pressure_refuses(struct pressure *p);
-/* Whether a leader's entries are to be dropped. */
-bool pressure_drops(const struct pressure *p);
+/* Whether a leader's entries, or the parts of its snapshot, are to be dropped. */
+bool pressure_drops(const struct pressure *p, bool snapshot);
 /* Whether a snapshot as large as the last is likely to fit on the disk. */
 bool pressure_snapshot_fits(const struct pressure *p);
 

@@ -325,6 +325,7 @@ struct replica_status replica_status(const struct replica *r)
         .proposals = proposals_count(&r->proposals),
         .unwritten_bytes = r->pressure.unwritten_bytes,
         .disk_free_bytes = r->pressure.free_bytes,
+        .disk_low = r->pressure.disk_low,
     };
     if (raft->state == RAFT_LEADER && !st.leader) {
         return st; /* nobody can be asked yet */
@@ -430,6 +431,7 @@ static void follow_pressure(struct replica *r)
 {
     pressure_follow(&r->pressure, &r->raft);
     bool low = r->pressure.disk_low;
+    r->pressure.write_waits = r->host->write_waits;
     if (r->host->space_known) {
         pressure_space(&r->pressure, disk_fault_free(r->host->free_bytes), r->host->total_bytes);
     }
@@ -564,6 +566,19 @@ struct status replica_propose(struct replica *r, uint64_t ticket, struct bytes c
     return status_ok();
 }
 
+struct status replica_propose_reserved(struct replica *r, uint64_t ticket, struct bytes command)
+{
+    if (!is_ready(r)) {
+        return status_of(STATUS_NOT_LEADER);
+    }
+    TRY(proposals_add(&r->proposals, ticket, command));
+    if (r->pressure.disk_low && r->pressure.log_bytes > REPLICA_RESERVE_BYTES / 8) {
+        r->pressure.due_ms = 0; /* A snapshot shortens the log, and renews the reserve. */
+    }
+    wake(r);
+    return status_ok();
+}
+
 const char *replica_refusal(struct replica *r)
 {
     const char *why = pressure_refuses(&r->pressure);
@@ -616,7 +631,7 @@ static bool is_too_much(struct replica *r, const struct wire_message *m)
         return false;
     }
     pressure_follow(&r->pressure, &r->raft); /* many may come in one turn */
-    return pressure_drops(&r->pressure);
+    return pressure_drops(&r->pressure, m->type == WIRE_PART);
 }
 
 /* Where a sender is reached. A member has the configuration, which is in its log, before it can

@@ -7,9 +7,9 @@
  *     replica_open -> (on_apply, on_role, restore)* -> replica_close(cb)
  *
  * Thread: the loop's. Callbacks are never made from inside the call that started the operation,
- * but for restore, which replica_open calls when there is a snapshot. Disk errors are fail-stop:
- * on_fatal, after which nothing is sent, applied or accepted; the process must end
- * (replica_close is possible).
+ * but for restore, which replica_open calls when there is a snapshot. Writes wait while the disk
+ * is full (space_waits.h). Other disk errors are fail-stop: on_fatal, after which nothing is sent,
+ * applied or accepted; the process must end (replica_close is possible).
  *
  * A member that has lost its disk has forgotten what it voted and acknowledged. The replica does
  * not guard against that: log_origin.h does. */
@@ -31,6 +31,7 @@ enum {
     REPLICA_PROPOSALS_MAX = 65536,         /* outstanding; over it replica_propose answers LIMIT */
     REPLICA_PROPOSAL_BYTES_MAX = 64 << 20, /* outstanding; likewise */
     REPLICA_CHANGES_MAX = 16,              /* membership changes waiting; over it LIMIT */
+    REPLICA_RESERVE_BYTES = 16 << 20,      /* of replica_propose_reserved */
     REPLICA_MESSAGE_BYTES_MAX = 64 << 20,
     REPLICA_SNAPSHOT_BYTES_MAX = 2000 << 20, /* raft_uv reads no larger file */
 };
@@ -57,6 +58,7 @@ struct replica_status {
     uint64_t proposals;
     uint64_t unwritten_bytes; /* of entries on their way to the disk */
     uint64_t disk_free_bytes; /* UINT64_MAX: not known */
+    bool disk_low;            /* proposals are refused for lack of space */
 };
 
 struct replica_config {
@@ -70,7 +72,7 @@ struct replica_config {
     uint64_t snapshot_age_ms;     /* of the last one, before another is taken; 0: an hour; up to a
                                      quarter less, by id */
     uint64_t ballast_bytes;       /* of a file that is given up when the disk is full; 0: none */
-    uint64_t free_bytes_min;      /* below it nothing is accepted; 0: no mark */
+    uint64_t free_bytes_min;      /* below it replica_propose refuses; 0: no mark */
     uint64_t random_seed;
 };
 
@@ -146,6 +148,10 @@ void replica_close(struct replica *r, void (*cb)(void *data), void *data);
  * is not called. A new leader accepts nothing before on_role has told it so; nothing is accepted
  * while leadership is being transferred (on_proposed then says NOT_LEADER). */
 NODISCARD struct status replica_propose(struct replica *r, uint64_t ticket, struct bytes command);
+/* The same, but also when the disk is nearly full. The caller limits such commands to
+ * REPLICA_RESERVE_BYTES per snapshot. */
+NODISCARD struct status replica_propose_reserved(struct replica *r, uint64_t ticket,
+                                                 struct bytes command);
 /* Returns why replica_propose answers or may answer LIMIT at this moment, for people: the disk is
  * nearly full or too slow, or too much is outstanding. NULL: proposals are taken. Borrowed until
  * the next call. */

@@ -34,6 +34,7 @@ struct replica_host {
     uint64_t free_bytes;
     uint64_t total_bytes;
     bool space_known;
+    bool write_waits; /* for disk space */
     /* Have replica_turn called soon. */
     void (*wake)(struct replica_host *h);
     /* Have replica_turn called after that time. Replaces the time of an earlier call. */
@@ -69,10 +70,11 @@ struct replica {
     uint64_t told_term;
     uint64_t told_leader_id;
     uint64_t ticks_seen;
-    void *pin;                  /* of a snapshot that is being encoded; NULL: none */
-    uint64_t snapshot_begun_ms; /* when it was pinned */
-    uint64_t snapshot_took_ms;  /* the last one */
-    uint64_t snapshot_retry_ms; /* no snapshot before this time */
+    void *pin;                    /* of a snapshot that is being encoded; NULL: none */
+    uint64_t snapshot_free_bytes; /* of the disk, when the state was pinned */
+    uint64_t snapshot_begun_ms;   /* when it was pinned */
+    uint64_t snapshot_took_ms;    /* the last one */
+    uint64_t snapshot_retry_ms;   /* no snapshot before this time */
     bool told_leader;
     char *folder; /* for messages; NULL: none */
     bool started; /* raft_start has succeeded */

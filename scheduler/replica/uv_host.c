@@ -1,5 +1,6 @@
 #include "scheduler/replica/uv_host.h"
 #include "scheduler/replica/disk_maintenance.h"
+#include "scheduler/replica/space_waits.h"
 
 #include "common/check.h"
 #include "common/log.h"
@@ -34,7 +35,8 @@ struct uv_host {
     uv_work_t chore;
     bool chore_runs;
     uint64_t maintenance_due_ms;
-    bool leaving; /* the handles are being closed */
+    bool waits_for_space; /* between space_waits_start and space_waits_stop */
+    bool leaving;         /* the handles are being closed */
 };
 
 static int dummy_init(struct raft_uv_transport *t, raft_id id, const char *address)
@@ -126,11 +128,21 @@ static void host_disk_closed(struct raft_io *io)
     }
 }
 
+/* Closing waits for the writes, so they must not wait for space any longer. */
+static void waits_stop(struct uv_host *h)
+{
+    if (h->waits_for_space) {
+        h->waits_for_space = false;
+        space_waits_stop();
+    }
+}
+
 /* Completion calls come before raft_uv's close callback, at which libraft frees its log. */
 static void host_close(struct raft_io *io, raft_io_close_cb cb)
 {
     struct uv_host *h = host_of(io);
     outbox_cancel(h->base.outbox);
+    waits_stop(h);
     h->closed = cb;
     h->disk_close(io, host_disk_closed);
 }
@@ -167,6 +179,7 @@ static void host_free(struct uv_host *h)
     (void)uv_workarounds_take(&h->maintenance.ends);
     disk_maintenance_run(&h->maintenance);
     uv_workarounds_leave();
+    waits_stop(h);
     (void)close(h->lock);
     mem_free(h);
 }
@@ -209,6 +222,7 @@ static void host_maintain(struct uv_host *h)
     if (now_ms >= h->maintenance_due_ms) {
         h->maintenance_due_ms = now_ms + MAINTENANCE_MS;
         c->space = true;
+        c->stalled = h->base.write_waits && r->guard.writes > 0 && c->mark == replica_mark(r);
         c->mark = replica_mark(r);
         any = true;
     }
@@ -227,6 +241,16 @@ static void host_turn(struct uv_host *h)
     if (h->leaving) {
         return;
     }
+    if (h->base.replica->closing) {
+        /* raft_uv ignores a failed truncation, and appends behind the stale entries. A crash is
+         * safe. */
+        if (h->base.replica->guard.truncating && h->base.replica->pressure.disk_low) {
+            LOG_ERROR("exiting at once: the log cannot be truncated on a full disk");
+            _exit(1);
+        }
+        waits_stop(h);
+    }
+    h->base.write_waits = space_waits_any();
     bool again = replica_turn(h->base.replica);
     if (h->leaving) {
         return;
@@ -318,7 +342,7 @@ static uint64_t seed_of(const struct replica_config *config)
 }
 
 /* Before anything is written: when not even the next segments fit, the ballast makes way, so that
- * the member can start, answer and be helped; it takes no proposals below the mark. */
+ * the member can start, answer and be helped; it takes only reserved proposals below the mark. */
 static void host_space(struct uv_host *h, const struct replica_config *config)
 {
     struct disk_maintenance *c = &h->maintenance;
@@ -359,6 +383,8 @@ struct status replica_open(struct replica **out, struct uv_loop_s *loop,
     }
     h->lock = lock;
     uv_workarounds_enter();
+    space_waits_start();
+    h->waits_for_space = true;
     host_space(h, config);
     int rv = uv_disk_init(&h->base.io, &h->transport, loop, config->folder);
     if (rv != 0) {

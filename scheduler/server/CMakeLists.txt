@@ -7,6 +7,9 @@ skep_library(scheduler_server
     drills.c
     forwards.c
     member_changes.c
+    member_removals.c
+    member_reports.c
+    members_status.c
     nonmembers.c
     own_requests.c
     payload_adapter.c
@@ -23,28 +26,40 @@ skep_library(scheduler_server
     archive/audit_owners.c
     archive/audit_readers.c
     archive/audit_shelf.c
+    archive/backup_chunks.c
     archive/backup_fetch.c
     archive/backup_make.c
+    archive/backup_probe.c
     archive/backup_schedule.c
     archive/backup_settings.c
+    archive/backup_stream.c
+    archive/backup_versions.c
     archive/backups.c
     archive/survey_own.c
     archive/surveys.c
     base/answers.c
+    base/log_reserve.c
     base/offload.c
     base/own_faults.c
     base/roles.c
     base/server_internal.c
     base/sessions.c
+    deploy/chunk_collector.c
     deploy/chunk_encryption.c
     deploy/chunk_pull.c
+    deploy/chunk_queries.c
     deploy/chunk_queue.c
+    deploy/chunk_reads.c
+    deploy/chunk_scan.c
     deploy/chunk_service.c
+    deploy/chunk_sweep.c
+    deploy/chunk_tasks.c
     deploy/deploys.c
     deploy/egress_notices.c
     deploy/fixed_chunks.c
     deploy/image_chunks.c
     deploy/image_proof.c
+    deploy/open_uploads.c
     deploy/proof_queue.c
     members/ca_key.c
     members/domain_check.c
@@ -54,7 +69,6 @@ skep_library(scheduler_server
     members/members.c
     members/members_dial.c
     members/members_policy.c
-    members/members_status.c
     members/names.c
     members/origins.c
     members/own_certificate.c

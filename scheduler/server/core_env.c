@@ -12,6 +12,7 @@
 #include "scheduler/server/archive/backup_make.h"
 #include "scheduler/server/base/answers.h"
 #include "scheduler/server/base/server_internal.h"
+#include "scheduler/server/deploy/chunk_pull.h"
 #include "scheduler/server/members/origins.h"
 #include "scheduler/server/members/seals.h"
 #include "scheduler/server/payload_adapter.h"
@@ -51,7 +52,13 @@ static struct status core_propose(void *data, uint64_t ticket, const struct comm
     struct buffer bytes = {0};
     struct status status = command_encode(c, &bytes);
     if (status_is_ok(status)) {
-        status = seals_propose(s, ticket, c->type, bytes_of(bytes.data, bytes.size));
+        const struct replica_status st = replica_status(s->replica);
+        const enum log_reserve_verdict verdict =
+            log_reserve_admit(&s->log_reserve, s->core, &st, c, bytes.size);
+        status = verdict == LOG_RESERVE_REFUSED
+                     ? status_of(STATUS_LIMIT)
+                     : seals_propose(s, ticket, c->type, bytes_of(bytes.data, bytes.size),
+                                     verdict == LOG_RESERVE_GRANTED);
     }
     buffer_close(&bytes);
     return status;
@@ -68,7 +75,8 @@ static const char *core_address(void *data, uint64_t peer)
 static const char *core_refusal(void *data)
 {
     struct server *s = data;
-    return replica_refusal(s->replica);
+    const char *why = s->log_reserve.why.text;
+    return why[0] != '\0' ? why : replica_refusal(s->replica);
 }
 
 const struct core_env *core_env_table(void)
@@ -153,10 +161,11 @@ static void on_apply(void *data, uint64_t index, uint64_t term, struct bytes byt
         versions_risen(s);
     }
     if (cmd.type == COMMAND_RESTORE) {
-        s->pulled_index = 0; /* The indexes of a backup are another cluster's. */
+        chunk_pull_restored(s);
     }
     seals_applied(s, &cmd, applied);
     payload_adapter_applied(s, &cmd, applied);
+    chunk_collector_applied(s, &cmd, applied);
     arena_close(&a);
 }
 
@@ -199,7 +208,7 @@ static struct status on_restore(void *data, struct bytes bytes)
         LOG_ERROR("cannot restore the state", LOG_STR("why", msg.text));
         return status;
     }
-    s->pulled_index = 0; /* A backup may have been restored meanwhile. */
+    chunk_pull_restored(s);
     payloads_restored(s->payloads);
     revocations_refresh(s);
     versions_risen(s);

@@ -1,23 +1,17 @@
-/* Changes of the schedulers' membership and leadership. A removal waits for the parts that store
- * data, so this file is above them. */
+/* Changes of the schedulers' membership and leadership. member_removals.c carries out removals. */
 #include "common/log.h"
 #include "common/mem.h"
-#include "common/units.h"
 #include "scheduler/core/access/access_rows.h"
 #include "scheduler/core/cluster/recovery_watch.h"
 #include "scheduler/core/cluster/shutdown.h"
-#include "scheduler/payloads/payloads.h"
-#include "scheduler/server/archive/audit_files.h"
 #include "scheduler/server/archive/backups.h"
 #include "scheduler/server/base/server_internal.h"
-#include "scheduler/server/members/members_policy.h"
-#include "scheduler/state/settings.h"
+#include "scheduler/server/member_removals.h"
+#include "scheduler/server/member_reports.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
-
-enum { REMOVAL_WAITS_MS = 30 * 1000 }; /* for payloads and calls; clients wait a minute */
 
 /* ---- Role ---- */
 
@@ -80,15 +74,6 @@ static void calls_tell(struct server *s)
     }
 }
 
-static bool has_calls(const struct server *s, const char *name)
-{
-    const struct session *p = s->schedulers;
-    while (p != NULL && !(p->has_calls && strcmp(p->who.name.text, name) == 0)) {
-        p = p->scheduler_next;
-    }
-    return p != NULL;
-}
-
 void members_role(struct server *s)
 {
     struct replica_status st = replica_status(s->replica);
@@ -103,60 +88,6 @@ void members_role(struct server *s)
     }
 }
 
-/* A change of membership on its way. */
-struct change_job {
-    struct server *server;
-    uint64_t client, request;
-    char name[NAME_BYTES_MAX + 1];
-    bool add;
-    bool policy;       /* nobody asked: the policy does it */
-    bool force;        /* a removal may leave no majority that answers */
-    bool forget;       /* take the scheduler's address out of the catalog once it is removed */
-    uint64_t until_us; /* a removal waits so long */
-    struct change_job *prev, *next;
-};
-
-static void on_changed(void *data, struct status status, const char *message);
-
-/* ---- Members that are dead for good: the setting schedulers.dead_after ---- */
-
-static uint64_t dead_after_ms(struct server *s)
-{
-    const char *text = catalog_setting_find(core_catalog(s->core), "schedulers.dead_after", "0s");
-    uint64_t ms = 0;
-    if (!status_is_ok(unit_parse(UNIT_DURATION, text, strlen(text), &ms, NULL)) || ms == 0) {
-        return 0;
-    }
-    return ms < MEMBERS_DEAD_AFTER_MS_MIN ? MEMBERS_DEAD_AFTER_MS_MIN : ms;
-}
-
-static void remove_dead(struct server *s)
-{
-    struct replica_member members[REPLICA_MEMBERS_MAX];
-    struct policy_member states[REPLICA_MEMBERS_MAX];
-    size_t count = replica_members(s->replica, members);
-    uint64_t now_us = server_now(s).mono_us;
-    for (size_t i = 0; i < count; i++) {
-        bool self = members[i].id == member_id_of(s->config->id.text);
-        states[i] = (struct policy_member){.voter = members[i].role == REPLICA_VOTER};
-        states[i].silent_ms = self ? 0 : members_silent_ms(s, members[i].id, now_us);
-    }
-    int dead = s->removing_dead ? -1 : members_policy_dead(states, count, dead_after_ms(s));
-    const char *name = dead < 0 ? "" : members_name(s, members[dead].id);
-    struct change_job *job = name[0] == '\0' ? NULL : mem_zalloc(1, sizeof *job);
-    if (job == NULL) {
-        return;
-    }
-    LOG_WARN("removing a scheduler that is dead", LOG_STR("name", name),
-             LOG_UINT("silent_s", states[dead].silent_ms / 1000));
-    *job = (struct change_job){.server = s, .forget = true, .policy = true};
-    (void)snprintf(job->name, sizeof job->name, "%s", name);
-    s->removing_dead = true;
-    replica_remove_carefully(s->replica, members[dead].id, on_changed, job);
-}
-
-static void removals_step(struct server *s);
-
 void members_maintain(struct server *s)
 {
     members_dial(s);
@@ -164,14 +95,12 @@ void members_maintain(struct server *s)
     core_voters(s->core, members_voters(s));
     nonmembers_tick(s);
     calls_tell(s);
-    removals_step(s);
     if (core_is_leader(s->core)) {
         /* What was refused is tried again: the disk may have been full. */
         if (s->recording == 0 &&
             server_now(s).mono_us - s->recorded_us > (uint64_t)RECORD_MS * 1000) {
             record_members(s);
         }
-        remove_dead(s);
         return;
     }
     for (size_t i = 0; i < OUTBOUND_MAX; i++) {
@@ -181,61 +110,24 @@ void members_maintain(struct server *s)
 
 /* ---- Operators ---- */
 
+/* An addition or a transfer on its way. */
+struct change_job {
+    struct server *server;
+    uint64_t client, request;
+    char name[NAME_BYTES_MAX + 1];
+    bool add;
+};
+
 static void change_done(struct change_job *job, struct status status, const char *message)
 {
-    if (job->policy) {
-        job->server->removing_dead = false;
-        LOG_INFO("removed a dead scheduler", LOG_STR("name", job->name),
-                 LOG_STR("outcome", status_name(status.code)), LOG_STR("why", message));
-    }
     session_reply_detail(job->server, job->client, job->request, status, message, 0,
                          bytes_of(NULL, 0));
     mem_free(job);
 }
 
-static void on_forgotten(void *data, struct status status, const char *message, uint64_t index)
-{
-    (void)index;
-    change_done(data, status, message);
-}
-
-/* The names of the voters that do not answer, with commas between them. */
-static void silent_voters(struct server *s, const char *but, char *out, size_t out_size)
-{
-    struct replica_member members[REPLICA_MEMBERS_MAX];
-    size_t count = replica_members(s->replica, members), used = 0;
-    out[0] = '\0';
-    for (size_t i = 0; i < count && used < out_size; i++) {
-        const char *name = members_name(s, members[i].id);
-        if (members[i].role == REPLICA_VOTER && strcmp(name, but) != 0 &&
-            strcmp(name, s->config->id.text) != 0 &&
-            !replica_contact(s->replica, members[i].id).answers) {
-            used += (size_t)snprintf(out + used, out_size - used, "%s%s", used == 0 ? "" : ", ",
-                                     name[0] == '\0' ? members[i].address : name);
-        }
-    }
-}
-
-/* Of a removal that would take the majority away: who is dead was hardly meant to stay. */
-static void refuse_removal(struct change_job *job, const char *message)
-{
-    char silent[ERRMSG_BYTES_MAX / 4], text[ERRMSG_BYTES_MAX];
-    silent_voters(job->server, job->name, silent, sizeof silent);
-    (void)snprintf(text, sizeof text,
-                   "without %s the cluster would lose quorum: %s; no answer comes from %s. Remove "
-                   "dead schedulers first, or give --force",
-                   job->name, message, silent);
-    change_done(job, status_of(STATUS_CONFLICT), text);
-}
-
 static void on_changed(void *data, struct status status, const char *message)
 {
     struct change_job *job = data;
-    struct server *s = job->server;
-    if (job->forget && !job->force && status.code == STATUS_FAILED) {
-        refuse_removal(job, message);
-        return;
-    }
     if (job->add && !status_is_ok(status) && status.code != STATUS_EXISTS) {
         char text[ERRMSG_BYTES_MAX];
         (void)snprintf(
@@ -245,94 +137,7 @@ static void on_changed(void *data, struct status status, const char *message)
         change_done(job, status, text);
         return;
     }
-    /* Raft may not know a name of the catalog: after a recovery, or an add that was refused. */
-    bool gone = status_is_ok(status) || status.code == STATUS_NOT_FOUND;
-    if (!job->forget || !gone) {
-        change_done(job, status, message);
-        return;
-    }
-    const struct command cmd = {.type = COMMAND_SCHEDULER_REMOVE,
-                                .by = "operator",
-                                .command_scheduler_remove = {.name = job->name}};
-    core_submit(s->core, server_now(s), &cmd, on_forgotten, job);
-}
-
-static void remove_now(struct change_job *job)
-{
-    uint64_t id = member_id_of(job->name);
-    if (job->force) {
-        replica_remove(job->server->replica, id, on_changed, job);
-    } else {
-        replica_remove_carefully(job->server->replica, id, on_changed, job);
-    }
-}
-
-static bool calls_delay(const struct change_job *job)
-{
-    return !job->force && has_calls(job->server, job->name);
-}
-
-/* Who is removed may be the last to have a payload or audit records: this scheduler fetches what it
- * lacks first. A former leader finishes its calls first. One that is not connected gives nothing
- * any more. */
-static void remove_member(struct change_job *job)
-{
-    struct server *s = job->server;
-    uint64_t id = member_id_of(job->name);
-    if (id != member_id_of(s->config->id.text) && members_is_connected(s, id) &&
-        (payloads_fetching(s->payloads) || audit_files_fetching(s) || calls_delay(job))) {
-        job->until_us = server_now(s).mono_us + (uint64_t)REMOVAL_WAITS_MS * 1000;
-        DL_APPEND(s->removals, job);
-    } else {
-        remove_now(job);
-    }
-}
-
-static void removals_step(struct server *s)
-{
-    if (s->removals == NULL) {
-        return;
-    }
-    bool leads = core_is_leader(s->core), payloads = payloads_fetching(s->payloads);
-    bool fetching = payloads || audit_files_fetching(s);
-    uint64_t now_us = server_now(s).mono_us;
-    struct change_job *job, *next;
-    DL_FOREACH_SAFE(s->removals, job, next) {
-        if (leads && (fetching || calls_delay(job)) && now_us < job->until_us) {
-            continue;
-        }
-        DL_DELETE(s->removals, job);
-        if (!leads) {
-            change_done(job, status_of(STATUS_NOT_LEADER),
-                        "this scheduler is no longer the leader");
-        } else if (fetching) {
-            char text[ERRMSG_BYTES_MAX];
-            (void)snprintf(text, sizeof text,
-                           "%s may be the last to have %s that the leader still fetches; "
-                           "try again when its %s is 0",
-                           job->name, payloads ? "a payload" : "audit records",
-                           payloads ? "skep_payloads_missing" : "skep_audit_records_missing");
-            change_done(job, status_of(STATUS_UNAVAILABLE), text);
-        } else if (calls_delay(job)) {
-            char text[ERRMSG_BYTES_MAX];
-            (void)snprintf(text, sizeof text,
-                           "calls that %s took as the leader still run; try again when they have "
-                           "ended, or give --force to fail them",
-                           job->name);
-            change_done(job, status_of(STATUS_UNAVAILABLE), text);
-        } else {
-            remove_now(job);
-        }
-    }
-}
-
-void members_close(struct server *s)
-{
-    struct change_job *job, *next;
-    DL_FOREACH_SAFE(s->removals, job, next) {
-        mem_free(job);
-    }
-    s->removals = NULL;
+    change_done(job, status, message);
 }
 
 static void add_member(struct change_job *job);
@@ -458,22 +263,36 @@ void members_promote(struct server *s, struct session *from, const struct messag
     }
 }
 
-void members_remove(struct server *s, struct session *from, const struct message *m)
+static void removal_request(struct server *s, struct session *from, const struct message *m,
+                            enum removal_kind kind)
 {
-    struct change_job *job = job_new(s, from, m, check_known);
-    if (job != NULL) {
-        job->force = arg_find(&m->admin, "force")[0] != '\0';
-        job->forget = true;
-        remove_member(job);
+    struct errmsg msg = {.text = ""};
+    struct status status = check_known(s, &m->admin, &msg);
+    if (status_is_ok(status)) {
+        status = member_removal_start(s, m->admin.name, kind, from->handle, m->request, &msg);
+    }
+    if (!status_is_ok(status)) {
+        session_reply(s, from, m->request, status.code, msg.text);
     }
 }
 
-/* Without a name, Raft chooses the new leader. */
+void members_remove(struct server *s, struct session *from, const struct message *m)
+{
+    removal_request(s, from, m,
+                    arg_find(&m->admin, "force")[0] != '\0' ? REMOVE_FORCED : REMOVE_REQUESTED);
+}
+
+void members_leave(struct server *s, struct session *from, const struct message *m)
+{
+    removal_request(s, from, m, REMOVE_LEAVING);
+}
+
 void members_transfer(struct server *s, struct session *from, const struct message *m)
 {
     bool any = m->admin.name[0] == '\0';
     struct change_job *job = job_new(s, from, m, any ? NULL : check_known);
     if (job != NULL) {
-        replica_transfer(s->replica, any ? 0 : member_id_of(job->name), on_changed, job);
+        replica_transfer(s->replica, any ? member_reports_successor(s) : member_id_of(job->name),
+                         on_changed, job);
     }
 }

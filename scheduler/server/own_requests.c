@@ -5,6 +5,7 @@
 #include "scheduler/core/access/audit.h"
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/nodes/shutdown_drain.h"
+#include "scheduler/server/member_reports.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -201,9 +202,10 @@ static void on_transferred(void *data, struct status status, const char *message
 static void member_remove(struct server *s, struct session *from, const struct message *m)
 {
     if (strcmp(from->who.name.text, s->config->id.text) != 0) {
-        member_change(s, from, m, "cluster.remove", members_remove);
+        member_change(s, from, m, "cluster.remove", members_leave);
     } else if (members_majority(s) > 1) {
-        replica_transfer(s->replica, 0, on_transferred, job_new(s, from, m));
+        replica_transfer(s->replica, member_reports_successor(s), on_transferred,
+                         job_new(s, from, m));
     } else {
         session_reply(s, from, m->request, STATUS_CONFLICT, "this is the cluster's last scheduler");
     }

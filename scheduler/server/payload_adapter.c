@@ -15,8 +15,6 @@
 
 /* Since which version of the cluster files have names that need the key. */
 enum { NAMES_VERSION = 3 };
-/* So that the log beside the payloads can go on when the disk fills up. */
-#define FREE_BYTES_MIN (UINT64_C(512) << 20)
 
 /* ---- The environment ---- */
 
@@ -34,6 +32,12 @@ static bool leader(void *data)
 static bool settled(void *data)
 {
     return server_is_caught_up(data);
+}
+
+static uint64_t applied_index(void *data)
+{
+    const struct server *s = data;
+    return core_catalog(s->core)->index;
 }
 
 static size_t majority(void *data)
@@ -119,6 +123,7 @@ static void no_space(void *data, uint64_t peer, const struct message *m, const c
         core_input_refused(s->core, m->spawn.function);
     } else if (m->type == MESSAGE_PART_PUT) {
         core_input_refused(s->core, payloads_function(s->payloads, m));
+        payload_parts_refused(s->core, server_now(s), &m->part_put, why);
     } else if (session_find(s, peer) != NULL) {
         core_output_refused(s->core, server_now(s), peer, &m->result, why);
     }
@@ -231,6 +236,7 @@ struct status payload_adapter_open(struct server *s, struct errmsg *msg)
     static const struct payloads_env env = {.now_us = now_us,
                                             .leader = leader,
                                             .settled = settled,
+                                            .index = applied_index,
                                             .majority = majority,
                                             .others = others,
                                             .peer_open = peer_open,
@@ -255,7 +261,7 @@ struct status payload_adapter_open(struct server *s, struct errmsg *msg)
     (void)snprintf(folder, sizeof folder, "%s/payloads", s->config->data);
     struct payload_store_config store = {.folder = folder,
                                          .bytes_max = s->config->payload_bytes_max,
-                                         .free_bytes_min = FREE_BYTES_MIN};
+                                         .free_bytes_min = s->config->free_bytes_min};
     if (seals_keyring(s) != NULL) {
         payload_names_init(&s->payload_names, seals_keyring(s));
         store.sealing = (struct payload_sealing){.data = s,

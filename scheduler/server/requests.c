@@ -10,6 +10,7 @@
 #include "scheduler/server/archive/surveys.h"
 #include "scheduler/server/base/server_internal.h"
 #include "scheduler/server/drills.h"
+#include "scheduler/server/member_reports.h"
 #include "scheduler/server/members/seals.h"
 #include "scheduler/server/payload_adapter.h"
 
@@ -224,6 +225,7 @@ static void route(struct server *s, struct session *from, const struct message *
         [MESSAGE_DRILL_STATE] = drills_receive,
         [MESSAGE_RAFT] = on_raft,
         [MESSAGE_ACTIVITY_COPIES] = to_core,
+        [MESSAGE_MEMBER_REPORT] = member_reports_receive,
         [MESSAGE_CA_KEY] = ca_key_receive,
         [MESSAGE_BACKUP_GET] = backups_receive,
         [MESSAGE_BACKUP_DATA] = backups_receive,

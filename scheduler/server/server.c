@@ -15,9 +15,12 @@
 #include "scheduler/server/base/own_faults.h"
 #include "scheduler/server/base/server_internal.h"
 #include "scheduler/server/deploy/chunk_encryption.h"
+#include "scheduler/server/deploy/chunk_pull.h"
 #include "scheduler/server/deploy/chunk_queue.h"
-#include "scheduler/server/deploy/image_chunks.h"
+#include "scheduler/server/deploy/open_uploads.h"
 #include "scheduler/server/drills.h"
+#include "scheduler/server/member_removals.h"
+#include "scheduler/server/member_reports.h"
 #include "scheduler/server/members/logins.h"
 #include "scheduler/server/members/origins.h"
 #include "scheduler/server/members/seals.h"
@@ -77,8 +80,12 @@ static void on_maintenance(uv_timer_t *timer)
     chunk_encryption_tick(s);
     chunk_queue_tick(s);
     logins_tick(s, now);
-    chunks_pull(s);
-    chunks_collect(s);
+    member_reports_tick(s);
+    member_removals_tick(s);
+    open_uploads_tick(s, now.mono_us);
+    if (server_is_caught_up(s)) {
+        chunk_collector_tick(s, replica_status(s->replica).term, now.mono_us);
+    }
     chunks_report(s);
     if (now.mono_us - s->renewed_check_us > (uint64_t)RENEW_CHECK_MS * 1000) {
         s->renewed_check_us = now.mono_us;
@@ -119,8 +126,11 @@ static struct status open_parts(struct server *s, struct errmsg *msg)
     (void)snprintf(folder, sizeof folder, "%s/chunks", s->config->data);
     TRY(seals_open(s, msg));
     TRY(chunk_store_open(&s->chunks, folder, s->config->chunk_bytes_max, msg));
+    chunk_store_use_floor(s->chunks, s->config->free_bytes_min);
+    s->chunk_reads.loop = s->chunk_lookups.loop = s->loop;
     TRY(chunk_encryption_open(s, msg));
     TRY(chunk_queue_open(s, msg));
+    TRY(chunk_pull_open(s, msg));
     TRY(backups_open(s, msg));
     TRY(audit_files_open(s, msg));
     TRY(surveys_open(s, msg));
@@ -174,14 +184,15 @@ static void server_free(struct server *s)
 {
     stopping_close(s);
     backups_close(s);
-    members_close(s);
     core_free(s->core);
+    member_removals_close(s);
     drills_close(s);
     audit_files_close(s);
     surveys_close(s);
     seals_close(s);
-    collection_close(&s->collection);
-    chunk_pull_close(&s->pull);
+    log_reserve_close(&s->log_reserve);
+    chunk_pull_close(s);
+    open_uploads_close(s);
     fixed_chunks_close(&s->fixed_chunks);
     chunk_store_close(s->chunks);
     chunk_queue_close(s);
@@ -291,14 +302,36 @@ static void stop_chunk_queue(void *data)
     chunk_queue_stop(data, stop_conversion);
 }
 
+static void stop_collector(void *data)
+{
+    chunk_collector_stop(data, stop_chunk_queue);
+}
+
+static void stop_chunk_reads(void *data)
+{
+    struct server *s = data;
+    chunk_tasks_stop(&s->chunk_reads, stop_collector, s);
+}
+
+static void stop_chunk_lookups(void *data)
+{
+    struct server *s = data;
+    chunk_tasks_stop(&s->chunk_lookups, stop_chunk_reads, s);
+}
+
 static void stop_proofs(struct server *s)
 {
-    proof_queue_stop(&s->proofs, stop_chunk_queue, s);
+    proof_queue_stop(&s->proofs, stop_chunk_lookups, s);
+}
+
+static void stop_pull(struct server *s)
+{
+    chunk_pull_stop(s, stop_proofs);
 }
 
 static void stop_surveys(struct server *s)
 {
-    surveys_stop(s, stop_proofs);
+    surveys_stop(s, stop_pull);
 }
 
 static void stop_audit(struct server *s)

@@ -14,6 +14,7 @@
 #include "scheduler/core/cluster/shutdown.h"
 #include "scheduler/server/archive/audit_files.h"
 #include "scheduler/server/base/server_internal.h"
+#include "scheduler/server/member_reports.h"
 
 enum step { STEP_FLUSH, STEP_TRANSFER, STEP_CALLS, STEP_RECOUNT, STEP_LINGER, STEP_FAREWELL };
 
@@ -91,7 +92,7 @@ static void transfer_begin(struct server *s)
         s->stop->transfers++;
         s->stop->transfer_term = replica_status(s->replica).term;
         s->stop->busy = true;
-        replica_transfer(s->replica, 0, on_transferred, s);
+        replica_transfer(s->replica, member_reports_successor(s), on_transferred, s);
     }
 }
 

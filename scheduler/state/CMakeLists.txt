@@ -21,6 +21,7 @@ skep_library(scheduler_state
     catalog_access.c
     catalog_digest.c
     catalog_functions.c
+    catalog_restore.c
     catalog_snapshot.c
     domains.c
     exercises.c

@@ -317,8 +317,6 @@ NODISCARD struct status access_export(const struct access *a, struct arena *aren
                                       struct state *out);
 /* Into an empty one. INVALID, CORRUPT, LIMIT; a must be closed then. */
 NODISCARD struct status access_import(struct access *a, const struct state *s, struct errmsg *msg);
-/* Takes the namespaces of a backup, and nothing else: who may do what is the new cluster's. */
-void access_adopt(struct access *a, const struct state *s);
 uint64_t access_digest(uint64_t h, const struct access *a);
 
 #endif

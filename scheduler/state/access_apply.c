@@ -166,19 +166,25 @@ static struct status namespace_is_empty(const struct catalog *c, const struct ac
                                space->text, f->name);
         }
     }
-    for (const struct job_function *f = c->jobs.functions; f != NULL; f = f->hh.next) {
-        const struct access_scope at = access_scope_of(f->name);
-        /* One without jobs is there only for the leader's instances: replicas differ in that. */
-        if (f->jobs > 0 && access_scope_holds(space, &at)) {
-            return status_fail(msg, STATUS_CONFLICT,
-                               "namespace %s has invocations of %s, which expire after their ttl",
-                               space->text, f->name);
-        }
-    }
     const char *secret = secrets_of_namespace(&c->secrets, space->text);
     if (secret != NULL) {
         return status_fail(msg, STATUS_CONFLICT, "namespace %s has secrets: delete %s first",
                            space->text, secret);
+    }
+    return status_ok();
+}
+
+/* Fails with that code if the namespace has invocations. */
+static struct status invocations_gone(const struct catalog *c, const struct access_scope *space,
+                                      enum status_code code, struct errmsg *msg)
+{
+    for (const struct job_function *f = c->jobs.functions; f != NULL; f = f->hh.next) {
+        const struct access_scope at = access_scope_of(f->name);
+        /* An entry without jobs exists only for the leader's instances: replicas differ in that. */
+        if (f->jobs > 0 && access_scope_holds(space, &at)) {
+            return status_fail(msg, code, "namespace %s still has invocations of %s; try again",
+                               space->text, f->name);
+        }
     }
     return status_ok();
 }
@@ -212,7 +218,11 @@ static struct status apply_namespace_end(struct catalog *c, const struct command
     struct access_scope space;
     TRY(access_scope_parse(name, &space, msg));
     TRY(namespace_is_empty(c, &space, msg));
+    const struct bytes listed = cmd->command_namespace_end.invocations;
+    TRY(listed.size > 0 ? status_ok() : invocations_gone(c, &space, STATUS_CONFLICT, msg));
     TRY(access_private_end_check(c, access_actor(cmd), &space, msg));
+    jobs_purge_list(&c->jobs, name, listed);
+    TRY(invocations_gone(c, &space, STATUS_LIMIT, msg));
     struct access_binding *b, *next_binding;
     HASH_ITER(hh, a->bindings, b, next_binding) {
         if (access_scope_holds(&space, &b->scope)) {

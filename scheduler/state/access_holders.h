@@ -54,8 +54,5 @@ struct access_unchecked {
 void access_unchecked_each(const struct access *a, uint64_t at_ms,
                            void (*visit)(void *data, const struct access_unchecked *found),
                            void *data);
-/* Writes a warning into msg if a restore of the state would put a namespace under bindings or
- * tokens that this cluster already has for a namespace of the same name. */
-void access_restore_warning(const struct catalog *c, const struct state *s, struct errmsg *msg);
 
 #endif

@@ -104,8 +104,8 @@ void access_token_user_put(struct access *a, const char *user, const struct acce
 void access_token_end(struct catalog *c, struct access_token *k);
 /* Removes the tenant settings of a namespace's ended tokens. */
 void access_token_settings_end(struct catalog *c, const struct access_scope *space);
-/* Reserves the user names of a backup's tokens, whose settings are restored. */
-void access_token_users_adopt(struct catalog *c, const struct state *s);
+/* Reserves a token's user name for the scope's namespace, unless the name is taken. */
+void access_token_user_reserve(struct catalog *c, const char *user, const char *scope_text);
 /* Returns whether the token's creator holds all of its permissions until it expires. */
 bool access_token_backed(const struct access *a, const struct access_token *k);
 /* Call before a user loses a permission. Ties the backed tokens to their creators. The others stay

@@ -289,21 +289,6 @@ struct status access_import(struct access *a, const struct state *s, struct errm
     return sso_import(a, s, msg);
 }
 
-void access_adopt(struct access *a, const struct state *s)
-{
-    for (size_t i = 0; i < s->namespaces_count; i++) {
-        const struct state_namespace *from = &s->namespaces[i];
-        struct access_namespace *n = access_has_namespace(a, from->name)
-                                         ? access_namespace_find(a, from->name)
-                                         : access_namespace_put(a, from->name, from->time_ms);
-        if (n != NULL) {
-            n->is_private = n->is_private || from->is_private;
-            n->private_ms = n->private_ms > from->private_ms ? n->private_ms : from->private_ms;
-            n->gvisor = n->gvisor || from->gvisor;
-        }
-    }
-}
-
 /* ---- Digest ---- */
 
 static uint64_t texts(uint64_t h, const char *one, const char *two, const char *three)

@@ -146,25 +146,13 @@ void access_token_settings_end(struct catalog *c, const struct access_scope *spa
     }
 }
 
-static void adopt_user(struct catalog *c, const char *user, const char *scope_text)
+void access_token_user_reserve(struct catalog *c, const char *user, const char *scope_text)
 {
     struct access_scope scope;
-    if (access_token_find(&c->access, user) == NULL && reservation_find(&c->access, user) == NULL &&
+    if (access_tracks_holders(c) && access_token_find(&c->access, user) == NULL &&
+        reservation_find(&c->access, user) == NULL &&
         status_is_ok(access_scope_parse(scope_text, &scope, NULL))) {
         reserve(c, user, &scope);
-    }
-}
-
-void access_token_users_adopt(struct catalog *c, const struct state *s)
-{
-    if (!access_tracks_holders(c)) {
-        return;
-    }
-    for (size_t i = 0; i < s->token_users_count; i++) {
-        adopt_user(c, s->token_users[i].key, s->token_users[i].value);
-    }
-    for (size_t i = 0; i < s->api_tokens_count; i++) {
-        adopt_user(c, s->api_tokens[i].name, s->api_tokens[i].scope);
     }
 }
 

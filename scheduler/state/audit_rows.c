@@ -422,7 +422,9 @@ ROW(command_purge, tell(t, "dead.purge", id(t, m->invocation)),
 ROW(command_release, /* A map releases each large output lazily. */
     tell(t, by_user(t) && !m->lazy ? "invocation.release" : NULL, id(t, m->invocation)),
     with_function(t, c, m->invocation), t->redundant = is_released(c, m->invocation))
-ROW(command_key_put, tell(t, m->rewrap ? "key.rewrap" : "key.rotate", number(t, m->key)))
+ROW(command_key_put,
+    tell(t, m->rewrap ? "key.rewrap" : m->reencrypts ? "key.reencrypt" : "key.rotate",
+         number(t, m->key)))
 ROW(command_restore, /* by its last piece */
     tell(t, m->total > 0 && m->offset + m->data.size == m->total ? "backup.restore" : NULL,
          id(t, m->restore)),
@@ -431,6 +433,7 @@ ROW(command_backup_schedule,
     tell(t, m->spec_count > 0 ? "backup.schedule" : "backup.unschedule",
          m->spec_count > 0 ? m->spec->to : ""),
     with(t, "endpoint", m->spec_count > 0 ? m->spec->endpoint : ""),
+    with(t, "instance_role", m->spec_count > 0 && m->spec->instance_role ? "yes" : ""),
     with_number(t, "every_ms", m->spec_count > 0 ? m->spec->every_ms : 0),
     with_number(t, "keep", m->spec_count > 0 ? m->spec->keep : 0))
 ROW(command_image_put, tell(t, "image.put", m->spec->name),

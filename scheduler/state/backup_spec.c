@@ -121,7 +121,8 @@ bool backup_spec_equal(const struct backup_spec *a, const struct backup_spec *b)
         }
     }
     return a->every_ms == b->every_ms && a->keep == b->keep &&
-           a->without_payloads == b->without_payloads && a->origin == b->origin;
+           a->without_payloads == b->without_payloads && a->origin == b->origin &&
+           a->instance_role == b->instance_role;
 }
 
 void backup_spec_export(const struct catalog *c, struct state *out)
@@ -139,17 +140,6 @@ struct status backup_spec_import(struct catalog *c, const struct state *s, struc
     return status_ok();
 }
 
-void backup_spec_adopt(struct catalog *c, const struct state *s)
-{
-    if (c->backup == NULL && s->backup_count > 0) {
-        struct backup_spec k = *s->backup;
-        k.origin = BACKUP_BY_RESTORE;
-        k.credentials = "";
-        k.since_ms = c->time_ms;
-        spec_put(c, &k);
-    }
-}
-
 uint64_t backup_spec_digest(const struct catalog *c, uint64_t h)
 {
     const struct backup_spec *k = c->backup;
@@ -160,6 +150,7 @@ uint64_t backup_spec_digest(const struct catalog *c, uint64_t h)
         const char *text = i == TEXT_CREDENTIALS ? "" : text_get(k, i);
         h = state_hash(h, text, strlen(text) + 1);
     }
+    h = k->instance_role ? state_hash(h, "role", sizeof "role") : h;
     const uint64_t numbers[] = {k->every_ms, k->keep, k->without_payloads, k->origin, k->since_ms};
     return state_hash(h, numbers, sizeof numbers);
 }

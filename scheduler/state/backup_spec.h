@@ -44,9 +44,6 @@ bool backup_spec_equal(const struct backup_spec *a, const struct backup_spec *b)
 void backup_spec_export(const struct catalog *c, struct state *out);
 NODISCARD struct status backup_spec_import(struct catalog *c, const struct state *s,
                                            struct errmsg *msg);
-/* Takes the schedule of a backup that backup_spec_import accepts as BACKUP_BY_RESTORE, unless the
- * cluster has a schedule. A restored copy must not delete backups of a cluster that still runs. */
-void backup_spec_adopt(struct catalog *c, const struct state *s);
 /* Continues catalog_digest. */
 uint64_t backup_spec_digest(const struct catalog *c, uint64_t h);
 

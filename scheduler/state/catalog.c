@@ -225,6 +225,8 @@ static struct status setting_store(struct catalog *c, unsigned max, const char *
     }
     if (strcmp(key, RETENTION_SETTING) == 0) {
         c->jobs.retention_ms = setting_duration_ms(value);
+    } else if (strcmp(key, FUNCTIONS_DOMAIN_SETTING) == 0) {
+        c->routes_index = c->index;
     }
     return status_ok();
 }

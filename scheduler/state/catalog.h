@@ -104,6 +104,7 @@ struct catalog_token {
     /* With a name, the token is for that machine of the pool; without, for uses_max new ones. */
     char pool[NAME_BYTES_MAX + 1];
     uint32_t uses, uses_max;
+    char used_family[SERIAL_FAMILY_DIGITS + 1]; /* of used_by's certificate; may be empty */
     UT_hash_handle hh;
 };
 
@@ -205,10 +206,6 @@ NODISCARD struct status catalog_import(struct catalog *c, const struct state *s,
 /* Sets a setting; an empty value removes it. INVALID, LIMIT; nothing is changed then. */
 struct status catalog_setting_put(struct catalog *c, const char *key, const char *value,
                                   struct errmsg *msg);
-/* Adds functions, settings (in place of those of the same key) and schedules' times to a catalog
- * without functions. The state must be one that catalog_import accepts. Settings beyond
- * their limit are left out. */
-void catalog_adopt(struct catalog *c, const struct state *s);
 
 /* FNV-1a over everything, to compare replicas after every command
  * (www.isthe.com/chongo/tech/comp/fnv). */

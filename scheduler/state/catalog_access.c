@@ -1,6 +1,7 @@
 /* Whose certificates the cluster takes: join tokens, revocations, and names that change hands. */
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/catalog_internal.h"
+#include "scheduler/state/catalog_restore.h"
 #include "scheduler/state/namespace_limits.h"
 #include "scheduler/state/node_labels.h"
 #include "scheduler/state/pool_joins.h"
@@ -31,6 +32,11 @@ struct catalog_revoked *catalog_revoked_find(const struct catalog *c, const char
     who_format(role, name, who);
     HASH_FIND_STR(c->revoked, who, r);
     return r;
+}
+
+bool catalog_revocation_is_automatic(const char *reason)
+{
+    return strcmp(reason, given_anew) == 0;
 }
 
 const char *catalog_family_of(const struct catalog *c, const char *user)
@@ -178,7 +184,7 @@ void catalog_scheduler_left(struct catalog *c, const char *name)
         }
     }
     struct catalog_revoked *r = catalog_revoked_find(c, role_name(ROLE_SCHEDULER), name);
-    if (r != NULL && r->kept[0] != '\0' && strcmp(r->reason, given_anew) == 0) {
+    if (r != NULL && r->kept[0] != '\0' && catalog_revocation_is_automatic(r->reason)) {
         HASH_DEL(c->revoked, r);
         mem_free(r);
         revoked_list_entry_removed(c);
@@ -335,5 +341,8 @@ struct status catalog_apply_token_use(struct catalog *c, const struct command *c
     }
     access_welcome(c, t, use->name);
     memcpy(t->used_by, used_by, sizeof used_by);
+    if (catalog_cluster_version(c) >= RESTORE_KINDS_VERSION && !numbered && use->family != NULL) {
+        (void)snprintf(t->used_family, sizeof t->used_family, "%s", use->family);
+    }
     return status_ok();
 }

@@ -135,6 +135,7 @@ uint64_t catalog_digest(const struct catalog *c)
         h = hash_text(hash_text(hash_text(h, t->id), t->role), t->name);
         h = hash_text(hash_text(hash_text(h, t->used_by), t->by), t->grant);
         h = hash_text(hash_text(h, t->family), t->ended);
+        h = t->used_family[0] == '\0' ? h : hash_text(h, t->used_family);
         h = hash_count(hash_count(hash_text(h, t->pool), t->uses), t->uses_max);
         h = state_hash(h, &t->expires_ms, sizeof t->expires_ms);
     }
@@ -170,6 +171,7 @@ uint64_t catalog_digest(const struct catalog *c)
         const struct data_key *k = &c->keys.items[i];
         h = hash_text(state_hash(h, k->wrapped, k->wrapped_size), k->wrapped_by);
         h = state_hash(state_hash(h, &k->time_ms, sizeof k->time_ms), &k->index, sizeof k->index);
+        h = k->reencrypts ? hash_text(h, "reencrypts") : h;
     }
     return hash_settings(hash_settings(h, c->settings), c->schedulers);
 }

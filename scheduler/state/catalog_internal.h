@@ -37,6 +37,8 @@ struct status catalog_apply_function_rollback(struct catalog *c, const struct co
                                               struct errmsg *msg);
 
 /* catalog_access.c */
+/* Whether a join made the revocation with that reason, and no user asked for it. */
+bool catalog_revocation_is_automatic(const char *reason);
 /* Revokes the certificates of that name, and deletes the node if there is one. LIMIT. */
 struct status catalog_node_forget(struct catalog *c, const char *name, struct errmsg *msg);
 struct status catalog_apply_node_remove(struct catalog *c, const struct command *cmd,

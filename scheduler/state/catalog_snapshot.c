@@ -105,6 +105,7 @@ struct status catalog_export(const struct catalog *c, struct arena *a, struct st
                                                 .name = t->name,
                                                 .expires_ms = t->expires_ms,
                                                 .used_by = t->used_by,
+                                                .used_family = t->used_family,
                                                 .by = t->by,
                                                 .grant = t->grant,
                                                 .family = t->family,
@@ -220,6 +221,8 @@ static struct status import_token(struct catalog *c, const struct state_token *f
     TRY(catalog_take_text("token's family", from->family, t.family, sizeof t.family, msg));
     TRY(catalog_take_text("token's end", from->ended, t.ended, sizeof t.ended, msg));
     TRY(catalog_take_text("token's pool", from->pool, t.pool, sizeof t.pool, msg));
+    TRY(catalog_take_text("joiner's family", from->used_family == NULL ? "" : from->used_family,
+                          t.used_family, sizeof t.used_family, msg));
     struct catalog_token *kept = mem_must(mem_dup(&t, sizeof t));
     HASH_ADD_STR(c->tokens, id, kept);
     return status_ok();
@@ -310,60 +313,4 @@ struct status catalog_import(struct catalog *c, const struct state *s, struct er
     c->revoked_index = s->index;
     catalog_version_put(c, s->cluster_version);
     return status_ok();
-}
-
-/* Without the labels of a backup, agents could claim their keys again. A node that this cluster has
- * not seen yet is recorded now, and counts as lost until it returns. */
-static void adopt_labels(struct catalog *c, const struct state_node *from)
-{
-    struct catalog_node *n = catalog_node_find(c, from->name);
-    struct status put = status_ok();
-    if (n != NULL) {
-        put = node_labels_put(c, n, from->labels, from->labels_count, NULL);
-    } else if (from->labels_count > 0) {
-        struct state_node fresh = *from;
-        fresh.index = c->index;
-        fresh.mode = NODE_MODE_NORMAL;
-        fresh.until_ms = 0;
-        fresh.reason = "";
-        put = import_node(c, &fresh, NULL);
-    }
-    CHECK(status_is_ok(put) || put.code == STATUS_LIMIT);
-}
-
-void catalog_adopt(struct catalog *c, const struct state *s)
-{
-    CHECK(HASH_COUNT(c->functions) == 0);
-    for (size_t i = 0; i < s->nodes_count; i++) { /* before the pools, which look for their nodes */
-        adopt_labels(c, &s->nodes[i]);
-    }
-    access_adopt(&c->access, s);
-    access_token_users_adopt(c, s);
-    struct status images = images_import(&c->images, s, NULL);
-    CHECK(status_is_ok(images) || images.code == STATUS_LIMIT);
-    secrets_adopt(&c->secrets, s, c->index);
-    backup_spec_adopt(c, s);
-    for (size_t i = 0; i < s->functions_count; i++) {
-        CHECK(status_is_ok(import_function(c, &s->functions[i], NULL)));
-    }
-    revision_history_begin(c);
-    for (size_t i = 0; i < s->settings_count; i++) {
-        struct status put = catalog_setting_put(c, s->settings[i].key, s->settings[i].value, NULL);
-        CHECK(status_is_ok(put) || put.code == STATUS_LIMIT);
-    }
-    for (size_t i = 0; i < s->schedules_count; i++) {
-        const struct state_schedule *k = &s->schedules[i];
-        jobs_fired(&c->jobs, k->function, k->name, k->fired_ms);
-    }
-    c->jobs.late += s->jobs_late;
-    if (s->input_secret.size > 0) { /* The invocations that come with it were tagged under it. */
-        c->jobs.has_secret = false;
-        CHECK(status_is_ok(jobs_secret_take(&c->jobs, s->input_secret)));
-    }
-    c->time_ms = s->time_ms > c->time_ms ? s->time_ms : c->time_ms;
-    c->chunks_index = c->index;
-    domains_adopt(c, s);
-    pools_adopt(c, s);
-    exercises_adopt(c, s);
-    vulns_adopt(c, s);
 }

@@ -256,15 +256,11 @@ struct status domains_import(struct catalog *c, const struct state *s, struct er
     return status_ok();
 }
 
-void domains_adopt(struct catalog *c, const struct state *s)
+void domains_put_if_free(struct catalog *c, const struct state_domain *r)
 {
-    for (size_t i = 0; i < s->domains_count; i++) {
-        const struct state_domain *r = &s->domains[i];
-        if (find(c, r->host) == NULL && status_is_ok(place_check(c, r, NULL))) {
-            put(c, r);
-        }
+    if (find(c, r->host) == NULL && status_is_ok(place_check(c, r, NULL))) {
+        put(c, r);
     }
-    changed(c);
 }
 
 uint64_t domains_digest(const struct catalog *c, uint64_t h)

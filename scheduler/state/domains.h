@@ -47,12 +47,12 @@ struct status domains_apply_delete(struct catalog *c, const struct command *cmd,
 /* Removes the domains of a namespace that was deleted. */
 void domains_namespace_end(struct catalog *c, const char *space);
 
-/* As catalog_export, catalog_import and catalog_adopt. A domain of a backup is skipped if it
- * overlaps a domain of the cluster. */
+/* As catalog_export and catalog_import. */
 NODISCARD struct status domains_export(const struct catalog *c, struct arena *a, struct state *out);
 NODISCARD struct status domains_import(struct catalog *c, const struct state *s,
                                        struct errmsg *msg);
-void domains_adopt(struct catalog *c, const struct state *s);
+/* Adds a valid record, unless it overlaps a domain of the cluster or exceeds the limit. */
+void domains_put_if_free(struct catalog *c, const struct state_domain *r);
 /* Goes on with catalog_digest, without the keys. */
 uint64_t domains_digest(const struct catalog *c, uint64_t h);
 

@@ -587,22 +587,11 @@ struct status exercises_import(struct catalog *c, const struct state *s, struct 
     return status_ok();
 }
 
-/* The targets are daemons of the backup's cluster, so no fault of theirs is ended here. */
-void exercises_adopt(struct catalog *c, const struct state *s)
+void exercises_put_if_free(struct catalog *c, const struct state_exercise *r)
 {
-    for (size_t i = 0; i < s->exercises_count; i++) {
-        struct state_exercise r = s->exercises[i];
-        struct catalog_exercise *displaced;
-        if (find_named(c, r.name, r.function) != NULL || find_run(c, r.run) != NULL ||
-            !status_is_ok(record_displaced(c, &r, NULL, &displaced, NULL)) || displaced != NULL) {
-            continue;
-        }
-        if (r.verdict == EXERCISE_RUNNING) {
-            r.verdict = EXERCISE_ABANDONED;
-            r.ended_ms = s->time_ms;
-            r.why = "it was running when the restored backup was made";
-        }
-        r.faults_until_ms = 0;
-        (void)record_add(c, &r);
+    struct catalog_exercise *displaced;
+    if (find_named(c, r->name, r->function) == NULL && find_run(c, r->run) == NULL &&
+        status_is_ok(record_displaced(c, r, NULL, &displaced, NULL)) && displaced == NULL) {
+        (void)record_add(c, r);
     }
 }

@@ -100,7 +100,7 @@ NODISCARD struct status exercises_export(const struct catalog *c, struct arena *
                                          struct state *out);
 NODISCARD struct status exercises_import(struct catalog *c, const struct state *s,
                                          struct errmsg *msg);
-/* Adds the records of a backup that this cluster lacks. A run that was open is abandoned. */
-void exercises_adopt(struct catalog *c, const struct state *s);
+/* Adds a valid record, unless the cluster has that exercise or run, or is at a limit. */
+void exercises_put_if_free(struct catalog *c, const struct state_exercise *r);
 
 #endif

@@ -264,7 +264,7 @@ static bool record_is_valid(const struct state_finding *r)
            r->rating <= VULN_CRITICAL;
 }
 
-static struct status table_import(struct vulns *v, const struct state_vulns *from, bool from_backup,
+static struct status table_import(struct vulns *v, const struct state_vulns *from,
                                   struct errmsg *msg)
 {
     for (size_t i = 0; i < from->findings_count; i++) {
@@ -277,27 +277,12 @@ static struct status table_import(struct vulns *v, const struct state_vulns *fro
     v->forgotten = from->forgotten;
     (void)snprintf(v->scanner.text, sizeof v->scanner.text, "%s", from->scanner);
     (void)snprintf(v->scanned_by, sizeof v->scanned_by, "%s", from->scanned_by);
-    return inventories_import(&v->inventories, from, from_backup, msg);
+    return inventories_import(&v->inventories, from, msg);
 }
 
 struct status vulns_import(struct catalog *c, const struct state *s, struct errmsg *msg)
 {
-    return s->vulns_count == 0 ? status_ok() : table_import(vulns_of(c), s->vulns, false, msg);
-}
-
-/* The backup's findings replace those of the new cluster, whose nodes then need another scan. */
-void vulns_adopt(struct catalog *c, const struct state *s)
-{
-    if (s->vulns_count == 0) {
-        return;
-    }
-    struct vulns *v = vulns_of(c);
-    findings_clear(v);
-    for (struct catalog_inventory *i = v->inventories.inventories; i != NULL; i = i->hh.next) {
-        i->scanned_ms = 0;
-    }
-    (void)table_import(v, s->vulns, true, NULL); /* catalog_import has accepted the state. */
-    inventories_sweep(c);
+    return s->vulns_count == 0 ? status_ok() : table_import(vulns_of(c), s->vulns, msg);
 }
 
 static uint64_t list_digest(const struct catalog_finding *f, uint64_t h)

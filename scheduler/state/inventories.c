@@ -525,7 +525,7 @@ struct status inventories_export(const struct inventory_table *t, struct arena *
 }
 
 struct status inventories_import(struct inventory_table *t, const struct state_vulns *s,
-                                 bool from_backup, struct errmsg *msg)
+                                 struct errmsg *msg)
 {
     struct catalog_inventory *i, *next;
     for (size_t k = 0; k < s->inventories_count; k++) {
@@ -543,9 +543,7 @@ struct status inventories_import(struct inventory_table *t, const struct state_v
             return status_fail(msg, STATUS_CORRUPT, "the inventory of %.80s is missing", u->name);
         }
         const struct subject_key key = key_of(u->kind, u->space, u->name);
-        if (!from_backup || u->kind != SUBJECT_NODE) {
-            use_put(t, &key, &u->version, i, u->time_ms);
-        }
+        use_put(t, &key, &u->version, i, u->time_ms);
     }
     HASH_ITER(hh, t->inventories, i, next) {
         text_release(t, i);

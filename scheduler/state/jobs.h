@@ -253,6 +253,12 @@ struct status jobs_cancel(struct job_table *t, uint64_t time_ms,
 struct status jobs_redrive(struct job_table *t, uint64_t time_ms, const struct command_redrive *r,
                            const struct function_spec *spec, struct errmsg *msg);
 struct status jobs_purge(struct job_table *t, const struct command_purge *p, struct errmsg *msg);
+/* Lists up to JOB_EXPIRE_MAX finished jobs of the namespace as concatenated IDs, which borrow from
+ * `words`. Replicas may choose different jobs, so the leader's list goes into the command. */
+struct bytes jobs_finished_list(const struct job_table *t, const char *space,
+                                uint64_t words[2 * JOB_EXPIRE_MAX]);
+/* Deletes the jobs of such a list. Skips those that are unfinished or in another namespace. */
+void jobs_purge_list(struct job_table *t, const char *space, struct bytes ids);
 /* The invocation and its key stay until their time is over, so a repeated spawn does not run it
  * again. A repeated release is OK. CONFLICT: the invocation is not DONE. */
 struct status jobs_release_output(struct job_table *t, const struct command_release *r,

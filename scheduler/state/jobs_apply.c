@@ -548,6 +548,49 @@ struct status jobs_purge(struct job_table *t, const struct command_purge *p, str
     return status_ok();
 }
 
+static size_t listed_count(struct bytes ids)
+{
+    const size_t count = ids.size / sizeof(struct id128);
+    return count < JOB_EXPIRE_MAX ? count : JOB_EXPIRE_MAX;
+}
+
+static struct job *listed_find(const struct job_table *t, struct bytes ids, size_t at)
+{
+    uint64_t words[2];
+    memcpy(words, ids.data + at * sizeof words, sizeof words);
+    return jobs_find(t, (struct id128){be64toh(words[0]), be64toh(words[1])});
+}
+
+struct bytes jobs_finished_list(const struct job_table *t, const char *space,
+                                uint64_t words[2 * JOB_EXPIRE_MAX])
+{
+    size_t count = 0;
+    for (const struct job_function *f = t->functions; f != NULL; f = f->hh.next) {
+        if (strcmp(f->space->name.text, space) != 0) {
+            continue;
+        }
+        for (size_t list = JOB_LIST_QUEUED + 1; list < JOB_LISTS; list++) {
+            for (const struct job *j = f->lists[list]; j != NULL && count < JOB_EXPIRE_MAX;
+                 j = j->list_next, count++) {
+                words[2 * count] = htobe64(j->id.high);
+                words[2 * count + 1] = htobe64(j->id.low);
+            }
+        }
+    }
+    return bytes_of(words, count * sizeof(struct id128));
+}
+
+void jobs_purge_list(struct job_table *t, const char *space, struct bytes ids)
+{
+    for (size_t i = 0; i < listed_count(ids); i++) {
+        struct job *j = listed_find(t, ids, i);
+        if (j != NULL && j->state != INVOCATION_QUEUED &&
+            strcmp(j->function->space->name.text, space) == 0) {
+            job_free(t, j);
+        }
+    }
+}
+
 struct status jobs_release_output(struct job_table *t, const struct command_release *r,
                                   struct errmsg *msg)
 {
@@ -602,10 +645,8 @@ static void cut(struct job_table *t, struct job *j, uint64_t time_ms)
 
 static void cut_all(struct job_table *t, uint64_t time_ms, struct bytes ids)
 {
-    uint64_t words[2];
-    for (size_t i = 0; i < JOB_EXPIRE_MAX && (i + 1) * sizeof words <= ids.size; i++) {
-        memcpy(words, ids.data + i * sizeof words, sizeof words);
-        struct job *j = jobs_find(t, (struct id128){be64toh(words[0]), be64toh(words[1])});
+    for (size_t i = 0; i < listed_count(ids); i++) {
+        struct job *j = listed_find(t, ids, i);
         if (j != NULL && jobs_outlives(t, j, time_ms)) {
             cut(t, j, time_ms);
         }

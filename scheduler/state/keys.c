@@ -70,7 +70,8 @@ static void append(struct key_table *t, uint64_t index, uint64_t time_ms,
 {
     t->items = mem_must(mem_realloc(t->items, (t->count + 1) * sizeof *t->items));
     struct data_key *k = &t->items[t->count++];
-    *k = (struct data_key){.id = put->key, .index = index, .time_ms = time_ms};
+    *k = (struct data_key){
+        .id = put->key, .index = index, .time_ms = time_ms, .reencrypts = put->reencrypts};
     wrapped_set(k, put);
 }
 
@@ -117,7 +118,8 @@ struct state_key keys_row(const struct data_key *k)
                               .wrapped = {k->wrapped, k->wrapped_size},
                               .wrapped_by = k->wrapped_by,
                               .time_ms = k->time_ms,
-                              .index = k->index};
+                              .index = k->index,
+                              .reencrypts = k->reencrypts};
 }
 
 struct status keys_export(const struct key_table *t, struct arena *a, struct state *s)
@@ -137,8 +139,10 @@ struct status keys_import(struct key_table *t, const struct state *s, struct err
 {
     for (size_t i = 0; i < s->keys_count; i++) {
         const struct state_key *k = &s->keys[i];
-        const struct command_key_put put = {
-            .key = k->key, .wrapped = k->wrapped, .wrapped_by = k->wrapped_by};
+        const struct command_key_put put = {.key = k->key,
+                                            .wrapped = k->wrapped,
+                                            .wrapped_by = k->wrapped_by,
+                                            .reencrypts = k->reencrypts};
         /* The first is always there; behind it some may be gone. */
         bool follows = t->count == 1 ? k->key > 1 : k->key == keys_next(t);
         if (!status_is_ok(put_check(&put, msg)) || !follows || k->key == 0 ||

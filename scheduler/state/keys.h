@@ -28,6 +28,7 @@ struct data_key {
     uint32_t id;
     uint64_t index; /* of the command that made it */
     uint64_t time_ms;
+    bool reencrypts;                               /* chunks under older keys are rewritten */
     char wrapped_by[KEY_WRAPPED_BY_BYTES_MAX + 1]; /* the cluster key's fingerprint */
     uint32_t wrapped_size;
     uint8_t wrapped[KEY_WRAPPED_BYTES_MAX];

@@ -33,8 +33,5 @@ struct state_pool pool_record(struct catalog_pool *p);
 struct state_machine machine_record(const struct catalog_machine *m);
 NODISCARD struct status pools_export(const struct catalog *c, struct arena *a, struct state *out);
 NODISCARD struct status pools_import(struct catalog *c, const struct state *s, struct errmsg *msg);
-/* Adds the pools of a backup whose names are free. Managed pools are paused: the cluster that made
- * the backup may still use their machines. */
-void pools_adopt(struct catalog *c, const struct state *s);
 
 #endif

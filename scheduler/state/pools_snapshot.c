@@ -50,7 +50,7 @@ struct state_machine machine_record(const struct catalog_machine *m)
                                   .why = m->why};
 }
 
-static struct catalog_pool *pool_load(struct catalog *c, const struct state_pool *from)
+static void pool_load(struct catalog *c, const struct state_pool *from)
 {
     struct catalog_pool *p = pool_add(c, from->spec);
     pool_learn(p, from->learned_count > 0 ? from->learned : NULL);
@@ -61,7 +61,6 @@ static struct catalog_pool *pool_load(struct catalog *c, const struct state_pool
     p->boot_ms = from->boot_ms;
     p->failures = from->failures;
     p->failed_ms = from->failed_ms;
-    return p;
 }
 
 static struct status machine_import(struct catalog *c, const struct state_machine *from,
@@ -94,37 +93,10 @@ struct status pools_import(struct catalog *c, const struct state *s, struct errm
         if (catalog_pool_find(c, from->spec->name) != NULL) {
             return status_fail(msg, STATUS_CORRUPT, "pool %s is there twice", from->spec->name);
         }
-        (void)pool_load(c, from);
+        pool_load(c, from);
     }
     for (size_t i = 0; i < s->machines_count; i++) {
         TRY(machine_import(c, &s->machines[i], msg));
     }
     return status_ok();
-}
-
-/* A backup brings no nodes, so a machine is JOINED only once its node registers here. */
-static void machines_adopt(struct catalog *c, struct catalog_pool *p, const struct state *s)
-{
-    for (size_t i = 0; i < s->machines_count; i++) {
-        const struct state_machine *from = &s->machines[i];
-        if (strcmp(from->pool, p->name) == 0 && from->joined_ms != 0 &&
-            from->state != MACHINE_REMOVING && catalog_machine_find(c, from->name) == NULL) {
-            struct catalog_machine *m =
-                machine_add(c, p, from->name, p->spec.managed ? MACHINE_STRAY : MACHINE_BOOTING);
-            m->generation = from->generation;
-            CHECK(status_is_ok(catalog_take_text("id", from->id, m->id, sizeof m->id, NULL)));
-        }
-    }
-}
-
-void pools_adopt(struct catalog *c, const struct state *s)
-{
-    for (size_t i = 0; i < s->pools_count; i++) {
-        if (catalog_pool_find(c, s->pools[i].spec->name) == NULL) {
-            struct catalog_pool *p = pool_load(c, &s->pools[i]);
-            p->index = c->index;
-            p->paused = p->paused || p->spec.managed;
-            machines_adopt(c, p, s);
-        }
-    }
 }

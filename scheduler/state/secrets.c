@@ -433,17 +433,6 @@ struct status secrets_import(struct secret_table *t, const struct state *s, stru
     return status_ok();
 }
 
-void secrets_adopt(struct secret_table *t, const struct state *s, uint64_t index)
-{
-    CHECK(t->secrets == NULL);
-    CHECK(status_is_ok(secrets_import(t, s, NULL)));
-    for (struct secret *k = t->secrets; k != NULL; k = k->hh.next) {
-        for (size_t i = 0; i < k->count; i++) {
-            k->versions[i].index = index; /* The backup's are of another log. */
-        }
-    }
-}
-
 uint64_t secrets_digest(const struct secret_table *t, uint64_t h)
 {
     for (const struct secret *s = t->secrets; s != NULL; s = s->hh.next) {

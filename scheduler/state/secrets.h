@@ -82,9 +82,6 @@ NODISCARD struct status secrets_export(const struct secret_table *t, struct aren
                                        struct state *out);
 NODISCARD struct status secrets_import(struct secret_table *t, const struct state *s,
                                        struct errmsg *msg);
-/* Takes the secrets of a backup that secrets_import accepts, as of that index, into an empty
- * table. */
-void secrets_adopt(struct secret_table *t, const struct state *s, uint64_t index);
 /* Goes on with catalog_digest. Values stay out of it, so that it helps nobody to guess one. */
 uint64_t secrets_digest(const struct secret_table *t, uint64_t h);
 

@@ -3,6 +3,7 @@
 #include "common/check.h"
 #include "common/dates.h"
 #include "common/function/manifest_limits.h"
+#include "common/function/web_address.h"
 #include "common/ids.h"
 #include "common/retention.h"
 #include "common/units.h"
@@ -190,6 +191,7 @@ static const struct {
     {BACKUP_SINCE_SETTING, date_check, UNIT_COUNT},
     {"cluster.finalize_after", duration_check, UNIT_DURATION},
     {EXERCISES_SETTING, yes_or_no_check, UNIT_COUNT},
+    {FUNCTIONS_DOMAIN_SETTING, web_parent_check, UNIT_COUNT},
     {"isolation.interval", duration_check, UNIT_DURATION},
     {"isolation.metadata", yes_or_no_check, UNIT_COUNT},
     {ISOLATION_SETTING, isolation_value_check, UNIT_COUNT},
@@ -254,7 +256,13 @@ static size_t subject_length(const char *key)
     return (size_t)(strrchr(key, '.') - key) + 1;
 }
 
-/* Keys of one subject are listed as tenant.NAME.queued|rate. */
+static bool shares_first_word(const char *row, const char *key)
+{
+    return strncmp(row, key, strcspn(row, ".") + 1) == 0;
+}
+
+/* The keys that begin with the same word are listed as tenant.NAME.queued|rate. Other subjects
+ * with several keys are shortened to audit.*, because all keys do not fit into a message. */
 static struct status unknown(const char *key, struct errmsg *msg)
 {
     char all[ERRMSG_BYTES_MAX] = "", quoted[QUOTE_STRING_BYTES];
@@ -262,22 +270,19 @@ static struct status unknown(const char *key, struct errmsg *msg)
         const char *row = settings[i].key;
         const size_t head = subject_length(row);
         const bool joins = i > 0 && strncmp(row, settings[i - 1].key, head) == 0;
-        used += (size_t)snprintf(all + used, sizeof all - used, "%s%s",
-                                 joins    ? "|"
-                                 : i == 0 ? ""
-                                          : ", ",
-                                 joins ? row + head : row);
+        const bool last = i + 1 == SETTINGS || strncmp(row, settings[i + 1].key, head) != 0;
+        const bool near = shares_first_word(row, key);
+        if (!joins) {
+            used += (size_t)snprintf(all + used, sizeof all - used, "%s%.*s%s", i == 0 ? "" : ", ",
+                                     (int)head, row, near || last ? row + head : "*");
+        } else if (near) {
+            used += (size_t)snprintf(all + used, sizeof all - used, "|%s", row + head);
+        }
         CHECK(used < sizeof all);
     }
-    /* A long key is shortened, so that the list fits into the message. */
-    const size_t others = sizeof "no setting is named \"...\"; there are " + strlen(all);
-    size_t size = strnlen(key, QUOTE_STRING_BYTES);
-    text_quote(key, size, quoted);
-    while (size > 0 && others + strlen(quoted) > ERRMSG_BYTES_MAX) {
-        text_quote(key, --size, quoted);
-    }
-    return status_fail(msg, STATUS_INVALID, "no setting is named \"%s%s\"; there are %s", quoted,
-                       key[size] == '\0' ? "" : "...", all);
+    text_quote(key, strlen(key), quoted);
+    return status_fail(msg, STATUS_INVALID, "no setting is named \"%s\"; there are %s", quoted,
+                       all);
 }
 
 struct status setting_check(const char *key, const char *value, struct errmsg *msg)
@@ -355,7 +360,7 @@ const char *setting_written(const char *key, const char *value, char out[UNIT_ST
     for (size_t i = 0; i < SETTINGS; i++) {
         uint64_t amount;
         if (matches(settings[i].key, key) && settings[i].check != reason_check &&
-            !is_plain(settings[i].unit, value) &&
+            settings[i].check != web_parent_check && !is_plain(settings[i].unit, value) &&
             status_is_ok(unit_parse(settings[i].unit, value, strlen(value), &amount, NULL))) {
             unit_format(settings[i].unit, amount, out);
             return out;

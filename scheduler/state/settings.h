@@ -47,6 +47,11 @@ bool setting_subject(const char *key, const char *prefix, struct name *out);
 /* When the last scheduled backup was made and by which scheduler: "2027-01-31T08:30:00Z s1". The
  * leader sets it. */
 #define BACKUP_STORED_SETTING "backup.stored"
+/* The parent of the default hosts, for each skep-web whose web.yaml has none. */
+#define FUNCTIONS_DOMAIN_SETTING "functions.domain"
+/* The domain in a web.yaml and its skep-web: "fn.example.com w1". The leader sets it, and a restore
+ * makes it the setting above. */
+#define GATEWAY_DOMAIN_SETTING "functions.gateway_domain"
 /* How many voting schedulers the alert no_redundancy expects. */
 #define SCHEDULERS_EXPECTED_SETTING "schedulers.expected"
 /* How long a scheduler that is told to stop waits for running calls. The unit's TimeoutStopSec is

@@ -115,10 +115,9 @@ void finding_remove(struct vulns *v, struct finding_space *s, struct catalog_fin
 void vulns_close(struct catalog *c);
 /* What the table adds to the state's size. */
 uint64_t vulns_bytes(const struct catalog *c);
-/* As catalog_export, catalog_import, catalog_adopt and catalog_digest. */
+/* As catalog_export, catalog_import and catalog_digest. */
 NODISCARD struct status vulns_export(const struct catalog *c, struct arena *a, struct state *out);
 NODISCARD struct status vulns_import(struct catalog *c, const struct state *s, struct errmsg *msg);
-void vulns_adopt(struct catalog *c, const struct state *s);
 uint64_t vulns_digest(const struct catalog *c, uint64_t h);
 
 #endif

@@ -8,6 +8,9 @@
 #include <arpa/inet.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/statvfs.h>
+
+enum { DISK_LOW_BYTES = 16 << 20, DISK_LOW_FRACTION = 16 };
 
 /* ---- Hosts ---- */
 
@@ -21,9 +24,15 @@ static bool is_api_name(const struct endpoints *e, const char *host)
     return named;
 }
 
+/* web.yaml overrides the cluster's setting. */
+static const char *functions_domain(const struct endpoints *e)
+{
+    return e->gateway.domain[0] != '\0' ? e->gateway.domain : e->follower.functions_domain;
+}
+
 static bool is_default_host(const struct endpoints *e, const char *host)
 {
-    return web_host_is_within(host, e->gateway.domain) && strcmp(host, e->gateway.domain) != 0;
+    return web_host_is_within(host, functions_domain(e)) && strcmp(host, functions_domain(e)) != 0;
 }
 
 /* A page of another site can have its name resolved to loopback, but cannot change its Host. */
@@ -39,7 +48,7 @@ static bool label_take(const struct endpoints *e, const char *host,
 {
     const size_t size = strcspn(host, ".");
     if (!is_default_host(e, host) || size > WEB_LABEL_BYTES_MAX ||
-        strcmp(host + size + 1, e->gateway.domain) != 0) {
+        strcmp(host + size + 1, functions_domain(e)) != 0) {
         return false;
     }
     memcpy(label, host, size);
@@ -336,6 +345,19 @@ static void api_hosts_fill(struct endpoints *e)
     e->gateway.hosts_count = count + 1;
 }
 
+/* skep-web needs space only to renew its certificate. Returns whether the report has changed. */
+static bool disk_note(struct endpoints *e)
+{
+    const char *path = e->config->identity.cert;
+    struct statvfs st;
+    const bool was_low = e->gateway.disk_low == path;
+    const bool low = statvfs(path, &st) == 0 && (st.f_flag & ST_RDONLY) == 0 &&
+                     st.f_bavail < st.f_blocks / DISK_LOW_FRACTION &&
+                     st.f_bavail * st.f_frsize < DISK_LOW_BYTES;
+    e->gateway.disk_low = low ? path : "";
+    return low != was_low;
+}
+
 void endpoints_certificate_changed(struct endpoints *e)
 {
     api_hosts_fill(e);
@@ -357,11 +379,13 @@ struct status endpoints_start(struct endpoints *e, uint16_t port, struct errmsg 
         (struct web_gateway){.domain = c->functions_domain != NULL ? c->functions_domain : "",
                              .port = c->functions_port != 0 ? c->functions_port : port,
                              .local_port = local_port,
+                             .follows_setting = true,
                              .hosts = e->api_hosts};
     api_hosts_fill(e);
     e->records.access_log = c->functions_access_log;
     e->files.config = c;
     (void)expiry_note(e);
+    (void)disk_note(e);
     TRY(acme_start(&e->acme, e->front->loop, c, e->gateway.port, msg));
     e->follower = (struct route_follower){.upstream = e->front->upstream, .gateway = &e->gateway};
     route_follower_ask(&e->follower);
@@ -381,7 +405,8 @@ void endpoints_look(struct endpoints *e)
     if (e->preview) {
         return;
     }
-    if (expiry_note(e)) {
+    const bool disk_changed = disk_note(e);
+    if (expiry_note(e) || disk_changed) {
         route_follower_announce(&e->follower);
     }
     route_follower_ask(&e->follower);

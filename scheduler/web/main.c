@@ -62,7 +62,14 @@ static struct status port_write(const struct web_config *c, const char *file, ui
     char path[CONFIG_PATH_BYTES_MAX + 16], text[8];
     (void)snprintf(path, sizeof path, "%s/%s", c->data, file);
     (void)snprintf(text, sizeof text, "%u\n", port);
-    return pki_write(path, false, text, msg);
+    const struct status s = pki_write(path, false, text, msg);
+    if (s.code != STATUS_LIMIT) {
+        return s;
+    }
+    /* A full disk must not keep the gateway from starting. */
+    LOG_WARN("the port is not recorded", LOG_STR("why", msg->text));
+    (void)remove(path);
+    return status_ok();
 }
 
 /* DATA/functions_port and then DATA/port say which ports were chosen for port 0. */

@@ -182,6 +182,8 @@ static void on_page(struct upstream_request *r, const struct message *m)
         route_table_close(&f->routes);
         f->routes = f->arriving;
         f->arriving = (struct route_table){.hosts = NULL};
+        (void)snprintf(f->functions_domain, sizeof f->functions_domain, "%s",
+                       m->web_list.functions_domain);
     }
     l->index = l->pass_index;
     page_ask(f, l, "");

@@ -8,6 +8,7 @@
 #ifndef SCHEDULER_WEB_ROUTE_FOLLOWER_H
 #define SCHEDULER_WEB_ROUTE_FOLLOWER_H
 
+#include "common/function/web_address.h"
 #include "common/http/certificate.h"
 #include "scheduler/web/route_table.h"
 #include "scheduler/web/upstream.h"
@@ -26,6 +27,7 @@ struct route_follower {
     struct route_table routes, arriving;
     struct followed_domain *domains;
     uint64_t domain_pass;
+    char functions_domain[WEB_HOST_BYTES_MAX + 1]; /* the cluster's setting; may be empty */
 };
 
 /* Starts the requests that are not under way: at first, and once a second after a failure. */

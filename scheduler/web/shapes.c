@@ -81,7 +81,7 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
         .lists = {{"errors", SHAPE_OUTCOME_ERROR}}},
 
     [SHAPE_NODE] = {.name = "Node", .states = "joining ready cordoned draining suspect lost",
-        TEXTS = "name state reason gpu_model build? pool? encryption? cells_why?",
+        TEXTS = "name state reason gpu_model build? pool? encryption? cells_why? disk_state?",
         NUMBERS = "instances cpu_millis cpu_reserved_millis cpu_used_millis memory_bytes "
                   "memory_reserved_bytes memory_used_bytes instances_left instances_forced "
                   "gpu_count",
@@ -89,9 +89,11 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
     [SHAPE_NODE_WHOLE] = {.name = "NodeWhole", .base = SHAPE_NODE,
         TEXTS = "labels? walls? gvisor? gvisor_why? images_why? gpu_state? gpu_why? gpu_driver? "
                 "label_sources? boot? gpu_cuda? encryption_why? plaintext? disk_why? "
-                "directories? gpu_images_why?",
+                "directories? gpu_images_why? disk_path?",
         NUMBERS = "load1_milli? psi_cpu_milli? psi_memory_milli? psi_io_milli? disk_free_bytes? "
-                  "disk_bytes? disk_reserved_bytes?",
+                  "disk_bytes? disk_reserved_bytes? disk_total_bytes? disk_floor_bytes? "
+                  "disk_evictable_bytes? disk_code_bytes? disk_image_bytes? disk_snapshot_bytes? "
+                  "disk_volume_bytes?",
         BOOLS = "egress? images? gpu_shared?"},
     [SHAPE_CACHE] = {.name = "Cache",
         TEXTS = "name node", NUMBERS = "bytes used_bytes instances used_ms"},
@@ -140,13 +142,15 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
         NUMBERS = "held breached not_applicable not_run off time_ms round interval_ms"},
     [SHAPE_SCHEDULER] = {.name = "Scheduler",
         TEXTS = "name address role skep build? web_builds? protocol cluster_version_why "
-                "work_hold access_mode? cluster_id? log?",
-        NUMBERS = "term commit_index applied_index cluster_version cluster_version_possible",
+                "work_hold access_mode? cluster_id? log? storage? storage_why?",
+        NUMBERS = "term commit_index applied_index cluster_version cluster_version_possible "
+                  "complete_index? chunks_missing? chunks_lost? payloads_missing? payloads_lost? "
+                  "disk_free_bytes? disk_total_bytes?",
         BOOLS = "leader connected answered encrypted? bootstrapping? has_code?"},
     [SHAPE_BACKUP] = {.name = "Backup",
         TEXTS = "name time payloads", NUMBERS = "time_ms index bytes"},
     [SHAPE_BACKUP_SCHEDULE] = {.name = "BackupSchedule",
-        TEXTS = "to payloads endpoint region credentials source set_by failure",
+        TEXTS = "to payloads endpoint region credentials source set_by failure old_versions?",
         NUMBERS = "every_ms keep stored_ms overdue_at_ms", BOOLS = "active"},
     [SHAPE_WHY] = {.name = "Decision",
         TEXTS = "subject decision function? kind? fits? checks? checks_lasting? nodes? node? pool?",

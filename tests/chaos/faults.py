@@ -154,7 +154,6 @@ def schedulers_restarted_in_turn(c):
 def disk_full(c, host):
     """Payloads that need room come in, and then the daemon is killed and must start on its full disk, or say why it cannot."""
     size = len(host.log())
-    host.expected_to_end = True
     host.fill_disk()
     c.load.burst(40, 100 << 10)
     c.pause(2)
@@ -174,17 +173,15 @@ def follower_disk_full(c):
 
 
 def disk_full_and_log_used_up(c):
-    """A scheduler makes room for the next segments of its log (96 MiB) ahead: a burst must use that up before the disk is felt. A leader
-    would refuse the burst; a follower must take what a majority takes, until it cannot."""
+    """A burst exceeds what a follower takes of the log on a full disk. The follower must keep running, and catch up when space returns."""
     host = c.follower()
     size = len(host.log())
-    host.expected_to_end = True
     host.fill_disk()
     c.load.burst(7000, 15000)
 
     def felt():
         host.fill_disk()
-        return not host.alive() or FULL.search(host.log()[size:])
+        return FULL.search(host.log()[size:])
 
     c.wait(felt, f"{host.name} has felt its full disk", 120)
     c.pause(1)

@@ -132,7 +132,7 @@ class Lifecycle:
             bucket = self.cleanups.enter_context(Bucket("backups", "AKIATEST", "secret", address=WORKSTATION))
         self.skep("backup", "schedule", "s3://backups/skep", "--endpoint", bucket.endpoint, "--credentials", "-",
                   input="aws_access_key_id = AKIATEST\naws_secret_access_key = secret\n")
-        self.wait(lambda: bucket.objects, "the bucket has a backup")
+        self.wait(lambda: any(key.endswith(".skepbackup") for key in list(bucket.objects)), "the bucket has a backup")
         self.skep("ca", "unpack", "prod.recovery", "--dir", "recovered")
         self.skep("backup", "verify", "latest", "--cluster-key", "recovered/cluster.key")
 

@@ -52,6 +52,7 @@ DAEMONS = [
         Table("Node pools", "pool", "Each series has the label `pool`. A new leader starts the totals at 0."),
         Table("Durable invocations", "durable|spawns|schedules|work"),
         Table("Payloads", "payloads"),
+        Table("Code, images and disk space", "chunk|scheduler_disk"),
         Table("Backups", "backup"),
         Table("Exercises", "exercise"),
         Table("Vulnerabilities", "vuln"),

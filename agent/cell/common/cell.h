@@ -99,9 +99,18 @@ enum {
 
 #define CELL_SECRETS_FOLDER "/run/secrets"
 
-/* `skep-cell check-directory PATH` exits with 0 if the directory answers, else with an errno. */
+/* `skep-cell check-directory PATH` writes a struct cell_directory to stdout and exits with 0 if the
+ * directory answers, else with an errno. */
 #define CELL_CHECK_DIRECTORY "check-directory"
+/* Begins the message of CELL_END_SETUP if a directory is missing or on another mount. */
+#define CELL_DIRECTORY_LOST "the node's directory for "
 #define CELL_FILE_BYTES_MAX (UINT64_C(1) << 46)
+
+/* The mount that a directory is on. */
+struct cell_directory {
+    uint64_t mount_id;    /* from the device and inode of the mount's root; 1 to INT64_MAX */
+    uint64_t point_bytes; /* the mount point is this prefix of the path; 0: the root filesystem */
+};
 
 enum cell_volume {
     CELL_VOLUME = 1, /* a directory whose owner's rights the cell has (agent/cell/volume_tree.h) */
@@ -116,6 +125,7 @@ struct cell_mount {
     char source[CELL_STRING_BYTES_MAX];
     char target[CELL_STRING_BYTES_MAX]; /* absolute, inside the cell */
     uint32_t volume;                    /* bits of enum cell_volume */
+    uint64_t mount_id;                  /* that a directory must be on; 0: any */
 };
 
 struct cell_spec {

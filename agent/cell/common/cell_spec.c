@@ -178,6 +178,10 @@ static struct status set_mounts(json_t *object, const char *key, const struct ce
             json_object_set_new(mount, "volume", json_integer(mounts[i].volume)) != 0) {
             return status_of(STATUS_NOMEM);
         }
+        const json_int_t id = mounts[i].volume != 0 ? (json_int_t)mounts[i].mount_id : 0;
+        if (id != 0 && json_object_set_new(mount, "mount_id", json_integer(id)) != 0) {
+            return status_of(STATUS_NOMEM);
+        }
     }
     return status_ok();
 }
@@ -341,6 +345,12 @@ static struct status mount_decode(const char *list, const json_t *value, size_t 
             s = (bits & CELL_VOLUME) != 0 && (bits & ~CELL_VOLUME_ALL) == 0
                     ? status_ok()
                     : status_fail(msg, STATUS_INVALID, "volume: not a set of its flags");
+        } else if (strcmp(key, "mount_id") == 0) {
+            out->mount_id = (uint64_t)json_integer_value(entry);
+            s = json_integer_value(entry) > 0 && json_object_get(value, "volume") != NULL
+                    ? status_ok()
+                    : status_fail(msg, STATUS_INVALID,
+                                  "mount_id: needs a volume and a positive number");
         } else {
             return status_fail(msg, STATUS_INVALID, "%s[%zu]: unknown key %.64s", list, index, key);
         }

@@ -197,6 +197,7 @@ class Request:
         self.repeatable, self.waits = repeatable, kind == RESULT and timeout_ms > 0
         self.frame = self.answer = self.error = self.failing_since = None
         self.wake = lambda: None
+        self.is_output = kind == PART_PUT and not function
         self.backoff, self.in_doubt = BACKOFF_S, False
         self.send()
 
@@ -241,6 +242,8 @@ class Request:
         else:
             kind = errors.OF_REQUEST.get(answer.code, errors.Error)
         passes = kind is errors.Unreachable or (kind is errors.Unknown and self.repeatable) or (kind is errors.Busy and answer.retry_after)
+        if self.is_output and kind is errors.Busy:
+            self.failing_since = None  # An output waits for space until the attempt's timeout.
         self.failing_since = self.failing_since or now
         self.in_doubt |= kind is errors.Unknown and self.kind != RESULT
         if passes and now - self.failing_since < PATIENCE_S:

@@ -13,6 +13,6 @@ target_compile_options(skep-restore PRIVATE
   -O2 -g -ffreestanding -fPIE -fno-stack-protector -fno-asynchronous-unwind-tables -fcf-protection=none -mno-avx
   -U_FORTIFY_SOURCE)
 target_link_options(skep-restore PRIVATE
-  -nostdlib -static -Wl,-Ttext-segment=0x100000000000,-z,noexecstack,-z,norelro,--build-id=none)
+  -nostdlib -static -fuse-ld=bfd -Wl,-Ttext-segment=0x100000000000,-z,noexecstack,-z,norelro,--build-id=none)
 set_target_properties(skep-restore PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${SKEP_RUNNERS_FOLDER})
 install(TARGETS skep-restore RUNTIME DESTINATION lib/skep/runners)

@@ -12,6 +12,7 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 void snapshot_free(struct snapshot *p)
@@ -124,6 +125,11 @@ static bool fits(const struct snapshot_store *s, uint64_t size)
 
 struct status store_make_room(struct snapshot_store *s, uint64_t size, struct errmsg *msg)
 {
+    struct statvfs disk;
+    if (s->free_min > 0 && fstatvfs(s->folder, &disk) == 0 && disk.f_blocks > 0 &&
+        (uint64_t)disk.f_bavail * disk.f_frsize < size + s->free_min) {
+        return status_fail(msg, STATUS_LIMIT, "%s: the disk is full", s->path);
+    }
     pthread_mutex_lock(&s->lock);
     bool room = fits(s, size);
     pthread_mutex_unlock(&s->lock);
@@ -286,6 +292,16 @@ struct status snapshot_store_list(struct snapshot_store *s, struct snapshot_info
     *out = list;
     *count = listed;
     return status_ok();
+}
+
+void snapshot_store_visit(struct snapshot_store *s,
+                          void (*visit)(void *data, const struct snapshot_info *info), void *data)
+{
+    pthread_mutex_lock(&s->lock);
+    for (size_t i = 0; i < s->count; i++) {
+        visit(data, &s->snapshots[i]->info);
+    }
+    pthread_mutex_unlock(&s->lock);
 }
 
 struct status snapshot_store_find(struct snapshot_store *s, const struct digest *name,

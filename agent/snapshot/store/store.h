@@ -61,6 +61,7 @@ struct snapshot_secret {
 struct snapshot_store_options {
     const char *folder;                   /* made when it is not there; its parent must be */
     uint64_t bytes_max;                   /* of all files together */
+    uint64_t free_min;                    /* the free space that writes leave on the disk */
     const struct snapshot_secret *secret; /* copied, and wiped at the end */
     /* Older secrets, the newest first: snapshots that they have sealed stay usable. */
     const struct snapshot_secret *older;
@@ -129,6 +130,9 @@ void snapshot_store_stats(struct snapshot_store *s, struct snapshot_stats *out);
 /* All snapshots, oldest first; *out is freed with mem_free. NOMEM. Does not block on the disk. */
 NODISCARD struct status snapshot_store_list(struct snapshot_store *s, struct snapshot_info **out,
                                             size_t *count);
+/* Calls `visit` for each snapshot, under the store's lock. Does not block on the disk. */
+void snapshot_store_visit(struct snapshot_store *s,
+                          void (*visit)(void *data, const struct snapshot_info *info), void *data);
 /* Finds one snapshot. NOT_FOUND. Does not block on the disk. */
 NODISCARD struct status snapshot_store_find(struct snapshot_store *s, const struct digest *name,
                                             struct snapshot_info *out);

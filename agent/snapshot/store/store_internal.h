@@ -29,7 +29,7 @@ struct snapshot {
 struct snapshot_store {
     int folder;
     char *path;
-    uint64_t bytes_max;
+    uint64_t bytes_max, free_min;
     unsigned threads;
     const struct clock *clock;
     _Atomic(struct store_secret *) secrets; /* the newest; all live as long as the store */

@@ -252,6 +252,7 @@ struct status snapshot_store_open(struct snapshot_store **out,
     s->path = path;
     s->files = (struct chunk_files){.folder = -1, .path = path};
     s->bytes_max = options->bytes_max;
+    s->free_min = options->free_min;
     s->threads = options->threads > 0 ? options->threads : THREADS_DEFAULT;
     s->clock = options->clock != NULL ? options->clock : clock_real();
     CHECK(pthread_mutex_init(&s->changes, NULL) == 0 && pthread_mutex_init(&s->lock, NULL) == 0 &&

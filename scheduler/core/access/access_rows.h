@@ -203,6 +203,7 @@
     A("cluster.transfer", MEMBER_CHANGE, CLUSTER, NOTED, SERVER(members_transfer))                 \
     A("cluster.finalize", MEMBER_CHANGE, CLUSTER, APPLIED, CORE(upgrade_finalize))                 \
     A("key.rotate", KEY_CHANGE, CLUSTER, APPLIED, SERVER(seals_rotate))                            \
+    A("key.reencrypt", KEY_CHANGE, CLUSTER, APPLIED, SERVER(seals_reencrypt))                      \
     A("key.rewrap", KEY_CHANGE, CLUSTER, APPLIED, SERVER(seals_rewrap))                            \
     A("backup.schedule", BACKUP_READ, RETENTION, APPLIED, SERVER(backup_settings_set))             \
     A("backup.unschedule", BACKUP_READ, RETENTION, APPLIED, SERVER(backup_settings_end))           \

@@ -6,12 +6,15 @@
 #include "scheduler/core/access/public_calls.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/model/functions.h"
+#include "scheduler/state/catalog_restore.h"
 #include "scheduler/state/domains.h"
+#include "scheduler/state/settings.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-enum { WITHHELD_SHIFT = 48 };
+enum { WITHHELD_SHIFT = 48, RECORD_AGAIN_US = 5000000 };
 
 /* ---- Pages ---- */
 
@@ -99,6 +102,7 @@ static struct status page_fill(const struct core *c, bool domains, const char *a
         }
     }
     out->more = at < count;
+    out->functions_domain = catalog_setting_find(&c->catalog, FUNCTIONS_DOMAIN_SETTING, "");
     return status_ok();
 }
 
@@ -162,6 +166,7 @@ static void said_keep(struct gateway *g, const struct web_gateway *said)
     g->said.domain =
         text_keep(&g->arena, status_is_ok(web_base_check(said->domain, NULL)) ? said->domain : "");
     g->said.certificate = text_keep(&g->arena, said->certificate);
+    g->said.disk_low = text_keep(&g->arena, said->disk_low == NULL ? "" : said->disk_low);
     g->said.hosts_count =
         said->hosts_count < GATEWAY_HOSTS_MAX ? said->hosts_count : GATEWAY_HOSTS_MAX;
     g->said.hosts = mem_must(arena_zalloc(&g->arena, g->said.hosts_count + 1, sizeof(struct text)));
@@ -240,9 +245,76 @@ void gateways_applied(struct core *c, struct core_time now)
     waits_look(c, now, false);
 }
 
+static void on_recorded(void *data, struct status s, const char *message, uint64_t index)
+{
+    (void)data; /* A later tick repeats a proposal that failed. */
+    (void)s;
+    (void)message;
+    (void)index;
+}
+
+/* Domains below localhost belong to development clusters, which write their own web.yaml. */
+static bool has_lasting_domain(const struct gateway *g)
+{
+    return status_is_ok(web_parent_check(g->said.domain, NULL)) &&
+           !web_host_is_within(g->said.domain, "localhost");
+}
+
+/* The record follows the skep-web that it names. Another skep-web takes over only while the named
+ * skep-web is absent, so that different domains do not alternate. */
+static void domain_record(struct core *c, struct core_time now)
+{
+    const char *recorded = catalog_setting_find(&c->catalog, GATEWAY_DOMAIN_SETTING, "");
+    const char *name = strchr(recorded, ' ');
+    struct gateway *source = NULL;
+    for (struct gateway *g = c->gateways; g != NULL; g = g->next) {
+        if ((name != NULL && strcmp(name + 1, g->name.text) == 0) ||
+            (source == NULL && has_lasting_domain(g))) {
+            source = g;
+        }
+    }
+    if (source == NULL || now.mono_us < source->record_us) {
+        return;
+    }
+    char value[CATALOG_TEXT_BYTES_MAX] = "";
+    if (has_lasting_domain(source)) {
+        (void)snprintf(value, sizeof value, "%s %s", source->said.domain, source->name.text);
+    }
+    if (strcmp(value, recorded) != 0) {
+        const struct command cmd = {
+            .type = COMMAND_SETTING,
+            .by = "scheduler",
+            .command_setting = {.key = GATEWAY_DOMAIN_SETTING, .value = value}};
+        source->record_us = now.mono_us + RECORD_AGAIN_US;
+        core_submit(c, now, &cmd, on_recorded, NULL);
+    }
+}
+
 void gateways_tick(struct core *c, struct core_time now)
 {
     waits_look(c, now, true);
+    if (catalog_cluster_version(&c->catalog) >= RESTORE_KINDS_VERSION) {
+        domain_record(c, now);
+    }
+}
+
+void gateways_alert(struct core *c, struct core_time now)
+{
+    for (const struct gateway *g = c->gateways; g != NULL; g = g->next) {
+        if (g->said.disk_low[0] == '\0') {
+            continue;
+        }
+        /* A scheduler or a node on the same host often has the same name. */
+        char object[NAME_BYTES_MAX + 1];
+        (void)snprintf(object, sizeof object, "web/%.*s", (int)(sizeof object - sizeof "web/"),
+                       g->name.text);
+        const struct alert_found found = {
+            .kind = ALERT_DISK_LOW, .object = object, .command = "skep alerts"};
+        alert_raise(c, now, &found,
+                    "the disk of %s is nearly full, so skep-web may fail to renew that "
+                    "certificate; free disk space",
+                    g->said.disk_low);
+    }
 }
 
 void gateways_forget(struct core *c, uint64_t peer)
@@ -264,11 +336,18 @@ void gateways_forget(struct core *c, uint64_t peer)
     }
 }
 
+const char *gateway_domain(const struct core *c, const struct gateway *g)
+{
+    return g->said.domain[0] == '\0' && g->said.follows_setting
+               ? catalog_setting_find(&c->catalog, FUNCTIONS_DOMAIN_SETTING, "")
+               : g->said.domain;
+}
+
 const struct gateway *gateways_reserving(const struct core *c, const char *host)
 {
     for (const struct gateway *g = c->gateways; g != NULL; g = g->next) {
-        bool reserves =
-            web_host_is_within(host, g->said.domain) && strcmp(host, g->said.domain) != 0;
+        const char *domain = gateway_domain(c, g);
+        bool reserves = web_host_is_within(host, domain) && strcmp(host, domain) != 0;
         for (size_t i = 0; i < g->said.hosts_count; i++) {
             reserves = reserves || strcmp(g->said.hosts[i].text, host) == 0;
         }

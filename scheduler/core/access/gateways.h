@@ -27,18 +27,24 @@ struct gateway {
     struct web_gateway said; /* in arena */
     struct arena arena;
     struct gateway_wait waits[2]; /* for the routes, and for the domains */
+    uint64_t record_us;           /* when its domain may be proposed again */
     struct gateway *prev, *next;
 };
 
 /* Takes a web_list_get or a web_report. */
 void gateways_receive(struct core *c, struct core_time now, uint64_t peer, const struct message *m);
-/* Answers the requests whose list has changed, or whose wait is over. */
+/* Answers the requests whose list has changed, or whose wait is over, and records the domain of
+ * a web.yaml for backups. */
 void gateways_tick(struct core *c, struct core_time now);
-/* The same after a command, for changes of the catalog alone. */
+/* Answers requests after a command, for changes of the catalog alone. */
 void gateways_applied(struct core *c, struct core_time now);
+/* Raises disk_low for each skep-web that reports a nearly full disk. */
+void gateways_alert(struct core *c, struct core_time now);
 /* Forgets that peer; 0: all, which are told that this scheduler no longer leads. */
 void gateways_forget(struct core *c, uint64_t peer);
 
+/* Returns the domain of its web.yaml, or else the setting that it follows. May be empty. */
+const char *gateway_domain(const struct core *c, const struct gateway *g);
 /* Finds a skep-web that has the host as a name of the API, or below its functions.domain. */
 const struct gateway *gateways_reserving(const struct core *c, const char *host);
 

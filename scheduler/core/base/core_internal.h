@@ -13,6 +13,7 @@
 #include "scheduler/core/base/pending_shares.h"
 #include "scheduler/core/cluster/audit_summary.h"
 #include "scheduler/core/cluster/backup_restore.h"
+#include "scheduler/core/cluster/member_health.h"
 #include "scheduler/core/cluster/recovery_watch.h"
 #include "scheduler/core/cluster/retention_watch.h"
 #include "scheduler/core/model/alerts.h"
@@ -60,6 +61,7 @@ struct core {
     struct restore restore;
     struct retention_watch retention;
     struct recovery_watch recovery;
+    struct member_health member_health;
     struct upgrade upgrade;
     struct encryption encryption;
     struct alerts alerts;
@@ -92,7 +94,8 @@ struct core {
     struct gateway *gateways;     /* gateways.h */
     struct fleet *fleet;
     enum fleet_policy policy;
-    uint64_t fleet_changes; /* of nodes, and of what is held on them */
+    uint64_t fleet_changes;   /* of nodes, and of what is held on them */
+    uint64_t owner_search_us; /* paces the searches of node_disks.c */
     struct instance *instances;
     struct instance *idle; /* of SHELF_IDLE */
     struct wheel watches;

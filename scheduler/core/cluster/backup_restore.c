@@ -8,8 +8,9 @@
 #include "scheduler/core/invocations/function_sync.h"
 #include "scheduler/core/invocations/tenants.h"
 #include "scheduler/core/model/functions.h"
+#include "scheduler/core/scaling/release_runs.h"
 #include "scheduler/core/scaling/trials.h"
-#include "scheduler/state/access_holders.h"
+#include "scheduler/state/catalog_restore.h"
 #include "scheduler/state/function_spec.h"
 #include "scheduler/state/settings.h"
 
@@ -153,8 +154,8 @@ static struct status jobs_read(struct reader *in, uint64_t count, uint64_t index
 }
 
 /* Into the table, which is empty, and empty again after a failure. */
-static struct status jobs_adopt(struct job_table *t, const struct restored_jobs *l, uint64_t now_ms,
-                                struct errmsg *msg)
+static struct status jobs_fill(struct job_table *t, const struct restored_jobs *l, uint64_t now_ms,
+                               struct errmsg *msg)
 {
     struct status s = status_ok();
     for (size_t i = 0; i < l->count && status_is_ok(s); i++) {
@@ -172,33 +173,8 @@ static struct status jobs_adopt(struct job_table *t, const struct restored_jobs 
     return s;
 }
 
-/* Functions and settings that a catalog of their own does not take would leave the real one half
- * changed. */
-static struct status rehearse(const struct state *from, struct errmsg *msg)
-{
-    struct catalog scratch = {.index = 0};
-    struct status s = catalog_import(&scratch, from, msg);
-    catalog_close(&scratch);
-    return s;
-}
-
-/* Puts work.hold before the other settings, which are left out when there are too many: what the
- * restore asks for, or else the backup's. */
-static struct status hold_put(struct catalog *c, struct state *from, const char *hold,
-                              struct errmsg *msg)
-{
-    for (size_t i = 0; i < from->settings_count; i++) {
-        struct pair *p = &from->settings[i];
-        if (strcmp(p->key, HOLD_SETTING) == 0) {
-            hold = hold[0] == '\0' ? p->value : hold;
-            p->value = hold;
-        }
-    }
-    return hold[0] == '\0' ? status_ok() : catalog_setting_put(c, HOLD_SETTING, hold, msg);
-}
-
-static struct status adopt(struct core *c, struct core_time now, struct bytes collected,
-                           const char *hold, struct errmsg *msg)
+static struct status state_load(struct core *c, struct core_time now, struct bytes collected,
+                                const struct command *cmd, struct errmsg *msg)
 {
     struct arena a = {.bytes_max = SIZE_MAX / 2};
     struct state from;
@@ -216,20 +192,14 @@ static struct status adopt(struct core *c, struct core_time now, struct bytes co
                         from.cluster_version, has);
     }
     if (status_is_ok(s)) {
-        s = rehearse(&from, msg);
-    }
-    if (status_is_ok(s)) {
         s = jobs_read(&in, from.jobs_count, c->catalog.index, &jobs, msg);
     }
     if (status_is_ok(s)) {
-        s = jobs_adopt(&c->catalog.jobs, &jobs, durable_wall_ms(c, now), msg);
+        s = jobs_fill(&c->catalog.jobs, &jobs, durable_wall_ms(c, now), msg);
     }
     if (status_is_ok(s)) {
-        s = hold_put(&c->catalog, &from, hold, msg);
-        if (status_is_ok(s)) {
-            access_restore_warning(&c->catalog, &from, msg);
-            catalog_adopt(&c->catalog, &from);
-        } else {
+        s = catalog_restore(&c->catalog, &from, cmd, msg);
+        if (!status_is_ok(s)) {
             jobs_clear(&c->catalog.jobs);
         }
     }
@@ -239,7 +209,7 @@ static struct status adopt(struct core *c, struct core_time now, struct bytes co
 }
 
 /* All pieces are there. */
-static struct status finish(struct core *c, struct core_time now, const char *hold,
+static struct status finish(struct core *c, struct core_time now, const struct command *cmd,
                             struct errmsg *msg)
 {
     struct buffer collected = {0};
@@ -250,7 +220,7 @@ static struct status finish(struct core *c, struct core_time now, const char *ho
     }
     restore_close(&c->restore);
     if (status_is_ok(s)) {
-        s = adopt(c, now, bytes_of(collected.data, collected.size), hold, msg);
+        s = state_load(c, now, bytes_of(collected.data, collected.size), cmd, msg);
     }
     buffer_close(&collected);
     CHECK(s.code != STATUS_NOMEM); /* A replica that cannot follow must stop. */
@@ -261,6 +231,7 @@ static struct status finish(struct core *c, struct core_time now, const char *ho
         /* Nobody has deployed them here: as for a new leader, only their records count. */
         for (struct function_state *f = c->functions; f != NULL; f = f->hh.next) {
             trial_begin(c, f);
+            release_run_restored(f);
         }
     }
     return s;
@@ -314,15 +285,17 @@ static struct status piece_check(const struct core *c, const struct command_rest
     return status_ok();
 }
 
-struct status restore_apply(struct core *c, struct core_time now, const struct command_restore *p,
+struct status restore_apply(struct core *c, struct core_time now, const struct command *cmd,
                             struct errmsg *msg)
 {
+    const struct command_restore *p = &cmd->command_restore;
     struct restore *r = &c->restore;
     if (p->total == 0) {
         restore_close(r);
         return status_ok();
     }
     TRY(piece_check(c, p, msg));
+    TRY(catalog_restore_check(&c->catalog, cmd, msg));
     if (p->offset == 0) {
         restore_close(r);
         r->id = p->restore;
@@ -331,7 +304,7 @@ struct status restore_apply(struct core *c, struct core_time now, const struct c
         return status_ok(); /* The last piece, given again. */
     }
     piece_add(r, p->data);
-    return r->size == r->total ? finish(c, now, p->hold == NULL ? "" : p->hold, msg) : status_ok();
+    return r->size == r->total ? finish(c, now, cmd, msg) : status_ok();
 }
 
 /* ---- Judging ---- */

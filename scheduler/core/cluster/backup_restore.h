@@ -3,9 +3,8 @@
  *
  *     nothing -> collecting (pieces so far) -> restored | refused -> nothing
  *
- * Kept of the new cluster: nodes, schedulers, tokens, revocations and data keys. Taken from the
- * backup: functions, secrets, durable invocations, schedules' last times, and settings, where the
- * backup's win. Restored invocations keep their order and stand before whatever is spawned later.
+ * scheduler/state/catalog_restore.h combines the backup with the new cluster. Restored invocations
+ * keep their order and stand before whatever is spawned later.
  *
  * The last piece may bring a hold (the setting work.hold): it is part of the state that it
  * restores, so that no leader ever has the one without the other.
@@ -41,9 +40,9 @@ struct restore {
 
 /* Applies a piece. offset 0 begins a restore, and ends one that is under way; the last piece may
  * come again; total 0 abandons the restore. CONFLICT (the state is not empty, or the piece is not
- * the next one), LIMIT, INVALID, CORRUPT (the backup's state cannot be read: nothing is
+ * the next one), LIMIT, INVALID, DENIED, CORRUPT (the backup's state cannot be read: nothing is
  * changed). */
-struct status restore_apply(struct core *c, struct core_time now, const struct command_restore *p,
+struct status restore_apply(struct core *c, struct core_time now, const struct command *cmd,
                             struct errmsg *msg);
 /* Ends a restore that can no longer finish. Call it after any other command. */
 void restore_check(struct core *c);

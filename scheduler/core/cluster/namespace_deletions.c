@@ -16,6 +16,7 @@
 enum { LOOK_US = 250000 };
 
 struct namespace_deletion {
+    struct core *core;
     uint64_t peer, request;
     struct name space;
     uint64_t look_us, until_us;
@@ -102,6 +103,13 @@ static bool has_functions(const struct core *c, const struct name *space)
     return f != NULL;
 }
 
+/* Whether the command will be refused, whatever the nodes hold. */
+static bool is_refused(const struct core *c, const struct name *space)
+{
+    return access_namespace_find(&c->catalog.access, space->text) == NULL ||
+           has_functions(c, space);
+}
+
 /* OK: the command can go into the log, where it may still be refused. */
 static struct status may_propose(struct core *c, struct core_time now, const struct name *space,
                                  struct errmsg *msg)
@@ -109,7 +117,7 @@ static struct status may_propose(struct core *c, struct core_time now, const str
     if (c->functions_pending > 0) { /* The last function may be on its way out, or a new one in. */
         return status_fail(msg, STATUS_CONFLICT, "functions are being changed; try again");
     }
-    if (access_namespace_find(&c->catalog.access, space->text) == NULL || has_functions(c, space)) {
+    if (is_refused(c, space)) {
         return status_ok();
     }
     TRY(instances_ended(c, space, msg));
@@ -125,6 +133,35 @@ static void deletion_free(struct core *c, struct namespace_deletion *d)
     mem_free(d);
 }
 
+static void on_applied(void *data, struct status s, const char *message, uint64_t index)
+{
+    struct namespace_deletion *d = data;
+    struct core *c = d->core;
+    if (s.code == STATUS_LIMIT && index != 0) { /* More invocations remain. */
+        d->until_us = c->applying.mono_us + DELETION_WAIT_MS * UINT64_C(1000);
+        DL_APPEND(c->deletions, d);
+        return;
+    }
+    pending_reply_send(pending_reply_new(c, d->peer, d->request), s, message, index);
+    mem_free(d);
+}
+
+/* The proposal owns the deletion until on_applied. */
+static void deletion_propose(struct core *c, struct core_time now, struct namespace_deletion *d,
+                             const char *by)
+{
+    uint64_t words[2 * JOB_EXPIRE_MAX];
+    const struct name space = d->space;
+    struct command cmd = {
+        .type = COMMAND_NAMESPACE_END, .by = by, .command_namespace_end = {.name = space.text}};
+    if (!is_refused(c, &space)) {
+        cmd.command_namespace_end.invocations =
+            jobs_finished_list(&c->catalog.jobs, space.text, words);
+    }
+    DL_DELETE(c->deletions, d);
+    core_submit(c, now, &cmd, on_applied, d);
+}
+
 static void deletion_look(struct core *c, struct core_time now, struct namespace_deletion *d)
 {
     const struct peer *p = peer_find(c, d->peer);
@@ -132,17 +169,13 @@ static void deletion_look(struct core *c, struct core_time now, struct namespace
     const struct status s =
         p == NULL ? status_of(STATUS_UNAVAILABLE) : may_propose(c, now, &d->space, &msg);
     if (status_is_ok(s)) {
-        const struct command cmd = {.type = COMMAND_NAMESPACE_END,
-                                    .by = p->by,
-                                    .command_namespace_end = {.name = d->space.text}};
-        admin_submit(c, now, d->peer, d->request, &cmd);
+        deletion_propose(c, now, d, p->by);
     } else if (p == NULL || now.mono_us >= d->until_us) {
         send_reply(c, d->peer, d->request, s.code, msg.text);
+        deletion_free(c, d);
     } else {
         d->look_us = c->functions_pending > 0 ? 0 : now.mono_us + LOOK_US;
-        return;
     }
-    deletion_free(c, d);
 }
 
 void namespace_deletions_begin(struct core *c, struct core_time now, uint64_t peer,
@@ -161,6 +194,7 @@ void namespace_deletions_begin(struct core *c, struct core_time now, uint64_t pe
                    "too many namespaces are being deleted; try again");
     } else {
         d = mem_must(mem_zalloc(1, sizeof *d));
+        d->core = c;
         d->peer = peer;
         d->request = m->request;
         d->until_us = now.mono_us + DELETION_WAIT_MS * UINT64_C(1000);

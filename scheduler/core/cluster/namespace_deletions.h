@@ -4,6 +4,9 @@
  *                memory snapshot of the namespace -> command_namespace_end
  *             -> still something left after DELETION_WAIT_MS: CONFLICT, which names it
  *
+ * The command also deletes a bounded number of finished invocations. While more remain, it is
+ * proposed again at each tick.
+ *
  * A revision's id depends only on its manifest and code. So a later namespace of the same name
  * could otherwise adopt the instances and restore the snapshots, with the former team's data. */
 #ifndef SCHEDULER_CORE_CLUSTER_NAMESPACE_DELETIONS_H

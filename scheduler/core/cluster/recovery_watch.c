@@ -71,6 +71,13 @@ struct backup_times core_backup_times(const struct core *c, struct core_time now
     return t;
 }
 
+static bool schedule_is_missing(const struct core *c)
+{
+    const struct backup_report *r = &c->recovery.report;
+    return r->production && r->every_ms == 0 && c->catalog.backup == NULL &&
+           !catalog_is_empty(&c->catalog);
+}
+
 static void check_backups(struct core *c, struct core_time now)
 {
     const struct backup_report *r = &c->recovery.report;
@@ -80,11 +87,18 @@ static void check_backups(struct core *c, struct core_time now)
     if (r->failure[0] != '\0') {
         alert_raise(c, now, &found, "%s", r->failure);
     }
+    found.kind = ALERT_BACKUP_VERSIONS_KEPT;
+    if (r->old_versions[0] != '\0') {
+        alert_raise(c, now, &found, "%s", r->old_versions);
+    }
     found.kind = ALERT_BACKUP_OVERDUE;
-    if (t.deadline_ms != 0 && r->every_ms == 0) {
+    if (schedule_is_missing(c)) {
+        alert_raise(c, now, &found,
+                    "the cluster has no backup schedule: run skep backup schedule TARGET");
+    } else if (t.deadline_ms != 0 && r->every_ms == 0) {
         alert_raise(c, now, &found,
                     "backups to %.200s have not resumed since the restore: set the schedule "
-                    "again, or run skep backup unschedule",
+                    "again",
                     c->catalog.backup->to);
     } else if (t.deadline_ms != 0 && now.unix_ms >= t.deadline_ms) {
         char every[UNIT_STRING_BYTES], last[DATE_STRING_BYTES] = "";

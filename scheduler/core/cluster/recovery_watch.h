@@ -1,5 +1,5 @@
-/* Whether the cluster could recover from a lost disk: the alerts backup_fails, backup_overdue and
- * no_redundancy.
+/* Whether the cluster could recover from a lost disk: the alerts backup_fails, backup_overdue,
+ * backup_versions_kept and no_redundancy.
  *
  * The edge runs scheduled backups and Raft, and reports on both. The times and counts that these
  * alerts compare with are replicated, so a new leader raises the same alerts. The functions that
@@ -16,6 +16,9 @@ struct backup_report {
     uint64_t every_ms;                  /* 0: it has no schedule */
     uint64_t newest_ms;                 /* Unix time of the newest in the target; 0: not known */
     char failure[BACKUP_FAILURE_BYTES]; /* empty: nothing fails */
+    /* Why deleted backups outlast the retention limit in the bucket; empty: they do not. */
+    char old_versions[BACKUP_FAILURE_BYTES];
+    bool production; /* the cluster is not from skep dev */
 };
 
 /* All zeros: nothing was reported. */

@@ -21,6 +21,7 @@ enum {
 struct uploader {
     struct access_scope space;
     uint64_t period, bytes, bytes_before; /* uploaded in that period, and in the one before it */
+    uint64_t last_ms;                     /* Unix time of the latest upload or renewal */
     uint64_t deployed_bytes, recount_us;
     uint64_t refused_until_us;
     struct stored_use refused;
@@ -218,7 +219,30 @@ static bool namespace_of(struct core *c, struct core_time now, const struct uplo
     return found;
 }
 
+struct access_scope uploads_namespace(struct core *c, struct core_time now,
+                                      const struct upload *upload)
+{
+    struct access_scope space;
+    return namespace_of(c, now, upload, &space) ? space : (struct access_scope){.text = ""};
+}
+
 /* ---- Collecting ---- */
+
+bool uploads_await_restore(const struct core *c)
+{
+    return c->restore.total != 0;
+}
+
+void uploads_collected(struct core *c, uint64_t before_ms)
+{
+    struct uploader *u = c->uploads == NULL ? NULL : c->uploads->uploaders;
+    for (; u != NULL; u = u->hh.next) {
+        u->recount_us = 0;
+        if (u->last_ms < before_ms) {
+            u->bytes = u->bytes_before = 0;
+        }
+    }
+}
 
 static bool import_goes_on(const struct uploads *all, struct core_time now)
 {
@@ -248,11 +272,10 @@ static void on_collected(void *data, struct status s, const char *message, uint6
     (void)index;
 }
 
-/* Through the log, because a scheduler whose state is behind cannot tell what is unused. Nothing
- * names the code of a restore until its last piece is applied. */
+/* Through the log, because a scheduler whose state is behind cannot tell what is unused. */
 static void collect(struct core *c, struct core_time now)
 {
-    if (now.mono_us < c->uploads->collect_us || c->restore.total != 0 ||
+    if (now.mono_us < c->uploads->collect_us || uploads_await_restore(c) ||
         core_cluster_version(c) < NAMESPACE_LIMITS_VERSION) {
         return;
     }
@@ -293,6 +316,12 @@ static struct uploader *uploader_get(struct core *c, struct core_time now,
         u->period = now.unix_ms / UPLOADS_GRACE_MS;
     }
     return u;
+}
+
+static void uploader_add(struct uploader *u, struct core_time now, uint64_t bytes)
+{
+    u->bytes += bytes;
+    u->last_ms = now.unix_ms;
 }
 
 static struct stored_use uploader_use(const struct core *c, struct core_time now,
@@ -343,7 +372,7 @@ struct status uploads_admit(struct core *c, struct core_time now, const struct u
         collect(c, now);
         TRY(namespaces_are_shared(c) ? uploader_fits(c, now, u, upload->bytes, msg) : status_ok());
     }
-    u->bytes += upload->bytes;
+    uploader_add(u, now, upload->bytes);
     u->refused_until_us = 0;
     return status_ok();
 }
@@ -365,6 +394,26 @@ bool uploads_renew(struct core *c, struct core_time now, const struct upload *re
             return false;
         }
     }
-    u->bytes += renewal->bytes;
+    uploader_add(u, now, renewal->bytes);
     return true;
+}
+
+void uploads_charge(struct core *c, struct core_time now, const char *space, uint64_t bytes)
+{
+    struct access_scope scope = {.text = ""};
+    if (bytes > 0 && c->uploads != NULL && namespaces_are_shared(c) &&
+        access_has_namespace(&c->catalog.access, space)) {
+        (void)snprintf(scope.text, sizeof scope.text, "%s", space);
+        uploader_add(uploader_get(c, now, &scope), now, bytes);
+    }
+}
+
+void uploads_refund(struct core *c, const char *space, uint64_t bytes)
+{
+    struct uploader *u = uploader_find(c, space);
+    if (u != NULL) {
+        const uint64_t current = bytes < u->bytes ? bytes : u->bytes, earlier = bytes - current;
+        u->bytes -= current;
+        u->bytes_before -= earlier < u->bytes_before ? earlier : u->bytes_before;
+    }
 }

@@ -3,7 +3,8 @@
  * A namespace uses what its revisions refer to, or what it has uploaded and renewed in this period
  * and the last if that is more. So a chunk counts for as long as it is too young to be collected.
  * Older chunks that nothing refers to belong to nobody, and the leader has them collected when an
- * upload finds the store half full.
+ * upload finds the store half full. Uploads stop counting earlier if a collection has removed their
+ * unreferenced chunks.
  *
  * Thread: the core's. */
 #ifndef SCHEDULER_CORE_CLUSTER_UPLOADS_H
@@ -28,15 +29,26 @@ static inline uint64_t uploads_period_ms(struct core_time now)
     return now.unix_ms - now.unix_ms % UPLOADS_GRACE_MS;
 }
 
-/* Reports the bytes in the chunk store, and its capacity. */
+/* Reports the bytes that are stored or reserved in the chunk store, and its capacity. */
 void uploads_store(struct core *c, uint64_t bytes, uint64_t bytes_max);
-/* Judges and counts a user's chunk that the store lacks. LIMIT names the namespace and its bound;
+/* Judges and counts a user's chunks that the store lacks. LIMIT names the namespace and its bound;
  * NOT_LEADER. */
 NODISCARD struct status uploads_admit(struct core *c, struct core_time now,
                                       const struct upload *upload, struct errmsg *msg);
 /* The same for stored chunks that were last put or renewed in an earlier period. False: they must
  * not be renewed. */
 bool uploads_renew(struct core *c, struct core_time now, const struct upload *renewal);
+/* Counts stored chunks that a deploy has renewed, even beyond the namespace's bound. */
+void uploads_charge(struct core *c, struct core_time now, const char *space, uint64_t bytes);
+/* Takes back admitted bytes that were never sent. */
+void uploads_refund(struct core *c, const char *space, uint64_t bytes);
+/* Reports that no unreferenced chunk from before that Unix time is left. */
+void uploads_collected(struct core *c, uint64_t before_ms);
+/* The namespace that an upload counts against; empty for a shared image or a restore. */
+struct access_scope uploads_namespace(struct core *c, struct core_time now,
+                                      const struct upload *upload);
+/* Whether a restore is being applied. Nothing refers to its chunks until its last piece. */
+bool uploads_await_restore(const struct core *c);
 /* The size that a revision's last chunk is counted with. The others count as full. */
 uint64_t uploads_tail_bytes(const struct function_spec *spec);
 

@@ -11,6 +11,7 @@
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/invocations/call_faults.h"
 #include "scheduler/core/invocations/nested_waits.h"
+#include "scheduler/core/invocations/output_queue.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
@@ -50,6 +51,7 @@ void attempt_free(struct core *c, struct attempt *a)
         p->calls--;
         DL_DELETE2(p->called, a, peer_prev, peer_next);
     }
+    output_queue_leave(c, a->output);
     HASH_DEL(c->attempts, a);
     mem_free(a->payload);
     mem_free(a);

@@ -16,13 +16,14 @@ struct attempt {
     enum attempt_state state;
     enum attempt_held held;
     struct function_state *function;
-    struct instance *instance;  /* while running */
-    struct id128 ran_on;        /* that instance, also afterwards */
-    struct revision_state *pin; /* the revision that its caller chose; NULL: any */
-    uint64_t peer, request;     /* 0 for an attempt of a durable invocation */
-    struct job *job;            /* whose attempt this is; NULL for a call */
-    struct nested_wait *wait;   /* of the parent that has made this call; NULL: a user has */
-    uint32_t depth;             /* of a call: its number of ancestors */
+    struct instance *instance;    /* while running */
+    struct id128 ran_on;          /* that instance, also afterwards */
+    struct revision_state *pin;   /* the revision that its caller chose; NULL: any */
+    uint64_t peer, request;       /* 0 for an attempt of a durable invocation */
+    struct job *job;              /* whose attempt this is; NULL for a call */
+    struct nested_wait *wait;     /* of the parent that has made this call; NULL: a user has */
+    struct output_upload *output; /* output_queue.h; NULL: it has sent no part */
+    uint32_t depth;               /* of a call: its number of ancestors */
     uint64_t attempt_term;
     uint64_t attempt_ms; /* of one attempt */
     uint8_t *payload;

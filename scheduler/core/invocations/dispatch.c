@@ -15,6 +15,7 @@
 #include "scheduler/core/invocations/finishing.h"
 #include "scheduler/core/invocations/instance_events.h"
 #include "scheduler/core/invocations/limit_turns.h"
+#include "scheduler/core/invocations/output_queue.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
@@ -175,7 +176,9 @@ void dispatch_result(struct core *c, struct core_time now, uint64_t peer, const 
             !stream_has_begun(&a->stream)) {
             a->stream.http_status = streams_http_status(r->output);
         }
-        release_count(c, now, a, i->forced && code != STATUS_OK ? STATUS_UNKNOWN : code,
+        release_count(c, now, a,
+                      i->forced && code != STATUS_OK ? STATUS_UNKNOWN
+                                                     : output_queue_verdict(a->output, code),
                       r->message);
         failing_calls_note(now, a, i, code);
     }
@@ -246,7 +249,7 @@ void dispatch_expire(struct core *c, struct core_time now)
             wheel_add(&c->wheel, e, now.mono_us + DISPATCH_TIMEOUT_GRACE_US);
         } else if (a->job != NULL) {
             const char *node = a->instance->node->name;
-            release_count(c, now, a, STATUS_TIMEOUT, "");
+            release_count(c, now, a, output_queue_verdict(a->output, STATUS_TIMEOUT), "");
             attempt_abandon(c, a, "deadline");
             job_failed(c, now, a, STATUS_TIMEOUT, "the attempt did not finish in time", node);
         } else {

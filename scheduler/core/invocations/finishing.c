@@ -13,6 +13,7 @@
 #include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/invocations/dispatch.h"
 #include "scheduler/core/invocations/durable.h"
+#include "scheduler/core/invocations/output_queue.h"
 #include "scheduler/core/invocations/unstored.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
@@ -221,7 +222,13 @@ void durable_ended(struct core *c, struct core_time now, struct attempt *a, cons
                    uint64_t peer, const char *node)
 {
     struct job *j = a->job;
+    struct result excused = *r;
     enum status_code code = status_from_wire(r->code);
+    if (!r->final && output_queue_verdict(a->output, code) != code) {
+        excused.code = code = STATUS_UNKNOWN;
+        excused.message = "the payload stores had no space for its output; no retry was used";
+        r = &excused;
+    }
     if (code != STATUS_OK) {
         journal_failure(c, now, a, r, node);
         c->stats.attempts_lost += code == STATUS_UNKNOWN;

@@ -5,6 +5,7 @@
 #include "scheduler/core/invocations/pinned_calls.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
+#include "scheduler/core/model/node_snapshots.h"
 #include "scheduler/core/scaling/crash_loops.h"
 #include "scheduler/core/scaling/failing_calls.h"
 #include "scheduler/core/scaling/instance_states.h"
@@ -178,6 +179,9 @@ void function_state_sync(struct core *c, struct core_time now, const char *name)
     }
     f = f != NULL ? f : function_state_new(c, known->name);
     const bool deployed = known != NULL && digest_compare(&known->current, &f->side->id) != 0;
+    if (known == NULL || known->index != f->index || deployed || f->canary != NULL) {
+        node_snapshots_follow(c, name);
+    }
     follow(c, now, f, known);
     if (deployed) {
         snapshot_start_plan(c, f);

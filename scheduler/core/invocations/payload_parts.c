@@ -3,6 +3,7 @@
 #include "scheduler/core/access/function_names.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/invocations/nested_gate.h"
+#include "scheduler/core/invocations/output_queue.h"
 #include "scheduler/core/invocations/work_bounds.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
@@ -102,6 +103,24 @@ struct status payload_parts_check(struct core *c, struct core_time now, uint64_t
     return work_bounds_request(c, now, &made.cmd, made.sender.text, msg);
 }
 
+/* NULL: the part is of an input, or its invocation is gone. */
+static const struct job *producer_of(const struct core *c, const struct part_put *p)
+{
+    return p->function[0] == '\0' && p->caller_count == 1
+               ? jobs_find(&c->catalog.jobs, p->caller->invocation)
+               : NULL;
+}
+
+void payload_parts_refused(struct core *c, struct core_time now, const struct part_put *p,
+                           const char *why)
+{
+    const struct job *j = producer_of(c, p);
+    if (j != NULL) {
+        output_queue_refused(output_queue_join(c, j, p->attempt, p->attempt_term), now, why);
+        work_bounds_note(namespace_state_find(c, j->function->name), now, why);
+    }
+}
+
 struct putting {
     struct core *core;
     uint64_t peer, request;
@@ -138,6 +157,8 @@ void payload_parts_put(struct core *c, struct core_time now, uint64_t peer, cons
         s = work_bounds_part(c, now, &made.cmd.command_part, &(struct core_storing){0}, &msg);
     }
     if (status_is_ok(s)) {
+        const struct part_put *p = &m->part_put;
+        output_queue_stored(output_queue_join(c, producer_of(c, p), p->attempt, p->attempt_term));
         core_submit_work(c, now, &made.cmd, made.sender.text, put_done,
                          mem_must(mem_dup(&w, sizeof w)));
     } else {

@@ -18,6 +18,9 @@ struct job;
 NODISCARD struct status payload_parts_check(struct core *c, struct core_time now, uint64_t peer,
                                             const struct part_put *p,
                                             const struct core_storing *storing, struct errmsg *msg);
+/* Called when the stores have no space for a part that has passed payload_parts_check. */
+void payload_parts_refused(struct core *c, struct core_time now, const struct part_put *p,
+                           const char *why);
 /* Takes a part_put whose data is stored, or one that drops an upload. */
 void payload_parts_put(struct core *c, struct core_time now, uint64_t peer,
                        const struct message *m);

@@ -4,6 +4,7 @@
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/base/memory_room.h"
 #include "scheduler/core/invocations/evictions.h"
+#include "scheduler/core/invocations/output_queue.h"
 #include "scheduler/core/invocations/tenants.h"
 #include "scheduler/core/model/blockages.h"
 #include "scheduler/core/model/functions.h"
@@ -15,15 +16,22 @@
 #include <stdio.h>
 
 enum { REFUSAL_SHOWN_US = 15000000 }; /* so that the alert does not flap while clients retry */
+enum { RESERVE_FRACTION = 4, RESERVE_BYTES_MIN = 2 * PART_BYTES };
+
+void work_bounds_note(struct namespace_state *n, struct core_time now, const char *why)
+{
+    if (n != NULL) {
+        n->refusal.at_us = now.mono_us;
+        (void)snprintf(n->refusal.text, sizeof n->refusal.text, "%.*s", REASON_BYTES_MAX - 1, why);
+    }
+}
 
 /* Remembers a refusal for the alert, and returns s. */
 static struct status noted(struct namespace_state *n, struct core_time now, struct status s,
                            const struct errmsg *msg)
 {
-    if (!status_is_ok(s) && n != NULL) {
-        n->refusal.at_us = now.mono_us;
-        (void)snprintf(n->refusal.text, sizeof n->refusal.text, "%.*s", REASON_BYTES_MAX - 1,
-                       msg->text);
+    if (!status_is_ok(s)) {
+        work_bounds_note(n, now, msg->text);
     }
     return s;
 }
@@ -155,13 +163,45 @@ static struct status files_check(const struct core *c, const struct growth *g, s
                        nearest_mib(c->config.payload_files_bytes_max));
 }
 
+/* Keeps space for one largest output within the namespace's bound, or a quarter of a small bound. A
+ * reserve that no large output fits into would be useless. */
+static struct status reserve_check(const struct core *c, const struct growth *g, struct errmsg *msg)
+{
+    const struct share_use use = files_use(c, g);
+    const uint64_t max = c->config.payload_files_bytes_max;
+    const uint64_t bound = namespaces_are_shared(c) ? share_bound_within(use, max) : max;
+    const uint64_t largest = PART_LIST_ENTRIES_MAX * jobs_file_bytes(PART_BYTES);
+    const uint64_t reserve =
+        bound / RESERVE_FRACTION < largest ? bound / RESERVE_FRACTION : largest;
+    if (reserve < RESERVE_BYTES_MIN || use.own + reserve <= bound) {
+        return status_ok();
+    }
+    return status_fail(msg, STATUS_LIMIT,
+                       "namespace %s has reached its share of limits.payloads (%" PRIu64
+                       " of %" PRIu64 " MiB, and %" PRIu64
+                       " MiB are reserved for one large output)",
+                       g->stored->name.text, nearest_mib(use.own - g->file_bytes), nearest_mib(max),
+                       nearest_mib(reserve));
+}
+
+/* uploaded: the bytes of this input's stored parts. A namespace's only input may use the reserve,
+ * so that every input that fits the bound can be spawned. */
+static struct status input_check(const struct core *c, const struct growth *g, uint64_t uploaded,
+                                 struct errmsg *msg)
+{
+    if (namespaces_are_shared(c)) {
+        TRY(files_check(c, g, msg));
+    }
+    return g->file_bytes == 0 || g->stored->input_file_bytes <= uploaded ? status_ok()
+                                                                         : reserve_check(c, g, msg);
+}
+
 static struct status space_check(const struct core *c, const struct growth *g, struct errmsg *msg)
 {
     if (namespaces_are_shared(c)) {
         TRY(stored_check(c, g, msg));
-        TRY(files_check(c, g, msg));
     }
-    return status_ok();
+    return input_check(c, g, 0, msg);
 }
 
 static struct status tenants_check(const struct core *c, const struct job_namespace *n,
@@ -321,16 +361,22 @@ struct status core_output_check(struct core *c, struct core_time now, struct id1
 
 /* ---- Parts ---- */
 
-/* INVALID if the upload would not fit even into empty stores, so that its sender does not wait. */
-static struct status upload_size_check(const struct core *c, const struct job_namespace *n,
-                                       struct bytes parts, uint32_t more, struct errmsg *msg)
+static uint64_t parts_file_bytes(struct bytes parts)
 {
-    const uint64_t max = c->config.payload_files_bytes_max;
     uint64_t bytes = 0;
     for (uint32_t k = 1; k <= part_list_count(parts); k++) {
         const uint32_t part = part_list_get(parts, k).bytes;
         bytes += part > 0 ? jobs_file_bytes(part) : 0;
     }
+    return bytes;
+}
+
+/* INVALID if the upload would not fit even into empty stores, so that its sender does not wait. */
+static struct status upload_size_check(const struct core *c, const struct job_namespace *n,
+                                       struct bytes parts, uint32_t more, struct errmsg *msg)
+{
+    const uint64_t max = c->config.payload_files_bytes_max;
+    uint64_t bytes = parts_file_bytes(parts);
     /* Equal parts are stored once. */
     bytes = (bytes < n->file_bytes ? bytes : n->file_bytes) + jobs_file_bytes(more);
     const uint64_t bound =
@@ -363,21 +409,26 @@ struct status work_bounds_part(struct core *c, struct core_time now, const struc
                                  n->name.text, n->uploads),
                      msg);
     }
-    struct status fits = status_ok();
-    if (j != NULL) {
+    const struct growth g = {.stored = n,
+                             .space = f->space,
+                             .storing = *storing,
+                             .file_bytes = jobs_file_bytes(p->bytes)};
+    struct output_upload *u = output_queue_join(c, j, p->key->attempt, p->key->attempt_term);
+    struct status fits = j == NULL ? input_check(c, &g, parts_file_bytes(parts), msg)
+                                   : output_queue_check(c, now, u, parts.size > 0, msg);
+    if (j != NULL && status_is_ok(fits) && !output_queue_is_first(u)) {
+        fits = reserve_check(c, &g, msg);
+    }
+    if (j != NULL && status_is_ok(fits)) {
         const struct output_size size = {p->bytes, (uint64_t)part_list_count(parts) * PART_BYTES};
         fits = output_check(c, now, j, size, storing, msg);
-    } else if (namespaces_are_shared(c)) {
-        const struct growth g = {.stored = n,
-                                 .space = f->space,
-                                 .storing = *storing,
-                                 .file_bytes = jobs_file_bytes(p->bytes)};
-        fits = noted(f->space, now, files_check(c, &g, msg), msg);
     }
     if (!status_is_ok(fits) || !namespaces_are_shared(c)) {
         TRY(upload_size_check(c, n, parts, p->bytes, msg));
     }
-    if (!status_is_ok(fits)) {
+    if (fits.code == STATUS_LIMIT) {
+        work_bounds_note(f->space, now, msg->text);
+        output_queue_refused(u, now, msg->text);
         evictions_ask(c, &f->space->name);
     }
     return fits;

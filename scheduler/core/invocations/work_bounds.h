@@ -9,6 +9,8 @@
 #include "scheduler/core/base/parts.h"
 #include "scheduler/core/invocations/streams.h"
 
+struct namespace_state;
+
 enum {
     /* Only a namespace that keeps replacing its users and tokens can have more. */
     WORK_TENANTS_MAX = 60000,
@@ -31,7 +33,8 @@ NODISCARD struct status work_bounds_waiter(struct core *c, struct core_time now,
 NODISCARD struct status work_bounds_spawn(struct core *c, struct core_time now,
                                           const struct command_spawn *s,
                                           const struct core_storing *storing, struct errmsg *msg);
-/* A part of an upload, for a function that exists. A part that the upload has already passes. */
+/* A part of an upload, for a function that exists. A part that the upload has already passes.
+ * FAILED: the upload of the output is preempted (output_queue.h). */
 NODISCARD struct status work_bounds_part(struct core *c, struct core_time now,
                                          const struct command_part *p,
                                          const struct core_storing *storing, struct errmsg *msg);
@@ -42,6 +45,8 @@ NODISCARD struct status work_bounds_request(struct core *c, struct core_time now
 /* Has evictable outputs deleted while work_bounds_outputs holds f's work. */
 void work_bounds_round(struct core *c, const struct function_state *f);
 
+/* Remembers a refusal for the alert. n may be NULL. */
+void work_bounds_note(struct namespace_state *n, struct core_time now, const char *why);
 /* Returns LIMIT, with the reason, while a bound of f's namespace refuses or holds work. */
 NODISCARD struct status work_bounds_reached(const struct core *c, struct core_time now,
                                             const struct function_state *f, struct errmsg *msg);

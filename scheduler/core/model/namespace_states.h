@@ -39,7 +39,8 @@ struct namespace_state {
     struct work_load pending;
     uint32_t readings;
     struct namespace_refusal refusal;
-    struct quota quota; /* valid while it has functions */
+    struct output_upload *outputs; /* output_queue.h */
+    struct quota quota;            /* valid while it has functions */
     struct namespace_share share;
     struct meter *meter;         /* usage_levels.h; may be NULL */
     struct capacity_scope scope; /* of its quota */

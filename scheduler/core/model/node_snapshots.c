@@ -9,6 +9,9 @@
 
 #include <string.h>
 
+/* How far a node's clock may be behind before a new function's snapshot seems to predate it. */
+enum { CLOCK_BEHIND_MS = 10000 };
+
 static bool is_offered(const struct snapshot_inventory *all, size_t hint, const struct digest *id)
 {
     for (size_t k = 0; k < all->snapshots_count; k++) {
@@ -47,8 +50,49 @@ void node_snapshots_forget(struct core *c, struct node *n)
     drop(c, n, &(struct snapshot_inventory){0});
 }
 
+/* Whether new instances of the function get another revision. */
+static bool is_superseded(const struct core *c, const struct snapshot_report *s)
+{
+    const struct catalog_function *f = catalog_function_find(&c->catalog, s->function);
+    const struct catalog_revision *canary = f == NULL ? NULL : catalog_canary(f);
+    return f != NULL && s->state == SNAPSHOT_OFFERED &&
+           digest_compare(&f->current, &s->revision) != 0 &&
+           (canary == NULL || digest_compare(&canary->id, &s->revision) != 0);
+}
+
+/* A plan without windows closes the snapshot. It stays on the disk for a rollback. */
+static void unload(struct core *c, const struct node *n, const struct snapshot_report *s)
+{
+    const struct message m = {
+        .type = MESSAGE_SNAPSHOT_KEEP, .term = c->term, .snapshot_keep = {.revision = s->revision}};
+    if (n->peer != 0 && n->reads >= SNAPSHOT_KEEP_VERSION) {
+        c->env.send(c->env.data, n->peer, &m);
+    }
+}
+
+/* Unloads the superseded snapshots that the node may have opened since its previous report. */
+static void opened_unload(struct core *c, struct node *n, const struct snapshot_inventory *next)
+{
+    const bool all = n->snapshots_term != c->term || n->snapshots_peer != n->peer;
+    n->snapshots_term = c->term;
+    n->snapshots_peer = n->peer;
+    for (size_t k = 0; k < next->snapshots_count; k++) {
+        const struct snapshot_report *s = &next->snapshots[k];
+        if (!is_superseded(c, s)) {
+            continue;
+        }
+        const struct snapshot_report *old = all ? NULL : node_snapshot_find(n, &s->revision);
+        if (old == NULL || old->state != s->state || old->uses != s->uses) {
+            unload(c, n, s);
+        }
+    }
+}
+
 void node_snapshots_keep(struct core *c, struct node *n, const struct snapshot_inventory *snapshots)
 {
+    if (c->leader) {
+        opened_unload(c, n, snapshots);
+    }
     drop(c, n, snapshots);
     n->snapshots_said =
         status_is_ok(snapshot_inventory_copy(&n->snapshots_arena, snapshots, &n->snapshots));
@@ -98,21 +142,62 @@ static bool restart_outdates(const struct core *c, const struct snapshot_report 
     return f != NULL && s->state == SNAPSHOT_OFFERED && s->made_ms < f->restarted_ms;
 }
 
+/* Whether the snapshot's function was deleted, or its revision has left the function's history. A
+ * follower cannot tell, because its state may be behind. */
+static bool is_abandoned(const struct core *c, const struct snapshot_report *s)
+{
+    const struct catalog_function *f = catalog_function_find(&c->catalog, s->function);
+    if (!c->leader || f == NULL) {
+        return c->leader;
+    }
+    const uint64_t margin_ms = snapshot_is_deleted(s) ? 0 : CLOCK_BEHIND_MS;
+    const bool predates = (s->state == SNAPSHOT_OFFERED || snapshot_is_deleted(s)) &&
+                          s->made_ms + margin_ms < f->created_ms;
+    return s->made_ms != 0 && (predates || catalog_revision_find(f, &s->revision) == NULL);
+}
+
 void node_snapshots_sweep(struct core *c, struct node *n)
 {
     size_t count = 0;
     for (size_t k = 0; k < n->snapshots.snapshots_count; k++) {
-        const struct snapshot_report *s = &n->snapshots.snapshots[k];
-        if (!snapshot_is_orphan(c, s) && !restart_outdates(c, s)) {
-            n->snapshots.snapshots[count++] = *s;
+        struct snapshot_report s = n->snapshots.snapshots[k];
+        const bool hidden = snapshot_is_orphan(c, &s) || restart_outdates(c, &s);
+        if (!hidden && !is_abandoned(c, &s)) {
+            n->snapshots.snapshots[count++] = s;
             continue;
         }
-        fleet_node_stock(c->fleet, n->placed, FLEET_STOCK_SNAPSHOT, &s->revision, false);
+        fleet_node_stock(c->fleet, n->placed, FLEET_STOCK_SNAPSHOT, &s.revision, false);
         if (c->leader && n->peer != 0) {
-            (void)snapshot_discard(c, n, s);
+            (void)snapshot_discard(c, n, &s);
+        }
+        if (!hidden && !snapshot_is_deleted(&s)) { /* A namespace's deletion waits for it. */
+            s.state = s.state == SNAPSHOT_OFFERED ? SNAPSHOT_STALE : s.state;
+            s.why = "its revision was deleted";
+            n->snapshots.snapshots[count++] = s;
         }
     }
     n->snapshots.snapshots_count = count;
+}
+
+void node_snapshots_follow(struct core *c, const char *function)
+{
+    for (struct node *n = c->leader ? c->nodes : NULL; n != NULL; n = n->hh.next) {
+        bool abandoned = false;
+        for (size_t k = 0; k < n->snapshots.snapshots_count; k++) {
+            const struct snapshot_report *s = &n->snapshots.snapshots[k];
+            if (strcmp(s->function, function) != 0) {
+                continue;
+            }
+            if (is_abandoned(c, s)) {
+                abandoned = true;
+            } else if (is_superseded(c, s)) {
+                unload(c, n, s);
+            }
+        }
+        if (abandoned) {
+            node_snapshots_sweep(c, n);
+        }
+    }
 }
 
 const struct snapshot_report *node_snapshot_find(const struct node *n,

@@ -4,10 +4,14 @@
 
 #include "scheduler/core/base/parts.h"
 
+enum { SNAPSHOT_KEEP_VERSION = 7 }; /* of the agent */
+
 void node_snapshots_keep(struct core *c, struct node *n,
                          const struct snapshot_inventory *snapshots);
-/* Deletes the snapshots of deleted namespaces, and drops them from the inventory. */
+/* Deletes the snapshots of deleted namespaces, functions and revisions. */
 void node_snapshots_sweep(struct core *c, struct node *n);
+/* Deletes or unloads the function's snapshots on all nodes, after a change of its revisions. */
+void node_snapshots_follow(struct core *c, const char *function);
 void node_snapshots_forget(struct core *c, struct node *n);
 /* Returns the node's report of that revision's snapshot, borrowed until its next report; NULL:
  * there is none. */

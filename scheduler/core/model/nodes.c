@@ -25,7 +25,7 @@ bool node_ready(const struct node *n)
 
 bool node_starts_cells(const struct node *n)
 {
-    return node_ready(n) && n->no_cells[0] == '\0';
+    return node_ready(n) && n->no_cells[0] == '\0' && !n->disk.full;
 }
 
 bool node_cells_fail(const struct node *n)

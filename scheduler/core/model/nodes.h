@@ -28,6 +28,8 @@ struct node_encryption {
     char plaintext[NODE_ENCRYPTION_TEXT_BYTES];
 };
 
+enum { NODE_DISK_PATH_BYTES = 256 };
+
 struct node {
     char name[NAME_BYTES_MAX + 1];
     uint64_t peer;   /* 0: not connected */
@@ -78,6 +80,7 @@ struct node {
     struct snapshot_inventory snapshots; /* the last one; what it points to is in the arena */
     /* the agent has reported snapshots; false while the node is lost */
     bool snapshots_said;
+    uint64_t snapshots_term, snapshots_peer; /* of the last inventory that came to a leader */
     /* the agent has reported the walls that it does without */
     bool walls_said;
     char walls_not_needed[WALLS_TEXT_BYTES]; /* "landlock, cgroup_io" */
@@ -89,6 +92,8 @@ struct node {
     uint64_t gpu_doubt_us;
     struct arena volumes_arena;
     struct volume_inventory volumes; /* the last one; what it points to is in the arena */
+    struct disk_report disk;         /* the last report; zeros if the agent sends none */
+    char disk_path[NODE_DISK_PATH_BYTES];
     struct node_isolation isolation;
     struct node_encryption encryption;
     struct drain drain;

@@ -14,6 +14,7 @@
 #include "scheduler/core/nodes/conflicts.h"
 #include "scheduler/core/nodes/isolation.h"
 #include "scheduler/core/nodes/lead_messages.h"
+#include "scheduler/core/nodes/node_disks.h"
 #include "scheduler/core/nodes/node_volumes.h"
 #include "scheduler/core/nodes/reports.h"
 #include "scheduler/core/scaling/drain.h"
@@ -216,6 +217,17 @@ static void keep_cells(struct node *n, const char *why)
     (void)snprintf(n->no_cells, sizeof n->no_cells, "%s", why == NULL ? "" : why);
 }
 
+/* Returns whether the node has gained an ability since it registered. */
+static bool keep_abilities(struct node *n, const struct heartbeat *h)
+{
+    const bool gained = (h->has_egress && !n->egress) || (h->has_images && n->no_images[0] != '\0');
+    n->egress = n->egress || h->has_egress;
+    if (h->has_images) {
+        n->no_images[0] = '\0';
+    }
+    return gained;
+}
+
 static void keep_gvisor(struct node *n, const char *platform, const char *why)
 {
     (void)snprintf(n->gvisor, sizeof n->gvisor, "%s", platform == NULL ? "" : platform);
@@ -354,6 +366,9 @@ void nodes_heartbeat(struct core *c, struct core_time now, uint64_t peer, const 
     n->beat.snapshots_count = 0;
     n->beat.volumes = NULL;
     n->beat.volumes_count = 0;
+    n->beat.disk = NULL;
+    n->beat.stored = NULL;
+    n->beat.disk_count = n->beat.stored_count = 0;
     n->beat.gvisor = "";
     n->beat.refusal = n->beat.no_cells = "";
     n->beat.gvisor_why = "";
@@ -366,7 +381,9 @@ void nodes_heartbeat(struct core *c, struct core_time now, uint64_t peer, const 
     bool has = n->gvisor[0] != '\0';
     const bool started = node_starts_cells(n);
     keep_cells(n, m->heartbeat.no_cells);
-    if (started != node_starts_cells(n) || had != has || encrypted != node_encrypts(n)) {
+    node_disks_heartbeat(c, now, n, &m->heartbeat);
+    const bool gained = keep_abilities(n, &m->heartbeat);
+    if (gained || started != node_starts_cells(n) || had != has || encrypted != node_encrypts(n)) {
         node_describe(c, n);
         node_look_at(c, n, 0);
     }
@@ -381,7 +398,8 @@ void nodes_heartbeat(struct core *c, struct core_time now, uint64_t peer, const 
     }
     usage_levels_heartbeat(c, now, n, &m->heartbeat);
     send_reply(c, peer, m->request, STATUS_OK, "");
-    if ((node_starts_cells(n) && !started) || (has && !had) || (node_encrypts(n) && !encrypted)) {
+    if (gained || (node_starts_cells(n) && !started) || (has && !had) ||
+        (node_encrypts(n) && !encrypted)) {
         rounds_node_gained(c, now);
     }
 }

@@ -82,5 +82,7 @@ const char *shutdown_drain_state(const struct core *c, const char *node)
     if (k->mode == NODE_MODE_DRAINING) {
         return drain_is_over(n) ? "drained" : "draining";
     }
-    return k->mode == NODE_MODE_CORDONED ? "cordoned" : node_starts_cells(n) ? "ready" : "joining";
+    return k->mode == NODE_MODE_CORDONED             ? "cordoned"
+           : node_ready(n) && n->no_cells[0] == '\0' ? "ready"
+                                                     : "joining";
 }

@@ -352,7 +352,8 @@ static void node_count(struct pool_census *s, const struct node *n)
     const uint32_t pool = m == NULL ? PACKING_NO_POOL : place_in_list(&s->list, m->pool);
     const bool gpus_unknown = !n->gpu_said || n->gpu.state == GPU_STATE_SILENT ||
                               n->gpu.state == GPU_STATE_STARTING || all_gpus_fail(n);
-    if (n->cpu_millis == 0 || n->lost || node_cells_fail(n) || n->mode != NODE_MODE_NORMAL ||
+    if (n->cpu_millis == 0 || n->lost || node_cells_fail(n) || n->disk.full ||
+        n->mode != NODE_MODE_NORMAL ||
         (pool != PACKING_NO_POOL &&
          (!machine_serves(s->core, m) || (pool_size(m->pool)->gpu_count > 0 && gpus_unknown)))) {
         return;

@@ -22,7 +22,7 @@ static const char *node_state(const struct core *c, const struct catalog_node *k
     if (n->peer == 0 || n->agent_stops) {
         return "suspect";
     }
-    if (!n->registered || (k->mode == NODE_MODE_NORMAL && !node_starts_cells(n))) {
+    if (!n->registered || (k->mode == NODE_MODE_NORMAL && n->no_cells[0] != '\0')) {
         return "joining";
     }
     return k->mode == NODE_MODE_CORDONED   ? "cordoned"
@@ -72,8 +72,11 @@ static void node_row(const struct core *c, struct table *t, const struct catalog
     put_bool(t, "drained", draining && drain_is_over(n));
     put_number(t, "instances_left", draining ? n->instances_count : 0);
     put_number(t, "instances_forced", draining ? n->drain.forced : 0);
-    if (n != NULL && node_ready(n) && !node_starts_cells(n)) {
+    if (n != NULL && node_ready(n) && n->no_cells[0] != '\0') {
         put(t, "cells_why", VALUE_TEXT, n->no_cells);
+    }
+    if (n != NULL && node_ready(n) && n->disk.low) {
+        put(t, "disk_state", VALUE_TEXT, n->disk.full ? "full" : "low");
     }
     put(t, "build", VALUE_TEXT, n == NULL ? "" : n->build);
     bool said = n != NULL && n->encryption.method[0] != '\0';
@@ -94,6 +97,21 @@ struct status ask_nodes(const struct core *c, const struct query *q, struct tabl
         put_gpus(t, node_find(c, k->name));
     }
     return status_ok();
+}
+
+static void put_disk(struct table *t, const struct disk_report *d)
+{
+    if (d->total_bytes == 0) {
+        return;
+    }
+    put(t, "disk_path", VALUE_TEXT, d->path);
+    put_number(t, "disk_total_bytes", d->total_bytes);
+    put_number(t, "disk_floor_bytes", d->floor_bytes);
+    put_number(t, "disk_evictable_bytes", d->evictable_bytes);
+    put_number(t, "disk_code_bytes", d->code_bytes);
+    put_number(t, "disk_image_bytes", d->image_bytes);
+    put_number(t, "disk_snapshot_bytes", d->snapshot_bytes);
+    put_number(t, "disk_volume_bytes", d->volume_bytes);
 }
 
 /* "all", or which walls of cells are not there. */
@@ -169,6 +187,7 @@ struct status ask_node(const struct core *c, const struct query *q, struct table
     put_number(t, "psi_memory_milli", n->beat.psi_memory_milli);
     put_number(t, "psi_io_milli", n->beat.psi_io_milli);
     put_number(t, "disk_free_bytes", n->beat.disk_free_bytes);
+    put_disk(t, &n->disk);
     put_node_volumes(t, n);
     put_labels(c, t, k->name, n);
     put_walls(t, n);

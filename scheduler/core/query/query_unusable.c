@@ -1,5 +1,6 @@
 /* The rows of `skep why` about what does not work on a node: its cells, or its GPUs. */
 #include "scheduler/core/model/nodes.h"
+#include "scheduler/core/nodes/node_disks.h"
 #include "scheduler/core/query/query_internal.h"
 
 static void say_gpu(struct line *l, const struct gpu_report *g)
@@ -33,7 +34,11 @@ bool why_unusable(const struct node *n, bool gpus, const char *subject, struct t
     if (n == NULL || !node_ready(n)) {
         return false;
     }
-    if (n->no_cells[0] != '\0') {
+    if (n->disk.full && n->no_cells[0] == '\0') {
+        char warning[NODE_DISKS_WARNING_BYTES];
+        node_disks_warning(n, warning);
+        line_say(&l, "the disk of %s is full: %s", n->name, warning);
+    } else if (n->no_cells[0] != '\0') {
         line_say(&l, "%s is not ready: %s", n->name, n->no_cells);
     } else {
         line_say(&l, "on %s, ", n->name);

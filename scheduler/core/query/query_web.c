@@ -21,7 +21,7 @@ static bool host_is_served(const struct core *c, const char *function, const cha
 static const struct gateway *gateway_for_urls(const struct core *c)
 {
     const struct gateway *g = c->gateways;
-    while (g != NULL && g->said.domain[0] == '\0') {
+    while (g != NULL && gateway_domain(c, g)[0] == '\0') {
         g = g->next;
     }
     return g != NULL ? g : c->gateways;
@@ -36,14 +36,15 @@ static void url_say(const struct core *c, const struct function_spec *spec, stru
         return;
     }
     const struct web_gateway *said = &g->said;
-    const bool local = said->local_port != 0 && web_host_is_within(said->domain, "localhost");
+    const char *domain = gateway_domain(c, g);
+    const bool local = said->local_port != 0 && web_host_is_within(domain, "localhost");
     for (size_t i = 0; i < spec->web_hosts_count && l->used == 0 && !local; i++) {
         if (host_is_served(c, spec->name, spec->web_hosts[i].text)) {
             line_say(l, "https://%s", spec->web_hosts[i].text);
         }
     }
-    if (l->used == 0 && said->domain[0] != '\0') {
-        line_say(l, "%s://%s.%s", local ? "http" : "https", label, said->domain);
+    if (l->used == 0 && domain[0] != '\0') {
+        line_say(l, "%s://%s.%s", local ? "http" : "https", label, domain);
     }
     if (l->used == 0) {
         return;
@@ -101,7 +102,7 @@ void why_no_url(const struct core *c, const char *function, struct table *t)
                  c->gateways == NULL
                      ? "no skep-web that serves functions is connected; start or upgrade skep-web"
                      : "no skep-web has a domain for default hosts; set functions.domain in "
-                       "web.yaml, or use web.hosts");
+                       "web.yaml or with skep setting set, or use web.hosts");
         line_row(t, function, "no_url", &l);
     }
     for (size_t i = 0; i < spec->web_hosts_count && gate_reads_code(c, &scope); i++) {

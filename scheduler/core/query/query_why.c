@@ -4,6 +4,7 @@
 #include "scheduler/core/cluster/exercise_runs.h"
 #include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/invocations/durable.h"
+#include "scheduler/core/invocations/output_queue.h"
 #include "scheduler/core/invocations/payload_parts.h"
 #include "scheduler/core/invocations/schedules.h"
 #include "scheduler/core/invocations/unstored.h"
@@ -86,6 +87,7 @@ static void why_invocation(const struct core *c, const char *name, struct table 
         time_ms -= (t->now.mono_us - j->running->sent_us) / 1000;
         (void)snprintf(text, sizeof text, "attempt %u runs on %s", j->running->attempt,
                        j->running->instance->node->name);
+        output_queue_explain(j->running->output, text, sizeof text);
     } else if (j->delayed) {
         (void)snprintf(text, sizeof text,
                        "waits for its start time (delay, schedule or retry): %" PRIu64,

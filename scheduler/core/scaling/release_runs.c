@@ -90,6 +90,13 @@ void release_run_follow(struct core *c, struct core_time now, struct function_st
     }
 }
 
+void release_run_restored(struct function_state *f)
+{
+    if (f->release != NULL) {
+        f->release->restored = true;
+    }
+}
+
 /* ---- Results ---- */
 
 static void error_note(const struct core *c, struct core_time now, struct release_run *run,
@@ -319,7 +326,13 @@ void release_run_tick(struct core *c, struct core_time now, struct function_stat
 {
     struct release_run *run = f->release;
     release_starts_tick(c, now, f);
-    if (f->canary->ready > 0 || !core_settled(c, now)) {
+    /* A cluster without a ready node says nothing about the canary, so its clocks stop. */
+    const bool no_nodes = fleet_totals(c->fleet).nodes == 0;
+    run->restored = run->restored && f->canary->ready == 0;
+    if (run->lacking_us != 0 && (no_nodes || run->restored)) {
+        run->lacking_us = now.mono_us;
+    }
+    if (f->canary->ready > 0 || no_nodes || !core_settled(c, now)) {
         run->ready_us = now.mono_us;
     }
     if (!core_settled(c, now) || run->proposed != 0 || now.mono_us < run->again_us) {

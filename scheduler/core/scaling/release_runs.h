@@ -34,6 +34,7 @@ struct release_run {
     uint64_t lacking_us; /* since when the canary has had no prospect of capacity; 0: not so */
     uint64_t boot_ms;
     bool never_fits;
+    bool restored;           /* from a backup, and its canary has not been ready since */
     bool old_lacks_capacity; /* and has no instance */
     bool leaving_serves;     /* rollout_serves, for the canary's instances */
     char lacking_why[REASON_BYTES_MAX];
@@ -43,6 +44,9 @@ struct release_run {
 void release_run_follow(struct core *c, struct core_time now, struct function_state *f,
                         const struct catalog_function *known);
 void release_run_close(struct function_state *f);
+/* After a backup restore, nodes join one by one, so a lack of capacity does not yet end the
+ * release. The function may have no release. */
+void release_run_restored(struct function_state *f);
 /* Called each round for a function with a canary. */
 void release_run_tick(struct core *c, struct core_time now, struct function_state *f);
 

@@ -51,6 +51,7 @@ static void start_send(struct core *c, struct instance *i, struct text *gpus)
                   .revision = r->id,
                   .spec = &spec,
                   .namespace_ms = namespace_created_ms(c, spec.name),
+                  .disk_shared = namespaces_are_shared(c),
                   .restarted_ms = i->restarted_ms,
                   .image_lists = image == NULL ? (struct bytes){0} : image->spec.lists,
                   .image_bytes = image == NULL ? 0 : image->spec.bytes,

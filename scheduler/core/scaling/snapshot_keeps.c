@@ -10,8 +10,6 @@
 #include "scheduler/placement/tier_plan.h"
 #include "scheduler/state/isolation_policy.h"
 
-enum { SNAPSHOT_KEEP_VERSION = 7 }; /* of the agent */
-
 static bool is_last_on_node(const struct instance *i)
 {
     for (const struct instance *k = i->function->instances; k != NULL; k = k->next) {

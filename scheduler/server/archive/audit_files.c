@@ -1,5 +1,6 @@
 #include "common/log.h"
 #include "common/mem.h"
+#include "common/store/disk_space.h"
 #include "scheduler/core/access/audit.h"
 #include "scheduler/server/archive/audit_internal.h"
 #include "scheduler/server/members/seals.h"
@@ -15,6 +16,7 @@ enum {
     MISSES_MAX = 2 * REPLICA_MEMBERS_MAX, /* in a row; from then on members are asked seldom */
     SELDOM_US = 10000000,
     COUNTS_US = 2000000,
+    FULL_BYTES = 1 << 20,
     DAY_MS = 24 * 3600 * 1000,
 };
 
@@ -69,6 +71,17 @@ uint64_t audit_files_stored(const struct audit_files *a)
 
 /* ---- Tasks ---- */
 
+/* New records are written even below the floor, since deletions and reads cause them. Copies of
+ * older files can wait. */
+static struct status task_write(const struct audit_files *a, struct audit_task *t)
+{
+    if (t->kind == AUDIT_COPY) {
+        TRY(disk_floor_check(a->folder, a->server->config->free_bytes_min, t->lines.size, &t->msg));
+    }
+    return audit_file_write(a->folder, t->ring, &t->file, bytes_of(t->lines.data, t->lines.size),
+                            &t->msg);
+}
+
 static void on_thread(void *data)
 {
     struct audit_files *a = data;
@@ -81,8 +94,7 @@ static void on_thread(void *data)
     } else if (t->kind == AUDIT_REMOVE) {
         t->status = audit_file_remove(a->folder, &t->file, &t->msg);
     } else {
-        t->status = audit_file_write(a->folder, t->ring, &t->file,
-                                     bytes_of(t->lines.data, t->lines.size), &t->msg);
+        t->status = task_write(a, t);
     }
     struct statvfs disk;
     t->free_bytes = statvfs(a->folder, &disk) == 0 ? disk.f_bavail * disk.f_frsize : UINT64_MAX;
@@ -109,7 +121,10 @@ static void health(struct audit_files *a, const char *why)
         LOG_INFO("the audit log is written again", LOG_STR("folder", a->folder));
     }
     a->failing = why != NULL;
-    audit_files_fail(a->server->core, why);
+    /* On a full disk, records stay in the replicated state, up to AUDIT_UNSTORED_BYTES_MAX. */
+    const bool full =
+        a->task.status.code == STATUS_LIMIT && a->task.free_bytes < a->task.lines.size + FULL_BYTES;
+    audit_files_fail(a->server->core, full ? NULL : why);
     if (why != NULL) {
         a->listed = false;
         a->scan_us = now_us(a) + RETRY_US;

@@ -1,9 +1,7 @@
 /* What the leader decides about the audit log: when a majority has stored a segment, when the head
  * is signed and the open segment closed, and which records have been kept long enough. */
 #include "common/audit/audit_head.h"
-#include "common/cleanup.h"
 #include "common/dates.h"
-#include "common/file.h"
 #include "common/hex.h"
 #include "common/log.h"
 #include "scheduler/backup/target.h"
@@ -13,7 +11,6 @@
 #include "scheduler/server/members/seals.h"
 #include "scheduler/state/settings.h"
 
-#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -108,13 +105,9 @@ struct status audit_leader_sign(const struct audit_files *a, bool of_export, str
 
 static struct status put(const struct scheduler_config *config, struct audit_putting *p)
 {
-    AUTO_CLOSE int fd = file_in_memory("head", bytes_of(p->text.data, p->text.size));
-    if (fd < 0) {
-        return status_fail(&p->msg, STATUS_IO, "create an in-memory file: %s", strerror(errno));
-    }
     struct target *t = NULL;
     TRY(target_open(&t, &p->target, &config->cluster, &p->canceled, &p->msg));
-    struct status s = target_put(t, p->name, fd, p->text.size, &p->msg);
+    struct status s = target_put(t, p->name, bytes_of(p->text.data, p->text.size), &p->msg);
     target_close(t);
     return s;
 }

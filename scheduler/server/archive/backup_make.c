@@ -1,32 +1,30 @@
 #include "scheduler/server/archive/backup_make.h"
 
-#include "common/cleanup.h"
 #include "common/digests.h"
 #include "common/log.h"
 #include "common/mem.h"
 #include "common/parts.h"
 #include "common/pki/pki.h"
 #include "common/seal/keyring.h"
-#include "common/store/disk_space.h"
-#include "scheduler/backup/target.h"
 #include "scheduler/payloads/payload_store.h"
 #include "scheduler/payloads/payloads.h"
+#include "scheduler/server/archive/backup_chunks.h"
 #include "scheduler/server/base/offload.h"
-#include "scheduler/server/deploy/image_chunks.h"
+#include "scheduler/server/deploy/chunk_pull.h"
 #include "scheduler/server/members/seals.h"
 
-#include <dirent.h>
-#include <errno.h>
-#include <fcntl.h>
-#include <inttypes.h>
 #include <stdatomic.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
-#include <unistd.h>
 
-enum { FREE_CHECK_BLOCKS = 64 };
+enum {
+    FETCH_POLL_MS = 50,
+    FETCH_STALL_MS = 30 * 1000, /* A backup fails if fetching makes no progress for so long. */
+    WARNING_NAMES_BYTES = 380,
+};
+
+struct making;
+typedef void (*loop_fn)(struct making *m);
 
 struct making {
     struct server *server; /* of the loop */
@@ -40,11 +38,19 @@ struct making {
     struct seal_key key;
     uint32_t key_id;
     char *cert_pem, *key_pem;
-    struct digests code, named, gone, damaged;
-    struct image_copies images;
-    int fd;
-    bool idle; /* without invocations */
-    unsigned blocks;
+    struct making_order order;
+    bool has_objects_version;
+    struct chunk_scan scan; /* Only its owners are used. */
+    struct parts state;
+    struct digests named, gone; /* payloads */
+    struct buffer incomplete;   /* names, each with its NUL */
+    struct backup_seal seal;
+    struct backup_sink sink;
+    _Atomic(loop_fn) call; /* The thread waits for `called` while the loop runs this function. */
+    uv_sem_t called;
+    struct digest awaited;
+    bool awaited_lost;
+    uint64_t chunks_missing;       /* on this scheduler */
     atomic_bool canceled, encoded; /* encoded: the pin is not needed any more */
     atomic_bool sorted;            /* named is, and does not change any more */
     struct status status;
@@ -56,37 +62,44 @@ struct making {
     struct making *prev, *next;
 };
 
-/* ---- The folder ---- */
+/* ---- What the thread asks of the loop ---- */
 
-static void folder_path(const struct server *s, char *out, size_t out_size)
+/* A payload that was not here is on another scheduler, and the backup fails; or it is lost, and the
+ * backup goes without it. Of one that the state names no longer nobody knows; the pinned state
+ * names it all the same, and the next backup does not. */
+static void check_gone(struct making *m)
 {
-    (void)snprintf(out, out_size, "%s/" BACKUP_TMP_FOLDER, s->config->data);
-}
-
-struct status making_folder(const struct server *s, struct errmsg *msg)
-{
-    char path[CONFIG_PATH_BYTES_MAX + 64];
-    folder_path(s, path, sizeof path);
-    TRY(server_make_folder(path, msg));
-    DIR *dir = opendir(path);
-    if (dir == NULL) {
-        return status_fail(msg, status_from_errno(errno), "%s: %s", path, strerror(errno));
-    }
-    for (struct dirent *d = readdir(dir); d != NULL; d = readdir(dir)) {
-        if (d->d_name[0] != '.') {
-            (void)unlinkat(dirfd(dir), d->d_name, 0);
+    for (size_t i = 0; i < m->gone.count && status_is_ok(m->status); i++) {
+        const struct digest *d = &m->gone.items[i];
+        if (core_payload_named(m->server->core, d) && payloads_lost(m->server->payloads, d)) {
+            char hex[DIGEST_STRING_BYTES];
+            digest_format(d, hex);
+            LOG_WARN("a backup lacks a payload that no scheduler has", LOG_STR("payload", hex));
+        } else {
+            m->status = status_fail(&m->msg, STATUS_UNAVAILABLE,
+                                    "this scheduler has not fetched all payloads yet; try again, "
+                                    "or use another scheduler");
         }
     }
-    (void)closedir(dir);
-    return status_ok();
 }
 
-/* Without a name from the first moment on: whatever happens, it goes with its descriptor. */
-static struct status file_open(const struct server *s, int *fd, struct errmsg *msg)
+/* A read by the store's owner removes a damaged chunk and counts a miss, which starts a fetch. */
+static void awaited_report(struct making *m)
 {
-    char path[CONFIG_PATH_BYTES_MAX + 64];
-    folder_path(s, path, sizeof path);
-    return target_temporary(path, fd, msg);
+    struct buffer data = {0};
+    struct errmsg msg = {.text = ""};
+    if (chunk_store_get(m->chunks, &m->awaited, &data, &msg).code == STATUS_CORRUPT) {
+        LOG_ERROR("a stored chunk was corrupt and is fetched again", LOG_STR("why", msg.text));
+    }
+    buffer_close(&data);
+}
+
+static void awaited_check(struct making *m)
+{
+    struct member_report report = {.complete_index = 0};
+    chunk_pull_report(m->server, &report);
+    m->chunks_missing = report.chunks_missing;
+    m->awaited_lost = chunk_pull_is_lost(m->server, &m->awaited);
 }
 
 /* ---- On the thread ---- */
@@ -96,15 +109,60 @@ static struct status go_on(struct making *m)
     if (atomic_load(&m->canceled)) {
         return status_fail(&m->msg, STATUS_CANCELED, "the backup was canceled");
     }
-    struct disk_room room;
-    if (m->blocks++ % FREE_CHECK_BLOCKS != 0 ||
-        !disk_is_short(m->fd, TARGET_FREE_BYTES_MIN, &room)) {
-        return status_ok();
+    return status_ok();
+}
+
+static struct status loop_call(struct making *m, loop_fn call)
+{
+    atomic_store(&m->call, call);
+    offload_wake(&m->offload);
+    uv_sem_wait(&m->called);
+    return go_on(m);
+}
+
+static struct status chunk_await(struct making *m, struct errmsg *msg)
+{
+    uint64_t least = UINT64_MAX;
+    for (unsigned stalled_ms = 0; stalled_ms < FETCH_STALL_MS; stalled_ms += FETCH_POLL_MS) {
+        TRY(loop_call(m, awaited_check));
+        if (m->awaited_lost || chunk_store_has(m->chunks, &m->awaited)) {
+            return status_ok();
+        }
+        if (m->chunks_missing > 0 && m->chunks_missing < least) {
+            least = m->chunks_missing;
+            stalled_ms = 0;
+        }
+        uv_sleep(FETCH_POLL_MS);
     }
-    return status_fail(&m->msg, STATUS_LIMIT,
-                       "the scheduler's disk has only %" PRIu64
-                       " bytes left: not enough for a backup",
-                       room.free_bytes);
+    return status_fail(msg, STATUS_UNAVAILABLE,
+                       "this scheduler has not fetched all code and images yet; see skep cluster "
+                       "status, then try again or use another scheduler");
+}
+
+static struct status chunks_await(void *data, const struct digests *chunks, struct errmsg *msg)
+{
+    struct making *m = data;
+    for (size_t i = 0; i < chunks->count; i++) {
+        m->awaited = chunks->items[i];
+        TRY(loop_call(m, awaited_report));
+    }
+    for (size_t i = 0; i < chunks->count; i++) {
+        m->awaited = chunks->items[i];
+        TRY(chunk_await(m, msg));
+    }
+    return status_ok();
+}
+
+static struct status incomplete_add(void *data, const char *name, struct errmsg *msg)
+{
+    struct making *m = data;
+    if (!m->has_objects_version) {
+        return status_fail(msg, STATUS_UNAVAILABLE,
+                           "no scheduler has all of its data, and a backup without that data needs "
+                           "cluster version %d: run skep cluster finalize",
+                           BACKUP_OBJECTS_VERSION);
+    }
+    return buffer_append(&m->incomplete, name, strlen(name) + 1);
 }
 
 static struct status block_seal(void *data, struct bytes about, struct bytes plain,
@@ -114,74 +172,38 @@ static struct status block_seal(void *data, struct bytes about, struct bytes pla
     return sealer_seal(m->sealer, m->key_id, &m->key, about, plain, out);
 }
 
+static const struct backup_seal *seal_of(const struct making *m)
+{
+    return m->sealer == NULL ? NULL : &m->seal;
+}
+
 static struct status write_state(struct making *m, struct backup_writer *w)
 {
-    struct parts parts = {0};
-    struct status s =
-        m->idle ? core_pin_encode_idle(m->pin, &parts) : core_pin_encode_work(m->pin, &parts);
-    atomic_store(&m->encoded, true);
-    offload_wake(&m->offload);
-    if (!status_is_ok(s)) {
-        s = status_fail(&m->msg, s.code, "encode the state: %s", status_text(s.code));
+    for (size_t i = 0; i < m->state.count; i++) {
+        struct buffer *part = &m->state.items[i];
+        TRY(go_on(m));
+        TRY(backup_writer_state(w, bytes_of(part->data, part->size), &m->msg));
+        buffer_close(part);
     }
-    for (size_t i = 0; i < parts.count && status_is_ok(s); i++) {
-        s = go_on(m);
-        if (status_is_ok(s)) {
-            s = backup_writer_state(w, bytes_of(parts.items[i].data, parts.items[i].size), &m->msg);
-        }
-        buffer_close(&parts.items[i]);
-    }
-    parts_close(&parts);
-    return s;
+    return status_ok();
 }
 
-static struct status images_list(struct making *m)
+static struct status write_chunks(struct making *m, struct object_run *run,
+                                  struct backup_writer *file)
 {
-    const struct status s = image_copies_digests(m->chunks, &m->images, &m->code);
-    if (s.code == STATUS_NOT_FOUND || s.code == STATUS_CORRUPT) {
-        return status_fail(
-            &m->msg, STATUS_UNAVAILABLE,
-            "this scheduler has not fetched all images yet; try again, or use another scheduler");
-    }
-    return status_is_ok(s)
-               ? s
-               : status_fail(&m->msg, s.code, "list the chunks of images: %s", status_text(s.code));
-}
-
-/* Revisions share chunks: each is written once. All are read even when some are damaged, so that
- * those are known together. */
-static struct status write_code(struct making *m, struct backup_writer *w)
-{
-    struct buffer data = {0};
-    struct status s = images_list(m);
-    for (size_t i = 0; i < m->code.count && status_is_ok(s); i++) {
-        const struct digest *d = &m->code.items[i];
-        if (i > 0 && digest_compare(d, d - 1) == 0) {
-            continue;
-        }
-        s = go_on(m);
-        if (!status_is_ok(s)) {
-            break;
-        }
-        s = chunk_store_read(m->chunks, d, &data, &m->msg);
-        if (s.code == STATUS_NOT_FOUND) {
-            s = status_fail(
-                &m->msg, STATUS_UNAVAILABLE,
-                "this scheduler has not fetched all code yet; try again, or use another scheduler");
-        }
-        if (s.code == STATUS_CORRUPT) {
-            s = digests_add(&m->damaged, d);
-        } else if (status_is_ok(s)) {
-            s = backup_writer_data(w, BACKUP_CHUNK, d, bytes_of(data.data, data.size), &m->msg);
-        }
-    }
-    buffer_close(&data);
-    if (status_is_ok(s) && m->damaged.count > 0) {
-        s = status_fail(&m->msg, STATUS_UNAVAILABLE,
-                        "code was damaged on this scheduler's disk and is fetched again; try again "
-                        "in a moment, or use another scheduler");
-    }
-    return s;
+    struct backup_chunks c = {.store = m->chunks,
+                              .owners = m->scan.owners,
+                              .canceled = &m->canceled,
+                              .run = run,
+                              .file = file,
+                              .seal = seal_of(m),
+                              .key = &m->key,
+                              .await = chunks_await,
+                              .incomplete = incomplete_add,
+                              .data = m};
+    TRY(backup_chunks_write(&c, &m->msg));
+    m->bytes += c.uploaded_bytes;
+    return status_ok();
 }
 
 /* A payload that is not here is noted: check_gone tells why. */
@@ -208,38 +230,102 @@ static struct status write_payloads(struct making *m, struct backup_writer *w)
     return s;
 }
 
+static struct status write_blocks(struct making *m, struct backup_writer *w, bool with_chunks)
+{
+    TRY(write_state(m, w));
+    TRY(with_chunks ? write_chunks(m, NULL, w) : status_ok());
+    for (size_t at = 0; at < m->incomplete.size;) {
+        const char *name = (const char *)m->incomplete.data + at;
+        TRY(backup_writer_incomplete(w, name, &m->msg));
+        at += strlen(name) + 1;
+    }
+    TRY(write_payloads(m, w));
+    TRY(loop_call(m, check_gone));
+    TRY(m->status);
+    return backup_writer_finish(w, m->gone.count, m->cert_pem, m->key_pem, &m->msg);
+}
+
+static struct status counted_write(void *data, struct bytes bytes, struct errmsg *msg)
+{
+    struct making *m = data;
+    m->bytes += bytes.size;
+    return m->sink.write(m->sink.data, bytes, msg);
+}
+
+static struct status write_file(struct making *m, struct backup_sink sink, bool with_chunks)
+{
+    struct backup_writer *w = NULL;
+    m->sink = sink;
+    TRY(backup_writer_open(&w, (struct backup_sink){m, counted_write}, &m->header, seal_of(m),
+                           &m->msg));
+    const struct status s = write_blocks(m, w, with_chunks);
+    m->totals = backup_writer_totals(w);
+    backup_writer_close(w);
+    return s;
+}
+
+static uint64_t file_bytes_max(const struct making *m, bool with_chunks)
+{
+    uint64_t bytes = BACKUP_STATE_BYTES_MAX + (uint64_t)m->named.count * BACKUP_DATA_BYTES_MAX;
+    for (const struct chunk_owner *o = m->scan.owners; o != NULL && with_chunks; o = o->next) {
+        bytes += o->image != NULL ? o->image->bytes : o->code.size / DIGEST_BYTES * CHUNK_BYTES;
+    }
+    return bytes;
+}
+
+/* Without a run, the file contains the chunks. */
+static struct status upload(struct making *m, struct target *t, struct object_run *run)
+{
+    struct target_upload *file = NULL;
+    if (run != NULL) {
+        TRY(write_chunks(m, run, NULL));
+        m->header.objects = object_run_table(run);
+    }
+    TRY(target_upload_open(&file, t, m->order.name, file_bytes_max(m, run == NULL), &m->msg));
+    struct status s = write_file(m, target_upload_sink(file), run == NULL);
+    if (status_is_ok(s)) {
+        s = run != NULL ? object_run_commit(run, file, &m->msg)
+                        : target_upload_commit(file, &m->msg);
+    }
+    target_upload_close(file);
+    return s;
+}
+
+static struct status store(struct making *m)
+{
+    struct target *t = NULL;
+    struct object_run *run = NULL;
+    TRY(target_open(&t, m->order.target, &m->server->config->cluster, &m->canceled, &m->msg));
+    struct status s = m->has_objects_version
+                          ? object_run_open(&run, t, m->order.name, m->order.actor, &m->msg)
+                          : status_ok();
+    s = status_is_ok(s) ? upload(m, t, run) : s;
+    object_run_close(run);
+    if (s.code == STATUS_LIMIT) {
+        /* The objects of a backup that does not fit must not keep the target's disk full. */
+        (void)!status_is_ok(object_store_sweep(t, m->order.actor, NULL));
+    }
+    target_close(t);
+    return s;
+}
+
 static void on_thread(void *data)
 {
     struct making *m = data;
-    const struct backup_seal seal = {.data = m, .seal = block_seal};
-    struct backup_writer *w = NULL;
     digests_sort(&m->named);
     atomic_store(&m->sorted, true);
-    struct status s =
-        backup_writer_open(&w, m->fd, &m->header, m->sealer == NULL ? NULL : &seal, &m->msg);
-    if (status_is_ok(s)) {
-        s = write_state(m, w);
+    m->status = m->order.idle ? core_pin_encode_idle(m->pin, &m->state)
+                              : core_pin_encode_work(m->pin, &m->state);
+    atomic_store(&m->encoded, true);
+    offload_wake(&m->offload);
+    if (!status_is_ok(m->status)) {
+        m->status = status_fail(&m->msg, m->status.code, "encode the state: %s",
+                                status_text(m->status.code));
+    } else if (m->order.stream != NULL) {
+        m->status = write_file(m, backup_stream_sink(m->order.stream, &m->offload), true);
+    } else {
+        m->status = store(m);
     }
-    if (status_is_ok(s)) {
-        s = write_code(m, w);
-    }
-    if (status_is_ok(s)) {
-        s = write_payloads(m, w);
-    }
-    if (status_is_ok(s)) {
-        s = backup_writer_finish(w, m->gone.count, m->cert_pem, m->key_pem, &m->msg);
-    }
-    struct stat st;
-    if (status_is_ok(s) && fstat(m->fd, &st) != 0) {
-        s = status_fail(&m->msg, status_from_errno(errno), "the backup's file: %s",
-                        strerror(errno));
-    }
-    if (status_is_ok(s)) {
-        m->bytes = (uint64_t)st.st_size;
-        m->totals = backup_writer_totals(w);
-    }
-    backup_writer_close(w);
-    m->status = s;
 }
 
 /* ---- On the loop ---- */
@@ -259,72 +345,65 @@ static void on_awake(void *data)
     if (atomic_load(&m->encoded)) {
         unpin(m);
     }
+    const loop_fn call = atomic_exchange(&m->call, NULL);
+    if (call != NULL) {
+        if (!atomic_load(&m->canceled)) {
+            call(m);
+        }
+        uv_sem_post(&m->called);
+    }
+    if (m->order.stream != NULL) {
+        m->order.stream->ready(m->order.stream->data);
+    }
 }
 
 static void making_free(struct making *m)
 {
     unpin(m);
-    if (m->fd >= 0) {
-        (void)close(m->fd);
-    }
+    uv_sem_destroy(&m->called);
     sealer_free(m->sealer);
     seal_key_wipe(&m->key);
     buffer_close(&m->wrapped);
     mem_free(m->cert_pem);
     pki_key_free(m->key_pem);
-    arena_close(&m->images.arena);
-    digests_close(&m->code);
+    chunk_scan_close(&m->scan);
+    parts_close(&m->state);
     digests_close(&m->named);
     digests_close(&m->gone);
-    digests_close(&m->damaged);
+    buffer_close(&m->incomplete);
     mem_free(m);
 }
 
-/* A payload that was not here is on another scheduler, and the backup fails; or it is lost, and the
- * backup goes without it. Of one that the state names no longer nobody knows; the pinned state
- * names it all the same, and the next backup does not. */
-static void check_gone(struct making *m)
+static void warning_write(struct making *m)
 {
-    for (size_t i = 0; i < m->gone.count && status_is_ok(m->status); i++) {
-        const struct digest *d = &m->gone.items[i];
-        if (core_payload_named(m->server->core, d) && payloads_lost(m->server->payloads, d)) {
-            char hex[DIGEST_STRING_BYTES];
-            digest_format(d, hex);
-            LOG_WARN("a backup lacks a payload that no scheduler has", LOG_STR("payload", hex));
-        } else {
-            m->status = status_fail(&m->msg, STATUS_UNAVAILABLE,
-                                    "this scheduler has not fetched all payloads yet; try again, "
-                                    "or use another scheduler");
+    char names[WARNING_NAMES_BYTES] = "";
+    size_t count = 0, shown = 0;
+    for (size_t at = 0; at < m->incomplete.size; count++) {
+        const char *name = (const char *)m->incomplete.data + at;
+        const size_t used = strlen(names);
+        if (used + strlen(", ") + strlen(name) < sizeof names) {
+            (void)snprintf(names + used, sizeof names - used, "%s%s", shown++ > 0 ? ", " : "",
+                           name);
         }
+        at += strlen(name) + 1;
     }
-}
-
-/* The store removes a damaged chunk that its owner reads, and chunks_pull fetches it again. */
-static void drop_damaged(struct making *m)
-{
-    struct buffer data = {0};
-    if (m->images.next < m->images.count) {
-        (void)!status_is_ok(
-            image_digests(m->chunks, &m->images.items[m->images.next], &m->code, NULL));
+    m->msg.text[0] = '\0';
+    if (count > 0) {
+        (void)snprintf(m->msg.text, sizeof m->msg.text, "the backup lacks lost data of %s%s", names,
+                       shown < count ? " and more: see skep backup verify" : "");
+        LOG_WARN("a backup lacks chunks that no scheduler has", LOG_UINT("incomplete", count),
+                 LOG_STR("of", names));
     }
-    for (size_t i = 0; i < m->damaged.count; i++) {
-        struct errmsg msg = {.text = ""};
-        if (!status_is_ok(chunk_store_get(m->server->chunks, &m->damaged.items[i], &data, &msg))) {
-            LOG_ERROR("a stored chunk was corrupt and is fetched again", LOG_STR("why", msg.text));
-        }
-    }
-    buffer_close(&data);
 }
 
 static void on_done(void *data)
 {
     struct making *m = data;
-    drop_damaged(m);
-    check_gone(m);
-    bool good = status_is_ok(m->status);
+    if (status_is_ok(m->status)) {
+        warning_write(m);
+    }
     const struct made made = {.status = m->status,
                               .why = m->msg.text,
-                              .fd = good ? fd_steal(&m->fd) : -1,
                               .bytes = m->bytes,
                               .time_ms = m->header.time_ms,
                               .index = m->header.index,
@@ -357,6 +436,7 @@ static struct status seal_prepare(struct making *m, struct errmsg *msg)
         return status_fail(msg, STATUS_UNAVAILABLE, "the cluster has no data key yet");
     }
     m->key_id = k->id;
+    m->seal = (struct backup_seal){.data = m, .seal = block_seal};
     m->sealer = sealer_new();
     struct status s =
         m->sealer == NULL ? status_of(STATUS_NOMEM) : buffer_put_u32(&m->wrapped, k->id);
@@ -377,7 +457,8 @@ static struct status prepare(struct making *m, struct errmsg *msg)
     }
     m->chunks = s->chunks;
     m->payloads = s->payload_store;
-    m->header.time_ms = server_now(s).unix_ms;
+    m->header.time_ms = m->order.actor.time_ms;
+    m->has_objects_version = core_cluster_version(s->core) >= BACKUP_OBJECTS_VERSION;
     m->header.index = c->index;
     (void)snprintf(m->header.cluster, sizeof m->header.cluster, "%s", s->config->cluster.text);
     (void)snprintf(m->header.scheduler, sizeof m->header.scheduler, "%s", s->config->id.text);
@@ -385,28 +466,27 @@ static struct status prepare(struct making *m, struct errmsg *msg)
     TRY(seal_prepare(m, msg));
     m->cert_pem = mem_strdup(s->cert_pem);
     m->key_pem = mem_strdup(s->key_pem);
-    struct status listed = code_digests(c, 0, &m->code);
-    listed = status_is_ok(listed) ? image_copies_make(&m->images, c, 0) : listed;
-    if (!m->idle) {
+    const struct status listed = chunk_scan_open(&m->scan, c, 0);
+    if (!m->order.idle) {
         core_payloads_of_work(s->core, name_payload, m);
     }
     if (m->cert_pem == NULL || m->key_pem == NULL || !status_is_ok(listed) ||
         !status_is_ok(m->status)) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
-    return file_open(s, &m->fd, msg);
+    return status_ok();
 }
 
-struct status making_start(struct server *s, bool idle, made_fn done, void *data,
-                           struct making **out, struct errmsg *msg)
+struct status making_start(struct server *s, const struct making_order *order, made_fn done,
+                           void *data, struct making **out, struct errmsg *msg)
 {
     struct making *m = mem_zalloc(1, sizeof *m);
     if (m == NULL) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     m->server = s;
-    m->idle = idle;
-    m->fd = -1;
+    m->order = *order;
+    CHECK(uv_sem_init(&m->called, 0) == 0);
     m->done = done;
     m->data = data;
     m->offload = (struct offload){.work = on_thread, .awake = on_awake, .done = on_done, .data = m};
@@ -446,7 +526,10 @@ void makings_unpin(struct server *s)
     DL_FOREACH(s->makings, m) {
         if (m->pin != NULL) {
             making_cancel(m);
-            offload_join(&m->offload);
+            /* The thread cannot be joined here, because it may wait for the loop. */
+            while (!atomic_load(&m->encoded) && !atomic_load(&m->offload.ended)) {
+                uv_sleep(1);
+            }
             unpin(m);
         }
     }

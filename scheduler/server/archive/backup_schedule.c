@@ -1,6 +1,6 @@
 /* Scheduled backups: see backups.h. One step at a time, each on a thread of its own:
  *
- *     LOOKING (what does the target hold?) -> due -> MAKING -> STORING (put, list, remove) -> IDLE
+ *     LOOKING (what does the target hold?) -> due -> MAKING -> RETAINING (list, remove) -> IDLE
  *
  * With each new schedule (backup_settings.h) every scheduler is TRYING whether it could write
  * there, and not only who leads.
@@ -19,8 +19,7 @@
  *
  * An empty cluster makes none: it has nothing to lose, and what the target holds may be all that is
  * left of one that had. So backups from before the cluster was founded do not count either. The
- * setting backup.since says when that was; a restore brings back that of the cluster which made the
- * backup.
+ * setting backup.since says when that was, or when a backup was restored.
  *
  * A failure is logged, counted, and reported for the alert backup_fails until the same step
  * succeeds. The leader tries again after RETRY_MS or `every`, whichever is sooner. A backup that
@@ -40,7 +39,6 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
 enum {
     RETRY_MS = 60 * 1000,
@@ -60,7 +58,7 @@ enum schedule_step {
     STEP_TIDYING,
     STEP_LOOKING,
     STEP_MAKING,
-    STEP_STORING
+    STEP_RETAINING
 };
 
 /* In the order in which they are reported. */
@@ -96,12 +94,12 @@ struct backup_schedule {
     uint64_t refused_us;        /* since when it cannot be made; 0: it was not tried, or was made */
     struct retention retention; /* changes only while no thread runs */
     bool twin;                  /* the one under way, or else the last one, is a twin */
-    uint64_t spawned_ms;        /* of the oldest invocation in the one under way; 0: none is told */
     struct waiting waiting[QUERIES_MAX];
     size_t waiting_count;
     /* What the thread works on and leaves. */
-    int fd;
-    uint64_t since_ms; /* older ones are not this cluster's */
+    struct object_actor actor; /* of the last backup that was started */
+    bool empty;                /* the cluster */
+    uint64_t since_ms;         /* older ones are not this cluster's */
     uint64_t now_ms;
     uint64_t elsewhere_ms; /* of the leader's own newest, if nobody shares the target; or 0 */
     uint64_t stay_ms;      /* of target_stay */
@@ -110,7 +108,6 @@ struct backup_schedule {
     uint64_t bytes;
     struct target_list list;
     uint64_t removed;
-    bool stored;
     struct status status;
     struct errmsg msg;
     uint64_t begun_us;
@@ -124,13 +121,21 @@ static struct status look(struct backup_schedule *c, struct target *t)
     return target_list(t, &c->list, &c->msg);
 }
 
+/* The sweep also runs if a backup could not be removed, but that failure is the result. */
+static struct status sweep_after(struct backup_schedule *c, struct target *t,
+                                 struct object_actor actor, struct status removal)
+{
+    const struct status s = object_store_sweep(t, actor, status_is_ok(removal) ? &c->msg : NULL);
+    return status_is_ok(removal) ? s : removal;
+}
+
 static struct status retain(struct backup_schedule *c, struct target *t)
 {
     TRY(look(c, t));
     size_t before = c->list.count;
     struct status s = target_retain(t, &c->list, c->since_ms, c->config.keep, c->name, &c->msg);
     c->removed = before - c->list.count;
-    return s;
+    return sweep_after(c, t, c->actor, s);
 }
 
 static struct status tidy(struct backup_schedule *c, struct target *t)
@@ -143,7 +148,9 @@ static struct status tidy(struct backup_schedule *c, struct target *t)
     struct status s =
         target_expire(t, &c->list, c->since_ms, c->now_ms, shared ? 0 : c->elsewhere_ms, &c->msg);
     c->removed = before - c->list.count;
-    return s;
+    /* No further backup may follow in a follower's own directory. */
+    const bool due = !c->empty && (c->removed > 0 || !shared);
+    return due ? sweep_after(c, t, (struct object_actor){.time_ms = c->now_ms}, s) : s;
 }
 
 static void on_thread(void *data)
@@ -152,10 +159,8 @@ static void on_thread(void *data)
     struct target *t = NULL;
     struct status s =
         target_open(&t, &c->config, &c->b->server->config->cluster, &c->canceled, &c->msg);
-    if (status_is_ok(s) && c->step == STEP_STORING) {
-        s = target_put(t, c->name, c->fd, c->bytes, &c->msg);
-        c->stored = status_is_ok(s);
-        s = status_is_ok(s) ? retain(c, t) : s;
+    if (status_is_ok(s) && c->step == STEP_RETAINING) {
+        s = retain(c, t);
     } else if (status_is_ok(s) && c->step == STEP_TIDYING) {
         s = tidy(c, t);
     } else if (status_is_ok(s)) {
@@ -341,7 +346,7 @@ static void run(struct backup_schedule *c, enum schedule_step step, void (*done)
     struct backups *b = c->b;
     c->step = step;
     c->removed = 0;
-    c->stored = false;
+    c->empty = catalog_is_empty(core_catalog(b->server->core));
     c->since_ms = backups_since_ms(b->server);
     c->now_ms = server_now(b->server).unix_ms;
     c->elsewhere_ms = elsewhere_ms(b->server);
@@ -355,23 +360,14 @@ static void run(struct backup_schedule *c, enum schedule_step step, void (*done)
     }
 }
 
-static void fd_close(struct backup_schedule *c)
-{
-    if (c->fd >= 0) {
-        (void)close(c->fd);
-        c->fd = -1;
-    }
-}
-
 static void on_stored(void *data)
 {
     struct backup_schedule *c = data;
     struct backups *b = c->b;
     struct core_time now = server_now(b->server);
-    fd_close(c);
     b->removed += c->removed;
     /* A twin stands for no backup of the work: that may fail next. */
-    if (c->stored && !c->twin) {
+    if (!c->twin) {
         b->stored_at_s = now.unix_ms / 1000;
         b->stored_bytes = c->bytes;
         b->stored_us = now.mono_us - c->begun_us;
@@ -379,20 +375,16 @@ static void on_stored(void *data)
         succeeded(c, FAILED_STORE);
         stored_record(c);
     }
-    if (c->stored) {
-        b->stored++;
-        LOG_INFO("scheduled backup stored", LOG_STR("to", c->config.to), LOG_STR("name", c->name),
-                 LOG_UINT("bytes", c->bytes), LOG_UINT("removed", c->removed),
-                 LOG_UINT("took_ms", (now.mono_us - c->begun_us) / 1000));
-    }
+    b->stored++;
+    LOG_INFO("scheduled backup stored", LOG_STR("to", c->config.to), LOG_STR("name", c->name),
+             LOG_UINT("bytes", c->bytes), LOG_UINT("removed", c->removed),
+             LOG_UINT("took_ms", (now.mono_us - c->begun_us) / 1000));
     if (!status_is_ok(c->status)) {
-        failed(c, c->stored ? FAILED_RETAIN : FAILED_STORE, c->status, c->msg.text);
+        failed(c, FAILED_RETAIN, c->status, c->msg.text);
     } else {
         succeeded(c, FAILED_RETAIN);
     }
-    if (c->stored) {
-        look_after(c, c->begun_us, c->twin ? 0 : c->config.every_ms);
-    }
+    look_after(c, c->begun_us, c->twin ? 0 : c->config.every_ms);
     c->step = STEP_IDLE;
     answer_all(c);
     backups_ended(b);
@@ -407,21 +399,12 @@ static void on_made(void *data, const struct made *made)
         b->failed += made->status.code != STATUS_CANCELED;
         failed(c, FAILED_STORE, made->status, made->why);
     } else if (atomic_load(&c->canceled)) {
-        (void)close(made->fd);
         c->step = STEP_IDLE;
     } else {
         b->made++;
-        c->fd = made->fd;
         c->bytes = made->bytes;
         c->made_ms = made->time_ms;
-        const struct name *cluster = &b->server->config->cluster;
-        if (c->spawned_ms != 0) {
-            target_name_since(cluster, made->time_ms, made->index, c->spawned_ms, c->name);
-        } else {
-            target_name(cluster, made->time_ms, made->index,
-                        !c->config.without_payloads && !c->twin, c->name);
-        }
-        run(c, STEP_STORING, on_stored);
+        run(c, STEP_RETAINING, on_stored);
     }
     backups_ended(b);
 }
@@ -451,6 +434,24 @@ static bool twin_is_due(const struct backup_schedule *c, const struct target_lis
            (last == NULL || now_ms - last->time_ms >= k->every_ms);
 }
 
+/* spawned_ms: of the oldest invocation; 0: the name does not tell it. */
+static struct making_order order_prepare(struct backup_schedule *c, bool idle, uint64_t spawned_ms,
+                                         uint64_t now_ms)
+{
+    const struct server *s = c->b->server;
+    const uint64_t index = core_catalog(s->core)->index;
+    if (!idle && spawned_ms != 0) {
+        target_name_since(&s->config->cluster, now_ms, index, spawned_ms, c->name);
+    } else {
+        target_name(&s->config->cluster, now_ms, index, !idle, c->name);
+    }
+    const struct id128 id = s->origin.record.cluster.id;
+    c->actor = (struct object_actor){
+        .origin = id.high ^ id.low, .term = replica_status(s->replica).term, .time_ms = now_ms};
+    return (struct making_order){
+        .idle = idle, .target = &c->config, .name = c->name, .actor = c->actor};
+}
+
 static void make(struct backup_schedule *c, const struct target_list *own)
 {
     struct errmsg msg = {.text = ""};
@@ -458,8 +459,9 @@ static void make(struct backup_schedule *c, const struct target_list *own)
     uint64_t spawned_ms = c->config.without_payloads ? 0 : oldest_spawn_ms(c->b->server, now);
     bool twin = twin_is_due(c, own, spawned_ms, now.unix_ms);
     c->begun_us = now.mono_us;
-    struct status s = making_start(c->b->server, c->config.without_payloads || twin, on_made, c,
-                                   &c->making, &msg);
+    const struct making_order order =
+        order_prepare(c, c->config.without_payloads || twin, spawned_ms, now.unix_ms);
+    struct status s = making_start(c->b->server, &order, on_made, c, &c->making, &msg);
     if (s.code == STATUS_UNAVAILABLE) {
         c->refused_us = c->refused_us == 0 ? c->begun_us : c->refused_us;
         if (c->begun_us - c->refused_us < (uint64_t)BACKUP_PIN_MS * 1000) {
@@ -470,7 +472,6 @@ static void make(struct backup_schedule *c, const struct target_list *own)
     c->refused_us = 0;
     if (status_is_ok(s)) {
         c->twin = twin;
-        c->spawned_ms = twin ? 0 : spawned_ms;
         c->step = STEP_MAKING;
         c->b->under_way++;
     } else {
@@ -696,7 +697,6 @@ struct status schedule_open(struct backups *b, struct errmsg *msg)
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     b->schedule->b = b;
-    b->schedule->fd = -1;
     return status_ok();
 }
 
@@ -715,7 +715,6 @@ void schedule_close(struct backups *b)
 {
     struct backup_schedule *c = b->schedule;
     if (c != NULL) {
-        fd_close(c);
         config_backup_close(&c->config);
         target_list_close(&c->list);
         mem_free(c);

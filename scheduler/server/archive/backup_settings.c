@@ -6,8 +6,10 @@
 #include "common/units.h"
 #include "scheduler/backup/s3.h"
 #include "scheduler/core/access/access_rows.h"
+#include "scheduler/core/access/audit.h"
 #include "scheduler/core/base/answer_table.h"
 #include "scheduler/core/cluster/recovery_watch.h"
+#include "scheduler/core/model/submit.h"
 #include "scheduler/server/archive/backups_internal.h"
 #include "scheduler/server/members/seals.h"
 #include "scheduler/state/backup_spec.h"
@@ -17,7 +19,7 @@
 #include <string.h>
 #include <unistd.h>
 
-enum { SECTION_RETRY_US = 2000000 };
+enum { SECTION_RETRY_US = 2000000, INSTANCE_ROLE_VERSION = 11 };
 
 /* ---- Between the state's form and the configuration's ---- */
 
@@ -38,6 +40,7 @@ static struct backup_spec spec_of(const struct config_backup *b, enum backup_ori
                                 .every_ms = b->every_ms,
                                 .keep = b->keep,
                                 .without_payloads = b->without_payloads,
+                                .instance_role = b->instance_role,
                                 .endpoint = text_or_empty(b->endpoint),
                                 .region = text_or_empty(b->region),
                                 .endpoint_ca = text_or_empty(b->endpoint_ca_text),
@@ -54,6 +57,7 @@ static struct config_backup config_of(const struct backup_spec *k)
                                   .every_ms = k->every_ms,
                                   .keep = k->keep,
                                   .without_payloads = k->without_payloads,
+                                  .instance_role = k->instance_role,
                                   .endpoint = text_copy(k->endpoint),
                                   .endpoint_ca = text_copy(k->endpoint_ca_file),
                                   .region = text_copy(k->region),
@@ -158,8 +162,9 @@ static bool section_remember(struct server *s)
 void backup_settings_tick(struct server *s, uint64_t now_us)
 {
     struct backups *b = s->backups;
-    if (now_us < b->section_us || s->stopping ||
-        core_cluster_version(s->core) < BACKUP_SPEC_VERSION) {
+    const uint32_t version =
+        s->config->backup.instance_role ? INSTANCE_ROLE_VERSION : (uint32_t)BACKUP_SPEC_VERSION;
+    if (now_us < b->section_us || s->stopping || core_cluster_version(s->core) < version) {
         return;
     }
     if (b->section_us == 0 && !section_remember(s)) {
@@ -211,33 +216,89 @@ void backup_settings_receive(struct server *s, struct session *from, const struc
 struct change {
     struct server *server;
     uint64_t session, request;
-    bool ends;
+    uint64_t number; /* higher for a later request */
+    char by[2 * NAME_BYTES_MAX];
+    struct config_backup target; /* `to` NULL: the schedule ends */
 };
 
 static void on_changed(void *data, struct status status, const char *message, uint64_t index)
 {
     struct change *c = data;
-    if (status_is_ok(status) && c->ends && c->server->config->backup.to != NULL) {
+    if (status_is_ok(status) && c->target.to == NULL && c->server->config->backup.to != NULL) {
         message = "the backup section of the leader's scheduler.yaml applies again";
     }
     session_reply_detail(c->server, c->session, c->request, status, message, index,
                          bytes_of(NULL, 0));
+    config_backup_close(&c->target);
     mem_free(c);
 }
 
-/* k NULL: ends the schedule. */
-static void change_submit(struct server *s, struct session *from, uint64_t request,
-                          struct backup_spec *k)
+static struct change *change_new(struct server *s, struct session *from, uint64_t request)
 {
-    char by[2 * NAME_BYTES_MAX];
-    session_who(from, by);
-    const struct change change = {
-        .server = s, .session = from->handle, .request = request, .ends = k == NULL};
-    const struct command cmd = {.type = COMMAND_BACKUP_SCHEDULE,
-                                .by = by,
-                                .command_backup_schedule = {.spec = k, .spec_count = k != NULL}};
-    core_submit(s->core, server_now(s), &cmd, on_changed,
-                mem_must(mem_dup(&change, sizeof change)));
+    struct change *c = mem_must(mem_alloc(sizeof *c));
+    *c = (struct change){.server = s, .session = from->handle, .request = request};
+    c->number = ++s->request_last;
+    session_who(from, c->by);
+    return c;
+}
+
+static struct command command_of(const struct change *c, struct backup_spec *k)
+{
+    return (struct command){
+        .type = COMMAND_BACKUP_SCHEDULE,
+        .by = c->by,
+        .command_backup_schedule = {.spec = k, .spec_count = c->target.to != NULL}};
+}
+
+static void change_submit(struct change *c)
+{
+    struct backup_spec k = spec_of(&c->target, BACKUP_BY_COMMAND);
+    const struct command cmd = command_of(c, &k);
+    c->server->backups->changed_by = c->number;
+    core_submit(c->server->core, server_now(c->server), &cmd, on_changed, c);
+}
+
+/* The target's own status, such as DENIED or UNAVAILABLE, would read as a statement about the
+ * cluster. */
+static void on_probed(void *data, struct status status, const char *why)
+{
+    struct change *c = data;
+    struct errmsg msg;
+    if (status_is_ok(status) && c->number > c->server->backups->changed_by) {
+        change_submit(c);
+        return;
+    }
+    /* The leader has contacted the target, although no command records that. */
+    if (core_is_leader(c->server->core) && !c->server->closing) {
+        const char *endpoint = c->target.endpoint;
+        audit_note(c->server->core, server_now(c->server), c->by, "backup.schedule",
+                   endpoint != NULL && endpoint[0] != '\0' ? endpoint : c->target.to,
+                   STATUS_FAILED);
+    }
+    if (status_is_ok(status)) {
+        on_changed(c, status_of(STATUS_CONFLICT), "another request has changed the schedule", 0);
+        return;
+    }
+    status = status_fail(
+        &msg, STATUS_FAILED,
+        "the schedule is unchanged, because scheduler %s cannot store backups in %.100s: %s",
+        c->server->config->id.text, c->target.to, why);
+    on_changed(c, status, msg.text, 0);
+}
+
+/* Submits the schedule once the leader has written to its target. */
+static void change_probe(struct change *c, struct backup_spec *k)
+{
+    struct server *s = c->server;
+    struct errmsg msg;
+    c->target = config_of(k);
+    const struct command cmd = command_of(c, k);
+    if (submit_is_allowed(s->core, server_now(s), &cmd, on_changed, c)) {
+        const struct status started = backup_probe_start(s, &c->target, on_probed, c, &msg);
+        if (!status_is_ok(started)) {
+            on_changed(c, started, msg.text, 0);
+        }
+    }
 }
 
 /* Without the argument, *out stays. */
@@ -257,6 +318,7 @@ static struct status spec_read(const struct admin *a, struct backup_spec *k, str
     *k = (struct backup_spec){.to = a->name,
                               .every_ms = CONFIG_BACKUP_EVERY_MS_DEFAULT,
                               .without_payloads = arg_find(a, "no_payloads")[0] != '\0',
+                              .instance_role = strcmp(arg_find(a, "instance_role"), "yes") == 0,
                               .endpoint = arg_find(a, "endpoint"),
                               .region = arg_find(a, "region"),
                               .endpoint_ca = arg_find(a, "endpoint_ca"),
@@ -286,7 +348,7 @@ static struct status credentials_check(struct server *s, const char *text, struc
                            "scheduler.yaml");
     }
     struct s3_credentials parsed;
-    struct status status = s3_credentials_parse("credentials", text, strlen(text), &parsed, msg);
+    struct status status = s3_credentials_load(text, &parsed, msg);
     mem_wipe(&parsed, sizeof parsed);
     return status;
 }
@@ -300,7 +362,7 @@ void backup_settings_set(struct server *s, struct session *from, const struct me
         status = credentials_check(s, k.credentials, &msg);
     }
     if (status_is_ok(status)) {
-        change_submit(s, from, m->request, &k);
+        change_probe(change_new(s, from, m->request), &k);
     } else {
         session_reply(s, from, m->request, status.code, msg.text);
     }
@@ -317,7 +379,7 @@ void backup_settings_end(struct server *s, struct session *from, const struct me
             s->config->id.text);
         session_reply(s, from, m->request, refused.code, msg.text);
     } else {
-        change_submit(s, from, m->request, NULL);
+        change_submit(change_new(s, from, m->request));
     }
 }
 
@@ -339,13 +401,17 @@ static void spec_row(struct server *s, const struct backup_spec *k, struct table
     put(t, "payloads", VALUE_TEXT, k->without_payloads ? "no" : "yes");
     put(t, "endpoint", VALUE_TEXT, k->endpoint);
     put(t, "region", VALUE_TEXT, k->region);
-    put(t, "credentials", VALUE_TEXT, k->credentials[0] != '\0' ? "(stored)" : k->credentials_file);
+    const char *keys = k->credentials[0] != '\0' ? "(stored)" : k->credentials_file;
+    put(t, "credentials", VALUE_TEXT, k->instance_role ? "(instance role)" : keys);
     put(t, "source", VALUE_TEXT, sources[k->origin]);
     put(t, "set_by", VALUE_TEXT, stored != NULL && stored->origin == k->origin ? stored->by : "");
     put_bool(t, "active", k->origin != BACKUP_BY_RESTORE);
     put_number(t, "stored_ms", times.last_ms);
     put_number(t, "overdue_at_ms", times.deadline_ms);
     put(t, "failure", VALUE_TEXT, report.failure);
+    if (s->backups->versions.problem[0] != '\0') {
+        put(t, "old_versions", VALUE_TEXT, s->backups->versions.problem);
+    }
 }
 
 void backup_settings_query(struct server *s, struct session *from, const struct message *m)

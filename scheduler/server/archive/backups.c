@@ -5,32 +5,32 @@
 #include "scheduler/server/archive/backup_fetch.h"
 #include "scheduler/server/archive/backup_settings.h"
 #include "scheduler/server/archive/backups_internal.h"
+#include "scheduler/state/catalog_restore.h"
 
 #include <inttypes.h>
 #include <openssl/rand.h>
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
 enum read_state {
     READ_WAITING, /* for the state to be free to pin */
     READ_MAKING,  /* or fetching */
-    READ_READY,
-    READ_SENDING, /* a piece is being read */
+    READ_ENDED,   /* The last piece, or the failure, waits for its request. */
     READ_OVER,    /* nobody wants it: what is under way frees it */
 };
 
-/* A user's backup: WAITING -> MAKING -> READY <-> SENDING -> gone; any -> OVER -> gone. */
+/* A user's backup: WAITING -> MAKING -> ENDED -> gone; MAKING -> OVER -> gone. */
 struct backup_read {
     struct backups *b;
     uint64_t session, request;
     enum read_state state;
     struct making *making;
     struct fetching *fetching;
-    int fd;
-    uint64_t size, offset, used_us;
-    uv_fs_t fs;
-    uint8_t *piece;
+    bool asked; /* `request` has no answer yet. */
+    uint64_t offset, used_us;
+    struct status status; /* in READ_ENDED, with msg */
+    struct errmsg msg;
+    struct backup_stream stream;
     struct backup_read *prev, *next;
 };
 
@@ -57,17 +57,15 @@ static void read_free(struct backup_read *r)
     struct backups *b = r->b;
     DL_DELETE(b->reads, r);
     b->reads_count--;
-    if (r->fd >= 0) {
-        (void)close(r->fd);
-    }
-    mem_free(r->piece);
+    backup_stream_close(&r->stream);
     mem_free(r);
 }
 
 /* Nobody wants it any more. */
 static void read_drop(struct backup_read *r)
 {
-    if (r->state == READ_MAKING || r->state == READ_SENDING) {
+    if (r->state == READ_MAKING) {
+        backup_stream_cancel(&r->stream);
         if (r->making != NULL) {
             making_cancel(r->making);
         } else if (r->fetching != NULL) {
@@ -89,57 +87,36 @@ void backups_ended(struct backups *b)
 
 /* ---- Sending ---- */
 
-static void on_piece(uv_fs_t *fs)
+/* Answers the open request if a piece is ready. The total is known only with the last piece. */
+static void send_piece(void *data)
 {
-    struct backup_read *r = fs->data;
-    struct backups *b = r->b;
-    ssize_t got = fs->result;
-    uv_fs_req_cleanup(fs);
-    struct session *to = session_find(b->server, r->session);
-    if (r->state == READ_OVER || to == NULL) {
-        read_free(r);
-    } else if (got <= 0) {
-        fail(b->server, r->session, r->request, STATUS_IO, "the backup cannot be read again");
-        read_free(r);
-    } else {
-        bool end = r->offset + (uint64_t)got == r->size;
-        const struct message m = {.type = MESSAGE_BACKUP_DATA,
-                                  .request = r->request,
-                                  .backup_data = {.message = "",
-                                                  .leader = "",
-                                                  .offset = r->offset,
-                                                  .total = r->size,
-                                                  .data = bytes_of(r->piece, (size_t)got),
-                                                  .end = end}};
-        session_send(b->server, to, &m);
-        r->state = READ_READY;
-        if (end) {
-            read_free(r);
-        }
-    }
-    backups_ended(b);
-}
-
-static void send_piece(struct backup_read *r, uint64_t offset)
-{
+    struct backup_read *r = data;
     struct server *s = r->b->server;
-    r->offset = offset;
-    r->used_us = server_now(s).mono_us;
-    uint64_t left = r->size - offset;
-    unsigned size = left < BACKUP_PIECE_SENT_BYTES ? (unsigned)left : BACKUP_PIECE_SENT_BYTES;
-    if (r->piece == NULL) {
-        r->piece = mem_alloc(BACKUP_PIECE_SENT_BYTES);
-    }
-    const uv_buf_t buf = uv_buf_init((char *)r->piece, size);
-    r->fs.data = r;
-    if (r->piece == NULL ||
-        uv_fs_read(s->loop, &r->fs, r->fd, &buf, 1, (int64_t)offset, on_piece) != 0) {
-        fail(s, r->session, r->request, STATUS_NOMEM, "out of memory");
-        read_free(r);
+    struct session *to = session_find(s, r->session);
+    const bool end = r->state == READ_ENDED;
+    if (!r->asked || to == NULL || r->state == READ_OVER ||
+        !(end || atomic_load(&r->stream.full))) {
         return;
     }
-    r->state = READ_SENDING;
-    r->b->under_way++;
+    const size_t size = status_is_ok(r->status) ? r->stream.size : 0;
+    const struct message m = {.type = MESSAGE_BACKUP_DATA,
+                              .request = r->request,
+                              .backup_data = {.code = r->status.code,
+                                              .message = r->msg.text,
+                                              .leader = "",
+                                              .offset = r->offset,
+                                              .total = end ? r->offset + size : 0,
+                                              .data = bytes_of(r->stream.piece, size),
+                                              .end = end}};
+    r->asked = false;
+    r->offset += size;
+    r->used_us = server_now(s).mono_us;
+    session_send(s, to, &m);
+    if (end) {
+        read_free(r);
+    } else {
+        backup_stream_release(&r->stream);
+    }
 }
 
 /* The file was made or fetched, or that has failed. */
@@ -149,16 +126,13 @@ static void on_file(void *data, const struct made *made)
     struct backups *b = r->b;
     r->making = NULL;
     r->fetching = NULL;
-    r->fd = made->fd;
-    r->size = made->bytes;
     if (r->state == READ_OVER) {
         read_free(r);
-    } else if (!status_is_ok(made->status)) {
-        fail(b->server, r->session, r->request, made->status.code, made->why);
-        read_free(r);
     } else {
-        r->state = READ_READY;
-        send_piece(r, 0);
+        r->state = READ_ENDED;
+        r->status = made->status;
+        (void)snprintf(r->msg.text, sizeof r->msg.text, "%s", made->why);
+        send_piece(r);
     }
     backups_ended(b);
 }
@@ -182,7 +156,7 @@ static void on_made(void *data, const struct made *made)
 static void read_fetch(struct backup_read *r, const char *name)
 {
     struct errmsg msg = {.text = ""};
-    struct status s = fetching_start(r->b->server, name, on_file, r, &r->fetching, &msg);
+    struct status s = fetching_start(r->b->server, name, &r->stream, on_file, &r->fetching, &msg);
     if (status_is_ok(s)) {
         r->state = READ_MAKING;
         r->b->under_way++;
@@ -197,7 +171,9 @@ static void read_begin(struct backup_read *r, uint64_t now_us)
 {
     struct backups *b = r->b;
     struct errmsg msg = {.text = ""};
-    struct status s = making_start(b->server, false, on_made, r, &r->making, &msg);
+    const struct making_order order = {.stream = &r->stream,
+                                       .actor = {.time_ms = server_now(b->server).unix_ms}};
+    struct status s = making_start(b->server, &order, on_made, r, &r->making, &msg);
     if (status_is_ok(s)) {
         r->state = READ_MAKING;
         b->under_way++;
@@ -209,27 +185,36 @@ static void read_begin(struct backup_read *r, uint64_t now_us)
     }
 }
 
+static struct backup_read *read_find(const struct backups *b, uint64_t session)
+{
+    struct backup_read *r = b->reads;
+    while (r != NULL && (r->session != session || r->state == READ_OVER)) {
+        r = r->next;
+    }
+    return r;
+}
+
 static void answer_get(struct backups *b, struct session *from, const struct message *m)
 {
     struct server *s = b->server;
-    struct backup_read *r;
-    DL_SEARCH_SCALAR(b->reads, r, session, from->handle);
+    struct backup_read *r = read_find(b, from->handle);
     if (m->backup_get.offset > 0) {
-        if (r == NULL || r->state != READ_READY || m->backup_get.offset >= r->size) {
+        if (r == NULL || r->asked || m->backup_get.offset != r->offset) {
             fail(s, from->handle, m->request, STATUS_CONFLICT,
                  "no backup is being read over this connection; restart the backup");
             return;
         }
         r->request = m->request;
-        send_piece(r, m->backup_get.offset);
+        r->asked = true;
+        send_piece(r);
         return;
     }
     if (!m->backup_get.stale && !core_is_leader(s->core)) {
         fail(s, from->handle, m->request, STATUS_NOT_LEADER, "this scheduler is not the leader");
         return;
     }
-    if (r != NULL && r->state == READ_READY) {
-        read_free(r); /* It is begun anew. */
+    if (r != NULL && !r->asked) {
+        read_drop(r); /* It is begun anew. */
     } else if (r != NULL) {
         fail(s, from->handle, m->request, STATUS_CONFLICT,
              "a backup is already in progress on this connection");
@@ -245,11 +230,12 @@ static void answer_get(struct backups *b, struct session *from, const struct mes
         fail(s, from->handle, m->request, STATUS_NOMEM, "out of memory");
         return;
     }
-    *r = (struct backup_read){.b = b,
-                              .session = from->handle,
-                              .request = m->request,
-                              .fd = -1,
-                              .used_us = server_now(s).mono_us};
+    r->b = b;
+    r->session = from->handle;
+    r->request = m->request;
+    r->asked = true;
+    r->used_us = server_now(s).mono_us;
+    backup_stream_init(&r->stream, send_piece, r);
     DL_APPEND(b->reads, r);
     b->reads_count++;
     if (!core_is_leader(s->core) && gate_enforces(s->core)) {
@@ -285,6 +271,34 @@ static void on_restored(void *data, struct status status, const char *message, u
     mem_free(r);
 }
 
+/* The certificates that a backup's revocations must not lock out. */
+struct certificates {
+    struct pair items[1 + CATALOG_SCHEDULERS_MAX];
+    char names[1 + CATALOG_SCHEDULERS_MAX][2 * NAME_BYTES_MAX];
+    size_t count;
+};
+
+static void certificate_add(struct certificates *l, const struct identity *id)
+{
+    char *name = l->names[l->count];
+    (void)snprintf(name, sizeof l->names[0], "%s/%s", role_name(id->role), id->name.text);
+    l->items[l->count++] = (struct pair){.key = name, .value = id->serial};
+}
+
+static void certificates_list(struct server *s, const struct session *from, struct certificates *l)
+{
+    certificate_add(l, &from->who);
+    for (const struct catalog_setting *k = core_catalog(s->core)->schedulers; k != NULL;
+         k = k->hh.next) {
+        const struct session *peer = members_session(s, member_id_of(k->key), false);
+        if (strcmp(k->key, s->config->id.text) == 0) {
+            certificate_add(l, link_hub_own(s->hub));
+        } else if (peer != NULL) {
+            certificate_add(l, link_peer(peer->link));
+        }
+    }
+}
+
 static void take_piece(struct backups *b, struct session *from, const struct message *m)
 {
     struct server *s = b->server;
@@ -301,11 +315,18 @@ static void take_piece(struct backups *b, struct session *from, const struct mes
                       "another restore has started; restart this restore");
         return;
     }
+    struct certificates certificates = {.count = 0};
+    if (d->restore_kind == RESTORE_SAME_CA) {
+        certificates_list(s, from, &certificates);
+    }
     const struct command_restore piece = {.restore = b->restore,
                                           .offset = d->offset,
                                           .total = d->total,
                                           .data = d->data,
-                                          .hold = d->hold};
+                                          .hold = d->hold,
+                                          .kind = d->restore_kind,
+                                          .certificates = certificates.items,
+                                          .certificates_count = certificates.count};
     struct errmsg msg = {.text = ""};
     struct status judged = core_restore_judge(s->core, &piece, &msg);
     if (!status_is_ok(judged)) {
@@ -345,12 +366,20 @@ void backups_session_closed(struct server *s, uint64_t handle)
     }
 }
 
+/* skep dev names its cluster dev, and listens on loopback. */
+static bool is_production(const struct scheduler_config *c)
+{
+    return strcmp(c->cluster.text, "dev") != 0 || strncmp(c->listen, "127.", strlen("127.")) != 0;
+}
+
 static void report(struct server *s)
 {
     struct backups *b = s->backups;
     struct core_time now = server_now(s);
     struct backup_report r;
     schedule_report(b, &r);
+    r.production = is_production(s->config);
+    memcpy(r.old_versions, b->versions.problem, sizeof r.old_versions);
     core_backups_report(s->core, now, &r);
     const struct backup_times t =
         core_is_leader(s->core) ? core_backup_times(s->core, now) : (struct backup_times){0};
@@ -364,19 +393,19 @@ void backups_tick(struct server *s, uint64_t now_us)
     DL_FOREACH_SAFE(s->backups->reads, r, next) {
         if (r->state == READ_WAITING) {
             read_begin(r, now_us);
-        } else if (r->state == READ_READY &&
-                   now_us - r->used_us > (uint64_t)BACKUP_IDLE_MS * 1000) {
-            read_free(r);
+        } else if (!r->asked && now_us - r->used_us > (uint64_t)BACKUP_IDLE_MS * 1000) {
+            read_drop(r);
         }
     }
     backup_settings_tick(s, now_us);
     schedule_tick(s->backups, now_us);
+    backup_probes_tick(s, now_us);
+    backup_versions_tick(s, now_us);
     report(s);
 }
 
 struct status backups_open(struct server *s, struct errmsg *msg)
 {
-    TRY(making_folder(s, msg));
     s->backups = mem_zalloc(1, sizeof *s->backups);
     if (s->backups == NULL) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
@@ -393,6 +422,8 @@ void backups_stop(struct server *s, void (*stopped)(struct server *s))
         read_drop(r);
     }
     schedule_stop(b);
+    backup_probes_tick(s, UINT64_MAX);
+    backup_versions_stop(s);
     if (b->under_way == 0) {
         stopped(s);
     } else {
@@ -404,6 +435,7 @@ void backups_close(struct server *s)
 {
     if (s->backups != NULL) {
         schedule_close(s->backups);
+        backup_versions_close(s);
         mem_free(s->backups);
         s->backups = NULL;
     }

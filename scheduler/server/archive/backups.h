@@ -1,18 +1,18 @@
 /* Backups, as users and the schedule ask for them (docs/operate/backup.md).
  *
- * A user's, in order: backup_get at offset 0 -> the state is pinned and written to a file
+ * A user's, in order: backup_get at offset 0 -> the state is pinned and written to a stream
  * (backup_make.h), or a named backup is fetched (backup_fetch.h) -> backup_data, piece by piece at
- * the user's pull -> the end: the file goes.
+ * the user's pull.
  * Failures: too many at once; not the leader, unless stale is set; the connection closes or is idle
- * for BACKUP_IDLE_MS: the file goes.
+ * for BACKUP_IDLE_MS.
  *
  * A restore, in order: the user has put code and payloads -> backup_data with a piece of the state
  * -> command_restore -> ... -> the last piece replaces the empty state
  * (scheduler/core/cluster/backup_restore.h).
  *
  * Scheduled ones (backup_schedule.c): the leader looks at the target now and then: the newest there
- * is too old -> makes one -> puts it there -> removes those beyond `keep`. The next leader needs no
- * more than the target's own list to go on.
+ * is too old -> writes a backup there -> removes those beyond `keep`, and their objects. The next
+ * leader needs no more than the target's own list to go on.
  *
  * Thread: the loop's. */
 #ifndef SCHEDULER_SERVER_ARCHIVE_BACKUPS_H
@@ -22,7 +22,6 @@
 
 enum {
     BACKUPS_MAX = 2, /* users' at once */
-    BACKUP_PIECE_SENT_BYTES = 512 << 10,
     BACKUP_IDLE_MS = 120 * 1000,
     BACKUP_PIN_MS = 30 * 1000, /* how long a backup waits for another pin to end */
 };

@@ -4,6 +4,8 @@
 
 #include "scheduler/core/cluster/recovery_watch.h"
 #include "scheduler/server/archive/backup_make.h"
+#include "scheduler/server/archive/backup_probe.h"
+#include "scheduler/server/archive/backup_versions.h"
 #include "scheduler/server/archive/backups.h"
 
 struct backup_read;
@@ -16,7 +18,10 @@ struct backups {
     uint64_t restore_session; /* the session whose pieces are taken */
     struct id128 restore;
     struct backup_schedule *schedule;
+    struct backup_probe *probes;
+    struct backup_versions versions;
     uint64_t section_us; /* the section is not copied before this; 0: never checked */
+    uint64_t changed_by; /* the number of the last request that changed the schedule */
     unsigned under_way;  /* operations that will call back */
     void (*stopped)(struct server *s);
     /* For metrics. */

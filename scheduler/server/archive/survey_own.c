@@ -7,6 +7,7 @@
 #include "scheduler/replica/snapshot_bytes.h"
 #include "scheduler/replica/stored.h"
 #include "scheduler/server/archive/backup_settings.h"
+#include "scheduler/server/archive/backup_versions.h"
 #include "scheduler/server/archive/backups.h"
 #include "scheduler/server/members/seals.h"
 
@@ -54,6 +55,7 @@ void survey_own_begin(struct survey_own *o, struct server *s, const struct reten
         "invocations", "messages", "log", "snapshots", "payloads", "files", "backups"};
     struct config_backup backup;
     backup_settings_copy(s, &backup);
+    backup_versions_recheck(s); /* The alert should agree with this scan. */
     bool backups =
         config_backup_is_folder(&backup) || (backup.to != NULL && core_is_leader(s->core));
     *o = (struct survey_own){.config = s->config,
@@ -258,6 +260,27 @@ static void backups_count(struct survey_own *o, const struct target_list *l)
     }
 }
 
+/* Versions that will outlast the limit fail the scan before they are too old. */
+static void versions_read(struct survey_own *o)
+{
+    struct finding *f = &o->findings[SURVEY_BACKUPS];
+    struct s3_versions v = {
+        .cluster = &o->config->cluster, .now_ms = o->unix_ms, .limit_ms = f->limit_ms};
+    struct errmsg msg = {.text = ""};
+    if (status_is_ok(s3_versions_find(&o->backup, &o->canceled, &v, &msg))) {
+        s3_versions_explain(&v, msg.text, sizeof msg.text);
+    }
+    if (v.oldest.spawned_ms != 0 && v.oldest.spawned_ms + f->limit_ms < o->unix_ms) {
+        char what[FINDING_TEXT_BYTES];
+        (void)snprintf(what, sizeof what, "%s (deleted, but the bucket keeps an old version)",
+                       v.oldest.name);
+        finding_count(f, what, v.oldest.spawned_ms, o->unix_ms);
+        f->count += v.count - 1;
+    } else if (msg.text[0] != '\0') {
+        finding_error(f, o->backup.to, msg.text);
+    }
+}
+
 static void backups_read(struct survey_own *o)
 {
     struct errmsg msg = {.text = ""};
@@ -266,6 +289,9 @@ static void backups_read(struct survey_own *o)
     if (status_is_ok(target_open(&t, &o->backup, &o->config->cluster, &o->canceled, &msg)) &&
         status_is_ok(target_list(t, &list, &msg))) {
         backups_count(o, &list);
+        if (!config_backup_is_folder(&o->backup)) {
+            versions_read(o);
+        }
     } else {
         finding_error(&o->findings[SURVEY_BACKUPS], o->backup.to, msg.text);
     }

@@ -16,6 +16,14 @@ static void on_closed(uv_handle_t *handle)
     o->done(o->data);
 }
 
+static void offload_join(struct offload *o)
+{
+    if (!o->joined) {
+        CHECK(uv_thread_join(&o->thread) == 0);
+        o->joined = true;
+    }
+}
+
 static void on_async(uv_async_t *async)
 {
     struct offload *o = async->data;
@@ -47,12 +55,4 @@ struct status offload_start(struct offload *o, uv_loop_t *loop, struct errmsg *m
 void offload_wake(struct offload *o)
 {
     CHECK(uv_async_send(&o->async) == 0);
-}
-
-void offload_join(struct offload *o)
-{
-    if (!o->joined) {
-        CHECK(uv_thread_join(&o->thread) == 0);
-        o->joined = true;
-    }
 }

@@ -24,7 +24,5 @@ struct offload {
 NODISCARD struct status offload_start(struct offload *o, uv_loop_t *loop, struct errmsg *msg);
 /* Makes the loop call `awake` soon; called from the thread. */
 void offload_wake(struct offload *o);
-/* Blocks until work has returned; awake and done come later all the same. */
-void offload_join(struct offload *o);
 
 #endif

@@ -18,11 +18,14 @@
 #include "proto/codec.h"
 #include "proto/version.h"
 #include "scheduler/core/base/pending_shares.h"
+#include "scheduler/core/cluster/member_health.h"
 #include "scheduler/core/core.h"
 #include "scheduler/replica/log_origin.h"
 #include "scheduler/replica/replica.h"
 #include "scheduler/server/base/answer_queue.h"
-#include "scheduler/server/deploy/chunk_pull.h"
+#include "scheduler/server/base/log_reserve.h"
+#include "scheduler/server/deploy/chunk_collector.h"
+#include "scheduler/server/deploy/chunk_tasks.h"
 #include "scheduler/server/deploy/fixed_chunks.h"
 #include "scheduler/server/deploy/proof_queue.h"
 #include "scheduler/server/server.h"
@@ -41,9 +44,8 @@ enum {
     RENEW_CHECK_MS = 60 * 1000,
     MAINTENANCE_MS = 250,
     FORWARDS_PRUNE_MS = 10000,
-    RECORD_MS = 5000,     /* until the leader looks again whether the catalog has all schedulers */
-    RANDOM_POOL = 256,    /* numbers drawn at once */
-    PULL_CHUNKS_MAX = 16, /* asked for at once from another scheduler */
+    RECORD_MS = 5000,  /* until the leader looks again whether the catalog has all schedulers */
+    RANDOM_POOL = 256, /* numbers drawn at once */
     SERVER_PATH_BYTES = CONFIG_PATH_BYTES_MAX + 16,
     HEARD_MAX = 2 * REPLICA_MEMBERS_MAX,
 };
@@ -85,6 +87,10 @@ struct session {
     bool foreign;               /* a scheduler of another cluster */
     struct session_agent agent;
     struct session *aside_prev, *aside_next; /* of server.foreign or server.standby */
+
+    unsigned chunk_reads;    /* that wait: see chunk_reads.h */
+    uint64_t collect_orders; /* chunk_collector.orders when it got its last order */
+
     bool refused_logged;
     bool dropped_logged;         /* a Raft message */
     struct session *prev, *next; /* of server.inbound; prev is NULL outside of it */
@@ -100,6 +106,8 @@ struct outbound {
     char address[CONFIG_ADDRESS_BYTES_MAX + 1];
     struct session *sessions[2]; /* [1] is the bulk one; NULL while not connected */
     uint64_t silent_since_us;    /* while [0] is NULL and this scheduler leads; 0: not */
+    struct member_storage storage;
+    uint64_t reported_by; /* the session on which that report came */
     bool used;
 };
 
@@ -128,7 +136,15 @@ struct deploy_job {
     struct arena arena;
     struct function_spec spec; /* of a deploy */
     struct image_spec image;   /* of an image */
-    bool is_image;
+    bool is_image, is_layer, dry_run;
+    struct core_time began;
+    uint64_t renewed_bytes; /* to be counted against the namespace */
+    struct {
+        struct chunk_task task;
+        bool checking;
+        struct status status;
+        struct errmsg msg;
+    } code;                   /* of a deploy: whether the store has its chunks */
     struct proof_entry check; /* its proof is NULL when none is needed, or it is complete */
     struct name space;        /* empty for a shared image */
     uint64_t space_ms;        /* when that namespace was created */
@@ -140,10 +156,14 @@ struct deploy_job {
     uint64_t deadline_us;
     struct digests digests; /* the chunks */
     struct deploy_peer {
-        size_t have;     /* that outbound scheduler has so many chunks, from the first on */
-        uint64_t ask;    /* the request number of the question about the next ones; 0: none */
-        uint64_t ask_us; /* when it was asked */
+        size_t have;       /* that outbound scheduler has so many chunks, from the first on */
+        uint64_t ask;      /* the request number of the question about the next ones; 0: none */
+        uint64_t ask_us;   /* when it was asked */
+        uint64_t since_ms; /* its clock when it began to renew the chunks; 0: no response yet */
+        unsigned refusals; /* in a row, for lack of space */
+        bool reading;      /* a thread reads the chunks that it lacks */
     } peers[OUTBOUND_MAX];
+    struct errmsg refusal; /* describes the latest refusal */
     bool submitted;
     bool incomplete; /* it is refused for chunks that the client must upload */
     struct server *server;
@@ -152,14 +172,12 @@ struct deploy_job {
     UT_hash_handle hh;
 };
 
-/* The part of image.gc that each scheduler does by itself: see chunks_collect. */
-struct collection {
-    uint64_t done_index;   /* of the last finished gc; 0: none since the start */
-    uint64_t index;        /* of the one under way */
-    struct digests named;  /* sorted: what must stay */
-    struct digests images; /* sorted: digests of the lists of the images that `named` covers */
-    uint64_t named_index;  /* catalog.chunks_index when they were listed */
-    struct chunk_collection parts;
+/* How full the chunk store is, as of the last chunks_report. */
+struct chunk_space {
+    uint64_t bytes, limit_bytes;
+    uint64_t reserved_bytes;  /* by uploads; always current */
+    uint64_t available_bytes; /* for further uploads */
+    bool disk_is_smaller;     /* the disk bounds available_bytes, and limits.chunks does not */
 };
 
 struct server {
@@ -199,9 +217,11 @@ struct server {
     uint64_t outside_index;                     /* the highest that a member told */
     bool outside;                               /* of the cluster: see nonmembers.c */
     char sent_on[CONFIG_ADDRESS_BYTES_MAX + 1]; /* where the core sends agents and people then */
-    bool removing_dead;                         /* one at a time */
-    struct change_job *removals; /* that wait until this scheduler has all payloads */
-    unsigned recording;          /* addresses of schedulers on their way into the catalog */
+    struct removal *removals;                   /* member_removals.h */
+    struct member_storage storage;              /* member_reports.h */
+    struct log_reserve log_reserve;
+    uint64_t handover_us; /* a full disk causes no handover before this time */
+    unsigned recording;   /* addresses of schedulers on their way into the catalog */
     uint64_t recorded_us;
     struct heard heard[HEARD_MAX];
     size_t heard_next;
@@ -217,12 +237,14 @@ struct server {
     uint64_t answers_dropped;
     uv_timer_t tick, maintenance;
     uint64_t renewed_check_us;
-    uint64_t pulled_index, pulled_misses; /* when all chunks were there: see chunks_pull */
-    uint64_t pull_turn;
-    struct chunk_pull pull;
+    struct chunk_pull *pull;
     struct proof_queue proofs;
-    struct fixed_chunks fixed_chunks;
-    struct collection collection;
+    struct fixed_chunks fixed_chunks; /* belongs to the thread of chunk_reads */
+    struct chunk_tasks chunk_reads, chunk_lookups;
+    struct chunk_lookup *user_lookups;
+    struct open_upload *open_uploads;
+    struct chunk_space chunk_space;
+    struct chunk_collector collector;
     char leader_address[CONFIG_ADDRESS_BYTES_MAX + 1];
     struct server_metrics *own_metrics;
     struct seals *seals; /* NULL: nothing on disk is sealed */
@@ -327,9 +349,7 @@ void deploys_tick(struct server *s, uint64_t now_us);
 
 /* chunk_service.c */
 void chunks_receive(struct server *s, struct session *from, const struct message *m);
-/* Asks other schedulers for chunks that the catalog names and the store lacks. */
-void chunks_pull(struct server *s);
-/* Tells the core how full the chunk store is. */
+/* open_uploads.c: updates chunk_space, and tells the core how full the chunk store is. */
 void chunks_report(struct server *s);
 
 /* joins.c */
@@ -424,7 +444,8 @@ uint64_t members_silent_ms(struct server *s, uint64_t member_id, uint64_t now_us
 /* member_changes.c */
 void members_role(struct server *s);
 void members_maintain(struct server *s);
-void members_close(struct server *s);
+/* As members_remove, for a host that deletes its data afterwards. */
+void members_leave(struct server *s, struct session *from, const struct message *m);
 
 /* members.c */
 uint32_t members_voters(struct server *s);

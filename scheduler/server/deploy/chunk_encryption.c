@@ -9,7 +9,11 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { RETRY_US = 10 * 1000000 };
+enum {
+    RETRY_US = 10 * 1000000,
+    REENCRYPT_VERSION = 11, /* of the cluster; before it, every new key re-encrypts */
+    EXPIRY_STEP = 8,        /* So many keys expire together, and share a pass over the store. */
+};
 _Static_assert((int)REPLICA_MEMBERS_MAX <= (int)ENCRYPTION_SCHEDULERS_MAX, "all members fit");
 
 struct chunk_encryption {
@@ -19,6 +23,7 @@ struct chunk_encryption {
     struct chunk_census told; /* to the other schedulers */
     struct offload offload;
     bool converting;
+    struct chunk_key_rule rule; /* of the conversion */
     atomic_bool canceled;
     struct status status; /* of the conversion, like msg */
     struct errmsg msg;
@@ -50,10 +55,23 @@ bool chunk_encryption_decide(struct server *s)
 
 /* ---- Converting ---- */
 
+struct chunk_key_rule chunk_encryption_rule(const struct key_table *keys, uint32_t cluster_version)
+{
+    struct chunk_key_rule rule = {0};
+    for (size_t i = 0; i < keys->count; i++) {
+        if (keys->items[i].reencrypts || cluster_version < REENCRYPT_VERSION) {
+            rule.requested_below = keys->items[i].id;
+        }
+    }
+    const uint32_t newest = keys_next(keys) - 1, kept = KEYS_MAX - 2 * EXPIRY_STEP;
+    rule.expiring_below = newest > kept ? (newest - kept) / EXPIRY_STEP * EXPIRY_STEP : 0;
+    return rule;
+}
+
 static void on_thread(void *data)
 {
     struct chunk_encryption *e = data;
-    e->status = chunk_store_convert(e->server->chunks, &e->canceled, &e->msg);
+    e->status = chunk_store_convert(e->server->chunks, e->rule, &e->canceled, &e->msg);
 }
 
 static void on_done(void *data)
@@ -71,8 +89,11 @@ static void on_done(void *data)
 static void convert(struct chunk_encryption *e)
 {
     struct server *s = e->server;
-    if (e->converting || server_now(s).mono_us < e->next_us ||
-        chunk_store_is_converted(s->chunks)) {
+    if (e->converting || server_now(s).mono_us < e->next_us) {
+        return;
+    }
+    e->rule = chunk_encryption_rule(&core_catalog(s->core)->keys, core_cluster_version(s->core));
+    if (chunk_store_is_converted(s->chunks, e->rule)) {
         return;
     }
     e->status = status_fail(&e->msg, STATUS_UNAVAILABLE, "cannot start a thread");

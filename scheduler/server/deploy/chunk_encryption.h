@@ -2,7 +2,7 @@
  * that schedulers tell each other in hello.
  *
  *     starting: writes wait -> caught up -> no data key, or cluster version below 8: unencrypted
- *                                        -> encrypted, and converted after each new data key
+ *                                        -> encrypted, and converted as chunk_encryption_rule says
  *
  * Thread: the loop's. */
 #ifndef SCHEDULER_SERVER_DEPLOY_CHUNK_ENCRYPTION_H
@@ -20,5 +20,7 @@ void chunk_encryption_tick(struct server *s);
 /* Switches encryption on when it is due. False: this scheduler has a cluster key but does not know
  * the cluster's state yet, and must write no chunk. */
 bool chunk_encryption_decide(struct server *s);
+/* Chunks leave a data key on request, or some rotations before the state drops the key. */
+struct chunk_key_rule chunk_encryption_rule(const struct key_table *keys, uint32_t cluster_version);
 
 #endif

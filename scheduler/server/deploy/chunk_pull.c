@@ -1,129 +1,357 @@
 #include "scheduler/server/deploy/chunk_pull.h"
 
+#include "common/log.h"
+#include "scheduler/server/base/offload.h"
 #include "scheduler/server/deploy/chunk_queue.h"
-#include "scheduler/server/deploy/image_chunks.h"
+#include "scheduler/server/deploy/chunk_scan.h"
 
-enum { LOOKUPS_MAX = 2048 }; /* in one turn of the loop */
+#include <string.h>
 
-static struct session *somebody_else(const struct server *s, uint64_t turn)
+enum {
+    ASKS_MAX = 16,
+    STEPS_MAX = 16384, /* in one turn of the loop */
+    /* After a pass without progress, the pause is so many times the duration of its scan. */
+    PAUSE_FACTOR = 10,
+};
+#define SECOND_US UINT64_C(1000000)
+#define ASK_US (20 * SECOND_US)
+#define LOST_SCAN_US (5 * SECOND_US)
+#define FULL_SCAN_US (3600 * SECOND_US)
+
+/*     IDLE -> SCANNING -> FETCHING -> IDLE */
+enum stage { STAGE_IDLE, STAGE_SCANNING, STAGE_FETCHING };
+
+/* What is known of a missing chunk in this pass. */
+enum fate { FATE_UNKNOWN, FATE_FETCHED, FATE_LOST };
+
+struct ask {
+    uint64_t request; /* 0: unused */
+    uint64_t peer, deadline_us;
+    size_t chunk;   /* its position in the scan's list */
+    unsigned tried; /* places of server.outbound */
+    bool doubt;     /* a member has not said that it lacks the chunk */
+};
+
+struct pass {
+    struct chunk_scan scan;
+    struct offload offload;
+    struct status status;
+    struct errmsg msg;
+    uint64_t chunks_index, applied_index, began_us;
+    bool full;
+    bool obsolete;  /* the state was replaced meanwhile */
+    uint8_t *fates; /* an enum fate for each missing chunk */
+    size_t next;
+    struct ask asks[ASKS_MAX];
+};
+
+struct chunk_pull {
+    enum stage stage;
+    struct pass pass;
+    bool has_space;
+    bool full_due;
+    uint64_t verified_index; /* catalog.chunks_index at the last complete scan */
+    uint64_t complete_index;
+    uint64_t misses; /* of the store, when the last full scan began */
+    uint64_t full_scan_us, pause_until_us;
+    struct digests lost;                /* sorted */
+    uint64_t missing_count, lost_count; /* of the last scan */
+    uint64_t fetched_count;             /* since then */
+    char lost_owners[MEMBER_TEXT_BYTES];
+    void (*stopped)(struct server *s);
+};
+
+static void pass_end(struct chunk_pull *p)
 {
-    for (size_t i = 0; i < OUTBOUND_MAX; i++) {
-        const struct outbound *o = &s->outbound[(i + turn) % OUTBOUND_MAX];
-        if (o->used && o->sessions[1] != NULL && o->sessions[1]->hello) {
-            return o->sessions[1];
-        }
-    }
-    return NULL;
+    chunk_scan_close(&p->pass.scan);
+    mem_free(p->pass.fates);
+    p->pass.fates = NULL;
+    p->stage = STAGE_IDLE;
 }
 
-/* False when there is no other scheduler. */
-static bool ask(struct server *s, const struct digest *d)
+/* ---- Fetching ---- */
+
+/* Asks the next member, or ends the ask. Every second chunk takes the members in reverse order, to
+ * spread the load. */
+static void ask_next(struct server *s, struct ask *a)
 {
-    struct session *to = somebody_else(s, s->pull_turn++);
-    if (to != NULL) {
-        const struct message get = {
-            .type = MESSAGE_CHUNK_GET, .request = ++s->request_last, .chunk_get = {.digest = *d}};
+    struct pass *pass = &s->pull->pass;
+    while (a->tried < OUTBOUND_MAX) {
+        const size_t step = a->tried++;
+        const struct outbound *o = &s->outbound[a->chunk % 2 == 0 ? step : OUTBOUND_MAX - 1 - step];
+        struct session *to = o->used ? o->sessions[1] : NULL;
+        if (to == NULL || !to->hello) {
+            a->doubt = a->doubt || o->used;
+            continue;
+        }
+        a->request = ++s->request_last;
+        a->peer = to->handle;
+        a->deadline_us = server_now(s).mono_us + ASK_US;
+        const struct message get = {.type = MESSAGE_CHUNK_GET,
+                                    .request = a->request,
+                                    .chunk_get = {.digest = pass->scan.missing.items[a->chunk]}};
         session_send(s, to, &get);
+        return;
     }
-    return to != NULL;
+    a->request = 0;
+    pass->fates[a->chunk] = a->doubt ? FATE_UNKNOWN : FATE_LOST;
 }
 
-/* Returns whether all code that was deployed after that index is here. */
-static bool code_pull(struct server *s, uint64_t after_index)
+/* A lost chunk stays lost while a member is away. */
+static void fetch_end(struct chunk_pull *p)
 {
-    struct digests code = {.count = 0};
-    bool complete = status_is_ok(code_digests(core_catalog(s->core), after_index, &code));
-    for (size_t i = 0, asked = 0; i < code.count && asked < PULL_CHUNKS_MAX; i++) {
-        if (!chunk_store_has(s->chunks, &code.items[i])) {
-            complete = false;
-            asked += ask(s, &code.items[i]) ? 1 : PULL_CHUNKS_MAX;
+    struct digests lost = {.count = 0};
+    struct status s = status_ok();
+    for (size_t i = 0; i < p->pass.scan.missing.count && status_is_ok(s); i++) {
+        const struct digest *d = &p->pass.scan.missing.items[i];
+        if (p->pass.fates[i] == FATE_LOST ||
+            (p->pass.fates[i] == FATE_UNKNOWN && digests_find(&p->lost, d) != NULL)) {
+            s = digests_add(&lost, d);
         }
     }
-    digests_close(&code);
-    return complete;
-}
-
-void chunk_pull_close(struct chunk_pull *p)
-{
-    arena_close(&p->images.arena);
-    digests_close(&p->chunks);
-    *p = (struct chunk_pull){0};
-}
-
-static struct status pass_begin(struct server *s, uint64_t after_index)
-{
-    const struct catalog *c = core_catalog(s->core);
-    struct chunk_pull *p = &s->pull;
-    *p = (struct chunk_pull){
-        .running = true, .index = c->chunks_index, .misses = chunk_store_misses(s->chunks)};
-    return image_copies_make(&p->images, c, after_index);
-}
-
-/* An image whose lists are not all here has its other chunks looked at in the next pass. */
-static void image_begin(struct server *s, struct chunk_pull *p)
-{
-    const struct image_spec *spec = &p->images.items[p->images.next++];
-    p->chunks.count = p->chunk_next = 0;
-    bool readable = status_is_ok(image_list_digests(spec, &p->chunks));
-    for (size_t i = 0; i < p->chunks.count; i++) {
-        readable = readable && chunk_store_has(s->chunks, &p->chunks.items[i]);
-    }
-    if (readable) {
-        p->chunks.count = 0;
-        readable = status_is_ok(image_digests(s->chunks, spec, &p->chunks, NULL));
-    }
-    p->lacking = p->lacking || !readable;
-}
-
-static bool window_is_full(const struct server *s)
-{
-    return s->pull.open >= PULL_CHUNKS_MAX ||
-           chunk_queue_bytes(s) >= (uint64_t)PULL_CHUNKS_MAX * CHUNK_BYTES;
+    digests_close(&p->lost);
+    p->lost = lost;
+    pass_end(p);
 }
 
 void chunk_pull_continue(struct server *s)
 {
-    struct chunk_pull *p = &s->pull;
-    for (unsigned n = 0; p->running && !s->closing && n < LOOKUPS_MAX && !window_is_full(s); n++) {
-        if (p->chunk_next < p->chunks.count) {
-            const struct digest *d = &p->chunks.items[p->chunk_next++];
-            if (!chunk_store_has(s->chunks, d)) {
-                p->lacking = true;
-                p->open += ask(s, d) ? 1 : PULL_CHUNKS_MAX;
-            }
-        } else if (p->images.next < p->images.count) {
-            image_begin(s, p);
-        } else {
-            s->pulled_index = p->lacking ? s->pulled_index : p->index;
-            s->pulled_misses = p->lacking ? s->pulled_misses : p->misses;
-            chunk_pull_close(p);
+    struct chunk_pull *p = s->pull;
+    if (p->stage != STAGE_FETCHING || s->closing) {
+        return;
+    }
+    struct pass *pass = &p->pass;
+    const size_t count = pass->scan.missing.count;
+    const bool writer_free = chunk_queue_bytes(s) < (uint64_t)ASKS_MAX * CHUNK_BYTES;
+    size_t open = 0, steps = 0;
+    for (struct ask *a = pass->asks; a < pass->asks + ASKS_MAX; a++) {
+        for (; a->request == 0 && writer_free && pass->next < count && steps < STEPS_MAX; steps++) {
+            *a = (struct ask){.chunk = pass->next++};
+            ask_next(s, a);
+        }
+        open += a->request != 0;
+    }
+    if (open == 0 && pass->next == count) {
+        fetch_end(p);
+    }
+}
+
+void chunk_pull_receive(struct server *s, const struct message *m)
+{
+    struct chunk_pull *p = s->pull;
+    const struct chunk_data *answer = &m->chunk_data;
+    if (answer->code == STATUS_OK && p->has_space) {
+        chunk_queue_put(s, 0, 0, &answer->digest, answer->data);
+    } else if (answer->code == STATUS_OK && p->stage == STAGE_FETCHING) {
+        /* Without space, a pass can only find out that all missing chunks are lost. */
+        p->pass.next = p->pass.scan.missing.count;
+    }
+    for (size_t i = 0; p->stage == STAGE_FETCHING && m->request != 0 && i < ASKS_MAX; i++) {
+        struct ask *a = &p->pass.asks[i];
+        if (a->request == m->request && answer->code == STATUS_OK) {
+            a->request = 0;
+            p->pass.fates[a->chunk] = FATE_FETCHED;
+            p->fetched_count += p->has_space;
+        } else if (a->request == m->request) {
+            a->doubt |= answer->code != STATUS_NOT_FOUND && answer->code != STATUS_CORRUPT;
+            ask_next(s, a);
+        }
+    }
+    chunk_pull_continue(s);
+}
+
+static void asks_expire(struct server *s, uint64_t now_us)
+{
+    for (size_t i = 0; i < ASKS_MAX; i++) {
+        struct ask *a = &s->pull->pass.asks[i];
+        if (a->request != 0 && (now_us >= a->deadline_us || session_find(s, a->peer) == NULL)) {
+            a->doubt = true;
+            ask_next(s, a);
         }
     }
 }
 
-void chunk_pull_answered(struct server *s)
+/* ---- Scanning ---- */
+
+static void on_thread(void *data)
 {
-    s->pull.open -= s->pull.open > 0;
-    s->pull.answered = true;
+    struct server *s = data;
+    struct pass *pass = &s->pull->pass;
+    pass->status = chunk_scan_run(&pass->scan, s->chunks, &s->pull->lost, &pass->msg);
+}
+
+static void damaged_remove(struct server *s, const struct digests *damaged)
+{
+    struct buffer list = {0};
+    for (size_t i = 0; i < damaged->count; i++) {
+        (void)!status_is_ok(chunk_store_get(s->chunks, &damaged->items[i], &list, NULL));
+    }
+    buffer_close(&list);
+}
+
+static void scan_take(struct chunk_pull *p)
+{
+    const struct pass *pass = &p->pass;
+    const struct chunk_scan *scan = &pass->scan;
+    if (scan->missing.count == scan->lost_count) {
+        p->verified_index = pass->chunks_index;
+        p->complete_index = pass->applied_index;
+        p->full_due = p->full_due && !pass->full;
+    } else if (pass->chunks_index == p->verified_index) {
+        p->complete_index = 0; /* Old data is missing. */
+    }
+    if (scan->lost_count > p->lost_count) {
+        LOG_ERROR("no scheduler has some chunks", LOG_UINT("chunks", scan->lost_count),
+                  LOG_STR("of", scan->lost_owners));
+    }
+    p->missing_count = scan->missing.count;
+    p->lost_count = scan->lost_count;
+    p->fetched_count = 0;
+    memcpy(p->lost_owners, scan->lost_owners, sizeof p->lost_owners);
+}
+
+static void on_scanned(void *data)
+{
+    struct server *s = data;
+    struct chunk_pull *p = s->pull;
+    struct pass *pass = &p->pass;
+    if (p->stopped != NULL || pass->obsolete) {
+        pass_end(p);
+        if (p->stopped != NULL) {
+            p->stopped(s);
+        }
+        return;
+    }
+    const uint64_t now_us = server_now(s).mono_us;
+    const size_t missing = pass->scan.missing.count;
+    pass->fates = status_is_ok(pass->status) ? mem_zalloc(missing + 1, 1) : NULL;
+    if (pass->fates == NULL || (missing == p->missing_count && (pass->full || missing > 0))) {
+        p->pause_until_us = now_us + SECOND_US + PAUSE_FACTOR * (now_us - pass->began_us);
+    }
+    if (pass->fates == NULL) {
+        LOG_WARN("cannot compare the chunks with the state", LOG_STR("why", pass->msg.text));
+        p->complete_index = 0;
+        pass_end(p);
+        return;
+    }
+    damaged_remove(s, &pass->scan.damaged);
+    scan_take(p);
+    p->stage = STAGE_FETCHING;
     chunk_pull_continue(s);
 }
 
-/* Only current revisions and those that history keeps, and images: all that the catalog names.
- * What it named when all was there is looked at again only after a chunk was missed. */
-void chunks_pull(struct server *s)
+static void scan_start(struct server *s, uint64_t applied_index, bool full)
 {
-    struct chunk_pull *p = &s->pull;
-    const bool missed = s->pulled_misses != chunk_store_misses(s->chunks);
-    if (!p->running && s->pulled_index == core_catalog(s->core)->chunks_index && !missed) {
+    struct chunk_pull *p = s->pull;
+    const struct catalog *c = core_catalog(s->core);
+    p->pass = (struct pass){.offload = {.work = on_thread, .done = on_scanned, .data = s},
+                            .status = status_of(STATUS_NOMEM),
+                            .msg = {"out of memory or threads"},
+                            .chunks_index = c->chunks_index,
+                            .applied_index = applied_index,
+                            .began_us = server_now(s).mono_us,
+                            .full = full};
+    if (full) {
+        p->full_due = true;
+        p->misses = chunk_store_misses(s->chunks);
+        p->full_scan_us = p->pass.began_us;
+    }
+    p->stage = STAGE_SCANNING;
+    if (!status_is_ok(chunk_scan_open(&p->pass.scan, c, full ? 0 : p->verified_index)) ||
+        !status_is_ok(offload_start(&p->pass.offload, s->loop, NULL))) {
+        pass_end(p);
+    }
+}
+
+static bool is_complete(const struct server *s)
+{
+    const struct chunk_pull *p = s->pull;
+    return p->complete_index != 0 && p->verified_index == core_catalog(s->core)->chunks_index;
+}
+
+void chunk_pull_tick(struct server *s, uint64_t applied_index, bool has_space)
+{
+    struct chunk_pull *p = s->pull;
+    const uint64_t now_us = server_now(s).mono_us;
+    p->has_space = has_space;
+    p->complete_index = is_complete(s) ? applied_index : p->complete_index;
+    if (p->stage == STAGE_FETCHING) {
+        asks_expire(s, now_us);
+        chunk_pull_continue(s);
+    }
+    if (p->stage != STAGE_IDLE) {
         return;
     }
-    const uint64_t after_index = missed ? 0 : s->pulled_index;
-    if (!p->running && !status_is_ok(pass_begin(s, after_index))) {
-        chunk_pull_close(p);
-        return;
+    const bool paused = now_us < p->pause_until_us;
+    const bool recheck =
+        !paused && (p->misses != chunk_store_misses(s->chunks) ||
+                    now_us - p->full_scan_us >= (p->lost_count > 0 ? LOST_SCAN_US : FULL_SCAN_US));
+    /* Only a scan that has failed or found chunks missing makes a new deploy wait. */
+    const bool unfinished =
+        p->full_due || p->missing_count > p->lost_count || !status_is_ok(p->pass.status);
+    if (recheck || (unfinished ? !paused : !is_complete(s))) {
+        scan_start(s, applied_index, recheck || p->full_due || p->lost_count > 0);
     }
-    p->lacking = !code_pull(s, after_index) || p->lacking;
-    p->open = p->answered ? p->open : 0; /* The requests or their answers were lost. */
-    p->answered = false;
-    chunk_pull_continue(s);
+}
+
+/* The log indexes in a backup are another cluster's, so everything is scanned. */
+void chunk_pull_restored(struct server *s)
+{
+    struct chunk_pull *p = s->pull;
+    p->complete_index = p->pause_until_us = 0;
+    p->full_due = p->pass.obsolete = true;
+}
+
+void chunk_pull_report(const struct server *s, struct member_report *r)
+{
+    const struct chunk_pull *p = s->pull;
+    /* Fetched chunks may fail to be stored, so the count reaches zero only by a scan. */
+    const uint64_t least = p->lost_count + (p->missing_count > p->lost_count),
+                   left = p->missing_count - p->fetched_count;
+    r->chunks_missing = left > least ? left : least;
+    r->chunks_lost = p->lost_count;
+    if (!is_complete(s) && p->complete_index < r->complete_index) {
+        r->complete_index = p->complete_index;
+    }
+}
+
+bool chunk_pull_is_lost(const struct server *s, const struct digest *chunk)
+{
+    return digests_find(&s->pull->lost, chunk) != NULL;
+}
+
+const char *chunk_pull_lost_owners(const struct server *s)
+{
+    return s->pull->lost_owners;
+}
+
+/* ---- Life ---- */
+
+struct status chunk_pull_open(struct server *s, struct errmsg *msg)
+{
+    s->pull = mem_zalloc(1, sizeof *s->pull);
+    if (s->pull == NULL) {
+        return status_fail(msg, STATUS_NOMEM, "out of memory");
+    }
+    s->pull->full_due = true;
+    return status_ok();
+}
+
+void chunk_pull_stop(struct server *s, void (*next)(struct server *s))
+{
+    s->pull->stopped = next;
+    atomic_store(&s->pull->pass.scan.canceled, true);
+    if (s->pull->stage != STAGE_SCANNING) {
+        next(s);
+    }
+}
+
+void chunk_pull_close(struct server *s)
+{
+    if (s->pull != NULL) {
+        pass_end(s->pull);
+        digests_close(&s->pull->lost);
+        mem_free(s->pull);
+        s->pull = NULL;
+    }
 }

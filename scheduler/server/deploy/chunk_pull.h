@@ -1,41 +1,38 @@
-/* Fetches the chunks that the catalog names and this scheduler lacks from other schedulers. Images
- * are looked through in passes, a part at a time, since one image may have a million chunks. A pass
- * that finds nothing missing is the last.
+/* Fetches the chunks that the state names and this scheduler lacks from other schedulers, and tells
+ * up to which log index the store is complete.
  *
- * server_internal.h declares chunks_pull, which begins a pass.
+ * A pass scans the store on a thread (chunk_scan.h), and then asks the other members in turn for
+ * each missing chunk. A chunk that all of them lack is lost. Only a scan that finds nothing missing
+ * but lost chunks makes the store complete. After a deploy, a pass covers only what is new. It
+ * covers everything at the start, after a failed read, while chunks are lost, and once an hour.
  *
  * Thread: the loop's. */
 #ifndef SCHEDULER_SERVER_DEPLOY_CHUNK_PULL_H
 #define SCHEDULER_SERVER_DEPLOY_CHUNK_PULL_H
 
-#include "common/arena.h"
-#include "common/digests.h"
 #include "proto/message.h"
 
 struct server;
 
-/* The sizes and lists of images, for work that outlasts a change of the catalog. */
-struct image_copies {
-    struct arena arena;
-    struct image_spec *items;
-    size_t count, next;
-};
+NODISCARD struct status chunk_pull_open(struct server *s, struct errmsg *msg);
+/* Calls next once no thread runs. */
+void chunk_pull_stop(struct server *s, void (*next)(struct server *s));
+void chunk_pull_close(struct server *s);
 
-/* Zeros: no pass runs. */
-struct chunk_pull {
-    bool running;
-    bool lacking;           /* the pass has found a chunk missing */
-    uint64_t index, misses; /* of the catalog and the store when the pass began */
-    struct image_copies images;
-    struct digests chunks; /* of the current image, or its lists alone while one is missing */
-    size_t chunk_next;
-    unsigned open; /* requests without an answer */
-    bool answered; /* since the last chunks_pull */
-};
-
-/* Called when an answer has come, and when chunks have been written: asks for further chunks. */
-void chunk_pull_answered(struct server *s);
+/* Call it only once the store has its keys. has_space: fetched chunks can be stored. */
+void chunk_pull_tick(struct server *s, uint64_t applied_index, bool has_space);
+/* Takes another scheduler's chunk_data. */
+void chunk_pull_receive(struct server *s, const struct message *m);
+/* Called when chunks have been written: asks for further chunks. */
 void chunk_pull_continue(struct server *s);
-void chunk_pull_close(struct chunk_pull *p);
+/* Called when the whole state was replaced. */
+void chunk_pull_restored(struct server *s);
+
+/* Fills in the counts of chunks, and lowers complete_index to what the store has. */
+void chunk_pull_report(const struct server *s, struct member_report *r);
+/* Whether all other members have answered that they lack the chunk. */
+bool chunk_pull_is_lost(const struct server *s, const struct digest *chunk);
+/* The names of the revisions and images with lost chunks. Borrowed until the loop's next turn. */
+const char *chunk_pull_lost_owners(const struct server *s);
 
 #endif

@@ -4,9 +4,12 @@
 #include "common/mem.h"
 #include "scheduler/server/base/offload.h"
 #include "scheduler/server/deploy/chunk_encryption.h"
-#include "scheduler/server/deploy/chunk_service.h"
+#include "scheduler/server/deploy/chunk_pull.h"
+#include "scheduler/server/deploy/chunk_queries.h"
 
 #include <string.h>
+
+enum { WARN_EVERY_US = 1000000 };
 
 struct item {
     struct item *prev, *next;
@@ -24,24 +27,46 @@ struct chunk_queue {
     struct offload offload;
     struct chunk_write batch[CHUNK_BATCH_MAX]; /* of the first items */
     size_t batch_count;                        /* 0: no thread runs */
+    struct errmsg refusal;                     /* of a chunk from the leader since its last query */
+    uint64_t warn_us;                          /* no failure is logged before */
     void (*stopped)(struct server *s);
 };
 
 static void answer(struct server *s, uint64_t peer, uint64_t request, const struct chunk_write *w)
 {
-    if (request == 0 && !status_is_ok(w->status)) {
+    struct chunk_queue *q = s->chunk_queue;
+    if (request == 0 && peer != 0 && w->status.code == STATUS_LIMIT) {
+        q->refusal = w->msg;
+    }
+    if (request == 0 && !status_is_ok(w->status) && server_now(s).mono_us >= q->warn_us) {
+        q->warn_us = server_now(s).mono_us + WARN_EVERY_US;
         LOG_WARN("cannot store a chunk", LOG_STR("why", w->msg.text));
     }
     session_reply_detail(s, peer, request, w->status, w->msg.text, 0, bytes_of(NULL, 0));
 }
 
-static bool push(struct chunk_queue *q, const struct item *head, struct bytes data)
+struct status chunk_queue_admit(const struct server *s, size_t size, bool retries,
+                                struct errmsg *msg)
 {
-    const bool fits =
-        q->count < CHUNK_QUEUE_ITEMS_MAX && data.size <= CHUNK_QUEUE_BYTES_MAX - q->bytes;
-    struct item *item = fits ? mem_zalloc(1, sizeof *item + data.size) : NULL;
+    const struct chunk_queue *q = s->chunk_queue;
+    if (size > CHUNK_BYTES) {
+        return status_fail(msg, STATUS_LIMIT, "the chunk has %zu bytes; 1 to %d are allowed", size,
+                           CHUNK_BYTES);
+    }
+    const size_t bytes_max = retries ? CHUNK_QUEUE_RETRY_BYTES : CHUNK_QUEUE_BYTES_MAX;
+    return q->count < CHUNK_QUEUE_ITEMS_MAX && q->bytes + size <= bytes_max
+               ? status_ok()
+               : status_fail(msg, STATUS_UNAVAILABLE,
+                             "too many chunks are waiting for the disk; try again");
+}
+
+static struct status push(struct chunk_queue *q, const struct item *head, struct bytes data,
+                          struct errmsg *msg)
+{
+    TRY(chunk_queue_admit(q->server, data.size, false, msg));
+    struct item *item = mem_zalloc(1, sizeof *item + data.size);
     if (item == NULL) {
-        return false;
+        return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     *item = *head;
     item->size = data.size;
@@ -51,7 +76,7 @@ static bool push(struct chunk_queue *q, const struct item *head, struct bytes da
     DL_APPEND(q->items, item);
     q->count++;
     q->bytes += data.size;
-    return true;
+    return status_ok();
 }
 
 static void pop(struct chunk_queue *q)
@@ -100,8 +125,10 @@ void chunk_queue_tick(struct server *s)
     while (q->items != NULL && q->items->is_query) {
         struct session *from = session_find(s, q->items->peer);
         if (from != NULL) {
-            chunks_answer(s, from, q->items->request, bytes_of(q->items->data, q->items->size));
+            const struct chunk_query query = {.digests = bytes_of(q->items->data, q->items->size)};
+            chunk_queries_answer(s, from, q->items->request, &query, q->refusal.text);
         }
+        q->refusal.text[0] = '\0';
         pop(q);
     }
     if (q->items == NULL || !chunk_encryption_decide(s)) {
@@ -123,27 +150,22 @@ void chunk_queue_tick(struct server *s)
 void chunk_queue_put(struct server *s, uint64_t peer, uint64_t request, const struct digest *digest,
                      struct bytes data)
 {
-    if (data.size <= CHUNK_BYTES &&
-        push(s->chunk_queue, &(struct item){.peer = peer, .request = request, .digest = *digest},
-             data)) {
+    const struct item head = {.peer = peer, .request = request, .digest = *digest};
+    struct chunk_write w = {.digest = *digest};
+    w.status = push(s->chunk_queue, &head, data, &w.msg);
+    if (status_is_ok(w.status)) {
         chunk_queue_tick(s);
-        return;
-    }
-    struct chunk_write w = {.digest = *digest, .data = data};
-    if (chunk_encryption_decide(s)) {
-        chunk_store_put_all(s->chunks, &w, 1);
     } else {
-        w.status = status_fail(&w.msg, STATUS_UNAVAILABLE, "the scheduler is still starting");
+        answer(s, peer, request, &w);
     }
-    answer(s, peer, request, &w);
 }
 
 void chunk_queue_query(struct server *s, struct session *from, uint64_t request,
                        struct bytes digests)
 {
     const struct item head = {.peer = from->handle, .request = request, .is_query = true};
-    if (s->chunk_queue->items == NULL || !push(s->chunk_queue, &head, digests)) {
-        chunks_answer(s, from, request, digests);
+    if (status_is_ok(push(s->chunk_queue, &head, digests, NULL))) { /* Or the leader asks again. */
+        chunk_queue_tick(s);
     }
 }
 

@@ -9,8 +9,12 @@
 
 #include "scheduler/server/base/server_internal.h"
 
-/* A full queue refuses nothing: the loop then writes the chunk itself, which slows all senders. */
-enum { CHUNK_QUEUE_BYTES_MAX = 64 << 20, CHUNK_QUEUE_ITEMS_MAX = 4096 };
+enum {
+    CHUNK_QUEUE_BYTES_MAX = 256 << 20,
+    CHUNK_QUEUE_ITEMS_MAX = 4096,
+    /* A client that tries again is refused earlier. The rest is for older clients. */
+    CHUNK_QUEUE_RETRY_BYTES = 64 << 20,
+};
 
 NODISCARD struct status chunk_queue_open(struct server *s, struct errmsg *msg);
 /* Drops what waits, and calls next once no thread runs. */
@@ -18,10 +22,13 @@ void chunk_queue_stop(struct server *s, void (*next)(struct server *s));
 void chunk_queue_close(struct server *s);
 void chunk_queue_tick(struct server *s);
 
+/* Whether the queue takes a chunk of that size now. LIMIT (too long), UNAVAILABLE. */
+NODISCARD struct status chunk_queue_admit(const struct server *s, size_t size, bool retries,
+                                          struct errmsg *msg);
 /* Copies the chunk, and replies once it is on disk. request 0: a failure is only logged. */
 void chunk_queue_put(struct server *s, uint64_t peer, uint64_t request, const struct digest *digest,
                      struct bytes data);
-/* Calls chunks_answer once the chunks that are queued now are written. */
+/* Answers a scheduler's query once the chunks that are queued now are written. */
 void chunk_queue_query(struct server *s, struct session *from, uint64_t request,
                        struct bytes digests);
 uint64_t chunk_queue_bytes(const struct server *s);

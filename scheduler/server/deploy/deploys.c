@@ -20,6 +20,7 @@
 #include "scheduler/server/deploy/egress_notices.h"
 #include "scheduler/server/deploy/image_chunks.h"
 #include "scheduler/server/deploy/image_proof.h"
+#include "scheduler/server/deploy/open_uploads.h"
 #include "scheduler/state/function_spec.h"
 #include "scheduler/state/image_quota.h"
 #include "scheduler/state/isolation_policy.h"
@@ -30,6 +31,9 @@
 /* Of all jobs, divided as common/share.h says. Each takes about 80 bytes until its job ends, and a
  * few list chunks can name a million. */
 enum { CHUNKS_IN_PROGRESS_MAX = 2 * IMAGE_CONTENT_CHUNKS_MAX };
+
+/* A scheduler counts as full after so many refusals in a row. It collects between them. */
+enum { REFUSALS_MAX = 3 };
 
 static void job_free(struct server *s, struct deploy_job *job)
 {
@@ -50,6 +54,10 @@ static void job_fail(struct server *s, struct deploy_job *job, enum status_code 
 {
     session_reply_detail(s, job->client, job->request, status_of(code), text, 0,
                          refusal_detail(job));
+    if (!job->incomplete && !job->dry_run) {
+        open_uploads_job_ended(s, job, false);
+        chunk_collector_request(s);
+    }
     job_free(s, job);
 }
 
@@ -59,7 +67,7 @@ static void ask_peer(struct server *s, struct deploy_job *job, size_t at)
     struct deploy_peer *p = &job->peers[at];
     struct session *to = s->outbound[at].used ? s->outbound[at].sessions[1] : NULL;
     size_t left = job->digests.count - p->have;
-    if (to == NULL || !to->hello || left == 0 || job->submitted) {
+    if (to == NULL || !to->hello || left == 0 || job->submitted || p->reading) {
         return;
     }
     p->ask = ++s->request_last;
@@ -68,24 +76,107 @@ static void ask_peer(struct server *s, struct deploy_job *job, size_t at)
     const struct message ask = {
         .type = MESSAGE_CHUNK_QUERY,
         .request = p->ask,
-        .chunk_query = {.digests = bytes_of(&job->digests.items[p->have], count * DIGEST_BYTES)}};
+        .chunk_query = {.digests = bytes_of(&job->digests.items[p->have], count * DIGEST_BYTES),
+                        .term = replica_status(s->replica).term}};
     session_send(s, to, &ask);
 }
 
-static void send_chunks(struct server *s, struct session *to, struct bytes digests)
+/* Chunks that a thread reads for another scheduler. The job may end meanwhile. */
+struct shipment {
+    struct chunk_task task;
+    struct server *server;
+    uint64_t job, peer;
+    size_t at, count;
+    struct digest digests[DEPLOY_BATCH];
+    struct buffer data[DEPLOY_BATCH]; /* empty: the chunk could not be read */
+    bool lost;                        /* the store lacks a chunk */
+};
+
+static void shipment_read(void *data)
 {
-    struct buffer data = {0};
-    size_t count = digests.size / DIGEST_BYTES;
-    for (size_t i = 0; i < count && i < DEPLOY_BATCH; i++) {
-        if (!status_is_ok(chunk_store_get(s->chunks, digest_at(digests, i), &data, NULL))) {
-            continue;
-        }
-        const struct message put = {.type = MESSAGE_CHUNK_PUT,
-                                    .chunk_put = {.digest = *digest_at(digests, i),
-                                                  .data = bytes_of(data.data, data.size)}};
-        session_send(s, to, &put);
+    struct shipment *h = data;
+    for (size_t i = 0; i < h->count; i++) {
+        const struct status s =
+            chunk_store_get(h->server->chunks, &h->digests[i], &h->data[i], NULL);
+        h->lost = h->lost || s.code == STATUS_NOT_FOUND || s.code == STATUS_CORRUPT;
     }
-    buffer_close(&data);
+}
+
+static void shipment_send(void *data)
+{
+    struct shipment *h = data;
+    struct server *s = h->server;
+    struct deploy_job *job;
+    HASH_FIND(hh, s->deploys, &h->job, sizeof h->job, job);
+    struct session *to = session_find(s, h->peer);
+    for (size_t i = 0; i < h->count; i++) {
+        const struct message put = {
+            .type = MESSAGE_CHUNK_PUT,
+            .chunk_put = {.digest = h->digests[i],
+                          .data = bytes_of(h->data[i].data, h->data[i].size)}};
+        if (to != NULL && job != NULL && h->data[i].size > 0) {
+            session_send(s, to, &put);
+        }
+        buffer_close(&h->data[i]);
+    }
+    if (job != NULL && h->lost && !job->submitted) {
+        job->incomplete = true;
+        job_fail(s, job, STATUS_CONFLICT,
+                 job->is_image ? UPLOAD_INCOMPLETE("image") : UPLOAD_INCOMPLETE("code"));
+    } else if (job != NULL && !s->closing) {
+        job->peers[h->at].reading = false;
+        ask_peer(s, job, h->at);
+    }
+    mem_free(h);
+}
+
+static void shipment_start(struct deploy_job *job, const struct session *to, size_t at,
+                           struct bytes digests)
+{
+    struct shipment *h = mem_zalloc(1, sizeof *h);
+    if (h == NULL) {
+        return;
+    }
+    const size_t count = digests.size / DIGEST_BYTES;
+    *h = (struct shipment){.task = {.work = shipment_read, .done = shipment_send, .data = h},
+                           .server = job->server,
+                           .job = job->id,
+                           .peer = to->handle,
+                           .at = at,
+                           .count = count < DEPLOY_BATCH ? count : DEPLOY_BATCH};
+    memcpy(h->digests, digests.data, h->count * DIGEST_BYTES);
+    job->peers[at].reading = true;
+    chunk_tasks_add(&job->server->chunk_reads, &h->task);
+}
+
+static bool is_full(const struct server *s, const struct deploy_job *job, uint64_t member_id)
+{
+    for (size_t i = 0; i < OUTBOUND_MAX; i++) {
+        if (s->outbound[i].used && s->outbound[i].member_id == member_id) {
+            return job->peers[i].refusals >= REFUSALS_MAX;
+        }
+    }
+    return false;
+}
+
+/* Fails the job once the voters that have space cannot be a quorum. */
+static void refusal_take(struct server *s, struct deploy_job *job, size_t at, const char *why)
+{
+    struct replica_member members[REPLICA_MEMBERS_MAX];
+    size_t count = replica_members(s->replica, members), voters = 0, full = 0;
+    (void)snprintf(job->refusal.text, sizeof job->refusal.text,
+                   "no quorum of schedulers has space for the %s; scheduler %.63s: %.300s",
+                   job->is_image ? "image" : "code", s->outbound[at].name, why);
+    if (job->peers[at].refusals++ == 0) {
+        chunk_collector_request(s);
+    }
+    for (size_t i = 0; i < count; i++) {
+        voters += members[i].role == REPLICA_VOTER;
+        full += members[i].role == REPLICA_VOTER && is_full(s, job, members[i].id);
+    }
+    if (!job->submitted && voters - full <= voters / 2) {
+        job_fail(s, job, STATUS_LIMIT, job->refusal.text);
+    }
 }
 
 static bool majority_has(const struct server *s, const struct deploy_job *job);
@@ -108,13 +199,22 @@ void deploys_receive_missing(struct server *s, struct session *from, const struc
         return;
     }
     struct deploy_peer *p = &job->peers[at];
+    if (p->since_ms == 0 || m->chunk_missing.time_ms < p->since_ms) {
+        /* An older scheduler reports no time, and may be upgraded during the job. */
+        p->since_ms = m->chunk_missing.time_ms > 0 ? m->chunk_missing.time_ms : 1;
+    }
+    if (missing.size > 0 && m->chunk_missing.refusal[0] != '\0') {
+        refusal_take(s, job, at, m->chunk_missing.refusal); /* ask_others tries again later. */
+        return;
+    }
     p->ask = 0;
     if (missing.size == 0) {
+        p->refusals = 0;
         size_t left = job->digests.count - p->have;
         p->have += left < DEPLOY_BATCH ? left : DEPLOY_BATCH;
         job->deadline_us = server_now(s).mono_us + (uint64_t)DEPLOY_TIMEOUT_MS * 1000;
     } else {
-        send_chunks(s, from, missing);
+        shipment_start(job, from, at, missing);
     }
     ask_peer(s, job, at);
     if (!job->submitted && majority_has(s, job)) {
@@ -163,6 +263,10 @@ static void on_deployed(void *data, struct status status, const char *message, u
     struct server *s = job->server;
     session_reply_detail(s, job->client, job->request, status, message, index,
                          bytes_of(&job->revision, sizeof job->revision));
+    open_uploads_job_ended(s, job, status_is_ok(status));
+    if (!status_is_ok(status)) {
+        chunk_collector_request(s);
+    }
     job_free(s, job);
 }
 
@@ -215,15 +319,32 @@ static void job_replicate(struct server *s, struct deploy_job *job)
     }
 }
 
+/* The checks that the command would meet between its proposal and its commit. */
+static struct status job_try(const struct server *s, struct deploy_job *job, struct errmsg *msg)
+{
+    const struct command cmd = {.type = COMMAND_DEPLOY, .command_deploy = deploy_command(job)};
+    TRY(upgrade_allows(s->core, &cmd, msg));
+    return catalog_deploy_check(core_catalog(s->core), &cmd.command_deploy, msg);
+}
+
 static void on_proved(void *data, struct status status, const char *message)
 {
     struct deploy_job *job = data;
     struct server *s = job->server;
+    uploads_charge(s->core, server_now(s), job->space.text, job->renewed_bytes);
     if (!status_is_ok(status)) {
         job->incomplete = status.code == STATUS_CONFLICT;
         job_fail(s, job, status.code, message);
     } else if (s->closing || !core_is_leader(s->core)) {
         job_fail(s, job, STATUS_NOT_LEADER, "this scheduler is no longer the leader");
+    } else if (job->dry_run) {
+        struct errmsg msg = {.text = ""};
+        const struct status tried = job_try(s, job, &msg);
+        if (tried.code == STATUS_DENIED) {
+            audit_count(s->core, job->by, "deploy", job->spec.name, STATUS_DENIED);
+        }
+        session_reply_detail(s, job->client, job->request, tried, msg.text, 0, bytes_of(NULL, 0));
+        job_free(s, job);
     } else {
         job_replicate(s, job);
     }
@@ -234,11 +355,46 @@ static void on_listed(void *data, struct digests digests)
     struct deploy_job *job = data;
     digests_close(&job->digests);
     job->digests = digests;
-    job->server->collection.named_index = UINT64_MAX;
 }
 
-/* From here on no collection removes the job's digests. Those of an image are only its lists until
- * on_listed; the proof notices a chunk that was removed before then. */
+static struct status code_check(struct deploy_job *job, struct errmsg *msg)
+{
+    struct chunk_store *chunks = job->server->chunks;
+    for (size_t i = 0; i < job->digests.count; i++) {
+        const struct digest *d = &job->digests.items[i];
+        job->renewed_bytes += chunk_store_bytes_before(chunks, d, uploads_period_ms(job->began));
+        if (!chunk_store_renew(chunks, d)) {
+            return status_fail(msg, STATUS_CONFLICT, UPLOAD_INCOMPLETE("code"));
+        }
+    }
+    /* A namespace's use of the store is counted by package_bytes, so it must not be too small. */
+    struct buffer last = {0};
+    const struct status got =
+        chunk_store_get(chunks, &job->digests.items[job->digests.count - 1], &last, NULL);
+    const bool understated = status_is_ok(got) && last.size > uploads_tail_bytes(&job->spec);
+    buffer_close(&last);
+    if (got.code == STATUS_CORRUPT) {
+        return status_fail(msg, STATUS_CONFLICT, UPLOAD_INCOMPLETE("code"));
+    }
+    return understated
+               ? status_fail(msg, STATUS_INVALID, "package_bytes: less than the chunks hold")
+               : status_ok();
+}
+
+static void on_code_thread(void *data)
+{
+    struct deploy_job *job = data;
+    job->code.status = code_check(job, &job->code.msg);
+}
+
+static void on_code_checked(void *data)
+{
+    struct deploy_job *job = data;
+    job->code.checking = false;
+    on_proved(job, job->code.status, job->code.msg.text);
+}
+
+/* A thread renews the job's chunks, and no collection removes them afterwards. */
 static void job_start(struct server *s, struct session *from, uint64_t request,
                       struct deploy_job *job)
 {
@@ -248,10 +404,18 @@ static void job_start(struct server *s, struct session *from, uint64_t request,
     job->request = request;
     session_who(from, job->by);
     HASH_ADD(hh, s->deploys, id, sizeof job->id, job);
-    s->collection.named_index = UINT64_MAX; /* A collection under way must spare its chunks. */
+    job->began = server_now(s);
     if (job->check.proof == NULL) {
-        job_replicate(s, job);
+        job->code.checking = true;
+        job->code.status = status_fail(&job->code.msg, STATUS_UNAVAILABLE, "cannot start a thread");
+        job->code.task =
+            (struct chunk_task){.work = on_code_thread, .done = on_code_checked, .data = job};
+        chunk_tasks_add(&s->chunk_lookups, &job->code.task);
         return;
+    }
+    if (job->space.text[0] != '\0') {
+        image_proof_count_renewals(job->check.proof, uploads_period_ms(job->began),
+                                   &job->renewed_bytes);
     }
     job->check = (struct proof_entry){.proof = job->check.proof,
                                       .space = &job->space,
@@ -259,19 +423,6 @@ static void job_start(struct server *s, struct session *from, uint64_t request,
                                       .done = on_proved,
                                       .data = job};
     proof_queue_add(&s->proofs, s->loop, s->chunks, &job->check);
-}
-
-static struct status job_complete(struct server *s, const struct session *from,
-                                  struct deploy_job *job, struct errmsg *msg)
-{
-    struct buffer missing = {0};
-    struct status status =
-        chunks_missing(s, from, job->spec.name,
-                       bytes_of(job->digests.items, job->digests.count * DIGEST_BYTES), &missing);
-    bool complete = status_is_ok(status) && missing.size == 0;
-    buffer_close(&missing);
-    job->incomplete = !complete;
-    return complete ? status_ok() : status_fail(msg, STATUS_CONFLICT, UPLOAD_INCOMPLETE("code"));
 }
 
 /* In a cluster of an earlier version the leader looks itself whether a function is new. */
@@ -287,20 +438,6 @@ static struct status check_index_take(const struct server *s, const struct deplo
                ? status_ok()
                : status_fail(msg, STATUS_CONFLICT, "function %s already exists",
                              deploy->spec->name);
-}
-
-/* A namespace's use of the store is counted by package_bytes, so it must not be too small. */
-static struct status package_bytes_check(struct server *s, const struct deploy_job *job,
-                                         struct errmsg *msg)
-{
-    struct buffer last = {0};
-    const struct status got =
-        chunk_store_get(s->chunks, &job->digests.items[job->digests.count - 1], &last, msg);
-    const bool understated = status_is_ok(got) && last.size > uploads_tail_bytes(&job->spec);
-    buffer_close(&last);
-    return understated
-               ? status_fail(msg, STATUS_INVALID, "package_bytes: less than the chunks hold")
-               : status_ok();
 }
 
 enum { RATE_REST_VERSION = 3 }; /* of the cluster: proto/skep.proto */
@@ -358,9 +495,8 @@ static struct status deploy_fill(struct server *s, const struct session *from,
     for (size_t i = 0; i < job->spec.chunks.size / DIGEST_BYTES; i++) {
         TRY(digests_add(&job->digests, digest_at(job->spec.chunks, i)));
     }
-    TRY(check_index_take(s, deploy, &job->check_index, msg));
-    TRY(job_complete(s, from, job, msg));
-    return package_bytes_check(s, job, msg);
+    job->dry_run = deploy->dry_run;
+    return check_index_take(s, deploy, &job->check_index, msg);
 }
 
 /* An image counts in full before its lists are read. */
@@ -401,6 +537,7 @@ static struct status image_fill(struct server *s, struct deploy_job *job,
                                 const struct image_put *put, struct errmsg *msg)
 {
     job->is_image = true;
+    job->is_layer = put->function[0] != '\0';
     TRY(image_spec_check(put->spec, msg));
     if (put->spec->content_chunks > 0 && core_cluster_version(s->core) < IMAGE_CONTENT_VERSION) {
         return status_fail(msg, STATUS_UNSUPPORTED,
@@ -409,13 +546,6 @@ static struct status image_fill(struct server *s, struct deploy_job *job,
     TRY(image_quota_check(core_catalog(s->core), put->spec, msg));
     TRY(chunks_admit(s, job, image_spec_stored(put->spec), msg));
     TRY(image_spec_copy(&job->arena, put->spec, &job->image));
-    TRY(image_list_digests(&job->image, &job->digests));
-    for (size_t i = 0; i < job->digests.count; i++) {
-        if (!chunk_store_has(s->chunks, &job->digests.items[i])) {
-            job->incomplete = true;
-            return status_fail(msg, STATUS_CONFLICT, UPLOAD_INCOMPLETE("image"));
-        }
-    }
     TRY(image_proof_new(&job->image, &job->check.proof));
     if (replaces_chunks(s, &job->image)) {
         image_proof_hash_all(job->check.proof);
@@ -460,14 +590,6 @@ static struct status job_admit(const struct server *s, const struct message *m,
                              job->space.text[0] == '\0' ? "" : " in namespace ", job->space.text);
 }
 
-/* The checks that the command would meet between its proposal and its commit. */
-static struct status job_try(const struct server *s, struct deploy_job *job, struct errmsg *msg)
-{
-    const struct command cmd = {.type = COMMAND_DEPLOY, .command_deploy = deploy_command(job)};
-    TRY(upgrade_allows(s->core, &cmd, msg));
-    return catalog_deploy_check(core_catalog(s->core), &cmd.command_deploy, msg);
-}
-
 static void job_receive(struct server *s, struct session *from, const struct message *m)
 {
     struct errmsg msg = {.text = ""};
@@ -485,9 +607,7 @@ static void job_receive(struct server *s, struct session *from, const struct mes
         status = inventory_fill(s, job,
                                 job->is_image ? m->image_put.inventory : m->deploy.inventory, &msg);
     }
-    if (status_is_ok(status) && m->type == MESSAGE_DEPLOY && m->deploy.dry_run) {
-        status = job_try(s, job, &msg);
-    } else if (status_is_ok(status)) {
+    if (status_is_ok(status)) {
         job_start(s, from, m->request, job);
         return;
     }
@@ -523,13 +643,15 @@ void deploys_tick(struct server *s, uint64_t now_us)
 {
     struct deploy_job *job, *next;
     HASH_ITER(hh, s->deploys, job, next) {
-        if (job->submitted || job->check.proof != NULL) {
+        if (job->submitted || job->check.proof != NULL || job->code.checking) {
             continue;
         }
         if (!core_is_leader(s->core)) {
             job_fail(s, job, STATUS_NOT_LEADER, "this scheduler is no longer the leader");
         } else if (majority_has(s, job)) {
             job_submit(s, job);
+        } else if (now_us > job->deadline_us && job->refusal.text[0] != '\0') {
+            job_fail(s, job, STATUS_LIMIT, job->refusal.text);
         } else if (now_us > job->deadline_us) {
             job_fail(s, job, STATUS_UNAVAILABLE,
                      "the code was not replicated to a quorum of schedulers in time");

@@ -55,7 +55,7 @@ static struct status view_get(const struct fixed_view *v, struct chunk_store *ch
 
 /* A view may be of an image that was deleted, so after a failure the catalog decides. */
 struct status fixed_chunks_get(struct fixed_chunks *f, struct chunk_store *chunks,
-                               const struct image_table *images, const struct digest *digest,
+                               const struct image_copies *images, const struct digest *digest,
                                struct buffer *out)
 {
     for (size_t i = 0; i < FIXED_CHUNKS_IMAGES; i++) {
@@ -63,12 +63,13 @@ struct status fixed_chunks_get(struct fixed_chunks *f, struct chunk_store *chunk
             return status_ok();
         }
     }
-    for (const struct catalog_image *i = images->images; i != NULL; i = i->hh.next) {
+    for (size_t i = 0; i < images->count; i++) {
+        const struct image_spec *spec = &images->items[i];
         struct fixed_view v = {0};
-        if (image_spec_has_both_forms(&i->spec) &&
-            status_is_ok(image_map_load(chunks, image_spec_fixed(&i->spec), &v.fixed, NULL)) &&
+        if (image_spec_has_both_forms(spec) &&
+            status_is_ok(image_map_load(chunks, image_spec_fixed(spec), &v.fixed, NULL)) &&
             chunk_find(&v.fixed, digest) != NULL &&
-            status_is_ok(image_map_load(chunks, image_spec_stored(&i->spec), &v.stored, NULL))) {
+            status_is_ok(image_map_load(chunks, image_spec_stored(spec), &v.stored, NULL))) {
             struct fixed_view *kept = &f->views[f->next++ % FIXED_CHUNKS_IMAGES];
             view_close(kept);
             *kept = v;

@@ -1,17 +1,11 @@
-/* Which chunks an image has, and which chunks of the store nothing names any more. */
+/* Which chunks an image has. */
 #include "scheduler/server/deploy/image_chunks.h"
 
 #include "common/function/image_ref.h"
-#include "common/log.h"
 #include "scheduler/server/deploy/chunk_service.h"
 #include "scheduler/state/function_spec.h"
 
 #include <string.h>
-
-/* Looked at in one turn of the loop, and at most one folder more. */
-enum { COLLECT_CHUNKS = 256 };
-/* Listed in one turn of the loop, and at most one image more. */
-enum { LIST_CHUNKS = 1 << 15 };
 
 static struct status lists_take(const struct chunk_store *chunks, struct bytes digests,
                                 struct image_map *m, struct digest *last, struct errmsg *msg)
@@ -118,9 +112,7 @@ struct status code_digests(const struct catalog *c, uint64_t after_index, struct
     return status_ok();
 }
 
-/* Merges `more`, in any order, into the sorted list `all`, without duplicates: versions of an image
- * share most chunks, so only then does the store's size bound the list. Unchanged after NOMEM. */
-static struct status digests_merge(struct digests *all, struct digests *more)
+struct status digests_merge(struct digests *all, struct digests *more)
 {
     struct digests both = {.capacity = all->count + more->count + 1};
     both.items = mem_zalloc(both.capacity, sizeof *both.items);
@@ -156,126 +148,4 @@ struct status image_copies_make(struct image_copies *out, const struct catalog *
         }
     }
     return status_ok();
-}
-
-struct status image_copies_digests(struct chunk_store *chunks, struct image_copies *images,
-                                   struct digests *out)
-{
-    struct digests more = {.count = 0};
-    struct status s = status_ok();
-    digests_sort(out);
-    while (images->next < images->count && status_is_ok(s)) {
-        struct digest last;
-        s = digests_read(chunks, &images->items[images->next], &more, &last, NULL);
-        images->next += status_is_ok(s);
-        if (status_is_ok(s) && (more.count >= LIST_CHUNKS || images->next == images->count)) {
-            s = digests_merge(out, &more);
-            more.count = 0;
-        }
-    }
-    digests_close(&more);
-    return s;
-}
-
-static bool keep_named(void *data, const struct digest *digest)
-{
-    return digests_find(data, digest) != NULL;
-}
-
-/* Adds the chunks of some images that are not listed yet, and those images. *all: none is left. */
-static struct status images_list(struct server *s, struct digests *chunks, struct digests *images,
-                                 bool *all, struct errmsg *msg)
-{
-    *all = false;
-    for (const struct catalog_image *i = core_catalog(s->core)->images.images; i != NULL;
-         i = i->hh.next) {
-        const struct bytes lists[] = {i->spec.lists, i->spec.content_lists,
-                                      bytes_of(&i->spec.content_chunks, sizeof(uint32_t)),
-                                      bytes_of(&i->spec.bytes, sizeof(uint64_t))};
-        struct digest id;
-        TRY(digest_of(lists, sizeof lists / sizeof lists[0], &id));
-        if (digests_find(&s->collection.images, &id) != NULL) {
-            continue;
-        }
-        if (chunks->count >= LIST_CHUNKS) {
-            return status_ok();
-        }
-        TRY(image_digests(s->chunks, &i->spec, chunks, msg));
-        TRY(digests_add(images, &id));
-    }
-    *all = true;
-    return status_ok();
-}
-
-static struct status others_list(const struct server *s, struct digests *chunks)
-{
-    TRY(code_digests(core_catalog(s->core), 0, chunks));
-    for (const struct deploy_job *j = s->deploys; j != NULL; j = j->hh.next) {
-        for (size_t i = 0; i < j->digests.count; i++) {
-            TRY(digests_add(chunks, &j->digests.items[i]));
-        }
-    }
-    return status_ok();
-}
-
-/* Adds to the list of what must stay. Returns whether the list is complete. */
-static bool named_extend(struct server *s)
-{
-    struct digests chunks = {.count = 0}, images = {.count = 0};
-    struct errmsg msg = {.text = "out of memory"};
-    bool all;
-    struct status st = images_list(s, &chunks, &images, &all, &msg);
-    st = status_is_ok(st) && all ? others_list(s, &chunks) : st;
-    st = status_is_ok(st) ? digests_merge(&s->collection.named, &chunks) : st;
-    st = status_is_ok(st) ? digests_merge(&s->collection.images, &images) : st;
-    digests_close(&chunks);
-    digests_close(&images);
-    if (!status_is_ok(st) && st.code != STATUS_NOT_FOUND) { /* A list may still be on its way. */
-        LOG_WARN("cannot collect chunks", LOG_STR("why", msg.text));
-    }
-    return status_is_ok(st) && all;
-}
-
-void collection_close(struct collection *g)
-{
-    digests_close(&g->named);
-    digests_close(&g->images);
-}
-
-/* The list of what must stay is extended when a deploy starts, and again once it is in the
- * catalog, for this scheduler may hold chunks of it that nobody asked it about. A backup that is
- * being made reads the chunks of an earlier state, so the collection waits for it. */
-void chunks_collect(struct server *s)
-{
-    const struct catalog *c = core_catalog(s->core);
-    struct collection *g = &s->collection;
-    struct errmsg msg = {.text = ""};
-    if (g->done_index == c->images.collect_index || s->makings != NULL) {
-        return;
-    }
-    if (g->index != c->images.collect_index) {
-        collection_close(g);
-        g->index = c->images.collect_index;
-        g->named_index = UINT64_MAX;
-        g->parts = (struct chunk_collection){
-            .before_ms = c->images.collect_before_ms, .keep = keep_named, .data = &g->named};
-    }
-    if (g->named_index != c->chunks_index) {
-        if (!named_extend(s)) {
-            return;
-        }
-        g->named_index = c->chunks_index;
-    }
-    uint64_t enough = g->parts.seen + COLLECT_CHUNKS;
-    while (g->parts.folder < CHUNK_FOLDERS && g->parts.seen < enough) {
-        struct status removed = chunk_store_collect_part(s->chunks, &g->parts, &msg);
-        if (!status_is_ok(removed)) {
-            LOG_WARN("cannot collect chunks", LOG_STR("why", msg.text));
-        }
-    }
-    if (g->parts.folder == CHUNK_FOLDERS) {
-        LOG_INFO("unreferenced chunks removed", LOG_UINT("bytes", g->parts.removed_bytes));
-        g->done_index = g->index;
-        collection_close(g);
-    }
 }

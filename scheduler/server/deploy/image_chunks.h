@@ -1,4 +1,4 @@
-/* The chunks of images, and the removal of chunks that nothing names.
+/* The chunks of images and of code.
  *
  * Thread: the loop's. */
 #ifndef SCHEDULER_SERVER_DEPLOY_IMAGE_CHUNKS_H
@@ -7,6 +7,13 @@
 #include "common/digests.h"
 #include "scheduler/server/base/server_internal.h"
 #include "scheduler/state/image_forms.h"
+
+/* The sizes and lists of images, for work that outlasts a change of the catalog. */
+struct image_copies {
+    struct arena arena;
+    struct image_spec *items;
+    size_t count, next;
+};
 
 /* Reads one form of an image from its lists. NOT_FOUND or CORRUPT for a list that the store does
  * not have; INVALID for lists that do not fit the image's size; NOMEM. */
@@ -31,14 +38,8 @@ NODISCARD struct status code_digests(const struct catalog *c, uint64_t after_ind
  * also after a failure. */
 NODISCARD struct status image_copies_make(struct image_copies *out, const struct catalog *c,
                                           uint64_t after_index);
-/* On any thread: adds the chunks of all those images, and sorts out. As image_digests, but a
- * damaged list stays in the store; `next` is then the image that failed. */
-NODISCARD struct status image_copies_digests(struct chunk_store *chunks,
-                                             struct image_copies *images, struct digests *out);
-/* Removes chunks that neither the catalog nor a running deploy names, after an image.gc. Each call
- * removes a part, since Raft runs on the same thread. A start begins with the last gc again: it may
- * have been cut short, or happened while this scheduler was away. */
-void chunks_collect(struct server *s);
-void collection_close(struct collection *g);
+/* Merges `more`, in any order, into the sorted list `all`, without duplicates: versions of an image
+ * share most chunks, so only then does the store's size bound the list. Unchanged after NOMEM. */
+NODISCARD struct status digests_merge(struct digests *all, struct digests *more);
 
 #endif

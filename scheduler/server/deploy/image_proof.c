@@ -8,9 +8,11 @@ enum { STEP_LOOKUPS = 4096, STEP_READS = 128 };
 struct image_proof {
     const struct image_spec *spec;
     bool hashes;
-    bool listed;            /* the maps are read */
-    struct digest list;     /* the last list that was read */
-    struct digests digests; /* until they are taken */
+    uint64_t count_before_ms;
+    uint64_t *renewed_bytes; /* may be NULL */
+    bool listed;             /* the maps are read */
+    struct digest list;      /* the last list that was read */
+    struct digests digests;  /* until they are taken */
     struct image_map stored;
     struct image_map fixed;      /* empty unless the image has both forms */
     uint32_t found, hashed;      /* chunks of stored, from the first on */
@@ -34,6 +36,12 @@ struct status image_proof_new(const struct image_spec *spec, struct image_proof 
 void image_proof_hash_all(struct image_proof *p)
 {
     p->hashes = true;
+}
+
+void image_proof_count_renewals(struct image_proof *p, uint64_t before_ms, uint64_t *bytes)
+{
+    p->count_before_ms = before_ms;
+    p->renewed_bytes = bytes;
 }
 
 void image_proof_free(struct image_proof *p)
@@ -67,14 +75,27 @@ struct digests image_proof_take_digests(struct image_proof *p)
     return taken;
 }
 
-static struct status lists_read(struct image_proof *p, const struct chunk_store *chunks,
+static struct status renew(const struct image_proof *p, struct chunk_store *chunks,
+                           const struct digest *digest)
+{
+    if (p->renewed_bytes != NULL) {
+        *p->renewed_bytes += chunk_store_bytes_before(chunks, digest, p->count_before_ms);
+    }
+    return status_of(chunk_store_renew(chunks, digest) ? STATUS_OK : STATUS_NOT_FOUND);
+}
+
+static struct status lists_read(struct image_proof *p, struct chunk_store *chunks,
                                 struct errmsg *msg)
 {
+    TRY(image_list_digests(p->spec, &p->digests));
+    for (size_t i = 0; i < p->digests.count; i++) {
+        p->list = p->digests.items[i];
+        TRY(renew(p, chunks, &p->list));
+    }
     TRY(image_map_read(chunks, image_spec_stored(p->spec), &p->stored, &p->list, msg));
     if (image_spec_has_both_forms(p->spec)) {
         TRY(image_map_read(chunks, image_spec_fixed(p->spec), &p->fixed, &p->list, msg));
     }
-    TRY(image_list_digests(p->spec, &p->digests));
     TRY(image_map_digests(&p->stored, &p->digests));
     p->hashed = p->hashes ? 0 : p->stored.count;
     p->listed = true;
@@ -118,7 +139,7 @@ static struct status chunk_hash(struct image_proof *p, const struct chunk_store 
     return status_ok();
 }
 
-struct status image_proof_step(struct image_proof *p, const struct chunk_store *chunks,
+struct status image_proof_step(struct image_proof *p, struct chunk_store *chunks,
                                struct errmsg *msg)
 {
     if (!p->listed) {
@@ -128,9 +149,7 @@ struct status image_proof_step(struct image_proof *p, const struct chunk_store *
         if (n == STEP_LOOKUPS) {
             return status_ok();
         }
-        if (!chunk_store_has(chunks, image_proof_chunk(p))) {
-            return status_of(STATUS_NOT_FOUND);
-        }
+        TRY(renew(p, chunks, image_proof_chunk(p)));
     }
     struct status s = status_ok();
     for (unsigned n = 0; n < STEP_READS && p->hashed < p->stored.count && status_is_ok(s); n++) {

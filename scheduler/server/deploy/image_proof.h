@@ -16,13 +16,16 @@ struct image_proof;
 NODISCARD struct status image_proof_new(const struct image_spec *spec, struct image_proof **out);
 /* Before the first step: also a shared image must be the file that its digest names. */
 void image_proof_hash_all(struct image_proof *p);
+/* The proof renews the image's chunks. Before the first step: it adds the sizes of those that were
+ * last used before that Unix time to *bytes, during its steps. */
+void image_proof_count_renewals(struct image_proof *p, uint64_t before_ms, uint64_t *bytes);
 void image_proof_free(struct image_proof *p); /* NULL is fine */
 
 bool image_proof_is_complete(const struct image_proof *p);
 /* Goes on for some tens of milliseconds. The first step only reads the lists. INVALID: the lists do
  * not fit the size, or the chunks are another file. NOT_FOUND or CORRUPT: see image_proof_chunk.
  * IO, NOMEM. */
-NODISCARD struct status image_proof_step(struct image_proof *p, const struct chunk_store *chunks,
+NODISCARD struct status image_proof_step(struct image_proof *p, struct chunk_store *chunks,
                                          struct errmsg *msg);
 /* After the first step: the list chunks, and the chunks that the image is stored in. Empty from the
  * second call on. */

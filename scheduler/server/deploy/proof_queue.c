@@ -30,15 +30,7 @@ static void entry_end(struct proof_queue *q, struct proof_entry *e, struct statu
     e->done(e->data, s, message);
 }
 
-static void on_thread(void *data)
-{
-    struct proof_queue *q = data;
-    q->status = image_proof_step(q->running->proof, q->chunks, &q->msg);
-}
-
-static void step_next(struct proof_queue *q);
-
-/* The store removes a damaged chunk that its owner reads, so the client uploads it again. */
+/* chunk_store_get removes a damaged chunk, so the client uploads it again. */
 static void damaged_remove(const struct proof_queue *q, const struct proof_entry *e)
 {
     struct buffer chunk = {0};
@@ -46,14 +38,22 @@ static void damaged_remove(const struct proof_queue *q, const struct proof_entry
     buffer_close(&chunk);
 }
 
+static void on_thread(void *data)
+{
+    struct proof_queue *q = data;
+    q->status = image_proof_step(q->running->proof, q->chunks, &q->msg);
+    if (q->status.code == STATUS_CORRUPT) {
+        damaged_remove(q, q->running);
+    }
+}
+
+static void step_next(struct proof_queue *q);
+
 static void on_done(void *data)
 {
     struct proof_queue *q = data;
     struct proof_entry *e = q->running;
     const enum status_code code = q->status.code;
-    if (code == STATUS_CORRUPT) {
-        damaged_remove(q, e);
-    }
     if (code == STATUS_CORRUPT || code == STATUS_NOT_FOUND) {
         entry_end(q, e, status_of(STATUS_CONFLICT), UPLOAD_INCOMPLETE("image"));
     } else if (code != STATUS_OK || image_proof_is_complete(e->proof)) {

@@ -416,14 +416,15 @@ static struct status seals_hold(struct server *s, uint64_t ticket, enum command_
 }
 
 struct status seals_propose(struct server *s, uint64_t ticket, enum command_type type,
-                            struct bytes command)
+                            struct bytes command, bool reserved)
 {
     struct bytes entry;
     if (seals_wait(s, type)) {
         return seals_hold(s, ticket, type, command);
     }
     TRY(seals_seal_entry(s, type, command, &entry));
-    return replica_propose(s->replica, ticket, entry);
+    return reserved ? replica_propose_reserved(s->replica, ticket, entry)
+                    : replica_propose(s->replica, ticket, entry);
 }
 
 /* The first data key is there: what waited for it goes on, in its order. */
@@ -433,7 +434,8 @@ static void held_release(struct server *s)
     size_t count = k->held_count;
     for (size_t i = 0; i < count; i++) {
         struct held *h = &k->held[i];
-        struct status status = seals_propose(s, h->ticket, h->type, bytes_of(h->command, h->size));
+        struct status status =
+            seals_propose(s, h->ticket, h->type, bytes_of(h->command, h->size), false);
         if (!status_is_ok(status)) {
             core_proposed(s->core, server_now(s), h->ticket, status, 0);
         }
@@ -477,6 +479,7 @@ struct status seals_open_entry(struct server *s, struct bytes entry, struct byte
 
 struct putting {
     struct server *server;
+    bool reencrypts;
     core_done done;
     void *data;
 };
@@ -517,6 +520,7 @@ static struct status put_wrapped(struct server *s, const char *by, struct buffer
         .type = COMMAND_KEY_PUT,
         .by = by,
         .command_key_put = {.key = id,
+                            .reencrypts = p->reencrypts,
                             .wrapped = bytes_of(wrapped->data, wrapped->size),
                             .wrapped_by = cluster_key_fingerprint(k->cluster)}};
     k->putting = true;
@@ -524,8 +528,8 @@ static struct status put_wrapped(struct server *s, const char *by, struct buffer
     return status_ok();
 }
 
-struct status seals_put_key(struct server *s, const char *by, core_done done, void *data,
-                            struct errmsg *msg)
+struct status seals_put_key(struct server *s, const char *by, bool reencrypts, core_done done,
+                            void *data, struct errmsg *msg)
 {
     if (s->seals->putting) {
         return status_fail(msg, STATUS_CONFLICT, "a data key rotation is already in progress");
@@ -536,7 +540,7 @@ struct status seals_put_key(struct server *s, const char *by, core_done done, vo
     if (p == NULL) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
-    *p = (struct putting){.server = s, .done = done, .data = data};
+    *p = (struct putting){.server = s, .reencrypts = reencrypts, .done = done, .data = data};
     struct buffer wrapped = {0};
     struct status status = put_wrapped(s, by, &wrapped, p, msg);
     if (!status_is_ok(status)) {
@@ -557,7 +561,7 @@ void seals_tick(struct server *s)
     if (current != NULL && entries_under(s, current) < ROTATE_AT) {
         return;
     }
-    struct status status = seals_put_key(s, "scheduler", NULL, NULL, &msg);
+    struct status status = seals_put_key(s, "scheduler", false, NULL, NULL, &msg);
     if (!status_is_ok(status)) {
         LOG_ERROR("cannot make a data key", LOG_STR("code", status_name(status.code)),
                   LOG_STR("why", msg.text));

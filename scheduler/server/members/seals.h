@@ -44,9 +44,10 @@ NODISCARD struct status seals_open(struct server *s, struct errmsg *msg);
 /* Closes the module. Call it after the core was freed. */
 void seals_close(struct server *s);
 
-/* Proposes an encoded command, sealed where the cluster has a key. */
+/* Proposes an encoded command, sealed where the cluster has a key. reserved: by
+ * replica_propose_reserved. */
 NODISCARD struct status seals_propose(struct server *s, uint64_t ticket, enum command_type type,
-                                      struct bytes command);
+                                      struct bytes command, bool reserved);
 /* The first data key is not there yet: what is proposed now is held until then. */
 bool seals_wait(const struct server *s, enum command_type type);
 /* Opens a committed entry and returns its command, borrowed until the next call. CORRUPT,

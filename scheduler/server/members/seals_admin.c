@@ -68,18 +68,28 @@ static void on_rotated(void *data, struct status status, const char *message, ui
     job_end(j, text);
 }
 
-void seals_rotate(struct server *s, struct session *from, const struct message *m)
+static void rotate(struct server *s, struct session *from, const struct message *m, bool reencrypts)
 {
     struct key_job *j = job_new(s, from, m);
     if (j == NULL) {
         return;
     }
     struct errmsg msg = {.text = ""};
-    struct status status = seals_put_key(s, j->by, on_rotated, j, &msg);
+    struct status status = seals_put_key(s, j->by, reencrypts, on_rotated, j, &msg);
     if (!status_is_ok(status)) {
         job_fail(j, status, msg.text);
         job_end(j, "");
     }
+}
+
+void seals_rotate(struct server *s, struct session *from, const struct message *m)
+{
+    rotate(s, from, m, false);
+}
+
+void seals_reencrypt(struct server *s, struct session *from, const struct message *m)
+{
+    rotate(s, from, m, true);
 }
 
 /* ---- Rewrapping ---- */

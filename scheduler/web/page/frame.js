@@ -41,7 +41,7 @@ function clusterName() {
   const there = members.filter((m) => m.connected).length;
   return h("a.members", { href: route.to("cluster") },
     h("b", { id: "cluster" }, h("span.unseen", "Cluster "), status.cluster),
-    leader && h("span.dots", members.map((m) => h("i.dot", { class: m.connected ? "good" : "bad" }))),
+    leader && h("span.dots", members.map((m) => h("i.dot", { class: !m.connected ? "bad" : m.storage_why ? "warn" : "good" }))),
     leader && h("span.wide", `${there} of ${format.plural(members.length, "scheduler")}, ${leader.name} leads`),
     status.lost && h("span.bad.toned", "no leader"));
 }

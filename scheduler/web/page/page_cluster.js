@@ -15,9 +15,12 @@ const BACKUPS_SHOWN = 10;
 function schedulersCard(members) {
   const newest = Math.max(...members.map((m) => m.commit_index));
   const state = (m) => (m.connected ? parts.badge("good", m.leader ? "leader" : "follower") : parts.badge("bad", "unreachable"));
+  const free = (m) => (m.storage === "ok" ? `${format.bytes(m.disk_free_bytes)} free` : format.NOTHING);
+  const storage = (m) => (m.connected && m.storage_why ? parts.badge(m.storage === "full" ? "bad" : "warn", m.storage_why) : free(m));
   return parts.card("Schedulers", null, parts.table("Schedulers", [
     { title: "Scheduler", cell: (m) => h("b", m.name) },
     { title: "State", cell: state },
+    { title: "Storage", class: "text", cell: storage },
     { title: "Role", cell: (m) => m.role },
     { title: "Address", class: "wide", cell: (m) => h("span.mono", m.address) },
     { title: "Build", class: "wide text", cell: (m) => m.build || m.skep || format.NOTHING },

@@ -66,6 +66,7 @@ export function nodeList({ filters }) {
       room(n, gpus.get(n.name) ?? []),
       h("small", [format.plural(n.instances, "instance"), n.pool && `pool ${n.pool}`, n.gpu_model, isolationText(checked.get(n.name))]
         .filter(Boolean).join(" · ")),
+      n.disk_state && h("small.warn.toned", `disk ${n.disk_state}`),
       (n.cells_why || n.reason) && h("small.warn.toned", cut(n.cells_why || n.reason))))),
     pager,
   ];
@@ -118,6 +119,9 @@ export function oneNode({ name, needs }) {
         parts.card("Machine", null, parts.facts([
           ["In use", `${format.number(n.cpu_used_millis / 1000)} CPUs, ${format.bytes(n.memory_used_bytes)}`],
           ["Free disk", n.disk_free_bytes > 0 && format.bytes(n.disk_free_bytes)],
+          ["Disk", n.disk_path && `${format.bytes(n.disk_total_bytes)} at ${n.disk_path}${n.disk_state ? ` (${n.disk_state})` : ""}`],
+          ["Stored", n.disk_path && ["code", "image", "snapshot", "volume"].map((kind) => `${kind} ${format.bytes(n[`disk_${kind}_bytes`])}`).join(", ")],
+          ["Evictable", n.disk_path && format.bytes(n.disk_evictable_bytes)],
           ["Pool", n.pool && parts.poolLink(n.pool)],
           ["Build", n.build],
           ["Labels", n.label_sources ?? n.labels],

@@ -1,5 +1,6 @@
 /* The code of revisions on a node, without cells: how it comes, and how it goes. */
 #include "agent/artifact/code_store.h"
+#include "common/file.h"
 #include "common/store/chunks.h"
 #include "tests/component/snapshot/nodes.h"
 
@@ -14,6 +15,7 @@ enum {
 struct question {
     uint64_t ticket;
     struct digest digest;
+    uint32_t turn;
 };
 
 struct coding {
@@ -22,11 +24,13 @@ struct coding {
     struct package package;
     struct chunk_list chunks;
     struct code_store *code;
+    struct disk_budget *budget;
     uint8_t other[CHUNK_BYTES]; /* a chunk of none of these */
     struct question questions[QUESTIONS_MAX];
     uint32_t count;
     const struct digest *late; /* a chunk that comes when this is NULL */
     uv_idle_t scheduler;
+    uint32_t bad_turns; /* Up to this turn, schedulers lack a chunk or send wrong bytes. */
 };
 
 struct getting {
@@ -49,11 +53,11 @@ int __wrap_unlinkat(int at, const char *name, int flags)
     return __real_unlinkat(at, name, flags);
 }
 
-static struct status ask(void *data, const struct digest *digest, uint64_t ticket)
+static struct status ask(void *data, const struct digest *digest, uint64_t ticket, uint32_t turn)
 {
     struct coding *t = data;
     assert_true(t->count < QUESTIONS_MAX);
-    t->questions[t->count++] = (struct question){ticket, *digest};
+    t->questions[t->count++] = (struct question){ticket, *digest, turn};
     return status_ok();
 }
 
@@ -61,6 +65,11 @@ static void answer(struct coding *t, const struct question *q)
 {
     struct buffer chunk = {0};
     struct bytes data = bytes_of(t->other, sizeof t->other);
+    if (q->turn <= t->bad_turns) {
+        code_store_chunk(t->code, q->ticket,
+                         status_of(q->turn % 2 == 1 ? STATUS_NOT_FOUND : STATUS_OK), data, "");
+        return;
+    }
     for (size_t i = 0; i < t->chunks.count; i++) {
         if (digest_compare(&q->digest, &t->chunks.digests[i]) == 0) {
             assert_true(status_is_ok(chunk_of_package(&t->package, i, &chunk, NULL)));
@@ -116,6 +125,8 @@ static int setup(void **state)
     package_make(&t);
     assert_true(
         status_is_ok(code_store_open(&t.code, &t.nodes.loop, t.data, STORE_BYTES, &env, &msg)));
+    assert_true(status_is_ok(disk_budget_open(&t.budget, &t.nodes.loop, t.data)));
+    code_store_use_budget(t.code, t.budget);
     assert_int_equal(uv_idle_init(&t.nodes.loop, &t.scheduler), 0);
     t.scheduler.data = &t;
     assert_int_equal(uv_idle_start(&t.scheduler, on_idle), 0);
@@ -127,6 +138,7 @@ static int teardown(void **state)
 {
     struct coding *t = *state;
     code_store_close(t->code);
+    disk_budget_close(t->budget);
     uv_close((uv_handle_t *)&t->scheduler, NULL);
     package_drop(t);
     nodes_close(&t->nodes);
@@ -164,12 +176,12 @@ static void get(struct coding *t, int n)
 {
     struct getting g;
     get_begin(t, &g, n, t->chunks.digests, t->chunks.count);
-    NODES_UNTIL(&t->nodes, g.done);
+    NODES_UNTIL(&t->nodes, g.done && code_store_is_idle(t->code));
     assert_true(status_is_ok(g.said));
 }
 
 /* One more than are kept without an instance: the first is being removed when this returns. */
-static void get_and_put_all(struct coding *t)
+static void get_and_put_all(struct coding *t, unsigned failing_removal)
 {
     for (int n = 0; n < REVISIONS; n++) {
         get(t, n);
@@ -178,12 +190,14 @@ static void get_and_put_all(struct coding *t)
         const struct digest revision = revision_n(n);
         code_store_put(t->code, &revision);
     }
+    removal_fails = failing_removal;
+    disk_budget_tick(t->budget);
 }
 
 static void code_is_wanted_while_it_is_removed(void **state)
 {
     struct coding *t = *state;
-    get_and_put_all(t);
+    get_and_put_all(t, 0);
     get(t, 0);
 }
 
@@ -200,8 +214,7 @@ static bool has_file(const struct coding *t, int n, const char *name)
 static void half_removed_code_does_not_count(void **state)
 {
     struct coding *t = *state;
-    removal_fails = 2;
-    get_and_put_all(t);
+    get_and_put_all(t, 2);
     get(t, 0);
     assert_int_equal(removal_fails, 0);
     assert_true(has_file(t, 0, "main") && has_file(t, 0, "more"));
@@ -267,11 +280,89 @@ static void a_damaged_chunk_is_fetched_again(void **state)
     char hex[DIGEST_STRING_BYTES];
     char name[PATH_BYTES];
     get(t, 0);
+    assert_false(has_chunk(t, &t->chunks.digests[0])); /* Unpacked code keeps no chunks. */
     digest_format(&t->chunks.digests[0], hex);
     (void)snprintf(name, sizeof name, "data/chunks/%.2s/%s", hex, hex + 2);
     text_put(&t->nodes.folder, name, "something else");
     get(t, 1);
     assert_true(has_file(t, 1, "main") && has_file(t, 1, "more"));
+}
+
+static void a_chunk_is_requested_from_each_scheduler(void **state)
+{
+    struct coding *t = *state;
+    struct getting g;
+    t->bad_turns = CODE_STORE_TRIES_MAX;
+    get_begin(t, &g, 0, t->chunks.digests, t->chunks.count);
+    NODES_UNTIL(&t->nodes, g.done);
+    assert_int_equal(g.said.code, STATUS_NOT_FOUND);
+    t->bad_turns--;
+    get(t, 0);
+}
+
+static const char *code_path(const struct coding *t, const char *name)
+{
+    static char path[CODE_STORE_PATH_BYTES_MAX + 16];
+    char folder[CODE_STORE_PATH_BYTES_MAX];
+    const struct digest revision = revision_n(0);
+    code_store_folder(t->code, &revision, folder);
+    (void)snprintf(path, sizeof path, "%s/%s", folder, name);
+    return path;
+}
+
+static void code_damage(const struct coding *t)
+{
+    assert_int_equal(chmod(code_path(t, ""), 0755), 0);
+    assert_int_equal(
+        file_replace(code_path(t, "main"), 0444, bytes_of("a junction", 10), NULL).code, STATUS_OK);
+    assert_int_equal(unlink(code_path(t, "more")), 0);
+}
+
+static void expect_intact(int directory)
+{
+    char text[32];
+    assert_true(file_read_text(directory, "main", 0, text, sizeof text));
+    assert_string_equal(text, "a function");
+    assert_true(file_read_text(directory, "more", 0, text, sizeof text));
+}
+
+static void a_new_agent_repairs_code_under_its_instances(void **state)
+{
+    struct coding *t = *state;
+    const struct code_store_env env = {t, ask};
+    const struct digest revision = revision_n(0);
+    get(t, 0);
+    const int mounted = open(code_path(t, ""), O_RDONLY | O_CLOEXEC);
+    code_damage(t);
+    code_store_close(t->code);
+    assert_true(
+        status_is_ok(code_store_open(&t->code, &t->nodes.loop, t->data, STORE_BYTES, &env, NULL)));
+    assert_true(status_is_ok(code_store_hold(t->code, &revision)));
+    get(t, 0);
+    expect_intact(mounted);
+    assert_int_equal(close(mounted), 0);
+}
+
+static void doubted_code_is_verified_once_even_without_its_chunks(void **state)
+{
+    struct coding *t = *state;
+    const struct digest revision = revision_n(0);
+    struct code_store_wait wait = {0};
+    char path[PATH_BYTES];
+    bool here = false;
+    get(t, 0);
+    const int mounted = open(code_path(t, ""), O_RDONLY | O_CLOEXEC);
+    code_damage(t);
+    assert_true(
+        status_is_ok(package_remove(folder_path(&t->nodes.folder, "data/chunks", path), NULL)));
+    code_store_doubt(t->code, &revision, UINT64_MAX);
+    get(t, 0);
+    expect_intact(mounted);
+    assert_int_equal(close(mounted), 0);
+    code_store_doubt(t->code, &revision, UINT64_MAX);
+    assert_true(status_is_ok(code_store_get(
+        t->code, &revision, bytes_of(t->chunks.digests, DIGEST_BYTES), &wait, &here, NULL)));
+    assert_true(here);
 }
 
 int main(void)
@@ -282,6 +373,11 @@ int main(void)
         cmocka_unit_test_setup_teardown(two_fetches_share_a_store_for_one, setup, teardown),
         cmocka_unit_test_setup_teardown(lost_code_is_fetched_again, setup, teardown),
         cmocka_unit_test_setup_teardown(a_damaged_chunk_is_fetched_again, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_chunk_is_requested_from_each_scheduler, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_new_agent_repairs_code_under_its_instances, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(doubted_code_is_verified_once_even_without_its_chunks,
+                                        setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -9,6 +9,7 @@ enum { WAIT_MS = 30 * 1000 };
 
 static const char script[] = "#!/bin/sh\n"
                              "read -r version < \"$3\"\n"
+                             "[ -e \"$3.fails\" ] && echo no space && exit\n"
                              "echo \"ok ptrace $version\"\n";
 
 struct world {
@@ -83,8 +84,29 @@ static void another_runsc_is_probed_again(void **state)
     world_close(&w);
 }
 
+static void a_failed_probe_is_repeated(void **state)
+{
+    static struct world w;
+    char path[PATH_BYTES];
+    (void)state;
+    if (geteuid() != 0) {
+        skip();
+    }
+    world_open(&w);
+    text_put(&w.f, "runsc.fails", "");
+    runsc_install(&w, "1.0\n");
+    gvisor_look(w.gvisor);
+    (void)uv_run(&w.loop, UV_RUN_DEFAULT);
+    assert_int_equal(unlink(folder_path(&w.f, "runsc.fails", path)), 0);
+    gvisor_retry(w.gvisor);
+    assert_string_equal(gvisor_why(w.gvisor), "space");
+    expect_sandbox(&w, "gVisor ptrace, runsc 1.0");
+    world_close(&w);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(another_runsc_is_probed_again)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(another_runsc_is_probed_again),
+                                       cmocka_unit_test(a_failed_probe_is_repeated)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

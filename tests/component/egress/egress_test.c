@@ -17,6 +17,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mount.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 enum { CELLS = 16, CYCLES_DEFAULT = 100, CYCLE_FIRST = 1000, DEADLINE_MS = 20000 };
@@ -305,6 +306,30 @@ static bool everybody_lives(void *arg, struct id128 id)
     return true;
 }
 
+static void a_failed_probe_is_repeated_and_schedulers_stay_protected(void **state)
+{
+    (void)state;
+    enum { NOBODY = 65534 };
+    const char *const names[] = {"198.51.100.78:7400"};
+    const char *why;
+    egress_close(egress, on_closed, NULL);
+    assert_int_equal(uv_run(&loop, UV_RUN_DEFAULT), 0);
+    closed = false;
+    assert_int_equal(chmod(folder, 0755), 0);
+    assert_int_equal(seteuid(NOBODY), 0);
+    const struct status opened = egress_open(&egress, &loop, folder, "n1", &network, NULL);
+    assert_int_equal(seteuid(0), 0);
+    assert_true(status_is_ok(opened));
+    assert_false(egress_able(egress, &why));
+    egress_schedulers(egress, names, 1);
+    egress_retry(egress);
+    assert_int_equal(uv_run(&loop, UV_RUN_DEFAULT), 0);
+    add(CELLS + 5);
+    made_await(waited + 1);
+    assert_true(is_in_rules("198.51.100.78"));
+    egress_remove(egress, instance(CELLS + 5));
+}
+
 /* The test ends with the next agent. */
 static void where_egress_is_turned_off_running_instances_keep_their_rules(void **state)
 {
@@ -362,6 +387,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(a_scheduler_without_an_address_is_looked_up_again),
         cmocka_unit_test(rules_come_back_as_soon_as_somebody_changes_them),
         cmocka_unit_test(instances_that_end_while_rules_come_back_leave_none),
+        cmocka_unit_test(a_failed_probe_is_repeated_and_schedulers_stay_protected),
         cmocka_unit_test(where_egress_is_turned_off_running_instances_keep_their_rules),
         cmocka_unit_test(a_lookup_may_be_under_way_at_the_end),
     };

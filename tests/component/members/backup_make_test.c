@@ -9,19 +9,14 @@
 #include <stdint.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/stat.h>
-#include <sys/statvfs.h>
-#include <unistd.h>
 
 #include <cmocka.h>
-
-#define DISK_BYTES (UINT64_C(1) << 40)
 
 static struct server_fixture fixture;
 static struct test_certificate user;
 static struct digest input_digest;
 static char invocation[ID_STRING_BYTES];
-static uv_sem_t resume;
+static struct backup_stream stream;
 
 static struct {
     bool done;
@@ -29,17 +24,9 @@ static struct {
     char why[ERRMSG_BYTES_MAX];
 } backup;
 
-/* Replaces libc's function. A backup checks the free space before its first block, and its file is
- * the only one without a name: the backup's thread waits here until the test resumes it. */
-int fstatvfs(int fd, struct statvfs *out)
+static void on_ready(void *data)
 {
-    struct stat st;
-    if (fstat(fd, &st) == 0 && st.st_nlink == 0) {
-        uv_sem_wait(&resume);
-        uv_sem_post(&resume);
-    }
-    *out = (struct statvfs){.f_frsize = 1, .f_bavail = DISK_BYTES, .f_blocks = DISK_BYTES};
-    return 0;
+    (void)data;
 }
 
 static void on_made(void *data, const struct made *made)
@@ -48,9 +35,6 @@ static void on_made(void *data, const struct made *made)
     backup.done = true;
     backup.code = made->status.code;
     (void)snprintf(backup.why, sizeof backup.why, "%s", made->why);
-    if (made->fd >= 0) {
-        (void)close(made->fd);
-    }
 }
 
 static void spawn_with_missing_input(void)
@@ -75,7 +59,9 @@ static int setup(void **state)
     (void)state;
     fixture = (struct server_fixture){.request = 0};
     backup.done = false;
-    assert_int_equal(uv_sem_init(&resume, 0), 0);
+    memset(&stream, 0, sizeof stream);
+    backup_stream_init(&stream, on_ready, NULL);
+    stream.size = sizeof stream.piece; /* The first write waits for backup_finish. */
     server_fixture_open(
         &fixture, "raft: {ballast: 0B}\npeers: [{id: s2, address: \"127.0.0.1:7402\"}]\n", NULL);
     test_certificate_for(&user, &fixture.net.ca, "skep://test/user/u");
@@ -84,23 +70,25 @@ static int setup(void **state)
     server_fixture_deploy(&fixture);
     spawn_with_missing_input();
     struct making *making = NULL;
-    assert_true(status_is_ok(making_start(fixture.server, false, on_made, NULL, &making, NULL)));
+    assert_true(status_is_ok(making_start(fixture.server, &(struct making_order){.stream = &stream},
+                                          on_made, NULL, &making, NULL)));
     return 0;
 }
 
 static int teardown(void **state)
 {
     (void)state;
-    uv_sem_post(&resume);
+    backup_stream_cancel(&stream);
     int failed = server_fixture_close(&fixture);
     test_certificate_close(&user);
-    uv_sem_destroy(&resume);
+    backup_stream_close(&stream);
     return failed;
 }
 
 static void backup_finish(void)
 {
-    uv_sem_post(&resume);
+    RUN_UNTIL(&fixture.net, atomic_load(&stream.full));
+    backup_stream_release(&stream);
     RUN_UNTIL(&fixture.net, backup.done);
 }
 

@@ -12,6 +12,43 @@ static bool is_lost(void *data)
     return payloads_lost(((struct node *)data)->payloads, &d);
 }
 
+static struct member_report report_of(const struct node *n)
+{
+    struct member_report r = {.complete_index = UINT64_MAX};
+    payloads_report(n->payloads, &r);
+    return r;
+}
+
+static bool is_complete(void *node)
+{
+    return report_of(node).complete_index == UINT64_MAX;
+}
+
+static void a_payload_named_during_the_first_comparison_is_fetched(void **state)
+{
+    struct world *w = *state;
+    struct node *n = &w->nodes[1];
+    const struct digest d = node_put(&w->nodes[0], SMALL, 3);
+    node_forget(n);
+    payloads_tick(n->payloads); /* The comparison begins, and cannot end before the loop runs. */
+    world_name(w, &d);
+    world_skip_ms(w, 3000);
+    world_until(w, is_complete, n);
+    assert_true(node_has(n, &d));
+}
+
+static void a_replaced_state_is_incomplete_until_it_is_compared(void **state)
+{
+    struct world *w = *state;
+    struct node *n = &w->nodes[1];
+    world_until(w, is_complete, n);
+    payloads_restored(n->payloads);
+    w->skew_us += 1000000;
+    payloads_tick(n->payloads);
+    assert_int_equal(report_of(n).complete_index, 0);
+    world_until(w, is_complete, n);
+}
+
 static void what_nobody_has_is_lost_once_all_have_said_so(void **state)
 {
     struct world *w = *state;
@@ -20,13 +57,14 @@ static void what_nobody_has_is_lost_once_all_have_said_so(void **state)
     world_name(w, &d);
     node_stop(&w->nodes[2]);
     assert_false(is_lost(n));
-    assert_true(payloads_fetching(n->payloads)); /* Who is away may have it. */
+    assert_false(is_complete(n)); /* Who is away may have it. */
     world_rest(w);
     assert_false(is_lost(n));
     node_start(&w->nodes[2]);
     world_skip_ms(w, 60000);
     world_until(w, is_lost, n);
-    assert_false(payloads_fetching(n->payloads));
+    assert_true(is_complete(n));
+    assert_int_equal(report_of(n).payloads_lost, 1);
 }
 
 static void a_lone_scheduler_knows_at_once_what_is_lost(void **state)
@@ -296,6 +334,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(what_nobody_has_is_lost_once_all_have_said_so),
         TEST(a_lone_scheduler_knows_at_once_what_is_lost),
+        TEST(a_payload_named_during_the_first_comparison_is_fetched),
+        TEST(a_replaced_state_is_incomplete_until_it_is_compared),
         TEST(dropped_payloads_go_everywhere),
         TEST(a_payload_put_for_a_command_to_come_is_not_deleted),
         TEST(a_payload_named_again_is_not_deleted),

@@ -209,6 +209,11 @@ static bool env_names_keyed(void *data)
     return true;
 }
 
+static uint64_t env_index(void *data)
+{
+    return ((struct node *)data)->named_count;
+}
+
 static bool env_in_use(void *data, const struct digest *payload)
 {
     return digest_compare(&((struct node *)data)->in_use, payload) == 0;
@@ -238,6 +243,7 @@ void node_start(struct node *n)
                                             .is_named = env_is_named,
                                             .each_named = env_each_named,
                                             .names_keyed = env_names_keyed,
+                                            .index = env_index,
                                             .in_use = env_in_use};
     struct errmsg msg = {""};
     struct payloads_env own = env;

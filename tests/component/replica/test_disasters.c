@@ -186,14 +186,14 @@ static bool refuses(struct cluster *c, uint64_t id)
     return replica_refusal(c->nodes[id - 1].replica) != NULL;
 }
 
+static bool is_below_the_mark(struct cluster *c, uint64_t id)
+{
+    return replica_status(c->nodes[id - 1].replica).disk_free_bytes < c->config.free_bytes_min;
+}
+
 static bool accepts(struct cluster *c, uint64_t id)
 {
     return !refuses(c, id);
-}
-
-static bool is_fatal(struct cluster *c, uint64_t id)
-{
-    return c->nodes[id - 1].fatal;
 }
 
 /* A small file system in the place of the node's folder; false: not allowed to. */
@@ -270,7 +270,7 @@ static void a_nearly_full_disk_refuses_with_a_line_that_names_it(void **state)
     struct node *n = &c->nodes[0];
     cluster_commit(c, 50, 64, 8);
     fill(n, 30 * MIB);
-    WAIT(c, refuses, 1);
+    WAIT(c, is_below_the_mark, 1);
     const char *why = replica_refusal(n->replica);
     print_message("%s\n", why);
     assert_non_null(strstr(why, n->folder));
@@ -285,54 +285,69 @@ static void a_nearly_full_disk_refuses_with_a_line_that_names_it(void **state)
     end_small(c);
 }
 
-static bool commit_until_fatal(struct cluster *c, uint64_t id)
+static bool commit_until_refused(struct cluster *c, uint64_t id)
 {
     uint64_t ticket;
     struct node *n = &c->nodes[id - 1];
-    if (n->fatal) {
-        return true;
+    assert_false(n->fatal);
+    if (replica_status(n->replica).proposals < 8) {
+        (void)status_is_ok(node_propose(n, 1, 256 << 10, &ticket));
     }
-    (void)status_is_ok(node_propose(n, 1, 256 << 10, &ticket));
-    return false;
+    const struct replica_status st = replica_status(n->replica);
+    return st.disk_low && st.proposals == 0;
 }
 
-static bool is_acknowledged(const struct cluster *c, uint64_t ticket)
+static uint64_t acknowledged(const struct cluster *c)
 {
-    return c->answers[ticket].given && status_is_ok(c->answers[ticket].status);
+    uint64_t count = 0;
+    for (uint64_t i = 0; i < c->tickets; i++) {
+        count += c->answers[i].given && status_is_ok(c->answers[i].status);
+    }
+    return count;
 }
 
-static void a_full_disk_stops_the_member_which_loses_nothing(void **state)
+/* Without a mark, only the write that finds no space stops the proposals. */
+static struct cluster *start_and_fill(void)
+{
+    struct cluster *c = start_small(40 * MIB, 0);
+    cluster_commit(c, 10, 64, 4);
+    fill(&c->nodes[0], 0);
+    WAIT(c, commit_until_refused, 1);
+    return c;
+}
+
+static void free_and_end(struct cluster *c)
+{
+    WAIT(c, refuses, 1);
+    unfill(&c->nodes[0]);
+    WAIT(c, accepts, 1);
+    cluster_commit(c, 10, 64, 4);
+    WAIT(c, all_agree, acknowledged(c));
+    assert_false(c->nodes[0].fatal);
+    end_small(c);
+}
+
+static void a_member_on_a_full_disk_resumes_when_space_returns(void **state)
 {
     (void)state;
-    struct cluster *c = start_small(16 * MIB, 0);
+    free_and_end(start_and_fill());
+}
+
+static void a_member_restarts_on_a_full_disk_and_loses_nothing(void **state)
+{
+    (void)state;
+    struct cluster *c = start_and_fill();
     struct node *n = &c->nodes[0];
-    (void)cluster_wait_leader(c);
-    fill(n, MIB);
-    WAIT(c, commit_until_fatal, 1);
-    WAIT(c, is_fatal, 1);
-    uint64_t acknowledged = 0;
-    for (uint64_t i = 0; i < c->tickets; i++) {
-        acknowledged += is_acknowledged(c, i);
-    }
-    node_stop(n);
-    assert_true(acknowledged > 0);
-    /* Started on the full disk it gives its ballast up. */
     char path[CLUSTER_PATH_BYTES_MAX + 16];
     (void)snprintf(path, sizeof path, "%s/%s", n->folder, FOLDER_BALLAST);
-    assert_int_equal(access(path, F_OK), 0);
-    n->fatal = false;
-    struct errmsg msg = {0};
-    if (!status_is_ok(node_try_start(n, &msg))) {
-        n->replica = NULL;
-    }
-    assert_int_not_equal(access(path, F_OK), 0);
     node_stop(n);
     unfill(n);
-    n->fatal = false;
+    fill(n, 0);
+    assert_int_equal(access(path, F_OK), 0);
     node_start(n);
-    cluster_commit(c, 10, 64, 4);
-    WAIT(c, all_agree, acknowledged + 10);
-    end_small(c);
+    assert_int_not_equal(access(path, F_OK), 0);
+    (void)cluster_wait_leader(c);
+    free_and_end(c);
 }
 
 /* Mounts are seen by nobody else, and go with the process. */
@@ -355,7 +370,8 @@ int main(void)
         cmocka_unit_test(a_folder_is_used_by_one_at_a_time),
         cmocka_unit_test(a_survivor_becomes_a_cluster_of_one_that_the_others_join),
         cmocka_unit_test(a_nearly_full_disk_refuses_with_a_line_that_names_it),
-        cmocka_unit_test(a_full_disk_stops_the_member_which_loses_nothing),
+        cmocka_unit_test(a_member_on_a_full_disk_resumes_when_space_returns),
+        cmocka_unit_test(a_member_restarts_on_a_full_disk_and_loses_nothing),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

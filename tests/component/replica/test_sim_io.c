@@ -246,6 +246,7 @@ static struct sim *sim_open(uint64_t seed)
     s->world = sim_raft_new(seed);
     s->config = (struct replica_config){.election_timeout_ms = 300,
                                         .heartbeat_ms = 30,
+                                        .free_bytes_min = 1 << 20,
                                         .snapshot_threshold = 256,
                                         .snapshot_trailing = 128};
     struct replica_member members[NODES] = {0};
@@ -617,6 +618,27 @@ static void a_member_with_a_stalled_disk_holds_a_bounded_part_of_the_log(void **
     sim_close(s);
 }
 
+static void full_members_commit_reserved_commands_up_to_a_bound(void **state)
+{
+    (void)state;
+    static const uint8_t command[BULKY];
+    struct sim *s = sim_open(23);
+    run(s, 3000000);
+    struct replica *leader = leader_of(s)->replica;
+    for (size_t i = 0; i < NODES; i++) {
+        sim_raft_disk_space(s->world, i + 1, 0);
+    }
+    run(s, 1000000);
+    assert_int_equal(propose_until_refused(s, BULKY, 1), 0);
+    while (s->acknowledgements == s->tickets - 1 && s->tickets < 400) {
+        assert_true(
+            status_is_ok(replica_propose_reserved(leader, s->tickets++, bytes_of(command, BULKY))));
+        run(s, 100000);
+    }
+    assert_in_range(s->acknowledgements * BULKY, 3 * REPLICA_RESERVE_BYTES, 49 * MIB);
+    sim_close(s);
+}
+
 static void a_member_runs_once(void **state)
 {
     (void)state;
@@ -643,6 +665,7 @@ int main(void)
         cmocka_unit_test(a_failing_disk_is_fatal_and_the_others_go_on),
         cmocka_unit_test(a_stalled_disk_refuses_proposals_until_it_goes_on),
         cmocka_unit_test(a_member_with_a_stalled_disk_holds_a_bounded_part_of_the_log),
+        cmocka_unit_test(full_members_commit_reserved_commands_up_to_a_bound),
         cmocka_unit_test(a_member_runs_once),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

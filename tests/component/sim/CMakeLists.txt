@@ -22,9 +22,11 @@ sim_seeds(sim_fleet_seeds fleet 1 8)
 sim_seeds(sim_contention_seeds contention 1 40)
 sim_seeds(sim_pools_seeds pools 1 40)
 sim_seeds(sim_streams_seeds streams 1 20)
+sim_seeds(sim_replace_seeds replace 1 20)
 # Fixed seeds find only what is new in the code. A new seed that fails needs a directed test for the fault that it found.
 sim_seeds(sim_new_seeds mix new 100)
 sim_seeds(sim_more_new_seeds mix new 1000)
+sim_seeds(sim_replace_new_seeds replace new 1000)
 sim_seeds(sim_contention_new_seeds contention new 2000)
 
 foreach(arguments "--scenario no-such" "--scenario no-such --seeds 1..2 --jobs 2" "--scenario raft --bug zombie")

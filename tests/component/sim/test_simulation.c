@@ -278,6 +278,8 @@ static const struct {
     {SIMULATION_BUG_STRANGERS, "power", "did not converge"},
     {SIMULATION_BUG_LOST_WAITS, "payloads", "has not ended"},
     {SIMULATION_BUG_LOST_EARLY, "payloads", "died of a lost input, which s"},
+    {SIMULATION_BUG_HASTY_REMOVAL, "replace", "is on no scheduler"},
+    {SIMULATION_BUG_OVERLOOKED, "replace", "but lacks one"},
     {SIMULATION_BUG_OUTPUT_FAILS, "payloads", "had succeeded"},
     {SIMULATION_BUG_BACKUP_LETS_GO, "backup", "that its backup still reads"},
     {SIMULATION_BUG_OLD_BACKUP, "backup", "was acknowledged and is lost"},

@@ -4,6 +4,7 @@
 #include "cli/image/image.h"
 #include "common/mem.h"
 #include "common/store/chunks.h"
+#include "common/store/disk_space.h"
 #include "tests/component/snapshot/nodes.h"
 
 #include <fcntl.h>
@@ -24,6 +25,7 @@ struct storing {
     char data[PATH_BYTES];
     struct image_built image;
     struct image_store *store;
+    struct disk_budget *budget;
     struct image_wanted wanted;
     struct digest list;
     struct buffer list_bytes;
@@ -36,15 +38,18 @@ struct storing {
     bool done, unreachable;
 };
 
-static bool disk_is_full;
+/* The disk has only this much above its floor. 0: it has what it really has. */
+static uint64_t spare_bytes;
 
 int __real_statvfs(const char *path, struct statvfs *out);
 int __wrap_statvfs(const char *path, struct statvfs *out);
 int __wrap_statvfs(const char *path, struct statvfs *out)
 {
     const int rc = __real_statvfs(path, out);
-    if (disk_is_full) {
-        out->f_bavail = 0;
+    if (spare_bytes > 0) {
+        out->f_bavail =
+            (disk_floor_bytes(out->f_blocks * out->f_frsize, DISK_RESERVE_BYTES) + spare_bytes) /
+            out->f_frsize;
     }
     return rc;
 }
@@ -122,7 +127,7 @@ static void build_with_weights(struct storing *t, size_t bytes)
 static int setup(void **state)
 {
     static struct storing t;
-    disk_is_full = false;
+    spare_bytes = 0;
     t = (struct storing){.image = {.fd = -1}};
     nodes_open(&t.nodes);
     folder_put(&t.nodes.folder, "data");
@@ -143,6 +148,7 @@ static int teardown(void **state)
     struct storing *t = *state;
     size_t count;
     image_store_close(t->store);
+    disk_budget_close(t->budget);
     uv_close((uv_handle_t *)&t->scheduler, NULL);
     image_built_close(&t->image);
     buffer_close(&t->list_bytes);
@@ -277,9 +283,14 @@ static void the_next_try_of_a_fetch_evicts_for_a_full_disk(void **state)
     need_mounts();
     get(t);
     build_with_weights(t, KIT_MIB);
-    disk_is_full = t->unreachable = true;
+    assert_true(status_is_ok(disk_budget_open(&t->budget, &t->nodes.loop, t->data)));
+    image_store_use_budget(t->store, t->budget);
+    t->unreachable = true;
     assert_int_equal(image_store_get(t->store, &t->wanted, &t->wait, &here, &msg).code,
                      STATUS_UNAVAILABLE);
+    spare_bytes = t->wanted.lists.bytes - 1;
+    assert_int_equal(image_store_get(t->store, &t->wanted, &t->wait, &here, &msg).code,
+                     STATUS_LIMIT);
     assert_true(image_store_has(t->store, &other));
     image_store_put(t->store, &other);
     NODES_UNTIL(&t->nodes, image_store_is_idle(t->store));
@@ -326,7 +337,7 @@ static void a_small_image_is_repaired_before_its_mount(void **state)
 static void a_large_image_is_mounted_at_once_and_repaired_by_its_scrub(void **state)
 {
     struct storing *t = *state;
-    const struct image_watcher watcher = {t, on_damaged};
+    const struct image_watcher watcher = {t, on_damaged, NULL};
     need_mounts();
     build_with_weights(t, IMAGE_STORE_SMALL_BYTES);
     damage_at_rest(t);

@@ -11,20 +11,6 @@ enum { FILE_BYTES_MAX = 64 << 10 };
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static struct status memory_read(void *data, void *into, size_t size, size_t *got,
-                                 struct errmsg *msg)
-{
-    struct bytes *from = data;
-    (void)msg;
-    size_t n = from->size < size ? from->size : size;
-    if (n > 0) {
-        memcpy(into, from->data, n);
-    }
-    *from = bytes_of(from->data + n, from->size - n);
-    *got = n;
-    return status_ok();
-}
-
 static struct status open_sealed(void *data, struct bytes about, struct bytes sealed,
                                  struct buffer *out, struct errmsg *msg)
 {
@@ -37,10 +23,12 @@ static struct status open_sealed(void *data, struct bytes about, struct bytes se
 /* The whole backup, read to its end and verified under the CA. */
 static struct status read_all(struct bytes file, const struct backup_seal *seal, const char *ca)
 {
-    const struct backup_source source = {.data = &file, .read = memory_read};
+    const struct backup_source source = {.data = &file, .read = backup_source_bytes};
     struct backup_reader *r = NULL;
     struct errmsg msg = {.text = ""};
+    const size_t behind_head = file.size - backup_head_bytes(file);
     TRY(backup_reader_open(&r, &source, &msg));
+    CHECK(file.size == behind_head);
     if (seal != NULL) {
         backup_reader_seal(r, seal);
     }

@@ -9,6 +9,7 @@
 #include "scheduler/core/stats/activity_copies.h"
 #include "scheduler/server/base/roles.h"
 #include "scheduler/state/catalog.h"
+#include "scheduler/state/catalog_restore.h"
 #include "scheduler/state/function_spec.h"
 #include "scheduler/state/isolation_policy.h"
 
@@ -853,6 +854,7 @@ struct status core_world_restore(struct core_world *w, struct bytes state, struc
             .by = "user/u1",
             .command_restore = {
                 .restore = {1, 2},
+                .kind = (uint32_t)(state.size % RESTORE_KINDS),
                 .offset = at,
                 .total = state.size,
                 .data = bytes_of(state.data + at, left < PIECE_BYTES ? left : PIECE_BYTES)}};

@@ -144,7 +144,9 @@ class Team(ClusterCase):
         wait_for(lambda: instance not in self.by("dev", "ps"), "the instance has ended")
         self.assertIn("heard", wait_for(lambda: self.cluster.skep("logs", instance, check=False).stdout.decode(), "its log is kept"))
         self.assertNotRegex(self.denied("dana", "logs", instance), "lab|hidden")
-        self.fails(FAILED, "namespace", "delete", "lab", "--yes", says="has invocations of lab/hidden")
+        self.by("dev", "namespace", "delete", "lab", "--yes")
+        self.by("dev", "namespace", "create", "lab")
+        self.assertIn(b"no such durable invocation", self.cluster.skep("result", invocation, check=False).stderr)
 
     def test_a_log_stays_with_its_namespace_under_a_new_leader(self) -> None:
         self.by("dev", "namespace", "create", "yard")
@@ -400,4 +402,5 @@ class Adopting(unittest.TestCase):
         self.skep("safe-1", *report)
         self.skep("carol", "node", "list")
         self.skep("alice", "function", "delete", "wordcount", "--yes")
-        self.assertIn("enforced access, and this one does not", self.skep("alice", "backup", "restore", "enforced", "--yes"))
+        self.assertIn("must be ended again", self.skep("alice", "backup", "restore", "enforced", "--yes"))
+        self.assertEqual(self.skep("bob", "access", "mode"), "enforce\n")

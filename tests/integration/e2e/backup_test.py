@@ -100,8 +100,8 @@ class Saved(ClusterCase):
                 byte = f.read(1)
                 f.seek(0)
                 f.write(bytes([byte[0] ^ 1]))
-        self.fails(UNREACHABLE, "backup", "create", self.path("damaged"), says="damaged on this scheduler's disk and is fetched again")
-        wait_for(lambda: cluster.skep("backup", "create", self.path("mended"), check=False).returncode == DONE, "a backup is made")
+        cluster.skep("backup", "create", self.path("mended"))
+        self.assertEqual(cluster.rows("backup", "verify", self.path("mended"), "--cluster-key", self.key)[0]["incomplete"], "none")
 
     def test_another_ca_does_not_vouch_for_it(self):
         self.cluster.skep("ca", "init", "--cluster", "dev", "--dir", self.path("ca2"))
@@ -114,12 +114,6 @@ class Saved(ClusterCase):
 
     def test_a_file_that_is_there_is_not_overwritten(self):
         self.fails(USAGE, "backup", "create", self.file, says="already exists")
-
-    def test_nothing_is_left_of_a_backup_that_was_sent(self):
-        for name in ("s1", "s2", "s3"):
-            self.assertEqual(os.listdir(os.path.join(self.cluster.data, name, "data", "backup-tmp")), [])
-            for fd in glob.glob(f"/proc/{self.cluster.pid(name)}/fd/*"):
-                self.assertNotIn("backup-tmp", os.readlink(fd) if os.path.islink(fd) else "")
 
     def test_without_a_schedule_the_list_says_so(self):
         self.fails(FAILED, "backup", "list", says="no scheduled backups are configured")
@@ -377,7 +371,7 @@ class Replicated(ClusterCase):
             wait_for(lambda: b"backup.unschedule" in cluster.skep("audit", "list", check=False).stdout, "the audit record")
 
     def serve_s3(self):
-        """Starts rclone with the bucket `backups`, over HTTPS. Returns the bucket's directory and the options that reach it."""
+        """Starts rclone with the bucket `backups`, over HTTPS. Returns its process, the bucket's directory and the options that reach it."""
         folder, port = self.cluster.folder, free_ports(1)[0]
         os.makedirs(f"{folder}/s3/backups")
         made = run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", "/CN=s3",
@@ -386,12 +380,12 @@ class Replicated(ClusterCase):
         log = pathlib.Path(folder, "rclone.log")
         with log.open("wb") as out:
             server = spawn([RCLONE, "serve", "s3", f"{folder}/s3", "--addr", f"127.0.0.1:{port}", "--auth-key", f"AKIATEST,{SECRET}",
-                            "--cert", f"{folder}/s3.crt", "--key", f"{folder}/s3.key", "--config", "", "--cache-dir", f"{folder}/cache",
-                            "--dir-cache-time", "0s"], env={"HOME": folder}, stdin=subprocess.DEVNULL, stdout=out, stderr=out)
+                            "--cert", f"{folder}/s3.crt", "--key", f"{folder}/s3.key", "--config", "", "--cache-dir", f"{folder}/cache"],
+                           env={"HOME": folder}, stdin=subprocess.DEVNULL, stdout=out, stderr=out)
         self.addCleanup(server.wait)
         self.addCleanup(server.kill)
         wait_for(lambda: f"127.0.0.1:{port}" in log.read_text("utf-8"), "rclone listens")
-        return pathlib.Path(folder, "s3/backups/skep"), ["--endpoint", f"https://127.0.0.1:{port}", "--endpoint-ca", f"{folder}/s3.crt"]
+        return server, pathlib.Path(folder, "s3/backups/skep"), ["--endpoint", f"https://127.0.0.1:{port}", "--endpoint-ca", f"{folder}/s3.crt"]
 
     def test_a_multipart_upload_repeats_a_part_and_is_aborted_after_a_failure(self):
         credentials = self.write("parts.keys", f"aws_access_key_id = AKIATEST\naws_secret_access_key = {SECRET}\n")
@@ -407,7 +401,7 @@ class Replicated(ClusterCase):
     @unittest.skipUnless(os.path.exists(RCLONE), "no rclone")
     def test_a_real_s3_server_takes_backups_and_gives_them_back(self):
         cluster, target = self.cluster, "s3://backups/skep"
-        stored, endpoint = self.serve_s3()
+        server, stored, endpoint = self.serve_s3()
         wrong, right = ([*endpoint, "--credentials", self.write(name, f"aws_access_key_id = AKIATEST\naws_secret_access_key = {secret}\n")]
                         for name, secret in (("wrong", f"{SECRET}x"), ("right", SECRET)))
         opens = keys(cluster, cluster.folder)
@@ -416,11 +410,16 @@ class Replicated(ClusterCase):
         self.assertEqual(run([S3_PARTS, endpoint[1], right[-1], large, 5 << 20, endpoint[3]]).stderr, b"")
         self.assertEqual((stored.parent / "parts").read_bytes(), large.read_bytes())
 
+        def plant(source, *names):
+            for planted in names:
+                shutil.copy(stored / source, stored / planted)
+            server.send_signal(signal.SIGHUP)  # rclone forgets its cached directories.
+            wait_for(lambda: names[-1] in listed(), "rclone lists the copy")
+
         def listed():
             return [row["name"] for row in cluster.rows("backup", "list")]
 
-        self.assertIn(b"SignatureDoesNotMatch", cluster.skep("backup", "schedule", target, *wrong).stderr)
-        wait_for(lambda: "SignatureDoesNotMatch" in backup_alerts(cluster).get("backup_fails", ""), "the alert")
+        self.fails(FAILED, "backup", "schedule", target, *wrong, says="schedule is unchanged.*SignatureDoesNotMatch")
         cluster.skep("backup", "schedule", target, *right, "--every", "1s", "--keep", "1")
         wait_for(listed, "a backup", 60)
         leader = cluster.followers()[0]
@@ -433,7 +432,8 @@ class Replicated(ClusterCase):
         for backup in ("latest", name, f"{target}/{name}"):
             self.assertEqual(cluster.rows("backup", "verify", backup, *opens)[0]["index"], int(name.split("-")[2].split(".")[0]))
         cluster.skep("backup", "download", "latest", f"{cluster.folder}/downloaded")
-        self.assertEqual(pathlib.Path(cluster.folder, "downloaded").read_bytes(), (stored / name).read_bytes())
+        self.assertIn(pathlib.Path(cluster.folder, "downloaded").read_bytes(),
+                      [(stored / name).read_bytes() + code.read_bytes() for code in stored.glob("dev.objects/*-*-*")])
         self.fails(USAGE, "backup", "verify", "s3://other/latest", says="give --credentials")
         self.fails(DENIED, "backup", "verify", f"{target}/{name}", *wrong, says="SignatureDoesNotMatch")
         self.fails(FAILED, "backup", "restore", "latest", "--yes", *opens, says="cannot restore into cluster dev .*only into an empty cluster")
@@ -441,11 +441,10 @@ class Replicated(ClusterCase):
         # A backup from before the cluster is not deleted, but the scan names it. Its name does not pass for its content.
         earlier = "dev-20200102T000000Z-7.since-20200101T000000Z.skepbackup"
         self.fails(FAILED, "backup", "verify", earlier, says="HTTP 404")
-        shutil.copy(stored / name, stored / earlier)
+        plant(name, earlier)
         self.fails(FAILED, "backup", "verify", earlier, *opens, says="contains a different backup")
         foreign, future = name.replace("dev", "prod", 1), "dev-29990101T000000Z-7.skepbackup"
-        for planted in (foreign, future):
-            shutil.copy(stored / name, stored / planted)
+        plant(name, foreign, future)
         self.fails(FAILED, "backup", "verify", f"{target}/{foreign}", *right, *opens, says="contains a different backup.* of cluster dev")
         self.assertIn(f"ignoring {future}".encode(), cluster.skep("backup", "verify", "latest", *opens).stderr)
         self.fails(FAILED, "retention", "verify", says=f"{earlier} .before backup.since")
@@ -559,10 +558,12 @@ class Scheduled(SchedulingCase):
             with bucket.lock:
                 names = sorted(k for k in bucket.objects if k.startswith("skep/dev-"))
                 content = bucket.objects[names[-1]]
+                (code,) = (data for key, data in bucket.objects.items() if re.fullmatch(r"skep/dev\.objects/\w+-\w+-\w+", key))
                 self.assertIn("skep/other-20270131T083005Z-7.skepbackup", bucket.objects)
             saved = os.path.join(cluster.folder, "from-bucket")
             with open(saved, "wb") as f:
                 f.write(content)
+            pathlib.Path(saved).write_bytes(content + code)
             self.assertEqual(self.verify(saved)["cluster"], "dev")
 
     def test_a_bucket_takes_signed_heads_and_names_that_tell_the_oldest_spawn(self) -> None:

@@ -114,7 +114,7 @@ class WithKey(MarkerCase):
         self.cluster.skep("setting", "set", "seal.required", "yes")
         self.leaves_no_marker("patients", data_class="phi")
 
-    def test_a_rotation_encrypts_all_chunks_again(self):
+    def test_chunks_are_encrypted_again_on_request(self):
         def keys():
             found = set()
             for path in glob.glob(f"{self.cluster.data}/s*/data/chunks/??/*"):
@@ -124,7 +124,11 @@ class WithKey(MarkerCase):
 
         self.cluster.deploy_python("rotated", "def handle(p):\n    return 'still here'\n")
         self.cluster.skep("key", "rotate")
-        wait_for(lambda: keys() == {2}, "only the new key is in use")
+        wait_for(lambda: all(row.get("chunks_old_key") for row in self.places("scheduler")), "the status counts the chunks of the first key")
+        self.assertIn(b"still here", self.cluster.call("rotated"))
+        self.assertIn(1, keys())
+        self.cluster.skep("key", "reencrypt")
+        wait_for(lambda: keys() == {3}, "only the new key is in use")
         wait_for(lambda: [row.get("chunks_old_key") for row in self.places("scheduler")] == [0] * 3, "the status says so")
         self.assertIn(b"still here", self.cluster.call("rotated"))
 

@@ -163,9 +163,12 @@ class Procedures(ClusterCase):
         return found
 
     def test_a_restore_is_counted_and_compared(self):
+        self.cluster.skep("ca", "revoke", "user/late", "--yes")
         text = self.report(DONE, "restore-backup", "rto: 1h, rpo: 1h, lost: 0", "--file", self.backup, "--cluster-key", self.key)
         self.assertIn("Restored functions: 1. The live cluster shows you 1, of which the restore lacks 0.", text)
         self.assertIn("Restored invocations: 1. The live cluster shows you 2, of which the restore lacks 1.", text)
+        self.assertRegex(text, r"(?i)passed: the restore lacks 1 of 2 invocations, .*\d+ of \d+ revocations")
+        self.assertRegex(text, r"Restored bindings: [1-9]\d*\. The live cluster shows you \d+, of which the restore lacks 0")
 
     def test_a_wrong_key_or_a_damaged_backup_gives_no_pass(self):
         wrong, damaged = os.path.join(self.out, "wrong.key"), os.path.join(self.out, "damaged")

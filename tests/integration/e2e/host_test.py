@@ -15,7 +15,7 @@ NOBODY = 65534
 UNITS = ("skep-web", "skep-agent", "skep-scheduler")
 
 
-class Hosts(unittest.TestCase):
+class HostsCase(unittest.TestCase):
     def setUp(self):
         if os.geteuid() != 0:
             raise unittest.SkipTest("cells need root")
@@ -75,6 +75,8 @@ class Hosts(unittest.TestCase):
     def members(self):
         return {row["name"]: row["role"] for row in self.json("cluster", "status", "--wait")}
 
+
+class Hosts(HostsCase):
     def test_a_node_joins_drains_returns_and_leaves(self):
         h1 = self.first("s1")
         self.assertEqual(self.recovery.stat().st_mode & 0o777, 0o600)
@@ -99,6 +101,11 @@ class Hosts(unittest.TestCase):
         self.join(h1, self.token("web", "--name", "localhost"), "--address", address())
         check = self.json("host", "check", on=h1)
         self.assertEqual([(r["role"], r["state"]) for r in check["roles"]], [("scheduler", "voter"), ("agent", "ready"), ("web", "accepted")])
+        config = h1 / "etc/skep/scheduler.yaml"
+        usual = config.read_text()
+        config.write_text(usual + "raft: {free_min: 64Ti}\n")
+        self.assertRegex(self.skep("host", "check", "--quick", on=h1, code=FAILED), rb"problem: scheduler s1: the disk has only \d+ MiB free at /")
+        config.write_text(usual)
 
         for cordon, back in ([], ("ready", "")), (["--reason", "disk swap"], ("cordoned", "disk swap")):
             if cordon:

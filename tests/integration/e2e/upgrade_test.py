@@ -272,6 +272,7 @@ class FromTheVersionBefore(Rolling):
             self.refused(USAGE, "setting", "set", "placement.policy", "fgd", says=f"placement.policy {needs}")
             self.refused(USAGE, *secret, says="a secret needs cluster version 5, this cluster has 1")
             released, _ = written.popitem()
+            os.makedirs(f"{cluster.folder}/backups", exist_ok=True)
             of_version_6 = (("backup", "schedule", f"file:{cluster.folder}/backups"), ("release", released),
                             ("user", "remove", "leaver", "--yes"), ("setting", "set", "namespaces.queued", "100000"))
             for command in of_version_6:

@@ -56,7 +56,7 @@ class Vault(ClusterCase):
         self.deploy("old")
         old = self.call("old")
         found = {os.path.relpath(path, self.data).split("/")[0] for path in self.holding("old")}
-        self.assertEqual(found, {"chunks", "code", "images"})
+        self.assertEqual(found, {"code", "images"})
 
         self.restart(stated=False)
         self.deploy("new")

@@ -29,6 +29,7 @@ BACKUPS = "file:/proc/self/cwd/backups"  # in the working directory of whichever
 
 def fill_version_6(cluster: Cluster) -> None:
     cluster.skep("setting", "set", "namespaces.queued", "500")
+    os.makedirs("backups", exist_ok=True)  # The scheduler has the same working directory, and refuses a missing target.
     cluster.skep("backup", "schedule", BACKUPS, "--every", "48h", "--keep", "3", "--no-payloads")
     cluster.skep("token", "create", "ci", "--role", "invoker", "--in", "default")
     cluster.skep("token", "create", "retired", "--role", "invoker", "--in", "team")

@@ -252,7 +252,8 @@ class WebTest(WebCase):
         self.assertGreater(api.ok("POST", "/messages/secret_put", {"name": "posted", "value": "x"})["index"], 0)
         self.assertIn("posted", [row["name"] for row in api.ok("GET", "/queries/secrets")["items"]])
         api.ok("POST", "/actions/secret.delete", {"name": "posted"})
-        self.assertEqual(api.ok("POST", "/messages/chunk_query", {"digests": "x" * 32}), {"digests_base64": base64.b64encode(b"x" * 32).decode()})
+        self.assertEqual(api.ok("POST", "/messages/chunk_query", {"digests": "x" * 32}),
+                         {"digests_base64": base64.b64encode(b"x" * 32).decode(), "time_ms": 0, "refusal": ""})
         self.refused(400, "INVALID", "revison", "POST", "/actions/function.rollback", {"name": "f", "args": {"revison": "1"}})
         self.refused(404, "NOT_FOUND", "did you mean nodes", "GET", "/queries/nodse")
         self.refused(403, "DENIED", "tokens cannot have backup.read", "POST", "/messages/backup_get", {})

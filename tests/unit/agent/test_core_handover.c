@@ -157,6 +157,39 @@ static void an_exit_waits_a_bounded_time_for_former_and_silent_leaders(void **st
     assert_int_equal(exit_step(r), AGENT_EXIT_NOW);
 }
 
+/* Stops an agent that has a durable result and no leader, until just before the time is up. */
+static void exit_with_result(struct recording *r)
+{
+    have_ready(r, 1, 1);
+    receive_job(r, 1, 5, 1, 1, 1);
+    agent_core_peer_close(r->core, r->now_us, 1);
+    result_of(r, 1, STATUS_OK, "out");
+    assert_int_equal(exit_step(r), AGENT_EXIT_SERVE);
+    r->now_us += EXIT_RESULTS_MS * UINT64_C(1000) - 1;
+    assert_int_equal(exit_step(r), AGENT_EXIT_SERVE);
+}
+
+static void an_exit_delivers_durable_results_to_a_late_leader(void **state)
+{
+    struct recording *r = *state;
+    exit_with_result(r);
+    assert_true(status_is_ok(agent_core_peer_open(r->core, r->now_us, 2)));
+    receive_lead(r, 2, 6, 1000);
+    r->now_us++;
+    assert_int_equal(exit_step(r), AGENT_EXIT_NOTIFY);
+    beat(r, 1);
+    receive_ack(r, 2, 1, 1, 5);
+    assert_int_equal(exit_step(r), AGENT_EXIT_NOW);
+}
+
+static void an_exit_with_durable_results_waits_a_bounded_time(void **state)
+{
+    struct recording *r = *state;
+    exit_with_result(r);
+    r->now_us++;
+    assert_int_equal(exit_step(r), AGENT_EXIT_NOW);
+}
+
 #define LED(name) cmocka_unit_test_setup_teardown(name, recording_setup_led, recording_teardown)
 
 int main(void)
@@ -171,6 +204,8 @@ int main(void)
         LED(an_exit_waits_until_a_former_leader_has_its_result),
         LED(an_exit_waits_for_older_calls_of_a_scheduler_that_leads_again),
         LED(a_result_that_waited_for_the_next_agent_is_no_timeout),
+        LED(an_exit_delivers_durable_results_to_a_late_leader),
+        LED(an_exit_with_durable_results_waits_a_bounded_time),
         LED(an_exit_without_a_leader_does_not_wait),
         LED(an_exit_waits_a_bounded_time_for_former_and_silent_leaders),
     };

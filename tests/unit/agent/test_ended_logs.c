@@ -7,6 +7,7 @@
 #include <time.h>
 
 enum { DAY_S = 24 * 3600, KEEP_DAYS = 30 };
+enum { SMALL_LOGS_MAX = ENDED_LOGS_NAMESPACE_BYTES_MAX / ENDED_LOG_BYTES_MIN };
 
 struct fixture {
     struct folder f;
@@ -105,13 +106,13 @@ static void of_too_many_logs_the_oldest_go(void **state)
 {
     struct fixture *x = *state;
     char name[16];
-    for (int i = 0; i < ENDED_LOGS_NAMESPACE_MAX + 3; i++) {
-        (void)snprintf(name, sizeof name, "%03d", i);
+    for (int i = 0; i < SMALL_LOGS_MAX + 3; i++) {
+        (void)snprintf(name, sizeof name, "%04d", i);
         log_put(x, name, i == 1 ? KEEP_DAYS + 1 : 1, false);
     }
     look(x);
-    assert_false(is_there(x, "002"));
-    assert_true(is_there(x, "003"));
+    assert_false(is_there(x, "0002"));
+    assert_true(is_there(x, "0003"));
 }
 
 static void a_log_names_its_function_until_it_goes(void **state)
@@ -138,7 +139,7 @@ static void logs_put(const struct fixture *x, char prefix, const char *function,
 {
     char name[16], path[PATH_BYTES];
     for (int i = 0; i < count; i++) {
-        (void)snprintf(name, sizeof name, "%c%03d", prefix, i);
+        (void)snprintf(name, sizeof name, "%c%04d", prefix, i);
         log_put(x, name, 1, false);
         ended_log_label(path_of(x, name, path), function);
     }
@@ -150,15 +151,36 @@ static void the_namespaces_with_the_most_logs_lose_their_oldest(void **state)
     char path[PATH_BYTES];
     struct stat st;
     logs_put(x, 'a', "bank/f", 2);
-    logs_put(x, 'b', "f", ENDED_LOGS_NAMESPACE_MAX);
-    logs_put(x, 'c', "shop/f", ENDED_LOGS_NAMESPACE_MAX + 10);
+    logs_put(x, 'b', "f", SMALL_LOGS_MAX);
+    logs_put(x, 'c', "shop/f", SMALL_LOGS_MAX + 10);
     look(x);
-    assert_true(is_there(x, "a000"));
-    assert_false(is_there(x, "b000"));
-    assert_true(is_there(x, "b001"));
-    assert_false(is_there(x, "c010"));
-    assert_int_equal(lstat(path_of(x, "c010" ENDED_LOG_FUNCTION_SUFFIX, path), &st), -1);
-    assert_true(is_there(x, "c011"));
+    assert_true(is_there(x, "a0000"));
+    assert_false(is_there(x, "b0000"));
+    assert_true(is_there(x, "b0001"));
+    assert_false(is_there(x, "c0010"));
+    assert_int_equal(lstat(path_of(x, "c0010" ENDED_LOG_FUNCTION_SUFFIX, path), &st), -1);
+    assert_true(is_there(x, "c0011"));
+}
+
+static void large_logs_of_a_function_do_not_evict_another_functions_log(void **state)
+{
+    struct fixture *x = *state;
+    char name[16], path[PATH_BYTES];
+    logs_put(x, 'a', "nightly", 2);
+    logs_put(x, 'b', "busy", 8);
+    for (int i = 0; i < 8; i++) {
+        (void)snprintf(name, sizeof name, "b%04d", i);
+        const int fd = open(path_of(x, name, path), O_WRONLY | O_CLOEXEC);
+        assert_int_equal(posix_fallocate(fd, 0, ENDED_LOGS_NAMESPACE_BYTES_MAX / 8), 0);
+        assert_int_equal(close(fd), 0);
+    }
+    look(x);
+    assert_true(is_there(x, "a0000"));
+    assert_false(ended_log_follows_gap(path_of(x, "a0000", path)));
+    assert_false(is_there(x, "b0000"));
+    assert_true(ended_log_follows_gap(path_of(x, "b0001", path)));
+    assert_true(ended_log_remove(path));
+    assert_false(ended_log_follows_gap(path));
 }
 
 int main(void)
@@ -167,6 +189,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         T(old_logs_go_and_sealed_ones_earlier),
         T(a_log_names_its_function_until_it_goes),
+        T(large_logs_of_a_function_do_not_evict_another_functions_log),
         T(of_too_many_logs_the_oldest_go),
         T(the_namespaces_with_the_most_logs_lose_their_oldest),
     };

@@ -9,8 +9,9 @@ struct fixture {
     bool closed;
 };
 
-static struct status on_ask(void *data, const struct digest *digest, uint64_t ticket)
+static struct status on_ask(void *data, const struct digest *digest, uint64_t ticket, uint32_t turn)
 {
+    (void)turn;
     (void)digest;
     ((struct fixture *)data)->ticket = ticket;
     return status_ok();
@@ -74,7 +75,10 @@ static void a_fetch_is_reported_and_its_timeout_is_the_nodes_fault(void **state)
     while (x.ticket == 0) {
         (void)uv_run(&loop, UV_RUN_ONCE);
     }
-    code_store_chunk(config.code, x.ticket, status_of(STATUS_TIMEOUT), (struct bytes){0}, "late");
+    for (int i = 0; i < CODE_STORE_TRIES_MAX; i++) {
+        code_store_chunk(config.code, x.ticket, status_of(STATUS_TIMEOUT), (struct bytes){0},
+                         "late");
+    }
     (void)uv_run(&loop, UV_RUN_NOWAIT);
     assert_int_equal(x.code, STATUS_UNAVAILABLE);
 

@@ -179,16 +179,42 @@ static void a_later_format_is_told_apart(void **state)
     struct buffer file = {0};
     struct kit_read r;
     kit_backup(&k->scheduler, SMALL, NULL, &file);
-    file.data[8] = 2;
+    file.data[8] = BACKUP_FORMAT_OBJECTS + 1;
     kit_read(bytes_of(file.data, file.size), NULL, k->ca.pem, NULL, &r);
     assert_int_equal(r.read.code, STATUS_UNSUPPORTED);
     buffer_close(&file);
 }
 
-static struct status open_writer(struct backup_writer **w, int fd)
+/* The file has two chunks in one object, which follows the certificate, and an incomplete image. */
+static void a_golden_file_with_an_object_is_read_only_while_it_is_whole(void **state)
+{
+    uint8_t file[SMALL];
+    struct kit_read r;
+    const struct kit *k = *state;
+    const int fd = open(GOLDEN "/objects", O_RDONLY | O_CLOEXEC);
+    const size_t size = (size_t)read(fd, file, sizeof file);
+    assert_int_equal(close(fd), 0);
+    kit_read(bytes_of(file, size), NULL, k->ca.pem, NULL, &r);
+    assert_int_equal(r.read.code, STATUS_OK);
+    assert_int_equal(r.totals.chunks, 2);
+    assert_int_equal(r.blocks[BACKUP_INCOMPLETE], 1);
+    file[size] = 0;
+    kit_read(bytes_of(file, size + 1), NULL, k->ca.pem, NULL, &r);
+    assert_int_equal(r.read.code, STATUS_CORRUPT);
+    for (size_t i = 0; i < size; i++) {
+        kit_read(bytes_of(file, i), NULL, k->ca.pem, NULL, &r);
+        assert_int_equal(r.read.code, STATUS_CORRUPT);
+        file[i] ^= 0x21;
+        kit_read(bytes_of(file, size), NULL, k->ca.pem, NULL, &r);
+        assert_false(status_is_ok(r.read));
+        file[i] ^= 0x21;
+    }
+}
+
+static struct status open_writer(struct backup_writer **w, int *fd)
 {
     const struct backup_header h = {.cluster = "c"};
-    return backup_writer_open(w, fd, &h, NULL, NULL);
+    return backup_writer_open(w, backup_sink_fd(fd), &h, NULL, NULL);
 }
 
 static void the_state_comes_first(void **state)
@@ -197,7 +223,7 @@ static void the_state_comes_first(void **state)
     struct backup_writer *w = NULL;
     int fd = open("/dev/null", O_WRONLY | O_CLOEXEC);
     const struct digest d = {{0}};
-    assert_int_equal(open_writer(&w, fd).code, STATUS_OK);
+    assert_int_equal(open_writer(&w, &fd).code, STATUS_OK);
     assert_int_equal(backup_writer_data(w, BACKUP_CHUNK, &d, bytes_of("x", 1), NULL).code,
                      STATUS_OK);
     assert_int_equal(backup_writer_state(w, bytes_of("x", 1), NULL).code, STATUS_INVALID);
@@ -213,7 +239,7 @@ static void data_over_the_limit_is_refused(void **state)
     int fd = open("/dev/null", O_WRONLY | O_CLOEXEC);
     const struct digest d = {{0}};
     kit_state(BACKUP_DATA_BYTES_MAX + 1, &large);
-    assert_int_equal(open_writer(&w, fd).code, STATUS_OK);
+    assert_int_equal(open_writer(&w, &fd).code, STATUS_OK);
     assert_int_equal(
         backup_writer_data(w, BACKUP_PAYLOAD, &d, bytes_of(large.data, BACKUP_DATA_BYTES_MAX), NULL)
             .code,
@@ -233,7 +259,8 @@ static void a_full_disk_is_a_failure(void **state)
     struct errmsg msg = {.text = ""};
     int fd = open("/dev/full", O_WRONLY | O_CLOEXEC);
     const struct backup_header h = {.cluster = "c"};
-    assert_int_equal(backup_writer_open(&w, fd, &h, NULL, &msg).code, STATUS_LIMIT);
+    assert_int_equal(backup_writer_open(&w, backup_sink_fd(&fd), &h, NULL, &msg).code,
+                     STATUS_LIMIT);
     assert_null(w);
     (void)k;
     (void)close(fd);
@@ -298,6 +325,7 @@ int main(void)
         cmocka_unit_test(another_key_than_the_certificates_is_refused),
         cmocka_unit_test(a_certificate_that_had_ended_is_refused),
         cmocka_unit_test(a_later_format_is_told_apart),
+        cmocka_unit_test(a_golden_file_with_an_object_is_read_only_while_it_is_whole),
         cmocka_unit_test(the_state_comes_first),
         cmocka_unit_test(data_over_the_limit_is_refused),
         cmocka_unit_test(a_full_disk_is_a_failure),

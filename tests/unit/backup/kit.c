@@ -99,7 +99,7 @@ void kit_backup(const struct test_certificate *signer, size_t state_bytes,
     struct buffer state = {0};
     CHECK(fd >= 0);
     kit_state(state_bytes, &state);
-    CHECK(status_is_ok(backup_writer_open(&w, fd, &h, with, NULL)));
+    CHECK(status_is_ok(backup_writer_open(&w, backup_sink_fd(&fd), &h, with, NULL)));
     CHECK(status_is_ok(backup_writer_state(w, bytes_of(state.data, state.size / 2), NULL)));
     CHECK(status_is_ok(backup_writer_state(
         w, bytes_of(state.data + state.size / 2, state.size - state.size / 2), NULL)));

@@ -27,7 +27,7 @@ struct place {
     struct config_backup config;
     atomic_bool canceled;
     struct target *target;
-    int fd;
+    struct bytes content;
 };
 
 static int setup(void **state)
@@ -39,11 +39,7 @@ static int setup(void **state)
     p->config = (struct config_backup){.to = p->to, .keep = 2};
     assert_int_equal(target_open(&p->target, &p->config, &cluster, &p->canceled, NULL).code,
                      STATUS_OK);
-    FILE *content = tmpfile();
-    assert_non_null(content);
-    p->fd = dup(fileno(content));
-    (void)fputs("a backup", content);
-    (void)fclose(content);
+    p->content = bytes_of("a backup", 8);
     *state = p;
     return 0;
 }
@@ -60,7 +56,6 @@ static int teardown(void **state)
     }
     target_list_close(&list);
     target_close(p->target);
-    (void)close(p->fd);
     int removed = rmdir(p->folder);
     mem_free(p);
     return removed;
@@ -70,7 +65,7 @@ static void put(struct place *p, uint64_t index)
 {
     char name[TARGET_NAME_BYTES];
     target_name(&cluster, when_ms + index * 1000, index, true, name);
-    assert_int_equal(target_put(p->target, name, p->fd, 8, NULL).code, STATUS_OK);
+    assert_int_equal(target_put(p->target, name, p->content, NULL).code, STATUS_OK);
 }
 
 static void names_tell_time_and_index(void **state)
@@ -199,10 +194,12 @@ static void a_failed_put_leaves_nothing(void **state)
     char name[TARGET_NAME_BYTES];
     target_name(&cluster, when_ms, 9, true, name);
     atomic_store(&p->canceled, true);
-    assert_int_equal(target_put(p->target, name, p->fd, 8, NULL).code, STATUS_CANCELED);
+    assert_int_equal(target_put(p->target, name, p->content, NULL).code, STATUS_CANCELED);
     atomic_store(&p->canceled, false);
-    /* The file is shorter than was said. */
-    assert_int_equal(target_put(p->target, name, p->fd, 80, NULL).code, STATUS_IO);
+    struct target_upload *u = NULL;
+    assert_int_equal(target_upload_open(&u, p->target, name, 80, NULL).code, STATUS_OK);
+    assert_int_equal(target_upload_sink(u).write(u, p->content, NULL).code, STATUS_OK);
+    target_upload_close(u);
     assert_int_equal(target_list(p->target, &list, NULL).code, STATUS_OK);
     assert_int_equal(list.count, 0);
     target_list_close(&list);
@@ -261,7 +258,7 @@ static void what_another_scheduler_writes_is_left_to_it(void **state)
     char name[TARGET_NAME_BYTES];
     target_name(&cluster, when_ms, 7, true, name);
     make(p, ".new.prod-20270131T083005Z-7.skepbackup", 0);
-    assert_int_equal(target_put(p->target, name, p->fd, 8, NULL).code, STATUS_EXISTS);
+    assert_int_equal(target_put(p->target, name, p->content, NULL).code, STATUS_EXISTS);
     assert_int_equal(target_list(p->target, &list, NULL).code, STATUS_OK);
     assert_int_equal(list.count, 0);
     target_list_close(&list);
@@ -287,7 +284,7 @@ static void put_and_retain(struct place *p, int64_t age_s, uint64_t index, size_
     struct target_list list;
     char name[TARGET_NAME_BYTES];
     target_name(&cluster, (uint64_t)(time(NULL) - age_s) * 1000, index, true, name);
-    assert_int_equal(target_put(p->target, name, p->fd, 8, NULL).code, STATUS_OK);
+    assert_int_equal(target_put(p->target, name, p->content, NULL).code, STATUS_OK);
     assert_int_equal(target_list(p->target, &list, NULL).code, STATUS_OK);
     assert_int_equal(target_retain(p->target, &list, 0, keep, name, NULL).code, STATUS_OK);
     assert_int_equal(list.count, keep);
@@ -326,7 +323,7 @@ static void put_on_day(struct place *p, uint64_t index, bool payloads)
 {
     char name[TARGET_NAME_BYTES];
     target_name(&cluster, when_ms + index * DAY_MS, index, payloads, name);
-    assert_int_equal(target_put(p->target, name, p->fd, 8, NULL).code, STATUS_OK);
+    assert_int_equal(target_put(p->target, name, p->content, NULL).code, STATUS_OK);
 }
 
 /* Removes what is old on that day, of those that were made since another one. elsewhere: the day of
@@ -375,7 +372,7 @@ static void a_backup_goes_with_its_oldest_invocation(void **state)
         assert_false(target_name_parse(&cluster, name, size, &e));
     }
     put_on_day(p, 1, false);
-    assert_int_equal(target_put(p->target, name, p->fd, 8, NULL).code, STATUS_OK);
+    assert_int_equal(target_put(p->target, name, p->content, NULL).code, STATUS_OK);
     put_on_day(p, 3, true);
     target_stay(p->target, 4 * DAY_MS);
     expire(p, 0, 4 * DAY_MS - 1, 0);
@@ -478,9 +475,18 @@ static void removing_what_is_gone_is_fine(void **state)
 
 /* ---- S3's list ---- */
 
+static struct status entry_add(void *list, const char *name, uint64_t bytes)
+{
+    struct target_entry e;
+    const bool ours = target_name_parse(&cluster, name, strlen(name), &e);
+    e.bytes = bytes;
+    return ours ? target_list_add(list, &e) : status_ok();
+}
+
 static struct status parse(const char *text, struct target_list *out, char *token)
 {
-    return s3_list_parse(bytes_of(text, strlen(text)), "skep/", &cluster, out, token, NULL);
+    return s3_list_parse(bytes_of(text, strlen(text)), "skep/",
+                         (struct target_visitor){out, entry_add}, token, NULL);
 }
 
 static void a_bucket_s_list_is_read(void **state)
@@ -605,8 +611,7 @@ static void a_canceled_put_into_a_bucket_reads_no_further(void **state)
     struct target *bucket;
     assert_int_equal(target_open(&bucket, &config, &cluster, &p->canceled, NULL).code, STATUS_OK);
     atomic_store(&p->canceled, true);
-    /* Further on the file ends before the size that was said. */
-    assert_int_equal(target_put(bucket, "name", p->fd, 80, NULL).code, STATUS_CANCELED);
+    assert_int_equal(target_put(bucket, "name", p->content, NULL).code, STATUS_CANCELED);
     atomic_store(&p->canceled, false);
     target_close(bucket);
     assert_int_equal(unlink(path), 0);
@@ -716,21 +721,19 @@ static void the_latest_is_neither_an_extra_nor_of_the_future(void **state)
 static void a_stored_backup_is_read_back_but_no_link_is_followed(void **state)
 {
     struct place *p = *state;
-    char name[TARGET_NAME_BYTES], link[TARGET_NAME_BYTES], path[256], text[16] = "";
-    int fd = -1;
-    uint64_t bytes = 0;
+    char name[TARGET_NAME_BYTES], link[TARGET_NAME_BYTES], path[256];
+    struct buffer got = {0};
     target_name(&cluster, when_ms, 7, true, name);
     target_name(&cluster, when_ms, 8, true, link);
-    assert_int_equal(target_get(p->target, name, p->folder, &fd, &bytes, NULL).code,
+    assert_int_equal(target_get(p->target, name, backup_sink_buffer(&got), NULL).code,
                      STATUS_NOT_FOUND);
-    assert_int_equal(target_put(p->target, name, p->fd, 8, NULL).code, STATUS_OK);
-    assert_int_equal(target_get(p->target, name, p->folder, &fd, &bytes, NULL).code, STATUS_OK);
-    assert_int_equal(read(fd, text, sizeof text), bytes);
-    assert_string_equal(text, "a backup");
-    assert_int_equal(close(fd), 0);
+    assert_int_equal(target_put(p->target, name, p->content, NULL).code, STATUS_OK);
+    assert_int_equal(target_get(p->target, name, backup_sink_buffer(&got), NULL).code, STATUS_OK);
+    assert_true(bytes_equal(bytes_of(got.data, got.size), p->content));
+    buffer_close(&got);
     (void)snprintf(path, sizeof path, "%s/%s", p->folder, link);
     assert_int_equal(symlink(name, path), 0);
-    assert_false(status_is_ok(target_get(p->target, link, p->folder, &fd, &bytes, NULL)));
+    assert_false(status_is_ok(target_get(p->target, link, backup_sink_buffer(&got), NULL)));
     assert_int_equal(unlink(path), 0);
 }
 

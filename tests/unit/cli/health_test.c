@@ -57,7 +57,7 @@ static void row_put(const struct view *v, int n, struct record *out)
         {"term", v->term, 1},
         {"commit_index", n == v->from ? v->applied : "0", 1},
         {"applied_index", n == v->from ? v->applied : "0", 1}};
-    out->fields = mem_must(arena_zalloc(&h.survey.arena, FIELDS + 2, sizeof(struct pair)));
+    out->fields = mem_must(arena_zalloc(&h.survey.arena, FIELDS + 4, sizeof(struct pair)));
     memcpy(out->fields, fields, sizeof fields);
     out->fields[FIELDS] = (struct pair){"answered", truth(n == v->from), 2};
     out->fields_count = FIELDS + 1;
@@ -128,6 +128,29 @@ static void one_that_has_not_followed_is_named(void **state)
     expect(HEALTH_DEGRADED, "still catching up: s2, s3; s1 leads, 1 more may fail");
     judge(views, 3000);
     expect(HEALTH_GOOD, "s1 leads, 1 more may fail");
+}
+
+static void leader_says(size_t row, const char *key, const char *said)
+{
+    struct record *r = &h.survey.each[0].records.rows[row];
+    r->fields[r->fields_count++] = (struct pair){key, said, 0};
+    health_judge(&h, 70);
+}
+
+static void only_members_with_healthy_storage_may_fail(void **state)
+{
+    (void)state;
+    const struct view views[] = {{1, 1, "4", "70", NULL, NULL},
+                                 {2, 1, "4", "70", NULL, NULL},
+                                 {3, 1, "4", "70", NULL, NULL}};
+    judge(views, 0);
+    leader_says(2, "complete_index", "69");
+    expect(HEALTH_DEGRADED, "still catching up: s3; s1 leads, 1 more may fail");
+    leader_says(2, "storage_why", "has a full disk");
+    expect(HEALTH_DEGRADED, "s3 has a full disk; s1 leads, none may fail");
+    judge(views, 0);
+    leader_says(0, "chunks_lost", "2");
+    expect(HEALTH_DATA_LOST, "chunks are lost (skep alerts); s1 leads, 1 more may fail");
 }
 
 static void a_member_that_lacks_one_entry_trails(void **state)
@@ -233,6 +256,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_teardown(each_member_tells_its_own_progress, teardown),
         cmocka_unit_test_teardown(one_that_has_not_followed_is_named, teardown),
+        cmocka_unit_test_teardown(only_members_with_healthy_storage_may_fail, teardown),
         cmocka_unit_test_teardown(a_member_that_lacks_one_entry_trails, teardown),
         cmocka_unit_test_teardown(a_cluster_is_not_healthy_before_its_bootstrap_ends, teardown),
         cmocka_unit_test_teardown(an_older_scheduler_names_its_build_in_the_field_skep, teardown),

@@ -148,6 +148,9 @@ static void a_full_disk_may_refuse_spawns_only_while_it_lasts(void **state)
     r->exercise.steps[0].fault = STEP_DISK_FULL;
     r->trial.steps[0].ended_us = 2000 * MS;
     requests_make(&r->findings.spawns, FAULT_MS, 2100, false);
+    r->trial.steps[0].spares_quorum = true; /* Another scheduler had to take over. */
+    assert_int_equal(judge(r), VERDICT_FAILED);
+    r->trial.steps[0].spares_quorum = false;
     assert_int_equal(judge(r), VERDICT_PASSED);
     requests_make(&r->findings.spawns, FAULT_MS, 2600, false);
     assert_int_equal(judge(r), VERDICT_FAILED);

@@ -14,6 +14,7 @@ struct fixture {
     struct keyring *ring;
     struct payload_names names;
     struct chunk_store *store;
+    struct chunk_key_rule rule;
 };
 
 static void key_add(struct fixture *f, uint32_t id, uint8_t value)
@@ -118,7 +119,7 @@ static void expect_census(const struct fixture *f, uint64_t all, uint64_t plain,
 static enum status_code convert(struct fixture *f, bool cancel)
 {
     const atomic_bool canceled = cancel;
-    return chunk_store_convert(f->store, &canceled, NULL).code;
+    return chunk_store_convert(f->store, f->rule, &canceled, NULL).code;
 }
 
 static bool keep_this(void *data, const struct digest *digest)
@@ -161,12 +162,12 @@ static void a_full_store_is_converted_and_keeps_its_renewal_times(void **state)
     key_add(f, 1, 1);
     chunk_store_encrypt(f->store);
     assert_int_equal(convert(f, true), STATUS_CANCELED);
-    assert_false(chunk_store_is_converted(f->store));
+    assert_false(chunk_store_is_converted(f->store, f->rule));
     assert_int_equal(files_with_marker(f), MANY);
     expect_census(f, MANY, MANY, 0);
 
     assert_int_equal(convert(f, false), STATUS_OK);
-    assert_true(chunk_store_is_converted(f->store));
+    assert_true(chunk_store_is_converted(f->store, f->rule));
     assert_int_equal(files_with_marker(f), 0);
     expect_census(f, MANY, 0, 0);
     assert_int_equal(chunk_store_bytes(f->store), bytes);
@@ -184,7 +185,8 @@ static void after_a_rotation_no_chunk_needs_the_retired_key(void **state)
     (void)put(f, 0);
     assert_int_equal(convert(f, false), STATUS_OK);
     key_add(f, 3, 3);
-    assert_false(chunk_store_is_converted(f->store));
+    f->rule.requested_below = 3;
+    assert_false(chunk_store_is_converted(f->store, f->rule));
     expect_census(f, 1, 0, 1);
     assert_int_equal(convert(f, false), STATUS_OK);
     expect_census(f, 1, 0, 0);
@@ -193,6 +195,46 @@ static void after_a_rotation_no_chunk_needs_the_retired_key(void **state)
     assert_int_equal(get(f, 0), STATUS_UNAVAILABLE); /* The chunk stays until its key arrives. */
     key_add(f, 3, 3);
     assert_int_equal(get(f, 0), STATUS_OK);
+}
+
+static void only_an_expiring_key_is_left_and_a_restart_remembers_it(void **state)
+{
+    struct fixture *f = *state;
+    chunk_store_encrypt(f->store);
+    for (uint8_t id = 1; id <= 3; id++) {
+        (void)put(f, id);
+        key_add(f, id + 1U, (uint8_t)(id + 1));
+        assert_int_equal(convert(f, false), STATUS_OK);
+        expect_census(f, id, 0, id);
+    }
+    f->rule.expiring_below = 3;
+    assert_int_equal(convert(f, false), STATUS_OK);
+    reopen(f, 1 << 20);
+    key_add(f, 1, 1);
+    key_add(f, 4, 4);
+    assert_int_equal(get(f, 2), STATUS_OK);
+    assert_int_equal(get(f, 3), STATUS_UNAVAILABLE);
+    chunk_store_encrypt(f->store);
+    assert_true(chunk_store_is_converted(f->store, f->rule));
+    expect_census(f, 3, 0, 2);
+    key_add(f, 5, 5);
+    assert_int_equal(convert(f, true), STATUS_OK); /* A pass would end with CANCELED. */
+}
+
+static void neither_a_put_nor_a_conversion_goes_below_the_floor(void **state)
+{
+    struct fixture *f = *state;
+    char text[TEXT_BYTES];
+    const struct chunk_write w = write_of(1, text);
+    (void)put(f, 0);
+    chunk_store_encrypt(f->store);
+    chunk_store_use_floor(f->store, UINT64_C(1) << 60);
+    assert_int_equal(chunk_store_put(f->store, &w.digest, w.data, NULL).code, STATUS_LIMIT);
+    assert_int_equal(convert(f, false), STATUS_LIMIT);
+    expect_census(f, 1, 1, 0);
+    chunk_store_use_floor(f->store, 0);
+    assert_int_equal(convert(f, false), STATUS_OK);
+    expect_census(f, 1, 0, 0);
 }
 
 static void a_file_cannot_stand_in_for_another(void **state)
@@ -208,6 +250,7 @@ static void a_file_cannot_stand_in_for_another(void **state)
     assert_int_equal(get(f, 0), STATUS_CORRUPT);
     assert_int_equal(get(f, 0), STATUS_NOT_FOUND);
     key_add(f, 2, 2);
+    f->rule.requested_below = 2;
     assert_int_equal(convert(f, false), STATUS_OK);
     assert_int_equal(chunk_store_misses(f->store), 3);
     expect_census(f, 0, 0, 0);
@@ -259,6 +302,8 @@ int main(void)
         TEST(neither_name_nor_content_confirms_a_guess),
         TEST(a_full_store_is_converted_and_keeps_its_renewal_times),
         TEST(after_a_rotation_no_chunk_needs_the_retired_key),
+        TEST(only_an_expiring_key_is_left_and_a_restart_remembers_it),
+        TEST(neither_a_put_nor_a_conversion_goes_below_the_floor),
         TEST(a_file_cannot_stand_in_for_another),
         TEST(collection_removes_an_earlier_cluster_and_waits_for_the_key),
         TEST(each_chunk_of_a_batch_has_its_own_result),

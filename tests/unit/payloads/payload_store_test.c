@@ -340,6 +340,14 @@ static void a_disk_with_enough_free_takes_payloads(void **state)
     assert_int_equal(put(f, "fits"), STATUS_OK);
 }
 
+static void payloads_never_take_the_space_of_the_log(void **state)
+{
+    struct fixture *f = fixture_of(state);
+    f->config.free_bytes_min = UINT64_C(1) << 60;
+    store_reopen(f);
+    assert_int_equal(put(f, "refused"), STATUS_LIMIT);
+}
+
 static void a_full_disk_leaves_nothing_behind(void **state)
 {
     struct fixture *f = fixture_of(state);
@@ -696,6 +704,7 @@ int main(void)
         TEST(a_full_store_refuses_until_something_is_deleted),
         TEST(a_store_over_its_limit_still_reads),
         TEST(a_disk_with_enough_free_takes_payloads),
+        TEST(payloads_never_take_the_space_of_the_log),
         TEST(a_full_disk_leaves_nothing_behind),
         TEST(a_crash_at_any_step_leaves_all_or_nothing),
         TEST(a_crash_while_deleting_leaves_no_key),

@@ -319,6 +319,10 @@ static void commands_of_version_6_keep_their_bytes(void **state)
             c.command_token_create.pool = "";
             c.command_token_create.uses = 0;
         }
+        for (size_t k = 0;
+             c.type == COMMAND_BACKUP_SCHEDULE && k < c.command_backup_schedule.spec_count; k++) {
+            c.command_backup_schedule.spec[k].instance_role = false; /* Version 11 added it. */
+        }
         command_is(&c, rows[i].hex);
         arena_close(&a);
     }

@@ -316,6 +316,9 @@ struct state value_state_first(struct arena *a)
     for (size_t i = 0; i < s.images_count; i++) {
         clear_later(s.images[i].spec, PART_image_spec);
     }
+    for (size_t i = 0; i < s.keys_count; i++) {
+        clear_later(&s.keys[i], PART_state_key);
+    }
     clear_later(&s, PART_state);
     return s;
 }

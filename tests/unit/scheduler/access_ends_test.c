@@ -3,6 +3,7 @@
 #include "common/pki/pki.h"
 #include "scheduler/core/base/parts.h"
 #include "scheduler/state/access_holders.h"
+#include "scheduler/state/catalog_restore.h"
 #include "scheduler/state/namespace_limits.h"
 #include "tests/unit/scheduler/access_commands.h"
 
@@ -459,20 +460,17 @@ static void a_review_lists_what_was_granted_without_the_right(void **state)
     assert_int_equal(token_rights("token.bad"), 0);
 }
 
-static void a_restore_warns_of_existing_rights_and_keeps_token_users(void **state)
+static void a_restore_keeps_token_users(void **state)
 {
     (void)state;
-    struct state_namespace space = {.name = "c"};
-    struct state_api_token old = {.name = "token.ci", .scope = "c"};
-    const struct state backup = {
-        .namespaces = &space, .namespaces_count = 1, .api_tokens = &old, .api_tokens_count = 1};
-    access_restore_warning(&catalog, &backup, &said);
-    assert_string_equal(said.text, "");
-    space.name = "a";
-    access_restore_warning(&catalog, &backup, &said);
-    SAID("1 of the backup's namespaces");
-    SAID(": olga in a");
-    catalog_adopt(&catalog, &backup);
+    struct state_api_token old = {.name = "token.ci",
+                                  .role = "invoker",
+                                  .scope = "c",
+                                  .by = "",
+                                  .short_name = "",
+                                  .reviewed_by = ""};
+    const struct state backup = {.api_tokens = &old, .api_tokens_count = 1};
+    assert_true(status_is_ok(catalog_restore(&catalog, &backup, &(struct command){0}, NULL)));
     IS(OK, fresh_token("olga", "ci", "a"));
     assert_string_equal(token_scope("token.a.ci"), "a");
 }
@@ -504,7 +502,7 @@ int main(void)
         FINALIZED(a_temporary_owner_cannot_depose_a_lasting_owner),
         FINALIZED(leaving_enforce_needs_a_declared_emergency),
         OFF(a_review_lists_what_was_granted_without_the_right),
-        FINALIZED(a_restore_warns_of_existing_rights_and_keeps_token_users),
+        FINALIZED(a_restore_keeps_token_users),
     };
     return cmocka_run_group_tests_name("access_ends", tests, NULL, NULL);
 }

@@ -1,5 +1,6 @@
 /* The reader roles, a namespace's switches and access reviews, in the replicated state. */
 #define ACCESS_TEST_VERSION 7
+#include "scheduler/state/catalog_restore.h"
 #include "tests/unit/scheduler/access_commands.h"
 
 #include "common/audit/audit_filter.h"
@@ -154,13 +155,13 @@ static void a_backup_keeps_the_switches(void **state)
     IS(OK, set("olga", "yes", "yes"));
     struct arena arena = {0};
     struct state s = {0};
-    struct access restored = {0};
+    struct catalog restored = {0};
     IS(OK, access_export(&catalog.access, &arena, &s).code);
-    access_adopt(&restored, &s);
-    assert_true(access_is_private(&restored, &space));
-    assert_true(access_namespace_find(&restored, "a")->gvisor);
-    assert_false(access_namespace_find(&restored, "ab")->is_private);
-    access_close(&restored);
+    assert_true(status_is_ok(catalog_restore(&restored, &s, &(struct command){0}, NULL)));
+    assert_true(access_is_private(&restored.access, &space));
+    assert_true(access_namespace_find(&restored.access, "a")->gvisor);
+    assert_false(access_namespace_find(&restored.access, "ab")->is_private);
+    catalog_close(&restored);
     arena_close(&arena);
 }
 

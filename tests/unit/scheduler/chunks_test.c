@@ -1,7 +1,10 @@
-/* When a scheduler looks for chunks that it lacks, and how it removes those that nothing names. The
- * server here has no links and no loop. */
+/* How a scheduler verifies chunks, and how it removes those that nothing names. The
+ * server here has no links. */
+#include "scheduler/server/deploy/chunk_encryption.h"
+#include "scheduler/server/deploy/chunk_sweep.h"
 #include "scheduler/server/deploy/image_chunks.h"
 #include "scheduler/server/deploy/image_proof.h"
+#include "scheduler/server/deploy/open_uploads.h"
 #include "tests/unit/config/folder.h"
 #include "tests/unit/scheduler/five_members.h"
 #include "tests/unit/scheduler/world.h"
@@ -10,6 +13,9 @@ struct fixture {
     struct world *world;
     struct folder folder;
     struct server server;
+    uv_loop_t loop;
+    struct scheduler_config config;
+    uint64_t ahead_us;   /* of the time that ticks are told */
     struct digest chunk; /* of function "f" */
 };
 
@@ -21,6 +27,10 @@ static int setup(void **state)
     (void)world_setup_led(&world);
     f->world = world;
     f->server.core = f->world->core;
+    assert_int_equal(uv_loop_init(&f->loop), 0);
+    f->server.loop = &f->loop;
+    f->config.chunk_bytes_max = 16 << 20;
+    f->server.config = &f->config;
     folder_open(&f->folder);
     folder_path(&f->folder, "chunks", path);
     assert_int_equal(chunk_store_open(&f->server.chunks, path, 16 << 20, NULL).code, STATUS_OK);
@@ -37,84 +47,14 @@ static int teardown(void **state)
 {
     struct fixture *f = *state;
     void *world = f->world;
-    collection_close(&f->server.collection);
-    chunk_pull_close(&f->server.pull);
+    open_uploads_close(&f->server);
+    assert_int_equal(uv_loop_close(&f->loop), 0);
     fixed_chunks_close(&f->server.fixed_chunks);
     chunk_store_close(f->server.chunks);
     folder_close(&f->folder);
     (void)world_teardown(&world);
     mem_free(f);
     return 0;
-}
-
-static void chunk_path(const struct fixture *f, char out[PATH_BYTES])
-{
-    char hex[DIGEST_STRING_BYTES];
-    digest_format(&f->chunk, hex);
-    (void)snprintf(out, PATH_BYTES, "%s/chunks/%.2s/%s", f->folder.path, hex, hex + 2);
-}
-
-/* Does a pull find that the chunk is not there? */
-static bool pull_sees_the_loss(struct fixture *f)
-{
-    uint64_t before = f->server.pull_turn;
-    chunks_pull(&f->server);
-    return f->server.pull_turn != before;
-}
-
-static void lose_the_chunk(const struct fixture *f)
-{
-    char path[PATH_BYTES];
-    chunk_path(f, path);
-    assert_int_equal(unlink(path), 0);
-}
-
-static void only_commands_that_name_chunks_cause_a_look(void **state)
-{
-    struct fixture *f = *state;
-    assert_false(pull_sees_the_loss(f));
-    lose_the_chunk(f);
-    user_spawn(f->world, 1, 1, &(struct spawn){.function = "f"});
-    user_admin(f->world, 2, "function.delete", "nobody", "", "");
-    assert_false(pull_sees_the_loss(f));
-    world_deploy(f->world, "g", 3);
-    assert_true(pull_sees_the_loss(f));
-    assert_true(pull_sees_the_loss(f)); /* Until it is there. */
-}
-
-static void a_start_from_a_snapshot_causes_a_look(void **state)
-{
-    struct fixture *f = *state;
-    struct buffer whole = {0};
-    lose_the_chunk(f);
-    world_snapshot(f->world, &whole);
-    const struct core_config config = {0};
-    struct world *other = world_new(&config);
-    const struct bytes bytes = bytes_of(whole.data, whole.size);
-    assert_int_equal(core_restore(other->core, other->now, bytes, NULL).code, STATUS_OK);
-    f->server.core = other->core;
-    assert_true(pull_sees_the_loss(f));
-    void *closed = other;
-    (void)world_teardown(&closed);
-    buffer_close(&whole);
-}
-
-static void a_damaged_chunk_causes_a_look(void **state)
-{
-    struct fixture *f = *state;
-    char path[PATH_BYTES];
-    struct buffer data = {0};
-    assert_false(pull_sees_the_loss(f));
-    chunk_path(f, path);
-    assert_int_equal(truncate(path, 1), 0);
-    assert_false(pull_sees_the_loss(f));
-    assert_int_equal(chunk_store_get(f->server.chunks, &f->chunk, &data, NULL).code,
-                     STATUS_CORRUPT);
-    assert_true(pull_sees_the_loss(f));
-    const struct bytes again = bytes_of("code", 4);
-    assert_int_equal(chunk_store_put(f->server.chunks, &f->chunk, again, NULL).code, STATUS_OK);
-    assert_false(pull_sees_the_loss(f));
-    buffer_close(&data);
 }
 
 /* ---- Deploys ---- */
@@ -195,43 +135,59 @@ static void collect(struct fixture *f)
     assert_int_equal(world_apply(f->world, &gc).code, STATUS_OK);
 }
 
-static void chunks_go_a_part_at_a_time(void **state)
+/* Waits until the files that were just written are older than the present. */
+static void next_milliseconds(struct fixture *f)
 {
-    struct fixture *f = *state;
-    unsigned before = CHUNK_FOLDERS * FOLDER_CHUNKS, turns = 0;
-    fill_store(f);
-    chunks_collect(&f->server);
-    assert_int_equal(left(f), before); /* There was no gc. */
-    collect(f);
-    while (before > 0 && turns < CHUNK_FOLDERS) {
-        chunks_collect(&f->server);
-        unsigned now = left(f);
-        assert_true(now < before);
-        assert_true(before - now < 256 + FOLDER_CHUNKS);
-        before = now;
-        turns++;
+    const uint64_t until_ms = server_now(&f->server).unix_ms + 3;
+    while (server_now(&f->server).unix_ms < until_ms) {
+        (void)sched_yield();
     }
-    assert_int_equal(turns, FOLDER_CHUNKS);
-    assert_true(chunk_store_has(f->server.chunks, &f->chunk));
-    fill_store(f);
-    chunks_collect(&f->server);
-    assert_int_equal(left(f), CHUNK_FOLDERS * FOLDER_CHUNKS); /* Once for each gc. */
 }
 
-static void what_is_named_meanwhile_stays(void **state)
+/* One tick, ten seconds after the last, and the thread that it starts. */
+static void collector_run(struct fixture *f)
+{
+    next_milliseconds(f);
+    f->ahead_us += 10 * UINT64_C(1000000);
+    chunk_collector_tick(&f->server, 1, server_now(&f->server).mono_us + f->ahead_us);
+    assert_int_equal(uv_run(&f->loop, UV_RUN_DEFAULT), 0);
+}
+
+static void chunks_go_once_for_each_gc(void **state)
 {
     struct fixture *f = *state;
-    const struct digest last = filled(CHUNK_FOLDERS - 1);
     fill_store(f);
+    collector_run(f);
+    assert_int_equal(left(f), CHUNK_FOLDERS * FOLDER_CHUNKS);
     collect(f);
-    chunks_collect(&f->server);
-    f->world->spec.chunks = bytes_of(&last, sizeof last);
+    collector_run(f);
+    assert_int_equal(left(f), 0);
+    assert_true(chunk_store_has(f->server.chunks, &f->chunk));
+    fill_store(f);
+    collector_run(f);
+    assert_int_equal(left(f), CHUNK_FOLDERS * FOLDER_CHUNKS);
+}
+
+static void what_is_named_meanwhile_stays_or_is_missed(void **state)
+{
+    struct fixture *f = *state;
+    const struct catalog *c = core_catalog(f->server.core);
+    const struct digest named[] = {filled(0), filled(CHUNK_FOLDERS - 1)};
+    struct chunk_sweep *w = mem_must(chunk_sweep_new(f->server.chunks, UINT64_MAX));
+    fill_store(f);
+    assert_int_equal(chunk_sweep_copy(w, c).code, STATUS_OK);
+    f->world->spec.chunks = bytes_of(named, sizeof named);
     world_deploy(f->world, "g", 3);
-    for (unsigned i = 0; i < FOLDER_CHUNKS; i++) {
-        chunks_collect(&f->server);
-    }
+    w->outdated = true;
+    chunk_sweep_run(w);
+    assert_false(chunk_sweep_is_finished(w, c));
+    assert_int_equal(chunk_sweep_copy(w, c).code, STATUS_OK);
+    chunk_sweep_run(w);
+    assert_true(chunk_sweep_is_finished(w, c));
     assert_int_equal(left(f), 1);
-    assert_true(chunk_store_has(f->server.chunks, &last));
+    assert_true(chunk_store_has(f->server.chunks, &named[1]));
+    assert_int_equal(chunk_store_misses(f->server.chunks), 1);
+    chunk_sweep_free(w);
 }
 
 /* It may belong to an upload. */
@@ -243,8 +199,8 @@ static void what_was_put_lately_stays(void **state)
     assert_int_equal(digest_of(&data, 1, &d).code, STATUS_OK);
     assert_int_equal(chunk_store_put(f->server.chunks, &d, data, NULL).code, STATUS_OK);
     collect(f);
-    chunks_collect(&f->server);
-    assert_int_equal(f->server.collection.done_index, f->world->index);
+    collector_run(f);
+    assert_int_equal(f->server.collector.gc_index, f->world->index);
     assert_true(chunk_store_has(f->server.chunks, &d));
 }
 
@@ -386,7 +342,8 @@ static void older_agents_get_fixed_size_chunks(void **state)
     struct both_forms *b = both_forms_new(f);
     struct buffer out = {0};
     image_put(f, &b->spec);
-    const struct image_table *images = &core_catalog(s->core)->images;
+    struct image_copies copies, *images = &copies;
+    assert_int_equal(image_copies_make(images, core_catalog(s->core), 0).code, STATUS_OK);
     for (size_t i = 0; i < 2; i++) {
         assert_int_equal(
             fixed_chunks_get(&s->fixed_chunks, s->chunks, images, &b->fixed[i].digest, &out).code,
@@ -396,12 +353,13 @@ static void older_agents_get_fixed_size_chunks(void **state)
     }
     assert_int_equal(fixed_chunks_get(&s->fixed_chunks, s->chunks, images, &f->chunk, &out).code,
                      STATUS_NOT_FOUND);
+    arena_close(&copies.arena);
     buffer_close(&out);
     mem_free(b);
 }
 
 /* Images of over 40,000 chunks each, which differ in the last. */
-static void large_images_are_listed_one_in_a_turn_before_any_chunk_goes(void **state)
+static void large_images_are_listed_before_any_chunk_goes(void **state)
 {
     enum { IMAGES = 3, LISTS = 6, COUNT = LISTS * IMAGE_CONTENT_LIST_CHUNKS };
     struct fixture *f = *state;
@@ -427,39 +385,135 @@ static void large_images_are_listed_one_in_a_turn_before_any_chunk_goes(void **s
         image_put(f, &spec);
     }
     collect(f);
-    for (unsigned turn = 1; turn < IMAGES; turn++) {
-        chunks_collect(&f->server);
-        assert_int_equal(left(f), CHUNK_FOLDERS * FOLDER_CHUNKS);
-    }
-    for (unsigned turn = 0; turn <= FOLDER_CHUNKS; turn++) {
-        chunks_collect(&f->server);
-    }
+    collector_run(f);
     assert_int_equal(left(f), IMAGES + 1);
-    /* A backup lists the same: the code's chunk, the images', and their different lists. */
-    struct image_copies copies;
-    struct digests all = {.count = 0};
-    assert_int_equal(image_copies_make(&copies, core_catalog(f->server.core), 0).code, STATUS_OK);
-    assert_int_equal(image_copies_digests(f->server.chunks, &copies, &all).code, STATUS_OK);
-    assert_int_equal(all.count, 1 + 2 * (IMAGES + 1));
-    arena_close(&copies.arena);
-    digests_close(&all);
     mem_free(c);
+}
+
+static void a_lost_list_only_delays_the_collection(void **state)
+{
+    struct fixture *f = *state;
+    struct both_forms *b = both_forms_new(f);
+    b->content_list.v[0] ^= 1;
+    image_put(f, &b->spec);
+    fill_store(f);
+    collect(f);
+    collector_run(f);
+    assert_int_equal(left(f), CHUNK_FOLDERS * FOLDER_CHUNKS);
+    assert_int_equal(chunk_store_misses(f->server.chunks), 1);
+    f->ahead_us += (uint64_t)CHUNK_COLLECTOR_LIST_WAIT_MS * 1000;
+    collector_run(f);
+    assert_int_equal(left(f), 0);
+    mem_free(b);
+}
+
+static void a_follower_collects_for_the_current_leader_once_it_has_the_entry(void **state)
+{
+    struct fixture *f = *state;
+    struct server *s = &f->server;
+    world_follow(f->world, "");
+    const struct digest before = stored(f, bytes_of("old", 3));
+    next_milliseconds(f);
+    const struct chunk_query order = {.term = 5,
+                                      .collect_index = f->world->index + 1,
+                                      .collect_before_ms = server_now(s).unix_ms};
+    const struct digest confirmed = stored(f, bytes_of("new", 3));
+    next_milliseconds(f);
+    chunk_collector_hear(s, &order);
+    chunk_collector_hear(
+        s, &(struct chunk_query){.term = 4, .collect_index = 1, .collect_before_ms = UINT64_MAX});
+    collector_run(f);
+    assert_true(chunk_store_has(s->chunks, &before));
+    world_deploy(f->world, "g", 3);
+    collector_run(f);
+    assert_false(chunk_store_has(s->chunks, &before));
+    assert_true(chunk_store_has(s->chunks, &confirmed));
+}
+
+/* ---- Uploads ---- */
+
+static enum status_code upload_query(struct fixture *f, struct chunk_query query)
+{
+    const struct session user = {.handle = 1, .who = {.role = ROLE_USER, .name = {"ann"}}};
+    query.function = "";
+    return open_uploads_query(&f->server, &user, &query, NULL).code;
+}
+
+static void a_reservation_counts_until_its_client_is_gone(void **state)
+{
+    struct fixture *f = *state;
+    const struct chunk_query first = {.upload = 1, .reserve_bytes = 9 << 20};
+    const struct chunk_query second = {.upload = 2, .reserve_bytes = 9 << 20};
+    assert_int_equal(upload_query(f, first), STATUS_OK);
+    assert_int_equal(upload_query(f, first), STATUS_OK);
+    assert_int_equal(upload_query(f, second), STATUS_UNAVAILABLE);
+    collector_run(f);
+    assert_int_equal(upload_query(f, second), STATUS_LIMIT);
+    open_uploads_tick(&f->server, 0);
+    assert_int_equal(f->server.chunk_space.reserved_bytes, first.reserve_bytes);
+    open_uploads_tick(&f->server, (uint64_t)OPEN_UPLOAD_RECONNECT_MS * 1000);
+    assert_int_equal(upload_query(f, second), STATUS_OK);
+}
+
+static void an_open_upload_keeps_its_chunks_until_it_ends(void **state)
+{
+    struct fixture *f = *state;
+    const struct digest before = stored(f, bytes_of("old", 3));
+    next_milliseconds(f);
+    assert_int_equal(upload_query(f, (struct chunk_query){.upload = 1}), STATUS_OK);
+    const struct digest uploaded = stored(f, bytes_of("new", 3));
+    chunk_collector_request(&f->server);
+    collector_run(f);
+    assert_false(chunk_store_has(f->server.chunks, &before));
+    assert_true(chunk_store_has(f->server.chunks, &uploaded));
+    assert_int_equal(upload_query(f, (struct chunk_query){.upload = 1, .ends = true}), STATUS_OK);
+    collector_run(f);
+    assert_false(chunk_store_has(f->server.chunks, &uploaded));
+}
+
+static void uploads_are_bounded_in_number_and_size(void **state)
+{
+    struct fixture *f = *state;
+    struct chunk_query query = {.upload = 1};
+    for (; query.upload <= OPEN_UPLOADS_MAX; query.upload++) {
+        assert_int_equal(upload_query(f, query), STATUS_OK);
+    }
+    assert_int_equal(upload_query(f, query), STATUS_LIMIT);
+    query.reserve_bytes = UINT64_MAX;
+    assert_int_equal(upload_query(f, query), STATUS_INVALID);
+}
+
+static void chunks_leave_a_key_some_rotations_before_it_is_dropped(void **state)
+{
+    struct data_key newest = {.id = 2};
+    const struct key_table keys = {&newest, 1};
+    (void)state;
+    assert_int_equal(chunk_encryption_rule(&keys, 10).requested_below, 2);
+    for (; newest.id < 4 * KEYS_MAX; newest.id++) {
+        const struct chunk_key_rule rule = chunk_encryption_rule(&keys, 11);
+        assert_int_equal(rule.requested_below, 0);
+        assert_true(newest.id - rule.expiring_below < KEYS_MAX - 8);
+        assert_true(rule.expiring_below == 0 || newest.id - rule.expiring_below > KEYS_MAX / 2);
+    }
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        CHUNKS(only_commands_that_name_chunks_cause_a_look),
         CHUNKS(an_image_must_have_the_digest_and_size_that_it_claims),
         CHUNKS(only_the_last_chunk_of_an_image_may_be_short),
         CHUNKS(both_forms_of_an_image_must_be_the_same_file),
         CHUNKS(older_agents_get_fixed_size_chunks),
-        CHUNKS(large_images_are_listed_one_in_a_turn_before_any_chunk_goes),
-        CHUNKS(a_start_from_a_snapshot_causes_a_look),
-        CHUNKS(a_damaged_chunk_causes_a_look),
+        CHUNKS(large_images_are_listed_before_any_chunk_goes),
         CHUNKS(only_voters_count_towards_the_majority_with_the_code),
-        CHUNKS(chunks_go_a_part_at_a_time),
-        CHUNKS(what_is_named_meanwhile_stays),
+        CHUNKS(chunks_go_once_for_each_gc),
+        CHUNKS(what_is_named_meanwhile_stays_or_is_missed),
+        CHUNKS(a_lost_list_only_delays_the_collection),
+        CHUNKS(a_follower_collects_for_the_current_leader_once_it_has_the_entry),
+        CHUNKS(a_reservation_counts_until_its_client_is_gone),
+        CHUNKS(an_open_upload_keeps_its_chunks_until_it_ends),
+        CHUNKS(uploads_are_bounded_in_number_and_size),
+        CHUNKS(chunks_leave_a_key_some_rotations_before_it_is_dropped),
         CHUNKS(what_was_put_lately_stays),
     };
     return cmocka_run_group_tests_name("chunks", tests, NULL, NULL);

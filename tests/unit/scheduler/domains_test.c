@@ -15,6 +15,7 @@
 #include "scheduler/core/actions/domain_requests.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/state/audit_rows.h"
+#include "scheduler/state/catalog_restore.h"
 #include "scheduler/state/domains.h"
 #include "tests/unit/scheduler/world.h"
 
@@ -224,6 +225,23 @@ static void all_domains_arrive_in_pages_up_to_the_limit(void **state)
     assert_true(got.lists > 1);
 }
 
+static void the_domain_of_a_web_yaml_becomes_the_setting_by_a_restore(void **state)
+{
+    struct world *w = *state;
+    struct arena a = {0};
+    struct state s;
+    struct catalog restored = {.cluster_version = VERSION_LATEST};
+    const struct command cmd = {.by = "", .command_restore = {.kind = RESTORE_OTHER_CA}};
+    ask(w, false, 0, "");
+    world_run(w, 1000);
+    assert_null(catalog_setting_find(core_catalog(w->core), "functions.domain", NULL));
+    assert_int_equal(catalog_export(core_catalog(w->core), &a, &s).code, STATUS_OK);
+    assert_int_equal(catalog_restore(&restored, &s, &cmd, NULL).code, STATUS_OK);
+    assert_string_equal(catalog_setting_find(&restored, "functions.domain", ""), "fn.test");
+    catalog_close(&restored);
+    arena_close(&a);
+}
+
 static void domains_survive_a_snapshot_and_a_restore(void **state)
 {
     struct world *w = *state;
@@ -237,7 +255,7 @@ static void domains_survive_a_snapshot_and_a_restore(void **state)
     assert_int_equal(catalog_export(core_catalog(w->core), &a, &s).code, STATUS_OK);
     assert_int_equal(catalog_import(&copy, &s, NULL).code, STATUS_OK);
     assert_int_equal(catalog_digest(&copy), catalog_digest(core_catalog(w->core)));
-    catalog_adopt(&restored, &s);
+    assert_true(status_is_ok(catalog_restore(&restored, &s, &(struct command){0}, NULL)));
     assert_string_equal(domains_find(&copy, "a.test")->record.certificate, "chain");
     assert_string_equal(domains_find(&restored, "a.test")->record.key, "key");
     catalog_close(&copy);
@@ -390,6 +408,7 @@ int main(void)
         TEST(an_owner_cannot_replace_the_certificate_of_default_hosts),
         TEST(a_former_leader_sends_gateways_away),
         TEST(all_domains_arrive_in_pages_up_to_the_limit),
+        TEST(the_domain_of_a_web_yaml_becomes_the_setting_by_a_restore),
         TEST(domains_survive_a_snapshot_and_a_restore),
         TEST(the_alert_lasts_from_two_weeks_before_until_the_renewal),
         TEST(without_a_token_only_http_reaches_only_public_functions),

@@ -8,6 +8,7 @@
 #include "scheduler/core/cluster/exercise_runs.h"
 #include "scheduler/core/model/exercise_states.h"
 #include "scheduler/state/audit_rows.h"
+#include "scheduler/state/catalog_restore.h"
 #include "tests/unit/scheduler/durable_kit.h"
 #include "tests/unit/scheduler/namespace_kit.h"
 
@@ -271,7 +272,7 @@ static void a_snapshot_keeps_a_run_and_a_backup_abandons_it(void **state)
     struct state all;
     struct catalog restored = {0};
     assert_int_equal(catalog_export(catalog(w), &arena, &all).code, STATUS_OK);
-    catalog_adopt(&restored, &all);
+    assert_true(status_is_ok(catalog_restore(&restored, &all, &(struct command){0}, NULL)));
     assert_int_equal(exercise_of_run(&restored, RUN(1))->verdict, EXERCISE_ABANDONED);
     struct text bad = {"n1"};
     all.exercises[0].targets = &bad;

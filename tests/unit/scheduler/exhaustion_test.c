@@ -243,7 +243,7 @@ static const struct resource {
     {"tenants", add_tenant, "shop has reached its limit of tenants",
      "tenants used=60000 limit=60000", NULL},
     {"payload files", add_payload_file, "shop has reached its share of limits.payloads",
-     "payload_file_bytes used=64", default_payload_store},
+     "payload_file_bytes used=53", default_payload_store},
     {"requests that wait for an outcome", add_waiter, "shop has reached its limit of requests",
      "outcome_waits used=100000 limit=100000", NULL},
     {"requests that read an outcome", add_reading, "too many queries", NULL, nothing_commits},

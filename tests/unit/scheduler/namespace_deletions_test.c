@@ -10,6 +10,7 @@
 #include "scheduler/core/cluster/namespace_deletions.h"
 #include "tests/unit/scheduler/world.h"
 
+#include <stdio.h>
 #include <string.h>
 
 enum { AGENT_PEERS = 100, REQUEST = 70, LONG_MS = DELETION_WAIT_MS + 500, SHORT_MS = 300 };
@@ -252,6 +253,95 @@ static void settings_and_recorded_uses_end_with_the_namespace(void **state)
     assert_null(c->access.uses);
 }
 
+/* Adds invocations with keys and payload files. Every second one is a dead letter. */
+static void finished_put(struct world *w, const char *function, unsigned count)
+{
+    for (unsigned k = 0; k < count; k++) {
+        char key[16];
+        const struct id128 id = id_make(w->now.unix_ms, 1, core_catalog(w->core)->index);
+        (void)snprintf(key, sizeof key, "k%u", k);
+        apply(w, (struct command){.type = COMMAND_SPAWN,
+                                  .command_spawn = {.invocation = id,
+                                                    .function = function,
+                                                    .tenant = "olga",
+                                                    .key = key,
+                                                    .schedule = "",
+                                                    .payload_ref = {{1}},
+                                                    .payload_bytes = 1 << 20,
+                                                    .priority = 1,
+                                                    .ttl_ms = 600000,
+                                                    .not_before_ms = w->now.unix_ms + 1000,
+                                                    .deadline_at_ms = w->now.unix_ms + 600000}});
+        apply(w, (struct command){.type = COMMAND_FINISH,
+                                  .command_finish = {.invocation = id,
+                                                     .attempt = 1,
+                                                     .code = k % 2 == 0 ? STATUS_OK : STATUS_FAILED,
+                                                     .final = true,
+                                                     .message = "",
+                                                     .node = "n1"}});
+        forget_lines(w);
+    }
+}
+
+static void finished_invocations_are_deleted_in_bounded_steps(void **state)
+{
+    struct world *w = *state;
+    const struct job_table *jobs = &core_catalog(w->core)->jobs;
+    finished_put(w, "f", 1);
+    finished_put(w, "team/api", 2 * JOB_EXPIRE_MAX + 1);
+    delete_function(w);
+    ask(w, 0);
+    assert_int_equal(jobs_count(jobs), JOB_EXPIRE_MAX + 2);
+    assert_true(exists(w));
+    world_run(w, SHORT_MS);
+    said(w, "u1 reply 70 OK");
+    assert_int_equal(jobs_count(jobs), 1);
+    assert_int_equal(HASH_COUNT(jobs->keys), 1);
+    assert_null(jobs->payloads);
+}
+
+static enum status_code end_with(struct world *w, const char *listed_space)
+{
+    uint64_t words[2 * JOB_EXPIRE_MAX];
+    const struct bytes ids = jobs_finished_list(&core_catalog(w->core)->jobs, listed_space, words);
+    struct command cmd = {.type = COMMAND_NAMESPACE_END,
+                          .time_ms = w->now.unix_ms,
+                          .command_namespace_end = {.name = "team", .invocations = ids}};
+    return world_apply(w, &cmd).code;
+}
+
+static void only_a_valid_deletion_deletes_the_invocations_that_it_lists(void **state)
+{
+    struct world *w = *state;
+    finished_put(w, "f", 1);
+    finished_put(w, "team/api", 2);
+    assert_int_equal(end_with(w, "team"), STATUS_CONFLICT);
+    delete_function(w);
+    assert_int_equal(end_with(w, "empty"), STATUS_CONFLICT);
+    assert_int_equal(end_with(w, "default"), STATUS_LIMIT);
+    assert_int_equal(jobs_count(&core_catalog(w->core)->jobs), 3);
+    assert_int_equal(end_with(w, "team"), STATUS_OK);
+}
+
+static void a_deleted_function_loses_its_snapshots_also_in_later_reports(void **state)
+{
+    struct world *w = *state;
+    const uint64_t made_ms = w->now.unix_ms;
+    tell_snapshot(w, SNAPSHOT_OFFERED, "", made_ms);
+    delete_function(w);
+    expect(w, "a1 snapshot_order 0 delete r1\n");
+    tell_snapshot(w, SNAPSHOT_OFFERED, "", made_ms);
+    expect(w, "a1 snapshot_order 0 delete r1\n");
+    tell_snapshot(w, SNAPSHOT_QUARANTINED, "it was deleted", made_ms);
+    user_query(w, 3, "snapshots", "");
+    expect(w, "u1 records 3 OK rows=0\n");
+    world_run(w, 11000);
+    create(w, "other"); /* The command advances the cluster's time. */
+    world_deploy(w, "team/api", 1);
+    tell_snapshot(w, SNAPSHOT_OFFERED, "", made_ms);
+    said(w, "a1 snapshot_order 0 delete r1");
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
 
 int main(void)
@@ -262,6 +352,9 @@ int main(void)
         TEST(a_new_leader_waits_for_reports_and_for_what_they_name),
         TEST(a_lost_node_that_returns_gives_the_successor_no_instance),
         TEST(a_function_that_is_being_deleted_does_not_hide_its_instance),
+        TEST(finished_invocations_are_deleted_in_bounded_steps),
+        TEST(only_a_valid_deletion_deletes_the_invocations_that_it_lists),
+        TEST(a_deleted_function_loses_its_snapshots_also_in_later_reports),
         TEST(snapshots_are_deleted_first),
         TEST(a_snapshot_older_than_its_namespace_is_deleted_and_never_offered),
         TEST(a_waiting_deletion_ends_with_the_leadership),

@@ -6,6 +6,7 @@
 
 #include <cmocka.h>
 
+#include "scheduler/state/catalog_restore.h"
 #include "scheduler/state/node_labels.h"
 #include "scheduler/state/pools.h"
 #include "tests/unit/scheduler/world.h"
@@ -150,7 +151,7 @@ static void labels_survive_a_snapshot_and_a_backup_restore(void **state)
     assert_int_equal(catalog_export(core_catalog(w->core), &a, &s).code, STATUS_OK);
     assert_int_equal(catalog_import(&copy, &s, NULL).code, STATUS_OK);
     assert_int_equal(catalog_digest(&copy), catalog_digest(core_catalog(w->core)));
-    catalog_adopt(&restored, &s);
+    assert_true(status_is_ok(catalog_restore(&restored, &s, &(struct command){0}, NULL)));
     assert_true(label_key_recorded(&copy, "data") && label_key_recorded(&restored, "data"));
     assert_int_equal(catalog_node_find(&restored, "n1")->labels_count, 1);
     assert_null(catalog_node_find(&restored, "n2"));

@@ -6,6 +6,7 @@
 #include <cmocka.h>
 
 #include "common/function/image_ref.h"
+#include "proto/stored_kind.h"
 #include "tests/unit/scheduler/world.h"
 
 #include <string.h>
@@ -622,6 +623,26 @@ static void functions_with_an_image_go_where_it_can_be_mounted(void **state)
     forget_lines(w);
 }
 
+static void a_node_gains_images_and_egress_by_a_heartbeat(void **state)
+{
+    struct world *w = *state;
+    const struct message beat = {.type = MESSAGE_HEARTBEAT,
+                                 .term = WORLD_TERM,
+                                 .heartbeat = {.has_egress = true, .has_images = true}};
+    deploy_with_image(w);
+    set_mode(w, "node.cordon");
+    agent_open(w, 2);
+    agent_register(w, 2, &(struct node_register){.no_images = "no erofs here"});
+    user_call(w, 1, 1, "p", "", 0);
+    agent_heartbeat(w, 2, 9);
+    assert_null(strstr(w->text, "a2 start"));
+    core_receive(w->core, w->now, 102, &beat); /* The world gives n2 this peer number. */
+    assert_non_null(strstr(w->text, "a2 start i1 p\n"));
+    forget_lines(w);
+    user_query(w, 8, "node", "n2");
+    expect_records(w, "egress=true");
+}
+
 static void an_image_with_a_gpu_waits_for_a_cdi_file(void **state)
 {
     enum { AGENT_PEERS = 100 };
@@ -792,9 +813,55 @@ static void an_instance_that_is_found_stopping_keeps_its_room(void **state)
     forget_lines(w);
 }
 
+static void a_full_node_gets_no_instance_until_it_has_space(void **state)
+{
+    struct world *w = *state;
+    struct disk_report disk = {.path = "/data", .total_bytes = 1, .low = true, .full = true};
+    const struct message beat = {.type = MESSAGE_HEARTBEAT,
+                                 .heartbeat = {.disk = &disk, .disk_count = 1}};
+    deploy_with_image(w);
+    core_receive(w->core, w->now, core_node_peer(w->core, "n1"), &beat);
+    forget_lines(w);
+    user_call(w, 1, 1, "p", "", 0);
+    expect(w, "");
+    user_query(w, 7, "why", "p");
+    expect_records(w, "the disk of n1 is full: the node has 0 MiB free at /data");
+    agent_heartbeat(w, 1, 9);
+    assert_non_null(strstr(w->text, "a1 start i1 p\n"));
+    forget_lines(w);
+}
+
+static void the_leader_corrects_the_owners_of_stored_items(void **state)
+{
+    struct world *w = *state;
+    struct stored_item items[] = {
+        {.kind = STORED_CODE, .id = world_revision(2), .function = "p"},
+        {.kind = STORED_CODE, .id = world_revision(2), .function = ""},
+        {.kind = STORED_CODE, .id = {{3}}, .function = "p"},
+        {.kind = STORED_IMAGE, .id = {{1}}, .function = "deleted"},
+        {.kind = STORED_IMAGE, .id = {{4}}, .function = "p"},
+        {.kind = STORED_KINDS, .id = {{5}}, .function = ""},
+        {.kind = STORED_VOLUME, .id = {{6}}, .cache = "weights", .function = ""},
+        {.kind = STORED_VOLUME, .id = {{7}}, .cache = "lab/weights", .function = "p"},
+    };
+    const struct message beat = {
+        .type = MESSAGE_HEARTBEAT,
+        .heartbeat = {.stored = items, .stored_count = sizeof items / sizeof items[0]}};
+    struct volume_use cache = {
+        .path = "/weights", .cache = "weights", .directory = "", .bytes = 16 << 20};
+    w->spec.volumes = &cache;
+    w->spec.volumes_count = 1;
+    deploy_with_image(w);
+    core_receive(w->core, w->now, core_node_peer(w->core, "n1"), &beat);
+    assert_non_null(strstr(w->text, "a1 2=p;3=;1=p;4=;6=p;7=;"));
+    forget_lines(w);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        LED(a_full_node_gets_no_instance_until_it_has_space),
+        LED(the_leader_corrects_the_owners_of_stored_items),
         FRESH(an_instance_that_is_found_stopping_keeps_its_room),
         LED(a_node_that_finds_the_log_busy_is_admitted_later),
         LED(agents_are_told_who_leads_and_what_is_revoked),
@@ -832,6 +899,7 @@ int main(void)
         LED(an_image_over_4_gib_needs_an_agent_of_version_9),
         LED(functions_with_an_image_go_where_it_can_be_mounted),
         LED(a_node_gets_work_once_it_has_started_a_cell),
+        LED(a_node_gains_images_and_egress_by_a_heartbeat),
         LED(a_start_elsewhere_is_told_who_has_the_image),
         cmocka_unit_test_setup_teardown(a_new_leader_waits_while_reports_go_on_coming,
                                         world_setup_led, world_teardown),

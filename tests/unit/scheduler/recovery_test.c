@@ -258,6 +258,18 @@ static void without_a_schedule_nothing_is_overdue(void **state)
     assert_int_equal(core_backup_times(w->core, w->now).deadline_ms, 0);
 }
 
+static void a_production_cluster_needs_a_schedule(void **state)
+{
+    struct world *w = *state;
+    const struct backup_report r = {.production = true};
+    core_backups_report(w->core, w->now, &r);
+    assert_true(alerts(w, "backup_overdue/cluster"));
+    expect_records(w, "has no backup schedule");
+    schedule(w, "s3://one");
+    core_backups_report(w->core, w->now, &r);
+    assert_false(alerts(w, "backup_"));
+}
+
 static void a_failure_is_an_alert_while_it_is_reported(void **state)
 {
     struct world *w = *state;
@@ -416,6 +428,7 @@ int main(void)
         LED(a_restored_schedule_is_overdue_until_it_is_set_or_ended),
         LED(a_restore_keeps_the_schedule_of_the_new_cluster),
         LED(without_a_schedule_nothing_is_overdue),
+        LED(a_production_cluster_needs_a_schedule),
         LED(a_failure_is_an_alert_while_it_is_reported),
         LED(a_backup_is_overdue_after_the_interval_and_the_grace_period),
         LED(a_new_leader_or_target_does_not_restart_the_wait),

@@ -532,6 +532,38 @@ static void a_pool_gets_time_to_add_a_machine_for_the_canary(void **state)
     assert_int_equal(k->ready_min, 1);
 }
 
+static void a_release_waits_while_no_node_is_ready(void **state)
+{
+    struct kit *k = *state;
+    k->world->alive[1] = false;
+    agent_close(k->world, 1);
+    kit_release(k, 2, true);
+    kit_run(k, 15 * MINUTE_MS);
+    assert_int_equal(kit_record(k)->state, RELEASE_STARTING);
+}
+
+static void a_restored_release_waits_for_a_node_that_fits(void **state)
+{
+    struct kit *k = *state;
+    struct buffer b = {0};
+    k->world->spec.cpu_millis = 2 * WORLD_CPU;
+    kit_release(k, 2, true);
+    world_snapshot(k->world, &b);
+    kit_apply(
+        k,
+        (struct command){.type = COMMAND_FUNCTION_DELETE, .command_function_delete = {.name = "f"}},
+        STATUS_OK);
+    kit_apply(
+        k,
+        (struct command){.type = COMMAND_RESTORE,
+                         .command_restore = {.total = b.size, .data = bytes_of(b.data, b.size)}},
+        STATUS_OK);
+    buffer_close(&b);
+    kit_run(k, 5 * MINUTE_MS);
+    assert_int_equal(kit_record(k)->state, RELEASE_STARTING);
+    kit_run_until(k, RELEASE_BACK, 0, 10 * MINUTE_MS);
+}
+
 static void a_canary_that_never_fits_holds_up_no_start_of_the_old_revision(void **state)
 {
     struct kit *k = *state;
@@ -812,6 +844,10 @@ int main(void)
         cmocka_unit_test_setup_teardown(on_a_full_cluster_old_instances_make_room, kit_setup,
                                         kit_teardown),
         cmocka_unit_test_setup_teardown(the_last_old_instance_is_not_evicted, kit_setup,
+                                        kit_teardown),
+        cmocka_unit_test_setup_teardown(a_release_waits_while_no_node_is_ready, kit_setup,
+                                        kit_teardown),
+        cmocka_unit_test_setup_teardown(a_restored_release_waits_for_a_node_that_fits, kit_setup,
                                         kit_teardown),
         cmocka_unit_test_setup_teardown(
             a_canary_that_never_fits_holds_up_no_start_of_the_old_revision, kit_setup,

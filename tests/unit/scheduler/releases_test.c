@@ -1,5 +1,6 @@
 /* The replicated record of a canary release, and what it protects. */
 #include "scheduler/core/base/core_internal.h"
+#include "scheduler/state/catalog_restore.h"
 #include "scheduler/state/revision_history.h"
 #include "tests/unit/scheduler/release_kit.h"
 
@@ -252,7 +253,7 @@ static void a_snapshot_and_a_backup_keep_the_release(void **state)
     assert_int_equal(catalog_digest(&copy), catalog_digest(c));
     catalog_function_find(&copy, "f")->release->steps[1].weight++;
     assert_int_not_equal(catalog_digest(&copy), catalog_digest(c));
-    catalog_adopt(&restored, &s);
+    assert_true(status_is_ok(catalog_restore(&restored, &s, &(struct command){0}, NULL)));
     assert_int_equal(catalog_canary(catalog_function_find(&restored, "f"))->id.v[0], 2);
 
     struct state_release bad[] = {*kit_record(k), *kit_record(k), *kit_record(k), *kit_record(k)};

@@ -1,4 +1,5 @@
 /* Secrets in the replicated state. */
+#include "scheduler/state/catalog_restore.h"
 #include "tests/unit/scheduler/catalog_kit.h"
 
 #include "common/function/manifest_limits.h"
@@ -185,7 +186,7 @@ static void a_snapshot_and_a_backup_bring_them(void **state)
     assert_int_equal(catalog_import(&copy, &s, NULL).code, STATUS_OK);
     assert_int_equal(catalog_digest(&copy), catalog_digest(&f->catalog));
     expect_secret(&copy, "f", "two");
-    catalog_adopt(&restored, &s);
+    assert_true(status_is_ok(catalog_restore(&restored, &s, &(struct command){0}, NULL)));
     expect_secret(&restored, "f", "two");
     assert_int_equal(secret_version_find(secrets_find(&restored.secrets, "db"), 0)->index, 1);
     s.secrets[0].versions[1].version = 1;

@@ -28,6 +28,8 @@ static void refused(const char *key, const char *value, const char *why)
 static void each_setting_takes_its_values(void **state)
 {
     (void)state;
+    taken("functions.domain", "fn.example.com");
+    assert_int_equal(setting_check("functions.domain", "https://x", NULL).code, STATUS_INVALID);
     taken("backup.since", "2027-01-31T08:30:00Z");
     taken("isolation.interval", "0s");
     taken("isolation.required", "gvisor");
@@ -123,23 +125,20 @@ static void another_key_is_refused_with_those_that_there_are(void **state)
     for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++) {
         char why[512];
         (void)snprintf(why, sizeof why,
-                       "no setting is named \"%s\"; there are access.review_every, "
-                       "audit.keep|sign_every, backup.since, "
-                       "cluster.finalize_after, exercises.allowed, isolation.interval|metadata|"
-                       "required, namespace.NAME.cpu|gpus|images|memory|queued|running|weight, "
-                       "namespaces.images|queued|running, "
-                       "placement.policy|reclaim_after, retention.payloads, schedulers.dead_after|"
-                       "expected|stop_timeout, seal.required, "
-                       "tenant.NAME.isolation|queued|rate|running|weight, "
-                       "vuln.critical|high|low|medium|scan_every, work.hold",
-                       keys[i]);
+                       "no setting is named \"%s\"; there are access.review_every, audit.*, "
+                       "backup.since, cluster.finalize_after, exercises.allowed, functions.domain, "
+                       "isolation.*, namespace.NAME.*, namespaces.*, placement.*, "
+                       "retention.payloads, schedulers.%s, seal.required, tenant.NAME.%s, vuln.*, "
+                       "work.hold",
+                       keys[i], keys[i][0] == 's' ? "dead_after|expected|stop_timeout" : "*",
+                       keys[i][0] == 't' ? "isolation|queued|rate|running|weight" : "*");
         refused(keys[i], "1", why);
     }
     struct errmsg msg = {.text = ""};
     const char *long_key = "namespace.machine-learning-research-and-development.memroy";
     assert_int_equal(setting_check(long_key, "1", &msg).code, STATUS_INVALID);
     assert_non_null(strstr(msg.text, "named \"namespace.machine"));
-    assert_non_null(strstr(msg.text, "...\"; there are access.review_every, "));
+    assert_non_null(strstr(msg.text, "namespace.NAME.cpu|gpus|images|memory|"));
     assert_non_null(strstr(msg.text, ", work.hold"));
 }
 

@@ -129,6 +129,39 @@ static void a_fixed_idle_time_has_no_plan(void **state)
     assert_false(is_planned(*state, false, 7));
 }
 
+static bool is_unloaded_after(struct world *w, uint64_t uses)
+{
+    struct snapshot_report report = {.revision = world_revision(2),
+                                     .function = "f",
+                                     .state = SNAPSHOT_OFFERED,
+                                     .why = "",
+                                     .uses = uses};
+    struct snapshot_inventory all = {.snapshots = &report, .snapshots_count = 1};
+    const struct message m = {.type = MESSAGE_HEARTBEAT,
+                              .heartbeat = {.snapshots = &all, .snapshots_count = 1}};
+    forget_lines(w);
+    core_receive(w->core, w->now, 101, &m);
+    return strstr(w->text, "a1 snapshot_keep") != NULL;
+}
+
+static void a_superseded_snapshot_is_unloaded_once_per_use_and_leader(void **state)
+{
+    struct world *w = *state;
+    assert_false(is_planned(w, false, 7));
+    world_deploy(w, "f", 3);
+    assert_non_null(strstr(w->text, "a1 snapshot_keep"));
+    assert_false(is_unloaded_after(w, 0));
+    assert_true(is_unloaded_after(w, 1));
+    world_lead(w, WORLD_TERM + 1);
+    const struct message registration = {
+        .type = MESSAGE_NODE_REGISTER,
+        .term = WORLD_TERM + 1,
+        .node_register = {.boot = 1, .cpu_millis = WORLD_CPU, .memory_bytes = WORLD_MEMORY}};
+    core_receive(w->core, w->now, 101, &registration);
+    assert_true(is_unloaded_after(w, 1));
+    assert_false(is_unloaded_after(w, 1));
+}
+
 #define LED(name) cmocka_unit_test_setup_teardown(name, world_setup_led, world_teardown)
 
 int main(void)
@@ -138,6 +171,7 @@ int main(void)
         cmocka_unit_test(a_snapshot_returns_before_a_periodic_call),
         cmocka_unit_test(a_schedule_needs_the_snapshot_only_for_its_run),
         LED(a_plan_follows_the_last_instance_of_a_node),
+        LED(a_superseded_snapshot_is_unloaded_once_per_use_and_leader),
         LED(an_older_agent_gets_no_plan),
         LED(a_fixed_idle_time_has_no_plan),
     };

@@ -1,7 +1,9 @@
 /* What a namespace's uploads and deploys may take of a scheduler. The server here has no links,
  * so no deploy finds its majority until a test gives it one. */
+#include "scheduler/server/deploy/chunk_pull.h"
 #include "scheduler/server/deploy/chunk_queue.h"
-#include "scheduler/server/deploy/image_chunks.h"
+#include "scheduler/server/deploy/chunk_sweep.h"
+#include "scheduler/server/deploy/open_uploads.h"
 #include "tests/unit/config/folder.h"
 #include "tests/unit/scheduler/five_members.h"
 #include "tests/unit/scheduler/namespace_kit.h"
@@ -12,7 +14,7 @@ static struct fixture {
     struct world *world;
     struct folder folder;
     struct scheduler_config config;
-    uv_loop_t loop; /* for the thread that writes chunks */
+    uv_loop_t loop; /* for the threads that work on chunks */
     struct server server;
     struct session user;
     enum status_code code; /* of the last reply, with its text in msg; UNKNOWN: none yet */
@@ -69,8 +71,9 @@ static int setup_server(void **state)
     f.server.config = &f.config;
     f.server.replica = five_members_new();
     assert_int_equal(uv_loop_init(&f.loop), 0);
-    f.server.loop = &f.loop;
+    f.server.loop = f.server.chunk_lookups.loop = &f.loop;
     assert_int_equal(chunk_queue_open(&f.server, NULL).code, STATUS_OK);
+    assert_int_equal(chunk_pull_open(&f.server, NULL).code, STATUS_OK);
     folder_open(&f.folder);
     assert_int_equal(chunk_store_open(&f.server.chunks, folder_path(&f.folder, "chunks", path),
                                       f.config.chunk_bytes_max, NULL)
@@ -79,11 +82,22 @@ static int setup_server(void **state)
     return 0;
 }
 
+static void threads_finish(void)
+{
+    const struct server *s = &f.server;
+    while (s->proofs.running != NULL || s->chunk_lookups.batch_count > 0 ||
+           (s->collector.sweep != NULL && s->collector.sweep->running)) {
+        (void)uv_run(&f.loop, UV_RUN_ONCE);
+    }
+}
+
 static int teardown_server(void **state)
 {
     deploys_tick(&f.server, UINT64_MAX);
     five_members_free(f.server.replica);
-    collection_close(&f.server.collection);
+    open_uploads_close(&f.server);
+    HASH_CLEAR(hh, f.server.sessions);
+    chunk_pull_close(&f.server);
     chunk_queue_close(&f.server);
     assert_int_equal(uv_loop_close(&f.loop), 0);
     chunk_store_close(f.server.chunks);
@@ -120,7 +134,9 @@ static enum status_code chunk_query(struct world *w, const char *space, unsigned
     const struct digest d = chunk_n(space, n).digest;
     chunks_receive(
         &f.server, &f.user,
-        &(struct message){.type = MESSAGE_CHUNK_QUERY, .chunk_query = {bytes_of(&d, sizeof d)}});
+        &(struct message){.type = MESSAGE_CHUNK_QUERY,
+                          .chunk_query = {.digests = bytes_of(&d, sizeof d), .function = ""}});
+    threads_finish();
     return f.code;
 }
 
@@ -138,10 +154,32 @@ static void shop_ages(struct world *w, unsigned count)
     world_tick(w, 2 * UPLOADS_GRACE_MS);
 }
 
+static void collector_run(void)
+{
+    chunk_collector_tick(&f.server, 1, f.world->now.mono_us);
+    threads_finish();
+}
+
+/* A pass that would remove the first chunk of shop has copied the catalog. */
+static struct chunk_sweep *sweep_begin(struct world *w)
+{
+    shop_ages(w, 1);
+    struct chunk_sweep *sweep = mem_must(chunk_sweep_new(f.server.chunks, w->now.unix_ms));
+    assert_int_equal(chunk_sweep_copy(sweep, catalog(w)).code, STATUS_OK);
+    return sweep;
+}
+
+static void sweep_finish(struct chunk_sweep *sweep)
+{
+    chunk_sweep_run(sweep);
+    assert_true(sweep->unnamed.count > 0);
+    chunk_sweep_free(sweep);
+}
+
 static void collect(struct world *w)
 {
     assert_int_equal(apply(w, (struct command){.type = COMMAND_IMAGE_GC}), STATUS_OK);
-    chunks_collect(&f.server);
+    collector_run();
 }
 
 static void user_is_of_shop(struct world *w)
@@ -150,6 +188,7 @@ static void user_is_of_shop(struct world *w)
     const struct digest hash = digest_n("shop", 0);
     assert_int_equal(add_api_token(w, "shop", 0), STATUS_OK);
     f.user.handle = 2;
+    HASH_ADD(hh, f.server.sessions, handle, sizeof f.user.handle, &f.user);
     core_token_open(w->core, 2, &who, &hash);
 }
 
@@ -211,6 +250,7 @@ static enum status_code deploy_begin(struct world *w, const char *space, unsigne
     f.code = STATUS_UNKNOWN;
     deploys_receive(&f.server, &f.user,
                     &(struct message){.type = MESSAGE_DEPLOY, .deploy = {.spec = &spec}});
+    threads_finish();
     return f.code == STATUS_UNKNOWN ? STATUS_OK : f.code;
 }
 
@@ -248,8 +288,13 @@ static enum status_code largest_image_begin(const char *space)
                               .bytes = IMAGE_BYTES_MAX,
                               .content_lists = bytes_of(lists, sizeof lists),
                               .content_chunks = IMAGE_CONTENT_CHUNKS_MAX};
-    image_put_receive(&f.server, &f.user,
-                      &(struct message){.type = MESSAGE_IMAGE_PUT, .image_put = {.spec = &spec}});
+    f.code = STATUS_UNKNOWN;
+    image_put_receive(
+        &f.server, &f.user,
+        &(struct message){.type = MESSAGE_IMAGE_PUT, .image_put = {.spec = &spec, .function = ""}});
+    if (f.code == STATUS_UNKNOWN) {
+        threads_finish();
+    }
     return f.code;
 }
 
@@ -282,13 +327,6 @@ static struct digest list_of_one(struct digest chunk, bool by_content)
     return d;
 }
 
-static void proofs_finish(void)
-{
-    while (f.server.proofs.running != NULL) {
-        (void)uv_run(&f.loop, UV_RUN_ONCE);
-    }
-}
-
 /* No reply comes before the loop turns. */
 static void image_begin(const struct digest *list, uint64_t bytes, uint32_t chunks)
 {
@@ -307,8 +345,9 @@ static void image_begin(const struct digest *list, uint64_t bytes, uint32_t chun
                               .content_lists = bytes_of(lists, count * sizeof lists[0]),
                               .content_chunks = chunks};
     f.code = STATUS_UNKNOWN;
-    image_put_receive(&f.server, &f.user,
-                      &(struct message){.type = MESSAGE_IMAGE_PUT, .image_put = {.spec = &spec}});
+    image_put_receive(
+        &f.server, &f.user,
+        &(struct message){.type = MESSAGE_IMAGE_PUT, .image_put = {.spec = &spec, .function = ""}});
     assert_int_equal(f.code, STATUS_UNKNOWN);
 }
 
@@ -319,7 +358,7 @@ static void the_lists_of_an_image_are_read_off_the_loop(void **state)
     image_begin(&list, IMAGE_BYTES_MAX, IMAGE_CONTENT_CHUNKS_MAX);
     image_begin(&list, BYTES + 1, 1);
     assert_int_equal(largest_image_begin("shop"), STATUS_LIMIT);
-    proofs_finish();
+    threads_finish();
     assert_null(f.server.deploys);
     said("the image's chunk lists do not fit its size");
 }
@@ -333,7 +372,7 @@ static void a_damaged_list_is_removed(void **state)
     (void)snprintf(name, sizeof name, "chunks/%.2s/%s", hex, hex + 2);
     assert_int_equal(truncate(folder_path(&f.folder, name, path), 1), 0);
     image_begin(&list, BYTES, 1);
-    proofs_finish();
+    threads_finish();
     assert_int_equal(f.code, STATUS_CONFLICT);
     assert_false(chunk_store_has(f.server.chunks, &list));
 }
@@ -344,12 +383,10 @@ static void a_collection_under_way_spares_an_image_once_it_is_listed(void **stat
     version(w, IMAGE_CONTENT_VERSION);
     assert_int_equal(chunk_put(w, "shop", 0), STATUS_OK);
     const struct digest chunk = chunk_n("shop", 0).digest, list = list_of_one(chunk, true);
+    struct chunk_sweep *sweep = sweep_begin(w);
     image_begin(&list, BYTES, 1);
-    collect(w);
-    f.server.collection.done_index = f.server.collection.parts.folder = 0; /* It has just begun. */
-    proofs_finish();
-    shop_ages(w, 1);
-    chunks_collect(&f.server);
+    threads_finish();
+    sweep_finish(sweep);
     assert_true(chunk_store_has(f.server.chunks, &chunk));
 }
 
@@ -374,10 +411,10 @@ static void only_the_same_file_replaces_the_chunks_of_a_shared_image(void **stat
         spec.content_lists = bytes_of(&content, sizeof content);
         spec.content_chunks = 1;
         f.code = STATUS_UNKNOWN;
-        image_put_receive(
-            &f.server, &f.user,
-            &(struct message){.type = MESSAGE_IMAGE_PUT, .image_put = {.spec = &spec}});
-        proofs_finish();
+        image_put_receive(&f.server, &f.user,
+                          &(struct message){.type = MESSAGE_IMAGE_PUT,
+                                            .image_put = {.spec = &spec, .function = ""}});
+        threads_finish();
         assert_int_equal(f.code, n == 0 ? STATUS_UNKNOWN : STATUS_INVALID);
     }
     a_majority_gets_the_code(w);
@@ -403,12 +440,9 @@ static void a_collection_under_way_spares_a_deploy_in_progress(void **state)
 {
     struct world *w = *state;
     assert_int_equal(chunk_put(w, "shop", 0), STATUS_OK);
-    collect(w);
-    f.server.collection.done_index = f.server.collection.parts.folder = 0; /* It has just begun. */
+    struct chunk_sweep *sweep = sweep_begin(w);
     assert_int_equal(deploy_begin(w, "shop", 0), STATUS_OK);
-    shop_ages(w, 1);
-    chunks_collect(&f.server);
-    assert_int_equal(f.server.collection.parts.seen, 2);
+    sweep_finish(sweep);
     assert_int_equal(chunk_store_bytes(f.server.chunks), BYTES);
 }
 
@@ -421,7 +455,7 @@ static void a_collection_waits_for_a_backup(void **state)
     collect(w);
     assert_int_equal(chunk_store_bytes(f.server.chunks), BYTES);
     f.server.makings = NULL;
-    chunks_collect(&f.server);
+    collector_run();
     assert_int_equal(chunk_store_bytes(f.server.chunks), 0);
 }
 

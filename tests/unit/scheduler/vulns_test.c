@@ -7,6 +7,7 @@
 
 #include "common/store/digest.h"
 #include "proto/codec.h"
+#include "scheduler/state/catalog_restore.h"
 #include "scheduler/state/vulns.h"
 
 #include <stdio.h>
@@ -320,7 +321,7 @@ static void a_snapshot_and_a_backup_keep_findings(void **state)
     assert_true(status_is_ok(state_decode(bytes_of(bytes.data, bytes.size), &a, &s, &said)));
     assert_true(status_is_ok(catalog_import(&copy, &s, &said)));
     assert_int_equal(catalog_digest(&copy), catalog_digest(&catalog));
-    catalog_adopt(&restored, &s);
+    assert_true(status_is_ok(catalog_restore(&restored, &s, &(struct command){0}, NULL)));
     assert_int_equal(vulns_digest(&restored, 1), vulns_digest(&catalog, 1));
     copy.vulns->spaces->closed->record.found_ms++;
     assert_int_not_equal(catalog_digest(&copy), catalog_digest(&catalog));

@@ -177,6 +177,13 @@ static void note_spawn_reply(struct world *w, const struct message *m)
          m->spawn_reply.message[0] == '\0' ? "" : " ", m->spawn_reply.message);
 }
 
+static void note_owners(struct world *w, const struct stored_owners *owners)
+{
+    for (size_t k = 0; k < owners->items_count; k++) {
+        note(w, "%u=%s;", owners->items[k].id.v[0], owners->items[k].function);
+    }
+}
+
 static void on_send(void *data, uint64_t peer, const struct message *m)
 {
     struct world *w = data;
@@ -256,6 +263,9 @@ static void on_send(void *data, uint64_t peer, const struct message *m)
             note(w, " %s", m->isolation_check.addresses[k].text);
         }
         note(w, "\n");
+        break;
+    case MESSAGE_STORED_OWNERS:
+        note_owners(w, &m->stored_owners);
         break;
     case MESSAGE_SNAPSHOT_ORDER:
         assert_true((m->request & CORE_SNAPSHOT_REQUEST) != 0);

@@ -3,6 +3,8 @@
 #include "common/log.h"
 #include "scheduler/core/access/access_rows.h"
 #include "scheduler/server/base/server_internal.h"
+#include "scheduler/server/deploy/chunk_pull.h"
+#include "scheduler/server/member_reports.h"
 #include "scheduler/server/members/origins.h"
 #include "scheduler/server/members/seals.h"
 #include "scheduler/state/settings.h"
@@ -22,7 +24,12 @@ static void protocol_text(const struct version_range *r, char out[VERSION_TEXT_B
     }
 }
 
-enum { ROW_FIELDS = 23, WEB_BUILDS_BYTES = 2048 };
+enum {
+    ROW_FIELDS = 23,
+    STORAGE_NUMBERS = 7,
+    STORAGE_FIELDS = STORAGE_NUMBERS + 2,
+    WEB_BUILDS_BYTES = 2048
+};
 
 /* What all rows have in common, as text. */
 struct shared {
@@ -33,7 +40,8 @@ struct shared {
 };
 
 struct row {
-    struct pair fields[ROW_FIELDS];
+    struct pair fields[ROW_FIELDS + STORAGE_FIELDS];
+    char storage_why[MEMBER_TEXT_BYTES], numbers[STORAGE_NUMBERS][24];
     char protocol[VERSION_TEXT_BYTES], release[BUILD_VERSION_BYTES];
     char commit[24], applied[24];
     char cluster_id[ID_STRING_BYTES];
@@ -78,6 +86,39 @@ static const char *log_put(const struct server *s, uint64_t id, struct row *out)
                                               : "member";
 }
 
+static bool has_code(const struct server *s)
+{
+    struct member_report r = {.complete_index = UINT64_MAX};
+    chunk_pull_report(s, &r);
+    return r.complete_index == UINT64_MAX && r.chunks_missing == 0;
+}
+
+/* Returns the number of fields. An older scheduler reports nothing, so its condition is empty. */
+static size_t storage_put(const struct member_health *h, const struct member_view *m,
+                          struct row *out)
+{
+    const struct member_report *r = &m->storage.report;
+    const struct {
+        const char *key;
+        uint64_t value;
+    } numbers[STORAGE_NUMBERS] = {
+        {"complete_index", r->complete_index}, {"chunks_missing", r->chunks_missing},
+        {"chunks_lost", r->chunks_lost},       {"payloads_missing", r->payloads_missing},
+        {"payloads_lost", r->payloads_lost},   {"disk_free_bytes", r->free_bytes},
+        {"disk_total_bytes", r->total_bytes}};
+    const enum member_condition condition = m->older ? MEMBER_OK : member_condition(h, m, 0);
+    struct pair *fields = out->fields + ROW_FIELDS;
+    size_t count = 0;
+    member_explain(m, condition, out->storage_why);
+    fields[count++] = (struct pair){"storage", m->older ? "" : member_condition_name(condition), 0};
+    fields[count++] = (struct pair){"storage_why", out->storage_why, 0};
+    for (size_t i = 0; i < STORAGE_NUMBERS && !m->older && condition != MEMBER_UNKNOWN; i++) {
+        (void)snprintf(out->numbers[i], sizeof out->numbers[i], "%" PRIu64, numbers[i].value);
+        fields[count++] = (struct pair){numbers[i].key, out->numbers[i], 1};
+    }
+    return count;
+}
+
 static void row_put(struct server *s, const struct replica_member *m, const struct shared *all,
                     struct row *out)
 {
@@ -113,7 +154,7 @@ static void row_put(struct server *s, const struct replica_member *m, const stru
         {"work_hold", all->hold, 0},
         {"cluster_id", out->cluster_id, 0},
         {"log", log, 0},
-        {"has_code", truth(self && s->pulled_index == core_catalog(s->core)->chunks_index), 2},
+        {"has_code", truth(self && has_code(s)), 2},
         {"answered", truth(self), 2}};
     memcpy(out->fields, fields, sizeof fields);
 }
@@ -153,10 +194,12 @@ void members_status(struct server *s, struct session *from, const struct message
     (void)snprintf(all.term, sizeof all.term, "%" PRIu64, replica_status(s->replica).term);
     (void)snprintf(all.version, sizeof all.version, "%u", all.upgrade.version);
     (void)snprintf(all.possible, sizeof all.possible, "%u", all.upgrade.possible);
+    const struct member_health *h = member_reports_refresh(s);
     size_t count = replica_members(s->replica, members);
     for (size_t i = 0; i < count; i++) {
         row_put(s, &members[i], &all, &rows[i]);
         records[i] = (struct record){.fields = rows[i].fields, .fields_count = ROW_FIELDS};
+        records[i].fields_count += storage_put(h, &h->members[i], &rows[i]);
     }
     const struct message answer = {.type = MESSAGE_RECORDS,
                                    .request = m->request,

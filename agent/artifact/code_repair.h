@@ -1,0 +1,15 @@
+/* Unpacks a revision's code over a copy that may be damaged.
+ *
+ * Thread: any, blocking; no shared state. */
+#ifndef AGENT_ARTIFACT_CODE_REPAIR_H
+#define AGENT_ARTIFACT_CODE_REPAIR_H
+
+#include "common/function/package.h"
+
+/* As package_unpack, but the directory may exist. Its entries that are missing or differ from the
+ * archive are then replaced one by one, because instances may have the directory mounted. That
+ * needs space for a second copy, in the sibling DIRECTORY.fresh. */
+NODISCARD struct status code_repair_unpack(package_read_fn read, void *data, const char *directory,
+                                           struct errmsg *msg);
+
+#endif

@@ -1,0 +1,103 @@
+#include "cli/commands/restore_advice.h"
+
+#include "cli/common/leader_link.h"
+#include "common/dates.h"
+#include "scheduler/state/settings.h"
+
+/* The rows replace all that the arena held. Returns no rows after a failure, because the restore
+ * has succeeded regardless. */
+static struct records rows_get(struct client *c, const char *what, struct arena *a)
+{
+    const struct message m = {.type = MESSAGE_QUERY, .query = {.what = what, .name = ""}};
+    struct message answer;
+    struct errmsg msg;
+    return status_is_ok(client_ask(c, &m, CLIENT_REQUEST_MS, a, &answer, &msg)) &&
+                   answer.type == MESSAGE_RECORDS
+               ? answer.records
+               : (struct records){.rows_count = 0};
+}
+
+static void access_print(FILE *to, enum restore_kind kind, uint64_t made_ms)
+{
+    char made[DATE_STRING_BYTES];
+    date_format(made_ms, made);
+    if (kind == RESTORE_SAME_CA) {
+        (void)fprintf(to,
+                      "access is as of %s: rights that ended after the backup must be ended again "
+                      "(see skep access list, skep token list, skep user list and skep ca list)\n",
+                      made);
+    } else {
+        (void)fprintf(
+            to,
+            "not restored, because %s: revocations, users, bindings, join tokens, API "
+            "tokens and single sign-on; this cluster's own apply (see skep access list)\n",
+            kind == RESTORE_OTHER_CA ? "this cluster has another CA or name"
+                                     : "that needs cluster version 11");
+    }
+    (void)fputs("not restored: the audit log, function logs, statistics, and the hosts' "
+                "configuration files\n",
+                to);
+}
+
+static void schedule_print(FILE *to, const struct record *schedule)
+{
+    const bool active = record_is(schedule, "active", "true");
+    char every[UNIT_STRING_BYTES];
+    unit_format(UNIT_DURATION, record_number(schedule, "every_ms"), every);
+    (void)fputs(active ? "backups continue: "
+                       : "backups are stopped until you run, with a bucket's "
+                         "options: skep backup schedule ",
+                to);
+    output_text(to, record_value(schedule, "to"));
+    (void)fprintf(to, " --every %s --keep %u%s\n", every, (unsigned)record_number(schedule, "keep"),
+                  record_is(schedule, "payloads", "no") ? " --no-payloads" : "");
+}
+
+static void protection_print(FILE *to, const struct records *settings, uint64_t made_ms)
+{
+    const struct record *since = records_find(settings, "key", BACKUP_SINCE_SETTING);
+    uint64_t since_ms = 0;
+    if (since != NULL && status_is_ok(date_parse(record_value(since, "value"), &since_ms, NULL)) &&
+        since_ms > made_ms) {
+        (void)fputs("existing backups neither expire nor count toward --keep until you run: skep "
+                    "setting set " BACKUP_SINCE_SETTING " \"\"\n",
+                    to);
+    }
+}
+
+/* Only web functions have the field `public`. */
+static bool has_web_function(const struct records *functions)
+{
+    for (size_t i = 0; i < functions->rows_count; i++) {
+        const struct record *f = &functions->rows[i];
+        if (!record_is(f, "public", "")) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void restore_advice_print(FILE *to, struct client *c, enum restore_kind kind, uint64_t made_ms)
+{
+    struct arena a = {0}, settings_arena = {0};
+    const struct records schedule = rows_get(c, "backup_schedule", &a);
+    const struct records settings = rows_get(c, "settings", &settings_arena);
+    access_print(to, kind, made_ms);
+    if (schedule.rows_count > 0) {
+        schedule_print(to, &schedule.rows[0]);
+        protection_print(to, &settings, made_ms);
+    }
+    const struct records pools = rows_get(c, "pools", &a);
+    if (records_find(&pools, "state", "paused") != NULL) {
+        (void)fputs("node pools are paused until you run: skep pool resume NAME\n", to);
+    }
+    const struct records functions = rows_get(c, "functions", &a);
+    if (has_web_function(&functions) &&
+        records_find(&settings, "key", FUNCTIONS_DOMAIN_SETTING) == NULL) {
+        (void)fputs("unless web.yaml has a domain, web functions lack their default hosts until "
+                    "you run: skep setting set " FUNCTIONS_DOMAIN_SETTING " DOMAIN\n",
+                    to);
+    }
+    arena_close(&a);
+    arena_close(&settings_arena);
+}

@@ -1,0 +1,238 @@
+#include "scheduler/server/deploy/chunk_collector.h"
+
+#include "common/log.h"
+#include "scheduler/core/cluster/uploads.h"
+#include "scheduler/server/deploy/chunk_sweep.h"
+#include "scheduler/server/deploy/open_uploads.h"
+
+enum {
+    ORDER_VERSION = 11, /* of a scheduler that takes orders */
+    RETRY_US = 5 * 1000000,
+};
+
+static uint64_t lower(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+static struct core_time oldest_job(const struct server *s)
+{
+    struct core_time oldest = server_now(s);
+    for (const struct deploy_job *job = s->deploys; job != NULL; job = job->hh.next) {
+        oldest = chunk_collector_earlier(oldest, job->began);
+    }
+    return oldest;
+}
+
+/* When the oldest unfinished upload or deploy of this scheduler began. */
+static struct core_time oldest_work(const struct server *s)
+{
+    const struct core_time now = server_now(s);
+    struct core_time oldest = chunk_collector_earlier(now, oldest_job(s));
+    open_uploads_oldest(s, &oldest);
+    /* The clock may have been set back since. */
+    oldest.unix_ms = lower(oldest.unix_ms, now.unix_ms - (now.mono_us - oldest.mono_us) / 1000);
+    return oldest;
+}
+
+/* ---- Orders ---- */
+
+void chunk_collector_request(struct server *s)
+{
+    s->collector.requested = true;
+    s->collector.requested_us = server_now(s).mono_us;
+}
+
+void chunk_collector_applied(struct server *s, const struct command *cmd, struct status outcome)
+{
+    const bool deletes = cmd->type == COMMAND_FUNCTION_DELETE ||
+                         cmd->type == COMMAND_IMAGE_DELETE || cmd->type == COMMAND_NAMESPACE_END ||
+                         cmd->type == COMMAND_IMAGE_GC;
+    /* A replayed deletion must not remove the chunks of an upload that the restart interrupted. */
+    const bool is_new = core_is_leader(s->core) ||
+                        (s->start_log_known && core_catalog(s->core)->index > s->start_log_last);
+    if (deletes && status_is_ok(outcome) && is_new) {
+        chunk_collector_request(s);
+    }
+}
+
+void chunk_collector_hear(struct server *s, const struct chunk_query *query)
+{
+    struct chunk_collector *g = &s->collector;
+    if (query->term < g->term) { /* A former leader does not know of the current deploys. */
+        return;
+    }
+    g->term = query->term;
+    if (query->collect_index != 0) {
+        g->order_index = query->collect_index;
+        g->order_before_ms = lower(query->collect_before_ms, oldest_work(s).unix_ms);
+    }
+}
+
+static void follower_order(struct server *s, size_t at, struct chunk_query order)
+{
+    struct session *to = s->outbound[at].used ? s->outbound[at].sessions[1] : NULL;
+    if (to == NULL || !to->hello || to->foreign || to->speaks.max < ORDER_VERSION ||
+        to->collect_orders == s->collector.orders) {
+        return;
+    }
+    to->collect_orders = s->collector.orders;
+    for (struct deploy_job *job = s->deploys; job != NULL; job = job->hh.next) {
+        struct deploy_peer *p = &job->peers[at];
+        if (p->since_ms != 0) {
+            order.collect_before_ms = lower(order.collect_before_ms, p->since_ms);
+        } else {
+            p->ask = 0; /* The response on its way confirms chunks that this order removes. */
+        }
+    }
+    session_send(s, to, &(struct message){.type = MESSAGE_CHUNK_QUERY, .chunk_query = order});
+}
+
+/* An order that had to spare unfinished work is repeated when that work has ended. */
+static void orders_give(struct server *s, uint64_t term)
+{
+    struct chunk_collector *g = &s->collector;
+    const struct chunk_query order = {.term = term,
+                                      .collect_index = core_catalog(s->core)->index,
+                                      .collect_before_ms = UINT64_MAX};
+    /* The times of files are compared in milliseconds. */
+    const bool covers = g->requested_us != 0 && oldest_work(s).mono_us > g->requested_us + 1000;
+    if (g->requested || covers) {
+        g->requested = false;
+        g->requested_us = covers ? 0 : g->requested_us;
+        g->orders++;
+        chunk_collector_hear(s, &order);
+    }
+    for (size_t i = 0; i < OUTBOUND_MAX; i++) {
+        follower_order(s, i, order);
+    }
+}
+
+/* ---- Passes ---- */
+
+static void on_thread(void *data)
+{
+    struct server *s = data;
+    chunk_sweep_run(s->collector.sweep);
+}
+
+static void sweep_drop(struct chunk_collector *g)
+{
+    chunk_sweep_free(g->sweep);
+    g->sweep = NULL;
+}
+
+static void problems_note(struct chunk_collector *g, const struct chunk_sweep *w, uint64_t now_us)
+{
+    if (w->lost_image == NULL) {
+        g->list_deadline_us = 0;
+    } else {
+        LOG_WARN("a chunk list of an image is missing", LOG_STR("image", w->lost_image),
+                 LOG_STR("collection", w->skips_lost_lists
+                                           ? "continues; import the image again, or delete it"
+                                           : "waits for another scheduler's copy"));
+        if (g->list_deadline_us == 0) {
+            g->list_deadline_us = now_us + (uint64_t)CHUNK_COLLECTOR_LIST_WAIT_MS * 1000;
+        }
+    }
+    if (!status_is_ok(w->status)) {
+        LOG_WARN("cannot collect chunks", LOG_STR("why", w->msg.text));
+        g->next_us = now_us + RETRY_US;
+    }
+}
+
+static void on_done(void *data)
+{
+    struct server *s = data;
+    struct chunk_collector *g = &s->collector;
+    struct chunk_sweep *w = g->sweep;
+    const uint64_t now_us = server_now(s).mono_us;
+    w->running = false;
+    if (g->stopped != NULL) {
+        sweep_drop(g);
+        g->stopped(s);
+        return;
+    }
+    /* Many deletions in a row leave the disk some time for other work. */
+    g->next_us = now_us + lower(now_us - w->started_us, RETRY_US);
+    problems_note(g, w, now_us);
+    if (chunk_sweep_is_finished(w, core_catalog(s->core))) {
+        LOG_INFO("unreferenced chunks removed", LOG_UINT("bytes", w->parts.removed_bytes));
+        g->removed_bytes += w->parts.removed_bytes;
+        uploads_collected(s->core, w->parts.before_ms);
+        sweep_drop(g);
+    }
+}
+
+/* After a start, the last command_image_gc counts again: its pass may have been cut short. */
+static void sweep_begin(struct server *s, const struct catalog *c)
+{
+    struct chunk_collector *g = &s->collector;
+    const bool ordered = g->order_index != 0 && g->order_index <= c->index;
+    if (!ordered && g->gc_index == c->images.collect_index) {
+        return;
+    }
+    const uint64_t gc_ms = lower(c->images.collect_before_ms, oldest_job(s).unix_ms);
+    g->sweep = chunk_sweep_new(s->chunks,
+                               ordered && g->order_before_ms > gc_ms ? g->order_before_ms : gc_ms);
+    if (g->sweep != NULL) {
+        g->gc_index = c->images.collect_index;
+        g->order_index = ordered ? 0 : g->order_index;
+    }
+}
+
+static void run_start(struct server *s, struct chunk_sweep *w, uint64_t now_us)
+{
+    const struct chunk_collector *g = &s->collector;
+    w->started_us = server_now(s).mono_us;
+    w->skips_lost_lists = g->list_deadline_us != 0 && now_us >= g->list_deadline_us;
+    w->parts.before_ms = lower(w->parts.before_ms, oldest_job(s).unix_ms);
+    w->status = status_fail(&w->msg, STATUS_UNAVAILABLE, "cannot start a thread");
+    w->offload = (struct offload){.work = on_thread, .done = on_done, .data = s};
+    w->running = status_is_ok(chunk_sweep_copy(w, core_catalog(s->core))) &&
+                 status_is_ok(offload_start(&w->offload, s->loop, NULL));
+}
+
+void chunk_collector_tick(struct server *s, uint64_t term, uint64_t now_us)
+{
+    struct chunk_collector *g = &s->collector;
+    const struct catalog *c = core_catalog(s->core);
+    if (uploads_await_restore(s->core)) {
+        return;
+    }
+    g->term = term > g->term ? term : g->term;
+    if (core_is_leader(s->core)) {
+        orders_give(s, term);
+    }
+    if (g->sweep != NULL && g->sweep->running) {
+        g->sweep->outdated = g->sweep->chunks_index != c->chunks_index;
+        return;
+    }
+    /* A backup that is being made reads the chunks of an earlier state. */
+    if (now_us < g->next_us || s->makings != NULL) {
+        return;
+    }
+    if (g->sweep == NULL) {
+        sweep_begin(s, c);
+    }
+    if (g->sweep != NULL) {
+        run_start(s, g->sweep, now_us);
+    }
+}
+
+bool chunk_collector_is_busy(const struct chunk_collector *g)
+{
+    return g->requested || g->order_index != 0 || g->sweep != NULL;
+}
+
+void chunk_collector_stop(struct server *s, void (*stopped)(void *server))
+{
+    struct chunk_collector *g = &s->collector;
+    g->stopped = stopped;
+    if (g->sweep != NULL && g->sweep->running) {
+        g->sweep->canceled = true;
+    } else {
+        sweep_drop(g);
+        stopped(s);
+    }
+}

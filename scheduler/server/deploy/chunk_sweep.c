@@ -1,0 +1,132 @@
+#include "scheduler/server/deploy/chunk_sweep.h"
+
+#include "scheduler/server/deploy/chunk_service.h"
+
+#include <string.h>
+
+enum {
+    RUN_FOLDERS_MIN = 32, /* so that a pass ends however often the catalog changes */
+    MERGE_CHUNKS = 1 << 17,
+};
+
+static bool keep(void *data, const struct digest *digest)
+{
+    struct chunk_sweep *w = data;
+    return w->canceled || digests_find(&w->named, digest) != NULL ||
+           !status_is_ok(digests_add(&w->unnamed, digest));
+}
+
+struct chunk_sweep *chunk_sweep_new(struct chunk_store *chunks, uint64_t before_ms)
+{
+    struct chunk_sweep *w = mem_zalloc(1, sizeof *w);
+    if (w != NULL) {
+        w->chunks = chunks;
+        w->parts = (struct chunk_collection){.before_ms = before_ms, .keep = keep, .data = w};
+    }
+    return w;
+}
+
+void chunk_sweep_free(struct chunk_sweep *w)
+{
+    if (w != NULL) {
+        arena_close(&w->images.arena);
+        digests_close(&w->named);
+        digests_close(&w->unnamed);
+        mem_free(w);
+    }
+}
+
+struct status chunk_sweep_copy(struct chunk_sweep *w, const struct catalog *c)
+{
+    arena_close(&w->images.arena);
+    digests_close(&w->named);
+    w->lost_image = NULL;
+    w->outdated = false;
+    w->chunks_index = c->chunks_index;
+    TRY(image_copies_make(&w->images, c, 0));
+    struct image_spec *copy = w->images.items;
+    for (const struct catalog_image *i = c->images.images; i != NULL; i = i->hh.next, copy++) {
+        copy->name = arena_text(&w->images.arena, i->ref, strlen(i->ref));
+        TRY(status_of(copy->name == NULL ? STATUS_NOMEM : STATUS_OK));
+    }
+    return code_digests(c, 0, &w->named);
+}
+
+/* Adds the image's lists, and the chunks of each list that the store has. */
+static struct status image_add(struct chunk_sweep *w, const struct image_spec *spec,
+                               struct digests *out)
+{
+    const struct image_lists lists = image_spec_stored(spec);
+    struct buffer list = {0};
+    struct image_map map;
+    TRY(image_list_digests(spec, out));
+    TRY(image_map_open(&map, &lists));
+    struct status s = status_ok();
+    for (uint32_t i = 0; i < image_map_lists(&map) && status_is_ok(s); i++) {
+        s = chunk_store_get(w->chunks, digest_at(lists.digests, i), &list, &w->msg);
+        s = status_is_ok(s) ? image_map_take_list(&map, i, bytes_of(list.data, list.size)) : s;
+        if (s.code == STATUS_NOT_FOUND || s.code == STATUS_CORRUPT) {
+            w->lost_image = spec->name;
+            s = w->skips_lost_lists ? status_ok() : s;
+        }
+    }
+    for (uint32_t i = 0; i < map.count && status_is_ok(s); i++) {
+        s = map.chunks[i].size > 0 ? digests_add(out, &map.chunks[i].digest) : s;
+    }
+    image_map_close(&map);
+    buffer_close(&list);
+    return s;
+}
+
+static struct status images_add(struct chunk_sweep *w)
+{
+    struct digests more = {.count = 0};
+    struct status s = status_ok();
+    digests_sort(&w->named);
+    for (size_t i = 0; i < w->images.count && status_is_ok(s); i++) {
+        s = w->canceled ? status_of(STATUS_CANCELED) : image_add(w, &w->images.items[i], &more);
+        if (status_is_ok(s) && (more.count >= MERGE_CHUNKS || i + 1 == w->images.count)) {
+            s = digests_merge(&w->named, &more);
+            more.count = 0;
+        }
+    }
+    digests_close(&more);
+    return s;
+}
+
+/* A deploy renews its chunks only on a quorum. Elsewhere, the last run may have removed a chunk
+ * that the catalog has gained since. A miss makes the scheduler fetch it again. */
+static void removed_check(struct chunk_sweep *w)
+{
+    struct buffer chunk = {0};
+    for (size_t i = 0; i < w->unnamed.count; i++) {
+        const struct digest *d = &w->unnamed.items[i];
+        if (digests_find(&w->named, d) != NULL && !chunk_store_has(w->chunks, d)) {
+            (void)!status_is_ok(chunk_store_get(w->chunks, d, &chunk, NULL));
+        }
+    }
+    buffer_close(&chunk);
+    w->unnamed.count = 0;
+}
+
+void chunk_sweep_run(struct chunk_sweep *w)
+{
+    w->msg = (struct errmsg){.text = "out of memory"};
+    w->status = images_add(w);
+    if (!status_is_ok(w->status)) {
+        return;
+    }
+    removed_check(w);
+    const unsigned enough = w->parts.folder + RUN_FOLDERS_MIN;
+    while (w->parts.folder < CHUNK_FOLDERS && !w->canceled &&
+           (w->parts.folder < enough || !w->outdated)) {
+        const struct status s = chunk_store_collect_part(w->chunks, &w->parts, &w->msg);
+        w->status = status_is_ok(s) ? w->status : s;
+    }
+}
+
+bool chunk_sweep_is_finished(const struct chunk_sweep *w, const struct catalog *c)
+{
+    return w->parts.folder == CHUNK_FOLDERS &&
+           (w->chunks_index == c->chunks_index || w->unnamed.count == 0);
+}

@@ -1,0 +1,153 @@
+"""Backups share their code and images, need no space on the leader, and are made although data is lost."""
+
+import os
+import pathlib
+import shutil
+import unittest
+
+from cluster import FAILED, Cluster, ClusterCase, wait_for
+from s3_server import WEED, RealBucket
+from small_disk import MIB, SmallDisk
+
+ECHO = "def handle(p):\n    return p\n"
+
+
+class BackupCase(ClusterCase):
+    SCHEDULERS, AGENTS = 1, 0
+
+    def setUp(self) -> None:
+        self.home = pathlib.Path(self.cluster.folder)
+        self.opens = ["--cluster-key", f"{self.cluster.data}/cluster.key", "--ca", f"{self.cluster.data}/ca/ca.crt"]
+        self.directory = self.home / "target"
+        self.directory.mkdir()
+        self.target = [f"file:{self.directory}"]
+        self.cluster.deploy_python("echo", ECHO)
+
+    def image_import(self, name: str, weights: bytes) -> None:
+        (self.home / name).mkdir(exist_ok=True)
+        (self.home / name / "weights").write_bytes(weights)
+        self.cluster.skep("image", "import", name, self.home / name)
+
+    def back_up(self, keep: int = 1) -> list[str]:
+        """Has the schedule store a further backup and then rest. Returns the names of the kept backups."""
+        cluster, leader = self.cluster, self.cluster.elected()
+        stored = cluster.metric("skep_backups_stored_total", leader)
+        cluster.skep("backup", "schedule", *self.target, "--keep", keep, "--every", "1s")
+        wait_for(lambda: cluster.metric("skep_backups_stored_total", leader) > stored, "a backup", 120)
+        cluster.skep("backup", "schedule", *self.target, "--keep", keep, "--every", "1h")
+        return [row["name"] for row in cluster.rows("backup", "list")]
+
+    def verify(self, *backup: object) -> dict:
+        return self.cluster.rows("backup", "verify", *backup, *self.opens)[0]
+
+    def objects(self) -> dict[pathlib.Path, int]:
+        return {path: path.stat().st_size for path in self.directory.glob("dev.objects/*")}
+
+    def restored(self, *backup: object) -> dict:
+        """Restores into a new cluster, and returns what a backup of that cluster holds."""
+        other = Cluster(schedulers=1, agents=0, gvisor=False)
+        self.addClassCleanup(other.remove)
+        other.start()
+        if backup == ("latest",):
+            other.skep("backup", "schedule", *self.target)
+        other.skep("backup", "restore", *backup, "--yes", *self.opens)
+        other.skep("backup", "create", f"{other.folder}/again")
+        (found,) = other.rows("backup", "verify", f"{other.folder}/again", "--cluster-key", f"{other.data}/cluster.key")
+        other.skep("dev", "stop", "--data", other.data)
+        return found
+
+
+class Directory(BackupCase):
+    def test_objects_are_shared_replaced_and_removed(self) -> None:
+        cluster, weights = self.cluster, os.urandom(4 * MIB)
+        self.image_import("model", weights)
+        self.back_up()
+        first = self.objects()
+        self.assertFalse([path for path in first if weights[MIB:MIB + 32] in path.read_bytes()])
+        self.image_import("tuned", weights + b"more")
+        (name,) = self.back_up()
+        self.assertLess(first.items(), self.objects().items())
+        self.assertLess(sum(self.objects().values()), 6 * MIB)
+
+        whole = self.verify(self.directory / name)
+        cluster.skep("backup", "download", name, self.home / "downloaded")
+        self.assertEqual(self.verify(self.home / "downloaded"), whole)
+        self.fails(FAILED, "backup", "verify", shutil.copy(self.directory / name, self.home), says="needs the directory dev.objects beside it")
+        exercise = self.home / "exercise.yaml"
+        exercise.write_text("exercise: restore\nprocedure: restore-backup\nguards: {healthy: false}\ncriteria: {lost: 0}\n", "ascii")
+        for source in ("latest", self.directory / name):
+            cluster.skep("exercise", "run", exercise, "--out", self.home, "--file", source, *self.opens[:2], timeout=120)
+        self.assertLess((self.directory / name).stat().st_size, len(weights) // 100)
+
+        for harm, says in ((os.remove, "missing"), (lambda path: os.truncate(path, 9), "damaged")):
+            path = min(self.objects())
+            harm(path)
+            self.fails(FAILED, "backup", "verify", "latest", *self.opens, says=f"{path.name} is {says}")
+            self.back_up()
+            self.assertEqual(self.verify("latest")["chunks"], whole["chunks"])
+
+        before = self.objects()
+        cluster.skep("key", "rotate")
+        for name in self.back_up(keep=100):
+            self.verify(name)
+        self.back_up()
+        self.assertFalse(before.keys() & self.objects().keys())
+        self.assertEqual(self.restored("latest")["data_bytes"], whole["data_bytes"])
+
+
+class Lost(BackupCase):
+    def test_a_backup_names_what_no_scheduler_has(self) -> None:
+        cluster = self.cluster
+        chunks = pathlib.Path(cluster.data, "s1/data/chunks")
+        self.image_import("model", os.urandom(MIB))
+        lost = list(chunks.glob("??/*"))
+        cluster.deploy_python("echo", f"{ECHO}# The next revision.\n")
+        for path in lost:
+            path.write_bytes(bytes(path.stat().st_size))
+        names = r"image model@sha256:\w+, function echo \(revision \w+\)$"
+        self.assertRegex(cluster.skep("backup", "create", self.home / "saved").stderr.decode(), f"lacks lost data of {names}")
+        self.back_up()
+        for found in (self.verify("latest"), self.restored(self.home / "saved")):
+            self.assertRegex(found["incomplete"], names)
+            self.assertEqual((found["revisions"], found["chunks"]), (2, 1))
+
+
+class LittleSpace(BackupCase):
+    def test_the_leader_needs_no_space_for_a_copy(self) -> None:
+        self.image_import("model", os.urandom(8 * MIB))
+        self.cluster.skep("backup", "create", self.home / "before")
+        with SmallDisk(self.cluster, "s1", 512) as disk:
+            self.cluster.leave_enforce()
+            disk.fill(leave_mib=4)
+            self.cluster.skep("backup", "create", self.home / "saved", "--stale")
+        self.assertEqual(self.verify(self.home / "saved")["data_bytes"], self.verify(self.home / "before")["data_bytes"])
+
+
+@unittest.skipUnless(os.path.exists(WEED), "no SeaweedFS")
+class InBucket(BackupCase):
+    SCHEDULERS = 3
+
+    def test_the_next_leader_reuses_the_objects_and_streams_a_large_file(self) -> None:
+        cluster, bucket = self.cluster, self.enterContext(RealBucket("backups"))
+        self.target = ["s3://backups/skep", *bucket.options]
+        self.image_import("model", os.urandom(2 * MIB))
+        (first,) = self.back_up()
+        objects = bucket.sizes("skep/dev.objects/")
+        cluster.transfer(cluster.followers()[0])
+        (second,) = self.back_up()
+        self.assertNotEqual(first, second)
+        self.assertEqual(bucket.sizes("skep/dev.objects/"), objects)
+        self.assertLess(bucket.sizes()[f"skep/{second}"], sum(objects.values()) // 100)
+
+        # The inputs exceed one part of a multipart upload.
+        cluster.deploy_files("raw", {"empty": ""}, command="[/bin/cat]")
+        for _ in range(11):
+            (self.home / "input").write_bytes(os.urandom(4_000_000))
+            cluster.skep("spawn", "raw", "--file", self.home / "input", "--delay", "1h")
+        self.back_up()
+        found = self.restored("s3://backups/skep/latest", *bucket.options)
+        self.assertEqual((found["payloads"], found["data_bytes"]), (11, self.verify("latest")["data_bytes"]))
+
+
+if __name__ == "__main__":
+    unittest.main()

@@ -1,0 +1,189 @@
+"""Backups in buckets: refused schedules, versioning, and an instance role from a mock metadata service."""
+
+import http.server
+import json
+import os
+import pathlib
+import signal
+import threading
+import time
+import unittest
+from unittest import mock
+from xml.etree import ElementTree
+
+from cluster import DONE, FAILED, USAGE, ClusterCase, wait_for
+from s3_server import WEED, Bucket, RealBucket
+
+TARGET = "s3://backups/skep"
+ROLES = "/latest/meta-data/iam/security-credentials/"
+
+
+class BucketCase(ClusterCase):
+    AGENTS = 0
+
+    @classmethod
+    def prepare(cls) -> None:
+        cls.cluster.deploy_python("echo", "def handle(p):\n    return p\n")
+        cls.cluster.skep("spawn", "echo", "--data", "1", "--delay", "1h")
+
+    def alert(self, kind: str) -> str:
+        return "".join(row["text"] for row in self.cluster.rows("alerts", check=False) if row["kind"] == kind)
+
+    def schedule(self) -> dict[str, str]:
+        return self.cluster.rows("backup", "schedule")[0]
+
+    def expect_versions(self, says: str) -> None:
+        self.fails(FAILED, "retention", "verify", says=says)
+        wait_for(lambda: says in self.alert("backup_versions_kept"), f"the alert says {says}")
+        self.assertIn(says, self.schedule()["old_versions"])
+
+    def expect_no_versions(self) -> None:
+        wait_for(lambda: self.cluster.skep("retention", "verify", check=False).returncode == DONE, "the scan passes")
+        wait_for(lambda: not self.alert("backup_versions_kept"), "the alert ends")
+        self.assertNotIn("old_versions", self.schedule())
+
+
+@unittest.skipUnless(os.path.exists(WEED), "no SeaweedFS")
+class RealServer(BucketCase):
+    SCHEDULERS = 3
+
+    @classmethod
+    def setUpClass(cls) -> None:
+        super().setUpClass()
+        cls.bucket = RealBucket("backups").__enter__()
+
+    @classmethod
+    def tearDownClass(cls) -> None:
+        cls.bucket.__exit__()
+        super().tearDownClass()
+
+    def set_rule(self, days: int) -> None:
+        rule = f"<Filter><Prefix>skep/</Prefix></Filter><NoncurrentVersionExpiration><NoncurrentDays>{days}</NoncurrentDays></NoncurrentVersionExpiration>"
+        self.bucket.request("PUT", query={"lifecycle": ""},
+                            body=f"<LifecycleConfiguration><Rule><ID>r</ID><Status>Enabled</Status>{rule}</Rule></LifecycleConfiguration>".encode())
+
+    def test_a_schedule_that_cannot_write_is_refused(self) -> None:
+        bucket = self.bucket
+        self.cluster.skep("backup", "schedule", "s3://backups/first", *bucket.options)
+        keys = pathlib.Path(self.cluster.folder, "keys")
+        for key, secret, says in ((bucket.access_key, "wrong", "SignatureDoesNotMatch"), (bucket.READER, bucket.secret_key, "PUT .*AccessDenied")):
+            keys.write_text(f"aws_access_key_id = {key}\r\naws_secret_access_key = '{secret}'\r\n", "utf-16")
+            self.fails(FAILED, "backup", "schedule", TARGET, "--endpoint", bucket.endpoint, "--credentials", str(keys), says=f"unchanged.*{says}")
+        self.fails(FAILED, "backup", "schedule", "s3://missing", *bucket.options, says="NoSuchBucket")
+        self.fails(FAILED, "backup", "schedule", f"file:{self.cluster.folder}/missing", says="No such file")
+        self.assertEqual(self.schedule()["to"], "s3://backups/first")
+        wait_for(lambda: self.cluster.rows("backup", "list"), "a backup")
+        self.assertNotIn("first/.skep-write-test", bucket.sizes())
+        self.expect_no_versions()
+
+    def test_old_versions_are_reported_until_they_are_gone_or_expire_in_time(self) -> None:
+        cluster, bucket = self.cluster, self.bucket
+        bucket.enable_versioning()
+        cluster.skep("backup", "schedule", TARGET, *bucket.options, "--every", "1s", "--keep", "1")
+        wait_for(lambda: self.alert("backup_versions_kept"), "the alert")
+        cluster.skep("backup", "schedule", TARGET, *bucket.options)
+        cluster.transfer(cluster.followers()[0])
+        wait_for(lambda: self.alert("backup_versions_kept"), "the next leader's alert")
+        self.expect_versions("add a lifecycle rule")
+        self.set_rule(1)
+        self.expect_no_versions()
+        self.set_rule(30)
+        self.expect_versions("too late")
+
+        # These objects put the expired version on the listing's second page.
+        for number in range(1000):
+            bucket.request("PUT", f"skep/dev-1-{number}")
+        expired = "dev-20200102T000000Z-7.since-20200101T000000Z.skepbackup"
+        bucket.request("PUT", f"skep/{expired}", body=b"x")
+        bucket.request("DELETE", f"skep/{expired}")
+        self.fails(FAILED, "retention", "verify", says=f"past the retention limit.*{expired}.*old version")
+        for row in ElementTree.fromstring(bucket.request("GET", query={"versions": "", "prefix": "skep/dev-2"})).findall("{*}Version"):
+            if row.findtext("{*}IsLatest") == "false":
+                bucket.request("DELETE", row.findtext("{*}Key"), {"versionId": row.findtext("{*}VersionId")})
+        self.expect_no_versions()
+
+
+class Metadata(http.server.BaseHTTPRequestHandler):
+    """Speaks IMDSv2 only, and counts the credentials that it gives out."""
+
+    fetches, lifetime_s, token = 0, 3600, "first"
+
+    def log_message(self, *_: object) -> None:
+        pass
+
+    def answer(self, status: int, body: str = "") -> None:
+        self.send_response(status)
+        self.end_headers()
+        self.wfile.write(body.encode())
+
+    def do_PUT(self) -> None:
+        self.answer(200 if self.path == "/latest/api/token" and self.headers["X-aws-ec2-metadata-token-ttl-seconds"] else 400, "session")
+
+    def do_GET(self) -> None:
+        if self.headers["X-aws-ec2-metadata-token"] != "session":
+            self.answer(401)
+        elif self.path == ROLES and self.token:
+            self.answer(200, "backups\n")
+        elif self.path == f"{ROLES}backups":
+            Metadata.fetches += 1
+            expires = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(time.time() + self.lifetime_s))
+            self.answer(200, json.dumps({"AccessKeyId": "ASIATEST", "SecretAccessKey": "secret", "Token": self.token, "Expiration": expires}))
+        else:
+            self.answer(404)
+
+
+class InstanceRole(BucketCase):
+    @classmethod
+    def setUpClass(cls) -> None:
+        server = cls.enterClassContext(http.server.ThreadingHTTPServer(("127.0.0.1", 0), Metadata))
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        cls.addClassCleanup(server.shutdown)
+        cls.enterClassContext(mock.patch.dict(os.environ, AWS_EC2_METADATA_SERVICE_ENDPOINT=f"http://127.0.0.1:{server.server_port}"))
+        super().setUpClass()
+
+    def setUp(self) -> None:
+        super().setUp()
+        self.bucket = self.enterContext(Bucket("backups", "ASIATEST", "secret"))
+        self.bucket.token = Metadata.token = "first"
+        self.role = ["--endpoint", self.bucket.endpoint, "--instance-role"]
+
+    def restart(self, config: str) -> None:
+        self.cluster.kill("s1", signal.SIGTERM)
+        pathlib.Path(self.cluster.data, "s1", "config.yaml").write_text(config, "utf-8")
+        self.cluster.restart("s1")
+        wait_for(self.cluster.leader, "a leader")
+
+    def test_commands_use_the_role_on_request_and_refresh_it(self) -> None:
+        cluster = self.cluster
+        self.fails(USAGE, "backup", "schedule", TARGET, *self.role[:2], says="--credentials FILE or --instance-role")
+        self.assertEqual(Metadata.fetches, 0)
+        Metadata.token = ""
+        self.fails(FAILED, "backup", "schedule", TARGET, *self.role, says="attach a role")
+        Metadata.token = "first"
+        cluster.skep("backup", "schedule", TARGET, *self.role)
+        self.assertEqual(self.schedule()["credentials"], "(instance role)")
+        wait_for(lambda: self.schedule()["stored_ms"], "a backup")
+        self.expect_no_versions()
+        self.bucket.token = Metadata.token = "second"
+        self.bucket.delete_markers = True
+        self.expect_versions("allow s3:ListBucketVersions")
+        cluster.skep("backup", "unschedule", "--yes")
+
+        cluster.kill("s1", signal.SIGTERM)
+        for Metadata.lifetime_s, compare in ((30, self.assertGreater), (3600, self.assertEqual)):
+            Metadata.fetches = 0
+            cluster.skep("backup", "verify", f"{TARGET}/latest", *self.role, "--cluster", "dev", "--ca", f"{cluster.data}/ca/ca.crt",
+                         "--cluster-key", f"{cluster.data}/cluster.key")
+            compare(Metadata.fetches, 1)
+        cluster.restart("s1")
+        wait_for(cluster.leader, "a leader")
+
+    def test_production_alerts_until_a_section_with_the_role_schedules_backups(self) -> None:
+        self.assertFalse(self.alert("backup_overdue"))
+        config = pathlib.Path(self.cluster.data, "s1", "config.yaml").read_text("utf-8")
+        port = config.partition("listen: 127.0.0.1:")[2].split()[0]
+        config = config.replace("listen: 127.0.0.1:", f"listen: 0.0.0.0:{port}\nadvertise: 127.0.0.1:", 1)
+        self.restart(config)
+        wait_for(lambda: "no backup schedule" in self.alert("backup_overdue"), "the alert")
+        self.restart(f'{config}backup: {{to: "{TARGET}", endpoint: "{self.bucket.endpoint}", instance_role: yes}}\n')
+        wait_for(lambda: self.cluster.rows("backup", "list") and not self.alert("backup_overdue"), "a backup")

@@ -1,0 +1,185 @@
+/* The disk budget, with a fake store on a fake disk. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "agent/disk/disk_owners.h"
+
+#include <sys/statvfs.h>
+
+enum { MIB = 1 << 20, TOTAL_MIB = 1600, FLOOR_MIB = 114, ALERT_MIB = 164, ITEMS = 2 };
+
+static struct fake {
+    uv_loop_t loop;
+    struct disk_budget *budget;
+    struct disk_item items[ITEMS];
+    struct disk_use uses[ITEMS];
+    const char *directory;
+    unsigned free_mib;
+} fake;
+
+int __wrap_statvfs(const char *path, struct statvfs *out);
+int __wrap_statvfs(const char *path, struct statvfs *out)
+{
+    (void)path;
+    *out = (struct statvfs){.f_frsize = MIB, .f_blocks = TOTAL_MIB, .f_bavail = fake.free_mib};
+    return 0;
+}
+
+static void list(void *data, struct disk_listing *out)
+{
+    (void)data;
+    out->directory = fake.directory;
+    for (size_t k = 0; k < ITEMS; k++) {
+        disk_listing_add(out, fake.items[k]);
+    }
+}
+
+static void evict(void *data, const struct disk_item *item)
+{
+    (void)data;
+    fake.items[item->id.v[0]].leaving = true;
+}
+
+static int setup(void **state)
+{
+    (void)state;
+    fake = (struct fake){.directory = "/", .free_mib = FLOOR_MIB};
+    for (size_t k = 0; k < ITEMS; k++) {
+        fake.items[k] = (struct disk_item){.kind = STORED_IMAGE,
+                                           .id = {{(uint8_t)k}},
+                                           .use = &fake.uses[k],
+                                           .bytes = UINT64_C(40) * MIB};
+    }
+    assert_int_equal(uv_loop_init(&fake.loop), 0);
+    assert_true(status_is_ok(disk_budget_open(&fake.budget, &fake.loop, "/")));
+    disk_budget_attach(fake.budget, STORED_IMAGE, (struct disk_store){NULL, list, evict, NULL});
+    return 0;
+}
+
+static int teardown(void **state)
+{
+    (void)state;
+    disk_budget_close(fake.budget);
+    assert_int_equal(uv_run(&fake.loop, UV_RUN_DEFAULT), 0);
+    return uv_loop_close(&fake.loop);
+}
+
+static enum status_code admit(uint64_t mib)
+{
+    return disk_budget_admit(fake.budget, &(struct disk_request){STORED_CODE, "f", mib * MIB, 0},
+                             NULL)
+        .code;
+}
+
+static struct disk_report report_at(unsigned free_mib)
+{
+    fake.free_mib = free_mib;
+    disk_budget_tick(fake.budget);
+    return disk_budget_stats(fake.budget).report;
+}
+
+static void answer(const char *function, uint64_t unix_ms)
+{
+    struct stored_item item = {.kind = STORED_IMAGE, .function = function};
+    disk_owners_apply(fake.budget, &(struct stored_owners){.items = &item, .items_count = 1},
+                      unix_ms);
+}
+
+static void writers_wait_for_late_space_without_a_second_eviction(void **state)
+{
+    (void)state;
+    assert_int_equal(admit(81), STATUS_LIMIT);
+    assert_false(fake.items[0].leaving);
+    assert_int_equal(admit(30), STATUS_OK);
+    assert_true(fake.items[0].leaving);
+    fake.items[0].bytes = 0;
+    assert_int_equal(admit(10), STATUS_OK);
+    assert_false(fake.items[1].leaving);
+    assert_true(disk_budget_must_wait(fake.budget, STORED_CODE));
+    fake.free_mib += 40;
+    assert_int_equal(uv_run(&fake.loop, UV_RUN_DEFAULT), 0);
+    assert_false(disk_budget_must_wait(fake.budget, STORED_CODE));
+}
+
+static void a_start_evicts_its_own_image_last(void **state)
+{
+    (void)state;
+    assert_true(status_is_ok(disk_budget_expect(fake.budget, &fake.items[0].id, 1, NULL)));
+    assert_int_equal(admit(1), STATUS_OK);
+    assert_true(fake.items[1].leaving && !fake.items[0].leaving);
+}
+
+static void data_on_another_disk_makes_no_space(void **state)
+{
+    (void)state;
+    fake.directory = "/proc";
+    assert_int_equal(admit(1), STATUS_LIMIT);
+}
+
+static void the_disk_is_not_low_while_eviction_helps(void **state)
+{
+    (void)state;
+    disk_use_note(&fake.uses[1], NULL);
+    assert_false(report_at(FLOOR_MIB - 1).low);
+    assert_true(fake.items[0].leaving && !fake.items[1].leaving);
+}
+
+static void long_idle_data_leaves_a_margin_for_other_programs(void **state)
+{
+    (void)state;
+    disk_use_note(&fake.uses[0], NULL);
+    fake.uses[1].used_ms = 1;
+    (void)report_at(FLOOR_MIB + TOTAL_MIB / 16);
+    assert_false(fake.items[1].leaving);
+    (void)report_at(FLOOR_MIB + 1);
+    assert_true(fake.items[1].leaving && !fake.items[0].leaving);
+}
+
+static void the_disk_is_low_before_it_is_full(void **state)
+{
+    (void)state;
+    fake.items[0].in_use = fake.items[1].in_use = true;
+    assert_false(report_at(ALERT_MIB).low);
+    assert_true(report_at(ALERT_MIB - 1).low);
+    assert_false(report_at(FLOOR_MIB).full);
+    assert_true(report_at(FLOOR_MIB - 1).full);
+    assert_int_equal(disk_budget_expect(fake.budget, NULL, 0, NULL).code, STATUS_LIMIT);
+}
+
+static void an_image_is_deleted_once_it_has_stayed_unnamed(void **state)
+{
+    (void)state;
+    struct disk_owners owners = {0};
+    struct stored_item asked[STORED_ITEMS_MAX];
+    answer("", 1);
+    answer("lab/f", 2);
+    assert_int_equal(disk_owners_ask(&owners, fake.budget, 0, asked), ITEMS);
+    assert_string_equal(asked[0].function, "lab/f");
+    assert_int_equal(disk_owners_ask(&owners, fake.budget, DISK_OWNERS_ASK_MS - 1, asked), 0);
+    answer("", 40000);
+    answer("", 69999);
+    assert_false(fake.items[0].leaving);
+    answer("", 70000);
+    assert_true(fake.items[0].leaving && !fake.items[1].leaving);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(writers_wait_for_late_space_without_a_second_eviction,
+                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(a_start_evicts_its_own_image_last, setup, teardown),
+        cmocka_unit_test_setup_teardown(data_on_another_disk_makes_no_space, setup, teardown),
+        cmocka_unit_test_setup_teardown(the_disk_is_not_low_while_eviction_helps, setup, teardown),
+        cmocka_unit_test_setup_teardown(long_idle_data_leaves_a_margin_for_other_programs, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(the_disk_is_low_before_it_is_full, setup, teardown),
+        cmocka_unit_test_setup_teardown(an_image_is_deleted_once_it_has_stayed_unnamed, setup,
+                                        teardown),
+    };
+    return cmocka_run_group_tests_name("disk_budget", tests, NULL, NULL);
+}

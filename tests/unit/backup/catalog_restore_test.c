@@ -1,0 +1,465 @@
+/* What a restore takes from the backup, and what it keeps of the new cluster. */
+#include "common/store/digest.h"
+#include "proto/codec.h"
+#include "proto/version.h"
+#include "scheduler/state/access_private.h"
+#include "scheduler/state/backup_spec.h"
+#include "scheduler/state/catalog_restore.h"
+#include "scheduler/state/exercises.h"
+#include "scheduler/state/pools.h"
+#include "scheduler/state/settings.h"
+#include "scheduler/state/sso.h"
+#include "scheduler/state/vulns.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <cmocka.h>
+
+#include <string.h>
+
+#define OK(call)                                                                                   \
+    do {                                                                                           \
+        if (!status_is_ok(call)) {                                                                 \
+            fail_msg("%s", said.text);                                                             \
+        }                                                                                          \
+    } while (0)
+#define ROWS(list, type, ...)                                                                      \
+    .list = (struct type[]){__VA_ARGS__},                                                          \
+    .list##_count = sizeof((struct type[]){__VA_ARGS__}) / sizeof(struct type)
+#define NOW_MS UINT64_C(1900000000000)
+#define OLD_FAMILY "4aaaaaaaaaaaaaaa"
+#define NEW_FAMILY "4bbbbbbbbbbbbbbb"
+#define SERIAL(family) family "0123456789abcdef"
+
+/* A restore gives some records its own index. The backup has that index too, so they compare. */
+enum { INDEX = 50 };
+
+static struct arena arena;
+static struct errmsg said;
+static struct state backup, own;
+static struct catalog cluster;
+static struct pair certificates[2];
+static const uint8_t zeros[64];
+
+/* Returns a copy in the arena, with empty texts in place of NULL. */
+static struct state decoded(const struct state *s)
+{
+    struct buffer b = {0};
+    struct state out;
+    OK(state_encode(s, &b));
+    OK(state_decode(bytes_of(b.data, b.size), &arena, &out, &said));
+    buffer_close(&b);
+    return out;
+}
+
+static struct bytes inventory(const char *text, struct digest *digest)
+{
+    const struct bytes b = bytes_of(text, strlen(text));
+    OK(digest_of(&b, 1, digest));
+    return b;
+}
+
+/* Every field of the state has a value here. */
+static struct state lost_cluster(void)
+{
+    struct function_spec spec = {.name = "shop/f"};
+    struct image_spec image = {
+        .name = "base", .digest = {{1}}, .bytes = 1, .lists = {zeros, DIGEST_BYTES}};
+    struct pool_spec pool = {.name = "spot", .size = &(struct machine_size){0}};
+    struct upload_key upload = {.function = "shop/f", .tenant = "olga", .name = "part"};
+    struct digest digest;
+    const struct bytes packages = inventory("skep-inventory 1\npypi flask 3.0.0 - -\n", &digest);
+    /* clang-format off */
+    return decoded(&(struct state){
+        .index = 9000, .time_ms = NOW_MS - 5000, .cluster_version = 10, .schedulers_most = 5,
+        .jobs_count = 1, .jobs_late = 2, .input_secret = {zeros, JOB_SECRET_BYTES},
+        .collect_index = 3, .collect_before_ms = 4, .pool_family_first = 5, .pool_family_next = 9,
+        .access_mode = ACCESS_ENFORCE, .access_inherit = true, .access_lowered_ms = 6,
+        .access_reviews_ms = 7,
+        ROWS(functions, state_function, {.name = "shop/f", .current = {{1}},
+             ROWS(revisions, state_revision, {.revision = {{1}}, .spec = &spec, .order = 1})}),
+        ROWS(nodes, state_node, {.name = "n1", .mode = NODE_MODE_CORDONED, .index = INDEX,
+             .reason = "disk", ROWS(labels, pair, {.key = "zone", .value = "a"})}),
+        ROWS(tokens, state_token, {.id = "t1", .role = "agent", .by = "admin",
+             .expires_ms = 2 * NOW_MS}),
+        ROWS(revoked, state_revoked, {.what = SERIAL(OLD_FAMILY)}, {.what = "user/eve"},
+             {.what = "agent/n2"}, {.what = "scheduler/s2", .reason = "stolen"}),
+        ROWS(given, pair, {.key = "scheduler/s2", .value = "4ccccccccccccccc"}),
+        ROWS(settings, pair, {.key = FUNCTIONS_DOMAIN_SETTING, .value = "fn.test"},
+             {.key = RETENTION_SETTING, .value = "1h"},
+             {.key = BACKUP_SINCE_SETTING, .value = "2030-03-17T17:46:41Z"}),
+        ROWS(schedulers, pair, {.key = "s2", .value = "old:7400"}),
+        ROWS(schedules, state_schedule, {"shop/f", "daily", 8}),
+        ROWS(keys, state_key, {.key = 1, .wrapped = {zeros, 8}, .wrapped_by = "old"}),
+        ROWS(images, state_image, {.spec = &image}),
+        ROWS(pool_certificates, state_pool_certificate, {.name = "spot-1", .family = 7}),
+        ROWS(uploads, state_upload, {.key = &upload}),
+        ROWS(domains, state_domain, {.host = "shop.test", .space = "shop"}),
+        ROWS(sso, state_sso, {.index = INDEX,
+             ROWS(options, pair, {.key = "issuer", .value = "https://id.test"}),
+             ROWS(users, state_sso_user, {.name = "olga", .subject = "1"})}),
+        ROWS(vulns, state_vulns, {.scanned_ms = 9,
+             ROWS(inventories, state_inventory, {.text = packages, .scanned_ms = 9}),
+             ROWS(uses, state_inventory_use,
+                  {SUBJECT_FUNCTION, "shop/f", {{1}}, "shop", digest, 1}),
+             ROWS(findings, state_finding, {.space = "shop", .id = "CVE-1", .package = "flask"})}),
+        ROWS(token_users, pair, {.key = "token.former", .value = "shop"}),
+        ROWS(namespaces, state_namespace, {.name = "shop", .time_ms = 1, .is_private = true,
+             .gvisor = true, .opened_ms = 3, .opened = "by admin", .private_ms = 2}),
+        ROWS(roles, state_role, {.name = "support", ROWS(may, text, {"log.read"})}),
+        ROWS(users, state_user, {.name = "admin"}, {.name = "olga"}, {.name = "eve"},
+             {.name = "sam", .suspended = true}, {.name = "safe", .emergency = true}),
+        ROWS(bindings, state_binding,
+             {.id = 1, .user = "admin", .role = "root", .scope = "cluster"},
+             {.id = 2, .user = "olga", .role = "owner", .scope = "shop"},
+             {.id = INDEX, .user = "sam", .role = "owner", .scope = "shop"}),
+        ROWS(api_tokens, state_api_token, {.name = "token.ci", .hash = {{1}}, .role = "support",
+             .scope = "shop", .until_ms = 2 * NOW_MS, .by = "sam", .delegated = true}),
+        ROWS(uses, state_use, {.user = "olga", .scope = "shop", .permission = "log.read"}),
+        ROWS(secrets, state_secret, {.name = "shop/db", ROWS(versions, state_secret_version,
+             {.version = 1, .value = bytes_of("x", 1), .index = INDEX})}),
+        ROWS(audit, state_audit, {.number = 77, .first = 1}),
+        ROWS(backup, backup_spec, {.to = "file:/srv", .every_ms = 600000, .keep = 500,
+             .since_ms = NOW_MS}),
+        ROWS(pools, state_pool, {.spec = &pool, .index = INDEX}),
+        ROWS(machines, state_machine, {.name = "spot-1", .pool = "spot", .state = MACHINE_JOINED,
+             .external = true, .joined_ms = 1, .id = "i-1"}),
+        ROWS(exercises, state_exercise,
+             {.name = "x", .run = {1, 1}, .verdict = EXERCISE_STOPPED})});
+    /* clang-format on */
+}
+
+static struct state new_cluster(void)
+{
+    /* clang-format off */
+    return decoded(&(struct state){
+        .index = INDEX, .time_ms = NOW_MS, .cluster_version = VERSION_LATEST,
+        .access_mode = ACCESS_ENFORCE, .access_reviews_ms = NOW_MS,
+        ROWS(schedulers, pair, {.key = "s1", .value = "new:7400"}),
+        ROWS(keys, state_key, {.key = 1, .wrapped = {zeros, 8}, .wrapped_by = "new"}),
+        ROWS(users, state_user, {.name = "admin"}),
+        ROWS(bindings, state_binding,
+             {.id = 2, .user = "admin", .role = "root", .scope = "cluster"})});
+    /* clang-format on */
+}
+
+/* A cluster without functions that has been used, so that its records collide with the backup's. */
+static struct state used_cluster(void)
+{
+    struct image_spec image = {
+        .name = "base", .digest = {{2}}, .bytes = 1, .lists = {zeros, DIGEST_BYTES}};
+    struct digest digest;
+    const struct bytes packages = inventory("skep-inventory 1\npypi six 1.0.0 - -\n", &digest);
+    /* clang-format off */
+    return decoded(&(struct state){
+        .index = INDEX + 1, .time_ms = NOW_MS - 9000, .cluster_version = VERSION_LATEST,
+        .access_mode = ACCESS_ENFORCE, .access_reviews_ms = 1, .jobs_late = 1,
+        ROWS(nodes, state_node, {.name = "n1", ROWS(labels, pair, {.key = "rack", .value = "3"})}),
+        ROWS(revoked, state_revoked, {.what = "user/mallory"}),
+        ROWS(settings, pair, {.key = RETENTION_SETTING, .value = "2h"}, {.key = "a", .value = "b"}),
+        ROWS(images, state_image, {.spec = &image}),
+        ROWS(domains, state_domain, {.host = "shop.test", .space = "default"}),
+        ROWS(vulns, state_vulns, {
+             ROWS(inventories, state_inventory, {.text = packages, .scanned_ms = 5}),
+             ROWS(uses, state_inventory_use, {SUBJECT_NODE, "n1", {{0}}, "", digest, 1})}),
+        ROWS(namespaces, state_namespace, {.name = "shop", .time_ms = 5}),
+        ROWS(users, state_user, {.name = "admin"}, {.name = "bob", .emergency = true}),
+        ROWS(bindings, state_binding,
+             {.id = 1, .user = "admin", .role = "root", .scope = "cluster"},
+             {.id = 2, .user = "bob", .role = "owner", .scope = "shop"}),
+        ROWS(api_tokens, state_api_token, {.name = "token.bobs", .hash = {{2}}, .role = "invoker",
+             .scope = "shop", .until_ms = 2 * NOW_MS, .by = "bob"}),
+        ROWS(backup, backup_spec,
+             {.to = "s3://b", .every_ms = 1, .keep = 28, .credentials = "new"}),
+        ROWS(exercises, state_exercise,
+             {.name = "y", .run = {2, 2}, .verdict = EXERCISE_STOPPED})});
+    /* clang-format on */
+}
+
+static int setup(void **state)
+{
+    (void)state;
+    backup = lost_cluster();
+    own = new_cluster();
+    certificates[0] = (struct pair){.key = "user/admin", .value = SERIAL(NEW_FAMILY)};
+    certificates[1] = (struct pair){.key = "scheduler/s2", .value = SERIAL(NEW_FAMILY)};
+    return 0;
+}
+
+static int teardown(void **state)
+{
+    (void)state;
+    catalog_close(&cluster);
+    arena_close(&arena);
+    return 0;
+}
+
+static struct status restore_as(enum restore_kind kind)
+{
+    const struct command cmd = {
+        .type = COMMAND_RESTORE,
+        .by = certificates[0].key,
+        .command_restore = {.kind = kind, .certificates = certificates, .certificates_count = 2}};
+    OK(catalog_import(&cluster, &own, &said));
+    const uint64_t before = catalog_digest(&cluster);
+    TRY(catalog_restore_check(&cluster, &cmd, &said));
+    const struct status s = catalog_restore(&cluster, &backup, &cmd, &said);
+    assert_true(status_is_ok(s) || catalog_digest(&cluster) == before);
+    return s;
+}
+
+/* ---- Every kind of state ---- */
+
+/* The fields that do not come back as they were. */
+static const struct {
+    const char *field;
+    bool of_cluster; /* the new cluster's value stays */
+} exceptions[] =
+    {
+        {"index", true},      {"time_ms", true},         {"cluster_version", true},
+        {"schedulers", true}, {"schedulers_most", true}, {"keys", true},
+        {"uploads", true},    /* Backups leave out the parts of unfinished uploads. */
+        {"jobs_count", true}, /* The core loads invocations, which restore_test.c compares. */
+        {"audit", false},     /* The new log names the head of the old log. */
+        {"machines", false},  /* A machine has joined only when its node returns. */
+};
+
+#define COPY_F(kind, name)                                                                         \
+    static void copy_##name(struct state *to, const struct state *from)                            \
+    {                                                                                              \
+        to->name = from->name;                                                                     \
+    }
+#define COPY_L(type, name)                                                                         \
+    static void copy_##name(struct state *to, const struct state *from)                            \
+    {                                                                                              \
+        to->name = from->name;                                                                     \
+        to->name##_count = from->name##_count;                                                     \
+    }
+#define FIELD(type, name) {#name, copy_##name},
+/* clang-format off */
+FIELDS_state(COPY_F, COPY_L, COPY_F)
+
+static const struct field {
+    const char *name;
+    void (*copy)(struct state *to, const struct state *from);
+} fields[] = {FIELDS_state(FIELD, FIELD, FIELD)};
+/* clang-format on */
+
+static bool field_equal(const struct field *f, const struct state *a, const struct state *b)
+{
+    struct buffer bytes[2] = {{0}};
+    for (size_t i = 0; i < 2; i++) {
+        struct state alone = {.cluster_version = VERSION_LATEST};
+        f->copy(&alone, i == 0 ? a : b);
+        OK(state_encode(&alone, &bytes[i]));
+    }
+    const bool equal =
+        bytes[0].size == bytes[1].size && memcmp(bytes[0].data, bytes[1].data, bytes[0].size) == 0;
+    buffer_close(&bytes[0]);
+    buffer_close(&bytes[1]);
+    return equal;
+}
+
+static void every_kind_of_state_comes_back_or_is_an_exception(void **state)
+{
+    (void)state;
+    enum { EXCEPTIONS = sizeof exceptions / sizeof exceptions[0] };
+    struct state after;
+    OK(restore_as(RESTORE_SAME_CA));
+    assert_string_equal(said.text, "");
+    OK(catalog_export(&cluster, &arena, &after));
+    for (const struct field *f = fields; f < fields + sizeof fields / sizeof fields[0]; f++) {
+        size_t e = 0;
+        while (e < EXCEPTIONS && strcmp(exceptions[e].field, f->name) != 0) {
+            e++;
+        }
+        if (field_equal(f, &backup, &(struct state){0})) {
+            fail_msg("give State.%s a value in lost_cluster", f->name);
+        }
+        if (field_equal(f, &backup, &after) != (e == EXCEPTIONS)) {
+            fail_msg("State.%s must either come back or be an exception", f->name);
+        }
+        if (e < EXCEPTIONS && exceptions[e].of_cluster && !field_equal(f, &own, &after)) {
+            fail_msg("State.%s is not the new cluster's", f->name);
+        }
+    }
+    const struct buffer *lines = &cluster.audit.segments->lines;
+    assert_non_null(memmem(lines->data, lines->size, "record=77", strlen("record=77")));
+    assert_string_equal(catalog_machine_find(&cluster, "spot-1")->id, "i-1");
+    assert_int_equal(cluster.jobs.retention_ms, 3600 * 1000);
+    assert_int_equal(cluster.revoked_index, INDEX);
+}
+
+/* Returns the start of the SHA-256 of the encoded state after a restore in version 10. */
+static uint64_t replayed(void)
+{
+    struct state after;
+    struct buffer b = {0};
+    struct digest digest;
+    uint64_t start;
+    own.cluster_version = 10;
+    OK(restore_as(RESTORE_DATA));
+    OK(catalog_export(&cluster, &arena, &after));
+    OK(state_encode(&after, &b));
+    OK(digest_of(&(struct bytes){b.data, b.size}, 1, &digest));
+    buffer_close(&b);
+    memcpy(&start, digest.v, sizeof start);
+    return start;
+}
+
+/* The numbers come from the code of version 10. */
+static void an_older_log_replays_to_the_same_state(void **state)
+{
+    (void)state;
+    assert_int_equal(replayed(), UINT64_C(0xf5d350fb677f749));
+    own = used_cluster();
+    assert_int_equal(replayed(), UINT64_C(0x80d96035b22df4e1));
+}
+
+/* ---- Access ---- */
+
+static uint32_t rights_in(const char *user, const char *where)
+{
+    struct access_scope scope;
+    OK(access_scope_parse(where, &scope, &said));
+    return access_rights_usable(&cluster.access, access_user_find(&cluster.access, user), &scope,
+                                NOW_MS);
+}
+
+static void another_ca_trusts_no_credential_of_the_backup(void **state)
+{
+    (void)state;
+    OK(restore_as(RESTORE_OTHER_CA));
+    assert_true(cluster.revoked == NULL && cluster.tokens == NULL &&
+                cluster.pool_certificates == NULL);
+    assert_true(cluster.access.tokens == NULL && cluster.access.sso == NULL);
+    assert_int_equal(HASH_COUNT(cluster.access.bindings), 1);
+    assert_non_null(access_role_find(&cluster.access, "support"));
+    assert_int_equal(cluster.backup->origin, BACKUP_BY_RESTORE);
+}
+
+static void earlier_rights_do_not_reach_a_restored_private_namespace(void **state)
+{
+    (void)state;
+    own = used_cluster();
+    for (enum restore_kind kind = RESTORE_OTHER_CA; kind < RESTORE_KINDS; kind++) {
+        OK(restore_as(kind));
+        assert_non_null(strstr(said.text, "ended 2 of this cluster's own"));
+        assert_int_equal(rights_in("bob", "shop"), 0);
+        assert_int_equal(rights_in("admin", "shop") & RIGHTS_PRIVATE, 0);
+        assert_null(access_token_find(&cluster.access, "token.bobs"));
+        assert_non_null(catalog_revoked_find(&cluster, "user", "mallory"));
+    }
+    assert_false(access_user_find(&cluster.access, "bob")->emergency);
+}
+
+static void a_revoked_linked_or_suspended_actor_keeps_one_certificate(void **state)
+{
+    (void)state;
+    static const char *const actors[] = {"user/eve", "user/olga", "user/sam"};
+    for (size_t i = 0; i < sizeof actors / sizeof actors[0]; i++) {
+        const char *name = actors[i] + strlen("user/");
+        certificates[0].key = actors[i];
+        own.users[0].name = own.bindings[0].user = name;
+        OK(restore_as(RESTORE_SAME_CA));
+        assert_non_null(strstr(said.text, "the only valid certificate"));
+        assert_string_equal(catalog_family_of(&cluster, name), NEW_FAMILY);
+        assert_int_equal(rights_in(name, "cluster"), RIGHTS_ALL);
+        assert_null(access_user_find(&cluster.access, name)->link);
+    }
+    assert_int_equal(rights_in("sam", "shop") & RIGHTS_PRIVATE, 0);
+    assert_null(access_token_find(&cluster.access, "token.ci"));
+}
+
+static void only_a_root_with_a_valid_certificate_restores_access(void **state)
+{
+    (void)state;
+    certificates[0].value = OLD_FAMILY "ffffffffffffffff";
+    assert_int_equal(restore_as(RESTORE_SAME_CA).code, STATUS_CONFLICT);
+    own.bindings[0].role = "operator";
+    assert_int_equal(restore_as(RESTORE_SAME_CA).code, STATUS_DENIED);
+    assert_int_equal(restore_as(RESTORE_KINDS).code, STATUS_INVALID);
+}
+
+static void new_hosts_keep_names_that_the_backup_has_revoked(void **state)
+{
+    (void)state;
+    struct state_token used = backup.tokens[0];
+    used.used_by = "n2";
+    used.used_family = NEW_FAMILY;
+    own.tokens = &used;
+    own.tokens_count = 1;
+    own.schedulers[0].key = "s2";
+    OK(restore_as(RESTORE_SAME_CA));
+    assert_string_equal(catalog_revoked_find(&cluster, "agent", "n2")->kept, NEW_FAMILY);
+    assert_string_equal(catalog_revoked_find(&cluster, "scheduler", "s2")->kept, NEW_FAMILY);
+    certificates[1].value = "";
+    assert_int_equal(restore_as(RESTORE_SAME_CA).code, STATUS_CONFLICT);
+    assert_non_null(strstr(said.text, "scheduler s2"));
+}
+
+static void a_backup_from_before_access_control_brings_its_revocations(void **state)
+{
+    (void)state;
+    backup = decoded(&(struct state){ROWS(revoked, state_revoked, {.what = "user/eve"})});
+    OK(restore_as(RESTORE_SAME_CA));
+    assert_non_null(catalog_revoked_find(&cluster, "user", "eve"));
+    assert_int_equal(cluster.access.mode, ACCESS_ENFORCE);
+    assert_int_equal(rights_in("admin", "cluster"), RIGHTS_ALL);
+}
+
+static void a_lower_access_mode_comes_back_with_an_alert(void **state)
+{
+    (void)state;
+    backup.access_mode = ACCESS_REPORT;
+    backup.access_lowered_ms = 0;
+    OK(restore_as(RESTORE_SAME_CA));
+    assert_int_equal(cluster.access.mode, ACCESS_REPORT);
+    assert_int_equal(cluster.access.lowered_ms, NOW_MS);
+}
+
+/* ---- Backups and nodes ---- */
+
+static void the_schedule_takes_the_new_credentials_and_spares_existing_backups(void **state)
+{
+    (void)state;
+    own = used_cluster();
+    backup.settings[2].value = "2020-01-01T00:00:00Z";
+    OK(restore_as(RESTORE_SAME_CA));
+    assert_int_equal(cluster.backup->keep, 500);
+    assert_int_equal(cluster.backup->every_ms, 600000);
+    assert_string_equal(cluster.backup->credentials, "new");
+    assert_string_equal(catalog_setting_find(&cluster, BACKUP_SINCE_SETTING, ""),
+                        "2030-03-17T17:46:32Z");
+}
+
+static void a_node_that_only_an_exercise_had_drained_is_left_out(void **state)
+{
+    (void)state;
+    backup.nodes[0] = (struct state_node){
+        .name = "n1", .mode = NODE_MODE_DRAINING, .reason = "", .until_ms = NOW_MS};
+    OK(restore_as(RESTORE_SAME_CA));
+    assert_null(cluster.nodes);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(every_kind_of_state_comes_back_or_is_an_exception),
+        TEST(an_older_log_replays_to_the_same_state),
+        TEST(another_ca_trusts_no_credential_of_the_backup),
+        TEST(earlier_rights_do_not_reach_a_restored_private_namespace),
+        TEST(a_revoked_linked_or_suspended_actor_keeps_one_certificate),
+        TEST(only_a_root_with_a_valid_certificate_restores_access),
+        TEST(new_hosts_keep_names_that_the_backup_has_revoked),
+        TEST(a_backup_from_before_access_control_brings_its_revocations),
+        TEST(a_lower_access_mode_comes_back_with_an_alert),
+        TEST(the_schedule_takes_the_new_credentials_and_spares_existing_backups),
+        TEST(a_node_that_only_an_exercise_had_drained_is_left_out),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
