@@ -13,6 +13,7 @@
 #include "cli/common/cli.h"
 #include "cli/dev/dev_folder.h"
 
+#include "common/clock.h"
 #include "common/dates.h"
 #include "common/pki/pki.h"
 #include "proto/need.h"
@@ -29,6 +30,8 @@ enum {
     /* Payloads that nothing names are swept away after ten minutes; those put longer ago than this
      * are put again once the state names them. */
     PAYLOADS_FRESH_S = 300,
+    /* The leader abandons a silent restore after ten minutes, and may then collect its chunks. */
+    PROBE_EVERY_MS = 3 * 60 * 1000,
     TRIES_MAX = 3,
     RISE_MS = 10000,
     RISE_POLL_MS = 100,
@@ -39,6 +42,7 @@ struct restore_run {
     struct client *client;
     struct backup_file file;
     time_t payloads_begun;
+    uint64_t probe_ms;             /* when the first piece is due again; UINT64_MAX: never */
     const char *leader;            /* what is put goes there */
     bool moved;                    /* and something did not */
     char hold[HOLD_BYTES_MAX + 1]; /* why the restored work is to wait; empty: it is not */
@@ -102,6 +106,7 @@ static bool probe(struct restore_run *r)
                                               .data = bytes_of(state->data, size),
                                               .hold = r->hold,
                                               .restore_kind = r->kind}};
+    r->probe_ms = clock_now_ms(clock_real()) + PROBE_EVERY_MS;
     return size > 0 && ask(r, &m);
 }
 
@@ -145,7 +150,8 @@ static bool data_put(struct restore_run *r, bool chunks, bool payloads)
             m.payload_put = (struct payload_put){.digest = b.digest, .data = b.data};
         }
         if (m.type != MESSAGE_NONE) {
-            if (!ask(r, &m) || !on_leader(r)) {
+            const bool probes = clock_now_ms(clock_real()) >= r->probe_ms;
+            if ((probes && !probe(r)) || !ask(r, &m) || !on_leader(r)) {
                 return false;
             }
             show("upload", ++sent, all);
@@ -171,6 +177,7 @@ static bool content_put(struct restore_run *r)
 /* Behind the first piece. */
 static bool state_put(struct restore_run *r)
 {
+    r->probe_ms = UINT64_MAX;
     for (uint64_t at = first_size(r); at < r->file.state.size; at += PIECE_BYTES) {
         if (!piece_put(r, at)) {
             return false;

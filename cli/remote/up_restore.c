@@ -100,12 +100,13 @@ static struct status backup_command(struct up *u, const char **words, size_t cou
 static struct status schedule_set(struct up *u, struct errmsg *msg)
 {
     const char *target = u->cli->options.backups, *words[WORDS_MAX] = {"backup", "schedule"};
-    struct records schedule;
+    struct records schedule = {.rows_count = 0};
     if (target == NULL) {
         return status_ok();
     }
-    if (!status_is_ok(cluster_view_ask(&u->view, "backup_schedule", "", &schedule, NULL)) ||
-        schedule.rows_count == 0) {
+    const struct status s = cluster_view_ask(&u->view, "backup_schedule", "", &schedule, msg);
+    TRY(s.code == STATUS_NOT_FOUND ? status_ok() : s);
+    if (schedule.rows_count == 0) {
         return backup_command(u, words, 2, target, -1, msg);
     }
     const struct record *old = &schedule.rows[0];

@@ -25,12 +25,15 @@
 #include <stdio.h>
 #include <string.h>
 
+enum { POOL_FAMILIES_SKIPPED = 1 << 20 }; /* and one more for each millisecond since the backup */
+
 struct merge {
     const struct command *cmd;
     enum restore_kind kind;
     const char *actor;
-    bool with_access; /* the backup's users, bindings and API tokens replace the cluster's */
-    bool reissued;    /* the actor's other certificates are revoked */
+    bool with_access;   /* the backup's users, bindings and API tokens replace the cluster's */
+    bool reissued;      /* the actor's other certificates are revoked */
+    unsigned namesakes; /* how many users the restore suspends */
     /* Each side as lists, and as a catalog for lookups. */
     struct state own, backup, out;
     const struct catalog *cluster;
@@ -258,6 +261,10 @@ static void certificates_edit(struct merge *m)
         LIST_KEEP(pool_certificates);
         m->out.pool_family_first = m->own.pool_family_first;
         m->out.pool_family_next = m->own.pool_family_next;
+    } else {
+        /* This revokes the machines that joined after the backup, and reuses none of their
+         * numbers. */
+        m->out.pool_family_next += POOL_FAMILIES_SKIPPED + (m->out.time_ms - m->backup.time_ms);
     }
 }
 
@@ -304,6 +311,18 @@ static bool actor_is_barred(const struct merge *m)
     return access_user_revoked(&m->saved, m->actor) || (u != NULL && u->suspended);
 }
 
+/* Whether somebody has joined this cluster under a name of the backup, and may be another
+ * person. */
+static bool is_namesake(const struct merge *m, const struct access_user *own)
+{
+    const struct access_user *saved = access_user_find(&m->saved.access, own->name);
+    if (saved == NULL || own->link == NULL) {
+        return saved != NULL && (own->since_ms != 0 || own->invited_by[0] != '\0');
+    }
+    return saved->link == NULL || strcmp(own->link->issuer, saved->link->issuer) != 0 ||
+           strcmp(own->link->subject, saved->link->subject) != 0;
+}
+
 /* A bootstrap marks all break-glass users of the recovery file, including those that the backup's
  * cluster had demoted. */
 static void users_edit(struct merge *m)
@@ -319,7 +338,9 @@ static void users_edit(struct merge *m)
             u->suspended = false;
         } else {
             u->emergency = u->emergency && i < m->backup.users_count;
-            u->suspended = u->suspended || (own != NULL && own->suspended);
+            const bool namesake = own != NULL && is_namesake(m, own);
+            m->namesakes += namesake;
+            u->suspended = u->suspended || namesake || (own != NULL && own->suspended);
         }
         if (own != NULL && own->emergency_ms > u->emergency_ms) {
             u->emergency_ms = own->emergency_ms;
@@ -677,6 +698,29 @@ static struct status actor_bindings_add(struct merge *m, struct errmsg *msg)
     return status_ok();
 }
 
+/* Each side's revocations end the tokens that the other side brings. A join token for a name that
+ * the backup has revoked stays, since it may be meant for the name's next holder. */
+static struct status revoked_tokens_end(struct merge *m, struct errmsg *msg)
+{
+    (void)msg;
+    for (const struct catalog_revoked *r = m->cluster->revoked; r != NULL; r = r->hh.next) {
+        const char *user = access_actor(&(struct command){.by = r->what});
+        if (r->kept[0] == '\0') {
+            access_joins_revoke(&m->next, r->what);
+        }
+        if (m->with_access && user[0] != '\0' &&
+            (r->kept[0] == '\0' || !catalog_revocation_is_automatic(r->reason))) {
+            access_user_tokens_end(&m->next, user);
+        }
+    }
+    for (const struct catalog_revoked *r = m->saved.revoked; r != NULL; r = r->hh.next) {
+        if (strchr(r->what, '/') == NULL) {
+            access_joins_revoke(&m->next, r->what);
+        }
+    }
+    return status_ok();
+}
+
 /* Rights in this cluster's namespace must not reach a private namespace of the same name. */
 static struct status private_rights_end(struct merge *m, struct errmsg *msg)
 {
@@ -715,6 +759,7 @@ static const struct {
     {hosts_keep, RESTORE_SAME_CA},
     {actor_keep, RESTORE_SAME_CA},
     {actor_bindings_add, RESTORE_SAME_CA},
+    {revoked_tokens_end, RESTORE_SAME_CA},
     {private_rights_end, RESTORE_OTHER_CA},
 };
 
@@ -749,6 +794,13 @@ static void warning_write(const struct merge *m, struct errmsg *msg)
         (void)status_fail(msg, STATUS_OK,
                           "the restore ended %u of this cluster's own bindings and API tokens%s%s",
                           count, other[0] != '\0' ? "; " : "", other);
+    }
+    if (m->namesakes > 0 && msg != NULL) {
+        const size_t used = strlen(msg->text);
+        (void)snprintf(msg->text + used, sizeof msg->text - used,
+                       "%ssuspended %u of this cluster's users, because the backup has the same "
+                       "names: see skep user list and skep user resume",
+                       used > 0 ? "; " : "", m->namesakes);
     }
 }
 

@@ -74,7 +74,9 @@ static void restore_watch(struct core *c, struct core_time now, uint64_t step_ms
 {
     struct retention_watch *w = &c->retention;
     uint64_t idle_ms = step_ms > RESTORE_IDLE_MS_MIN ? step_ms : RESTORE_IDLE_MS_MIN;
-    if (c->restore.size == 0 || c->restore.size != w->restore_bytes) {
+    if (c->restore.size == 0 || c->restore.size != w->restore_bytes ||
+        id_compare(c->restore.id, w->restore) != 0) {
+        w->restore = c->restore.id;
         w->restore_bytes = c->restore.size;
         w->restore_us = now.mono_us;
     } else if (now.mono_us - w->restore_us >= idle_ms * 1000) {

@@ -16,11 +16,12 @@ enum { RETENTION_FOUND_BYTES = 320 };
 
 /* All zeros: a pass is due. */
 struct retention_watch {
-    uint64_t kept_ms;                     /* that the pass is for; 0: none has begun */
-    bool passing;                         /* it is under way */
-    bool cutting;                         /* a command is */
-    struct id128 next;                    /* where it goes on; zero: at the beginning */
-    uint64_t due_us;                      /* of the next slice */
+    uint64_t kept_ms;     /* that the pass is for; 0: none has begun */
+    bool passing;         /* it is under way */
+    bool cutting;         /* a command is */
+    struct id128 next;    /* where it goes on; zero: at the beginning */
+    uint64_t due_us;      /* of the next slice */
+    struct id128 restore; /* A client that is still uploading begins again with a new ID. */
     uint64_t restore_bytes, restore_us;   /* how far a restore has come, and since when */
     uint64_t found;                       /* places where the last survey found too much */
     char first[RETENTION_FOUND_BYTES];    /* one of them */

@@ -216,14 +216,18 @@ static struct status restore_as(enum restore_kind kind)
 static const struct {
     const char *field;
     bool of_cluster; /* the new cluster's value stays */
-} exceptions[] =
-    {
-        {"index", true},      {"time_ms", true},         {"cluster_version", true},
-        {"schedulers", true}, {"schedulers_most", true}, {"keys", true},
-        {"uploads", true},    /* Backups leave out the parts of unfinished uploads. */
-        {"jobs_count", true}, /* The core loads invocations, which restore_test.c compares. */
-        {"audit", false},     /* The new log names the head of the old log. */
-        {"machines", false},  /* A machine has joined only when its node returns. */
+} exceptions[] = {
+    {"index", true},
+    {"time_ms", true},
+    {"cluster_version", true},
+    {"schedulers", true},
+    {"schedulers_most", true},
+    {"keys", true},
+    {"uploads", true},           /* Backups leave out the parts of unfinished uploads. */
+    {"jobs_count", true},        /* The core loads invocations, which restore_test.c compares. */
+    {"audit", false},            /* The new log names the head of the old log. */
+    {"pool_family_next", false}, /* It skips the machines that joined after the backup. */
+    {"machines", false},         /* A machine has joined only when its node returns. */
 };
 
 #define COPY_F(kind, name)                                                                         \
@@ -373,6 +377,34 @@ static void a_revoked_linked_or_suspended_actor_keeps_one_certificate(void **sta
     assert_null(access_token_find(&cluster.access, "token.ci"));
 }
 
+static void the_revocations_of_each_side_end_the_tokens_of_the_other(void **state)
+{
+    (void)state;
+    struct state_revoked sam = {.what = "user/sam", .reason = ""};
+    struct state_token stolen = backup.tokens[0];
+    stolen.id = "t2";
+    stolen.family = OLD_FAMILY;
+    own.revoked = &sam;
+    own.tokens = &stolen;
+    own.revoked_count = own.tokens_count = 1;
+    OK(restore_as(RESTORE_SAME_CA));
+    assert_null(access_token_find(&cluster.access, "token.ci"));
+    assert_string_equal(catalog_token_find(&cluster, "t1")->ended, "");
+    assert_non_null(strstr(catalog_token_find(&cluster, "t2")->ended, "certificate was revoked"));
+}
+
+static void a_user_who_joined_under_a_name_of_the_backup_is_suspended(void **state)
+{
+    (void)state;
+    own = used_cluster();
+    own.users[1].name = own.bindings[1].user = "olga";
+    own.users[0].since_ms = own.users[1].since_ms = NOW_MS;
+    OK(restore_as(RESTORE_SAME_CA));
+    assert_non_null(strstr(said.text, "suspended 1 of"));
+    assert_int_equal(rights_in("olga", "shop"), 0);
+    assert_int_equal(rights_in("admin", "cluster"), RIGHTS_ALL);
+}
+
 static void only_a_root_with_a_valid_certificate_restores_access(void **state)
 {
     (void)state;
@@ -454,6 +486,8 @@ int main(void)
         TEST(another_ca_trusts_no_credential_of_the_backup),
         TEST(earlier_rights_do_not_reach_a_restored_private_namespace),
         TEST(a_revoked_linked_or_suspended_actor_keeps_one_certificate),
+        TEST(the_revocations_of_each_side_end_the_tokens_of_the_other),
+        TEST(a_user_who_joined_under_a_name_of_the_backup_is_suspended),
         TEST(only_a_root_with_a_valid_certificate_restores_access),
         TEST(new_hosts_keep_names_that_the_backup_has_revoked),
         TEST(a_backup_from_before_access_control_brings_its_revocations),

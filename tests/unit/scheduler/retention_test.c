@@ -193,11 +193,15 @@ static void a_restore_that_was_left_is_given_up(void **state)
 {
     struct world *w = *state;
     struct buffer with = {0}, without = {0};
-    const struct command piece = {
+    struct command piece = {
         .type = COMMAND_RESTORE,
         .by = "",
         .command_restore = {.total = 100, .data = bytes_of("an input", 8), .hold = ""}};
     world_lead(w, WORLD_TERM);
+    assert_int_equal(world_apply(w, &piece).code, STATUS_OK);
+    world_tick(w, 10);
+    world_tick(w, HOUR_MS - 1);
+    piece.command_restore.restore.low++; /* Its client is still uploading. */
     assert_int_equal(world_apply(w, &piece).code, STATUS_OK);
     world_tick(w, 10);
     world_tick(w, HOUR_MS - 1);
