@@ -246,9 +246,7 @@ static void free_budget(struct agent *a)
 
 static void tick_budget(struct agent *a)
 {
-    if (disk_budget_is_pressed(a->budget)) {
-        instance_table_end_standbys(a->instances, NULL);
-    }
+    instance_table_free_disk(a->instances);
 }
 
 static void snapshot_gone(void *data, const struct digest *revision)

@@ -3,15 +3,95 @@
 #include "common/cleanup.h"
 #include "common/file.h"
 #include "common/log.h"
+#include "common/store/digest.h"
 
 #include <errno.h>
 #include <fts.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
+#define DIGEST_ATTRIBUTE "user.skep-tree"
+
 enum { PIECE_BYTES = 16 << 10, MODE_WRITABLE = 0755, MODE_READ_ONLY = 0555 };
+
+/* ---- The digest of unpacked files ---- */
+
+static bool content_hash(struct digester *d, const FTSENT *e)
+{
+    char piece[PIECE_BYTES];
+    if (e->fts_info == FTS_SL) {
+        const ssize_t size = readlink(e->fts_path, piece, sizeof piece);
+        return size > 0 && status_is_ok(digester_add(d, bytes_of(piece, (size_t)size)));
+    }
+    AUTO_CLOSE int fd = open(e->fts_path, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
+    for (;;) {
+        const ssize_t size = fd < 0 ? -1 : file_read(fd, piece, sizeof piece);
+        if (size <= 0 || !status_is_ok(digester_add(d, bytes_of(piece, (size_t)size)))) {
+            return size == 0;
+        }
+    }
+}
+
+static bool entry_hash(struct digester *d, const FTSENT *e)
+{
+    const bool has_content = e->fts_info == FTS_F || e->fts_info == FTS_SL;
+    if (!has_content && e->fts_info != FTS_D) {
+        return e->fts_info == FTS_DP;
+    }
+    const int64_t facts[] = {e->fts_level, e->fts_statp->st_mode,
+                             has_content ? e->fts_statp->st_size : 0};
+    return status_is_ok(digester_add(d, bytes_of(facts, sizeof facts))) &&
+           status_is_ok(digester_add(d, bytes_of(e->fts_name, e->fts_namelen + 1U))) &&
+           (!has_content || content_hash(d, e));
+}
+
+static int by_name(const FTSENT **a, const FTSENT **b)
+{
+    return strcmp((*a)->fts_name, (*b)->fts_name);
+}
+
+static bool tree_hash(const char *directory, struct digest *out)
+{
+    char *const paths[] = {(char *)(uintptr_t)directory, NULL};
+    struct digester d = {0};
+    FTS *tree = fts_open(paths, FTS_PHYSICAL | FTS_NOCHDIR, by_name);
+    if (tree == NULL) {
+        return false;
+    }
+    const FTSENT *e = fts_read(tree);
+    while (e != NULL && entry_hash(&d, e)) {
+        e = fts_read(tree);
+    }
+    const bool whole = e == NULL && errno == 0 && status_is_ok(digester_finish(&d, out));
+    (void)fts_close(tree);
+    digester_close(&d);
+    return whole;
+}
+
+/* Without the attribute, a verification only takes longer. */
+static void digest_record(const char *directory)
+{
+    struct digest digest;
+    if (tree_hash(directory, &digest) && chmod(directory, MODE_WRITABLE) == 0) {
+        (void)setxattr(directory, DIGEST_ATTRIBUTE, digest.v, sizeof digest.v, 0);
+        (void)chmod(directory, MODE_READ_ONLY);
+    }
+}
+
+struct status code_repair_verify(const char *directory)
+{
+    struct digest recorded, found;
+    if (getxattr(directory, DIGEST_ATTRIBUTE, recorded.v, sizeof recorded.v) != DIGEST_BYTES) {
+        return status_of(STATUS_UNKNOWN);
+    }
+    const bool intact = tree_hash(directory, &found) && digest_compare(&recorded, &found) == 0;
+    return status_of(intact ? STATUS_OK : STATUS_CORRUPT);
+}
+
+/* ---- Repairs ---- */
 
 static bool contents_equal(const char *good, const char *old, bool is_link)
 {
@@ -90,8 +170,8 @@ static struct status tree_repair(char *fresh, const char *directory, struct errm
     return s;
 }
 
-struct status code_repair_unpack(package_read_fn read, void *data, const char *directory,
-                                 struct errmsg *msg)
+static struct status unpack(package_read_fn read, void *data, const char *directory,
+                            struct errmsg *msg)
 {
     char fresh[PATH_MAX + 8];
     if (access(directory, F_OK) != 0) {
@@ -103,4 +183,12 @@ struct status code_repair_unpack(package_read_fn read, void *data, const char *d
     const struct status s = tree_repair(fresh, directory, msg);
     (void)!status_is_ok(package_remove(fresh, NULL));
     return s;
+}
+
+struct status code_repair_unpack(package_read_fn read, void *data, const char *directory,
+                                 struct errmsg *msg)
+{
+    TRY(unpack(read, data, directory, msg));
+    digest_record(directory);
+    return status_ok();
 }

@@ -1,4 +1,4 @@
-/* Unpacks a revision's code over a copy that may be damaged.
+/* Verifies a revision's unpacked code, and unpacks it over a copy that may be damaged.
  *
  * Thread: any, blocking; no shared state. */
 #ifndef AGENT_ARTIFACT_CODE_REPAIR_H
@@ -11,5 +11,8 @@
  * needs space for a second copy, in the sibling DIRECTORY.fresh. */
 NODISCARD struct status code_repair_unpack(package_read_fn read, void *data, const char *directory,
                                            struct errmsg *msg);
+/* Compares the files with the digest that the unpacking has recorded in an extended attribute.
+ * CORRUPT; UNKNOWN if there is no record. */
+NODISCARD struct status code_repair_verify(const char *directory);
 
 #endif

@@ -28,7 +28,7 @@
  * meanwhile) */
 enum revision_state { REVISION_FETCHING, REVISION_HERE, REVISION_REMOVING };
 
-enum work_kind { WORK_SCAN, WORK_PUT, WORK_UNPACK, WORK_REMOVE };
+enum work_kind { WORK_VERIFY, WORK_SCAN, WORK_PUT, WORK_UNPACK, WORK_REMOVE };
 
 struct revision {
     struct digest id;
@@ -46,6 +46,7 @@ struct revision {
     uint32_t asked;   /* without an answer yet */
     uint32_t storing; /* puts that run */
     uint32_t works;   /* of any kind that run: the revision stays for them */
+    bool verifying;   /* The fetch begins only if the files turn out to be damaged. */
     bool unpacking;
     uint32_t repeats; /* of this fetch */
     bool damaged;     /* a chunk was not what it should be */
@@ -93,8 +94,9 @@ struct code_store {
 
 enum {
     TICKET_INDEX_BITS = 16,
-    TIMEOUT_TRIES = 6, /* A timeout counts as so many more tries, since it takes long. */
-    FETCHES_MAX = 3    /* of one revision, until its chunks are all here */
+    TIMEOUT_TRIES = 6,     /* A timeout counts as so many more tries, since it takes long. */
+    SMALL_BYTES = 4 << 20, /* Smaller code starts even if its namespace exceeds its share. */
+    FETCHES_MAX = 3        /* of one revision, until its chunks are all here */
 };
 static_assert(CHUNKS_MAX < 1 << TICKET_INDEX_BITS, "a ticket holds a chunk's index");
 
@@ -288,10 +290,11 @@ static void on_work(uv_work_t *work)
 {
     struct work *w = work->data;
     w->status = status_ok();
-    if (w->kind == WORK_REMOVE) {
+    if (w->kind == WORK_REMOVE || w->kind == WORK_VERIFY) {
         char folder[CODE_STORE_PATH_BYTES_MAX];
         code_store_folder(w->code, &w->revision->id, folder);
-        w->status = folder_remove(folder, &w->msg);
+        w->status =
+            w->kind == WORK_REMOVE ? folder_remove(folder, &w->msg) : code_repair_verify(folder);
         return;
     }
     if (w->code->moved && w->kind != WORK_SCAN) {
@@ -537,6 +540,41 @@ static void removed(struct revision *r, const struct work *w)
     revision_free(r);
 }
 
+/* Asks for the space to fetch and unpack so many chunks. r is NULL for a new revision. */
+static struct status space_ask(struct code_store *c, const struct revision *r, size_t chunks,
+                               const char *function, struct errmsg *msg)
+{
+    const uint64_t bytes = (uint64_t)chunks * CHUNK_BYTES;
+    const struct disk_request request = {.kind = STORED_CODE,
+                                         .function = function,
+                                         .bytes = 2 * bytes,
+                                         .capped_bytes = r == NULL ? bytes : 0,
+                                         .small =
+                                             bytes + (r == NULL ? 0 : r->bytes) <= SMALL_BYTES};
+    return disk_budget_admit(c->budget, &request, msg);
+}
+
+/* A repair needs space beside the old files. Without that space, damaged files are removed so that
+ * the next start may fit, and files without a recorded digest are used as they are. */
+static void verified(struct revision *r, struct work *w)
+{
+    const struct status space = status_is_ok(w->status) ? w->status
+                                                        : space_ask(r->code, r, r->chunks_count,
+                                                                    r->use.function.text, &w->msg);
+    r->verifying = false;
+    if (!status_is_ok(w->status) && status_is_ok(space)) {
+        fetch_start(r);
+    } else if (w->status.code != STATUS_CORRUPT) {
+        revision_here(r);
+    } else {
+        fetch_give_up(r);
+        if (r->refs == 0 && status_is_ok(work_start(r, WORK_REMOVE, 0, (struct bytes){0}))) {
+            r->state = REVISION_REMOVING;
+        }
+        tell(r, space, w->msg.text);
+    }
+}
+
 /* Has another fetch emptied the full store of chunks that this one had, or the disk spoilt one? */
 static bool is_to_repeat(const struct revision *r, const struct work *w)
 {
@@ -559,6 +597,8 @@ static void on_work_done(uv_work_t *work, int status)
         }
     } else if (w->kind == WORK_REMOVE) {
         removed(r, w);
+    } else if (w->kind == WORK_VERIFY) {
+        verified(r, w);
     } else if (w->kind == WORK_PUT && w->status.code == STATUS_CORRUPT) {
         r->storing--;
         chunk_ask_again(r, w->index, w->status, w->msg.text);
@@ -618,9 +658,9 @@ static struct disk_item item_of(struct revision *r)
                              .use = &r->use,
                              .bytes = r->bytes,
                              .capped_bytes = r->bytes,
-                             .in_use = r->refs > 0,
+                             .in_use = r->refs > 0 || r->verifying,
                              .leaving = r->state == REVISION_REMOVING && r->waits == NULL};
-    if (r->state == REVISION_FETCHING || r->waits != NULL) {
+    if (!r->verifying && (r->state == REVISION_FETCHING || r->waits != NULL)) {
         /* A fetch needs space for the chunks that it lacks, and for the unpacked files. */
         const uint32_t asked = r->state == REVISION_FETCHING ? r->next : 0;
         const uint64_t more = ((uint64_t)r->chunks_count * 2 - asked) * CHUNK_BYTES;
@@ -684,23 +724,16 @@ void code_store_use_budget(struct code_store *c, struct disk_budget *budget)
 static struct status budget_admit(struct code_store *c, struct revision *r, size_t chunks,
                                   const char *function, struct errmsg *msg)
 {
-    const uint64_t bytes = (uint64_t)chunks * CHUNK_BYTES;
-    const struct disk_request request = {STORED_CODE, function, 2 * bytes, r == NULL ? bytes : 0};
     if (r == NULL) {
-        return disk_budget_admit(c->budget, &request, msg);
+        return space_ask(c, r, chunks, function, msg);
     }
     disk_use_note(&r->use, function);
     if (r->state == REVISION_FETCHING || r->waits != NULL || (r->refs > 0 && chunks == 0)) {
         return status_ok();
     }
     r->refs++;
-    const struct status s = disk_budget_admit(c->budget, &request, msg);
+    const struct status s = space_ask(c, r, chunks, function, msg);
     r->refs--;
-    /* A verification needs space beside the old files. Without them, the next start may fit. */
-    if (!status_is_ok(s) && chunks > 0 && r->refs == 0 && r->state == REVISION_HERE) {
-        const struct disk_item item = item_of(r);
-        disk_budget_evict(c->budget, &item);
-    }
     return s;
 }
 
@@ -745,10 +778,9 @@ struct status code_store_get(struct code_store *c, const struct digest *revision
         return status_fail(msg, STATUS_INVALID, "code: the list of chunks is malformed");
     }
     struct revision *r = revision_find(c, revision);
-    bool lost = r != NULL && r->state == REVISION_HERE && (r->doubted || is_lost(r));
-    const bool stored = r != NULL && r->state == REVISION_HERE && !lost;
+    const bool known = r != NULL && r->state == REVISION_HERE, stored = known && !is_lost(r);
     TRY(budget_admit(c, r, stored ? 0 : chunks.size / DIGEST_BYTES, wait->function, msg));
-    if (stored) {
+    if (stored && !r->doubted) {
         r->refs++;
         *here = true;
         return status_ok();
@@ -771,10 +803,11 @@ struct status code_store_get(struct code_store *c, const struct digest *revision
         disk_use_note(&r->use, wait->function);
     }
     struct status s = r->chunks == NULL ? chunks_keep(r, chunks) : status_ok();
-    if (status_is_ok(s) && (fresh || lost)) {
-        s = work_start(r, WORK_SCAN, 0, (struct bytes){0});
+    if (status_is_ok(s) && (fresh || known)) {
+        s = work_start(r, stored ? WORK_VERIFY : WORK_SCAN, 0, (struct bytes){0});
     }
-    if (status_is_ok(s) && (fresh || lost)) {
+    if (status_is_ok(s) && (fresh || known)) {
+        r->verifying = stored;
         r->number = ++c->number_last;
         r->state = REVISION_FETCHING;
         r->next = 0;

@@ -557,7 +557,7 @@ static struct status budget_admit(struct image_store *s, struct image *i,
 {
     const uint64_t allocated = i == NULL ? 0 : allocated_bytes(i);
     const uint64_t bytes = w->lists.bytes > allocated ? w->lists.bytes - allocated : 0;
-    const struct disk_request request = {STORED_IMAGE, w->function, bytes, bytes};
+    const struct disk_request request = {STORED_IMAGE, w->function, bytes, bytes, false};
     if (i == NULL) {
         return HASH_COUNT(s->images) < IMAGE_STORE_IMAGES_MAX
                    ? disk_budget_admit(s->budget, &request, msg)
@@ -653,12 +653,14 @@ void image_store_forget(struct image_store *s, const struct digest *image, struc
     }
 }
 
-struct status image_store_hold(struct image_store *s, const struct digest *image)
+struct status image_store_hold(struct image_store *s, const struct digest *image,
+                               const char *function)
 {
     struct image *i = image_find(s, image);
     if (i == NULL || i->state != IMAGE_MOUNTED) {
         return status_of(STATUS_NOT_FOUND);
     }
+    disk_use_note(&i->use, function);
     i->refs++;
     scrub_want(i);
     return status_ok();

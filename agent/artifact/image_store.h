@@ -95,7 +95,8 @@ struct fetch_progress image_store_progress(const struct image_store *s, const st
 /* Cancels an image_store_get whose `done` has not been called: the image is not held. */
 void image_store_forget(struct image_store *s, const struct digest *image, struct image_wait *wait);
 /* Holds an image that an adopted instance runs in. NOT_FOUND when it is not mounted. */
-NODISCARD struct status image_store_hold(struct image_store *s, const struct digest *image);
+NODISCARD struct status image_store_hold(struct image_store *s, const struct digest *image,
+                                         const char *function);
 void image_store_put(struct image_store *s, const struct digest *image);
 /* Unmounts images that nobody holds. Call it once all adopted instances hold theirs. */
 void image_store_settle(struct image_store *s);

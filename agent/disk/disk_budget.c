@@ -10,6 +10,7 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 
@@ -53,6 +54,8 @@ struct disk_budget {
     int sync_fd; /* -1 unless a sync runs. */
     bool shared, closed;
     uint64_t pressed_until_ms;
+    struct name over_share; /* The namespace that its share has refused last. */
+    uint64_t over_share_until_ms;
     struct disk_budget_stats stats;
 };
 
@@ -323,6 +326,10 @@ static struct status refuse(struct disk_budget *b, const struct disk_request *r,
         (void)snprintf(size, sizeof size, " of %" PRIu64 " MiB", ((bound->wanted - 1) >> 20) + 1);
     }
     b->stats.refusals++;
+    if (verdict == EVICTION_OVER_SHARE && r->kind != STORED_SNAPSHOT) {
+        (void)snprintf(b->over_share.text, sizeof b->over_share.text, "%s", bound->space);
+        b->over_share_until_ms = uv_now(b->loop) + PRESSED_MS;
+    }
     if (verdict == EVICTION_OVER_SHARE) {
         return status_fail(msg, STATUS_LIMIT,
                            "no disk space for %s%s: namespace %s would exceed its share of the "
@@ -330,7 +337,7 @@ static struct status refuse(struct disk_budget *b, const struct disk_request *r,
                            row->noun, size, bound->space, limit, bound->limit >> 20);
     }
     const bool too_large = bound->wanted > bound->limit;
-    if (of_disk && !too_large && r->kind != STORED_SNAPSHOT) {
+    if ((of_disk || r->kind == STORED_IMAGE) && !too_large && r->kind != STORED_SNAPSHOT) {
         b->pressed_until_ms = uv_now(b->loop) + PRESSED_MS;
     }
     return status_fail(
@@ -350,7 +357,7 @@ static struct status request_plan(struct disk_budget *b, struct census *c,
     cap->shared = b->shared && row->cap_shared;
     cap->soft = !row->cap_refuses || (cap->wanted == 0 && !cap->shared);
     disk->wanted = r->bytes;
-    disk->shared = b->shared;
+    disk->shared = b->shared && !r->small;
     disk->soft = disk->kinds == 0;
     for (size_t k = 0; k < BOUNDS; k++) {
         bounds[k].space = space.text;
@@ -416,9 +423,13 @@ bool disk_budget_has_spare(const struct disk_budget *b, enum stored_kind kind, u
     return c.disks[kind].kinds == 0 || spare_now(&c.disks[kind]) >= (int64_t)bytes;
 }
 
-bool disk_budget_is_pressed(const struct disk_budget *b)
+bool disk_budget_is_pressed(const struct disk_budget *b, const char *function)
 {
-    return b != NULL && (b->stats.report.full || uv_now(b->loop) < b->pressed_until_ms);
+    struct name space;
+    qname_namespace(function, &space);
+    return b != NULL && (b->stats.report.full || uv_now(b->loop) < b->pressed_until_ms ||
+                         (uv_now(b->loop) < b->over_share_until_ms &&
+                          strcmp(space.text, b->over_share.text) == 0));
 }
 
 /* ---- The budget ---- */

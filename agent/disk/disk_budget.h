@@ -58,6 +58,7 @@ struct disk_request {
     enum stored_kind kind;
     const char *function;
     uint64_t bytes, capped_bytes; /* In addition to what the store lists; see disk_item. */
+    bool small;                   /* The namespace's share does not refuse it. */
 };
 /* Evicts until the request fits. A store also calls this when an idle item comes into use, because
  * the item then counts toward the namespace's share. LIMIT; nothing is evicted then. */
@@ -67,8 +68,9 @@ NODISCARD struct status disk_budget_admit(struct disk_budget *b, const struct di
 bool disk_budget_must_wait(const struct disk_budget *b, enum stored_kind kind);
 /* Whether so many more bytes fit without an eviction. */
 bool disk_budget_has_spare(const struct disk_budget *b, enum stored_kind kind, uint64_t bytes);
-/* Whether data in use has recently left too little space, so that standby instances must end. */
-bool disk_budget_is_pressed(const struct disk_budget *b);
+/* Whether data in use has recently left too little space, so that the function's standby instances
+ * must end. */
+bool disk_budget_is_pressed(const struct disk_budget *b, const char *function);
 
 /* Restores the floor and the caps, and updates the statistics. Call it about once a second. */
 void disk_budget_tick(struct disk_budget *b);

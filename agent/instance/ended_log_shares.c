@@ -48,8 +48,11 @@ static int by_namespace(const void *a, const void *b)
 static void victims_choose(struct ranked_log *logs, size_t count)
 {
     qsort(logs, count, sizeof logs[0], by_function);
-    for (size_t k = 1; k < count; k++) {
+    for (size_t k = 1, newer = 0; k < count; k++) {
         const bool same = strcmp(logs[k].function.text, logs[k - 1].function.text) == 0;
+        newer = same ? newer + 1 : 0;
+        logs[k].evicted = newer >= ENDED_LOGS_FUNCTION_MAX;
+        logs[k].bytes = logs[k].evicted ? 0 : logs[k].bytes;
         logs[k].ahead_bytes = same ? logs[k - 1].ahead_bytes + logs[k - 1].bytes : 0;
     }
     qsort(logs, count, sizeof logs[0], by_namespace);
@@ -62,7 +65,7 @@ static void victims_choose(struct ranked_log *logs, size_t count)
     for (struct ranked_log *l = logs; l < logs + count; l++) {
         const bool over_share = l->ahead_bytes + l->bytes > ENDED_LOGS_NAMESPACE_BYTES_MAX;
         total_bytes += over_share ? 0 : l->bytes;
-        l->evicted = over_share || total_bytes > ENDED_LOGS_TOTAL_BYTES_MAX;
+        l->evicted = l->evicted || over_share || total_bytes > ENDED_LOGS_TOTAL_BYTES_MAX;
     }
 }
 

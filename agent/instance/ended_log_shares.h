@@ -13,6 +13,7 @@
 #include <stddef.h>
 
 enum {
+    ENDED_LOGS_FUNCTION_MAX = 128, /* One request reads a function's logs from all nodes. */
     ENDED_LOGS_NAMESPACE_BYTES_MAX = 128 << 20,
     ENDED_LOGS_TOTAL_BYTES_MAX = 256 << 20,
     /* What a smaller log counts as. This bounds the number of files that a search opens. */

@@ -121,7 +121,8 @@ struct status instance_images_hold(struct instance *i)
         if (digest_is_zero(digest_in(i, slot))) {
             continue;
         }
-        const struct status held = image_store_hold(i->table->config.images, digest_in(i, slot));
+        const struct status held =
+            image_store_hold(i->table->config.images, digest_in(i, slot), i->meta.function.text);
         if (!status_is_ok(held)) {
             instance_images_put(i);
             return held;

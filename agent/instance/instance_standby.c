@@ -33,6 +33,16 @@ size_t instance_table_standbys(const struct instance_table *t, const struct dige
     return count;
 }
 
+void instance_table_free_disk(struct instance_table *t)
+{
+    struct instance *i, *next;
+    HASH_ITER(hh, t->all, i, next) {
+        if (is_of(i, NULL) && disk_budget_is_pressed(t->config.budget, i->meta.function.text)) {
+            instance_table_stop(t, i->id, true);
+        }
+    }
+}
+
 void instance_table_end_standbys(struct instance_table *t, const struct digest *revision)
 {
     struct instance *i;

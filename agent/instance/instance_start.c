@@ -617,7 +617,7 @@ static struct status disk_check(const struct instance_table *t, const struct sta
                                 const struct instance_how *how, struct errmsg *msg)
 {
     struct instance_meta meta;
-    if (how->standby && disk_budget_is_pressed(t->config.budget)) {
+    if (how->standby && disk_budget_is_pressed(t->config.budget, s->spec->name)) {
         return status_fail(msg, STATUS_LIMIT, "other instances need the disk space");
     }
     TRY(instance_images_check(s, msg));

@@ -205,6 +205,8 @@ bool instance_table_take_standby(struct instance_table *t, const struct start *s
 /* Counts the standby instances of a revision; revision NULL: of all. */
 size_t instance_table_standbys(const struct instance_table *t, const struct digest *revision);
 void instance_table_end_standbys(struct instance_table *t, const struct digest *revision);
+/* Ends the standby instances whose disk space other starts need. */
+void instance_table_free_disk(struct instance_table *t);
 /* Returns the process of the instance's skep-cell; 0: none. */
 int instance_table_cell_pid(const struct instance_table *t, struct id128 instance);
 void instance_table_stop(struct instance_table *t, struct id128 instance, bool kill);

@@ -228,9 +228,9 @@ struct config_gpu {
 enum { CONFIG_DIRECTORIES_MAX = 32, CONFIG_DIRECTORY_NAMESPACES_MAX = 64 };
 #define CONFIG_DISK_BYTES_AUTO UINT64_MAX
 
-/* A directory of the machine that functions may mount. */
 enum config_mount { CONFIG_MOUNT_AUTO, CONFIG_MOUNT_REQUIRED, CONFIG_MOUNT_OPTIONAL };
 
+/* A directory of the machine that functions may mount. */
 struct config_directory {
     struct name name;
     char *path;

@@ -343,6 +343,17 @@ static void a_new_agent_repairs_code_under_its_instances(void **state)
     assert_int_equal(close(mounted), 0);
 }
 
+static void intact_code_is_verified_without_a_scheduler(void **state)
+{
+    struct coding *t = *state;
+    const struct digest revision = revision_n(0);
+    get(t, 0);
+    t->late = &t->chunks.digests[0];
+    code_store_doubt(t->code, &revision, UINT64_MAX);
+    get(t, 0);
+    assert_int_equal(t->count, 0);
+}
+
 static void doubted_code_is_verified_once_even_without_its_chunks(void **state)
 {
     struct coding *t = *state;
@@ -371,6 +382,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(code_is_wanted_while_it_is_removed, setup, teardown),
         cmocka_unit_test_setup_teardown(half_removed_code_does_not_count, setup, teardown),
         cmocka_unit_test_setup_teardown(two_fetches_share_a_store_for_one, setup, teardown),
+        cmocka_unit_test_setup_teardown(intact_code_is_verified_without_a_scheduler, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(lost_code_is_fetched_again, setup, teardown),
         cmocka_unit_test_setup_teardown(a_damaged_chunk_is_fetched_again, setup, teardown),
         cmocka_unit_test_setup_teardown(a_chunk_is_requested_from_each_scheduler, setup, teardown),

@@ -70,8 +70,8 @@ static int teardown(void **state)
 
 static enum status_code admit(uint64_t mib)
 {
-    return disk_budget_admit(fake.budget, &(struct disk_request){STORED_CODE, "f", mib * MIB, 0},
-                             NULL)
+    return disk_budget_admit(fake.budget,
+                             &(struct disk_request){STORED_CODE, "f", mib * MIB, 0, false}, NULL)
         .code;
 }
 
@@ -111,6 +111,23 @@ static void a_start_evicts_its_own_image_last(void **state)
     assert_true(status_is_ok(disk_budget_expect(fake.budget, &fake.items[0].id, 1, NULL)));
     assert_int_equal(admit(1), STATUS_OK);
     assert_true(fake.items[1].leaving && !fake.items[0].leaving);
+}
+
+static void a_share_presses_only_its_namespace_and_lets_small_code_pass(void **state)
+{
+    struct disk_request request = {.kind = STORED_CODE, .function = "lab/g", .bytes = MIB};
+    (void)state;
+    fake.free_mib += 10;
+    disk_budget_share(fake.budget, true);
+    for (size_t k = 0; k < ITEMS; k++) {
+        fake.items[k].in_use = true;
+        disk_use_note(&fake.uses[k], "lab/f");
+    }
+    assert_int_equal(disk_budget_admit(fake.budget, &request, NULL).code, STATUS_LIMIT);
+    assert_true(disk_budget_is_pressed(fake.budget, "lab/f"));
+    assert_false(disk_budget_is_pressed(fake.budget, "shop/f"));
+    request.small = true;
+    assert_int_equal(disk_budget_admit(fake.budget, &request, NULL).code, STATUS_OK);
 }
 
 static void data_on_another_disk_makes_no_space(void **state)
@@ -173,6 +190,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(writers_wait_for_late_space_without_a_second_eviction,
                                         setup, teardown),
         cmocka_unit_test_setup_teardown(a_start_evicts_its_own_image_last, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_share_presses_only_its_namespace_and_lets_small_code_pass,
+                                        setup, teardown),
         cmocka_unit_test_setup_teardown(data_on_another_disk_makes_no_space, setup, teardown),
         cmocka_unit_test_setup_teardown(the_disk_is_not_low_while_eviction_helps, setup, teardown),
         cmocka_unit_test_setup_teardown(long_idle_data_leaves_a_margin_for_other_programs, setup,

@@ -106,7 +106,7 @@ static void of_too_many_logs_the_oldest_go(void **state)
 {
     struct fixture *x = *state;
     char name[16];
-    for (int i = 0; i < SMALL_LOGS_MAX + 3; i++) {
+    for (int i = 0; i < ENDED_LOGS_FUNCTION_MAX + 3; i++) {
         (void)snprintf(name, sizeof name, "%04d", i);
         log_put(x, name, i == 1 ? KEEP_DAYS + 1 : 1, false);
     }
@@ -141,7 +141,11 @@ static void logs_put(const struct fixture *x, char prefix, const char *function,
     for (int i = 0; i < count; i++) {
         (void)snprintf(name, sizeof name, "%c%04d", prefix, i);
         log_put(x, name, 1, false);
-        ended_log_label(path_of(x, name, path), function);
+        /* So many logs belong to several functions. */
+        char label[32];
+        (void)snprintf(label, sizeof label, "%s%d", function,
+                       count > ENDED_LOGS_FUNCTION_MAX ? i % 16 : 0);
+        ended_log_label(path_of(x, name, path), label);
     }
 }
 
