@@ -5,8 +5,10 @@
 #include "common/file.h"
 #include "common/hash.h"
 #include "common/seal/wrap.h"
+#include "proto/codec.h"
 #include "scheduler/core/core.h"
 #include "scheduler/state/catalog.h"
+#include "scheduler/state/image_forms.h"
 #include "scheduler/state/settings.h"
 
 #include <errno.h>
@@ -20,14 +22,20 @@
 
 struct backup_set {
     struct digest digest;
+    struct buffer content; /* of a chunk list */
     UT_hash_handle hh;
 };
 
-static bool set_has(const struct backup_set *set, const struct digest *d)
+static struct backup_set *set_find(const struct backup_set *set, const struct digest *d)
 {
     struct backup_set *found;
     HASH_FIND(hh, set, d, sizeof *d, found);
-    return found != NULL;
+    return found;
+}
+
+static bool set_has(const struct backup_set *set, const struct digest *d)
+{
+    return set_find(set, d) != NULL;
 }
 
 static void set_add(struct backup_set **set, const struct digest *d)
@@ -44,6 +52,7 @@ static void set_close(struct backup_set **set)
     struct backup_set *item, *next;
     HASH_ITER(hh, *set, item, next) {
         HASH_DEL(*set, item);
+        buffer_close(&item->content);
         mem_free(item);
     }
 }
@@ -210,6 +219,7 @@ void backup_file_close(struct backup_file *f)
     seal_key_wipe(&f->key);
     buffer_close(&f->state);
     set_close(&f->held);
+    set_close(&f->lists);
     *f = (struct backup_file){.fd = -1};
 }
 
@@ -236,6 +246,38 @@ static struct status incomplete_add(struct buffer *text, struct bytes name)
     return status_ok();
 }
 
+/* Notes which chunks are the lists of images. The rehearsal reports a state that is damaged. */
+static void lists_find(struct backup_file *f)
+{
+    struct arena a = {.bytes_max = SIZE_MAX / 2};
+    struct reader in = reader_of(bytes_of(f->state.data, f->state.size));
+    const struct bytes head = reader_blob(&in, f->state.size);
+    struct state state;
+    const bool read = !in.failed && status_is_ok(state_decode(head, &a, &state, NULL));
+    for (size_t i = 0; read && i < state.images_count; i++) {
+        const struct bytes lists = image_spec_stored(state.images[i].spec).digests;
+        for (size_t k = 0; k < lists.size / DIGEST_BYTES; k++) {
+            set_add(&f->lists, (const struct digest *)lists.data + k);
+        }
+    }
+    arena_close(&a);
+}
+
+/* The whole state precedes the first chunk or payload. */
+static struct status data_note(struct backup_file *f, const struct backup_block *b,
+                               struct errmsg *msg)
+{
+    if (f->held == NULL) {
+        lists_find(f);
+    }
+    set_add(&f->held, &b->digest);
+    struct backup_set *list = set_find(f->lists, &b->digest);
+    return list == NULL || list->content.size > 0 ||
+                   status_is_ok(buffer_append(&list->content, b->data.data, b->data.size))
+               ? status_ok()
+               : status_fail(msg, STATUS_NOMEM, "out of memory");
+}
+
 struct status backup_file_check(struct backup_file *f, const char *ca_pem, struct errmsg *msg)
 {
     struct backup_block block = {.kind = BACKUP_STATE};
@@ -250,7 +292,7 @@ struct status backup_file_check(struct backup_file *f, const char *ca_pem, struc
             return status_fail(msg, STATUS_NOMEM, "out of memory");
         }
         if (f->opened && (block.kind == BACKUP_CHUNK || block.kind == BACKUP_PAYLOAD)) {
-            set_add(&f->held, &block.digest);
+            TRY(data_note(f, &block, msg));
         }
     }
     f->totals = backup_reader_totals(f->reader);
@@ -330,6 +372,40 @@ static struct status count_functions(struct backup_file *f, const struct catalog
     return status_ok();
 }
 
+static bool has_image(const struct backup_file *f, const struct image_spec *spec)
+{
+    const struct image_lists lists = image_spec_stored(spec);
+    struct image_map map;
+    if (!status_is_ok(image_map_open(&map, &lists))) {
+        return false;
+    }
+    bool whole = true;
+    for (uint32_t i = 0; whole && i < image_map_lists(&map); i++) {
+        const struct backup_set *list =
+            set_find(f->lists, (const struct digest *)lists.digests.data + i);
+        whole = list != NULL && status_is_ok(image_map_take_list(
+                                    &map, i, bytes_of(list->content.data, list->content.size)));
+    }
+    for (uint32_t i = 0; whole && i < map.count; i++) {
+        whole = set_has(f->held, &map.chunks[i].digest);
+    }
+    image_map_close(&map);
+    return whole;
+}
+
+static struct status images_check(const struct backup_file *f, const struct catalog *c,
+                                  struct errmsg *msg)
+{
+    for (const struct catalog_image *i = c->images.images; i != NULL; i = i->hh.next) {
+        char start[BACKUP_TEXT_BYTES_MAX];
+        (void)snprintf(start, sizeof start, "image %.*s@", (int)strcspn(i->ref, "@"), i->ref);
+        if (strstr(backup_file_incomplete(f), start) == NULL && !has_image(f, &i->spec)) {
+            return status_fail(msg, STATUS_CORRUPT, "the backup lacks data of image %s", i->ref);
+        }
+    }
+    return status_ok();
+}
+
 static struct status count_all(struct backup_file *f, const struct core *core, struct errmsg *msg)
 {
     const struct catalog *c = core_catalog(core);
@@ -354,6 +430,7 @@ static struct status count_all(struct backup_file *f, const struct core *core, s
     }
     core_payloads(core, count_payload, f);
     TRY(count_functions(f, c, msg));
+    TRY(images_check(f, c, msg));
     if (s->missing_payloads > f->totals.dropped) {
         return status_fail(msg, STATUS_CORRUPT, "the backup lacks %" PRIu64 " payloads",
                            s->missing_payloads - f->totals.dropped);

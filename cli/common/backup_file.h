@@ -42,7 +42,8 @@ struct backup_file {
     uint32_t key_id;
     struct backup_seal seal;
     struct buffer state;
-    struct backup_set *held; /* chunks and payloads that the file holds */
+    struct backup_set *held;  /* chunks and payloads that the file holds */
+    struct backup_set *lists; /* the chunk lists of the state's images */
     struct backup_summary summary;
 };
 
@@ -66,8 +67,8 @@ NODISCARD struct status backup_file_complete(struct backup_file *f, const char *
 /* After a check: the revisions and images whose data was lost before the backup; may be empty. */
 const char *backup_file_incomplete(const struct backup_file *f);
 /* After backup_file_check of an open file: restores its state into a state machine of its own and
- * fills in the summary. CORRUPT for a state that cannot be restored, or that names code which the
- * file lacks without saying so. */
+ * fills in the summary. CORRUPT for a state that cannot be restored, or that names code or images
+ * which the file lacks without saying so. */
 NODISCARD struct status backup_file_rehearse(struct backup_file *f, struct errmsg *msg);
 /* verb_backup.c: opens or fetches the backup (backup_source.h), checks and rehearses it as the
  * options say; what fails is printed and *code set. */

@@ -70,7 +70,8 @@ static struct status reserve(struct chunk_store *s, struct draft *d)
 {
     CHECK(pthread_mutex_lock(&s->lock) == 0);
     const uint64_t used = s->bytes + s->reserved;
-    const bool fits = used <= s->bytes_max && d->write->data.size <= s->bytes_max - used;
+    const bool fits =
+        d->write->essential || (used <= s->bytes_max && d->write->data.size <= s->bytes_max - used);
     d->reserved = fits ? d->write->data.size : 0;
     s->reserved += d->reserved;
     CHECK(pthread_mutex_unlock(&s->lock) == 0);
@@ -82,7 +83,7 @@ static struct status reserve(struct chunk_store *s, struct draft *d)
 
 static struct status temporary_write(struct chunk_store *s, struct draft *d, struct bytes data)
 {
-    if (s->has_floor) {
+    if (s->has_floor && !d->write->essential) {
         TRY(disk_floor_check(s->path, s->raft_free_min, data.size, &d->write->msg));
     }
     (void)snprintf(d->temporary, sizeof d->temporary, CHUNK_TEMPORARY_PREFIX "%llu",

@@ -65,6 +65,7 @@ NODISCARD struct status chunk_store_put(struct chunk_store *s, const struct dige
 struct chunk_write {
     struct digest digest;
     struct bytes data;
+    bool essential;       /* Neither bytes_max nor the floor refuses it. */
     struct status status; /* the result, with msg */
     struct errmsg msg;
 };
@@ -75,7 +76,7 @@ bool chunk_store_renew(struct chunk_store *s, const struct digest *digest);
 /* The chunk's size if it was last put or renewed before that Unix time; else 0. */
 uint64_t chunk_store_bytes_before(const struct chunk_store *s, const struct digest *digest,
                                   uint64_t before_ms);
-/* Replaces what out holds by the chunk. NOT_FOUND. CORRUPT when the disk gave other bytes: the
+/* Replaces what out holds by the chunk. NOT_FOUND. CORRUPT when the disk has damaged it: the
  * chunk is then removed, so that it can be fetched and put again. UNAVAILABLE: its data key is not
  * known, and the store does not encrypt yet. */
 NODISCARD struct status chunk_store_get(struct chunk_store *s, const struct digest *digest,

@@ -47,6 +47,7 @@ struct object_run {
     struct marker marker;
     struct markers markers; /* at the start */
     struct backup_objects table;
+    uint64_t reuse_ms;
     bool resumable; /* It has uploaded objects that no backup names yet. */
 };
 
@@ -295,6 +296,46 @@ static struct status contents_read_table(struct contents *c, struct errmsg *msg)
     return s.code == STATUS_CORRUPT || s.code == STATUS_NOT_FOUND ? status_ok() : s;
 }
 
+/* A backup is removed before its objects, so a table that is read after the listing names only
+ * objects that must be in that listing. */
+static struct status backup_check(const struct contents *c, const char *name, bool *damaged,
+                                  struct errmsg *msg)
+{
+    struct backup_objects table = {.count = 0};
+    const struct status s = object_store_table(c->target, name, &table, msg);
+    *damaged = false;
+    for (size_t i = 0; i < table.count && !*damaged; i++) {
+        const struct backup_object *o = &table.items[i];
+        const size_t at = object_position(&c->objects, o);
+        *damaged = at == c->objects.count || object_order(&c->objects.items[at], o) != 0 ||
+                   c->objects.items[at].bytes != o->bytes;
+    }
+    backup_objects_close(&table);
+    return is_general(s) ? s : status_ok();
+}
+
+struct status object_store_check(struct target *t, const struct target_list *backups,
+                                 bool *first_damaged, struct errmsg *msg)
+{
+    struct contents c = {.target = t};
+    size_t count = 0, newest = 0;
+    struct status s = backups->count > 0 ? contents_list(&c, msg) : status_ok();
+    for (size_t i = 0; i < backups->count && status_is_ok(s); i++) {
+        bool damaged;
+        s = backup_check(&c, backups->items[i].name, &damaged, msg);
+        newest = count == 0 ? i : newest;
+        count += damaged;
+    }
+    contents_close(&c);
+    *first_damaged = count > 0 && newest == 0;
+    return count == 0
+               ? s
+               : status_fail(msg, STATUS_CORRUPT,
+                             "%s and %zu older backups lack objects, and cannot be restored; "
+                             "check for a rule that deletes old files",
+                             backups->items[newest].name, count - 1);
+}
+
 /* ---- Runs ---- */
 
 struct status object_run_open(struct object_run **out, struct target *t, const char *name,
@@ -311,6 +352,7 @@ struct status object_run_open(struct object_run **out, struct target *t, const c
     }
     r->contents.target = t;
     r->name = name;
+    r->reuse_ms = OBJECT_REUSE_MS;
     r->marker =
         (struct marker){.run = actor.time_ms << RUN_RANDOM_BITS | random % (1U << RUN_RANDOM_BITS),
                         .origin = actor.origin,
@@ -319,6 +361,7 @@ struct status object_run_open(struct object_run **out, struct target *t, const c
     struct status s =
         target_put(t, marker_path(t, &r->marker, path), bytes_of(name, strlen(name)), msg);
     s = status_is_ok(s) ? markers_list(t, &r->markers, msg) : s;
+    s = status_is_ok(s) ? target_reuse_ms(t, path_of(t, "", path), &r->reuse_ms, msg) : s;
     s = status_is_ok(s) ? contents_list(&r->contents, msg) : s;
     if (!status_is_ok(s)) {
         object_run_close(r);
@@ -348,8 +391,8 @@ static struct status table_add(struct object_run *r, const struct backup_object 
     return status_is_ok(backup_objects_add(&r->table, o)) ? status_ok() : no_memory(msg);
 }
 
-struct status object_run_reuse(struct object_run *r, const uint8_t *id, bool *reused,
-                               struct errmsg *msg)
+static struct status reuse(struct object_run *r, const uint8_t *id, uint64_t age_ms_max,
+                           bool *reused, struct errmsg *msg)
 {
     struct contents *c = &r->contents;
     struct backup_object first = {.run = UINT64_MAX};
@@ -358,7 +401,7 @@ struct status object_run_reuse(struct object_run *r, const uint8_t *id, bool *re
     for (size_t i = object_position(&c->objects, &first); i < c->objects.count; i++) {
         const struct backup_object *o = &c->objects.items[i];
         if (memcmp(o->id, id, sizeof o->id) != 0 ||
-            run_time_ms(o->run) + OBJECT_REUSE_MS <= run_time_ms(r->marker.run)) {
+            run_time_ms(o->run) + age_ms_max <= run_time_ms(r->marker.run)) {
             break; /* The newest copy comes first. */
         }
         while (!c->named[i] && c->tables_read < c->backups.count) {
@@ -373,6 +416,18 @@ struct status object_run_reuse(struct object_run *r, const uint8_t *id, bool *re
         }
     }
     return status_ok();
+}
+
+struct status object_run_reuse(struct object_run *r, const uint8_t *id, bool *reused,
+                               struct errmsg *msg)
+{
+    return reuse(r, id, r->reuse_ms, reused, msg);
+}
+
+struct status object_run_rescue(struct object_run *r, const uint8_t *id, bool *reused,
+                                struct errmsg *msg)
+{
+    return reuse(r, id, INT64_MAX, reused, msg);
 }
 
 struct status object_run_put(struct object_run *r, const uint8_t *id, struct bytes content,

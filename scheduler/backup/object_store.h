@@ -22,7 +22,7 @@
 /* backup_get takes NAME/objects/N for the concatenated objects of a backup, from number N on. */
 #define OBJECT_REQUEST_INFIX "/objects/"
 /* Object Lock and lifecycle rules count from an object's upload, so the age of reused objects has a
- * bound. */
+ * bound. target_reuse_ms may lower it. */
 #define OBJECT_REUSE_MS (UINT64_C(30) * 24 * 3600 * 1000)
 /* A run of that age counts as abandoned, whoever started it. */
 #define OBJECT_RUN_MS (UINT64_C(3) * 24 * 3600 * 1000)
@@ -45,6 +45,9 @@ void object_run_close(struct object_run *r);
 /* Adds the object with that ID to the run's table, if the target has a reusable copy. */
 NODISCARD struct status object_run_reuse(struct object_run *r, const uint8_t *id, bool *reused,
                                          struct errmsg *msg);
+/* The same for a copy of any age. */
+NODISCARD struct status object_run_rescue(struct object_run *r, const uint8_t *id, bool *reused,
+                                          struct errmsg *msg);
 /* Uploads an object, and adds it to the run's table. */
 NODISCARD struct status object_run_put(struct object_run *r, const uint8_t *id,
                                        struct bytes content, struct errmsg *msg);
@@ -58,6 +61,11 @@ NODISCARD struct status object_run_commit(struct object_run *r, struct target_up
  * leaders, and then the objects that no backup names. Continues past files that are locked. */
 NODISCARD struct status object_store_sweep(struct target *t, struct object_actor actor,
                                            struct errmsg *msg);
+
+/* Checks that these backups' objects exist, with their sizes. CORRUPT names the newest backup that
+ * fails; *first_damaged says whether that is the list's first. Also as target_list. */
+NODISCARD struct status object_store_check(struct target *t, const struct target_list *backups,
+                                           bool *first_damaged, struct errmsg *msg);
 
 /* Reads the table from the beginning of a backup. The caller closes out, also after a failure. As
  * target_get and backup_reader_open. */

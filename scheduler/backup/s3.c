@@ -185,6 +185,7 @@ static void prepare(struct s3 *s, const char *url)
     s->method = "GET";
     (void)snprintf(s->url, sizeof s->url, "%s", url);
     (void)curl_lib.easy_setopt(c, CURLOPT_URL, url);
+    (void)curl_lib.easy_setopt(c, CURLOPT_PATH_AS_IS, 1L); /* It is signed as it is. */
     (void)curl_lib.easy_setopt(c, CURLOPT_NOSIGNAL, 1L);
     (void)curl_lib.easy_setopt(c, CURLOPT_PROTOCOLS_STR, "http,https");
     (void)curl_lib.easy_setopt(c, CURLOPT_FOLLOWLOCATION, 0L);
@@ -609,8 +610,12 @@ struct status s3_probe(struct s3 *s, struct errmsg *msg)
         return status_fail(msg, STATUS_IO, "create an in-memory file: %s", strerror(errno));
     }
     TRY(s3_put(s, PROBE_NAME, fd, sizeof text - 1, msg));
+    char url[URL_BYTES];
+    (void)snprintf(url, sizeof url, "%s/%s" PROBE_NAME, s->base, s->prefix);
+    prepare(s, url);
+    const struct status read = perform(s, "GET " PROBE_NAME, nothing_digest, NULL, msg);
     (void)!status_is_ok(s3_remove(s, PROBE_NAME, NULL));
-    return status_ok();
+    return read.code == STATUS_NOT_FOUND ? status_ok() : read; /* Another probe has removed it. */
 }
 
 /* ---- Old versions ---- */
@@ -625,13 +630,29 @@ static bool is_refusal(const struct s3 *s, struct status st)
            st.code == STATUS_NOT_FOUND || st.code == STATUS_IO || st.code == STATUS_UNSUPPORTED;
 }
 
-static struct status rules_get(struct s3 *s, const char *key_prefix, struct s3_versions *v,
-                               struct errmsg *msg)
+static struct status lifecycle_get(struct s3 *s, struct errmsg *msg)
 {
     char url[URL_BYTES];
     (void)snprintf(url, sizeof url, "%s?lifecycle=", s->base);
     prepare(s, url);
-    const struct status st = perform(s, "get the lifecycle rules", nothing_digest, NULL, msg);
+    return perform(s, "get the lifecycle rules", nothing_digest, NULL, msg);
+}
+
+struct status s3_expiry_ms(struct s3 *s, const char *start, uint64_t *ms, struct errmsg *msg)
+{
+    char key_prefix[sizeof s->prefix + TARGET_PATH_BYTES];
+    (void)snprintf(key_prefix, sizeof key_prefix, "%s%s", s->prefix, start);
+    const struct status st = lifecycle_get(s, msg);
+    if (status_is_ok(st)) {
+        *ms = s3_versions_expiry_ms(bytes_of(s->answer.data, s->answer.size), key_prefix);
+    }
+    return is_refusal(s, st) ? status_ok() : st;
+}
+
+static struct status rules_get(struct s3 *s, const char *key_prefix, struct s3_versions *v,
+                               struct errmsg *msg)
+{
+    const struct status st = lifecycle_get(s, msg);
     if (status_is_ok(st)) {
         v->rule_days = s3_versions_rule_days(bytes_of(s->answer.data, s->answer.size), key_prefix);
     }

@@ -40,9 +40,13 @@ void s3_upload_close(struct s3 *s, struct s3_upload *u);
 NODISCARD struct status s3_get(struct s3 *s, const char *name, size_t bytes,
                                struct backup_sink sink, struct errmsg *msg);
 NODISCARD struct status s3_remove(struct s3 *s, const char *name, struct errmsg *msg);
-/* Checks that the credentials can write under the prefix, with a small object that is then
+/* Checks that the credentials can write and read under the prefix, with a small object that is then
  * deleted. */
 NODISCARD struct status s3_probe(struct s3 *s, struct errmsg *msg);
+/* Sets *ms as s3_versions_expiry_ms does, unless the bucket has no rules or refuses to show
+ * them. */
+NODISCARD struct status s3_expiry_ms(struct s3 *s, const char *start, uint64_t *ms,
+                                     struct errmsg *msg);
 /* Finds the old versions of deleted backups. The caller sets the inputs of v (s3_versions.h). */
 struct s3_versions;
 NODISCARD struct status s3_versions_find(const struct config_backup *config,

@@ -42,14 +42,30 @@ static bool element_next(struct bytes *rest, const char *element, struct bytes *
 
 /* ---- Lifecycle rules ---- */
 
-/* A rule that selects by tag or size may miss backups. */
-static bool rule_covers(struct bytes rule, const char *key_prefix)
+/* Skep's files have no tags. */
+static bool rule_applies(struct bytes rule, const char *key_prefix)
 {
     const struct bytes prefix = text_of(rule, "Prefix");
     return contains(rule, "<Status>Enabled<") && text_of(rule, "Key").size == 0 &&
-           number_of(rule, "ObjectSizeGreaterThan") == 0 &&
-           number_of(rule, "ObjectSizeLessThan") == 0 && prefix.size <= strlen(key_prefix) &&
-           memcmp(prefix.data, key_prefix, prefix.size) == 0;
+           prefix.size <= strlen(key_prefix) && memcmp(prefix.data, key_prefix, prefix.size) == 0;
+}
+
+/* A rule that selects by size may miss backups. */
+static bool rule_covers(struct bytes rule, const char *key_prefix)
+{
+    return rule_applies(rule, key_prefix) && number_of(rule, "ObjectSizeGreaterThan") == 0 &&
+           number_of(rule, "ObjectSizeLessThan") == 0;
+}
+
+uint64_t s3_versions_expiry_ms(struct bytes lifecycle, const char *key_prefix)
+{
+    uint64_t least = UINT32_MAX;
+    struct bytes rule;
+    while (element_next(&lifecycle, "Rule", &rule)) {
+        const uint64_t days = number_of(text_of(rule, "Expiration"), "Days");
+        least = days > 0 && days < least && rule_applies(rule, key_prefix) ? days : least;
+    }
+    return least == UINT32_MAX ? UINT64_MAX : least * DAY_MS;
 }
 
 uint32_t s3_versions_rule_days(struct bytes lifecycle, const char *key_prefix)

@@ -28,6 +28,8 @@ struct s3_versions {
 
 /* Returns rule_days for all keys that begin with key_prefix, from a lifecycle configuration. */
 uint32_t s3_versions_rule_days(struct bytes lifecycle, const char *key_prefix);
+/* Returns the age at which a rule may delete such keys; UINT64_MAX if no rule does. */
+uint64_t s3_versions_expiry_ms(struct bytes lifecycle, const char *key_prefix);
 /* Adds a page of ListObjectVersions. prefix precedes the backups' names in keys. UNSUPPORTED for
  * another document; CORRUPT. */
 NODISCARD struct status s3_versions_parse(struct s3_versions *v, struct bytes page,

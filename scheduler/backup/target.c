@@ -4,6 +4,7 @@
 #include "common/dates.h"
 #include "common/file.h"
 #include "common/mem.h"
+#include "common/store/disk_space.h"
 #include "scheduler/backup/s3.h"
 
 #include <dirent.h>
@@ -34,6 +35,9 @@ struct target {
     const atomic_bool *canceled;
     bool kinds_apart; /* for `keep` */
     uint64_t stay_ms;
+    uint64_t kept_ms; /* how long the schedule keeps a backup */
+    bool has_floor;
+    uint64_t raft_free_min;
 };
 
 struct target_upload {
@@ -339,8 +343,9 @@ static struct status folder_try(const struct target *t, struct errmsg *msg)
     if (file < 0) {
         return folder_fail(t, "write", errno, msg);
     }
+    const int error = file_write(file, bytes_of("\n", 1)) && fsync(file) == 0 ? 0 : errno;
     (void)unlinkat(folder, name, 0);
-    return status_ok();
+    return error == 0 ? status_ok() : folder_fail(t, "write", error, msg);
 }
 
 /* Renews the file, and looks for others'. */
@@ -416,6 +421,7 @@ struct status target_open(struct target **out, const struct config_backup *confi
     t->canceled = canceled;
     t->kinds_apart = !config->without_payloads;
     t->stay_ms = TARGET_PAYLOADS_MS;
+    t->kept_ms = config->every_ms * (config->keep + 1);
     struct status s = status_ok();
     if (config_backup_is_folder(config)) {
         t->folder = mem_strdup(config->to + strlen(CONFIG_BACKUP_FOLDER));
@@ -448,6 +454,23 @@ const struct name *target_cluster(const struct target *t)
 void target_stay(struct target *t, uint64_t stay_ms)
 {
     t->stay_ms = stay_ms;
+}
+
+void target_use_floor(struct target *t, const char *data, uint64_t raft_free_min)
+{
+    struct stat own, other;
+    t->has_floor = t->folder != NULL && stat(t->folder, &own) == 0 && stat(data, &other) == 0 &&
+                   own.st_dev == other.st_dev;
+    t->raft_free_min = raft_free_min;
+}
+
+struct status target_reuse_ms(struct target *t, const char *start, uint64_t *ms, struct errmsg *msg)
+{
+    uint64_t expiry_ms = UINT64_MAX;
+    TRY(t->s3 != NULL ? s3_expiry_ms(t->s3, start, &expiry_ms, msg) : status_ok());
+    const uint64_t left_ms = expiry_ms > t->kept_ms ? expiry_ms - t->kept_ms : 0;
+    *ms = left_ms < *ms ? left_ms : *ms;
+    return status_ok();
 }
 
 struct status target_try(struct target *t, struct errmsg *msg)
@@ -533,6 +556,8 @@ static struct status upload_write(void *data, struct bytes bytes, struct errmsg 
         return status_fail(msg, STATUS_CANCELED, "the scheduler is stopping");
     }
     if (t->folder != NULL) {
+        TRY(t->has_floor ? disk_floor_check(t->folder, t->raft_free_min, bytes.size, msg)
+                         : status_ok());
         return file_write(u->draft.fd, bytes) ? status_ok() : folder_fail(t, "write", errno, msg);
     }
     for (size_t at = 0; at < bytes.size;) {

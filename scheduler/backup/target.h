@@ -70,6 +70,13 @@ const struct name *target_cluster(const struct target *t);
  * TARGET_PAYLOADS_MS after it. */
 void target_stay(struct target *t, uint64_t stay_ms);
 
+/* A directory on the same filesystem as `data` then leaves disk_floor_bytes free. */
+void target_use_floor(struct target *t, const char *data, uint64_t raft_free_min);
+/* Lowers *ms to the age up to which a file whose path begins with `start` outlasts a new backup,
+ * if a lifecycle rule of the bucket deletes such files. UNAVAILABLE, CANCELED. */
+NODISCARD struct status target_reuse_ms(struct target *t, const char *start, uint64_t *ms,
+                                        struct errmsg *msg);
+
 /* Checks that a backup could be written; looks at folders only, not at buckets. DENIED, NOT_FOUND,
  * IO. */
 NODISCARD struct status target_try(struct target *t, struct errmsg *msg);

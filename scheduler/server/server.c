@@ -83,8 +83,10 @@ static void on_maintenance(uv_timer_t *timer)
     member_reports_tick(s);
     member_removals_tick(s);
     open_uploads_tick(s, now.mono_us);
-    if (server_is_caught_up(s)) {
-        chunk_collector_tick(s, replica_status(s->replica).term, now.mono_us);
+    /* A deposed leader must give no order in its successor's term. */
+    const struct replica_status raft = replica_status(s->replica);
+    if (server_is_caught_up(s) && (raft.leader || !core_is_leader(s->core))) {
+        chunk_collector_tick(s, raft.term, now.mono_us);
     }
     chunks_report(s);
     if (now.mono_us - s->renewed_check_us > (uint64_t)RENEW_CHECK_MS * 1000) {

@@ -298,7 +298,7 @@ class Machine:
             self.daemons[daemon.name] = daemon
 
     def stored(self):
-        return {name for name in os.listdir(self.backups) if name.endswith(".skepbackup")}
+        return {name for name in os.listdir(self.backups) if name.endswith(".skepbackup") and not name.startswith(".")}
 
     # -- Looking --
 

@@ -67,7 +67,7 @@ class Host:
     def kill(self, number=signal.SIGKILL):
         self.expected_to_end = True
         self.send_signal(number)
-        wait_for(lambda: not self.alive(), f"{self.name} ended", 30)
+        wait_for(lambda: not self.alive(), f"{self.name} ended", 90)  # An agent waits a minute for a leader to take its results.
 
     def log(self):
         with open(os.path.join(self.folder, "log"), encoding="utf-8", errors="replace") as f:

@@ -2,12 +2,13 @@
 
 import contextlib
 import errno
+import glob
 import os
 import shutil
 import signal
 import subprocess
 
-from cluster import pid_alive, run
+from cluster import pid_alive, run, wait_for
 
 MIB = 1 << 20
 
@@ -40,7 +41,16 @@ class SmallDisk:
         subprocess.run(["cp", "-a", f"{self.path}.old/.", self.path], check=True)
         shutil.rmtree(f"{self.path}.old")
         self.cluster.restart(self.daemon)
+        if self.daemon.startswith("s"):
+            wait_for(self._log_is_allocated, f"{self.daemon} has allocated its log")
         return self
+
+    def _log_is_allocated(self):
+        """Raft allocates its segments after the first write, which would change the free space under the test."""
+        if self.cluster.skep("setting", "set", "work.hold", "", check=False).returncode != 0:
+            return False
+        files = glob.glob(f"{self.path}/raft/open-*") + glob.glob(f"{self.path}/raft/ballast")
+        return len(files) >= 4 and all(os.stat(path).st_blocks * 512 >= os.path.getsize(path) > 0 for path in files)
 
     def __exit__(self, *_):
         self.free()
@@ -61,6 +71,10 @@ class SmallDisk:
             except OSError as error:
                 if error.errno != errno.ENOSPC:
                     raise
+            # A large allocation can fail and leave a few blocks.
+            with contextlib.suppress(OSError):
+                for _ in range(0 if leave_mib else self.mib * MIB // 4096):
+                    os.posix_fallocate(f.fileno(), os.fstat(f.fileno()).st_size, 4096)
 
     def free(self):
         with contextlib.suppress(FileNotFoundError):

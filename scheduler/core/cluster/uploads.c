@@ -273,7 +273,7 @@ static void on_collected(void *data, struct status s, const char *message, uint6
 }
 
 /* Through the log, because a scheduler whose state is behind cannot tell what is unused. */
-static void collect(struct core *c, struct core_time now)
+void uploads_collect(struct core *c, struct core_time now)
 {
     if (now.mono_us < c->uploads->collect_us || uploads_await_restore(c) ||
         core_cluster_version(c) < NAMESPACE_LIMITS_VERSION) {
@@ -295,7 +295,7 @@ void uploads_tick(struct core *c, struct core_time now)
     c->uploads->layers_us = now.mono_us + LAYERS_LOOK_US;
     if (c->catalog.images.images != NULL && now.unix_ms > LAYER_GRACE_MS &&
         layers_unused(&c->catalog, now.unix_ms - LAYER_GRACE_MS, NULL) > 0) {
-        collect(c, now);
+        uploads_collect(c, now);
     }
 }
 
@@ -369,7 +369,7 @@ struct status uploads_admit(struct core *c, struct core_time now, const struct u
     }
     struct uploader *u = uploader_get(c, now, &space);
     if (c->leader && half_full(c, upload->bytes)) {
-        collect(c, now);
+        uploads_collect(c, now);
         TRY(namespaces_are_shared(c) ? uploader_fits(c, now, u, upload->bytes, msg) : status_ok());
     }
     uploader_add(u, now, upload->bytes);
@@ -401,7 +401,7 @@ bool uploads_renew(struct core *c, struct core_time now, const struct upload *re
 void uploads_charge(struct core *c, struct core_time now, const char *space, uint64_t bytes)
 {
     struct access_scope scope = {.text = ""};
-    if (bytes > 0 && c->uploads != NULL && namespaces_are_shared(c) &&
+    if (c->uploads != NULL && namespaces_are_shared(c) &&
         access_has_namespace(&c->catalog.access, space)) {
         (void)snprintf(scope.text, sizeof scope.text, "%s", space);
         uploader_add(uploader_get(c, now, &scope), now, bytes);

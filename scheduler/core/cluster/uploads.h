@@ -38,7 +38,8 @@ NODISCARD struct status uploads_admit(struct core *c, struct core_time now,
 /* The same for stored chunks that were last put or renewed in an earlier period. False: they must
  * not be renewed. */
 bool uploads_renew(struct core *c, struct core_time now, const struct upload *renewal);
-/* Counts stored chunks that a deploy has renewed, even beyond the namespace's bound. */
+/* Counts stored chunks that a deploy has renewed, even beyond the namespace's bound. With 0
+ * bytes, notes a put or renewal that is counted already, and that a collection therefore spares. */
 void uploads_charge(struct core *c, struct core_time now, const char *space, uint64_t bytes);
 /* Takes back admitted bytes that were never sent. */
 void uploads_refund(struct core *c, const char *space, uint64_t bytes);
@@ -60,6 +61,8 @@ void uploads_full(const struct core *c, struct core_time now,
 void uploads_forget(struct core *c, const char *space);
 void uploads_close(struct core *c);
 
+/* On the leader: proposes the removal of unused layers and old chunks, at most every 10 minutes. */
+void uploads_collect(struct core *c, struct core_time now);
 /* On the leader: proposes a collection when layers are unused. */
 void uploads_tick(struct core *c, struct core_time now);
 

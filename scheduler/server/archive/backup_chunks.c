@@ -126,11 +126,21 @@ static struct status group_store(struct walk *w)
         return status_ok();
     }
     struct backup_writer *to = NULL;
+    const size_t count = w->group.count;
     w->object.size = 0;
     TRY(backup_writer_open(&to, backup_sink_buffer(&w->object), NULL, w->c->seal, w->msg));
     const struct status s = group_write(w, to);
     backup_writer_close(to);
     TRY(s);
+    if (w->group.count < count) { /* An object that is due for renewal may have the only copy. */
+        TRY(object_run_rescue(w->c->run, id.v, &reused, w->msg));
+    }
+    if (reused) {
+        for (size_t i = 0; i < w->missing.count; i++) {
+            slot_find(w, &w->missing.items[i])->fate = FATE_TAKEN;
+        }
+        return status_ok();
+    }
     TRY(group_reuse(w, &id, &reused)); /* Without its lost chunks, the group has another ID. */
     if (reused || w->group.count == 0) {
         return status_ok();

@@ -120,12 +120,20 @@ static struct status loop_call(struct making *m, loop_fn call)
     return go_on(m);
 }
 
+static bool awaited_is_readable(const struct making *m)
+{
+    struct buffer data = {0};
+    const bool readable = status_is_ok(chunk_store_read(m->chunks, &m->awaited, &data, NULL));
+    buffer_close(&data);
+    return readable;
+}
+
 static struct status chunk_await(struct making *m, struct errmsg *msg)
 {
     uint64_t least = UINT64_MAX;
     for (unsigned stalled_ms = 0; stalled_ms < FETCH_STALL_MS; stalled_ms += FETCH_POLL_MS) {
         TRY(loop_call(m, awaited_check));
-        if (m->awaited_lost || chunk_store_has(m->chunks, &m->awaited)) {
+        if (m->awaited_lost || awaited_is_readable(m)) {
             return status_ok();
         }
         if (m->chunks_missing > 0 && m->chunks_missing < least) {
@@ -296,6 +304,7 @@ static struct status store(struct making *m)
     struct target *t = NULL;
     struct object_run *run = NULL;
     TRY(target_open(&t, m->order.target, &m->server->config->cluster, &m->canceled, &m->msg));
+    target_use_floor(t, m->server->config->data, m->server->config->free_bytes_min);
     struct status s = m->has_objects_version
                           ? object_run_open(&run, t, m->order.name, m->order.actor, &m->msg)
                           : status_ok();
@@ -412,6 +421,7 @@ static void on_done(void *data)
     void *to = m->data;
     unpin(m);
     DL_DELETE(m->server->makings, m);
+    chunk_collector_unpin(&m->server->collector, &m->scan);
     done(to, &made);
     making_free(m);
 }
@@ -500,6 +510,7 @@ struct status making_start(struct server *s, const struct making_order *order, m
         return st;
     }
     DL_APPEND(s->makings, m);
+    chunk_collector_pin(&s->collector, &m->scan);
     *out = m;
     return status_ok();
 }

@@ -62,7 +62,15 @@ enum schedule_step {
 };
 
 /* In the order in which they are reported. */
-enum failed_step { FAILED_STORE, FAILED_LIST, FAILED_TRY, FAILED_RETAIN, FAILED_TIDY, FAILURES };
+enum failed_step {
+    FAILED_STORE,
+    FAILED_LIST,
+    FAILED_TRY,
+    FAILED_RETAIN,
+    FAILED_TIDY,
+    FAILED_CHECK,
+    FAILURES
+};
 
 static const char *const failure_events[FAILURES] = {
     [FAILED_STORE] = "scheduled backup failed",
@@ -70,6 +78,7 @@ static const char *const failure_events[FAILURES] = {
     [FAILED_TRY] = "backups cannot be stored",
     [FAILED_RETAIN] = "old backups were not removed",
     [FAILED_TIDY] = "old backups were not removed",
+    [FAILED_CHECK] = "kept backups are damaged",
 };
 
 /* A user who asks what there is; answered by the next look. */
@@ -110,6 +119,8 @@ struct backup_schedule {
     uint64_t removed;
     struct status status;
     struct errmsg msg;
+    struct errmsg damage; /* of kept backups, at the last check; empty: none */
+    bool newest_damaged;
     uint64_t begun_us;
 };
 
@@ -153,6 +164,20 @@ static struct status tidy(struct backup_schedule *c, struct target *t)
     return due ? sweep_after(c, t, (struct object_actor){.time_ms = c->now_ms}, s) : s;
 }
 
+/* Backups share objects, so a single file that somebody deletes can break all of them. */
+static void kept_check(struct backup_schedule *c, struct target *t)
+{
+    struct target_list own = c->list;
+    struct errmsg why = {.text = ""};
+    own.count = target_list_since(&c->list, c->since_ms);
+    const struct status s = object_store_check(t, &own, &c->newest_damaged, &why);
+    if (s.code == STATUS_CORRUPT) {
+        c->damage = why;
+    } else if (status_is_ok(s)) {
+        c->damage.text[0] = '\0';
+    }
+}
+
 static void on_thread(void *data)
 {
     struct backup_schedule *c = data;
@@ -165,6 +190,11 @@ static void on_thread(void *data)
         s = tidy(c, t);
     } else if (status_is_ok(s)) {
         s = c->step == STEP_TRYING ? target_try(t, &c->msg) : look(c, t);
+    }
+    const bool checks =
+        c->step == STEP_TIDYING || (c->step == STEP_RETAINING && c->damage.text[0] != '\0');
+    if (t != NULL && c->leader && checks) {
+        kept_check(c, t);
     }
     target_close(t);
     c->status = s;
@@ -341,6 +371,14 @@ static void failed(struct backup_schedule *c, enum failed_step step, struct stat
     }
 }
 
+static void damage_report(struct backup_schedule *c)
+{
+    succeeded(c, FAILED_CHECK);
+    if (c->leader && c->damage.text[0] != '\0') {
+        failed(c, FAILED_CHECK, status_of(STATUS_CORRUPT), c->damage.text);
+    }
+}
+
 static void run(struct backup_schedule *c, enum schedule_step step, void (*done)(void *data))
 {
     struct backups *b = c->b;
@@ -384,6 +422,7 @@ static void on_stored(void *data)
     } else {
         succeeded(c, FAILED_RETAIN);
     }
+    damage_report(c);
     look_after(c, c->begun_us, c->twin ? 0 : c->config.every_ms);
     c->step = STEP_IDLE;
     answer_all(c);
@@ -503,7 +542,7 @@ static void make_when_due(struct backup_schedule *c)
     struct core_time now = server_now(s);
     struct target_list own = c->list;
     own.count = target_list_since(&c->list, c->since_ms);
-    uint64_t age_ms = newest_age_ms(c, &own, now.unix_ms);
+    uint64_t age_ms = c->newest_damaged ? UINT64_MAX : newest_age_ms(c, &own, now.unix_ms);
     bool empty = catalog_is_empty(core_catalog(s->core));
     if (empty && !c->empty_told) {
         LOG_INFO("no scheduled backup", LOG_STR("why", "the cluster is empty"));
@@ -563,6 +602,8 @@ static void on_tidied(void *data)
         LOG_INFO("old backups removed", LOG_UINT("removed", c->removed),
                  LOG_STR("why", "they held inputs and outputs past the retention limit"));
     }
+    damage_report(c);
+    c->look_us = c->newest_damaged ? 0 : c->look_us;
     succeeded(c, FAILED_TIDY);
     if (!status_is_ok(c->status)) {
         failed(c, FAILED_TIDY, c->status, c->msg.text);
@@ -616,6 +657,8 @@ static void changes_follow(struct backup_schedule *c)
     }
     if (changed || (leader && !c->leader)) {
         memset(c->failures, 0, sizeof c->failures);
+        c->damage.text[0] = '\0';
+        c->newest_damaged = false;
         c->newest_ms = 0;
         c->try_us = 0;
         c->look_us = 0;

@@ -2,6 +2,7 @@
 
 #include "common/log.h"
 #include "scheduler/core/cluster/uploads.h"
+#include "scheduler/server/deploy/chunk_pull.h"
 #include "scheduler/server/deploy/chunk_sweep.h"
 #include "scheduler/server/deploy/open_uploads.h"
 
@@ -35,6 +36,15 @@ static struct core_time oldest_work(const struct server *s)
     return oldest;
 }
 
+/* After the clock was set back, a new chunk would seem older than an earlier cutoff. */
+static void cutoffs_follow_clock(struct server *s)
+{
+    struct chunk_collector *g = &s->collector;
+    const uint64_t now_ms = server_now(s).unix_ms;
+    g->order_before_ms = lower(g->order_before_ms, now_ms);
+    g->before_ms = lower(g->before_ms, now_ms);
+}
+
 /* ---- Orders ---- */
 
 void chunk_collector_request(struct server *s)
@@ -63,6 +73,7 @@ void chunk_collector_hear(struct server *s, const struct chunk_query *query)
         return;
     }
     g->term = query->term;
+    cutoffs_follow_clock(s);
     if (query->collect_index != 0) {
         g->order_index = query->collect_index;
         g->order_before_ms = lower(query->collect_before_ms, oldest_work(s).unix_ms);
@@ -122,22 +133,16 @@ static void sweep_drop(struct chunk_collector *g)
     g->sweep = NULL;
 }
 
-static void problems_note(struct chunk_collector *g, const struct chunk_sweep *w, uint64_t now_us)
+static void problems_note(struct server *s, const struct chunk_sweep *w, uint64_t now_us)
 {
-    if (w->lost_image == NULL) {
-        g->list_deadline_us = 0;
-    } else {
-        LOG_WARN("a chunk list of an image is missing", LOG_STR("image", w->lost_image),
-                 LOG_STR("collection", w->skips_lost_lists
-                                           ? "continues; import the image again, or delete it"
-                                           : "waits for another scheduler's copy"));
-        if (g->list_deadline_us == 0) {
-            g->list_deadline_us = now_us + (uint64_t)CHUNK_COLLECTOR_LIST_WAIT_MS * 1000;
-        }
+    if (w->lost_image != NULL) {
+        LOG_WARN("a chunk list is lost: import the image again, or delete it",
+                 LOG_STR("of", w->lost_image));
+        chunk_pull_restored(s); /* The list may have come back while its chunks were removed. */
     }
     if (!status_is_ok(w->status)) {
         LOG_WARN("cannot collect chunks", LOG_STR("why", w->msg.text));
-        g->next_us = now_us + RETRY_US;
+        s->collector.next_us = now_us + RETRY_US;
     }
 }
 
@@ -155,7 +160,7 @@ static void on_done(void *data)
     }
     /* Many deletions in a row leave the disk some time for other work. */
     g->next_us = now_us + lower(now_us - w->started_us, RETRY_US);
-    problems_note(g, w, now_us);
+    problems_note(s, w, now_us);
     if (chunk_sweep_is_finished(w, core_catalog(s->core))) {
         LOG_INFO("unreferenced chunks removed", LOG_UINT("bytes", w->parts.removed_bytes));
         g->removed_bytes += w->parts.removed_bytes;
@@ -169,34 +174,47 @@ static void sweep_begin(struct server *s, const struct catalog *c)
 {
     struct chunk_collector *g = &s->collector;
     const bool ordered = g->order_index != 0 && g->order_index <= c->index;
-    if (!ordered && g->gc_index == c->images.collect_index) {
+    const bool repeats = g->repeat && g->pins == NULL;
+    if (!ordered && !repeats && g->gc_index == c->images.collect_index) {
         return;
     }
     const uint64_t gc_ms = lower(c->images.collect_before_ms, oldest_job(s).unix_ms);
-    g->sweep = chunk_sweep_new(s->chunks,
-                               ordered && g->order_before_ms > gc_ms ? g->order_before_ms : gc_ms);
+    const uint64_t order_ms = ordered ? g->order_before_ms : g->repeat ? g->before_ms : 0;
+    g->before_ms = order_ms > gc_ms ? order_ms : gc_ms;
+    g->sweep = chunk_sweep_new(s->chunks, g->before_ms);
     if (g->sweep != NULL) {
+        g->repeat = false;
         g->gc_index = c->images.collect_index;
         g->order_index = ordered ? 0 : g->order_index;
     }
 }
 
-static void run_start(struct server *s, struct chunk_sweep *w, uint64_t now_us)
+static struct status run_prepare(struct server *s, struct chunk_sweep *w)
 {
-    const struct chunk_collector *g = &s->collector;
+    TRY(chunk_sweep_copy(w, core_catalog(s->core)));
+    for (const struct chunk_scan *pin = s->collector.pins; pin != NULL; pin = pin->next) {
+        s->collector.repeat = true;
+        TRY(chunk_scan_extend(&w->scan, pin));
+    }
+    return chunk_pull_lost(s, &w->lost);
+}
+
+static void run_start(struct server *s, struct chunk_sweep *w)
+{
+    struct chunk_collector *g = &s->collector;
     w->started_us = server_now(s).mono_us;
-    w->skips_lost_lists = g->list_deadline_us != 0 && now_us >= g->list_deadline_us;
-    w->parts.before_ms = lower(w->parts.before_ms, oldest_job(s).unix_ms);
+    w->parts.before_ms = g->before_ms = lower(g->before_ms, oldest_job(s).unix_ms);
     w->status = status_fail(&w->msg, STATUS_UNAVAILABLE, "cannot start a thread");
     w->offload = (struct offload){.work = on_thread, .done = on_done, .data = s};
-    w->running = status_is_ok(chunk_sweep_copy(w, core_catalog(s->core))) &&
-                 status_is_ok(offload_start(&w->offload, s->loop, NULL));
+    w->running =
+        status_is_ok(run_prepare(s, w)) && status_is_ok(offload_start(&w->offload, s->loop, NULL));
 }
 
 void chunk_collector_tick(struct server *s, uint64_t term, uint64_t now_us)
 {
     struct chunk_collector *g = &s->collector;
     const struct catalog *c = core_catalog(s->core);
+    cutoffs_follow_clock(s);
     if (uploads_await_restore(s->core)) {
         return;
     }
@@ -208,16 +226,25 @@ void chunk_collector_tick(struct server *s, uint64_t term, uint64_t now_us)
         g->sweep->outdated = g->sweep->chunks_index != c->chunks_index;
         return;
     }
-    /* A backup that is being made reads the chunks of an earlier state. */
-    if (now_us < g->next_us || s->makings != NULL) {
+    if (now_us < g->next_us) {
         return;
     }
     if (g->sweep == NULL) {
         sweep_begin(s, c);
     }
     if (g->sweep != NULL) {
-        run_start(s, g->sweep, now_us);
+        run_start(s, g->sweep);
     }
+}
+
+void chunk_collector_pin(struct chunk_collector *g, struct chunk_scan *scan)
+{
+    DL_APPEND(g->pins, scan);
+}
+
+void chunk_collector_unpin(struct chunk_collector *g, struct chunk_scan *scan)
+{
+    DL_DELETE(g->pins, scan);
 }
 
 bool chunk_collector_is_busy(const struct chunk_collector *g)

@@ -10,16 +10,16 @@
  *   - command_image_gc names a time an hour ago. It bounds how long an upload that never ends can
  *     keep other chunks, and it reaches older schedulers.
  *
+ * While an image's chunk list is missing, nothing is removed, unless all schedulers lack that list.
+ *
  * Thread: the loop's. */
 #ifndef SCHEDULER_SERVER_DEPLOY_CHUNK_COLLECTOR_H
 #define SCHEDULER_SERVER_DEPLOY_CHUNK_COLLECTOR_H
 
 #include "scheduler/core/core.h"
 
+struct chunk_scan;
 struct server;
-
-/* How long a collection waits for an image's missing chunk list to come from another scheduler. */
-enum { CHUNK_COLLECTOR_LIST_WAIT_MS = 20 * 1000 };
 
 /* Zeros: there is nothing to do. */
 struct chunk_collector {
@@ -32,7 +32,9 @@ struct chunk_collector {
     uint64_t order_index, order_before_ms; /* of the order that waits; index 0: none */
     uint64_t gc_index;                     /* of the last command_image_gc that began a pass */
     uint64_t next_us;                      /* no thread starts before */
-    uint64_t list_deadline_us;             /* 0: no chunk list is missing */
+    struct chunk_scan *pins;               /* the states that running backups read */
+    uint64_t before_ms;                    /* of the latest pass */
+    bool repeat;                           /* that pass spared chunks for a backup */
     struct chunk_sweep *sweep;             /* the pass in progress */
     uint64_t removed_bytes;
     void (*stopped)(void *server);
@@ -50,6 +52,9 @@ void chunk_collector_request(struct server *s);
 void chunk_collector_applied(struct server *s, const struct command *cmd, struct status outcome);
 /* Takes the term of a leader's query, and its order if it has one. */
 void chunk_collector_hear(struct server *s, const struct chunk_query *query);
+/* Spares the chunks of the scan's owners. The scan is borrowed until it is unpinned. */
+void chunk_collector_pin(struct chunk_collector *g, struct chunk_scan *scan);
+void chunk_collector_unpin(struct chunk_collector *g, struct chunk_scan *scan);
 bool chunk_collector_is_busy(const struct chunk_collector *g);
 /* Call it only once the log from before the start is applied. term is Raft's. */
 void chunk_collector_tick(struct server *s, uint64_t term, uint64_t now_us);

@@ -39,8 +39,9 @@ struct pass {
     struct errmsg msg;
     uint64_t chunks_index, applied_index, began_us;
     bool full;
-    bool obsolete;  /* the state was replaced meanwhile */
-    uint8_t *fates; /* an enum fate for each missing chunk */
+    bool lists_only; /* There is no space for other chunks. */
+    bool obsolete;   /* the state was replaced meanwhile */
+    uint8_t *fates;  /* an enum fate for each missing chunk */
     size_t next;
     struct ask asks[ASKS_MAX];
 };
@@ -114,6 +115,12 @@ static void fetch_end(struct chunk_pull *p)
     pass_end(p);
 }
 
+/* A collection needs the chunk lists to free space, so they are stored even without space. */
+static bool is_list(const struct chunk_pull *p, const struct digest *chunk)
+{
+    return p->stage == STAGE_FETCHING && digests_find(&p->pass.scan.lists, chunk) != NULL;
+}
+
 void chunk_pull_continue(struct server *s)
 {
     struct chunk_pull *p = s->pull;
@@ -127,7 +134,9 @@ void chunk_pull_continue(struct server *s)
     for (struct ask *a = pass->asks; a < pass->asks + ASKS_MAX; a++) {
         for (; a->request == 0 && writer_free && pass->next < count && steps < STEPS_MAX; steps++) {
             *a = (struct ask){.chunk = pass->next++};
-            ask_next(s, a);
+            if (!pass->lists_only || is_list(p, &pass->scan.missing.items[a->chunk])) {
+                ask_next(s, a);
+            }
         }
         open += a->request != 0;
     }
@@ -140,11 +149,12 @@ void chunk_pull_receive(struct server *s, const struct message *m)
 {
     struct chunk_pull *p = s->pull;
     const struct chunk_data *answer = &m->chunk_data;
-    if (answer->code == STATUS_OK && p->has_space) {
-        chunk_queue_put(s, 0, 0, &answer->digest, answer->data);
+    const bool list = is_list(p, &answer->digest);
+    if (answer->code == STATUS_OK && (p->has_space || list)) {
+        chunk_queue_put(s, 0, 0, &answer->digest, answer->data, list);
     } else if (answer->code == STATUS_OK && p->stage == STAGE_FETCHING) {
         /* Without space, a pass can only find out that all missing chunks are lost. */
-        p->pass.next = p->pass.scan.missing.count;
+        p->pass.lists_only = true;
     }
     for (size_t i = 0; p->stage == STAGE_FETCHING && m->request != 0 && i < ASKS_MAX; i++) {
         struct ask *a = &p->pass.asks[i];
@@ -318,6 +328,14 @@ void chunk_pull_report(const struct server *s, struct member_report *r)
 bool chunk_pull_is_lost(const struct server *s, const struct digest *chunk)
 {
     return digests_find(&s->pull->lost, chunk) != NULL;
+}
+
+struct status chunk_pull_lost(const struct server *s, struct digests *out)
+{
+    for (size_t i = 0; i < s->pull->lost.count; i++) {
+        TRY(digests_add(out, &s->pull->lost.items[i]));
+    }
+    return status_ok();
 }
 
 const char *chunk_pull_lost_owners(const struct server *s)

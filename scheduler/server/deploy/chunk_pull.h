@@ -10,6 +10,7 @@
 #ifndef SCHEDULER_SERVER_DEPLOY_CHUNK_PULL_H
 #define SCHEDULER_SERVER_DEPLOY_CHUNK_PULL_H
 
+#include "common/digests.h"
 #include "proto/message.h"
 
 struct server;
@@ -25,13 +26,15 @@ void chunk_pull_tick(struct server *s, uint64_t applied_index, bool has_space);
 void chunk_pull_receive(struct server *s, const struct message *m);
 /* Called when chunks have been written: asks for further chunks. */
 void chunk_pull_continue(struct server *s);
-/* Called when the whole state was replaced. */
+/* Called when earlier scans no longer hold, as after the whole state was replaced. */
 void chunk_pull_restored(struct server *s);
 
 /* Fills in the counts of chunks, and lowers complete_index to what the store has. */
 void chunk_pull_report(const struct server *s, struct member_report *r);
 /* Whether all other members have answered that they lack the chunk. */
 bool chunk_pull_is_lost(const struct server *s, const struct digest *chunk);
+/* Appends those chunks in sorted order. NOMEM. */
+NODISCARD struct status chunk_pull_lost(const struct server *s, struct digests *out);
 /* The names of the revisions and images with lost chunks. Borrowed until the loop's next turn. */
 const char *chunk_pull_lost_owners(const struct server *s);
 

@@ -15,7 +15,7 @@ struct chunk_lookup {
     char function[2 * NAME_BYTES_MAX + 2];
     struct errmsg refusal;
     uint64_t renewal_bytes; /* of the chunks that were not yet counted in this period */
-    bool renews, finished;
+    bool renews, renewed, finished;
     struct chunk_lookup *prev, *next; /* of server.user_lookups */
     size_t count;
     struct digest digests[]; /* once finished, the missing ones */
@@ -32,6 +32,7 @@ static void find_missing(void *data)
             l->digests[missing++] = d;
         }
     }
+    l->renewed = l->renews && missing < l->count;
     l->count = missing;
     l->finished = true;
 }
@@ -51,6 +52,9 @@ static void on_found(void *data)
         session_send(s, to, &answer);
     } else if (to != NULL && l->of_user) {
         session_reply(s, to, l->request, STATUS_UNAVAILABLE, "cannot start a thread");
+    }
+    if (l->of_user && l->renewed) {
+        uploads_charge(s->core, server_now(s), l->space.text, 0);
     }
     if (l->of_user) {
         DL_DELETE(s->user_lookups, l);

@@ -14,7 +14,7 @@ enum { WARN_EVERY_US = 1000000 };
 struct item {
     struct item *prev, *next;
     uint64_t peer, request;
-    bool is_query;
+    bool is_query, essential;
     struct digest digest;
     size_t size;
     uint8_t data[]; /* the chunk, or the digests of a query */
@@ -138,6 +138,7 @@ void chunk_queue_tick(struct server *s)
          i != NULL && !i->is_query && q->batch_count < CHUNK_BATCH_MAX; i = i->next) {
         struct chunk_write *w = &q->batch[q->batch_count++];
         w->digest = i->digest;
+        w->essential = i->essential;
         w->data = bytes_of(i->data, i->size);
         w->status = status_fail(&w->msg, STATUS_UNAVAILABLE, "cannot start a thread");
     }
@@ -148,9 +149,10 @@ void chunk_queue_tick(struct server *s)
 }
 
 void chunk_queue_put(struct server *s, uint64_t peer, uint64_t request, const struct digest *digest,
-                     struct bytes data)
+                     struct bytes data, bool essential)
 {
-    const struct item head = {.peer = peer, .request = request, .digest = *digest};
+    const struct item head = {
+        .peer = peer, .request = request, .essential = essential, .digest = *digest};
     struct chunk_write w = {.digest = *digest};
     w.status = push(s->chunk_queue, &head, data, &w.msg);
     if (status_is_ok(w.status)) {

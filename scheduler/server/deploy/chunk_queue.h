@@ -25,9 +25,10 @@ void chunk_queue_tick(struct server *s);
 /* Whether the queue takes a chunk of that size now. LIMIT (too long), UNAVAILABLE. */
 NODISCARD struct status chunk_queue_admit(const struct server *s, size_t size, bool retries,
                                           struct errmsg *msg);
-/* Copies the chunk, and replies once it is on disk. request 0: a failure is only logged. */
+/* Copies the chunk, and replies once it is on disk. request 0: a failure is only logged. For
+ * `essential`, see struct chunk_write. */
 void chunk_queue_put(struct server *s, uint64_t peer, uint64_t request, const struct digest *digest,
-                     struct bytes data);
+                     struct bytes data, bool essential);
 /* Answers a scheduler's query once the chunks that are queued now are written. */
 void chunk_queue_query(struct server *s, struct session *from, uint64_t request,
                        struct bytes digests);

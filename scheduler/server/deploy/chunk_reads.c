@@ -47,7 +47,7 @@ static void on_done(void *data)
     struct server *s = r->server;
     struct session *to = session_find(s, r->peer);
     if (to != NULL && r->needs_images &&
-        status_is_ok(image_copies_make(&r->images, core_catalog(s->core), 0))) {
+        status_is_ok(image_copies_make(&r->images, core_catalog(s->core)))) {
         r->needs_images = false;
         chunk_tasks_add(&s->chunk_reads, &r->task);
         return;

@@ -7,32 +7,34 @@
 
 enum { OWNER_NAME_BYTES = 176, DIGITS_SHOWN = 12 };
 
-static struct chunk_owner *owner_add(struct chunk_scan *scan, const char *name)
+static struct status owner_add(struct chunk_scan *scan, const char *name, struct bytes code,
+                               const struct image_spec *image)
 {
-    struct chunk_owner *o = arena_zalloc(&scan->arena, 1, sizeof *o);
-    const char *copy = arena_text(&scan->arena, name, strlen(name));
-    if (o == NULL || copy == NULL) {
-        return NULL;
+    struct arena *a = &scan->arena;
+    struct chunk_owner *o = arena_zalloc(a, 1, sizeof *o);
+    const char *digests = arena_text(a, code.size > 0 ? (const char *)code.data : "", code.size);
+    if (o == NULL || digests == NULL) {
+        return status_of(STATUS_NOMEM);
     }
-    *o = (struct chunk_owner){.next = scan->owners, .name = copy};
+    *o = (struct chunk_owner){.next = scan->owners,
+                              .name = arena_text(a, name, strlen(name)),
+                              .code = bytes_of(digests, code.size),
+                              .image = image == NULL ? NULL : arena_zalloc(a, 1, sizeof *image)};
+    if (o->name == NULL || (image != NULL && o->image == NULL)) {
+        return status_of(STATUS_NOMEM);
+    }
+    TRY(image == NULL ? status_ok() : image_spec_copy(a, image, o->image));
     scan->owners = o;
-    return o;
+    return status_ok();
 }
 
 static struct status revision_add(struct chunk_scan *scan, const struct catalog_revision *r)
 {
     char name[OWNER_NAME_BYTES], id[DIGEST_STRING_BYTES];
-    const struct bytes code = r->spec.chunks;
     digest_format(&r->id, id);
     (void)snprintf(name, sizeof name, "function %s (revision %.*s)", r->spec.name, DIGITS_SHOWN,
                    id);
-    struct chunk_owner *o = owner_add(scan, name);
-    const char *copy = arena_text(&scan->arena, (const char *)code.data, code.size);
-    if (o == NULL || copy == NULL) {
-        return status_of(STATUS_NOMEM);
-    }
-    o->code = bytes_of(copy, code.size);
-    return status_ok();
+    return owner_add(scan, name, r->spec.chunks, NULL);
 }
 
 static struct status image_add(struct chunk_scan *scan, const struct catalog_image *i)
@@ -44,13 +46,7 @@ static struct status image_add(struct chunk_scan *scan, const struct catalog_ima
                                      .content_chunks = i->spec.content_chunks};
     (void)snprintf(name, sizeof name, "image %.*s",
                    (int)strlen(i->ref) - 2 * DIGEST_BYTES + DIGITS_SHOWN, i->ref);
-    struct chunk_owner *o = owner_add(scan, name);
-    struct image_spec *copy = arena_zalloc(&scan->arena, 1, sizeof *copy);
-    if (o == NULL || copy == NULL) {
-        return status_of(STATUS_NOMEM);
-    }
-    o->image = copy;
-    return image_spec_copy(&scan->arena, &lists, copy);
+    return owner_add(scan, name, bytes_of(NULL, 0), &lists);
 }
 
 static struct status owners_add(struct chunk_scan *scan, const struct catalog *c,
@@ -78,11 +74,20 @@ struct status chunk_scan_open(struct chunk_scan *scan, const struct catalog *c,
     return s;
 }
 
+struct status chunk_scan_extend(struct chunk_scan *scan, const struct chunk_scan *other)
+{
+    for (const struct chunk_owner *o = other->owners; o != NULL; o = o->next) {
+        TRY(owner_add(scan, o->name, o->code, o->image));
+    }
+    return status_ok();
+}
+
 void chunk_scan_close(struct chunk_scan *scan)
 {
     arena_close(&scan->arena);
     digests_close(&scan->missing);
     digests_close(&scan->damaged);
+    digests_close(&scan->lists);
     scan->owners = NULL;
 }
 
@@ -108,6 +113,7 @@ static struct status owner_digests(struct chunk_scan *scan, const struct chunk_s
     } else if (s.code == STATUS_CORRUPT || s.code == STATUS_NOT_FOUND || s.code == STATUS_IO) {
         /* The list may arrive before it is looked up, but the image's chunks were not seen. */
         TRY(s.code == STATUS_CORRUPT ? digests_add(&scan->damaged, &list) : status_ok());
+        TRY(image_list_digests(o->image, &scan->lists));
         s = digests_add(&scan->missing, &list);
     }
     /* No fetch repairs lists that do not fit their image. */
@@ -175,6 +181,7 @@ struct status chunk_scan_run(struct chunk_scan *scan, const struct chunk_store *
             distinct = scan->missing.count;
         }
     }
+    digests_sort(&scan->lists);
     for (size_t i = 0; i < scan->missing.count; i++) {
         scan->lost_count += digests_find(lost, &scan->missing.items[i]) != NULL;
     }

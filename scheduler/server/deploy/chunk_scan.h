@@ -23,13 +23,17 @@ struct chunk_scan {
     /* The results. While a chunk list is missing, the other chunks of its image are not listed. */
     struct digests missing; /* sorted, without duplicates */
     struct digests damaged; /* chunk lists that the store's owner must remove; also in missing */
+    struct digests lists;   /* sorted; the chunk lists of the images that lack a list */
     size_t lost_count;      /* of the missing chunks */
     char lost_owners[MEMBER_TEXT_BYTES];
+    struct chunk_scan *prev, *next; /* of chunk_collector.pins */
 };
 
 /* Copies the revisions and images that were added after that index; 0: all. NOMEM. */
 NODISCARD struct status chunk_scan_open(struct chunk_scan *scan, const struct catalog *c,
                                         uint64_t after_index);
+/* Copies the owners of another scan. NOMEM. */
+NODISCARD struct status chunk_scan_extend(struct chunk_scan *scan, const struct chunk_scan *other);
 /* lost is sorted, and has the chunks that no scheduler has. CANCELED, NOMEM, and the errors of
  * reading a chunk list. */
 NODISCARD struct status chunk_scan_run(struct chunk_scan *scan, const struct chunk_store *store,

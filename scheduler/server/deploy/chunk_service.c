@@ -64,7 +64,8 @@ static void answer_put(struct server *s, struct session *from, const struct mess
     bool stores;
     const struct status admitted = put_admit(s, from, &m->chunk_put, &stores, &msg);
     if (status_is_ok(admitted) && stores) {
-        chunk_queue_put(s, from->handle, m->request, &m->chunk_put.digest, m->chunk_put.data);
+        chunk_queue_put(s, from->handle, m->request, &m->chunk_put.digest, m->chunk_put.data,
+                        false);
     } else {
         session_reply(s, from, m->request, admitted.code, msg.text);
     }

@@ -2,8 +2,6 @@
 
 #include "scheduler/server/deploy/chunk_service.h"
 
-#include <string.h>
-
 enum {
     RUN_FOLDERS_MIN = 32, /* so that a pass ends however often the catalog changes */
     MERGE_CHUNKS = 1 << 17,
@@ -29,7 +27,8 @@ struct chunk_sweep *chunk_sweep_new(struct chunk_store *chunks, uint64_t before_
 void chunk_sweep_free(struct chunk_sweep *w)
 {
     if (w != NULL) {
-        arena_close(&w->images.arena);
+        chunk_scan_close(&w->scan);
+        digests_close(&w->lost);
         digests_close(&w->named);
         digests_close(&w->unnamed);
         mem_free(w);
@@ -38,36 +37,35 @@ void chunk_sweep_free(struct chunk_sweep *w)
 
 struct status chunk_sweep_copy(struct chunk_sweep *w, const struct catalog *c)
 {
-    arena_close(&w->images.arena);
+    chunk_scan_close(&w->scan);
+    digests_close(&w->lost);
     digests_close(&w->named);
     w->lost_image = NULL;
     w->outdated = false;
     w->chunks_index = c->chunks_index;
-    TRY(image_copies_make(&w->images, c, 0));
-    struct image_spec *copy = w->images.items;
-    for (const struct catalog_image *i = c->images.images; i != NULL; i = i->hh.next, copy++) {
-        copy->name = arena_text(&w->images.arena, i->ref, strlen(i->ref));
-        TRY(status_of(copy->name == NULL ? STATUS_NOMEM : STATUS_OK));
-    }
-    return code_digests(c, 0, &w->named);
+    return chunk_scan_open(&w->scan, c, 0);
 }
 
-/* Adds the image's lists, and the chunks of each list that the store has. */
-static struct status image_add(struct chunk_sweep *w, const struct image_spec *spec,
+/* Adds the image's lists, and the chunks of each list that is not lost. */
+static struct status image_add(struct chunk_sweep *w, const struct chunk_owner *o,
                                struct digests *out)
 {
-    const struct image_lists lists = image_spec_stored(spec);
+    const struct image_lists lists = image_spec_stored(o->image);
     struct buffer list = {0};
     struct image_map map;
-    TRY(image_list_digests(spec, out));
+    TRY(image_list_digests(o->image, out));
     TRY(image_map_open(&map, &lists));
     struct status s = status_ok();
     for (uint32_t i = 0; i < image_map_lists(&map) && status_is_ok(s); i++) {
-        s = chunk_store_get(w->chunks, digest_at(lists.digests, i), &list, &w->msg);
-        s = status_is_ok(s) ? image_map_take_list(&map, i, bytes_of(list.data, list.size)) : s;
-        if (s.code == STATUS_NOT_FOUND || s.code == STATUS_CORRUPT) {
-            w->lost_image = spec->name;
-            s = w->skips_lost_lists ? status_ok() : s;
+        const struct digest *d = digest_at(lists.digests, i);
+        s = chunk_store_get(w->chunks, d, &list, &w->msg);
+        if (status_is_ok(s)) { /* A list of the wrong length names nothing. */
+            (void)!status_is_ok(image_map_take_list(&map, i, bytes_of(list.data, list.size)));
+        } else if (s.code == STATUS_NOT_FOUND && digests_find(&w->lost, d) != NULL) {
+            w->lost_image = o->name;
+            s = status_ok();
+        } else {
+            s = status_prefix(&w->msg, s, "waiting for a chunk list of %s", o->name);
         }
     }
     for (uint32_t i = 0; i < map.count && status_is_ok(s); i++) {
@@ -78,14 +76,22 @@ static struct status image_add(struct chunk_sweep *w, const struct image_spec *s
     return s;
 }
 
-static struct status images_add(struct chunk_sweep *w)
+static struct status owner_add(struct chunk_sweep *w, const struct chunk_owner *o,
+                               struct digests *out)
+{
+    for (size_t i = 0; i < o->code.size / DIGEST_BYTES; i++) {
+        TRY(digests_add(out, digest_at(o->code, i)));
+    }
+    return o->image != NULL ? image_add(w, o, out) : status_ok();
+}
+
+static struct status owners_add(struct chunk_sweep *w)
 {
     struct digests more = {.count = 0};
     struct status s = status_ok();
-    digests_sort(&w->named);
-    for (size_t i = 0; i < w->images.count && status_is_ok(s); i++) {
-        s = w->canceled ? status_of(STATUS_CANCELED) : image_add(w, &w->images.items[i], &more);
-        if (status_is_ok(s) && (more.count >= MERGE_CHUNKS || i + 1 == w->images.count)) {
+    for (const struct chunk_owner *o = w->scan.owners; o != NULL && status_is_ok(s); o = o->next) {
+        s = w->canceled ? status_of(STATUS_CANCELED) : owner_add(w, o, &more);
+        if (status_is_ok(s) && (more.count >= MERGE_CHUNKS || o->next == NULL)) {
             s = digests_merge(&w->named, &more);
             more.count = 0;
         }
@@ -112,7 +118,7 @@ static void removed_check(struct chunk_sweep *w)
 void chunk_sweep_run(struct chunk_sweep *w)
 {
     w->msg = (struct errmsg){.text = "out of memory"};
-    w->status = images_add(w);
+    w->status = owners_add(w);
     if (!status_is_ok(w->status)) {
         return;
     }

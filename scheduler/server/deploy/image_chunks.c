@@ -96,22 +96,6 @@ struct status image_digests(struct chunk_store *chunks, const struct image_spec 
     return failure_report(chunks, digests_read(chunks, spec, out, &last, msg), &last, msg);
 }
 
-struct status code_digests(const struct catalog *c, uint64_t after_index, struct digests *out)
-{
-    for (const struct catalog_function *f = c->functions; f != NULL; f = f->hh.next) {
-        const struct catalog_revision *r;
-        DL_FOREACH(f->revisions, r) {
-            bool asked = after_index == 0 || r->index > after_index;
-            for (size_t i = 0; asked && i < r->spec.chunks.size / DIGEST_BYTES; i++) {
-                struct digest d;
-                memcpy(d.v, r->spec.chunks.data + i * DIGEST_BYTES, DIGEST_BYTES);
-                TRY(digests_add(out, &d));
-            }
-        }
-    }
-    return status_ok();
-}
-
 struct status digests_merge(struct digests *all, struct digests *more)
 {
     struct digests both = {.capacity = all->count + more->count + 1};
@@ -132,8 +116,7 @@ struct status digests_merge(struct digests *all, struct digests *more)
     return status_ok();
 }
 
-struct status image_copies_make(struct image_copies *out, const struct catalog *c,
-                                uint64_t after_index)
+struct status image_copies_make(struct image_copies *out, const struct catalog *c)
 {
     *out = (struct image_copies){.arena = {.bytes_max = SIZE_MAX / 2}};
     out->items = arena_zalloc(&out->arena, HASH_COUNT(c->images.images) + 1, sizeof *out->items);
@@ -143,9 +126,7 @@ struct status image_copies_make(struct image_copies *out, const struct catalog *
                                          .lists = i->spec.lists,
                                          .content_lists = i->spec.content_lists,
                                          .content_chunks = i->spec.content_chunks};
-        if (after_index == 0 || i->index > after_index) {
-            TRY(image_spec_copy(&out->arena, &lists, &out->items[out->count++]));
-        }
+        TRY(image_spec_copy(&out->arena, &lists, &out->items[out->count++]));
     }
     return status_ok();
 }

@@ -31,13 +31,8 @@ NODISCARD struct status image_map_digests(const struct image_map *m, struct dige
 /* Adds the list chunks, and the chunks that the image is stored in. As image_map_load. */
 NODISCARD struct status image_digests(struct chunk_store *chunks, const struct image_spec *spec,
                                       struct digests *out, struct errmsg *msg);
-/* Adds the chunks of the revisions that were deployed after that index; 0: of all. NOMEM. */
-NODISCARD struct status code_digests(const struct catalog *c, uint64_t after_index,
-                                     struct digests *out);
-/* Copies the images that were put after that index; 0: all. NOMEM. The caller closes out's arena,
- * also after a failure. */
-NODISCARD struct status image_copies_make(struct image_copies *out, const struct catalog *c,
-                                          uint64_t after_index);
+/* Copies the images. NOMEM. The caller closes out's arena, also after a failure. */
+NODISCARD struct status image_copies_make(struct image_copies *out, const struct catalog *c);
 /* Merges `more`, in any order, into the sorted list `all`, without duplicates: versions of an image
  * share most chunks, so only then does the store's size bound the list. Unchanged after NOMEM. */
 NODISCARD struct status digests_merge(struct digests *all, struct digests *more);

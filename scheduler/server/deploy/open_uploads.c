@@ -102,6 +102,7 @@ static struct status admit(struct server *s, struct open_upload *u, const struct
     if (u->wait_until_us == 0) {
         u->wait_until_us = now_us + COLLECTION_WAIT_US;
         chunk_collector_request(s);
+        uploads_collect(s->core, server_now(s));
     }
     return u->id != 0 && now_us < u->wait_until_us && space_may_come(s, u)
                ? status_of(STATUS_UNAVAILABLE)
@@ -237,6 +238,7 @@ struct status open_uploads_put(struct server *s, const struct session *from,
     TRY(upload_get(s, from, put->upload, put->function, &u, msg));
     *stores = true;
     u->uncommitted = true;
+    uploads_charge(s->core, now, u->space.text, 0);
     if (upload.bytes <= u->reserved_bytes) {
         reserved_set(s, u, u->reserved_bytes - upload.bytes);
         return status_ok();

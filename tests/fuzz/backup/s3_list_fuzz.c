@@ -37,5 +37,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
                                        s3_versions_rule_days(bytes_of(data, size), "skep/prod-")};
     s = s3_versions_parse(&versions, bytes_of(data, size), "skep/", NULL);
     (void)s;
+    (void)s3_versions_expiry_ms(bytes_of(data, size), "skep/prod.objects/");
     return 0;
 }

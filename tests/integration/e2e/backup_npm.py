@@ -60,7 +60,8 @@ class ForeignServer(ClusterCase):
             cluster.kill("s1", signal.SIGTERM)  # so that nothing is put or removed while the files are looked at
             stored = sorted(name for name in os.listdir(f"{data}/backups/skep") if name.endswith("._S3rver_object"))
             self.assertIn(len(stored), (2, 3))
-            cluster.skep("backup", "verify", f"{data}/backups/skep/{stored[-1]}", "--cluster-key", f"{cluster.data}/cluster.key")
+            cluster.skep("backup", "verify", "s3://backups/skep/latest", "--endpoint", f"http://127.0.0.1:{port}", "--credentials", credentials,
+                         "--cluster-key", f"{cluster.data}/cluster.key")
             cluster.restart("s1")
             wait_for(cluster.leader, "a leader")
         finally:

@@ -86,6 +86,15 @@ class Directory(BackupCase):
             self.back_up()
             self.assertEqual(self.verify("latest")["chunks"], whole["chunks"])
 
+        # A new schedule, like each hour, makes the leader check the kept backups.
+        os.remove(min(self.objects()))
+        cluster.skep("backup", "schedule", *self.target, "--keep", 2, "--every", "1h")
+        wait_for(lambda: b"kept backups are damaged" in cluster.skep("alerts", check=False).stdout, "the alert")
+        wait_for(lambda: len(cluster.rows("backup", "list")) == 2, "a backup before it is due")
+        self.verify("latest")
+        self.back_up()
+        wait_for(lambda: not cluster.rows("backup", "schedule")[0]["failure"], "the alert ends")
+
         before = self.objects()
         cluster.skep("key", "rotate")
         for name in self.back_up(keep=100):
@@ -112,12 +121,32 @@ class Lost(BackupCase):
             self.assertEqual((found["revisions"], found["chunks"]), (2, 1))
 
 
+class Forged(BackupCase):
+    def test_verify_notices_an_object_with_other_chunks(self) -> None:
+        self.back_up()
+        (code,) = self.objects()
+        self.image_import("model", os.urandom(MIB))
+        (name,) = self.back_up()
+        # The code's object takes the ID of an object of the image, and the marker of a run makes it reusable.
+        image = max(self.objects(), key=os.path.getsize)
+        _, run, digest = code.name.split("-")
+        shutil.copy(code, image.with_name(f"{image.name.split('-')[0]}-{run}-{digest}"))
+        image.rename(image.with_name(f"writing-{run}{'f' * 48}"))
+        os.remove(self.directory / name)
+        self.back_up()
+        self.fails(FAILED, "backup", "verify", "latest", *self.opens, says="lacks data of image model@")
+
+
 class LittleSpace(BackupCase):
     def test_the_leader_needs_no_space_for_a_copy(self) -> None:
         self.image_import("model", os.urandom(8 * MIB))
         self.cluster.skep("backup", "create", self.home / "before")
         with SmallDisk(self.cluster, "s1", 512) as disk:
             self.cluster.leave_enforce()
+            os.mkdir(f"{disk.path}/backups")
+            disk.fill(leave_mib=212)
+            self.cluster.skep("backup", "schedule", f"file:{disk.path}/backups")
+            wait_for(lambda: "must stay free" in self.cluster.rows("backup", "schedule")[0]["failure"], "the backup stops at the floor")
             disk.fill(leave_mib=4)
             self.cluster.skep("backup", "create", self.home / "saved", "--stale")
         self.assertEqual(self.verify(self.home / "saved")["data_bytes"], self.verify(self.home / "before")["data_bytes"])
@@ -138,6 +167,16 @@ class InBucket(BackupCase):
         self.assertNotEqual(first, second)
         self.assertEqual(bucket.sizes("skep/dev.objects/"), objects)
         self.assertLess(bucket.sizes()[f"skep/{second}"], sum(objects.values()) // 100)
+
+        # The bucket would delete reused objects before the schedule deletes their backup.
+        rule = "<Rule><ID>r</ID><Status>Enabled</Status><Filter><Prefix>skep/</Prefix></Filter><Expiration><Days>1</Days></Expiration></Rule>"
+        bucket.request("PUT", query={"lifecycle": ""}, body=f"<LifecycleConfiguration>{rule}</LifecycleConfiguration>".encode())
+        saved = bucket.request("GET", f"skep/{second}")
+        bucket.request("DELETE", f"skep/{second}")
+        bucket.request("PUT", "skep/dev-20200101T000000Z-1.skepbackup", body=saved)
+        cluster.skep("backup", "schedule", *self.target, "--keep", 28, "--every", "6h")
+        wait_for(lambda: len(cluster.rows("backup", "list")) == 2, "a backup")
+        self.assertGreaterEqual(len(bucket.sizes("skep/dev.objects/")), 2 * len(objects))
 
         # The inputs exceed one part of a multipart upload.
         cluster.deploy_files("raw", {"empty": ""}, command="[/bin/cat]")

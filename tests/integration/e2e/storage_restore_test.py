@@ -63,7 +63,7 @@ class Disaster(HostsCase):
         wait_for(lambda: self.get(HOST, token) == 200, "the function answers")
         backups.mkdir()
         self.skep("backup", "schedule", f"file:{backups}", "--every", "10m", "--keep", "1")
-        saved, = wait_for(lambda: list(backups.glob("*.skepbackup")), "a backup")
+        saved, = wait_for(lambda: list(backups.glob("[!.]*.skepbackup")), "a backup")
         before = self.lists()
         self.power_off(old)
 

@@ -29,7 +29,7 @@ BACKUPS = "file:/proc/self/cwd/backups"  # in the working directory of whichever
 
 def fill_version_6(cluster: Cluster) -> None:
     cluster.skep("setting", "set", "namespaces.queued", "500")
-    os.makedirs("backups", exist_ok=True)  # The scheduler has the same working directory, and refuses a missing target.
+    os.mkdir(os.path.join(cluster.folder, "backups"))
     cluster.skep("backup", "schedule", BACKUPS, "--every", "48h", "--keep", "3", "--no-payloads")
     cluster.skep("token", "create", "ci", "--role", "invoker", "--in", "default")
     cluster.skep("token", "create", "retired", "--role", "invoker", "--in", "team")
@@ -117,6 +117,11 @@ def fill_version_10(cluster: Cluster) -> None:
     cluster.skep("spawn", "greet", "--data", '{"name": "eight"}', "--traceparent", TRACEPARENT, "--delay", "144h")
 
 
+def fill_version_11(cluster: Cluster) -> None:
+    cluster.skep("setting", "set", "functions.domain", "fn.example.org")
+    cluster.skep("key", "reencrypt")
+
+
 def fill(cluster: Cluster) -> None:
     cluster.deploy_python("greet", GREET, schedules='[{name: yearly, cron: "0 0 1 1 *"}]')
     cluster.skep("setting", "set", "tenant.dev.weight", "3")
@@ -138,6 +143,7 @@ def fill(cluster: Cluster) -> None:
     fill_version_8(cluster)
     fill_version_9(cluster)
     fill_version_10(cluster)
+    fill_version_11(cluster)
     # More commands than make a state snapshot due. They repeat a value, so the audit log only counts them.
     with ThreadPoolExecutor(8) as pool:
         list(pool.map(lambda _: cluster.skep("setting", "set", "isolation.interval", "60s"), range(1600)))

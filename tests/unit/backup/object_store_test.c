@@ -219,6 +219,21 @@ static void an_object_is_renewed_at_its_age_limit(void **state)
     expect(2, 1);
 }
 
+static void an_old_object_stands_in_for_lost_chunks(void **state)
+{
+    const uint8_t id[BACKUP_OBJECT_ID_BYTES] = {0};
+    struct attempt a;
+    bool reused;
+    (void)state;
+    store(1, A, 1);
+    w.now_ms += OBJECT_REUSE_MS;
+    begin(&a, 1, 1, 0);
+    OK(object_run_rescue(a.run, id, &reused, NULL));
+    assert_true(reused);
+    assert_int_equal(finish(&a, 1), STATUS_OK);
+    expect(1, 1);
+}
+
 static void a_new_leader_continues_the_upload_and_the_former_leader_fails(void **state)
 {
     struct attempt former;
@@ -361,6 +376,7 @@ static void no_order_of_three_leaders_damages_a_kept_backup(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(an_old_object_stands_in_for_lost_chunks, setup, teardown),
         TEST(an_object_is_stored_once_and_goes_with_its_last_backup),
         TEST(an_object_is_renewed_at_its_age_limit),
         TEST(a_new_leader_continues_the_upload_and_the_former_leader_fails),

@@ -17,6 +17,7 @@ static struct fixture {
     struct digest chunk; /* of function "f" */
     char path[PATH_BYTES];
     uint64_t now_us;
+    bool no_space, essential;
     uint64_t asked, request; /* the peer and the number of the open request; 0: none */
 } f;
 
@@ -25,7 +26,7 @@ struct core_time test_now(const struct server *s) __asm__("__wrap_server_now");
 void test_send(struct server *s, struct session *to,
                const struct message *m) __asm__("__wrap_session_send");
 void test_put(struct server *s, uint64_t peer, uint64_t request, const struct digest *digest,
-              struct bytes data) __asm__("__wrap_chunk_queue_put");
+              struct bytes data, bool essential) __asm__("__wrap_chunk_queue_put");
 
 struct core_time test_now(const struct server *s)
 {
@@ -42,8 +43,9 @@ void test_send(struct server *s, struct session *to, const struct message *m)
 }
 
 void test_put(struct server *s, uint64_t peer, uint64_t request, const struct digest *digest,
-              struct bytes data)
+              struct bytes data, bool essential)
 {
+    f.essential = essential;
     (void)peer;
     (void)request;
     (void)!status_is_ok(chunk_store_put(s->chunks, digest, data, NULL));
@@ -62,7 +64,7 @@ static int setup(void **state)
     assert_int_equal(chunk_store_open(&f.server.chunks, f.path, 1 << 20, NULL).code, STATUS_OK);
     assert_int_equal(chunk_pull_open(&f.server, NULL).code, STATUS_OK);
     assert_int_equal(digest_of(&data, 1, &f.chunk).code, STATUS_OK);
-    test_put(&f.server, 0, 0, &f.chunk, data);
+    test_put(&f.server, 0, 0, &f.chunk, data, false);
     digest_format(&f.chunk, hex);
     (void)snprintf(f.path, sizeof f.path, "%s/chunks/%.2s/%s", f.folder.path, hex, hex + 2);
     f.world->spec.chunks = bytes_of(&f.chunk, sizeof f.chunk);
@@ -102,7 +104,7 @@ static struct member_report report(void)
 static bool complete_after(uint64_t seconds)
 {
     f.now_us += seconds * 1000000;
-    chunk_pull_tick(&f.server, applied(), true);
+    chunk_pull_tick(&f.server, applied(), !f.no_space);
     (void)uv_run(&f.loop, UV_RUN_DEFAULT);
     return report().complete_index == applied();
 }
@@ -189,10 +191,27 @@ static void a_chunk_is_lost_once_all_members_have_said_so(void **state)
     assert_int_equal(report().chunks_lost, 0);
 }
 
+static void without_space_only_chunk_lists_are_stored(void **state)
+{
+    struct image_spec image = {
+        .name = "a", .workdir = "", .bytes = 1, .lists = bytes_of(&f.chunk, sizeof f.chunk)};
+    const struct command put = {.type = COMMAND_IMAGE_PUT, .command_image_put = {.spec = &image}};
+    f.no_space = true;
+    assert_int_equal(unlink(f.path), 0);
+    assert_false(complete_after(0));
+    answer(1, STATUS_OK, "code");
+    assert_false(chunk_store_has(f.server.chunks, &f.chunk));
+    assert_int_equal(world_apply(*state, &put).code, STATUS_OK);
+    assert_false(complete_after(2));
+    answer(1, STATUS_OK, "code");
+    assert_true(f.essential && chunk_store_has(f.server.chunks, &f.chunk));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(only_commands_that_name_chunks_cause_a_scan),
+        TEST(without_space_only_chunk_lists_are_stored),
         TEST(a_replaced_state_is_scanned_in_full),
         TEST(a_deleted_file_is_noticed_within_an_hour),
         TEST(a_damaged_chunk_comes_from_any_member),

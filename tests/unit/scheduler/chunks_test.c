@@ -1,6 +1,7 @@
 /* How a scheduler verifies chunks, and how it removes those that nothing names. The
  * server here has no links. */
 #include "scheduler/server/deploy/chunk_encryption.h"
+#include "scheduler/server/deploy/chunk_pull.h"
 #include "scheduler/server/deploy/chunk_sweep.h"
 #include "scheduler/server/deploy/image_chunks.h"
 #include "scheduler/server/deploy/image_proof.h"
@@ -31,6 +32,7 @@ static int setup(void **state)
     f->server.loop = &f->loop;
     f->config.chunk_bytes_max = 16 << 20;
     f->server.config = &f->config;
+    assert_int_equal(chunk_pull_open(&f->server, NULL).code, STATUS_OK);
     folder_open(&f->folder);
     folder_path(&f->folder, "chunks", path);
     assert_int_equal(chunk_store_open(&f->server.chunks, path, 16 << 20, NULL).code, STATUS_OK);
@@ -48,6 +50,7 @@ static int teardown(void **state)
     struct fixture *f = *state;
     void *world = f->world;
     open_uploads_close(&f->server);
+    chunk_pull_close(&f->server);
     assert_int_equal(uv_loop_close(&f->loop), 0);
     fixed_chunks_close(&f->server.fixed_chunks);
     chunk_store_close(f->server.chunks);
@@ -343,7 +346,7 @@ static void older_agents_get_fixed_size_chunks(void **state)
     struct buffer out = {0};
     image_put(f, &b->spec);
     struct image_copies copies, *images = &copies;
-    assert_int_equal(image_copies_make(images, core_catalog(s->core), 0).code, STATUS_OK);
+    assert_int_equal(image_copies_make(images, core_catalog(s->core)).code, STATUS_OK);
     for (size_t i = 0; i < 2; i++) {
         assert_int_equal(
             fixed_chunks_get(&s->fixed_chunks, s->chunks, images, &b->fixed[i].digest, &out).code,
@@ -390,7 +393,7 @@ static void large_images_are_listed_before_any_chunk_goes(void **state)
     mem_free(c);
 }
 
-static void a_lost_list_only_delays_the_collection(void **state)
+static void a_missing_list_stops_the_collection_until_it_is_known_to_be_lost(void **state)
 {
     struct fixture *f = *state;
     struct both_forms *b = both_forms_new(f);
@@ -401,10 +404,32 @@ static void a_lost_list_only_delays_the_collection(void **state)
     collector_run(f);
     assert_int_equal(left(f), CHUNK_FOLDERS * FOLDER_CHUNKS);
     assert_int_equal(chunk_store_misses(f->server.chunks), 1);
-    f->ahead_us += (uint64_t)CHUNK_COLLECTOR_LIST_WAIT_MS * 1000;
+    f->ahead_us += 24 * UINT64_C(3600000000);
+    collector_run(f);
+    assert_int_equal(left(f), CHUNK_FOLDERS * FOLDER_CHUNKS);
+    chunk_pull_tick(&f->server, f->world->index, true); /* There is no other scheduler to ask. */
+    assert_int_equal(uv_run(&f->loop, UV_RUN_DEFAULT), 0);
     collector_run(f);
     assert_int_equal(left(f), 0);
     mem_free(b);
+}
+
+static void a_backup_keeps_only_its_own_chunks_until_it_ends(void **state)
+{
+    struct fixture *f = *state;
+    struct chunk_collector *g = &f->server.collector;
+    const struct digest read = filled(0);
+    struct chunk_owner deleted = {.name = "function g", .code = bytes_of(&read, sizeof read)};
+    struct chunk_scan backup = {.owners = &deleted};
+    fill_store(f);
+    chunk_collector_pin(g, &backup);
+    collect(f);
+    collector_run(f);
+    assert_int_equal(left(f), 1);
+    assert_true(chunk_store_has(f->server.chunks, &read));
+    chunk_collector_unpin(g, &backup);
+    collector_run(f);
+    assert_int_equal(left(f), 0);
 }
 
 static void a_follower_collects_for_the_current_leader_once_it_has_the_entry(void **state)
@@ -508,12 +533,13 @@ int main(void)
         CHUNKS(only_voters_count_towards_the_majority_with_the_code),
         CHUNKS(chunks_go_once_for_each_gc),
         CHUNKS(what_is_named_meanwhile_stays_or_is_missed),
-        CHUNKS(a_lost_list_only_delays_the_collection),
+        CHUNKS(a_missing_list_stops_the_collection_until_it_is_known_to_be_lost),
         CHUNKS(a_follower_collects_for_the_current_leader_once_it_has_the_entry),
         CHUNKS(a_reservation_counts_until_its_client_is_gone),
         CHUNKS(an_open_upload_keeps_its_chunks_until_it_ends),
         CHUNKS(uploads_are_bounded_in_number_and_size),
         CHUNKS(chunks_leave_a_key_some_rotations_before_it_is_dropped),
+        CHUNKS(a_backup_keeps_only_its_own_chunks_until_it_ends),
         CHUNKS(what_was_put_lately_stays),
     };
     return cmocka_run_group_tests_name("chunks", tests, NULL, NULL);

@@ -446,17 +446,16 @@ static void a_collection_under_way_spares_a_deploy_in_progress(void **state)
     assert_int_equal(chunk_store_bytes(f.server.chunks), BYTES);
 }
 
-static void a_collection_waits_for_a_backup(void **state)
+/* A collection spares chunks that were renewed, even if that renewal added nothing to the count. */
+static void a_repeated_renewal_keeps_the_chunks_counted(void **state)
 {
     struct world *w = *state;
-    assert_int_equal(chunk_put(w, "shop", 0), STATUS_OK);
-    shop_ages(w, 1);
-    f.server.makings = (struct making *)(void *)&f; /* It is only compared with NULL. */
-    collect(w);
-    assert_int_equal(chunk_store_bytes(f.server.chunks), BYTES);
-    f.server.makings = NULL;
-    collector_run();
-    assert_int_equal(chunk_store_bytes(f.server.chunks), 0);
+    user_is_of_shop(w);
+    assert_int_equal(fill(w, "shop", chunk_put), 30);
+    world_tick(w, 10);
+    assert_int_equal(chunk_query(w, "shop", 0), STATUS_OK);
+    uploads_collected(w->core, w->now.unix_ms);
+    assert_int_equal(chunk_put(w, "shop", 30), STATUS_LIMIT);
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup_server, teardown_server)
@@ -474,7 +473,7 @@ int main(void)
         TEST(only_the_same_file_replaces_the_chunks_of_a_shared_image),
         TEST(a_deploy_does_not_reach_a_later_namespace_of_the_same_name),
         TEST(a_collection_under_way_spares_a_deploy_in_progress),
-        TEST(a_collection_waits_for_a_backup),
+        TEST(a_repeated_renewal_keeps_the_chunks_counted),
     };
     return cmocka_run_group_tests_name("uploads", tests, NULL, NULL);
 }
