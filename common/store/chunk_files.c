@@ -223,9 +223,6 @@ static struct status stored_read(const struct chunk_store *s, const char *name, 
     if (file_read_all(fd, FILE_BYTES_MAX + 1, out)) {
         return status_ok();
     }
-    if (errno == EIO) { /* A bad sector, or a filesystem's own checksum. */
-        return status_fail(msg, STATUS_CORRUPT, "%s: chunk %s: %s", s->path, name, strerror(EIO));
-    }
     return errno == ENOMEM ? status_fail(msg, STATUS_NOMEM, "chunk %s: out of memory", name)
                            : chunk_store_fail(s, name, errno, msg);
 }

@@ -136,6 +136,18 @@ static struct status own_wrap(struct seals *k, uint32_t id, struct arena *a, str
     return s;
 }
 
+/* Encodes a state that has only keys. It serves to unwrap them, and has no cluster version that
+ * would allow newer fields. */
+static struct status wrapped_keys_encode(struct state *state, struct buffer *out)
+{
+    for (size_t i = 0; i < state->keys_count; i++) {
+        state->keys[i].reencrypts = false;
+    }
+    const struct status s = state_encode(state, out);
+    CHECK(s.code != STATUS_UNSUPPORTED);
+    return s;
+}
+
 /* All keys of the keyring, wrapped by our own cluster key; those in `as` as they are there. */
 static struct status ring_encode(struct seals *k, const struct key_table *as, struct buffer *out,
                                  struct errmsg *msg)
@@ -154,7 +166,7 @@ static struct status ring_encode(struct seals *k, const struct key_table *as, st
         }
     }
     if (status_is_ok(status)) {
-        status = state_encode(&state, out);
+        status = wrapped_keys_encode(&state, out);
     }
     arena_close(&a);
     return status;
@@ -620,7 +632,7 @@ static struct status encode_keys(const struct server *s, struct buffer *out)
     struct state state = {.index = 0};
     struct status status = keys_export(keys_of(s), &a, &state);
     if (status_is_ok(status)) {
-        status = state_encode(&state, out);
+        status = wrapped_keys_encode(&state, out);
     }
     arena_close(&a);
     return status;

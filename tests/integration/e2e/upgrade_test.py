@@ -1,6 +1,7 @@
 """Upgrades: program by program, and back, while the cluster serves; then the cluster's version rises, and what the new version
 brought may be used. The earlier programs (BEFORE) read version 1 alone, those of this build one more, and the NEXT ones yet another one."""
 
+import glob
 import json
 import os
 import random
@@ -702,6 +703,45 @@ class FilesOfVersionTen(FilesOfVersionNine):
         done, delayed = self.rows("invocation", "list")[7:9]
         self.assertEqual((done["trace_id"], delayed["trace_id"]), ("7" * 32, "7" * 32))
         self.assertEqual([(row["state"], row["node"]) for row in self.rows("invocation", "attempts", done["invocation"])], [("done", "n1")])
+
+
+class FilesOfVersionEleven(FilesOfVersionTen):
+    """They also have the functions' domain, and a data key that has re-encrypted the chunks."""
+
+    VERSION = 11
+    SETTINGS = (*FilesOfVersionTen.SETTINGS, ("functions.domain", "fn.example.org"))
+
+
+class FromVersionTen(Files):
+    VERSION, CLUSTER, SEAL = FilesOfVersionTen.VERSION, FilesOfVersionTen.CLUSTER, FilesOfVersionTen.SEAL
+
+    def test_version_11_waits_for_the_switch_and_both_kinds_of_backup_verify(self) -> None:
+        commands = (("setting", "set", "functions.domain", "fn.example.org"), ("key", "reencrypt"))
+        objects = os.path.join(self.folder, "backups", "dev.objects")
+        os.mkdir(os.path.dirname(objects))
+        process = self.serve(BIN)
+        for command in commands:
+            done = run([os.path.join(BIN, "skep"), *command], env=self.environ, cwd=self.folder)
+            self.assertRegex(done.stderr.decode(), "needs cluster version 11.*skep cluster finalize")
+        self.skep("backup", "schedule", f"file:{self.folder}/backups", "--every", "1s", "--keep", "100", "--no-payloads")
+        old = wait_for(lambda: self.rows("backup", "list"), "a backup")[0]["name"]
+        self.assertFalse(os.path.exists(objects))
+        self.skep("cluster", "finalize")
+        for command in commands:
+            self.skep(*command)
+        self.end(process)
+        # Old Raft snapshots make a new snapshot due, which carries the new key.
+        snapshots = set(glob.glob(f"{self.folder}/data/raft/snapshot-*"))
+        for path in snapshots:
+            os.utime(path, (1, 1))
+        process = self.serve(BIN)
+        wait_for(lambda: set(glob.glob(f"{self.folder}/data/raft/snapshot-*")) - snapshots, "a Raft snapshot")
+        count = len(self.rows("backup", "list"))
+        wait_for(lambda: len(self.rows("backup", "list")) > count, "another backup")
+        self.assertTrue(os.listdir(objects))
+        before, after = (self.rows("backup", "verify", name, "--cluster-key", "cluster.key") for name in (old, "latest"))
+        self.assertEqual(before["data_bytes"], after["data_bytes"])
+        self.end(process)
 
 
 class RestartFromVersionNine(Files):

@@ -144,12 +144,14 @@ def fill(cluster: Cluster) -> None:
     fill_version_9(cluster)
     fill_version_10(cluster)
     fill_version_11(cluster)
-    # More commands than make a state snapshot due. They repeat a value, so the audit log only counts them.
-    with ThreadPoolExecutor(8) as pool:
-        list(pool.map(lambda _: cluster.skep("setting", "set", "isolation.interval", "60s"), range(1600)))
-    # snapshot-TERM-INDEX-TIME: one that holds all of the above.
-    wait_for(lambda: any(int(path.split("-")[-2]) > 1000 for path in glob.glob(f"{cluster.data}/s1/data/raft/snapshot-*.meta")),
-             "a state snapshot")
+
+    def has_snapshot() -> bool:
+        """Whether a snapshot-TERM-INDEX-TIME holds all of the above. The commands repeat a value, so the audit log only counts them."""
+        with ThreadPoolExecutor(8) as pool:
+            list(pool.map(lambda _: cluster.skep("setting", "set", "isolation.interval", "60s"), range(200)))
+        return any(int(path.split("-")[-2]) > 1000 for path in glob.glob(f"{cluster.data}/s1/data/raft/snapshot-*.meta"))
+
+    wait_for(has_snapshot, "a state snapshot", 120)
     cluster.skep("setting", "set", "isolation.interval", "7m")
     cluster.skep("secret", "set", "team/db", "--file", "-", input=b"the second value")
     cluster.skep("user", "suspend", "sam")
@@ -172,8 +174,7 @@ def main() -> None:
                         "DONT_FAKE_MONOTONIC": "1", "NO_FAKE_STAT": "1"}
     try:
         cluster.start()
-        with open(f"{cluster.data}/s1/config.yaml", "a", encoding="utf-8") as f:
-            f.write("raft: {snapshot_entries: 1024}\n")
+        cluster.configure_raft("s1", "snapshot_entries: 1024")
         cluster.kill("s1")
         with contextlib.chdir(cluster.folder):
             cluster.restart("s1")
