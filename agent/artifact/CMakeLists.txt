@@ -3,6 +3,7 @@ skep_library(agent_artifact
   SOURCES
     code_repair.c
     code_store.c
+    code_store_work.c
     disk_encryption.c
     disk_probe.c
     ephemeral_fs.c

@@ -1,96 +1,15 @@
-#include "agent/artifact/code_store.h"
+#include "agent/artifact/code_store_internal.h"
 
-#include "agent/artifact/code_repair.h"
-#include "agent/artifact/ephemeral_fs.h"
 #include "common/check.h"
 #include "common/clock.h"
-#include "common/function/package.h"
 #include "common/log.h"
-#include "common/mem.h"
-#include "common/store/chunks.h"
 
 #include <dirent.h>
 #include <errno.h>
-#include <fts.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
-
-#define HASH_NONFATAL_OOM 1
-#define uthash_malloc(size) mem_alloc(size)
-#define uthash_free(p, size) mem_free(p)
-#include <uthash.h>
-#include <utlist.h>
-
-/* ABSENT -> FETCHING -> HERE -> REMOVING -> (forgotten, or FETCHING when somebody asked
- * meanwhile) */
-enum revision_state { REVISION_FETCHING, REVISION_HERE, REVISION_REMOVING };
-
-enum work_kind { WORK_VERIFY, WORK_SCAN, WORK_PUT, WORK_UNPACK, WORK_REMOVE };
-
-struct revision {
-    struct digest id;
-    struct code_store *code;
-    enum revision_state state;
-    uint32_t refs;
-    struct disk_use use;
-    uint64_t bytes; /* of the unpacked files */
-    bool paused;    /* the fetch waits for disk space */
-    struct code_store_wait *waits;
-    struct digest *chunks;
-    uint32_t chunks_count;
-    bool *missing;    /* of each chunk, after the scan */
-    uint32_t next;    /* to be asked for */
-    uint32_t asked;   /* without an answer yet */
-    uint32_t storing; /* puts that run */
-    uint32_t works;   /* of any kind that run: the revision stays for them */
-    bool verifying;   /* The fetch begins only if the files turn out to be damaged. */
-    bool unpacking;
-    uint32_t repeats; /* of this fetch */
-    bool damaged;     /* a chunk was not what it should be */
-    uint64_t number;  /* of this fetch: answers to older ones are dropped */
-    struct status failed;
-    uint8_t tries[CHUNKS_MAX]; /* the requests for each chunk in this fetch */
-    char message[ERRMSG_BYTES_MAX];
-    bool doubted;         /* Its files are verified before the next start. */
-    uint64_t verified_ms; /* Unix time */
-    UT_hash_handle hh;
-};
-
-struct work {
-    uv_work_t work;
-    enum work_kind kind;
-    struct revision *revision;
-    struct code_store *code;
-    uint32_t index; /* PUT: of the chunk */
-    struct status status;
-    struct errmsg msg;
-    struct buffer data; /* PUT: the chunk */
-    uint64_t bytes;     /* UNPACK: of the unpacked files */
-};
-
-struct code_store {
-    uv_loop_t *loop;
-    struct code_store_env env;
-    struct chunk_store *store;
-    uv_mutex_t store_lock; /* the store is one thread's at a time */
-    uint64_t chunk_bytes_max;
-    char data[CODE_STORE_PATH_BYTES_MAX];
-    bool moved; /* out of `data` */
-    char folder[CODE_STORE_PATH_BYTES_MAX];
-    struct revision *revisions; /* oldest first */
-    struct disk_budget *budget;
-    _Atomic uint64_t chunk_bytes; /* of the store, which the loop reads without the lock */
-    /* A sweep deletes the chunks that no running fetch needs. */
-    uv_work_t sweep;
-    struct buffer sweep_spares; /* of digests */
-    bool sweeping, sweep_due;
-    uint32_t works;
-    uint64_t number_last;
-    bool closing;
-};
 
 enum {
     TICKET_INDEX_BITS = 16,
@@ -161,163 +80,7 @@ static void free_all(struct code_store *c)
     mem_free(c);
 }
 
-/* ---- On the thread pool ---- */
-
-static bool keep_of_revision(void *data, const struct digest *digest)
-{
-    const struct revision *r = data;
-    for (uint32_t i = 0; i < r->chunks_count; i++) {
-        if (digest_compare(&r->chunks[i], digest) == 0) {
-            return true;
-        }
-    }
-    return false;
-}
-
-/* Creates the directory of the chunks again if somebody has deleted it. */
-static void chunks_reopen(struct code_store *c)
-{
-    char path[CODE_STORE_PATH_BYTES_MAX + 16];
-    struct chunk_store *store;
-    (void)snprintf(path, sizeof path, "%s/../chunks", c->folder);
-    if (access(path, F_OK) != 0 &&
-        status_is_ok(chunk_store_open(&store, path, c->chunk_bytes_max, NULL))) {
-        chunk_store_close(c->store);
-        c->store = store;
-    }
-}
-
-/* Where one chunk was damaged others may be: all are read then, which removes those that are. */
-static void work_scan(const struct work *w)
-{
-    struct revision *r = w->revision;
-    struct chunk_store *store = w->code->store;
-    struct buffer chunk = {0};
-    for (uint32_t i = 0; i < r->chunks_count; i++) {
-        if (r->damaged) {
-            (void)!status_is_ok(chunk_store_get(store, &r->chunks[i], &chunk, NULL));
-        }
-        r->missing[i] = !chunk_store_has(store, &r->chunks[i]);
-    }
-    buffer_close(&chunk);
-}
-
-/* Removes a folder, under another name: what is left of it when this is cut short does not count as
- * complete. */
-static struct status folder_remove(const char *folder, struct errmsg *msg)
-{
-    char gone[CODE_STORE_PATH_BYTES_MAX + NAME_MAX + 8];
-    (void)snprintf(gone, sizeof gone, "%s.gone", folder);
-    TRY(package_remove(gone, msg));
-    if (rename(folder, gone) != 0 && errno != ENOENT) {
-        return status_fail(msg, status_from_errno(errno), "%s: %s", folder, strerror(errno));
-    }
-    return package_remove(gone, msg);
-}
-
-/* A full store is a cache that may be emptied of all but this revision's chunks. */
-static void work_put(struct work *w)
-{
-    struct chunk_store *store = w->code->store;
-    const struct digest *digest = &w->revision->chunks[w->index];
-    struct bytes data = bytes_of(w->data.data, w->data.size);
-    w->status = chunk_store_put(store, digest, data, &w->msg);
-    if (w->status.code == STATUS_LIMIT) {
-        struct status collected =
-            chunk_store_collect(store, keep_of_revision, w->revision, NULL, &w->msg);
-        w->status =
-            status_is_ok(collected) ? chunk_store_put(store, digest, data, &w->msg) : collected;
-    }
-}
-
-/* Many small files take much more space than their archive. */
-static uint64_t directory_bytes(char *path)
-{
-    char *const paths[] = {path, NULL};
-    uint64_t bytes = 0;
-    FTS *tree = fts_open(paths, FTS_PHYSICAL | FTS_NOCHDIR, NULL);
-    if (tree == NULL) {
-        return 0;
-    }
-    for (const FTSENT *e = fts_read(tree); e != NULL; e = fts_read(tree)) {
-        if (e->fts_info == FTS_F || e->fts_info == FTS_D || e->fts_info == FTS_SL) {
-            bytes += (uint64_t)e->fts_statp->st_blocks * S_BLKSIZE;
-        }
-    }
-    (void)fts_close(tree);
-    return bytes;
-}
-
-static int by_digest(const void *a, const void *b)
-{
-    return digest_compare(a, b);
-}
-
-static bool is_spared(void *data, const struct digest *digest)
-{
-    const struct buffer *spares = data;
-    return spares->size > 0 && bsearch(digest, spares->data, spares->size / sizeof *digest,
-                                       sizeof *digest, by_digest) != NULL;
-}
-
-static void on_sweep(uv_work_t *work)
-{
-    struct code_store *c = work->data;
-    struct buffer *spares = &c->sweep_spares;
-    if (spares->size > 0) {
-        qsort(spares->data, spares->size / DIGEST_BYTES, DIGEST_BYTES, by_digest);
-    }
-    uv_mutex_lock(&c->store_lock);
-    /* Chunks that remain are listed as idle, and evicted later. */
-    (void)!status_is_ok(chunk_store_collect(c->store, is_spared, spares, NULL, NULL));
-    c->chunk_bytes = chunk_store_bytes(c->store);
-    uv_mutex_unlock(&c->store_lock);
-}
-
-static void work_unpack(struct work *w)
-{
-    char folder[CODE_STORE_PATH_BYTES_MAX];
-    code_store_folder(w->code, &w->revision->id, folder);
-    struct chunk_reader reader = {.store = w->code->store,
-                                  .digests = w->revision->chunks,
-                                  .count = w->revision->chunks_count};
-    w->status = code_repair_unpack(chunk_reader_read, &reader, folder, &w->msg);
-    buffer_close(&reader.buffer);
-    w->bytes = directory_bytes(folder);
-}
-
-static void on_work(uv_work_t *work)
-{
-    struct work *w = work->data;
-    w->status = status_ok();
-    if (w->kind == WORK_REMOVE || w->kind == WORK_VERIFY) {
-        char folder[CODE_STORE_PATH_BYTES_MAX];
-        code_store_folder(w->code, &w->revision->id, folder);
-        w->status =
-            w->kind == WORK_REMOVE ? folder_remove(folder, &w->msg) : code_repair_verify(folder);
-        return;
-    }
-    if (w->code->moved && w->kind != WORK_SCAN) {
-        uint64_t bytes = (uint64_t)w->revision->chunks_count * CHUNK_BYTES;
-        w->status = ephemeral_fs_room(w->code->data, bytes, &w->msg);
-        if (!status_is_ok(w->status)) {
-            return;
-        }
-    }
-    uv_mutex_lock(&w->code->store_lock);
-    if (w->kind == WORK_SCAN) {
-        chunks_reopen(w->code);
-        work_scan(w);
-    } else if (w->kind == WORK_PUT) {
-        work_put(w);
-    } else {
-        work_unpack(w);
-    }
-    w->code->chunk_bytes = chunk_store_bytes(w->code->store);
-    uv_mutex_unlock(&w->code->store_lock);
-}
-
-/* ---- On the loop ---- */
+/* ---- Fetching ---- */
 
 static void on_work_done(uv_work_t *work, int status);
 
@@ -335,7 +98,7 @@ static struct status work_start(struct revision *r, enum work_kind kind, uint32_
         mem_free(w);
         return s;
     }
-    int rc = uv_queue_work(r->code->loop, &w->work, on_work, on_work_done);
+    int rc = uv_queue_work(r->code->loop, &w->work, code_store_work_run, on_work_done);
     CHECK(rc == 0);
     r->works++;
     r->code->works++;
@@ -372,7 +135,7 @@ static void sweep_start(struct code_store *c)
     c->sweeping = true;
     c->works++;
     c->sweep.data = c;
-    CHECK(uv_queue_work(c->loop, &c->sweep, on_sweep, on_swept) == 0);
+    CHECK(uv_queue_work(c->loop, &c->sweep, code_store_sweep_run, on_swept) == 0);
 }
 
 /* Tells all who wait. Each holds the revision when it is there. */
@@ -401,7 +164,7 @@ static void revision_here(struct revision *r)
     struct code_store *c = r->code;
     const uint64_t now_ms = clock_unix_ms(clock_real());
     r->verified_ms = now_ms > r->verified_ms ? now_ms : r->verified_ms;
-    r->doubted = false;
+    r->doubted = r->corrupt = false;
     r->state = REVISION_HERE;
     r->repeats = 0;
     r->damaged = false;
@@ -483,7 +246,7 @@ static void fetch_next(struct revision *r)
         if (r->works > 0) {
             return;
         }
-        if (r->doubted && r->failed.code == STATUS_NOT_FOUND && !is_lost(r)) {
+        if (r->doubted && !r->corrupt && r->failed.code == STATUS_NOT_FOUND && !is_lost(r)) {
             /* The schedulers have lost the code, so this copy is the best that is left. */
             LOG_WARN("cannot verify unpacked code", LOG_STR("why", r->message));
             fetch_give_up(r);
@@ -549,8 +312,8 @@ static struct status space_ask(struct code_store *c, const struct revision *r, s
                                          .function = function,
                                          .bytes = 2 * bytes,
                                          .capped_bytes = r == NULL ? bytes : 0,
-                                         .small =
-                                             bytes + (r == NULL ? 0 : r->bytes) <= SMALL_BYTES};
+                                         .small = (r == NULL || chunks > 0 ? bytes : r->bytes) <=
+                                                  SMALL_BYTES};
     return disk_budget_admit(c->budget, &request, msg);
 }
 
@@ -562,9 +325,10 @@ static void verified(struct revision *r, struct work *w)
                                                         : space_ask(r->code, r, r->chunks_count,
                                                                     r->use.function.text, &w->msg);
     r->verifying = false;
+    r->corrupt = w->status.code == STATUS_CORRUPT;
     if (!status_is_ok(w->status) && status_is_ok(space)) {
         fetch_start(r);
-    } else if (w->status.code != STATUS_CORRUPT) {
+    } else if (!r->corrupt) {
         revision_here(r);
     } else {
         fetch_give_up(r);
@@ -884,7 +648,7 @@ static struct status revision_adopt(struct code_store *c, const struct digest *i
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     code_store_folder(c, id, path);
-    r->bytes = directory_bytes(path);
+    r->bytes = code_store_folder_bytes(path);
     r->use.used_ms = stat(path, &st) == 0 ? (uint64_t)st.st_ctime * 1000 : 0;
     return status_ok();
 }
@@ -910,7 +674,7 @@ static struct status scan_folder(struct code_store *c, struct errmsg *msg)
         }
         char path[CODE_STORE_PATH_BYTES_MAX + NAME_MAX + 2];
         (void)snprintf(path, sizeof path, "%s/%s", c->folder, e->d_name);
-        s = folder_remove(path, msg);
+        s = code_store_folder_remove(path, msg);
     }
     (void)closedir(dir);
     return s;

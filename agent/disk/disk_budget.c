@@ -20,6 +20,7 @@ enum {
     PRESSED_MS = 30 * 1000,
     LONG_IDLE_MS = 10 * 60 * 1000,
     MARGIN_FRACTION = 16,
+    OVER_SHARES_MAX = 8,
     INODES_MIN = 64, /* A disk with fewer free inodes has no usable space. */
 };
 
@@ -54,8 +55,10 @@ struct disk_budget {
     int sync_fd; /* -1 unless a sync runs. */
     bool shared, closed;
     uint64_t pressed_until_ms;
-    struct name over_share; /* The namespace that its share has refused last. */
-    uint64_t over_share_until_ms;
+    struct over_share {
+        struct name space;
+        uint64_t until_ms;
+    } over_shares[OVER_SHARES_MAX]; /* The namespaces that their shares have refused last. */
     struct disk_budget_stats stats;
 };
 
@@ -314,6 +317,18 @@ static void bounds_of(const struct census *c, enum stored_kind kind,
                                               .soft = true};
 }
 
+/* Takes the namespace's entry, or else the oldest entry. */
+static void over_share_note(struct disk_budget *b, const char *space)
+{
+    struct over_share *chosen = b->over_shares;
+    for (size_t k = 1; k < OVER_SHARES_MAX && strcmp(chosen->space.text, space) != 0; k++) {
+        struct over_share *o = &b->over_shares[k];
+        chosen = o->until_ms < chosen->until_ms || strcmp(o->space.text, space) == 0 ? o : chosen;
+    }
+    (void)snprintf(chosen->space.text, sizeof chosen->space.text, "%s", space);
+    chosen->until_ms = uv_now(b->loop) + PRESSED_MS;
+}
+
 static struct status refuse(struct disk_budget *b, const struct disk_request *r,
                             const struct eviction_bound *bound, enum eviction_verdict verdict,
                             struct errmsg *msg)
@@ -327,8 +342,7 @@ static struct status refuse(struct disk_budget *b, const struct disk_request *r,
     }
     b->stats.refusals++;
     if (verdict == EVICTION_OVER_SHARE && r->kind != STORED_SNAPSHOT) {
-        (void)snprintf(b->over_share.text, sizeof b->over_share.text, "%s", bound->space);
-        b->over_share_until_ms = uv_now(b->loop) + PRESSED_MS;
+        over_share_note(b, bound->space);
     }
     if (verdict == EVICTION_OVER_SHARE) {
         return status_fail(msg, STATUS_LIMIT,
@@ -427,9 +441,13 @@ bool disk_budget_is_pressed(const struct disk_budget *b, const char *function)
 {
     struct name space;
     qname_namespace(function, &space);
-    return b != NULL && (b->stats.report.full || uv_now(b->loop) < b->pressed_until_ms ||
-                         (uv_now(b->loop) < b->over_share_until_ms &&
-                          strcmp(space.text, b->over_share.text) == 0));
+    for (size_t k = 0; b != NULL && k < OVER_SHARES_MAX; k++) {
+        const struct over_share *o = &b->over_shares[k];
+        if (uv_now(b->loop) < o->until_ms && strcmp(space.text, o->space.text) == 0) {
+            return true;
+        }
+    }
+    return b != NULL && (b->stats.report.full || uv_now(b->loop) < b->pressed_until_ms);
 }
 
 /* ---- The budget ---- */

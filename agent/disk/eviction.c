@@ -52,7 +52,9 @@ enum eviction_verdict eviction_plan(struct disk_item *items, size_t count,
         in_use.own += items[k].in_use ? own : 0;
     }
     if (!b->soft && in_use.total > b->limit) {
-        return EVICTION_FULL;
+        /* Other namespaces cannot help a namespace that alone exceeds its share. */
+        const bool alone = b->shared && b->wanted <= b->limit && in_use.own > b->limit / 4 * 3;
+        return alone ? EVICTION_OVER_SHARE : EVICTION_FULL;
     }
     if (!b->soft && b->shared && !share_fits_within(in_use, b->limit)) {
         return EVICTION_OVER_SHARE;

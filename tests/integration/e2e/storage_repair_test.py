@@ -129,12 +129,12 @@ class Repair(ClusterCase):
             wait_for(lambda: b"ccc" in cluster.skep("logs", "logs").stdout, "the log continues")
             wait_for(lambda: b"node_unusable" not in cluster.skep("alerts", check=False).stdout, "the alert ends")
 
-            # The agent starts as after a reboot, and then without a directory that it must create.
-            for missing, says in ((None, "storage has a fault"), ("ended", "starts when space is free")):
+            # The agent starts as after a reboot, and then without directories that it must create.
+            for missing, says in (((), "storage has a fault"), (("ended", "instances", "images", "snapshots"), "starts when space is free")):
                 cluster.kill("n1", signal.SIGTERM)
                 run([f"{BIN}/skep-agent", "stop-instances", "--data", disk.path])
-                if missing:
-                    shutil.rmtree(f"{disk.path}/{missing}")
+                for name in missing:
+                    shutil.rmtree(f"{disk.path}/{name}")
                 wait_for(lambda: disk.path.encode() not in run(["losetup"]).stdout, "the old filesystems release their space")
                 run(["sync", "-f", disk.path])
                 disk.fill()
