@@ -311,13 +311,23 @@ static bool actor_is_barred(const struct merge *m)
     return access_user_revoked(&m->saved, m->actor) || (u != NULL && u->suspended);
 }
 
+static bool has_joined(const struct catalog *c, const struct access_user *u)
+{
+    const struct catalog_token *t = c->tokens;
+    while (t != NULL &&
+           (strcmp(t->used_by, u->name) != 0 || strcmp(t->role, role_name(ROLE_USER)) != 0)) {
+        t = t->hh.next;
+    }
+    return t != NULL || u->since_ms != 0 || u->invited_by[0] != '\0';
+}
+
 /* Whether somebody has joined this cluster under a name of the backup, and may be another
  * person. */
 static bool is_namesake(const struct merge *m, const struct access_user *own)
 {
     const struct access_user *saved = access_user_find(&m->saved.access, own->name);
     if (saved == NULL || own->link == NULL) {
-        return saved != NULL && (own->since_ms != 0 || own->invited_by[0] != '\0');
+        return saved != NULL && has_joined(m->cluster, own);
     }
     return saved->link == NULL || strcmp(own->link->issuer, saved->link->issuer) != 0 ||
            strcmp(own->link->subject, saved->link->subject) != 0;
@@ -698,19 +708,37 @@ static struct status actor_bindings_add(struct merge *m, struct errmsg *msg)
     return status_ok();
 }
 
-/* Each side's revocations end the tokens that the other side brings. A join token for a name that
- * the backup has revoked stays, since it may be meant for the name's next holder. */
+/* Returns why the restore ends an open join token of this cluster; empty if it does not. */
+static const char *join_end_reason(const struct merge *m, const struct catalog_token *t)
+{
+    const struct catalog_revoked *r = restored_revocation(m, role_name(ROLE_USER), t->by);
+    if (r != NULL && strcmp(r->kept, t->family) != 0) {
+        return "its creator's certificate was revoked";
+    }
+    return m->with_access && strcmp(t->role, role_name(ROLE_USER)) == 0
+               ? "a restore replaced the users"
+               : "";
+}
+
+/* Each side's revocations end the tokens that the other side brings. This cluster's token for a
+ * revoked host stays, since it is meant for the name's next holder. */
 static struct status revoked_tokens_end(struct merge *m, struct errmsg *msg)
 {
     (void)msg;
     for (const struct catalog_revoked *r = m->cluster->revoked; r != NULL; r = r->hh.next) {
         const char *user = access_actor(&(struct command){.by = r->what});
-        if (r->kept[0] == '\0') {
-            access_joins_revoke(&m->next, r->what);
+        if (r->kept[0] != '\0' && catalog_revocation_is_automatic(r->reason)) {
+            continue;
         }
-        if (m->with_access && user[0] != '\0' &&
-            (r->kept[0] == '\0' || !catalog_revocation_is_automatic(r->reason))) {
+        access_joins_revoke(&m->next, r->what);
+        if (m->with_access && user[0] != '\0') {
             access_user_tokens_end(&m->next, user);
+        }
+    }
+    for (const struct catalog_token *t = m->cluster->tokens; t != NULL; t = t->hh.next) {
+        struct catalog_token *kept = catalog_token_find(&m->next, t->id);
+        if (kept != NULL && t->used_by[0] == '\0' && t->ended[0] == '\0') {
+            (void)snprintf(kept->ended, sizeof kept->ended, "%s", join_end_reason(m, t));
         }
     }
     for (const struct catalog_revoked *r = m->saved.revoked; r != NULL; r = r->hh.next) {
@@ -798,7 +826,8 @@ static void warning_write(const struct merge *m, struct errmsg *msg)
     if (m->namesakes > 0 && msg != NULL) {
         const size_t used = strlen(msg->text);
         (void)snprintf(msg->text + used, sizeof msg->text - used,
-                       "%ssuspended %u of this cluster's users, because the backup has the same "
+                       "%ssuspended %u of this cluster's users and their API tokens, because the "
+                       "backup has the same "
                        "names: see skep user list and skep user resume",
                        used > 0 ? "; " : "", m->namesakes);
     }

@@ -391,6 +391,11 @@ static void the_revocations_of_each_side_end_the_tokens_of_the_other(void **stat
     assert_null(access_token_find(&cluster.access, "token.ci"));
     assert_string_equal(catalog_token_find(&cluster, "t1")->ended, "");
     assert_non_null(strstr(catalog_token_find(&cluster, "t2")->ended, "certificate was revoked"));
+    stolen.family = NEW_FAMILY;
+    stolen.role = "user";
+    stolen.name = "olga";
+    OK(restore_as(RESTORE_SAME_CA));
+    assert_string_equal(catalog_token_find(&cluster, "t2")->ended, "a restore replaced the users");
 }
 
 static void a_user_who_joined_under_a_name_of_the_backup_is_suspended(void **state)
