@@ -156,6 +156,7 @@ static void on_checked(struct payload_op *op)
         fetch_next(f);
         return;
     }
+    keep_seen_elsewhere(p, &f->digest);
     op->kind = PAYLOAD_OP_PUT;
     op->done = on_stored;
     payload_io_do(p->io, op);

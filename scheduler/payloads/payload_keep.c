@@ -184,18 +184,34 @@ void keep_not_found(struct payloads *p, const struct digest *digest)
     }
 }
 
-/* Asks others for what is missing: as much as may be asked for at once. */
-static void missing_ask(struct payloads *p, uint64_t now_us)
+/* Returns false when no further fetch can start. */
+static bool missing_ask_for(struct payloads *p, bool was_lost, uint64_t now_us)
 {
-    struct payload_missing *x, *next;
-    HASH_ITER(hh, p->missing, x, next) {
-        if (x->looking || !x->confirmed || now_us < x->due_us) {
+    for (struct payload_missing *x = p->missing; x != NULL; x = x->hh.next) {
+        if (x->looking || !x->confirmed || now_us < x->due_us || x->was_lost != was_lost) {
             continue;
         }
         if (!fetch_start(p, &x->digest, true)) {
-            return;
+            return false;
         }
         x->due_us = now_us + (uint64_t)MISSING_RETRY_MS * 1000;
+    }
+    return true;
+}
+
+/* Asks others for as much as may be fetched at once. Lost payloads come last. */
+static void missing_ask(struct payloads *p, uint64_t now_us)
+{
+    if (missing_ask_for(p, false, now_us)) {
+        (void)missing_ask_for(p, true, now_us);
+    }
+}
+
+void keep_seen_elsewhere(struct payloads *p, const struct digest *digest)
+{
+    struct payload_missing *x = missing_find(p, digest);
+    if (x != NULL) {
+        x->lost = x->was_lost = false;
     }
 }
 
@@ -210,7 +226,12 @@ void keep_fetched(struct payloads *p, const struct digest *digest, bool found, b
         x->retry_ms = x->retry_ms < MISSING_RETRY_MS ? x->retry_ms : MISSING_RETRY_MS;
         missing_confirm(p, x, payloads_after(p, x->retry_ms));
         x->lost = lost;
-        x->was_lost = x->was_lost || lost;
+        HASH_DEL(p->missing, x); /* The others get their turn first. */
+        HASH_ADD(hh, p->missing, digest, sizeof x->digest, x);
+        if (lost && !x->was_lost) {
+            x->was_lost = true;
+            (void)missing_ask_for(p, false, p->env.now_us(p->env.data));
+        }
     }
 }
 
@@ -516,8 +537,8 @@ static void add_named(void *arg, const struct digest *payload)
 /* The named ones alone are collected on the loop. */
 static void reconcile_step(struct payloads *p, uint64_t now_us, bool settled)
 {
-    bool due = p->reconcile_due ||
-               now_us - p->reconciled_us >= (uint64_t)paced(p, p->config.reconcile_ms) * 1000;
+    const uint64_t every_ms = paced(p, p->reconciled ? p->config.reconcile_ms : SYNC_RETRY_MS);
+    bool due = p->reconcile_due || now_us - p->reconciled_us >= every_ms * 1000;
     if (!due || !settled || p->reconcile != NULL) {
         return;
     }

@@ -117,6 +117,8 @@ void keep_pledge(struct payloads *p, const struct digest *digest);
 void keep_put_ended(struct payloads *p, const struct payload_op *put);
 /* Notes that no command will come for one of the puts. */
 void keep_withdrawn(struct payloads *p, const struct digest *digest);
+/* Notes that another scheduler has sent the payload, so that it is not lost. */
+void keep_seen_elsewhere(struct payloads *p, const struct digest *digest);
 /* Notes the end of a fetch. lost: every other scheduler has said that it lacks the payload. */
 void keep_fetched(struct payloads *p, const struct digest *digest, bool found, bool lost);
 /* Notes that a payload that the state names is not here, so that it is fetched. */

@@ -12,7 +12,11 @@
 
 _Static_assert((int)REPLICA_MEMBERS_MAX <= (int)MEMBER_HEALTH_MEMBERS_MAX, "all members fit");
 
-enum { HANDOVER_PAUSE_US = 3000000 };
+enum {
+    HANDOVER_PAUSE_US = 3000000,
+    /* A new leader that can store entries waits so long, since its predecessor may be leaving. */
+    HANDOVER_SETTLE_US = 20000000,
+};
 
 /* Each store may be a mount of its own. The report has the filesystem with the least free space. */
 static void disks_measure(struct server *s)
@@ -97,7 +101,10 @@ static void on_handed_over(void *data, struct status status, const char *message
 
 static void hand_over(struct server *s, const struct member_health *h)
 {
-    const bool may = core_is_leader(s->core) && !s->stopping && h->now_us >= s->handover_us;
+    s->followed_us = core_is_leader(s->core) ? s->followed_us : h->now_us;
+    const bool settled = s->storage.report.full || h->now_us >= s->followed_us + HANDOVER_SETTLE_US;
+    const bool may =
+        core_is_leader(s->core) && settled && !s->stopping && h->now_us >= s->handover_us;
     const uint64_t successor = may ? member_health_handover(h) : 0;
     if (successor != 0) {
         LOG_WARN("the disk is nearly full: handing over leadership",
@@ -120,7 +127,7 @@ void member_reports_tick(struct server *s)
     m.member_report.directory = s->storage.directory;
     for (const struct outbound *o = s->outbound; o < s->outbound + OUTBOUND_MAX; o++) {
         struct session *to = o->used ? members_session(s, o->member_id, false) : NULL;
-        if (to != NULL && !to->foreign && to->speaks.max >= MEMBER_HEALTH_VERSION) {
+        if (to != NULL && !s->stopping && !to->foreign && to->speaks.max >= MEMBER_HEALTH_VERSION) {
             session_send(s, to, &m);
         }
     }

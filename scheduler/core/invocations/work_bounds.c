@@ -184,16 +184,17 @@ static struct status reserve_check(const struct core *c, const struct growth *g,
                        nearest_mib(reserve));
 }
 
-/* uploaded: the bytes of this input's stored parts. A namespace's only input may use the reserve,
- * so that every input that fits the bound can be spawned. */
+/* uploaded: the bytes of this input's stored parts. A namespace's only live input may use the
+ * reserve, so that every input that fits the bound can be spawned. */
 static struct status input_check(const struct core *c, const struct growth *g, uint64_t uploaded,
                                  struct errmsg *msg)
 {
     if (namespaces_are_shared(c)) {
         TRY(files_check(c, g, msg));
     }
-    return g->file_bytes == 0 || g->stored->input_file_bytes <= uploaded ? status_ok()
-                                                                         : reserve_check(c, g, msg);
+    const bool only = g->stored->input_file_bytes <= uploaded ||
+                      (g->stored->queued == 0 && g->stored->uploads <= (uploaded > 0 ? 1 : 0));
+    return g->file_bytes == 0 || only ? status_ok() : reserve_check(c, g, msg);
 }
 
 static struct status space_check(const struct core *c, const struct growth *g, struct errmsg *msg)

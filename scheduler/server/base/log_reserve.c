@@ -10,7 +10,7 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { HOLDER_BYTES = NAME_BYTES_MAX + sizeof "namespace " };
+enum { HOLDER_BYTES = NAME_BYTES_MAX + sizeof "namespace ", SPARE_BYTES = 128 << 20 };
 
 struct log_reserve_holder {
     char name[HOLDER_BYTES];
@@ -25,8 +25,10 @@ static const char CLUSTER[] = "the cluster", ACCESS[] = "bindings and tokens", L
 static const char *class_of(const struct command *cmd)
 {
     switch (cmd->type) {
+    case COMMAND_EXPIRE: /* Without work, it is the barrier of a user's read. */
+        return cmd->command_expire.max == 0 && cmd->command_expire.cut.size == 0 ? "reads"
+                                                                                 : "expiries";
     case COMMAND_IMAGE_GC:
-    case COMMAND_EXPIRE:
     case COMMAND_NAMESPACE_END:
     case COMMAND_NODE_REMOVE:
     case COMMAND_SCHEDULER_PUT: /* A new scheduler may have a larger disk. */
@@ -140,7 +142,9 @@ enum log_reserve_verdict log_reserve_admit(struct log_reserve *r, struct core *c
     const bool low = st->disk_low || follower != NULL;
     r->why.text[0] = '\0';
     /* The leader's snapshot frees nothing on a follower that is too full for a snapshot. */
-    if (!low || (st->disk_low && st->snapshot_index != r->snapshot_index)) {
+    const bool renews = st->disk_low || follower == NULL ||
+                        follower->storage.report.free_bytes > st->snapshot_bytes + SPARE_BYTES;
+    if (!low || (renews && st->snapshot_index != r->snapshot_index)) {
         log_reserve_close(r);
         r->snapshot_index = st->snapshot_index;
     }

@@ -220,6 +220,7 @@ struct server {
     struct removal *removals;                   /* member_removals.h */
     struct member_storage storage;              /* member_reports.h */
     struct log_reserve log_reserve;
+    uint64_t followed_us; /* when it last did not lead */
     uint64_t handover_us; /* a full disk causes no handover before this time */
     unsigned recording;   /* addresses of schedulers on their way into the catalog */
     uint64_t recorded_us;

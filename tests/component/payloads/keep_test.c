@@ -67,6 +67,32 @@ static void what_nobody_has_is_lost_once_all_have_said_so(void **state)
     assert_int_equal(report_of(n).payloads_lost, 1);
 }
 
+/* So much time passes between two ticks that each retry is due again. */
+static bool is_complete_later(void *data)
+{
+    struct world *w = data;
+    world_skip_ms(w, 11000);
+    world_rest(w);
+    return is_complete(&w->nodes[1]);
+}
+
+static void lost_payloads_do_not_keep_others_from_being_fetched(void **state)
+{
+    enum { LOST = 40 };
+    struct world *w = *state;
+    struct node *n = &w->nodes[1];
+    const struct digest last = node_put(&w->nodes[0], BIG, 1);
+    world_until(w, is_complete, n);
+    for (unsigned i = 0; i < LOST; i++) {
+        const struct digest d = pattern_digest(SMALL, (uint8_t)i);
+        world_name(w, &d);
+    }
+    world_name(w, &last);
+    world_until(w, is_complete_later, w);
+    assert_true(node_has(n, &last));
+    assert_int_equal(report_of(n).payloads_lost, LOST);
+}
+
 static void a_lone_scheduler_knows_at_once_what_is_lost(void **state)
 {
     struct world *w = *state;
@@ -333,6 +359,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(what_nobody_has_is_lost_once_all_have_said_so),
+        TEST(lost_payloads_do_not_keep_others_from_being_fetched),
         TEST(a_lone_scheduler_knows_at_once_what_is_lost),
         TEST(a_payload_named_during_the_first_comparison_is_fetched),
         TEST(a_replaced_state_is_incomplete_until_it_is_compared),

@@ -76,6 +76,14 @@ static void a_full_follower_that_the_quorum_needs_gets_only_deletions(void **sta
     h->members[2].connected = false;
     assert_int_equal(admit(w, (struct command){.type = COMMAND_SPAWN}), LOG_RESERVE_REFUSED);
     assert_int_equal(admit(w, (struct command){.type = COMMAND_IMAGE_GC}), LOG_RESERVE_GRANTED);
+    for (unsigned reads = 0; reads < 100; reads++) {
+        (void)admit(w, (struct command){.type = COMMAND_EXPIRE});
+    }
+    assert_int_equal(admit(w, (struct command){.type = COMMAND_IMAGE_GC}), LOG_RESERVE_GRANTED);
+    replica.snapshot_index++;
+    assert_int_equal(admit(w, (struct command){.type = COMMAND_EXPIRE}), LOG_RESERVE_REFUSED);
+    h->members[1].storage.report.free_bytes = 150 << 20;
+    assert_int_equal(admit(w, (struct command){.type = COMMAND_EXPIRE}), LOG_RESERVE_GRANTED);
 }
 
 int main(void)
