@@ -122,6 +122,30 @@ uint64_t chunk_store_misses(const struct chunk_store *s)
     return s->misses;
 }
 
+static uint64_t mark_of(const struct digest *digest)
+{
+    uint64_t start;
+    memcpy(&start, digest->v, sizeof start);
+    return start | 1;
+}
+
+/* A reader may change the marks. */
+static _Atomic uint64_t *mark_slot(const struct chunk_store *s, const struct digest *digest)
+{
+    return &((struct chunk_store *)(uintptr_t)s)->unreadable[digest->v[DIGEST_BYTES - 1]];
+}
+
+static bool is_unreadable(const struct chunk_store *s, const struct digest *digest)
+{
+    return *mark_slot(s, digest) == mark_of(digest);
+}
+
+void chunk_store_note_readable(const struct chunk_store *s, const struct digest *digest)
+{
+    uint64_t mark = mark_of(digest);
+    (void)atomic_compare_exchange_strong(mark_slot(s, digest), &mark, 0);
+}
+
 static bool find(const struct chunk_store *s, const struct digest *digest, uint64_t *bytes,
                  struct stat *st)
 {
@@ -139,7 +163,7 @@ bool chunk_store_has(const struct chunk_store *s, const struct digest *digest)
 {
     struct stat st;
     uint64_t bytes;
-    return find(s, digest, &bytes, &st);
+    return !is_unreadable(s, digest) && find(s, digest, &bytes, &st);
 }
 
 bool chunk_store_renew(struct chunk_store *s, const struct digest *digest)
@@ -152,7 +176,7 @@ bool chunk_store_renew(struct chunk_store *s, const struct digest *digest)
         found = chunk_file_touch(s, &files[i]) || found;
     }
     CHECK(pthread_mutex_unlock(&s->lock) == 0);
-    return found;
+    return found && !is_unreadable(s, digest);
 }
 
 uint64_t chunk_store_bytes_before(const struct chunk_store *s, const struct digest *digest,
@@ -175,6 +199,9 @@ static struct status read_any(const struct chunk_store *s, const struct digest *
         *last = files[i];
         st = chunk_file_read(s, last, digest, out, &why);
     }
+    if (status_is_ok(st)) {
+        chunk_store_note_readable(s, digest);
+    }
     return status_is_ok(st) ? st : status_fail(msg, st.code, "%s", why.text);
 }
 
@@ -192,6 +219,11 @@ struct status chunk_store_get(struct chunk_store *s, const struct digest *digest
     struct errmsg why = {.text = ""};
     struct status st = read_any(s, digest, out, &file, &why);
     s->misses += st.code == STATUS_NOT_FOUND;
+    if (st.code == STATUS_IO) {
+        *mark_slot(s, digest) = mark_of(digest);
+        s->misses++;
+        return status_fail(msg, STATUS_CORRUPT, "%s", why.text);
+    }
     if (st.code == STATUS_CORRUPT) {
         (void)!status_is_ok(chunk_file_remove(s, &file, NULL));
         s->misses++; /* Only now does a scan find the chunk missing. */

@@ -27,6 +27,9 @@ struct chunk_file {
 };
 
 struct chunk_store {
+    /* The starts of digests whose file gave an I/O error, by their last byte. Such a chunk counts
+     * as missing until a put replaces it. Its file stays, because the error may pass. */
+    _Atomic uint64_t unreadable[UINT8_MAX + 1];
     int folder;
     char *path; /* for messages */
     uint64_t bytes_max;
@@ -95,5 +98,7 @@ void chunk_conversion_load(struct chunk_store *s);
 /* chunk_writes.c: as chunk_store_put_all, for verified chunks that the store has. Each gets a file
  * under the newest data key, which keeps the time of its last renewal. */
 void chunk_store_rewrite(struct chunk_store *s, struct chunk_write *writes, size_t count);
+
+void chunk_store_note_readable(const struct chunk_store *s, const struct digest *digest);
 
 #endif

@@ -143,6 +143,7 @@ static int publish(struct chunk_store *s, struct draft *d, bool rewrites)
         return errno;
     }
     d->published = true;
+    chunk_store_note_readable(s, &d->write->digest);
     if (!rewrites) {
         (void)chunk_file_touch(s, &d->file);
     }

@@ -77,8 +77,8 @@ bool chunk_store_renew(struct chunk_store *s, const struct digest *digest);
 uint64_t chunk_store_bytes_before(const struct chunk_store *s, const struct digest *digest,
                                   uint64_t before_ms);
 /* Replaces what out holds by the chunk. NOT_FOUND. CORRUPT when the disk has damaged it: the
- * chunk is then removed, so that it can be fetched and put again. UNAVAILABLE: its data key is not
- * known, and the store does not encrypt yet. */
+ * chunk then counts as missing, so that it can be fetched and put again. UNAVAILABLE: its data key
+ * is not known, and the store does not encrypt yet. */
 NODISCARD struct status chunk_store_get(struct chunk_store *s, const struct digest *digest,
                                         struct buffer *out, struct errmsg *msg);
 /* The same, but a damaged chunk is left where it is, and no miss is counted. */

@@ -303,7 +303,7 @@ static struct status backup_check(const struct contents *c, const char *name, bo
 {
     struct backup_objects table = {.count = 0};
     const struct status s = object_store_table(c->target, name, &table, msg);
-    *damaged = false;
+    *damaged = s.code == STATUS_CORRUPT;
     for (size_t i = 0; i < table.count && !*damaged; i++) {
         const struct backup_object *o = &table.items[i];
         const size_t at = object_position(&c->objects, o);
@@ -315,25 +315,26 @@ static struct status backup_check(const struct contents *c, const char *name, bo
 }
 
 struct status object_store_check(struct target *t, const struct target_list *backups,
-                                 bool *first_damaged, struct errmsg *msg)
+                                 const struct target_entry *latest, bool *latest_damaged,
+                                 struct errmsg *msg)
 {
     struct contents c = {.target = t};
     size_t count = 0, newest = 0;
+    *latest_damaged = false;
     struct status s = backups->count > 0 ? contents_list(&c, msg) : status_ok();
     for (size_t i = 0; i < backups->count && status_is_ok(s); i++) {
         bool damaged;
         s = backup_check(&c, backups->items[i].name, &damaged, msg);
         newest = count == 0 ? i : newest;
         count += damaged;
+        *latest_damaged = *latest_damaged || (damaged && &backups->items[i] == latest);
     }
     contents_close(&c);
-    *first_damaged = count > 0 && newest == 0;
-    return count == 0
-               ? s
-               : status_fail(msg, STATUS_CORRUPT,
-                             "%s and %zu older backups lack objects, and cannot be restored; "
-                             "check for a rule that deletes old files",
-                             backups->items[newest].name, count - 1);
+    return count == 0 ? s
+                      : status_fail(msg, STATUS_CORRUPT,
+                                    "%s and %zu older backups lack data, and cannot be restored; "
+                                    "check for a rule that deletes old files",
+                                    backups->items[newest].name, count - 1);
 }
 
 /* ---- Runs ---- */
@@ -427,7 +428,20 @@ struct status object_run_reuse(struct object_run *r, const uint8_t *id, bool *re
 struct status object_run_rescue(struct object_run *r, const uint8_t *id, bool *reused,
                                 struct errmsg *msg)
 {
-    return reuse(r, id, INT64_MAX, reused, msg);
+    TRY(reuse(r, id, INT64_MAX, reused, msg));
+    if (!*reused) {
+        return status_ok();
+    }
+    const struct backup_object old = r->table.items[--r->table.count];
+    struct buffer copy = {0};
+    struct digest digest;
+    struct status s = object_store_get(r->contents.target, &old, &copy, msg);
+    const struct bytes content = bytes_of(copy.data, copy.size);
+    s = status_is_ok(s) ? digest_of(&content, 1, &digest) : s;
+    *reused = status_is_ok(s) && digest_compare(&digest, &old.digest) == 0;
+    s = *reused ? object_run_put(r, id, content, msg) : is_general(s) ? s : status_ok();
+    buffer_close(&copy);
+    return s;
 }
 
 struct status object_run_put(struct object_run *r, const uint8_t *id, struct bytes content,

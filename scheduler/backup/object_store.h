@@ -45,7 +45,7 @@ void object_run_close(struct object_run *r);
 /* Adds the object with that ID to the run's table, if the target has a reusable copy. */
 NODISCARD struct status object_run_reuse(struct object_run *r, const uint8_t *id, bool *reused,
                                          struct errmsg *msg);
-/* The same for a copy of any age. */
+/* The same for an intact copy of any age, which is uploaded again. */
 NODISCARD struct status object_run_rescue(struct object_run *r, const uint8_t *id, bool *reused,
                                           struct errmsg *msg);
 /* Uploads an object, and adds it to the run's table. */
@@ -63,9 +63,10 @@ NODISCARD struct status object_store_sweep(struct target *t, struct object_actor
                                            struct errmsg *msg);
 
 /* Checks that these backups' objects exist, with their sizes. CORRUPT names the newest backup that
- * fails; *first_damaged says whether that is the list's first. Also as target_list. */
+ * fails; latest is an entry of the list, or NULL. Also as target_list. */
 NODISCARD struct status object_store_check(struct target *t, const struct target_list *backups,
-                                           bool *first_damaged, struct errmsg *msg);
+                                           const struct target_entry *latest, bool *latest_damaged,
+                                           struct errmsg *msg);
 
 /* Reads the table from the beginning of a backup. The caller closes out, also after a failure. As
  * target_get and backup_reader_open. */

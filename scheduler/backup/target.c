@@ -18,7 +18,7 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { COPY_BYTES = 32 << 10, STAMP_BYTES = 16 };
+enum { COPY_BYTES = 32 << 10, STAMP_BYTES = 16, RETRY_MS_MAX = 6 * 3600 * 1000 };
 /* S3 takes 10,000 parts, and some services require parts of one size. */
 enum { PARTS_MAX = 9000, PART_BYTES_MIN = 40 << 20, PART_BYTES_MAX = 512 << 20 };
 
@@ -35,7 +35,8 @@ struct target {
     const atomic_bool *canceled;
     bool kinds_apart; /* for `keep` */
     uint64_t stay_ms;
-    uint64_t kept_ms; /* how long the schedule keeps a backup */
+    uint64_t kept_ms;  /* how long the schedule keeps a backup */
+    uint64_t retry_ms; /* An interrupted upload continues for so long, whatever the rules are. */
     bool has_floor;
     uint64_t raft_free_min;
 };
@@ -421,6 +422,7 @@ struct status target_open(struct target **out, const struct config_backup *confi
     t->canceled = canceled;
     t->kinds_apart = !config->without_payloads;
     t->stay_ms = TARGET_PAYLOADS_MS;
+    t->retry_ms = config->every_ms / 2 < RETRY_MS_MAX ? config->every_ms / 2 : RETRY_MS_MAX;
     t->kept_ms = config->every_ms * (config->keep + 1);
     struct status s = status_ok();
     if (config_backup_is_folder(config)) {
@@ -468,7 +470,8 @@ struct status target_reuse_ms(struct target *t, const char *start, uint64_t *ms,
 {
     uint64_t expiry_ms = UINT64_MAX;
     TRY(t->s3 != NULL ? s3_expiry_ms(t->s3, start, &expiry_ms, msg) : status_ok());
-    const uint64_t left_ms = expiry_ms > t->kept_ms ? expiry_ms - t->kept_ms : 0;
+    const uint64_t left_ms =
+        expiry_ms > t->kept_ms + t->retry_ms ? expiry_ms - t->kept_ms : t->retry_ms;
     *ms = left_ms < *ms ? left_ms : *ms;
     return status_ok();
 }

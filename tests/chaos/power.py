@@ -158,7 +158,8 @@ class Life:
             load.kill()
         stored = machine.stored()
         last = shutil.copy(os.path.join(machine.backups, max(stored)), machine.folder)
-        shutil.copytree(os.path.join(machine.backups, "site.objects"), os.path.join(machine.folder, "site.objects"), dirs_exist_ok=True)
+        if os.path.isdir(objects := os.path.join(machine.backups, "site.objects")):
+            shutil.copytree(objects, os.path.join(machine.folder, "site.objects"), dirs_exist_ok=True)
         machine.disks_lost()
         machine.power_back()
         wait_for(machine.leader, "a leader of the empty cluster", BACK_SECONDS)

@@ -401,8 +401,10 @@ bool uploads_renew(struct core *c, struct core_time now, const struct upload *re
 void uploads_charge(struct core *c, struct core_time now, const char *space, uint64_t bytes)
 {
     struct access_scope scope = {.text = ""};
-    if (c->uploads != NULL && namespaces_are_shared(c) &&
-        access_has_namespace(&c->catalog.access, space)) {
+    if (c->uploads != NULL && space[0] == '\0') {
+        import_note(c->uploads, now);
+    } else if (c->uploads != NULL && namespaces_are_shared(c) &&
+               access_has_namespace(&c->catalog.access, space)) {
         (void)snprintf(scope.text, sizeof scope.text, "%s", space);
         uploader_add(uploader_get(c, now, &scope), now, bytes);
     }

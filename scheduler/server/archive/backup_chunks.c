@@ -62,7 +62,7 @@ static struct status slot_reserve(struct walk *w)
 
 static bool is_unreadable(struct status s)
 {
-    return s.code == STATUS_NOT_FOUND || s.code == STATUS_CORRUPT;
+    return s.code == STATUS_NOT_FOUND || s.code == STATUS_CORRUPT || s.code == STATUS_IO;
 }
 
 /* ---- Groups ---- */

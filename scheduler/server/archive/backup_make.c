@@ -20,6 +20,7 @@
 enum {
     FETCH_POLL_MS = 50,
     FETCH_STALL_MS = 30 * 1000, /* A backup fails if fetching makes no progress for so long. */
+    INLINE_CHUNKS_MAX = 16,
     WARNING_NAMES_BYTES = 380,
 };
 
@@ -299,13 +300,25 @@ static struct status upload(struct making *m, struct target *t, struct object_ru
     return s;
 }
 
+/* A little code stays in the file, which then takes one request and can be copied alone. */
+static bool uses_objects(const struct making *m)
+{
+    size_t chunks = 0;
+    bool has_image = false;
+    for (const struct chunk_owner *o = m->scan.owners; o != NULL; o = o->next) {
+        chunks += o->code.size / DIGEST_BYTES;
+        has_image = has_image || o->image != NULL;
+    }
+    return m->has_objects_version && (has_image || chunks > INLINE_CHUNKS_MAX);
+}
+
 static struct status store(struct making *m)
 {
     struct target *t = NULL;
     struct object_run *run = NULL;
     TRY(target_open(&t, m->order.target, &m->server->config->cluster, &m->canceled, &m->msg));
     target_use_floor(t, m->server->config->data, m->server->config->free_bytes_min);
-    struct status s = m->has_objects_version
+    struct status s = uses_objects(m)
                           ? object_run_open(&run, t, m->order.name, m->order.actor, &m->msg)
                           : status_ok();
     s = status_is_ok(s) ? upload(m, t, run) : s;

@@ -47,6 +47,8 @@ enum {
     RENEW_STEPS = 4,
     REMOVE_STEPS = 2,
     MOMENT_MS = 1000,
+    CHECK_MS = 3600 * 1000, /* between two checks of the newest CHECKED_MAX backups */
+    CHECKED_MAX = 100,
     QUERIES_MAX = 16,
     ROW_FIELDS = 6,
     TEXT_BYTES = 32
@@ -121,6 +123,7 @@ struct backup_schedule {
     struct errmsg msg;
     struct errmsg damage; /* of kept backups, at the last check; empty: none */
     bool newest_damaged;
+    uint64_t checked_ms;
     uint64_t begun_us;
 };
 
@@ -170,7 +173,11 @@ static void kept_check(struct backup_schedule *c, struct target *t)
     struct target_list own = c->list;
     struct errmsg why = {.text = ""};
     own.count = target_list_since(&c->list, c->since_ms);
-    const struct status s = object_store_check(t, &own, &c->newest_damaged, &why);
+    own.count = own.count < CHECKED_MAX ? own.count : CHECKED_MAX;
+    const struct target_entry *latest =
+        target_list_newest(&own, !c->config.without_payloads, c->now_ms);
+    c->checked_ms = c->now_ms;
+    const struct status s = object_store_check(t, &own, latest, &c->newest_damaged, &why);
     if (s.code == STATUS_CORRUPT) {
         c->damage = why;
     } else if (status_is_ok(s)) {
@@ -192,8 +199,9 @@ static void on_thread(void *data)
         s = c->step == STEP_TRYING ? target_try(t, &c->msg) : look(c, t);
     }
     const bool checks =
-        c->step == STEP_TIDYING || (c->step == STEP_RETAINING && c->damage.text[0] != '\0');
-    if (t != NULL && c->leader && checks) {
+        (c->step == STEP_TIDYING && c->now_ms - c->checked_ms >= CHECK_MS - RETRY_MS) ||
+        (c->step == STEP_RETAINING && c->damage.text[0] != '\0');
+    if (t != NULL && c->leader && checks && (status_is_ok(s) || c->list.count > 0)) {
         kept_check(c, t);
     }
     target_close(t);
@@ -659,6 +667,7 @@ static void changes_follow(struct backup_schedule *c)
         memset(c->failures, 0, sizeof c->failures);
         c->damage.text[0] = '\0';
         c->newest_damaged = false;
+        c->checked_ms = 0;
         c->newest_ms = 0;
         c->try_us = 0;
         c->look_us = 0;

@@ -267,8 +267,11 @@ static void scan_start(struct server *s, uint64_t applied_index, bool full)
         p->full_scan_us = p->pass.began_us;
     }
     p->stage = STAGE_SCANNING;
-    if (!status_is_ok(chunk_scan_open(&p->pass.scan, c, full ? 0 : p->verified_index)) ||
-        !status_is_ok(offload_start(&p->pass.offload, s->loop, NULL))) {
+    struct status opened = chunk_scan_open(&p->pass.scan, c, full ? 0 : p->verified_index);
+    for (const struct chunk_scan *pin = s->collector.pins; full && pin != NULL; pin = pin->next) {
+        opened = status_is_ok(opened) ? chunk_scan_extend(&p->pass.scan, pin) : opened;
+    }
+    if (!status_is_ok(opened) || !status_is_ok(offload_start(&p->pass.offload, s->loop, NULL))) {
         pass_end(p);
     }
 }

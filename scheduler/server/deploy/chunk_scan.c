@@ -112,7 +112,7 @@ static struct status owner_digests(struct chunk_scan *scan, const struct chunk_s
         image_map_close(&map);
     } else if (s.code == STATUS_CORRUPT || s.code == STATUS_NOT_FOUND || s.code == STATUS_IO) {
         /* The list may arrive before it is looked up, but the image's chunks were not seen. */
-        TRY(s.code == STATUS_CORRUPT ? digests_add(&scan->damaged, &list) : status_ok());
+        TRY(s.code != STATUS_NOT_FOUND ? digests_add(&scan->damaged, &list) : status_ok());
         TRY(image_list_digests(o->image, &scan->lists));
         s = digests_add(&scan->missing, &list);
     }
@@ -125,7 +125,7 @@ static void lost_owner_add(struct chunk_scan *scan, const char *name)
     static const char more[] = " and more";
     char *text = scan->lost_owners;
     const size_t used = strlen(text), left = sizeof scan->lost_owners - used;
-    if (strstr(text, more) != NULL) {
+    if (strstr(text, more) != NULL || strstr(text, name) != NULL) {
         return;
     }
     if (strlen(", ") + strlen(name) + sizeof more <= left) {

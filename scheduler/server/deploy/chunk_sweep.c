@@ -120,6 +120,7 @@ void chunk_sweep_run(struct chunk_sweep *w)
     w->msg = (struct errmsg){.text = "out of memory"};
     w->status = owners_add(w);
     if (!status_is_ok(w->status)) {
+        w->lost_image = NULL; /* Nothing was removed. */
         return;
     }
     removed_check(w);

@@ -432,8 +432,7 @@ class Replicated(ClusterCase):
         for backup in ("latest", name, f"{target}/{name}"):
             self.assertEqual(cluster.rows("backup", "verify", backup, *opens)[0]["index"], int(name.split("-")[2].split(".")[0]))
         cluster.skep("backup", "download", "latest", f"{cluster.folder}/downloaded")
-        self.assertIn(pathlib.Path(cluster.folder, "downloaded").read_bytes(),
-                      [(stored / name).read_bytes() + code.read_bytes() for code in stored.glob("dev.objects/*-*-*")])
+        self.assertEqual(pathlib.Path(cluster.folder, "downloaded").read_bytes(), (stored / name).read_bytes())
         self.fails(USAGE, "backup", "verify", "s3://other/latest", says="give --credentials")
         self.fails(DENIED, "backup", "verify", f"{target}/{name}", *wrong, says="SignatureDoesNotMatch")
         self.fails(FAILED, "backup", "restore", "latest", "--yes", *opens, says="cannot restore into cluster dev .*only into an empty cluster")
@@ -558,12 +557,10 @@ class Scheduled(SchedulingCase):
             with bucket.lock:
                 names = sorted(k for k in bucket.objects if k.startswith("skep/dev-"))
                 content = bucket.objects[names[-1]]
-                (code,) = (data for key, data in bucket.objects.items() if re.fullmatch(r"skep/dev\.objects/\w+-\w+-\w+", key))
                 self.assertIn("skep/other-20270131T083005Z-7.skepbackup", bucket.objects)
             saved = os.path.join(cluster.folder, "from-bucket")
             with open(saved, "wb") as f:
                 f.write(content)
-            pathlib.Path(saved).write_bytes(content + code)
             self.assertEqual(self.verify(saved)["cluster"], "dev")
 
     def test_a_bucket_takes_signed_heads_and_names_that_tell_the_oldest_spawn(self) -> None:

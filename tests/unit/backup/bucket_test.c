@@ -26,7 +26,7 @@
 #define VERSION(key, latest) "<Version>" key "<IsLatest>" latest "</IsLatest></Version>"
 #define MARKER                                                                                     \
     "<DeleteMarker>" KEY "<IsLatest>true</IsLatest><LastModified>2027-01-02T10:00:00.000Z</"       \
-                         "LastModified></DeleteMarker>"
+    "LastModified></DeleteMarker>"
 #define PAGE "<ListVersionsResult>"
 
 static struct bytes text(const char *s)

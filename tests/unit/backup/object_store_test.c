@@ -231,6 +231,7 @@ static void an_old_object_stands_in_for_lost_chunks(void **state)
     OK(object_run_rescue(a.run, id, &reused, NULL));
     assert_true(reused);
     assert_int_equal(finish(&a, 1), STATUS_OK);
+    store(1, A, 1); /* The copy is new enough to be reused. */
     expect(1, 1);
 }
 

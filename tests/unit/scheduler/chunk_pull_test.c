@@ -207,11 +207,27 @@ static void without_space_only_chunk_lists_are_stored(void **state)
     assert_true(f.essential && chunk_store_has(f.server.chunks, &f.chunk));
 }
 
+/* Reading a directory gives an I/O error. */
+static void an_unreadable_chunk_is_fetched_and_its_file_stays(void **state)
+{
+    struct buffer data = {0};
+    (void)state;
+    assert_true(unlink(f.path) == 0 && mkdir(f.path, 0700) == 0);
+    assert_true(complete_after(0));
+    assert_int_equal(chunk_store_get(f.server.chunks, &f.chunk, &data, NULL).code, STATUS_CORRUPT);
+    buffer_close(&data);
+    assert_false(complete_after(2));
+    assert_int_equal(rmdir(f.path), 0);
+    answer(1, STATUS_OK, "code");
+    assert_true(complete_after(2));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(only_commands_that_name_chunks_cause_a_scan),
         TEST(without_space_only_chunk_lists_are_stored),
+        TEST(an_unreadable_chunk_is_fetched_and_its_file_stays),
         TEST(a_replaced_state_is_scanned_in_full),
         TEST(a_deleted_file_is_noticed_within_an_hour),
         TEST(a_damaged_chunk_comes_from_any_member),
