@@ -257,8 +257,9 @@ static void fault_run(struct conductor *c, size_t step)
                      step_fault_name(s->step->fault), s->evidence);
     }
     if (s->step->fault == STEP_DISK_FULL) {
-        trial_note(t, "disk.full simulates low free space. It tests the handover and the refusal "
-                      "of writes, and not a file system that is really full.");
+        trial_note(t,
+                   "disk.full simulates low free space. It tests the leader change and the refusal "
+                   "of writes, and not a file system that is really full.");
     }
 }
 

@@ -250,6 +250,11 @@ struct status inventory_compare(const struct inventory *restored, const struct b
                                         kinds[k].title));
         }
     }
+    if (backup->incomplete.size > 0) {
+        c.lost++;
+        lacking = listed(t, lacking, "the restore lacks ",
+                         trial_text(t, "the data of %.200s", backup_file_incomplete(backup)));
+    }
     c.lost += backup->summary.functions == 0 ? c.live[INVENTORY_FUNCTIONS] : 0;
     t->caveat = trial_text(t, "%s%s%s", lacking,
                            lacking[0] != '\0' && hidden[0] != '\0' ? "; " : "", hidden);

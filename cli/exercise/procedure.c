@@ -191,9 +191,6 @@ static struct status restore_run(struct cli *cli, struct source *source, struct 
     digest_format(&f->digest, digest);
     trial_event(t, "the backup with SHA-256 %s is intact, and signed by %s", digest, f->signer);
     trial_measured(t, CRITERION_RPO, gone_ms > f->header.time_ms ? gone_ms - f->header.time_ms : 0);
-    if (f->incomplete.size > 0) {
-        trial_note(t, "The backup lacks lost data of %.200s.", backup_file_incomplete(f));
-    }
     if (f->summary.missing_payloads > 0) {
         trial_note(t, "%" PRIu64 " payloads were lost before the backup was made.",
                    f->summary.missing_payloads);

@@ -38,6 +38,8 @@ static void schedulers_take(struct view *v, const struct health *h)
                                      .answered = record_is(row, "answered", "true"),
                                      .connected = record_is(row, "connected", "true"),
                                      .has_code = record_is(row, "has_code", "true"),
+                                     .unsafe = record_is(row, "storage", "full") ||
+                                               record_is(row, "storage", "incomplete"),
                                      .applied = record_number(row, "applied_index")};
         name_copy(&s->name, row);
         if (s->answered && record_is(row, "leader", "true")) {

@@ -16,6 +16,7 @@ struct view_scheduler {
     bool voter, answered;
     bool connected; /* to the leader */
     bool has_code;  /* it has fetched all code and images */
+    bool unsafe;    /* its disk is full, or it lacks data */
     uint64_t applied;
 };
 

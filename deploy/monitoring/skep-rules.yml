@@ -56,7 +56,7 @@ groups:
       - alert: SkepNeedsYou
         expr: >
           max without (daemon, role)
-          (skep_alert{kind!~"isolation_breach|emergency|foreign_scheduler|scheduler_away|data_lost|disk_low|leader_full|outputs_blocked|audit_unwritten|audit_fills_disk|clock_apart|backup_fails|backup_overdue|no_redundancy|exercise_failed|exercise_overdue"}) > 0
+          (skep_alert{kind!~"isolation_breach|emergency|foreign_scheduler|scheduler_away|data_lost|disk_low|leader_full|outputs_blocked|audit_unwritten|audit_fills_disk|clock_apart|backup_fails|backup_overdue|no_redundancy|scheduler_incomplete|exercise_failed|exercise_overdue"}) > 0
           unless max without (daemon, role, function) (skep_function_alert)
         for: 15m
         labels: {severity: ticket}
@@ -130,6 +130,13 @@ groups:
         labels: {severity: page}
         annotations:
           summary: The failure of a single scheduler would stop the cluster
+          command: skep cluster status
+      - alert: SkepSchedulerLacksData
+        expr: max without (daemon, role) (skep_alert{kind="scheduler_incomplete"}) > 0
+        for: 1h
+        labels: {severity: page}
+        annotations:
+          summary: A scheduler has lacked code, images or payloads for an hour
           command: skep cluster status
       - alert: SkepPoolLacksMachines
         expr: >

@@ -220,6 +220,20 @@ static void why_starts(const struct core *c, const struct function_state *f, con
     }
 }
 
+static void why_code_lost(const struct core *c, const char *name, struct table *t)
+{
+    const struct catalog_function *f = catalog_function_find(&c->catalog, name);
+    char id[DIGEST_STRING_BYTES], owner[MEMBER_TEXT_BYTES];
+    if (f == NULL) {
+        return;
+    }
+    digest_format(&f->current, id);
+    (void)snprintf(owner, sizeof owner, "function %.128s (revision %.12s)", name, id);
+    if (strstr(c->member_health.lost_owners, owner) != NULL) {
+        row_now(t, name, "no scheduler has all of its code; deploy the same files again");
+    }
+}
+
 static void why_calls_fail(const struct core *c, const char *name, struct table *t)
 {
     const struct function_state *f = function_state_find(c, name);
@@ -371,6 +385,7 @@ struct status ask_why(const struct core *c, const struct query *q, struct table 
         why_release(c, q->name, t);
         why_exercise(c, q->name, t);
         why_calls_fail(c, q->name, t);
+        why_code_lost(c, q->name, t);
     }
     if (all) {
         why_pool(c, q->name, t);

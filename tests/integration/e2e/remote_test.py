@@ -204,9 +204,13 @@ class Remote(ClusterCase):
         self.fails(FAILED, *up, "--agents", "n3", says="another machine is the agent n3", **self.options)
 
         cluster.deploy_example("wordcount")
+        lost, new = (tempfile.mkdtemp(dir=cluster.folder) for _ in range(2))
+        cluster.skep("backup", "schedule", f"file:{lost}", "--every", "10m", "--keep", "500")
         cluster.skep("backup", "create", "saved", **self.options)
+        cluster.skep("backup", "unschedule", "--yes")
         cluster.skep("function", "delete", "wordcount", "--yes")
-        cluster.skep(*up, "--schedulers", "s1", "--restore", "saved", "--no-test", **self.options)
+        cluster.skep(*up, "--schedulers", "s1", "--restore", "saved", "--backups", f"file:{new}", "--no-test", **self.options)
+        self.assertLessEqual({"to": f"file:{new}", "every_ms": 600000, "keep": 500}.items(), cluster.rows("backup", "schedule")[0].items())
         cluster.skep("function", "delete", "wordcount", "--yes")
 
         # Without a context, the names are known only once a scheduler has given one.

@@ -28,17 +28,23 @@ class BackupCase(ClusterCase):
         (self.home / name / "weights").write_bytes(weights)
         self.cluster.skep("image", "import", name, self.home / name)
 
-    def back_up(self, keep: int = 1) -> list[str]:
+    def back_up(self, keep: int = 1, every: str = "1s") -> list[str]:
         """Has the schedule store a further backup and then rest. Returns the names of the kept backups."""
         cluster, leader = self.cluster, self.cluster.elected()
         stored = cluster.metric("skep_backups_stored_total", leader)
-        cluster.skep("backup", "schedule", *self.target, "--keep", keep, "--every", "1s")
+        cluster.skep("backup", "schedule", *self.target, "--keep", keep, "--every", every)
         wait_for(lambda: cluster.metric("skep_backups_stored_total", leader) > stored, "a backup", 120)
         cluster.skep("backup", "schedule", *self.target, "--keep", keep, "--every", "1h")
         return [row["name"] for row in cluster.rows("backup", "list")]
 
     def verify(self, *backup: object) -> dict:
         return self.cluster.rows("backup", "verify", *backup, *self.opens)[0]
+
+    def rehearse(self, source: object, check: bool = True) -> str:
+        exercise = self.home / "exercise.yaml"
+        exercise.write_text("exercise: restore\nprocedure: restore-backup\nguards: {healthy: false}\ncriteria: {lost: 0}\n", "ascii")
+        done = self.cluster.skep("exercise", "run", exercise, "--out", self.home, "--file", source, *self.opens[:2], timeout=120, check=check)
+        return f"exit {done.returncode}: {done.stdout.decode()}"
 
     def objects(self) -> dict[pathlib.Path, int]:
         return {path: path.stat().st_size for path in self.directory.glob("dev.objects/*")}
@@ -60,6 +66,8 @@ class BackupCase(ClusterCase):
 class Directory(BackupCase):
     def test_objects_are_shared_replaced_and_removed(self) -> None:
         cluster, weights = self.cluster, os.urandom(4 * MIB)
+        self.back_up()
+        self.assertFalse(self.objects())
         self.image_import("model", weights)
         self.back_up()
         first = self.objects()
@@ -73,10 +81,8 @@ class Directory(BackupCase):
         cluster.skep("backup", "download", name, self.home / "downloaded")
         self.assertEqual(self.verify(self.home / "downloaded"), whole)
         self.fails(FAILED, "backup", "verify", shutil.copy(self.directory / name, self.home), says="needs the directory dev.objects beside it")
-        exercise = self.home / "exercise.yaml"
-        exercise.write_text("exercise: restore\nprocedure: restore-backup\nguards: {healthy: false}\ncriteria: {lost: 0}\n", "ascii")
         for source in ("latest", self.directory / name):
-            cluster.skep("exercise", "run", exercise, "--out", self.home, "--file", source, *self.opens[:2], timeout=120)
+            self.rehearse(source)
         self.assertLess((self.directory / name).stat().st_size, len(weights) // 100)
 
         for harm, says in ((os.remove, "missing"), (lambda path: os.truncate(path, 9), "damaged")):
@@ -119,18 +125,17 @@ class Lost(BackupCase):
         for found in (self.verify("latest"), self.restored(self.home / "saved")):
             self.assertRegex(found["incomplete"], names)
             self.assertEqual((found["revisions"], found["chunks"]), (2, 1))
+        self.assertRegex(self.rehearse("latest", check=False), f"(?s)^exit {FAILED}: .*the data of image model")
 
 
 class Forged(BackupCase):
     def test_verify_notices_an_object_with_other_chunks(self) -> None:
-        self.back_up()
-        (code,) = self.objects()
         self.image_import("model", os.urandom(MIB))
         (name,) = self.back_up()
-        # The code's object takes the ID of an object of the image, and the marker of a run makes it reusable.
-        image = max(self.objects(), key=os.path.getsize)
-        _, run, digest = code.name.split("-")
-        shutil.copy(code, image.with_name(f"{image.name.split('-')[0]}-{run}-{digest}"))
+        # The smallest object takes the ID of an object of the image, and the marker of a run makes it reusable.
+        small, *_, image = sorted(self.objects(), key=os.path.getsize)
+        _, run, digest = small.name.split("-")
+        shutil.copy(small, image.with_name(f"{image.name.split('-')[0]}-{run}-{digest}"))
         image.rename(image.with_name(f"writing-{run}{'f' * 48}"))
         os.remove(self.directory / name)
         self.back_up()
@@ -171,11 +176,7 @@ class InBucket(BackupCase):
         # The bucket would delete reused objects before the schedule deletes their backup.
         rule = "<Rule><ID>r</ID><Status>Enabled</Status><Filter><Prefix>skep/</Prefix></Filter><Expiration><Days>1</Days></Expiration></Rule>"
         bucket.request("PUT", query={"lifecycle": ""}, body=f"<LifecycleConfiguration>{rule}</LifecycleConfiguration>".encode())
-        saved = bucket.request("GET", f"skep/{second}")
-        bucket.request("DELETE", f"skep/{second}")
-        bucket.request("PUT", "skep/dev-20200101T000000Z-1.skepbackup", body=saved)
-        cluster.skep("backup", "schedule", *self.target, "--keep", 28, "--every", "6h")
-        wait_for(lambda: len(cluster.rows("backup", "list")) == 2, "a backup")
+        self.back_up(keep=10000, every="10s")
         self.assertGreaterEqual(len(bucket.sizes("skep/dev.objects/")), 2 * len(objects))
 
         # The inputs exceed one part of a multipart upload.

@@ -96,6 +96,7 @@ class LastCopy(ClusterCase):
         self.assertRegex(cluster.skep("cluster", "remove", "s3", "--yes").stdout.decode(), "at risk.*lacks 1 chunk.*Keep the data directory of s3")
         self.assertIn("function digest", wait_for(lambda: alerts(cluster, "data_lost"), "the loss is reported")["chunks"])
         self.assertRegex(verdict(cluster), "degraded: .*chunks are lost")
+        self.assertIn(b"no scheduler has all of its code", cluster.skep("why", "digest").stdout)
         self.fails(FAILED, "cluster", "status", "--wait", "--timeout", "1s")
         deploy(cluster, weights)
         cluster.skep("cluster", "status", "--wait")
