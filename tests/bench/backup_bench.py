@@ -74,7 +74,7 @@ def main() -> int:
             begin = time.monotonic()
             dev.skep("backup", "verify", "s3://backups/skep/latest", "--cluster-key", f"{dev.data}/cluster.key", *bucket.options, timeout=SECONDS)
             show("verify_time", (time.monotonic() - begin) * 1000, "ms")
-            dev.stop()
+        dev.stop()
     finally:
         dev.remove()
     return int(100 * second >= first)
