@@ -148,7 +148,9 @@ enum log_reserve_verdict log_reserve_admit(struct log_reserve *r, struct core *c
         log_reserve_close(r);
         r->snapshot_index = st->snapshot_index;
     }
-    const char *class = low ? class_of(cmd) : NULL;
+    /* The first scheduler's record ends the founding, whose other commands need space. */
+    const bool founds = cmd->type == COMMAND_SCHEDULER_PUT && core_catalog(c)->schedulers == NULL;
+    const char *class = low && !founds ? class_of(cmd) : NULL;
     if (class != NULL) {
         return charge(r, class, object_of(c, cmd), bytes + LOG_RESERVE_ENTRY_BYTES);
     }

@@ -111,11 +111,23 @@ const struct message *server_fixture_last(struct server_fixture *f, const struct
                : NULL;
 }
 
+/* A member gets these all the time, so they would hide the message that a test awaits. */
+static bool is_member_report(struct bytes message)
+{
+    struct arena a = {0};
+    struct message m;
+    const bool report =
+        status_is_ok(message_decode(message, &a, &m, NULL)) && m.type == MESSAGE_MEMBER_REPORT;
+    arena_close(&a);
+    return report;
+}
+
 void server_fixture_connect(struct server_fixture *f, struct end *e, const char *address)
 {
     char to[32];
     const struct identity expect = {.role = ROLE_SCHEDULER};
     (void)snprintf(to, sizeof to, "127.0.0.1:%u", server_port(f->server));
+    e->ignores = is_member_report;
     assert_true(status_is_ok(link_hub_dial(e->hub, to, &expect, 1, NULL)));
     struct message m;
     RUN_UNTIL(&f->net, server_fixture_last(f, e, MESSAGE_HELLO, &m) != NULL);

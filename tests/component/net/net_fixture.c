@@ -52,6 +52,9 @@ static void on_message(void *data, struct link *l, struct bytes payload)
 {
     struct end *e = data;
     assert_ptr_equal(link_data(l), e);
+    if (e->ignores != NULL && e->ignores(payload)) {
+        return;
+    }
     e->messages++;
     e->message_bytes += payload.size;
     if (e->verify) {

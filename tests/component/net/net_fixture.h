@@ -27,8 +27,9 @@ struct end {
     struct buffer last_message;
     enum status_code last_why; /* of the last close or failure */
     char last_reason[END_TEXT_BYTES];
-    bool echo;   /* sends every message back */
-    bool verify; /* messages hold a pattern: see pattern_put */
+    bool (*ignores)(struct bytes message); /* may be NULL */
+    bool echo;                             /* sends every message back */
+    bool verify;                           /* messages hold a pattern: see pattern_put */
     unsigned bad_messages;
     atomic_bool refuse_all; /* what allow answers; set by other threads as well */
     bool refuse_later;      /* allow says yes once, and no from then on */
