@@ -51,6 +51,7 @@ skep_library(scheduler_state
     pool_certificates.c
     pool_joins.c
     releases.c
+    restore_access.c
     revision_history.c
     revoked_list.c
     scale_overrides.c

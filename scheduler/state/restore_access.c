@@ -1,0 +1,467 @@
+/* Which certificates, users and rights a restore brings back, keeps and ends. */
+#include "scheduler/state/access_internal.h"
+#include "scheduler/state/access_private.h"
+#include "scheduler/state/catalog_internal.h"
+#include "scheduler/state/restore_merge.h"
+#include "scheduler/state/sso.h"
+
+#include <stdio.h>
+#include <string.h>
+
+enum { POOL_FAMILIES_SKIPPED = 1 << 20 }; /* and one more for each millisecond since the backup */
+
+static struct catalog_revoked *revocation_find(const struct catalog *c, const char *what)
+{
+    struct catalog_revoked *r;
+    HASH_FIND_STR(c->revoked, what, r);
+    return r;
+}
+
+/* ---- Edits ---- */
+
+/* Where both sides have a record, this cluster's is the newer. The tokens of the backup's
+ * schedulers are left out, because they would let those schedulers add themselves. */
+static void certificates_edit(struct merge *m)
+{
+    const bool same_ca = m->kind == RESTORE_SAME_CA;
+    LIST_BEGIN(tokens);
+    LIST_ADD_IF(tokens, backup,
+                same_ca && catalog_token_find(m->cluster, row->id) == NULL &&
+                    strcmp(row->role, role_name(ROLE_SCHEDULER)) != 0)
+    LIST_ADD_IF(tokens, own, true)
+    if (!same_ca || m->backup.pool_family_first == 0 ||
+        m->backup.pool_family_first == m->own.pool_family_first) {
+        LIST_KEEP(pool_certificates);
+        m->out.pool_family_first = m->own.pool_family_first;
+        m->out.pool_family_next = m->own.pool_family_next;
+    } else {
+        /* This revokes the machines that joined after the backup, and reuses none of their
+         * numbers. */
+        m->out.pool_family_next += POOL_FAMILIES_SKIPPED + (m->out.time_ms - m->backup.time_ms);
+    }
+}
+
+static void revocations_edit(struct merge *m)
+{
+    const bool same_ca = m->kind == RESTORE_SAME_CA;
+    LIST_BEGIN(revoked);
+    LIST_ADD_IF(revoked, backup, same_ca && revocation_find(m->cluster, row->what) == NULL)
+    for (size_t i = 0; i < m->own.revoked_count; i++) {
+        struct state_revoked r = m->own.revoked[i];
+        const struct catalog_revoked *saved = revocation_find(&m->saved, r.what);
+        /* The reason decides whether the record outlasts the removal of its scheduler. */
+        if (same_ca && saved != NULL && catalog_revocation_is_automatic(r.reason)) {
+            r.reason = saved->reason;
+        }
+        LIST_ADD(revoked, r);
+    }
+    LIST_BEGIN(given);
+    LIST_ADD_IF(given, backup, same_ca && revocation_find(m->cluster, row->key) == NULL)
+    LIST_ADD_IF(given, own, true)
+}
+
+/* A role of both sides is taken from the side whose bindings apply. */
+static void roles_edit(struct merge *m)
+{
+    LIST_BEGIN(roles);
+    LIST_ADD_IF(roles, backup,
+                m->with_access || (m->kind != RESTORE_DATA &&
+                                   access_role_find(&m->cluster->access, row->name) == NULL))
+    LIST_ADD_IF(roles, own,
+                !m->with_access || access_role_find(&m->saved.access, row->name) == NULL)
+}
+
+static bool is_actor(const struct merge *m, const char *name)
+{
+    return strcmp(name, m->actor) == 0;
+}
+
+/* Whether the backup has revoked or suspended the actor's name. The actor then gets nothing that
+ * the name had. */
+static bool actor_is_barred(const struct merge *m)
+{
+    const struct access_user *u = access_user_find(&m->saved.access, m->actor);
+    return access_user_revoked(&m->saved, m->actor) || (u != NULL && u->suspended);
+}
+
+static bool has_joined(const struct catalog *c, const struct access_user *u)
+{
+    const struct catalog_token *t = c->tokens;
+    while (t != NULL &&
+           (strcmp(t->used_by, u->name) != 0 || strcmp(t->role, role_name(ROLE_USER)) != 0)) {
+        t = t->hh.next;
+    }
+    return t != NULL || u->since_ms != 0 || u->invited_by[0] != '\0';
+}
+
+/* Whether somebody has joined this cluster under a name of the backup, and may be another
+ * person. */
+static bool is_namesake(const struct merge *m, const struct access_user *own)
+{
+    const struct access_user *saved = access_user_find(&m->saved.access, own->name);
+    if (saved == NULL || own->link == NULL) {
+        return saved != NULL && has_joined(m->cluster, own);
+    }
+    return saved->link == NULL || strcmp(own->link->issuer, saved->link->issuer) != 0 ||
+           strcmp(own->link->subject, saved->link->subject) != 0;
+}
+
+/* A bootstrap marks all break-glass users of the recovery file, including those that the backup's
+ * cluster had demoted. */
+static void users_edit(struct merge *m)
+{
+    LIST_BEGIN(users);
+    LIST_ADD_IF(users, backup, true)
+    LIST_ADD_IF(users, own, access_user_find(&m->saved.access, row->name) == NULL)
+    for (size_t i = 0; i < m->out.users_count; i++) {
+        struct state_user *u = &m->out.users[i];
+        const struct access_user *own = access_user_find(&m->cluster->access, u->name);
+        if (is_actor(m, u->name)) {
+            u->emergency = (u->emergency && !actor_is_barred(m)) || (own != NULL && own->emergency);
+            u->suspended = false;
+        } else {
+            u->emergency = u->emergency && i < m->backup.users_count;
+            const bool namesake = own != NULL && is_namesake(m, own);
+            m->namesakes += namesake;
+            u->suspended = u->suspended || namesake || (own != NULL && own->suspended);
+        }
+        if (own != NULL && own->emergency_ms > u->emergency_ms) {
+            u->emergency_ms = own->emergency_ms;
+            u->emergency_reason = own->emergency_reason;
+        }
+    }
+}
+
+static bool is_linked(const struct catalog *c, const char *name)
+{
+    const struct access_user *u = access_user_find(&c->access, name);
+    return u != NULL && u->link != NULL;
+}
+
+/* This cluster's provider and logins are the newer. The backup's link of the actor would refuse
+ * the actor's certificate. */
+static void sso_edit(struct merge *m)
+{
+    if (m->backup.sso_count == 0) {
+        LIST_KEEP(sso);
+        return;
+    }
+    const struct state_sso none = {0}, *saved = m->backup.sso;
+    const struct state_sso *own = m->own.sso_count > 0 ? m->own.sso : &none;
+    struct state_sso s = sso_options_find(&m->cluster->access) != NULL ? *own : *saved;
+    s.index = m->own.index;
+    s.users =
+        joined(m, sizeof *s.users, own->users, own->users_count, saved->users, saved->users_count);
+    s.users_count = own->users_count;
+    for (size_t i = 0; i < saved->users_count; i++) {
+        if (!is_actor(m, saved->users[i].name) && !is_linked(m->cluster, saved->users[i].name)) {
+            s.users[s.users_count++] = saved->users[i];
+        }
+    }
+    LIST_BEGIN(sso);
+    LIST_ADD(sso, s);
+}
+
+static void access_keep(struct merge *m)
+{
+    m->out.access_mode = m->own.access_mode;
+    m->out.access_inherit = m->own.access_inherit;
+    m->out.access_lowered_ms = m->own.access_lowered_ms;
+    m->out.access_reviews_ms = m->own.access_reviews_ms;
+    LIST_KEEP(users);
+    LIST_KEEP(bindings);
+    LIST_KEEP(api_tokens);
+    LIST_KEEP(token_users);
+    LIST_KEEP(uses);
+    LIST_KEEP(sso);
+}
+
+static void access_edit(struct merge *m)
+{
+    if (!m->with_access) {
+        access_keep(m);
+        return;
+    }
+    if (m->out.access_mode == ACCESS_UNSET) {
+        m->out.access_mode = ACCESS_OFF;
+    }
+    if (m->own.access_mode == ACCESS_ENFORCE && m->out.access_mode != ACCESS_ENFORCE &&
+        m->out.access_lowered_ms == 0) {
+        m->out.access_lowered_ms = m->own.time_ms; /* Raises the alert access_lowered. */
+    }
+    if (m->out.access_reviews_ms == 0) {
+        m->out.access_reviews_ms = m->own.access_reviews_ms;
+    }
+    LIST_BEGIN(bindings);
+    LIST_ADD_IF(bindings, backup, !is_actor(m, row->user) || !actor_is_barred(m))
+    users_edit(m);
+    sso_edit(m);
+}
+
+void restore_access_edit(struct merge *m)
+{
+    certificates_edit(m);
+    revocations_edit(m);
+    roles_edit(m);
+    access_edit(m);
+}
+
+/* ---- Additions ---- */
+
+/* Returns the serial that the leader saw for that name; empty if it saw none. */
+static const char *serial_find(const struct merge *m, enum role role, const char *name)
+{
+    const struct command_restore *r = &m->cmd->command_restore;
+    char who[CATALOG_TEXT_BYTES_MAX];
+    (void)snprintf(who, sizeof who, "%s/%.*s", role_name(role), NAME_BYTES_MAX, name);
+    for (size_t i = 0; i < r->certificates_count; i++) {
+        if (strcmp(r->certificates[i].key, who) == 0) {
+            return r->certificates[i].value;
+        }
+    }
+    return "";
+}
+
+/* Writes the family of the certificate that the name uses now; empty if it is unknown. Fails if
+ * the backup has revoked that very certificate. */
+static struct status family_find(const struct merge *m, enum role role, const char *name,
+                                 char family[SERIAL_FAMILY_DIGITS + 1], struct errmsg *msg)
+{
+    const char *serial = serial_find(m, role, name);
+    (void)snprintf(family, SERIAL_FAMILY_DIGITS + 1, "%.*s", SERIAL_FAMILY_DIGITS,
+                   serial_has_family(serial) ? serial : "");
+    for (const struct catalog_revoked *r = m->saved.revoked; r != NULL; r = r->hh.next) {
+        if (strcmp(r->what, serial) == 0 || (family[0] != '\0' && serial_is_of(r->what, family))) {
+            return status_fail(msg, STATUS_CONFLICT,
+                               "the backup has revoked the certificate that %s %.63s uses: join "
+                               "with a new token, and repeat the restore",
+                               role_name(role), name);
+        }
+    }
+    return status_ok();
+}
+
+/* Finds the revocation of a name that only the backup has. */
+static struct catalog_revoked *restored_revocation(const struct merge *m, const char *role,
+                                                   const char *name)
+{
+    return catalog_revoked_find(m->cluster, role, name) == NULL
+               ? catalog_revoked_find(&m->next, role, name)
+               : NULL;
+}
+
+/* A host that this cluster has admitted keeps its name, as if it had joined after the restore. A
+ * revoked host that has merely connected has used no token here, and stays revoked. */
+static struct status hosts_keep(struct merge *m, struct errmsg *msg)
+{
+    for (const struct catalog_token *t = m->cluster->tokens; t != NULL; t = t->hh.next) {
+        struct catalog_revoked *r = restored_revocation(m, t->role, t->used_by);
+        if (r != NULL && t->used_family[0] != '\0' && strcmp(t->role, role_name(ROLE_USER)) != 0) {
+            memcpy(r->kept, t->used_family, sizeof r->kept);
+        }
+    }
+    for (const struct catalog_setting *s = m->cluster->schedulers; s != NULL; s = s->hh.next) {
+        struct catalog_revoked *r = restored_revocation(m, role_name(ROLE_SCHEDULER), s->key);
+        char family[SERIAL_FAMILY_DIGITS + 1] = "";
+        TRY(family_find(m, ROLE_SCHEDULER, s->key, family, msg));
+        if (r != NULL && family[0] == '\0') {
+            return status_fail(msg, STATUS_CONFLICT,
+                               "the backup has revoked certificates of scheduler %.63s, and the "
+                               "leader cannot tell them from its current certificate: start or "
+                               "remove that scheduler, and repeat the restore",
+                               s->key);
+        }
+        if (r != NULL) {
+            memcpy(r->kept, family, sizeof r->kept);
+        }
+    }
+    return status_ok();
+}
+
+/* If the backup would refuse the actor, the actor's certificate becomes the name's only valid
+ * certificate. Whatever else the backup refuses stays refused. */
+static struct status actor_keep(struct merge *m, struct errmsg *msg)
+{
+    char family[SERIAL_FAMILY_DIGITS + 1] = "";
+    TRY(family_find(m, ROLE_USER, m->actor, family, msg));
+    const struct catalog_revoked *r = restored_revocation(m, role_name(ROLE_USER), m->actor);
+    m->reissued = actor_is_barred(m) || (r != NULL && strcmp(r->kept, family) != 0) ||
+                  (is_linked(&m->saved, m->actor) && !is_linked(m->cluster, m->actor));
+    if (!m->reissued) {
+        return status_ok();
+    }
+    if (family[0] == '\0') {
+        return status_fail(msg, STATUS_CONFLICT,
+                           "the backup refuses the certificate of user %.63s: join with a new "
+                           "token, and repeat the restore",
+                           m->actor);
+    }
+    if (m->with_access && actor_is_barred(m)) {
+        access_user_tokens_end(&m->next, m->actor);
+    }
+    struct access_user *u = access_user_put(&m->next.access, m->actor);
+    memcpy(u->family, family, sizeof u->family);
+    return catalog_user_keep_family(&m->next, m->actor, family, msg);
+}
+
+/* Whether `a` gives the binding's user that role in that scope for at least as long. An until_ms
+ * less one wraps around, so that "no end" is the latest. */
+static bool has_binding(const struct access *a, const struct access_binding *like)
+{
+    const struct access_user *u = access_user_find(a, like->user->name);
+    const struct access_holding *h = NULL;
+    if (u != NULL) {
+        HASH_FIND_STR(u->holdings, like->scope.text, h);
+    }
+    for (const struct access_binding *b = h == NULL ? NULL : h->bindings; b != NULL; b = b->next) {
+        if (strcmp(b->role->name, like->role->name) == 0 && b->until_ms - 1 >= like->until_ms - 1) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The actor keeps the bindings in the cluster, which open no private namespace. */
+static void actor_bindings_add(struct merge *m)
+{
+    const struct access *own = &m->cluster->access;
+    const struct access_user *actor = access_user_find(own, m->actor);
+    for (const struct access_binding *b = own->of_cluster; b != NULL; b = b->cluster_next) {
+        const struct access_gift g = {.role = access_role_find(&m->next.access, b->role->name),
+                                      .scope = b->scope,
+                                      .until_ms = b->until_ms};
+        if (sso_binding_applies(actor, b) && !has_binding(&m->next.access, b)) {
+            access_binding_make(&m->next, b->user->name, &g, b->by, b->reason);
+        }
+    }
+}
+
+/* Returns why the restore ends an open join token of this cluster; empty if it does not. */
+static const char *join_end_reason(const struct merge *m, const struct catalog_token *t)
+{
+    const struct catalog_revoked *r = restored_revocation(m, role_name(ROLE_USER), t->by);
+    if (r != NULL && strcmp(r->kept, t->family) != 0) {
+        return "its creator's certificate was revoked";
+    }
+    return m->with_access && strcmp(t->role, role_name(ROLE_USER)) == 0
+               ? "a restore replaced the users"
+               : "";
+}
+
+/* Each side's revocations end the tokens that the other side brings. This cluster's token for a
+ * revoked host stays, since it is meant for the name's next holder. */
+static void revoked_tokens_end(struct merge *m)
+{
+    for (const struct catalog_revoked *r = m->cluster->revoked; r != NULL; r = r->hh.next) {
+        const char *user = access_actor(&(struct command){.by = r->what});
+        if (r->kept[0] != '\0' && catalog_revocation_is_automatic(r->reason)) {
+            continue;
+        }
+        access_joins_revoke(&m->next, r->what);
+        if (m->with_access && user[0] != '\0') {
+            access_user_tokens_end(&m->next, user);
+        }
+    }
+    for (const struct catalog_token *t = m->cluster->tokens; t != NULL; t = t->hh.next) {
+        struct catalog_token *kept = catalog_token_find(&m->next, t->id);
+        if (kept != NULL && t->used_by[0] == '\0' && t->ended[0] == '\0') {
+            (void)snprintf(kept->ended, sizeof kept->ended, "%s", join_end_reason(m, t));
+        }
+    }
+    for (const struct catalog_revoked *r = m->saved.revoked; r != NULL; r = r->hh.next) {
+        if (strchr(r->what, '/') == NULL) {
+            access_joins_revoke(&m->next, r->what);
+        }
+    }
+}
+
+/* Rights in this cluster's namespace must not reach a private namespace of the same name. */
+static void private_rights_end(struct merge *m)
+{
+    struct access *a = &m->next.access;
+    struct access_binding *b, *next_binding;
+    HASH_ITER(hh, a->bindings, b, next_binding) {
+        if (!m->with_access && access_is_private(&m->saved.access, &b->scope)) {
+            access_binding_end(a, b);
+        }
+    }
+    struct access_token *k, *next_token;
+    HASH_ITER(hh, a->tokens, k, next_token) {
+        if (!m->with_access && access_is_private(&m->saved.access, &k->scope)) {
+            access_token_end(&m->next, k);
+        }
+    }
+    access_joins_sweep(&m->next);
+}
+
+static unsigned rights_ended(const struct merge *m)
+{
+    const uint64_t now_ms = m->next.time_ms;
+    unsigned count = 0;
+    for (const struct access_binding *b = m->cluster->access.bindings; b != NULL; b = b->hh.next) {
+        count += access_binding_live(b, now_ms) && !has_binding(&m->next.access, b);
+    }
+    for (const struct access_token *k = m->cluster->access.tokens; k != NULL; k = k->hh.next) {
+        count +=
+            now_ms < k->until_ms && access_token_shown(&m->next.access, &k->hash, now_ms) == NULL;
+    }
+    return count;
+}
+
+static void warning_write(const struct merge *m, struct errmsg *msg)
+{
+    const unsigned count = rights_ended(m);
+    const bool old_client =
+        m->kind == RESTORE_DATA && catalog_cluster_version(m->cluster) >= RESTORE_KINDS_VERSION;
+    const char *other = m->reissued  ? "the backup would have refused your certificate, which is "
+                                       "now the only valid certificate of your user name"
+                        : old_client ? "this skep is too old to restore revocations and access"
+                                     : "";
+    if (count == 0) {
+        (void)status_fail(msg, STATUS_OK, "%s", other);
+    } else {
+        (void)status_fail(msg, STATUS_OK,
+                          "the restore ended %u of this cluster's own bindings and API tokens%s%s",
+                          count, other[0] != '\0' ? "; " : "", other);
+    }
+    if (m->namesakes > 0 && msg != NULL) {
+        const size_t used = strlen(msg->text);
+        (void)snprintf(msg->text + used, sizeof msg->text - used,
+                       "%ssuspended %u of this cluster's users and their API tokens, because the "
+                       "backup has the same "
+                       "names: see skep user list and skep user resume",
+                       used > 0 ? "; " : "", m->namesakes);
+    }
+}
+
+struct status restore_access_add(struct merge *m, struct errmsg *msg)
+{
+    if (m->kind == RESTORE_SAME_CA) {
+        TRY(hosts_keep(m, msg));
+        TRY(actor_keep(m, msg));
+        actor_bindings_add(m);
+        revoked_tokens_end(m);
+    }
+    if (m->kind != RESTORE_DATA) {
+        private_rights_end(m);
+    }
+    warning_write(m, msg);
+    return status_ok();
+}
+
+/* The client chooses the state, so whoever restores access can give any right to anybody. */
+struct status catalog_restore_check(const struct catalog *c, const struct command *cmd,
+                                    struct errmsg *msg)
+{
+    const uint32_t kind = cmd->command_restore.kind;
+    if (kind >= RESTORE_KINDS) {
+        return status_fail(msg, STATUS_INVALID, "kind %u of a restore is not known", kind);
+    }
+    if (kind == RESTORE_SAME_CA && !status_is_ok(access_may_give(c, access_actor(cmd), RIGHTS_ALL,
+                                                                 &access_cluster, 0, NULL))) {
+        return status_fail(msg, STATUS_DENIED,
+                           "this restore replaces the cluster's access rules, so it needs the role "
+                           "root without an expiry, or a break-glass user in an emergency");
+    }
+    return status_ok();
+}
