@@ -37,6 +37,19 @@ static inline void digests_sort(struct digests *l)
     }
 }
 
+/* Sorts the list, and removes its duplicates. */
+static inline void digests_sort_unique(struct digests *l)
+{
+    size_t kept = 0;
+    digests_sort(l);
+    for (size_t i = 0; i < l->count; i++) {
+        if (kept == 0 || digest_compare(&l->items[kept - 1], &l->items[i]) != 0) {
+            l->items[kept++] = l->items[i];
+        }
+    }
+    l->count = kept;
+}
+
 /* Finds a digest in a sorted list; borrowed, NULL when it is not there. */
 static inline const struct digest *digests_find(const struct digests *l, const struct digest *d)
 {

@@ -111,7 +111,7 @@ static void on_swept(uv_work_t *work, int status)
 {
     struct code_store *c = work->data;
     (void)status;
-    buffer_close(&c->sweep_spares);
+    digests_close(&c->sweep_spares);
     c->sweeping = false;
     if (--c->works == 0 && c->closing) {
         free_all(c);
@@ -127,9 +127,9 @@ static void sweep_start(struct code_store *c)
         return;
     }
     for (const struct revision *r = c->revisions; r != NULL; r = r->hh.next) {
-        if (r->chunks != NULL) { /* Without memory, the fetch asks for its chunks again. */
-            (void)!status_is_ok(
-                buffer_append(&c->sweep_spares, r->chunks, r->chunks_count * sizeof *r->chunks));
+        for (uint32_t i = 0; r->chunks != NULL && i < r->chunks_count; i++) {
+            /* Without memory, the fetch asks for the chunk again. */
+            (void)!status_is_ok(digests_add(&c->sweep_spares, &r->chunks[i]));
         }
     }
     c->sweeping = true;

@@ -3,6 +3,7 @@
 #define AGENT_ARTIFACT_CODE_STORE_INTERNAL_H
 
 #include "agent/artifact/code_store.h"
+#include "common/digests.h"
 #include "common/mem.h"
 #include "common/store/chunks.h"
 
@@ -74,7 +75,7 @@ struct code_store {
     _Atomic uint64_t chunk_bytes; /* of the store, which the loop reads without the lock */
     /* A sweep deletes the chunks that no running fetch needs. */
     uv_work_t sweep;
-    struct buffer sweep_spares; /* of digests */
+    struct digests sweep_spares;
     bool sweeping, sweep_due;
     uint32_t works;
     uint64_t number_last;

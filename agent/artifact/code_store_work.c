@@ -7,7 +7,6 @@
 #include <errno.h>
 #include <fts.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -97,25 +96,16 @@ uint64_t code_store_folder_bytes(char *path)
     return bytes;
 }
 
-static int by_digest(const void *a, const void *b)
-{
-    return digest_compare(a, b);
-}
-
 static bool is_spared(void *data, const struct digest *digest)
 {
-    const struct buffer *spares = data;
-    return spares->size > 0 && bsearch(digest, spares->data, spares->size / sizeof *digest,
-                                       sizeof *digest, by_digest) != NULL;
+    return digests_find(data, digest) != NULL;
 }
 
 void code_store_sweep_run(uv_work_t *work)
 {
     struct code_store *c = work->data;
-    struct buffer *spares = &c->sweep_spares;
-    if (spares->size > 0) {
-        qsort(spares->data, spares->size / DIGEST_BYTES, DIGEST_BYTES, by_digest);
-    }
+    struct digests *spares = &c->sweep_spares;
+    digests_sort(spares);
     uv_mutex_lock(&c->store_lock);
     /* Chunks that remain are listed as idle, and evicted later. */
     (void)!status_is_ok(chunk_store_collect(c->store, is_spared, spares, NULL, NULL));

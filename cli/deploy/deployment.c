@@ -498,7 +498,7 @@ static bool code_put(struct sending *sending, struct bytes digests, int *code)
     struct deployment *d = sending->deployment;
     struct digests missing = {.count = 0};
     reservation_digests_add(&missing, digests);
-    reservation_digests_unique(&missing);
+    digests_sort_unique(&missing);
     const struct chunk_upload chunks = {.digests =
                                             bytes_of(missing.items, missing.count * DIGEST_BYTES),
                                         .function = d->spec.name,

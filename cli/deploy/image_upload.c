@@ -134,7 +134,7 @@ static bool reserve(struct transfer *im, int *code)
         reservation_digests_add(&missing, some);
         arena_close(&a);
     }
-    reservation_digests_unique(&missing);
+    digests_sort_unique(&missing);
     const uint64_t lists = (uint64_t)im->image->fixed.count * DIGEST_BYTES +
                            (m->by_content ? (uint64_t)m->count * IMAGE_CONTENT_ENTRY_BYTES : 0);
     ok = ok && reservation_set(&im->reservation, missing_bytes(m, &missing) + lists, code);

@@ -59,15 +59,3 @@ void reservation_digests_add(struct digests *all, struct bytes digests)
         (void)mem_must(status_is_ok(digests_add(all, &d)) ? all : NULL);
     }
 }
-
-void reservation_digests_unique(struct digests *all)
-{
-    size_t count = 0;
-    digests_sort(all);
-    for (size_t i = 0; i < all->count; i++) {
-        if (count == 0 || digest_compare(&all->items[count - 1], &all->items[i]) != 0) {
-            all->items[count++] = all->items[i];
-        }
-    }
-    all->count = count;
-}

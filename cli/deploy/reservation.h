@@ -27,9 +27,8 @@ bool reservation_set(const struct reservation *r, uint64_t bytes, int *code);
 /* Releases the space, and the chunks that nothing refers to. A failure only delays that. */
 void reservation_end(const struct reservation *r);
 
-/* A chunk that occurs several times takes space once. These gather concatenated digests, and then
- * sort them and drop the duplicates. */
+/* A chunk that occurs several times takes space once. This gathers concatenated digests for
+ * digests_sort_unique. */
 void reservation_digests_add(struct digests *all, struct bytes digests);
-void reservation_digests_unique(struct digests *all);
 
 #endif

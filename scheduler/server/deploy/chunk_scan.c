@@ -157,18 +157,6 @@ static struct status owner_scan(struct chunk_scan *scan, const struct chunk_stor
     return s;
 }
 
-static void duplicates_remove(struct digests *l)
-{
-    size_t kept = 0;
-    digests_sort(l);
-    for (size_t i = 0; i < l->count; i++) {
-        if (kept == 0 || digest_compare(&l->items[kept - 1], &l->items[i]) != 0) {
-            l->items[kept++] = l->items[i];
-        }
-    }
-    l->count = kept;
-}
-
 struct status chunk_scan_run(struct chunk_scan *scan, const struct chunk_store *store,
                              const struct digests *lost, struct errmsg *msg)
 {
@@ -177,7 +165,7 @@ struct status chunk_scan_run(struct chunk_scan *scan, const struct chunk_store *
         TRY(owner_scan(scan, store, o, lost, msg));
         /* The versions of an image share most of their chunks. */
         if (scan->missing.count > 2 * distinct || o->next == NULL) {
-            duplicates_remove(&scan->missing);
+            digests_sort_unique(&scan->missing);
             distinct = scan->missing.count;
         }
     }
