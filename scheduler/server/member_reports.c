@@ -81,6 +81,7 @@ const struct member_health *member_reports_refresh(struct server *s)
         }
     }
     (void)snprintf(h->lost_owners, sizeof h->lost_owners, "%s", chunk_pull_lost_owners(s));
+    h->lost_revisions = chunk_pull_lost_revisions(s);
     member_health_advance(h, s->storage.received_us, st.commit_index,
                           replica_members_index(s->replica));
     return h;

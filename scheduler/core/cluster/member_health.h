@@ -11,6 +11,7 @@
 #ifndef SCHEDULER_CORE_CLUSTER_MEMBER_HEALTH_H
 #define SCHEDULER_CORE_CLUSTER_MEMBER_HEALTH_H
 
+#include "common/digests.h"
 #include "scheduler/core/core.h"
 
 enum {
@@ -49,7 +50,8 @@ struct member_view {
 struct member_health {
     struct member_view members[MEMBER_HEALTH_MEMBERS_MAX];
     size_t count;
-    char lost_owners[MEMBER_TEXT_BYTES]; /* the revisions and images with lost chunks */
+    char lost_owners[MEMBER_TEXT_BYTES];  /* the revisions and images with lost chunks */
+    const struct digests *lost_revisions; /* borrowed from the edge; sorted; may be NULL */
     uint64_t now_us;
     uint64_t due_index; /* A healthy scheduler has all data up to this index. */
     uint64_t sample_index, sample_us;

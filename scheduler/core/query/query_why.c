@@ -223,13 +223,8 @@ static void why_starts(const struct core *c, const struct function_state *f, con
 static void why_code_lost(const struct core *c, const char *name, struct table *t)
 {
     const struct catalog_function *f = catalog_function_find(&c->catalog, name);
-    char id[DIGEST_STRING_BYTES], owner[MEMBER_TEXT_BYTES];
-    if (f == NULL) {
-        return;
-    }
-    digest_format(&f->current, id);
-    (void)snprintf(owner, sizeof owner, "function %.128s (revision %.12s)", name, id);
-    if (strstr(c->member_health.lost_owners, owner) != NULL) {
+    const struct digests *lost = c->member_health.lost_revisions;
+    if (f != NULL && lost != NULL && digests_find(lost, &f->current) != NULL) {
         row_now(t, name, "no scheduler has all of its code; deploy the same files again");
     }
 }

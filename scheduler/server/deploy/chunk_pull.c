@@ -58,6 +58,7 @@ struct chunk_pull {
     struct digests lost;                /* sorted */
     uint64_t missing_count, lost_count; /* of the last scan */
     uint64_t fetched_count;             /* since then */
+    struct digests lost_revisions;
     char lost_owners[MEMBER_TEXT_BYTES];
     void (*stopped)(struct server *s);
 };
@@ -201,8 +202,8 @@ static void damaged_remove(struct server *s, const struct digests *damaged)
 
 static void scan_take(struct chunk_pull *p)
 {
-    const struct pass *pass = &p->pass;
-    const struct chunk_scan *scan = &pass->scan;
+    struct pass *pass = &p->pass;
+    struct chunk_scan *scan = &pass->scan;
     if (scan->missing.count == scan->lost_count) {
         p->verified_index = pass->chunks_index;
         p->complete_index = pass->applied_index;
@@ -218,6 +219,9 @@ static void scan_take(struct chunk_pull *p)
     p->lost_count = scan->lost_count;
     p->fetched_count = 0;
     memcpy(p->lost_owners, scan->lost_owners, sizeof p->lost_owners);
+    digests_close(&p->lost_revisions);
+    p->lost_revisions = scan->lost_revisions;
+    scan->lost_revisions = (struct digests){.count = 0};
 }
 
 static void on_scanned(void *data)
@@ -346,6 +350,11 @@ const char *chunk_pull_lost_owners(const struct server *s)
     return s->pull->lost_owners;
 }
 
+const struct digests *chunk_pull_lost_revisions(const struct server *s)
+{
+    return &s->pull->lost_revisions;
+}
+
 /* ---- Life ---- */
 
 struct status chunk_pull_open(struct server *s, struct errmsg *msg)
@@ -372,6 +381,7 @@ void chunk_pull_close(struct server *s)
     if (s->pull != NULL) {
         pass_end(s->pull);
         digests_close(&s->pull->lost);
+        digests_close(&s->pull->lost_revisions);
         mem_free(s->pull);
         s->pull = NULL;
     }

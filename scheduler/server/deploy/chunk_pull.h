@@ -37,5 +37,7 @@ bool chunk_pull_is_lost(const struct server *s, const struct digest *chunk);
 NODISCARD struct status chunk_pull_lost(const struct server *s, struct digests *out);
 /* The names of the revisions and images with lost chunks. Borrowed until the loop's next turn. */
 const char *chunk_pull_lost_owners(const struct server *s);
+/* The sorted IDs of the revisions with lost code. The list changes with each scan. */
+const struct digests *chunk_pull_lost_revisions(const struct server *s);
 
 #endif

@@ -34,7 +34,9 @@ static struct status revision_add(struct chunk_scan *scan, const struct catalog_
     digest_format(&r->id, id);
     (void)snprintf(name, sizeof name, "function %s (revision %.*s)", r->spec.name, DIGITS_SHOWN,
                    id);
-    return owner_add(scan, name, r->spec.chunks, NULL);
+    TRY(owner_add(scan, name, r->spec.chunks, NULL));
+    scan->owners->revision = r->id;
+    return status_ok();
 }
 
 static struct status image_add(struct chunk_scan *scan, const struct catalog_image *i)
@@ -78,6 +80,7 @@ struct status chunk_scan_extend(struct chunk_scan *scan, const struct chunk_scan
 {
     for (const struct chunk_owner *o = other->owners; o != NULL; o = o->next) {
         TRY(owner_add(scan, o->name, o->code, o->image));
+        scan->owners->revision = o->revision;
     }
     return status_ok();
 }
@@ -88,6 +91,7 @@ void chunk_scan_close(struct chunk_scan *scan)
     digests_close(&scan->missing);
     digests_close(&scan->damaged);
     digests_close(&scan->lists);
+    digests_close(&scan->lost_revisions);
     scan->owners = NULL;
 }
 
@@ -151,10 +155,11 @@ static struct status owner_scan(struct chunk_scan *scan, const struct chunk_stor
         }
     }
     digests_close(&named);
+    TRY(s);
     if (has_lost) {
         lost_owner_add(scan, o->name);
     }
-    return s;
+    return has_lost && o->image == NULL ? digests_add(&scan->lost_revisions, &o->revision) : s;
 }
 
 struct status chunk_scan_run(struct chunk_scan *scan, const struct chunk_store *store,
@@ -170,6 +175,7 @@ struct status chunk_scan_run(struct chunk_scan *scan, const struct chunk_store *
         }
     }
     digests_sort(&scan->lists);
+    digests_sort(&scan->lost_revisions);
     for (size_t i = 0; i < scan->missing.count; i++) {
         scan->lost_count += digests_find(lost, &scan->missing.items[i]) != NULL;
     }

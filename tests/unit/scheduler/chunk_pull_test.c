@@ -186,8 +186,11 @@ static void a_chunk_is_lost_once_all_members_have_said_so(void **state)
     assert_true(complete_after(2));
     assert_int_equal(report().chunks_lost, 1);
     assert_non_null(strstr(chunk_pull_lost_owners(&f.server), "function f (revision "));
+    const struct digests *lost = chunk_pull_lost_revisions(&f.server);
+    assert_non_null(digests_find(lost, &core_catalog(f.server.core)->functions->current));
     answer(1, STATUS_OK, "code");
     assert_true(complete_after(5));
+    assert_int_equal(lost->count, 0);
     assert_int_equal(report().chunks_lost, 0);
 }
 
