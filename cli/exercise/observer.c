@@ -220,7 +220,7 @@ const char *observer_obstacle(const struct observer *o, size_t step)
         const bool out =
             step_removes(s->step) && step_has_target(s, TARGET_SCHEDULER, each->name.text);
         voters += each->voter;
-        left += each->voter && is_in_service(each) && !out;
+        left += view_scheduler_counts(each) && !out;
     }
     if (t->exercise->guards.majority && left <= voters / 2) {
         return trial_text(t, "the guard schedulers_left now fails: %zu of %zu", left, voters);

@@ -202,8 +202,7 @@ size_t targets_voters_left(const struct trial *t, const struct view *v)
         size_t left = 0;
         for (size_t i = 0; i < v->schedulers_count; i++) {
             const struct view_scheduler *s = &v->schedulers[i];
-            left += s->voter && !s->unsafe && s->answered && s->connected &&
-                    !is_out(t, step, TARGET_SCHEDULER, s->name.text);
+            left += view_scheduler_counts(s) && !is_out(t, step, TARGET_SCHEDULER, s->name.text);
         }
         worst = left < worst ? left : worst;
     }

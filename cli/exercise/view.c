@@ -146,6 +146,11 @@ const struct view_node *view_node_find(const struct view *v, const char *name)
                : bsearch(name, v->nodes, v->nodes_count, sizeof *v->nodes, node_compare);
 }
 
+bool view_scheduler_counts(const struct view_scheduler *s)
+{
+    return s->voter && !s->unsafe && s->answered && s->connected;
+}
+
 bool view_is_leader(const struct view *v, const char *name)
 {
     return name != NULL && name[0] != '\0' && strcmp(v->leader.text, name) == 0;

@@ -55,6 +55,8 @@ void view_close(struct view *v);
 /* NULL: there is no such scheduler or node. Borrowed until the view changes. */
 const struct view_scheduler *view_scheduler_find(const struct view *v, const char *name);
 const struct view_node *view_node_find(const struct view *v, const char *name);
+/* Whether the scheduler counts toward the quorum that an exercise must leave. */
+bool view_scheduler_counts(const struct view_scheduler *s);
 bool view_is_leader(const struct view *v, const char *name);
 const char *view_state_name(enum view_state state);
 

@@ -234,7 +234,9 @@ static void a_guard_that_fails_after_the_plan_holds_the_fault_back(void **state)
     assert_non_null(strstr(observer_obstacle(&w, 0), "the guard healthy now fails"));
     t.during_us = 1; /* An earlier step may have taken the node. */
     assert_null(observer_obstacle(&w, 0));
-    w.view.schedulers[2].connected = false;
+    w.view.schedulers[2].unsafe = true;
+    assert_string_equal(observer_obstacle(&w, 0), "the guard schedulers_left now fails: 1 of 3");
+    w.view.schedulers[2].unsafe = w.view.schedulers[2].connected = false;
     assert_string_equal(observer_obstacle(&w, 0), "the guard schedulers_left now fails: 1 of 3");
     e.guards.majority = false;
     assert_null(observer_obstacle(&w, 0));
