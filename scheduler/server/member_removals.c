@@ -22,7 +22,7 @@ struct removal {
     enum removal_kind kind;
     uint64_t index; /* the commit index when it was requested */
     uint64_t since_us;
-    bool seen_alive;       /* the member has reported since the request */
+    bool seen_alive;       /* the member has run since the request */
     bool running;          /* Raft or the core has it */
     struct errmsg warning; /* what is at risk */
     struct removal *prev, *next;
@@ -122,8 +122,7 @@ static struct status data_check(struct removal *r, const struct member_health *h
     /* The reports take a moment to cover the newest entries. */
     const bool settled = h->now_us - r->since_us >= MEMBER_REPORT_MS_MAX * UINT64_C(1000);
     /* A member that reconnects during the wait is not dead. */
-    r->seen_alive =
-        r->seen_alive || (m->older ? m->connected : m->storage.received_us > r->since_us);
+    r->seen_alive = r->seen_alive || member_is_alive(h, m, r->since_us);
     const bool dead = !r->seen_alive && member_condition(h, m, 0) == MEMBER_UNKNOWN;
     const bool allowed = r->kind == REMOVE_FORCED ? dead || verdict != REMOVAL_AT_RISK
                                                   : dead && r->kind == REMOVE_REQUESTED;

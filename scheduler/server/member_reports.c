@@ -52,6 +52,7 @@ static void view_fill(struct server *s, struct member_view *v)
 {
     const struct session *to = members_dialled(s, v->id);
     v->connected = to != NULL;
+    v->answers = replica_contact(s->replica, v->id).answers;
     v->older = to != NULL && to->speaks.max < MEMBER_HEALTH_VERSION;
     if (to != NULL && session_find(s, to->outbound->reported_by) != NULL) {
         v->storage = to->outbound->storage;

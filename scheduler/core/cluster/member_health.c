@@ -140,6 +140,13 @@ void member_explain(const struct member_view *m, enum member_condition condition
 
 /* ---- Decisions ---- */
 
+bool member_is_alive(const struct member_health *h, const struct member_view *m, uint64_t since_us)
+{
+    /* Until then, Raft's last answer may be older than since_us. */
+    const bool settled = h->now_us - since_us >= MEMBER_REPORT_MS_MAX * UINT64_C(1000);
+    return (settled && m->answers) || (m->older ? m->connected : m->storage.received_us > since_us);
+}
+
 /* A scheduler that was added again may have data that the others still count as lost. */
 static bool may_have_lost_data(const struct member_health *h, const struct member_view *m,
                                const struct member_report *other)

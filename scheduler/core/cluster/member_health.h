@@ -42,7 +42,8 @@ struct member_view {
     uint64_t id;
     struct name name;
     bool self, voter, connected;
-    bool older; /* than MEMBER_HEALTH_VERSION */
+    bool answers; /* to Raft's messages */
+    bool older;   /* than MEMBER_HEALTH_VERSION */
     struct member_storage storage;
 };
 
@@ -83,6 +84,9 @@ const char *member_condition_name(enum member_condition condition);
 void member_explain(const struct member_view *m, enum member_condition condition,
                     char out[MEMBER_TEXT_BYTES]);
 
+/* Whether the member has shown since that time that it runs. A stopping scheduler sends no reports,
+ * so that it does not count as healthy, but it still answers Raft. */
+bool member_is_alive(const struct member_health *h, const struct member_view *m, uint64_t since_us);
 /* index is the commit index when the removal was requested. why names the unhealthy voters. */
 enum removal_verdict member_health_removal(const struct member_health *h, uint64_t id,
                                            uint64_t index, char why[MEMBER_TEXT_BYTES]);

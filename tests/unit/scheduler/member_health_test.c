@@ -89,6 +89,20 @@ static void an_old_report_does_not_count(void **state)
     assert_int_equal(without(3), REMOVAL_NO_QUORUM);
 }
 
+static void a_stopping_scheduler_is_alive_without_reports(void **state)
+{
+    struct member_view *m = &h->members[2];
+    (void)state;
+    assert_true(member_is_alive(h, m, NOW_US - 1));
+    m->answers = true;
+    assert_false(member_is_alive(h, m, NOW_US));
+    h->now_us += MEMBER_REPORT_MS_MAX * UINT64_C(1000);
+    assert_int_equal(condition(3), MEMBER_UNKNOWN);
+    assert_true(member_is_alive(h, m, NOW_US));
+    m->answers = false;
+    assert_false(member_is_alive(h, m, NOW_US));
+}
+
 static void new_data_has_a_grace_period_except_for_removals(void **state)
 {
     (void)state;
@@ -188,6 +202,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(a_removal_needs_a_healthy_quorum_of_the_rest),
         TEST(an_old_report_does_not_count),
+        TEST(a_stopping_scheduler_is_alive_without_reports),
         TEST(new_data_has_a_grace_period_except_for_removals),
         TEST(a_new_member_has_no_grace_period),
         TEST(data_is_lost_only_if_the_leader_lacks_it_too),
