@@ -13,9 +13,8 @@
 
 enum {
     TICKET_INDEX_BITS = 16,
-    TIMEOUT_TRIES = 6,     /* A timeout counts as so many more tries, since it takes long. */
-    SMALL_BYTES = 4 << 20, /* Smaller code starts even if its namespace exceeds its share. */
-    FETCHES_MAX = 3        /* of one revision, until its chunks are all here */
+    TIMEOUT_TRIES = 6, /* A timeout counts as so many more tries, since it takes long. */
+    FETCHES_MAX = 3    /* of one revision, until its chunks are all here */
 };
 static_assert(CHUNKS_MAX < 1 << TICKET_INDEX_BITS, "a ticket holds a chunk's index");
 
@@ -311,9 +310,7 @@ static struct status space_ask(struct code_store *c, const struct revision *r, s
     const struct disk_request request = {.kind = STORED_CODE,
                                          .function = function,
                                          .bytes = 2 * bytes,
-                                         .capped_bytes = r == NULL ? bytes : 0,
-                                         .small = (r == NULL || chunks > 0 ? bytes : r->bytes) <=
-                                                  SMALL_BYTES};
+                                         .capped_bytes = r == NULL ? bytes : 0};
     return disk_budget_admit(c->budget, &request, msg);
 }
 

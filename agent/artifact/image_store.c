@@ -557,7 +557,7 @@ static struct status budget_admit(struct image_store *s, struct image *i,
 {
     const uint64_t allocated = i == NULL ? 0 : allocated_bytes(i);
     const uint64_t bytes = w->lists.bytes > allocated ? w->lists.bytes - allocated : 0;
-    const struct disk_request request = {STORED_IMAGE, w->function, bytes, bytes, false};
+    const struct disk_request request = {STORED_IMAGE, w->function, bytes, bytes};
     if (i == NULL) {
         return HASH_COUNT(s->images) < IMAGE_STORE_IMAGES_MAX
                    ? disk_budget_admit(s->budget, &request, msg)

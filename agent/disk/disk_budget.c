@@ -359,6 +359,19 @@ static struct status refuse(struct disk_budget *b, const struct disk_request *r,
         size, too_large ? "that exceeds" : "instances hold", limit, bound->limit >> 20);
 }
 
+static bool is_within_allowance(const struct census *c, const struct disk_request *r,
+                                const char *space)
+{
+    uint64_t bytes = r->bytes;
+    for (size_t k = 0; k < c->count; k++) {
+        const struct disk_item *i = &c->items[k];
+        if (i->kind == STORED_CODE && i->in_use && strcmp(i->space.text, space) == 0) {
+            bytes += i->bytes;
+        }
+    }
+    return r->kind == STORED_CODE && bytes <= DISK_CODE_ALLOWANCE_BYTES;
+}
+
 static struct status request_plan(struct disk_budget *b, struct census *c,
                                   const struct disk_request *r, struct errmsg *msg)
 {
@@ -371,7 +384,7 @@ static struct status request_plan(struct disk_budget *b, struct census *c,
     cap->shared = b->shared && row->cap_shared;
     cap->soft = !row->cap_refuses || (cap->wanted == 0 && !cap->shared);
     disk->wanted = r->bytes;
-    disk->shared = b->shared && !r->small;
+    disk->shared = b->shared && !is_within_allowance(c, r, space.text);
     disk->soft = disk->kinds == 0;
     for (size_t k = 0; k < BOUNDS; k++) {
         bounds[k].space = space.text;

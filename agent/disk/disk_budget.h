@@ -54,11 +54,13 @@ void disk_budget_share(struct disk_budget *b, bool shared);
 NODISCARD struct status disk_budget_expect(struct disk_budget *b, const struct digest *ids,
                                            size_t count, struct errmsg *msg);
 
+/* The share never refuses a namespace's first code, so that its small functions can start. */
+enum { DISK_CODE_ALLOWANCE_BYTES = 16 << 20 };
+
 struct disk_request {
     enum stored_kind kind;
     const char *function;
     uint64_t bytes, capped_bytes; /* In addition to what the store lists; see disk_item. */
-    bool small;                   /* The namespace's share does not refuse it. */
 };
 /* Evicts until the request fits. A store also calls this when an idle item comes into use, because
  * the item then counts toward the namespace's share. LIMIT; nothing is evicted then. */

@@ -155,7 +155,7 @@ void snapshots_budget_put(struct entry *e)
     struct snapshots *t = e->table;
     const uint64_t half = t->config.disk_bytes_max / 2;
     const uint64_t bytes = e->cached.bytes < half ? e->cached.bytes : half;
-    const struct disk_request request = {STORED_SNAPSHOT, e->function.text, bytes, bytes, false};
+    const struct disk_request request = {STORED_SNAPSHOT, e->function.text, bytes, bytes};
     struct errmsg msg = {""};
     if (t->store == NULL || e->put_paused) {
         return;

@@ -248,8 +248,7 @@ static void budget_resume(void *data)
 static struct status budget_admit(struct volume_store *t, const char *function, uint64_t bytes,
                                   bool counted, struct errmsg *msg)
 {
-    const struct disk_request request = {STORED_VOLUME, function, bytes, counted ? bytes : 0,
-                                         false};
+    const struct disk_request request = {STORED_VOLUME, function, bytes, counted ? bytes : 0};
     if (mkdir(t->folder, 0700) != 0 && errno != EEXIST) {
         return status_fail(msg, STATUS_UNAVAILABLE, "make %s: %s", t->folder, strerror(errno));
     }

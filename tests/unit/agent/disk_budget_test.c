@@ -70,8 +70,8 @@ static int teardown(void **state)
 
 static enum status_code admit(uint64_t mib)
 {
-    return disk_budget_admit(fake.budget,
-                             &(struct disk_request){STORED_CODE, "f", mib * MIB, 0, false}, NULL)
+    return disk_budget_admit(fake.budget, &(struct disk_request){STORED_CODE, "f", mib * MIB, 0},
+                             NULL)
         .code;
 }
 
@@ -113,7 +113,7 @@ static void a_start_evicts_its_own_image_last(void **state)
     assert_true(fake.items[1].leaving && !fake.items[0].leaving);
 }
 
-static void a_share_presses_only_its_namespace_and_lets_small_code_pass(void **state)
+static void a_share_presses_only_its_namespace_and_spares_its_first_code(void **state)
 {
     struct disk_request request = {.kind = STORED_CODE, .function = "lab/g", .bytes = MIB};
     (void)state;
@@ -123,10 +123,12 @@ static void a_share_presses_only_its_namespace_and_lets_small_code_pass(void **s
         fake.items[k].in_use = true;
         disk_use_note(&fake.uses[k], "lab/f");
     }
+    fake.items[1].kind = STORED_CODE;
+    fake.items[1].bytes = DISK_CODE_ALLOWANCE_BYTES - MIB + 1;
     assert_int_equal(disk_budget_admit(fake.budget, &request, NULL).code, STATUS_LIMIT);
     assert_true(disk_budget_is_pressed(fake.budget, "lab/f"));
     assert_false(disk_budget_is_pressed(fake.budget, "shop/f"));
-    request.small = true;
+    fake.items[1].bytes--;
     assert_int_equal(disk_budget_admit(fake.budget, &request, NULL).code, STATUS_OK);
 }
 
@@ -190,8 +192,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(writers_wait_for_late_space_without_a_second_eviction,
                                         setup, teardown),
         cmocka_unit_test_setup_teardown(a_start_evicts_its_own_image_last, setup, teardown),
-        cmocka_unit_test_setup_teardown(a_share_presses_only_its_namespace_and_lets_small_code_pass,
-                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(
+            a_share_presses_only_its_namespace_and_spares_its_first_code, setup, teardown),
         cmocka_unit_test_setup_teardown(data_on_another_disk_makes_no_space, setup, teardown),
         cmocka_unit_test_setup_teardown(the_disk_is_not_low_while_eviction_helps, setup, teardown),
         cmocka_unit_test_setup_teardown(long_idle_data_leaves_a_margin_for_other_programs, setup,
