@@ -5,6 +5,7 @@
 #include "common/log.h"
 #include "common/store/digest.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <fts.h>
 #include <stdio.h>
@@ -113,6 +114,28 @@ static bool contents_equal(const char *good, const char *old, bool is_link)
     return equal;
 }
 
+/* Removes the entries of the old directory that the good directory lacks. */
+static bool strays_remove(const char *good, const char *old, size_t *replaced)
+{
+    AUTO_CLOSE int good_fd = open(good, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    DIR *dir = good_fd < 0 ? NULL : opendir(old);
+    if (dir == NULL) {
+        return false;
+    }
+    bool removed = true;
+    for (const struct dirent *e = readdir(dir); e != NULL && removed; e = readdir(dir)) {
+        char path[2 * PATH_MAX + NAME_MAX + 2];
+        struct stat st;
+        if (fstatat(good_fd, e->d_name, &st, AT_SYMLINK_NOFOLLOW) != 0 && errno == ENOENT) {
+            (void)snprintf(path, sizeof path, "%s/%s", old, e->d_name);
+            removed = unlink(path) == 0 || status_is_ok(package_remove(path, NULL));
+            (*replaced)++;
+        }
+    }
+    (void)closedir(dir);
+    return removed;
+}
+
 /* A directory is writable while its entries are repaired, for an agent that is not root. No link
  * is followed, because each directory is repaired before its entries. */
 static bool entry_repair(const FTSENT *good, const char *old, size_t *replaced)
@@ -127,7 +150,8 @@ static bool entry_repair(const FTSENT *good, const char *old, size_t *replaced)
                 return false;
             }
         }
-        return chmod(good->fts_path, MODE_WRITABLE) == 0 && chmod(old, MODE_WRITABLE) == 0;
+        return chmod(good->fts_path, MODE_WRITABLE) == 0 && chmod(old, MODE_WRITABLE) == 0 &&
+               strays_remove(good->fts_path, old, replaced);
     case FTS_DP:
         return chmod(old, MODE_READ_ONLY) == 0;
     case FTS_F:

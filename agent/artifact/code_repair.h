@@ -6,8 +6,8 @@
 
 #include "common/function/package.h"
 
-/* As package_unpack, but the directory may exist. Its entries that are missing or differ from the
- * archive are then replaced one by one, because instances may have the directory mounted. That
+/* As package_unpack, but the directory may exist. Its entries that are missing, added or differ from
+ * the archive are then repaired one by one, because instances may have the directory mounted. That
  * needs space for a second copy, in the sibling DIRECTORY.fresh. */
 NODISCARD struct status code_repair_unpack(package_read_fn read, void *data, const char *directory,
                                            struct errmsg *msg);

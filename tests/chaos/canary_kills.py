@@ -39,8 +39,7 @@ class LeaderKills(ClusterCase):
             self.assertEqual(self.kill_in("good", "starting", "0%")["state"], "starting")
             canary = self.status("good")["revision"]
             wait_for(lambda: self.cluster.holding("good", "start"), "the canary starts")
-            for code in self.cluster.code_folders(canary):
-                open(f"{code}/release-start", "wb").close()
+            self.cluster.release("good", "start", canary)
             for share in ("50%", "90%"):
                 self.assertEqual(self.kill_in("good", "running", share)["share"], share)
                 with self.calls("good") as seen:

@@ -51,12 +51,19 @@ DONE, FAILED, USAGE, UNREACHABLE, DENIED, UNKNOWN = 0, 1, 2, 3, 4, 5
 # Of sanitizers and of CHECK.
 BROKEN = re.compile(r"Sanitizer|runtime error:|: check failed: |event=fatal")
 
-# For the code of a Python function: hold(gate) blocks until Cluster.release(function, gate).
+# For the code of a Python function: released(gate) is true after Cluster.release(function, gate), and hold(gate) blocks until then.
+# The mark is an extended attribute of the code's directory, because an agent would remove an added file as damage.
 HOLD = """
 import os, time
+def released(gate):
+    fd = os.open(os.path.dirname(__file__), os.O_RDONLY)
+    try:
+        return f"user.release-{gate}" in os.listxattr(fd)
+    finally:
+        os.close(fd)
 def hold(gate):
     print(f"holds {gate}.", flush=True)
-    while not os.path.exists(os.path.join(os.path.dirname(__file__), f"release-{gate}")):
+    while not released(gate):
         time.sleep(0.02)
 """
 
@@ -430,12 +437,10 @@ class Cluster:
         places = {place for data in glob.glob(f"{self.data}/*/data") for place in (data, vault_of(data))}
         return [path for place in places if os.path.isdir(path := f"{place}/code/{revision}")]
 
-    def release(self, function, gate):
-        """Ends hold(gate), now and later, on the nodes that have the function's current code. No agent needs to run."""
-        (row,) = self.rows("function", "show", function)
-        for code in self.code_folders(row["revision"]):
-            with open(os.path.join(code, f"release-{gate}"), "w", encoding="ascii"):
-                pass
+    def release(self, function, gate, revision=None):
+        """Ends hold(gate), now and later, on the nodes that have the revision's code, by default the current one. No agent needs to run."""
+        for code in self.code_folders(revision or self.rows("function", "show", function)[0]["revision"]):
+            os.setxattr(code, f"user.release-{gate}", b"")
 
     def configure_raft(self, scheduler, entry):
         """Adds "key: value" to the section raft of a scheduler's configuration, for its next start."""

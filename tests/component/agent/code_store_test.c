@@ -316,6 +316,7 @@ static void code_damage(const struct coding *t)
     assert_int_equal(
         file_replace(code_path(t, "main"), 0444, bytes_of("a junction", 10), NULL).code, STATUS_OK);
     assert_int_equal(unlink(code_path(t, "more")), 0);
+    assert_int_equal(mkdir(code_path(t, "stray"), 0755), 0);
 }
 
 static void expect_intact(int directory)
@@ -323,6 +324,7 @@ static void expect_intact(int directory)
     char text[32];
     assert_true(file_read_text(directory, "main", 0, text, sizeof text));
     assert_string_equal(text, "a function");
+    assert_int_equal(faccessat(directory, "stray", F_OK, 0), -1);
     assert_true(file_read_text(directory, "more", 0, text, sizeof text));
 }
 

@@ -23,7 +23,7 @@ def handle(payload, context):
     if payload == "chatter":
         print("\\n".join(f"line {n}" for n in range(700)), flush=True)
     print(f"\\x1b[31mattempt\\x1b[0m {context.attempt} got {str(payload)[:60]}\\x07", flush=True)
-    if str(payload).startswith("fail") and not os.path.exists(os.path.join(os.path.dirname(__file__), "release-fix")):
+    if str(payload).startswith("fail") and not released("fix"):
         raise ValueError(f"\\x1b[1m{payload}\\x1b[0m")
     return payload
 """

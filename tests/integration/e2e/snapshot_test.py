@@ -10,7 +10,7 @@ import time
 import unittest
 
 import contract
-from cluster import EXAMPLES, FAILED, ClusterCase, wait_for
+from cluster import EXAMPLES, FAILED, HOLD, ClusterCase, wait_for
 
 DEADLINE = 60
 IDLE = "300ms"
@@ -52,30 +52,27 @@ def handle(p):
             "sum": sum(len(v) for v in TABLE.values())}
 """
 
-# Knows when it was loaded, and does not load once a file lies beside it.
-LOADED = """
-import os, time
-assert not os.path.exists(os.path.join(os.path.dirname(__file__), "release-spoil")), "no database"
+# Knows when it was loaded, and does not load after spoil().
+LOADED = HOLD + """
+assert not released("spoil"), "no database"
 AT = time.time_ns()
 def handle(p):
     return AT
 """
 
-# Fails once a file lies beside it.
-SPOILED = """
-import os
+# Fails after spoil().
+SPOILED = HOLD + """
 def after_restore():
-    if os.path.exists(os.path.join(os.path.dirname(__file__), "spoil")):
+    if released("spoil"):
         raise RuntimeError("spoiled")
 def handle(p):
     return "answered"
 """
 
 # The same, but late instead of wrong.
-TARDY = """
-import os, time
+TARDY = HOLD + """
 def after_restore():
-    if os.path.exists(os.path.join(os.path.dirname(__file__), "spoil")):
+    if released("spoil"):
         time.sleep(60)
 def handle(p):
     return "answered"
@@ -90,11 +87,10 @@ def handle(p):
     return "answered"
 """
 
-# A call with a payload runs until a file lies beside it.
-HELD = """
-import os, time
+# A call with a payload runs until spoil().
+HELD = HOLD + """
 def handle(p):
-    while p and not os.path.exists(os.path.join(os.path.dirname(__file__), "spoil")):
+    while p and not released("spoil"):
         time.sleep(0.01)
     return "answered"
 """
@@ -240,9 +236,7 @@ class Snapshots(ClusterCase):
 
     def spoil(self, name, revision=None):
         """Instances that wait restored already are not harmed."""
-        code = os.path.join(self.cluster.vault("n1"), "code", revision or self.snapshot(name)["revision"])
-        with open(os.path.join(code, "spoil"), "w", encoding="utf-8"):
-            pass
+        self.cluster.release(name, "spoil", revision or self.snapshot(name)["revision"])
 
     def test_a_snapshot_that_fails_goes_to_quarantine_and_the_call_is_answered(self):
         self.made("spoiled", SPOILED)

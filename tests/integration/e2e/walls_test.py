@@ -8,16 +8,14 @@ import signal
 import subprocess
 import unittest
 
-from cluster import BIN, FAILED, ClusterCase, run, wait_for
+from cluster import BIN, FAILED, HOLD, ClusterCase, run, wait_for
 
 WITHOUT = os.environ["SKEP_WITHOUT"]
 AGENT = os.path.join(BIN, "skep-agent")
 ECHO = "def handle(x):\n    return x\n"
 # Not ready until a file lies beside it.
-WAITS = """
-import os, time
-while not os.path.exists(os.path.join(os.path.dirname(__file__), "go")):
-    time.sleep(0.01)
+WAITS = HOLD + """
+hold("go")
 def handle(x):
     return x
 """
@@ -223,10 +221,7 @@ class Walls(ClusterCase):
         self.addCleanup(self.cluster.skep, "function", "delete", "slow", "--yes")
         call = self.cluster.start_skep("call", "slow", "--data", "x", stdout=subprocess.PIPE)
         wait_for(lambda: self.quota("slow") in ("-1", "max"), "a start without a limit")
-        (row,) = self.cluster.rows("function", "show", "slow")
-        for code in self.cluster.code_folders(row["revision"]):
-            with open(os.path.join(code, "go"), "w", encoding="ascii"):
-                pass
+        self.cluster.release("slow", "go")
         self.assertEqual(call.communicate(timeout=60)[0], b"x")
         self.assertEqual(self.quota("slow"), "10000")
 
