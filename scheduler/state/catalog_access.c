@@ -126,14 +126,20 @@ struct status catalog_apply_revoke(struct catalog *c, const struct command *cmd,
     return status_ok();
 }
 
+struct status catalog_revocation_add(struct catalog *c, const char *what, const char *reason,
+                                     struct errmsg *msg)
+{
+    TRY(revoked_put(c, what, reason, "", msg));
+    access_joins_revoke(c, what);
+    return status_ok();
+}
+
 struct status catalog_user_revoke(struct catalog *c, const char *name, const char *reason,
                                   struct errmsg *msg)
 {
     char who[CATALOG_TEXT_BYTES_MAX];
     who_format(role_name(ROLE_USER), name, who);
-    TRY(revoked_put(c, who, reason, "", msg));
-    access_joins_revoke(c, who);
-    return status_ok();
+    return catalog_revocation_add(c, who, reason, msg);
 }
 
 struct status catalog_user_keep_family(struct catalog *c, const char *name, const char *family,

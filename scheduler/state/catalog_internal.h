@@ -52,6 +52,9 @@ struct status catalog_apply_revoke(struct catalog *c, const struct command *cmd,
 /* Revokes all certificates of a user, and the join tokens made by or for the user. LIMIT. */
 struct status catalog_user_revoke(struct catalog *c, const char *name, const char *reason,
                                   struct errmsg *msg);
+/* Revokes a certificate and its family by its serial, or all certificates of ROLE/NAME. LIMIT. */
+struct status catalog_revocation_add(struct catalog *c, const char *what, const char *reason,
+                                     struct errmsg *msg);
 /* Of a user whose name has a revocation: accepts the certificates of that family, and no others. */
 struct status catalog_user_keep_family(struct catalog *c, const char *name, const char *family,
                                        struct errmsg *msg);

@@ -2,12 +2,15 @@
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/access_private.h"
 #include "scheduler/state/catalog_internal.h"
+#include "scheduler/state/pool_certificates.h"
+#include "scheduler/state/pools.h"
 #include "scheduler/state/restore_merge.h"
 #include "scheduler/state/sso.h"
 
 #include <stdio.h>
 #include <string.h>
 
+enum { INTRUDERS_VERSION = 12 };          /* Older logs replay without intruders_revoke. */
 enum { POOL_FAMILIES_SKIPPED = 1 << 20 }; /* and one more for each millisecond since the backup */
 
 static struct catalog_revoked *revocation_find(const struct catalog *c, const char *what)
@@ -375,6 +378,78 @@ static void revoked_tokens_end(struct merge *m)
     }
 }
 
+/* Whether the restore refuses the certificate that created a join token of this cluster. */
+static bool creator_is_revoked(const struct merge *m, const struct catalog_token *t)
+{
+    const struct catalog_revoked *r = restored_revocation(m, role_name(ROLE_USER), t->by);
+    if (r != NULL && (r->kept[0] == '\0' || strcmp(r->kept, t->family) != 0)) {
+        return true;
+    }
+    for (r = m->next.revoked; r != NULL; r = r->hh.next) {
+        if (serial_is_of(r->what, t->family) && revocation_find(m->cluster, r->what) == NULL) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A token that can be used several times does not record which machines used it. */
+static void pool_intruders_revoke(struct merge *m, const char *name)
+{
+    const struct catalog_pool *pool = catalog_pool_find(m->cluster, name);
+    for (const struct catalog_machine *k = pool == NULL ? NULL : pool->machines; k != NULL;
+         k = k->next) {
+        const struct pool_certificate *own = pool_certificate_find(m->cluster, k->name),
+                                      *kept = pool_certificate_find(&m->next, k->name);
+        if (own != NULL && kept != NULL && own->family == kept->family) {
+            m->intruders += pool_certificate_end(&m->next, k->name);
+        }
+    }
+}
+
+/* Revokes only the family where it is known, since the backup may have another holder of the
+ * name. */
+static struct status intruder_revoke(struct merge *m, const struct catalog_token *t,
+                                     struct errmsg *msg)
+{
+    char what[sizeof t->role + sizeof t->used_by], family[SERIAL_FAMILY_DIGITS + 1];
+    const struct catalog_setting *scheduler;
+    HASH_FIND_STR(m->cluster->schedulers, t->used_by, scheduler);
+    if (strcmp(t->role, role_name(ROLE_SCHEDULER)) == 0 && scheduler != NULL &&
+        t->ended[0] == '\0') {
+        return status_fail(msg, STATUS_CONFLICT,
+                           "scheduler %.63s joined with a token of user %.63s, whose certificate "
+                           "the backup has revoked: remove that scheduler, and repeat the restore",
+                           t->used_by, t->by);
+    }
+    TRY(family_find(m, ROLE_USER, m->actor, family, msg));
+    if (strcmp(t->role, role_name(ROLE_USER)) == 0 && is_actor(m, t->used_by) &&
+        (t->used_family[0] == '\0' || strcmp(t->used_family, family) == 0)) {
+        return status_ok();
+    }
+    if (t->used_family[0] != '\0') {
+        (void)snprintf(what, sizeof what, "%s%0*d", t->used_family, SERIAL_FAMILY_DIGITS, 0);
+    } else {
+        (void)snprintf(what, sizeof what, "%s/%s", t->role, t->used_by);
+    }
+    m->intruders++;
+    return catalog_revocation_add(&m->next, what, "admitted by a revoked certificate", msg);
+}
+
+/* Until the restore, this cluster accepted the certificates that the backup has revoked. Tokens are
+ * in the order of their creation, so one pass also reaches those whom an intruder has admitted. */
+static struct status intruders_revoke(struct merge *m, struct errmsg *msg)
+{
+    for (const struct catalog_token *t = m->cluster->tokens; t != NULL; t = t->hh.next) {
+        if (t->used_by[0] != '\0' && creator_is_revoked(m, t)) {
+            TRY(intruder_revoke(m, t, msg));
+        } else if (t->uses > 0 && creator_is_revoked(m, t)) {
+            pool_intruders_revoke(m, t->pool);
+        }
+    }
+    return status_ok();
+}
+
 /* Rights in this cluster's namespace must not reach a private namespace of the same name. */
 static void private_rights_end(struct merge *m)
 {
@@ -408,6 +483,15 @@ static unsigned rights_ended(const struct merge *m)
     return count;
 }
 
+static void warning_add(struct errmsg *msg, const char *verb, unsigned count, const char *what)
+{
+    if (count > 0 && msg != NULL) {
+        const size_t used = strlen(msg->text);
+        (void)snprintf(msg->text + used, sizeof msg->text - used, "%s%s %u of this cluster's %s",
+                       used > 0 ? "; " : "", verb, count, what);
+    }
+}
+
 static void warning_write(const struct merge *m, struct errmsg *msg)
 {
     const unsigned count = rights_ended(m);
@@ -424,14 +508,11 @@ static void warning_write(const struct merge *m, struct errmsg *msg)
                           "the restore ended %u of this cluster's own bindings and API tokens%s%s",
                           count, other[0] != '\0' ? "; " : "", other);
     }
-    if (m->namesakes > 0 && msg != NULL) {
-        const size_t used = strlen(msg->text);
-        (void)snprintf(msg->text + used, sizeof msg->text - used,
-                       "%ssuspended %u of this cluster's users and their API tokens, because the "
-                       "backup has the same "
-                       "names: see skep user list and skep user resume",
-                       used > 0 ? "; " : "", m->namesakes);
-    }
+    warning_add(msg, "suspended", m->namesakes,
+                "users and their API tokens, because the backup has the same names: see skep user "
+                "list and skep user resume");
+    warning_add(msg, "revoked", m->intruders,
+                "members, which a revoked certificate had admitted: see skep ca list");
 }
 
 struct status restore_access_add(struct merge *m, struct errmsg *msg)
@@ -441,6 +522,8 @@ struct status restore_access_add(struct merge *m, struct errmsg *msg)
         TRY(actor_keep(m, msg));
         actor_bindings_add(m);
         revoked_tokens_end(m);
+        TRY(catalog_cluster_version(m->cluster) >= INTRUDERS_VERSION ? intruders_revoke(m, msg)
+                                                                     : status_ok());
     }
     if (m->kind != RESTORE_DATA) {
         private_rights_end(m);

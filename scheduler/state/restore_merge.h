@@ -17,6 +17,7 @@ struct merge {
     bool with_access;   /* the backup's users, bindings and API tokens replace the cluster's */
     bool reissued;      /* the actor's other certificates are revoked */
     unsigned namesakes; /* how many users the restore suspends */
+    unsigned intruders; /* how many members it revokes, because a revoked user admitted them */
     /* Each side as lists, and as a catalog for lookups. */
     struct state own, backup, out;
     const struct catalog *cluster;

@@ -6,6 +6,7 @@
 #include "scheduler/state/backup_spec.h"
 #include "scheduler/state/catalog_restore.h"
 #include "scheduler/state/exercises.h"
+#include "scheduler/state/pool_certificates.h"
 #include "scheduler/state/pools.h"
 #include "scheduler/state/settings.h"
 #include "scheduler/state/sso.h"
@@ -398,6 +399,69 @@ static void the_revocations_of_each_side_end_the_tokens_of_the_other(void **stat
     assert_string_equal(catalog_token_find(&cluster, "t2")->ended, "a restore replaced the users");
 }
 
+static bool is_revoked(const char *family)
+{
+    for (const struct catalog_revoked *r = cluster.revoked; r != NULL; r = r->hh.next) {
+        if (serial_is_of(r->what, family)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void members_that_a_revoked_certificate_admitted_are_revoked(void **state)
+{
+    (void)state;
+    /* clang-format off */
+    const struct state joins = decoded(&(struct state){.cluster_version = VERSION_LATEST,
+        ROWS(tokens, state_token,
+            {.id = "a", .role = "user", .by = "admin", .family = OLD_FAMILY, .used_by = "mallory",
+             .used_family = "4111111111111111"},
+            {.id = "b", .role = "agent", .by = "mallory", .family = "4111111111111111",
+             .used_by = "n7", .used_family = "4222222222222222"},
+            {.id = "c", .role = "web", .by = "eve", .used_by = "w1"},
+            {.id = "d", .role = "user", .by = "admin", .family = OLD_FAMILY, .used_by = "admin",
+             .used_family = NEW_FAMILY},
+            {.id = "e", .role = "agent", .by = "admin", .family = NEW_FAMILY, .used_by = "n8",
+             .used_family = "4333333333333333"},
+            {.id = "f", .role = "scheduler", .by = "eve", .used_by = "s1"})});
+    /* clang-format on */
+    own.tokens = joins.tokens;
+    own.tokens_count = joins.tokens_count;
+    assert_int_equal(restore_as(RESTORE_SAME_CA).code, STATUS_CONFLICT);
+    assert_non_null(strstr(said.text, "scheduler s1 joined with a token of user eve"));
+    own.tokens_count--;
+    OK(restore_as(RESTORE_SAME_CA));
+    assert_non_null(strstr(said.text, "revoked 3 of this cluster's members"));
+    assert_true(is_revoked("4111111111111111") && is_revoked("4222222222222222"));
+    assert_non_null(catalog_revoked_find(&cluster, "web", "w1"));
+    assert_false(is_revoked(NEW_FAMILY) || is_revoked("4333333333333333"));
+    own.cluster_version = RESTORE_KINDS_VERSION; /* Its log replays as it ran. */
+    OK(restore_as(RESTORE_SAME_CA));
+    assert_false(is_revoked("4111111111111111"));
+}
+
+static void a_pool_token_of_a_revoked_user_costs_the_pool_its_machines(void **state)
+{
+    (void)state;
+    struct state_token token = backup.tokens[0];
+    token.by = "eve";
+    token.pool = "spot";
+    token.uses = token.uses_max = 1;
+    own.tokens = &token;
+    own.pools = backup.pools;
+    own.machines = backup.machines;
+    own.pool_certificates = backup.pool_certificates;
+    own.tokens_count = own.pools_count = own.machines_count = own.pool_certificates_count = 1;
+    own.pool_family_first = backup.pool_family_first;
+    own.pool_family_next = backup.pool_family_next;
+    OK(restore_as(RESTORE_SAME_CA));
+    assert_null(pool_certificate_find(&cluster, "spot-1"));
+    token.by = "admin";
+    OK(restore_as(RESTORE_SAME_CA));
+    assert_non_null(pool_certificate_find(&cluster, "spot-1"));
+}
+
 static void a_user_who_joined_under_a_name_of_the_backup_is_suspended(void **state)
 {
     (void)state;
@@ -492,6 +556,8 @@ int main(void)
         TEST(earlier_rights_do_not_reach_a_restored_private_namespace),
         TEST(a_revoked_linked_or_suspended_actor_keeps_one_certificate),
         TEST(the_revocations_of_each_side_end_the_tokens_of_the_other),
+        TEST(members_that_a_revoked_certificate_admitted_are_revoked),
+        TEST(a_pool_token_of_a_revoked_user_costs_the_pool_its_machines),
         TEST(a_user_who_joined_under_a_name_of_the_backup_is_suspended),
         TEST(only_a_root_with_a_valid_certificate_restores_access),
         TEST(new_hosts_keep_names_that_the_backup_has_revoked),
