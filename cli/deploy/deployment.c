@@ -10,6 +10,7 @@
 #include "common/manifest/keys.h"
 #include "common/manifest/load.h"
 #include "common/manifest/release.h"
+#include "common/manifest/web.h"
 #include "common/vuln/package_search.h"
 #include "proto/need.h"
 #include "proto/nested.h"
@@ -366,6 +367,9 @@ static bool spec_fit(struct deployment *d, int *code)
 {
     zones_fit(d);
     tmp_exec_fit(d);
+    if (d->spec.web && !deployment_cluster_is_older(d, WEB_DEFAULTS_VERSION)) {
+        spec_web_defaults_add(&d->spec, d->manifest.concurrency_implied[d->functions[d->at].place]);
+    }
     d->spec.idle_auto = d->spec.idle_auto && client_leader_reads(d->client) >= IDLE_AUTO_VERSION;
     return leader_knows(d, code);
 }

@@ -486,7 +486,7 @@ const struct manifest_key manifest_keys[] = {
      .default_number = 300 * SECOND,
      .help = "Time limit of one attempt. `skep call --timeout` limits queueing and attempt "
              "together."},
-    {NUMBER("startup_timeout", startup_timeout_ms, DURATION, 100, HOUR), .stored = {1, DAY},
+    {NUMBER("startup_timeout", startup_timeout_ms, DURATION, 100, DAY), .stored = {1, DAY},
      .default_number = 60 * SECOND,
      .help = "Time limit for an instance to become ready, excluding downloads."},
     {NUMBER("stop_grace", stop_grace_ms, DURATION, 100, MANIFEST_STOP_GRACE_MS_MAX),
@@ -494,6 +494,11 @@ const struct manifest_key manifest_keys[] = {
      .flags = KEY_ZERO_IS_DEFAULT,
      .help = "Time from SIGTERM to SIGKILL when an attempt times out or is canceled, or its "
              "instance stops."},
+    {NUMBER("stream_grace", stream_grace_ms, DURATION, 100, MANIFEST_STREAM_GRACE_MS_MAX),
+     .default_number = MANIFEST_STREAM_GRACE_MS_DEFAULT,
+     .flags = KEY_ZERO_IS_DEFAULT | KEY_FIELD_OPTIONAL,
+     .help = "Time that open streams and WebSockets get when a replacement or a higher priority "
+             "[needs their instance's capacity](../guides/scaling.md#when-an-instance-leaves)."},
 
     {NUMBER("retries.max", retries_max, COUNT, 0, 100), .default_number = 2,
      .help = "Retries of a failed [durable invocation](../guides/async-invocations.md)."},
@@ -587,6 +592,17 @@ const struct manifest_key manifest_keys[] = {
     {NUMBER("web.idle", web_idle_ms, DURATION, SECOND, DAY), .default_number = WEB_IDLE_MS_DEFAULT,
      .flags = KEY_ZERO_IS_DEFAULT, .shown_if = is_web,
      .help = "A response or WebSocket ends after this time without a byte in either direction."},
+    {TEXT("web.ready", web_ready), .check = web_ready_check, .bytes_max = WEB_PATH_BYTES_MAX,
+     .default_help = "`http`", .flags = KEY_FIELD_OPTIONAL, .shown_if = spec_is_server,
+     .help = "When a `server` is ready. `http`: `GET /` gets any status but 503. A path, such as "
+             "`/health`: a GET of that path gets 2xx. `port`: the server accepts a connection."},
+    {SWITCH("web.affinity", web_affinity), .shown_if = is_web,
+     .help = "Sends all requests of a client to [the same instance](../guides/web-apps.md#sessions)."},
+    {NUMBER("web.connections", web_connections, COUNT, 1, WEB_CONNECTIONS_DEFAULT),
+     .flags = KEY_ZERO_IS_UNSET | KEY_FIELD_OPTIONAL, .shown_if = is_web,
+     .default_help = "900; none with `scaling.concurrency`",
+     .help = "WebSockets and long GET responses that an instance serves in addition to "
+             "`scaling.concurrency`."},
 
     {LIST("placement.require", PAIRS, require, 0, MANIFEST_REQUIRE_MAX), .check_pair = label_check,
      .flags = KEY_STORED_LOOSE, .text_field = "require",

@@ -262,17 +262,19 @@ static void sections_resolve(const struct loader *l, struct function_spec *spec)
     }
 }
 
-/* A web function without a runtime is a server: its own program, or its image's. */
-static void server_resolve(const struct loader *l, struct function_spec *spec)
+/* A web function without a runtime is a server: its own program, or its image's. Returns whether `web` implies the concurrency. */
+static bool server_resolve(const struct loader *l, struct function_spec *spec)
 {
     const bool runs_image = spec->web && spec->image[0] != '\0' && spec->handler[0] == '\0';
     if (spec->runtime[0] == '\0' && (spec->server_count > 0 || runs_image)) {
         spec->runtime = "server";
     }
-    if (spec->web && spec->batch_max == 0 &&
-        yamlkeys_value(l->doc->root, "scaling.concurrency") == NULL) {
+    const bool implied = spec->web && spec->batch_max == 0 &&
+                         yamlkeys_value(l->doc->root, "scaling.concurrency") == NULL;
+    if (implied) {
         spec->concurrency = WEB_CONCURRENCY_DEFAULT;
     }
+    return implied;
 }
 
 static bool is_omitted(const struct loader *l, const char *path)
@@ -387,7 +389,7 @@ static struct status spec_load(const struct loader *l, struct manifest_functions
     TRY(runtime_resolve(l, spec));
     TRY(idle_resolve(l, spec));
     sections_resolve(l, spec);
-    server_resolve(l, spec);
+    m->concurrency_implied[place] = server_resolve(l, spec);
     m->tmp_exec_implied[place] = gpu_resolve(l, spec);
     TRY(zones_resolve(l, spec));
     TRY(names_resolve(l, spec));

@@ -17,7 +17,8 @@ struct manifest_functions {
     struct function_spec *specs; /* in the order of the file */
     size_t count;
     bool several; /* the file has the key `functions`, perhaps with one entry */
-    bool tmp_exec_implied[MANIFEST_FUNCTIONS_MAX]; /* A GPU set tmp_exec; the file did not. */
+    bool tmp_exec_implied[MANIFEST_FUNCTIONS_MAX];    /* A GPU set tmp_exec; the file did not. */
+    bool concurrency_implied[MANIFEST_FUNCTIONS_MAX]; /* by `web` */
 };
 
 /* Fills everything but the package, with defaults for missing keys; no text is NULL. *out is

@@ -5,6 +5,7 @@
 #include "common/function/web_address.h"
 #include "common/manifest/release.h"
 #include "common/manifest/volumes.h"
+#include "common/manifest/web.h"
 
 #include <inttypes.h>
 #include <stdarg.h>
@@ -215,7 +216,8 @@ static struct status anti_affinity_rules(const struct manifest_checker *c,
 static struct status web_rules(const struct manifest_checker *c, const struct function_spec *s)
 {
     if (!s->web && (!is(s->web_as, "") || !is(s->web_login, "") || s->web_hosts_count > 0 ||
-                    s->web_paths_count > 0 || s->web_idle_ms != 0)) {
+                    s->web_paths_count > 0 || s->web_idle_ms != 0 || s->web_affinity ||
+                    s->web_connections != 0)) {
         return REFUSE(c, "web", "has keys although the function is no web function");
     }
     if (s->web && (is(s->runtime, "c") || is(s->runtime, "command"))) {
@@ -223,6 +225,14 @@ static struct status web_rules(const struct manifest_checker *c, const struct fu
     }
     if (!is(s->web_as, "") && !is(s->runtime, "python")) {
         return REFUSE(c, "web.as", "applies only to runtime: python");
+    }
+    if (!is(s->web_ready, "") && !is(s->runtime, "server")) {
+        return REFUSE(c, "web.ready",
+                      "applies only to a server; a handler is ready once it has loaded");
+    }
+    if (s->web_connections != 0 && s->web_connections + s->concurrency > WEB_OPEN_MAX) {
+        return REFUSE(c, "web.connections", "and scaling.concurrency add up to more than %d",
+                      WEB_OPEN_MAX);
     }
     for (size_t i = 0; i < s->web_hosts_count; i++) {
         if (repeats(s->web_hosts, i)) {

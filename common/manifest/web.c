@@ -16,9 +16,40 @@ bool spec_is_public(const struct function_spec *spec)
     return spec->web_login != NULL && strcmp(spec->web_login, "none") == 0;
 }
 
+bool spec_is_server(const struct function_spec *spec)
+{
+    return spec->web && strcmp(spec->runtime, "server") == 0;
+}
+
 bool spec_runs_entrypoint(const struct function_spec *spec)
 {
-    return spec->web && spec->server_count == 0 && strcmp(spec->runtime, "server") == 0;
+    return spec_is_server(spec) && spec->server_count == 0;
+}
+
+void spec_web_defaults_add(struct function_spec *spec, bool concurrency_implied)
+{
+    if (spec_is_server(spec) && (spec->web_ready == NULL || spec->web_ready[0] == '\0')) {
+        spec->web_ready = "http";
+    }
+    if (concurrency_implied && spec->web_connections == 0) {
+        spec->web_connections = WEB_CONNECTIONS_DEFAULT;
+    }
+}
+
+struct status web_ready_check(const char *text, struct errmsg *msg)
+{
+    bool is_path = text[0] == '/';
+    for (const char *at = text; *at != '\0'; at++) {
+        is_path = is_path && *at > ' ' && *at <= '~' && *at != '#';
+    }
+    if (is_path || strcmp(text, "http") == 0 || strcmp(text, "port") == 0) {
+        return status_ok();
+    }
+    char quoted[QUOTE_STRING_BYTES];
+    text_quote(text, strlen(text), quoted);
+    return status_fail(msg, STATUS_INVALID,
+                       "\"%s\" is not http, port, or a percent-encoded path such as /health",
+                       quoted);
 }
 
 uint64_t spec_web_idle_ms(const struct function_spec *spec)

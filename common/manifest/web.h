@@ -8,8 +8,11 @@
 #include "proto/message.h"
 
 enum {
-    WEB_VERSION = 9, /* of the cluster */
+    WEB_VERSION = 9,           /* of the cluster */
+    WEB_DEFAULTS_VERSION = 12, /* of the cluster: see spec_web_defaults_add */
     WEB_CONCURRENCY_DEFAULT = 64,
+    WEB_CONNECTIONS_DEFAULT = 900,
+    WEB_OPEN_MAX = 1000, /* slots and connections of one instance */
     WEB_HOSTS_MAX = 16,
     WEB_PATHS_MAX = 16,
     WEB_IDLE_MS_DEFAULT = 60 * 1000,
@@ -17,11 +20,18 @@ enum {
 
 /* Whether anybody may send it HTTP requests: web.login is none. */
 bool spec_is_public(const struct function_spec *spec);
+bool spec_is_server(const struct function_spec *spec);
 /* Whether its server is the entry point of its image. */
 bool spec_runs_entrypoint(const struct function_spec *spec);
 uint64_t spec_web_idle_ms(const struct function_spec *spec);
 /* Returns its path prefixes, of which there is at least one. */
 const struct text *spec_web_paths(const struct function_spec *spec, size_t *count);
+
+/* Gives web.ready and web.connections their defaults, which an older cluster cannot store.
+ * Revisions without these fields keep the behavior that they were deployed with. */
+void spec_web_defaults_add(struct function_spec *spec, bool concurrency_implied);
+/* Checks a value of web.ready. INVALID. */
+NODISCARD struct status web_ready_check(const char *text, struct errmsg *msg);
 
 /* Writes the first label of a function's default host: NAME in the namespace default, else
  * NAME--NAMESPACE. Names that do not fit these forms get a readable part, "---" and a digest, so no

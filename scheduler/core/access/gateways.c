@@ -65,7 +65,8 @@ static struct status route_fill(const struct core *c, const struct catalog_funct
                               .paths = spec->web_paths,
                               .paths_count = spec->web_paths_count,
                               .is_public = spec_is_public(spec) && !public_calls_withheld(c, f),
-                              .idle_ms = spec_web_idle_ms(spec)};
+                              .idle_ms = spec_web_idle_ms(spec),
+                              .affinity = spec->web_affinity};
     if (out->label == NULL || out->hosts == NULL) {
         return status_of(STATUS_NOMEM);
     }
