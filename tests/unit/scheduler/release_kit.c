@@ -256,8 +256,11 @@ void kit_change_leader(struct kit *k)
         assert_true(r.instances_count < REPORTS_MAX);
         instances[r.instances_count++] = report_of(i, i->state);
         for (const struct attempt *a = i->attempts; a != NULL; a = a->next) {
-            attempts[r.attempts_count++] =
-                (struct attempt_report){a->id, a->attempt, i->id, a->attempt_term, a->job != NULL};
+            attempts[r.attempts_count++] = (struct attempt_report){.invocation = a->id,
+                                                                   .attempt = a->attempt,
+                                                                   .instance = i->id,
+                                                                   .attempt_term = a->attempt_term,
+                                                                   .durable = a->job != NULL};
         }
     }
     forget(k->world);
