@@ -51,9 +51,11 @@ skep_library(scheduler_core
     cluster/shutdown.c
     cluster/survey.c
     cluster/uploads.c
+    invocations/affinity.c
     invocations/attempts.c
     invocations/call_faults.c
     invocations/calls.c
+    invocations/connections.c
     invocations/dispatch.c
     invocations/durable.c
     invocations/evictions.c
@@ -150,6 +152,7 @@ skep_library(scheduler_core
     query/query_web.c
     query/query_why.c
     scaling/allocation.c
+    scaling/balance.c
     scaling/claim_queue.c
     scaling/claims.c
     scaling/crash_loops.c
@@ -158,11 +161,13 @@ skep_library(scheduler_core
     scaling/failing_calls.c
     scaling/fair_share.c
     scaling/idle_cpu.c
+    scaling/instance_health.c
     scaling/instance_states.c
     scaling/instance_watch.c
     scaling/keep_warm.c
     scaling/keep_warm_texts.c
     scaling/label_updates.c
+    scaling/leaving.c
     scaling/namespace_capacity.c
     scaling/obstacles.c
     scaling/pool_fit.c

@@ -118,7 +118,7 @@ struct core_stats {
         calls_unknown, calls_requeued;
     uint64_t cold_starts, starts_failed, instances_stopped, results_late, reports_stale,
         messages_refused;
-    uint64_t starts_canceled, instances_overbooked;
+    uint64_t starts_canceled, instances_overbooked, instances_unhealthy;
     uint64_t releases_open, releases_promoted, releases_rolled_back, attempts_canary_retried;
     uint64_t streams_open, streams_broken, stream_items;
     uint64_t queued, running, instances, instances_ready, nodes_ready;

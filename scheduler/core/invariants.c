@@ -26,11 +26,12 @@ static void check_slots(const struct instance *i)
     }
     CHECK(running == i->inflight);
     CHECK(foreign == i->foreign);
-    CHECK(running + foreign <= i->concurrency);
+    CHECK(i->connections <= i->connections_max && i->connections <= running + foreign);
+    CHECK(instance_slots_used(i) <= i->concurrency);
     CHECK_IMPLIES(i->in_free, instance_usable(i));
     CHECK_IMPLIES(i->in_free,
                   (i->free_list == &i->function->free) == (i->side != i->function->canary));
-    CHECK_IMPLIES(i->in_free, running + foreign < i->concurrency);
+    CHECK_IMPLIES(i->in_free, instance_has_slot(i));
     CHECK((i->shelf != SHELF_NONE) == (instance_usable(i) && running + foreign == 0));
 }
 
@@ -53,7 +54,7 @@ static void check_revision_state(const struct function_state *f, const struct re
     }
     for (const struct instance *i = f->instances; i != NULL; i = i->next) {
         instances += i->side == s;
-        slots += i->side == s ? i->inflight + i->foreign : 0;
+        slots += i->side == s ? instance_slots_used(i) : 0;
         starting += i->side == s && !i->ending && i->state == INSTANCE_STARTING;
         ready += i->side == s && !i->ending && i->state == INSTANCE_READY;
     }
@@ -68,6 +69,7 @@ static void check_revision_state(const struct function_state *f, const struct re
 static void check_function(const struct function_state *f)
 {
     uint32_t queued = 0, slots = 0, instances = 0, draining = 0, outdated = 0;
+    uint32_t connections = 0, needed = 0, named = 0;
     for (const struct attempt *a = f->queue; a != NULL; a = a->next) {
         CHECK(a->state == ATTEMPT_QUEUED);
         CHECK(a->instance == NULL);
@@ -76,16 +78,24 @@ static void check_function(const struct function_state *f)
     for (const struct instance *i = f->instances; i != NULL; i = i->next) {
         CHECK(i->function == f);
         check_instance(i);
-        slots += i->inflight + i->foreign;
+        slots += instance_slots_used(i);
+        connections += i->connections;
+        needed += i->needed;
+        for (const struct attempt *a = i->named; a != NULL; a = a->next) {
+            CHECK(a->state == ATTEMPT_QUEUED && a->named == i);
+            named++;
+        }
         instances++;
         draining += i->node->drain.on;
         outdated += i->rotation.outdated;
         outdated += i->misplaced_us != 0;
+        outdated += i->leaving.replaced;
     }
     for (const struct revision_state *s = f->sides; s != NULL; s = s->next) {
         check_revision_state(f, s);
     }
-    CHECK(slots == f->slots);
+    CHECK(slots == f->slots && connections == f->connections);
+    CHECK(needed == f->needed && named == f->named);
     CHECK(queued == f->queued);
     CHECK(instances == f->instances_count);
     CHECK(draining == f->draining);
@@ -160,6 +170,7 @@ static void check_namespace_calls(const struct namespace_state *n)
         }
         for (const struct instance *i = f->instances; i != NULL; i = i->next) {
             count_calls(&own, i->attempts);
+            count_calls(&own, i->named);
         }
         CHECK(f->space == n && own.count == f->calls.count && own.bytes == f->calls.bytes);
         sum.count += own.count;

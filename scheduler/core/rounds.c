@@ -16,6 +16,7 @@
 #include "scheduler/core/nodes/node_events.h"
 #include "scheduler/core/nodes/snapshot_orders.h"
 #include "scheduler/core/pools/pool_rounds.h"
+#include "scheduler/core/scaling/balance.h"
 #include "scheduler/core/scaling/keep_warm.h"
 #include "scheduler/core/scaling/release_runs.h"
 #include "scheduler/core/scaling/rollout.h"
@@ -37,7 +38,8 @@ bool rounds_may_rest(const struct function_state *f)
     if (f->current == NULL || f->queue != NULL || f->jobs->waiting > 0 || f->pending_us != 0 ||
         f->canary != NULL || f->pinned > 0 || rollout_is_on(f) || claim_is_open(f) ||
         f->records.due || scale_changes_exceed(f) || f->snapshot_start.due ||
-        scale_buffer_target(f) > 0 || f->trial.failures >= TRIAL_FAILURES_MAX) {
+        scale_buffer_target(f) > 0 || load_target_is_active(&f->load) || !balance_is_settled(f) ||
+        f->trial.failures >= TRIAL_FAILURES_MAX) {
         return false;
     }
     return f->side->ready - f->side->leaving + f->side->starting >= f->bounds.min;
@@ -118,7 +120,7 @@ void rounds_tick(struct core *c, struct core_time now)
     functions_serve(c, now); /* Before scaling: work that finds a slot needs no instance. */
     allocation_round(c, now);
     for (struct function_state *f = c->awake; f != NULL; f = f->awake_next) {
-        if (f->bounds.buffer > 0) {
+        if (f->bounds.buffer > 0 || f->load.instances > 0) {
             scale_buffer_fill(c, now, f);
         }
     }

@@ -26,6 +26,7 @@ skep_library(scheduler_placement
     packer.c
     pool_forecast.c
     pool_packing.c
+    load_target.c
     preemption_policy.c
     run_times.c
     share_sums.c

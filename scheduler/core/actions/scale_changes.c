@@ -101,8 +101,7 @@ void scale_changes_trim(struct core *c, struct core_time now, struct function_st
     for (struct instance *i = f->instances;
          i != NULL && scale_changes_exceed(f) && f->current->spec.concurrency > 1; i = i->next) {
         if (i->counted == INSTANCE_READY && !instance_is_leaving(i) && i->side != f->canary) {
-            i->excess = EXCESS_MAX;
-            instance_changed(c, i);
+            leaving_order(c, i, LEAVE_MAX, false);
         }
     }
 }

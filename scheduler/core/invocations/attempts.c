@@ -57,21 +57,19 @@ void attempt_free(struct core *c, struct attempt *a)
     mem_free(a);
 }
 
+bool attempts_are_at_max(const struct function_state *f)
+{
+    return f->slots >= (uint64_t)f->bounds.max * f->current->spec.concurrency;
+}
+
 struct instance *attempt_place_on(const struct core *c, const struct function_state *f,
                                   const struct revision_state *side, size_t bytes, bool durable)
 {
-    const struct function_spec *spec = &f->current->spec;
-    if (f->slots >= (uint64_t)f->bounds.max * spec->concurrency) {
+    if (attempts_are_at_max(f)) {
         return NULL; /* Instances of the revision before end what they run. */
     }
-    struct instance *i = side != NULL && side == f->canary ? f->canary_free : f->free;
-    for (; i != NULL; i = i->free_next) {
-        if ((side == NULL || i->side == side) &&
-            (c->env.room == NULL || c->env.room(c->env.data, i->node->peer, bytes, durable))) {
-            return i;
-        }
-    }
-    return NULL;
+    return balance_choose(c, side != NULL && side == f->canary ? f->canary_free : f->free, side,
+                          bytes, durable);
 }
 
 struct instance *attempt_place(const struct core *c, const struct function_state *f, size_t bytes,
@@ -86,7 +84,7 @@ struct instance *attempt_place(const struct core *c, const struct function_state
 void attempt_enter(struct core_time now, struct attempt *a, struct instance *i)
 {
     CHECK(a->instance == NULL);
-    CHECK(i->inflight + i->foreign < i->concurrency);
+    CHECK(instance_slots_used(i) < i->concurrency);
     a->state = ATTEMPT_RUNNING;
     a->instance = i;
     a->ran_on = i->id;
@@ -104,15 +102,16 @@ void attempt_leave(struct attempt *a)
     struct instance *i = a->instance;
     DL_DELETE(i->attempts, a);
     i->inflight--;
-    i->function->slots--;
-    i->side->slots--;
+    instance_vacate(i, a->connection);
+    a->connection = false;
     a->instance = NULL;
 }
 
 void attempt_run(struct core *c, struct core_time now, struct attempt *a, struct instance *i,
                  const struct attempt_input *input)
 {
-    CHECK(i->in_free);
+    CHECK(i->in_free || a->named == i);
+    a->named = NULL;
     if (i->function->canary != NULL && a->pin == NULL) {
         release_split_sent(c, i);
     }
@@ -171,8 +170,10 @@ void attempt_abandon(struct core *c, struct attempt *a, const char *reason)
         .term = c->term,
         .cancel = {
             .invocation = a->id, .attempt = a->attempt, .instance = i->id, .reason = reason}};
+    const struct attempt_report left = {
+        .invocation = a->id, .attempt = a->attempt, .connection = a->connection};
     attempt_leave(a);
-    instance_foreign_add(i, a->id, a->attempt);
+    instance_foreign_add(i, &left);
     c->env.send(c->env.data, i->node->peer, &m);
 }
 

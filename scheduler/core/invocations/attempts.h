@@ -16,9 +16,12 @@ struct attempt {
     enum attempt_state state;
     enum attempt_held held;
     struct function_state *function;
-    struct instance *instance;    /* while running */
-    struct id128 ran_on;          /* that instance, also afterwards */
-    struct revision_state *pin;   /* the revision that its caller chose; NULL: any */
+    struct instance *instance;  /* while running */
+    struct id128 ran_on;        /* that instance, also afterwards */
+    struct revision_state *pin; /* the revision that its caller chose; NULL: any */
+    struct instance *named;     /* while it waits for that instance: affinity.h */
+    struct id128 wanted;        /* the instance that its caller has named, and its session */
+    uint64_t session;
     uint64_t peer, request;       /* 0 for an attempt of a durable invocation */
     struct job *job;              /* whose attempt this is; NULL for a call */
     struct nested_wait *wait;     /* of the parent that has made this call; NULL: a user has */
@@ -37,6 +40,7 @@ struct attempt {
     uint64_t arrived_us, sent_us;
     uint32_t refused; /* how often an agent refused it, except for lack of room */
     bool cold;
+    bool connection;                       /* it counts in instance.connections, and has no slot */
     bool counted;                          /* in the results of a release */
     bool on_canary;                        /* it is durable, and its failure uses up no retry */
     bool unsent;                           /* its invoke waits here for a payload outside the log */
@@ -64,6 +68,8 @@ static inline bool attempt_has_failed(const struct attempt *a, enum status_code 
 /* All zeros but for a copy of the trace context. NULL: out of memory. */
 struct attempt *attempt_new(struct bytes trace);
 struct attempt *attempt_find(const struct core *c, struct id128 invocation);
+/* Whether all revisions together use as many slots as scaling.max allows. */
+bool attempts_are_at_max(const struct function_state *f);
 /* An instance of f with a free slot whose node takes so many bytes now. NULL: there is none, before
  * what is on its way has left. */
 struct instance *attempt_place(const struct core *c, const struct function_state *f, size_t bytes,

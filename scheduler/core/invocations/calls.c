@@ -7,6 +7,7 @@
 #include "scheduler/core/access/function_names.h"
 #include "scheduler/core/access/gate.h"
 #include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/invocations/affinity.h"
 #include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/invocations/dispatch.h"
 #include "scheduler/core/invocations/former_calls.h"
@@ -15,6 +16,7 @@
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
+#include "scheduler/core/scaling/instance_watch.h"
 #include "scheduler/core/scaling/keep_warm.h"
 #include "scheduler/core/scaling/release_runs.h"
 #include "scheduler/core/scaling/trials.h"
@@ -56,6 +58,9 @@ static void leave_queue(struct attempt *a)
 {
     if (a->pin != NULL) {
         pinned_calls_leave(a);
+    } else if (a->named != NULL) {
+        DL_DELETE(a->named->named, a);
+        a->function->named--;
     } else {
         DL_DELETE(a->function->queue, a);
         a->function->queued--;
@@ -160,6 +165,16 @@ static void run(struct core *c, struct core_time now, struct attempt *a, struct 
     attempt_run(c, now, a, i, &input);
 }
 
+/* The call has left its queue. */
+static void enter_named(struct core *c, struct attempt *a, struct instance *i)
+{
+    a->state = ATTEMPT_QUEUED;
+    a->named = i;
+    DL_APPEND(i->named, a);
+    a->function->named++;
+    instance_watch_set(c, i);
+}
+
 static bool is_congested(const struct core *c, uint64_t peer, const struct function_state *f)
 {
     return c->env.congested != NULL && c->env.congested(c->env.data, peer, f->name);
@@ -190,13 +205,61 @@ static struct attempt *call_next(struct core *c, struct core_time now, struct fu
     return NULL;
 }
 
+void calls_unname(struct core *c, struct instance *i)
+{
+    while (i->named != NULL) {
+        struct attempt *a = i->named->prev;
+        leave_queue(a);
+        a->named = NULL;
+        enter_queue(c, a, true);
+    }
+}
+
+void calls_run_named(struct core *c, struct core_time now, struct instance *i)
+{
+    const struct function_state *f = i->function;
+    if (!affinity_serves(now, i)) {
+        calls_unname(c, i);
+    }
+    for (struct attempt *a = i->named; a != NULL && instance_has_slot(i); a = i->named) {
+        if (attempts_are_at_max(f) || is_congested(c, a->peer, f) ||
+            (c->env.room != NULL &&
+             !c->env.room(c->env.data, i->node->peer, a->payload_size, false))) {
+            return;
+        }
+        leave_queue(a);
+        run(c, now, a, i);
+    }
+}
+
+static bool has_affinity(const struct attempt *a)
+{
+    return a->session != 0 || !id_is_zero(a->wanted);
+}
+
+/* Passes a queued call on to the instance of its session. False: it has none. */
+static bool affinity_follow(struct core *c, struct core_time now, struct attempt *a)
+{
+    struct instance *i = affinity_find(c, now, a->function, a->wanted, a->session);
+    if (i != NULL) {
+        leave_queue(a);
+        enter_named(c, a, i);
+        calls_run_named(c, now, i);
+    }
+    return i != NULL;
+}
+
 bool calls_run(struct core *c, struct core_time now, struct function_state *f)
 {
     struct instance *i = NULL;
     struct attempt *a = f->pinned > 0 ? pinned_calls_next(c, f, &i) : NULL;
     if (a == NULL) {
         a = call_next(c, now, f);
+        if (a != NULL && has_affinity(a) && affinity_follow(c, now, a)) {
+            return true;
+        }
         i = a == NULL ? NULL : attempt_place(c, f, a->payload_size, false);
+        i = i != NULL && a->session != 0 ? affinity_place(c, a, i) : i;
     }
     if (i == NULL) {
         return false;
@@ -238,6 +301,10 @@ static struct attempt *call_new(struct core *c, struct core_time now, uint64_t p
     a->payload_size = m->call.payload.size;
     a->stream.mode = mode;
     a->stream.kind = m->call.kind == ITEM_KIND_HTTP ? ITEM_KIND_HTTP : ITEM_KIND_NONE;
+    if (f->current->spec.web_affinity) {
+        a->wanted = m->call.instance;
+        a->session = m->call.session;
+    }
     a->arrived_us = now.mono_us;
     uint64_t timeout_ms = m->call.timeout_ms != 0 ? m->call.timeout_ms : default_timeout_ms(f);
     if (timeout_ms > CORE_TIMEOUT_MS_MAX) {
@@ -328,11 +395,16 @@ void calls_receive(struct core *c, struct core_time now, uint64_t peer, const st
     struct instance *at_once = f->queue == NULL && !is_congested(c, peer, f)
                                    ? attempt_place(c, f, m->call.payload.size, false)
                                    : NULL;
-    if (at_once == NULL && f->queued >= f->current->spec.queue_max) {
+    struct instance *own = NULL;
+    if (f->current->spec.web_affinity) {
+        own = affinity_find(c, now, f, m->call.instance, m->call.session);
+    }
+    const bool waits = own != NULL ? own->named != NULL : at_once == NULL;
+    if (waits && f->queued + f->named >= f->current->spec.queue_max) {
         char text[REASON_BYTES_MAX];
         (void)snprintf(text, sizeof text,
                        "%u calls of %s are queued, as many as scaling.queue allows; try again",
-                       f->queued, f->name);
+                       f->queued + f->named, f->name);
         refuse_for_limit(c, now, peer, m, f, text);
         return;
     }
@@ -341,8 +413,13 @@ void calls_receive(struct core *c, struct core_time now, uint64_t peer, const st
         refuse_for_limit(c, now, peer, m, f, "the scheduler is out of memory; try again");
         return;
     }
+    if (own != NULL) {
+        enter_named(c, a, own);
+        calls_run_named(c, now, own);
+        return;
+    }
     if (at_once != NULL) {
-        run(c, now, a, at_once);
+        run(c, now, a, a->session != 0 ? affinity_place(c, a, at_once) : at_once);
         return;
     }
     a->cold = f->side->ready == 0 && !f->handover.old_serves;
@@ -484,6 +561,7 @@ void calls_forget_peer(struct core *c, uint64_t peer, uint64_t request)
                                    stream_has_begun(&a->stream) ? STATUS_OK : STATUS_TIMEOUT,
                                    "the caller disconnected");
             }
+            instance_health_note_abandoned(c, c->gate.now, a);
             attempt_abandon(c, a, "the caller disconnected");
         }
         call_free(c, a);

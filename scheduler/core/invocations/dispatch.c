@@ -11,6 +11,7 @@
 #include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/invocations/call_faults.h"
 #include "scheduler/core/invocations/calls.h"
+#include "scheduler/core/invocations/connections.h"
 #include "scheduler/core/invocations/durable.h"
 #include "scheduler/core/invocations/finishing.h"
 #include "scheduler/core/invocations/instance_events.h"
@@ -84,10 +85,25 @@ static void release_count(struct core *c, struct core_time now, struct attempt *
     }
 }
 
+/* A timeout that the caller chose, or that the queue has shortened, is not the function's. An HTTP
+ * response has counted at its head, and how it ends is mostly up to the client. */
+static void health_count(struct core *c, struct core_time now, const struct attempt *a,
+                         enum status_code code, bool final)
+{
+    if (code == STATUS_TIMEOUT && a->due_us < a->sent_us + a->attempt_ms * 1000) {
+        instance_health_note_abandoned(c, now, a);
+    } else if (a->stream.kind != ITEM_KIND_HTTP || !stream_has_begun(&a->stream)) {
+        instance_health_note(c, now, a, code, final);
+    }
+}
+
 /* Functions that wait for capacity are offered an idle instance before it gets new work. */
 static void slot_freed(struct core *c, struct core_time now, struct instance *i)
 {
     instance_refile(c, i);
+    if (i->named != NULL) {
+        calls_run_named(c, now, i);
+    }
     if (c->allocation.waiting > 0 && i->inflight + i->foreign == 0) {
         preemption_offer(c, now, i);
     }
@@ -139,7 +155,7 @@ static void take_refusal(struct core *c, struct core_time now, struct attempt *a
     } else {
         if (code == STATUS_LIMIT) {
             /* No more than it has, until the tick tries one more. */
-            i->withheld = i->concurrency - i->inflight - i->foreign;
+            i->withheld = i->concurrency - instance_slots_used(i);
             i->withheld_us = now.mono_us;
         }
         calls_refused(c, now, a, r);
@@ -171,7 +187,9 @@ void dispatch_result(struct core *c, struct core_time now, uint64_t peer, const 
     size_t phases_count = a->waited && !attempt_refused(code) ? start_waited(c, now, a, phases) : 0;
     rollout_slots(now, f); /* A function whose work is long rests meanwhile. */
     if (!attempt_refused(code)) {
-        run_times_note_attempt(&f->times, (int64_t)(now.mono_us - a->sent_us));
+        if (!a->connection && !a->stream.lasts) {
+            run_times_note_attempt(&f->times, (int64_t)(now.mono_us - a->sent_us));
+        }
         if (a->stream.kind == ITEM_KIND_HTTP && code == STATUS_OK &&
             !stream_has_begun(&a->stream)) {
             a->stream.http_status = streams_http_status(r->output);
@@ -181,6 +199,7 @@ void dispatch_result(struct core *c, struct core_time now, uint64_t peer, const 
                                                      : output_queue_verdict(a->output, code),
                       r->message);
         failing_calls_note(now, a, i, code);
+        health_count(c, now, a, code, r->final);
     }
     attempt_leave(a);
     i->used_us = now.mono_us;
@@ -240,6 +259,9 @@ void dispatch_expire(struct core *c, struct core_time now)
             call_faults_release(c, now, a);
         } else if (now.mono_us < a->due_us + DISPATCH_TIMEOUT_GRACE_US) {
             wheel_add(&c->wheel, e, a->due_us + DISPATCH_TIMEOUT_GRACE_US);
+            if (connection_begin(c, a)) {
+                slot_freed(c, now, a->instance);
+            }
         } else if (a->unsent) {
             attempt_abandon(c, a, "its input was not sent in time");
             durable_refused(c, now, a);
@@ -254,6 +276,7 @@ void dispatch_expire(struct core *c, struct core_time now)
             job_failed(c, now, a, STATUS_TIMEOUT, "the attempt did not finish in time", node);
         } else {
             release_count(c, now, a, STATUS_TIMEOUT, "");
+            health_count(c, now, a, STATUS_TIMEOUT, false);
             attempt_abandon(c, a, "deadline");
             calls_fail(c, now, a, STATUS_TIMEOUT, "the deadline passed while the call ran");
         }

@@ -371,7 +371,7 @@ bool durable_adopt(struct core *c, struct core_time now, struct instance *i,
                    const struct attempt_report *r)
 {
     struct job *j = r->durable ? jobs_find(&c->catalog.jobs, r->invocation) : NULL;
-    bool room = i->inflight + i->foreign < i->concurrency;
+    bool room = instance_slots_used(i) < i->concurrency;
     if (j == NULL || j->state != INVOCATION_QUEUED || j->busy || !room || r->attempt == 0 ||
         i->function->current == NULL || j->function->state != i->function) {
         return false;

@@ -58,6 +58,7 @@ static void function_state_free(struct core *c, struct function_state *f)
     namespace_state_leave(c, f);
     HASH_DEL(c->functions, f);
     release_run_close(f);
+    mem_free(f->sessions);
     mem_free(f->canary);
     mem_free(f->side);
     mem_free(f);

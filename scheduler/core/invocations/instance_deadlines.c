@@ -1,7 +1,8 @@
 #include "scheduler/core/invocations/instance_deadlines.h"
 
-#include "scheduler/core/actions/scale_changes.h"
 #include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/invocations/calls.h"
+#include "scheduler/core/invocations/connections.h"
 #include "scheduler/core/invocations/instance_events.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
@@ -37,19 +38,10 @@ static const char *stop_reason(const struct core *c, struct core_time now, struc
                                char text[REASON_BYTES_MAX])
 {
     const struct function_state *f = i->function;
-    bool current = instance_is_live(i);
-    if (i->excess != EXCESS_NONE) {
-        return i->excess == EXCESS_QUOTA  ? "its namespace exceeds its quota"
-               : i->excess == EXCESS_NODE ? "the CPU of its node is overbooked"
-                                          : SCALE_MAX_EXCEEDED;
-    }
-    if (rollout_is_of(i) && !rollout_serves(i)) {
-        return restart_replaces(i)               ? RESTART_STOP_REASON
-               : current && i->rotation.outdated ? "it has an old secret"
-               : current && i->misplaced_us != 0 ? label_updates_reason(c, i)
-               : current                         ? "the node is draining"
-               : core_settled(c, now)            ? "its revision is not current"
-                                                 : NULL;
+    if (instance_is_leaving(i) && !rollout_serves(i)) {
+        /* A new leader does not know yet whether an old revision must serve. */
+        const bool unsure = leaving_reason(i) == LEAVE_REVISION && !core_settled(c, now);
+        return unsure ? NULL : leaving_reason_text(c, i);
     }
     if (i->side == f->canary) {
         const bool idle = now.mono_us - i->used_us >= i->side->revision->spec.idle_ms * 1000;
@@ -85,8 +77,14 @@ static void look_idle(struct core *c, struct core_time now, struct instance *i)
 static void look(struct core *c, struct core_time now, struct instance *i)
 {
     try_withheld(c, now, i);
+    instance_health_look(c, now, i);
+    if (leaving_look(c, now, i)) {
+        connections_end(c, now, i);
+    }
+    if (i->named != NULL) {
+        calls_run_named(c, now, i);
+    }
     drain_instance(c, now, i);
-    label_updates_instance(c, now, i);
     secret_updates_look(c, now, i);
     bool overdue = i->state == INSTANCE_STARTING && now.mono_us >= instance_start_due_us(i);
     if (i->state == INSTANCE_STOPPING && now.mono_us >= instance_stop_due_us(i)) {

@@ -68,6 +68,7 @@ void instance_gone(struct core *c, struct core_time now, struct instance *i, enu
     }
     enum status_code lost = i->forced ? STATUS_UNKNOWN : code == STATUS_OK ? STATUS_CRASHED : code;
     dispatch_fail_instance(c, now, i, lost, message);
+    calls_unname(c, i);
     struct revision_state *live = instance_is_live(i) ? i->side : NULL;
     const bool unheard = i->unheard;
     bool began = !starting || !start_is_refused(code);
@@ -136,9 +137,7 @@ void instances_event(struct core *c, struct core_time now, struct node *n,
         wave_note_turn(c, i, r->turn);
     } else if (r->state == INSTANCE_READY && i->state == INSTANCE_STARTING) {
         i->state = INSTANCE_READY;
-        if (r->concurrency > i->inflight + i->foreign && r->concurrency < i->concurrency) {
-            i->concurrency = r->concurrency; /* Its runner takes fewer than the manifest says. */
-        }
+        instance_limit(i, r->concurrency);
         start_avoid(c, i, 0);
         start_ready(c, now, i, r);
         keep_warm_ready(i);

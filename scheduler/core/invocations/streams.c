@@ -4,6 +4,7 @@
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/invocations/calls.h"
+#include "scheduler/core/invocations/connections.h"
 #include "scheduler/core/invocations/former_calls.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
@@ -77,15 +78,22 @@ uint32_t streams_http_status(struct bytes response)
     return 0;
 }
 
-/* A response may last for hours, so a release counts it by its head. */
-static void head_note(struct core *c, struct core_time now, const struct stream_route *r,
-                      const struct items *items)
+/* A response may last for hours, so a release and the instance's health count it by its head.
+ * Returns the instance, or zero for a call of a former leader. */
+static struct id128 head_note(struct core *c, struct core_time now, const struct stream_route *r,
+                              const struct items *items)
 {
     struct attempt *a = attempt_find(c, items->invocation);
     r->stream->http_status = streams_http_status(items->items[0].data);
-    if (a != NULL && a->function->canary != NULL) {
+    if (a == NULL) {
+        return (struct id128){0};
+    }
+    if (a->function->canary != NULL) {
         release_run_result(c, now, a, STATUS_OK, "");
     }
+    instance_health_note(c, now, a, STATUS_OK, false);
+    connection_head_note(c, now, a, items->items[0].data);
+    return a->ran_on;
 }
 
 static void output_pass(struct core *c, struct core_time now, const struct stream_route *r,
@@ -95,10 +103,9 @@ static void output_pass(struct core *c, struct core_time now, const struct strea
         stream_break(c, now, items->invocation, GAP_TEXT);
         return;
     }
-    if (items->offset == 0 && r->stream->kind == ITEM_KIND_HTTP) {
-        head_note(c, now, r, items);
-    }
     struct message m = {.type = MESSAGE_ITEMS, .request = r->request, .items = *items};
+    const bool is_head = items->offset == 0 && r->stream->kind == ITEM_KIND_HTTP;
+    m.items.instance = is_head ? head_note(c, now, r, items) : (struct id128){0};
     m.items.function = r->function; /* The server queues outputs by namespace. */
     c->stats.stream_items += items->items_count;
     c->env.send(c->env.data, r->caller, &m);

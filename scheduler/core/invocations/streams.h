@@ -19,6 +19,7 @@ struct stream_state {
     enum stream_mode mode;
     enum item_kind kind;  /* of the call's payload */
     uint32_t http_status; /* of the response to an HTTP request; 0: not known yet */
+    bool lasts;           /* the function's timeout does not apply: connections.h */
     struct item_flow output, input;
 };
 

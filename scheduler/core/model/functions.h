@@ -11,6 +11,7 @@
 #include "scheduler/core/scaling/crash_loops.h"
 #include "scheduler/core/scaling/failing_calls.h"
 #include "scheduler/core/scaling/fair_share.h"
+#include "scheduler/core/scaling/instance_health.h"
 #include "scheduler/core/scaling/obstacles.h"
 #include "scheduler/core/scaling/restarts.h"
 #include "scheduler/core/scaling/revision_records.h"
@@ -18,6 +19,7 @@
 #include "scheduler/core/scaling/scale_buffer.h"
 #include "scheduler/core/scaling/snapshot_starts.h"
 #include "scheduler/core/scaling/trials.h"
+#include "scheduler/placement/load_target.h"
 #include "scheduler/placement/run_times.h"
 
 /* The state of one revision of a function. It lives while the revision is the current one or the
@@ -39,6 +41,7 @@ struct revision_state {
     uint64_t refused_changes; /* core.node_changes when the wait was set */
     char refused_why[REASON_BYTES_MAX];
     struct crash_loop crash_loop;
+    struct revision_health health;
     struct revision_state *prev, *next;
 };
 
@@ -72,16 +75,22 @@ struct function_state {
     struct instance *instances;
     uint32_t instances_count;
     uint32_t draining; /* instances on draining nodes */
-    uint32_t outdated; /* instances with an old secret, plus those that are misplaced */
+    uint32_t outdated; /* instances with an old secret, misplaced ones, and leaving.replaced */
     struct function_share share;
     struct instance *free;
-    struct instance *canary_free; /* the canary's instances are not in `free` */
-    struct instance *kept;        /* idle instances that scaling.min keeps */
-    struct call_load calls;       /* queued and running */
+    struct instance *canary_free;             /* the canary's instances are not in `free` */
+    struct instance *free_rest, *canary_rest; /* balance.c */
+    uint32_t balanced, needed; /* the instances that could be needed, and those that are */
+    struct load_target load;
+    struct session_places *sessions; /* affinity.c; NULL: no call has had a session */
+    struct instance *kept;           /* idle instances that scaling.min keeps */
+    struct call_load calls;          /* queued and running */
     struct attempt *queue;
     uint32_t queued;
-    uint32_t pinned;           /* the sum of its sides' pinned_count */
-    uint32_t slots;            /* in use, of all its instances */
+    uint32_t pinned; /* the sum of its sides' pinned_count */
+    uint32_t named;  /* calls that wait for one instance */
+    uint32_t slots;  /* in use, of all its instances */
+    uint32_t connections;
     struct job_function *jobs; /* its durable invocations */
     uint32_t turn;             /* whose turn it is: a call's or a durable invocation's */
     uint64_t jobs_pause_us;    /* no durable attempt starts before */

@@ -1,6 +1,7 @@
 /* The table of instances. scaling/instance_states.c changes their states. */
 #include "scheduler/core/model/instances.h"
 
+#include "common/function/manifest_limits.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/model/functions.h"
@@ -17,15 +18,37 @@ struct instance *instance_find(const struct core *c, struct id128 id)
     return i;
 }
 
-void instance_foreign_add(struct instance *i, struct id128 invocation, uint32_t attempt)
+bool instance_connection_add(struct instance *i)
+{
+    if (i->connections >= i->connections_max) {
+        return false;
+    }
+    i->connections++;
+    i->function->connections++;
+    i->function->slots--;
+    i->side->slots--;
+    return true;
+}
+
+void instance_vacate(struct instance *i, bool connection)
+{
+    i->connections -= connection;
+    i->function->connections -= connection;
+    i->function->slots -= !connection;
+    i->side->slots -= !connection;
+}
+
+void instance_foreign_add(struct instance *i, const struct attempt_report *r)
 {
     struct foreign *f = mem_must(mem_zalloc(1, sizeof *f));
-    f->invocation = invocation;
-    f->attempt = attempt;
+    f->invocation = r->invocation;
+    f->attempt = r->attempt;
+    f->stream = r->stream;
     DL_APPEND(i->foreigners, f);
     i->foreign++;
     i->function->slots++;
     i->side->slots++;
+    f->connection = r->connection && instance_connection_add(i);
 }
 
 static void foreign_drop(struct instance *i, struct foreign *f)
@@ -33,8 +56,7 @@ static void foreign_drop(struct instance *i, struct foreign *f)
     CHECK(i->foreign > 0);
     DL_DELETE(i->foreigners, f);
     i->foreign--;
-    i->function->slots--;
-    i->side->slots--;
+    instance_vacate(i, f->connection);
     mem_free(f);
 }
 
@@ -82,6 +104,21 @@ bool instance_runs_calls(const struct instance *i)
     return i->foreign > 0; /* Nobody knows what those are. */
 }
 
+bool instance_has_streams(const struct instance *i)
+{
+    for (const struct attempt *a = i->attempts; a != NULL; a = a->next) {
+        if (stream_has_begun(&a->stream)) {
+            return true;
+        }
+    }
+    for (const struct foreign *f = i->foreigners; f != NULL; f = f->next) {
+        if (f->stream) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void instance_fetch_note(struct instance *i, const struct instance_report *r)
 {
     i->fetch_bytes = r->fetch_bytes;
@@ -104,6 +141,25 @@ static uint64_t restart_generation(const struct function_state *f, struct id128 
 {
     const uint64_t started_ms = id.high >> 16;
     return adopted && started_ms < f->restart.began_ms ? started_ms : f->restart.began_ms;
+}
+
+/* spec NULL: the revision is no longer stored, so only its agent knows what it takes. */
+static void settings_take(struct instance *i, const struct function_spec *spec)
+{
+    const uint64_t grace_ms = spec == NULL ? 0 : spec->stream_grace_ms;
+    i->concurrency = spec == NULL ? UINT32_MAX / 2 : spec->concurrency;
+    i->connections_max = spec == NULL ? 0 : spec->web_connections;
+    i->batches = spec != NULL && spec->batch_max > 0;
+    i->stream_grace_us = (grace_ms != 0 ? grace_ms : MANIFEST_STREAM_GRACE_MS_DEFAULT) * 1000;
+    i->timeout_us = spec == NULL ? i->stream_grace_us : spec->timeout_ms * 1000;
+}
+
+void instance_limit(struct instance *i, uint32_t offered)
+{
+    if (offered > i->inflight + i->foreign && offered < i->concurrency + i->connections_max) {
+        i->concurrency = offered < i->concurrency ? offered : i->concurrency;
+        i->connections_max = offered - i->concurrency;
+    }
 }
 
 struct instance *instance_new(struct core *c, struct core_time now, struct function_state *f,
@@ -131,6 +187,7 @@ struct instance *instance_new(struct core *c, struct core_time now, struct funct
             known == NULL ? NULL : catalog_revision_find(known, claim->revision);
         own.spec = r == NULL ? NULL : &r->spec;
     }
+    settings_take(i, own.spec);
     i->hold = fleet_take(c->fleet, f->group, n->placed, &own);
     i->sequence = ++c->fleet_changes;
     HASH_ADD(hh, c->instances, id, sizeof i->id, i);

@@ -3,7 +3,10 @@
 #define SCHEDULER_CORE_MODEL_INSTANCES_H
 
 #include "scheduler/core/base/parts.h"
+#include "scheduler/core/scaling/balance.h"
 #include "scheduler/core/scaling/fair_share.h"
+#include "scheduler/core/scaling/instance_health.h"
+#include "scheduler/core/scaling/leaving.h"
 #include "scheduler/core/scaling/secret_updates.h"
 #include "scheduler/core/scaling/waves.h"
 
@@ -11,6 +14,8 @@
 struct foreign {
     struct id128 invocation;
     uint32_t attempt;
+    bool stream;     /* it has sent items, and has not been canceled */
+    bool connection; /* it counts in instance.connections */
     struct foreign *prev, *next;
 };
 
@@ -20,10 +25,6 @@ enum shelf {
     SHELF_IDLE, /* core.idle, least recently used first: it may be evicted */
     SHELF_KEPT, /* its function's kept: scaling.min asks for it, and nobody looks at it */
 };
-
-/* The limit that an instance exceeds. It then takes no new work, and stops as soon as it is
- * idle. */
-enum excess { EXCESS_NONE, EXCESS_QUOTA, EXCESS_NODE, EXCESS_MAX };
 
 enum { INSTANCE_LEVELS = 8 };
 
@@ -37,29 +38,35 @@ struct instance {
     uint32_t state;   /* enum instance_state */
     uint32_t counted; /* the state that its side counts it in; 0: none */
     uint32_t concurrency;
-    uint32_t inflight; /* calls of this leader that run here */
-    uint32_t foreign;  /* how many foreigners there are */
+    uint32_t inflight;                     /* calls of this leader that run here */
+    uint32_t foreign;                      /* how many foreigners there are */
+    uint32_t connections, connections_max; /* of both kinds, those that take no slot */
     uint32_t waiting;  /* of both kinds, those that wait for children: nested_waits.h */
     uint32_t stuck;    /* of those; 0 outside of nested_deadlocks.c */
     uint32_t withheld; /* slots left free, since the agent refused calls for lack of room */
     bool counted_leaving;
     bool in_free;
-    bool ending;        /* its agent stops it, and would refuse what comes */
-    bool unheard;       /* its agent has not said what became of its start */
-    bool given_up;      /* it is to leave, and no other instance takes over from it */
-    bool forced;        /* ended before its work was: by a drain or a preemption */
-    bool cpu_released;  /* it is idle or waits, and reserves no CPU: idle_cpu.h */
-    bool pause_renewed; /* set while preemption.c updates the pauses of a claim */
-    bool reported;      /* the registration being taken names it */
+    bool ending;  /* its agent stops it, and would refuse what comes */
+    bool unheard; /* its agent has not said what became of its start */
+    bool batches;
+    bool candidate, needed; /* balance.c */
+    bool forced;            /* ended before its work was: by a drain or a preemption */
+    bool cpu_released;      /* it is idle or waits, and reserves no CPU: idle_cpu.h */
+    bool pause_renewed;     /* set while preemption.c updates the pauses of a claim */
+    bool reported;          /* the registration being taken names it */
     /* set while its READY event is handled: calls that it gets meanwhile have waited for it */
     bool just_ready;
     uint64_t misplaced_us; /* since when it must leave its node (label_updates.h); 0: it may stay */
     uint64_t restarted_ms; /* the function's last restart before this instance began: restarts.h */
     enum holding holding;
-    enum excess excess;
+    enum balance_tier tier; /* while in_free */
+    struct leaving leaving;
+    struct instance_health health;
+    uint64_t timeout_us, stream_grace_us; /* of its revision */
     enum shelf shelf;
     struct attempt *attempts; /* running here */
-    /* of the function's instances with a free slot; most recently used first */
+    struct attempt *named;    /* calls that wait for this instance: affinity.h */
+    /* of the function's instances with a free slot: balance.h */
     struct instance *free_prev, *free_next;
     struct instance **free_list; /* which list that is, while in_free */
     struct instance *shelf_prev, *shelf_next;
@@ -86,6 +93,7 @@ struct instance {
     struct instance *prev, *next;           /* of the function, oldest first */
     struct instance *node_prev, *node_next; /* of the node, oldest first */
     struct instance_usage usage;
+    uint32_t cpu_used_millis;         /* between the last two reports */
     uint64_t usage_us;                /* when that was reported; 0: never */
     uint32_t levels[INSTANCE_LEVELS]; /* what it adds to the meters: usage_levels.h */
     struct secret_updates rotation;
@@ -94,10 +102,28 @@ struct instance {
     UT_hash_handle hh;
 };
 
-/* A starting instance that holds so much of the node; claim->owner is not read. The caller sets its
- * concurrency, then calls instance_changed. */
+static inline uint32_t instance_slots_used(const struct instance *i)
+{
+    return i->inflight + i->foreign - i->connections;
+}
+
+static inline bool instance_has_slot(const struct instance *i)
+{
+    return instance_slots_used(i) + i->withheld < i->concurrency;
+}
+
+/* Whether attempts are spread over such instances, rather than packed. */
+static inline bool instance_is_balanced(const struct instance *i)
+{
+    return i->concurrency + i->connections_max > 1 && !i->batches;
+}
+
+/* A starting instance that holds so much of the node; claim->owner is not read. The caller calls
+ * instance_changed next. */
 struct instance *instance_new(struct core *c, struct core_time now, struct function_state *f,
                               struct node *n, struct id128 id, const struct fleet_claim *claim);
+/* Lowers the slots and connections to what the agent takes together; 0: it does not say. */
+void instance_limit(struct instance *i, uint32_t offered);
 struct instance *instance_find(const struct core *c, struct id128 id);
 bool instance_is_current(const struct instance *i);
 /* Whether it is of the current revision or of the canary. */
@@ -106,9 +132,15 @@ bool instance_is_live(const struct instance *i);
 bool instance_works(const struct instance *i);
 /* Whether anything but durable attempts of this leader runs there. */
 bool instance_runs_calls(const struct instance *i);
+/* Whether a call there has sent items, and has not been canceled. */
+bool instance_has_streams(const struct instance *i);
+/* Moves an attempt from its slot to the instance's connections. False: those are full. */
+bool instance_connection_add(struct instance *i);
+/* Frees the slot or the connection of an attempt that leaves. */
+void instance_vacate(struct instance *i, bool connection);
 /* Notes an attempt that nobody waits for. Each is known by its number, so that the result of
  * another attempt frees no slot. */
-void instance_foreign_add(struct instance *i, struct id128 invocation, uint32_t attempt);
+void instance_foreign_add(struct instance *i, const struct attempt_report *r);
 bool instance_foreign_take(struct instance *i, struct id128 invocation, uint32_t attempt);
 void instance_foreign_clear(struct instance *i);
 /* Keeps the progress of the fetch that the instance's start waits for. */

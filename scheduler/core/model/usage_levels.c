@@ -1,6 +1,7 @@
 #include "scheduler/core/model/usage_levels.h"
 
 #include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/node_gpus.h"
 #include "scheduler/core/model/nodes.h"
@@ -64,7 +65,12 @@ static void instance_measured(struct core *c, struct instance *i, const struct i
                              : read_us > i->usage_us ? read_us - i->usage_us
                                                      : 0;
     if (span_us >= RATE_US_MIN && u->cpu_us >= i->usage.cpu_us) {
-        level_set(c, i, SERIES_CPU_USED, (u->cpu_us - i->usage.cpu_us) / (span_us / 1000));
+        const uint64_t millis = (u->cpu_us - i->usage.cpu_us) / (span_us / 1000);
+        level_set(c, i, SERIES_CPU_USED, millis);
+        i->cpu_used_millis = millis < i->cpu_millis ? (uint32_t)millis : i->cpu_millis;
+        if (i->needed && load_saturates_cpu(millis, i->cpu_millis)) {
+            function_wake(c, i->function);
+        }
     }
     level_set(c, i, SERIES_MEMORY_USED, memory_units(u->memory_bytes));
     i->usage = *u;

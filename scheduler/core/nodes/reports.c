@@ -87,7 +87,7 @@ static void adopt(struct core *c, struct core_time now, struct node *n,
     }
     const struct fleet_claim claim = claim_of(r, live);
     struct instance *i = instance_new(c, now, f, n, r->instance, &claim);
-    i->concurrency = r->concurrency;
+    instance_limit(i, r->concurrency);
     i->state = ending ? INSTANCE_READY : r->state;
     i->ending = ending;
     i->startup_us = r->startup_us;
@@ -158,8 +158,9 @@ static void sync_attempts(struct core *c, struct core_time now, struct node *n,
         if (i == NULL || i->node != n || ours || durable_adopt(c, now, i, &r->attempts[k])) {
             continue;
         }
-        if (i->inflight + i->foreign < i->concurrency) {
-            instance_foreign_add(i, r->attempts[k].invocation, r->attempts[k].attempt);
+        if (instance_slots_used(i) < i->concurrency ||
+            (r->attempts[k].connection && i->connections < i->connections_max)) {
+            instance_foreign_add(i, &r->attempts[k]);
         }
     }
 }

@@ -262,7 +262,7 @@ static void instances_hold(struct pool_census *s, struct core_time now,
     const bool old_stay = canaries > 0 && !release_starts_may_evict(f);
     for (const struct instance *i = f->instances; i != NULL; i = i->next) {
         const bool staying = i->holding == HOLDING_STAYING;
-        const bool serves = !staying && rollout_is_of(i) && rollout_serves(i);
+        const bool serves = !staying && instance_is_leaving(i) && rollout_serves(i);
         const bool canary = i->side == f->canary;
         const bool reserved =
             staying ? canary || need->lacking > 0 : serves && replaced < f->bounds.min;

@@ -214,7 +214,8 @@ static void why_starts(const struct core *c, const struct function_state *f, con
         row_now(t, name, text);
     }
     for (const struct instance *i = f->instances; i != NULL; i = i->next) {
-        if (instance_fetch_explain(i, text, sizeof text)) {
+        if (instance_fetch_explain(i, text, sizeof text) || leaving_explain(c, t->now, i, text) ||
+            instance_health_explain(t->now, i, text)) {
             row_now(t, name, text);
         }
     }

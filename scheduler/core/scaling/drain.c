@@ -25,8 +25,7 @@
 #include <string.h>
 
 enum {
-    NO_ROOM_US = 30000000, /* no node has had room for so long: none will */
-    GRACE_US = 15000000,   /* for an agent that ends what is over its timeout */
+    GRACE_US = 15000000, /* for an agent that ends what is over its timeout */
 };
 
 struct status drain_ask(struct core *c, struct core_time now, const struct admin *a,
@@ -63,7 +62,7 @@ void drain_look(struct core *c, struct core_time now, struct node *n)
     n->drain = d;
     for (struct instance *i = n->instances; i != NULL; i = i->node_next) {
         i->function->draining = on ? i->function->draining + 1 : i->function->draining - 1;
-        i->given_up = false;
+        i->leaving.closed &= i->leaving.ordered != LEAVE_NONE;
         instance_changed(c, i);
     }
 }
@@ -76,32 +75,20 @@ static const struct revision_state *successor(const struct instance *i)
     return instance_is_live(i) ? i->side : i->function->side;
 }
 
-bool drain_waits_in_vain(struct core_time now, const struct instance *i, uint64_t since_us)
-{
-    const struct function_state *f = i->function;
-    if (f->current == NULL) {
-        return true;
-    }
-    const struct revision_state *s = successor(i);
-    uint64_t start_us = (s->revision->spec.startup_timeout_ms + START_GUARD_MS) * UINT64_C(1000);
-    return now.mono_us - since_us > start_us ||
-           (f->pending_us != 0 && f->next == s &&
-            (f->pending_for_good || now.mono_us - f->pending_us > NO_ROOM_US));
-}
-
 /* Until when what runs there may take; 0: nothing runs. */
-static uint64_t work_until_us(const struct instance *i)
+static uint64_t work_until_us(struct core_time now, const struct instance *i)
 {
     const struct function_state *f = i->function;
     uint64_t until_us = 0;
+    const uint64_t closed_us = i->leaving.closed_us != 0 ? i->leaving.closed_us : now.mono_us;
     struct attempt *a;
     DL_FOREACH(i->attempts, a) {
-        uint64_t end_us = a->sent_us + a->attempt_ms * 1000;
+        uint64_t end_us = (a->stream.lasts ? closed_us : a->sent_us) + a->attempt_ms * 1000;
         until_us = end_us > until_us ? end_us : until_us;
     }
     if (i->foreign > 0 && f->current != NULL) {
-        uint64_t end_us =
-            i->node->drain.since_us + (uint64_t)successor(i)->revision->spec.timeout_ms * 1000;
+        uint64_t end_us = (instance_has_streams(i) ? closed_us : i->node->drain.since_us) +
+                          (uint64_t)successor(i)->revision->spec.timeout_ms * 1000;
         until_us = end_us > until_us ? end_us : until_us;
     }
     return until_us;
@@ -113,12 +100,10 @@ void drain_instance(struct core *c, struct core_time now, struct instance *i)
     if (!d->on || i->forced) {
         return;
     }
-    bool due = d->deadline_us != 0 && now.mono_us >= d->deadline_us;
-    if (!i->given_up && (due || drain_waits_in_vain(now, i, d->since_us))) {
-        i->given_up = true;
-        instance_refile(c, i);
+    if (d->deadline_us != 0 && now.mono_us >= d->deadline_us) {
+        leaving_close(c, i);
     }
-    uint64_t until_us = work_until_us(i);
+    uint64_t until_us = work_until_us(now, i);
     d->last_us = until_us > d->last_us ? until_us : d->last_us;
     uint64_t end_us = d->deadline_us != 0 ? d->deadline_us : d->last_us + GRACE_US;
     if (until_us != 0 && now.mono_us >= end_us) {
@@ -131,7 +116,7 @@ void drain_instance(struct core *c, struct core_time now, struct instance *i)
 void drain_explain(const struct instance *i, struct core_time now, char *out, size_t out_size)
 {
     const struct drain *d = &i->node->drain;
-    uint64_t until_us = work_until_us(i);
+    uint64_t until_us = work_until_us(now, i);
     if (until_us != 0) {
         uint64_t end_us =
             d->deadline_us != 0 && d->deadline_us < until_us ? d->deadline_us : until_us;

@@ -21,11 +21,8 @@ NODISCARD struct status drain_ask(struct core *c, struct core_time now, const st
                                   struct errmsg *msg);
 /* Follows the node's mode, before the functions are looked at. */
 void drain_look(struct core *c, struct core_time now, struct node *n);
-/* Looks at an instance on a draining node: whether it waits for another one in vain, and whether
- * its time is up. */
+/* Closes and kills an instance on a draining node when its time is up. */
 void drain_instance(struct core *c, struct core_time now, struct instance *i);
-/* Whether an instance that has waited since then for its replacement should stop waiting. */
-bool drain_waits_in_vain(struct core_time now, const struct instance *i, uint64_t since_us);
 void drain_heartbeat(struct node *n, const struct heartbeat *h);
 /* Nothing runs on the node, no result is held there, and nothing more comes. */
 bool drain_is_over(const struct node *n);

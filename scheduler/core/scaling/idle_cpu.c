@@ -100,7 +100,7 @@ static bool has_excess_at_work(const struct node *n)
     return cpu_millis > n->cpu_millis;
 }
 
-/* Among equals, the newest instance goes. */
+/* Among equals, the newest instance goes. If scaling.min needs it, it serves until it is replaced. */
 static void evict_last(struct core *c, struct core_time now, const struct node *n)
 {
     struct instance *last = NULL;
@@ -121,8 +121,9 @@ static void evict_last(struct core *c, struct core_time now, const struct node *
                  "is overbooked",
                  n->name);
     c->stats.instances_overbooked++;
-    last->excess = EXCESS_NODE;
-    instance_changed(c, last);
+    struct function_state *f = last->function;
+    leaving_order(c, last, LEAVE_CPU, f->bounds.min > 0 && function_surplus(f) == 0);
+    rollout_update(c, now, f);
 }
 
 void idle_cpu_look_node(struct core *c, struct core_time now, struct node *n)

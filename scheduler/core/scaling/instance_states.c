@@ -12,13 +12,8 @@
 
 bool instance_usable(const struct instance *i)
 {
-    return i->state == INSTANCE_READY && (!rollout_is_of(i) || rollout_serves(i)) &&
-           node_ready(i->node) && !i->ending && i->excess == EXCESS_NONE && i->paused_for == NULL;
-}
-
-bool instance_is_leaving(const struct instance *i)
-{
-    return rollout_is_of(i) || i->excess != EXCESS_NONE;
+    return i->state == INSTANCE_READY && (!instance_is_leaving(i) || rollout_serves(i)) &&
+           node_ready(i->node) && !i->ending && i->paused_for == NULL;
 }
 
 static struct instance **shelf_of(struct core *c, const struct instance *i)
@@ -58,20 +53,11 @@ void instances_unkeep(struct core *c, struct function_state *f)
 
 void instance_refile(struct core *c, struct instance *i)
 {
-    struct function_state *f = i->function;
     bool usable = instance_usable(i);
-    bool want = usable && i->inflight + i->foreign + i->withheld < i->concurrency;
-    if (i->in_free) {
-        DL_DELETE2(*i->free_list, i, free_prev, free_next);
+    balance_file(i, usable && instance_has_slot(i));
+    if (usable) {
+        i->leaving.closed_us = 0;
     }
-    i->free_list = i->side == f->canary ? &f->canary_free : &f->free;
-    if (want && !rollout_is_of(i)) {
-        /* Most recently used first, so that the surplus stays idle and can stop. */
-        DL_PREPEND2(*i->free_list, i, free_prev, free_next);
-    } else if (want) {
-        DL_APPEND2(*i->free_list, i, free_prev, free_next); /* Those that stay come first. */
-    }
-    i->in_free = want;
     if (i->cpu_released && (instance_works(i) || !i->node->idle_frees_cpu)) {
         idle_cpu_take_back(c, i);
     }
@@ -95,6 +81,7 @@ void instance_changed(struct core *c, struct instance *i)
     s->leaving += i->counted_leaving;
     fair_share_count(c, i);
     usage_levels_instance(c, i);
+    balance_mark(i);
     instance_refile(c, i);
     if (i->state != INSTANCE_STARTING) {
         wave_leave(i);
@@ -107,7 +94,7 @@ void instance_remove(struct core *c, struct instance *i)
 {
     struct function_state *f = i->function;
     struct node *n = i->node;
-    CHECK(i->attempts == NULL);
+    CHECK(i->attempts == NULL && i->named == NULL);
     instance_foreign_clear(i);
     n->stopping -= i->state == INSTANCE_STOPPING;
     i->state = INSTANCE_ENDED;
@@ -125,6 +112,7 @@ void instance_remove(struct core *c, struct instance *i)
     f->draining -= n->drain.on;
     f->outdated -= i->rotation.outdated;
     f->outdated -= i->misplaced_us != 0;
+    f->outdated -= i->leaving.replaced;
     n->instances_count--;
     drain_changed(n);
     mem_free(i);

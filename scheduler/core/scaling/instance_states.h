@@ -10,8 +10,6 @@ void instance_refile(struct core *c, struct instance *i);
 /* The same after a change of its state, which its function counts. */
 void instance_changed(struct core *c, struct instance *i);
 bool instance_usable(const struct instance *i);
-/* Whether the instance counts towards neither scaling.min nor scaling.max. */
-bool instance_is_leaving(const struct instance *i);
 /* Moves an instance of SHELF_IDLE to SHELF_KEPT. */
 void instance_keep(struct core *c, struct instance *i);
 /* Moves the function's kept instances back once it has more than scaling.min. */

@@ -9,7 +9,6 @@
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/scaling/idle_cpu.h"
 #include "scheduler/core/scaling/keep_warm.h"
-#include "scheduler/core/scaling/rollout.h"
 
 uint64_t instance_start_due_us(const struct instance *i)
 {
@@ -24,7 +23,8 @@ uint64_t instance_stop_due_us(const struct instance *i)
 
 static uint64_t life_due_us(const struct instance *i)
 {
-    if (i->withheld > 0 || i->excess != EXCESS_NONE || rollout_is_of(i)) {
+    const bool finishes = (i->paused_for != NULL || i->ending) && i->inflight + i->foreign > 0;
+    if (i->withheld > 0 || i->named != NULL || finishes || instance_is_leaving(i)) {
         return 0;
     }
     if (i->state == INSTANCE_STARTING || i->state == INSTANCE_STOPPING) {
@@ -43,7 +43,9 @@ uint64_t instance_watch_due_us(const struct instance *i)
 {
     uint64_t life_us = life_due_us(i), secrets_us = secret_updates_due_us(i);
     uint64_t due_us = life_us < secrets_us ? life_us : secrets_us, cpu_us = idle_cpu_due_us(i);
-    return cpu_us < due_us ? cpu_us : due_us;
+    due_us = cpu_us < due_us ? cpu_us : due_us;
+    const uint64_t health_us = i->health.avoided_until_us;
+    return health_us != 0 && health_us < due_us ? health_us : due_us;
 }
 
 void instance_watch_set(struct core *c, struct instance *i)

@@ -63,7 +63,7 @@ void label_updates_look(struct core *c, struct core_time now, struct node *n)
     for (struct instance *i = n->instances; i != NULL; i = i->node_next) {
         const struct pair *missing = label_missing(c, i);
         const bool exposed = lacks_encryption(c, i), misplaced = missing != NULL || exposed;
-        if (misplaced == (i->misplaced_us != 0) && (!exposed || i->given_up)) {
+        if (misplaced == (i->misplaced_us != 0) && (!exposed || i->leaving.closed)) {
             continue;
         }
         if (misplaced && i->misplaced_us == 0) {
@@ -71,7 +71,7 @@ void label_updates_look(struct core *c, struct core_time now, struct node *n)
             i->function->outdated++;
         }
         if (exposed) {
-            i->given_up = true; /* It gets no further input while a replacement starts. */
+            i->leaving.closed = true; /* It gets no further input while a replacement starts. */
             decisions_of(c, now, ABOUT(.function = i->function->name),
                          "an instance on %s is replaced: %s; see skep key status", n->name,
                          label_updates_reason(c, i));
@@ -82,19 +82,11 @@ void label_updates_look(struct core *c, struct core_time now, struct node *n)
         } else {
             i->misplaced_us = 0;
             i->function->outdated--;
-            i->given_up = i->given_up && (n->drain.on || i->rotation.outdated);
+            i->leaving.closed &= instance_is_leaving(i);
         }
         instance_changed(c, i);
         if (exposed) {
             instance_refile(c, i);
         }
-    }
-}
-
-void label_updates_instance(struct core *c, struct core_time now, struct instance *i)
-{
-    if (i->misplaced_us != 0 && !i->given_up && drain_waits_in_vain(now, i, i->misplaced_us)) {
-        i->given_up = true;
-        instance_refile(c, i);
     }
 }

@@ -11,7 +11,5 @@
 void label_updates_look(struct core *c, struct core_time now, struct node *n);
 /* Says why an instance is misplaced. */
 const char *label_updates_reason(const struct core *c, const struct instance *i);
-/* Takes a misplaced instance out of service when no replacement is to be expected. */
-void label_updates_instance(struct core *c, struct core_time now, struct instance *i);
 
 #endif

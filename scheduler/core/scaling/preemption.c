@@ -17,7 +17,6 @@ enum {
     SEARCH_IN_VAIN_EVERY_US = 1000000,
     START_US_MIN = 250000,
     TARGET_MARGIN_US = 1000000,
-    LAST_OLD_BUSY_US = 30000000,
     STARVED_EXPIRES_US = 5000000,
 };
 
@@ -71,10 +70,11 @@ static void reason_write(const struct function_state *f, const struct victim *v,
     const char *other = decisions_other(i->function->name, f->name);
     if (i->function == f) {
         (void)snprintf(out, REASON_BYTES_MAX, "%s",
-                       f->next == f->canary   ? "evicted for the canary revision"
-                       : !instance_is_live(i) ? "evicted for the new revision"
-                       : i->rotation.outdated ? "it has an old secret"
-                                              : "evicted for its replacement");
+                       f->next == f->canary                    ? "evicted for the canary revision"
+                       : !instance_is_live(i)                  ? "evicted for the new revision"
+                       : i->leaving.ordered == LEAVE_UNHEALTHY ? "its invocations keep failing"
+                       : i->rotation.outdated                  ? "it has an old secret"
+                                                               : "evicted for its replacement");
     } else if (i->function->priority < f->priority && v->verdict.rule != PREEMPT_SPARE) {
         (void)snprintf(out, REASON_BYTES_MAX, "preempted by %s, which has a higher priority",
                        other);
@@ -126,35 +126,14 @@ static void plan_execute(struct core *c, struct core_time now, struct function_s
 
 /* ---- Waiting for victims ---- */
 
-/* Pausing a function's last old instance would block its other slots until its longest attempt
- * ends. That is acceptable only after a wait, and if attempts are short. */
-static bool must_keep_serving(const struct claimant *k, const struct instance *i)
-{
-    const struct function_state *f = k->function;
-    return i->function == f && !instance_is_live(i) && i->concurrency > 1 &&
-           function_serving(f) <= 1 &&
-           (k->waited_us < LAST_OLD_BUSY_US ||
-            f->current->spec.timeout_ms > LAST_OLD_BUSY_US / 1000);
-}
-
-/* Such an instance may never become idle, so a reservation for it could last forever. */
-static bool is_open_ended(const struct claimant *k, const struct preemption_plan *p)
-{
-    for (size_t n = 0; n < p->count && k->waited_us >= LAST_OLD_BUSY_US; n++) {
-        if (must_keep_serving(k, p->victims[n].instance)) {
-            return true;
-        }
-    }
-    return false;
-}
-
-/* Work that ends well before the plan is ready does not delay it. */
-static bool should_pause(const struct claimant *k, const struct preemption_plan *p,
-                         const struct victim *v)
+/* Work that ends well before the plan is ready does not delay it. But streams that only the
+ * function's timeout can end must stop arriving, since that time runs from the pause. */
+static bool should_pause(const struct preemption_plan *p, const struct victim *v)
 {
     const struct instance *i = v->instance;
     return i->holding != HOLDING_NONE && v->verdict.grace_us == 0 &&
-           !run_times_fit(&i->function->times, 0, p->ready_us) && !must_keep_serving(k, i);
+           (!run_times_fit(&i->function->times, 0, p->ready_us) ||
+            (!v->ends_streams && instance_has_streams(i)));
 }
 
 static void pause_victims(struct core *c, const struct claimant *k, struct function_state *f,
@@ -162,7 +141,11 @@ static void pause_victims(struct core *c, const struct claimant *k, struct funct
 {
     for (size_t n = 0; n < p->count; n++) {
         struct instance *i = p->victims[n].instance;
-        if (!should_pause(k, p, &p->victims[n])) {
+        /* Streams are not ended while the plan would have to wait anyway. */
+        if (p->victims[n].ends_streams && p->ready_us <= (int64_t)i->stream_grace_us) {
+            leaving_want(k->now, i);
+        }
+        if (!should_pause(p, &p->victims[n])) {
             continue;
         }
         if (i->paused_for == NULL) {
@@ -211,9 +194,8 @@ static void plan_await(struct core *c, struct core_time now, struct function_sta
     const struct claimant k = claimant_of(c, now, f);
     f->claim.target = s;
     const uint64_t until_us = now.mono_us + (uint64_t)p->ready_us;
-    if (!is_open_ended(&k, p) &&
-        (s->holder == NULL ||
-         (!s->granted && (s->holder == f || scope_yields(c, now, s, f, until_us))))) {
+    if (s->holder == NULL ||
+        (!s->granted && (s->holder == f || scope_yields(c, now, s, f, until_us)))) {
         claim_reserve(f, s, p->freed, until_us);
     }
     pause_victims(c, &k, f, p);

@@ -240,8 +240,7 @@ static void evict_least_busy(struct core *c, struct core_time now, struct functi
                  "an instance on %s is evicted: its namespace exceeds the quota of %s",
                  least->node->name,
                  quotas[excess_of(f->space, f->share.held[HOLDING_STAYING])].key);
-    least->excess = EXCESS_QUOTA;
-    instance_changed(c, least);
+    leaving_order(c, least, LEAVE_QUOTA, false);
 }
 
 void quotas_enforce(struct core *c, struct core_time now)

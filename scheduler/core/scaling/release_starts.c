@@ -147,8 +147,8 @@ static void leaving_update(struct core *c, struct function_state *f)
     }
     f->release->leaving_serves = serves;
     for (struct instance *i = f->instances; i != NULL; i = i->next) {
-        if (i->side == f->canary && rollout_is_of(i)) {
-            i->given_up = i->given_up || !serves;
+        if (i->side == f->canary && instance_is_leaving(i)) {
+            i->leaving.closed |= !serves;
             instance_refile(c, i);
         }
     }

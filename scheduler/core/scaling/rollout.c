@@ -13,9 +13,10 @@
  * job, or whose node returns, gets no new work.
  *
  * In the same way instances elsewhere take over from those on a draining node, as many as were busy
- * or scaling.min asks for; drain.c says when nobody waits for them any longer. So do new instances
+ * or scaling.min asks for; leaving.c says when nobody waits for them any longer. So do new instances
  * from those with an old secret (secret_updates.c), whose node has lost a required label
- * (label_updates.c), or whose function was restarted (restarts.c).
+ * (label_updates.c), whose function was restarted (restarts.c), or that keep failing
+ * (instance_health.c).
  *
  * All together never use more slots than scaling.max allows (attempt_place). */
 #include "scheduler/core/scaling/rollout.h"
@@ -40,18 +41,8 @@ static bool is_old(const struct instance *i)
 
 static bool could_serve(const struct instance *i)
 {
-    return i->state == INSTANCE_READY && node_ready(i->node) && !i->ending &&
-           i->excess == EXCESS_NONE && !i->given_up && !restart_excludes(i);
-}
-
-static bool leaves(const struct instance *i)
-{
-    return i->node->drain.on || i->rotation.outdated || i->misplaced_us != 0 || restart_replaces(i);
-}
-
-bool rollout_is_of(const struct instance *i)
-{
-    return !instance_is_live(i) || leaves(i);
+    return i->state == INSTANCE_READY && node_ready(i->node) && !i->ending && !i->leaving.closed &&
+           !restart_excludes(i);
 }
 
 static uint32_t at_most(uint64_t wanted, uint32_t max)
@@ -59,11 +50,13 @@ static uint32_t at_most(uint64_t wanted, uint32_t max)
     return wanted < max ? (uint32_t)wanted : max;
 }
 
-/* As many instances as the work of the last minute needed at once. */
+/* As many instances as the work of the last minute needed at once, or as the load needs now. */
 static uint64_t needed_lately(const struct function_state *f)
 {
     uint32_t concurrency = f->current->spec.concurrency;
-    return concurrency == 0 ? 0 : ((uint64_t)f->handover.slots + concurrency - 1) / concurrency;
+    const uint64_t slots = f->handover.slots > 0 ? f->handover.slots : f->connections > 0;
+    const uint64_t filled = concurrency == 0 ? 0 : (slots + concurrency - 1) / concurrency;
+    return filled > f->load.instances ? filled : f->load.instances;
 }
 
 /* So many instances of the current revision must be ready before those of the one before end: one
@@ -140,7 +133,7 @@ static void refile(struct core *c, struct function_state *f)
 {
     struct instance *i;
     DL_FOREACH(f->instances, i) {
-        if (rollout_is_of(i)) {
+        if (instance_is_leaving(i)) {
             instance_refile(c, i);
         }
     }
@@ -186,7 +179,7 @@ static bool count(struct core_time now, struct function_state *f)
         if (!could_serve(i) || !(is_old(i) || instance_is_current(i))) {
             continue;
         }
-        bool old = is_old(i), leaving = !old && leaves(i);
+        bool old = is_old(i), leaving = !old && instance_is_leaving(i);
         h->old += old;
         h->leaving += leaving;
         h->restarted += leaving && restart_awaits_replacement(now, i);
@@ -263,7 +256,7 @@ bool rollout_is_on(const struct function_state *f)
 static void give_up_leaving(struct function_state *f)
 {
     for (struct instance *i = f->instances; i != NULL; i = i->next) {
-        i->given_up = i->given_up || (instance_is_current(i) && leaves(i));
+        i->leaving.closed |= instance_is_current(i) && instance_is_leaving(i);
     }
 }
 
@@ -299,7 +292,8 @@ bool rollout_serves(const struct instance *i)
     const struct function_state *f = i->function;
     const bool leaving_serves = i->side == f->canary ? f->release->leaving_serves
                                                      : instance_is_current(i) && h->leaving_serves;
-    return !i->given_up && !restart_excludes(i) && (is_old(i) ? h->old_serves : leaving_serves);
+    return !i->leaving.closed && !restart_excludes(i) &&
+           (is_old(i) ? h->old_serves : leaving_serves);
 }
 
 uint32_t rollout_wanted(const struct function_state *f)

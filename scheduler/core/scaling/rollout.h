@@ -45,9 +45,6 @@ bool rollout_is_on(const struct function_state *f);
 void rollout_update(struct core *c, struct core_time now, struct function_state *f);
 /* Whether the instance, which another takes over from, goes on taking calls. */
 bool rollout_serves(const struct instance *i);
-/* Whether another takes over from the instance: it is of an older revision, on a draining node,
- * or has an old secret. */
-bool rollout_is_of(const struct instance *i);
 /* How many instances of the current revision must start, so that they can take over; those that are
  * on their way are not among them. */
 uint32_t rollout_wanted(const struct function_state *f);

@@ -97,7 +97,6 @@ static struct instance *start(struct core *c, struct core_time now, struct funct
                                       .gpu_share_millis = spec->gpu_share_millis};
     const struct core_time began = {.unix_ms = log_start_ms(c, now, f->name)};
     struct instance *i = instance_new(c, now, f, n, core_new_id(c, began), &claim);
-    i->concurrency = spec->concurrency;
     instance_changed(c, i);
     c->stats.cold_starts++;
     usage_started(c, now, f, n);

@@ -2,6 +2,8 @@
 
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
+#include "scheduler/core/scaling/demand.h"
 #include "scheduler/core/scaling/scale.h"
 
 #include <stdio.h>
@@ -9,10 +11,15 @@
 enum {
     STARTING_MAX = 8, /* The buffer waits while so many instances of the function start. */
     AGAIN_US = 1000000,
+    LOAD_AGAIN_US = 5000000, /* A full cluster is the usual state of a busy function. */
+    LOAD_SAMPLE_US = 250000,
 };
 
 void scale_buffer_note(struct core *c, struct core_time now, struct function_state *f)
 {
+    if (!f->awake && f->balanced > 0 && load_exceeds_one(f->slots, f->current->spec.concurrency)) {
+        function_wake(c, f);
+    }
     if (f->bounds.buffer == 0 || f->slots == 0 || f->current->spec.concurrency == 0) {
         return;
     }
@@ -30,10 +37,9 @@ void scale_buffer_note(struct core *c, struct core_time now, struct function_sta
 
 uint32_t scale_buffer_target(const struct function_state *f)
 {
-    if (f->bounds.buffer == 0 || f->buffer.peak.instances == 0) {
-        return 0;
-    }
-    const uint32_t target = f->buffer.peak.instances + f->bounds.buffer;
+    const uint32_t peak = f->bounds.buffer == 0 ? 0 : f->buffer.peak.instances;
+    const uint32_t buffered = peak == 0 ? 0 : peak + f->bounds.buffer;
+    const uint32_t target = buffered > f->load.instances ? buffered : f->load.instances;
     return target < f->bounds.max ? target : f->bounds.max;
 }
 
@@ -49,11 +55,40 @@ static bool lacks(const struct function_state *f)
            f->side->starting < STARTING_MAX;
 }
 
+/* During a rollout, the instances that still serve have the load. */
+static void load_follow(struct core_time now, struct function_state *f)
+{
+    const struct function_spec *spec = f->current == NULL ? NULL : &f->current->spec;
+    if (spec == NULL || spec->batch_max > 0 || spec->concurrency + spec->web_connections <= 1) {
+        f->load = (struct load_target){0};
+        return;
+    }
+    if (load_target_is_active(&f->load) && now.mono_us - f->load.sampled_us < LOAD_SAMPLE_US) {
+        return;
+    }
+    struct load_sample s = {.slots_max = spec->concurrency,
+                            .connections_max = spec->web_connections,
+                            .cpu_millis = spec->cpu_millis,
+                            .growing = f->side->starting > 0};
+    for (const struct instance *i = f->instances; i != NULL; i = i->next) {
+        const bool shares = i->needed || (i->counted_leaving && rollout_serves(i));
+        if (i->side != f->canary) {
+            s.slots += instance_slots_used(i);
+            s.connections += i->connections;
+            s.instances += shares;
+            s.cpu_used_millis += shares ? i->cpu_used_millis : 0;
+        }
+    }
+    load_target_note(&f->load, &s, now.mono_us);
+}
+
 void scale_buffer_round(struct core *c, struct core_time now, struct function_state *f)
 {
     struct scale_buffer *b = &f->buffer;
+    load_follow(now, f);
+    balance_settle(f);
     if (f->bounds.buffer == 0) {
-        *b = (struct scale_buffer){0};
+        *b = (struct scale_buffer){.again_us = b->again_us};
         return;
     }
     if (now.mono_us - b->peak.at_us >= f->current->spec.idle_ms * 1000) {
@@ -70,11 +105,21 @@ void scale_buffer_fill(struct core *c, struct core_time now, struct function_sta
         return;
     }
     char why[REASON_BYTES_MAX];
-    (void)snprintf(why, sizeof why, "scaling.buffer is %u, with %u busy", f->bounds.buffer,
-                   b->peak.instances);
+    const bool for_load = scale_buffer_target(f) <= f->load.instances;
+    if (for_load && function_demand(c, f) > 0) {
+        return; /* The queue gets its instances by the fair order. */
+    }
+    if (!for_load) {
+        (void)snprintf(why, sizeof why, "scaling.buffer is %u, with %u busy", f->bounds.buffer,
+                       b->peak.instances);
+    } else if (f->load.by_cpu >= f->load.instances) {
+        (void)snprintf(why, sizeof why, "its instances stay at their CPU request");
+    } else {
+        (void)snprintf(why, sizeof why, "its slots or connections are nearly full");
+    }
     while (lacks(f)) {
         if (scale_prewarm(c, now, f, why) == NULL) {
-            b->again_us = now.mono_us + AGAIN_US;
+            b->again_us = now.mono_us + (for_load ? LOAD_AGAIN_US : AGAIN_US);
             return;
         }
     }

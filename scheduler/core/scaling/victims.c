@@ -9,7 +9,7 @@
 #include "scheduler/core/scaling/keep_warm.h"
 #include "scheduler/core/scaling/release_starts.h"
 
-enum { UNKNOWN_ATTEMPT_US_MIN = 1000000 };
+enum { UNKNOWN_ATTEMPT_US_MIN = 1000000, SHORT_PAUSE_US = 10000000 };
 
 static int64_t since(struct core_time now, uint64_t then_us)
 {
@@ -50,7 +50,7 @@ static bool is_idle(const struct core *c, const struct instance *i)
 
 static bool is_stopping(const struct instance *i)
 {
-    return i->holding == HOLDING_NONE || i->ending || i->excess != EXCESS_NONE ||
+    return i->holding == HOLDING_NONE || i->ending ||
            (i->holding == HOLDING_LEAVING && !rollout_serves(i));
 }
 
@@ -66,7 +66,9 @@ static void view_own(const struct claimant *k, const struct instance *i, struct 
                             ? i->state == INSTANCE_READY && release_starts_may_evict(f)
                             : i->holding == HOLDING_LEAVING;
     v->replaceable = yields && !k->spares_own && !f->replacing;
-    v->prefers_others = needed && !f->claim.no_other_victims;
+    /* An instance that fails may only have had bad inputs, so it gets the time to succeed. */
+    v->prefers_others =
+        needed && (!f->claim.no_other_victims || i->leaving.ordered == LEAVE_UNHEALTHY);
 }
 
 /* The namespace's function that has waited longest gets a head start. A large function needs time
@@ -111,13 +113,18 @@ static struct preemption_view view_of(const struct claimant *k, const struct ins
     return v;
 }
 
+static bool does_not_start(const struct function_state *f)
+{
+    return f->next->ready == 0 && f->next->failures >= TRIAL_FAILURES_MAX;
+}
+
 /* Until the victim's durable attempts may be interrupted. A revision that does not start interrupts
  * nothing. */
 static int64_t interrupt_in_us(const struct claimant *k, const struct victim *v)
 {
     const struct function_state *f = k->function, *g = v->instance->function;
     const int64_t reclaim_us = k->core->allocation.reclaim_after_us;
-    if (f->next->ready == 0 && f->next->failures >= TRIAL_FAILURES_MAX) {
+    if (does_not_start(f)) {
         return PREEMPTION_NEVER;
     }
     if (g->priority < f->priority) {
@@ -129,22 +136,66 @@ static int64_t interrupt_in_us(const struct claimant *k, const struct victim *v)
     return reclaim_us - (f->claim.entitled_us == 0 ? 0 : since(k->now, f->claim.entitled_us));
 }
 
-/* Calls are never interrupted, nor are attempts of which this leader knows nothing. */
-static void wait_for_attempts(const struct claimant *k, struct victim *v)
+/* Until the instance's streams have been ended, if the claimant waits for it from now on. */
+static int64_t streams_left_us(const struct claimant *k, const struct victim *v)
 {
     const struct instance *i = v->instance;
-    const int64_t interrupt_us = interrupt_in_us(k, v);
-    if (i->foreign > 0) {
-        const int64_t left_us = since(k->now, i->used_us) + UNKNOWN_ATTEMPT_US_MIN;
-        v->ready_us = left_us > v->ready_us ? left_us : v->ready_us;
+    const uint64_t deadline_us = leaving_deadline_us(k->now, i);
+    const int64_t bound_us = (int64_t)(v->ends_streams ? i->stream_grace_us : i->timeout_us);
+    const int64_t left_us = deadline_us == UINT64_MAX ? bound_us : -since(k->now, deadline_us);
+    return left_us < 1 ? 1 : left_us < bound_us ? left_us : bound_us;
+}
+
+/* Plain calls are never interrupted, nor are attempts of which this leader knows nothing. Returns
+ * the time until no attempt is left. */
+static int64_t attempts_left_us(const struct claimant *k, struct victim *v, int64_t interrupt_us)
+{
+    const struct instance *i = v->instance;
+    const int64_t streams_us = streams_left_us(k, v);
+    int64_t all_us = 0;
+    for (const struct foreign *a = i->foreigners; a != NULL; a = a->next) {
+        const int64_t left_us =
+            a->stream ? streams_us : since(k->now, i->used_us) + UNKNOWN_ATTEMPT_US_MIN;
+        all_us = left_us > all_us ? left_us : all_us;
     }
     for (const struct attempt *a = i->attempts; a != NULL; a = a->next) {
         const int64_t age_us = since(k->now, a->sent_us);
         int64_t left_us = run_times_remaining_us(&i->function->times, age_us);
-        left_us = a->job != NULL && interrupt_us < left_us ? interrupt_us : left_us;
-        v->ready_us = left_us > v->ready_us ? left_us : v->ready_us;
+        if (stream_has_begun(&a->stream) && (a->stream.lasts || streams_us < left_us)) {
+            left_us = streams_us;
+        } else if (a->job != NULL && interrupt_us < left_us) {
+            left_us = interrupt_us;
+        }
+        all_us = left_us > all_us ? left_us : all_us;
         v->lost_us += age_us + 1;
     }
+    return all_us;
+}
+
+/* To pause a function's last instance would block its free slots until its longest call ends, and
+ * the capacity would serve nobody. So a claimant that may end no work there pauses it only for
+ * plain calls of a usual length. */
+static bool pause_would_block(const struct victim *v, const struct preemption_view *view,
+                              int64_t left_us)
+{
+    const struct instance *i = v->instance;
+    const int64_t usual_us = 2 * run_times_mean_us(&i->function->times);
+    return !view->same_function && !view->stopping && view->siblings <= 0 &&
+           i->concurrency + i->connections_max > 1 && instance_runs_calls(i) &&
+           (instance_has_streams(i) || (left_us > SHORT_PAUSE_US && left_us > usual_us));
+}
+
+static void wait_for_attempts(const struct claimant *k, struct victim *v,
+                              const struct preemption_view *view)
+{
+    const int64_t interrupt_us = interrupt_in_us(k, v);
+    v->ends_streams = v->verdict.grace_us == 0 &&
+                      (view->same_function ? !does_not_start(k->function) : interrupt_us <= 0);
+    const int64_t left_us = attempts_left_us(k, v, interrupt_us);
+    v->ready_us = interrupt_us == PREEMPTION_NEVER && pause_would_block(v, view, left_us)
+                      ? PREEMPTION_NEVER
+                  : left_us > v->ready_us ? left_us
+                                          : v->ready_us;
 }
 
 /* A GPU function that lacks only CPU or memory must also come first by those. Otherwise three
@@ -180,7 +231,7 @@ struct victim victim_assess(const struct claimant *k, struct instance *i)
         v.excess = (double)view.idle_us;
     }
     if (v.ready_us != PREEMPTION_NEVER) {
-        wait_for_attempts(k, &v);
+        wait_for_attempts(k, &v, &view);
     }
     return v;
 }

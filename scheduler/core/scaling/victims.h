@@ -20,10 +20,11 @@ struct claimant {
 struct victim {
     struct instance *instance;
     struct preemption_verdict verdict;
-    bool outranked;   /* it ranks after the claimant's next instance */
-    int64_t ready_us; /* until it can be evicted; 0: now; PREEMPTION_NEVER */
-    int64_t lost_us;  /* the run time of its attempts, which an eviction now would lose */
-    double excess;    /* of otherwise equal victims, the one with the most is evicted first */
+    bool outranked;    /* it ranks after the claimant's next instance */
+    bool ends_streams; /* the claimant may end its streams, after their grace period */
+    int64_t ready_us;  /* until it can be evicted; 0: now; PREEMPTION_NEVER */
+    int64_t lost_us;   /* the run time of its attempts, which an eviction now would lose */
+    double excess;     /* of otherwise equal victims, the one with the most is evicted first */
 };
 
 struct claimant claimant_of(const struct core *c, struct core_time now,

@@ -165,7 +165,7 @@ static void nobody_waits_long_for_room(void **state)
 static void at_the_deadline_calls_are_unknown_and_durable_attempts_made_again(void **state)
 {
     struct world *w = *state;
-    w->spec.concurrency = 2;
+    w->spec.concurrency = 3;
     w->spec.timeout_ms = 3600000;
     w->spec.retries_max = 0;
     w->spec.idle_ms = 3600000;

@@ -140,14 +140,18 @@ static void the_last_old_instance_serves_on_while_others_use_it(void **state)
     w->spec.cpu_millis = WORLD_CPU;
     w->spec.concurrency = 2;
     have_idle(w, 1);
+    user_call(w, 1, 4, "f", "short", 0);
+    world_run(w, 50); /* The leader learns how long a call takes. */
+    agent_result(w, 1, 2, 1, 1, STATUS_OK, "");
+    forget_lines(w);
     user_call(w, 1, 2, "f", "long", 0);
     world_deploy(w, "f", 2);
     world_run(w, 5000);
     user_call(w, 1, 3, "f", "short", 0);
-    expect(w, "a1 invoke v2.1 i1 long\na1 invoke v3.1 i1 short\n");
-    agent_result(w, 1, 2, 1, 1, STATUS_OK, "");
-    forget_lines(w);
+    expect(w, "a1 invoke v3.1 i1 long\na1 invoke v4.1 i1 short\n");
     agent_result(w, 1, 3, 1, 1, STATUS_OK, "");
+    forget_lines(w);
+    agent_result(w, 1, 4, 1, 1, STATUS_OK, "");
     expect(w, "u1 call_reply 3 OK \na1 stop i1 evicted for the new revision\n");
 }
 

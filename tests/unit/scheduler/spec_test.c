@@ -212,7 +212,7 @@ static void numbers_are_held_to_their_ranges(void **state)
     RANGE(MANIFEST_NEW, queue_max, "scaling.queue", 1, 100000);
     RANGE(MANIFEST_NEW, idle_ms, "scaling.idle", 100, DAY_MS);
     RANGE(MANIFEST_NEW, timeout_ms, "timeout", 100, DAY_MS);
-    RANGE(MANIFEST_NEW, startup_timeout_ms, "startup_timeout", 100, 3600000);
+    RANGE(MANIFEST_NEW, startup_timeout_ms, "startup_timeout", 100, DAY_MS);
     RANGE(MANIFEST_NEW, stop_grace_ms, "stop_grace", 100, 300000);
 }
 

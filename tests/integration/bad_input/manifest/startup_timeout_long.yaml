@@ -1,5 +1,5 @@
-# FILE:5: startup_timeout: 2h is out of range; 100ms to 1h are allowed
+# FILE:5: startup_timeout: 25h is out of range; 100ms to 24h are allowed
 name: f
 runtime: python
 handler: f.py:run
-startup_timeout: 2h
+startup_timeout: 25h

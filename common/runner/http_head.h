@@ -1,0 +1,49 @@
+/* What the agent and the leader need to know of an HTTP exchange that they relay. The gateway parses
+ * it in full.
+ *
+ * Thread: any; no state. */
+#ifndef COMMON_RUNNER_HTTP_HEAD_H
+#define COMMON_RUNNER_HTTP_HEAD_H
+
+#include "common/buffer.h"
+
+#include <stdbool.h>
+#include <string.h>
+#include <strings.h>
+
+/* A WebSocket's handshake is a GET too. */
+static inline bool http_head_is_get(struct bytes request)
+{
+    return request.size > strlen("GET ") && memcmp(request.data, "GET ", strlen("GET ")) == 0;
+}
+
+static inline bool http_head_line_has(const char *line, size_t size, const char *prefix)
+{
+    return size >= strlen(prefix) && strncasecmp(line, prefix, strlen(prefix)) == 0;
+}
+
+/* Whether the response to a GET begins a WebSocket or an event stream, to which the function's
+ * timeout does not apply. `response` is its first item. */
+static inline bool http_head_lasts(struct bytes response)
+{
+    const char *at = (const char *)response.data, *end;
+    size_t left = response.size;
+    if (http_head_line_has(at, left, "HTTP/1.1 101") ||
+        http_head_line_has(at, left, "HTTP/1.0 101")) {
+        return true;
+    }
+    for (; left > 0 && (end = memchr(at, '\n', left)) != NULL && end - at > 1; at = end + 1) {
+        const size_t size = (size_t)(end - at);
+        if (http_head_line_has(at, size, "content-type:")) {
+            size_t k = strlen("content-type:");
+            while (k < size && (at[k] == ' ' || at[k] == '\t')) {
+                k++;
+            }
+            return http_head_line_has(at + k, size - k, "text/event-stream");
+        }
+        left -= size + 1;
+    }
+    return false;
+}
+
+#endif

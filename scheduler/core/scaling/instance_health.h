@@ -1,0 +1,44 @@
+/* Judges an instance by the results of its attempts.
+ *
+ * After a failure the instance comes last in dispatch, for a time that doubles with each failure in
+ * a row. After HEALTH_FAILURES_MAX it is replaced, if it has succeeded before or another instance
+ * of its revision has succeeded meanwhile. It serves until then, and a success acquits it.
+ *
+ * Bad inputs look the same as a broken instance. So the replacements of a revision's replacements
+ * wait for a growing time, which is long compared to a start. */
+#ifndef SCHEDULER_CORE_SCALING_INSTANCE_HEALTH_H
+#define SCHEDULER_CORE_SCALING_INSTANCE_HEALTH_H
+
+#include "scheduler/core/base/parts.h"
+
+enum { HEALTH_FAILURES_MAX = 5 };
+
+/* All zeros: no attempt has ended. */
+struct instance_health {
+    bool has_succeeded;
+    uint32_t failures;          /* in a row */
+    uint64_t first_us, last_us; /* of those */
+    struct id128 last_job;      /* the invocation of the last failure */
+    uint64_t avoided_until_us;  /* 0: it is not avoided */
+};
+
+struct revision_health {
+    uint64_t succeeded_us; /* its last success */
+    uint64_t usual_us;     /* the moving mean of the run times of its successes */
+    uint32_t replacements; /* in a row; instances that ran at the same time count once */
+    uint64_t replaced_us;  /* the last counted replacement */
+};
+
+/* Notes the end of an attempt that is still in its instance. final: the handler has declared that
+ * no retry would help, which blames the input. */
+void instance_health_note(struct core *c, struct core_time now, const struct attempt *a,
+                          enum status_code code, bool final);
+/* Notes that the caller has stopped waiting for a running call, which may mean that it hangs. */
+void instance_health_note_abandoned(struct core *c, struct core_time now, const struct attempt *a);
+/* Ends the avoidance when its time is over. */
+void instance_health_look(struct core *c, struct core_time now, struct instance *i);
+/* Describes an instance that keeps failing and is not being replaced. False: it is none. */
+bool instance_health_explain(struct core_time now, const struct instance *i,
+                             char out[REASON_BYTES_MAX]);
+
+#endif

@@ -1,0 +1,187 @@
+#include "scheduler/core/scaling/leaving.h"
+
+#include "scheduler/core/actions/scale_changes.h"
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
+#include "scheduler/core/model/nodes.h"
+#include "scheduler/core/scaling/instance_states.h"
+#include "scheduler/core/scaling/label_updates.h"
+#include "scheduler/core/scaling/restarts.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+enum {
+    CAPACITY_WAIT_US = 30000000, /* for a replacement that no node and no pool can take */
+    BOOT_WAIT_US = 1800000000,   /* for a pool whose machines do not arrive */
+    WANT_LAPSES_US = 5000000,
+};
+
+/* ---- Reasons ---- */
+
+enum leave_reason leaving_reason(const struct instance *i)
+{
+    return i->leaving.ordered != LEAVE_NONE ? i->leaving.ordered
+           : restart_replaces(i)            ? LEAVE_RESTART
+           : !instance_is_live(i)           ? LEAVE_REVISION
+           : i->rotation.outdated           ? LEAVE_SECRET
+           : i->misplaced_us != 0           ? LEAVE_LABEL
+           : i->node->drain.on              ? LEAVE_DRAIN
+                                            : LEAVE_NONE;
+}
+
+bool instance_is_leaving(const struct instance *i)
+{
+    return leaving_reason(i) != LEAVE_NONE;
+}
+
+const char *leaving_reason_text(const struct core *c, const struct instance *i)
+{
+    static const char *const texts[] = {
+        [LEAVE_NONE] = "another instance waits for its capacity",
+        [LEAVE_QUOTA] = "its namespace exceeds its quota",
+        [LEAVE_MAX] = SCALE_MAX_EXCEEDED,
+        [LEAVE_CPU] = "the CPU of its node is overbooked",
+        [LEAVE_UNHEALTHY] = "its invocations keep failing",
+        [LEAVE_RESTART] = RESTART_STOP_REASON,
+        [LEAVE_REVISION] = "its revision is not current",
+        [LEAVE_SECRET] = "it has an old secret",
+        [LEAVE_DRAIN] = "the node is draining",
+    };
+    const enum leave_reason reason = leaving_reason(i);
+    return reason == LEAVE_LABEL ? label_updates_reason(c, i) : texts[reason];
+}
+
+void leaving_order(struct core *c, struct instance *i, enum leave_reason reason, bool replaced)
+{
+    CHECK(!instance_is_leaving(i));
+    i->leaving.ordered = reason;
+    i->leaving.replaced = replaced;
+    i->leaving.closed = !replaced;
+    i->function->outdated += replaced;
+    instance_changed(c, i);
+}
+
+void leaving_revoke(struct core *c, struct instance *i)
+{
+    if (i->leaving.replaced && !i->leaving.closed && i->state == INSTANCE_READY) {
+        i->leaving.ordered = LEAVE_NONE;
+        i->leaving.replaced = false;
+        i->function->outdated--;
+        instance_changed(c, i);
+    }
+}
+
+void leaving_close(struct core *c, struct instance *i)
+{
+    if (!i->leaving.closed) {
+        i->leaving.closed = true;
+        instance_refile(c, i);
+    }
+}
+
+/* ---- The wait for a replacement ---- */
+
+static uint64_t later(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
+/* Elsewhere the old instance serves for as long as it must: a replacement that does not start is
+ * no better. Here the node is needed back. */
+static bool must_vacate(const struct instance *i)
+{
+    return i->node->drain.on || i->misplaced_us != 0 || i->leaving.ordered == LEAVE_CPU;
+}
+
+static bool waits_in_vain(struct core_time now, struct instance *i)
+{
+    const struct function_state *f = i->function;
+    struct leaving *l = &i->leaving;
+    if (f->current == NULL) {
+        return true;
+    }
+    const struct revision_state *s = instance_is_live(i) ? i->side : f->side;
+    const bool lacks = f->pending_us != 0 && f->next == s;
+    l->since_us = l->since_us != 0 ? l->since_us : later(now.mono_us, 1);
+    if (lacks && (f->obstacles.booting || f->obstacles.boot_ms != 0) &&
+        now.mono_us - l->since_us < BOOT_WAIT_US) {
+        l->booted_us = now.mono_us;
+        return false;
+    }
+    const uint64_t start_us = (s->revision->spec.startup_timeout_ms + START_GUARD_MS) * 1000;
+    const bool unplaced =
+        lacks && now.mono_us - later(f->pending_us, l->booted_us) > CAPACITY_WAIT_US;
+    return unplaced || (lacks && f->pending_for_good && l->booted_us == 0) ||
+           now.mono_us - later(l->since_us, l->booted_us) > start_us;
+}
+
+/* ---- The deadline ---- */
+
+static bool is_wanted(struct core_time now, const struct leaving *l)
+{
+    return l->wanted_us != 0 && now.mono_us - l->renewed_us < WANT_LAPSES_US;
+}
+
+void leaving_want(struct core_time now, struct instance *i)
+{
+    struct leaving *l = &i->leaving;
+    l->wanted_us = is_wanted(now, l) ? l->wanted_us : later(now.mono_us, 1);
+    l->renewed_us = now.mono_us;
+}
+
+uint64_t leaving_deadline_us(struct core_time now, const struct instance *i)
+{
+    const struct leaving *l = &i->leaving;
+    const uint64_t closed_us = l->closed_us == 0 ? UINT64_MAX : l->closed_us + i->timeout_us;
+    const uint64_t wanted_us = is_wanted(now, l) ? l->wanted_us + i->stream_grace_us : UINT64_MAX;
+    return closed_us < wanted_us ? closed_us : wanted_us;
+}
+
+static bool is_closed(const struct instance *i)
+{
+    return i->state == INSTANCE_READY && !instance_usable(i) &&
+           (instance_is_leaving(i) || i->paused_for != NULL || i->ending);
+}
+
+bool leaving_look(struct core *c, struct core_time now, struct instance *i)
+{
+    struct leaving *l = &i->leaving;
+    if (!must_vacate(i)) {
+        l->since_us = l->booted_us = 0;
+    } else if (!l->closed && waits_in_vain(now, i)) {
+        leaving_close(c, i);
+    }
+    if (!is_closed(i)) {
+        return false;
+    }
+    l->closed_us = l->closed_us != 0 ? l->closed_us : later(now.mono_us, 1);
+    return now.mono_us >= leaving_deadline_us(now, i);
+}
+
+bool leaving_explain(const struct core *c, struct core_time now, const struct instance *i,
+                     char out[REASON_BYTES_MAX])
+{
+    const uint64_t deadline_us = leaving_deadline_us(now, i);
+    const uint32_t running = i->inflight + i->foreign;
+    char streams[64] = "";
+    if (i->state != INSTANCE_READY || i->ending ||
+        (!instance_is_leaving(i) && i->paused_for == NULL && deadline_us == UINT64_MAX)) {
+        return false;
+    }
+    if (deadline_us != UINT64_MAX && instance_has_streams(i)) {
+        (void)snprintf(streams, sizeof streams, "; its streams end in at most %" PRIu64 " s",
+                       (later(deadline_us, now.mono_us) - now.mono_us + 999999) / 1000000);
+    }
+    if (instance_usable(i)) {
+        (void)snprintf(out, REASON_BYTES_MAX, "an instance on %s serves until it is replaced: %s%s",
+                       i->node->name, leaving_reason_text(c, i), streams);
+    } else {
+        (void)snprintf(out, REASON_BYTES_MAX,
+                       "an instance on %s finishes %u invocation%s and takes no new work: %s%s",
+                       i->node->name, running, running == 1 ? "" : "s", leaving_reason_text(c, i),
+                       streams);
+    }
+    return true;
+}

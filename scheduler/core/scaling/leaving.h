@@ -1,0 +1,64 @@
+/* Instances that leave. Whatever the reason is, an instance goes through the same states:
+ *
+ *     staying -> serving: it takes work until its replacement is ready, or cannot come
+ *             -> closed: it takes no new work, and stops once it is idle
+ *             -> past its deadline: its streams and WebSockets are ended
+ *
+ * The deadline is the function's timeout after the closing. If a replacement or a higher priority
+ * waits for the capacity, it is stream_grace after that wait began. Plain calls always run to their
+ * end. rollout.c decides when a replacement has taken over. An instance that a claim has paused, or
+ * that its agent stops, is closed in the same way, but may open again. */
+#ifndef SCHEDULER_CORE_SCALING_LEAVING_H
+#define SCHEDULER_CORE_SCALING_LEAVING_H
+
+#include "scheduler/core/base/parts.h"
+
+enum leave_reason {
+    LEAVE_NONE,
+    /* These are ordered, by leaving_order. */
+    LEAVE_QUOTA,
+    LEAVE_MAX,
+    LEAVE_CPU,
+    LEAVE_UNHEALTHY,
+    /* These follow from the state of the function or the node. */
+    LEAVE_RESTART,
+    LEAVE_REVISION,
+    LEAVE_SECRET,
+    LEAVE_LABEL,
+    LEAVE_DRAIN,
+};
+
+/* All zeros: nothing has been decided. */
+struct leaving {
+    enum leave_reason ordered;
+    bool replaced;      /* it serves despite that order, and counts in function_state.outdated */
+    bool closed;        /* it does not serve again, even if its replacement stops */
+    uint64_t since_us;  /* since when it waits for a replacement */
+    uint64_t booted_us; /* when a machine was last on its way for that replacement */
+    uint64_t closed_us; /* since when it takes no new work */
+    uint64_t wanted_us, renewed_us; /* the first and the last call of leaving_want */
+};
+
+enum leave_reason leaving_reason(const struct instance *i);
+/* Whether it has a reason to leave. It then counts towards neither scaling.min nor scaling.max. */
+bool instance_is_leaving(const struct instance *i);
+/* Why a leaving instance stops, for people. */
+const char *leaving_reason_text(const struct core *c, const struct instance *i);
+
+/* Makes a staying instance leave. replaced: it serves until its replacement is ready. */
+void leaving_order(struct core *c, struct instance *i, enum leave_reason reason, bool replaced);
+/* Takes that order back, unless the instance has closed. */
+void leaving_revoke(struct core *c, struct instance *i);
+void leaving_close(struct core *c, struct instance *i);
+/* Notes that a claimant that may end the instance's streams waits for it. Lapses unless repeated. */
+void leaving_want(struct core_time now, struct instance *i);
+
+/* When the instance's streams end; UINT64_MAX while nothing has set a time. */
+uint64_t leaving_deadline_us(struct core_time now, const struct instance *i);
+/* Closes an instance whose replacement cannot come. Returns whether its streams must end now. */
+bool leaving_look(struct core *c, struct core_time now, struct instance *i);
+/* Says what keeps the instance, and for how long. False: it neither leaves nor is closed. */
+bool leaving_explain(const struct core *c, struct core_time now, const struct instance *i,
+                     char out[REASON_BYTES_MAX]);
+
+#endif
