@@ -75,6 +75,8 @@ static size_t register_attempts(const struct agent_core *c, struct attempt_repor
             .attempt_term = a->attempt_term,
             .durable = a->durable,
             .instance = a->instance->id,
+            .stream = a->stream != NULL && a->verdict == STATUS_OK,
+            .connection = a->stream != NULL && a->is_get,
         };
     }
     for (const struct core_held *h = c->held; h != NULL; h = h->next) {

@@ -14,6 +14,7 @@
 #include "agent/core/core_internal.h"
 
 #include "common/check.h"
+#include "common/runner/http_head.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -248,6 +249,7 @@ void core_invoke(struct agent_core *c, uint64_t now_us, const struct invoke *i)
     a->origin = i->durable ? 0 : c->leader;
     a->takes_items = !i->durable && i->stream != STREAM_OFF;
     a->is_http = i->kind == ITEM_KIND_HTTP;
+    a->is_get = a->is_http && http_head_is_get(i->payload);
     a->begun_us = now_us;
     a->due_us = after_ms(now_us, filled.timeout_ms);
     core_due(c, a->due_us);
@@ -307,6 +309,9 @@ void core_attempt_abort(struct agent_core *c, uint64_t now_us, struct core_attem
     }
     c->stats.cancels++;
     uint64_t due_us = after_ms(now_us, ATTEMPT_GRACE_MS);
+    if (a->lifted_ms != 0) {
+        a->due_us = after_ms(now_us, a->lifted_ms);
+    }
     if ((a->instance->inflight > 1 || a->is_http) && a->due_us > due_us) {
         due_us = a->due_us;
     }

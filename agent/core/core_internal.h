@@ -82,7 +82,8 @@ struct core_attempt {
     struct core_instance *instance;
     bool durable; /* of a durable invocation: its result is kept until it is acknowledged */
     bool takes_items;
-    bool is_http;
+    bool is_http, is_get;
+    uint32_t lifted_ms;         /* its timeout, once that no longer applies; 0 before */
     struct core_stream *stream; /* NULL before its first item */
     uint64_t attempt_term;      /* the term of the leader that sent it */
     uint64_t origin;            /* the connection that a call came over; 0: not known, or durable */

@@ -9,6 +9,7 @@
  * share a message: a stream then costs a scheduler no more than plain calls in its slot can. */
 #include "agent/core/core_internal.h"
 
+#include "common/runner/http_head.h"
 #include "proto/item_credit.h"
 
 #include <string.h>
@@ -198,6 +199,10 @@ void agent_core_item(struct agent_core *c, uint64_t now_us, const struct items *
     if (!a->takes_items || item->kind > ITEM_KIND_TEXT) {
         core_attempt_abort(c, now_us, a, STATUS_FAILED, "the runner sent an unexpected item");
         return;
+    }
+    if (a->stream == NULL && a->is_get && http_head_lasts(item->data)) {
+        a->lifted_ms = (uint32_t)((a->due_us - a->begun_us) / 1000);
+        a->due_us = after_ms(a->begun_us, ATTEMPT_TIMEOUT_MS_MAX);
     }
     struct core_stream *s = stream_get(c, a);
     if (s == NULL) {

@@ -215,7 +215,7 @@ void core_start(struct agent_core *c, uint64_t now_us, const struct start *s)
         .revision = s->revision,
         .function = s->spec->name,
         .state = INSTANCE_STARTING,
-        .concurrency = s->spec->concurrency,
+        .concurrency = s->spec->concurrency + s->spec->web_connections,
         .cpu_millis = s->spec->cpu_millis,
         .memory_bytes = s->spec->memory_bytes,
         .gpus = s->gpus,

@@ -204,6 +204,11 @@ static struct status env_fill(struct spec_parts *p, const struct start *s,
         (void)snprintf(grace, sizeof grace, "%" PRIu64, f->stop_grace_ms);
         TRY(env_add(p, "SKEP_STOP_GRACE_MS", grace, msg));
     }
+    if (f->web_connections != 0) {
+        char connections[16];
+        (void)snprintf(connections, sizeof connections, "%u", f->web_connections);
+        TRY(env_add(p, "SKEP_CONNECTIONS", connections, msg));
+    }
     if (f->web && strcmp(f->runtime, "python") == 0) {
         const bool told = f->web_as != NULL && f->web_as[0] != '\0';
         TRY(env_add(p, "SKEP_WEB", told ? f->web_as : "request", msg));
@@ -377,7 +382,8 @@ static struct status spec_fill(struct spec_parts *p, const struct start *s,
     spec->cpu_millis = f->cpu_millis;
     spec->cpu_later = place->cpu_later;
     spec->pids_max = f->processes_max != 0 ? f->processes_max : MANIFEST_PROCESSES_DEFAULT;
-    spec->pids_max += f->concurrency > 1 ? f->concurrency : 0; /* The runner's threads. */
+    const uint32_t threads = f->concurrency + f->web_connections; /* the runner's */
+    spec->pids_max += threads > 1 ? threads : 0;
     /* For a stop in order. The agent kills earlier what it ends by force. */
     uint64_t stop_ms = f->stop_grace_ms + CELL_STOP_MARGIN_MS;
     spec->stop_ms = stop_ms > CELL_STOP_MS_LEAST ? (uint32_t)stop_ms : CELL_STOP_MS_LEAST;

@@ -16,7 +16,7 @@ void instance_meta_of(const struct start *s, const char *cgroup, struct instance
     *out = (struct instance_meta){
         .instance = s->instance,
         .revision = s->revision,
-        .concurrency = s->spec->concurrency,
+        .concurrency = s->spec->concurrency + s->spec->web_connections,
         .cpu_millis = s->spec->cpu_millis,
         .memory_bytes = s->spec->memory_bytes,
         .timeout_ms = s->spec->timeout_ms,

@@ -568,7 +568,8 @@ static struct status instance_make(struct instance_table *t, const struct start 
                                    const char *code, const struct instance_how *how,
                                    struct instance **out, struct errmsg *msg)
 {
-    if (s->spec->concurrency == 0 || s->spec->concurrency > ATTEMPT_FILE_SLOTS_MAX) {
+    if (s->spec->concurrency == 0 ||
+        (uint64_t)s->spec->concurrency + s->spec->web_connections > ATTEMPT_FILE_SLOTS_MAX) {
         return status_fail(msg, STATUS_INVALID, "concurrency must be 1 to %d",
                            ATTEMPT_FILE_SLOTS_MAX);
     }

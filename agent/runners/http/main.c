@@ -314,7 +314,9 @@ static int end(struct runner *r, bool was_ready)
 static unsigned concurrency(void)
 {
     const char *text = getenv("SKEP_CONCURRENCY");
-    const unsigned long wanted = text == NULL ? 1 : strtoul(text, NULL, 10);
+    const char *connections = getenv("SKEP_CONNECTIONS");
+    const unsigned long wanted = (text == NULL ? 1 : strtoul(text, NULL, 10)) +
+                                 (connections == NULL ? 0 : strtoul(connections, NULL, 10));
     if (wanted < 1) {
         return 1;
     }

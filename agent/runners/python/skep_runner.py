@@ -276,7 +276,7 @@ class Channel:
 class Context:
     """What a handler may know about its invocation."""
 
-    __slots__ = ("_name", "attempt", "deadline", "_canceled", "_look", "_parent", "_ident", "_flags", "_stream", "_http")
+    __slots__ = ("_name", "attempt", "deadline", "_canceled", "_look", "_parent", "_ident", "_flags", "_stream", "_http", "_limit")
 
     def __init__(self, name, left_ms, attempt=0, look=None, ident=0):
         self._name = name
@@ -872,7 +872,7 @@ def open_log():
 
 def concurrency_of(environ):
     try:
-        wanted = int(environ.get("SKEP_CONCURRENCY", "1"))
+        wanted = int(environ.get("SKEP_CONCURRENCY", "1")) + int(environ.get("SKEP_CONNECTIONS", "0"))
     except ValueError:
         wanted = 1
     return min(max(wanted, 1), CONCURRENCY_MAX)

@@ -410,6 +410,7 @@ class WebSocket(base.part("asgi").Connection):
         if message.get("subprotocol"):
             lines.append(b"sec-websocket-protocol: " + message["subprotocol"].encode("latin-1"))
         head = http.head_of([*lines, *(b"%b: %b" % (name, value) for name, value in message.get("headers") or ())])
+        http.timeout_lift(self.context)
         await self.stream.asend(head, base.KIND_HTTP)
         self.reader = asyncio.create_task(self.read())
 

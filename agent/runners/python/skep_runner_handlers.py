@@ -255,6 +255,11 @@ class Timeout:
     def expired(self) -> bool:
         return self.fired
 
+    def reschedule(self, _: None) -> None:
+        """Only turns the timeout off."""
+        if self.timer is not None:
+            self.timer.cancel()
+
     def fire(self, task: asyncio.Task) -> None:
         self.fired = True
         task.cancel()

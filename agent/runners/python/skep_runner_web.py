@@ -87,13 +87,23 @@ def head_of(lines: list[bytes]) -> bytes:
     return head + b"\r\n\r\n"
 
 
+def timeout_lift(context: object) -> None:
+    """The function's timeout does not apply to a WebSocket, or to an event stream from a GET."""
+    context.deadline = None
+    if hasattr(context, "_limit"):
+        try:
+            context._limit.reschedule(None)
+        except RuntimeError:  # It has expired, or the handler has returned.
+            pass
+
+
 class Reply:
     """Turns a response into the invocation's output. A body without a length ends with the invocation.
 
         start -> more* -> last
     """
 
-    __slots__ = ("is_http", "has_body", "kind", "status", "length", "lines", "begun", "quoted")
+    __slots__ = ("is_http", "has_body", "kind", "status", "length", "lines", "begun", "quoted", "get_context")
 
     def __init__(self, request: Request, context: object) -> None:
         self.is_http, self.has_body = bool(context._flags & base.FLAG_HTTP), request.method != "HEAD"
@@ -101,6 +111,7 @@ class Reply:
         self.status = self.length = self.lines = None
         self.begun = False  # `more` has been called, so the head is final
         self.quoted = b""
+        self.get_context = context if request.method == "GET" else None
 
     def start(self, status: int, headers: object) -> None:
         """headers: pairs of bytes."""
@@ -130,6 +141,8 @@ class Reply:
         if not self.begun:
             data = head_of(self.lines) + data
             self.begun = True
+            if self.get_context is not None and self.has_type(b"text/event-stream"):
+                timeout_lift(self.get_context)
         return data
 
     def last(self, data: bytes) -> bytes:
