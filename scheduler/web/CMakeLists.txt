@@ -4,7 +4,7 @@ skep_library(scheduler_web_json
   LINK skep_message skep_common)
 
 skep_library(scheduler_web_formats
-  SOURCES body_holders.c function_headers.c item_format.c request_trace.c
+  SOURCES body_holders.c function_affinity.c function_headers.c item_format.c request_trace.c websocket_frames.c
   LINK skep_http skep_message skep_common PkgConfig::openssl)
 
 skep_library(scheduler_web_upstream

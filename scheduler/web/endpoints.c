@@ -206,6 +206,7 @@ static struct function_target target_of(struct endpoints *e, const struct http_r
                     .own_cookie =
                         e->config->functions_token_file != NULL ? BROWSER_KEY_NAME : NULL},
         .idle_ms = route->idle_ms,
+        .affinity = route->affinity,
         .done = request_records_add,
         .data = &e->records};
 }

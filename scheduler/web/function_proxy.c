@@ -6,7 +6,9 @@
 #include "scheduler/web/body_holders.h"
 #include "scheduler/web/call_stream.h"
 #include "scheduler/web/exchange.h"
+#include "scheduler/web/function_affinity.h"
 #include "scheduler/web/request_trace.h"
+#include "scheduler/web/websocket_frames.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -30,7 +32,10 @@ struct proxied {
     struct upstream_request upstream_request;
     struct call_stream stream;
     struct http_response response;
-    struct buffer input; /* of a tunnel: it waits for credit */
+    struct buffer input;            /* of a tunnel: it waits for credit */
+    struct websocket_frames frames; /* towards the client of a tunnel */
+    struct function_affinity affinity;
+    struct id128 instance; /* that answers; zero: not known */
     uv_timer_t *timer;
     uint64_t active_ms;
     bool doubted;   /* the leader is being asked about the token */
@@ -88,6 +93,18 @@ static struct http_request *request_take(struct proxied *p, enum status_code cod
     return r;
 }
 
+/* Tells a WebSocket's client to reconnect, if the cluster has ended the call. */
+static bool restart_tell(struct proxied *p, enum status_code code)
+{
+    const struct bytes frame = websocket_frames_restart(&p->frames);
+    if (p->report.status != 101 || frame.size == 0 ||
+        (code != STATUS_UNKNOWN && code != STATUS_CANCELED)) {
+        return false;
+    }
+    http_stream_write(p->http, frame);
+    return true;
+}
+
 /* Answers with the problem, or breaks off the response that has begun. Cancels the call. */
 static void fail(struct proxied *p, struct problem problem, const char *error)
 {
@@ -95,6 +112,8 @@ static void fail(struct proxied *p, struct problem problem, const char *error)
     if (p->http != NULL && p->report.status == 0) {
         p->report.status = problem_status(&problem);
         problem_respond(request_take(p, problem.verdict.code, error), &problem);
+    } else if (p->http != NULL && restart_tell(p, problem.verdict.code)) {
+        http_stream_end(request_take(p, problem.verdict.code, error));
     } else if (p->http != NULL) {
         http_stream_abort(request_take(p, problem.verdict.code, error));
     }
@@ -246,8 +265,8 @@ static void on_drained(struct http_request *r)
 static struct status response_begin(struct proxied *p, struct bytes body, struct errmsg *msg)
 {
     const struct http_response *response = &p->response;
-    struct http_header headers[HTTP_RESPONSE_HEADERS_MAX + 1];
-    char invocation[ID_STRING_BYTES];
+    struct http_header headers[HTTP_RESPONSE_HEADERS_MAX + 2];
+    char invocation[ID_STRING_BYTES], cookie[AFFINITY_COOKIE_BYTES];
     struct http_answer answer = {.status = response->status,
                                  .headers = headers,
                                  .body = body,
@@ -261,6 +280,11 @@ static struct status response_begin(struct proxied *p, struct bytes body, struct
                                   &answer.headers_count));
     id_format(p->stream.invocation, INVOCATION_PREFIX, invocation);
     headers[answer.headers_count++] = (struct http_header){"skep-invocation", invocation};
+    if (p->target.affinity && !id_is_zero(p->instance) &&
+        id_compare(p->instance, p->affinity.instance) != 0) {
+        function_affinity_cookie(p->http, p->target.function, p->instance, cookie);
+        headers[answer.headers_count++] = (struct http_header){"set-cookie", cookie};
+    }
     p->report.status = answer.status;
     if (response->state == HTTP_RESPONSE_DONE && answer.status != 101) {
         http_respond(request_take(p, STATUS_OK, ""), &answer);
@@ -291,6 +315,12 @@ static struct status response_relay(struct proxied *p, const struct message *m, 
     struct buffer *body = &p->front->proxy.bytes;
     body->size = 0;
     TRY(response_parse(p, m, body, msg));
+    if (id_is_zero(p->instance)) {
+        p->instance = m->type == MESSAGE_CALL_REPLY ? m->call_reply.instance : m->items.instance;
+    }
+    if (p->response.state == HTTP_RESPONSE_TUNNEL) {
+        websocket_frames_feed(&p->frames, bytes_of(body->data, body->size));
+    }
     p->report.sent_bytes += body->size;
     p->undrained |= body->size > 0;
     if (p->report.status != 0) {
@@ -395,6 +425,8 @@ static void call_start(struct proxied *p)
                                            .payload = bytes_of(payload->data, payload->size),
                                            .kind = ITEM_KIND_HTTP,
                                            .trace = request_trace(r, &trace),
+                                           .instance = p->affinity.instance,
+                                           .session = p->affinity.session,
                                            .stream = STREAM_ALL}};
         const bool absent = p->target.function[0] == '\0';
         p->upstream_request.answered = absent ? on_absent_judged : on_answer;
@@ -528,6 +560,10 @@ void function_proxy_serve(struct front *f, struct http_request *r,
     p->front = f;
     p->http = r;
     p->report = (struct function_report){.function = p->target.function, .http = r};
+    if (target->affinity) {
+        p->affinity = function_affinity_of(r, target->function, target->credential,
+                                           target->headers.behind_proxy);
+    }
     http_response_init(&p->response, strcmp(r->method, "HEAD") == 0);
     DL_APPEND(f->proxy.all, p);
     r->data = p;

@@ -74,7 +74,8 @@ struct status route_table_add(struct route_table *t, const struct web_route *r)
     }
     *route = (struct function_route){.function = copy(t, r->function),
                                      .public_credential = r->is_public ? copy(t, credential) : NULL,
-                                     .idle_ms = r->idle_ms};
+                                     .idle_ms = r->idle_ms,
+                                     .affinity = r->affinity};
     if (route->function == NULL || (r->is_public && route->public_credential == NULL)) {
         return status_of(STATUS_NOMEM);
     }

@@ -12,6 +12,7 @@ struct function_route {
     const char *function;
     const char *public_credential; /* proto/public_caller.h; NULL: the function needs a token */
     uint64_t idle_ms;
+    bool affinity;
     bool confined; /* its web.paths leave some paths out */
 };
 

@@ -15,3 +15,8 @@ skep_fuzz(trace_context_fuzz
   SOURCES trace_context_fuzz.c
   LINK skep_common
   CORPUS ${CMAKE_SOURCE_DIR}/tests/fuzz/corpus/trace_context_fuzz)
+
+skep_fuzz(http_affinity_fuzz
+  SOURCES affinity_fuzz.c
+  LINK scheduler_web_formats
+  CORPUS ${CMAKE_SOURCE_DIR}/tests/fuzz/corpus/http_affinity_fuzz)

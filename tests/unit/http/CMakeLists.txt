@@ -5,6 +5,7 @@ skep_test(open_requests_test SOURCES open_requests_test.c LINK scheduler_web_ups
 skep_test(web_upstream_test SOURCES upstream_test.c LINK scheduler_web_upstream)
 skep_test(request_input_test SOURCES request_input_test.c LINK skep_http scheduler_web_json)
 skep_test(web_requests_test SOURCES requests_test.c LINK scheduler_web_json scheduler_web_upstream)
+skep_test(function_sessions_test SOURCES function_sessions_test.c LINK scheduler_web_formats)
 skep_test(function_headers_test SOURCES function_headers_test.c LINK scheduler_web_formats skep_http_response)
 skep_test(function_proxy_test
   SOURCES function_proxy_test.c ${PROJECT_SOURCE_DIR}/scheduler/web/function_proxy.c ${PROJECT_SOURCE_DIR}/scheduler/web/call_stream.c
