@@ -3,11 +3,13 @@
 import contextlib
 import http.client
 import pathlib
+import socket
 import urllib.parse
 
 from cluster import wait_for
 
 RESPONSE_SECONDS = 120  # A first response may wait for a start and a snapshot under gVisor.
+BINARY, CLOSE, PING, PONG = 0x82, 0x88, 0x89, 0x8A  # the first bytes of WebSocket frames
 EXAMPLE = (pathlib.Path(__file__).resolve().parents[2] / "docs/examples/fastapi/app.py").read_text()
 
 
@@ -33,3 +35,30 @@ class Site:
     def wait_routed(self):
         wait_for(lambda: self.request("GET", "/").status == 200, f"{self.host} answers")
         return self
+
+
+class WebSocket(contextlib.AbstractContextManager):
+    """A client of a Site that sends short messages, and answers pings while it reads."""
+
+    def __init__(self, site, cookie="", path="/"):
+        self.socket = socket.create_connection(("127.0.0.1", site.port), RESPONSE_SECONDS)
+        self.file = self.socket.makefile("rb")
+        self.socket.sendall(f"GET {path} HTTP/1.1\r\nHost: {site.host}\r\nCookie: {cookie}\r\nConnection: upgrade\r\nUpgrade: websocket\r\n"
+                            "Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n\r\n".encode())
+        head = list(iter(lambda: self.file.readline().strip(), b""))
+        assert b" 101 " in head[0], head
+
+    def __exit__(self, *_):
+        self.file.close()
+        self.socket.close()
+
+    def frame(self):
+        kind, size = self.file.read(2)
+        data = self.file.read(int.from_bytes(self.file.read(2 if size == 126 else 8), "big") if size >= 126 else size)
+        if kind != PING:
+            return kind, data
+        self.send(data, PONG)
+        return self.frame()
+
+    def send(self, data, kind=BINARY):
+        self.socket.sendall(bytes([kind, 0x80 | len(data), 0, 0, 0, 0]) + data)
