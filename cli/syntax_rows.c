@@ -217,7 +217,7 @@ static const struct verb_row verbs[] = {
 {"ps", NULL, "[NAME]", LISTS | QUALIFIED, "List running instances", "greet --sort -memory",
  .details = "NAME selects a function. Memory is - (0 in JSON) until the node has reported it.",
  LIST("instances", "no instances", "instance", "function", "node", "state", "origin",
-      "?canary", "calls=running", "memory=memory_bytes"),
+      "?canary", "calls=running", "?connections", "memory=memory_bytes"),
  .request.listing.tell = cells_of_instances},
 {"why", NULL, "[NAME]", LISTS | QUALIFIED, "Explain the scheduler's decisions", "greet",
  .details = "NAME is a function, node, instance, invocation or pool/NAME. A repeated decision is "

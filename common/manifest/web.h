@@ -28,7 +28,7 @@ uint64_t spec_web_idle_ms(const struct function_spec *spec);
 const struct text *spec_web_paths(const struct function_spec *spec, size_t *count);
 
 /* Gives web.ready and web.connections their defaults, which an older cluster cannot store.
- * Revisions without these fields keep the behavior that they were deployed with. */
+ * Revisions without these fields keep the test of the port, and count connections as slots. */
 void spec_web_defaults_add(struct function_spec *spec, bool concurrency_implied);
 /* Checks a value of web.ready. INVALID. */
 NODISCARD struct status web_ready_check(const char *text, struct errmsg *msg);

@@ -503,7 +503,7 @@ struct core_stats core_stats(const struct core *c)
     s.nodes_ready = 0;
     s.isolation_nodes_breached = 0;
     for (const struct function_state *f = c->functions; f != NULL; f = f->hh.next) {
-        s.queued += f->queued + f->pinned;
+        s.queued += f->queued + f->pinned + f->named;
         s.releases_open += f->canary != NULL;
     }
     s.running = HASH_COUNT(c->attempts) - s.queued;

@@ -7,11 +7,13 @@ invocation counts as `POST /` with its input, or as `GET /` without one, and its
 # ==== http
 """Requests and responses."""
 
+import time
 from http import HTTPStatus
 from urllib.parse import parse_qsl, unquote
 
 RESULT_BYTES_MAX = 32 << 10  # More leaves as items, under flow control.
 BODY_QUOTED_BYTES_MAX = 512
+CONNECTION_SECONDS_MAX = 24 * 3600
 STATUS_LINES = {status.value: f"HTTP/1.1 {status.value} {status.phrase}".encode() for status in HTTPStatus}
 HOP_BY_HOP = frozenset((b"connection", b"keep-alive", b"transfer-encoding"))
 TEXT_PLAIN = b"text/plain; charset=utf-8"
@@ -89,7 +91,7 @@ def head_of(lines: list[bytes]) -> bytes:
 
 def timeout_lift(context: object) -> None:
     """The function's timeout does not apply to a WebSocket, or to an event stream from a GET."""
-    context.deadline = None
+    context.deadline = time.monotonic() + CONNECTION_SECONDS_MAX
     if hasattr(context, "_limit"):
         try:
             context._limit.reschedule(None)

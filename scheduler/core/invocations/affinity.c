@@ -17,16 +17,17 @@ struct session_places {
     } sets[PLACE_SETS][PLACES_A_SET];
 };
 
-/* An instance that has closed must get no further input if it may not have that input, or if it
- * fails. */
+/* A node that is only disconnected may return. An instance that has closed must get no further input
+ * if it may not have that input, or if it keeps failing. */
 bool affinity_serves(struct core_time now, const struct instance *i)
 {
-    if (instance_usable(i)) {
-        return i->leaving.ordered != LEAVE_UNHEALTHY;
+    if (i->leaving.ordered == LEAVE_UNHEALTHY) {
+        return false;
     }
-    return i->state == INSTANCE_READY && node_ready(i->node) && !i->ending &&
-           i->function->current != NULL && i->misplaced_us == 0 && i->health.failures == 0 &&
-           now.mono_us < leaving_deadline_us(now, i);
+    return instance_usable(i) ||
+           (i->state == INSTANCE_READY && !i->ending && i->function->current != NULL &&
+            i->misplaced_us == 0 && i->health.failures < HEALTH_FAILURES_MAX &&
+            now.mono_us < leaving_deadline_us(now, i));
 }
 
 static struct instance *serving_find(const struct core *c, struct core_time now,

@@ -9,7 +9,7 @@
 
 #include "scheduler/core/base/parts.h"
 
-/* Whether the instance takes the calls that name it. */
+/* Whether the calls that name the instance go there, or wait for it. */
 bool affinity_serves(struct core_time now, const struct instance *i);
 /* The instance that must get a call; NULL: any may. */
 struct instance *affinity_find(const struct core *c, struct core_time now, struct function_state *f,

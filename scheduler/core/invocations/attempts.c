@@ -111,10 +111,10 @@ void attempt_run(struct core *c, struct core_time now, struct attempt *a, struct
                  const struct attempt_input *input)
 {
     CHECK(i->in_free || a->named == i);
-    a->named = NULL;
-    if (i->function->canary != NULL && a->pin == NULL) {
+    if (i->function->canary != NULL && a->pin == NULL && a->named == NULL) {
         release_split_sent(c, i);
     }
+    a->named = NULL;
     attempt_enter(now, a, i);
     scale_buffer_note(c, now, i->function);
     a->attempt++;

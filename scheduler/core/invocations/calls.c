@@ -60,6 +60,7 @@ static void leave_queue(struct attempt *a)
         pinned_calls_leave(a);
     } else if (a->named != NULL) {
         DL_DELETE(a->named->named, a);
+        a->named->named_count--;
         a->function->named--;
     } else {
         DL_DELETE(a->function->queue, a);
@@ -171,6 +172,7 @@ static void enter_named(struct core *c, struct attempt *a, struct instance *i)
     a->state = ATTEMPT_QUEUED;
     a->named = i;
     DL_APPEND(i->named, a);
+    i->named_count++;
     a->function->named++;
     instance_watch_set(c, i);
 }
@@ -222,7 +224,7 @@ void calls_run_named(struct core *c, struct core_time now, struct instance *i)
         calls_unname(c, i);
     }
     for (struct attempt *a = i->named; a != NULL && instance_has_slot(i); a = i->named) {
-        if (attempts_are_at_max(f) || is_congested(c, a->peer, f) ||
+        if (!node_ready(i->node) || attempts_are_at_max(f) || is_congested(c, a->peer, f) ||
             (c->env.room != NULL &&
              !c->env.room(c->env.data, i->node->peer, a->payload_size, false))) {
             return;
@@ -257,6 +259,9 @@ bool calls_run(struct core *c, struct core_time now, struct function_state *f)
         a = call_next(c, now, f);
         if (a != NULL && has_affinity(a) && affinity_follow(c, now, a)) {
             return true;
+        }
+        if (a != NULL && has_affinity(a) && !core_settled(c, now)) {
+            return false; /* The node of its instance may not have reported yet. */
         }
         i = a == NULL ? NULL : attempt_place(c, f, a->payload_size, false);
         i = i != NULL && a->session != 0 ? affinity_place(c, a, i) : i;
@@ -398,13 +403,15 @@ void calls_receive(struct core *c, struct core_time now, uint64_t peer, const st
     struct instance *own = NULL;
     if (f->current->spec.web_affinity) {
         own = affinity_find(c, now, f, m->call.instance, m->call.session);
+        at_once = core_settled(c, now) ? at_once : NULL;
     }
-    const bool waits = own != NULL ? own->named != NULL : at_once == NULL;
-    if (waits && f->queued + f->named >= f->current->spec.queue_max) {
+    /* Each instance has a queue of its own, so that its sessions cannot fill the function's. */
+    const uint32_t queued = own != NULL ? own->named_count : f->queued;
+    if ((own != NULL || at_once == NULL) && queued >= f->current->spec.queue_max) {
         char text[REASON_BYTES_MAX];
         (void)snprintf(text, sizeof text,
                        "%u calls of %s are queued, as many as scaling.queue allows; try again",
-                       f->queued + f->named, f->name);
+                       queued, f->name);
         refuse_for_limit(c, now, peer, m, f, text);
         return;
     }

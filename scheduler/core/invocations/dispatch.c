@@ -97,12 +97,23 @@ static void health_count(struct core *c, struct core_time now, const struct atte
     }
 }
 
+/* Calls that name the instance must not keep its slots from older calls, or from durable work. */
+static void named_serve(struct core *c, struct core_time now, struct instance *i)
+{
+    struct function_state *f = i->function;
+    if ((f->queue != NULL && f->queue->arrived_us < i->named->arrived_us) ||
+        (f->jobs->waiting > 0 && ++i->named_turns % (CALLS_PER_JOB + 1) == 0)) {
+        dispatch(c, now, f);
+    }
+    calls_run_named(c, now, i);
+}
+
 /* Functions that wait for capacity are offered an idle instance before it gets new work. */
 static void slot_freed(struct core *c, struct core_time now, struct instance *i)
 {
     instance_refile(c, i);
     if (i->named != NULL) {
-        calls_run_named(c, now, i);
+        named_serve(c, now, i);
     }
     if (c->allocation.waiting > 0 && i->inflight + i->foreign == 0) {
         preemption_offer(c, now, i);

@@ -72,7 +72,7 @@ struct status work_bounds_stream(struct core *c, struct core_time now,
                                  enum stream_mode *mode, struct errmsg *msg)
 {
     const uint64_t own = f->space->calls.streams;
-    const bool fits = share_fits((struct share_use){own + 1, c->calls.streams + 1}, STREAMS_MAX);
+    const bool fits = calls_fit(f->calls.streams, own, c->calls.streams, 1, STREAMS_MAX);
     if (!fits && asked != STREAM_EXPLICIT) {
         return noted(f->space, now,
                      status_fail(msg, STATUS_LIMIT,

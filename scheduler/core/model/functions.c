@@ -1,6 +1,7 @@
 /* The table of function states. invocations/function_sync.c fills it from the catalog. */
 #include "scheduler/core/model/functions.h"
 
+#include "common/manifest/web.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/model/node_images.h"
 
@@ -32,6 +33,12 @@ void function_rest(struct core *c, struct function_state *f)
 void rounds_hasten(struct core *c)
 {
     c->round_soon = c->round_soon || c->awake_count <= AWAKE_AT_ONCE_MAX;
+}
+
+bool function_packs(const struct core *c, const struct function_spec *spec)
+{
+    return spec->batch_max > 0 ||
+           (spec->web && catalog_cluster_version(&c->catalog) < WEB_DEFAULTS_VERSION);
 }
 
 uint32_t function_serving(const struct function_state *f)

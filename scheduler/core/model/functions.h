@@ -139,6 +139,10 @@ struct function_state *function_state_find(const struct core *c, const char *nam
 void function_wake(struct core *c, struct function_state *f);
 void function_rest(struct core *c, struct function_state *f);
 
+/* Whether calls fill one instance before the next. Spreading would split the sessions of a web app,
+ * which cannot set web.affinity in an older cluster. */
+bool function_packs(const struct core *c, const struct function_spec *spec);
+
 /* The instances that take calls, those of the revision before among them. */
 uint32_t function_serving(const struct function_state *f);
 /* The same without those on draining nodes, or with an old secret. */

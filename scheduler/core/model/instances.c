@@ -188,6 +188,7 @@ struct instance *instance_new(struct core *c, struct core_time now, struct funct
         own.spec = r == NULL ? NULL : &r->spec;
     }
     settings_take(i, own.spec);
+    i->packed = own.spec != NULL && function_packs(c, own.spec);
     i->hold = fleet_take(c->fleet, f->group, n->placed, &own);
     i->sequence = ++c->fleet_changes;
     HASH_ADD(hh, c->instances, id, sizeof i->id, i);

@@ -49,6 +49,7 @@ struct instance {
     bool ending;  /* its agent stops it, and would refuse what comes */
     bool unheard; /* its agent has not said what became of its start */
     bool batches;
+    bool packed;            /* it gets calls as if it had one slot: balance.h */
     bool candidate, needed; /* balance.c */
     bool forced;            /* ended before its work was: by a drain or a preemption */
     bool cpu_released;      /* it is idle or waits, and reserves no CPU: idle_cpu.h */
@@ -66,6 +67,7 @@ struct instance {
     enum shelf shelf;
     struct attempt *attempts; /* running here */
     struct attempt *named;    /* calls that wait for this instance: affinity.h */
+    uint32_t named_count, named_turns;
     /* of the function's instances with a free slot: balance.h */
     struct instance *free_prev, *free_next;
     struct instance **free_list; /* which list that is, while in_free */
@@ -115,7 +117,7 @@ static inline bool instance_has_slot(const struct instance *i)
 /* Whether attempts are spread over such instances, rather than packed. */
 static inline bool instance_is_balanced(const struct instance *i)
 {
-    return i->concurrency + i->connections_max > 1 && !i->batches;
+    return i->concurrency + i->connections_max > 1 && !i->packed;
 }
 
 /* A starting instance that holds so much of the node; claim->owner is not read. The caller calls

@@ -304,7 +304,7 @@ void usage_requests(struct core *c, struct core_time now, struct function_state 
 void usage_look(struct core *c, struct core_time now, struct function_state *f)
 {
     c->usages.now_ms = now.unix_ms;
-    queued_set(c, f, f->queued + f->jobs->waiting);
+    queued_set(c, f, f->queued + f->named + f->jobs->waiting);
 }
 
 /* ---- For metrics ---- */
@@ -323,7 +323,7 @@ unsigned usage_rows(const struct core *c, struct usage_row out[USAGE_ROWS_MAX])
                 *row = (struct usage_row){.function = f->name, .totals = u->totals};
                 row->web = u->web;
             }
-            row->calls_queued += f->queued;
+            row->calls_queued += f->queued + f->named;
             row->durable_queued += f->jobs->waiting;
             row->instances += f->instances_count;
         }

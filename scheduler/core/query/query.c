@@ -76,8 +76,11 @@ struct status ask_instances(const struct core *c, const struct query *q, struct 
         put(t, "function", VALUE_TEXT, i->function->name);
         put(t, "node", VALUE_TEXT, i->node->name);
         put(t, "state", VALUE_TEXT, states[i->state]);
-        put_number(t, "running", i->inflight + i->foreign);
+        put_number(t, "running", instance_slots_used(i));
         put_number(t, "concurrency", i->concurrency);
+        if (i->connections_max > 0) {
+            put_number(t, "connections", i->connections);
+        }
         put_number(t, "startup_us", i->startup_us);
         put_number(t, "memory_bytes", i->usage.memory_bytes);
         put_number(t, "memory_peak_bytes", i->usage.memory_peak_bytes);

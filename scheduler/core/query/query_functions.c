@@ -22,7 +22,7 @@ static void function_row(const struct core *c, struct table *t, const struct cat
     put_number(t, "instances", soft == NULL ? 0 : soft->instances_count);
     put_number(t, "ready", soft == NULL ? 0 : soft->side->ready);
     put_number(t, "starting", soft == NULL ? 0 : soft->side->starting);
-    put_number(t, "queued", soft == NULL ? 0 : soft->queued);
+    put_number(t, "queued", soft == NULL ? 0 : soft->queued + soft->named);
     const struct job_function *jobs = jobs_function_find(&c->catalog.jobs, f->name);
     put_number(t, "durable_queued", jobs == NULL ? 0 : jobs->queued);
     put_number(t, "durable_running", jobs == NULL ? 0 : jobs->running);

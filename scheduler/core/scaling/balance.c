@@ -74,7 +74,7 @@ struct instance *balance_choose(const struct core *c, struct instance *list,
             break;
         }
         const bool better = best == NULL || i->tier < best->tier ||
-                            (i->tier == best->tier && !i->batches && load_of(i) < load_of(best));
+                            (i->tier == best->tier && !i->packed && load_of(i) < load_of(best));
         if (better && (side == NULL || i->side == side) &&
             (c->env.room == NULL || c->env.room(c->env.data, i->node->peer, bytes, durable))) {
             best = i;

@@ -49,7 +49,7 @@ static bool is_to_blame(const struct instance *i)
 static void replace(struct core *c, struct core_time now, struct instance *i)
 {
     struct revision_health *r = &i->side->health;
-    if (i->created_us >= r->replaced_us) {
+    if (i->created_us >= r->replaced_us || i->health.was_ordered) {
         const uint64_t quiet_us = now.mono_us - r->replaced_us;
         if (quiet_us < backoff_us(i)) {
             return;
@@ -61,6 +61,7 @@ static void replace(struct core *c, struct core_time now, struct instance *i)
                  "an instance on %s is replaced: %u invocations in a row failed there",
                  i->node->name, i->health.failures);
     c->stats.instances_unhealthy++;
+    i->health.was_ordered = true;
     leaving_order(c, i, LEAVE_UNHEALTHY, true);
     rollout_update(c, now, i->function);
 }
@@ -75,6 +76,19 @@ static void failure_note(struct core *c, struct core_time now, struct instance *
     instance_refile(c, i);
     if (is_to_blame(i)) {
         replace(c, now, i);
+    }
+}
+
+/* Above scaling.max, the replacement would displace the instance and its sessions after all. */
+static void acquit(struct core *c, struct core_time now, struct instance *i)
+{
+    const struct function_state *f = i->function;
+    leaving_revoke(c, i);
+    for (struct instance *k = f->instances; k != NULL; k = k->next) {
+        if (k->counted == INSTANCE_STARTING && k->side == i->side &&
+            revision_state_staying(i->side) > f->bounds.max) {
+            instance_retire(c, now, k, "the instance that it was to replace has recovered");
+        }
     }
 }
 
@@ -97,10 +111,11 @@ void instance_health_note(struct core *c, struct core_time now, const struct att
         r->succeeded_us = now.mono_us;
         i->health.has_succeeded = true;
         if (i->health.failures > 0) {
-            i->health = (struct instance_health){.has_succeeded = true};
+            i->health = (struct instance_health){.has_succeeded = true,
+                                                 .was_ordered = i->health.was_ordered};
             instance_refile(c, i);
             if (i->leaving.ordered == LEAVE_UNHEALTHY) {
-                leaving_revoke(c, i);
+                acquit(c, now, i);
             }
         }
     }
@@ -114,6 +129,13 @@ void instance_health_note_abandoned(struct core *c, struct core_time now, const 
     if (a->held == HELD_NOT && !stream_has_begun(&a->stream) && hangs) {
         failure_note(c, now, a->instance);
     }
+}
+
+bool instance_health_awaits_replacement(struct core_time now, const struct instance *i)
+{
+    const uint64_t start_ms = i->function->current->spec.startup_timeout_ms + START_GUARD_MS;
+    return i->leaving.ordered == LEAVE_UNHEALTHY &&
+           now.mono_us - i->health.last_us < start_ms * 1000 + i->stream_grace_us;
 }
 
 void instance_health_look(struct core *c, struct core_time now, struct instance *i)

@@ -16,6 +16,7 @@ enum { HEALTH_FAILURES_MAX = 5 };
 /* All zeros: no attempt has ended. */
 struct instance_health {
     bool has_succeeded;
+    bool was_ordered;           /* to leave; another order counts as a new replacement */
     uint32_t failures;          /* in a row */
     uint64_t first_us, last_us; /* of those */
     struct id128 last_job;      /* the invocation of the last failure */
@@ -35,6 +36,8 @@ void instance_health_note(struct core *c, struct core_time now, const struct att
                           enum status_code code, bool final);
 /* Notes that the caller has stopped waiting for a running call, which may mean that it hangs. */
 void instance_health_note_abandoned(struct core *c, struct core_time now, const struct attempt *a);
+/* Whether the instance, of the current revision, should be replaced even if it is idle. */
+bool instance_health_awaits_replacement(struct core_time now, const struct instance *i);
 /* Ends the avoidance when its time is over. */
 void instance_health_look(struct core *c, struct core_time now, struct instance *i);
 /* Describes an instance that keeps failing and is not being replaced. False: it is none. */

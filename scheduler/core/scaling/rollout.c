@@ -182,7 +182,8 @@ static bool count(struct core_time now, struct function_state *f)
         bool old = is_old(i), leaving = !old && instance_is_leaving(i);
         h->old += old;
         h->leaving += leaving;
-        h->restarted += leaving && restart_awaits_replacement(now, i);
+        h->restarted += leaving && (restart_awaits_replacement(now, i) ||
+                                    instance_health_awaits_replacement(now, i));
         h->ready += !old && !leaving;
         h->busy +=
             !old && (i->inflight + i->foreign > 0 || now.mono_us - i->used_us < BUSY_LATELY_US);

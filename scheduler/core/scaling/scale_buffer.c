@@ -56,10 +56,10 @@ static bool lacks(const struct function_state *f)
 }
 
 /* During a rollout, the instances that still serve have the load. */
-static void load_follow(struct core_time now, struct function_state *f)
+static void load_follow(const struct core *c, struct core_time now, struct function_state *f)
 {
     const struct function_spec *spec = f->current == NULL ? NULL : &f->current->spec;
-    if (spec == NULL || spec->batch_max > 0 || spec->concurrency + spec->web_connections <= 1) {
+    if (spec == NULL || function_packs(c, spec) || spec->concurrency + spec->web_connections <= 1) {
         f->load = (struct load_target){0};
         return;
     }
@@ -85,7 +85,7 @@ static void load_follow(struct core_time now, struct function_state *f)
 void scale_buffer_round(struct core *c, struct core_time now, struct function_state *f)
 {
     struct scale_buffer *b = &f->buffer;
-    load_follow(now, f);
+    load_follow(c, now, f);
     balance_settle(f);
     if (f->bounds.buffer == 0) {
         *b = (struct scale_buffer){.again_us = b->again_us};

@@ -172,30 +172,36 @@ static int64_t attempts_left_us(const struct claimant *k, struct victim *v, int6
     return all_us;
 }
 
-/* To pause a function's last instance would block its free slots until its longest call ends, and
- * the capacity would serve nobody. So a claimant that may end no work there pauses it only for
- * plain calls of a usual length. */
-static bool pause_would_block(const struct victim *v, const struct preemption_view *view,
-                              int64_t left_us)
+/* To pause a function's last instance would block its free slots until its longest attempt ends,
+ * and the capacity would serve nobody. So it is not paused behind streams that the claimant may not
+ * end, or behind an attempt of unusual length. */
+static bool pause_would_block(const struct victim *v, bool own, int64_t left_us)
 {
     const struct instance *i = v->instance;
-    const int64_t usual_us = 2 * run_times_mean_us(&i->function->times);
-    return !view->same_function && !view->stopping && view->siblings <= 0 &&
-           i->concurrency + i->connections_max > 1 && instance_runs_calls(i) &&
-           (instance_has_streams(i) || (left_us > SHORT_PAUSE_US && left_us > usual_us));
+    const int64_t short_us = own ? (int64_t)i->stream_grace_us : SHORT_PAUSE_US;
+    const bool unusual = left_us > short_us && left_us > 2 * run_times_mean_us(&i->function->times);
+    return (!v->ends_streams && instance_has_streams(i)) ||
+           (unusual && (own || instance_runs_calls(i)));
 }
 
+/* That protection ends once the claimant has waited for the victim's timeout. All work that was
+ * open at the beginning has had its time then, so the streams get only their grace period. */
 static void wait_for_attempts(const struct claimant *k, struct victim *v,
                               const struct preemption_view *view)
 {
+    const struct instance *i = v->instance;
     const int64_t interrupt_us = interrupt_in_us(k, v);
-    v->ends_streams = v->verdict.grace_us == 0 &&
-                      (view->same_function ? !does_not_start(k->function) : interrupt_us <= 0);
+    const bool starts = !does_not_start(k->function), own = view->same_function;
+    const bool is_last = interrupt_us == PREEMPTION_NEVER && !view->stopping &&
+                         view->siblings <= 0 && i->concurrency + i->connections_max > 1;
+    const bool overdue = is_last && starts && k->waited_us >= (int64_t)i->timeout_us;
+    const bool may_end = own ? starts : interrupt_us <= 0 || overdue;
+    v->ends_streams = may_end;
     const int64_t left_us = attempts_left_us(k, v, interrupt_us);
-    v->ready_us = interrupt_us == PREEMPTION_NEVER && pause_would_block(v, view, left_us)
-                      ? PREEMPTION_NEVER
-                  : left_us > v->ready_us ? left_us
-                                          : v->ready_us;
+    v->ready_us = is_last && !overdue && pause_would_block(v, own, left_us) ? PREEMPTION_NEVER
+                  : left_us > v->ready_us                                   ? left_us
+                                                                            : v->ready_us;
+    v->ends_streams = may_end && v->verdict.grace_us == 0;
 }
 
 /* A GPU function that lacks only CPU or memory must also come first by those. Otherwise three

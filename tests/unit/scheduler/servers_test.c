@@ -297,6 +297,30 @@ static void a_success_acquits_an_instance_that_awaits_its_replacement(void **sta
     assert_false(instance_is_leaving(instance_find(w->core, instance_n(w, 1))));
 }
 
+static void an_idle_instance_serves_until_its_replacement_is_ready(void **state)
+{
+    (void)state;
+    w->spec.idle_ms = 60000;
+    serve(2, 1, 1);
+    user_admin(w, 9, "function.scale", "f", "min", "0");
+    (void)finish(send_get(), STATUS_OK);
+    (void)fail_in(1, 10);
+    world_run(w, 4000);
+    assert_int_equal(finish(send_get(), STATUS_OK), 1);
+}
+
+static void an_acquittal_keeps_scaling_max_and_the_backoff(void **state)
+{
+    (void)state;
+    w->spec.scale_max = 1;
+    serve(2, 1, 1);
+    (void)finish(send_get(), STATUS_OK);
+    (void)fail_in(1, 10);
+    (void)finish(send_get(), STATUS_OK);
+    assert_true(said("stop i2"));
+    assert_int_equal(fail_in(1, 10), 40);
+}
+
 static void an_instance_whose_callers_give_up_is_replaced(void **state)
 {
     (void)state;
@@ -361,6 +385,37 @@ static void a_call_waits_for_the_instance_that_it_names(void **state)
     agent_ended(w, 1, 1, STATUS_CRASHED, "");
     world_run(w, 100);
     assert_int_equal(place_of(third), 2);
+}
+
+static void an_older_call_comes_before_those_that_name_the_instance(void **state)
+{
+    (void)state;
+    w->spec.web_affinity = true;
+    w->spec.concurrency = w->spec.scale_max = 1;
+    serve(2, 1, 1);
+    struct attempt *first = send_as(GET, instance_n(w, 1), 0);
+    const struct attempt *visitor = send_get();
+    world_run(w, 50);
+    const struct attempt *named = send_as(GET, instance_n(w, 1), 0);
+    (void)finish(first, STATUS_OK);
+    assert_true(place_of(visitor) == 1 && place_of(named) == 0);
+}
+
+static void a_session_waits_while_its_node_reconnects(void **state)
+{
+    (void)state;
+    w->spec.web_affinity = true;
+    serve(2, 1, 1);
+    agent_up(w, 2);
+    agent_close(w, 1);
+    const struct attempt *a = send_as(GET, instance_n(w, 1), 0);
+    world_run(w, 100);
+    assert_non_null(a->named);
+    struct instance_report report = report_n(w, 1, INSTANCE_READY);
+    agent_open(w, 1);
+    agent_register(w, 1, &(struct node_register){.instances = &report, .instances_count = 1});
+    world_run(w, 100);
+    assert_int_equal(place_of(a), 1);
 }
 
 static void without_the_key_a_named_instance_means_nothing(void **state)
@@ -449,7 +504,7 @@ static void a_higher_priority_ends_streams(void **state)
     stream_ends_after_the_grace(socket);
 }
 
-static void an_equal_priority_does_not_close_a_last_instance_with_a_stream(void **state)
+static void an_equal_priority_waits_for_the_timeout_of_a_last_instance_with_a_stream(void **state)
 {
     (void)state;
     const struct id128 socket = node_fill();
@@ -457,10 +512,20 @@ static void an_equal_priority_does_not_close_a_last_instance_with_a_stream(void 
     w->spec.scale_min = 0;
     world_deploy(w, "g", 3);
     user_spawn(w, 2, 1, &(struct spawn){.function = "g"});
-    run_with_traffic(2 * TIMEOUT_MS);
-    result_send(socket, instance_n(w, 1), STATUS_CANCELED);
-    world_run(w, 1000);
-    assert_true(said("stop i1"));
+    run_with_traffic(TIMEOUT_MS);
+    stream_ends_after_the_grace(socket);
+}
+
+static void a_deploy_does_not_block_calls_behind_one_long_job(void **state)
+{
+    (void)state;
+    w->spec.memory_bytes = WORLD_MEMORY;
+    w->spec.timeout_ms = 3600000;
+    serve(2, 1, 1);
+    user_spawn(w, 2, 1, &(struct spawn){0});
+    world_run(w, 100000);
+    world_deploy(w, "f", 3);
+    run_with_traffic(20000);
 }
 
 static void a_drain_ends_a_websocket_after_the_timeout(void **state)
@@ -514,16 +579,21 @@ int main(void)
         TEST(a_revision_that_never_succeeds_is_not_restarted),
         TEST(bad_inputs_cause_replacements_with_a_backoff),
         TEST(a_success_acquits_an_instance_that_awaits_its_replacement),
+        TEST(an_idle_instance_serves_until_its_replacement_is_ready),
+        TEST(an_acquittal_keeps_scaling_max_and_the_backoff),
         TEST(an_instance_whose_callers_give_up_is_replaced),
         TEST(connections_give_up_their_slots_up_to_their_bound),
         TEST(the_timeout_spares_websockets_and_event_streams_of_a_get),
         TEST(a_call_waits_for_the_instance_that_it_names),
+        TEST(an_older_call_comes_before_those_that_name_the_instance),
+        TEST(a_session_waits_while_its_node_reconnects),
         TEST(without_the_key_a_named_instance_means_nothing),
         TEST(a_session_keeps_its_instance_when_others_come),
         TEST(after_a_deploy_a_session_stays_whole_until_the_timeout),
         TEST(a_replacement_that_needs_the_place_ends_streams),
         TEST(a_higher_priority_ends_streams),
-        TEST(an_equal_priority_does_not_close_a_last_instance_with_a_stream),
+        TEST(an_equal_priority_waits_for_the_timeout_of_a_last_instance_with_a_stream),
+        TEST(a_deploy_does_not_block_calls_behind_one_long_job),
         TEST(a_drain_ends_a_websocket_after_the_timeout),
         TEST(a_new_leader_counts_and_ends_the_connections_that_it_finds),
     };
