@@ -5,11 +5,14 @@
  * connection cannot take now wait here, and the call's result waits behind them. The credit bounds
  * them. A stream that may have lost an item or a credit is given up, as a canceled call is.
  *
+ * The stream of an upload (common/runner/upload.h) may also begin with the runner's first credit.
+ *
  * A scheduler's work is per message. So small items that follow each other quickly also wait, and
  * share a message: a stream then costs a scheduler no more than plain calls in its slot can. */
 #include "agent/core/core_internal.h"
 
 #include "common/runner/http_head.h"
+#include "common/runner/upload.h"
 #include "proto/item_credit.h"
 
 #include <string.h>
@@ -33,6 +36,7 @@ struct core_stream {
     uint64_t term;                /* of the call; 0: not known */
     uint64_t peer;                /* 0: the next leader */
     struct item_flow output, input;
+    bool body_asked;
     uint64_t sent; /* the offset of the first unsent item */
     uint64_t burst_items, burst_end_us;
     struct unsent_item *unsent;
@@ -223,15 +227,34 @@ static struct core_stream *stream_find(const struct agent_core *c, struct id128 
     return a == NULL || a->verdict != STATUS_OK ? NULL : a->stream;
 }
 
+/* Whether the credit is the runner's first request for a body. The leader knows whether one
+ * follows; an agent that has adopted the attempt does not. */
+static bool body_ask(struct agent_core *c, uint64_t now_us, const struct credit *k)
+{
+    struct core_attempt *a = core_attempt_find(c, k->invocation, k->attempt);
+    if (a == NULL || a->verdict != STATUS_OK || !a->is_http || !a->takes_items) {
+        return false;
+    }
+    struct core_stream *s = stream_get(c, a);
+    if (s == NULL) {
+        core_attempt_abort(c, now_us, a, STATUS_NOMEM, "the agent has no memory for the stream");
+        return false;
+    }
+    const bool asks = !s->body_asked && upload_is_asked(&s->input, k->until);
+    s->body_asked |= asks;
+    return asks;
+}
+
 void agent_core_credit(struct agent_core *c, uint64_t now_us, const struct credit *k)
 {
+    const bool asks = body_ask(c, now_us, k);
     struct core_stream *s = stream_find(c, k->invocation, k->attempt);
-    if (s == NULL || !item_credit_relay(&s->input, k->until)) {
+    if (s == NULL || !(asks || item_credit_relay(&s->input, k->until))) {
         return;
     }
     struct message m = {.type = MESSAGE_CREDIT, .credit = *k};
     m.credit.until = item_flow_until(&s->input);
-    if (!c->env.send(c->env.data, s->peer, &m)) {
+    if (s->peer == 0 || !c->env.send(c->env.data, s->peer, &m)) {
         stream_break(c, now_us, s, DISCONNECTED_TEXT);
     }
 }

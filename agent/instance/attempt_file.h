@@ -16,7 +16,7 @@ enum { ATTEMPT_FILE_SLOTS_MAX = 1024 };
 
 enum {
     ATTEMPT_SENT = 1,    /* the runner has all of its input */
-    ATTEMPT_STREAMS = 2, /* and has sent an item */
+    ATTEMPT_STREAMS = 2, /* and has sent an item or a credit */
 };
 
 struct attempt_slot {

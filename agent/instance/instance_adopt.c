@@ -35,7 +35,7 @@ static bool received_forget(struct instance *i)
             attempt_file_remove(&i->attempts, frames[k].id);
         }
         struct attempt_slot *slot = attempt_file_find(&i->attempts, frames[k].id);
-        if (frames[k].type == RUNNER_ITEM && slot != NULL) {
+        if ((frames[k].type == RUNNER_ITEM || frames[k].type == RUNNER_CREDIT) && slot != NULL) {
             slot->sent = ATTEMPT_STREAMS;
         }
         ready = ready || frames[k].type == RUNNER_READY;

@@ -141,7 +141,7 @@ static void ready_take(struct instance *i, uint64_t offered, uint64_t version, u
         phases_fill(i, &made);
     }
     instance_turn_end(i);
-    attempt_file_set_features(&i->attempts, features & RUNNER_FEATURES);
+    attempt_file_set_features(&i->attempts, features & RUNNER_WEB_FEATURES);
     attempt_file_set_ready(&i->attempts, made.concurrency, made.startup_us,
                            version < RUNNER_VERSION ? (uint32_t)version : RUNNER_VERSION);
     i->table->events.ready(i->table->events.data, i->id, &made);

@@ -1,17 +1,23 @@
 /* The frames ITEM and CREDIT of an instance's runner. The core judges them (core_streams.c). */
 #include "agent/instance/instance.h"
 
+#include "common/runner/upload.h"
+
 struct status instance_invoke_flags(const struct instance *i, const struct invoke *v,
                                     uint8_t *flags, struct errmsg *msg)
 {
     const bool http = v->kind == ITEM_KIND_HTTP;
+    if (v->body_follows && (attempt_file_features(&i->attempts) & RUNNER_HAS_UPLOADS) == 0) {
+        return status_fail(msg, STATUS_UNSUPPORTED,
+                           UPLOAD_UNSUPPORTED_TEXT "a newer runner: restart the function");
+    }
     if ((attempt_file_features(&i->attempts) & RUNNER_HAS_ITEMS) == 0) {
         *flags = 0;
         return http ? status_fail(msg, STATUS_UNSUPPORTED,
                                   "the function's runner is too old for HTTP requests")
                     : status_ok();
     }
-    *flags = (uint8_t)((http ? RUNNER_FLAG_HTTP : 0) |
+    *flags = (uint8_t)((http ? RUNNER_FLAG_HTTP : 0) | (v->body_follows ? RUNNER_FLAGS_UPLOAD : 0) |
                        (v->stream != STREAM_OFF ? RUNNER_FLAG_ITEMS : 0) |
                        (v->stream == STREAM_EXPLICIT ? RUNNER_FLAG_EXPLICIT : 0));
     return status_ok();
@@ -24,13 +30,13 @@ void instance_stream_take(struct instance *i, const struct runner_frame *f)
     if (slot == NULL) {
         return;
     }
+    slot->sent = ATTEMPT_STREAMS;
     if (f->type == RUNNER_CREDIT) {
         events->credit(events->data, &(struct credit){.invocation = slot->invocation,
                                                       .attempt = slot->attempt,
                                                       .until = f->arg});
         return;
     }
-    slot->sent = ATTEMPT_STREAMS;
     struct stream_item item = {.kind = f->status & RUNNER_KIND_MASK,
                                .data = f->data,
                                .more = (f->status & RUNNER_ITEM_MORE) != 0};

@@ -271,7 +271,7 @@ struct status instance_table_invoke(struct instance_table *t, const struct invok
         .status = (uint16_t)(v->attempt < UINT16_MAX ? v->attempt : UINT16_MAX),
         .id = token,
         .arg = v->timeout_ms,
-        .data = (flags & RUNNER_FLAG_INPUT_IN_PARTS) != 0
+        .data = (flags & RUNNER_FLAG_INPUT_IN_PARTS) != 0 && !v->body_follows
                     ? bytes_of(&input_bytes, sizeof input_bytes)
                     : v->payload,
     };

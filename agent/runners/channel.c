@@ -295,10 +295,10 @@ struct status channel_send(struct channel *c, const struct runner_frame *frame)
 }
 
 struct bytes channel_restored_data(const struct runner_frame *request, uint64_t took_us,
-                                   uint8_t out[RUNNER_RESTORED_BYTES_MAX])
+                                   uint16_t offered, uint8_t out[RUNNER_RESTORED_BYTES_MAX])
 {
     const uint64_t took = htole64(took_us);
-    const uint16_t features = htole16(RUNNER_FEATURES);
+    const uint16_t features = htole16(offered);
     memcpy(out, &took, sizeof took);
     memcpy(out + sizeof took, &features, sizeof features);
     return bytes_of(out, sizeof took + (request->status != 0 ? sizeof features : 0));

@@ -73,7 +73,7 @@ NODISCARD struct status channel_send(struct channel *c, const struct runner_fram
 enum { RUNNER_RESTORED_BYTES_MAX = 10 };
 /* Writes the data of a successful answer to that RESTORED. */
 struct bytes channel_restored_data(const struct runner_frame *request, uint64_t took_us,
-                                   uint8_t out[RUNNER_RESTORED_BYTES_MAX]);
+                                   uint16_t offered, uint8_t out[RUNNER_RESTORED_BYTES_MAX]);
 
 /* Makes channel_next answer END once what had arrived is read. Async-signal-safe. */
 void channel_interrupt(int fd);

@@ -35,5 +35,6 @@ skep_library(skep_http
     server.c
     session.c
     target.c
+    upload.c
     words.c
   LINK skep_http_certificate skep_http_response skep_common skep_net PkgConfig::libuv PkgConfig::openssl PkgConfig::libnghttp2 llhttp)

@@ -94,11 +94,12 @@ bool http_body_is_whole(const struct http_request *r)
 void http_body_drop(struct http_request *r)
 {
     struct http_exchange *x = exchange_of(r);
-    CHECK(x->whole || x->answered || !x->owned || x->body.size == 0);
+    CHECK(x->whole || x->answered || !x->owned || x->body.size == x->body_at);
     x->session->shared->stats.bodies_bytes -= x->body.size;
     x->holder->bytes -= x->body.size;
     upload_end(x);
     buffer_close(&x->body);
+    x->body_at = 0;
     r->body = bytes_of(NULL, 0);
 }
 
@@ -283,11 +284,16 @@ void http_stream_begin(struct http_request *r, const struct http_answer *answer,
     x->turn = s->turn;
     x->written_ms = s->shared->now_ms;
     s->shared->stats.streams++;
+    if (r->upload && answer->status < 300) {
+        http_upload_proceed(r); /* The owner may still want the body, and cannot ask later. */
+    }
     if (!x->aborted) {
         answer_write(x, answer, false);
     }
     http_stream_write(r, answer->body);
-    http_body_drop(r);
+    if (!http_upload_is_open(x)) {
+        http_body_drop(r);
+    }
     if (x->ended || (s->stopping && (!x->paced || x->tunnel))) {
         http_exchange_end(x);
     }
@@ -348,6 +354,7 @@ void http_stream_end(struct http_request *r)
     CHECK(x->streamed);
     release(x);
     http_exchange_end(x);
+    http_body_drop(r); /* of an upload */
 }
 
 void http_stream_abort(struct http_request *r)
@@ -465,17 +472,22 @@ bool http_body_move(struct http_request *r, uint64_t holder)
 static bool body_fits(struct http_exchange *x, uint64_t total, uint64_t more)
 {
     const struct http_limits *limits = &x->session->shared->config.limits;
-    if (total > x->request.body_bytes_max) {
+    struct http_request *r = &x->request;
+    const size_t most = r->upload_bytes_max != 0 ? r->upload_bytes_max : r->body_bytes_max;
+    if (total > most) {
         http_exchange_refuse(x, HTTP_CAUSE_BODY_SIZE, 413, "the body has more than %zu bytes",
-                             x->request.body_bytes_max);
+                             most);
+    } else if (total > r->body_bytes_max && !r->upload) {
+        http_upload_begin(r);
     }
-    while (!x->answered && !holder_fits(x, more)) {
+    more = r->upload && x->received == 0 ? HTTP_UPLOAD_AHEAD_BYTES : more; /* at its head */
+    while (http_exchange_takes_body(x) && !holder_fits(x, more)) {
         http_exchange_refuse(upload_to_refuse(x), HTTP_CAUSE_MEMORY, 503,
                              "the bodies of all requests together would have more than their "
                              "share of %zu bytes",
                              limits->bodies_bytes_max);
     }
-    return !x->answered;
+    return http_exchange_takes_body(x);
 }
 
 void http_exchange_begin(struct http_exchange *x, char *target)
@@ -510,8 +522,11 @@ void http_exchange_begin(struct http_exchange *x, char *target)
     x->holder = &shared->holders[r->body_holder % HTTP_HOLDERS];
     if (x->whole) {
         http_exchange_finish(x);
-    } else if ((r->length < 0 || body_fits(x, (uint64_t)r->length, (uint64_t)r->length)) &&
-               x->expects) {
+    } else if (r->length >= 0 && !body_fits(x, (uint64_t)r->length, (uint64_t)r->length)) {
+        return;
+    } else if (r->upload) {
+        r->handler->on_upload(r);
+    } else if (x->expects) {
         x->expects = false;
         x->session->protocol->proceed(x);
     }
@@ -523,7 +538,7 @@ void http_exchange_body(struct http_exchange *x, struct bytes piece)
     x->received += piece.size;
     x->session->received += piece.size;
     x->session->received_ms = shared->now_ms;
-    if (x->answered || !body_fits(x, x->received, piece.size)) {
+    if (!http_exchange_takes_body(x) || !body_fits(x, x->received, piece.size)) {
         return;
     }
     /* The memory grows with what comes, not with what is announced: announcing costs nothing. */
@@ -533,6 +548,9 @@ void http_exchange_body(struct http_exchange *x, struct bytes piece)
         if (x->older == NULL) {
             x->upload_ms = shared->now_ms;
             DL_APPEND2(x->holder->uploads, x, older, younger);
+        }
+        if (x->request.upload) {
+            x->request.handler->on_upload(&x->request);
         }
     } else {
         http_exchange_refuse(x, HTTP_CAUSE_MEMORY, 503, "the server has no memory for the body");
@@ -544,7 +562,9 @@ void http_exchange_finish(struct http_exchange *x)
     const struct http_config *config = &x->session->shared->config;
     x->whole = true;
     upload_end(x);
-    if (!x->answered) {
+    if (http_upload_is_open(x)) {
+        x->request.handler->on_upload(&x->request);
+    } else if (!x->answered) {
         x->request.body = bytes_of(x->body.data, x->body.size);
         x->delivered = true;
         if (x->request.handler != NULL) {

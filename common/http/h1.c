@@ -322,7 +322,7 @@ static size_t body_step(struct h1 *h, struct http_exchange *x, struct bytes in)
     llhttp_errno_t error = llhttp_execute(&h->parser, data, in.size);
     size_t used = error == HPE_PAUSED ? (size_t)(llhttp_get_error_pos(&h->parser) - data) : in.size;
     h->wire_bytes += used;
-    if (x->answered && !x->discard) {
+    if (!http_exchange_takes_body(x) && !x->discard) {
         return used;
     }
     if ((error != HPE_OK && error != HPE_PAUSED) || !framing_check(h, data + used)) {
@@ -345,7 +345,7 @@ static size_t run(struct h1 *h, struct bytes in)
     while (!s->broken && !s->over) {
         struct http_exchange *x = current(h);
         struct bytes rest = bytes_of(used < in.size ? in.data + used : NULL, in.size - used);
-        bool body_due = x != NULL && !x->whole && (!x->answered || x->discard);
+        bool body_due = x != NULL && !x->whole && (http_exchange_takes_body(x) || x->discard);
         if (body_due && rest.size > 0) {
             used += body_step(h, x, rest);
         } else if (x != NULL && x->ended && !x->owned && !body_due) {
@@ -395,7 +395,8 @@ static bool h1_wants_input(const struct http_session *s)
 {
     const struct h1 *h = s->state;
     const struct http_exchange *x = current(h);
-    return h->in.size < AHEAD_BYTES_MAX && (x == NULL || !x->paused || x->ended);
+    return h->in.size < AHEAD_BYTES_MAX &&
+           (x == NULL || x->ended || !(x->paused || http_upload_is_full(x)));
 }
 
 static void h1_head_late(struct http_session *s)

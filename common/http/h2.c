@@ -2,7 +2,8 @@
  *
  * nghttp2 judges the frames and what RFC 9113 calls malformed, and answers by RST_STREAM or GOAWAY.
  * Its API has no way to a status there, so GOAWAY's debug data names the cause.
- * Windows open by themselves: the limits of bodies bound the memory. */
+ * Windows open as the data arrives, since the limits of bodies bound the memory. Only the stream of
+ * an upload waits for the owner, so it never holds up the connection's other streams. */
 #include "common/http/session.h"
 
 #include "common/mem.h"
@@ -44,6 +45,7 @@ struct h2 {
     struct buffer cookie; /* clients split the header; the owner gets it whole */
     bool leaving;         /* GOAWAY is submitted */
     int32_t last_id;      /* the last stream that it names */
+    bool withholds;       /* an exchange may have withheld bytes */
 };
 
 static nghttp2_session *nghttp2_of(const struct http_session *s)
@@ -319,14 +321,36 @@ static int on_invalid_frame(nghttp2_session *nghttp2, const nghttp2_frame *frame
     return 0;
 }
 
+static void window_open(struct http_exchange *x)
+{
+    struct h2 *h = x->session->state;
+    if (http_upload_is_full(x)) {
+        h->withholds = true;
+    } else if (x->withheld > 0) {
+        submitted(x->session, nghttp2_session_consume_stream(h->nghttp2, x->id, x->withheld));
+        x->withheld = 0;
+    }
+}
+
+static void windows_open(struct http_session *s)
+{
+    struct h2 *h = s->state;
+    struct http_exchange *x = h->withholds ? s->exchanges : NULL;
+    for (h->withholds = false; x != NULL; x = x->next) {
+        window_open(x);
+    }
+}
+
 static int on_data(nghttp2_session *nghttp2, uint8_t flags, int32_t id, const uint8_t *piece,
                    size_t size, void *data)
 {
     struct http_exchange *x = nghttp2_session_get_stream_user_data(nghttp2, id);
     (void)flags;
-    (void)data;
+    submitted(data, nghttp2_session_consume_connection(nghttp2, size));
     if (x != NULL) {
         http_exchange_body(x, bytes_of(piece, size));
+        x->withheld += size;
+        window_open(x);
     }
     return 0;
 }
@@ -376,6 +400,7 @@ static int on_stream_close(nghttp2_session *nghttp2, int32_t id, uint32_t error,
 static void h2_pump(struct http_session *s)
 {
     nghttp2_session *nghttp2 = nghttp2_of(s);
+    windows_open(s);
     while (!s->broken && !s->over && s->out.size + s->unsent < HTTP_UNSENT_BYTES_MAX) {
         const uint8_t *frame;
         ssize_t size = nghttp2_session_mem_send(nghttp2, &frame);
@@ -446,6 +471,7 @@ static nghttp2_session *nghttp2_new(struct http_session *s)
         nghttp2_session_callbacks_set_on_stream_close_callback(callbacks, on_stream_close);
         nghttp2_option_set_max_outbound_ack(option, ACKS_QUEUED_MAX);
         nghttp2_option_set_no_closed_streams(option, 1);
+        nghttp2_option_set_no_auto_window_update(option, 1);
         if (nghttp2_session_server_new2(&made, callbacks, s, option) != 0) {
             made = NULL;
         }

@@ -11,8 +11,8 @@
  *
  * The owner has a request from on_head on, and may answer from then on: inside a callback, or in a
  * later turn of the loop. An answer before on_request refuses the body, and on_request does not
- * come. Exactly one of four things ends the owner's use: http_respond, http_stream_end,
- * http_stream_abort, or on_gone.
+ * come; only an upload (below) goes on beside a streamed answer. Exactly one of four things ends
+ * the owner's use: http_respond, http_stream_end, http_stream_abort, or on_gone.
  *
  * No callback comes from inside a function of this header, and none of the answering functions
  * fails: what goes wrong costs the client its request. What a turn of the loop writes to one
@@ -68,6 +68,8 @@ struct http_handler {
     void (*on_drained)(struct http_request *r);
     /* Of a tunnel: bytes from the client. */
     void (*on_input)(struct http_request *r, struct bytes piece);
+    /* Of an upload, in place of on_request: it has begun, grown or ended. */
+    void (*on_upload)(struct http_request *r);
 };
 
 /* The texts live as long as the request. */
@@ -90,6 +92,11 @@ struct http_request {
     void *data;            /* the owner's; NULL at first */
     const struct http_handler *handler; /* the owner's; NULL at first */
     const struct http_refusal *refusal; /* only in on_gone: the library refuses the body */
+
+    /* With a handler, on_head may set both. A body beyond body_bytes_max then becomes an upload. */
+    uint64_t upload_bytes_max; /* more: 413 */
+    uint64_t upload_idle_ms;   /* for a client that owes the next byte; then 408 */
+    bool upload;               /* `body` stays empty */
 };
 
 /* The value of the first header of that name (in lower case), or NULL. */
@@ -104,6 +111,19 @@ bool http_body_move(struct http_request *r, uint64_t holder);
 
 /* Frees the body before the answer, which leaves room for other requests' bodies. */
 void http_body_drop(struct http_request *r);
+
+/* The owner takes an upload piece by piece. The client is held back while 128 KiB wait, plus a
+ * stream's window in HTTP/2. What waits counts for body_holder. rate_bytes does not apply.
+ *
+ * This turns a whole body into an upload, without a callback. */
+void http_upload_begin(struct http_request *r);
+/* Answers "Expect: 100-continue", if that is still due. */
+void http_upload_proceed(struct http_request *r);
+/* What waits; borrowed until the next call for this request, or the callback's end. */
+struct bytes http_upload_peek(const struct http_request *r);
+void http_upload_consume(struct http_request *r, size_t size);
+/* Has the owner consumed the last byte? */
+bool http_upload_is_done(const struct http_request *r);
 
 /* Everything is copied, and may be borrowed from the request. The library adds date, content-length
  * and what frames the answer. A header replaces that of http_config with its name; one whose value

@@ -176,7 +176,9 @@ void http_session_tick(struct http_session *s)
     }
     struct http_exchange *x;
     DL_FOREACH(s->exchanges, x) {
-        if (!x->whole && (!x->answered || x->discard)) {
+        if (!x->whole && http_upload_is_open(x)) {
+            http_upload_judge(x);
+        } else if (!x->whole && (!x->answered || x->discard)) {
             body_judge(x);
         } else if (x->sent && s->head_ms < 0 && reset_is_due(x)) {
             /* Not within a head: its end would go unseen. */

@@ -29,6 +29,7 @@ enum {
     HTTP_DROP_MS_MAX = 30 * 1000,
     HTTP_FIELDS_MAX = HTTP_ANSWER_HEADERS_MAX + 3,
     HTTP_HOLDERS = 1024,
+    HTTP_UPLOAD_AHEAD_BYTES = 128 << 10, /* wait for the owner: the client is held back then */
 };
 
 struct http_session;
@@ -79,6 +80,9 @@ struct http_exchange {
     bool expects;   /* the client waits for "100 Continue" */
     bool discard;   /* answered, and the rest of the body is read all the same */
     struct buffer body;
+    size_t body_at;              /* of an upload: the owner has consumed `body` up to here ... */
+    uint64_t taken;              /* ... and so many bytes in all */
+    size_t withheld;             /* HTTP/2: received, and not given back to the stream's window */
     uint64_t received;           /* of the body, kept or not */
     uint64_t rate_received;      /* what the session had received at rate_ms */
     int64_t rate_ms, written_ms; /* since when the body's rate counts; a stream's last write */
@@ -198,5 +202,21 @@ void http_exchange_gone(struct http_exchange *x);
 /* These two end the answer, well or not; on_gone follows in the next pump. */
 void http_exchange_end(struct http_exchange *x);
 void http_exchange_abort(struct http_exchange *x);
+
+static inline bool http_upload_is_open(const struct http_exchange *x)
+{
+    return x->request.upload && x->owned && !x->ended;
+}
+
+/* Is more of the body kept for the owner? */
+static inline bool http_exchange_takes_body(const struct http_exchange *x)
+{
+    return !x->answered || http_upload_is_open(x);
+}
+
+/* Must the client wait for the owner? */
+bool http_upload_is_full(const struct http_exchange *x);
+/* At each tick of an open upload that is not whole: refuses it after upload_idle_ms. */
+void http_upload_judge(struct http_exchange *x);
 
 #endif

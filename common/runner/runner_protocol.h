@@ -48,7 +48,7 @@
  *     ANSWER    agent -> runner   only to an ASK
  *     ITEM      either way        id as in INVOKE, status: enum item_kind, with RUNNER_ITEM_MORE
  *     if the next ITEM continues this one; arg: its offset; data: at most ITEM_DATA_MAX bytes. To
- *     the runner only after an HTTP upgrade. item_kind.h has the flow control
+ *     the runner only in an upload or after an HTTP upgrade. item_kind.h has the flow control
  *     CREDIT    either way        id as in INVOKE, arg: the offset below which items may begin
  *
  * Thread: any; no shared state. */
@@ -103,16 +103,25 @@ enum {
     RUNNER_FLAG_INPUT_IN_PARTS = 128, /* the data is the input's size, 8 bytes */
     RUNNER_INVOKE_FLAGS = RUNNER_FLAG_ITEMS | RUNNER_FLAG_HTTP | RUNNER_FLAG_EXPLICIT |
                           RUNNER_FLAG_OUTPUT_IN_PARTS | RUNNER_FLAG_INPUT_IN_PARTS,
+    /* Both together need RUNNER_HAS_UPLOADS instead: the data is a request's head (upload.h). */
+    RUNNER_FLAGS_UPLOAD = RUNNER_FLAG_HTTP | RUNNER_FLAG_INPUT_IN_PARTS,
 };
 enum {
     RUNNER_HAS_ITEMS = 1,
     RUNNER_HAS_PARTS = 2,
     RUNNER_HAS_TRACE = 4,
-    RUNNER_FEATURES = RUNNER_HAS_ITEMS | RUNNER_HAS_PARTS | RUNNER_HAS_TRACE
+    RUNNER_HAS_UPLOADS = 8,
+    RUNNER_FEATURES = RUNNER_HAS_ITEMS | RUNNER_HAS_PARTS | RUNNER_HAS_TRACE,
+    RUNNER_WEB_FEATURES = RUNNER_FEATURES | RUNNER_HAS_UPLOADS,
 };
 /* In place of the kind of a RESULT without data: the offset is the size of an output in parts. */
 enum { RUNNER_KIND_IN_PARTS = 0x80 };
 enum { RUNNER_ITEM_MORE = 0x100, RUNNER_KIND_BITS = 8, RUNNER_KIND_MASK = 0xff };
+
+static inline bool runner_flags_are_upload(uint8_t flags)
+{
+    return (flags & RUNNER_FLAGS_UPLOAD) == RUNNER_FLAGS_UPLOAD;
+}
 
 /* The arg of a successful RESULT. kind: of its data; offset: where the items before it ended. */
 static inline uint64_t runner_result_arg(enum item_kind kind, uint64_t offset)

@@ -155,7 +155,7 @@ static void count_calls(struct call_load *sum, const struct attempt *list)
         sum->count += a->job == NULL;
         sum->bytes += calls_bytes(a);
         sum->streams += a->stream.mode != STREAM_OFF;
-        CHECK(a->state == ATTEMPT_RUNNING || !stream_has_begun(&a->stream));
+        CHECK(a->state == ATTEMPT_RUNNING || !stream_is_committed(&a->stream));
     }
 }
 

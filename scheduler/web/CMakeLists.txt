@@ -28,6 +28,7 @@ skep_program(skep-web
     endpoints.c
     exchange.c
     function_proxy.c
+    function_upload.c
     main.c
     openapi.c
     openapi_requests.c

@@ -20,6 +20,7 @@ struct verdict call_stream_take(struct call_stream *s, const struct message *ans
     if (answer->type == MESSAGE_ITEMS) {
         whole = items_take(s, &answer->items);
     } else if (answer->type == MESSAGE_CREDIT) {
+        s->invocation = answer->credit.invocation;
         (void)item_flow_credit(&s->input, answer->credit.until);
     } else {
         v = verdict_of(answer, MESSAGE_CALL_REPLY);

@@ -1,5 +1,5 @@
 /* The caller's end of a call whose output arrives as items (common/runner/item_kind.h): it checks
- * their order, gives credit, and sends input after an HTTP upgrade.
+ * their order, gives credit, and sends the input of an upload or after an HTTP upgrade.
  *
  * Thread: the loop's. */
 #ifndef SCHEDULER_WEB_CALL_STREAM_H

@@ -1,5 +1,6 @@
 #include "scheduler/web/function_headers.h"
 #include "common/pki/token_form.h"
+#include "common/runner/upload.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -195,8 +196,11 @@ struct status function_request_write(const struct http_request *r,
     if (function_request_upgrades(r)) {
         text_put(out, "connection: upgrade\r\nupgrade: websocket\r\n");
     }
-    if (needs_length(r)) {
-        TRY(buffer_printf(out, "content-length: %zu\r\n", r->body.size));
+    if (r->upload && r->length < 0) {
+        text_put(out, UPLOAD_CHUNKED_HEADER);
+    } else if (r->upload || needs_length(r)) {
+        const size_t length = r->upload ? (size_t)r->length : r->body.size;
+        TRY(buffer_printf(out, "content-length: %zu\r\n", length));
     }
     TRY(buffer_append(out, "\r\n", 2));
     return buffer_append(out, r->body.data, r->body.size);

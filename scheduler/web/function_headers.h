@@ -17,7 +17,7 @@ struct function_header_rules {
 /* Is it the handshake of a WebSocket? */
 bool function_request_upgrades(const struct http_request *r);
 
-/* Appends the request with its body as HTTP/1.1. NOMEM. */
+/* Appends the request with its body as HTTP/1.1; of an upload, only the head. NOMEM. */
 NODISCARD struct status function_request_write(const struct http_request *r,
                                                const struct function_header_rules *rules,
                                                struct buffer *out);

@@ -7,6 +7,7 @@
 #include "scheduler/web/call_stream.h"
 #include "scheduler/web/exchange.h"
 #include "scheduler/web/function_affinity.h"
+#include "scheduler/web/function_upload.h"
 #include "scheduler/web/request_trace.h"
 #include "scheduler/web/websocket_frames.h"
 
@@ -31,6 +32,7 @@ struct proxied {
     uint64_t begun_ns;
     struct upstream_request upstream_request;
     struct call_stream stream;
+    struct function_upload upload;
     struct http_response response;
     struct buffer input;            /* of a tunnel: it waits for credit */
     struct websocket_frames frames; /* towards the client of a tunnel */
@@ -160,6 +162,10 @@ static void call_fail(struct proxied *p, const struct message *m, struct verdict
         v.code = STATUS_NOT_FOUND;
         v.text = "no function that this token may call serves this host and path";
     }
+    if (function_upload_is_refused(&p->upload, p->front->upstream, &v)) {
+        fail(p, (struct problem){.verdict = v, .status = 413}, v.text);
+        return;
+    }
     /* A call that has run, and whose output is too large, is not worth another try. */
     bool ran = v.code == STATUS_LIMIT && m->type == MESSAGE_CALL_REPLY &&
                !id_is_zero(m->call_reply.instance);
@@ -249,6 +255,25 @@ static void on_gone(struct http_request *r)
         call_stream_consumed(&p->stream, &p->upstream_request);
     } else {
         proxied_free(p);
+    }
+}
+
+/* ---- From the client of an upload ---- */
+
+static void upload_send(struct proxied *p)
+{
+    const size_t sent = function_upload_send(&p->upload, p->http, &p->stream, &p->upstream_request);
+    p->report.received_bytes += sent;
+    p->active_ms = sent > 0 ? uv_now(p->front->loop) : p->active_ms;
+}
+
+static void upload_credit(struct proxied *p)
+{
+    p->upload.asked = true;
+    if (p->http == NULL && function_upload_is_cut(&p->upload)) {
+        proxied_free(p);
+    } else {
+        upload_send(p);
     }
 }
 
@@ -370,6 +395,8 @@ static void on_answer(struct upstream_request *e, const struct message *m)
     if (m->type == MESSAGE_CREDIT) {
         if (p->report.status == 101) {
             input_send(p);
+        } else if (p->upload.started) {
+            upload_credit(p);
         }
         return;
     }
@@ -378,7 +405,8 @@ static void on_answer(struct upstream_request *e, const struct message *m)
     if (!status_is_ok(s)) {
         (void)status_prefix(&msg, s, "function %s", p->target.function);
         refuse(p, s.code == STATUS_INVALID ? STATUS_FAILED : s.code, 0, msg.text);
-    } else if (m->type == MESSAGE_CALL_REPLY) {
+    } else if (m->type == MESSAGE_CALL_REPLY ||
+               (p->http == NULL && function_upload_is_cut(&p->upload))) {
         proxied_free(p);
     } else {
         items_note(p);
@@ -410,8 +438,9 @@ static void call_start(struct proxied *p)
     unsigned status = 0;
     payload->size = 0;
     p->report.received_bytes = r->body.size;
-    struct status s = function_request_write(r, &p->target.headers, payload);
-    http_body_drop(r);
+    struct status s =
+        function_upload_prepare(&p->upload, r, &p->target.headers, &p->upstream_request, payload);
+    p->report.received_bytes = r->upload ? 0 : p->report.received_bytes;
     if (status_is_ok(s) && payload->size > PAYLOAD_BYTES_MAX) {
         status = 413;
         s = status_fail(&msg, STATUS_INVALID,
@@ -423,6 +452,7 @@ static void call_start(struct proxied *p)
         const struct message m = {.type = MESSAGE_CALL,
                                   .call = {.function = p->target.function,
                                            .payload = bytes_of(payload->data, payload->size),
+                                           .body_follows = r->upload,
                                            .kind = ITEM_KIND_HTTP,
                                            .trace = request_trace(r, &trace),
                                            .instance = p->affinity.instance,
@@ -430,7 +460,7 @@ static void call_start(struct proxied *p)
                                            .stream = STREAM_ALL}};
         const bool absent = p->target.function[0] == '\0';
         p->upstream_request.answered = absent ? on_absent_judged : on_answer;
-        p->upstream_request.retries = is_idempotent(r->method);
+        p->upstream_request.retries = is_idempotent(r->method) && !r->upload;
         s = upstream_request_start(p->front->upstream, &p->upstream_request,
                                    absent ? &token_query : &m, &msg);
     }
@@ -445,6 +475,16 @@ static void on_request(struct http_request *r)
     struct proxied *p = r->data;
     if (!p->doubted) {
         call_start(p);
+    }
+}
+
+static void on_upload(struct http_request *r)
+{
+    struct proxied *p = r->data;
+    if (p->upload.started) {
+        upload_send(p);
+    } else {
+        on_request(r);
     }
 }
 
@@ -463,7 +503,7 @@ static void on_token_judged(struct upstream_request *e, const struct message *m)
     const struct status s = body_charge(p->http, &m->records, space.text, &msg);
     if (!status_is_ok(s)) {
         refuse(p, s.code, 0, msg.text);
-    } else if (http_body_is_whole(p->http)) {
+    } else if (http_body_is_whole(p->http) || p->http->upload) {
         call_start(p);
     }
 }
@@ -551,7 +591,8 @@ static void memory_refuse(struct http_request *r, const struct function_target *
 void function_proxy_serve(struct front *f, struct http_request *r,
                           const struct function_target *target)
 {
-    static const struct http_handler handler = {on_request, on_gone, on_drained, on_input};
+    static const struct http_handler handler = {on_request, on_gone, on_drained, on_input,
+                                                on_upload};
     struct proxied *p = proxied_new(target);
     if (p == NULL) {
         memory_refuse(r, target);
@@ -569,6 +610,7 @@ void function_proxy_serve(struct front *f, struct http_request *r,
     r->data = p;
     r->handler = &handler;
     r->body_bytes_max = PAYLOAD_BYTES_MAX;
+    function_upload_allow(r, f->upstream, p->target.idle_ms);
     /* Anonymous clients count apart, so that they cannot stop the namespace's own users. */
     r->body_holder = function_namespace_hash(target->function) + target->anonymous;
     if (!load_add(p)) {

@@ -3,6 +3,8 @@
  *
  *     function_proxy_serve -> (the body arrives) -> call -> response or tunnel -> target.done
  *
+ * A body that does not fit into the payload follows the call (function_upload.h).
+ *
  * The function gets credit for more of its response only as the client takes it. A client that
  * leaves cancels the call. A call whose response is complete runs on, for work after the response.
  *

@@ -1,10 +1,12 @@
 #!/usr/bin/env python3
 """A web function beside nginx in front of the same server, and the memory that clients cost who read nothing.
 
-    tests/bench/endpoint_bench.py BUILD [--seconds N] [--clients N] [--only rate|stalled]
+    tests/bench/endpoint_bench.py BUILD [--seconds N] [--clients N] [--megabytes N] [--only rate|stalled|upload]
 
 Prints `name value unit` lines. rate: h2load asks a Node server for 256 bytes, over TLS 1.3 and HTTP/1.1 with 64 connections. nginx has one worker and keeps
 its connections to the server. stalled: each client opens an endless stream and reads only its first byte; *_kib is a daemon's growth for each client.
+upload: curl sends a file to the function, downloads as much from it, and sends the file directly to the same server; *_kib is how far the upload has raised
+a daemon's peak memory above its memory before.
 """
 import argparse
 import contextlib
@@ -20,6 +22,7 @@ import sys
 import time
 import urllib.parse
 from collections.abc import Sequence
+from pathlib import Path
 
 import benchlib
 import cluster
@@ -33,7 +36,16 @@ const body = Buffer.alloc(256, "x"), piece = Buffer.alloc(16384, "y");
 require("http").createServer((request, response) => {
   const pour = () => { while (response.write(piece)); };
   if (request.url === "/endless") response.on("drain", pour).emit("drain");
-  else response.end(body);
+  else if (request.url === "/upload") {
+    let size = 0;
+    request.on("data", (data) => size += data.length).on("end", () => response.end(String(size)));
+  } else if (request.url.startsWith("/bytes/")) {
+    let left = Number(request.url.slice(7));
+    response.on("drain", () => {
+      for (let more = true; more && left > 0; left -= piece.length) more = response.write(piece.subarray(0, left));
+      if (left <= 0) response.end();
+    }).emit("drain");
+  } else response.end(body);
 }).listen(process.env.PORT, "127.0.0.1");
 """
 
@@ -134,18 +146,52 @@ def stalled(site: Site, clients: int) -> None:
         show("stalled_other_call_us", site.other_call_us(), "us")
 
 
+def transfer(name: str, size: int, *options: str) -> None:
+    """Runs curl, whose output must be the size."""
+    began = time.monotonic()
+    if (output := run(["curl", "-sS", "--noproxy", "*", "--http1.1", "-k", "-H", f"Host: {HOST}", *options])) != str(size):
+        sys.exit(f"{name}: not all bytes arrived: {output}")
+    show(f"{name}_mb_per_s", size / 1e6 / (time.monotonic() - began), "MB/s")
+
+
+def peak_bytes(pid: int) -> int:
+    return int(re.search(r"VmHWM:\s+(\d+)", Path(f"/proc/{pid}/status").read_text(encoding="ascii"))[1]) * 1024
+
+
+def upload(site: Site, size: int) -> None:
+    daemons = {part: site.pids[part] for part in ("front", "leader", "agent", "runner")}
+    with benchlib.folder(None) as folder:
+        with open(file := f"{folder}/body", "wb") as f:
+            f.truncate(size)
+        for pid in sum(daemons.values(), []):
+            Path(f"/proc/{pid}/clear_refs").write_text("5", encoding="ascii")  # Resets the peak.
+        before = {part: sum(map(rss_bytes, pids)) for part, pids in daemons.items()}
+        transfer("upload", size, "-T", file, f"{site.url}/upload")
+        transfer("upload_http2", size, "--http2", "-T", file, f"{site.url}/upload")
+        for part, pids in daemons.items():
+            show(f"upload_{part}_kib", (sum(map(peak_bytes, pids)) - before[part]) / 1024, "KiB")
+        transfer("download", size, "-o", os.devnull, "-w", "%{size_download}", f"{site.url}/bytes/{size}")
+        [port] = cluster.free_ports(1)
+        with benchlib.processes(["node", "-e", SERVER], log=f"{folder}/log", env={**os.environ, "PORT": str(port)}):
+            wait_for(lambda: benchlib.listening(port), "the server listens")
+            transfer("upload_direct", size, "-T", file, f"http://127.0.0.1:{port}/upload")
+
+
 def main() -> None:
     parser = argparse.ArgumentParser()
     parser.add_argument("build")
     parser.add_argument("--seconds", type=float, default=4)
     parser.add_argument("--clients", type=int, default=1000)
-    parser.add_argument("--only", choices=("rate", "stalled"))
+    parser.add_argument("--megabytes", type=int, default=100)
+    parser.add_argument("--only", choices=("rate", "stalled", "upload"))
     options = parser.parse_args()
     with benchlib.Cluster(os.path.abspath(options.build), schedulers=1) as dev:
         site = Site(dev)
-        if options.only != "stalled":
+        if options.only in (None, "upload"):
+            upload(site, options.megabytes * 1_000_000)
+        if options.only in (None, "rate"):
             rate(site, int(options.seconds * 1000))
-        if options.only != "rate":
+        if options.only in (None, "stalled"):
             stalled(site, options.clients)
 
 

@@ -119,7 +119,7 @@ static void on_restored(struct loop *l, const struct runner_frame *frame)
     }
     uint8_t data[RUNNER_RESTORED_BYTES_MAX];
     if (answer.status == STATUS_OK) {
-        answer.data = channel_restored_data(frame, now_us() - begun_us, data);
+        answer.data = channel_restored_data(frame, now_us() - begun_us, RUNNER_FEATURES, data);
     }
     loop_send(l, &answer);
 }

@@ -200,7 +200,8 @@ static void on_restored(struct runner *r, const struct runner_frame *frame)
     const struct runner_frame answer = {.type = RUNNER_RESTORED,
                                         .id = frame->id,
                                         .arg = r->jobs_max,
-                                        .data = channel_restored_data(frame, 0, data)};
+                                        .data =
+                                            channel_restored_data(frame, 0, RUNNER_FEATURES, data)};
     runner_send(r, &answer);
 }
 

@@ -2,7 +2,8 @@ add_executable(skep-server-runner
   backend.c
   main.c
   plain_call.c
-  relays.c)
+  relays.c
+  request_body.c)
 target_link_libraries(skep-server-runner
   PRIVATE project_options project_warnings agent_runners agent_runners_channel agent_runners_failure skep_http_response)
 set_target_properties(skep-server-runner PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${SKEP_RUNNERS_FOLDER})

@@ -163,7 +163,7 @@ static bool become_ready(struct runner *r)
     }
     (void)close(probe);
     frame_send(r, &(struct runner_frame){.type = RUNNER_READY,
-                                         .status = RUNNER_FEATURES,
+                                         .status = RUNNER_WEB_FEATURES,
                                          .id = RUNNER_VERSION,
                                          .arg = r->relays.count});
     if (wants_snapshot()) {
@@ -179,10 +179,11 @@ static void on_restored(struct runner *r, const struct runner_frame *frame)
 {
     uint8_t data[RUNNER_RESTORED_BYTES_MAX];
     (void)kill(-r->backend.pid, SIGURG);
-    frame_send(r, &(struct runner_frame){.type = RUNNER_RESTORED,
-                                         .id = frame->id,
-                                         .arg = r->relays.count,
-                                         .data = channel_restored_data(frame, 0, data)});
+    frame_send(r, &(struct runner_frame){
+                      .type = RUNNER_RESTORED,
+                      .id = frame->id,
+                      .arg = r->relays.count,
+                      .data = channel_restored_data(frame, 0, RUNNER_WEB_FEATURES, data)});
 }
 
 static void on_frame(struct runner *r, const struct runner_frame *frame)

@@ -1,6 +1,7 @@
 #include "agent/runners/http/relays.h"
 
 #include "agent/runners/http/plain_call.h"
+#include "agent/runners/http/request_body.h"
 #include "common/cleanup.h"
 #include "common/http/response.h"
 #include "common/mem.h"
@@ -37,7 +38,8 @@ struct relay {
     bool input_ended;    /* of a tunnel: shut down after the last byte */
     struct buffer input; /* the request; then a tunnel's bytes for the server */
     size_t written;
-    struct buffer output; /* not sent yet */
+    struct request_body body; /* of an upload, whose `input` is only the head */
+    struct buffer output;     /* not sent yet */
     struct http_response response;
     struct item_flow sent, received;
 };
@@ -77,6 +79,7 @@ static void buffer_reset(struct buffer *b)
 static void release(struct relays *all, struct relay *r)
 {
     http_response_close(&r->response);
+    request_body_close(&r->body);
     buffer_reset(&r->input);
     buffer_reset(&r->output);
     r->running = false;
@@ -89,6 +92,7 @@ static void fail(struct relays *all, struct relay *r, enum status_code code, con
 {
     /* The only limit is on the response's size, which another attempt would exceed as well. */
     result_fail(all, r->id, code, code == STATUS_LIMIT ? RUNNER_ARG_FINAL : 0, text);
+    request_body_abort(&r->body, r->fd);
     disconnect(r);
     release(all, r);
 }
@@ -183,6 +187,22 @@ static void tunnel_drained(struct relays *all, struct relay *r)
     }
 }
 
+/* After an error there is no more credit, and the read finds out what has happened. */
+static void body_write(struct relays *all, struct relay *r)
+{
+    if (!request_body_write(&r->body, r->fd)) {
+        if (errno == EAGAIN && !r->watches_write) {
+            r->watches_write = true;
+            (void)watch(all, r, EPOLL_CTL_MOD);
+        }
+    } else if (!r->body.asked || item_flow_consume(&r->received, r->received.offset)) {
+        r->body.asked = true;
+        frame_send(all, &(struct runner_frame){.type = RUNNER_CREDIT,
+                                               .id = r->id,
+                                               .arg = item_flow_until(&r->received)});
+    }
+}
+
 /* After an error, the read finds the end of the connection, or an answer that came before it. */
 static void input_write(struct relays *all, struct relay *r)
 {
@@ -201,7 +221,9 @@ static void input_write(struct relays *all, struct relay *r)
         r->written += (size_t)n;
         all->refused_ms = 0;
     }
-    if (r->response.state == HTTP_RESPONSE_TUNNEL) {
+    if (r->body.follows) {
+        body_write(all, r);
+    } else if (r->response.state == HTTP_RESPONSE_TUNNEL) {
         tunnel_drained(all, r);
     }
 }
@@ -242,7 +264,8 @@ static void begin(struct relays *all, const struct runner_frame *invoke)
                     "more concurrent invocations than the runner offered");
         return;
     }
-    if ((invoke->flags & RUNNER_FLAG_INPUT_IN_PARTS) != 0) {
+    if ((invoke->flags & RUNNER_FLAG_INPUT_IN_PARTS) != 0 &&
+        !runner_flags_are_upload(invoke->flags)) {
         result_fail(all, invoke->id, STATUS_LIMIT, RUNNER_ARG_FINAL,
                     "the input is over 4 MiB, which is the most that a server gets in a request");
         return;
@@ -255,13 +278,15 @@ static void begin(struct relays *all, const struct runner_frame *invoke)
     r->answered = r->input_ended = false;
     r->sent = r->received = (struct item_flow){0};
     r->written = 0;
+    request_body_init(&r->body, invoke);
     const struct status copied =
         r->is_http ? buffer_append(&r->input, invoke->data.data, invoke->data.size)
                    : plain_call_request(invoke, &r->input);
     http_response_init(&r->response, has_method(&r->input, "HEAD "));
     if (!status_is_ok(copied)) {
         fail(all, r, STATUS_NOMEM, "no memory for the request");
-    } else if (r->fd >= 0 && (is_repeatable(&r->input) || is_dependable(all, r))) {
+    } else if (r->fd >= 0 && !r->body.follows &&
+               (is_repeatable(&r->input) || is_dependable(all, r))) {
         r->reused = true;
         input_write(all, r);
     } else {
@@ -271,10 +296,12 @@ static void begin(struct relays *all, const struct runner_frame *invoke)
 
 static void item_take(struct relays *all, struct relay *r, const struct runner_frame *item)
 {
-    if (r->response.state != HTTP_RESPONSE_TUNNEL ||
+    if ((r->response.state != HTTP_RESPONSE_TUNNEL && !r->body.asked) ||
         !item_flow_take(&r->received, item->arg, item->data.size)) {
         fail(all, r, STATUS_INVALID, "the client's data arrived out of order");
-    } else if (!status_is_ok(buffer_append(&r->input, item->data.data, item->data.size))) {
+    } else if (!status_is_ok(r->body.follows
+                                 ? request_body_add(&r->body, item)
+                                 : buffer_append(&r->input, item->data.data, item->data.size))) {
         fail(all, r, STATUS_NOMEM, "no memory for the client's data");
     } else {
         r->input_ended = r->input_ended || (item->status & RUNNER_KIND_MASK) == ITEM_KIND_END;
@@ -324,7 +351,7 @@ static bool is_worth_holding(const struct relay *r)
 static bool may_keep_connection(const struct relay *r)
 {
     return r->response.state == HTTP_RESPONSE_DONE && r->response.keep_alive &&
-           r->written == r->input.size &&
+           r->written == r->input.size && !r->body.follows &&
            r->response.status < (is_repeatable(&r->input) ? 500 : 400) &&
            r->response.status != 101 && r->response.status != 204 && r->response.status != 304 &&
            !has_method(&r->input, "HEAD ");
@@ -469,7 +496,7 @@ void relays_on_event(struct relays *all, unsigned number, uint32_t events)
     }
     r->readable = r->readable || input;
     r->hung_up = r->hung_up || (events & (EPOLLRDHUP | EPOLLHUP | EPOLLERR)) != 0;
-    if ((events & EPOLLOUT) != 0 && r->written < r->input.size) {
+    if ((events & EPOLLOUT) != 0 && (r->written < r->input.size || r->body.pending.size > 0)) {
         input_write(all, r);
     }
     output_read(all, r);
@@ -569,6 +596,7 @@ void relays_close(struct relays *all)
     for (unsigned i = 0; i < all->count; i++) {
         disconnect(&all->all[i]);
         http_response_close(&all->all[i].response);
+        request_body_close(&all->all[i].body);
         buffer_close(&all->all[i].input);
         buffer_close(&all->all[i].output);
     }

@@ -8,6 +8,8 @@
  *     UNTRIED -> ON_TRIAL -> KEPT      the connection of the first such request has stayed open
  *     any state -> BROKEN              the server has closed a connection without announcing it
  *
+ * An upload has a connection of its own, and asks for its body once the server has taken the head.
+ *
  * Thread: the runner's only one. */
 #ifndef AGENT_RUNNERS_HTTP_RELAYS_H
 #define AGENT_RUNNERS_HTTP_RELAYS_H

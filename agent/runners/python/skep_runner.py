@@ -69,6 +69,7 @@ INVOKE_TRACED = 0x42
 FLAG_FIRST, FLAG_MORE, FLAG_NAMED, FLAG_ITEMS, FLAG_HTTP, FLAG_EXPLICIT = 1, 2, 4, 8, 16, 32
 FLAG_OUTPUT_IN_PARTS, FLAG_INPUT_IN_PARTS = 64, 128
 INVOKE_FLAGS = FLAG_ITEMS | FLAG_HTTP | FLAG_EXPLICIT | FLAG_OUTPUT_IN_PARTS | FLAG_INPUT_IN_PARTS
+FLAGS_UPLOAD = FLAG_HTTP | FLAG_INPUT_IN_PARTS  # together: the input is a request's head, and its body follows as items
 KIND_NONE, KIND_JSON, KIND_BYTES, KIND_HTTP, KIND_TEXT, KIND_END = range(6)  # common/runner/item_kind.h
 KIND_IN_PARTS = 0x80
 # Wire numbers of enum status_code (common/status.h).
@@ -82,7 +83,7 @@ NAME = struct.Struct("<QQ")
 TRACE_HEAD = struct.Struct("<HQB")  # the size of what follows it; queue_us; flags
 TRACE_PARENT_BYTES = 55
 VERSION = 1
-FEATURES = 7  # items, parts, trace
+FEATURES = 15 if "SKEP_WEB" in os.environ else 7  # items, parts, trace; uploads
 PACKET_DATA_MAX = 32 << 10
 FRAME_BYTES_MAX = 4 << 20
 LARGE_BYTES_MAX = 1 << 30
@@ -621,7 +622,7 @@ class Runner:
         if self.refuse(ident, context):
             return
         try:
-            if context._flags & FLAG_INPUT_IN_PARTS or self.handler.wants_file:
+            if context._flags & FLAGS_UPLOAD == FLAG_INPUT_IN_PARTS or self.handler.wants_file:
                 data = part("large").input_of(self.handler, context, data)
             value = self.handler.call(data, context)
             if type(value) not in FINISHED:

@@ -100,10 +100,20 @@ class HttpConnection(Connection):
 
     async def receive(self) -> dict:
         if not self.received and not self.over.is_set():
+            if (upload := self.context._http.upload) is not None:
+                return await self.receive_part(upload)
             self.received = True
             return {"type": "http.request", "body": self.context._http.body, "more_body": False}
         await self.over.wait()
         return {"type": "http.disconnect"}
+
+    async def receive_part(self, upload: object) -> dict:
+        try:
+            data = await upload.aread()
+        except base.part("stream").Closed:
+            return {"type": "http.disconnect"}
+        self.received = not data
+        return {"type": "http.request", "body": data, "more_body": bool(data)}
 
     async def send(self, message: dict) -> None:
         kind, reply = message["type"], self.reply
@@ -157,7 +167,7 @@ class Runner(base.part("async").AsyncRunner):
         current.set((ident, context))
         connection = error = None
         try:
-            if context._flags & base.FLAG_INPUT_IN_PARTS:
+            if context._flags & base.FLAGS_UPLOAD == base.FLAG_INPUT_IN_PARTS:
                 data = await base.part("large").ainput_of(self.handler, context, data)
             connection, scope = self.connect(context, data)
             self.connections[ident] = connection

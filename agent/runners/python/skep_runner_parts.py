@@ -251,7 +251,7 @@ class AsyncRunner(base.Runner):
             left = None if context.deadline is None else context.deadline - time.monotonic()
             async with (getattr(asyncio, "timeout", None) or base.part("timeout").Timeout)(left) as limit:
                 context._limit = limit
-                if context._flags & base.FLAG_INPUT_IN_PARTS or self.handler.wants_file:
+                if context._flags & base.FLAGS_UPLOAD == base.FLAG_INPUT_IN_PARTS or self.handler.wants_file:
                     data = await base.part("large").ainput_of(self.handler, context, data)
                 value = self.handler.call(data, context)
                 while base.is_awaitable(value):  # A decorator may answer without the coroutine, or return it.

@@ -79,7 +79,7 @@ class Stream:
         await self._send("Looping", data, kind)
 
     def receive(self) -> bytes:
-        """The next input of an upgraded HTTP request; b"" at its end, and once the stream is closed."""
+        """The next input of an upload or an upgraded HTTP request; b"" at its end, and once the stream is closed."""
         return complete(self._receive("Blocking"))
 
     async def areceive(self) -> bytes:
@@ -105,6 +105,8 @@ class Stream:
         if self.senders:
             self.fail(base.FAILED, b"the handler returned while it was still sending output")
         self.ended = True
+        if self.context._flags & base.FLAGS_UPLOAD == base.FLAGS_UPLOAD and self.context.http is not None:
+            self.context.http.body = b""  # The context is in a reference cycle, which may outlive the next upload.
         self.wake()
         if status == base.OK and self.joined is not None and self.failure is None:
             self._join(data, arg)

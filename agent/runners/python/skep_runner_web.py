@@ -34,10 +34,11 @@ class ClientError(StatusError, base.Final):
 class Request:
     """`context.http`."""
 
-    __slots__ = ("method", "body", "raw_path", "raw_query", "raw_headers", "_headers")
+    __slots__ = ("method", "body", "raw_path", "raw_query", "raw_headers", "_headers", "upload")
 
     def __init__(self, data: bytes, context: object) -> None:
         self._headers = None
+        self.upload = base.part("upload").Upload(context) if context._flags & base.FLAGS_UPLOAD == base.FLAGS_UPLOAD else None
         if not context._flags & base.FLAG_HTTP:
             self.method, self.body, self.raw_path, self.raw_query = "POST" if data else "GET", data, b"/", b""
             self.raw_headers = [(b"host", b"localhost"), *((name.encode(), value.encode()) for name, value in context.trace.items())]
@@ -193,6 +194,79 @@ class Reply:
         return base.Output(self.last(b"Internal Server Error\n"), self.kind)
 
 
+# ==== upload
+"""A request body that follows its head as items (common/runner/upload.h). The first read asks for it."""
+
+import io
+import os
+
+streams = base.part("stream")
+
+# Of a plain handler's body, which the runner holds in memory and may decode into a copy.
+WHOLE_BYTES_MAX = int(os.environ.get("SKEP_MEMORY") or 2 * base.LARGE_BYTES_MAX) // 2
+
+
+class Upload(io.RawIOBase):
+    """A read raises streams.Closed if the body breaks off. The invocation then fails, even if the application catches the error."""
+
+    def __init__(self, context: object) -> None:
+        self.context, self.stream = context, streams.of(context)
+        self.asked = False
+        self.rest = memoryview(b"")
+
+    def ask(self) -> None:
+        if not self.asked:
+            self.asked = True
+            self.stream.runner.channel.send(base.CREDIT, self.context._ident, streams.WINDOW_BYTES)
+
+    def checked(self, data: bytes) -> bytes:
+        if not data and (self.stream.input or not self.stream.input_ended):
+            status = base.TIMEOUT if self.context.remaining_ms == 0 else base.CANCELED
+            raise self.stream.fail(status, b"the request's body is incomplete")
+        return data
+
+    def next(self) -> bytes:
+        """The next piece; b"" at the end."""
+        self.ask()
+        return self.checked(self.stream.receive())
+
+    async def aread(self) -> bytes:
+        self.ask()
+        return self.checked(await self.stream.areceive())
+
+    def readable(self) -> bool:
+        return True
+
+    def readinto(self, buffer: memoryview) -> int:
+        if not self.rest:
+            self.rest = memoryview(self.next())
+        size = min(len(buffer), len(self.rest))
+        buffer[:size], self.rest = self.rest[:size], self.rest[size:]
+        return size
+
+    def readall(self) -> bytes:
+        """Unlike the inherited method, it never holds the body twice."""
+        whole = io.BytesIO()
+        whole.write(self.rest)
+        self.rest = memoryview(b"")
+        while data := self.next():
+            whole.write(data)
+        return whole.getvalue()
+
+
+async def gather(request: object, blocking: bool) -> bool:
+    """Reads the upload into request.body. False: it is over WHOLE_BYTES_MAX."""
+    if int(request.headers.get("content-length", 0)) > WHOLE_BYTES_MAX:
+        return False
+    whole = io.BytesIO()
+    while data := request.upload.next() if blocking else await request.upload.aread():
+        if whole.tell() + len(data) > WHOLE_BYTES_MAX:
+            return False
+        whole.write(data)
+    request.body = whole.getvalue()
+    return True
+
+
 # ==== web
 """Finds out what kind of web handler a function has."""
 
@@ -230,7 +304,7 @@ def check(name: str, layers: list, wanted: str, found: str | None) -> None:
 
 def preload() -> None:
     """Puts into the snapshot what the first request would load."""
-    for name in ("stream", "asks", "input", "threads"):
+    for name in ("stream", "asks", "input", "threads", "upload"):
         base.part(name)
     for name in ("encodings.idna", *(("anyio._backends._asyncio",) if "anyio" in sys.modules else ())):
         try:
@@ -380,13 +454,32 @@ async def resolve(value: object, context: object) -> object:
     return await Exchange(context, value).arun() if needs_response(value, context) else value
 
 
+def too_large() -> Response:
+    limit = base.part("upload").WHOLE_BYTES_MAX
+    return Response(f"the body has more than {limit} bytes, which is half of the function's resources.memory\n", 413)
+
+
 def adapt(handler: object) -> object:
     inner: Callable = handler.call
     wants_file, handler.wants_file = handler.wants_file, False  # The file is the request's body, not the whole input.
 
     def call(data: bytes, context: object) -> object:
         context._http = http.Request(data, context)
-        value = inner(io.BufferedReader(io.BytesIO(context._http.body)) if wants_file else context._http.body, context)
+        if context._http.upload is None:
+            return respond(context, apply(context))
+        if handler.is_async:
+            return after_upload(context)
+        fits = base.part("stream").complete(base.part("upload").gather(context._http, blocking=True))
+        return respond(context, apply(context) if fits else too_large())
+
+    async def after_upload(context: object) -> object:
+        fits = await base.part("upload").gather(context._http, blocking=False)
+        return await resolve(apply(context) if fits else too_large(), context)
+
+    def apply(context: object) -> object:
+        return inner(io.BufferedReader(io.BytesIO(context._http.body)) if wants_file else context._http.body, context)
+
+    def respond(context: object, value: object) -> object:
         body = value.body if isinstance(value, Response) else value
         if handler.is_async or base.is_awaitable(value) or type(body) is base.ASYNC_GENERATOR:
             return resolve(value, context)
@@ -430,7 +523,7 @@ def environ_of(request: object, context: object) -> dict:
         "SERVER_PORT": str(port),
         "REMOTE_ADDR": client,
         "wsgi.url_scheme": scheme,
-        "wsgi.input": io.BytesIO(request.body),
+        "wsgi.input": io.BytesIO(request.body) if request.upload is None else io.BufferedReader(request.upload),
         "wsgi.errors": sys.stderr,
         "skep.context": context,
     }

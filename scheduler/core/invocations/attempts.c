@@ -145,6 +145,7 @@ void attempt_send(struct core *c, struct core_time now, const struct attempt *a,
                    .durable = a->job != NULL,
                    .kind = a->stream.kind,
                    .stream = a->stream.mode,
+                   .body_follows = a->stream.body_follows,
                    .depth = a->depth,
                    .payload_ref = input->ref,
                    .payload_bytes = input->ref_bytes}};

@@ -3,6 +3,7 @@
  * when the next one runs. */
 #include "scheduler/core/invocations/calls.h"
 
+#include "common/runner/upload.h"
 #include "common/trace_context.h"
 #include "scheduler/core/access/function_names.h"
 #include "scheduler/core/access/gate.h"
@@ -160,6 +161,11 @@ void calls_fail_queued(struct core *c, struct core_time now, struct attempt *a,
 static void run(struct core *c, struct core_time now, struct attempt *a, struct instance *i)
 {
     const struct attempt_input input = {.payload = bytes_of(a->payload, a->payload_size)};
+    if (a->stream.body_follows && i->node->reads < UPLOAD_VERSION) {
+        calls_fail(c, now, a, STATUS_UNSUPPORTED,
+                   UPLOAD_UNSUPPORTED_TEXT "an upgrade of the agent that runs the function");
+        return;
+    }
     if (a->function->canary != NULL && instance_is_live(i)) {
         a->attempt_ms = i->side->revision->spec.timeout_ms;
     }
@@ -310,6 +316,7 @@ static struct attempt *call_new(struct core *c, struct core_time now, uint64_t p
         a->wanted = m->call.instance;
         a->session = m->call.session;
     }
+    a->stream.body_follows = m->call.body_follows;
     a->arrived_us = now.mono_us;
     uint64_t timeout_ms = m->call.timeout_ms != 0 ? m->call.timeout_ms : default_timeout_ms(f);
     if (timeout_ms > CORE_TIMEOUT_MS_MAX) {
@@ -375,6 +382,10 @@ void calls_receive(struct core *c, struct core_time now, uint64_t peer, const st
     }
     if (m->call.payload.size > PAYLOAD_BYTES_MAX) {
         refuse_for_limit(c, now, peer, m, f, "the payload is larger than 4 MiB");
+        return;
+    }
+    if (m->call.body_follows && (m->call.kind != ITEM_KIND_HTTP || m->call.stream != STREAM_ALL)) {
+        refuse(c, peer, m, STATUS_INVALID, "body_follows needs an HTTP request that streams");
         return;
     }
     struct errmsg full;
@@ -462,7 +473,7 @@ void calls_ended(struct core *c, struct core_time now, struct attempt *a, const 
 
 void calls_refused(struct core *c, struct core_time now, struct attempt *a, const struct result *r)
 {
-    if (stream_has_begun(&a->stream)) {
+    if (stream_is_committed(&a->stream)) {
         calls_fail(c, now, a, STATUS_UNKNOWN, r->message);
         return;
     }

@@ -1,5 +1,6 @@
 #include "scheduler/core/invocations/streams.h"
 
+#include "common/runner/upload.h"
 #include "proto/item_credit.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/invocations/attempts.h"
@@ -115,7 +116,7 @@ static void input_pass(struct core *c, struct core_time now, const struct stream
                        const struct items *items)
 {
     struct stream_state *s = r->stream;
-    if (s->kind != ITEM_KIND_HTTP || !stream_has_begun(s) || !items_take(&s->input, items)) {
+    if (s->kind != ITEM_KIND_HTTP || !stream_is_committed(s) || !items_take(&s->input, items)) {
         stream_break(c, now, items->invocation,
                      "the stream broke off: input was unexpected, lost, or sent without credit");
         return;
@@ -131,7 +132,10 @@ static void credit_pass(struct core *c, const struct stream_route *r, bool of_ag
                         const struct credit *k)
 {
     struct item_flow *flow = of_agent ? &r->stream->input : &r->stream->output;
-    if (item_credit_relay(flow, k->until)) {
+    const bool asks = of_agent && r->stream->body_follows && !r->stream->body_asked &&
+                      upload_is_asked(flow, k->until);
+    r->stream->body_asked |= asks;
+    if (asks || item_credit_relay(flow, k->until)) {
         const struct message m = {.type = MESSAGE_CREDIT,
                                   .request = of_agent ? r->request : 0,
                                   .credit = {.invocation = k->invocation,
@@ -169,7 +173,7 @@ void streams_conclude(struct core *c, const struct stream_state *s, const char *
         reply->output = bytes_of(NULL, 0);
     }
     reply->offset = s->output.offset;
-    if (!stream_has_begun(s)) {
+    if (!stream_is_committed(s)) {
         return;
     }
     reply->function = function; /* It must wait in the same queue as the items. */

@@ -4,7 +4,8 @@
  *     agent -> items -> caller -> credit -> agent -> ... -> result -> call_reply
  *
  * After an HTTP upgrade, items and credit also go the opposite ways. A stream goes on when this
- * scheduler loses leadership (former_calls.h). Once an item is out, the call is never run again. */
+ * scheduler loses leadership (former_calls.h). Once an item is out, the call is never run again.
+ * The same holds for an upload (common/runner/upload.h) once its runner has asked for the body. */
 #ifndef SCHEDULER_CORE_INVOCATIONS_STREAMS_H
 #define SCHEDULER_CORE_INVOCATIONS_STREAMS_H
 
@@ -21,6 +22,7 @@ struct stream_state {
     uint32_t http_status; /* of the response to an HTTP request; 0: not known yet */
     bool lasts;           /* the function's timeout does not apply: connections.h */
     struct item_flow output, input;
+    bool body_follows, body_asked; /* of an upload */
 };
 
 /* Where the items of a running call come from and go to. Valid until the next event. */
@@ -34,6 +36,12 @@ struct stream_route {
 static inline bool stream_has_begun(const struct stream_state *s)
 {
     return s->output.offset > 0;
+}
+
+/* Whether the call must not run again. Only then may its caller send input. */
+static inline bool stream_is_committed(const struct stream_state *s)
+{
+    return stream_has_begun(s) || s->body_asked;
 }
 
 /* Takes items or credit, from the call's agent or from its caller; ignores those of others. */

@@ -5,7 +5,7 @@ import struct
 import sys
 import unittest
 
-from web_agent import APPS, CANCEL, CANCELED, DEADLINE, FAILED, HERE, KIND_END, KIND_JSON, OK, PARK, RESULT, STOP, WebCase, parse, request
+from web_agent import APPS, CANCEL, CANCELED, DEADLINE, FAILED, HERE, KIND_END, KIND_JSON, OK, PARK, RESULT, STOP, Runner, WebCase, parse, request
 
 RUNNER = f"{HERE}/../../../agent/runners/python/skep_runner.py"
 HANDSHAKE = {"connection": "upgrade", "upgrade": "websocket", "sec_websocket_version": 13, "sec_websocket_key": "dGhlIHNhbXBsZSBub25jZQ==",
@@ -80,6 +80,36 @@ class Handlers(Case):
             runner = self.app(name, False, SKEP_WEB=kind)
             self.assertEqual(runner.process.wait(DEADLINE), 3)
             self.assertIn(text, runner.log())
+
+
+class Uploads(WebCase):
+    def app(self, name: str, **env: str) -> Runner:
+        return self.start([sys.executable, "-I", "-B", RUNNER, APPS, f"uploads.py:{name}"], SKEP_WEB="request", **env)
+
+    def test_each_kind_of_handler_gets_the_whole_body_or_an_error(self) -> None:
+        for name, concurrency in (("plain", "1"), ("plain", "8"), ("plain_async", "8"), ("wsgi", "1"), ("wsgi", "8"), ("asgi", "8")):
+            with self.subTest(name=name, concurrency=concurrency):
+                runner = self.app(name, SKEP_CONCURRENCY=concurrency)
+                self.cut_upload(runner)
+                if name in ("wsgi", "asgi"):
+                    runner.wait_log("the body broke off")
+                self.assertNotIn("has read a body", runner.log())
+                self.assert_takes_uploads(runner)
+
+    def test_an_application_that_does_not_read_never_asks_for_the_body(self) -> None:
+        for name in ("wsgi", "asgi"):
+            runner = self.app(name)
+            runner.upload("/refuse", 5 << 20)
+            self.assertEqual(runner.frame()[:2], (RESULT, OK))
+
+    def test_a_plain_handler_takes_half_of_its_memory(self) -> None:
+        for name in ("plain", "plain_async"):
+            runner = self.app(name, SKEP_MEMORY=str(10 << 20))
+            self.assert_takes_uploads(runner)
+            self.assertEqual(parse(runner.rest(runner.upload("/", (5 << 20) + 1)).data).status, 413)
+            ident = runner.upload("/", None)
+            runner.give_body(ident, bytes((5 << 20) + 1), end=False)
+            self.assertEqual(parse(runner.rest(ident).data).status, 413)
 
 
 class Asgi(Case):

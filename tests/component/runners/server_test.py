@@ -10,7 +10,7 @@ import unittest
 
 from cluster import wait_for
 from web_agent import (APPS, CANCEL, DEADLINE, FAILED, FEATURES, HERE, HTTP, INPUT_IN_PARTS, KIND_END, KIND_JSON, LIMIT, OK, PARK, RESTORED, RESULT,
-                       STOP, WebCase, parse, request)
+                       STOP, UPLOADS, WebCase, parse, request)
 
 PROGRAM = os.environ["SERVER_RUNNER"]
 
@@ -94,6 +94,22 @@ class Servers(WebCase):
         runner.give(ident, b"", KIND_END)
         self.assertEqual(runner.rest(ident)[1::3], (OK, b"bye"))
 
+    def test_an_upload_reaches_the_server(self) -> None:
+        for mode in ("tcp", "unix"):
+            self.assert_takes_uploads(self.server(mode))
+
+    def test_an_upload_that_breaks_off_resets_the_connection(self) -> None:
+        runner = self.server()
+        self.cut_upload(runner)
+        runner.wait_log("ConnectionResetError")
+
+    def test_a_server_may_answer_without_reading_an_upload(self) -> None:
+        runner = self.server()
+        ident = runner.upload("/refuse", 5 << 20)
+        runner.give_body(ident, b"GET / HTTP/1.1\r\n", end=False)
+        self.assertEqual(parse(runner.rest(ident).data).status, 200)
+        self.assertEqual(runner.http("GET", "/reuses").body, b"1")
+
     def test_a_call_is_a_request_for_the_root(self):
         runner = self.server()
         self.assertEqual(runner.call().data, b"1")
@@ -131,7 +147,7 @@ class Servers(WebCase):
         runner = self.server(SKEP_SNAPSHOT="memory")
         self.assertEqual(runner.frame()[:2], (PARK, OK))
         runner.send(RESTORED, 1, bytes(48), status=1)
-        self.assertEqual(runner.frame(), (RESTORED, OK, 1, 8, bytes(8) + bytes([FEATURES, 0])))
+        self.assertEqual(runner.frame(), (RESTORED, OK, 1, 8, bytes(8) + bytes([FEATURES | UPLOADS, 0])))
         self.assertEqual(runner.http("GET", "/").body, b"1")
 
 

@@ -2,6 +2,7 @@
 
 import collections
 import contextlib
+import hashlib
 import http.client
 import io
 import os
@@ -19,7 +20,7 @@ APPS = os.path.join(HERE, "web")
 DEADLINE = 30
 READY, INVOKE, RESULT, CANCEL, PARK, RESTORED, STOP, WARM, _, _, ITEM, CREDIT = range(1, 13)
 FIRST, MORE, ITEMS, HTTP, INPUT_IN_PARTS = 1, 2, 8, 16, 128
-FEATURES = 7
+FEATURES, UPLOADS = 7, 8
 OK, LIMIT, CANCELED, FAILED = 0, 4, 8, 14
 KIND_JSON, KIND_BYTES, KIND_HTTP, KIND_END = 1, 2, 3, 5
 PACKET, OVERHEAD, WINDOW = 32 << 10, 128, 64 << 10
@@ -114,6 +115,21 @@ class Runner:
         self.send(ITEM, ident, data, self.sent[ident], kind)
         self.sent[ident] += len(data) + OVERHEAD
 
+    def upload(self, target: str, length: int | None) -> int:
+        """Sends the head of an upload. length: None for chunks."""
+        framing = b"transfer-encoding: chunked" if length is None else b"content-length: %d" % length
+        return self.invoke(request("POST", target).replace(b"content-length: 0", framing), ITEMS | HTTP | INPUT_IN_PARTS)
+
+    def give_body(self, ident: int, body: bytes, end: bool = True) -> None:
+        """Sends no item before the first credit, or beyond the last one."""
+        until = 0
+        for data, kind in [(body[at : at + PACKET], KIND_HTTP) for at in range(0, len(body), PACKET)] + [(b"", KIND_END)] * end:
+            while self.sent[ident] >= until:
+                frame = self.frame()
+                assert frame.type == CREDIT and frame.id == ident and (until or frame.arg == WINDOW), (frame, self.log())
+                until = frame.arg
+            self.give(ident, data, kind)
+
     def rest(self, ident):
         """The RESULT; a success has the data of the remaining items before its own."""
         data = b""
@@ -146,7 +162,8 @@ class WebCase(unittest.TestCase):
         self.addCleanup(runner.close)
         if ready:
             frame = runner.frame()
-            self.assertEqual((frame.type, frame.status), (READY, FEATURES))
+            takes_uploads = "SKEP_WEB" in env or "PORT" in env
+            self.assertEqual((frame.type, frame.status), (READY, FEATURES | UPLOADS if takes_uploads else FEATURES))
         return runner
 
     def own_port(self):
@@ -159,6 +176,20 @@ class WebCase(unittest.TestCase):
                 holder.bind((host, port))
                 port = holder.getsockname()[1]
         return str(port)
+
+    def assert_takes_uploads(self, runner: Runner) -> None:
+        """/digest answers the SHA-256 of a body, with or without a length."""
+        body = os.urandom(5 << 20)
+        for length in (len(body), None):
+            ident = runner.upload("/digest", length)
+            runner.give_body(ident, body)
+            self.assertEqual(parse(runner.rest(ident).data).body, hashlib.sha256(body).hexdigest().encode())
+
+    def cut_upload(self, runner: Runner) -> None:
+        ident = runner.upload("/digest", 5 << 20)
+        runner.give_body(ident, bytes(3 * WINDOW), end=False)
+        runner.send(CANCEL, ident)
+        self.assertNotEqual(runner.rest(ident).status, OK)
 
     def assert_held_back(self, runner, target):
         """An endless response stops at its credit, delays no other request, and ends at a cancel."""

@@ -87,9 +87,33 @@ static void on_input(struct http_request *r, struct bytes piece)
     owner_act(&world);
 }
 
+static void upload_take(struct http_request *r)
+{
+    const struct bytes waiting = http_upload_peek(r);
+    if (draw(&world, 2) == 0) {
+        http_upload_proceed(r);
+    }
+    http_upload_consume(r, draw(&world, (uint32_t)waiting.size + 1));
+    CHECK(!http_upload_is_done(r) || http_upload_peek(r).size == 0);
+}
+
+static void on_upload(struct http_request *r)
+{
+    CHECK(r->upload && r->body.size == 0 && http_upload_peek(r).size <= r->upload_bytes_max);
+    upload_take(r);
+    if (draw(&world, 4) == 0) {
+        owner_act(&world);
+    }
+}
+
+static const struct http_handler handler = {.on_request = http_upload_begin,
+                                            .on_gone = on_paced_gone,
+                                            .on_drained = on_drained,
+                                            .on_input = on_input,
+                                            .on_upload = on_upload};
+
 static void stream(struct http_request *r, struct bytes piece)
 {
-    static const struct http_handler handler = {NULL, on_paced_gone, on_drained, on_input};
     if (r->data == &streaming) {
         http_stream_write(r, piece);
     } else if (draw(&world, 2) == 0) {
@@ -111,7 +135,9 @@ static void owner_act(struct world *w)
     if (w->held_count > 0) {
         struct http_request *r = w->held[draw(w, (uint32_t)w->held_count)];
         struct bytes piece = bytes_of(zeros, draw(w, 2) ? draw(w, 200) : sizeof zeros);
-        if (draw(w, 2) == 0) {
+        if (r->upload && draw(w, 2) == 0) {
+            upload_take(r);
+        } else if (draw(w, 2) == 0) {
             finish(w, r, piece);
         } else {
             stream(r, piece);
@@ -134,6 +160,11 @@ static void on_head(void *data, struct http_request *r)
         finish(w, r, bytes_of(r->path, 1));
     } else if (r->path[1] == 't') {
         r->body_bytes_max = 10;
+    } else if (!w->calm && r->length != 0 && draw(w, 2) == 0) {
+        r->handler = &handler;
+        r->body_bytes_max = 2;
+        r->upload_bytes_max = 2500;
+        r->upload_idle_ms = 5000;
     }
 }
 

@@ -89,6 +89,13 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
 http.server.ThreadingHTTPServer(("127.0.0.1", int(os.environ["PORT"])), Handler).serve_forever()
 """
+DIGEST = """
+import hashlib
+
+def handle(environ, start_response):
+    start_response("200 OK", [])
+    return [hashlib.file_digest(environ["wsgi.input"], "sha256").hexdigest().encode()]
+"""
 CALL = "/api/v1/functions/words/call"
 UPGRADE = {"Connection": "Upgrade", "Upgrade": "websocket"}
 BROKEN = (http.client.IncompleteRead, OSError)
@@ -224,9 +231,20 @@ class DataPathTest(GatewayCase):
     def test_a_bad_request_is_refused_with_its_cause(self):
         self.refused(self.ask("POST", "/echo", b"ab", **{"content-length": 1}), 400, "Content-Length")
         self.refused(self.ask("GET", "/echo", X="a\rb"), 400, "CR")
-        self.refused(self.ask("POST", "/echo", bytes(4 << 20)), 413, "4194304 bytes, its headers included")
-        self.refused(self.ask("POST", "/echo", **{"Content-Length": (4 << 20) + 1}), 413, "4194304 bytes")
+        self.refused(self.ask("POST", "/echo", **{"Content-Length": (1 << 30) + 1}), 413, "1073741824 bytes")
         self.refused(self.ask("POST", "/echo", Authorization="Bearer skep_" + "0" * 64, **{"Content-Length": 1 << 20}), 401, "token")
+
+    def test_an_upload_arrives_whole_or_is_refused(self) -> None:
+        self.assertEqual(json.load(self.ask("POST", "/echo", bytes(4 << 20)))["size"], 4 << 20)
+        self.refused(self.ask("POST", "/echo", Authorization="Bearer skep_" + "0" * 64, **{"Content-Length": 1 << 30}), 401, "token")
+        body = os.urandom(20 << 20)
+        for name, code in ("digest", DIGEST), ("older", f"import __main__\n__main__.FEATURES = 7\n{DIGEST}"):
+            self.cluster.deploy_python(name, code, web="{}", resources="{cpu: 100m}")
+        wait_for(lambda: self.status("older") == 200, "the functions are routed")
+        self.refused(self.ask("POST", "/", body, host="older"), 413, "more than 4 MiB, which needs a newer runner")
+        for options in ("--data-binary", "@-"), ("-T", "-"), ("--http1.1", "-T", "-"):  # The first waits for the instance's start.
+            command = [word.replace("site.localhost", "digest.localhost") for word in self.curl("/up", *options)]
+            self.assertEqual(run(command, input=body).stdout.decode(), hashlib.sha256(body).hexdigest())
 
     def test_a_bad_response_never_looks_good(self):
         self.refused(self.ask("POST", "/raw", b"hello\r\n\r\n"), 502, "malformed")
@@ -309,10 +327,16 @@ class DataPathTest(GatewayCase):
 class LossTest(GatewayCase):
     SCHEDULERS = 3
 
-    def test_a_download_and_a_tunnel_outlast_a_transfer_and_can_be_canceled(self):
+    def test_a_download_an_upload_and_a_tunnel_outlast_a_transfer_and_can_be_canceled(self):
         wait_for(lambda: self.status("site") == 200, "the function answers")
         response, tunnel = self.ask("GET", "/pour?transfer"), self.tunnel()
+        upload = self.enterContext(self.send("POST", "/echo", Expect="100-continue", **{"Content-Length": 5 << 20}))
+        self.assertIn(b" 100 ", upload.recv(100))
         self.cluster.transfer(self.cluster.followers()[0])
+        upload.sendall(bytes(5 << 20))
+        with http.client.HTTPResponse(upload) as answer:
+            answer.begin()
+            self.assertEqual(json.load(answer)["size"], 5 << 20)
         self.assertEqual(len(response.read(20 << 20)), 20 << 20)
         for _ in range(100):
             tunnel.sendall(bytes(1000))

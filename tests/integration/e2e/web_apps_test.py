@@ -14,6 +14,13 @@ from web_apps import EXAMPLE, Site
 EXPRESS_MODULES = "/var/cache/skep-express/node_modules"
 UVICORN = "[/usr/bin/python3, -m, uvicorn, 'app:app', --port, $PORT]"
 
+EXAMPLE += """
+from fastapi import Request
+@app.post("/size")
+async def size(request: Request):
+    return len(await request.body())
+"""
+
 # A program for Debian's Python, which has the module websockets.
 SHOUT = """
 import asyncio, sys, websockets
@@ -125,6 +132,7 @@ class WebApps(ClusterCase):
         self.assertEqual(site.request("GET", "/count?to=2").body, b"data: 1\n\ndata: 2\n\n")
         with site.open("GET", "/count?to=1000000") as endless:
             self.assertEqual(endless.readline(), b"data: 1\n")
+        self.assertEqual(site.request("POST", "/size", bytes(5 << 20)).body, b"5242880")
         shouted = run(["/usr/bin/python3", "-c", SHOUT, site.host, str(site.port)])
         self.assertEqual(shouted.stdout, b"True\nTrue\n1000\n", shouted.stderr.decode())
 

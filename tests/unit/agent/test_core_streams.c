@@ -291,6 +291,43 @@ static void input_that_the_scheduler_has_dropped_breaks_the_stream(void **state)
     expect_broken(r, "input was lost");
 }
 
+/* Starts v2 as an upload, whose runner asks twice for the body. */
+static void upload_ask(struct recording *r)
+{
+    const struct message m = {.type = MESSAGE_INVOKE,
+                              .term = 5,
+                              .invoke = {.invocation = invocation_n(2),
+                                         .attempt = 1,
+                                         .instance = instance_n(1),
+                                         .kind = ITEM_KIND_HTTP,
+                                         .stream = STREAM_ALL,
+                                         .body_follows = true}};
+    const struct credit k = {
+        .invocation = invocation_n(2), .attempt = 1, .until = ITEM_WINDOW_BYTES};
+    agent_core_receive(r->core, r->now_us, 1, &m);
+    recording_clear(r);
+    agent_core_credit(r->core, r->now_us, &k);
+    agent_core_credit(r->core, r->now_us, &k);
+    recording_expect(r, "send 1 credit v2 65536\n");
+}
+
+static void an_upload_begins_with_one_credit(void **state)
+{
+    struct recording *r = *state;
+    upload_ask(r);
+    agent_core_receive(r->core, r->now_us, 1,
+                       &(struct message){.type = MESSAGE_ITEMS, .items = items_of(2, 0, 1)});
+    recording_expect(r, "pass i1 items v2 at 0 count=1\n");
+}
+
+static void a_lost_connection_cancels_an_upload(void **state)
+{
+    struct recording *r = *state;
+    upload_ask(r);
+    agent_core_peer_close(r->core, r->now_us, 1);
+    assert_non_null(strstr(r->text, "cancel v2.1 i1"));
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, recording_teardown)
@@ -312,6 +349,8 @@ int main(void)
         TEST(input_reaches_the_runner_and_earns_credit),
         TEST(input_that_the_scheduler_has_dropped_breaks_the_stream),
         TEST(a_runner_cannot_answer_each_byte_with_a_credit),
+        TEST(an_upload_begins_with_one_credit),
+        TEST(a_lost_connection_cancels_an_upload),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -30,6 +30,12 @@ struct status upstream_request_start(struct upstream *u, struct upstream_request
     return status_ok();
 }
 
+uint32_t upstream_leader_speaks(const struct upstream *u)
+{
+    (void)u;
+    return 0;
+}
+
 void upstream_request_cancel(struct upstream_request *r)
 {
     assert_true(r == call || r->answered == NULL);

@@ -234,9 +234,92 @@ static void a_namespace_has_a_bound_of_streams(void **state)
     assert_int_equal(core_stats(w->core).streams_open, 0);
 }
 
+static void upload(struct world *w, enum stream_mode mode)
+{
+    const struct message m = {
+        .type = MESSAGE_CALL,
+        .request = 7,
+        .call = {.function = "f", .kind = ITEM_KIND_HTTP, .stream = mode, .body_follows = true}};
+    core_receive(w->core, w->now, 1, &m);
+}
+
+/* As setup, for an upload that has waited for the instance. */
+static int setup_upload(void **state)
+{
+    (void)world_setup_led(state);
+    struct world *w = *state;
+    agent_close(w, 1);
+    agent_open(w, 1);
+    agent_register(w, 1, &(struct node_register){.answers_former = true});
+    core_agent_speaks(w->core, AGENT_1, VERSION_LATEST);
+    upload(w, STREAM_ALL);
+    agent_ready(w, 1, 1);
+    forget_lines(w);
+    return 0;
+}
+
+static void a_body_follows_the_first_credit_also_through_a_former_leader(void **state)
+{
+    struct world *w = *state;
+    credit(w, AGENT_1, ITEM_WINDOW_BYTES);
+    credit(w, AGENT_1, ITEM_WINDOW_BYTES);
+    item(w, 1, 0, ITEM_DATA_MAX);
+    expect(w, "u1 credit 7 65536\na1 items 0 at 0\n");
+    world_follow(w, "127.0.0.1:2");
+    forget_lines(w);
+    credit(w, AGENT_1, 90000);
+    item(w, 1, FULL, 0);
+    agent_result(w, 1, 1, 1, 1, STATUS_CONFLICT, "");
+    expect(w, "u1 credit 7 90000\na1 items 0 at 32896\n"
+              "u1 call_reply 7 UNKNOWN this scheduler is no longer the leader\n");
+}
+
+static void a_body_before_the_first_credit_ends_the_call(void **state)
+{
+    struct world *w = *state;
+    credit(w, 1, ITEM_WINDOW_BYTES);
+    item(w, 1, 0, 1);
+    assert_non_null(strstr(w->text, "u1 call_reply 7 UNKNOWN the stream broke off: input"));
+}
+
+static void an_upload_is_queued_again_before_the_first_credit(void **state)
+{
+    struct world *w = *state;
+    agent_result(w, 1, 1, 1, 1, STATUS_LIMIT, "refused");
+    assert_null(strstr(w->text, "call_reply"));
+}
+
+static void an_upload_is_not_run_again_after_the_first_credit(void **state)
+{
+    struct world *w = *state;
+    credit(w, AGENT_1, ITEM_WINDOW_BYTES);
+    agent_result(w, 1, 1, 1, 1, STATUS_LIMIT, "refused");
+    expect(w, "u1 credit 7 65536\nu1 call_reply 7 UNKNOWN refused\n");
+}
+
+static void an_older_agent_gets_no_upload(void **state)
+{
+    struct world *w = *state;
+    succeed(w, 0);
+    core_agent_speaks(w->core, AGENT_1, 11);
+    forget_lines(w);
+    upload(w, STREAM_ALL);
+    expect(w, "u1 call_reply 7 UNSUPPORTED the request has more than 4 MiB, which needs an upgrade "
+              "of the agent that runs the function\n");
+}
+
+static void only_an_upload_that_streams_has_a_first_credit(void **state)
+{
+    struct world *w = *state;
+    credit(w, AGENT_1, ITEM_WINDOW_BYTES);
+    upload(w, STREAM_OFF);
+    expect(w, "u1 call_reply 7 INVALID body_follows needs an HTTP request that streams\n");
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
+#define UPLOAD(name) cmocka_unit_test_setup_teardown(name, setup_upload, world_teardown)
     const struct CMUnitTest tests[] = {
         TEST(items_reach_the_caller_and_credit_the_agent),
         TEST(credit_reaches_at_most_a_window_beyond_the_items),
@@ -252,6 +335,12 @@ int main(void)
         TEST(input_follows_the_first_item),
         TEST(input_before_the_first_item_ends_the_call),
         TEST(a_namespace_has_a_bound_of_streams),
+        UPLOAD(a_body_follows_the_first_credit_also_through_a_former_leader),
+        UPLOAD(a_body_before_the_first_credit_ends_the_call),
+        UPLOAD(an_upload_is_queued_again_before_the_first_credit),
+        UPLOAD(an_upload_is_not_run_again_after_the_first_credit),
+        UPLOAD(an_older_agent_gets_no_upload),
+        TEST(only_an_upload_that_streams_has_a_first_credit),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,6 @@
 """usage: server.py tcp|unix|single|hasty ADDRESS"""
 
+import hashlib
 import http.server
 import os
 import signal
@@ -32,8 +33,12 @@ class Handler(http.server.BaseHTTPRequestHandler):
             return
         seen["requests"] += 1
         self.served += 1
-        body = self.rfile.read(int(self.headers.get("content-length", 0)))
-        if body == b"trace":
+        if self.path == "/refuse":
+            return self.answer(b"unread")
+        body = self.chunks() if self.headers["transfer-encoding"] else self.rfile.read(int(self.headers.get("content-length", 0)))
+        if self.path == "/digest":
+            self.answer(hashlib.sha256(body).hexdigest().encode())
+        elif body == b"trace":
             self.answer(f"{self.headers['traceparent']} {self.headers['tracestate']}".encode())
         elif self.path == "/":
             self.answer(body or b"%d" % seen["requests"], 404 if body == b"missing" else 200)
@@ -41,6 +46,14 @@ class Handler(http.server.BaseHTTPRequestHandler):
             getattr(self, self.path[1:])()
 
     do_POST = do_HEAD = do_GET
+
+    def chunks(self) -> bytes:
+        body = bytearray()
+        while size := int(self.rfile.readline(), 16):
+            body += self.rfile.read(size)
+            assert self.rfile.read(2) == b"\r\n"
+        assert self.rfile.read(2) == b"\r\n"
+        return bytes(body)
 
     def reuses(self):
         self.answer(b"%d" % self.served)
