@@ -212,6 +212,9 @@ static struct status env_fill(struct spec_parts *p, const struct start *s,
     if (f->web && strcmp(f->runtime, "python") == 0) {
         const bool told = f->web_as != NULL && f->web_as[0] != '\0';
         TRY(env_add(p, "SKEP_WEB", told ? f->web_as : "request", msg));
+        char idle[24];
+        (void)snprintf(idle, sizeof idle, "%" PRIu64, f->web_idle_ms);
+        TRY(f->web_idle_ms != 0 ? env_add(p, "SKEP_WEB_IDLE_MS", idle, msg) : status_ok());
     }
     if (s->gpus_count > 0) {
         TRY(env_add(p, "SKEP_GPUS", gpus, msg));

@@ -235,7 +235,10 @@ class Handler(base.part("web").Application):
 import asyncio
 import base64
 import hashlib
+import os
 import struct
+import time
+from collections.abc import Callable
 
 http = base.part("http")
 streams = base.part("stream")
@@ -248,6 +251,7 @@ CONTROL_BYTES_MAX = 125
 MESSAGE_BYTES_MAX = 4 << 20
 UNREAD_MESSAGES_MAX, UNREAD_BYTES_MAX = 32, 64 << 10
 CLOSE_WAIT_S = 1.0
+IDLE_S = int(os.environ.get("SKEP_WEB_IDLE_MS", 60_000)) / 1000  # web.idle
 
 
 class Violation(Exception):
@@ -282,6 +286,36 @@ def close_of(data: bytes) -> tuple[int, str]:
     return code, text_of(data[2:])
 
 
+class KeepAlive:
+    """Sends a ping after a third of web.idle without output. skep-web counts pings as traffic, so the limit is applied here instead:
+    `expire` is called after web.idle without input, and without output other than pings."""
+
+    def __init__(self, stream: object, expire: Callable[[], None]) -> None:
+        self.stream, self.expire = stream, expire
+        self.active_at, self.pinged_at = stream.sent_at, None
+        self.timer = asyncio.get_running_loop().call_later(IDLE_S / 3, self.check)
+
+    def check(self) -> None:
+        stream, now = self.stream, time.monotonic()
+        if stream.is_closed():
+            return
+        self.active_at = max(self.active_at, stream.received_at, 0.0 if stream.sent_at == self.pinged_at else stream.sent_at)
+        if stream.would_wait():  # No ping passes, so skep-web notices a client that has stopped reading.
+            due = now + IDLE_S / 3
+        elif now >= self.active_at + IDLE_S:
+            self.expire()
+            return
+        else:
+            if now >= stream.sent_at + IDLE_S / 3:
+                stream.send(frame_of(PING, b""), base.KIND_HTTP)
+                self.pinged_at = stream.sent_at
+            due = min(stream.sent_at + IDLE_S / 3, self.active_at + IDLE_S)
+        self.timer = asyncio.get_running_loop().call_later(due - now, self.check)
+
+    def stop(self) -> None:
+        self.timer.cancel()
+
+
 class WebSocket(base.part("asgi").Connection):
     """A task reads the client's frames from the handshake on, so pings are answered while the application is busy."""
 
@@ -294,6 +328,7 @@ class WebSocket(base.part("asgi").Connection):
         self.unread_bytes, self.taken = 0, asyncio.Event()
         self.reader = self.farewell = None  # the task; the disconnect event
         self.close_sent = False
+        self.keep_alive = None
 
     def scope_from(self, scope: dict) -> dict:
         offered = self.request.headers.get("sec-websocket-protocol", "").split(",")
@@ -393,6 +428,7 @@ class WebSocket(base.part("asgi").Connection):
     async def close(self, code: int, reason: str = "") -> None:
         if not self.close_sent:
             self.close_sent = True
+            self.keep_alive.stop()
             self.taken.set()
             text = reason.encode("utf-8")[: CONTROL_BYTES_MAX - 2].decode("utf-8", "ignore").encode("utf-8")
             await self.stream.asend(frame_of(CLOSE, b"" if code == NO_CODE else struct.pack("!H", code) + text), base.KIND_HTTP)
@@ -423,6 +459,15 @@ class WebSocket(base.part("asgi").Connection):
         http.timeout_lift(self.context)
         await self.stream.asend(head, base.KIND_HTTP)
         self.reader = asyncio.create_task(self.read())
+        self.keep_alive = KeepAlive(self.stream, self.expire)
+        self.reader.add_done_callback(lambda _: self.keep_alive.stop())
+
+    def expire(self) -> None:
+        """Ends the connection as if the client had left."""
+        self.stream.send(frame_of(CLOSE, struct.pack("!H", SERVER_ERROR) + b"no answer to pings within web.idle"), base.KIND_HTTP)
+        self.finish(base.Output(b"", base.KIND_HTTP))
+        self.disconnect()
+        self.runner.abandon(self.context._ident)
 
     async def send(self, message: dict) -> None:
         kind, undecided = message["type"], self.reader is None and self.reply.status is None

@@ -40,6 +40,7 @@ def on_frame(frame: tuple) -> None:
     elif status == base.KIND_END:
         stream.input_ended = True
     else:
+        stream.received_at = time.monotonic()
         stream.input.append((data, arg + len(data) + OVERHEAD_BYTES))
     stream.wake()
 
@@ -67,6 +68,7 @@ class Stream:
         self.input = collections.deque()  # (data, the offset behind it)
         self.input_ended = False
         self.credited = 0  # the offset of the input for which credit was last given
+        self.sent_at = self.received_at = 0.0  # of the last item, on time.monotonic()'s clock
         self.failure = None  # (status, text) once output was lost
         self.ended = False  # the RESULT is made
         self.waiters = set()
@@ -87,6 +89,10 @@ class Stream:
 
     def is_closed(self) -> bool:
         return self.ended or self.failure is not None or self._is_canceled() or self.context.remaining_ms == 0
+
+    def would_wait(self) -> bool:
+        """Whether the next item has to wait for credit, or for another send."""
+        return bool(self.senders) or self.offset >= self.until
 
     async def closed(self) -> None:
         await self._wait("Looping", lambda: False)
@@ -200,6 +206,7 @@ class Stream:
                 at += len(piece)
                 self.runner.channel.send(base.ITEM, self.context._ident, self.offset, kind | (MORE if at < len(view) else 0), piece)
                 self.offset += len(piece) + OVERHEAD_BYTES
+                self.sent_at = time.monotonic()
                 if at == len(view):
                     return
         except BaseException:

@@ -156,6 +156,17 @@ class Asgi(Case):
         runner.wait_log("left with 4000")
         self.assertEqual(parse(runner.rest(runner.invoke(request("GET", "/denied", **HANDSHAKE))).data).status, 403)
 
+    def test_a_quiet_websocket_stays_open_while_its_client_answers_pings(self) -> None:
+        runner = self.app("asgi", SKEP_WEB_IDLE_MS="1500")
+        ident = self.connect(runner)
+        for _ in range(4):  # Without pongs there are at most two.
+            self.assertEqual(runner.next(ident).data, b"\x89\0")
+            runner.give(ident, frame(0x8A))
+        result = runner.rest(ident)
+        self.assertEqual(result.status, OK)
+        self.assertRegex(result.data, rb"^(\x89\0){0,3}\x88.\x03\xf3no answer to pings")
+        runner.wait_log("left with 1006")
+
     def test_an_application_refuses_a_websocket_with_its_own_response(self):
         answer = self.app("asgi").http("GET", "/login", **HANDSHAKE)
         self.assertEqual((answer.status, answer.body), (401, b"log in"))

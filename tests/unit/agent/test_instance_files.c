@@ -248,6 +248,19 @@ static void a_server_without_a_program_is_the_entry_point_of_its_image(void **st
     }
 }
 
+static void a_python_web_function_is_told_its_idle_limit(void **state)
+{
+    (void)state;
+    struct function_spec spec = spec_of("python", "app.py:app");
+    spec.web = true;
+    spec.web_idle_ms = 6000;
+    assert_true(status_is_ok(write_files(&spec, NULL)));
+    struct cell_spec cell;
+    read_spec(&cell);
+    assert_true(has_env(&cell, "SKEP_WEB_IDLE_MS=6000"));
+    cell_spec_close(&cell);
+}
+
 static void a_command_keeps_its_words(void **state)
 {
     (void)state;
@@ -373,6 +386,7 @@ int main(void)
         T(only_the_facts_are_in_the_folder),
         T(the_seal_of_the_log_is_in_the_specification),
         T(a_restored_sandbox_names_its_program),
+        T(a_python_web_function_is_told_its_idle_limit),
         T(a_command_keeps_its_words),
         T(a_server_without_a_program_is_the_entry_point_of_its_image),
         T(a_handler_outside_the_code_is_refused),
