@@ -46,7 +46,8 @@
  * functions. 9: volumes, large images and payloads, batching, streams, web endpoints, domains.
  * 10: canary releases, restarts of functions, trace contexts and attempts of durable invocations,
  * who changed a function. 11: restores of the whole state, backups that share images, reports of
- * the schedulers' health. 12: restores revoke the members that a revoked certificate admitted, web.ready, web.affinity, web.connections, stream_grace, request bodies as items. */
+ * the schedulers' health. 12: restores revoke the members that a revoked certificate admitted,
+ * web.ready, web.affinity, web.connections, stream_grace, request bodies as items. */
 enum { VERSION_LATEST = 12 };
 
 struct version_range {

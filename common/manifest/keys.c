@@ -597,7 +597,8 @@ const struct manifest_key manifest_keys[] = {
      .help = "When a `server` is ready. `http`: `GET /` gets any status but 503. A path, such as "
              "`/health`: a GET of that path gets 2xx. `port`: the server accepts a connection."},
     {SWITCH("web.affinity", web_affinity), .shown_if = is_web,
-     .help = "Sends all requests of a client to [the same instance](../guides/web-apps.md#sessions)."},
+     .help = "Sends all requests of a client to [the same instance]"
+"(../guides/web-apps.md#sessions)."},
     {NUMBER("web.connections", web_connections, COUNT, 1, WEB_CONNECTIONS_DEFAULT),
      .flags = KEY_ZERO_IS_UNSET | KEY_FIELD_OPTIONAL, .shown_if = is_web,
      .default_help = "900; none with `scaling.concurrency`",

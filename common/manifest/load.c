@@ -262,7 +262,8 @@ static void sections_resolve(const struct loader *l, struct function_spec *spec)
     }
 }
 
-/* A web function without a runtime is a server: its own program, or its image's. Returns whether `web` implies the concurrency. */
+/* A web function without a runtime is a server: its own program, or its image's. Returns whether
+ * `web` implies the concurrency. */
 static bool server_resolve(const struct loader *l, struct function_spec *spec)
 {
     const bool runs_image = spec->web && spec->image[0] != '\0' && spec->handler[0] == '\0';

@@ -1,5 +1,5 @@
-/* What the agent and the leader need to know of an HTTP exchange that they relay. The gateway parses
- * it in full.
+/* What the agent and the leader need to know of an HTTP exchange that they relay. The gateway
+ * parses it in full.
  *
  * Thread: any; no state. */
 #ifndef COMMON_RUNNER_HTTP_HEAD_H

@@ -48,7 +48,8 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
         BOOLS = "open hold"},
     [SHAPE_INSTANCE] = {.name = "Instance", .states = "starting ready stopping ended",
         TEXTS = "instance function node state revision origin origin_why",
-        NUMBERS = "running concurrency connections? startup_us memory_bytes memory_peak_bytes cpu_us gpus",
+        NUMBERS = "running concurrency connections? startup_us memory_bytes memory_peak_bytes "
+                  "cpu_us gpus",
         BOOLS = "canary?"},
 
     [SHAPE_INVOCATION] = {.name = "Invocation",

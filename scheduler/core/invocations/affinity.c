@@ -17,8 +17,8 @@ struct session_places {
     } sets[PLACE_SETS][PLACES_A_SET];
 };
 
-/* A node that is only disconnected may return. An instance that has closed must get no further input
- * if it may not have that input, or if it keeps failing. */
+/* A node that is only disconnected may return. An instance that has closed must get no further
+ * input if it may not have that input, or if it keeps failing. */
 bool affinity_serves(struct core_time now, const struct instance *i)
 {
     if (i->leaving.ordered == LEAVE_UNHEALTHY) {

@@ -1,9 +1,9 @@
 /* web.affinity: which instance gets a call of a session.
  *
  * A call names the instance that its client had last, and that instance gets it while it serves
- * sessions, also after it has closed. A client that cannot name one has a session number. The leader
- * remembers where that number went. A new leader mostly finds the same instance, because the first
- * choice depends only on the number and on the instances that could take the call. */
+ * sessions, also after it has closed. A client that cannot name one has a session number. The
+ * leader remembers where that number went. A new leader mostly finds the same instance, because the
+ * first choice depends only on the number and on the instances that could take the call. */
 #ifndef SCHEDULER_CORE_INVOCATIONS_AFFINITY_H
 #define SCHEDULER_CORE_INVOCATIONS_AFFINITY_H
 

@@ -9,7 +9,8 @@
 void calls_receive(struct core *c, struct core_time now, uint64_t peer, const struct message *m);
 /* Sends the first queued call of f to a free slot. False: no node has room for its payload now. */
 bool calls_run(struct core *c, struct core_time now, struct function_state *f);
-/* Runs the calls that wait for this instance, or queues them for any if it no longer serves them. */
+/* Runs the calls that wait for this instance, or queues them for any if it no longer serves
+ * them. */
 void calls_run_named(struct core *c, struct core_time now, struct instance *i);
 /* Queues them for any instance. */
 void calls_unname(struct core *c, struct instance *i);

@@ -85,12 +85,14 @@ static void release_count(struct core *c, struct core_time now, struct attempt *
     }
 }
 
-/* A timeout that the caller chose, or that the queue has shortened, is not the function's. An HTTP
- * response has counted at its head, and how it ends is mostly up to the client. */
+/* A timeout that the caller chose, or that the queue or a slow upload has caused, is not the
+ * function's. An HTTP response has counted at its head, and how it ends is mostly up to the
+ * client. */
 static void health_count(struct core *c, struct core_time now, const struct attempt *a,
                          enum status_code code, bool final)
 {
-    if (code == STATUS_TIMEOUT && a->due_us < a->sent_us + a->attempt_ms * 1000) {
+    if (code == STATUS_TIMEOUT &&
+        (a->stream.body_asked || a->due_us < a->sent_us + a->attempt_ms * 1000)) {
         instance_health_note_abandoned(c, now, a);
     } else if (a->stream.kind != ITEM_KIND_HTTP || !stream_has_begun(&a->stream)) {
         instance_health_note(c, now, a, code, final);

@@ -100,7 +100,8 @@ static bool has_excess_at_work(const struct node *n)
     return cpu_millis > n->cpu_millis;
 }
 
-/* Among equals, the newest instance goes. If scaling.min needs it, it serves until it is replaced. */
+/* Among equals, the newest instance goes. If scaling.min needs it, it serves until it is
+ * replaced. */
 static void evict_last(struct core *c, struct core_time now, const struct node *n)
 {
     struct instance *last = NULL;

@@ -50,7 +50,8 @@ void leaving_order(struct core *c, struct instance *i, enum leave_reason reason,
 /* Takes that order back, unless the instance has closed. */
 void leaving_revoke(struct core *c, struct instance *i);
 void leaving_close(struct core *c, struct instance *i);
-/* Notes that a claimant that may end the instance's streams waits for it. Lapses unless repeated. */
+/* Notes that a claimant that may end the instance's streams waits for it. Lapses unless
+ * repeated. */
 void leaving_want(struct core_time now, struct instance *i);
 
 /* When the instance's streams end; UINT64_MAX while nothing has set a time. */

@@ -13,8 +13,8 @@
  * job, or whose node returns, gets no new work.
  *
  * In the same way instances elsewhere take over from those on a draining node, as many as were busy
- * or scaling.min asks for; leaving.c says when nobody waits for them any longer. So do new instances
- * from those with an old secret (secret_updates.c), whose node has lost a required label
+ * or scaling.min asks for; leaving.c says when nobody waits for them any longer. So do new
+ * instances from those with an old secret (secret_updates.c), whose node has lost a required label
  * (label_updates.c), whose function was restarted (restarts.c), or that keep failing
  * (instance_health.c).
  *

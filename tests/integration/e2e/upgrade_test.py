@@ -712,6 +712,40 @@ class FilesOfVersionEleven(FilesOfVersionTen):
     SETTINGS = (*FilesOfVersionTen.SETTINGS, ("functions.domain", "fn.example.org"))
 
 
+class FilesOfVersionTwelve(FilesOfVersionEleven):
+    """They also have a server with a readiness path, affinity, connections and a grace period for its streams."""
+
+    VERSION = 12
+    FUNCTIONS = (*FilesOfVersionEleven.FUNCTIONS, "web")
+
+    def is_whole(self, interval):
+        super().is_whole(interval)
+        (row,) = self.rows("function", "show", "web")
+        self.assertEqual([row[key] for key in ("web_ready", "web_affinity", "web_connections", "stream_grace_ms")], ["/index.html", "yes", 900, 45000])
+
+
+class FromVersionEleven(Files):
+    VERSION, CLUSTER, SEAL = FilesOfVersionEleven.VERSION, FilesOfVersionEleven.CLUSTER, FilesOfVersionEleven.SEAL
+
+    def test_the_keys_of_version_12_wait_for_the_switch_and_its_defaults_refuse_nothing(self) -> None:
+        os.mkdir(os.path.join(self.folder, "site"))
+        process = self.serve(BIN)
+        for key in ("web: {ready: /health}", "web: {affinity: yes}", "web: {connections: 9}", "stream_grace: 1m"):
+            self.write("site/skep.yaml", f"name: site\nserver: [httpd]\n{key}\n")
+            done = run([os.path.join(BIN, "skep"), "deploy", "site", "--at-once"], env=self.environ, cwd=self.folder)
+            self.assertRegex(done.stderr.decode(), "needs cluster version 12.*skep cluster finalize")
+        self.write("site/skep.yaml", "name: site\nserver: [httpd]\n")
+        self.skep("deploy", "site", "--at-once")
+        self.assertIn("no changes", self.skep("deploy", "site", "--plan"))
+        self.skep("cluster", "finalize")
+        self.assertRegex(self.skep("deploy", "site", "--plan"), "(?s)web.ready.*web.connections")
+        self.skep("deploy", "site", "--at-once")
+        self.end(process)
+        process = self.serve(BIN)
+        self.assertIn("no changes", self.skep("deploy", "site", "--plan"))
+        self.end(process)
+
+
 class FromVersionTen(Files):
     VERSION, CLUSTER, SEAL = FilesOfVersionTen.VERSION, FilesOfVersionTen.CLUSTER, FilesOfVersionTen.SEAL
 

@@ -122,6 +122,11 @@ def fill_version_11(cluster: Cluster) -> None:
     cluster.skep("key", "reencrypt")
 
 
+def fill_version_12(cluster: Cluster) -> None:
+    cluster.deploy_files("web", {"index.html": "hello"}, server="[python3, -m, http.server, $PORT]", stream_grace="45s",
+                         web="{ready: /index.html, affinity: yes}")
+
+
 def fill(cluster: Cluster) -> None:
     cluster.deploy_python("greet", GREET, schedules='[{name: yearly, cron: "0 0 1 1 *"}]')
     cluster.skep("setting", "set", "tenant.dev.weight", "3")
@@ -144,6 +149,7 @@ def fill(cluster: Cluster) -> None:
     fill_version_9(cluster)
     fill_version_10(cluster)
     fill_version_11(cluster)
+    fill_version_12(cluster)
 
     def has_snapshot() -> bool:
         """Whether a snapshot-TERM-INDEX-TIME holds all of the above. The commands repeat a value, so the audit log only counts them."""

@@ -187,6 +187,38 @@ static void a_stream_of_the_former_agent_is_given_up(void **state)
     expect_broken(r, "UNKNOWN the stream broke off: the agent restarted");
 }
 
+/* A handler that ignores the cancel gets its timeout once more, not the rest of the day. */
+static void a_websocket_outlasts_the_timeout_until_it_is_canceled(void **state)
+{
+    static const char get[] = "GET / HTTP/1.1", head[] = "HTTP/1.1 101 ";
+    struct recording *r = *state;
+    struct stream_item one = {.data = bytes_of(head, strlen(head))};
+    struct message m = {.type = MESSAGE_INVOKE,
+                        .term = 5,
+                        .invoke = {.invocation = invocation_n(2),
+                                   .attempt = 1,
+                                   .instance = instance_n(1),
+                                   .timeout_ms = 5000,
+                                   .payload = bytes_of(get, strlen(get)),
+                                   .kind = ITEM_KIND_HTTP,
+                                   .stream = STREAM_ALL}};
+    agent_core_receive(r->core, r->now_us, 1, &m);
+    agent_core_item(
+        r->core, r->now_us,
+        &(struct items){
+            .invocation = invocation_n(2), .attempt = 1, .items = &one, .items_count = 1});
+    tick_at(r, r->now_us + 9000000);
+    assert_int_equal(agent_core_stats(r->core).timeouts, 0);
+    m = (struct message){
+        .type = MESSAGE_CANCEL,
+        .term = 5,
+        .cancel = {
+            .invocation = invocation_n(2), .attempt = 1, .instance = instance_n(1), .reason = ""}};
+    agent_core_receive(r->core, r->now_us, 1, &m);
+    tick_at(r, r->now_us + 5000000);
+    assert_int_equal(agent_core_stats(r->core).overruns, 1);
+}
+
 static void input_reaches_the_runner_and_earns_credit(void **state)
 {
     struct recording *r = *state;
@@ -346,6 +378,7 @@ int main(void)
         TEST(a_stream_may_begin_on_the_leaders_next_connection),
         TEST(another_leader_gets_no_items),
         TEST(a_stream_of_the_former_agent_is_given_up),
+        TEST(a_websocket_outlasts_the_timeout_until_it_is_canceled),
         TEST(input_reaches_the_runner_and_earns_credit),
         TEST(input_that_the_scheduler_has_dropped_breaks_the_stream),
         TEST(a_runner_cannot_answer_each_byte_with_a_credit),
