@@ -534,13 +534,17 @@ static bool upload(void *data, int *code)
         *code = cli_fail(status_of(STATUS_DENIED), why.text);
         ok = false;
     }
-    ok = ok && code_put(sending, missing, code);
     /* After the question about the code, which may refuse the function's data class. */
     for (size_t i = 0; i < d->layers_count && ok; i++) {
         struct deployment_layer *layer = &d->layers[i];
         ok = layer->put = (!sending->again && layer_was_put(d, layer)) ||
                           layer_is_in_use(d, layer) || layer_upload(d, layer, code);
     }
+    /* The code comes last. Reading a large layer can take so long that the leader ends the silent
+     * upload, and collects the chunks that nothing refers to yet. */
+    ok = ok && (d->layers_count == 0 ||
+                reservation_query(&sending->reservation, query, &a, &missing, code));
+    ok = ok && code_put(sending, missing, code);
     sending->again = true;
     arena_close(&a);
     return ok;
