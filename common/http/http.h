@@ -95,7 +95,7 @@ struct http_request {
 
     /* With a handler, on_head may set both. A body beyond body_bytes_max then becomes an upload. */
     uint64_t upload_bytes_max; /* more: 413 */
-    uint64_t upload_idle_ms;   /* for a client that owes the next byte; then 408 */
+    uint64_t upload_idle_ms;   /* for a client that is too slow; then 408 */
     bool upload;               /* `body` stays empty */
 };
 
@@ -113,7 +113,8 @@ bool http_body_move(struct http_request *r, uint64_t holder);
 void http_body_drop(struct http_request *r);
 
 /* The owner takes an upload piece by piece. The client is held back while 128 KiB wait, plus a
- * stream's window in HTTP/2. What waits counts for body_holder. rate_bytes does not apply.
+ * stream's window in HTTP/2. What waits counts for body_holder. The rate of rate_bytes
+ * applies as a mean over upload_idle_ms.
  *
  * This turns a whole body into an upload, without a callback. */
 void http_upload_begin(struct http_request *r);

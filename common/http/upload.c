@@ -85,14 +85,17 @@ bool http_upload_is_full(const struct http_exchange *x)
 void http_upload_judge(struct http_exchange *x)
 {
     const int64_t now_ms = x->session->shared->now_ms;
-    if (x->body.size > 0 || x->expects || x->received != x->rate_received) {
+    const struct http_limits *limits = &x->session->shared->config.limits;
+    const uint64_t due_bytes = limits->rate_bytes * x->request.upload_idle_ms / limits->rate_ms;
+    if (x->body.size > 0 || x->expects || x->received - x->rate_received >= due_bytes) {
         x->rate_received = x->received;
         x->rate_ms = now_ms;
     }
     const int64_t active_ms = x->written_ms > x->rate_ms ? x->written_ms : x->rate_ms;
     if ((uint64_t)(now_ms - active_ms) > x->request.upload_idle_ms) {
         http_exchange_refuse(x, HTTP_CAUSE_SLOW, 408,
-                             "no byte of the body has arrived for %" PRIu64 " ms",
-                             x->request.upload_idle_ms);
+                             "fewer than %" PRIu64 " bytes of the body have arrived in %" PRIu64
+                             " ms",
+                             due_bytes, x->request.upload_idle_ms);
     }
 }

@@ -393,6 +393,7 @@ static void finish(struct relays *all, struct relay *r)
         all->keep_alive = KEEP_ALIVE_BROKEN;
     }
     if (!keeps || r->hung_up || yields(all, all->starved)) {
+        request_body_abort(&r->body, r->fd); /* The server may read on after its response. */
         disconnect(r);
     } else if (all->keep_alive == KEEP_ALIVE_UNTRIED && !is_repeatable(&r->input)) {
         trial_begin(all, r);

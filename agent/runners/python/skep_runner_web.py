@@ -202,8 +202,8 @@ import os
 
 streams = base.part("stream")
 
-# Of a plain handler's body, which the runner holds in memory and may decode into a copy.
-WHOLE_BYTES_MAX = int(os.environ.get("SKEP_MEMORY") or 2 * base.LARGE_BYTES_MAX) // 2
+# Of all bodies of a plain handler together, which the runner holds in memory and may decode into copies.
+WHOLE_BYTES_MAX = int(os.environ.get("SKEP_MEMORY") or 4 * base.LARGE_BYTES_MAX) // 4
 
 
 class Upload(io.RawIOBase):
@@ -212,6 +212,7 @@ class Upload(io.RawIOBase):
     def __init__(self, context: object) -> None:
         self.context, self.stream = context, streams.of(context)
         self.asked = False
+        self.gathered = 0  # bytes, for a plain handler
         self.rest = memoryview(b"")
 
     def ask(self) -> None:
@@ -254,17 +255,25 @@ class Upload(io.RawIOBase):
         return whole.getvalue()
 
 
-async def gather(request: object, blocking: bool) -> bool:
-    """Reads the upload into request.body. False: it is over WHOLE_BYTES_MAX."""
+def gathered_bytes() -> int:
+    requests = (getattr(context, "_http", None) for context in list(base.PARTS["runner"].running.values()))
+    return sum(request.upload.gathered for request in requests if request is not None and request.upload is not None)
+
+
+async def gather(request: object, blocking: bool) -> int:
+    """Reads the upload into request.body. Returns 0, or the status that refuses the request."""
+    upload = request.upload
     if int(request.headers.get("content-length", 0)) > WHOLE_BYTES_MAX:
-        return False
+        return 413
     whole = io.BytesIO()
-    while data := request.upload.next() if blocking else await request.upload.aread():
-        if whole.tell() + len(data) > WHOLE_BYTES_MAX:
-            return False
+    while data := upload.next() if blocking else await upload.aread():
+        upload.gathered += len(data)
+        if gathered_bytes() > WHOLE_BYTES_MAX:
+            upload.gathered, status = 0, 413 if upload.gathered > WHOLE_BYTES_MAX else 503
+            return status
         whole.write(data)
     request.body = whole.getvalue()
-    return True
+    return 0
 
 
 # ==== web
@@ -454,9 +463,10 @@ async def resolve(value: object, context: object) -> object:
     return await Exchange(context, value).arun() if needs_response(value, context) else value
 
 
-def too_large() -> Response:
+def too_large(status: int) -> Response:
     limit = base.part("upload").WHOLE_BYTES_MAX
-    return Response(f"the body has more than {limit} bytes, which is half of the function's resources.memory\n", 413)
+    return Response(f"{'the body has' if status == 413 else 'the open uploads have'} more than {limit} bytes, "
+                    "which is a quarter of the function's resources.memory\n", status)
 
 
 def adapt(handler: object) -> object:
@@ -469,12 +479,12 @@ def adapt(handler: object) -> object:
             return respond(context, apply(context))
         if handler.is_async:
             return after_upload(context)
-        fits = base.part("stream").complete(base.part("upload").gather(context._http, blocking=True))
-        return respond(context, apply(context) if fits else too_large())
+        refusal = base.part("stream").complete(base.part("upload").gather(context._http, blocking=True))
+        return respond(context, too_large(refusal) if refusal else apply(context))
 
     async def after_upload(context: object) -> object:
-        fits = await base.part("upload").gather(context._http, blocking=False)
-        return await resolve(apply(context) if fits else too_large(), context)
+        refusal = await base.part("upload").gather(context._http, blocking=False)
+        return await resolve(too_large(refusal) if refusal else apply(context), context)
 
     def apply(context: object) -> object:
         return inner(io.BufferedReader(io.BytesIO(context._http.body)) if wants_file else context._http.body, context)

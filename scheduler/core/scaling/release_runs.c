@@ -146,8 +146,9 @@ void release_run_result(struct core *c, struct core_time now, struct attempt *a,
     const bool compared =
         instance_is_live(a->instance) ||
         digest_compare(&a->instance->side->id, &a->function->handover.revision) == 0;
-    /* A stream may well last until its timeout. */
-    if (!compared || a->pin != NULL || code == STATUS_CANCELED || code == STATUS_UNKNOWN ||
+    /* A stream may well last until its timeout, and an upload depends on its client. */
+    if (!compared || (a->stream.body_asked && code == STATUS_TIMEOUT) || a->pin != NULL ||
+        code == STATUS_CANCELED || code == STATUS_UNKNOWN ||
         (again && (code == STATUS_OK || code == STATUS_TIMEOUT || a->stream.http_status >= 500))) {
         return;
     }

@@ -102,9 +102,16 @@ class Uploads(WebCase):
             runner.upload("/refuse", 5 << 20)
             self.assertEqual(runner.frame()[:2], (RESULT, OK))
 
-    def test_a_plain_handler_takes_half_of_its_memory(self) -> None:
+    def test_the_uploads_of_a_plain_handler_share_that_quarter(self) -> None:
+        runner = self.app("plain_async", SKEP_MEMORY=str(4 * 15000), SKEP_CONCURRENCY="2")
+        runner.give_body(runner.upload("/", None), bytes(10000), end=False)
+        second = runner.upload("/", None)
+        runner.give_body(second, bytes(10000), end=False)
+        self.assertEqual(parse(runner.rest(second).data).status, 503)
+
+    def test_a_plain_handler_takes_a_quarter_of_its_memory(self) -> None:
         for name in ("plain", "plain_async"):
-            runner = self.app(name, SKEP_MEMORY=str(10 << 20))
+            runner = self.app(name, SKEP_MEMORY=str(20 << 20))
             self.assert_takes_uploads(runner)
             self.assertEqual(parse(runner.rest(runner.upload("/", (5 << 20) + 1)).data).status, 413)
             ident = runner.upload("/", None)

@@ -11,9 +11,9 @@ from web_apps import CLOSE, Site, WebSocket
 CLIENTS = 150
 
 CHAT = """
-const io = require("socket.io")(Number(process.env.PORT));
-io.on("connection", socket => socket.on("who", answer => answer(process.env.SKEP_INSTANCE)));
-io.httpServer.on("request", (request, response) => request.url === "/" && response.end());
+const server = require("http").createServer((_, response) => response.end());
+require("socket.io")(server).on("connection", socket => socket.on("who", answer => answer(process.env.SKEP_INSTANCE)));
+server.listen(process.env.PORT);
 """
 
 # Each client has an address of its own and no cookies. It begins with long polling, and upgrades.

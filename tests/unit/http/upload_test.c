@@ -312,14 +312,16 @@ static void a_token_is_judged_before_the_call_starts(void **state)
     transfer(LARGE);
 }
 
-static void a_silent_client_cancels_the_call(void **state)
+static void a_client_that_trickles_cancels_the_call(void **state)
 {
     (void)state;
     put(LARGE, "");
     credit();
-    body_feed(1);
     pass(0);
-    pass(IDLE_MS);
+    body_feed(1);
+    pass(IDLE_MS / 2);
+    body_feed(1);
+    pass(IDLE_MS / 2);
     assert_non_null(t.call);
     pass(1);
     assert_true(wrote("HTTP/1.1 408") && t.call == NULL && !t.ended);
@@ -455,7 +457,7 @@ int main(void)
         TEST(chunks_beyond_the_limit_cancel_the_call),
         TEST(the_client_continues_when_the_function_asks),
         TEST(a_token_is_judged_before_the_call_starts),
-        TEST(a_silent_client_cancels_the_call),
+        TEST(a_client_that_trickles_cancels_the_call),
         TEST(a_client_that_leaves_cancels_the_call),
         TEST(the_body_goes_on_beside_a_response),
         TEST(a_function_that_reads_on_after_its_response_is_canceled),
