@@ -290,6 +290,11 @@ static bool job_step(struct payload_job *job, const struct payloads_other *other
         return true;
     }
     if (job->held && 1 + job_voters(job, others, count, COPY_HELD) >= majority) {
+        /* Once the core has the message, the copies cannot be withdrawn. If no command followed,
+         * their pledges would delay the deletion of the payload that the sender stores again. */
+        if (p->env.transferring != NULL && p->env.transferring(p->env.data)) {
+            return false;
+        }
         job_end(job, STATUS_OK, "");
         return true;
     }

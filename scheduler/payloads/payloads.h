@@ -65,6 +65,8 @@ struct payloads_env {
     void *data;
     uint64_t (*now_us)(void *data);
     bool (*leader)(void *data);
+    /* Whether the leader is transferring leadership, and so proposes no command. May be NULL. */
+    bool (*transferring)(void *data);
     /* Whether the log known at start has been applied and a leader is known. Until then payloads
      * that the state does not name may still be needed. */
     bool (*settled)(void *data);

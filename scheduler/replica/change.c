@@ -337,11 +337,17 @@ static bool step_begin(struct changes *c, struct raft *raft, struct guard *guard
     return true;
 }
 
+bool changes_transfer_is_next(const struct changes *c, const struct raft *raft)
+{
+    const struct change *ch = c->first;
+    return ch != NULL && (ch->kind == CHANGE_TRANSFER ||
+                          (ch->kind == CHANGE_REMOVE && ch->member.id == raft->id));
+}
+
 bool changes_transfer_waits(struct changes *c, const struct raft *raft, struct guard *guard)
 {
     struct change *ch = c->first;
-    if (ch == NULL || ch->running ||
-        (ch->kind != CHANGE_TRANSFER && (ch->kind != CHANGE_REMOVE || ch->member.id != raft->id))) {
+    if (!changes_transfer_is_next(c, raft) || ch->running) {
         return false;
     }
     const uint64_t now_ms = guard->io.time(&guard->io);

@@ -60,6 +60,8 @@ void changes_drop(struct changes *c);
 /* Translates one of libraft's codes. */
 struct status status_from_raft(int code);
 
+/* Whether the first change, which may be running, gives leadership away. */
+bool changes_transfer_is_next(const struct changes *c, const struct raft *raft);
 /* Whether the next change gives leadership away and may still wait for proposals in flight. Its
  * wait begins with the first such question. */
 bool changes_transfer_waits(struct changes *c, const struct raft *raft, struct guard *guard);

@@ -776,6 +776,11 @@ struct replica_contact replica_contact(const struct replica *r, uint64_t id)
                                           .last_index = m->last_index};
 }
 
+bool replica_is_transferring(const struct replica *r)
+{
+    return changes_transfer_is_next(&r->changes, &r->raft);
+}
+
 void replica_transfer(struct replica *r, uint64_t id, replica_change_cb cb, void *data)
 {
     struct replica_member m = {.id = id};

@@ -207,5 +207,8 @@ void replica_remove_carefully(struct replica *r, uint64_t id, replica_change_cb 
 /* Hands leadership to that member; id 0: the library picks one. TIMEOUT: the member did not take
  * over. */
 void replica_transfer(struct replica *r, uint64_t id, replica_change_cb cb, void *data);
+/* Whether a transfer of leadership is about to begin or is running, so that a new proposal would
+ * probably end with NOT_LEADER. */
+bool replica_is_transferring(const struct replica *r);
 
 #endif

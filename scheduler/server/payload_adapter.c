@@ -29,6 +29,12 @@ static bool leader(void *data)
     return core_is_leader(s->core);
 }
 
+static bool transferring(void *data)
+{
+    const struct server *s = data;
+    return replica_is_transferring(s->replica);
+}
+
 static bool settled(void *data)
 {
     return server_is_caught_up(data);
@@ -235,6 +241,7 @@ struct status payload_adapter_open(struct server *s, struct errmsg *msg)
 {
     static const struct payloads_env env = {.now_us = now_us,
                                             .leader = leader,
+                                            .transferring = transferring,
                                             .settled = settled,
                                             .index = applied_index,
                                             .majority = majority,

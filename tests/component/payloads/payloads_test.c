@@ -379,6 +379,45 @@ static void a_spawn_that_is_refused_once_it_is_stored_leaves_no_copy(void **stat
     world_until(w, copies_are, &at);
 }
 
+/* Stores a spawn's payload on all schedulers while the first one transfers its leadership. */
+static struct at spawn_during_transfer(struct world *w)
+{
+    struct at at = {w, pattern_digest(BIG, 1), {true, true, true}};
+    w->nodes[0].transferring = true;
+    node_spawn(&w->nodes[0], "echo", pattern(BIG, 1));
+    world_until(w, copies_are, &at);
+    world_rest(w);
+    assert_int_equal(w->nodes[0].core_count, 0);
+    return at;
+}
+
+static void a_payload_that_is_sent_again_after_a_transfer_is_deleted_without_delay(void **state)
+{
+    struct world *w = world_of(state);
+    struct node *old = &w->nodes[0], *next = &w->nodes[1];
+    struct at at = spawn_during_transfer(w);
+    old->leader = false;
+    next->leader = true;
+    world_until(w, client_told, old);
+    assert_int_equal(old->clients[0].m.spawn_reply.code, STATUS_NOT_LEADER);
+    node_spawn(next, "echo", pattern(BIG, 1));
+    world_until(w, core_told, next);
+    world_rest(w);
+    world_name(w, &at.d);
+    world_drop(w, &at.d);
+    world_skip_ms(w, 10000);
+    at = (struct at){w, at.d, {false, false, false}};
+    world_until(w, copies_are, &at);
+}
+
+static void a_spawn_goes_on_after_a_failed_transfer(void **state)
+{
+    struct world *w = world_of(state);
+    (void)spawn_during_transfer(w);
+    w->nodes[0].transferring = false;
+    world_until(w, core_told, &w->nodes[0]);
+}
+
 static void a_refused_command_deletes_only_a_payload_that_nothing_names(void **state)
 {
     struct world *w = world_of(state);
@@ -850,6 +889,8 @@ int main(void)
         TEST(a_namespace_at_its_limit_of_payloads_being_stored_stops_no_other),
         TEST(what_the_core_would_refuse_is_not_stored),
         TEST(a_spawn_that_is_refused_once_it_is_stored_leaves_no_copy),
+        TEST(a_payload_that_is_sent_again_after_a_transfer_is_deleted_without_delay),
+        TEST(a_spawn_goes_on_after_a_failed_transfer),
         TEST(a_refused_command_deletes_only_a_payload_that_nothing_names),
         TEST(a_withdrawal_spares_a_file_that_was_there_before),
         TEST(a_withdrawal_spares_the_file_of_a_command_in_flight),

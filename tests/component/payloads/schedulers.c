@@ -38,6 +38,11 @@ static bool env_leader(void *data)
     return ((struct node *)data)->leader;
 }
 
+static bool env_transferring(void *data)
+{
+    return ((struct node *)data)->transferring;
+}
+
 static bool env_settled(void *data)
 {
     return ((struct node *)data)->settled;
@@ -225,6 +230,7 @@ void node_start(struct node *n)
 {
     static const struct payloads_env env = {.now_us = env_now,
                                             .leader = env_leader,
+                                            .transferring = env_transferring,
                                             .settled = env_settled,
                                             .majority = env_majority,
                                             .others = env_others,

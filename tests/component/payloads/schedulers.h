@@ -35,7 +35,7 @@ struct node {
     struct payload_store_config store_config;
     struct payloads *payloads;
     struct payloads_config config;
-    bool leader, settled, up;
+    bool leader, transferring, settled, up;
     size_t starts;   /* so often it was; each time it is another peer to the others */
     uint64_t queued; /* what every peer seems to have queued */
     struct digest named[NAMED_MAX];
