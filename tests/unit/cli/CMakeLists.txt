@@ -65,6 +65,9 @@ skep_test(cli_payload_test SOURCES payload_test.c LINK skep_cli)
 skep_test(cli_printed_test SOURCES printed_test.c LINK skep_cli)
 target_link_options(cli_printed_test PRIVATE
   LINKER:--wrap=cli_connect,--wrap=client_follow_logs,--wrap=client_close)
+skep_test(cli_restore_test SOURCES restore_test.c LINK skep_cli backup_kit)
+target_link_options(cli_restore_test PRIVATE LINKER:--wrap=clock_real,--wrap=backup_examine,--wrap=cli_connect,--wrap=cli_records,--wrap=cli_ask
+  LINKER:--wrap=client_server,--wrap=client_address,--wrap=client_cluster,--wrap=client_close,--wrap=restore_advice_print)
 skep_test(cli_lock_names_test SOURCES lock_names_test.c LINK skep_cli)
 foreach(part file run)
   skep_test(cli_exercise_${part}_test SOURCES exercise_${part}_test.c LINK skep_cli)

@@ -237,6 +237,27 @@ static void neither_a_put_nor_a_conversion_goes_below_the_floor(void **state)
     expect_census(f, 1, 0, 0);
 }
 
+static void expect_only_essential_puts(struct fixture *f, unsigned n)
+{
+    char texts[2][TEXT_BYTES];
+    struct chunk_write w[] = {write_of(n, texts[0]), write_of(n + 1, texts[1])};
+    w[1].essential = true;
+    chunk_store_put_all(f->store, w, 2);
+    assert_int_equal(w[0].status.code, STATUS_LIMIT);
+    assert_int_equal(get(f, n), STATUS_NOT_FOUND);
+    assert_int_equal(w[1].status.code, STATUS_OK);
+    assert_int_equal(get(f, n + 1), STATUS_OK);
+}
+
+static void an_essential_chunk_passes_the_floor_and_the_limit(void **state)
+{
+    struct fixture *f = *state;
+    chunk_store_use_floor(f->store, UINT64_C(1) << 60);
+    expect_only_essential_puts(f, 0);
+    reopen(f, 1);
+    expect_only_essential_puts(f, 2);
+}
+
 static void a_file_cannot_stand_in_for_another(void **state)
 {
     struct fixture *f = *state;
@@ -304,6 +325,7 @@ int main(void)
         TEST(after_a_rotation_no_chunk_needs_the_retired_key),
         TEST(only_an_expiring_key_is_left_and_a_restart_remembers_it),
         TEST(neither_a_put_nor_a_conversion_goes_below_the_floor),
+        TEST(an_essential_chunk_passes_the_floor_and_the_limit),
         TEST(a_file_cannot_stand_in_for_another),
         TEST(collection_removes_an_earlier_cluster_and_waits_for_the_key),
         TEST(each_chunk_of_a_batch_has_its_own_result),

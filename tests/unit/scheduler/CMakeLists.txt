@@ -44,6 +44,9 @@ skep_test(scheduler_output_queue_test SOURCES output_queue_test.c LINK scheduler
 skep_test(scheduler_work_bounds_test SOURCES work_bounds_test.c LINK scheduler_world)
 skep_test(scheduler_recovery_test SOURCES recovery_test.c LINK scheduler_world)
 skep_test(scheduler_member_health_test SOURCES member_health_test.c LINK scheduler_world)
+skep_test(scheduler_member_reports_test SOURCES member_reports_test.c LINK scheduler_world scheduler_server)
+target_link_options(scheduler_member_reports_test PRIVATE LINKER:--wrap=server_now,--wrap=members_name,--wrap=payloads_report,--wrap=member_health_handover
+  LINKER:--wrap=replica_status,--wrap=replica_members,--wrap=replica_members_index,--wrap=replica_transfer)
 skep_test(scheduler_chunk_pull_test SOURCES chunk_pull_test.c LINK scheduler_world scheduler_server)
 target_link_options(scheduler_chunk_pull_test PRIVATE LINKER:--wrap=server_now,--wrap=session_send,--wrap=chunk_queue_put)
 skep_test(scheduler_domains_test SOURCES domains_test.c LINK scheduler_world)

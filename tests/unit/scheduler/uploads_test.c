@@ -458,6 +458,59 @@ static void a_repeated_renewal_keeps_the_chunks_counted(void **state)
     assert_int_equal(chunk_put(w, "shop", 30), STATUS_LIMIT);
 }
 
+/* ---- A clock that steps back ---- */
+
+enum { STEP_MS = 60000 };
+
+/* Stores a chunk of shop that nothing names, as if it had been put at that Unix time. */
+static struct digest chunk_put_at(unsigned n, uint64_t unix_ms)
+{
+    const struct chunk_put put = chunk_n("shop", n);
+    const struct timespec at = {.tv_sec = (time_t)(unix_ms / 1000)};
+    char hex[DIGEST_STRING_BYTES], name[128], path[PATH_BYTES];
+    assert_int_equal(chunk_store_put(f.server.chunks, &put.digest, put.data, NULL).code, STATUS_OK);
+    digest_format(&put.digest, hex);
+    (void)snprintf(name, sizeof name, "chunks/%.2s/%s", hex, hex + 2);
+    assert_int_equal(
+        utimensat(AT_FDCWD, folder_path(&f.folder, name, path), (struct timespec[]){at, at}, 0), 0);
+    return put.digest;
+}
+
+/* Puts a chunk two seconds after the step, and expects a collection to remove only an older one. */
+static void expect_new_chunk_to_stay(struct world *w)
+{
+    const struct digest old = chunk_put_at(0, LONG_AGO_S * 1000);
+    const struct digest fresh = chunk_put_at(1, w->now.unix_ms + 2000);
+    w->now.unix_ms += 5000;
+    w->now.mono_us += 5000000;
+    collector_run();
+    assert_false(chunk_store_has(f.server.chunks, &old));
+    assert_true(chunk_store_has(f.server.chunks, &fresh));
+}
+
+static void a_clock_step_back_lowers_the_cutoff_of_a_waiting_order(void **state)
+{
+    struct world *w = *state;
+    world_follow(w, "");
+    chunk_collector_hear(&f.server, &(struct chunk_query){.term = 1,
+                                                          .collect_index = w->index + 1,
+                                                          .collect_before_ms = UINT64_MAX});
+    w->now.unix_ms -= STEP_MS;
+    collector_run();
+    world_deploy(w, "g", 3);
+    expect_new_chunk_to_stay(w);
+}
+
+static void an_upload_from_before_a_clock_step_back_keeps_its_chunks(void **state)
+{
+    struct world *w = *state;
+    const struct chunk_query begin = {.upload = 1, .function = ""};
+    assert_int_equal(open_uploads_query(&f.server, &f.user, &begin, NULL).code, STATUS_OK);
+    w->now.unix_ms -= STEP_MS;
+    chunk_collector_request(&f.server);
+    expect_new_chunk_to_stay(w);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup_server, teardown_server)
 
 int main(void)
@@ -474,6 +527,8 @@ int main(void)
         TEST(a_deploy_does_not_reach_a_later_namespace_of_the_same_name),
         TEST(a_collection_under_way_spares_a_deploy_in_progress),
         TEST(a_repeated_renewal_keeps_the_chunks_counted),
+        TEST(a_clock_step_back_lowers_the_cutoff_of_a_waiting_order),
+        TEST(an_upload_from_before_a_clock_step_back_keeps_its_chunks),
     };
     return cmocka_run_group_tests_name("uploads", tests, NULL, NULL);
 }
