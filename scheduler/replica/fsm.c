@@ -11,7 +11,7 @@
 #include "common/log.h"
 #include "common/mem.h"
 
-enum { SNAPSHOT_RETRY_MS = 1000 };
+enum { SNAPSHOT_RETRY_MS = 1000, PIN_FAILURES_PER_LOG = 60 };
 
 static uint64_t now_ms(struct replica *r)
 {
@@ -45,6 +45,15 @@ static int fsm_apply(struct raft_fsm *fsm, const struct raft_buffer *buf, void *
     return 0;
 }
 
+static void pin_failed(struct replica *r)
+{
+    r->snapshot_retry_ms = now_ms(r) + SNAPSHOT_RETRY_MS;
+    if (r->pin_failures++ % PIN_FAILURES_PER_LOG == 0) {
+        LOG_WARN("cannot pin the state for a Raft snapshot; the log grows until a retry succeeds",
+                 LOG_UINT("failures", r->pin_failures));
+    }
+}
+
 /* Pins the state of the last applied command; the encoding comes later, on another thread. */
 static int fsm_snapshot(struct raft_fsm *fsm, struct raft_buffer *bufs[], unsigned *n_bufs)
 {
@@ -58,9 +67,10 @@ static int fsm_snapshot(struct raft_fsm *fsm, struct raft_buffer *bufs[], unsign
     CHECK(r->pin == NULL);
     r->pin = r->events.snapshot_pin(r->events.data);
     if (r->pin == NULL) {
-        r->snapshot_retry_ms = now_ms(r) + SNAPSHOT_RETRY_MS;
+        pin_failed(r);
         return RAFT_BUSY;
     }
+    r->pin_failures = 0;
     r->snapshot_free_bytes = r->pressure.free_bytes;
     r->snapshot_begun_ms = now_ms(r);
     pressure_pinned(&r->pressure, &r->raft, r->snapshot_begun_ms);

@@ -71,6 +71,7 @@ struct replica {
     uint64_t told_leader_id;
     uint64_t ticks_seen;
     void *pin;                    /* of a snapshot that is being encoded; NULL: none */
+    uint64_t pin_failures;        /* since the last successful pin */
     uint64_t snapshot_free_bytes; /* of the disk, when the state was pinned */
     uint64_t snapshot_begun_ms;   /* when it was pinned */
     uint64_t snapshot_took_ms;    /* the last one */

@@ -165,6 +165,10 @@ static void *on_snapshot_pin(void *data)
 {
     struct node *n = data;
     assert_false(n->pinned);
+    if (n->pins_to_refuse > 0) {
+        n->pins_to_refuse--;
+        return NULL;
+    }
     struct pin *pin = mem_alloc(sizeof *pin);
     if (pin != NULL) {
         *pin = (struct pin){{n->applied_count, n->applied_hash, n->last_index}, n->gate};

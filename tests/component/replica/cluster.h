@@ -38,6 +38,7 @@ struct node {
     uint64_t restores;
     bool reads_less;    /* a program of an earlier version, which does not read the snapshots */
     uint64_t snapshots; /* encoded */
+    uint64_t pins_to_refuse;
     bool pinned;
     uint64_t pinned_count; /* commands applied when it was pinned last */
     struct gate *gate;     /* held shut by a test: encoding waits at it; NULL: none */

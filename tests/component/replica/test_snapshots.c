@@ -1,4 +1,6 @@
 /* Snapshots that are encoded while the loop goes on. */
+#include "common/cleanup.h"
+#include "common/log.h"
 #include "scheduler/replica/replica_internal.h"
 #include "tests/component/replica/cluster.h"
 
@@ -11,6 +13,7 @@
 #include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
@@ -124,6 +127,27 @@ static void a_snapshot_that_fails_is_taken_again(void **state)
     gate_open(&gate, false);
     WAIT(c, commit_until_snapshot, 1);
     end(c, &gate);
+}
+
+static void repeated_failures_to_pin_are_logged_once(void **state)
+{
+    (void)state;
+    static const char event[] = "cannot pin the state";
+    char logged[8192] = "";
+    AUTO_CLOSE int fd = memfd_create("log", MFD_CLOEXEC);
+    log_open("test", LOG_LEVEL_WARN, LOG_FORMAT_JSON, fd);
+    struct gate gate;
+    gate_init(&gate);
+    gate_open(&gate, false);
+    struct cluster *c = start(1, &gate);
+    c->nodes[0].pins_to_refuse = 2;
+    cluster_commit(c, DUE, 64, 8);
+    WAIT(c, commit_until_snapshot, 1);
+    end(c, &gate);
+    log_open("test", LOG_LEVEL_INFO, LOG_FORMAT_JSON, STDERR_FILENO);
+    assert_true(pread(fd, logged, sizeof logged - 1, 0) >= 0);
+    const char *first = strstr(logged, event);
+    assert_true(first != NULL && strstr(first + 1, event) == NULL);
 }
 
 static bool commit_until_passed(struct cluster *c, uint64_t count)
@@ -346,6 +370,7 @@ int main(void)
         cmocka_unit_test(a_restart_from_such_a_snapshot_loses_nothing),
         cmocka_unit_test(closing_waits_for_a_snapshot_that_is_being_encoded),
         cmocka_unit_test(a_snapshot_that_fails_is_taken_again),
+        cmocka_unit_test(repeated_failures_to_pin_are_logged_once),
         cmocka_unit_test(one_for_its_age_that_fails_is_taken_again),
         cmocka_unit_test(a_log_too_long_is_refused_only_while_a_snapshot_is_under_way),
         cmocka_unit_test(what_encodes_when_the_replica_fails_is_dropped),
