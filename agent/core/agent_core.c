@@ -256,6 +256,7 @@ void agent_core_peer_close(struct agent_core *c, uint64_t now_us, uint64_t peer)
     if (c->leader == peer) {
         c->leader = 0;
     }
+    core_calls_follow_peers(c, now_us);
 }
 
 /* The answer to a command that may not be obeyed. Its term tells an old leader that there is a
@@ -358,6 +359,9 @@ static void lead_take(struct agent_core *c, uint64_t now_us, uint64_t peer, cons
     c->leader_takes_parts = m->lead.takes_parts;
     c->lease_seen_us = now_us;
     c->env.lead(c->env.data, peer, m->term, &m->lead);
+    if (other) {
+        core_calls_follow_peers(c, now_us);
+    }
     /* Before the registration: what is done is not run again for want of its result. */
     core_kept_flush(c, now_us, other);
     if (newer || m->request != 0) {

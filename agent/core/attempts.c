@@ -318,6 +318,26 @@ void core_attempt_abort(struct agent_core *c, uint64_t now_us, struct core_attem
     attempt_give_up(c, a, verdict, text, due_us);
 }
 
+/* A leader keeps its calls while the agent reconnects. A former leader answers them with UNKNOWN as
+ * soon as the connection closes. An adopted call has no term and counts as the first leader's,
+ * which cancels it unless it has the caller. */
+void core_calls_follow_peers(struct agent_core *c, uint64_t now_us)
+{
+    for (struct core_attempt *a = c->attempts; a != NULL; a = a->hh.next) {
+        if (a->durable) {
+            continue;
+        }
+        if (a->attempt_term == 0) {
+            a->attempt_term = c->term;
+        }
+        if (a->attempt_term == c->term) {
+            a->origin = c->leader;
+        } else if (!core_peer_is_open(c, a->origin)) {
+            core_attempt_abort(c, now_us, a, STATUS_CANCELED, "the call's scheduler is gone");
+        }
+    }
+}
+
 void core_cancel(struct agent_core *c, uint64_t now_us, const struct cancel *x)
 {
     struct core_attempt *a = core_attempt_find(c, x->invocation, x->attempt);

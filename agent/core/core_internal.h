@@ -86,7 +86,7 @@ struct core_attempt {
     uint32_t lifted_ms;         /* its timeout, once that no longer applies; 0 before */
     struct core_stream *stream; /* NULL before its first item */
     uint64_t attempt_term;      /* the term of the leader that sent it */
-    uint64_t origin;            /* the connection that a call came over; 0: not known, or durable */
+    uint64_t origin;            /* the connection to a call's scheduler; 0: not known, or durable */
     uint64_t begun_us;
     uint64_t due_us; /* running: its timeout; given up: the instance's death */
     /* Why it is given up, with verdict_text; OK before. */
@@ -222,6 +222,9 @@ void core_cancel(struct agent_core *c, uint64_t now_us, const struct cancel *x);
 /* Gives the attempt up as a cancel does, with that verdict, unless it has one. */
 void core_attempt_abort(struct agent_core *c, uint64_t now_us, struct core_attempt *a,
                         enum status_code verdict, const char *text);
+/* Follows a change of the leader or of the connections. Calls of the current term belong to the
+ * leader's connection. Calls of an older term are canceled once their connection is closed. */
+void core_calls_follow_peers(struct agent_core *c, uint64_t now_us);
 /* Whether the peer has sent that call, which it may cancel even after it has lost leadership. */
 bool core_call_is_from(const struct agent_core *c, uint64_t peer, const struct cancel *x);
 /* Refuses an invoke of that term by a result to the peer that sent it. */

@@ -512,11 +512,11 @@ void calls_lost(struct core *c, struct core_time now, struct attempt *a)
         calls_fail(c, now, a, STATUS_NOT_LEADER, "this scheduler is no longer the leader");
         return;
     }
-    bool kept = former_calls_keep(c, now, a);
-    attempt_leave(a);
-    if (kept) {
+    if (former_calls_keep(c, now, a)) {
+        attempt_leave(a);
         call_free(c, a);
     } else {
+        attempt_abandon(c, a, "the scheduler gave the call up");
         calls_fail(c, now, a, STATUS_UNKNOWN, CALLS_LOST_TEXT);
     }
 }

@@ -232,6 +232,7 @@ uint32_t former_calls_count(const struct core *c)
 void former_calls_close(struct core *c, const char *message)
 {
     while (former_calls_count(c) > 0) {
+        cancel_send(c, c->former->by_id, "the scheduler gave the call up");
         call_fail(c, c->former->by_id, STATUS_UNKNOWN, message);
     }
     mem_free(c->former);

@@ -3,7 +3,8 @@
  *
  *     leadership lost -> kept -> the agent's result -> call_reply
  *                          | the agent did not start the call -> NOT_LEADER: the caller asks again
- *                          | the agent disconnects, or no leader is elected -> UNKNOWN
+ *                          | the agent disconnects -> UNKNOWN, and the agent cancels by itself
+ *                          | no leader is elected -> UNKNOWN, and the agent is told to cancel
  *                          | the deadline passes -> TIMEOUT, and the agent is told to cancel */
 #ifndef SCHEDULER_CORE_INVOCATIONS_FORMER_CALLS_H
 #define SCHEDULER_CORE_INVOCATIONS_FORMER_CALLS_H
@@ -30,7 +31,7 @@ void former_calls_cancel(struct core *c, uint64_t peer, uint64_t request);
 /* Ends the calls of a caller or an agent that has disconnected. */
 void former_calls_peer_close(struct core *c, uint64_t peer);
 uint32_t former_calls_count(const struct core *c);
-/* Answers all calls with UNKNOWN and that message. */
+/* Cancels all calls, and answers them with UNKNOWN and that message. */
 void former_calls_close(struct core *c, const char *message);
 
 #endif

@@ -133,6 +133,22 @@ static void mark_attempts(struct core *c, const struct node *n, const struct nod
     }
 }
 
+/* Cancels a call that this leader sent and has answered since: it took the node for lost, or its
+ * cancel did not arrive. A call of an older term may still have its caller at a former leader. */
+static void orphan_cancel(struct core *c, const struct node *n, const struct attempt_report *r)
+{
+    if (r->durable || r->attempt_term != c->term) {
+        return;
+    }
+    const struct message m = {.type = MESSAGE_CANCEL,
+                              .term = c->term,
+                              .cancel = {.invocation = r->invocation,
+                                         .attempt = r->attempt,
+                                         .instance = r->instance,
+                                         .reason = "the caller is gone"}};
+    c->env.send(c->env.data, n->peer, &m);
+}
+
 /* Calls that ran here but that the agent no longer knows, and attempts it runs that nobody here
  * waits for. */
 static void sync_attempts(struct core *c, struct core_time now, struct node *n,
@@ -155,6 +171,9 @@ static void sync_attempts(struct core *c, struct core_time now, struct node *n,
         struct instance *i = instance_find(c, r->attempts[k].instance);
         const struct attempt *w = attempt_find(c, r->attempts[k].invocation);
         bool ours = w != NULL && w->instance == i;
+        if (w == NULL) {
+            orphan_cancel(c, n, &r->attempts[k]);
+        }
         if (i == NULL || i->node != n || ours || durable_adopt(c, now, i, &r->attempts[k])) {
             continue;
         }

@@ -54,13 +54,64 @@ static void a_result_that_was_held_goes_to_the_former_leader_too(void **state)
     assert_non_null(strstr(r->text, "send 1 result v1.1 OK out\nsend 2 result v1.1 OK \n"));
 }
 
-static void without_the_former_leader_the_leader_gets_the_result(void **state)
+static void a_call_is_canceled_when_its_former_leader_disconnects(void **state)
 {
     struct recording *r = *state;
     have_former(r);
     agent_core_peer_close(r->core, r->now_us, 1);
+    recording_expect(r, "cancel v1.1 i1\n");
     result_of(r, 1, STATUS_OK, "out");
-    recording_expect(r, "send 2 result v1.1 OK out\n");
+    recording_expect(r, "send 2 result v1.1 CANCELED the call's scheduler is gone\n");
+}
+
+static void peer_leads(struct recording *r, uint64_t peer, uint64_t term)
+{
+    assert_true(status_is_ok(agent_core_peer_open(r->core, r->now_us, peer)));
+    receive_lead(r, peer, term, 3600000);
+}
+
+static void a_newer_term_cancels_the_calls_of_a_dead_leader_but_no_durable_attempt(void **state)
+{
+    struct recording *r = *state;
+    have_ready(r, 1, 2);
+    receive_invoke(r, 1, 5, 1, 1, 3600000);
+    receive_job(r, 1, 5, 2, 1, 1);
+    agent_core_peer_close(r->core, r->now_us, 1);
+    assert_int_equal(agent_core_stats(r->core).cancels, 0);
+    peer_leads(r, 2, 6);
+    assert_non_null(strstr(r->text, "cancel v1.1 i1\n"));
+    assert_int_equal(agent_core_stats(r->core).cancels, 1);
+}
+
+/* The scheduler of call v1 leads over a new connection, and then transfers its leadership. */
+static void expect_call_to_outlast_transfer(struct recording *r)
+{
+    peer_leads(r, 3, 5);
+    peer_leads(r, 2, 6);
+    recording_clear(r);
+    result_of(r, 1, STATUS_OK, "out");
+    tick_at(r, r->now_us);
+    recording_expect(r, "send 3 result v1.1 OK out\nsend 2 result v1.1 OK \n");
+}
+
+static void a_call_follows_its_leader_to_a_new_connection(void **state)
+{
+    struct recording *r = *state;
+    have_ready(r, 1, 1);
+    receive_invoke(r, 1, 5, 1, 1, 3600000);
+    agent_core_peer_close(r->core, r->now_us, 1);
+    expect_call_to_outlast_transfer(r);
+}
+
+static void an_adopted_call_belongs_to_the_first_leader(void **state)
+{
+    struct recording *r = *state;
+    have_ready(r, 1, 1);
+    agent_core_peer_close(r->core, r->now_us, 1);
+    const struct attempt_report call = {
+        .invocation = invocation_n(1), .attempt = 1, .instance = instance_n(1)};
+    assert_true(status_is_ok(agent_core_adopt_attempt(r->core, r->now_us, &call, 60000, false)));
+    expect_call_to_outlast_transfer(r);
 }
 
 static void a_former_leader_cancels_only_its_own_calls(void **state)
@@ -197,7 +248,10 @@ int main(void)
     const struct CMUnitTest tests[] = {
         LED(the_former_leader_gets_the_output_and_the_leader_the_slot),
         LED(a_result_that_was_held_goes_to_the_former_leader_too),
-        LED(without_the_former_leader_the_leader_gets_the_result),
+        LED(a_call_is_canceled_when_its_former_leader_disconnects),
+        LED(a_newer_term_cancels_the_calls_of_a_dead_leader_but_no_durable_attempt),
+        LED(a_call_follows_its_leader_to_a_new_connection),
+        LED(an_adopted_call_belongs_to_the_first_leader),
         LED(a_former_leader_cancels_only_its_own_calls),
         LED(an_exit_waits_until_the_leader_has_heard_of_it),
         LED(an_exit_waits_for_results_and_not_for_attempts),

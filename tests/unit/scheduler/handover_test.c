@@ -156,7 +156,41 @@ static void callers_wait_a_bounded_time_for_an_election(void **state)
     world_tick(w, 1);
     expect(
         w,
+        "a1 cancel v1.1 i1 the scheduler gave the call up\n"
         "u1 call_reply 7 UNKNOWN leadership was lost while the call ran; it may have been done\n");
+}
+
+/* Agent 1 connects again, and reports v1 as an attempt of that term. */
+static void agent_returns(struct world *w, uint64_t term)
+{
+    struct instance_report instance = report_n(w, 1, INSTANCE_READY);
+    struct attempt_report attempt = {.invocation = invocation_n(w, 1),
+                                     .attempt = 1,
+                                     .instance = instance_n(w, 1),
+                                     .attempt_term = term};
+    agent_close(w, 1);
+    agent_open(w, 1);
+    forget_lines(w);
+    agent_register(w, 1,
+                   &(struct node_register){.instances = &instance,
+                                           .instances_count = 1,
+                                           .attempts = &attempt,
+                                           .attempts_count = 1});
+}
+
+static void a_registration_cancels_only_the_leaders_own_calls_without_a_caller(void **state)
+{
+    struct world *w = *state;
+    have_running(w);
+    agent_returns(w, WORLD_TERM);
+    assert_null(strstr(w->text, "cancel"));
+    agent_close(w, 1);
+    user_close(w, 1);
+    agent_open(w, 1);
+    agent_returns(w, WORLD_TERM - 1);
+    assert_null(strstr(w->text, "cancel"));
+    agent_returns(w, WORLD_TERM);
+    assert_non_null(strstr(w->text, "a1 cancel v1.1 i1 the caller is gone\n"));
 }
 
 static void a_stop_waits_for_the_calls_of_a_former_leader(void **state)
@@ -292,6 +326,7 @@ int main(void)
         LED(an_agent_that_announces_its_exit_gets_no_more_work),
         LED(a_follower_answers_only_the_heartbeats_of_an_exit),
         LED(running_calls_wait_longer_for_such_an_agent),
+        LED(a_registration_cancels_only_the_leaders_own_calls_without_a_caller),
     };
     return cmocka_run_group_tests_name("handover", tests, NULL, NULL);
 }
