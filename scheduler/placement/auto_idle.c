@@ -192,8 +192,9 @@ static struct auto_idle_span keep_last(const struct auto_idle *a, const struct a
     }
     struct warm_plan plan;
     warm_plan_make(&plan, &tier, &a->gaps);
-    return keep_until(v, AUTO_IDLE_PLAN,
-                      a->quiet_us + warm_plan_drop_us(&plan, v->now_us - a->quiet_us));
+    const uint64_t drop_us = warm_plan_drop_us(&plan, v->now_us - a->quiet_us);
+    const uint64_t drop_us_max = a->gaps.total == 0 ? AUTO_IDLE_UNKNOWN_US_MAX : UINT64_MAX;
+    return keep_until(v, AUTO_IDLE_PLAN, a->quiet_us + earlier(drop_us, drop_us_max));
 }
 
 struct auto_idle_span auto_idle_keep(struct auto_idle *a, const struct auto_idle_view *v)

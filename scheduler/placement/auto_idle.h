@@ -18,7 +18,8 @@
 #define AUTO_IDLE_NEVER UINT64_MAX
 enum {
     AUTO_IDLE_RESTORED_US_MIN = 1000000,
-    AUTO_IDLE_SCHEDULE_LATE_US = 3000000, /* for so long an instance awaits a run that is due */
+    AUTO_IDLE_UNKNOWN_US_MAX = 1200000000, /* of the last instance, until a gap is recorded */
+    AUTO_IDLE_SCHEDULE_LATE_US = 3000000,  /* for so long an instance awaits a run that is due */
 };
 
 struct auto_idle_config {

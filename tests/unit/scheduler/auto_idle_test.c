@@ -194,6 +194,21 @@ static void after_one_burst_every_instance_stops_at_the_floor(void **state)
     auto_idle_close(&a);
 }
 
+static void without_gaps_even_a_cheap_instance_stays_for_a_bounded_time(void **state)
+{
+    (void)state;
+    struct auto_idle a;
+    auto_idle_init(&a, &plain, 0);
+    auto_idle_note_start(&a, &(struct auto_idle_start){.ready_us = S, .start_us = S});
+    auto_idle_note_memory(&a, 8 * MIB);
+    invoke(&a, 1, 10);
+    assert_int_equal(kept_until_us(&a, 1, 10, 70), 1210 * S);
+    assert_int_equal(kept_until_us(&a, 1, 10, 1210), 1210 * S);
+    invoke(&a, 1, 3610);
+    assert_true(kept_until_us(&a, 1, 3610, 3670) > 7210 * S);
+    auto_idle_close(&a);
+}
+
 static void a_gpu_is_prewarmed_for_a_schedule_but_not_for_a_guess(void **state)
 {
     (void)state;
@@ -253,6 +268,7 @@ int main(void)
         cmocka_unit_test(a_level_that_was_held_in_vain_must_earn_its_credit),
         cmocka_unit_test(levels_are_bounded),
         cmocka_unit_test(after_one_burst_every_instance_stops_at_the_floor),
+        cmocka_unit_test(without_gaps_even_a_cheap_instance_stays_for_a_bounded_time),
         cmocka_unit_test(a_gpu_is_prewarmed_for_a_schedule_but_not_for_a_guess),
         cmocka_unit_test(a_restored_instance_may_stop_before_the_floor),
         cmocka_unit_test(a_slow_start_moves_the_next_prewarm_forward_at_once),
