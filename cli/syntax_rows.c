@@ -220,11 +220,11 @@ static const struct verb_row verbs[] = {
       "?canary", "calls=running", "?connections", "memory=memory_bytes"),
  .request.listing.tell = cells_of_instances},
 {"why", NULL, "[NAME]", LISTS | QUALIFIED, "Explain the scheduler's decisions", "greet",
- .details = "NAME is a function, node, instance, invocation or pool/NAME. A repeated decision is "
-            "one line with a count. For an instance that cannot be placed, shows what each node "
-            "lacks.",
+ .details = "NAME is a function, node, instance, invocation or pool/NAME. The present state "
+            "comes first, and then past decisions, newest last. A repeated decision is one line "
+            "with a count. For an instance that cannot be placed, shows what each node lacks.",
  LIST("why", "no decisions", "time=time_ms", "subject", "decision"),
- .request.listing.tell = cells_of_decisions},
+ .request.listing.tell = cells_of_decisions, .request.listing.order = cells_order_decisions},
 
 {"function", "list", "", LISTS, "List functions with their instances and queues", "--sort -queued",
  .section = "Functions",

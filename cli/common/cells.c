@@ -78,6 +78,37 @@ void cells_of_decisions(struct records *r, struct arena *a)
     }
 }
 
+enum decision_rank { RANK_CAUSE, RANK_DETAIL, RANK_PAST, RANKS };
+
+static enum decision_rank decision_rank_of(const struct record *row)
+{
+    static const char *const details[] = {"share", "holders", "preemption", "no_url"};
+    for (size_t i = 0; i < sizeof details / sizeof details[0]; i++) {
+        if (record_is(row, "kind", details[i])) {
+            return RANK_DETAIL;
+        }
+    }
+    return record_value(row, "times")[0] != '\0' ? RANK_PAST : RANK_CAUSE;
+}
+
+/* The present cause comes first. JSON keeps the leader's order, on which scripts rely. */
+void cells_order_decisions(struct records *r, struct arena *a)
+{
+    if (r->rows_count == 0) {
+        return;
+    }
+    struct record *rows = mem_must(arena_zalloc(a, r->rows_count, sizeof *rows));
+    size_t count = 0;
+    for (enum decision_rank rank = RANK_CAUSE; rank < RANKS; rank++) {
+        for (size_t i = 0; i < r->rows_count; i++) {
+            if (decision_rank_of(&r->rows[i]) == rank) {
+                rows[count++] = r->rows[i];
+            }
+        }
+    }
+    r->rows = rows;
+}
+
 /* What is reserved of what there is. A drain that is over shows; scripts have a field for it. */
 void cells_of_nodes(struct records *r, struct arena *a)
 {

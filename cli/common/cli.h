@@ -59,6 +59,8 @@ struct cli_listing {
     const char *none;           /* what a terminal gets for a table without rows */
     /* Rewrites cells for a table, with new texts in the arena; may be NULL. */
     void (*tell)(struct records *r, struct arena *a);
+    /* Orders the rows of a table that has no --sort; may be NULL. */
+    void (*order)(struct records *r, struct arena *a);
 };
 
 /* The query or the action that a command's row names. The first argument is the request's name;
@@ -185,7 +187,8 @@ void output_text(FILE *to, const char *text);
 /* Before a secret is printed: where standard output is a file, it becomes its owner's alone. */
 void output_keep_private(void);
 
-/* cells.c: for cli_listing.tell. */
+/* cells.c: for cli_listing.order and cli_listing.tell. */
+void cells_order_decisions(struct records *r, struct arena *a);
 void cells_of_instances(struct records *r, struct arena *a);
 void cells_of_decisions(struct records *r, struct arena *a);
 void cells_of_nodes(struct records *r, struct arena *a);

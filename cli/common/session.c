@@ -357,6 +357,9 @@ static int listing_print(struct cli *cli, struct cli_answer *answer)
     if (!status_is_ok(s)) {
         return cli_fail(s, msg.text);
     }
+    if (l->order != NULL && !cli->json && cli->options.sort == NULL) {
+        l->order(&answer->records, &answer->arena);
+    }
     if (l->tell != NULL && !cli->json) {
         l->tell(&answer->records, &answer->arena);
     }

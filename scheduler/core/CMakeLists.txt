@@ -160,6 +160,7 @@ skep_library(scheduler_core
     scaling/drain.c
     scaling/failing_calls.c
     scaling/fair_share.c
+    scaling/holders.c
     scaling/idle_cpu.c
     scaling/instance_health.c
     scaling/instance_states.c

@@ -8,6 +8,7 @@
 #include "scheduler/core/access/function_names.h"
 #include "scheduler/core/access/gate.h"
 #include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/base/decisions.h"
 #include "scheduler/core/invocations/affinity.h"
 #include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/invocations/dispatch.h"
@@ -17,6 +18,7 @@
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
+#include "scheduler/core/scaling/holders.h"
 #include "scheduler/core/scaling/instance_watch.h"
 #include "scheduler/core/scaling/keep_warm.h"
 #include "scheduler/core/scaling/release_runs.h"
@@ -29,6 +31,7 @@
 enum {
     REFUSALS_MAX = 5,
     RETRY_AFTER_MS = 200,
+    TIMEOUT_RECORD_US = 10000000,
     PASSED_OVER_MAX = 1024, /* calls of congested callers at the head of a queue */
 };
 
@@ -530,10 +533,30 @@ static void timeout_count(struct queue_timeouts *t, struct core_time now)
     t->last_us = now.mono_us;
 }
 
+/* The cause may be gone when the caller asks, so it becomes a decision. Finding the holders costs a
+ * pass over the namespace, so a function records one timeout in each TIMEOUT_RECORD_US. */
+static void timeout_record(struct core *c, struct core_time now, const struct function_state *f)
+{
+    if (f->timeouts.count > 0 &&
+        f->timeouts.last_us / TIMEOUT_RECORD_US == now.mono_us / TIMEOUT_RECORD_US) {
+        return;
+    }
+    char cause[HOLDERS_TEXT_BYTES] = "";
+    if (f->pending_us == 0) {
+        (void)snprintf(cause, sizeof cause, "instances: %u ready, %u starting; scaling.max is %u",
+                       f->side->ready, f->side->starting, f->bounds.max);
+    } else if (!f->obstacles.never && !f->pending_for_good) {
+        holders_explain(c, f, false, cause);
+    }
+    decisions_of(c, now, ABOUT(.function = f->name), "a call timed out in the queue; %s",
+                 cause[0] != '\0' ? cause : f->pending_why);
+}
+
 void calls_expire(struct core *c, struct core_time now, struct attempt *a)
 {
     struct function_state *f = a->function;
     char text[2 * REASON_BYTES_MAX], obstacle[REASON_BYTES_MAX];
+    timeout_record(c, now, f);
     timeout_count(&f->timeouts, now);
     trial_obstacle(c, f, obstacle, sizeof obstacle);
     (void)snprintf(text, sizeof text,

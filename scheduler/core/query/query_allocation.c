@@ -1,19 +1,17 @@
 /* The rows of `skep why` that explain a function's wait for capacity: its share, who holds the
  * capacity, and which attempt it waits for or why it evicts nothing. Functions of other namespaces
  * are never named. */
-#include "common/units.h"
 #include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/query/query_internal.h"
+#include "scheduler/core/scaling/holders.h"
 #include "scheduler/core/scaling/namespace_capacity.h"
 #include "scheduler/core/scaling/preemption.h"
 #include "scheduler/core/scaling/preemption_search.h"
 
 #include <inttypes.h>
-
-enum { HOLDERS_SHOWN = 3 };
 
 static const char *plural(int64_t count)
 {
@@ -27,28 +25,13 @@ static int64_t seconds(int64_t us)
 
 /* ---- Shares ---- */
 
-/* "4 instances (CPU 2, memory 1Gi)" */
-static void say_holdings(struct line *l, struct resources r)
-{
-    char cpu[UNIT_STRING_BYTES], memory[UNIT_STRING_BYTES];
-    unit_format(UNIT_CPU, (uint64_t)r.cpu_millis, cpu);
-    unit_format(UNIT_BYTES, (uint64_t)r.memory_bytes, memory);
-    line_say(l, "%" PRId64 " instance%s", r.instances, plural(r.instances));
-    if (r.instances > 0) {
-        line_say(l, " (CPU %s, memory %s", cpu, memory);
-        if (r.gpu_millis > 0) {
-            line_say(l, ", GPUs %.10g", (double)r.gpu_millis / 1000);
-        }
-        line_say(l, ")");
-    }
-}
-
 static void say_share(struct line *l, const struct claimant *k)
 {
     const struct function_state *f = k->function;
     const struct namespace_capacity n = namespace_capacity_of(k->core, f->space->name.text);
-    line_say(l, "%s has ", f->name);
-    say_holdings(l, holdings_total(f->share.held));
+    char held[HOLDINGS_TEXT_BYTES];
+    holders_format(holdings_total(f->share.held), held);
+    line_say(l, "%s has %s", f->name, held);
     line_say(l,
              " and priority %u, and has lacked capacity for %" PRId64 " s; namespace %s holds "
              "%" PRIu64 "%% of the cluster, and its fair share is %" PRIu64 "%% (weight %" PRIu64
@@ -57,94 +40,58 @@ static void say_share(struct line *l, const struct claimant *k)
              (n.fair_share_milli + 5) / 10, n.weight);
 }
 
-/* Whether g holds more than h of what f needs. */
-static bool holds_more(const struct function_state *f, const struct function_state *g,
-                       const struct function_state *h)
-{
-    const struct resources a = holdings_total(g->share.held), b = holdings_total(h->share.held);
-    if (function_next_spec(f)->gpu_count > 0 && a.gpu_millis != b.gpu_millis) {
-        return a.gpu_millis > b.gpu_millis;
-    }
-    return g->share.parts[SHARE_COMPUTE].base + g->share.parts[SHARE_COMPUTE].surplus >
-           h->share.parts[SHARE_COMPUTE].base + h->share.parts[SHARE_COMPUTE].surplus;
-}
-
-static void holders_insert(const struct function_state *f, const struct function_state *g,
-                           const struct function_state *top[HOLDERS_SHOWN])
-{
-    for (size_t k = 0; k < HOLDERS_SHOWN && g != NULL; k++) {
-        if (top[k] == NULL || holds_more(f, g, top[k])) {
-            const struct function_state *displaced = top[k];
-            top[k] = g;
-            g = displaced;
-        }
-    }
-}
-
-/* The largest functions of f's namespace, then the other namespaces together. */
-static void say_holders(struct line *l, const struct core *c, const struct function_state *f)
-{
-    const struct function_state *top[HOLDERS_SHOWN] = {NULL};
-    for (const struct function_state *g = f->space->functions; g != NULL; g = g->space_next) {
-        if (g != f && holdings_total(g->share.held).instances > 0 && gate_sees(c, g->name)) {
-            holders_insert(f, g, top);
-        }
-    }
-    for (size_t k = 0; k < HOLDERS_SHOWN && top[k] != NULL; k++) {
-        line_say(l, "%s%s, with priority %u, holds ", k == 0 ? "" : "; ", top[k]->name,
-                 top[k]->priority);
-        say_holdings(l, holdings_total(top[k]->share.held));
-    }
-    struct resources others = {0};
-    for (const struct namespace_state *n = c->namespaces; n != NULL; n = n->hh.next) {
-        others = resources_add(others, holdings_total(n->share.held), n != f->space);
-    }
-    if (others.instances > 0 && !f->obstacles.quota) {
-        line_say(l, "%sother namespaces hold ", l->used == 0 ? "" : "; ");
-        say_holdings(l, others);
-    }
-}
-
 /* ---- Preemption ---- */
 
-static const struct attempt *last_to_end(const struct claimant *k, const struct instance *i)
+/* Names the attempt of the victims that may take longest. Run times predict an end too badly to
+ * tell a user, so the text gives the attempt's limit. False: this leader knows of no attempt. */
+static bool say_attempt(struct line *l, const struct claimant *k, const struct preemption_plan *p)
 {
     const struct attempt *last = NULL;
     int64_t last_us = 0;
-    for (const struct attempt *a = i->attempts; a != NULL; a = a->next) {
-        const int64_t left_us =
-            run_times_remaining_us(&i->function->times, (int64_t)(k->now.mono_us - a->sent_us));
-        last = left_us > last_us ? a : last;
-        last_us = left_us > last_us ? left_us : last_us;
+    for (const struct victim *v = p->victims; v < p->victims + p->count; v++) {
+        for (const struct attempt *a = v->instance->attempts; a != NULL; a = a->next) {
+            const int64_t left_us = victim_attempt_limit_us(k, v, a);
+            last = left_us > last_us ? a : last;
+            last_us = left_us > last_us ? left_us : last_us;
+        }
     }
-    return last;
+    if (last == NULL) {
+        return false;
+    }
+    const struct function_state *g = last->function;
+    char id[ID_STRING_BYTES] = "an attempt";
+    if (g->space == k->function->space && gate_sees(k->core, g->name)) {
+        id_format(last->id, INVOCATION_PREFIX, id);
+    }
+    line_say(l, "for %s of %s, which has run for %" PRIu64 " s and has at most %" PRId64 " s left",
+             id, decisions_other(k->function->name, g->name),
+             (k->now.mono_us - last->sent_us) / 1000000, seconds(last_us));
+    if (last->instance->paused_for == NULL && victim_takes_work(last->instance)) {
+        line_say(l, "; its instance still takes new work, which can extend the wait");
+    }
+    return true;
 }
 
-static void say_awaited(struct line *l, const struct claimant *k, const struct victim *v)
+static void say_grace(struct line *l, const struct claimant *k, const struct victim *v)
 {
-    const struct instance *i = v->instance;
-    const struct function_state *g = i->function;
-    const char *name = decisions_other(k->function->name, g->name);
-    const struct attempt *a = last_to_end(k, i);
-    if (v->verdict.grace_us >= v->ready_us) {
-        line_say(l, "%s",
-                 v->verdict.rule == PREEMPT_REPLACED
-                     ? "for other capacity, before an old instance of "
-                 : v->verdict.rule == PREEMPT_STARVATION
-                     ? "because its namespace has its share, before an instance of "
-                     : "for the time slice, before the only instance of ");
-        line_say(l, "%s is evicted in %" PRId64 " s", name, seconds(v->ready_us));
-        return;
+    line_say(l, "at least %" PRId64 " s %s%s", seconds(v->verdict.grace_us),
+             v->verdict.rule == PREEMPT_REPLACED
+                 ? "for other capacity, before it may evict an old instance of "
+             : v->verdict.rule == PREEMPT_STARVATION
+                 ? "because its namespace has its share, before it may evict an instance of "
+                 : "for the time slice of the only instance of ",
+             decisions_other(k->function->name, v->instance->function->name));
+}
+
+static void say_awaited(struct line *l, const struct claimant *k, const struct preemption_plan *p)
+{
+    const struct victim *last = &p->victims[p->count - 1];
+    if (last->verdict.grace_us >= last->ready_us) {
+        say_grace(l, k, last);
+    } else if (!say_attempt(l, k, p)) {
+        line_say(l, "for an attempt of %s to end",
+                 decisions_other(k->function->name, last->instance->function->name));
     }
-    char id[ID_STRING_BYTES] = "";
-    if (a != NULL && g->space == k->function->space && gate_sees(k->core, g->name)) {
-        id_format(a->id, INVOCATION_PREFIX, id);
-    }
-    line_say(l, "for %s of %s", id[0] != '\0' ? id : "an attempt", name);
-    if (a != NULL) {
-        line_say(l, ", which has run for %" PRIu64 " s", (k->now.mono_us - a->sent_us) / 1000000);
-    }
-    line_say(l, "; expected wait %" PRId64 " s", seconds(v->ready_us));
 }
 
 /* False: the claim has no plan. */
@@ -161,7 +108,7 @@ static bool say_plan(struct line *l, const struct claimant *k)
              scope->node != NULL ? scope->node->name : "");
     if (plan.ready_us > 0) {
         line_say(l, ", or others that become idle first, and waits ");
-        say_awaited(l, k, &plan.victims[plan.count - 1]);
+        say_awaited(l, k, &plan);
     }
     preemption_plan_close(&plan);
     return true;
@@ -253,7 +200,9 @@ void why_allocation(const struct core *c, const struct function_state *f, const 
     const struct claimant k = claimant_of(c, t->now, f);
     say_share(&l, &k);
     row_unless_empty(t, subject, "share", &l);
-    say_holders(&l, c, f);
+    char holders[HOLDERS_TEXT_BYTES];
+    holders_explain(c, f, true, holders);
+    line_say(&l, "%s", holders);
     row_unless_empty(t, subject, "holders", &l);
     say_preemption(&l, &k);
     row_unless_empty(t, subject, "preemption", &l);

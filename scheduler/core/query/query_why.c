@@ -1,5 +1,6 @@
 /* What people ask when something waits or has gone wrong: what the leader has decided, and what is
  * still missing. */
+#include "common/dates.h"
 #include "scheduler/core/access/function_names.h"
 #include "scheduler/core/cluster/exercise_runs.h"
 #include "scheduler/core/invocations/attempts.h"
@@ -20,6 +21,7 @@
 #include "scheduler/core/scaling/trials.h"
 #include "scheduler/state/access_private.h"
 
+#include <ctype.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -89,9 +91,10 @@ static void why_invocation(const struct core *c, const char *name, struct table 
                        j->running->instance->node->name);
         output_queue_explain(j->running->output, text, sizeof text);
     } else if (j->delayed) {
-        (void)snprintf(text, sizeof text,
-                       "waits for its start time (delay, schedule or retry): %" PRIu64,
-                       j->not_before_ms);
+        char date[DATE_STRING_BYTES];
+        date_format(j->not_before_ms, date);
+        (void)snprintf(text, sizeof text, "waits for its start time (delay, schedule or retry): %s",
+                       date);
     } else if (j->lane != NULL && f != NULL) {
         (void)snprintf(text, sizeof text,
                        "waits for a slot of %s: %" PRIu64
@@ -295,6 +298,7 @@ struct search {
     struct core_time now;
     const struct query *query;
     const char *name; /* empty: every entry matches */
+    bool whole;       /* the name is a subject's, and does not match a part of another name */
     const struct decision **found;
     size_t count;
     size_t mentions; /* entries found that are of another subject and function */
@@ -305,6 +309,23 @@ static bool is_about(const struct decision *e, const char *name)
     return name[0] != '\0' && (strcmp(e->subject, name) == 0 || strcmp(e->function, name) == 0);
 }
 
+static bool is_name_character(char c)
+{
+    return isalnum((unsigned char)c) || c == '-' || c == '_' || c == '/' || c == '.';
+}
+
+static bool search_matches(const struct search *s, const char *text)
+{
+    const size_t size = strlen(s->name);
+    for (const char *at = strstr(text, s->name); at != NULL; at = strstr(at + 1, s->name)) {
+        if (!s->whole ||
+            ((at == text || !is_name_character(at[-1])) && !is_name_character(at[size]))) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void search_entry(void *data, const struct decision *e)
 {
     struct search *s = data;
@@ -312,7 +333,7 @@ static void search_entry(void *data, const struct decision *e)
     bool own = is_about(e, s->name);
     /* The first search is the cheap test. The second must not match what the asker cannot read. */
     if ((own || strstr(e->text, s->name) != NULL) && query_space_has(s->query, e->function) &&
-        entry_text(s->core, s->now, e, text) && (own || strstr(text, s->name) != NULL)) {
+        entry_text(s->core, s->now, e, text) && (own || search_matches(s, text))) {
         s->found[s->count++] = e;
         s->mentions += !own;
     }
@@ -334,7 +355,11 @@ static void search_trim(struct search *s)
 
 static void why_decided(const struct core *c, const struct query *q, struct table *t)
 {
-    struct search s = {.core = c, .now = t->now, .query = q, .name = q->name};
+    struct search s = {.core = c,
+                       .now = t->now,
+                       .query = q,
+                       .name = q->name,
+                       .whole = q->name[0] != '\0' && subject_is_known(c, q->name)};
     s.found = mem_must(mem_alloc((DECISIONS_TOTAL_MAX + CORE_DECISIONS_MAX) * sizeof s.found[0]));
     decisions_each(c, search_entry, &s);
     qsort(s.found, s.count, sizeof s.found[0], by_order);

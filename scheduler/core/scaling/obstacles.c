@@ -78,6 +78,7 @@ struct census {
     uint32_t first[FLEET_CHECKS];
     uint32_t reserved;    /* pass all checks, while room is made there for another function */
     uint32_t disk_passes; /* lack disk space only until instances end */
+    bool gpus_free;       /* on a node that could take it later */
     bool possible;        /* on some node, some time */
     /* the largest of the nodes that have nothing against them but their size */
     bool small;
@@ -96,6 +97,8 @@ static void count(struct census *s, const struct node *n, const struct function_
     if (failing != 0 && (failing & -failing & CHECKS_DISK) != 0 && obstacles_lasting(n, f) == 0) {
         s->disk_passes++;
     }
+    const uint32_t gpu_checks = 1u << FLEET_CHECK_GPU | 1u << FLEET_CHECK_GPU_DIRTY;
+    s->gpus_free = s->gpus_free || ((failing & gpu_checks) == 0 && obstacles_lasting(n, f) == 0);
     if (s->possible) {
         return;
     }
@@ -167,6 +170,7 @@ static bool explain(struct core *c, struct core_time now, struct function_state 
     uint64_t pause_us = nodes > EFFORT_STEPS_FREE ? (uint64_t)nodes * AGAIN_US_A_NODE : 0;
     f->obstacles = (struct obstacles){.known = true,
                                       .never = !s.possible && (nodes > 0 || pools.some),
+                                      .gpus = !s.gpus_free && function_next_spec(f)->gpu_count > 0,
                                       .booting = pools.booting,
                                       .boot_ms = pools.wait_ms,
                                       .changes = c->fleet_changes,
@@ -196,7 +200,9 @@ static void quota_note(struct core *c, struct core_time now, struct function_sta
     if (news || !f->obstacles.quota) {
         decisions_of(c, now, ABOUT(.function = f->name), "an instance waits: %s", f->pending_why);
     }
-    f->obstacles = (struct obstacles){.never = f->pending_for_good, .quota = true};
+    const struct resources none[HOLDINGS] = {{0}};
+    f->obstacles = (struct obstacles){
+        .never = f->pending_for_good, .quota = true, .gpus = quota_exceeded(f, none) == QUOTA_GPUS};
 }
 
 void obstacles_note(struct core *c, struct core_time now, struct function_state *f)

@@ -11,6 +11,7 @@ struct obstacles {
     bool known;
     bool never;       /* no node or pool's machine would take it, even if empty, ready and in use */
     bool quota;       /* the obstacle is the quota of its namespace, not the nodes */
+    bool gpus;        /* it lacks GPUs, in its quota or on every node that could take it later */
     bool booting;     /* a pool is booting a machine that would take it */
     uint64_t boot_ms; /* how long a pool may take to add such a machine; 0: none can now */
     uint64_t changes; /* core.fleet_changes when the nodes were gone through */

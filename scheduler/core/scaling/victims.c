@@ -146,6 +146,25 @@ static int64_t streams_left_us(const struct claimant *k, const struct victim *v)
     return left_us < 1 ? 1 : left_us < bound_us ? left_us : bound_us;
 }
 
+int64_t victim_attempt_limit_us(const struct claimant *k, const struct victim *v,
+                                const struct attempt *a)
+{
+    if (stream_has_begun(&a->stream) && a->stream.lasts) {
+        return streams_left_us(k, v);
+    }
+    const uint64_t timeout_us = a->sent_us + a->attempt_ms * 1000;
+    const int64_t left_us = -since(k->now, a->due_us < timeout_us ? a->due_us : timeout_us);
+    const int64_t interrupt_us = a->job != NULL                 ? interrupt_in_us(k, v)
+                                 : stream_has_begun(&a->stream) ? streams_left_us(k, v)
+                                                                : PREEMPTION_NEVER;
+    return interrupt_us < left_us ? interrupt_us : left_us;
+}
+
+bool victim_takes_work(const struct instance *i)
+{
+    return !is_stopping(i) && !i->leaving.closed;
+}
+
 /* Plain calls are never interrupted, nor are attempts of which this leader knows nothing. Returns
  * the time until no attempt is left. */
 static int64_t attempts_left_us(const struct claimant *k, struct victim *v, int64_t interrupt_us)

@@ -32,6 +32,12 @@ struct claimant claimant_of(const struct core *c, struct core_time now,
 /* How the instance and the claimant are compared. */
 enum share_kind victim_share_kind(const struct claimant *k, const struct instance *i);
 struct victim victim_assess(const struct claimant *k, struct instance *i);
+/* The longest that an attempt of the victim can still delay the eviction: until its timeout, or
+ * until it may be interrupted. At most 0 once that time has come. */
+int64_t victim_attempt_limit_us(const struct claimant *k, const struct victim *v,
+                                const struct attempt *a);
+/* Whether the instance gets new attempts unless a claimant pauses it. */
+bool victim_takes_work(const struct instance *i);
 /* For qsort: the soonest first, then the least harmful. */
 int victim_compare(const void *a, const void *b);
 

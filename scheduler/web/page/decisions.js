@@ -28,8 +28,8 @@ export function varied(rows, most) {
   });
 }
 
-// The sentence of a delayed invocation ends with its start in Unix milliseconds.
-const sentence = (row) => plain(row.decision).replace(/(?<=^waits for its start time \([a-z, ]+\): )\d{13}$/, (ms) => format.date(Number(ms)));
+// The sentence of a delayed invocation ends with its start in UTC.
+const sentence = (row) => plain(row.decision).replace(/(?<=^waits for its start time \([a-z, ]+\): )\S+Z$/, (utc) => format.date(Date.parse(utc)));
 
 export function decisions(rows, characters = 160) {
   if (rows.length === 0) return parts.quiet("No events since this leader was elected.");

@@ -17,6 +17,7 @@ target_link_options(cli_image_upload_test PRIVATE
 skep_test(cli_leader_link_test
   SOURCES leader_link_test.c ${CMAKE_SOURCE_DIR}/cli/common/leader_link.c ${CMAKE_SOURCE_DIR}/cli/common/output.c
   LINK skep_config skep_message skep_common PkgConfig::jansson PkgConfig::libuv)
+skep_test(cli_cells_test SOURCES cells_test.c LINK skep_cli)
 skep_test(cli_gateway_test SOURCES gateway_test.c LINK skep_cli)
 skep_test(cli_remote_test SOURCES remote_test.c LINK skep_cli)
 skep_test(cli_user_files_test SOURCES user_files_test.c LINK skep_cli)

@@ -587,7 +587,22 @@ static void why_names_the_holder_and_the_awaited_attempt(void **state)
     expect_records(l->world, "batch, with priority 5, holds 4 instances (CPU 1, memory 4B)");
     expect_records(l->world, "it will evict 1 instance on n1, or others that become idle first, "
                              "and waits for v");
-    expect_records(l->world, " of batch, which has run for 11 s; expected wait 6 s");
+    expect_records(l->world, " of batch, which has run for 11 s and has at most 2989 s left");
+}
+
+static void why_remembers_who_held_the_capacity_when_a_call_timed_out(void **state)
+{
+    struct workload *l = *state;
+    ADD("batch", .cpu = 500, .ms = LONG_MS, .backlog = 1);
+    ADD("lab/secret", .cpu = 500, .ms = LONG_MS, .backlog = 1);
+    workload_run(l, 500);
+    workload_call(l, ADD("api", .cpu = 250, .timeout_ms = 4000));
+    workload_run(l, 10000);
+    ask(l, "why", "api");
+    assert_null(strstr(l->world->records, "kind=holders"));
+    expect_records(l->world, "a call timed out in the queue; batch, with priority 5, holds 1 "
+                             "instance (CPU 500m, memory 1B); other namespaces hold 1 instance");
+    assert_null(strstr(l->world->records, "secret"));
 }
 
 static void why_hides_the_functions_of_other_namespaces(void **state)
@@ -677,6 +692,7 @@ int main(void)
         LOADED(why_names_the_holder_and_the_awaited_attempt),
         LOADED(why_hides_the_functions_of_other_namespaces),
         LOADED(why_says_what_keeps_each_instance),
+        LOADED(why_remembers_who_held_the_capacity_when_a_call_timed_out),
         LOADED(the_alert_names_the_function_whose_calls_time_out),
     };
     return cmocka_run_group_tests_name("allocation", tests, NULL, NULL);

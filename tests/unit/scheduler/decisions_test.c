@@ -6,6 +6,7 @@
 
 #include <cmocka.h>
 
+#include "common/dates.h"
 #include "proto/version.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/cluster/quotes.h"
@@ -286,6 +287,27 @@ static void the_largest_namespace_loses_decisions_at_the_total(void **state)
     assert_true(shows(w, "why", "cluster", "is the leader"));
 }
 
+static void a_known_name_matches_only_as_a_whole(void **state)
+{
+    struct world *w = *state;
+    world_deploy(w, "api", 2);
+    decisions_of(w->core, w->now, ABOUT(.function = "f"), "evicted for api-2 and rapid");
+    assert_false(shows(w, "why", "api", "evicted"));
+    assert_true(shows(w, "why", "rap", "evicted"));
+    decisions_of(w->core, w->now, ABOUT(.function = "f"), "preempted by rapid and api, at once");
+    assert_true(shows(w, "why", "api", "preempted"));
+}
+
+static void a_start_time_is_a_date(void **state)
+{
+    struct world *w = *state;
+    char id[ID_STRING_BYTES], date[DATE_STRING_BYTES];
+    user_spawn(w, 1, 1, &(struct spawn){.delay_ms = 3600000});
+    id_format(invocation_n(w, 1), INVOCATION_PREFIX, id);
+    date_format(w->now.unix_ms + 3600000, date);
+    assert_true(shows(w, "why", id, date));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -300,6 +322,8 @@ int main(void)
         LED(a_raft_snapshot_may_hide_a_change_of_hands),
         LED(a_function_displaces_only_its_own_decisions),
         LED(the_largest_namespace_loses_decisions_at_the_total),
+        LED(a_known_name_matches_only_as_a_whole),
+        LED(a_start_time_is_a_date),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -62,6 +62,20 @@ static void each_instance_gets_a_device_of_its_own(void **state)
     expect_records(w, "used_by=i");
 }
 
+static void why_names_only_holders_of_gpus_while_gpus_are_lacking(void **state)
+{
+    struct world *w = *state;
+    have_warm(w);
+    have_gpus(w, 2);
+    world_deploy(w, "waiter", 3);
+    user_call(w, 1, 1, "g", "", 0);
+    user_call(w, 1, 2, "g", "", 0);
+    user_call(w, 2, 3, "waiter", "", 0);
+    user_query(w, 4, "why", "waiter");
+    expect_records(w, "g, with priority 5, holds 1 instance");
+    assert_null(strstr(w->records, "f, with priority"));
+}
+
 static void a_device_is_given_again_once_its_agent_says_it_is_clean(void **state)
 {
     struct world *w = *state;
@@ -225,6 +239,8 @@ int main(void)
             one_start_ends_one_attempt_however_long_its_device_is_checked, world_setup_led,
             world_teardown),
         cmocka_unit_test_setup_teardown(a_dirty_device_makes_no_instance_without_one_give_way,
+                                        world_setup_led, world_teardown),
+        cmocka_unit_test_setup_teardown(why_names_only_holders_of_gpus_while_gpus_are_lacking,
                                         world_setup_led, world_teardown),
     };
     return cmocka_run_group_tests_name("gpus", tests, NULL, NULL);
