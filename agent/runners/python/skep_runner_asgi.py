@@ -9,6 +9,7 @@ after a response, and for DISCONNECT_GRACE_S after a cancel, so that it can act 
 
 import asyncio
 import os
+import sys
 from collections.abc import Callable
 
 http = base.part("http")
@@ -53,18 +54,26 @@ class Lifespan:
                 base.log(f"the application's shutdown failed: {answer.get('message') or repr(answer.get('error'))}")
 
 
+def wants_relative_path() -> bool:
+    """In ASGI, `path` includes `root_path`. Starlette routes by the whole `path` before version 0.33."""
+    major, _, rest = getattr(sys.modules.get("starlette"), "__version__", "").partition(".")
+    minor = rest.partition(".")[0]
+    return major == "0" and minor.isdecimal() and int(minor) < 33
+
+
 def scope_of(request: object, context: object, state: dict) -> dict:
     scheme, host, port, client = http.origin_of(request)
+    root = http.root_of(request)
     return {
         "type": "http",
         "asgi": VERSION,
         "http_version": "1.1",
         "method": request.method,
         "scheme": scheme,
-        "path": request.path,
+        "path": (request.path[len(root) :] or "/") if root and wants_relative_path() else request.path,
         "raw_path": request.raw_path,
         "query_string": request.raw_query,
-        "root_path": "",
+        "root_path": root,
         "headers": request.raw_headers,
         "client": (client, 0),
         "server": (host, port),

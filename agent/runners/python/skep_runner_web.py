@@ -7,6 +7,7 @@ invocation counts as `POST /` with its input, or as `GET /` without one, and its
 # ==== http
 """Requests and responses."""
 
+import os
 import time
 from http import HTTPStatus
 from urllib.parse import parse_qsl, unquote
@@ -17,6 +18,7 @@ CONNECTION_SECONDS_MAX = 24 * 3600
 STATUS_LINES = {status.value: f"HTTP/1.1 {status.value} {status.phrase}".encode() for status in HTTPStatus}
 HOP_BY_HOP = frozenset((b"connection", b"keep-alive", b"transfer-encoding"))
 TEXT_PLAIN = b"text/plain; charset=utf-8"
+ROOT = "/" + os.environ.get("SCRIPT_NAME", "").strip("/")
 
 
 class StatusError(Exception):
@@ -81,6 +83,11 @@ def origin_of(request: Request) -> tuple[str, str, int, str]:
     host, _, port = whole.rpartition(":")
     client = headers.get(b"x-forwarded-for", b"127.0.0.1").rpartition(b",")[2].strip().decode("latin-1")
     return (scheme, host, int(port), client) if host and port.isdecimal() else (scheme, whole, 443 if scheme == "https" else 80, client)
+
+
+def root_of(request: Request) -> str:
+    """The path at which the application is mounted: SCRIPT_NAME if the request is below it, else ""."""
+    return ROOT if ROOT != "/" and f"{request.path}/".startswith(f"{ROOT}/") else ""
 
 
 def head_of(lines: list[bytes]) -> bytes:
@@ -284,6 +291,7 @@ import sys
 from collections.abc import Callable
 
 KINDS = {"wsgi": ("a WSGI application", "environ, start_response"), "asgi": ("an ASGI application", "scope, receive, send")}
+START_RESPONSE_NAMES = ("start", "start_resp", "start_fn", "respond", "sr")
 
 
 class Application(base.Handler):
@@ -299,7 +307,9 @@ def kind_of(layers: list) -> str | None:
     names = [] if layer is None else layer.positional
     if names[1:3] == ["receive", "send"] or (len(names) == 3 and layer.required == names and layer.is_async):
         return "asgi"
-    return "wsgi" if names[1:2] == ["start_response"] or (names[:1] == ["environ"] and names[1:]) else None
+    if names[1:2] == ["start_response"] or (names[:1] == ["environ"] and names[1:]):
+        return "wsgi"
+    return "wsgi" if names[1:] and names[0].startswith("env") and names[1] in START_RESPONSE_NAMES else None
 
 
 def check(name: str, layers: list, wanted: str, found: str | None) -> None:
@@ -332,7 +342,12 @@ def handler_of(function: Callable, folder: str, module: object, name: str, plain
     if os.environ.get("SKEP_SNAPSHOT") == "memory":
         preload()
     if kind is None:
-        return base.part("request").adapt(plain(function, folder, module, name))
+        handler = plain(function, folder, module, name)
+        if handler.warning:  # Its second parameter does not look like the context.
+            hint = f"if {name} is a WSGI application, set web.as to wsgi"
+            base.log(hint)
+            handler.warning += f"\n  {hint}"
+        return base.part("request").adapt(handler)
     return base.part(kind).Handler(function, folder, module, name)
 
 
@@ -511,7 +526,6 @@ from urllib.parse import unquote_to_bytes
 http = base.part("http")
 
 CONSTANTS = {
-    "SCRIPT_NAME": "",
     "SERVER_PROTOCOL": "HTTP/1.1",
     "wsgi.version": (1, 0),
     "wsgi.multithread": base.concurrency_of(os.environ) > 1,
@@ -524,10 +538,12 @@ KEYS = {"content-type": "CONTENT_TYPE", "content-length": "CONTENT_LENGTH"}
 
 def environ_of(request: object, context: object) -> dict:
     scheme, host, port, client = http.origin_of(request)
+    root = http.root_of(request).encode().decode("latin-1")
     environ = {
         **CONSTANTS,
         "REQUEST_METHOD": request.method,
-        "PATH_INFO": unquote_to_bytes(request.raw_path).decode("latin-1"),
+        "SCRIPT_NAME": root,
+        "PATH_INFO": unquote_to_bytes(request.raw_path).decode("latin-1")[len(root) :],
         "QUERY_STRING": request.raw_query.decode("latin-1"),
         "SERVER_NAME": host,
         "SERVER_PORT": str(port),

@@ -72,6 +72,18 @@ class Handlers(Case):
         for name in ("plain", "wsgi", "asgi"):
             self.assertEqual(len(self.app(name, SKEP_CONCURRENCY="1").http("GET", "/big").body), 5 << 20)
 
+    def test_script_name_mounts_an_application(self) -> None:
+        for name, below in (("short", "/a b"), ("mounted", "/api/a b")):
+            runner = self.app(name, SCRIPT_NAME="/api/")
+            self.assertEqual(json.loads(runner.http("GET", "/api/a%20b").body), ["/api", below])
+            self.assertEqual(json.loads(runner.http("GET", "/apis").body), ["", "/apis"])
+            self.assertEqual(json.loads(runner.call().data), ["", "/"])
+
+    def test_a_wsgi_application_with_other_parameter_names_works_or_is_told_the_key(self) -> None:
+        self.assertEqual(self.app("short").http("GET", "/").status, 200)
+        runner = self.app("unnamed")
+        self.assertIn(b"set web.as to wsgi", runner.rest(runner.invoke(request("GET", "/"))).data)
+
     def test_the_kind_is_checked_at_load(self):
         self.assertEqual(self.app("unnamed", SKEP_WEB="wsgi").http("GET", "/").status, 200)
         for name, kind, text in (("asgi", "wsgi", "asgi is an ASGI application, but web.as is wsgi"),

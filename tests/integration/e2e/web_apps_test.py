@@ -148,6 +148,14 @@ class WebApps(ClusterCase):
         wait_for(lambda: b"the lifespan has ended" in self.log("fast"), "the lifespan ends")
         self.fails(FAILED, "call", "fast", "--data", "{}", says="HTTP status 405; a call is POST /")
 
+    def test_unchanged_applications_work_under_a_path(self) -> None:
+        settings = {"runtime": "python", "handler": "app.py:app", "env": "{SCRIPT_NAME: /api}"}
+        site = self.deploy("fast-mounted", {"app.py": LIFESPAN}, **settings)
+        self.assertEqual(json.loads(site.request("GET", "/api/?name=Ada").body), {"greeting": "hello, Ada"})
+        self.assertIn(b"'/api/openapi.json'", site.request("GET", "/api/docs").body)
+        site = self.deploy("flask-mounted", {"app.py": FLASK}, **settings)
+        self.assertRegex(json.loads(site.request("GET", "/api/").body)["url"], "/api/$")
+
     def test_a_large_input_of_a_spawn_is_the_body_of_a_request(self):
         path = os.path.join(self.cluster.folder, "large")
         pathlib.Path(path).write_bytes(bytes(5 << 20))

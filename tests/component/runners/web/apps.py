@@ -1,6 +1,7 @@
 import asyncio
 import json
 import tempfile
+from collections.abc import Callable
 from typing import BinaryIO
 from wsgiref.validate import validator
 
@@ -123,3 +124,14 @@ async def without_lifespan(scope, receive, send):
 
 def unnamed(a, b):
     return unchecked(a, b)
+
+
+def short(env: dict, start: Callable) -> list[bytes]:
+    start("200 OK", [])
+    return [json.dumps([env["SCRIPT_NAME"], env["PATH_INFO"]]).encode()]
+
+
+async def mounted(scope: dict, receive: Callable, send: Callable) -> None:
+    assert scope["type"] == "http"
+    await send({"type": "http.response.start", "status": 200})
+    await send({"type": "http.response.body", "body": json.dumps([scope["root_path"], scope["path"]]).encode()})
