@@ -287,10 +287,22 @@ static void on_drained(struct http_request *r)
     call_stream_consumed(&p->stream, &p->upstream_request);
 }
 
+/* By default nginx collects a response in its buffers, which holds up an event stream. */
+static void buffering_forbid(struct http_header *headers, size_t *count)
+{
+    static const struct http_header header = {"x-accel-buffering", "no"};
+    for (size_t i = 0; i < *count; i++) {
+        if (strcmp(headers[i].name, header.name) == 0) {
+            return;
+        }
+    }
+    headers[(*count)++] = header;
+}
+
 static struct status response_begin(struct proxied *p, struct bytes body, struct errmsg *msg)
 {
     const struct http_response *response = &p->response;
-    struct http_header headers[HTTP_RESPONSE_HEADERS_MAX + 2];
+    struct http_header headers[HTTP_RESPONSE_HEADERS_MAX + 3];
     char invocation[ID_STRING_BYTES], cookie[AFFINITY_COOKIE_BYTES];
     struct http_answer answer = {.status = response->status,
                                  .headers = headers,
@@ -314,6 +326,9 @@ static struct status response_begin(struct proxied *p, struct bytes body, struct
     if (response->state == HTTP_RESPONSE_DONE && answer.status != 101) {
         http_respond(request_take(p, STATUS_OK, ""), &answer);
     } else {
+        if (!answer.sized && answer.status != 101) {
+            buffering_forbid(headers, &answer.headers_count);
+        }
         p->report.head_us = elapsed_us(p);
         http_stream_begin_paced(p->http, &answer);
     }

@@ -228,6 +228,18 @@ class DataPathTest(GatewayCase):
         self.assertEqual(response.headers.get_all("set-cookie"), [f"c{n}=1" for n in range(60)])
         self.assertIsNone(response.headers["cache-control"])
 
+    def test_a_stream_without_a_length_tells_nginx_not_to_buffer(self) -> None:
+        def buffering(method: str, path: str, body: bytes = b"") -> list[str] | None:
+            with self.ask(method, path, body) as response:
+                return response.headers.get_all("x-accel-buffering")
+
+        self.assertEqual(buffering("GET", "/silent?events"), ["no"])
+        self.assertIsNone(buffering("GET", "/large"))
+        self.assertEqual(buffering("POST", "/raw", b"HTTP/1.1 200 OK\r\nX-Accel-Buffering: yes\r\n\r\n" + bytes(200_000)), ["yes"])
+        head = b"HTTP/1.1 200 OK\r\n" + b"X: y\r\n" * 128 + b"\r\n"
+        with self.send("POST", "/raw", head + bytes(200_000)) as secured:
+            self.assertRegex(secured.recv(12), rb"^HTTP/1.1 200")
+
     def test_a_bad_request_is_refused_with_its_cause(self):
         self.refused(self.ask("POST", "/echo", b"ab", **{"content-length": 1}), 400, "Content-Length")
         self.refused(self.ask("GET", "/echo", X="a\rb"), 400, "CR")

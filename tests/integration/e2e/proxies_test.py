@@ -148,7 +148,7 @@ class Proxies(ClusterCase):
         context = strict_context(str(self.folder / "fullchain.pem"))
         plain = socket.create_connection(("127.0.0.1", urllib.parse.urlsplit(api.url).port), COMMAND_SECONDS)
         secured = self.enterContext(context.wrap_socket(plain, server_hostname="127.0.0.1"))
-        secured.sendall("\r\n".join([f"GET {path} HTTP/1.1", "Host: site.localhost", *headers, "", ""]).encode())
+        secured.sendall("\r\n".join([f"GET {path} HTTP/1.1", "Host: site.localhost:4443", *headers, "", ""]).encode())
         response = self.enterContext(http.client.HTTPResponse(secured))
         response.begin()
         return secured, response
@@ -162,6 +162,7 @@ class Proxies(ClusterCase):
                 _, response = self.site(api, "/", *(f"{each}: forged" for each in ("X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Proto", "Forwarded")))
                 seen = json.load(response)["headers"]
                 self.assertEqual((seen["x-forwarded-for"], "forged" in seen.values()), ("127.0.0.1, 127.0.0.1", False))
+                self.assertEqual((seen["host"], seen["x-forwarded-host"]), ("site.localhost:4443", "site.localhost:4443"))
                 secured, response = self.site(api, "/tunnel", "Connection: Upgrade", "Upgrade: websocket", f"Sec-WebSocket-Key: {WEBSOCKET_KEY}")
                 secured.sendall(b"echo")
                 self.assertEqual((response.status, secured.recv(4)), (101, b"echo"))
