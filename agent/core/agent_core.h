@@ -52,7 +52,7 @@ enum {
     ATTEMPT_GRACE_MS = 1000, /* from giving an attempt up to the death of its instance */
     ADOPTED_MS_MIN = 100,    /* for an adopted attempt, whose result may be waiting to be read */
     STARTUP_TIMEOUT_MS_DEFAULT = 60 * 1000,
-    STARTUP_TIMEOUT_MS_MAX = 3600 * 1000,
+    STARTUP_TIMEOUT_MS_MAX = 24 * 3600 * 1000,
     FETCH_STALL_MS_MAX = 60 * 1000, /* without progress, of the code and image of a start */
     STOP_GRACE_MS = 10 * 1000, /* from a stop with nothing running until the instance is killed */
     TERM_HEARD_MS = 10 * 1000, /* how long term_heard counts against an older leader */
@@ -197,7 +197,8 @@ void agent_core_instance_retire(struct agent_core *c, uint64_t now_us, struct id
                                 const char *reason);
 /* The instance's process is gone. What it ran is answered CRASHED with the message, which names
  * the limit that was hit. code and message go into the report, unless the core knows better why
- * it ended. */
+ * it ended. With TIMEOUT, what follows ": " in the message is added to the report of a start that
+ * has timed out. */
 void agent_core_instance_ended(struct agent_core *c, uint64_t now_us, struct id128 instance,
                                enum status_code code, const char *message);
 /* An attempt's outcome: output when code is OK, message otherwise; the core fills in run_us.

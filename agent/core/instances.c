@@ -439,6 +439,11 @@ void agent_core_instance_ended(struct agent_core *c, uint64_t now_us, struct id1
     }
     bool ours = i->killed && (i->end_code != STATUS_OK || i->stop_asked);
     if (ours) {
+        const char *quote = strstr(message, ": ");
+        if (code == STATUS_TIMEOUT && i->end_code == STATUS_TIMEOUT && quote != NULL) {
+            const size_t used = strlen(i->message);
+            (void)snprintf(i->message + used, sizeof i->message - used, "%s", quote);
+        }
         /* The signal that the cell died of is ours. */
         code = i->end_code;
     } else if (!(i->stop_asked && code == STATUS_OK)) {

@@ -103,6 +103,29 @@ static void last_words(const struct instance *i, char *out, size_t size)
     logring_close(&ring);
 }
 
+/* Whether the function's own text may reach the schedulers. */
+static bool may_quote(const struct instance *i)
+{
+    char path[INSTANCE_PATH_BYTES_MAX + 8];
+    struct logring ring = {0};
+    (void)snprintf(path, sizeof path, "%s/log", i->folder);
+    const bool may =
+        status_is_ok(logring_open(&ring, path, NULL)) && !log_class_is_phi(&ring, path);
+    logring_close(&ring);
+    return may;
+}
+
+/* Ends an instance that was killed while its runner waited for something. */
+static void not_ready_tell(struct instance *i)
+{
+    char text[INSTANCE_MESSAGE_BYTES_MAX];
+    (void)snprintf(text, sizeof text, "killed before it was ready: %s", i->not_ready);
+    if (i->phase != PHASE_ENDING) {
+        i->end_quote_bytes = strlen(strchr(text, ':'));
+    }
+    instance_end_soon(i, STATUS_TIMEOUT, text);
+}
+
 /* What the channel still holds was done before the end: it counts. */
 static void exit_tell(struct instance *i, const struct cell_event *e)
 {
@@ -134,7 +157,12 @@ static void exit_tell(struct instance *i, const struct cell_event *e)
     uint32_t concurrency;
     uint64_t startup_us;
     size_t plain_bytes = strlen(text);
-    if (!orderly && !attempt_file_ready(&i->attempts, &concurrency, &startup_us)) {
+    const bool was_ready = attempt_file_ready(&i->attempts, &concurrency, &startup_us);
+    if (!was_ready && i->stop_asked && i->kill_sent && i->not_ready[0] != '\0' && may_quote(i)) {
+        not_ready_tell(i);
+        return;
+    }
+    if (!orderly && !was_ready) {
         last_words(i, text, sizeof text);
     }
     if (i->phase != PHASE_ENDING && text[plain_bytes] == ':') {

@@ -140,6 +140,7 @@ struct instance {
     enum status_code end_code;
     char end_message[INSTANCE_MESSAGE_BYTES_MAX];
     size_t end_quote_bytes; /* at the end of the message: the last line of its log */
+    char not_ready[INSTANCE_MESSAGE_BYTES_MAX / 2]; /* its runner's last NOT_READY, printable */
     bool end_told;
     bool closing;
     bool left_alone;                      /* the agent ends and leaves the instance running */

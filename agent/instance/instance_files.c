@@ -216,6 +216,9 @@ static struct status env_fill(struct spec_parts *p, const struct start *s,
         (void)snprintf(idle, sizeof idle, "%" PRIu64, f->web_idle_ms);
         TRY(f->web_idle_ms != 0 ? env_add(p, "SKEP_WEB_IDLE_MS", idle, msg) : status_ok());
     }
+    if (f->web_ready != NULL && f->web_ready[0] != '\0') {
+        TRY(env_add(p, "SKEP_READY", f->web_ready, msg));
+    }
     if (s->gpus_count > 0) {
         TRY(env_add(p, "SKEP_GPUS", gpus, msg));
         if (!env_has(p, "NVIDIA_VISIBLE_DEVICES")) {

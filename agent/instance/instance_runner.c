@@ -147,6 +147,23 @@ static void ready_take(struct instance *i, uint64_t offered, uint64_t version, u
     i->table->events.ready(i->table->events.data, i->id, &made);
 }
 
+/* Keeps the text as one line. It is cut only after its secrets have been masked. */
+static void not_ready_take(struct instance *i, const struct runner_frame *f)
+{
+    char text[RUNNER_ERROR_BYTES_MAX + 1];
+    size_t used = 0;
+    instance_secrets_hide(i, f->data, text);
+    for (const char *at = text; *at != '\0' && used + 1 < sizeof i->not_ready; at++) {
+        const unsigned char c = (unsigned char)*at;
+        if (c > ' ') {
+            i->not_ready[used++] = c < 0x7F ? *at : '?';
+        } else if (used > 0 && (unsigned char)at[1] > ' ') {
+            i->not_ready[used++] = ' ';
+        }
+    }
+    i->not_ready[used] = '\0';
+}
+
 /* ---- Restored runners ---- */
 
 enum { RESTORE_REQUEST = 1, ENTROPY_BYTES = 48 };
@@ -264,6 +281,8 @@ static void on_frame(void *data, const struct runner_frame *frame)
         instance_ask_take(data, frame);
     } else if (frame->type == RUNNER_READY) {
         ready_take(data, frame->arg, frame->id, frame->status);
+    } else if (frame->type == RUNNER_NOT_READY) {
+        not_ready_take(data, frame);
     } else if (frame->type == RUNNER_RESTORED) {
         restored_take(data, frame);
     } else if (frame->type == RUNNER_PARK) {

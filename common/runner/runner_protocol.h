@@ -50,6 +50,8 @@
  *     if the next ITEM continues this one; arg: its offset; data: at most ITEM_DATA_MAX bytes. To
  *     the runner only in an upload or after an HTTP upgrade. item_kind.h has the flow control
  *     CREDIT    either way        id as in INVOKE, arg: the offset below which items may begin
+ *     NOT_READY runner -> agent   before READY; data: what the runner waits for. The last one is
+ *     quoted if the start times out
  *
  * Thread: any; no shared state. */
 #ifndef COMMON_RUNNER_RUNNER_PROTOCOL_H
@@ -91,6 +93,7 @@ enum runner_frame_type {
     RUNNER_ANSWER = 10,
     RUNNER_ITEM = 11,
     RUNNER_CREDIT = 12,
+    RUNNER_NOT_READY = 13,
 };
 enum { RUNNER_ARG_FINAL = 1 }; /* of a RESULT */
 enum { RUNNER_FLAG_FIRST = 1, RUNNER_FLAG_MORE = 2, RUNNER_FLAG_NAMED = 4 };

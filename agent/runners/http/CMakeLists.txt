@@ -2,6 +2,7 @@ add_executable(skep-server-runner
   backend.c
   main.c
   plain_call.c
+  readiness.c
   relays.c
   request_body.c)
 target_link_libraries(skep-server-runner

@@ -1,11 +1,12 @@
 /* skep-server-runner DIRECTORY PROGRAM...: process 1 of the cell of a `server:` function. Starts
  * the program once, and relays each invocation to it as an HTTP request (relays.h).
  *
- * The instance is ready when $PORT or $SKEP_SOCKET takes a connection; no request is sent for that.
- * It ends when the server does. SIGTERM goes on to the server's process group, and so does a STOP
- * once the running invocations have finished. Orphans are reaped.
+ * The instance is ready when the server passes the test of SKEP_READY (readiness.h). It ends when
+ * the server does. SIGTERM goes on to the server's process group, and so does a STOP once the
+ * running invocations have finished. Orphans are reaped.
  *
  * One thread and one epoll set. */
+#include "agent/runners/http/readiness.h"
 #include "agent/runners/http/relays.h"
 #include "agent/runners/runner_args.h"
 #include "common/check.h"
@@ -30,10 +31,7 @@ enum {
     EVENTS_MAX = 128,
     EVENT_CHANNEL = CONCURRENCY_MAX, /* lower numbers are relays */
     EVENT_SIGNAL,
-    PROBE_PAUSE_MS_MAX = 20,
     WAITING_LOG_MS = 3000,
-    ACCEPT_MS_MAX = 30 * 1000,
-    SETTLE_MS = 100,
 };
 
 static volatile sig_atomic_t terminated;
@@ -42,6 +40,7 @@ static int signal_fd = -1; /* an eventfd; a snapshot cannot carry a signalfd */
 struct runner {
     struct channel channel;
     struct backend backend;
+    struct readiness readiness;
     struct relays relays;
     bool stopping;
     bool told_server; /* SIGTERM has gone to the server */
@@ -96,45 +95,38 @@ static void node_options_extend(void)
     (void)setenv("NODE_OPTIONS", options, 1);
 }
 
-/* Returns the probe's connection; -1: the server has exited, or the runner is to. */
-static int listener_wait(struct runner *r)
+static void on_not_ready(void *data, const char *why)
 {
-    const uint64_t begun_ms = now_ms();
-    for (bool logged = false;;) {
-        backend_reap(&r->backend);
-        if (r->backend.exited || terminated) {
-            return -1;
+    frame_send(
+        data, &(struct runner_frame){.type = RUNNER_NOT_READY, .data = bytes_of(why, strlen(why))});
+}
+
+static bool start_is_over(void *data)
+{
+    struct runner *r = data;
+    backend_reap(&r->backend);
+    return r->backend.exited || terminated;
+}
+
+/* False: the server has exited, or the runner is to. */
+static bool server_wait(struct runner *r)
+{
+    struct readiness *probe = &r->readiness;
+    readiness_init(probe, &r->backend, getenv("SKEP_READY"), wants_snapshot(),
+                   (struct readiness_events){r, on_not_ready, start_is_over});
+    for (bool logged = false; !start_is_over(r);) {
+        if (readiness_probe(probe)) {
+            return true;
         }
-        const int fd = backend_probe(&r->backend);
-        if (fd >= 0) {
-            return fd;
-        }
-        const uint64_t waited_ms = now_ms() - begun_ms, pause_ms = 1 + waited_ms / 32;
-        if (!logged && waited_ms >= WAITING_LOG_MS) {
+        if (!logged && !probe->listened && readiness_waited_ms(probe) >= WAITING_LOG_MS) {
             logged = true;
             channel_log("skep-runner: waiting for the server to listen on $PORT (%u) or "
                         "$SKEP_SOCKET; if it has a fixed port, set env.PORT to that port",
                         r->backend.port);
         }
-        (void)poll(NULL, 0, pause_ms < PROBE_PAUSE_MS_MAX ? (int)pause_ms : PROBE_PAUSE_MS_MAX);
+        (void)poll(NULL, 0, readiness_pause_ms(probe));
     }
-}
-
-/* A snapshot cannot carry the probe's connection, so the server has to accept and end it. That also
- * shows that a server which listens before it loads has loaded. */
-static void probe_end_wait(int fd)
-{
-    const uint64_t until_ms = now_ms() + ACCEPT_MS_MAX;
-    char rest[512];
-    (void)shutdown(fd, SHUT_WR);
-    while (!terminated && now_ms() < until_ms) {
-        const ssize_t n = read(fd, rest, sizeof rest);
-        if (n == 0 || (n < 0 && errno != EAGAIN)) {
-            break;
-        }
-        (void)poll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1, SETTLE_MS);
-    }
-    (void)poll(NULL, 0, SETTLE_MS);
+    return false;
 }
 
 /* Waits for the first frame after a snapshot, without epoll: in a sandbox that Debian 12's runsc
@@ -151,17 +143,12 @@ static void park(struct runner *r)
     }
 }
 
-/* False: the server never listened. */
+/* False: the server never became ready. */
 static bool become_ready(struct runner *r)
 {
-    const int probe = listener_wait(r);
-    if (probe < 0) {
+    if (!server_wait(r)) {
         return false;
     }
-    if (wants_snapshot()) {
-        probe_end_wait(probe);
-    }
-    (void)close(probe);
     frame_send(r, &(struct runner_frame){.type = RUNNER_READY,
                                          .status = RUNNER_WEB_FEATURES,
                                          .id = RUNNER_VERSION,
@@ -293,7 +280,9 @@ static int end(struct runner *r, bool was_ready)
     }
     relays_abort(&r->relays, text);
     if (!r->stopping && !terminated && r->backend.exited) {
-        channel_log("skep-runner: %s%s%s", text, was_ready ? "" : " before it listened on $PORT",
+        const char *when =
+            r->readiness.listened ? " before it was ready" : " before it listened on $PORT";
+        channel_log("skep-runner: %s%s%s", text, was_ready ? "" : when,
                     wait_status == 0 ? "; it must keep running in the foreground" : "");
         if (WIFSIGNALED(wait_status)) {
             return 128 + WTERMSIG(wait_status);

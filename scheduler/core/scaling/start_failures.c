@@ -86,12 +86,13 @@ void start_refused(const struct core *c, struct core_time now, struct revision_s
 const char *start_failure_explain(const struct revision_state *s, enum status_code code,
                                   const char *message, char *out, size_t size)
 {
-    if (code != STATUS_TIMEOUT || strcmp(s->revision->spec.runtime, "server") != 0) {
+    const bool has_reason = strstr(message, ": ") != NULL; /* from the server's runner */
+    if (code != STATUS_TIMEOUT || strcmp(s->revision->spec.runtime, "server") != 0 || has_reason) {
         return message;
     }
     (void)snprintf(out, size,
-                   "%s; the server must listen on $PORT or $SKEP_SOCKET: if it has a fixed port, "
-                   "set env.PORT to that port",
+                   "%s; the server must listen on $PORT or $SKEP_SOCKET and pass web.ready: if it "
+                   "has a fixed port, set env.PORT to that port",
                    message);
     return out;
 }

@@ -18,7 +18,7 @@ from cluster import wait_for
 HERE = os.path.dirname(os.path.abspath(__file__))
 APPS = os.path.join(HERE, "web")
 DEADLINE = 30
-READY, INVOKE, RESULT, CANCEL, PARK, RESTORED, STOP, WARM, _, _, ITEM, CREDIT = range(1, 13)
+READY, INVOKE, RESULT, CANCEL, PARK, RESTORED, STOP, WARM, _, _, ITEM, CREDIT, NOT_READY = range(1, 14)
 FIRST, MORE, ITEMS, HTTP, INPUT_IN_PARTS = 1, 2, 8, 16, 128
 FEATURES, UPLOADS = 7, 8
 OK, LIMIT, CANCELED, FAILED = 0, 4, 8, 14
@@ -161,7 +161,8 @@ class WebCase(unittest.TestCase):
         runner = Runner(command, **env)
         self.addCleanup(runner.close)
         if ready:
-            frame = runner.frame()
+            while (frame := runner.frame()).type == NOT_READY:
+                pass
             takes_uploads = "SKEP_WEB" in env or "PORT" in env
             self.assertEqual((frame.type, frame.status), (READY, FEATURES | UPLOADS if takes_uploads else FEATURES))
         return runner

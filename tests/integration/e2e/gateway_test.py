@@ -308,7 +308,7 @@ class DataPathTest(GatewayCase):
     def test_a_server_on_another_port_is_told_where_to_listen(self):
         self.cluster.deploy_files("deaf", {}, server="[python3, -m, http.server, '3000']", startup_timeout="200ms")
         wait_for(lambda: self.status("deaf") == 504, "deaf is routed")
-        self.refused(self.ask("GET", "/", host="deaf"), 504, "^an instance could not start: not ready within the startup timeout; .* set env.PORT")
+        self.refused(self.ask("GET", "/", host="deaf"), 504, "^an instance could not start: not ready within the startup timeout[:;] .* set env.PORT")
 
     def test_only_an_idempotent_request_is_sent_once_more(self):
         self.deploy("fragile", web="{login: none}")

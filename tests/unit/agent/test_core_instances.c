@@ -8,6 +8,8 @@
 #include "common/mem.h"
 #include "tests/unit/agent/recording.h"
 
+#include <string.h>
+
 static void start_ready_stop_end(void **state)
 {
     struct recording *r = *state;
@@ -260,6 +262,32 @@ static void an_instance_that_is_not_ready_in_time_is_killed(void **state)
     recording_expect(r, "send 1 event i1 ENDED TIMEOUT not ready within the startup timeout\n");
 }
 
+static void a_start_that_times_out_quotes_what_its_runner_waited_for(void **state)
+{
+    struct recording *r = *state;
+    receive_start(r, 1, 5, 1, 100, 100);
+    tick_at(r, r->now_us + 2 * SECOND_US);
+    recording_clear(r);
+    agent_core_instance_ended(r->core, r->now_us, instance_n(1), STATUS_TIMEOUT,
+                              "killed before it was ready: GET / got status 503");
+    recording_expect(r, "send 1 event i1 ENDED TIMEOUT not ready within the startup timeout: GET / "
+                        "got status 503\n");
+}
+
+static void a_start_may_take_a_day(void **state)
+{
+    struct recording *r = *state;
+    const uint64_t day_ms = 24 * 3600 * 1000;
+    receive_start(r, 1, 5, 1, 100, 100);
+    const uint64_t due_us = r->now_us + day_ms * 1000;
+    agent_core_instance_startup(r->core, r->now_us, instance_n(1), day_ms);
+    recording_clear(r);
+    tick_at(r, due_us - 1);
+    assert_null(strstr(r->text, "kill i1"));
+    tick_at(r, due_us);
+    assert_non_null(strstr(r->text, "kill i1"));
+}
+
 static void the_time_for_a_start_counts_from_its_turn(void **state)
 {
     struct recording *r = *state;
@@ -464,6 +492,8 @@ int main(void)
         LED(what_ends_as_it_was_told_to_has_not_failed),
         LED(a_stop_that_is_not_followed_becomes_a_kill),
         LED(an_instance_that_is_not_ready_in_time_is_killed),
+        LED(a_start_that_times_out_quotes_what_its_runner_waited_for),
+        LED(a_start_may_take_a_day),
         LED(the_time_for_a_start_counts_from_its_turn),
         LED(a_start_whose_turn_does_not_come_is_given_back),
         LED(the_time_for_a_start_counts_from_the_end_of_its_fetch),
