@@ -40,6 +40,7 @@ static const struct option_field fields[] = {
     FLAG("no-payloads", 0, no_payloads), FLAG("quick", 0, quick),
     TEXT("scale", 0, scale), TEXT("share", 0, share), TEXT("zone", 0, zone),
     FLAG("all", 0, all), FLAG("apply", 0, apply), FLAG("at-once", 0, at_once),
+    FLAG("no-trial", 0, no_trial),
     FLAG("locked", 0, locked), TEXTS("canary", canary), TEXT("call-revision", 0, revision),
     TEXT("certificate", 0, certificate), TEXT("preview-port", 0, preview_port),
     TEXTS("scheduler-hosts", scheduler_hosts), TEXTS("agent-hosts", agent_hosts),
@@ -167,7 +168,8 @@ static const struct verb_row verbs[] = {
          OPT("idle", "TIME", "Stop the cluster after this idle time (default 10m)"))},
 {"deploy", NULL, "DIR", ASKS, "Deploy a directory as a new revision of its functions",
  "./greet --in shop", .run = verb_deploy,
- .details = "Prints the function's index and URL, and waits until the revision serves calls. A "
+ .details = "Prints the function's index and URL, starts an instance if there is capacity, and "
+            "waits until the revision serves calls, or fails to start (exit code 1). A "
             "canary release is followed to 100%, a held step, or its rollback (exit code 1).",
  OPTIONS(OPT("in", "NAMESPACE", "Namespace to use if the manifest names none"),
          OPT("function", "NAME", "Deploy only this function of the manifest"),
@@ -176,7 +178,8 @@ static const struct verb_row verbs[] = {
          OPT("check-index", "N", "Fail unless the function has this index; 0: unless it is new"),
          OPT("canary", "STEPS", "Make a canary release, in steps such as 10% or 10%,50%"),
          OPT("hold", NULL, "Make a canary release that waits for skep release promote"),
-         OPT("at-once", NULL, "Ignore the key release, and return after the commit"))},
+         OPT("no-trial", NULL, "Start no instance only to see whether the revision starts"),
+         OPT("at-once", NULL, "Like --no-trial; also ignore the key release, and do not wait"))},
 {"call", NULL, "NAME [-]", ASKS | QUALIFIED, "Call a function and print its result",
  "greet --data '\"Ada\"'", .run = verb_call,
  .details = "With -, the payload is read from stdin. What a handler yields is printed at once.",

@@ -139,6 +139,7 @@ static int deploy(struct deployment *d)
                       d->spec.name);
         return code;
     }
+    d->trial = d->cli->options.at_once == 0 && d->cli->options.no_trial == 0;
     json_t *rows = json_array();
     size_t count = 0;
     for (; count < d->functions_count; count++) {
@@ -156,9 +157,8 @@ static int deploy(struct deployment *d)
     const bool waits = code == CLI_DONE && d->cli->options.at_once == 0;
     for (size_t i = 0; i < count && waits; i++) {
         deployment_select(d, i);
-        const int started = d->spec.release_steps_count > 0
-                                ? release_wait(d->client, d->spec.name, d->revision, d->index)
-                                : start_wait(d->client, d->spec.name, d->revision);
+        const int started =
+            d->spec.release_steps_count > 0 ? release_wait(d) : start_wait_for_deploy(d);
         code = code == CLI_DONE ? started : code;
     }
     return code;

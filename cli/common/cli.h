@@ -40,7 +40,7 @@ struct options {
     int web, restore, force, quick;
     char *scheduler_hosts, *agent_hosts, *web_hosts, *advertise, *ssh, *packages, *parallel, *away;
     char *restore_from, *backups, *backup, *label;
-    int no_backup, no_test, no_drain, no_restart;
+    int no_backup, no_test, no_trial, no_drain, no_restart;
     char *in, *lasting, *overlap, *grant, *url;
     int save, apply, days;
     char *every, *keep, *credentials, *endpoint, *endpoint_ca, *region;

@@ -561,6 +561,7 @@ static bool spec_send(struct deployment *d, uint64_t check_index, bool dry_run, 
         .deploy = {.spec = &d->spec,
                    .check_index = check_index,
                    .dry_run = dry_run,
+                   .trial = d->trial && !dry_run,
                    .inventory = bytes_of(d->inventory.data, d->inventory.size)}};
     bool sent = cli_upload(d->client, upload, &sending, &m, CLIENT_REQUEST_MS, &a, &answer, code);
     if (sent && answer.type == MESSAGE_REPLY && answer.reply.detail.size == DIGEST_BYTES) {
@@ -584,6 +585,22 @@ bool deployment_send(struct deployment *d, uint64_t check_index, int *code)
 bool deployment_try(struct deployment *d, int *code)
 {
     return client_leader_reads(d->client) < DRY_RUN_VERSION || spec_send(d, 0, true, code);
+}
+
+bool deployment_trial_request(const struct deployment *d)
+{
+    struct function_spec spec = d->spec;
+    struct arena a = {0};
+    struct message answer;
+    struct errmsg ignored = {.text = ""};
+    const char *text, *leader;
+    const struct message m = {.type = MESSAGE_DEPLOY,
+                              .deploy = {.spec = &spec, .dry_run = true, .trial = true}};
+    const bool taken =
+        status_is_ok(client_ask(d->client, &m, CLIENT_REQUEST_MS, &a, &answer, &ignored)) &&
+        status_is_ok(client_answer_status(&answer, &text, &leader));
+    arena_close(&a);
+    return taken;
 }
 
 /* The leader authorizes a deploy before it looks for the chunks. No function has that index, so a

@@ -55,6 +55,7 @@ struct deployment {
     size_t named;              /* of the function that the choice names, in the manifest */
     struct function_spec spec; /* in the arena */
     bool manifest_packed;      /* false: skep.yaml has sensitive values or several functions */
+    bool trial;                /* deployment_send requests a trial instance */
     struct package_list files;
     struct package package;
     struct chunk_list chunks;
@@ -78,6 +79,9 @@ bool deployment_send(struct deployment *d, uint64_t check_index, int *code);
 /* Uploads, and fails as deployment_send would, but commits nothing. A leader that reads less than
  * version 9 is not asked. */
 bool deployment_try(struct deployment *d, int *code);
+/* Requests the trial instance of the committed revision from a leader that does not know of it.
+ * Commits and prints nothing. False: the leader has not taken the request. */
+bool deployment_trial_request(const struct deployment *d);
 /* Whether the leader would deny the deploy. Uploads nothing. why is empty otherwise. */
 bool deployment_is_denied(const struct deployment *d, struct errmsg *why);
 void deployment_close(struct deployment *d);

@@ -109,9 +109,11 @@ static struct status ask(struct client *client, struct followed *f, bool *over, 
     return s;
 }
 
-int release_wait(struct client *client, const char *function, const char *revision, uint64_t index)
+int release_wait(const struct deployment *d)
 {
-    struct followed f = {.function = function, .revision = revision, .index = index};
+    struct client *client = d->client;
+    const char *function = d->spec.name;
+    struct followed f = {.function = function, .revision = d->revision, .index = d->index};
     uint64_t answered_ms = now_ms();
     for (uint32_t pause_ms = ASK_EVERY_MS;;
          pause_ms += pause_ms < ASK_EVERY_MS_MAX ? ASK_EVERY_MS : 0) {
@@ -120,7 +122,7 @@ int release_wait(struct client *client, const char *function, const char *revisi
         int code = CLI_DONE;
         const struct status s = ask(client, &f, &over, &code, &msg);
         if (over) {
-            return f.current ? start_wait(client, function, revision) : code;
+            return f.current ? start_wait_for_deploy(d) : code;
         }
         if (s.code == STATUS_NOT_FOUND) {
             start_wait_tell(function, "the function was deleted during its release");

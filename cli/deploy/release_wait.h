@@ -4,11 +4,11 @@
 #ifndef CLI_DEPLOY_RELEASE_WAIT_H
 #define CLI_DEPLOY_RELEASE_WAIT_H
 
-#include "cli/client/client.h"
+#include "cli/deploy/deployment.h"
 
 /* Returns the exit code: that of start_wait once the revision is current, also if it needed no
  * release; 0 at a held step; 1 with the reason if the release ended otherwise; 5 if the release
- * cannot be read. index: of the deploy. */
-int release_wait(struct client *client, const char *function, const char *revision, uint64_t index);
+ * cannot be read. */
+int release_wait(const struct deployment *d);
 
 #endif

@@ -1,19 +1,33 @@
 #include "cli/deploy/start_wait.h"
 
 #include "cli/common/cli.h"
+#include "cli/deploy/deployment.h"
 #include "common/clock.h"
 
 #include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 
-enum { START_WAIT_MS = 60000, ASK_EVERY_MS = 50, ASK_EVERY_MS_MAX = 500, REVISION_SHOWN = 12 };
+enum {
+    START_WAIT_MS = 60000,
+    ASK_EVERY_MS = 50,
+    ASK_EVERY_MS_MAX = 500,
+    TELL_AGAIN_MS = 30000, /* Some CI systems end a job that prints nothing. */
+    REVISION_SHOWN = 12,
+    LOG_LINES = 40,
+    LOG_BYTES_MAX = 8 << 10,
+    TRIAL_REQUESTS_MAX = 5, /* one for each new leader */
+};
 
 struct waited {
+    struct client *client;
     const char *function;
     char revision[DIGEST_STRING_BYTES]; /* empty: not known yet */
     bool started;                       /* an instance is ready, and the rollout goes on */
     bool restart;
+    const struct deployment *trial; /* that has requested a trial instance, or NULL */
+    unsigned trial_requests;
+    uint64_t end_ms, told_ms;
 };
 
 static uint64_t now_ms(void)
@@ -33,6 +47,67 @@ void start_wait_tell(const char *function, const char *format, ...)
     (void)fputc('\n', stderr);
 }
 
+/* ---- A revision that does not start ---- */
+
+struct log_tail {
+    struct log_cursor cursor;
+    struct buffer text;
+};
+
+static bool on_log_data(void *data, const struct message *m)
+{
+    struct log_tail *tail = data;
+    if (m->type != MESSAGE_LOG_DATA) {
+        return false;
+    }
+    struct log_data d = m->log_data;
+    const bool is_new = log_cursor_take(&tail->cursor, &d) != NULL && d.data.size > 0;
+    return (!is_new || status_is_ok(buffer_append(&tail->text, d.data.data, d.data.size))) &&
+           !d.end && tail->text.size <= LOG_BYTES_MAX;
+}
+
+/* Prints nothing if the log is empty or gone, or if the user may not read it. */
+static void log_print(const struct waited *w, const char *instance)
+{
+    struct log_tail tail = {0};
+    struct errmsg ignored = {.text = ""};
+    const struct logs request = {
+        .selector = instance, .tail_lines = LOG_LINES, .tail_bytes = LOG_BYTES_MAX};
+    if (instance[0] != '\0') {
+        (void)!status_is_ok(
+            client_follow_logs(w->client, &request, &tail.cursor, on_log_data, &tail, &ignored));
+    }
+    if (tail.text.size > 0) {
+        start_wait_tell(w->function, "the log of instance %s ends with:", instance);
+    }
+    for (size_t at = 0, size; at < tail.text.size; at += size + 1) {
+        const uint8_t *line = tail.text.data + at, *end = memchr(line, '\n', tail.text.size - at);
+        size = end == NULL ? tail.text.size - at : (size_t)(end - line);
+        (void)fputs("  ", stderr);
+        output_safe(stderr, bytes_of(line, size));
+        (void)fputc('\n', stderr);
+    }
+    log_cursor_close(&tail.cursor);
+    buffer_close(&tail.text);
+}
+
+/* Only the history remembers failed starts under an earlier leader. */
+static bool has_failed(const struct waited *w)
+{
+    struct arena a = {0};
+    struct records history;
+    struct errmsg ignored = {.text = ""};
+    bool failed = false;
+    if (status_is_ok(cli_records_ask(w->client, "history", w->function, &a, &history, &ignored))) {
+        for (const struct record *r = history.rows; r < history.rows + history.rows_count; r++) {
+            failed = failed ||
+                     (record_is(r, "revision", w->revision) && record_is(r, "state", "failed"));
+        }
+    }
+    arena_close(&a);
+    return failed;
+}
+
 static int did_not_start(const struct waited *w, const struct record *f)
 {
     const char *serves = record_value(f, "serving_revision");
@@ -45,11 +120,32 @@ static int did_not_start(const struct waited *w, const struct record *f)
         (void)snprintf(then, sizeof then, "revision %.*s still serves (%lu instance%s)",
                        REVISION_SHOWN, serves, count, count == 1 ? "" : "s");
     }
+    log_print(w, record_value(f, "failed_instance"));
     const char *tries = record_value(f, "failed_starts");
     start_wait_tell(w->function, "revision %.*s did not start: %s (%s tr%s); %s", REVISION_SHOWN,
                     w->revision, record_value(f, "failed_why"), tries,
                     strcmp(tries, "1") == 0 ? "y" : "ies", then);
     return CLI_FAILED;
+}
+
+/* ---- Waiting ---- */
+
+static void starting_note(struct waited *w, const struct record *f)
+{
+    const char *why = record_value(f, "start_why");
+    w->end_ms = now_ms() + START_WAIT_MS;
+    if (now_ms() - w->told_ms >= TELL_AGAIN_MS) {
+        w->told_ms = now_ms();
+        start_wait_tell(w->function, "waiting for an instance to become ready%s%s",
+                        why[0] == '\0' ? "" : "; ", why);
+    }
+}
+
+/* Whether the leader has changed, and the new one has yet to learn of the trial. */
+static bool trial_is_unknown(const struct waited *w, const struct record *f)
+{
+    return w->trial != NULL && w->trial_requests < TRIAL_REQUESTS_MAX &&
+           record_is(f, "trial", "none") && record_is(f, "start", "idle");
 }
 
 /* True: it is over, with that exit code. */
@@ -62,9 +158,20 @@ static bool is_over(struct waited *w, const struct record *f, int *code)
     }
     bool mine = strcmp(record_value(f, "revision"), w->revision) == 0;
     *code = CLI_DONE;
+    if (mine && strcmp(start, "failed") == 0 && record_is(f, "trial", "running")) {
+        return false; /* The leader may be about to roll back. */
+    }
+    if (mine && trial_is_unknown(w, f)) {
+        w->trial_requests += deployment_trial_request(w->trial);
+        return false;
+    }
     if ((mine && strcmp(start, "failed") == 0) ||
         (!mine && strcmp(record_value(f, "failed_revision"), w->revision) == 0)) {
         *code = did_not_start(w, f);
+    } else if (!mine && has_failed(w)) {
+        start_wait_tell(w->function, "revision %.*s did not start; revision %.*s is current",
+                        REVISION_SHOWN, w->revision, REVISION_SHOWN, record_value(f, "revision"));
+        *code = CLI_FAILED;
     } else if (!mine) {
         start_wait_tell(w->function, "revision %.*s has replaced %.*s", REVISION_SHOWN,
                         record_value(f, "revision"), REVISION_SHOWN, w->revision);
@@ -74,7 +181,15 @@ static bool is_over(struct waited *w, const struct record *f, int *code)
                         record_value(f, "start_why"));
     } else if (strcmp(start, "starting") == 0 || strcmp(rollout, "running") == 0) {
         w->started = strcmp(start, "ready") == 0;
+        if (strcmp(start, "starting") == 0) {
+            starting_note(w, f);
+        }
         return false;
+    } else if (w->trial != NULL && record_is(f, "trial", "skipped")) {
+        start_wait_tell(w->function,
+                        "it is committed but untested, because there is no free capacity for an "
+                        "instance: %s",
+                        record_value(f, "trial_why"));
     } else if (strcmp(rollout, "waiting") == 0) {
         start_wait_tell(
             w->function,
@@ -108,14 +223,14 @@ static bool restart_is_over(struct waited *w, const struct record *f, int *code)
 }
 
 /* Asks once. What goes wrong with the question is no failure of the revision. */
-static bool ask(struct client *client, struct waited *w, uint32_t timeout_ms, int *code)
+static bool ask(struct waited *w, uint32_t timeout_ms, int *code)
 {
     struct arena a = {0};
     struct message answer;
     struct errmsg msg = {.text = ""};
     const struct message m = {.type = MESSAGE_QUERY,
                               .query = {.what = "function", .name = w->function}};
-    struct status s = client_ask(client, &m, timeout_ms, &a, &answer, &msg);
+    struct status s = client_ask(w->client, &m, timeout_ms, &a, &answer, &msg);
     bool over = false;
     if (status_is_ok(s) && answer.type == MESSAGE_RECORDS) {
         bool found = answer.records.code == STATUS_OK && answer.records.rows_count == 1;
@@ -127,16 +242,17 @@ static bool ask(struct client *client, struct waited *w, uint32_t timeout_ms, in
     return over;
 }
 
-static int poll_until_over(struct client *client, struct waited w)
+static int poll_until_over(struct waited w)
 {
-    uint64_t end_ms = now_ms() + START_WAIT_MS;
+    w.told_ms = now_ms();
+    w.end_ms = w.told_ms + START_WAIT_MS;
     uint32_t pause_ms = ASK_EVERY_MS;
     int code = CLI_DONE;
-    for (uint64_t now = now_ms(); now < end_ms; now = now_ms()) {
-        if (ask(client, &w, (uint32_t)(end_ms - now), &code)) {
+    for (uint64_t now = now_ms(); now < w.end_ms; now = now_ms()) {
+        if (ask(&w, (uint32_t)(w.end_ms - now), &code)) {
             return code;
         }
-        client_pause(client, pause_ms);
+        client_pause(w.client, pause_ms);
         pause_ms = 2 * pause_ms < ASK_EVERY_MS_MAX ? 2 * pause_ms : ASK_EVERY_MS_MAX;
     }
     start_wait_tell(w.function, "it is committed, and %s yet; see skep why %s",
@@ -149,12 +265,20 @@ static int poll_until_over(struct client *client, struct waited w)
 
 int start_wait(struct client *client, const char *function, const char *revision)
 {
-    struct waited w = {.function = function};
+    struct waited w = {.client = client, .function = function};
     (void)snprintf(w.revision, sizeof w.revision, "%s", revision);
-    return poll_until_over(client, w);
+    return poll_until_over(w);
+}
+
+int start_wait_for_deploy(const struct deployment *d)
+{
+    struct waited w = {.client = d->client, .function = d->spec.name, .trial = d->trial ? d : NULL};
+    memcpy(w.revision, d->revision, sizeof w.revision);
+    return poll_until_over(w);
 }
 
 int start_wait_for_restart(struct client *client, const char *function)
 {
-    return poll_until_over(client, (struct waited){.function = function, .restart = true});
+    return poll_until_over(
+        (struct waited){.client = client, .function = function, .restart = true});
 }

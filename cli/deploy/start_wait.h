@@ -7,10 +7,15 @@
 
 #include "cli/client/client.h"
 
+struct deployment;
+
 /* revision: as the cluster writes it; "": the current one. Returns the exit code: 0 when an
  * instance is ready or none has to start; 0 with a line on standard error when no node has room, or
- * the time is up; 1 with the reason when starts failed. */
+ * the time is up; 1 with the reason and the end of the log when starts failed. The time does not
+ * run while the first instance starts: the leader enforces startup_timeout. */
 int start_wait(struct client *client, const char *function, const char *revision);
+/* The same for the selected function, with its trial instance if the deploy has requested one. */
+int start_wait_for_deploy(const struct deployment *d);
 /* The same for a restart that was committed. */
 int start_wait_for_restart(struct client *client, const char *function);
 /* Prints one line about the function on stderr. The text may hold anything. */

@@ -151,7 +151,7 @@ static struct status probe_put(struct rehearsal *r, struct errmsg *msg)
         .type = MESSAGE_ADMIN, .admin = {.action = "namespace.create", .name = PROBE_NAMESPACE}};
     struct status s = leader_link_ask(&r->link, &create, WAIT_MS, &answer, msg);
     TRY(s.code == STATUS_EXISTS ? status_ok() : s);
-    return COMMAND(r, msg, "skep", "deploy", folder);
+    return COMMAND(r, msg, "skep", "deploy", "--no-trial", folder);
 }
 
 /* The same number gives the same invocation for as long as the cluster has it. */

@@ -187,8 +187,8 @@ skep_library(scheduler_core
     scaling/scale_buffer.c
     scaling/secret_updates.c
     scaling/snapshot_keeps.c
-    scaling/snapshot_starts.c
     scaling/start_failures.c
+    scaling/trial_starts.c
     scaling/trials.c
     scaling/victims.c
     scaling/waves.c

@@ -37,7 +37,7 @@ bool rounds_may_rest(const struct function_state *f)
 {
     if (f->current == NULL || f->queue != NULL || f->jobs->waiting > 0 || f->pending_us != 0 ||
         f->canary != NULL || f->pinned > 0 || rollout_is_on(f) || claim_is_open(f) ||
-        f->records.due || scale_changes_exceed(f) || f->snapshot_start.due ||
+        f->records.due || scale_changes_exceed(f) || trial_start_is_due(&f->trial_start) ||
         scale_buffer_target(f) > 0 || load_target_is_active(&f->load) || !balance_is_settled(f) ||
         f->trial.failures >= TRIAL_FAILURES_MAX) {
         return false;
@@ -65,7 +65,6 @@ static void functions_serve(struct core *c, struct core_time now)
         scale_changes_trim(c, now, f);
         scale_buffer_round(c, now, f);
         keep_warm_round(c, now, f);
-        snapshot_start_round(c, now, f);
         usage_look(c, now, f);
         work_bounds_round(c, f);
         if (rounds_may_rest(f)) {
@@ -123,6 +122,7 @@ void rounds_tick(struct core *c, struct core_time now)
         if (f->bounds.buffer > 0 || f->load.instances > 0) {
             scale_buffer_fill(c, now, f);
         }
+        trial_start_round(c, now, f);
     }
     keep_warm_tick(c, now);
     pool_rounds_tick(c, now);

@@ -30,7 +30,7 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
         BOOLS = "public?"},
     [SHAPE_FUNCTION_WHOLE] = {.name = "FunctionWhole", .base = SHAPE_FUNCTION,
         TEXTS = "start? start_why? failed_revision? failed_why? serving_revision? rollout? "
-                "scale_overrides? url? restart? "
+                "trial? trial_why? failed_instance? scale_overrides? url? restart? "
                 "restart_why? canary_revision? canary_share? " CALLS_FAIL_TEXTS,
         BOOLS = "calls_fail?",
         NUMBERS = "failed_starts? package_bytes effective_min? effective_max? effective_buffer? "

@@ -96,7 +96,7 @@ class Cluster(cluster.Cluster):
             sys.exit(77)
         try:
             self.start()
-            self.skep("deploy", os.path.join(self.build, "tests/bench/echo_function"))
+            self.skep("deploy", "--no-trial", os.path.join(self.build, "tests/bench/echo_function"))
             self.call("echo", "x")
         except BaseException:
             self.remove()

@@ -66,7 +66,7 @@ def skep(build, seconds):
         run([program, "dev", "--data", data, "--detach"], env)
         try:
             run([program, "setting", "set", "isolation.interval", "0s"], env)
-            run([program, "deploy", f"{build}/tests/bench/echo_function"], env)
+            run([program, "deploy", "--no-trial", f"{build}/tests/bench/echo_function"], env)
             run([program, "call", "echo", "--data", "x"], env)
             wait_for(lambda: not processes(data, "runsc"), "the end of the agent's probe of gVisor")
             for outstanding in (1, 64):

@@ -26,7 +26,7 @@ def prepare(cluster: Cluster, count: int) -> None:
     folder = shutil.copytree(os.path.join(cluster.build, "tests/bench/echo_function"), os.path.join(cluster.folder, "echo"))
     with open(os.path.join(folder, "skep.yaml"), "a", encoding="ascii") as f:
         f.write(f"limits: {{queue_age: 100ms, queue: {count}}}\n")
-    cluster.skep("deploy", folder)
+    cluster.skep("deploy", "--no-trial", folder)
 
 
 def hold(cluster: Cluster, reason: str) -> None:

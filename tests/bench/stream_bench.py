@@ -137,7 +137,7 @@ def main() -> None:
     options = parser.parse_args()
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     with benchlib.Cluster(options.build, schedulers=1) as dev:
-        dev.skep("deploy", os.path.join(dev.build, "tests/bench/ticker_function"))
+        dev.skep("deploy", "--no-trial", os.path.join(dev.build, "tests/bench/ticker_function"))
         dev.call("ticker", "1 0 2")
         web = next(pid for pid in cluster.descendants() if "skep-web " in cluster.cmdline(pid))
         daemons, front = {"agent": dev.pid("n1"), "leader": dev.pid("s1"), "web": web}, Front(dev)

@@ -33,7 +33,7 @@ class LeaderKills(ClusterCase):
         return traffic(lambda: self.cluster.skep("call", name, check=False).stdout, threads=3)
 
     def test_a_good_revision_is_promoted(self):
-        self.cluster.skep("deploy", project(self.cluster, "good", answers("old")))
+        self.cluster.skep("deploy", "--no-trial", project(self.cluster, "good", answers("old")))
         folder = project(self.cluster, "good", f"{HOLD}hold('start')\n{answers('new')}")
         with deploying(self.cluster, folder, "--canary", "50%,90%") as deploy:
             self.assertEqual(self.kill_in("good", "starting", "0%")["state"], "starting")
@@ -50,7 +50,7 @@ class LeaderKills(ClusterCase):
         self.assertEqual((deploy.returncode, self.cluster.call("good")), (DONE, b'"new"'), said)
 
     def test_a_bad_revision_is_rolled_back(self):
-        self.cluster.skep("deploy", project(self.cluster, "bad", answers("old")))
+        self.cluster.skep("deploy", "--no-trial", project(self.cluster, "bad", answers("old")))
         with deploying(self.cluster, project(self.cluster, "bad", FAILS), "--canary", "10%,50%") as deploy:
             self.kill_in("bad", "running", "10%")
             with self.calls("bad") as seen:

@@ -110,7 +110,7 @@ class Chaos:
         with open(os.path.join(path, "skep.yaml"), "w", encoding="ascii") as f:
             f.write(f"name: {name}\nruntime: c\nhandler: ./once\nresources: {{cpu: 50m, memory: 16Mi}}\nscaling: {scaling}\n"
                     f"timeout: 30s\nretries: {{max: 50, backoff: 100ms, cap: 2s}}\nlimits: {{poison: 50}}\nenv: {{DEPLOY: \"{self.deploys}\"}}\n")
-        return self.hosts.skep("deploy", path, *options, check=check, timeout=120)
+        return self.hosts.skep("deploy", "--no-trial", path, *options, check=check, timeout=120)
 
     def bench(self, function, concurrency):
         return Bench(self.hosts, function, concurrency, 3)
@@ -181,7 +181,7 @@ class Chaos:
 
     def run(self, minutes, only):
         self.hosts.start()
-        self.hosts.skep("deploy", ONCE)
+        self.hosts.skep("deploy", "--no-trial", ONCE)
         self.load.start()
         self.load.progress("before all")
         without = set() if self.hosts.schedulers[0].clock else faults.NEEDS_CLOCKS

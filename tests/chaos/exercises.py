@@ -210,7 +210,7 @@ def inside(options):
     stage = Stage(FOLDER)
     try:
         stage.start()
-        stage.skep("deploy", ONCE)
+        stage.skep("deploy", "--no-trial", ONCE)
         for name in options.only or PARTS:
             since = time.monotonic()
             PARTS[name](stage, options)

@@ -95,7 +95,7 @@ class Life:
 
     def begin(self):
         self.machine.found()
-        self.machine.skep("deploy", os.path.join(BIN, "..", "tests", "chaos", "once"))
+        self.machine.skep("deploy", "--no-trial", os.path.join(BIN, "..", "tests", "chaos", "once"))
         clients = Clients(self.machine)
         self.loads = [Load(clients, "small", "finish", "--outstanding", 16, "--interval-ms", 10),
                       Load(clients, "large", "finish", "--outstanding", 4, "--interval-ms", 100, "--payload", LARGE_BYTES)]

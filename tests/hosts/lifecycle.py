@@ -83,7 +83,7 @@ class Lifecycle:
     def deploy(self, name, manifest, code):
         write(f"{self.home}/{name}/skep.yaml", manifest)
         write(f"{self.home}/{name}/main.py", code)
-        self.skep("deploy", name)
+        self.skep("deploy", "--no-trial", name)
 
     def call_on(self, node):
         """Leaves an instance with a network of its own on the node."""

@@ -396,7 +396,7 @@ class Cluster:
         return json.loads(self.skep("call", name, "-o", "json", *([] if data is None else ["--data", data]), **options).stdout)
 
     def deploy_example(self, name):
-        return self.skep("deploy", os.path.join(EXAMPLES, name))
+        return self.skep("deploy", "--no-trial", os.path.join(EXAMPLES, name))
 
     def deploy_python(self, name, code, **settings):
         """Deploys a Python function `handle` with these manifest lines: key=text, with _ for a dot's place none."""
@@ -415,7 +415,8 @@ class Cluster:
             for node in nodes:
                 self.skep("node", "uncordon", node)
 
-    def deploy_files(self, name, files, check=True, **settings):
+    def deploy_files(self, name, files, check=True, trial=False, **settings):
+        """Without `trial`, the deploy starts no trial instance, so that the test decides what starts the first one."""
         folder = os.path.join(self.folder, "code", name)
         shutil.rmtree(folder, ignore_errors=True)
         os.makedirs(folder)
@@ -423,7 +424,7 @@ class Cluster:
         for path, text in files.items():
             with open(os.path.join(folder, path), "wb") as f:
                 f.write(text if isinstance(text, bytes) else text.encode())
-        return self.skep("deploy", folder, check=check)
+        return self.skep("deploy", folder, *([] if trial else ["--no-trial"]), check=check)
 
     def holding(self, function, gate):
         """How many times the logs of the function's instances show that a handler entered hold(gate)."""

@@ -66,7 +66,7 @@ class ProjectCase(ClusterCase):
 
     def deploy(self, folder, *args):
         """Returns the revision, and what the command said."""
-        done = self.cluster.skep("deploy", folder, "-o", "json", *args, timeout=280)
+        done = self.cluster.skep("deploy", "--no-trial", folder, "-o", "json", *args, timeout=280)
         return json.loads(done.stdout)["revision"], done.stderr.decode()
 
     def value(self, name, expression):

@@ -13,7 +13,7 @@ modprobe loop
 deploy() {
     mkdir "$folder/$1"
     printf '%s\n' "name: $1" 'command: [/bin/sh]' 'startup_timeout: 120s' 'timeout: 120s' 'scaling: {idle: 1h}' "$2" >"$folder/$1/skep.yaml"
-    skep deploy "$folder/$1"
+    skep deploy --no-trial "$folder/$1"
 }
 offered() { [[ $(skep node show n1) == *'team (writable)'* ]]; }
 

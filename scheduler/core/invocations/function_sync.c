@@ -13,8 +13,8 @@
 #include "scheduler/core/scaling/release_runs.h"
 #include "scheduler/core/scaling/restarts.h"
 #include "scheduler/core/scaling/rollout.h"
-#include "scheduler/core/scaling/snapshot_starts.h"
 #include "scheduler/core/scaling/start_failures.h"
+#include "scheduler/core/scaling/trial_starts.h"
 #include "scheduler/core/scaling/trials.h"
 #include "scheduler/core/stats/meter.h"
 #include "scheduler/state/function_spec.h"
@@ -185,7 +185,7 @@ void function_state_sync(struct core *c, struct core_time now, const char *name)
     }
     follow(c, now, f, known);
     if (deployed) {
-        snapshot_start_plan(c, f);
+        trial_start_plan(c, f);
     }
 }
 

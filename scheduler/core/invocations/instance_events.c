@@ -19,8 +19,8 @@
 #include "scheduler/core/scaling/revision_records.h"
 #include "scheduler/core/scaling/rollout.h"
 #include "scheduler/core/scaling/snapshot_keeps.h"
-#include "scheduler/core/scaling/snapshot_starts.h"
 #include "scheduler/core/scaling/start_failures.h"
+#include "scheduler/core/scaling/trial_starts.h"
 #include "scheduler/core/scaling/trials.h"
 #include "scheduler/core/scaling/waves.h"
 #include "scheduler/placement/run_times.h"
@@ -71,6 +71,7 @@ void instance_gone(struct core *c, struct core_time now, struct instance *i, enu
     calls_unname(c, i);
     struct revision_state *live = instance_is_live(i) ? i->side : NULL;
     const bool unheard = i->unheard;
+    const struct id128 id = i->id;
     bool began = !starting || !start_is_refused(code);
     if (began || i->gpu_millis % 1000 != 0) { /* Others may have used a shared device before. */
         node_gpus_doubt(c, now, i);
@@ -82,7 +83,7 @@ void instance_gone(struct core *c, struct core_time now, struct instance *i, enu
         start_avoid(c, i, now.mono_us + FAILED_AVOID_US);
     }
     const bool awaited =
-        starting && live != NULL && (live == f->canary || !snapshot_start_is_alone(c, f));
+        starting && live != NULL && (live == f->canary || !trial_start_is_unawaited(c, f));
     snapshot_keeps_plan(c, now, i);
     instance_remove(c, i);
     if (awaited && start_is_refused(code)) {
@@ -91,6 +92,7 @@ void instance_gone(struct core *c, struct core_time now, struct instance *i, enu
         const enum status_code known = unheard ? STATUS_UNAVAILABLE : code;
         if (live == f->side) {
             trial_failed(c, now, f, node, known, message);
+            f->trial.failed_instance = id;
         } else if (start_is_own_fault(known)) {
             revision_records_prove(c, f, &live->id, PROOF_FAILED);
             release_run_start_failed(c, now, f, message);

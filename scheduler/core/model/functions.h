@@ -17,7 +17,7 @@
 #include "scheduler/core/scaling/revision_records.h"
 #include "scheduler/core/scaling/rollout.h"
 #include "scheduler/core/scaling/scale_buffer.h"
-#include "scheduler/core/scaling/snapshot_starts.h"
+#include "scheduler/core/scaling/trial_starts.h"
 #include "scheduler/core/scaling/trials.h"
 #include "scheduler/placement/load_target.h"
 #include "scheduler/placement/run_times.h"
@@ -105,7 +105,7 @@ struct function_state {
     struct handover handover;
     struct trial trial;
     struct restart restart;
-    struct snapshot_start snapshot_start;
+    struct trial_start trial_start;
     struct keep_warm *warm; /* NULL unless scaling.idle is auto */
     struct revision_records records;
     struct obstacles obstacles;

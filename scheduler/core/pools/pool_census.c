@@ -212,7 +212,8 @@ static void demand_count(struct pool_census *s, const struct function_state *f,
     const uint64_t working = within_quota(s, f, running, wanted);
     const uint64_t replacing =
         rollout_wanted(f) == 0 ? 0 : rollout_wanted(f) + f->handover.ready + f->side->starting;
-    const uint64_t floor = larger(larger(scale_buffer_floor(f), replacing), f->snapshot_start.due);
+    const bool for_snapshot = f->trial_start.state == TRIAL_START_FOR_SNAPSHOT;
+    const uint64_t floor = larger(larger(scale_buffer_floor(f), replacing), for_snapshot);
     const uint64_t needed = larger(larger(working, t->staying_busy), smaller(floor, max));
     need->each = need->pools == 0 ? 0 : machine_share(p, f);
     need->working = (uint32_t)working;

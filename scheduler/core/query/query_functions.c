@@ -47,6 +47,11 @@ static void put_start(const struct core *c, struct table *t, const char *name)
     char obstacle[REASON_BYTES_MAX];
     trial_obstacle(c, f, obstacle, sizeof obstacle);
     put(t, "start_why", VALUE_TEXT, obstacle);
+    const char *trial = trial_start_text(f);
+    put(t, "trial", VALUE_TEXT, trial);
+    if (strcmp(trial, "skipped") == 0) {
+        put(t, "trial_why", VALUE_TEXT, f->pending_why);
+    }
     put(t, "rollout", VALUE_TEXT, rollout_state(c, t->now, f));
     if (f->restart.began_ms != 0) {
         put(t, "restart", VALUE_TEXT, restart_state(c, t->now, f));
@@ -59,6 +64,9 @@ static void put_start(const struct core *c, struct table *t, const char *name)
         put_digest(t, "failed_revision", &k->failed);
         put_number(t, "failed_starts", k->failed_count);
         put(t, "failed_why", VALUE_TEXT, trial_words(c, f));
+        char instance[ID_STRING_BYTES];
+        id_format(k->failed_instance, INSTANCE_PREFIX, instance);
+        put(t, "failed_instance", VALUE_TEXT, instance);
     }
     if (f->handover.old_serves && f->handover.old > 0) {
         put_digest(t, "serving_revision", &f->handover.revision);

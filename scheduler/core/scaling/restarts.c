@@ -112,7 +112,7 @@ void restart_applied(struct core *c, struct core_time now, const struct command 
         for (struct node *n = c->nodes; n != NULL; n = n->hh.next) {
             node_snapshots_sweep(c, n);
         }
-        snapshot_start_plan(c, f);
+        trial_start_plan(c, f);
     }
 }
 

@@ -47,6 +47,7 @@ void trial_begin(struct core *c, struct function_state *f)
     const struct catalog_function *k = catalog_function_find(&c->catalog, f->name);
     const struct catalog_revision *replaced = k == NULL ? NULL : revision_history_replaced(k);
     f->trial = (struct trial){.latest = f->side->id};
+    f->trial_start = (struct trial_start){.state = TRIAL_START_NONE};
     if (replaced != NULL) {
         f->trial.replaced = replaced->id;
     }
@@ -87,6 +88,7 @@ void trial_ready(struct core *c, const struct instance *i)
     if (instance_is_current(i)) {
         uint64_t started_ms = i->id.high >> 16; /* An ID begins with its time. */
         t->started_ms = started_ms > t->started_ms ? started_ms : t->started_ms;
+        i->function->trial_start.state = TRIAL_START_NONE;
         failures_forget(t);
     }
     if (digest_compare(&t->failed, &i->side->id) == 0) {
@@ -171,6 +173,13 @@ void trial_failed(struct core *c, struct core_time now, struct function_state *f
     if (t->own && is_on_trial(f)) {
         revision_records_prove(c, f, &f->current->id, PROOF_FAILED);
     }
+}
+
+bool trial_is_lost(const struct function_state *f)
+{
+    const struct trial *t = &f->trial;
+    return t->failed_count >= TRIAL_FAILURES_MAX && !t->elsewhere &&
+           digest_compare(&t->failed, &f->side->id) == 0;
 }
 
 bool trial_goes_on(const struct core *c, const struct function_state *f)
@@ -297,8 +306,9 @@ enum trial_state trial_state(const struct core *c, struct core_time now,
     if (f->side->ready > 0 || f->current == NULL) {
         return f->side->ready > 0 ? TRIAL_READY : TRIAL_IDLE;
     }
-    bool wanted = (f->side->starting > 0 && !snapshot_start_is_alone(c, f)) || f->bounds.min > 0 ||
-                  function_demand(c, f) > 0 || rollout_wanted(f) > 0;
+    bool wanted = (f->side->starting > 0 && !trial_start_is_unawaited(c, f)) || f->bounds.min > 0 ||
+                  f->trial_start.state == TRIAL_START_REQUESTED || function_demand(c, f) > 0 ||
+                  rollout_wanted(f) > 0;
     if (t->failed_count >= (wanted ? TRIAL_FAILURES_MAX : 1) && !(wanted && t->elsewhere) &&
         digest_compare(&t->failed, &f->current->id) == 0) {
         return TRIAL_FAILED;
@@ -317,8 +327,7 @@ bool trial_fails(const struct core *c, struct core_time now, const struct functi
         return t->failed_count > 0 && trial_state(c, now, f) == TRIAL_FAILED;
     }
     bool trying = f->side->starting > 0 || now.mono_us < f->side->backoff_until_us + TRYING_US;
-    return t->failed_count >= TRIAL_FAILURES_MAX && !t->elsewhere && trying &&
-           digest_compare(&t->failed, &f->side->id) == 0;
+    return trial_is_lost(f) && trying;
 }
 
 void trial_verdict(const struct core *c, const struct function_state *f, char out[REASON_BYTES_MAX])

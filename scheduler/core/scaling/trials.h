@@ -21,6 +21,7 @@ struct trial {
     /* the last revision whose start failed, how often in a row, and the last one's words */
     struct digest failed;
     uint32_t failed_count;
+    struct id128 failed_instance;
     char words[REASON_BYTES_MAX];
     uint64_t words_ms; /* the cluster's time of that failure */
 };
@@ -35,6 +36,8 @@ void trial_ready(struct core *c, const struct instance *i);
  * reason that is not known. */
 void trial_failed(struct core *c, struct core_time now, struct function_state *f, const char *node,
                   enum status_code code, const char *message);
+/* Whether so many starts of the current revision have failed in a row that it counts as broken. */
+bool trial_is_lost(const struct function_state *f);
 /* Whether those who waited for that start may go on waiting, for another try or for the revision
  * before. */
 bool trial_goes_on(const struct core *c, const struct function_state *f);

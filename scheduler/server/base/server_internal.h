@@ -136,7 +136,7 @@ struct deploy_job {
     struct arena arena;
     struct function_spec spec; /* of a deploy */
     struct image_spec image;   /* of an image */
-    bool is_image, is_layer, dry_run;
+    bool is_image, is_layer, dry_run, trial;
     struct core_time began;
     uint64_t renewed_bytes; /* to be counted against the namespace */
     struct {

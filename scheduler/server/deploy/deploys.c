@@ -15,6 +15,7 @@
 #include "scheduler/core/cluster/uploads.h"
 #include "scheduler/core/model/encryption.h"
 #include "scheduler/core/model/upgrade.h"
+#include "scheduler/core/scaling/trial_starts.h"
 #include "scheduler/server/base/server_internal.h"
 #include "scheduler/server/deploy/chunk_service.h"
 #include "scheduler/server/deploy/egress_notices.h"
@@ -261,6 +262,9 @@ static void on_deployed(void *data, struct status status, const char *message, u
 {
     struct deploy_job *job = data;
     struct server *s = job->server;
+    if (job->trial && status_is_ok(status)) {
+        trial_start_request(s->core, job->spec.name, &job->revision);
+    }
     session_reply_detail(s, job->client, job->request, status, message, index,
                          bytes_of(&job->revision, sizeof job->revision));
     open_uploads_job_ended(s, job, status_is_ok(status));
@@ -342,6 +346,9 @@ static void on_proved(void *data, struct status status, const char *message)
         const struct status tried = job_try(s, job, &msg);
         if (tried.code == STATUS_DENIED) {
             audit_count(s->core, job->by, "deploy", job->spec.name, STATUS_DENIED);
+        }
+        if (job->trial && status_is_ok(tried)) { /* A new leader is asked again in this way. */
+            trial_start_request(s->core, job->spec.name, &job->revision);
         }
         session_reply_detail(s, job->client, job->request, tried, msg.text, 0, bytes_of(NULL, 0));
         job_free(s, job);
@@ -496,6 +503,7 @@ static struct status deploy_fill(struct server *s, const struct session *from,
         TRY(digests_add(&job->digests, digest_at(job->spec.chunks, i)));
     }
     job->dry_run = deploy->dry_run;
+    job->trial = deploy->trial;
     return check_index_take(s, deploy, &job->check_index, msg);
 }
 

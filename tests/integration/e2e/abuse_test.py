@@ -121,7 +121,7 @@ class Abuse(ClusterCase):
         folder = os.path.join(cluster.folder, "code", "fuzz")
         cluster.deploy_python("fuzz", FUZZ, resources=SMALL, timeout="10s")
         shutil.copy(os.path.join(BIN, "..", "tests", "fuzz_guest"), folder)
-        cluster.skep("deploy", folder)
+        cluster.skep("deploy", "--no-trial", folder)
         self.addCleanup(cluster.skep, "function", "delete", "fuzz", "--yes", check=False)
         with Caller(cluster, "hello", "well", b"hello, well\n") as caller:
             for seed in range(4):

@@ -169,7 +169,7 @@ class Team(ClusterCase):
 
     def test_a_reader_can_plan_a_manifest_with_env(self) -> None:
         right, wrong = (self.folder("shop/pin", f"env: {{PIN: '{pin}'}}\n") for pin in (1234, 4321))
-        self.by("dana", "deploy", right)
+        self.by("dana", "deploy", "--no-trial", right)
         self.assertIn("no changes", self.by("otto", "deploy", right, "--plan"))
         plan = self.by("otto", "deploy", wrong, "--plan")
         self.assertNotRegex(plan, "no changes|PIN")
@@ -185,7 +185,7 @@ class Team(ClusterCase):
         self.by("dev", "namespace", "create", "brief", "--owner", "audrey")
         self.assertRegex(self.by("dev", "namespace", "list"), r"\nbrief +audrey +0 ")
         self.by("dev", "setting", "set", "namespace.brief.queued", "5")
-        self.by("audrey", "deploy", self.folder("f"), "--in", "brief")
+        self.by("audrey", "deploy", "--no-trial", self.folder("f"), "--in", "brief")
         usage = {row["resource"]: row for row in self.rows("audrey", "namespace", "usage", "brief")}
         self.assertEqual((usage["functions"]["used"], usage["code_bytes"]["used"] > 0), (1, True))
         self.fails(FAILED, "namespace", "delete", "brief", "--yes", says="has functions")

@@ -28,7 +28,7 @@ class Canaries(RoutesCase):
         cls.api = Api(cls.web["url"], cls.web["token"], cls.web["ca"])
 
     def release(self, name, code, *options, more=""):
-        return self.cluster.skep("deploy", project(self.cluster, name, code, more), *options)
+        return self.cluster.skep("deploy", "--no-trial", project(self.cluster, name, code, more), *options)
 
     def status(self, name):
         return self.cluster.rows("release", "status", name)[0]
@@ -105,7 +105,7 @@ class Canaries(RoutesCase):
         cluster, folder = self.cluster, Path(self.cluster.folder, "pair")
         manifest = "runtime: python\nhandler: main.py:handle\nresources: {cpu: 100m}\nrelease: {}\nfunctions: {one: {}, two: {}, three: {release: ~}}\n"
         write_files(folder, {"skep.yaml": manifest, "main.py": answers("old")})
-        cluster.skep("deploy", folder)
+        cluster.skep("deploy", "--no-trial", folder)
         write_files(folder, {"main.py": answers("new")})
         with deploying(cluster, folder) as deploy:
             wait_for(lambda: [row["function"] for row in cluster.rows("release", "status") if row["state"] == "running"] == ["one", "two"], "both canaries run")

@@ -106,7 +106,7 @@ class Cdi(GpuCase):
             manifest = {"name": "checks", "command": ["/bin/sh", "-c", f"{CHECKS}echo {image}"], "image": image,
                         "env": {"LD_LIBRARY_PATH": "/app/lib", "PATH": "/bin"}, "resources": {"memory": "64Mi", "gpu": {"share": "250m"}}}
             write_files(app, {"skep.yaml": json.dumps(manifest)})
-            cluster.skep("deploy", app)
+            cluster.skep("deploy", "--no-trial", app)
             self.assertEqual(cluster.call("checks").decode().split(), ["passed", image])
 
     def use_driver(self, host, mounts):
@@ -123,7 +123,7 @@ class Cdi(GpuCase):
         manifest = {"name": "checks", "command": ["/bin/sh", "-ec", script], "image": image, "env": env,
                     "resources": {"memory": "64Mi", "gpu": {"share": "250m"}}}
         write_files(app, {"skep.yaml": json.dumps(manifest)})
-        self.cluster.skep("deploy", app)
+        self.cluster.skep("deploy", "--no-trial", app)
         return self.cluster.call("checks").decode().split()
 
     def test_a_cell_starts_at_the_limits_of_mounts_and_entries(self):

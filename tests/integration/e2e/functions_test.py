@@ -41,7 +41,7 @@ class Functions(ProjectCase):
         folder = self.write("runtime: python\nhandler: main.py:front\nfunctions:\n"
                             "  a: {calls: [a, b, modle], volumes: {/data: {directory: absent}}}\n  b: {}\n")
         for options in ["--plan"], []:
-            said = self.cluster.skep("deploy", folder, *options).stderr.decode()
+            said = self.cluster.skep("deploy", "--no-trial", folder, *options).stderr.decode()
             self.assertEqual([line for line in said.splitlines() if line.startswith("warning")],
                              ["warning: an instance would fit on no node", "warning: a calls modle, which is not deployed"])
         for name in "ab":

@@ -92,7 +92,7 @@ class Gvisor(ClusterCase):
         shutil.copytree(os.path.join(EXAMPLES, name), folder)
         with open(os.path.join(folder, "skep.yaml"), "a", encoding="utf-8") as f:
             f.write("isolation: gvisor\n")
-        self.cluster.skep("deploy", folder)
+        self.cluster.skep("deploy", "--no-trial", folder)
         self.addCleanup(self.cluster.skep, "function", "delete", name, "--yes", check=False)
 
     def folder_of(self, answer):

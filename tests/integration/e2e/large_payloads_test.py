@@ -131,7 +131,7 @@ class LargePayloads(ClusterCase):
             folder.mkdir()
             shutil.copy(program, folder)
             (folder / "skep.yaml").write_text(f"name: {name}\nruntime: c\nhandler: ./copy\n{settings}\n")
-            self.cluster.skep("deploy", folder)
+            self.cluster.skep("deploy", "--no-trial", folder)
             self.same(self.through(name, data), data)
 
     def test_a_handler_seeks_and_returns_files_generators_and_results_of_children(self):

@@ -335,7 +335,7 @@ class Logs(ClusterCase):
         python = {"runtime": "python", "handler": "main.py:handle"}
         self.assertIn(b"packages: {python: requirements.txt}", self.cluster.deploy_files("needy", files, **python).stderr)
         os.mkdir(os.path.join(self.cluster.folder, "code", "needy", "requests-2.32.dist-info"))
-        again = self.cluster.skep("deploy", os.path.join(self.cluster.folder, "code", "needy"))
+        again = self.cluster.skep("deploy", "--no-trial", os.path.join(self.cluster.folder, "code", "needy"))
         self.assertNotIn(b"pip install", again.stderr)
 
     def test_metrics_count_calls(self):

@@ -59,7 +59,7 @@ class OneTrace(ClusterCase):
         (folder / "main.py").write_text(f"NAME = {name!r}{HANDLER}")
         (folder / "skep.yaml").write_text(f"name: {name}\nruntime: python\nhandler: main.py:handle\ncalls: [{name}]\nisolation: {isolation}\n"
                                           "snapshot: memory\nresources: {memory: 256Mi}\nscaling: {concurrency: 4, idle: 1s}\n")
-        self.cluster.skep("deploy", folder, timeout=280)
+        self.cluster.skep("deploy", "--no-trial", folder, timeout=280)
 
     def restored_span(self, name):
         """Of a call without a context, in a new instance from the snapshot."""

@@ -89,7 +89,7 @@ class ReplaceCa(unittest.TestCase):
         self.enter("mv s1/prod.recovery .")
         self.enter("skep ca token --role agent | ssh n1 sudo skep host join --token-file -")
         self.enter("skep ca token --role web --name s1 | ssh s1 sudo skep host join --token-file -")
-        self.enter("printf hunter2-hunter2 | skep secret set db --file - && skep deploy greet")
+        self.enter("printf hunter2-hunter2 | skep secret set db --file - && skep deploy --no-trial greet")
 
     def as_holder(self, folder, ca):
         """The start of a command line that uses the certificate in the directory, and trusts that CA."""

@@ -189,7 +189,7 @@ class Routes(RoutesCase):
         self.assertRegex(self.cluster.skep("deploy", site, "--plan", *dana).stderr.decode(), "would be denied: .*function.publish")
         self.assertEqual(self.cluster.rows("deploy", site, "--plan", *olga)[0]["denied"], "")
         self.fails(DENIED, "deploy", site, *dana, says="function.publish")
-        self.cluster.skep("deploy", site, *olga)
+        self.cluster.skep("deploy", "--no-trial", site, *olga)
 
     def test_a_domain_has_its_certificate_and_an_alert_before_that_expires(self):
         def add(files):

@@ -177,7 +177,7 @@ class Snapshots(ClusterCase):
             f.write(re.sub("idle: [0-9a-z]+", f"idle: {IDLE}", text) + "snapshot: memory\n")
             f.truncate()
         with self.cluster.first_start_by_call(name):
-            self.cluster.skep("deploy", folder)
+            self.cluster.skep("deploy", "--no-trial", folder)
         self.addCleanup(self.cluster.skep, "function", "delete", name, "--yes", check=False)
 
     def test_the_examples_answer_from_memory_as_from_the_start(self):

@@ -40,7 +40,7 @@ class Disaster(HostsCase):
         code.mkdir()
         (code / "main.py").write_text("def handle(payload):\n    return 1\n")
         (code / "skep.yaml").write_text("name: hello\nruntime: python\nhandler: main.py:handle\nweb: {}\nresources: {cpu: 100m, memory: 64Mi}\n")
-        self.skep("deploy", code, "--in", "shop")
+        self.skep("deploy", "--no-trial", code, "--in", "shop")
 
     def lists(self) -> list[list[dict]]:
         return [[{**row, "used_ms": 0} for row in self.json(*command)] for command in LISTS]

@@ -53,7 +53,7 @@ class Torch(ProjectCase):
         c.environ.setdefault("MAMBA_ROOT_PREFIX", os.path.join(c.folder, "mamba"))
         folder = os.path.join(c.folder, "app")
         write_files(folder, {"main.py": CODE, "skep.yaml": MANIFEST})
-        c.skep("deploy", folder, timeout=1200)
+        c.skep("deploy", "--no-trial", folder, timeout=1200)
         for name, data, expected in (("reduce", "2", [3, [0]]), ("predict", "21", 42)):
             def restored():
                 answer = c.call_json(name, data, timeout=300)

@@ -148,7 +148,7 @@ class Rolling(ClusterCase):
                            ("main.py", f"def handle(p):\n    return '{name}'\n")):
             with open(os.path.join(folder, path), "w", encoding="utf-8") as f:
                 f.write(text)
-        self.skep_of(programs, "deploy", folder)
+        self.skep_of(programs, "deploy", "--no-trial", folder)
 
     def write(self, name, programs):
         """A function of that name, and a batch that makes snapshots due everywhere; returns the outputs to be, by id."""
@@ -297,7 +297,7 @@ class FromTheVersionBefore(Rolling):
             (fixed,) = cluster.rows("function", "show", "newer")
             self.assertEqual(json.loads(self.skep_of(BIN, "cluster", "finalize", "-o", "json")), [{"cluster_version": LATEST, "raised": True}])
             self.assertIn(b"scaling.idle: 1m -> auto", self.skep_of(BIN, "deploy", newer, "--plan"))
-            self.skep_of(BIN, "deploy", newer)
+            self.skep_of(BIN, "deploy", "--no-trial", newer)
             (auto,) = cluster.rows("function", "show", "newer")
             self.assertEqual((fixed["idle_setting"], auto["idle_setting"], auto["revision"]), ("1m", "auto", fixed["revision"]))
             self.skep_of(BIN, "token", "create", "turned")
@@ -306,10 +306,10 @@ class FromTheVersionBefore(Rolling):
             self.assertEqual(cluster.call("tuned"), b"7")
             cluster.transfer(self.others()[1][0])
             self.assertEqual(wait_for(self.version, "the version"), (LATEST, LATEST))
-            self.skep_of(BIN, "deploy", self.patient())
+            self.skep_of(BIN, "deploy", "--no-trial", self.patient())
             self.assertRegex(self.skep_of(BIN, "function", "show", "patient").decode(), r"stop_grace +10s\n")
-            self.skep_of(BIN, "deploy", zoned)
-            self.skep_of(BIN, "deploy", self.placed(f"{share}\nplacement: {{{', '.join(keys)}}}"))
+            self.skep_of(BIN, "deploy", "--no-trial", zoned)
+            self.skep_of(BIN, "deploy", "--no-trial", self.placed(f"{share}\nplacement: {{{', '.join(keys)}}}"))
             self.skep_of(BIN, "setting", "set", "placement.policy", "fgd")
             self.skep_of(BIN, *secret)
             self.skep_of(BIN, "access", "grant", "leaver", "invoker", "--in", "default")
@@ -383,7 +383,7 @@ class ToTheNextVersion(Rolling):
             self.assertRegex(self.members()[leader]["cluster_version_why"], r"run `skep cluster finalize`; automatically in 23 h \d+ min")
             self.skep_of(BIN, "setting", "set", "cluster.finalize_after", "1s")
             wait_for(lambda: self.version() == (LATEST + 1, LATEST + 1), "the version rises by itself")
-            self.skep_of(BIN, "deploy", self.made_up())
+            self.skep_of(BIN, "deploy", "--no-trial", self.made_up())
             # An earlier agent would leave out what it does not know: it is not given such functions.
             self.refused(FAILED, "call", "made-up", "--timeout", "1s", says="")
             self.assertIn("1 with an agent that is too old", self.skep_of(BIN, "why", "made-up").decode())
@@ -396,7 +396,7 @@ class ToTheNextVersion(Rolling):
             self.comes_back_and_is_refused(leader, BIN, stream)
             self.replace_scheduler(leader, NEXT)
             cluster.transfer(leader)
-            self.skep_of(BIN, "deploy", self.made_up())
+            self.skep_of(BIN, "deploy", "--no-trial", self.made_up())
         self.assertEqual(stream.wrong, [])
         self.has_results(stream.spawned)
 

@@ -14,6 +14,7 @@
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/model/pool_machines.h"
 #include "scheduler/core/pools/pool_census.h"
+#include "scheduler/core/scaling/trial_starts.h"
 #include "tests/unit/scheduler/workload.h"
 
 #include <stdio.h>
@@ -597,6 +598,19 @@ static void a_deploy_brings_the_machine_that_takes_its_snapshot(void **state)
     assert_int_equal(api->starts, 1);
 }
 
+static void a_trial_instance_brings_no_machine(void **state)
+{
+    (void)state;
+    pool_add("cpu", "10");
+    run(1000);
+    provider.world->spec.snapshot = "memory";
+    add((struct load){.name = "api", .cpu = 100});
+    trial_start_request(provider.world->core, "api",
+                        &catalog_function_find(catalog(), "api")->current);
+    run(SETTLED_MS);
+    assert_int_equal(provider.added, 0);
+}
+
 static void a_census_of_many_functions_takes_several_rounds(void **state)
 {
     (void)state;
@@ -649,6 +663,7 @@ int main(void)
         WITH_NODE(a_plan_learns_where_an_instance_would_fit),
         TEST(a_pool_at_its_max_says_so),
         TEST(a_deploy_brings_the_machine_that_takes_its_snapshot),
+        TEST(a_trial_instance_brings_no_machine),
         TEST(a_census_of_many_functions_takes_several_rounds),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

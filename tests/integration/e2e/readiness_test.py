@@ -1,0 +1,127 @@
+"""A server is ready when it answers HTTP, and a deploy starts an instance to see whether its revision does."""
+
+import fcntl
+import os
+import re
+import subprocess
+import unittest
+
+from canaries import answers, project
+from cluster import COMMAND_SECONDS, DONE, FAILED, ClusterCase, wait_for
+from projects import write_files
+from web_apps import Site
+
+# It answers its first LOADING requests with 503, and later ones with the number of probes that it has seen.
+SERVER = """
+import http.server, os, socket, socketserver
+requests = []
+class Handler(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        requests.append(self.headers["User-Agent"])
+        loading = len(requests) <= int(os.environ["LOADING"])
+        body = f"loading\\n with {os.environ.get('KEY')}" if loading else str(requests.count("skep-readiness-probe"))
+        self.wfile.write(f"HTTP/1.0 {503 if loading else 200} X\\r\\n\\r\\n{body}".encode())
+    def log_message(self, *_):
+        pass
+socketserver.TCPServer(("127.0.0.1", int(os.environ["PORT"])), Handler).serve_forever()
+"""
+
+
+class Readiness(ClusterCase):
+    SCHEDULERS, AGENTS, GVISOR = 3, 1, True
+
+    def serve(self, name: str, loading: int, trial: bool = True, **settings: str) -> subprocess.CompletedProcess[bytes]:
+        self.addCleanup(self.cluster.skep, "function", "delete", name, "--yes")
+        keys = {"server": "[/usr/bin/python3, main.py]", "web": "{login: none}", "env": f"{{LOADING: '{loading}'}}", "scaling": "{idle: 1s}", **settings}
+        return self.cluster.deploy_files(name, {"main.py": SERVER}, check=False, trial=trial, **keys)
+
+    def folder(self, name: str, code: str, more: str = "") -> str:
+        self.addCleanup(self.cluster.skep, "function", "delete", name, "--yes", check=False)
+        return project(self.cluster, name, code, more)
+
+    def user(self, name: str, grant: str) -> tuple[str, str]:
+        """Returns the arguments with which skep acts as that user."""
+        token = self.cluster.skep("ca", "token", "--role", "user", "--name", name, "--grant", grant).stdout
+        self.cluster.skep("join", "--token-file", "-", "--name", name, "--context", name, input=token)
+        self.cluster.skep("context", "use", "dev")
+        return "--context", name
+
+    def show(self, name: str) -> dict:
+        return self.cluster.rows("function", "show", name)[0]
+
+    def test_a_snapshot_holds_the_loaded_server(self) -> None:
+        for isolation in ("cell", "gvisor"):
+            self.assertEqual(self.serve(isolation, 3, isolation=isolation, snapshot="memory").returncode, DONE)
+            self.assertEqual(self.cluster.call(isolation), b"4")
+            wait_for(lambda: b"offered" in self.cluster.skep("snapshot", "list", isolation).stdout and not self.cluster.ps(isolation), "a snapshot", 120)
+            answer = self.cluster.call_json(isolation)
+            self.assertEqual((answer["output"], answer["origin"] != "cold"), ("4", True))
+
+    def test_the_test_of_the_port_sends_no_request_and_has_a_snapshot(self) -> None:
+        self.serve("plain", 0, web="{ready: port}", snapshot="memory")
+        wait_for(lambda: b"offered" in self.cluster.skep("snapshot", "list", "plain").stdout and not self.cluster.ps("plain"), "a snapshot")
+        answer = self.cluster.call_json("plain")
+        self.assertEqual((answer["output"], answer["origin"] != "cold"), ("0", True))
+
+    def test_a_timeout_quotes_the_last_response_without_secrets_and_not_to_strangers(self) -> None:
+        self.cluster.skep("secret", "set", "key", "--file", "-", input=b"hunter2-hunter2")
+        self.serve("stuck", 10**9, trial=False, startup_timeout="3s", secrets="[{name: key, env: KEY}]")
+        said = self.fails(FAILED, "call", "stuck", says="not ready within the startup timeout: GET / got status 503: loading with ")
+        why = self.cluster.skep("why", "stuck").stdout.decode()
+        self.assertIn("GET / got status 503: loading", why)
+        self.assertNotIn("hunter2", said + why)
+        self.assertNotIn(b"loading", self.cluster.skep(*self.user("vera", "viewer@default"), "why", "stuck").stdout)
+        site = Site(self.cluster, "stuck")
+        response = wait_for(lambda: (got := site.request("GET", "/")).status != 404 and got, "stuck is routed")
+        self.assertEqual((response.status, b"loading" in response.body), (504, False))
+
+    def test_a_broken_revision_fails_its_deploy_with_its_log(self) -> None:
+        broken = self.folder("broken", "print('first words')\nimport absent\n")
+        self.fails(FAILED, "deploy", broken, says=r"(?s)ends with:\n  first words\n.*did not start: .*'absent' \(3 tries\); no revision is serving")
+        self.cluster.skep("role", "create", "deployer", "--may", "function.read,function.deploy")
+        said = self.fails(FAILED, *self.user("dana", "deployer@default"), "deploy", broken, says="did not start: the reason requires the log.read")
+        self.assertNotRegex(said, "first words|absent")
+
+    def test_a_function_at_zero_returns_to_its_good_revision(self) -> None:
+        folder = self.folder("pair", "")
+        self.addCleanup(self.cluster.skep, "function", "delete", "other", "--yes")
+        manifest = "runtime: python\nscaling: {idle: 100ms}\nfunctions: {pair: {handler: 'main.py:handle'}, other: {handler: 'other.py:handle'}}\n"
+        write_files(folder, {"skep.yaml": manifest, "main.py": answers("good"), "other.py": answers("other")})
+        self.cluster.skep("deploy", folder)
+        self.assertEqual([self.show(name)["trial"] for name in ("pair", "other")], ["passed", "passed"])
+        wait_for(lambda: not self.cluster.ps("pair"), "pair is scaled to zero")
+        good = self.show("pair")["revision"]
+        write_files(folder, {"main.py": "import absent\n"})
+        self.fails(FAILED, "deploy", folder, says=f"pair: .* did not start: .*; back to revision {good[:12]}")
+        self.assertEqual((self.cluster.call("pair"), self.show("other")["trial"]), (b'"good"', "passed"))
+
+    def test_no_trial_and_at_once_start_nothing(self) -> None:
+        for flag in ("--no-trial", "--at-once"):
+            self.cluster.skep("deploy", self.folder("lazy", f"import absent  # {flag}\n"), flag)
+            self.assertEqual([self.show("lazy")[key] for key in ("start", "trial")], ["idle", "none"])
+
+    def test_a_deploy_without_capacity_says_so(self) -> None:
+        said = self.cluster.skep("deploy", self.folder("remote", answers("x"), "placement: {require: {zone: moon}}\n")).stderr.decode()
+        self.assertRegex(said, "untested, because there is no free capacity for an instance: 1 node")
+
+    def test_a_new_leader_is_asked_for_the_trial_again(self) -> None:
+        """A full pipe holds the command between its commit and its wait."""
+        cluster = self.cluster
+        reader, writer = os.pipe()
+        output = self.enterContext(open(reader, "rb"))
+        os.write(writer, bytes(fcntl.fcntl(writer, fcntl.F_GETPIPE_SZ)))
+        cluster.skep("node", "cordon", "n1")
+        self.addCleanup(cluster.skep, "node", "uncordon", "n1", check=False)
+        deploy = self.enterContext(cluster.start_skep("deploy", self.folder("moved", "import absent\n"), stdout=writer, stderr=subprocess.PIPE))
+        self.addCleanup(deploy.kill)
+        os.close(writer)
+        wait_for(lambda: cluster.skep("function", "show", "moved", check=False).returncode == DONE, "the deploy is committed")
+        cluster.transfer(cluster.followers()[0])
+        cluster.skep("node", "uncordon", "n1")
+        index = re.search(rb"index (\d+)", output.read())[1]
+        said = deploy.communicate(timeout=COMMAND_SECONDS)[1].decode()
+        self.assertEqual((deploy.returncode, "did not start" in said, self.show("moved")["index"]), (FAILED, True, int(index)), said)
+
+
+if __name__ == "__main__":
+    unittest.main()
