@@ -37,6 +37,7 @@ skep_library(simulation
     contention_progress.c
     errands.c
     faults.c
+    feature.c
     forgetting.c
     functions.c
     handovers.c
@@ -47,6 +48,7 @@ skep_library(simulation
     network.c
     operators.c
     payload_disk.c
+    plans.c
     pool_cloud.c
     pool_hosts.c
     pool_scenario.c

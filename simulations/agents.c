@@ -269,7 +269,7 @@ static void on_message(void *data, uint64_t handle, struct endpoint *peer, struc
     a->sender_term = m.term;
     tamper_agent(a->world, a->core, &handle, &m);
     bool obeys = handle == agent_core_leader(a->core) && m.term == a->term_heard;
-    if (m.type == MESSAGE_START && obeys && a->world->scenario->residents) {
+    if (m.type == MESSAGE_START && obeys && world_has(a->world, FEATURE_FLEET)) {
         residents_check_start(a, &m.start);
     }
     agent_core_receive(a->core, now_of(a), handle, &m);
@@ -501,7 +501,7 @@ struct agents *agents_new(struct world *w, uint32_t count)
         a->number = i;
         a->cpu_millis = (uint32_t)world_between(w, 8, 20) * 100;
         /* Each function fits somewhere, also while one node drains. */
-        bool large = i == 0 || (i == 2 && w->scenario->releases);
+        bool large = i == 0 || (i == 2 && world_has(w, FEATURE_BROKEN_DEPLOYS));
         if (large && a->cpu_millis < LARGEST_MILLIS) {
             a->cpu_millis = LARGEST_MILLIS;
         }
@@ -509,7 +509,7 @@ struct agents *agents_new(struct world *w, uint32_t count)
         a->clock_offset_us = world_below(w, 1000 * SECOND_US);
         a->labels[a->labels_count++] =
             (struct pair){.key = "zone", .value = i % 2 == 0 ? "a" : "b"};
-        if (w->scenario->residents) {
+        if (world_has(w, FEATURE_FLEET)) {
             residents_equip(a);
         }
         (void)snprintf(a->name, sizeof a->name, "n%u", i + 1);

@@ -112,7 +112,7 @@ static void read_one(struct world *w, void *data, uint64_t turn)
     const struct buffer *found = store_find(st, d);
     if (found != NULL) {
         take_payload(&b->saved, d, found);
-    } else if (digests_find(&b->here, d) != NULL && w->scenario->harmed_stores == 0) {
+    } else if (digests_find(&b->here, d) != NULL && !world_has(w, FEATURE_DAMAGED_STORES)) {
         world_fail(w, "%s deletes a payload that its backup still reads", b->scheduler->name);
     } else if (!core_payload_named(b->scheduler->core, d) || !store_lost(st, d)) {
         again(b, "a payload is elsewhere");
@@ -190,9 +190,9 @@ static void begin(struct world *w, void *data, uint64_t turn)
     world_after(w, world_below(w, ENCODE_MS_MAX * MS_US), encode, b, turn);
 }
 
-void backups_plan(struct backups *b)
+void backups_plan(struct world *w)
 {
-    struct world *w = b->world;
-    uint64_t seconds = w->scenario->seconds;
+    struct backups *b = w->backups;
+    uint64_t seconds = w->shape.seconds;
     world_after(w, world_between(w, seconds * 300, seconds * 900) * MS_US, begin, b, b->turn);
 }

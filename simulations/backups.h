@@ -34,7 +34,7 @@ struct backups;
 
 struct backups *backups_new(struct world *w);
 void backups_free(struct backups *b);
-void backups_plan(struct backups *b);
+void backups_plan(struct world *w);
 /* Does a backup that this scheduler makes still read the payload? */
 bool backups_read(const struct backups *b, const struct scheduler *s, const struct digest *payload);
 /* The scheduler's process ends, or its whole state is about to be replaced. */

@@ -8,27 +8,6 @@
 #include <inttypes.h>
 #include <string.h>
 
-const struct scenario canaries_scenario = {
-    .name = "canaries",
-    .text = "good, failing and broken revisions are released as canaries while leaders change",
-    .schedulers = 3,
-    .agents = 6,
-    .clients = 4,
-    .seconds = 30,
-    .think_ms = 15,
-    .raft_lost = 20,
-    .reset_ms = 1500,
-    .partitions = 1,
-    .scheduler_crashes = 2,
-    .transfers = 2,
-    .agent_crashes = 2,
-    .node_losses = 1,
-    .slow_disks = 1,
-    .spawners = 2,
-    .spawn_ms = 80,
-    .leader_crash = true,
-    .wild_instances = true};
-
 static struct release_step steps[] = {{300}, {600}};
 enum { STEPS = sizeof steps / sizeof steps[0] };
 
@@ -99,7 +78,7 @@ void canaries_plan(struct world *w)
 {
     static const uint32_t sound[] = {0, 1, 5};
     enum { RELEASES = 10 };
-    const uint64_t part = w->scenario->seconds * SECOND_US / (RELEASES + 2);
+    const uint64_t part = w->shape.seconds * SECOND_US / (RELEASES + 2);
     struct operators *o = w->operators;
     for (uint32_t n = 0; n < RELEASES; n++) {
         const uint64_t at_us = world_now(w) + (n + 1) * part;

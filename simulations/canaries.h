@@ -1,5 +1,5 @@
 /* Canary releases in the simulation: the revisions that are released, the checks that watch them in
- * every scenario, and the scenario `canaries`.
+ * every run, and the feature `canaries`.
  *
  *   - A canary gets at most its step's share and one more invocation, and none after its end.
  *   - The leader's move is committed only on the state that it was decided on.
@@ -15,14 +15,12 @@
 
 #define CANARY_ERROR "the canary raised an error"
 
-extern const struct scenario canaries_scenario;
-
 struct canaries *canaries_new(void);
 void canaries_free(struct canaries *k);
 
 /* Gives a deploy of that version its steps, if it is released as a canary. */
 void canaries_steps(uint32_t version, struct command_deploy *d);
-/* Adds the scenario's steps to the operator's. */
+/* Adds the feature's steps to the operator's. */
 void canaries_plan(struct world *w);
 /* Whether a release is open that the leader will end by itself. bad: only one of a bad revision. */
 bool canaries_open(const struct world *w, bool bad);

@@ -417,12 +417,11 @@ void checks_final(struct checks *c)
         world_fail(w, "%" PRIu64 " of %" PRIu64 " final calls were answered OK",
                    w->clients->final_ok, w->clients->final_count);
     }
-    if (!w->scenario->wild_instances &&
-        spawners_done(w->spawners) != spawners_spawned(w->spawners)) {
+    if (w->all_must_succeed && spawners_done(w->spawners) != spawners_spawned(w->spawners)) {
         world_fail(w, "%" PRIu64 " of %" PRIu64 " spawns are done though nothing failed",
                    spawners_done(w->spawners), spawners_spawned(w->spawners));
     }
-    if (!w->scenario->wild_instances && w->clients->ok != w->clients->calls_count) {
+    if (w->all_must_succeed && w->clients->ok != w->clients->calls_count) {
         world_fail(w, "%" PRIu64 " of %" PRIu64 " calls were answered OK though nothing failed",
                    w->clients->ok, w->clients->calls_count);
     }

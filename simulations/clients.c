@@ -249,13 +249,16 @@ static void next_call(struct world *w, void *data, uint64_t arg)
     if (c->all->stopped) {
         return;
     }
-    world_after(w, 1 + world_around(w, w->scenario->think_ms) * MS_US, next_call, c, 0);
+    const uint64_t pause_us = c->all->count * SECOND_US / w->shape.calls_per_s;
+    world_stream_use(w, STREAM_CALLS);
+    world_after(w, 1 + world_around(w, pause_us), next_call, c, 0);
     if (c->all->outstanding >= (uint64_t)OUTSTANDING_MAX * c->all->count) {
         return;
     }
     struct request *call = call_new(c, &functions[world_below(w, FUNCTIONS_COUNT)]);
-    bool short_timeout = w->scenario->wild_instances && world_chance(w, 200);
+    bool short_timeout = world_has(w, FEATURE_BAD_INSTANCES) && world_chance(w, 200);
     call->timeout_ms = short_timeout ? (uint32_t)world_between(w, 50, 4000) : 0;
+    world_stream_use(w, STREAM_WORLD);
     call_send(w, call, 0);
 }
 

@@ -207,15 +207,15 @@ static void check_lost(struct errands *l, const struct errand *e, const char *me
 static void check_died(struct errands *l, const struct errand *e, const char *message)
 {
     struct world *w = l->world;
-    const struct scenario *s = w->scenario;
     bool excused = strstr(message, "deadline") != NULL || e->harmed || e->timeout_ms != 0;
     if (e->again && !excused) {
         world_fail(w, "errand %" PRIu64 ", which was restored, died: %s", e->number, message);
     }
-    bool nodes_are_well = s->payloads && !w->restored &&
-                          s->agent_crashes + s->node_losses + s->agent_pauses + s->power_failures +
-                                  s->partitions + s->reset_ms ==
-                              0;
+    const uint64_t node_faults = FEATURE_BIT(AGENT_CRASHES) | FEATURE_BIT(NODE_LOSSES) |
+                                 FEATURE_BIT(AGENT_PAUSES) | FEATURE_BIT(POWER_FAILURES) |
+                                 FEATURE_BIT(PARTITIONS) | FEATURE_BIT(RESETS);
+    bool nodes_are_well =
+        world_has(w, FEATURE_PAYLOADS) && !w->restored && (w->features & node_faults) == 0;
     for (size_t i = 0; i < e->executions_count && nodes_are_well && !excused; i++) {
         const struct execution *x = &e->executions[i];
         if (x->completed && x->code == STATUS_OK) {
@@ -229,7 +229,7 @@ static void check_died(struct errands *l, const struct errand *e, const char *me
 static void check_deadline(struct errands *l, const struct errand *e, const struct outcome *o)
 {
     struct world *w = l->world;
-    if (strstr(o->result_message, "deadline") == NULL || w->scenario->clock_jumps > 0 ||
+    if (strstr(o->result_message, "deadline") == NULL || world_has(w, FEATURE_CLOCK_JUMPS) ||
         w->restored) {
         return;
     }
@@ -315,7 +315,7 @@ static void check_may_run(struct errands *l, const struct errand *e, const struc
         world_fail(w, "errand %" PRIu64 " runs, yet it was refused", e->number);
     }
     uint64_t waited_ms = (world_now(w) - e->asked_us) / MS_US;
-    if (w->scenario->clock_jumps == 0 && !w->restored && waited_ms + SKEW_MS < e->delay_ms) {
+    if (!world_has(w, FEATURE_CLOCK_JUMPS) && !w->restored && waited_ms + SKEW_MS < e->delay_ms) {
         world_fail(w, "errand %" PRIu64 " runs after %" PRIu64 " of %" PRIu64 " ms of delay",
                    e->number, waited_ms, e->delay_ms);
     }

@@ -6,21 +6,21 @@
 #include "simulations/stores.h"
 
 #include <inttypes.h>
-#include <stddef.h>
-#include <string.h>
 
 enum {
     NORMAL_DISK_MIN_US = 100,
     NORMAL_DISK_MAX_US = 1500,
     JUMP_MS_MAX = 120000,
     ERRORS_PER_MILLION = 30000,
+    STORM_TIMES = 3,
+    FLEET_TIMES = 5,
 };
 
 /* ---- Faults ---- */
 
 static uint64_t fault_time(struct world *w)
 {
-    return world_now(w) + world_between(w, 2000, w->scenario->seconds * 1000 - 2000) * MS_US;
+    return world_now(w) + world_between(w, 2000, w->shape.seconds * 1000 - 2000) * MS_US;
 }
 
 static void disk_mend(struct world *w, const struct scheduler *s)
@@ -203,13 +203,14 @@ static void fault_lying_agent(struct world *w, void *data, uint64_t arg)
     a->lies = !w->calm;
 }
 
-static void fault_reset(struct world *w, void *data, uint64_t arg)
+static void fault_reset(struct world *w, void *data, uint64_t mean_ms)
 {
     if (w->calm) {
         return;
     }
     network_reset_one(w->network);
-    world_after(w, 1 + world_around(w, w->scenario->reset_ms) * MS_US, fault_reset, data, arg);
+    world_stream_use(w, FEATURE_RESETS);
+    world_after(w, 1 + world_around(w, mean_ms) * MS_US, fault_reset, data, mean_ms);
 }
 
 /* The connections of a live leader are reset: those to one other scheduler, or to all. */
@@ -404,51 +405,73 @@ static void fault_partition(struct world *w, void *data, uint64_t arg)
     world_after(w, world_between(w, 300, 7000) * MS_US, partition_end, NULL, kind << 32 | victim);
 }
 
-static const struct {
-    size_t count; /* where the scenario says how often */
+/* ---- Plans ---- */
+
+static const struct fault {
+    enum feature feature;
+    uint32_t count_max; /* in a run without the feature `storm` */
     event_fn fn;
     uint64_t arg;
 } rows[] = {
-#define ROW(field, fn, arg)                                                                        \
-    {                                                                                              \
-        offsetof(struct scenario, field), fn, arg                                                  \
-    }
-    ROW(partitions, fault_partition, 0),
-    ROW(scheduler_crashes, fault_scheduler, 0),
-    ROW(scheduler_crashes, fault_reset_leader, 0),
-    ROW(scheduler_pauses, fault_pause_scheduler, 0),
-    ROW(disk_failures, fault_disk_fails, 0),
-    ROW(slow_disks, fault_disk, 0),
-    ROW(clock_jumps, fault_clock, 0),
-    ROW(transfers, fault_transfer, 0),
-    ROW(agent_crashes, fault_agent, 0),
-    ROW(node_losses, fault_agent, 1),
-    ROW(agent_pauses, fault_pause_agent, 0),
-    ROW(slow_agents, fault_slow_agent, 0),
-    ROW(lying_agents, fault_lying_agent, 0),
-    ROW(power_failures, fault_power, 0),
-    ROW(full_stores, fault_stores_full, 0),
-    ROW(harmed_stores, fault_stores_harmed, 0),
-#undef ROW
+    {FEATURE_PARTITIONS, 4, fault_partition, 0},
+    {FEATURE_LEADER_CRASH, 1, fault_leader, 0},
+    {FEATURE_SCHEDULER_CRASHES, 4, fault_scheduler, 0},
+    {FEATURE_SCHEDULER_CRASHES, 4, fault_reset_leader, 0},
+    {FEATURE_SCHEDULER_PAUSES, 2, fault_pause_scheduler, 0},
+    {FEATURE_DISK_FAILURES, 1, fault_disk_fails, 0},
+    {FEATURE_SLOW_DISKS, 2, fault_disk, 0},
+    {FEATURE_CLOCK_JUMPS, 8, fault_clock, 0},
+    {FEATURE_TRANSFERS, 4, fault_transfer, 0},
+    {FEATURE_AGENT_CRASHES, 6, fault_agent, 0},
+    {FEATURE_NODE_LOSSES, 3, fault_agent, 1},
+    {FEATURE_AGENT_PAUSES, 3, fault_pause_agent, 0},
+    {FEATURE_SLOW_AGENTS, 2, fault_slow_agent, 0},
+    {FEATURE_LYING_AGENTS, 1, fault_lying_agent, 0},
+    {FEATURE_POWER_FAILURES, 5, fault_power, 0},
+    {FEATURE_FULL_STORES, 4, fault_stores_full, 0},
+    {FEATURE_DAMAGED_STORES, 4, fault_stores_harmed, 0},
 };
 
-void faults_plan(struct world *w)
+static uint32_t intensity(const struct world *w)
 {
-    const struct scenario *s = w->scenario;
+    return world_has(w, FEATURE_STORM) ? STORM_TIMES : 1;
+}
+
+/* The plan has drawn the state of the stream, so earlier events do not change the victim. */
+static void fault_inject(struct world *w, void *data, uint64_t random)
+{
+    const struct fault *row = data;
+    w->streams[row->feature] = random;
+    world_stream_use(w, row->feature);
+    row->fn(w, NULL, row->arg);
+}
+
+void faults_plan(struct world *w, enum feature feature)
+{
     for (size_t r = 0; r < sizeof rows / sizeof rows[0]; r++) {
-        uint32_t count;
-        memcpy(&count, (const char *)s + rows[r].count, sizeof count);
-        for (uint32_t i = 0; i < count; i++) {
-            world_at(w, fault_time(w), rows[r].fn, NULL, rows[r].arg);
+        if (rows[r].feature != feature) {
+            continue;
+        }
+        const bool of_nodes = rows[r].fn == fault_agent || rows[r].fn == fault_pause_agent;
+        const uint64_t times = of_nodes && world_has(w, FEATURE_FLEET) ? FLEET_TIMES : intensity(w);
+        for (uint64_t left = world_between(w, 1, rows[r].count_max) * times; left > 0; left--) {
+            const uint64_t at_us = fault_time(w);
+            world_at(w, at_us, fault_inject, (void *)(uintptr_t)&rows[r], world_random(w));
         }
     }
-    if (s->leader_crash) {
-        world_at(w, fault_time(w), fault_leader, NULL, 0);
-    }
-    if (s->reset_ms > 0) {
-        world_after(w, s->reset_ms * MS_US, fault_reset, NULL, 0);
-    }
-    network_loss(w->network, s->raft_lost, s->raft_doubled, s->raft_late);
+}
+
+void faults_packet_loss(struct world *w)
+{
+    const uint32_t lost = (uint32_t)world_between(w, 10, 30) * intensity(w);
+    const bool disorder = world_chance(w, 500);
+    network_loss(w->network, lost, disorder ? lost / 3 : 0, disorder ? lost / 6 : 0);
+}
+
+void faults_resets(struct world *w)
+{
+    const uint64_t mean_ms = (UINT64_C(300) << world_below(w, 4)) / intensity(w);
+    world_after(w, mean_ms * MS_US, fault_reset, NULL, mean_ms);
 }
 
 void faults_disks(struct world *w)

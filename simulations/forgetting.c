@@ -25,15 +25,6 @@ enum {
     INPUT_BYTES = 16,
 };
 
-const struct scenario forgetting_scenario = {
-    .name = "retention",
-    .text = "a follower and an agent are away for longer than retention.payloads, and come back",
-    .schedulers = 3,
-    .agents = 3,
-    .clients = 1,
-    .spawners = 1,
-    .payloads = true};
-
 /* Events have an argument and no memory of their own: it says who is away. */
 struct absence {
     uint32_t step;

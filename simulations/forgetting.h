@@ -1,4 +1,4 @@
-/* The scenario `retention`: under a short retention.payloads work and markers are spawned. A
+/* The feature `retention`: under a short retention.payloads work and markers are spawned. A
  * follower and an agent that has results are away for longer than the limit, and come back.
  *
  * All the while no input and no marker that is older than the limit may be on the disk of a
@@ -9,8 +9,6 @@
 #define SIMULATIONS_FORGETTING_H
 
 #include "simulations/world.h"
-
-extern const struct scenario forgetting_scenario;
 
 /* Takes the place of load, faults and healing, and ends the world. */
 void forgetting_begin(struct world *w, void *data, uint64_t arg);

@@ -1,4 +1,4 @@
-/* The functions that the scenarios deploy, and how their instances behave. Revisions have made-up
+/* The functions that the operator deploys, and how their instances behave. Revisions have made-up
  * digests.
  *
  * Thread: any; constants. */
@@ -18,7 +18,7 @@ struct function {
     uint32_t start_ms_min, start_ms_max, run_us_min, run_us_max;
     /* Of a thousand, while the world is not calm. */
     uint32_t start_fails, start_hangs, fails, crashes, hangs;
-    bool phi;         /* data_class phi, where a scenario has payloads outside the log */
+    bool phi;         /* data_class phi, with the feature `payloads` */
     const char *zone; /* a label that its node must have; NULL: none */
     /* Of residents; NULL and 0: none. */
     const char *disk;   /* another such label */

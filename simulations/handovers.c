@@ -12,17 +12,6 @@ enum {
     EXIT_STEP_MS = 50,
 };
 
-const struct scenario handovers_scenario = {
-    .name = "handover",
-    .text = "planned transfers and restarts of schedulers and agents: every call is answered OK",
-    .schedulers = 3,
-    .agents = 10,
-    .clients = 4,
-    .seconds = 25,
-    .think_ms = 100,
-    .spawners = 3,
-    .spawn_ms = 60};
-
 static void change_begin(struct world *w, void *data, uint64_t arg);
 
 static void change_after(struct world *w, uint64_t ms)
@@ -140,9 +129,11 @@ static void change_begin(struct world *w, void *data, uint64_t arg)
         change_after(w, 0);
         return;
     }
+    world_stream_use(w, FEATURE_HANDOVERS);
     const uint64_t ahead = world_between(w, 1, w->schedulers->count - 1);
     struct scheduler *other = &w->schedulers->each[(leader->number + ahead) % w->schedulers->count];
     const uint64_t kind = world_below(w, 10);
+    world_stream_use(w, STREAM_WORLD);
     if (kind < 4) {
         world_trace(w, "transfer from %s to %s", leader->name, other->name);
         replica_transfer(leader->replica, other->id, on_transferred, leader);

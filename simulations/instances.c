@@ -10,7 +10,7 @@ enum { START_REFUSED = 20, INVOKE_REFUSED = 5, DEAF = 200 };
 
 static bool wild(const struct agent *a)
 {
-    return a->world->scenario->wild_instances && !a->world->calm;
+    return world_has(a->world, FEATURE_BAD_INSTANCES) && !a->world->calm;
 }
 
 static bool happens(struct agent *a, uint32_t permille)
@@ -262,7 +262,7 @@ static void check_fenced(const struct agent *a, const struct invoke *m)
 static void check_limit(struct world *w, const struct function *f)
 {
     uint32_t running = 0;
-    for (uint32_t n = 0; n < w->agents->count && !w->scenario->wild_instances; n++) {
+    for (uint32_t n = 0; n < w->agents->count && w->all_must_succeed; n++) {
         const struct instance_run *i;
         const struct run *r;
         for (i = w->agents->each[n].instances; i != NULL; i = i->next) {

@@ -1,7 +1,9 @@
 #include "simulations/keepers.h"
 
 #include "scheduler/state/catalog.h"
+#include "simulations/clients.h"
 #include "simulations/network.h"
+#include "simulations/spawners.h"
 
 #include <inttypes.h>
 #include <string.h>
@@ -197,13 +199,24 @@ static void ignore_outcome(void *data, struct status status, const char *message
     (void)index;
 }
 
-/* The client and the spawner get their bindings first, so that their work goes on under enforce. */
+/* A client or a spawner without a binding; NULL: none. */
+static const char *unbound_user(struct world *w, const struct catalog *c)
+{
+    for (uint32_t i = 0; i < w->clients->count + spawners_count(w->spawners); i++) {
+        const struct endpoint *e = i < w->clients->count
+                                       ? w->clients->each[i].endpoint
+                                       : spawners_endpoint(w->spawners, i - w->clients->count);
+        if (rights_of(c, e->name, "default", 0) == 0) {
+            return e->name;
+        }
+    }
+    return NULL;
+}
+
+/* Clients and spawners get their bindings first, so that their work goes on under enforce. */
 static void found(struct scheduler *leader)
 {
-    const struct catalog *c = core_catalog(leader->core);
-    const char *lacking = rights_of(c, "c1", "default", 0) == 0   ? "c1"
-                          : rights_of(c, "u1", "default", 0) == 0 ? "u1"
-                                                                  : NULL;
+    const char *lacking = unbound_user(leader->world, core_catalog(leader->core));
     struct text roots[] = {{"operator"}, {"p0"}, {"p1"}, {"p2"}};
     struct command cmd = {
         .type = COMMAND_ACCESS_FOUND,
@@ -230,6 +243,7 @@ static void step(struct world *w, void *data, uint64_t extra_steps)
         world_fail(w, "hardly anybody was given anything");
         return;
     }
+    world_stream_use(w, FEATURE_ACCESS);
     world_after(w, world_around(w, PAUSE_MS * MS_US), step, k, extra_steps + w->calm);
     if (leader == NULL || scheduler_paused(leader)) {
         return;
@@ -268,7 +282,7 @@ static void on_message(void *data, uint64_t handle, struct endpoint *peer, struc
 
 struct keepers *keepers_new(struct world *w)
 {
-    if (!w->scenario->keepers) {
+    if (!world_has(w, FEATURE_ACCESS)) {
         return NULL;
     }
     struct keepers *k = mem_must(mem_zalloc(1, sizeof *k));
@@ -290,9 +304,9 @@ void keepers_free(struct keepers *k)
     }
 }
 
-void keepers_start(struct keepers *k)
+void keepers_plan(struct world *w)
 {
-    struct world *w = k->world;
+    struct keepers *k = w->keepers;
     for (int i = 0; i < PEOPLE; i++) {
         network_up(w->network, k->people[i].endpoint);
         for (uint32_t s = 0; s < w->schedulers->count; s++) {

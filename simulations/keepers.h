@@ -6,11 +6,11 @@
 
 #include "simulations/schedulers.h"
 
-/* NULL in a scenario without them. */
+/* NULL without the feature `access`. */
 struct keepers *keepers_new(struct world *w);
 void keepers_free(struct keepers *k);
 /* They go on until the world is calm. */
-void keepers_start(struct keepers *k);
+void keepers_plan(struct world *w);
 /* Around each command that a scheduler applies. The first may change it, for a deliberate bug. */
 void keepers_before(struct keepers *k, struct scheduler *s, struct command *cmd);
 void keepers_after(struct keepers *k, struct scheduler *s, const struct command *cmd);

@@ -3,6 +3,7 @@
 #include "simulations/simulation.h"
 
 #include "common/log.h"
+#include "simulations/feature.h"
 #include "simulations/replay/replay_command.h"
 
 #include <errno.h>
@@ -19,8 +20,8 @@
 enum { EXIT_USAGE = 2 };
 
 struct arguments {
-    char *seed, *seeds, *scenario, *bug;
-    int count, jobs, trace, list;
+    char *seed, *seeds, *scenario, *bug, *with, *without;
+    int count, jobs, trace, shrink, list;
 };
 
 static bool parse_number(const char *text, const char **end, uint64_t *out)
@@ -51,13 +52,18 @@ static bool parse_seeds(const struct arguments *a, uint64_t *first, uint64_t *la
            parse_number(end + 2, &end, last) && *end == '\0' && *first <= *last;
 }
 
-/* Prints the seed first: whatever ends the process, it is known. */
+/* Prints the seed and its features first: whatever ends the process, they are known. */
 static struct status run_one(uint64_t seed, const struct simulation_options *base)
 {
     struct simulation_options options = *base;
     struct simulation_result r = {.failure = ""};
     options.seed = seed;
     (void)printf("seed %" PRIu64 " ", seed);
+    if (simulation_has_features(options.scenario)) {
+        char names[FEATURE_LIST_BYTES_MAX];
+        feature_format(simulation_features(&options), names);
+        (void)printf("features %s ", names);
+    }
     if (options.trace != NULL) {
         (void)printf("\n");
     }
@@ -160,6 +166,78 @@ static uint64_t run_jobs(uint64_t first, uint64_t last, int jobs,
     return failed;
 }
 
+/* ---- Shrinking ---- */
+
+/* Runs the seed with exactly these features, in a process of its own, since a CHECK may end it. */
+static struct status shrink_try(struct simulation_options options, uint64_t features, bool *fails)
+{
+    struct job_process j;
+    options.with = features;
+    options.without = UINT64_MAX;
+    if (!job_start(&j, options.seed, &options)) {
+        (void)fprintf(stderr, "skep-sim: start a job: %s\n", strerror(errno));
+        return status_of(STATUS_IO);
+    }
+    *fails = !job_end(&j);
+    return status_ok();
+}
+
+/* Switches features off one by one, until the run needs each of the others to fail. */
+static struct status shrink_features(const struct simulation_options *options, uint64_t *features)
+{
+    for (uint32_t f = 0, kept = 0; kept < FEATURE_COUNT_; f = (f + 1) % FEATURE_COUNT_) {
+        const uint64_t fewer = feature_resolve(*features, 0, UINT64_C(1) << f);
+        bool fails = false;
+        if (fewer != *features) {
+            TRY(shrink_try(*options, fewer, &fails));
+        }
+        *features = fails ? fewer : *features;
+        kept = fails ? 0 : kept + 1;
+    }
+    return status_ok();
+}
+
+static int shrink(const struct arguments *a, const struct simulation_options *options)
+{
+    uint64_t features = simulation_features(options);
+    char names[FEATURE_LIST_BYTES_MAX];
+    bool fails = false;
+    if (!status_is_ok(shrink_try(*options, features, &fails)) ||
+        (fails && !status_is_ok(shrink_features(options, &features)))) {
+        return EXIT_FAILURE;
+    }
+    if (!fails) {
+        (void)printf("the seed passes, so there is nothing to shrink\n");
+        return EXIT_SUCCESS;
+    }
+    feature_format(features, names);
+    (void)printf("still fails: skep-sim --seed %" PRIu64 " --without all --with %s", options->seed,
+                 names);
+    if (a->bug != NULL) {
+        (void)printf(" --bug %s", a->bug);
+    }
+    (void)printf("\n");
+    return EXIT_FAILURE;
+}
+
+/* ---- The command line ---- */
+
+static struct status parse_names(const struct arguments *a, struct simulation_options *options,
+                                 struct errmsg *msg)
+{
+    if (!simulation_known(a->scenario)) {
+        return status_fail(msg, STATUS_NOT_FOUND, "no such scenario");
+    }
+    if (!simulation_has_features(a->scenario) &&
+        (a->with != NULL || a->without != NULL || a->shrink != 0)) {
+        return status_fail(msg, STATUS_INVALID, "%s has no features", a->scenario);
+    }
+    TRY(a->bug == NULL ? status_ok() : simulation_bug_parse(a->bug, &options->bug, msg));
+    TRY(a->with == NULL ? status_ok() : feature_parse(a->with, &options->with, msg));
+    TRY(a->without == NULL ? status_ok() : feature_parse(a->without, &options->without, msg));
+    return feature_check(options->with, msg);
+}
+
 static int run(const struct arguments *a)
 {
     struct simulation_options options = {.scenario = a->scenario,
@@ -170,12 +248,8 @@ static int run(const struct arguments *a)
         (void)fprintf(stderr, "skep-sim: --seed takes a number, --seeds A..B\n");
         return EXIT_USAGE;
     }
-    if (a->bug != NULL && !status_is_ok(simulation_bug_parse(a->bug, &options.bug, &msg))) {
+    if (!status_is_ok(parse_names(a, &options, &msg))) {
         (void)fprintf(stderr, "skep-sim: %s; see --list\n", msg.text);
-        return EXIT_USAGE;
-    }
-    if (a->scenario != NULL && !simulation_known(a->scenario)) {
-        (void)fprintf(stderr, "skep-sim: no such scenario; see --list\n");
         return EXIT_USAGE;
     }
     if (options.bug != SIMULATION_BUG_NONE && a->scenario != NULL &&
@@ -186,6 +260,14 @@ static int run(const struct arguments *a)
     if (a->jobs > JOBS_MAX || (a->jobs > 1 && a->trace != 0)) {
         (void)fprintf(stderr, "skep-sim: --jobs takes at most %d, and no --trace\n", JOBS_MAX);
         return EXIT_USAGE;
+    }
+    if (a->shrink != 0 && (first != last || a->trace != 0)) {
+        (void)fprintf(stderr, "skep-sim: --shrink takes one seed, and no --trace\n");
+        return EXIT_USAGE;
+    }
+    if (a->shrink != 0) {
+        options.seed = first;
+        return shrink(a, &options);
     }
     if (a->jobs > 1) {
         uint64_t failed = run_jobs(first, last, a->jobs, &options);
@@ -207,10 +289,15 @@ int main(int argc, const char **argv)
         {"count", '\0', POPT_ARG_INT, &a.count, 0, "how many seeds", "N"},
         {"seeds", '\0', POPT_ARG_STRING, &a.seeds, 0, "these seeds", "A..B"},
         {"jobs", '\0', POPT_ARG_INT, &a.jobs, 0, "how many seeds at once", "N"},
-        {"scenario", '\0', POPT_ARG_STRING, &a.scenario, 0, "what happens (spine)", "NAME"},
+        {"scenario", '\0', POPT_ARG_STRING, &a.scenario, 0, "a preset of features (mix)", "NAME"},
+        {"with", '\0', POPT_ARG_STRING, &a.with, 0, "add these features", "A,B"},
+        {"without", '\0', POPT_ARG_STRING, &a.without, 0, "remove these features, faults or all",
+         "A,B"},
+        {"shrink", '\0', POPT_ARG_NONE, &a.shrink, 0, "find the fewest features that still fail",
+         NULL},
         {"bug", '\0', POPT_ARG_STRING, &a.bug, 0, "make a mistake that a check must find", "NAME"},
         {"trace", '\0', POPT_ARG_NONE, &a.trace, 0, "print every event", NULL},
-        {"list", '\0', POPT_ARG_NONE, &a.list, 0, "list scenarios and bugs", NULL},
+        {"list", '\0', POPT_ARG_NONE, &a.list, 0, "list features, scenarios and bugs", NULL},
         POPT_AUTOHELP POPT_TABLEEND};
     /* The parts' own logs say nothing that the checks do not. */
     log_open("skep-sim", LOG_LEVEL_ERROR, LOG_FORMAT_KV, open("/dev/null", O_WRONLY | O_CLOEXEC));
@@ -235,6 +322,8 @@ int main(int argc, const char **argv)
     free(a.seed);     /* lint: allow malloc: popt allocates these */
     free(a.seeds);    /* lint: allow malloc: popt allocates these */
     free(a.scenario); /* lint: allow malloc: popt allocates these */
+    free(a.with);     /* lint: allow malloc: popt allocates these */
+    free(a.without);  /* lint: allow malloc: popt allocates these */
     free(a.bug);      /* lint: allow malloc: popt allocates these */
     return result;
 }

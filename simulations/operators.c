@@ -66,16 +66,21 @@ static void retire(struct world *w, void *data, uint64_t number)
     scheduler_retire(&w->schedulers->each[number]);
 }
 
-static void step_next(struct operators *o)
+static void step_schedule(struct operators *o)
 {
     struct world *w = o->world;
-    o->next++;
-    o->leave_term = 0;
     o->try_number++;
     if (o->next < o->count) {
         uint64_t at_us = o->steps[o->next].at_us, now = world_now(w);
         world_at(w, at_us > now ? at_us : now, step_try, o, o->try_number);
     }
+}
+
+static void step_next(struct operators *o)
+{
+    o->next++;
+    o->leave_term = 0;
+    step_schedule(o);
 }
 
 static void step_again(struct operators *o)
@@ -155,10 +160,11 @@ static void try_deploy(struct operators *o, struct scheduler *leader)
     function_spec(s->function, s->version, &a, &spec);
     /* Where every call must succeed, the queue holds what arrives while a function that has its
      * share waits for capacity. */
-    if (!o->world->scenario->wild_instances && spec.queue_max < PATIENT_QUEUE_MAX) {
+    if (o->world->all_must_succeed && spec.queue_max < PATIENT_QUEUE_MAX) {
         spec.queue_max = PATIENT_QUEUE_MAX;
     }
-    spec.data_class = s->function->phi && o->world->scenario->payloads ? "phi" : spec.data_class;
+    spec.data_class =
+        s->function->phi && world_has(o->world, FEATURE_PAYLOADS) ? "phi" : spec.data_class;
     struct command cmd = {
         .type = COMMAND_DEPLOY,
         .by = "user/operator",
@@ -495,6 +501,19 @@ void operators_inspect(struct operators *o, uint64_t at_us, event_fn done)
 void operators_call(struct operators *o, uint64_t at_us, event_fn done)
 {
     step_add(o, STEP_CALL, at_us)->done = done;
+}
+
+void operators_merge(struct operators *o)
+{
+    for (size_t i = o->next + 1; i < o->count; i++) {
+        const struct step moved = o->steps[i];
+        size_t at = i;
+        for (; at > o->next && o->steps[at - 1].at_us > moved.at_us; at--) {
+            o->steps[at] = o->steps[at - 1];
+        }
+        o->steps[at] = moved;
+    }
+    step_schedule(o);
 }
 
 bool operators_busy(const struct operators *o)

@@ -39,6 +39,9 @@ void operators_finalize(struct operators *o, uint64_t at_us, bool by_itself);
 void operators_inspect(struct operators *o, uint64_t at_us, event_fn done);
 void operators_call(struct operators *o, uint64_t at_us, event_fn done);
 
+/* Merges the steps of several plans by their times. No step may be in progress. */
+void operators_merge(struct operators *o);
+
 bool operators_busy(const struct operators *o);
 bool operators_drained(const struct operators *o, const char *node);
 

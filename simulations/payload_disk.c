@@ -129,7 +129,7 @@ int sim_queue_work(uv_loop_t *loop, uv_work_t *req, uv_work_cb work, uv_after_wo
     struct disk_work *k = mem_must(mem_zalloc(1, sizeof *k));
     *k = (struct disk_work){.disk = d, .req = req, .work = work, .after = after};
     DL_APPEND(d->works, k);
-    const bool slow = d->world->scenario->slow_stores && world_chance(d->world, 100);
+    const bool slow = world_has(d->world, FEATURE_SLOW_STORES) && world_chance(d->world, 100);
     world_after(d->world,
                 world_between(d->world, WORK_US_MIN, slow ? SLOW_WORK_US_MAX : WORK_US_MAX),
                 on_work, k, 0);

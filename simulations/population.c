@@ -16,11 +16,14 @@ enum { SNAPSHOT_OFTEN = 64, SNAPSHOT_NEVER = 1000000 };
 
 void population_open(struct world *w, uint64_t seed)
 {
-    const struct scenario *s = w->scenario;
-    w->random = seed;
+    const struct shape *s = &w->shape;
+    for (uint32_t stream = 0; stream < STREAM_COUNT_; stream++) {
+        w->streams[stream] = world_stream_start(seed, stream);
+    }
+    world_stream_use(w, STREAM_WORLD);
     w->hash = UINT64_C(0xcbf29ce484222325);
     w->raft = sim_raft_new(world_random(w));
-    bool never = s->power_failures > 0 && world_chance(w, 500);
+    bool never = world_chance(w, 500) && world_has(w, FEATURE_POWER_FAILURES);
     w->snapshot_threshold = never ? SNAPSHOT_NEVER : SNAPSHOT_OFTEN;
     w->network = network_new(w);
     w->checks = checks_new(w);
@@ -29,7 +32,9 @@ void population_open(struct world *w, uint64_t seed)
     w->reads = reads_new(w);
     w->canaries = canaries_new();
     w->schedulers = schedulers_new(w, s->schedulers, s->spares);
+    world_stream_use(w, STREAM_MACHINES);
     w->agents = agents_new(w, s->agents);
+    world_stream_use(w, STREAM_WORLD);
     w->clients = clients_new(w, s->clients);
     w->spawners = spawners_new(w, s->spawners);
     w->racers = racers_new(w);

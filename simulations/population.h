@@ -6,7 +6,7 @@
 
 #include "simulations/world.h"
 
-/* The world has its scenario; everything is drawn from the seed. */
+/* The world has its features and its shape; everything is drawn from the seed. */
 void population_open(struct world *w, uint64_t seed);
 /* Founds the cluster; schedulers and agents run. */
 void population_start(struct world *w);

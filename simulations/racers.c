@@ -72,6 +72,7 @@ static void race(struct world *w, void *data, uint64_t racer)
     if (w->calm) {
         return;
     }
+    world_stream_use(w, FEATURE_ADMIN);
     world_after(w, (1 + world_around(w, PAUSE_MS)) * MS_US, race, r, racer);
     struct scheduler *s = &w->schedulers->each[world_below(w, w->schedulers->count)];
     if (s->core == NULL || scheduler_paused(s) || !core_is_leader(s->core)) {

@@ -27,7 +27,7 @@ struct reads {
 
 static bool checked(const struct reads *r)
 {
-    return r->world->scenario->audit;
+    return world_has(r->world, FEATURE_AUDIT);
 }
 
 struct reads *reads_new(struct world *w)
@@ -181,6 +181,9 @@ void reads_final(const struct reads *r)
     }
     for (uint32_t i = 0; checked(r) && i < w->schedulers->count; i++) {
         const struct scheduler *s = &w->schedulers->each[i];
+        if (!s->member) {
+            continue;
+        }
         const struct audit_segment *segment = core_catalog(s->core)->audit.segments;
         struct audit_span all = {.last = 0}, one;
         bool whole = true;

@@ -3,7 +3,7 @@
  * all records, in one chain.
  *
  * It reads the records' lines, as an auditor does. No scheduler of the simulator has files, so the
- * state keeps them all. Nothing is checked outside of the scenario audit.
+ * state keeps them all. Nothing is checked without the feature `audit`.
  *
  * Thread: one. */
 #ifndef SIMULATIONS_READS_H

@@ -6,26 +6,6 @@
 enum { FOUNDERS = 3, REPLACED = 10, FULL_DISKS = 3, HANDOVER_PAUSE_MS = 3000 };
 #define DISK_BYTES (UINT64_C(64) << 30)
 
-const struct scenario replacements_scenario = {
-    .name = "replace",
-    .text = "every scheduler is replaced in turn, during restarts and full disks",
-    .schedulers = FOUNDERS,
-    .spares = SCHEDULERS_MAX - FOUNDERS,
-    .agents = 4,
-    .clients = 1,
-    .seconds = 36,
-    .think_ms = 400,
-    .raft_lost = 10,
-    .reset_ms = 3000,
-    .scheduler_crashes = 8,
-    .slow_disks = 1,
-    .spawners = 3,
-    .spawn_ms = 140,
-    .payloads = true,
-    .slow_stores = true,
-    .leader_crash = true,
-    .wild_instances = true};
-
 /* ---- The plan ---- */
 
 /* free_bytes 0 frees the disk. */
@@ -62,7 +42,7 @@ void replacements_plan(struct world *w)
         operators_leave(w->operators, start_us, (dropped + i) % SCHEDULERS_MAX);
     }
     for (uint32_t i = 0; i < FULL_DISKS; i++) {
-        world_after(w, world_below(w, (w->scenario->seconds - 4) * SECOND_US), disk_fill, NULL, 0);
+        world_after(w, world_below(w, (w->shape.seconds - 4) * SECOND_US), disk_fill, NULL, 0);
     }
 }
 
@@ -126,7 +106,7 @@ static void on_handed_over(void *data, struct status status, const char *message
 void replacements_tick(struct scheduler *s)
 {
     struct world *w = s->world;
-    if (s->store == NULL || w->scenario->spares == 0 || w->restored) {
+    if (s->store == NULL || w->shape.spares == 0 || w->restored) {
         return;
     }
     sim_raft_disk_space(w->raft, s->id, s->full_free_bytes != 0 ? s->full_free_bytes : DISK_BYTES);

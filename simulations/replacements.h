@@ -1,8 +1,9 @@
-/* The scenario replace: every scheduler is replaced in turn, as soon as the leader's verdict allows
- * it (scheduler/core/cluster/member_health.h), while schedulers restart and disks fill. A removed
- * scheduler's disk is erased. No payload may be lost, and no report may claim a missing payload.
+/* The feature `replace`: every scheduler is replaced in turn, as soon as the leader's verdict
+ * allows it (scheduler/core/cluster/member_health.h), while schedulers restart and disks fill. A
+ * removed scheduler's disk is erased. No payload may be lost, and no report may claim a missing
+ * payload.
  *
- * The reports are exchanged in each scenario that has both payloads and spare schedulers.
+ * The reports are exchanged in each run that has both payloads and spare schedulers.
  *
  * Thread: one. */
 #ifndef SIMULATIONS_REPLACEMENTS_H
@@ -11,8 +12,6 @@
 #include "simulations/schedulers.h"
 
 #define REPLACEMENTS_FREE_BYTES_MIN (UINT64_C(192) << 20)
-
-extern const struct scenario replacements_scenario;
 
 void replacements_plan(struct world *w);
 /* Sends the scheduler's report. A leader with a full disk hands over. */

@@ -1,6 +1,6 @@
-/* Scenario fleet: nodes of unequal size with labels and GPUs, and the resident functions, which
- * nobody calls and whose scaling.min and keys of placement keep the leader busy. Everything is
- * judged by what the machines really have and run.
+/* The feature `fleet`: nodes of unequal size with labels and GPUs, and the resident functions,
+ * which nobody calls and whose scaling.min and keys of placement keep the leader busy. Everything
+ * is judged by what the machines really have and run.
  *
  *     all nodes are ready -> the residents are deployed -> they are placed, and spread -> load and
  *     faults -> quiet -> they are placed -> the leader crashes -> nothing starts or ends

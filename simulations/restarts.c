@@ -2,7 +2,6 @@
 
 #include "simulations/agents.h"
 #include "simulations/functions.h"
-#include "simulations/handovers.h"
 #include "simulations/schedulers.h"
 
 enum {
@@ -11,17 +10,6 @@ enum {
     PATIENCE_MS = 15000,
     IN_FLIGHT_MS = 200, /* for the invocations that were sent before the finish */
 };
-
-const struct scenario restarts_scenario = {
-    .name = "restart",
-    .text = "functions are restarted while leaders change: every call is answered OK",
-    .schedulers = 3,
-    .agents = 10,
-    .clients = 4,
-    .seconds = 20,
-    .think_ms = 100,
-    .spawners = 3,
-    .spawn_ms = 60};
 
 static void restart_begin(struct world *w, void *data, uint64_t arg);
 
@@ -87,12 +75,14 @@ static void restart_begin(struct world *w, void *data, uint64_t arg)
         restart_later(w);
         return;
     }
+    world_stream_use(w, FEATURE_RESTARTS);
     const size_t n = world_below(w, FUNCTIONS_COUNT);
     const size_t told = w->bug == SIMULATION_BUG_RESTART_LOST ? (n + 1) % FUNCTIONS_COUNT : n;
     const struct asked asked = {w, &functions[n], world_now(w)};
     const struct command cmd = {.type = COMMAND_FUNCTION_RESTART,
                                 .by = "user/operator",
                                 .command_function_restart = {functions[told].name}};
+    world_stream_use(w, STREAM_WORLD);
     world_trace(w, "restart %s", functions[n].name);
     core_submit(leader->core, scheduler_time(leader), &cmd, on_committed,
                 mem_must(mem_dup(&asked, sizeof asked)));
@@ -100,6 +90,5 @@ static void restart_begin(struct world *w, void *data, uint64_t arg)
 
 void restarts_plan(struct world *w)
 {
-    handovers_plan(w);
     restart_later(w);
 }

@@ -214,15 +214,8 @@ static void agents_like(struct agents *all, const struct agents *first)
 
 void restored_run(struct world *first, const struct saved *saved)
 {
-    const struct scenario scenario = {.name = "restored",
-                                      .schedulers = 3,
-                                      .agents = first->agents->count,
-                                      .clients = 0,
-                                      .seconds = first->scenario->seconds,
-                                      .spawners = 1,
-                                      .wild_instances = true,
-                                      .payloads = true};
-    struct world w = {.scenario = &scenario,
+    struct world w = {.features = FEATURE_BIT(PAYLOADS) | FEATURE_BIT(POWER_FAILURES),
+                      .shape = {.schedulers = 3, .agents = first->agents->count, .spawners = 1},
                       .restored = true,
                       .calm = true,
                       .trace = first->trace,

@@ -547,7 +547,7 @@ struct schedulers *schedulers_new(struct world *w, uint32_t founders, uint32_t s
         s->world = w;
         s->number = i;
         s->id = i + 1;
-        s->reads = w->scenario->upgrade ? 1 : VERSION_LATEST;
+        s->reads = world_has(w, FEATURE_UPGRADE) ? 1 : VERSION_LATEST;
         s->clock_ahead_ms = (int64_t)world_below(w, 1000);
         (void)snprintf(s->name, sizeof s->name, "s%u", i + 1);
         (void)snprintf(s->address, sizeof s->address, "s%u:7000", i + 1);
@@ -557,7 +557,7 @@ struct schedulers *schedulers_new(struct world *w, uint32_t founders, uint32_t s
                                                .message = on_message,
                                                .packet = on_packet};
         s->endpoint = network_endpoint(w->network, s->name, ROLE_SCHEDULER, &events, s);
-        s->store = w->scenario->payloads ? store_new(s) : NULL;
+        s->store = world_has(w, FEATURE_PAYLOADS) ? store_new(s) : NULL;
     }
     return all;
 }

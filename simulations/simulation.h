@@ -99,14 +99,17 @@ enum simulation_bug {
 /* NOT_FOUND with a message that lists the names. */
 NODISCARD struct status simulation_bug_parse(const char *name, enum simulation_bug *out,
                                              struct errmsg *msg);
-/* One line a bug and one a scenario. */
+/* Prints a line for each feature, scenario and bug. */
 void simulation_list(FILE *to);
 
 bool simulation_known(const char *scenario);
+/* Whether the scenario consists of features (feature.h). NULL does. */
+bool simulation_has_features(const char *scenario);
 
 struct simulation_options {
     uint64_t seed;
-    const char *scenario; /* NULL: "spine" */
+    const char *scenario;   /* NULL or "mix": the seed draws its features */
+    uint64_t with, without; /* features to add and to remove; `with` wins */
     enum simulation_bug bug;
     FILE *trace; /* NULL: none */
 };
@@ -123,8 +126,12 @@ struct simulation_result {
     char failure[SIMULATION_FAILURE_BYTES_MAX];
 };
 
+/* The features of a run whose scenario has any. */
+uint64_t simulation_features(const struct simulation_options *options);
+
 /* Runs one scenario to its end or to the first failed check. FAILED: a check failed, see failure;
- * NOT_FOUND: no such scenario. A CHECK inside the parts that fails ends the process. */
+ * NOT_FOUND: no such scenario; INVALID: features of `with` exclude each other. A CHECK inside the
+ * parts that fails ends the process. */
 NODISCARD struct status simulation_run(const struct simulation_options *options,
                                        struct simulation_result *out);
 

@@ -248,7 +248,7 @@ static void on_answer(struct spawner *p, uint64_t handle, const struct message *
                    number, r->errand->number);
         return;
     }
-    if (a.code == STATUS_UNKNOWN && !all->world->scenario->wild_instances) {
+    if (a.code == STATUS_UNKNOWN && !world_has_faults(all->world)) {
         world_fail(all->world, "a request ended UNKNOWN though nothing failed");
     }
     if (a.code == STATUS_UNKNOWN) {
@@ -374,10 +374,10 @@ static void spawn_one(struct spawner *p)
     struct errand *e = errand_new(w->errands, &functions[world_below(w, FUNCTIONS_COUNT)]);
     e->priority = world_chance(w, 500) ? 0 : (uint32_t)world_between(w, 1, SPAWN_PRIORITY_MAX);
     e->delay_ms = world_chance(w, 150) ? world_between(w, 100, DELAY_MS_MAX) : 0;
-    if (w->scenario->wild_instances && world_chance(w, 100)) {
+    if (world_has(w, FEATURE_BAD_INSTANCES) && world_chance(w, 100)) {
         e->deadline_ms = e->delay_ms + world_between(w, DEADLINE_MS_MIN, DEADLINE_MS_MAX);
     }
-    if (w->scenario->wild_instances && world_chance(w, 100)) {
+    if (world_has(w, FEATURE_BAD_INSTANCES) && world_chance(w, 100)) {
         e->timeout_ms = (uint32_t)world_between(w, 50, 3000);
     }
     uint32_t askers = 1;
@@ -411,7 +411,9 @@ static void act(struct world *w, void *data, uint64_t arg)
     if (p->all->stopped) {
         return;
     }
-    world_after(w, 1 + world_around(w, w->scenario->spawn_ms) * MS_US, act, p, 0);
+    const uint64_t pause_us = p->all->count * SECOND_US / w->shape.spawns_per_s;
+    world_stream_use(w, STREAM_SPAWNS);
+    world_after(w, 1 + world_around(w, pause_us), act, p, 0);
     if (p->outstanding >= OUTSTANDING_MAX) {
         return;
     }
@@ -421,15 +423,16 @@ static void act(struct world *w, void *data, uint64_t arg)
         spawn_one(p);
         return;
     }
-    enum request_kind kind = dice < 85                             ? REQUEST_READ
-                             : e->seen == INVOCATION_DEAD          ? REQUEST_REDRIVE
-                             : dice < 92 && w->scenario->operators ? REQUEST_CANCEL
-                                                                   : REQUEST_READ;
+    enum request_kind kind = dice < 85                                  ? REQUEST_READ
+                             : e->seen == INVOCATION_DEAD               ? REQUEST_REDRIVE
+                             : dice < 92 && world_has(w, FEATURE_ADMIN) ? REQUEST_CANCEL
+                                                                        : REQUEST_READ;
     struct spawn_request *r = request_new(p, kind, e);
     r->wait_ms = kind == REQUEST_READ && world_chance(w, 300)
                      ? (uint32_t)world_around(w, WAIT_MS_MAX / 2)
                      : 0;
     e->cancels += kind == REQUEST_CANCEL;
+    world_stream_use(w, STREAM_WORLD);
     request_send(w, r, 0);
 }
 

@@ -6,27 +6,6 @@
 
 enum { ITEMS_MAX = 100, BURST_MAX = 40, LARGE_EVERY = 23, SLOW_READ_MS = 400, LOST_PERMILLE = 2 };
 
-const struct scenario streamers_scenario = {
-    .name = "streams",
-    .text = "streamed calls and slow readers under crashes, resets, transfers and lost items",
-    .schedulers = 3,
-    .agents = 8,
-    .clients = 3,
-    .seconds = 15,
-    .think_ms = 120,
-    .reset_ms = 500,
-    .partitions = 1,
-    .scheduler_crashes = 1,
-    .transfers = 4,
-    .agent_crashes = 6,
-    .node_losses = 1,
-    .agent_pauses = 2,
-    .spawners = 1,
-    .spawn_ms = 500,
-    .leader_crash = true,
-    .wild_instances = true,
-    .streams = true};
-
 static struct bytes item_of(const struct request *call, uint32_t hop, uint32_t index)
 {
     static uint8_t data[ITEM_DATA_MAX];
@@ -40,7 +19,7 @@ static struct bytes item_of(const struct request *call, uint32_t hop, uint32_t i
 void streamers_plan(struct request *call)
 {
     struct world *w = call->client->world;
-    if (w->scenario->streams && world_chance(w, 800)) {
+    if (world_has(w, FEATURE_STREAMS) && world_chance(w, 800)) {
         call->items = (uint32_t)world_between(w, 1, ITEMS_MAX);
     }
 }
@@ -135,5 +114,6 @@ struct status streamers_credit(struct agent *a, struct id128 instance, const str
 
 bool streamers_lose(struct world *w, const struct message *m)
 {
-    return m->type == MESSAGE_ITEMS && !w->calm && world_chance(w, LOST_PERMILLE);
+    return m->type == MESSAGE_ITEMS && world_has(w, FEATURE_LOST_ITEMS) && !w->calm &&
+           world_chance(w, LOST_PERMILLE);
 }

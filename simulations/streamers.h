@@ -1,14 +1,12 @@
-/* Scenario streams: calls whose output comes in items, for callers that read at their own pace.
- * Whatever fails, a caller gets the items of its own call, in order and within its credit, and is
- * told OK only after the last item. The callers check no offset, so the cores must.
+/* The feature `streams`: calls whose output comes in items, for callers that read at their own
+ * pace. Whatever fails, a caller gets the items of its own call, in order and within its credit,
+ * and is told OK only after the last item. The callers check no offset, so the cores must.
  *
  * Thread: one. */
 #ifndef SIMULATIONS_STREAMERS_H
 #define SIMULATIONS_STREAMERS_H
 
 #include "simulations/agents.h"
-
-extern const struct scenario streamers_scenario;
 
 /* Decides how many items a new call has. */
 void streamers_plan(struct request *call);

@@ -72,7 +72,7 @@ void versions_check(const struct scheduler *s, const struct command *c)
 
 void versions_plan(struct world *w)
 {
-    uint64_t now = world_now(w), part = w->scenario->seconds * SECOND_US / 12;
+    uint64_t now = world_now(w), part = w->shape.seconds * SECOND_US / 12;
     struct operators *o = w->operators;
     uint32_t count = w->schedulers->count, first = (uint32_t)world_below(w, count);
     uint32_t second = (first + 1) % count;

@@ -86,6 +86,7 @@ void world_run(struct world *w)
         sim_raft_advance(w->raft, at_us);
         struct event e = take_first(w);
         e.fn(w, e.data, e.arg);
+        w->stream = STREAM_WORLD;
         if (++w->events > EVENTS_MAX) {
             world_fail(w, "the scenario does not end: %d events", EVENTS_MAX);
         }
@@ -94,13 +95,30 @@ void world_run(struct world *w)
 
 /* ---- Randomness: SplitMix64 (Steele, Lea, Flood, OOPSLA 2014) ---- */
 
-uint64_t world_random(struct world *w)
+#define GAMMA UINT64_C(0x9e3779b97f4a7c15)
+
+static uint64_t mix(uint64_t z)
 {
-    w->random += UINT64_C(0x9e3779b97f4a7c15);
-    uint64_t z = w->random;
     z = (z ^ (z >> 30)) * UINT64_C(0xbf58476d1ce4e5b9);
     z = (z ^ (z >> 27)) * UINT64_C(0x94d049bb133111eb);
     return z ^ (z >> 31);
+}
+
+uint64_t world_stream_start(uint64_t seed, uint32_t stream)
+{
+    return mix(mix(seed + GAMMA) + (stream + UINT64_C(1)) * GAMMA);
+}
+
+void world_stream_use(struct world *w, uint32_t stream)
+{
+    CHECK(stream < STREAM_COUNT_);
+    w->stream = stream;
+}
+
+uint64_t world_random(struct world *w)
+{
+    w->streams[w->stream] += GAMMA;
+    return mix(w->streams[w->stream]);
 }
 
 uint64_t world_below(struct world *w, uint64_t limit)

@@ -13,6 +13,7 @@
 #include "common/check.h"
 #include "common/mem.h"
 #include "proto/codec.h"
+#include "simulations/feature.h"
 #include "simulations/sim_io.h"
 #include "simulations/simulation.h"
 
@@ -43,37 +44,16 @@ struct event {
     uint64_t arg;
 };
 
-/* What a scenario asks for. Rates are mean intervals in virtual milliseconds; 0: never. */
-struct scenario {
-    const char *name;
-    const char *text;
-    uint32_t schedulers, agents, clients;
-    uint32_t seconds;                            /* of faults and load */
-    uint32_t think_ms;                           /* mean pause of a client between calls */
-    uint32_t raft_lost, raft_doubled, raft_late; /* of a thousand packets */
-    uint32_t reset_ms;                           /* a random connection breaks */
-    /* How often, at random times. */
-    uint32_t partitions, scheduler_crashes, scheduler_pauses, disk_failures, clock_jumps, transfers;
-    uint32_t agent_crashes, node_losses, agent_pauses, slow_agents, lying_agents, slow_disks;
-    uint32_t spawners, spawn_ms; /* clients of durable work; mean pause of one between requests */
-    bool leader_crash, operators, wild_instances;
-    bool upgrade; /* from version 1 */
-    /* Some functions' payloads stay outside the log. */
-    bool payloads, backup;
-    bool slow_stores; /* Some operations of the payload stores take as long as a large listing. */
-    uint32_t power_failures, full_stores, harmed_stores;
-    bool releases;   /* broken revisions and drains, one after another */
-    bool keepers;    /* keepers.h */
-    bool audit;      /* reads.h */
-    bool streams;    /* streamers.h */
-    bool residents;  /* residents.h */
-    uint32_t spares; /* schedulers beyond those that found the cluster; members come and go */
-};
+/* Each feature has the random stream of its number. These follow. */
+enum { STREAM_WORLD = FEATURE_COUNT_, STREAM_MACHINES, STREAM_CALLS, STREAM_SPAWNS, STREAM_COUNT_ };
 
 struct world {
-    const struct scenario *scenario;
+    uint64_t features;
+    struct shape shape;
+    bool all_must_succeed; /* no feature excuses a failed invocation */
     struct sim_raft *raft;
-    uint64_t random;
+    uint64_t streams[STREAM_COUNT_];
+    uint32_t stream; /* from which numbers are drawn now */
     struct event *heap;
     size_t heap_count, heap_capacity;
     uint64_t sequence;
@@ -105,6 +85,16 @@ struct world {
     uint64_t bug_count;
 };
 
+static inline bool world_has(const struct world *w, enum feature f)
+{
+    return (w->features >> f & 1) != 0;
+}
+
+static inline bool world_has_faults(const struct world *w)
+{
+    return (w->features & feature_faults()) != 0;
+}
+
 /* ---- Time and events ---- */
 uint64_t world_now(const struct world *w);
 uint64_t world_unix_ms(const struct world *w);
@@ -114,6 +104,11 @@ void world_after(struct world *w, uint64_t delay_us, event_fn fn, void *data, ui
 void world_run(struct world *w);
 
 /* ---- Randomness ---- */
+/* The first state of a seed's stream, which is a random number itself. */
+uint64_t world_stream_start(uint64_t seed, uint32_t stream);
+/* Draws from this stream until the event ends. Each event begins with STREAM_WORLD. A feature that
+ * keeps to its stream makes the same choices when another feature is switched off. */
+void world_stream_use(struct world *w, uint32_t stream);
 uint64_t world_random(struct world *w);
 uint64_t world_below(struct world *w, uint64_t limit);
 /* Uniform, both ends included. */

@@ -187,43 +187,10 @@ static void a_full_cluster_is_shared_by_the_rule(void **state)
     }
 }
 
-/* Seeds that once found a bug. The scenarios grow, so a seed may take another course by now: each
- * comment names the directed test that fails without the bug's fix. */
+/* A seed that once found a bug. Its comment names the directed test for that bug. */
 static void seeds_that_found_something_hold(void **state)
 {
     (void)state;
-    /* A node given up for its silence, whose connection had survived a short partition, never
-     * became ready again: nobody asked it to register.
-     * nodes_test.c: a_node_that_was_lost_while_connected_is_asked_what_it_runs */
-    (void)run("spine", 4);
-    (void)run("storm", 8);
-    /* A held result of an attempt that had ended before its agent registered freed the slot of
-     * another attempt, which still ran: the instance was sent more than its concurrency.
-     * nodes_test.c: a_late_result_of_another_attempt_frees_no_slot */
-    (void)run("storm", 3);
-    /* A leader that had been stopped for seconds, and replaced meanwhile, answered that an
-     * acknowledged invocation did not exist.
-     * durable_leaders_test.c: a_replaced_leader_does_not_deny_an_invocation */
-    (void)run("durable", 10);
-    /* A clock set forth and back: the committed time stood still until the clocks had caught up,
-     * and so did every delay and every pause before a retry.
-     * clock_test.c: a_time_that_is_ahead_waits_for_the_clocks */
-    (void)run("clocks", 7);
-    /* The only scheduler of a cluster led in the same term after each restart: other attempts had
-     * the same names.
-     * test_guard_cures.c: a_voter_alone_leads_in_a_new_term_after_each_start */
-    (void)run("power", 18);
-    /* A backup went without an input that its scheduler had not fetched yet, since the invocation
-     * had ended when that was looked at: in the backup it is queued.
-     * backup_make_test.c: a_missing_input_whose_invocation_ended_meanwhile_fails_the_backup */
-    (void)run("payloads", 990046);
-    /* No machine was large enough for one of the functions. The mistake was the simulator's, so the
-     * product has no test for it. */
-    (void)run("upgrade", 770306);
-    /* The end of an attempt that a new leader had taken over, after its loss had been counted, was
-     * refused as late: its invocation was taken for busy and never tried again.
-     * durable_leaders_test.c: an_adopted_attempt_that_was_counted_as_lost_is_retried */
-    (void)run("durable", 5);
     /* Three functions evicted each other in a cycle.
      * allocation_test.c: siblings_of_unequal_shapes_and_a_stranger_come_to_rest */
     (void)run("contention", 700117);
