@@ -74,7 +74,7 @@ static void adopt(struct core *c, struct core_time now, struct node *n,
     const char *refused =
         !wanted || !alive || r->concurrency == 0 ? "its revision is not current" : no_room(c, n, r);
     if (refused != NULL) {
-        bool holds = alive ? !wanted && r->gpus_count > 0 : r->state == INSTANCE_STOPPING;
+        bool holds = alive ? !wanted : r->state == INSTANCE_STOPPING;
         if (known && holds && no_room(c, n, r) == NULL) {
             /* Until it has ended, its agent refuses a start that needs what it holds. */
             const struct fleet_claim held = claim_of(r, NULL);

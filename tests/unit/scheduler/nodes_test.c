@@ -255,8 +255,27 @@ static void instances_of_no_current_revision_are_stopped(void **state)
               "a1 stop i2 its revision is not current\n"
               "a1 stop i3 its revision is not current\n"
               "a1 stop i4 its revision is not current\n");
+    agent_ended(w, 1, 1, STATUS_OK, "");
     agent_ended(w, 1, 3, STATUS_OK, "");
     assert_int_equal(core_stats(w->core).instances, 0);
+}
+
+static void an_instance_that_is_not_adopted_holds_its_memory_until_it_ends(void **state)
+{
+    struct world *w = *state;
+    new_leader(w);
+    struct instance_report report = report_n(w, 1, INSTANCE_READY);
+    report.revision = world_revision(77);
+    report.memory_bytes = WORLD_MEMORY;
+    const struct node_register r = {.instances = &report, .instances_count = 1};
+    agent_register(w, 1, &r);
+    expect(w, "a1 stop i1 its revision is not current\n");
+    user_call(w, 1, 1, "f", "", 0);
+    world_run(w, 1500);
+    expect(w, "");
+    agent_ended(w, 1, 1, STATUS_OK, "");
+    world_run(w, 100);
+    expect(w, "a1 start i2 f\n");
 }
 
 /* A deploy replaced its revision while it worked. */
@@ -878,6 +897,7 @@ int main(void)
         FRESH(a_foreign_attempt_keeps_its_slot_until_its_result),
         FRESH(a_late_result_of_another_attempt_frees_no_slot),
         FRESH(instances_of_no_current_revision_are_stopped),
+        FRESH(an_instance_that_is_not_adopted_holds_its_memory_until_it_ends),
         FRESH(what_runs_on_an_older_revision_ends_under_a_new_leader_too),
         FRESH(a_new_leader_starts_nothing_before_agents_had_time_to_report),
         FRESH(a_new_leader_starts_once_all_agents_have_reported),
