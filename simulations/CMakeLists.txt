@@ -27,6 +27,7 @@ skep_library(simulation
     agents.c
     backups.c
     canaries.c
+    changes.c
     checks.c
     clients.c
     contention.c
@@ -42,7 +43,9 @@ skep_library(simulation
     functions.c
     handovers.c
     instances.c
+    invariants.c
     keepers.c
+    ledger.c
     linear.c
     linear_models.c
     network.c
@@ -61,6 +64,7 @@ skep_library(simulation
     restarts.c
     restored.c
     schedulers.c
+    services.c
     simulation.c
     spawners.c
     stores.c

@@ -3,6 +3,7 @@
 #include "simulations/checks.h"
 #include "simulations/instances.h"
 #include "simulations/residents.h"
+#include "simulations/services.h"
 #include "simulations/streamers.h"
 #include "simulations/tamper.h"
 
@@ -269,8 +270,12 @@ static void on_message(void *data, uint64_t handle, struct endpoint *peer, struc
     a->sender_term = m.term;
     tamper_agent(a->world, a->core, &handle, &m);
     bool obeys = handle == agent_core_leader(a->core) && m.term == a->term_heard;
-    if (m.type == MESSAGE_START && obeys && world_has(a->world, FEATURE_FLEET)) {
+    if (m.type == MESSAGE_START && obeys &&
+        (world_has(a->world, FEATURE_FLEET) || world_has(a->world, FEATURE_SERVICES))) {
         residents_check_start(a, &m.start);
+    } else if (m.type == MESSAGE_STOP) {
+        world_trace(a->world, "%s instance %08x is to stop: %s", a->name,
+                    world_short(m.stop.instance), m.stop.reason);
     }
     agent_core_receive(a->core, now_of(a), handle, &m);
     a->sender = NULL;
@@ -443,6 +448,7 @@ void agent_start(struct agent *a)
         agent_core_gpus(a->core, &a->inventory);
     }
     world_trace(w, "%s starts", a->name);
+    world_disturb(w);
     network_up(w->network, a->endpoint);
     adopt(a);
     arm(a);
@@ -455,6 +461,7 @@ void agent_start(struct agent *a)
 
 static void down(struct agent *a, bool silently)
 {
+    world_disturb(a->world);
     network_down(a->world->network, a->endpoint, silently);
     agent_core_free(a->core);
     a->core = NULL;
@@ -511,6 +518,8 @@ struct agents *agents_new(struct world *w, uint32_t count)
             (struct pair){.key = "zone", .value = i % 2 == 0 ? "a" : "b"};
         if (world_has(w, FEATURE_FLEET)) {
             residents_equip(a);
+        } else if (w->services != NULL) {
+            services_equip(w->services, a);
         }
         (void)snprintf(a->name, sizeof a->name, "n%u", i + 1);
         const struct endpoint_events events = {

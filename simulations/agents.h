@@ -43,7 +43,8 @@ struct instance_run {
     enum canary_kind canary;
     uint32_t cpu_millis, concurrency;
     uint64_t memory_bytes, timeout_ms, began_us, startup_us;
-    uint32_t gpus; /* which of its machine, as bits */
+    uint64_t invoked_us, returned_us; /* when it last got work, and last finished some */
+    uint32_t gpus;                    /* which of its machine, as bits */
     bool ready, gone, stopping;
     bool excluded;    /* it is from before a finished restart */
     uint32_t running; /* not finished */

@@ -124,9 +124,10 @@ bool canaries_open(const struct world *w, bool bad)
 
 /* ---- Checks ---- */
 
-static void start_note(struct canaries *k, const struct start *m)
+static void start_note(const struct world *w, const struct start *m)
 {
-    const struct function *f = function_find(m->spec->name);
+    struct canaries *k = w->canaries;
+    const struct function *f = function_find(w, m->spec->name);
     if (f != NULL && f->run_us_max > 0) { /* Nobody calls a resident. */
         struct ordered *o = mem_must(mem_zalloc(1, sizeof *o));
         *o = (struct ordered){
@@ -169,7 +170,7 @@ void canaries_sent(const struct scheduler *s, const struct message *m)
     struct canaries *k = s->world->canaries;
     const struct ordered *o = NULL;
     if (m->type == MESSAGE_START) {
-        start_note(k, &m->start);
+        start_note(s->world, &m->start);
     } else if (m->type == MESSAGE_INVOKE) {
         HASH_FIND(hh, k->ordered, &m->invoke.instance, sizeof m->invoke.instance, o);
     }
@@ -207,7 +208,7 @@ static void move_check(const struct scheduler *s, const struct command_release_m
     if (m->state == RELEASE_DONE && !passed) {
         world_fail(s->world, "the canary of %s is promoted before its last step", m->name);
     } else if (m->state == RELEASE_DONE &&
-               is_bad(function_canary_version(function_find(m->name), &r->revision))) {
+               is_bad(function_canary_version(function_find(s->world, m->name), &r->revision))) {
         world_fail(s->world, "a bad canary of %s is promoted", m->name);
     } else if (decided_find(s->world->canaries, m) == NULL) {
         world_fail(s->world, "the release of %s makes a move that no leader decided on this state",

@@ -10,7 +10,7 @@
 #include <inttypes.h>
 #include <string.h>
 
-enum { CORE_CHECK_US = 20000, TERMS_MAX = 4096 };
+enum { CORE_CHECK_US = 20000, SLOW_CORE_CHECK_US = 250000, TERMS_MAX = 4096 };
 
 /* Who was obeyed in a term by an agent. */
 struct obeyed {
@@ -50,7 +50,7 @@ static void on_check(struct world *w, void *data, uint64_t turn)
     if (s->core != NULL) {
         core_check(s->core);
     }
-    world_after(w, CORE_CHECK_US, on_check, data, turn + 1);
+    world_after(w, world_is_slow(w) ? SLOW_CORE_CHECK_US : CORE_CHECK_US, on_check, data, turn + 1);
 }
 
 struct checks *checks_new(struct world *w)
@@ -150,7 +150,7 @@ void checks_stored(struct checks *c, const struct scheduler *s, const struct par
 void checks_sends(struct checks *c, const struct scheduler *s, struct id128 invocation)
 {
     const struct job *j = jobs_find(&core_catalog(s->core)->jobs, invocation);
-    const struct function *of = j == NULL ? NULL : function_find(j->function->name);
+    const struct function *of = j == NULL ? NULL : function_find(c->world, j->function->name);
     if (of == NULL) {
         world_fail(c->world, "%s sends an attempt of an invocation that is not there", s->name);
     } else if (of->running_max != 0 && j->function->running > of->running_max) {

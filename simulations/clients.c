@@ -1,5 +1,6 @@
 #include "simulations/clients.h"
 
+#include "simulations/invariants.h"
 #include "simulations/streamers.h"
 
 #include <string.h>
@@ -97,6 +98,8 @@ static void call_end(struct request *call, enum status_code code, const char *me
     if (!allowed(call, code)) {
         world_fail(w, "call %llu of %s ended %s: %s", (unsigned long long)call->number,
                    call->function->name, status_name(code), message);
+    } else if (code != STATUS_OK) {
+        invariants_call_failed(w, call);
     }
 }
 
@@ -219,7 +222,10 @@ static void call_send(struct world *w, void *data, uint64_t hop)
     CHECK(status_is_ok(encoded));
     CHECK(network_send(w->network, handle, bytes_of(c->all->encode.data, c->all->encode.size)));
     call->handle = handle;
-    uint64_t timeout_ms = call->timeout_ms != 0 ? call->timeout_ms : call->function->timeout_ms;
+    const struct function *f = call->function;
+    /* The default allows for a start too, which PATIENCE_MS covers for the fixed functions. */
+    const uint64_t default_ms = f->timeout_ms + (f->drawn != NULL ? f->startup_timeout_ms : 0);
+    uint64_t timeout_ms = call->timeout_ms != 0 ? call->timeout_ms : default_ms;
     world_after(w, (timeout_ms + PATIENCE_MS) * MS_US, late, call, hop);
 }
 
@@ -235,6 +241,7 @@ static struct request *call_new(struct client *c, const struct function *f)
     call->number = all->calls_count;
     call->function = f;
     call->client = c;
+    call->asked_us = world_now(c->world);
     call->truth = STATUS_INTERNAL;
     streamers_plan(call);
     all->calls[all->calls_count++] = call;
@@ -262,12 +269,20 @@ static void next_call(struct world *w, void *data, uint64_t arg)
     call_send(w, call, 0);
 }
 
+void clients_call(struct clients *all, const struct function *f, uint32_t timeout_ms)
+{
+    struct request *call = call_new(&all->each[all->calls_count % all->count], f);
+    call->timeout_ms = timeout_ms;
+    world_stream_use(all->world, STREAM_WORLD);
+    call_send(all->world, call, 0);
+}
+
 void clients_final(struct clients *all, uint32_t each)
 {
     all->stopped = true;
-    for (size_t f = 0; f < FUNCTIONS_COUNT; f++) {
+    for (size_t f = 0; f < all->world->functions_count; f++) {
         for (uint32_t i = 0; i < each; i++) {
-            struct request *call = call_new(&all->each[i % all->count], &functions[f]);
+            struct request *call = call_new(&all->each[i % all->count], &all->world->functions[f]);
             call->final = true;
             call->timeout_ms = FINAL_TIMEOUT_MS;
             all->final_count++;
@@ -362,6 +377,8 @@ void clients_start(struct clients *all)
         for (uint32_t s = 0; s < w->schedulers->count; s++) {
             network_dial(w->network, c->endpoint, w->schedulers->each[s].endpoint);
         }
-        world_after(w, world_between(w, 1, SECOND_US), next_call, c, 0);
+        if (w->services == NULL) {
+            world_after(w, world_between(w, 1, SECOND_US), next_call, c, 0);
+        }
     }
 }

@@ -32,6 +32,8 @@ struct request {
     uint32_t items, items_received; /* streamers.h, like the next two */
     struct item_flow flow;
     struct id128 invocation;
+    bool stays_open;                 /* its handler does not return */
+    uint32_t waited_ms, needless_ms; /* for an instance; invariants.h */
 };
 
 struct client {
@@ -58,6 +60,8 @@ struct clients {
 struct clients *clients_new(struct world *w, uint32_t count);
 void clients_free(struct clients *c);
 void clients_start(struct clients *c);
+/* Makes one call. A timeout of 0 is the default. */
+void clients_call(struct clients *c, const struct function *f, uint32_t timeout_ms);
 /* One more batch, of calls that must all succeed. */
 void clients_final(struct clients *c, uint32_t each);
 

@@ -2,6 +2,7 @@
 
 #include "common/store/chunks.h"
 #include "simulations/agents.h"
+#include "simulations/invariants.h"
 #include "simulations/stores.h"
 
 #include <inttypes.h>
@@ -385,6 +386,7 @@ void errand_finishes(struct errands *l, const struct command_finish *f)
     if (f->code != STATUS_OK) {
         if (e != NULL) {
             check_lost(l, e, f->message);
+            invariants_attempt_failed(w, e, f->message);
         }
         return;
     }

@@ -2,12 +2,14 @@
 
 #include "simulations/backups.h"
 #include "simulations/canaries.h"
+#include "simulations/changes.h"
 #include "simulations/faults.h"
 #include "simulations/handovers.h"
 #include "simulations/keepers.h"
 #include "simulations/plans.h"
 #include "simulations/replacements.h"
 #include "simulations/restarts.h"
+#include "simulations/services.h"
 #include "simulations/versions.h"
 
 #include <string.h>
@@ -15,6 +17,10 @@
 #define F(name) FEATURE_BIT(name)
 #define ALL ((UINT64_C(1) << FEATURE_COUNT_) - 1)
 #define MEMBERSHIP (F(REPLACE) | F(GROWTH) | F(MEMBERS))
+/* These name the functions of functions.c, or size the nodes and the load for them. */
+#define FIXED_FUNCTIONS                                                                            \
+    (F(CANARIES) | F(BROKEN_DEPLOYS) | F(ADMIN) | F(RESTARTS) | F(MANY_NODES) | F(MANY_CALLS) |    \
+     F(CALL_FLOOD) | F(MANY_SPAWNS))
 
 enum effect {
     HARMLESS, /* every invocation must still succeed */
@@ -29,6 +35,7 @@ static const struct row {
     uint64_t needs;    /* complete: it includes what those need */
     uint64_t excludes; /* also holds in the other direction */
     bool excludes_faults;
+    bool refines;       /* it is drawn only if what it needs is drawn too */
     struct shape shape; /* lower bounds */
     void (*plan)(struct world *w);
 } rows[FEATURE_COUNT_] = {
@@ -42,6 +49,27 @@ static const struct row {
                        .excludes = MEMBERSHIP | F(UPGRADE) | F(BACKUP) | F(ADMIN) | F(CANARIES) |
                                    F(BROKEN_DEPLOYS) | F(HANDOVERS) | F(RESTARTS) | F(ACCESS),
                        .shape = {.agents = 160}},
+    [FEATURE_SERVICES] = {"services", "functions, nodes and load are drawn", LOSSY, 300,
+                          .excludes =
+                              FIXED_FUNCTIONS | F(FLEET) | F(UPGRADE) | F(ACCESS) | F(BACKUP),
+                          .shape = {.seconds = 40, .load_seconds = 180}, .plan = services_plan},
+    [FEATURE_LONG_HANDLERS] = {"long-handlers", "handlers run for up to their timeout", LOSSY, 800,
+                               .needs = F(SERVICES), .refines = true,
+                               .shape = {.load_seconds = 480}},
+    [FEATURE_OPEN_STREAMS] = {"open-streams", "handlers stream as they work, and some stay open",
+                              LOSSY, 600, .needs = F(SERVICES), .refines = true},
+    [FEATURE_BUSY_SERVERS] =
+        {"busy-servers", "every function has scaling.min and several slots, and is rarely idle",
+         LOSSY, 300, .needs = F(SERVICES), .refines = true},
+    [FEATURE_LATECOMER] =
+        {"latecomer",
+         "a function of the highest priority wakes on a cluster that is sized without it", LOSSY,
+         300, .needs = F(SERVICES), .refines = true},
+    [FEATURE_GPUS] = {"gpus", "some functions need a GPU, and only one node has any", LOSSY, 500,
+                      .needs = F(SERVICES), .refines = true},
+    [FEATURE_CHANGES] = {"changes",
+                         "a random operator deploys, rolls back, restarts, scales and drains",
+                         LOSSY, 700, .needs = F(SERVICES), .refines = true, .plan = changes_plan},
     [FEATURE_UPGRADE] = {"upgrade", "schedulers of version 1 are upgraded and rolled back", FAULT,
                          100,
                          .excludes = MEMBERSHIP | F(ACCESS) | F(AUDIT) | F(CANARIES) | F(ADMIN) |
@@ -164,6 +192,7 @@ static const struct {
     {"audit",
      STORE_LOAD | COMMON_FAULTS | CRASHES | F(SCHEDULER_PAUSES) | F(DISK_FAILURES) | F(AUDIT)},
     {"fleet", COMMON_FAULTS | CRASHES | AGENT_FAULTS | F(FLEET) | F(MANY_CALLS)},
+    {"servers", F(LONG_HANDLERS) | F(OPEN_STREAMS) | F(GPUS) | F(CHANGES)},
     {"retention", F(RETENTION)},
     {"handover", F(HANDOVERS) | F(MANY_CALLS) | F(MANY_SPAWNS)},
     {"restart", F(HANDOVERS) | F(RESTARTS) | F(MANY_CALLS) | F(MANY_SPAWNS)},
@@ -243,7 +272,8 @@ uint64_t feature_draw(uint64_t seed)
     uint64_t set = 0;
     for (uint32_t f = 0; f < FEATURE_COUNT_; f++) {
         const bool drawn = world_stream_start(seed, f) % 1000 < rows[f].permille;
-        set |= drawn && (faults || rows[f].effect != FAULT) ? bit(f) : 0;
+        const bool lacks_base = rows[f].refines && (rows[f].needs & ~set) != 0;
+        set |= drawn && !lacks_base && (faults || rows[f].effect != FAULT) ? bit(f) : 0;
     }
     return set;
 }
@@ -286,8 +316,10 @@ struct shape feature_shape(uint64_t set)
             raise_to(&s.calls_per_s, least->calls_per_s);
             raise_to(&s.spawns_per_s, least->spawns_per_s);
             raise_to(&s.seconds, least->seconds);
+            raise_to(&s.load_seconds, least->load_seconds);
         }
     }
+    raise_to(&s.load_seconds, s.seconds);
     default_to(&s.schedulers, 3);
     default_to(&s.agents, feature_all_must_succeed(set) ? 10 : 8);
     if ((set & F(AUDIT)) != 0) {

@@ -17,6 +17,13 @@
 enum feature {
     FEATURE_RETENTION,
     FEATURE_FLEET,
+    FEATURE_SERVICES,
+    FEATURE_LONG_HANDLERS,
+    FEATURE_OPEN_STREAMS,
+    FEATURE_BUSY_SERVERS,
+    FEATURE_LATECOMER,
+    FEATURE_GPUS,
+    FEATURE_CHANGES,
     FEATURE_UPGRADE,
     FEATURE_REPLACE,
     FEATURE_GROWTH,
@@ -72,6 +79,7 @@ struct shape {
     uint32_t agents, clients, spawners;
     uint32_t calls_per_s, spawns_per_s; /* of all clients, and of all spawners */
     uint32_t seconds;                   /* of faults and load */
+    uint32_t load_seconds;              /* if it is more, the load goes on after the faults */
 };
 
 struct world;

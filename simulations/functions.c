@@ -157,11 +157,11 @@ const struct function residents[RESIDENTS_COUNT] = {
     {RESIDENT("stranger", 2, 100, 64), .zone = "c"},
 };
 
-const struct function *function_find(const char *name)
+const struct function *function_find(const struct world *w, const char *name)
 {
-    for (size_t i = 0; i < FUNCTIONS_COUNT; i++) {
-        if (strcmp(functions[i].name, name) == 0) {
-            return &functions[i];
+    for (size_t i = 0; i < w->functions_count; i++) {
+        if (strcmp(w->functions[i].name, name) == 0) {
+            return &w->functions[i];
         }
     }
     for (size_t i = 0; i < RESIDENTS_COUNT; i++) {
@@ -216,8 +216,7 @@ static void placement_fill(const struct function *f, struct arena *a, struct fun
     out->gpu_share_millis = f->gpu_share_millis;
 }
 
-void function_spec(const struct function *f, uint32_t version, struct arena *a,
-                   struct function_spec *out)
+static void fixed_fill(const struct function *f, struct arena *a, struct function_spec *out)
 {
     *out = (struct function_spec){.name = f->name,
                                   .runtime = "c",
@@ -232,18 +231,37 @@ void function_spec(const struct function *f, uint32_t version, struct arena *a,
                                   .queue_max = f->queue_max,
                                   .timeout_ms = f->timeout_ms,
                                   .startup_timeout_ms = f->startup_timeout_ms,
-                                  .package_bytes = 1000 + version,
                                   .retries_max = f->retries,
                                   .retry_backoff_ms = f->backoff_ms_min,
                                   .retry_factor_milli = 2000,
                                   .retry_cap_ms = f->backoff_ms_max,
                                   .running_max = f->running_max,
                                   .poison_max = f->poison_max};
+    placement_fill(f, a, out);
+}
+
+static void drawn_fill(const struct function *f, uint32_t version, struct function_spec *out)
+{
+    *out = *f->drawn;
+    if (version == VERSION_LAST) {
+        out->idle_auto = false;
+        out->idle_ms = 1000;
+    }
+}
+
+void function_spec(const struct function *f, uint32_t version, struct arena *a,
+                   struct function_spec *out)
+{
+    if (f->drawn != NULL) {
+        drawn_fill(f, version, out);
+    } else {
+        fixed_fill(f, a, out);
+    }
+    out->package_bytes = 1000 + version;
     uint8_t *chunk = mem_must(arena_alloc(a, DIGEST_BYTES));
     struct digest revision = function_revision(f, version);
     memcpy(chunk, revision.v, DIGEST_BYTES);
     out->chunks = bytes_of(chunk, DIGEST_BYTES);
-    placement_fill(f, a, out);
     struct errmsg msg = {.text = ""};
     struct status checked = function_spec_check(out, MANIFEST_NEW, &msg);
     CHECK(status_is_ok(checked));

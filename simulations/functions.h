@@ -25,11 +25,16 @@ struct function {
     const char *spread; /* a label's key */
     const char *shuns;  /* a function with which it shares no node */
     uint32_t gpu_count, gpu_share_millis, priority;
+    /* Of drawn functions (services.h). */
+    const struct function_spec *drawn; /* the parsed manifest */
+    bool streams;                      /* its calls send items while they run */
+    uint32_t stays_open;               /* of a thousand calls: they run until their timeout */
 };
 
 enum {
     FUNCTIONS_COUNT = 8,
     RESIDENTS_COUNT = 11,
+    VERSION_LAST = 65,    /* of a drawn function: it keeps no idle instance */
     VERSION_BROKEN = 66,  /* of each function: no instance of it ever starts */
     VERSION_CANARY = 100, /* this version and the later ones are released as canaries */
     CANARY_VERSIONS = 40,
@@ -55,7 +60,7 @@ extern const struct function functions[FUNCTIONS_COUNT];
 extern const struct function residents[RESIDENTS_COUNT];
 
 /* NULL when there is none. */
-const struct function *function_find(const char *name);
+const struct function *function_find(const struct world *w, const char *name);
 struct digest function_revision(const struct function *f, uint32_t version);
 /* The version that has this revision, if it is released as a canary; otherwise 0. */
 uint32_t function_canary_version(const struct function *f, const struct digest *revision);

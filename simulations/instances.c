@@ -3,14 +3,22 @@
 #include "common/hash.h"
 #include "simulations/canaries.h"
 #include "simulations/errands.h"
+#include "simulations/invariants.h"
 #include "simulations/streamers.h"
 
 /* of a thousand, while the world is not calm */
 enum { START_REFUSED = 20, INVOKE_REFUSED = 5, DEAF = 200 };
+enum { HURRIED_US = 20000 };
 
 static bool wild(const struct agent *a)
 {
     return world_has(a->world, FEATURE_BAD_INSTANCES) && !a->world->calm;
+}
+
+/* After the load, drawn functions start and run quickly, so that the run can end. */
+static bool is_hurried(const struct instance_run *i)
+{
+    return i->function->drawn != NULL && i->agent->world->clients->stopped;
 }
 
 static bool happens(struct agent *a, uint32_t permille)
@@ -115,7 +123,7 @@ struct status instance_begin(struct agent *a, const struct start *s, struct errm
     if (happens(a, START_REFUSED)) {
         return status_fail(msg, STATUS_IO, "no space left on device");
     }
-    const struct function *f = function_find(s->spec->name);
+    const struct function *f = function_find(w, s->spec->name);
     CHECK(f != NULL);
     struct instance_run *i = mem_must(mem_zalloc(1, sizeof *i));
     *i = (struct instance_run){.agent = a,
@@ -133,7 +141,8 @@ struct status instance_begin(struct agent *a, const struct start *s, struct errm
     a->memory_used += i->memory_bytes;
     check_capacity(a);
     world_trace(w, "%s instance %08x %s starts", a->name, world_short(i->id), f->name);
-    world_after(w, world_between(w, f->start_ms_min, f->start_ms_max) * MS_US, on_started, i, 0);
+    const uint64_t start_ms = world_between(w, f->start_ms_min, f->start_ms_max);
+    world_after(w, is_hurried(i) ? HURRIED_US : start_ms * MS_US, on_started, i, 0);
     return status_ok();
 }
 
@@ -173,6 +182,7 @@ static void run_finish(struct run *r, enum status_code code)
     r->code = code;
     i->running--;
     struct world *w = i->agent->world;
+    i->returned_us = world_now(w);
     if (r->errand != NULL) {
         errand_executed(w->errands, r->errand, r->attempt, r->attempt_term, code, r->output,
                         sizeof r->output);
@@ -189,7 +199,7 @@ static void on_finished(struct world *w, void *data, uint64_t arg)
     if (r->owner == NULL || r->finished) {
         return;
     }
-    if (!streamers_send(r)) {
+    if (r->call != NULL && !streamers_send(r, r->call->items)) {
         world_after(w, world_between(w, 1, 20) * MS_US, on_finished, r, 0);
         return;
     }
@@ -204,6 +214,32 @@ static void on_finished(struct world *w, void *data, uint64_t arg)
     }
     run_finish(r, happens(a, f->fails) || r->owner->canary == CANARY_FAILING ? STATUS_FAILED
                                                                              : STATUS_OK);
+}
+
+/* A handler that streams sends its items at even intervals, and the last one when it returns. */
+static void on_item_due(struct world *w, void *data, uint64_t interval_us)
+{
+    struct run *r = data;
+    if (r->owner != NULL && !r->finished && r->items_sent + 1 < r->call->items) {
+        (void)streamers_send(r, r->items_sent + 1);
+        world_after(w, interval_us, on_item_due, r, interval_us);
+    }
+}
+
+static void run_plan(struct run *r)
+{
+    struct world *w = r->owner->agent->world;
+    const struct function *f = r->owner->function;
+    uint64_t run_us = world_between(w, f->run_us_min, f->run_us_max);
+    if (is_hurried(r->owner)) {
+        run_us = HURRIED_US;
+    } else if (r->call != NULL && r->call->stays_open) {
+        run_us = f->timeout_ms * MS_US + SECOND_US;
+    }
+    if (r->call != NULL && f->streams) {
+        world_after(w, 1, on_item_due, r, 1 + run_us / r->call->items);
+    }
+    world_after(w, run_us, on_finished, r, 0);
 }
 
 /* The agent reads the result from the instance's socket. */
@@ -318,16 +354,19 @@ struct status instance_invoke(struct agent *a, const struct invoke *m, struct er
     if (r == NULL) {
         return status_fail(msg, STATUS_INVALID, "unknown payload");
     }
+    if (r->call != NULL) {
+        invariants_dispatched(w, i);
+    }
     DL_APPEND(i->runs, r);
     i->running++;
+    i->invoked_us = world_now(w);
     world_trace(w, "%s instance %08x runs %s %llu", a->name, world_short(i->id),
                 r->errand != NULL ? "errand" : "call",
                 (unsigned long long)(r->errand != NULL ? r->errand->number : r->call->number));
     if (r->errand != NULL) {
         check_limit(w, i->function);
     }
-    world_after(w, world_between(w, i->function->run_us_min, i->function->run_us_max), on_finished,
-                r, 0);
+    run_plan(r);
     return status_ok();
 }
 
@@ -366,6 +405,15 @@ void instances_resume(struct agent *a)
             if (r->finished) {
                 world_after(a->world, world_between(a->world, 1000, 20000), on_read, r, 0);
             }
+        }
+    }
+}
+
+void instances_return(struct agent *a)
+{
+    for (struct instance_run *i = a->instances; i != NULL; i = i->next) {
+        for (struct run *r = i->runs; r != NULL; r = r->next) {
+            world_after(a->world, world_below(a->world, SECOND_US), on_finished, r, 0);
         }
     }
 }

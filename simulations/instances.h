@@ -16,6 +16,8 @@ void instance_cancel(struct agent *a, struct id128 id, struct id128 invocation, 
 void instance_end(struct instance_run *i, enum status_code code, const char *message);
 /* The agent is back: results that waited for it are read soon. */
 void instances_resume(struct agent *a);
+/* Every handler that runs returns within a second. */
+void instances_return(struct agent *a);
 /* The CPU of the instances that start or work. */
 uint32_t instances_cpu(const struct agent *a);
 void instances_free(struct agent *a);

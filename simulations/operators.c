@@ -16,6 +16,8 @@ enum step_kind {
     STEP_DEPLOY,
     STEP_ROLLBACK,
     STEP_RELEASE,
+    STEP_ACTION,
+    STEP_SCALE,
     STEP_NODE,
     STEP_DRAINED,
     STEP_SETTING,
@@ -32,7 +34,7 @@ struct step {
     enum step_kind kind;
     uint64_t at_us;
     const struct function *function;
-    uint32_t version;   /* or the scheduler's number */
+    uint32_t version;   /* or the scheduler's number, or scaling.min */
     uint32_t reads;     /* what it is to read */
     const char *action; /* or a setting's value */
     char node[32];      /* or its key, or a function */
@@ -287,7 +289,14 @@ static void try_message(struct operators *o, struct scheduler *leader)
         argument = (struct pair){.key = "value", .value = s->action};
         m.admin = (struct admin){
             .action = "setting.set", .name = s->node, .args = &argument, .args_count = 1};
-    } else if (s->kind == STEP_NODE || s->kind == STEP_RELEASE) {
+    } else if (s->kind == STEP_SCALE) {
+        (void)snprintf(text, sizeof text, "%u", s->version);
+        argument.key = "min";
+        m.admin = (struct admin){.action = "function.scale",
+                                 .name = s->function->name,
+                                 .args = &argument,
+                                 .args_count = 1};
+    } else if (s->kind == STEP_NODE || s->kind == STEP_RELEASE || s->kind == STEP_ACTION) {
         m.admin = (struct admin){.action = s->action, .name = s->node};
     } else if (s->kind == STEP_FINALIZE) {
         m.admin = (struct admin){.action = "cluster.finalize", .name = ""};
@@ -449,6 +458,30 @@ void operators_release(struct operators *o, uint64_t at_us, const struct functio
     struct step *s = step_add(o, STEP_RELEASE, at_us);
     s->action = action;
     (void)snprintf(s->node, sizeof s->node, "%s", f->name);
+}
+
+static void action_add(struct operators *o, uint64_t at_us, const char *action, const char *name)
+{
+    struct step *s = step_add(o, STEP_ACTION, at_us);
+    s->action = action;
+    (void)snprintf(s->node, sizeof s->node, "%s", name);
+}
+
+void operators_restart(struct operators *o, uint64_t at_us, const struct function *f)
+{
+    action_add(o, at_us, "function.restart", f->name);
+}
+
+void operators_namespace(struct operators *o, uint64_t at_us, const char *name)
+{
+    action_add(o, at_us, "namespace.create", name);
+}
+
+void operators_scale(struct operators *o, uint64_t at_us, const struct function *f, uint32_t min)
+{
+    struct step *s = step_add(o, STEP_SCALE, at_us);
+    s->function = f;
+    s->version = min;
 }
 
 void operators_node(struct operators *o, uint64_t at_us, const char *action, const char *node)

@@ -23,6 +23,9 @@ void operators_rollback(struct operators *o, uint64_t at_us, const struct functi
 /* action: release.promote, release.abort. The release may have ended before. */
 void operators_release(struct operators *o, uint64_t at_us, const struct function *f,
                        const char *action);
+void operators_restart(struct operators *o, uint64_t at_us, const struct function *f);
+void operators_scale(struct operators *o, uint64_t at_us, const struct function *f, uint32_t min);
+void operators_namespace(struct operators *o, uint64_t at_us, const char *name);
 /* action: node.cordon, node.uncordon, node.drain. */
 void operators_node(struct operators *o, uint64_t at_us, const char *action, const char *node);
 /* Waits until the leader says that the node is drained, and has that checked. */

@@ -6,6 +6,7 @@
 #include "simulations/checks.h"
 #include "simulations/faults.h"
 #include "simulations/keepers.h"
+#include "simulations/ledger.h"
 #include "simulations/operators.h"
 #include "simulations/racers.h"
 #include "simulations/reads.h"
@@ -25,6 +26,10 @@ void population_open(struct world *w, uint64_t seed)
     w->raft = sim_raft_new(world_random(w));
     bool never = world_chance(w, 500) && world_has(w, FEATURE_POWER_FAILURES);
     w->snapshot_threshold = never ? SNAPSHOT_NEVER : SNAPSHOT_OFTEN;
+    w->functions = functions;
+    w->functions_count = FUNCTIONS_COUNT;
+    w->services = services_new(w);
+    w->ledger = ledger_new(w);
     w->network = network_new(w);
     w->checks = checks_new(w);
     w->errands = errands_new(w);
@@ -63,6 +68,9 @@ void population_close(struct world *w)
     errands_free(w->errands);
     operators_free(w->operators);
     checks_free(w->checks);
+    mem_free(w->invariants);
+    mem_free(w->ledger);
+    services_free(w->services);
     network_free(w->network);
     sim_raft_free(w->raft);
     mem_free(w->heap);

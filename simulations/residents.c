@@ -17,7 +17,7 @@ enum {
 
 /* ---- Machines ---- */
 
-static void gpus_equip(struct agent *a, size_t count)
+void residents_give_gpus(struct agent *a, size_t count)
 {
     for (size_t k = 0; k < count; k++) {
         (void)snprintf(a->uuids[k], sizeof a->uuids[k], "GPU-%u-%zu", a->number, k);
@@ -46,7 +46,7 @@ void residents_equip(struct agent *a)
         a->labels[a->labels_count++] = (struct pair){.key = "disk", .value = "ssd"};
     }
     if (world_chance(w, 100)) {
-        gpus_equip(a, (size_t)1 << world_below(w, 3));
+        residents_give_gpus(a, (size_t)1 << world_below(w, 3));
     }
 }
 
@@ -116,7 +116,7 @@ static const char *obstacle(const struct agent *a, const struct function *f, uin
 
 void residents_check_start(const struct agent *a, const struct start *s)
 {
-    const struct function *f = function_find(s->spec->name);
+    const struct function *f = function_find(a->world, s->spec->name);
     const char *why =
         a->world->steady ? "though nothing is missing" : obstacle(a, f, agent_gpus_named(a, s));
     if (why != NULL) {

@@ -13,6 +13,8 @@
 
 /* Gives the machine its size, labels and GPUs. */
 void residents_equip(struct agent *a);
+/* count is at most AGENT_GPUS_MAX. */
+void residents_give_gpus(struct agent *a, size_t count);
 /* Calls begin once the residents are placed. */
 void residents_deploy(struct world *w, event_fn begin);
 /* The agent is about to obey this start: it fits the machine, and breaks no constraint. */

@@ -14,7 +14,8 @@
 
 #include <string.h>
 
-enum { ELECTION_TIMEOUT_MS = 300, HEARTBEAT_MS = 30, SNAPSHOT_TRAILING = 32, TELL_TICKS = 25 };
+enum { ELECTION_TIMEOUT_MS = 300, HEARTBEAT_MS = 30, SNAPSHOT_TRAILING = 32, TELL_MS = 250 };
+enum { SLOW_ELECTION_TIMEOUT_MS = 500, SLOW_HEARTBEAT_MS = 125, SLOW_TICK_MS = 50 };
 enum { REDIAL_MS = 40 };
 
 static const struct replica_config replica_defaults = {.election_timeout_ms = ELECTION_TIMEOUT_MS,
@@ -212,6 +213,7 @@ static void on_role(void *data, const struct replica_status *st)
                 (unsigned long long)st->term, name);
     if (st->leader) {
         checks_leads(w->checks, s->number, st->term);
+        world_disturb(w);
     }
     uint64_t term = w->bug == SIMULATION_BUG_STALE_TERM ? 1 : st->term;
     core_role(s->core, scheduler_time(s), st->leader, term, name, address);
@@ -415,11 +417,12 @@ static void on_tick(struct world *w, void *data, uint64_t epoch)
     if (s->store != NULL) {
         store_tick(s->store);
     }
-    if (s->ticks++ % TELL_TICKS == 0) {
+    const uint32_t tick_ms = world_is_slow(w) ? SLOW_TICK_MS : CORE_TICK_MS;
+    if (s->ticks++ % (TELL_MS / tick_ms) == 0) {
         versions_tell(s);
         replacements_tick(s);
     }
-    world_after(w, CORE_TICK_MS * MS_US, on_tick, s, epoch);
+    world_after(w, tick_ms * MS_US, on_tick, s, epoch);
 }
 
 void scheduler_start(struct scheduler *s)
@@ -444,6 +447,11 @@ void scheduler_start(struct scheduler *s)
     world_trace(w, "%s starts", s->name);
     struct replica_config config = replica_defaults;
     config.snapshot_age_ms = 4000; /* a run lasts a minute */
+    if (world_is_slow(w)) {
+        config.election_timeout_ms = SLOW_ELECTION_TIMEOUT_MS;
+        config.heartbeat_ms = SLOW_HEARTBEAT_MS;
+        config.snapshot_age_ms = 40000;
+    }
     config.free_bytes_min = REPLACEMENTS_FREE_BYTES_MIN;
     config.id = s->id;
     config.address = s->address;
@@ -478,6 +486,7 @@ void scheduler_start(struct scheduler *s)
 void scheduler_crash(struct scheduler *s)
 {
     world_trace(s->world, "%s crashes", s->name);
+    world_disturb(s->world);
     network_down(s->world->network, s->endpoint, false);
     backups_stop(s->world->backups, s);
     sim_raft_crash(s->world->raft, s->id);

@@ -11,6 +11,7 @@
 #include "simulations/contention.h"
 #include "simulations/faults.h"
 #include "simulations/forgetting.h"
+#include "simulations/invariants.h"
 #include "simulations/lost_disks.h"
 #include "simulations/operators.h"
 #include "simulations/pool_scenario.h"
@@ -19,6 +20,7 @@
 #include "simulations/reads.h"
 #include "simulations/residents.h"
 #include "simulations/restored.h"
+#include "simulations/services.h"
 #include "simulations/spawners.h"
 #include "simulations/world.h"
 
@@ -115,6 +117,9 @@ static void wait_released(struct world *w, void *data, uint64_t since_us)
     if (!judges && !w->clients->stopped) {
         w->clients->stopped = true;
         spawners_stop(w->spawners);
+        if (w->services != NULL) {
+            services_end(w);
+        }
     }
     if (!judges && !(releases && canaries_open(w, false))) {
         wait_converged(w, NULL, world_now(w));
@@ -133,7 +138,11 @@ static void heal(struct world *w, void *data, uint64_t arg)
     world_trace(w, "heal");
     w->calm = true;
     faults_heal(w);
-    wait_released(w, NULL, world_now(w));
+    if (world_has_faults(w)) {
+        world_disturb(w);
+    }
+    const uint64_t end_us = world_now(w) + (w->shape.load_seconds - w->shape.seconds) * SECOND_US;
+    world_at(w, end_us, wait_released, NULL, end_us);
 }
 
 /* All functions are deployed: load and faults begin. */
@@ -142,6 +151,7 @@ static void begin(struct world *w, void *data, uint64_t arg)
     (void)data;
     (void)arg;
     world_trace(w, "begin");
+    w->loaded = true;
     clients_start(w->clients);
     spawners_start(w->spawners);
     feature_plan(w);
@@ -161,7 +171,11 @@ static void world_open(struct world *w, const struct simulation_options *options
     population_open(w, options->seed * UINT64_C(0x9e3779b97f4a7c15) + 1);
     population_start(w);
     operators_start(w->operators);
-    for (size_t f = 0; f < FUNCTIONS_COUNT; f++) {
+    w->invariants = invariants_new(w, options->invariants);
+    if (w->services != NULL) {
+        services_deploy(w);
+    }
+    for (size_t f = 0; f < FUNCTIONS_COUNT && w->services == NULL; f++) {
         operators_deploy(w->operators, world_now(w), &functions[f], 1);
     }
     if (world_has(w, FEATURE_FLEET)) {
@@ -303,6 +317,7 @@ void simulation_list(FILE *to)
     for (size_t i = 0; i < OTHER_WORLDS; i++) {
         (void)fprintf(to, "  %-18s %s\n", other_worlds[i].name, other_worlds[i].text);
     }
+    invariants_list(to);
     (void)fprintf(to, "bugs:\n");
     for (int i = 0; i < SIMULATION_BUG_COUNT_; i++) {
         (void)fprintf(to, "  %-18s %s\n", bugs[i].name, bugs[i].text);

@@ -71,6 +71,7 @@ enum { SIMULATION_FAILURE_BYTES_MAX = 512 };
     X(NO_AFFINITY, "no-affinity", "anti-affinities are lost on the way into the log")              \
     X(NO_SPREAD, "no-spread", "placement.spread is lost on the way into the log")                  \
     X(SHORT_REPORT, "short-report", "the last leader overlooks one instance of each node")         \
+    X(DRAIN_LOST, "drain-lost", "a drain reaches the leader as a cordon")                          \
     X(LARGE_REQUEST, "large-request", "the leader takes each instance for twice its size")         \
     X(SMALL_REQUEST, "small-request", "the leader takes each instance for half its size")          \
     X(OTHER_WEIGHT, "other-weight",                                                                \
@@ -99,7 +100,7 @@ enum simulation_bug {
 /* NOT_FOUND with a message that lists the names. */
 NODISCARD struct status simulation_bug_parse(const char *name, enum simulation_bug *out,
                                              struct errmsg *msg);
-/* Prints a line for each feature, scenario and bug. */
+/* Prints a line for each feature, scenario, invariant and bug. */
 void simulation_list(FILE *to);
 
 bool simulation_known(const char *scenario);
@@ -110,6 +111,7 @@ struct simulation_options {
     uint64_t seed;
     const char *scenario;   /* NULL or "mix": the seed draws its features */
     uint64_t with, without; /* features to add and to remove; `with` wins */
+    uint32_t invariants;    /* to check besides the default ones; invariants.h */
     enum simulation_bug bug;
     FILE *trace; /* NULL: none */
 };

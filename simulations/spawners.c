@@ -368,16 +368,17 @@ static struct spawn_request *request_new(struct spawner *p, enum request_kind ki
 
 /* ---- What they ask for ---- */
 
-static void spawn_one(struct spawner *p)
+static void spawn_one(struct spawner *p, const struct function *f)
 {
     struct world *w = p->all->world;
-    struct errand *e = errand_new(w->errands, &functions[world_below(w, FUNCTIONS_COUNT)]);
+    struct errand *e = errand_new(w->errands, f);
     e->priority = world_chance(w, 500) ? 0 : (uint32_t)world_between(w, 1, SPAWN_PRIORITY_MAX);
     e->delay_ms = world_chance(w, 150) ? world_between(w, 100, DELAY_MS_MAX) : 0;
-    if (world_has(w, FEATURE_BAD_INSTANCES) && world_chance(w, 100)) {
+    const bool impatient = world_has(w, FEATURE_BAD_INSTANCES) && !w->calm;
+    if (impatient && world_chance(w, 100)) {
         e->deadline_ms = e->delay_ms + world_between(w, DEADLINE_MS_MIN, DEADLINE_MS_MAX);
     }
-    if (world_has(w, FEATURE_BAD_INSTANCES) && world_chance(w, 100)) {
+    if (impatient && world_chance(w, 100)) {
         e->timeout_ms = (uint32_t)world_between(w, 50, 3000);
     }
     uint32_t askers = 1;
@@ -420,7 +421,9 @@ static void act(struct world *w, void *data, uint64_t arg)
     uint64_t dice = world_below(w, 100);
     struct errand *e = dice < 60 ? NULL : pick_errand(p);
     if (dice < 60 || e == NULL) {
-        spawn_one(p);
+        if (w->services == NULL) { /* Drawn functions have their own load. */
+            spawn_one(p, &functions[world_below(w, FUNCTIONS_COUNT)]);
+        }
         return;
     }
     enum request_kind kind = dice < 85                                  ? REQUEST_READ
@@ -436,12 +439,17 @@ static void act(struct world *w, void *data, uint64_t arg)
     request_send(w, r, 0);
 }
 
+void spawners_spawn(struct spawners *all, const struct function *f)
+{
+    spawn_one(&all->each[errands_count(all->world->errands) % all->count], f);
+}
+
 void spawners_final(struct spawners *all, uint32_t each)
 {
     struct world *w = all->world;
-    for (size_t f = 0; f < FUNCTIONS_COUNT && all->count > 0; f++) {
+    for (size_t f = 0; f < w->functions_count && all->count > 0; f++) {
         for (uint32_t i = 0; i < each; i++) {
-            struct errand *e = errand_new(w->errands, &functions[f]);
+            struct errand *e = errand_new(w->errands, &w->functions[f]);
             e->final = true;
             (void)snprintf(e->key, sizeof e->key, "final-%" PRIu64, e->number);
             struct spawn_request *r = request_new(&all->each[i % all->count], REQUEST_SPAWN, e);

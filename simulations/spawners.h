@@ -22,6 +22,8 @@ void spawners_free(struct spawners *s);
 void spawners_start(struct spawners *s);
 /* No new requests from now on. */
 void spawners_stop(struct spawners *s);
+/* Spawns one invocation. */
+void spawners_spawn(struct spawners *s, const struct function *f);
 /* One more batch of errands that must all be done. */
 void spawners_final(struct spawners *s, uint32_t each);
 /* Reads the outcome of every errand whose invocation is known. */

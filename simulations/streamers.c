@@ -5,6 +5,7 @@
 #include <string.h>
 
 enum { ITEMS_MAX = 100, BURST_MAX = 40, LARGE_EVERY = 23, SLOW_READ_MS = 400, LOST_PERMILLE = 2 };
+enum { PACED_ITEMS_MAX = 8 };
 
 static struct bytes item_of(const struct request *call, uint32_t hop, uint32_t index)
 {
@@ -19,7 +20,10 @@ static struct bytes item_of(const struct request *call, uint32_t hop, uint32_t i
 void streamers_plan(struct request *call)
 {
     struct world *w = call->client->world;
-    if (world_has(w, FEATURE_STREAMS) && world_chance(w, 800)) {
+    if (call->function->streams) {
+        call->items = (uint32_t)world_between(w, 2, PACED_ITEMS_MAX);
+        call->stays_open = world_chance(w, call->function->stays_open);
+    } else if (world_has(w, FEATURE_STREAMS) && world_chance(w, 800)) {
         call->items = (uint32_t)world_between(w, 1, ITEMS_MAX);
     }
 }
@@ -73,15 +77,15 @@ void streamers_check_reply(const struct request *call, enum status_code code)
 
 /* ---- Handlers ---- */
 
-bool streamers_send(struct run *r)
+bool streamers_send(struct run *r, uint32_t until)
 {
-    if (r->call == NULL || r->items_sent == r->call->items) {
+    if (r->items_sent == until) {
         return true;
     }
     struct agent *a = r->owner->agent;
     const bool reads = a->core != NULL && !agent_paused(a);
     for (uint64_t n = reads ? world_between(a->world, 1, BURST_MAX) : 0;
-         n > 0 && r->items_sent < r->call->items && item_flow_is_open(&r->flow); n--) {
+         n > 0 && r->items_sent < until && item_flow_is_open(&r->flow); n--) {
         struct stream_item item = {.data = item_of(r->call, r->hop, r->items_sent++)};
         if (r->items_sent == r->call->items &&
             world_bug(a->world, SIMULATION_BUG_SHORT_STREAM, 50)) {
@@ -95,7 +99,7 @@ bool streamers_send(struct run *r)
         r->flow.offset += item_cost(item.data.size);
         agent_item(a, &m);
     }
-    return r->items_sent == r->call->items;
+    return r->items_sent == until;
 }
 
 struct status streamers_credit(struct agent *a, struct id128 instance, const struct message *m)

@@ -14,8 +14,8 @@ void streamers_plan(struct request *call);
 void streamers_receive(struct client *c, uint64_t handle, const struct message *m);
 void streamers_check_reply(const struct request *call, enum status_code code);
 
-/* Sends the run's next items, as far as its credit goes. True: none is left. */
-bool streamers_send(struct run *r);
+/* Sends the next items of a call, as far as its credit goes. True: `until` items have been sent. */
+bool streamers_send(struct run *r, uint32_t until);
 /* As agent_env.stream. */
 struct status streamers_credit(struct agent *a, struct id128 instance, const struct message *m);
 /* Whether the network loses this message of an agent, which no real connection does. */

@@ -123,6 +123,10 @@ bool tamper_receive(struct scheduler *s, uint64_t *peer, struct message *m)
     if (m->type == MESSAGE_RESULT && m->result.durable && is(s, SIMULATION_BUG_ANY_ATTEMPT)) {
         take_for_current(s, peer, &m->result);
     }
+    if (m->type == MESSAGE_ADMIN && strcmp(m->admin.action, "node.drain") == 0 &&
+        is(s, SIMULATION_BUG_DRAIN_LOST)) {
+        m->admin.action = "node.cordon";
+    }
     if (m->type == MESSAGE_ADMIN && strcmp(m->admin.action, "invocation.cancel") == 0 &&
         core_is_leader(s->core) && world_bug(s->world, SIMULATION_BUG_CANCEL_LOST, 3)) {
         const struct message answer = {.type = MESSAGE_REPLY, .request = m->request};

@@ -69,6 +69,11 @@ static struct event take_first(struct world *w)
     }
 }
 
+void world_disturb(struct world *w)
+{
+    w->disturbed_us = w->loaded ? world_now(w) : 0;
+}
+
 void world_run(struct world *w)
 {
     while (!w->done && w->failure[0] == '\0') {

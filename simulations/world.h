@@ -50,7 +50,9 @@ enum { STREAM_WORLD = FEATURE_COUNT_, STREAM_MACHINES, STREAM_CALLS, STREAM_SPAW
 struct world {
     uint64_t features;
     struct shape shape;
-    bool all_must_succeed; /* no feature excuses a failed invocation */
+    bool all_must_succeed;            /* no feature excuses a failed invocation */
+    const struct function *functions; /* those that get load */
+    size_t functions_count;
     struct sim_raft *raft;
     uint64_t streams[STREAM_COUNT_];
     uint32_t stream; /* from which numbers are drawn now */
@@ -61,6 +63,8 @@ struct world {
     uint64_t hash;
     FILE *trace;
     enum simulation_bug bug;
+    bool loaded;                 /* the load has begun */
+    uint64_t disturbed_us;       /* the last fault, or change of a daemon, under load; 0: none */
     bool calm;                   /* faults are over: instances behave */
     bool steady;                 /* every function has its instances, and nobody calls */
     event_fn then;               /* what follows a stage of the residents */
@@ -82,6 +86,9 @@ struct world {
     struct backups *backups;
     struct reads *reads;
     struct canaries *canaries;
+    struct services *services;
+    struct ledger *ledger;
+    struct invariants *invariants;
     uint64_t bug_count;
 };
 
@@ -95,11 +102,19 @@ static inline bool world_has_faults(const struct world *w)
     return (w->features & feature_faults()) != 0;
 }
 
+/* Long runs tick less often. The product's own time constants stay as they are. */
+static inline bool world_is_slow(const struct world *w)
+{
+    return w->shape.load_seconds > w->shape.seconds;
+}
+
 /* ---- Time and events ---- */
 uint64_t world_now(const struct world *w);
 uint64_t world_unix_ms(const struct world *w);
 void world_at(struct world *w, uint64_t at_us, event_fn fn, void *data, uint64_t arg);
 void world_after(struct world *w, uint64_t delay_us, event_fn fn, void *data, uint64_t arg);
+/* A daemon has started or ended, the leader has changed, or the faults have ended. */
+void world_disturb(struct world *w);
 /* Runs until w->done or a check fails. Nothing left to do is a failure. */
 void world_run(struct world *w);
 

@@ -82,10 +82,10 @@ static void features_that_exclude_each_other_are_refused(void **state)
 static void every_scenario_is_a_preset_that_loses_no_feature(void **state)
 {
     (void)state;
-    static const char *const names[] = {"spine",    "quiet",   "storm",   "durable",  "clocks",
-                                        "members",  "upgrade", "power",   "payloads", "backup",
-                                        "releases", "access",  "audit",   "fleet",    "retention",
-                                        "handover", "restart", "replace", "streams",  "canaries"};
+    static const char *const names[] = {
+        "spine",     "quiet",    "storm",   "durable",  "clocks",  "members",  "upgrade",
+        "power",     "payloads", "backup",  "releases", "access",  "audit",    "fleet",
+        "retention", "handover", "restart", "replace",  "streams", "canaries", "servers"};
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         uint64_t preset = 0;
         assert_true(feature_preset(names[i], &preset));

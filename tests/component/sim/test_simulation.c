@@ -266,6 +266,7 @@ static const struct {
     {SIMULATION_BUG_NO_AFFINITY, "fleet", "against an anti-affinity"},
     {SIMULATION_BUG_NO_SPREAD, "fleet", "is not spread"},
     {SIMULATION_BUG_SHORT_REPORT, "fleet", "though nothing is missing"},
+    {SIMULATION_BUG_DRAIN_LOST, "servers", "after the drain of"},
     {SIMULATION_BUG_LARGE_REQUEST, "contention", "needlessly"},
     {SIMULATION_BUG_SMALL_REQUEST, "contention", "does not fit after"},
     {SIMULATION_BUG_OTHER_WEIGHT, "contention", "which then comes first"},

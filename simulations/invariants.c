@@ -1,0 +1,447 @@
+#include "simulations/invariants.h"
+
+#include "simulations/errands.h"
+#include "simulations/ledger.h"
+
+#include <inttypes.h>
+#include <stdarg.h>
+#include <string.h>
+
+static const struct {
+    const char *name;
+    bool by_default; /* false: the scheduler still violates it, so only --check turns it on */
+    const char *text;
+} rows[INVARIANT_COUNT_] = {
+    [INVARIANT_CAUSES] = {"causes", false, "every failed invocation has a cause"},
+    [INVARIANT_MINIMUM] = {"minimum", false, "scaling.min keeps an instance that takes work"},
+    [INVARIANT_ROLLOUTS] = {"rollouts", false, "deploys, rollbacks and restarts end under load"},
+    [INVARIANT_DRAINS] = {"drains", true, "drains end under load"},
+    [INVARIANT_PREEMPTIONS] = {"preemptions", false, "a higher priority gets capacity in time"},
+    [INVARIANT_BALANCE] = {"balance", false, "the instances of scaling.min share the calls"},
+};
+
+enum {
+    SAMPLE_MS = 250,
+    /* After a fault: a start that hangs is given up after a minute, and a backoff may follow. */
+    SETTLE_MS = 75000,
+    NETWORK_MS = 100,   /* more than any message takes without a fault */
+    DISPATCH_MS = 1000, /* for a waiting call to get a free slot */
+    SCALE_MS = 5000,    /* for a waiting call to cause a start */
+    GRACE_MS = 30000,   /* of a stream whose capacity is needed */
+    SEARCH_MS = 30000,  /* for a replacement to find capacity before it takes its own function's */
+    SLACK_MS = 20000,   /* in each bound */
+    TEXT_BYTES = 160,
+};
+
+/* A time of 0 means that the condition does not hold. */
+struct watch {
+    bool served;          /* it has had an instance since its last excused outage */
+    bool lost;            /* its last instance has stopped, and `why` describes that moment */
+    bool needless;        /* its calls wait without need */
+    char why[TEXT_BYTES]; /* they do so, or last did */
+    uint64_t unused_us;   /* since when its calls have waited beside free capacity */
+    uint64_t outranks_us; /* since when only lower priorities have kept it from an instance */
+    uint64_t victims_ms;  /* the longest call that those have had to finish since then */
+};
+
+struct invariants {
+    uint32_t checked;
+    uint32_t violated; /* of the others, the trace shows the first violation */
+    struct watch watches[SERVICES_MAX];
+};
+
+__attribute__((format(printf, 3, 4))) static void violate(struct world *w, enum invariant which,
+                                                          const char *format, ...)
+{
+    struct invariants *v = w->invariants;
+    char text[SIMULATION_FAILURE_BYTES_MAX];
+    va_list args;
+    if ((v->violated >> which & 1) != 0) {
+        return;
+    }
+    v->violated |= 1U << which;
+    va_start(args, format);
+    (void)vsnprintf(text, sizeof text, format, args);
+    va_end(args);
+    if ((v->checked >> which & 1) != 0) {
+        world_fail(w, "%s: %s", rows[which].name, text);
+    } else {
+        world_trace(w, "UNCHECKED %s: %s", rows[which].name, text);
+    }
+}
+
+static uint64_t later(uint64_t a_us, uint64_t b_us)
+{
+    return a_us > b_us ? a_us : b_us;
+}
+
+static uint64_t ms_since(const struct world *w, uint64_t at_us)
+{
+    return (world_now(w) - at_us) / MS_US;
+}
+
+/* From when the cluster counts as healthy, as far as is known now. */
+static uint64_t healthy_us(const struct world *w)
+{
+    if (world_has_faults(w) && !w->calm) {
+        return NEVER_US;
+    }
+    return w->disturbed_us == 0 ? 0 : w->disturbed_us + SETTLE_MS * MS_US;
+}
+
+static bool applies(const struct world *w, uint64_t since_us)
+{
+    return w->invariants != NULL && !w->clients->stopped && since_us >= healthy_us(w);
+}
+
+static struct watch *watch_of(const struct world *w, const struct function *f)
+{
+    return &w->invariants->watches[f - w->functions];
+}
+
+/* How long an instance that takes no more work may need to become idle. */
+static uint64_t work_ms(const struct function *f)
+{
+    return f->stays_open > 0 ? f->timeout_ms : f->run_us_max / MS_US;
+}
+
+/* The same, if its capacity is needed: then streams get only a grace period. */
+static uint64_t needed_work_ms(const struct function *f)
+{
+    return f->streams && work_ms(f) > GRACE_MS ? GRACE_MS : work_ms(f);
+}
+
+/* ---- Outages, and calls that wait without need ---- */
+
+/* Its instances all have a free slot, and leave a call waiting. */
+static bool is_closed(const struct world *w, const struct function_record *r)
+{
+    return r->ready > 0 && r->waiting_us != 0 &&
+           ms_since(w, later(r->waiting_us, later(r->invoked_us, r->full_us))) > DISPATCH_MS;
+}
+
+static bool may_be_out(const struct world *w, const struct function_record *r)
+{
+    return ledger_is_recent(w, r->changing_us) || ledger_is_recent(w, r->scaled_us) ||
+           ledger_rival(w, r->function, r->function->priority + 1) != NULL;
+}
+
+/* Returns whether its capacity has gone to a function of the same priority, and is at work
+ * there. */
+static bool outage_describe(const struct world *w, const struct function_record *r,
+                            char out[TEXT_BYTES])
+{
+    const struct function *rival = ledger_rival(w, r->function, r->function->priority);
+    const char *state = r->ready == 0 ? "has lost its last instance" : "leaves free slots unused";
+    if (ledger_is_recent(w, r->overbooked_us)) {
+        (void)snprintf(out, TEXT_BYTES, "%s %s on an overbooked node", r->function->name, state);
+        return false;
+    }
+    if (rival == NULL) {
+        (void)snprintf(out, TEXT_BYTES, "%s %s", r->function->name, state);
+        return false;
+    }
+    (void)snprintf(out, TEXT_BYTES, "%s %s for %s, which has the same priority", r->function->name,
+                   state, rival->name);
+    return r->ready == 0;
+}
+
+/* An outage that has an excuse keeps it until the function serves again. Fair sharing is a cause
+ * for a failed call, but no excuse for scaling.min. */
+static void outage_check(struct world *w, const struct function_record *r, struct watch *k)
+{
+    char text[TEXT_BYTES];
+    k->needless = false;
+    if (r->ready > 0 && !is_closed(w, r)) {
+        k->served = k->served || r->waiting_us == 0 || r->invoked_us > r->waiting_us;
+        k->lost = false;
+    } else if (may_be_out(w, r) || (r->ready == 0 && r->min == 0)) {
+        k->served = false;
+    } else if (k->served && k->lost) {
+        k->needless = true;
+    } else if (k->served) {
+        k->served = k->needless = !outage_describe(w, r, text);
+        k->lost = r->ready == 0;
+        if (k->needless) {
+            memcpy(k->why, text, sizeof text);
+        }
+        if (r->min > 0) {
+            violate(w, INVARIANT_MINIMUM, "despite scaling.min, %s", text);
+        }
+    }
+}
+
+static void unused_check(const struct world *w, const struct function_record *r, struct watch *k)
+{
+    const struct function *f = r->function;
+    const bool may_grow = r->waiting_us != 0 && r->starting == 0 && r->ready < f->scale_max &&
+                          !ledger_is_recent(w, r->changing_us) && ledger_rival(w, f, 0) == NULL;
+    const struct agent *node = may_grow ? ledger_node_for(w, f, 0) : NULL;
+    if (node == NULL) {
+        k->unused_us = 0;
+    } else if (k->unused_us == 0) {
+        k->unused_us = world_now(w);
+    } else if (ms_since(w, k->unused_us) > SCALE_MS && !k->needless) {
+        k->needless = true;
+        (void)snprintf(k->why, TEXT_BYTES, "%s gets no instance though one fits on %s", f->name,
+                       node->name);
+    }
+}
+
+static void calls_charge(const struct world *w)
+{
+    for (uint64_t n = w->ledger->first_call; n < w->clients->calls_count; n++) {
+        struct request *call = w->clients->calls[n];
+        if (ledger_call_waits(call)) {
+            const struct watch *k = watch_of(w, call->function);
+            call->waited_ms += SAMPLE_MS;
+            call->needless_ms += k->needless ? SAMPLE_MS : 0;
+        }
+    }
+}
+
+/* ---- Failed invocations ---- */
+
+void invariants_call_failed(struct world *w, const struct request *call)
+{
+    if (!applies(w, call->asked_us)) {
+        return;
+    }
+    const struct function *f = call->function;
+    const struct watch *k = watch_of(w, f);
+    const bool is_late = call->outcome == STATUS_TIMEOUT;
+    const bool waited_in_vain =
+        call->needless_ms >= DISPATCH_MS && 2 * call->needless_ms >= call->waited_ms;
+    if (is_late && waited_in_vain && !call->stays_open) {
+        violate(w, INVARIANT_CAUSES,
+                "call %" PRIu64 " of %s timed out after a needless wait of %u ms: %s", call->number,
+                f->name, call->needless_ms, k->why);
+    } else if (call->outcome == STATUS_LIMIT && k->needless) {
+        violate(w, INVARIANT_CAUSES, "call %" PRIu64 " found the queue full: %s", call->number,
+                k->why);
+    } else if (!is_late && call->outcome != STATUS_LIMIT &&
+               !(f->streams && call->executed != 0 && may_be_out(w, ledger_record(w, f)))) {
+        violate(w, INVARIANT_CAUSES, "call %" PRIu64 " of %s ended %s without a cause",
+                call->number, f->name, status_name(call->outcome));
+    }
+}
+
+/* In a healthy cluster, handlers succeed within their timeout. */
+void invariants_attempt_failed(struct world *w, const struct errand *e, const char *message)
+{
+    if (!applies(w, e->asked_us)) {
+        return;
+    }
+    ledger_sample(w); /* A preemption can be quicker than the next sample. */
+    if (ledger_rival(w, e->function, e->function->priority + 1) == NULL) {
+        violate(w, INVARIANT_CAUSES, "an attempt of %s failed without a cause: %s",
+                e->function->name, message);
+    }
+}
+
+/* ---- Changes end ---- */
+
+/* The bound is for each replaced instance. A function that has given up one instance keeps the
+ * others while that capacity goes to another function. */
+static void rollout_check(struct world *w, const struct function_record *r,
+                          const struct instance_run *i)
+{
+    const struct function *f = r->function;
+    const uint64_t since_us =
+        later(later(r->change_us, r->progress_us), later(r->crowded_us, healthy_us(w)));
+    const uint64_t bound_ms = SEARCH_MS + needed_work_ms(f) + f->start_ms_max + SLACK_MS;
+    if (r->gave_up && r->current == 0 && ledger_node_for(w, f, 0) == NULL) {
+        return;
+    }
+    if (i->invoked_us > since_us + bound_ms * MS_US) {
+        violate(w, INVARIANT_ROLLOUTS,
+                "%" PRIu64 " s after the %s of %s, %s still gets work (%u slots, timeout %u s)",
+                ms_since(w, r->change_us) / 1000, r->change, f->name,
+                r->ready == 1 ? "its only, old instance" : "an old instance", f->concurrency,
+                f->timeout_ms / 1000);
+    } else if (ms_since(w, since_us) > bound_ms + work_ms(f)) {
+        violate(w, INVARIANT_ROLLOUTS, "%" PRIu64 " s after the %s of %s, an old instance is left",
+                ms_since(w, r->change_us) / 1000, r->change, f->name);
+    }
+}
+
+/* An instance serves for as long as its replacement may take to start, and then finishes. */
+static void drain_check(struct world *w, const struct instance_run *i)
+{
+    const struct function *f = i->function;
+    const uint64_t since_us = later(w->ledger->drain_us, healthy_us(w));
+    if (ms_since(w, since_us) > f->startup_timeout_ms + work_ms(f) + SLACK_MS) {
+        violate(w, INVARIANT_DRAINS, "%" PRIu64 " s after the drain of %s, %s still runs there",
+                ms_since(w, w->ledger->drain_us) / 1000, i->agent->name, f->name);
+    }
+}
+
+static void instances_check(struct world *w)
+{
+    for (uint32_t n = 0; n < w->agents->count; n++) {
+        const struct agent *a = &w->agents->each[n];
+        for (const struct instance_run *i = a->instances; i != NULL; i = i->next) {
+            const struct function_record *r = ledger_record(w, i->function);
+            if (!i->gone && a == w->ledger->draining) {
+                drain_check(w, i);
+            } else if (!i->gone && ledger_is_outdated(r, i)) {
+                rollout_check(w, r, i);
+            }
+        }
+    }
+}
+
+/* Plain calls of a lower priority finish. Its streams and durable attempts may be interrupted. */
+static uint64_t victims_ms(const struct world *w, uint32_t priority, bool *streams)
+{
+    uint64_t longest_ms = 0;
+    for (uint32_t n = 0; n < w->agents->count; n++) {
+        for (const struct instance_run *i = w->agents->each[n].instances; i != NULL; i = i->next) {
+            if (i->runs != NULL && i->runs->call != NULL && i->function->priority < priority) {
+                longest_ms = later(longest_ms, needed_work_ms(i->function));
+                *streams = *streams || i->function->streams;
+            }
+        }
+    }
+    return longest_ms;
+}
+
+static void preemption_check(struct world *w, const struct function_record *r, struct watch *k)
+{
+    const struct function *f = r->function;
+    const bool lacks = r->ready + r->starting == 0 && (r->waiting_us != 0 || r->min > 0);
+    bool streams = false;
+    if (!lacks || ledger_rival(w, f, f->priority) != NULL ||
+        ledger_node_for(w, f, f->priority) == NULL) {
+        k->outranks_us = k->victims_ms = 0;
+        return;
+    }
+    k->outranks_us = k->outranks_us == 0 ? world_now(w) : k->outranks_us;
+    k->victims_ms = later(k->victims_ms, victims_ms(w, f->priority, &streams));
+    if (ms_since(w, k->outranks_us) > k->victims_ms + SLACK_MS) {
+        violate(w, INVARIANT_PREEMPTIONS,
+                "%s has waited %" PRIu64 " s for capacity that %s of a lower priority hold",
+                f->name, ms_since(w, k->outranks_us) / 1000, streams ? "streams" : "instances");
+    }
+}
+
+static void sample(struct world *w, void *data, uint64_t arg)
+{
+    struct invariants *v = w->invariants;
+    if (w->clients->stopped) {
+        return;
+    }
+    world_after(w, SAMPLE_MS * MS_US, sample, data, arg);
+    ledger_sample(w);
+    if (!w->loaded || !applies(w, world_now(w))) {
+        memset(v->watches, 0, sizeof v->watches);
+        return;
+    }
+    for (size_t k = 0; k < w->functions_count; k++) {
+        outage_check(w, &w->ledger->records[k], &v->watches[k]);
+        unused_check(w, &w->ledger->records[k], &v->watches[k]);
+        preemption_check(w, &w->ledger->records[k], &v->watches[k]);
+    }
+    calls_charge(w);
+    instances_check(w);
+}
+
+/* ---- Balance ---- */
+
+/* Whether all of its instances may take work, as far as the ledger can tell. */
+static bool is_settled(const struct world *w, const struct function_record *r)
+{
+    return !ledger_is_recent(w, r->changing_us) && !ledger_is_recent(w, r->scaled_us) &&
+           !ledger_is_recent(w, r->overbooked_us) && ledger_rival(w, r->function, 0) == NULL;
+}
+
+/* Runs after the calls that were sent earlier have arrived. `load` is what the chosen instance had
+ * in flight. An instance whose result may still have been on its way counts as loaded. The ledger
+ * does not know which instances are the needed ones, so any scaling.min of them will do. */
+static void balance_check(struct world *w, void *data, uint64_t load)
+{
+    const struct instance_run *chosen = data;
+    const struct function_record *r = ledger_record(w, chosen->function);
+    const uint64_t since_us = world_now(w) - 2 * NETWORK_MS * MS_US;
+    uint32_t loaded = 0, lighter = 0, least = UINT32_MAX;
+    for (uint32_t n = 0; n < w->agents->count; n++) {
+        for (const struct instance_run *i = w->agents->each[n].instances; i != NULL; i = i->next) {
+            if (i->gone || !i->ready || i->function != r->function) {
+                continue;
+            }
+            const bool light = i != chosen && !i->stopping && i->running + 2 <= load &&
+                               later(i->returned_us, i->began_us + i->startup_us) < since_us;
+            lighter += light;
+            loaded += !light;
+            least = light && i->running < least ? i->running : least;
+        }
+    }
+    if (lighter > 0 && loaded < r->min && is_settled(w, r) && applies(w, since_us)) {
+        violate(w, INVARIANT_BALANCE,
+                "a call of %s goes to an instance with %" PRIu64
+                " in flight, while another of its scaling.min of %u has %u",
+                r->function->name, load, r->min, least);
+    }
+}
+
+void invariants_dispatched(struct world *w, struct instance_run *i)
+{
+    if (applies(w, world_now(w)) && i->running >= 2 && ledger_record(w, i->function)->min >= 2) {
+        world_after(w, NETWORK_MS * MS_US, balance_check, i, i->running);
+    }
+}
+
+/* ---- Life and names ---- */
+
+struct invariants *invariants_new(struct world *w, uint32_t also)
+{
+    if (w->ledger == NULL) {
+        return NULL;
+    }
+    struct invariants *v = mem_must(mem_zalloc(1, sizeof *v));
+    v->checked = also;
+    for (uint32_t k = 0; k < INVARIANT_COUNT_; k++) {
+        v->checked |= (uint32_t)rows[k].by_default << k;
+    }
+    world_after(w, SAMPLE_MS * MS_US, sample, NULL, 0);
+    return v;
+}
+
+bool invariants_by_default(enum invariant which)
+{
+    return rows[which].by_default;
+}
+
+struct status invariants_parse(const char *list, uint32_t *out, struct errmsg *msg)
+{
+    uint32_t set = 0;
+    if (strcmp(list, "all") == 0) {
+        *out = (1U << INVARIANT_COUNT_) - 1;
+        return status_ok();
+    }
+    do {
+        const size_t size = strcspn(list, ",");
+        uint32_t k = 0;
+        while (k < INVARIANT_COUNT_ &&
+               (strlen(rows[k].name) != size || memcmp(rows[k].name, list, size) != 0)) {
+            k++;
+        }
+        if (k == INVARIANT_COUNT_) {
+            return status_fail(msg, STATUS_NOT_FOUND, "no invariant is named \"%.*s\"",
+                               size < 40 ? (int)size : 40, list);
+        }
+        set |= 1U << k;
+        list += size;
+    } while (*list++ == ',');
+    *out = set;
+    return status_ok();
+}
+
+void invariants_list(FILE *to)
+{
+    (void)fprintf(to, "invariants:\n");
+    for (size_t k = 0; k < INVARIANT_COUNT_; k++) {
+        (void)fprintf(to, "  %-18s %s%s\n", rows[k].name, rows[k].text,
+                      rows[k].by_default ? "" : "; only with --check");
+    }
+}

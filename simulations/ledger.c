@@ -1,0 +1,202 @@
+#include "simulations/ledger.h"
+
+#include "simulations/errands.h"
+#include "simulations/instances.h"
+
+enum { RECENT_MS = 5000 };
+
+struct ledger *ledger_new(const struct world *w)
+{
+    if (w->services == NULL) {
+        return NULL;
+    }
+    struct ledger *l = mem_must(mem_zalloc(1, sizeof *l));
+    for (size_t k = 0; k < w->functions_count; k++) {
+        const struct function *f = &w->functions[k];
+        l->records[k] =
+            (struct function_record){.function = f, .version = 1, .newest = 1, .min = f->scale_min};
+    }
+    return l;
+}
+
+/* ---- Questions ---- */
+
+struct function_record *ledger_record(const struct world *w, const struct function *f)
+{
+    return &w->ledger->records[f - w->functions];
+}
+
+bool ledger_is_outdated(const struct function_record *r, const struct instance_run *i)
+{
+    const struct digest current = function_revision(r->function, r->version);
+    return i->began_us < r->restarted_us || digest_compare(&i->revision, &current) != 0;
+}
+
+bool ledger_call_waits(const struct request *call)
+{
+    return !call->answered && call->executed == 0;
+}
+
+bool ledger_node_is_empty(const struct agent *a)
+{
+    const struct instance_run *i = a->instances;
+    while (i != NULL && i->gone) {
+        i = i->next;
+    }
+    return i == NULL;
+}
+
+static bool would_fit(const struct agent *a, const struct function *f, uint32_t priority)
+{
+    uint64_t cpu_millis = f->cpu_millis, memory_mib = f->memory_mib, gpus = f->gpu_count;
+    for (const struct instance_run *i = a->instances; i != NULL; i = i->next) {
+        if (!i->gone && i->function->priority >= priority) {
+            cpu_millis += i->cpu_millis;
+            memory_mib += i->function->memory_mib;
+            gpus += i->function->gpu_count;
+        }
+    }
+    return cpu_millis <= a->cpu_millis && memory_mib << 20 <= a->memory_bytes &&
+           gpus <= a->inventory.gpus_count;
+}
+
+const struct agent *ledger_node_for(const struct world *w, const struct function *f,
+                                    uint32_t priority)
+{
+    for (uint32_t n = 0; n < w->agents->count; n++) {
+        const struct agent *a = &w->agents->each[n];
+        if (a != w->ledger->draining && would_fit(a, f, priority)) {
+            return a;
+        }
+    }
+    return NULL;
+}
+
+bool ledger_is_recent(const struct world *w, uint64_t at_us)
+{
+    return at_us != 0 && world_now(w) <= at_us + RECENT_MS * MS_US;
+}
+
+const struct function *ledger_rival(const struct world *w, const struct function *f,
+                                    uint32_t priority)
+{
+    for (size_t k = 0; k < w->functions_count; k++) {
+        const struct function *other = &w->functions[k];
+        if (other != f && other->priority >= priority &&
+            ledger_is_recent(w, w->ledger->records[k].wanting_us)) {
+            return other;
+        }
+    }
+    return NULL;
+}
+
+/* ---- Keeping it ---- */
+
+void ledger_replaces(struct world *w, struct function_record *r, const char *change)
+{
+    world_trace(w, "operator: %s of %s", change, r->function->name);
+    r->change = change;
+    r->change_us = r->changing_us = world_now(w);
+    r->replacing = true;
+    r->gave_up = false;
+}
+
+/* Idle instances count too, though they have released their CPU. */
+static uint64_t cpu_requested(const struct agent *a)
+{
+    uint64_t cpu_millis = 0;
+    for (const struct instance_run *i = a->instances; i != NULL; i = i->next) {
+        cpu_millis += i->gone ? 0 : i->cpu_millis;
+    }
+    return cpu_millis;
+}
+
+/* Counts the function's instances. Returns how many durable attempts they run. */
+static uint32_t instances_count(const struct world *w, struct function_record *r)
+{
+    const uint64_t now_us = world_now(w);
+    uint32_t attempts = 0;
+    r->starting = r->ready = r->outdated = r->current = 0;
+    for (uint32_t n = 0; n < w->agents->count; n++) {
+        const struct agent *a = &w->agents->each[n];
+        for (const struct instance_run *i = a->instances; i != NULL; i = i->next) {
+            if (i->gone || i->stopping || i->function != r->function) {
+                continue;
+            }
+            const bool outdated = ledger_is_outdated(r, i);
+            r->starting += !i->ready;
+            r->ready += i->ready;
+            r->outdated += outdated;
+            r->current += i->ready && !outdated;
+            r->full_us = i->running >= i->concurrency ? now_us : r->full_us;
+            attempts += i->runs != NULL && i->runs->errand != NULL ? i->running : 0;
+            r->invoked_us = i->invoked_us > r->invoked_us ? i->invoked_us : r->invoked_us;
+            r->overbooked_us = instances_cpu(a) > a->cpu_millis ? now_us : r->overbooked_us;
+            r->crowded_us = outdated && cpu_requested(a) > a->cpu_millis ? now_us : r->crowded_us;
+            if (a == w->ledger->draining) {
+                r->changing_us = r->wanting_us = now_us;
+            }
+        }
+    }
+    return attempts;
+}
+
+static uint64_t oldest_waiting_us(const struct world *w, const struct function *f)
+{
+    for (uint64_t k = w->ledger->first_call; k < w->clients->calls_count; k++) {
+        const struct request *call = w->clients->calls[k];
+        if (call->function == f && ledger_call_waits(call)) {
+            return call->asked_us;
+        }
+    }
+    return 0;
+}
+
+/* An upper bound: the ledger learns of a dead invocation only when a spawner reads it. */
+static bool errand_is_open(const struct errand *e)
+{
+    return !e->accepted && e->seen != INVOCATION_DEAD && (e->acknowledged || e->open > 0);
+}
+
+static uint32_t errands_open(const struct world *w, const struct function *f)
+{
+    uint32_t count = 0;
+    for (uint64_t k = w->ledger->first_errand; k < errands_count(w->errands); k++) {
+        const struct errand *e = errand_at(w->errands, k);
+        count += e->function == f && errand_is_open(e);
+    }
+    return count;
+}
+
+static void record_sample(const struct world *w, struct function_record *r)
+{
+    const uint64_t now_us = world_now(w);
+    const uint32_t outdated = r->outdated, current = r->current;
+    const uint32_t attempts = instances_count(w, r);
+    r->gave_up = r->gave_up || r->outdated < outdated;
+    r->progress_us = r->outdated < outdated || (r->current > current && r->current <= r->outdated)
+                         ? now_us
+                         : r->progress_us;
+    r->replacing = r->replacing && (r->outdated > 0 || r->current == 0);
+    r->changing_us = r->replacing ? now_us : r->changing_us;
+    r->waiting_us = oldest_waiting_us(w, r->function);
+    if (r->waiting_us != 0 || errands_open(w, r->function) > attempts || r->outdated > 0 ||
+        r->starting > 0 || r->ready < r->min) {
+        r->wanting_us = now_us;
+    }
+}
+
+void ledger_sample(struct world *w)
+{
+    struct ledger *l = w->ledger;
+    while (l->first_call < w->clients->calls_count && w->clients->calls[l->first_call]->answered) {
+        l->first_call++;
+    }
+    while (l->first_errand < errands_count(w->errands) &&
+           errand_at(w->errands, l->first_errand)->accepted) {
+        l->first_errand++;
+    }
+    for (size_t k = 0; k < w->functions_count; k++) {
+        record_sample(w, &l->records[k]);
+    }
+}

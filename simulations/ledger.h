@@ -1,0 +1,64 @@
+/* What the invariants know about the drawn functions: what the operator has asked for, which calls
+ * wait, and what the nodes really run. It reads nothing from a scheduler.
+ *
+ * Thread: one. */
+#ifndef SIMULATIONS_LEDGER_H
+#define SIMULATIONS_LEDGER_H
+
+#include "simulations/services.h"
+
+/* A time of 0 means never. */
+struct function_record {
+    const struct function *function;
+    /* What the operator has asked for. */
+    uint32_t version, previous, newest;
+    uint32_t min;
+    uint64_t restarted_us, scaled_us;
+    const char *change; /* the last deploy, rollback or restart */
+    uint64_t change_us;
+    /* As of the last sample. Instances that were told to stop do not count. */
+    uint32_t starting, ready, outdated;
+    uint32_t current; /* ready instances that are not outdated */
+    bool replacing;   /* from a change until a new instance is ready and no outdated one is left */
+    uint64_t waiting_us; /* since when its oldest waiting call has waited */
+    /* The last time at which this was so. */
+    uint64_t invoked_us;    /* an instance got work */
+    uint64_t full_us;       /* an instance had no free slot */
+    uint64_t wanting_us;    /* work waited, or it lacked an instance for scaling.min or a change */
+    uint64_t changing_us;   /* it was replacing instances, or had one on a draining node */
+    uint64_t overbooked_us; /* it had an instance on a node whose CPU was overbooked */
+    uint64_t crowded_us;  /* an outdated instance could not be replaced in place, for lack of CPU */
+    uint64_t progress_us; /* a new instance became ready, or an outdated one stopped */
+    bool gave_up;         /* an outdated instance has stopped since the change */
+};
+
+struct ledger {
+    struct function_record records[SERVICES_MAX];
+    const struct agent *draining; /* NULL: none */
+    uint64_t drain_us;
+    uint64_t first_call, first_errand; /* the earlier ones have ended */
+};
+
+/* NULL without the feature `services`. Free it with mem_free. */
+struct ledger *ledger_new(const struct world *w);
+/* Brings the records up to date. */
+void ledger_sample(struct world *w);
+/* The operator has asked for a change that replaces the function's instances. */
+void ledger_replaces(struct world *w, struct function_record *r, const char *change);
+
+struct function_record *ledger_record(const struct world *w, const struct function *f);
+/* Whether the instance is of another revision, or from before a restart. */
+bool ledger_is_outdated(const struct function_record *r, const struct instance_run *i);
+bool ledger_call_waits(const struct request *call);
+bool ledger_node_is_empty(const struct agent *a);
+/* A node that is not draining and would fit another instance, if the instances below that priority
+ * were gone. Idle instances count with their CPU. NULL: none. */
+const struct agent *ledger_node_for(const struct world *w, const struct function *f,
+                                    uint32_t priority);
+/* Another function of at least that priority that has lately wanted an instance. NULL: none. */
+const struct function *ledger_rival(const struct world *w, const struct function *f,
+                                    uint32_t priority);
+/* Whether that time is at most a few seconds ago. */
+bool ledger_is_recent(const struct world *w, uint64_t at_us);
+
+#endif

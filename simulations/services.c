@@ -1,0 +1,309 @@
+#include "simulations/services.h"
+
+#include "common/function/manifest_limits.h"
+#include "common/manifest/load.h"
+#include "simulations/instances.h"
+#include "simulations/operators.h"
+#include "simulations/residents.h"
+#include "simulations/spawners.h"
+
+enum {
+    NAMESPACES = 3, /* `default` included */
+    NODES_MAX = 4,
+    SHORT_RUN_MS_MAX = 1000,
+    BUSY_RUN_MS = 4000, /* below the shortest timeout */
+    START_MS_MAX = 10000,
+    /* Bounds of the mean time between two invocations of a function. */
+    GAP_US_MIN = 400000,
+    GAP_US_MAX = 15000000,
+    DEPLOY_GAP_MS = 4000, /* lets the instances of the previous function become idle */
+    PHASE_MS_MAX = 60000,
+};
+
+struct service {
+    bool durable;        /* it is spawned, not called */
+    bool steady;         /* otherwise its load comes and goes */
+    uint64_t gap_us;     /* between invocations, on average */
+    uint32_t timeout_ms; /* of its callers; 0: the default */
+    uint32_t instances;  /* that its load and scaling.min need */
+    uint64_t random;     /* the state of its own stream */
+};
+
+struct services {
+    struct function functions[SERVICES_MAX];
+    struct service each[SERVICES_MAX];
+    struct arena specs;
+    /* Of each node, but for the GPUs of n1. */
+    uint64_t cpu_millis, memory_mib, gpus;
+};
+
+static const char *const namespaces[NAMESPACES] = {"default", "red", "blue"};
+
+#define WRITE(yaml, ...) CHECK(status_is_ok(buffer_printf(yaml, __VA_ARGS__)))
+#define PICK(w, ...)                                                                               \
+    ((const uint32_t[]){                                                                           \
+        __VA_ARGS__})[world_below(w, sizeof((const uint32_t[]){__VA_ARGS__}) / sizeof(uint32_t))]
+
+static uint64_t clamp(uint64_t value, uint64_t low, uint64_t high)
+{
+    return value < low ? low : value > high ? high : value;
+}
+
+static uint64_t larger(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
+/* Each doubling between the bounds is about equally likely. */
+static uint64_t log_uniform(struct world *w, uint64_t low, uint64_t high)
+{
+    const uint64_t doublings = (uint64_t)(63 - __builtin_clzll(high / low));
+    const uint64_t top = high >> world_below(w, larger(doublings, 1));
+    return world_between(w, larger(top / 2, low), top);
+}
+
+/* ---- Functions ---- */
+
+static bool is_latecomer(const struct world *w, size_t number)
+{
+    return world_has(w, FEATURE_LATECOMER) && number + 1 == w->functions_count;
+}
+
+static void key_draw(struct world *w, struct buffer *yaml, const char *key, uint64_t value,
+                     const char *unit)
+{
+    if (world_chance(w, 500)) {
+        WRITE(yaml, "%s: %llu%s, ", key, (unsigned long long)value, unit);
+    }
+}
+
+static void manifest_draw(struct world *w, uint32_t number, bool gpu, struct buffer *yaml)
+{
+    const uint64_t space = world_chance(w, 500) ? 0 : world_between(w, 1, NAMESPACES - 1);
+    WRITE(yaml, "{name: %s%sf%u, runtime: c, handler: ./handler, ",
+          space == 0 ? "" : namespaces[space], space == 0 ? "" : "/", number + 1);
+    key_draw(w, yaml, "timeout", PICK(w, 5, 20, 60, 120), "s");
+    key_draw(w, yaml, "startup_timeout", PICK(w, 15, 30), "s");
+    WRITE(yaml, "resources: {%s", gpu ? "gpu: {count: 1}, " : "");
+    key_draw(w, yaml, "cpu", PICK(w, 250, 1000, 2000), "m");
+    key_draw(w, yaml, "memory", PICK(w, 64, 512, 2048), "Mi");
+    WRITE(yaml, "}, scaling: {");
+    const uint32_t slots = PICK(w, 8, 64);
+    const uint32_t min = PICK(w, 1, 1, 1, 2, 3);
+    if (world_chance(w, 500) || world_has(w, FEATURE_BUSY_SERVERS)) {
+        WRITE(yaml, "concurrency: %u, ", slots);
+    }
+    if ((world_chance(w, 500) || world_has(w, FEATURE_BUSY_SERVERS)) && !is_latecomer(w, number)) {
+        WRITE(yaml, "min: %u, ", min);
+    }
+    key_draw(w, yaml, "max", PICK(w, 3, 4, 8), "");
+    key_draw(w, yaml, "idle", PICK(w, 2, 30, 3600), "s");
+    key_draw(w, yaml, "queue", PICK(w, 10, 100), "");
+    WRITE(yaml, "}, placement: {");
+    const uint32_t priority = PICK(w, 1, 4, 6, 9);
+    if (world_chance(w, 500) || is_latecomer(w, number)) {
+        WRITE(yaml, "priority: %u", is_latecomer(w, number) ? 9 : priority);
+    }
+    WRITE(yaml, "}}");
+}
+
+static void function_draw(struct world *w, uint32_t number, struct arena *a, struct function *out)
+{
+    struct function_spec *spec = mem_must(arena_zalloc(a, 1, sizeof *spec));
+    struct buffer yaml = {0};
+    const bool gpu = world_chance(w, number == 0 ? 1000 : 500) && world_has(w, FEATURE_GPUS);
+    manifest_draw(w, number, gpu, &yaml);
+    world_trace(w, "manifest %.*s", (int)yaml.size, (const char *)yaml.data);
+    CHECK(
+        status_is_ok(manifest_parse(MANIFEST_FILE, bytes_of(yaml.data, yaml.size), a, spec, NULL)));
+    buffer_close(&yaml);
+    const uint32_t start_ms = (uint32_t)log_uniform(w, 250, START_MS_MAX);
+    *out = (struct function){.name = spec->name,
+                             .drawn = spec,
+                             .cpu_millis = spec->cpu_millis,
+                             .memory_mib = (uint32_t)(spec->memory_bytes >> 20),
+                             .gpu_count = spec->gpu_count,
+                             .priority =
+                                 spec->priority != 0 ? spec->priority : MANIFEST_PRIORITY_DEFAULT,
+                             .scale_min = spec->scale_min,
+                             .scale_max = spec->scale_max,
+                             .concurrency = spec->concurrency,
+                             .timeout_ms = (uint32_t)spec->timeout_ms,
+                             .startup_timeout_ms = (uint32_t)spec->startup_timeout_ms,
+                             .backoff_ms_max = (uint32_t)spec->retry_cap_ms,
+                             .start_ms_min = start_ms / 2,
+                             .start_ms_max = start_ms,
+                             .start_fails = 50,
+                             .start_hangs = 10,
+                             .fails = 50,
+                             .crashes = 10,
+                             .hangs = 10,
+                             .phi = number % 2 == 0};
+}
+
+/* Every number is drawn under all features, so that a feature changes only its own property. */
+static void handler_draw(struct world *w, const struct service *s, struct function *f)
+{
+    const uint64_t short_ms = log_uniform(w, 1, SHORT_RUN_MS_MAX);
+    const uint64_t long_ms = log_uniform(w, SHORT_RUN_MS_MAX, f->timeout_ms - f->timeout_ms / 20);
+    const bool is_long = world_chance(w, 700) && world_has(w, FEATURE_LONG_HANDLERS);
+    const uint32_t stays_open = PICK(w, 0, 100, 300);
+    f->streams = world_chance(w, 700) && world_has(w, FEATURE_OPEN_STREAMS) && !s->durable;
+    f->stays_open = f->streams ? stays_open : 0;
+    const uint64_t least_ms = world_has(w, FEATURE_BUSY_SERVERS) ? BUSY_RUN_MS : 0;
+    f->run_us_max = (uint32_t)(larger(is_long ? long_ms : short_ms, least_ms) * MS_US);
+    f->run_us_min = (uint32_t)larger(f->run_us_max / 8, MS_US);
+}
+
+static void load_draw(struct world *w, const struct function *f, struct service *s)
+{
+    const uint64_t mean_us = ((uint64_t)f->run_us_min + f->run_us_max) / 2 +
+                             (uint64_t)f->timeout_ms * f->stays_open; /* ms * permille = us */
+    const uint64_t busy_percent = PICK(w, 20, 70, 150, 300);          /* of one instance's slots */
+    const uint64_t patience_ms = log_uniform(w, 1000, 16000);
+    s->gap_us = clamp(mean_us * 100 / (busy_percent * f->concurrency), GAP_US_MIN, GAP_US_MAX);
+    s->instances = (uint32_t)clamp(mean_us / s->gap_us / f->concurrency + 1,
+                                   larger(f->scale_min, 1), f->scale_max);
+    s->timeout_ms = world_chance(w, 500) ? (uint32_t)(f->run_us_max / MS_US + patience_ms) : 0;
+    s->steady = world_chance(w, 600);
+    s->random = world_random(w);
+}
+
+/* ---- Nodes ---- */
+
+static void nodes_draw(struct world *w, struct services *all)
+{
+    const uint64_t percent = PICK(w, 50, 100, 300);
+    uint64_t cpu_millis = 0, memory_mib = 0, gpus = 0;
+    w->shape.agents = (uint32_t)world_between(w, 2, NODES_MAX);
+    for (size_t k = 0; k < w->functions_count; k++) {
+        const struct function *f = &all->functions[k];
+        const uint64_t instances = is_latecomer(w, k) ? 0 : all->each[k].instances;
+        cpu_millis += instances * f->cpu_millis;
+        memory_mib += instances * f->memory_mib;
+        gpus += instances * f->gpu_count;
+        all->cpu_millis = larger(all->cpu_millis, f->cpu_millis);
+        all->memory_mib = larger(all->memory_mib, f->memory_mib);
+    }
+    all->cpu_millis = larger(all->cpu_millis, cpu_millis * percent / 100 / w->shape.agents);
+    all->memory_mib = larger(all->memory_mib, memory_mib * percent / 100 / w->shape.agents);
+    all->gpus = gpus == 0 ? 0 : clamp(gpus * percent / 100, 1, AGENT_GPUS_MAX);
+    world_trace(w, "%u nodes have %llu%% of the demand: each %llu millis and %llu MiB; %llu GPUs",
+                w->shape.agents, (unsigned long long)percent, (unsigned long long)all->cpu_millis,
+                (unsigned long long)all->memory_mib, (unsigned long long)all->gpus);
+}
+
+void services_equip(const struct services *s, struct agent *a)
+{
+    const uint64_t gpus = a->number == 0 ? s->gpus : 0;
+    a->cpu_millis = (uint32_t)s->cpu_millis;
+    a->memory_bytes = s->memory_mib << 20;
+    if (gpus > 0) {
+        residents_give_gpus(a, gpus);
+    }
+}
+
+/* ---- Load ---- */
+
+/* Each function's load has its own stream, whatever the order of the events is. */
+static void stream_enter(struct world *w, const struct service *s)
+{
+    w->streams[FEATURE_SERVICES] = s->random;
+    world_stream_use(w, FEATURE_SERVICES);
+}
+
+static void invoke(struct world *w, void *data, uint64_t phase_end_us)
+{
+    struct service *s = data;
+    const struct function *f = &w->functions[s - w->services->each];
+    if (w->clients->stopped) {
+        return;
+    }
+    stream_enter(w, s);
+    uint64_t next_us = world_now(w) + 1 + world_around(w, s->gap_us);
+    if (!s->steady && next_us > phase_end_us) {
+        next_us += world_below(w, PHASE_MS_MAX * MS_US);
+        phase_end_us = next_us + world_below(w, PHASE_MS_MAX * MS_US);
+    }
+    world_at(w, next_us, invoke, s, phase_end_us);
+    s->random = world_random(w);
+    if (s->durable) {
+        spawners_spawn(w->spawners, f);
+    } else {
+        clients_call(w->clients, f, s->timeout_ms);
+    }
+}
+
+void services_plan(struct world *w)
+{
+    for (size_t k = 0; k < w->functions_count; k++) {
+        const uint64_t late_s = is_latecomer(w, k) ? w->shape.load_seconds / 3 : 0;
+        const uint64_t spread_s = world_chance(w, 300) ? w->shape.load_seconds / 4 : 10;
+        const uint64_t first_us =
+            world_now(w) + (late_s + world_between(w, 1, spread_s)) * SECOND_US;
+        world_at(w, first_us, invoke, &w->services->each[k],
+                 first_us + world_below(w, PHASE_MS_MAX * MS_US));
+    }
+}
+
+/* ---- The beginning and the end ---- */
+
+void services_deploy(struct world *w)
+{
+    const uint64_t now_us = world_now(w);
+    operators_finalize(w->operators, now_us, true);
+    for (size_t k = 1; k < NAMESPACES; k++) {
+        operators_namespace(w->operators, now_us, namespaces[k]);
+    }
+    for (size_t k = 0; k < w->functions_count; k++) {
+        operators_deploy(w->operators, now_us + k * DEPLOY_GAP_MS * MS_US, &w->functions[k], 1);
+    }
+}
+
+void services_end(struct world *w)
+{
+    for (uint32_t n = 0; n < w->agents->count; n++) {
+        instances_return(&w->agents->each[n]);
+        operators_node(w->operators, world_now(w), "node.uncordon", w->agents->each[n].name);
+    }
+    for (size_t k = 0; k < w->functions_count; k++) {
+        operators_scale(w->operators, world_now(w), &w->functions[k], 0);
+        operators_deploy(w->operators, world_now(w), &w->functions[k], VERSION_LAST);
+    }
+}
+
+struct services *services_new(struct world *w)
+{
+    if (!world_has(w, FEATURE_SERVICES)) {
+        return NULL;
+    }
+    struct services *all = mem_must(mem_zalloc(1, sizeof *all));
+    world_stream_use(w, FEATURE_SERVICES);
+    w->functions = all->functions;
+    w->functions_count = world_between(w, 2, SERVICES_MAX);
+    for (uint32_t k = 0; k < w->functions_count; k++) {
+        struct function *f = &all->functions[k];
+        struct service *s = &all->each[k];
+        function_draw(w, k, &all->specs, f);
+        s->durable = world_chance(w, k == 0 ? 0 : 300);
+        handler_draw(w, s, f);
+        load_draw(w, f, s);
+        world_trace(w, "%s starts in %u ms and runs for %u ms at most; it is %s every %llu ms%s",
+                    f->name, f->start_ms_max, f->run_us_max / 1000,
+                    s->durable   ? "spawned"
+                    : f->streams ? "streamed"
+                                 : "called",
+                    (unsigned long long)(s->gap_us / MS_US), s->steady ? "" : ", with pauses");
+    }
+    nodes_draw(w, all);
+    world_stream_use(w, STREAM_WORLD);
+    return all;
+}
+
+void services_free(struct services *s)
+{
+    if (s != NULL) {
+        arena_close(&s->specs);
+        mem_free(s);
+    }
+}
