@@ -25,7 +25,7 @@ struct run {
     struct request *call;
     uint32_t hop;
     struct errand *errand;
-    uint64_t deadline_us;
+    uint64_t began_us, deadline_us;
     uint32_t items_sent;
     struct item_flow flow;
     bool finished; /* its result waits for an agent */

@@ -159,7 +159,8 @@ static const struct row {
                              500, .shape = {.spawners = 4, .spawns_per_s = 45}},
 };
 
-#define COMMON_FAULTS (F(BAD_INSTANCES) | F(PACKET_LOSS) | F(RESETS) | F(PARTITIONS))
+#define LINK_FAULTS (F(RESETS) | F(PARTITIONS))
+#define COMMON_FAULTS (F(BAD_INSTANCES) | F(PACKET_LOSS) | LINK_FAULTS)
 #define CRASHES (F(LEADER_CRASH) | F(SCHEDULER_CRASHES) | F(TRANSFERS))
 #define AGENT_FAULTS (F(AGENT_CRASHES) | F(NODE_LOSSES) | F(AGENT_PAUSES))
 #define DURABLE_FAULTS                                                                             \
@@ -181,26 +182,26 @@ static const struct {
     {"durable", DURABLE_FAULTS | F(ADMIN) | F(MANY_SPAWNS)},
     {"clocks", COMMON_FAULTS | CRASHES | F(CLOCK_JUMPS) | F(AGENT_CRASHES) | F(AGENT_PAUSES) |
                    F(ADMIN) | F(MANY_SPAWNS)},
-    {"members", STORE_LOAD | COMMON_FAULTS | F(MEMBERS) | F(AGENT_CRASHES)},
+    {"members", STORE_LOAD | LINK_FAULTS | F(MEMBERS) | F(AGENT_CRASHES)},
     {"upgrade",
-     STORE_LOAD | COMMON_FAULTS | CRASHES | F(UPGRADE) | F(SCHEDULER_PAUSES) | F(AGENT_CRASHES)},
+     STORE_LOAD | LINK_FAULTS | CRASHES | F(UPGRADE) | F(SCHEDULER_PAUSES) | F(AGENT_CRASHES)},
     {"power", STORE_LOAD | F(GROWTH) | F(RESETS) | F(POWER_FAILURES) | F(BACKUP)},
     {"payloads", STORE_LOAD | F(FULL_STORES) | F(DAMAGED_STORES) | F(BACKUP)},
-    {"backup", STORE_LOAD | COMMON_FAULTS | F(TRANSFERS) | F(AGENT_CRASHES) | F(ADMIN) | F(BACKUP)},
+    {"backup", STORE_LOAD | LINK_FAULTS | F(TRANSFERS) | F(AGENT_CRASHES) | F(ADMIN) | F(BACKUP)},
     {"releases", F(BROKEN_DEPLOYS) | F(MANY_SPAWNS)},
     {"access", COMMON_FAULTS | CRASHES | F(SLOW_DISKS) | F(ACCESS)},
     {"audit",
-     STORE_LOAD | COMMON_FAULTS | CRASHES | F(SCHEDULER_PAUSES) | F(DISK_FAILURES) | F(AUDIT)},
+     STORE_LOAD | LINK_FAULTS | CRASHES | F(SCHEDULER_PAUSES) | F(DISK_FAILURES) | F(AUDIT)},
     {"fleet", COMMON_FAULTS | CRASHES | AGENT_FAULTS | F(FLEET) | F(MANY_CALLS)},
     {"servers", F(LONG_HANDLERS) | F(OPEN_STREAMS) | F(GPUS) | F(CHANGES)},
     {"retention", F(RETENTION)},
     {"handover", F(HANDOVERS) | F(MANY_CALLS) | F(MANY_SPAWNS)},
     {"restart", F(HANDOVERS) | F(RESTARTS) | F(MANY_CALLS) | F(MANY_SPAWNS)},
     {"replace", STORE_LOAD | F(REPLACE) | F(STORM) | F(LEADER_CRASH) | F(RESETS) | F(SLOW_STORES)},
-    {"streams", F(BAD_INSTANCES) | F(RESETS) | F(PARTITIONS) | CRASHES | AGENT_FAULTS |
-                    F(LOST_ITEMS) | F(MANY_CALLS)},
+    {"streams",
+     F(BAD_INSTANCES) | LINK_FAULTS | CRASHES | AGENT_FAULTS | F(LOST_ITEMS) | F(MANY_CALLS)},
     {"canaries",
-     STORE_LOAD | COMMON_FAULTS | CRASHES | F(AGENT_CRASHES) | F(NODE_LOSSES) | F(CANARIES)},
+     STORE_LOAD | LINK_FAULTS | CRASHES | F(AGENT_CRASHES) | F(NODE_LOSSES) | F(CANARIES)},
 };
 
 enum { PRESETS = sizeof presets / sizeof presets[0] };

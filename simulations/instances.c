@@ -320,6 +320,7 @@ static struct run *run_new(struct agent *a, struct instance_run *i, const struct
                       .invocation = m->invocation,
                       .attempt = m->attempt,
                       .attempt_term = a->sender_term,
+                      .began_us = world_now(w),
                       .deadline_us = world_now(w) + (uint64_t)m->timeout_ms * MS_US};
     if (errands_own(m->payload)) {
         check_fenced(a, m);

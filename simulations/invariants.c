@@ -27,6 +27,7 @@ enum {
     NETWORK_MS = 100,   /* more than any message takes without a fault */
     DISPATCH_MS = 1000, /* for a waiting call to get a free slot */
     SCALE_MS = 5000,    /* for a waiting call to cause a start */
+    OVERDUE_MS = 5000,  /* beyond its longest run, after which a handler counts as hanging */
     GRACE_MS = 30000,   /* of a stream whose capacity is needed */
     SEARCH_MS = 30000,  /* for a replacement to find capacity before it takes its own function's */
     SLACK_MS = 20000,   /* in each bound */
@@ -325,6 +326,21 @@ static void preemption_check(struct world *w, const struct function_record *r, s
     }
 }
 
+/* A fault can leave a handler hanging until its timeout. The fault lasts for that long. */
+static bool fault_lingers(const struct world *w)
+{
+    for (uint32_t n = 0; n < w->agents->count; n++) {
+        for (const struct instance_run *i = w->agents->each[n].instances; i != NULL; i = i->next) {
+            const struct run *oldest = i->runs;
+            if (oldest != NULL && oldest->began_us < w->disturbed_us &&
+                ms_since(w, oldest->began_us) > work_ms(i->function) + OVERDUE_MS) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
 static void sample(struct world *w, void *data, uint64_t arg)
 {
     struct invariants *v = w->invariants;
@@ -333,6 +349,9 @@ static void sample(struct world *w, void *data, uint64_t arg)
     }
     world_after(w, SAMPLE_MS * MS_US, sample, data, arg);
     ledger_sample(w);
+    if (fault_lingers(w)) {
+        world_disturb(w);
+    }
     if (!w->loaded || !applies(w, world_now(w))) {
         memset(v->watches, 0, sizeof v->watches);
         return;

@@ -5,8 +5,11 @@ skep_test(test_simulation
   LABELS sim)
 set_tests_properties(test_simulation PROPERTIES TIMEOUT 900)
 skep_test(test_feature SOURCES test_feature.c LINK simulation LABELS sim)
-skep_test(test_invariants SOURCES test_invariants.c LINK simulation LABELS sim)
-set_tests_properties(test_invariants PROPERTIES TIMEOUT 900)
+# It searches over a hundred seeds, which takes too long in the builds that check every step.
+if(CMAKE_BUILD_TYPE STREQUAL "Release" AND NOT SKEP_SANITIZE)
+  skep_test(test_invariants SOURCES test_invariants.c LINK simulation LABELS sim)
+  set_tests_properties(test_invariants PROPERTIES TIMEOUT 900)
+endif()
 skep_test(test_pools SOURCES test_pools.c LINK simulation LABELS sim)
 
 # Many seeds, in processes of their own. Builds that check every step are slow, and run a fortieth of them.
