@@ -587,20 +587,16 @@ bool deployment_try(struct deployment *d, int *code)
     return client_leader_reads(d->client) < DRY_RUN_VERSION || spec_send(d, 0, true, code);
 }
 
-bool deployment_trial_request(const struct deployment *d)
+void deployment_trial_request(const struct deployment *d)
 {
     struct function_spec spec = d->spec;
     struct arena a = {0};
     struct message answer;
     struct errmsg ignored = {.text = ""};
-    const char *text, *leader;
     const struct message m = {.type = MESSAGE_DEPLOY,
                               .deploy = {.spec = &spec, .dry_run = true, .trial = true}};
-    const bool taken =
-        status_is_ok(client_ask(d->client, &m, CLIENT_REQUEST_MS, &a, &answer, &ignored)) &&
-        status_is_ok(client_answer_status(&answer, &text, &leader));
+    (void)!status_is_ok(client_ask(d->client, &m, CLIENT_REQUEST_MS, &a, &answer, &ignored));
     arena_close(&a);
-    return taken;
 }
 
 /* The leader authorizes a deploy before it looks for the chunks. No function has that index, so a

@@ -130,10 +130,14 @@ static int did_not_start(const struct waited *w, const struct record *f)
 
 /* ---- Waiting ---- */
 
+/* The wait goes on for as long as the revision's first start does. startup_timeout bounds each try,
+ * and the leader the number of tries. */
 static void starting_note(struct waited *w, const struct record *f)
 {
     const char *why = record_value(f, "start_why");
-    w->end_ms = now_ms() + START_WAIT_MS;
+    if (!record_is(f, "trial", "passed") && !record_is(f, "starting", "0")) {
+        w->end_ms = now_ms() + START_WAIT_MS;
+    }
     if (now_ms() - w->told_ms >= TELL_AGAIN_MS) {
         w->told_ms = now_ms();
         start_wait_tell(w->function, "waiting for an instance to become ready%s%s",
@@ -145,7 +149,8 @@ static void starting_note(struct waited *w, const struct record *f)
 static bool trial_is_unknown(const struct waited *w, const struct record *f)
 {
     return w->trial != NULL && w->trial_requests < TRIAL_REQUESTS_MAX &&
-           record_is(f, "trial", "none") && record_is(f, "start", "idle");
+           record_is(f, "trial", "none") &&
+           (record_is(f, "start", "idle") || record_is(f, "start", "starting"));
 }
 
 /* True: it is over, with that exit code. */
@@ -162,7 +167,8 @@ static bool is_over(struct waited *w, const struct record *f, int *code)
         return false; /* The leader may be about to roll back. */
     }
     if (mine && trial_is_unknown(w, f)) {
-        w->trial_requests += deployment_trial_request(w->trial);
+        w->trial_requests++;
+        deployment_trial_request(w->trial);
         return false;
     }
     if ((mine && strcmp(start, "failed") == 0) ||
@@ -190,6 +196,10 @@ static bool is_over(struct waited *w, const struct record *f, int *code)
                         "it is committed but untested, because there is no free capacity for an "
                         "instance: %s",
                         record_value(f, "trial_why"));
+    } else if (w->trial_requests == TRIAL_REQUESTS_MAX && strcmp(start, "idle") == 0 &&
+               record_is(f, "trial", "none")) {
+        start_wait_tell(w->function, "it is committed but untested, because the new leader has "
+                                     "not accepted the request for a trial instance");
     } else if (strcmp(rollout, "waiting") == 0) {
         start_wait_tell(
             w->function,

@@ -100,6 +100,7 @@ const char *start_failure_explain(const struct revision_state *s, enum status_co
 void start_failed(struct core *c, struct core_time now, struct revision_state *s)
 {
     c->stats.starts_failed++;
+    s->refused = 0; /* A node has accepted this start. */
     s->refused_changes = c->node_changes;
     s->backoff_until_us =
         now.mono_us + doubled(START_BACKOFF_MS_MIN, s->failures, START_BACKOFF_MS_MAX) * 1000;
