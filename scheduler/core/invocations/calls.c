@@ -548,7 +548,10 @@ static void timeout_record(struct core *c, struct core_time now, const struct fu
     } else if (!f->obstacles.never && !f->pending_for_good) {
         holders_explain(c, f, false, cause);
     }
-    decisions_of(c, now, ABOUT(.function = f->name), "a call timed out in the queue; %s",
+    decisions_of(c, now, ABOUT(.function = f->name), "a call timed out in the queue; %s%s",
+                 f->pending_us != 0 && f->obstacles.quota && cause[0] != '\0'
+                     ? "the namespace is at its quota; "
+                     : "",
                  cause[0] != '\0' ? cause : f->pending_why);
 }
 

@@ -68,7 +68,7 @@ void holders_explain(const struct core *c, const struct function_state *f, bool 
     }
     char held[HOLDINGS_TEXT_BYTES];
     out[0] = '\0';
-    for (size_t k = 0; k < HOLDERS_SHOWN && top[k] != NULL; k++) {
+    for (size_t k = 0; k < (for_asker ? HOLDERS_SHOWN : 1) && top[k] != NULL; k++) {
         const size_t used = strlen(out);
         holders_format(holdings_total(top[k]->share.held), held);
         (void)snprintf(out + used, HOLDERS_TEXT_BYTES - used, "%s%s, with priority %u, holds %s",
