@@ -318,6 +318,15 @@ void core_attempt_abort(struct agent_core *c, uint64_t now_us, struct core_attem
     attempt_give_up(c, a, verdict, text, due_us);
 }
 
+/* Frees the slot of a call whose caller was lost in a failure. Nobody has canceled the call, so the
+ * children that it has spawned go on. */
+static void orphan_abort(struct agent_core *c, uint64_t now_us, struct core_attempt *a,
+                         const char *text)
+{
+    a->spawned = false;
+    core_attempt_abort(c, now_us, a, STATUS_UNKNOWN, text);
+}
+
 /* A leader keeps its calls while the agent reconnects. A former leader answers them with UNKNOWN as
  * soon as the connection closes. An adopted call has no term and counts as the first leader's,
  * which cancels it unless it has the caller. */
@@ -333,7 +342,7 @@ void core_calls_follow_peers(struct agent_core *c, uint64_t now_us)
         if (a->attempt_term == c->term) {
             a->origin = c->leader;
         } else if (!core_peer_is_open(c, a->origin)) {
-            core_attempt_abort(c, now_us, a, STATUS_CANCELED, "the call's scheduler is gone");
+            orphan_abort(c, now_us, a, "the call's scheduler is gone");
         }
     }
 }
@@ -351,7 +360,11 @@ void core_cancel(struct agent_core *c, uint64_t now_us, const struct cancel *x)
         result_deliver(c, now_us, &r, "", 0);
         return;
     }
-    core_attempt_abort(c, now_us, a, STATUS_CANCELED, x->reason);
+    if (x->keeps_children) {
+        orphan_abort(c, now_us, a, x->reason);
+    } else {
+        core_attempt_abort(c, now_us, a, STATUS_CANCELED, x->reason);
+    }
 }
 
 /* Ends an attempt with this outcome, or with the verdict it has already. r->instance is filled

@@ -80,7 +80,7 @@ bool deployment_send(struct deployment *d, uint64_t check_index, int *code);
  * version 9 is not asked. */
 bool deployment_try(struct deployment *d, int *code);
 /* Requests the trial instance of the committed revision from a leader that does not know of it.
- * Commits and prints nothing. False: the leader has not taken the request. */
+ * Commits and prints nothing. */
 void deployment_trial_request(const struct deployment *d);
 /* Whether the leader would deny the deploy. Uploads nothing. why is empty otherwise. */
 bool deployment_is_denied(const struct deployment *d, struct errmsg *why);

@@ -178,6 +178,18 @@ void attempt_abandon(struct core *c, struct attempt *a, const char *reason)
     c->env.send(c->env.data, i->node->peer, &m);
 }
 
+void attempt_orphan_cancel(struct core *c, uint64_t agent, uint32_t reads, uint64_t term,
+                           struct cancel x)
+{
+    enum { KEEPS_CHILDREN_VERSION = 12 };
+    x.reason = "the caller is gone";
+    x.keeps_children = true;
+    if (reads >= KEEPS_CHILDREN_VERSION) {
+        c->env.send(c->env.data, agent,
+                    &(struct message){.type = MESSAGE_CANCEL, .term = term, .cancel = x});
+    }
+}
+
 bool attempt_refused(enum status_code code)
 {
     return code == STATUS_CONFLICT || code == STATUS_UNAVAILABLE || code == STATUS_NOT_FOUND ||

@@ -515,11 +515,14 @@ void calls_lost(struct core *c, struct core_time now, struct attempt *a)
         calls_fail(c, now, a, STATUS_NOT_LEADER, "this scheduler is no longer the leader");
         return;
     }
-    if (former_calls_keep(c, now, a)) {
-        attempt_leave(a);
+    const struct instance *i = a->instance;
+    bool kept = former_calls_keep(c, now, a);
+    attempt_leave(a);
+    if (kept) {
         call_free(c, a);
     } else {
-        attempt_abandon(c, a, "the scheduler gave the call up");
+        const struct cancel x = {.invocation = a->id, .attempt = a->attempt, .instance = i->id};
+        attempt_orphan_cancel(c, i->node->peer, i->node->reads, c->term, x);
         calls_fail(c, now, a, STATUS_UNKNOWN, CALLS_LOST_TEXT);
     }
 }

@@ -13,7 +13,8 @@
 struct former_call {
     struct id128 id, instance;
     uint32_t attempt;
-    uint64_t term; /* in which it was sent */
+    uint32_t reads; /* the agent's version */
+    uint64_t term;  /* in which it was sent */
     struct peer *caller, *agent;
     uint64_t request;
     uint64_t queue_us;
@@ -57,6 +58,7 @@ bool former_calls_keep(struct core *c, struct core_time now, const struct attemp
     *k = (struct former_call){.id = a->id,
                               .instance = a->instance->id,
                               .attempt = a->attempt,
+                              .reads = n->reads,
                               .term = c->term,
                               .caller = peer_find(c, a->peer),
                               .agent = peer_find(c, n->peer),
@@ -232,8 +234,11 @@ uint32_t former_calls_count(const struct core *c)
 void former_calls_close(struct core *c, const char *message)
 {
     while (former_calls_count(c) > 0) {
-        cancel_send(c, c->former->by_id, "the scheduler gave the call up");
-        call_fail(c, c->former->by_id, STATUS_UNKNOWN, message);
+        struct former_call *k = c->former->by_id;
+        const struct cancel x = {
+            .invocation = k->id, .attempt = k->attempt, .instance = k->instance};
+        attempt_orphan_cancel(c, k->agent->handle, k->reads, k->term, x);
+        call_fail(c, k, STATUS_UNKNOWN, message);
     }
     mem_free(c->former);
     c->former = NULL;

@@ -140,13 +140,9 @@ static void orphan_cancel(struct core *c, const struct node *n, const struct att
     if (r->durable || r->attempt_term != c->term) {
         return;
     }
-    const struct message m = {.type = MESSAGE_CANCEL,
-                              .term = c->term,
-                              .cancel = {.invocation = r->invocation,
-                                         .attempt = r->attempt,
-                                         .instance = r->instance,
-                                         .reason = "the caller is gone"}};
-    c->env.send(c->env.data, n->peer, &m);
+    const struct cancel x = {
+        .invocation = r->invocation, .attempt = r->attempt, .instance = r->instance};
+    attempt_orphan_cancel(c, n->peer, n->reads, c->term, x);
 }
 
 /* Calls that ran here but that the agent no longer knows, and attempts it runs that nobody here

@@ -61,7 +61,7 @@ static void a_call_is_canceled_when_its_former_leader_disconnects(void **state)
     agent_core_peer_close(r->core, r->now_us, 1);
     recording_expect(r, "cancel v1.1 i1\n");
     result_of(r, 1, STATUS_OK, "out");
-    recording_expect(r, "send 2 result v1.1 CANCELED the call's scheduler is gone\n");
+    recording_expect(r, "send 2 result v1.1 UNKNOWN the call's scheduler is gone\n");
 }
 
 static void peer_leads(struct recording *r, uint64_t peer, uint64_t term)

@@ -111,6 +111,24 @@ static void a_new_leader_hears_of_a_canceled_call_that_had_spawned(void **state)
     assert_non_null(strstr(r->text, "node_register instances=1 attempts=0 stopped=1\n"));
 }
 
+static void a_call_that_has_lost_its_caller_keeps_its_children(void **state)
+{
+    struct recording *r = *state;
+    const struct message m = {
+        .type = MESSAGE_CANCEL,
+        .term = 5,
+        .cancel = {
+            .invocation = invocation_n(1), .attempt = 1, .reason = "gone", .keeps_children = true}};
+    ask(r, 7, RUNNER_ASK_SPAWN);
+    agent_core_receive(r->core, r->now_us, 1, &m);
+    result_of(r, 1, STATUS_CANCELED, "");
+    assert_non_null(strstr(r->text, "result v1.1 UNKNOWN gone"));
+    recording_clear(r);
+    lead(r, 1, 6);
+    assert_non_null(strstr(r->text, "node_register instances=1 attempts=0"));
+    assert_null(strstr(r->text, "stopped=1"));
+}
+
 static void one_namespace_cannot_displace_the_stopped_calls_of_another(void **state)
 {
     (void)state;
@@ -134,6 +152,7 @@ int main(void)
         TEST(open_requests_are_bounded),
         TEST(an_older_leader_gets_no_request),
         TEST(a_new_leader_hears_of_a_canceled_call_that_had_spawned),
+        TEST(a_call_that_has_lost_its_caller_keeps_its_children),
         TEST(one_namespace_cannot_displace_the_stopped_calls_of_another),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -620,7 +620,7 @@ static void lost_leadership_answers_queued_and_running_calls_apart(void **state)
     forget_lines(w);
     world_follow(w, "127.0.0.1:2");
     expect(w,
-           "a1 cancel v1.1 i1 the scheduler gave the call up\n"
+           "a1 cancel v1.1 i1 the caller is gone\n"
            "u1 call_reply 1 UNKNOWN leadership was lost while the call ran; it may have been done\n"
            "u1 call_reply 2 NOT_LEADER this scheduler is no longer the leader\n"
            "a1 reply 0 NOT_LEADER this scheduler is not the leader\n");

@@ -156,7 +156,7 @@ static void callers_wait_a_bounded_time_for_an_election(void **state)
     world_tick(w, 1);
     expect(
         w,
-        "a1 cancel v1.1 i1 the scheduler gave the call up\n"
+        "a1 cancel v1.1 i1 the caller is gone\n"
         "u1 call_reply 7 UNKNOWN leadership was lost while the call ran; it may have been done\n");
 }
 

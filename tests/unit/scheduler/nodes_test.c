@@ -337,7 +337,7 @@ static void a_later_term_asks_everybody_anew(void **state)
     user_call(w, 1, 2, "f", "", 0);
     forget_lines(w);
     world_lead(w, WORLD_TERM + 1);
-    expect(w, "a1 cancel v2.1 i1 the scheduler gave the call up\n"
+    expect(w, "a1 cancel v2.1 i1 the caller is gone\n"
               "u1 call_reply 2 UNKNOWN leadership was lost while the call ran; it may have been "
               "done\na1 lead term=6\n");
     assert_int_equal(core_stats(w->core).instances, 0);
