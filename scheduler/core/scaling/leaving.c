@@ -95,6 +95,13 @@ static bool must_vacate(const struct instance *i)
     return i->node->drain.on || i->misplaced_us != 0 || i->leaving.ordered == LEAVE_CPU;
 }
 
+/* Its node is no longer overbooked, so it would only be replaced in place. */
+static bool may_stay(const struct instance *i)
+{
+    return i->leaving.ordered == LEAVE_CPU && i->state == INSTANCE_READY &&
+           fleet_node_use(i->node->placed).cpu_millis <= i->node->cpu_millis;
+}
+
 static bool waits_in_vain(struct core_time now, struct instance *i)
 {
     const struct function_state *f = i->function;
@@ -151,7 +158,7 @@ bool leaving_look(struct core *c, struct core_time now, struct instance *i)
     if (!must_vacate(i)) {
         l->since_us = l->booted_us = 0;
     } else if (!l->closed && waits_in_vain(now, i)) {
-        leaving_close(c, i);
+        (may_stay(i) ? leaving_revoke : leaving_close)(c, i);
     }
     if (!is_closed(i)) {
         return false;

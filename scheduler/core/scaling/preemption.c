@@ -18,6 +18,8 @@ enum {
     START_US_MIN = 250000,
     TARGET_MARGIN_US = 1000000,
     STARVED_EXPIRES_US = 5000000,
+    LAST_STREAM_US = 10000000, /* before streams are ended, no new stream starts */
+    PASSING_US_MAX = 20000000, /* of work that may start while a higher priority waits */
 };
 
 static int64_t larger(int64_t a, int64_t b)
@@ -127,13 +129,15 @@ static void plan_execute(struct core *c, struct core_time now, struct function_s
 /* ---- Waiting for victims ---- */
 
 /* Work that ends well before the plan is ready does not delay it. But streams that only the
- * function's timeout can end must stop arriving, since that time runs from the pause. */
+ * function's timeout can end must stop arriving, since that time runs from the pause. Both times
+ * are estimates, so a higher priority lets only short work pass. */
 static bool should_pause(const struct preemption_plan *p, const struct victim *v)
 {
     const struct instance *i = v->instance;
+    const bool bounded = v->verdict.rule == PREEMPT_LOWER_PRIORITY && p->ready_us > PASSING_US_MAX;
     return i->holding != HOLDING_NONE && v->verdict.grace_us == 0 &&
-           (!run_times_fit(&i->function->times, 0, p->ready_us) ||
-            (!v->ends_streams && instance_has_streams(i)));
+           (!run_times_fit(&i->function->times, 0, bounded ? PASSING_US_MAX : p->ready_us) ||
+            (instance_has_streams(i) && (!v->ends_streams || p->ready_us < LAST_STREAM_US)));
 }
 
 static void pause_victims(struct core *c, const struct claimant *k, struct function_state *f,
