@@ -44,6 +44,7 @@ struct instance_run {
     uint32_t cpu_millis, concurrency;
     uint64_t memory_bytes, timeout_ms, began_us, startup_us;
     uint64_t invoked_us, returned_us; /* when it last got work, and last finished some */
+    bool failed;                      /* its last attempt did */
     uint32_t gpus;                    /* which of its machine, as bits */
     bool ready, gone, stopping;
     bool excluded;    /* it is from before a finished restart */

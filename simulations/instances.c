@@ -183,6 +183,7 @@ static void run_finish(struct run *r, enum status_code code)
     i->running--;
     struct world *w = i->agent->world;
     i->returned_us = world_now(w);
+    i->failed = code != STATUS_OK;
     if (r->errand != NULL) {
         errand_executed(w->errands, r->errand, r->attempt, r->attempt_term, code, r->output,
                         sizeof r->output);

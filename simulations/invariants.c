@@ -36,13 +36,15 @@ enum {
 
 /* A time of 0 means that the condition does not hold. */
 struct watch {
-    bool served;          /* it has had an instance since its last excused outage */
-    bool lost;            /* its last instance has stopped, and `why` describes that moment */
-    bool needless;        /* its calls wait without need */
-    char why[TEXT_BYTES]; /* they do so, or last did */
-    uint64_t unused_us;   /* since when its calls have waited beside free capacity */
-    uint64_t outranks_us; /* since when only lower priorities have kept it from an instance */
-    uint64_t victims_ms;  /* the longest call that those have had to finish since then */
+    bool served;           /* it has had an instance since its last excused outage */
+    bool lost;             /* its last instance has stopped, and `why` describes that moment */
+    bool needless;         /* its calls wait without need */
+    char why[TEXT_BYTES];  /* they do so, or last did */
+    uint64_t closed_us;    /* since when fair sharing keeps its instances from taking work */
+    uint64_t unused_us;    /* since when its calls have waited beside free capacity */
+    uint64_t outranks_us;  /* since when only lower priorities have kept it from an instance */
+    uint64_t outranked_us; /* when a higher priority last waited during its change */
+    uint64_t victims_ms;   /* the longest call that those have had to finish since then */
 };
 
 struct invariants {
@@ -127,8 +129,8 @@ static bool may_be_out(const struct world *w, const struct function_record *r)
            ledger_rival(w, r->function, r->function->priority + 1) != NULL;
 }
 
-/* Returns whether its capacity has gone to a function of the same priority, and is at work
- * there. */
+/* Returns whether fair sharing explains the outage: the same priority needs the capacity. An
+ * overbooked node is no reason while another node would fit. */
 static bool outage_describe(const struct world *w, const struct function_record *r,
                             char out[TEXT_BYTES])
 {
@@ -136,7 +138,8 @@ static bool outage_describe(const struct world *w, const struct function_record 
     const char *state = r->ready == 0 ? "has lost its last instance" : "leaves free slots unused";
     if (ledger_is_recent(w, r->overbooked_us)) {
         (void)snprintf(out, TEXT_BYTES, "%s %s on an overbooked node", r->function->name, state);
-        return false;
+        const struct agent *fits = ledger_node_for(w, r->function, 0);
+        return r->starting == 0 && (fits == NULL || fits == r->overbooked);
     }
     if (rival == NULL) {
         (void)snprintf(out, TEXT_BYTES, "%s %s", r->function->name, state);
@@ -144,29 +147,53 @@ static bool outage_describe(const struct world *w, const struct function_record 
     }
     (void)snprintf(out, TEXT_BYTES, "%s %s for %s, which has the same priority", r->function->name,
                    state, rival->name);
-    return r->ready == 0;
+    return true;
 }
 
-/* An outage that has an excuse keeps it until the function serves again. Fair sharing is a cause
- * for a failed call, but no excuse for scaling.min. */
+/* How long an instance may stay closed before it stops. It may have to stop together with others. */
+static uint64_t closing_ms(const struct world *w)
+{
+    uint64_t longest_ms = 0;
+    for (size_t k = 0; k < w->functions_count; k++) {
+        longest_ms = later(longest_ms, needed_work_ms(&w->functions[k]));
+    }
+    return longest_ms + SLACK_MS;
+}
+
+/* Capacity that changes hands serves nobody while its instance is closed, so that must end soon. */
+static bool outage_is_fair(const struct world *w, const struct function_record *r, struct watch *k,
+                           char out[TEXT_BYTES])
+{
+    if (!outage_describe(w, r, out) && k->closed_us == 0) {
+        return false;
+    }
+    k->closed_us = k->closed_us == 0 ? world_now(w) : k->closed_us;
+    return r->ready == 0 || ms_since(w, k->closed_us) <= closing_ms(w);
+}
+
+/* An outage that has an excuse keeps it until the function serves again. Fair sharing also applies
+ * to scaling.min: otherwise one namespace's minimums could keep all others from the cluster. */
 static void outage_check(struct world *w, const struct function_record *r, struct watch *k)
 {
     char text[TEXT_BYTES];
     k->needless = false;
+    k->closed_us = k->served ? k->closed_us : 0;
     if (r->ready > 0 && !is_closed(w, r)) {
         k->served = k->served || r->waiting_us == 0 || r->invoked_us > r->waiting_us;
         k->lost = false;
+        k->closed_us = r->invoked_us > k->closed_us ? 0 : k->closed_us;
     } else if (may_be_out(w, r) || (r->ready == 0 && r->min == 0)) {
         k->served = false;
     } else if (k->served && k->lost) {
         k->needless = true;
     } else if (k->served) {
-        k->served = k->needless = !outage_describe(w, r, text);
+        k->needless = !outage_is_fair(w, r, k, text);
+        k->served = k->needless || r->ready > 0;
         k->lost = r->ready == 0;
         if (k->needless) {
             memcpy(k->why, text, sizeof text);
         }
-        if (r->min > 0) {
+        if (k->needless && r->min > 0) {
             violate(w, INVARIANT_MINIMUM, "despite scaling.min, %s", text);
         }
     }
@@ -203,6 +230,26 @@ static void calls_charge(const struct world *w)
 
 /* ---- Failed invocations ---- */
 
+/* A change, a higher priority or fair sharing may end a stream. */
+static bool stream_may_end(const struct world *w, const struct request *call)
+{
+    const struct function *f = call->function;
+    const struct function_record *r = ledger_record(w, f);
+    const bool shares =
+        ledger_rival(w, f, f->priority) != NULL || ledger_is_recent(w, r->sharing_us);
+    return f->streams && call->executed != 0 && (may_be_out(w, r) || shares);
+}
+
+/* A function stops claiming capacity when its last waiting call times out, however briefly. */
+static void wait_note_end(struct world *w, const struct function *f)
+{
+    const struct function_record *r = ledger_record(w, f);
+    ledger_sample(w);
+    if (r->min == 0 && (r->waiting_us == 0 || ms_since(w, r->waiting_us) <= 2 * NETWORK_MS)) {
+        watch_of(w, f)->outranks_us = 0;
+    }
+}
+
 void invariants_call_failed(struct world *w, const struct request *call)
 {
     if (!applies(w, call->asked_us)) {
@@ -211,6 +258,9 @@ void invariants_call_failed(struct world *w, const struct request *call)
     const struct function *f = call->function;
     const struct watch *k = watch_of(w, f);
     const bool is_late = call->outcome == STATUS_TIMEOUT;
+    if (is_late && call->executed == 0) {
+        wait_note_end(w, f);
+    }
     const bool waited_in_vain =
         call->needless_ms >= DISPATCH_MS && 2 * call->needless_ms >= call->waited_ms;
     if (is_late && waited_in_vain && !call->stays_open) {
@@ -220,8 +270,7 @@ void invariants_call_failed(struct world *w, const struct request *call)
     } else if (call->outcome == STATUS_LIMIT && k->needless) {
         violate(w, INVARIANT_CAUSES, "call %" PRIu64 " found the queue full: %s", call->number,
                 k->why);
-    } else if (!is_late && call->outcome != STATUS_LIMIT &&
-               !(f->streams && call->executed != 0 && may_be_out(w, ledger_record(w, f)))) {
+    } else if (!is_late && call->outcome != STATUS_LIMIT && !stream_may_end(w, call)) {
         violate(w, INVARIANT_CAUSES, "call %" PRIu64 " of %s ended %s without a cause",
                 call->number, f->name, status_name(call->outcome));
     }
@@ -243,13 +292,17 @@ void invariants_attempt_failed(struct world *w, const struct errand *e, const ch
 /* ---- Changes end ---- */
 
 /* The bound is for each replaced instance. A function that has given up one instance keeps the
- * others while that capacity goes to another function. */
+ * others while that capacity goes to another function. A higher priority that waits comes first. */
 static void rollout_check(struct world *w, const struct function_record *r,
                           const struct instance_run *i)
 {
     const struct function *f = r->function;
-    const uint64_t since_us =
-        later(later(r->change_us, r->progress_us), later(r->crowded_us, healthy_us(w)));
+    struct watch *k = watch_of(w, f);
+    if (ledger_rival(w, f, f->priority + 1) != NULL) {
+        k->outranked_us = world_now(w);
+    }
+    const uint64_t since_us = later(later(later(r->change_us, r->progress_us), k->outranked_us),
+                                    later(r->crowded_us, healthy_us(w)));
     const uint64_t bound_ms = SEARCH_MS + needed_work_ms(f) + f->start_ms_max + SLACK_MS;
     if (r->gave_up && r->current == 0 && ledger_node_for(w, f, 0) == NULL) {
         return;
@@ -371,12 +424,12 @@ static void sample(struct world *w, void *data, uint64_t arg)
 static bool is_settled(const struct world *w, const struct function_record *r)
 {
     return !ledger_is_recent(w, r->changing_us) && !ledger_is_recent(w, r->scaled_us) &&
-           !ledger_is_recent(w, r->overbooked_us) && ledger_rival(w, r->function, 0) == NULL;
+           !ledger_is_recent(w, r->sharing_us) && ledger_rival(w, r->function, 0) == NULL;
 }
 
 /* Runs after the calls that were sent earlier have arrived. `load` is what the chosen instance had
- * in flight. An instance whose result may still have been on its way counts as loaded. The ledger
- * does not know which instances are the needed ones, so any scaling.min of them will do. */
+ * in flight. An instance whose result may still have been on its way counts as loaded, and
+ * so does one whose last attempt failed. The ledger does not know which instances are the needed ones, so any scaling.min of them will do. */
 static void balance_check(struct world *w, void *data, uint64_t load)
 {
     const struct instance_run *chosen = data;
@@ -388,7 +441,8 @@ static void balance_check(struct world *w, void *data, uint64_t load)
             if (i->gone || !i->ready || i->function != r->function) {
                 continue;
             }
-            const bool light = i != chosen && !i->stopping && i->running + 2 <= load &&
+            const bool light = i != chosen && !i->stopping && !i->failed &&
+                               i->running + 2 <= load &&
                                later(i->returned_us, i->began_us + i->startup_us) < since_us;
             lighter += light;
             loaded += !light;

@@ -131,7 +131,11 @@ static uint32_t instances_count(const struct world *w, struct function_record *r
             r->full_us = i->running >= i->concurrency ? now_us : r->full_us;
             attempts += i->runs != NULL && i->runs->errand != NULL ? i->running : 0;
             r->invoked_us = i->invoked_us > r->invoked_us ? i->invoked_us : r->invoked_us;
-            r->overbooked_us = instances_cpu(a) > a->cpu_millis ? now_us : r->overbooked_us;
+            if (instances_cpu(a) > a->cpu_millis) {
+                r->overbooked_us = r->wanting_us = now_us;
+                r->overbooked = a;
+            }
+            r->sharing_us = cpu_requested(a) > a->cpu_millis ? now_us : r->sharing_us;
             r->crowded_us = outdated && cpu_requested(a) > a->cpu_millis ? now_us : r->crowded_us;
             if (a == w->ledger->draining) {
                 r->changing_us = r->wanting_us = now_us;

@@ -27,9 +27,11 @@ struct function_record {
     uint64_t wanting_us;    /* work waited, or it lacked an instance for scaling.min or a change */
     uint64_t changing_us;   /* it was replacing instances, or had one on a draining node */
     uint64_t overbooked_us; /* it had an instance on a node whose CPU was overbooked */
+    uint64_t sharing_us;    /* an instance was on a node whose CPU would not do if all worked */
     uint64_t crowded_us;  /* an outdated instance could not be replaced in place, for lack of CPU */
     uint64_t progress_us; /* a new instance became ready, or an outdated one stopped */
-    bool gave_up;         /* an outdated instance has stopped since the change */
+    const struct agent *overbooked; /* the node of overbooked_us */
+    bool gave_up;                   /* an outdated instance has stopped since the change */
 };
 
 struct ledger {
