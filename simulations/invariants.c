@@ -9,15 +9,14 @@
 
 static const struct {
     const char *name;
-    bool by_default; /* false: the scheduler still violates it, so only --check turns it on */
     const char *text;
 } rows[INVARIANT_COUNT_] = {
-    [INVARIANT_CAUSES] = {"causes", false, "every failed invocation has a cause"},
-    [INVARIANT_MINIMUM] = {"minimum", false, "scaling.min keeps an instance that takes work"},
-    [INVARIANT_ROLLOUTS] = {"rollouts", false, "deploys, rollbacks and restarts end under load"},
-    [INVARIANT_DRAINS] = {"drains", true, "drains end under load"},
-    [INVARIANT_PREEMPTIONS] = {"preemptions", false, "a higher priority gets capacity in time"},
-    [INVARIANT_BALANCE] = {"balance", false, "the instances of scaling.min share the calls"},
+    [INVARIANT_CAUSES] = {"causes", "every failed invocation has a cause"},
+    [INVARIANT_MINIMUM] = {"minimum", "scaling.min keeps an instance that takes work"},
+    [INVARIANT_ROLLOUTS] = {"rollouts", "deploys, rollbacks and restarts end under load"},
+    [INVARIANT_DRAINS] = {"drains", "drains end under load"},
+    [INVARIANT_PREEMPTIONS] = {"preemptions", "a higher priority gets capacity in time"},
+    [INVARIANT_BALANCE] = {"balance", "the instances of scaling.min share the calls"},
 };
 
 enum {
@@ -48,29 +47,18 @@ struct watch {
 };
 
 struct invariants {
-    uint32_t checked;
-    uint32_t violated; /* of the others, the trace shows the first violation */
     struct watch watches[SERVICES_MAX];
 };
 
 __attribute__((format(printf, 3, 4))) static void violate(struct world *w, enum invariant which,
                                                           const char *format, ...)
 {
-    struct invariants *v = w->invariants;
     char text[SIMULATION_FAILURE_BYTES_MAX];
     va_list args;
-    if ((v->violated >> which & 1) != 0) {
-        return;
-    }
-    v->violated |= 1U << which;
     va_start(args, format);
     (void)vsnprintf(text, sizeof text, format, args);
     va_end(args);
-    if ((v->checked >> which & 1) != 0) {
-        world_fail(w, "%s: %s", rows[which].name, text);
-    } else {
-        world_trace(w, "UNCHECKED %s: %s", rows[which].name, text);
-    }
+    world_fail(w, "%s: %s", rows[which].name, text);
 }
 
 static uint64_t later(uint64_t a_us, uint64_t b_us)
@@ -466,55 +454,20 @@ void invariants_dispatched(struct world *w, struct instance_run *i)
 
 /* ---- Life and names ---- */
 
-struct invariants *invariants_new(struct world *w, uint32_t also)
+struct invariants *invariants_new(struct world *w)
 {
     if (w->ledger == NULL) {
         return NULL;
     }
     struct invariants *v = mem_must(mem_zalloc(1, sizeof *v));
-    v->checked = also;
-    for (uint32_t k = 0; k < INVARIANT_COUNT_; k++) {
-        v->checked |= (uint32_t)rows[k].by_default << k;
-    }
     world_after(w, SAMPLE_MS * MS_US, sample, NULL, 0);
     return v;
-}
-
-bool invariants_by_default(enum invariant which)
-{
-    return rows[which].by_default;
-}
-
-struct status invariants_parse(const char *list, uint32_t *out, struct errmsg *msg)
-{
-    uint32_t set = 0;
-    if (strcmp(list, "all") == 0) {
-        *out = (1U << INVARIANT_COUNT_) - 1;
-        return status_ok();
-    }
-    do {
-        const size_t size = strcspn(list, ",");
-        uint32_t k = 0;
-        while (k < INVARIANT_COUNT_ &&
-               (strlen(rows[k].name) != size || memcmp(rows[k].name, list, size) != 0)) {
-            k++;
-        }
-        if (k == INVARIANT_COUNT_) {
-            return status_fail(msg, STATUS_NOT_FOUND, "no invariant is named \"%.*s\"",
-                               size < 40 ? (int)size : 40, list);
-        }
-        set |= 1U << k;
-        list += size;
-    } while (*list++ == ',');
-    *out = set;
-    return status_ok();
 }
 
 void invariants_list(FILE *to)
 {
     (void)fprintf(to, "invariants:\n");
     for (size_t k = 0; k < INVARIANT_COUNT_; k++) {
-        (void)fprintf(to, "  %-18s %s%s\n", rows[k].name, rows[k].text,
-                      rows[k].by_default ? "" : "; only with --check");
+        (void)fprintf(to, "  %-18s %s\n", rows[k].name, rows[k].text);
     }
 }

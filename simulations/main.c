@@ -21,7 +21,7 @@
 enum { EXIT_USAGE = 2 };
 
 struct arguments {
-    char *seed, *seeds, *scenario, *bug, *with, *without, *check;
+    char *seed, *seeds, *scenario, *bug, *with, *without;
     int count, jobs, trace, shrink, list;
 };
 
@@ -214,9 +214,6 @@ static int shrink(const struct arguments *a, const struct simulation_options *op
     feature_format(features, names);
     (void)printf("still fails: skep-sim --seed %" PRIu64 " --without all --with %s", options->seed,
                  names);
-    if (a->check != NULL) {
-        (void)printf(" --check %s", a->check);
-    }
     if (a->bug != NULL) {
         (void)printf(" --bug %s", a->bug);
     }
@@ -233,13 +230,12 @@ static struct status parse_names(const struct arguments *a, struct simulation_op
         return status_fail(msg, STATUS_NOT_FOUND, "no such scenario");
     }
     if (!simulation_has_features(a->scenario) &&
-        (a->with != NULL || a->without != NULL || a->check != NULL || a->shrink != 0)) {
+        (a->with != NULL || a->without != NULL || a->shrink != 0)) {
         return status_fail(msg, STATUS_INVALID, "%s has no features", a->scenario);
     }
     TRY(a->bug == NULL ? status_ok() : simulation_bug_parse(a->bug, &options->bug, msg));
     TRY(a->with == NULL ? status_ok() : feature_parse(a->with, &options->with, msg));
     TRY(a->without == NULL ? status_ok() : feature_parse(a->without, &options->without, msg));
-    TRY(a->check == NULL ? status_ok() : invariants_parse(a->check, &options->invariants, msg));
     return feature_check(options->with, msg);
 }
 
@@ -298,7 +294,6 @@ int main(int argc, const char **argv)
         {"with", '\0', POPT_ARG_STRING, &a.with, 0, "add these features", "A,B"},
         {"without", '\0', POPT_ARG_STRING, &a.without, 0, "remove these features, faults or all",
          "A,B"},
-        {"check", '\0', POPT_ARG_STRING, &a.check, 0, "also check these invariants, or all", "A,B"},
         {"shrink", '\0', POPT_ARG_NONE, &a.shrink, 0, "find the fewest features that still fail",
          NULL},
         {"bug", '\0', POPT_ARG_STRING, &a.bug, 0, "make a mistake that a check must find", "NAME"},
@@ -330,7 +325,6 @@ int main(int argc, const char **argv)
     free(a.scenario); /* lint: allow malloc: popt allocates these */
     free(a.with);     /* lint: allow malloc: popt allocates these */
     free(a.without);  /* lint: allow malloc: popt allocates these */
-    free(a.check);    /* lint: allow malloc: popt allocates these */
     free(a.bug);      /* lint: allow malloc: popt allocates these */
     return result;
 }

@@ -111,7 +111,6 @@ struct simulation_options {
     uint64_t seed;
     const char *scenario;   /* NULL or "mix": the seed draws its features */
     uint64_t with, without; /* features to add and to remove; `with` wins */
-    uint32_t invariants;    /* to check besides the default ones; invariants.h */
     enum simulation_bug bug;
     FILE *trace; /* NULL: none */
 };

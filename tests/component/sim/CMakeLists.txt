@@ -5,11 +5,7 @@ skep_test(test_simulation
   LABELS sim)
 set_tests_properties(test_simulation PROPERTIES TIMEOUT 900)
 skep_test(test_feature SOURCES test_feature.c LINK simulation LABELS sim)
-# It searches over a hundred seeds, which takes too long in the builds that check every step.
-if(CMAKE_BUILD_TYPE STREQUAL "Release" AND NOT SKEP_SANITIZE)
-  skep_test(test_invariants SOURCES test_invariants.c LINK simulation LABELS sim)
-  set_tests_properties(test_invariants PROPERTIES TIMEOUT 900)
-endif()
+skep_test(test_invariants SOURCES test_invariants.c LINK simulation LABELS sim)
 skep_test(test_pools SOURCES test_pools.c LINK simulation LABELS sim)
 
 # Many seeds, in processes of their own. Builds that check every step are slow, and run a fortieth of them.
@@ -36,7 +32,7 @@ sim_seeds(sim_replace_new_seeds replace new 1000)
 sim_seeds(sim_contention_new_seeds contention new 2000)
 
 foreach(arguments "--scenario no-such" "--scenario no-such --seeds 1..2 --jobs 2" "--scenario raft --bug zombie"
-    "--with no-such" "--check no-such" "--with upgrade,canaries" "--scenario pools --without faults" "--seeds 1..2 --shrink")
+    "--with no-such" "--with upgrade,canaries" "--scenario pools --without faults" "--seeds 1..2 --shrink")
   string(MAKE_C_IDENTIFIER "sim_usage ${arguments}" name)
   add_test(NAME ${name} COMMAND sh -c "$<TARGET_FILE:skep-sim> ${arguments}; test $? -eq 2")
   set_tests_properties(${name} PROPERTIES TIMEOUT 60 LABELS "component;sim")
