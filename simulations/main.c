@@ -1,6 +1,5 @@
 /* skep-sim: runs seeds of a scenario. Exit code 0: all held; 1: a check failed; 2: wrong usage.
  * `skep-sim replay` is in replay/. */
-#include "simulations/invariants.h"
 #include "simulations/simulation.h"
 
 #include "common/log.h"

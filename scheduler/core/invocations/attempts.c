@@ -184,7 +184,7 @@ void attempt_orphan_cancel(struct core *c, uint64_t agent, uint32_t reads, uint6
     enum { KEEPS_CHILDREN_VERSION = 12 };
     x.reason = "the caller is gone";
     x.keeps_children = true;
-    if (reads >= KEEPS_CHILDREN_VERSION) {
+    if (reads == 0 || reads >= KEEPS_CHILDREN_VERSION) {
         c->env.send(c->env.data, agent,
                     &(struct message){.type = MESSAGE_CANCEL, .term = term, .cancel = x});
     }

@@ -96,7 +96,7 @@ void attempt_leave(struct attempt *a);
 /* The agent is told to cancel the attempt. Its slot stays taken until the agent reports the end. */
 void attempt_abandon(struct core *c, struct attempt *a, const char *reason);
 /* Tells the agent to end a call whose caller was lost in a failure. The call's children go on. An
- * agent that reads no version 12 would cancel them, and is told nothing. */
+ * older agent would cancel them, and is told nothing. reads: as in struct node. */
 void attempt_orphan_cancel(struct core *c, uint64_t agent, uint32_t reads, uint64_t term,
                            struct cancel x);
 /* Frees an attempt that has left its instance or its queue. */

@@ -299,9 +299,13 @@ void trial_obstacle(const struct core *c, const struct function_state *f, char *
     }
 }
 
-/* An agent refuses a start at once, so one that has lasted was accepted. */
-static bool start_is_under_way(struct core_time now, const struct function_state *f)
+/* Whether a node that has refused no start has taken one. An agent refuses at once. */
+static bool start_is_under_way(const struct core *c, struct core_time now,
+                               const struct function_state *f)
 {
+    if (f->side->refused >= HASH_COUNT(c->nodes)) {
+        return false;
+    }
     for (const struct instance *i = f->instances; i != NULL; i = i->next) {
         if (instance_is_current(i) && i->state == INSTANCE_STARTING &&
             now.mono_us - i->created_us > WAITING_SHOWN_US / 4) {
@@ -328,8 +332,8 @@ enum trial_state trial_state(const struct core *c, struct core_time now,
     uint64_t since_us = f->side->refused > 0     ? f->side->refused_us
                         : f->side->starting == 0 ? f->pending_us
                                                  : 0;
-    bool waits =
-        since_us != 0 && now.mono_us - since_us > WAITING_SHOWN_US && !start_is_under_way(now, f);
+    bool waits = since_us != 0 && now.mono_us - since_us > WAITING_SHOWN_US &&
+                 !start_is_under_way(c, now, f);
     return !wanted ? TRIAL_IDLE : waits ? TRIAL_WAITING : TRIAL_STARTING;
 }
 

@@ -62,6 +62,9 @@ static void message_is(enum message_type type, const char *hex)
         for (size_t i = 0; i < m.node_register.gpu_count; i++) {
             gpus_as_released(&m.node_register.gpu[i]);
         }
+        for (size_t i = 0; i < m.node_register.attempts_count; i++) {
+            m.node_register.attempts[i].stream = m.node_register.attempts[i].connection = false;
+        }
         m.node_register.no_cells = "";
         m.node_register.processors = 0;
         m.node_register.idle_frees_cpu = false;
@@ -81,6 +84,9 @@ static void message_is(enum message_type type, const char *hex)
         m.call.caller_count = m.call.trace.size = 0;
         m.call.kind = m.call.stream = 0;
         m.call.revision = "";
+        m.call.instance = (struct id128){0};
+        m.call.session = 0;
+        m.call.body_follows = false;
     }
     if (type == MESSAGE_CALL_REPLY) {
         m.call_reply.function = "";
@@ -91,7 +97,7 @@ static void message_is(enum message_type type, const char *hex)
     if (type == MESSAGE_INVOKE) {
         m.invoke.kind = m.invoke.stream = m.invoke.depth = 0;
         m.invoke.trace.size = m.invoke.queue_us = 0;
-        m.invoke.cold = false;
+        m.invoke.cold = m.invoke.body_follows = false;
     }
     if (type == MESSAGE_RESULT) {
         m.result.kind = 0;
