@@ -19,6 +19,7 @@
 #include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
+#include "scheduler/core/model/nodes.h"
 #include "scheduler/core/model/revision_notes.h"
 #include "scheduler/core/scaling/demand.h"
 #include "scheduler/core/scaling/rollout.h"

@@ -16,6 +16,8 @@
 enum { AGENT_1 = 101 };
 
 /* Call 7 of user 1 runs as v1 in instance i1 of "g", which has two slots and no other instance. */
+enum { AGENT_PEERS = 100 };
+
 static void have_running(struct world *w)
 {
     agent_close(w, 1);
