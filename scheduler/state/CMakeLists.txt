@@ -11,7 +11,6 @@ skep_library(scheduler_state
     access_reviews.c
     access_snapshot.c
     access_tokens.c
-    access_unchecked.c
     access_words.c
     attempt_records.c
     audit_chain.c
