@@ -138,7 +138,7 @@ static bool outage_describe(const struct world *w, const struct function_record 
     return true;
 }
 
-/* How long an instance may stay closed before it stops. It may have to stop together with others. */
+/* How long an instance may stay closed before it stops. It may have to wait for others. */
 static uint64_t closing_ms(const struct world *w)
 {
     uint64_t longest_ms = 0;
@@ -417,7 +417,8 @@ static bool is_settled(const struct world *w, const struct function_record *r)
 
 /* Runs after the calls that were sent earlier have arrived. `load` is what the chosen instance had
  * in flight. An instance whose result may still have been on its way counts as loaded, and
- * so does one whose last attempt failed. The ledger does not know which instances are the needed ones, so any scaling.min of them will do. */
+ * so does one whose last attempt failed. The ledger does not know which instances are the needed
+ * ones, so any scaling.min of them will do. */
 static void balance_check(struct world *w, void *data, uint64_t load)
 {
     const struct instance_run *chosen = data;

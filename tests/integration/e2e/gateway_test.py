@@ -386,6 +386,8 @@ class LossTest(GatewayCase):
                 curl.communicate(timeout=COMMAND_SECONDS)
                 self.assertNotEqual(curl.returncode, 0)
                 with contextlib.suppress(ConnectionError):
+                    # A gateway that lives closes the WebSocket with the code 1012.
+                    self.assertEqual(tunnel.recv(4), b"" if victim == "w1" else b"\x88\x02\x03\xf4")
                     self.assertEqual(tunnel.recv(1), b"")
 
 
