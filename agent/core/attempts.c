@@ -355,7 +355,7 @@ void core_cancel(struct agent_core *c, uint64_t now_us, const struct cancel *x)
         const struct result r = {.invocation = x->invocation,
                                  .attempt = x->attempt,
                                  .instance = x->instance,
-                                 .code = STATUS_CANCELED,
+                                 .code = x->keeps_children ? STATUS_UNKNOWN : STATUS_CANCELED,
                                  .message = "the attempt is not running on this node"};
         result_deliver(c, now_us, &r, "", 0);
         return;

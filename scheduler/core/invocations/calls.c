@@ -538,21 +538,26 @@ static void timeout_count(struct queue_timeouts *t, struct core_time now)
 
 /* The cause may be gone when the caller asks, so it becomes a decision. Finding the holders costs a
  * pass over the namespace, so a function records one timeout in each TIMEOUT_RECORD_US. */
-static void timeout_record(struct core *c, struct core_time now, const struct function_state *f)
+static void timeout_record(struct core *c, struct core_time now, const struct attempt *a)
 {
+    const struct function_state *f = a->function;
     if (f->timeouts.count > 0 &&
         f->timeouts.last_us / TIMEOUT_RECORD_US == now.mono_us / TIMEOUT_RECORD_US) {
         return;
     }
     char cause[HOLDERS_TEXT_BYTES] = "";
-    if (f->pending_us == 0) {
+    if (a->named != NULL) {
+        (void)snprintf(cause, sizeof cause,
+                       "it waited for its session's instance on %s (web.affinity)",
+                       a->named->node->name);
+    } else if (f->pending_us == 0) {
         (void)snprintf(cause, sizeof cause, "instances: %u ready, %u starting; scaling.max is %u",
                        f->side->ready, f->side->starting, f->bounds.max);
     } else if (!f->obstacles.never && !f->pending_for_good) {
         holders_explain(c, f, false, cause);
     }
     decisions_of(c, now, ABOUT(.function = f->name), "a call timed out in the queue; %s%s",
-                 f->pending_us != 0 && f->obstacles.quota && cause[0] != '\0'
+                 a->named == NULL && f->pending_us != 0 && f->obstacles.quota && cause[0] != '\0'
                      ? "the namespace is at its quota; "
                      : "",
                  cause[0] != '\0' ? cause : f->pending_why);
@@ -562,7 +567,7 @@ void calls_expire(struct core *c, struct core_time now, struct attempt *a)
 {
     struct function_state *f = a->function;
     char text[2 * REASON_BYTES_MAX], obstacle[REASON_BYTES_MAX];
-    timeout_record(c, now, f);
+    timeout_record(c, now, a);
     timeout_count(&f->timeouts, now);
     trial_obstacle(c, f, obstacle, sizeof obstacle);
     (void)snprintf(text, sizeof text,
@@ -571,6 +576,10 @@ void calls_expire(struct core *c, struct core_time now, struct attempt *a)
                    f->pending_us != 0 && !f->obstacles.quota ? ", which fits on no node" : "",
                    f->name, obstacle[0] == '\0' ? "" : " (", obstacle,
                    obstacle[0] == '\0' ? "" : ")");
+    if (a->named != NULL) {
+        (void)snprintf(text, sizeof text,
+                       "the deadline passed while the call waited for its session's instance");
+    }
     leave_queue(a);
     calls_fail(c, now, a, STATUS_TIMEOUT,
                is_congested(c, a->peer, f)

@@ -68,6 +68,7 @@ void leaving_revoke(struct core *c, struct instance *i)
     if (i->leaving.replaced && !i->leaving.closed && i->state == INSTANCE_READY) {
         i->leaving.ordered = LEAVE_NONE;
         i->leaving.replaced = false;
+        i->leaving.since_us = i->leaving.booted_us = 0;
         i->function->outdated--;
         instance_changed(c, i);
     }

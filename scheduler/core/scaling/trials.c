@@ -19,7 +19,6 @@
 #include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
-#include "scheduler/core/model/nodes.h"
 #include "scheduler/core/model/revision_notes.h"
 #include "scheduler/core/scaling/demand.h"
 #include "scheduler/core/scaling/rollout.h"
@@ -300,13 +299,9 @@ void trial_obstacle(const struct core *c, const struct function_state *f, char *
     }
 }
 
-/* Whether a node that has refused no start has taken one. An agent refuses at once. */
-static bool start_is_under_way(const struct core *c, struct core_time now,
-                               const struct function_state *f)
+/* An agent refuses a start at once, so a start that has lasted was accepted. */
+static bool start_is_under_way(struct core_time now, const struct function_state *f)
 {
-    if (f->side->refused >= HASH_COUNT(c->nodes)) {
-        return false;
-    }
     for (const struct instance *i = f->instances; i != NULL; i = i->next) {
         if (instance_is_current(i) && i->state == INSTANCE_STARTING &&
             now.mono_us - i->created_us > WAITING_SHOWN_US / 4) {
@@ -333,8 +328,8 @@ enum trial_state trial_state(const struct core *c, struct core_time now,
     uint64_t since_us = f->side->refused > 0     ? f->side->refused_us
                         : f->side->starting == 0 ? f->pending_us
                                                  : 0;
-    bool waits = since_us != 0 && now.mono_us - since_us > WAITING_SHOWN_US &&
-                 !start_is_under_way(c, now, f);
+    bool waits =
+        since_us != 0 && now.mono_us - since_us > WAITING_SHOWN_US && !start_is_under_way(now, f);
     return !wanted ? TRIAL_IDLE : waits ? TRIAL_WAITING : TRIAL_STARTING;
 }
 

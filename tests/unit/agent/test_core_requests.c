@@ -127,6 +127,10 @@ static void a_call_that_has_lost_its_caller_keeps_its_children(void **state)
     lead(r, 1, 6);
     assert_non_null(strstr(r->text, "node_register instances=1 attempts=0"));
     assert_null(strstr(r->text, "stopped=1"));
+    struct message late = m;
+    late.term = 6;
+    agent_core_receive(r->core, r->now_us, 1, &late);
+    assert_non_null(strstr(r->text, "UNKNOWN the attempt is not running"));
 }
 
 static void one_namespace_cannot_displace_the_stopped_calls_of_another(void **state)

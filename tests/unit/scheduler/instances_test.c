@@ -193,19 +193,20 @@ static void a_caller_hears_why_starts_were_refused(void **state)
     world_run(w, 200);
     agent_ended(w, 1, 2, STATUS_LIMIT, "code: no space left on device");
     world_run(w, 2500);
+    agent_ended(w, 1, 3, STATUS_LIMIT, "code: no space left on device");
     user_query(w, 2, "function", "f");
     expect_records(w, "start=waiting start_why=the last start was refused: n1: code: no space left "
                       "on device");
     forget_lines(w);
     world_run(w, 2500);
-    expect(w, "u1 call_reply 1 TIMEOUT the deadline passed while the call waited for an instance; "
+    expect(w, "a1 start i4 f\n"
+              "u1 call_reply 1 TIMEOUT the deadline passed while the call waited for an instance; "
               "see skep why f (the last start was refused: n1: code: no space left on device)\n");
 }
 
-static void a_start_that_another_node_has_taken_does_not_count_as_refused(void **state)
+static void a_start_that_was_accepted_does_not_count_as_refused(void **state)
 {
     struct world *w = *state;
-    agent_up(w, 2);
     user_call(w, 1, 1, "f", "", 60000);
     agent_ended(w, 1, 1, STATUS_LIMIT, "no space left on device");
     world_run(w, 2700);
@@ -607,7 +608,7 @@ int main(void)
         LED(a_ready_instance_ends_the_back_off),
         LED(an_agent_that_refuses_starts_is_asked_later_each_time),
         LED(a_caller_hears_why_starts_were_refused),
-        LED(a_start_that_another_node_has_taken_does_not_count_as_refused),
+        LED(a_start_that_was_accepted_does_not_count_as_refused),
         LED(a_node_that_refused_a_start_comes_last_for_a_while),
         LED(an_ending_instance_is_replaced_unless_it_goes_on),
         LED(the_time_for_a_start_begins_with_its_turn),
