@@ -18,7 +18,6 @@ enum {
     START_US_MIN = 250000,
     TARGET_MARGIN_US = 1000000,
     STARVED_EXPIRES_US = 5000000,
-    LAST_STREAM_US = 10000000, /* before streams are ended, no new stream starts */
     PASSING_US_MAX = 20000000, /* of work that may start while a higher priority waits */
 };
 
@@ -137,7 +136,7 @@ static bool should_pause(const struct preemption_plan *p, const struct victim *v
     const bool bounded = v->verdict.rule == PREEMPT_LOWER_PRIORITY && p->ready_us > PASSING_US_MAX;
     return i->holding != HOLDING_NONE && v->verdict.grace_us == 0 &&
            (!run_times_fit(&i->function->times, 0, bounded ? PASSING_US_MAX : p->ready_us) ||
-            (instance_has_streams(i) && (!v->ends_streams || p->ready_us < LAST_STREAM_US)));
+            (!v->ends_streams && instance_has_streams(i)));
 }
 
 static void pause_victims(struct core *c, const struct claimant *k, struct function_state *f,
