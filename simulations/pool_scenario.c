@@ -282,7 +282,9 @@ static void heal(struct scenario_run *r)
     run_until(r, is_settled, HEAL_S, "the pool has not settled");
     /* Spare capacity follows the growth of the last hours, which a new leader has not seen. */
     pool_world_failover(w, 0);
-    run_for(r, (uint64_t)HISTORY_BOOTS * (w->boot_s + ADD_S));
+    /* It counts in the boot time that it has measured, which the faults may have lengthened. */
+    const uint64_t measured_s = catalog_pool_find(pool_world_catalog(w), POOL_NAME)->boot_ms / 1000;
+    run_for(r, HISTORY_BOOTS * ((measured_s > w->boot_s ? measured_s : w->boot_s) + ADD_S));
     w->moved_us = w->now_us;
     run_until(r, is_settled, HEAL_S, "the pool has not settled");
 }
