@@ -225,7 +225,7 @@ static bool stream_may_end(const struct world *w, const struct request *call)
     const struct function_record *r = ledger_record(w, f);
     const bool shares =
         ledger_rival(w, f, f->priority) != NULL || ledger_is_recent(w, r->sharing_us);
-    return f->streams && call->executed != 0 && (may_be_out(w, r) || shares);
+    return (f->streams || call->items > 0) && call->executed != 0 && (may_be_out(w, r) || shares);
 }
 
 /* A function stops claiming capacity when its last waiting call times out, however briefly. */

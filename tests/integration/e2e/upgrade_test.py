@@ -721,7 +721,7 @@ class FilesOfVersionTwelve(FilesOfVersionEleven):
     def is_whole(self, interval):
         super().is_whole(interval)
         (row,) = self.rows("function", "show", "web")
-        self.assertEqual([row[key] for key in ("web_ready", "web_affinity", "web_connections", "stream_grace_ms")], ["/index.html", "yes", 900, 45000])
+        self.assertEqual([row[key] for key in ("web_ready", "web_affinity", "web_connections", "stream_grace_ms")], ["/index.html", True, 900, 45000])
 
 
 class FromVersionEleven(Files):
