@@ -65,7 +65,9 @@ static void view_own(const struct claimant *k, const struct instance *i, struct 
     const bool yields = f->next == f->canary && i->side == f->side
                             ? i->state == INSTANCE_READY && release_starts_may_evict(f)
                             : i->holding == HOLDING_LEAVING;
-    v->replaceable = yields && !k->spares_own && !f->replacing;
+    /* A new instance in the same place would overbook the node in the same way. */
+    const bool must_move = i->leaving.ordered == LEAVE_CPU;
+    v->replaceable = yields && !must_move && !k->spares_own && !f->replacing;
     /* An instance that fails may only have had bad inputs, so it gets the time to succeed. */
     v->prefers_others =
         needed && (!f->claim.no_other_victims || i->leaving.ordered == LEAVE_UNHEALTHY);

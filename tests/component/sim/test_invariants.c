@@ -44,6 +44,12 @@ static void an_instance_stays_once_its_node_is_no_longer_overbooked(void **state
     expect_to_hold(LONG_CALLS, 413);
 }
 
+static void an_instance_on_an_overbooked_node_is_not_replaced_in_place(void **state)
+{
+    (void)state;
+    expect_to_hold(F(LONG_HANDLERS) | F(LATECOMER), 5284);
+}
+
 static void a_stream_does_not_keep_an_instance_closed(void **state)
 {
     (void)state;
@@ -75,6 +81,7 @@ int main(void)
         cmocka_unit_test(instances_share_the_calls),
         cmocka_unit_test(an_instance_on_an_overbooked_node_serves_until_it_is_replaced),
         cmocka_unit_test(an_instance_stays_once_its_node_is_no_longer_overbooked),
+        cmocka_unit_test(an_instance_on_an_overbooked_node_is_not_replaced_in_place),
         cmocka_unit_test(a_stream_does_not_keep_an_instance_closed),
         cmocka_unit_test(a_busy_server_is_replaced),
         cmocka_unit_test(streams_yield_to_a_higher_priority),
