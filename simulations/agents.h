@@ -28,6 +28,7 @@ struct run {
     uint64_t began_us, deadline_us;
     uint32_t items_sent;
     struct item_flow flow;
+    bool hangs;    /* by a fault, until its timeout */
     bool finished; /* its result waits for an agent */
     enum status_code code;
     uint8_t output[OUTPUT_BYTES];

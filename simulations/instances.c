@@ -211,6 +211,7 @@ static void on_finished(struct world *w, void *data, uint64_t arg)
         return;
     }
     if (happens(a, f->hangs)) {
+        r->hangs = true;
         return;
     }
     run_finish(r, happens(a, f->fails) || r->owner->canary == CANARY_FAILING ? STATUS_FAILED
@@ -386,14 +387,33 @@ void instance_cancel(struct agent *a, struct id128 id, struct id128 invocation, 
 {
     struct instance_run *i = find(a, id);
     struct run *r;
-    if (i == NULL || happens(a, DEAF)) {
+    if (i == NULL) {
         return;
     }
+    const bool deaf = happens(a, DEAF);
     DL_FOREACH(i->runs, r) {
-        if (id_compare(r->invocation, invocation) == 0 && r->attempt == attempt && !r->finished) {
+        if (id_compare(r->invocation, invocation) != 0 || r->attempt != attempt || r->finished) {
+            continue;
+        }
+        r->hangs = r->hangs || deaf; /* A stream then waits for credit that never comes. */
+        if (!deaf) {
             world_after(a->world, world_between(a->world, 100, 50000), on_canceled, r, 0);
         }
     }
+}
+
+bool instances_hang(const struct world *w)
+{
+    for (uint32_t n = 0; n < w->agents->count; n++) {
+        for (const struct instance_run *i = w->agents->each[n].instances; i != NULL; i = i->next) {
+            for (const struct run *r = i->runs; r != NULL; r = r->next) {
+                if (r->hangs && !r->finished && world_now(w) < r->deadline_us) {
+                    return true;
+                }
+            }
+        }
+    }
+    return false;
 }
 
 /* ---- The machine ---- */

@@ -32,4 +32,7 @@ bool agent_result(struct agent *a, const struct result *r);
 /* Whether its revision never starts. */
 bool instance_is_broken(const struct instance_run *i);
 
+/* Whether a fault keeps a handler running, and its timeout is still to come. */
+bool instances_hang(const struct world *w);
+
 #endif

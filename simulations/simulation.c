@@ -11,6 +11,7 @@
 #include "simulations/contention.h"
 #include "simulations/faults.h"
 #include "simulations/forgetting.h"
+#include "simulations/instances.h"
 #include "simulations/invariants.h"
 #include "simulations/lost_disks.h"
 #include "simulations/operators.h"
@@ -94,6 +95,10 @@ static void wait_converged(struct world *w, void *data, uint64_t since_us)
 {
     (void)data;
     char why[SIMULATION_FAILURE_BYTES_MAX / 2];
+    if (w->services != NULL && instances_hang(w)) { /* Their timeouts can outlast the load. */
+        world_after(w, POLL_MS * MS_US, wait_converged, NULL, world_now(w));
+        return;
+    }
     if (checks_converged(w->checks, why, sizeof why)) {
         world_trace(w, "converged");
         clients_final(w->clients, FINAL_EACH);
