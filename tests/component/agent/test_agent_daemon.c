@@ -201,19 +201,29 @@ static void an_instance_that_died_meanwhile_is_not_adopted(void **state)
     assert_int_equal(f->registered_instances, 0);
 }
 
-static void results_wait_for_the_next_leader(void **state)
+/* Returns the result of a call during which the leader's connection closes. */
+static const struct fake_result *result_after_reconnect(struct fake *f, uint64_t terms_later)
 {
-    struct fake *f = *state;
     fake_ready(f, 1, 1);
     fake_invoke(f, 1, 1, "slow", 20000);
     fake_invoke(f, 2, 1, "busy?", 20000); /* refused: proves that the first was taken */
     FAKE_UNTIL(f, fake_result(f, 2) != NULL);
     assert_int_equal(fake_result(f, 2)->code, STATUS_LIMIT);
-    f->term++;
-    link_close(f->link, false, "leader changes");
+    f->term += terms_later;
+    link_close(f->link, false, "the connection breaks");
     FAKE_UNTIL(f, f->registered && f->link != NULL);
     FAKE_UNTIL(f, fake_result(f, 1) != NULL);
-    assert_output(fake_result(f, 1), "slow but done");
+    return fake_result(f, 1);
+}
+
+static void results_wait_for_their_leader(void **state)
+{
+    assert_output(result_after_reconnect(*state, 0), "slow but done");
+}
+
+static void the_next_leader_learns_that_a_call_without_a_caller_has_ended(void **state)
+{
+    assert_int_equal(result_after_reconnect(*state, 1)->code, STATUS_UNKNOWN);
 }
 
 /* It may not know yet that it was replaced; the agent before this one did. */
@@ -447,7 +457,8 @@ int main(void)
         REGISTERED(a_ready_that_died_with_the_agent_is_not_awaited),
         REGISTERED(sigterm_leaves_instances_running),
         REGISTERED(an_instance_that_died_meanwhile_is_not_adopted),
-        REGISTERED(results_wait_for_the_next_leader),
+        REGISTERED(results_wait_for_their_leader),
+        REGISTERED(the_next_leader_learns_that_a_call_without_a_caller_has_ended),
         REGISTERED(a_successor_does_not_obey_an_older_leader),
         REGISTERED(logs_are_served_and_followed),
         REGISTERED(logs_of_an_ended_instance_are_kept),
