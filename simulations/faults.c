@@ -54,11 +54,8 @@ static void disk_back(struct world *w, void *data, uint64_t arg)
 {
     (void)arg;
     struct scheduler *s = data;
-    if (s->core == NULL) {
-        scheduler_back(w, s, 0);
-    } else {
-        disk_mend(w, s);
-    }
+    disk_mend(w, s); /* also that of a removed member, which may be added again */
+    scheduler_back(w, s, 0);
 }
 
 static void fault_scheduler(struct world *w, void *data, uint64_t arg)
