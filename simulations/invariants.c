@@ -138,10 +138,11 @@ static bool outage_describe(const struct world *w, const struct function_record 
     return true;
 }
 
-/* How long an instance may stay closed before it stops. It may have to wait for others. */
-static uint64_t closing_ms(const struct world *w)
+/* How long an instance may stay closed before it stops. It may have to wait for others. Nobody
+ * need wait for one that leaves an overbooked node, so its streams may run to their end. */
+static uint64_t closing_ms(const struct world *w, const struct function_record *r)
 {
-    uint64_t longest_ms = 0;
+    uint64_t longest_ms = ledger_is_recent(w, r->sharing_us) ? work_ms(r->function) : 0;
     for (size_t k = 0; k < w->functions_count; k++) {
         longest_ms = later(longest_ms, needed_work_ms(&w->functions[k]));
     }
@@ -156,7 +157,7 @@ static bool outage_is_fair(const struct world *w, const struct function_record *
         return false;
     }
     k->closed_us = k->closed_us == 0 ? world_now(w) : k->closed_us;
-    return r->ready == 0 || ms_since(w, k->closed_us) <= closing_ms(w);
+    return r->ready == 0 || ms_since(w, k->closed_us) <= closing_ms(w, r);
 }
 
 /* An outage that has an excuse keeps it until the function serves again. Fair sharing also applies
@@ -358,7 +359,8 @@ static void preemption_check(struct world *w, const struct function_record *r, s
         k->outranks_us = k->victims_ms = 0;
         return;
     }
-    k->outranks_us = k->outranks_us == 0 ? world_now(w) : k->outranks_us;
+    /* A new revision claims its capacity anew. */
+    k->outranks_us = k->outranks_us == 0 ? world_now(w) : later(k->outranks_us, r->change_us);
     k->victims_ms = later(k->victims_ms, victims_ms(w, f->priority, &streams));
     if (ms_since(w, k->outranks_us) > k->victims_ms + SLACK_MS) {
         violate(w, INVARIANT_PREEMPTIONS,
