@@ -47,8 +47,9 @@
  * 10: canary releases, restarts of functions, trace contexts and attempts of durable invocations,
  * who changed a function. 11: restores of the whole state, backups that share images, reports of
  * the schedulers' health. 12: restores revoke the members that a revoked certificate admitted,
- * web.ready, web.affinity, web.connections, stream_grace, request bodies as items. */
-enum { VERSION_LATEST = 12 };
+ * web.ready, web.affinity, web.connections, stream_grace, request bodies as items. 13: one release
+ * for the functions of a manifest, and what children inherit from their root invocation. */
+enum { VERSION_LATEST = 13 };
 
 struct version_range {
     uint32_t min, max;

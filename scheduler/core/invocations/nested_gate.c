@@ -63,7 +63,8 @@ static struct status asker_find(const struct core *c, uint64_t peer, const struc
         return status_fail(msg, STATUS_DENIED, "an agent may ask only for a running invocation");
     }
     struct instance *i = instance_find(c, caller->instance);
-    if (i == NULL || i->node->peer != peer || !runs_on(c, caller->invocation, i)) {
+    if (i == NULL || i->node->peer != peer ||
+        (!id_is_zero(caller->invocation) && !runs_on(c, caller->invocation, i))) {
         return status_fail(msg, STATUS_UNAVAILABLE,
                            "the leader does not know that the calling invocation runs here");
     }
@@ -222,10 +223,11 @@ static void key_renew(const struct core *c, struct nested_spawn *n, struct comma
 static void spawn_fill(const struct core *c, const struct asker *k, const struct spawn *m,
                        struct nested_spawn *n, struct command_spawn *s)
 {
-    n->lineage = (struct lineage){.parent = k->invocation,
+    const bool has_parent = !id_is_zero(k->invocation);
+    n->lineage = (struct lineage){.parent = has_parent ? k->invocation : k->instance->id,
                                   .function = k->function,
                                   .depth = k->depth + 1,
-                                  .detached = m->caller->detach};
+                                  .detached = m->caller->detach || !has_parent};
     tenant_of(k->function, &n->tenant);
     s->tenant = n->tenant.text;
     s->lineage = &n->lineage;
@@ -263,7 +265,7 @@ static struct status spawn_check(const struct core *c, const struct asker *k, co
     if (t->families == NULL || jobs_spawned_before(t, &s) != NULL) {
         return status_ok();
     }
-    const struct job_family *f = job_family_find(t, k->invocation);
+    const struct job_family *f = job_family_find(t, n.lineage.parent);
     if (f != NULL && f->queued >= NESTED_PARENT_CHILDREN_MAX) {
         return status_fail(msg, STATUS_LIMIT,
                            "this invocation of %s has %d unfinished children, the most that one "

@@ -91,7 +91,7 @@ static void parent_free(struct core *c, struct nested_parent *p)
 {
     struct instance *i = nested_parent_instance(c, p);
     if (i != NULL) {
-        i->waiting--;
+        i->waiting -= !id_is_zero(p->key.invocation);
         if (i->cpu_released && instance_works(i)) {
             idle_cpu_take_back(c, i);
         }
@@ -129,7 +129,7 @@ struct nested_wait *nested_wait_begin(struct core *c, struct core_time now, stru
     }
     if (p->sequence != i->sequence) { /* It is new, or its instance was lost and adopted. */
         p->sequence = i->sequence;
-        i->waiting++;
+        i->waiting += !id_is_zero(invocation);
     }
     struct nested_wait *w = mem_must(mem_zalloc(1, sizeof *w));
     w->parent = p;
