@@ -176,6 +176,7 @@ skep_library(scheduler_core
     scaling/preemption_plan.c
     scaling/preemption_search.c
     scaling/quotas.c
+    scaling/release_evidence.c
     scaling/release_rule.c
     scaling/release_runs.c
     scaling/release_split.c

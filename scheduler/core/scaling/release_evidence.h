@@ -25,6 +25,11 @@ struct release_count {
     uint64_t results, failures, rejections, unfinished, repeats;
 };
 
+static inline uint64_t release_count_successes(const struct release_count *c)
+{
+    return c->results - c->failures - c->rejections - c->unfinished;
+}
+
 /* What both revisions did over the same time. */
 struct release_counts {
     struct release_count canary, old;
@@ -41,6 +46,7 @@ struct release_evidence {
     struct release_counts step, total;
     struct release_counts recent, late;              /* the open strata */
     struct release_table closed[RELEASE_UNFINISHED]; /* the others, by bad outcome less one */
+    bool borrows; /* `recent` has requests that the canary could not have taken */
 };
 
 /* Counts one response, once, at its end. */
@@ -49,6 +55,10 @@ void release_evidence_add(struct release_evidence *e, bool canary, enum release_
  * had another share, so among those of the step they would distort both rates. */
 void release_evidence_add_late(struct release_evidence *e, bool canary,
                                enum release_outcome outcome);
+/* The same for a request of this step that went to the old revision while the canary could not take
+ * one, because its window was full or it was busy. While the canary's share grows, it has more fast
+ * results than slow ones, so it is compared only with requests that it could have taken. */
+void release_evidence_add_aside(struct release_evidence *e, enum release_outcome outcome);
 /* Counts a further request that failed on the canary by the same event as an earlier one, such as
  * one crash or one batch. It narrows the window, but is no result and no evidence. */
 void release_evidence_repeat(struct release_evidence *e);

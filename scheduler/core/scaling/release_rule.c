@@ -1,72 +1,125 @@
 #include "scheduler/core/scaling/release_rule.h"
 
-/* The rule looks after every result. With this bound, fewer than 1 in 200 revisions that are as
- * good as the old one are rolled back. */
-#define G_MAX 15.0
-#define RATE_MIN 0.002 /* No revision is expected to be better than this. */
-#define RATIO_MIN 1.2  /* Many results would make the smallest difference significant. */
+#include <inttypes.h>
+#include <stdio.h>
+
+/* Bounds of the score. The rule looks after every result, so the first is high. The second serves
+ * one look, when the time for doubt is up. Together they roll back fewer than 1 in 100 revisions
+ * that are as good as the old one. */
+#define SCORE_WORSE 15.0
+#define SCORE_FINAL 9.0
+#define SCORE_DOUBT 2.0
+
+enum {
+    EVENTS_MIN = 3,       /* independent bad results; fewer may be one bad input and its retry */
+    OLD_RESULTS_MIN = 50, /* tell what is normal for the function */
+    OLD_PRIOR = 4,        /* assumed successes, so that one odd result opens no window */
+};
+
+/* ---- The results ---- */
 
 static bool mostly_fails(const struct release_count *c)
 {
     return 2 * c->failures > c->results;
 }
 
-/* The natural logarithm of x > 0. With libm, each start of the CLI would load one more library. */
-static double ln(double x)
+static double rate(uint64_t part, uint64_t results)
 {
-    const double ln_2 = 0.6931471805599453;
-    double sum = 0;
-    while (x < 1 || x >= 2) {
-        sum += x < 1 ? -ln_2 : ln_2;
-        x = x < 1 ? x * 2 : x / 2;
+    return results == 0 ? 0 : (double)part / (double)results;
+}
+
+static double lesser(double a, double b)
+{
+    return a < b ? a : b;
+}
+
+static double greater(double a, double b)
+{
+    return a > b ? a : b;
+}
+
+/* The old revision's rates of the outcomes that may be normal for a function. */
+struct habit {
+    double rejections, unfinished;
+};
+
+static struct habit habit_of(const struct release_evidence *e, uint64_t prior)
+{
+    const struct release_count *all = &e->total.old, *recent = &e->recent.old;
+    /* Unfinished responses are counted late, so the total understates their rate. */
+    return (struct habit){.rejections = rate(all->rejections, all->results + prior),
+                          .unfinished = greater(rate(all->unfinished, all->results + prior),
+                                                rate(recent->unfinished, recent->results + prior))};
+}
+
+/* How many of the canary's rejections and unfinished responses the old revision would have too. */
+static double normal_results(const struct release_count *canary, struct habit old)
+{
+    return lesser((double)canary->rejections, old.rejections * (double)canary->results) +
+           lesser((double)canary->unfinished, old.unfinished * (double)canary->results);
+}
+
+/* Whether the canary's results are bad as they stand, however few they are. */
+static bool looks_broken(const struct release_evidence *e)
+{
+    const struct release_count *canary = &e->total.canary;
+    if (canary->results > 0 && release_count_successes(canary) == 0 &&
+        2 * normal_results(canary, habit_of(e, 0)) <= (double)canary->results) {
+        return true;
     }
-    const double z = (x - 1) / (x + 1);
-    double power = 2 * z;
-    for (int k = 1; k < 30; k += 2) { /* the series of 2 atanh(z), with z < 1/3 */
-        sum += power / k;
-        power *= z * z;
+    /* With enough results, the comparison has had its chance. */
+    return canary->results < RELEASE_FIRST_RESULTS && mostly_fails(canary) &&
+           !mostly_fails(&e->total.old);
+}
+
+static bool exceeds(const struct release_evidence *e, uint32_t tests, double events, double score)
+{
+    const struct release_count *canary = &e->total.canary;
+    const uint64_t seen[] = {[RELEASE_FAILURE] = canary->failures,
+                             [RELEASE_REJECTION] = canary->rejections,
+                             [RELEASE_UNFINISHED] = canary->unfinished};
+    for (enum release_outcome bad = RELEASE_FAILURE; bad <= RELEASE_UNFINISHED; bad++) {
+        if (seen[bad] > 0 && release_evidence_table(e, bad).canary_bad >= events &&
+            release_evidence_score(e, bad, tests) > score) {
+            return true;
+        }
     }
-    return sum;
+    return false;
 }
 
-static double g_term(uint64_t observed, double expected)
+/* No failure of the old revision excuses this: a promotion would repair nothing. */
+static bool only_fails(const struct release_count *canary)
 {
-    return observed == 0 ? 0 : 2 * (double)observed * ln((double)observed / expected);
+    const bool spent = canary->failures + canary->repeats >= RELEASE_COST_MAX;
+    return canary->failures == canary->results &&
+           canary->failures >= (spent ? EVENTS_MIN : RELEASE_UNPROVEN_MAX);
 }
 
-static double g_of(const struct release_count *c, double rate)
+bool release_rule_is_worse(const struct release_evidence *e, uint32_t tests)
 {
-    return g_term(c->failures, (double)c->results * rate) +
-           g_term(c->results - c->failures, (double)c->results * (1 - rate));
+    return only_fails(&e->total.canary) || exceeds(e, tests, EVENTS_MIN, SCORE_WORSE);
 }
 
-/* The G-test of the hypothesis that both sides fail at the same rate. Unlike a bound in standard
- * deviations, it also holds for the few failures and the unequal sides of a first step. */
-static bool exceeds(const struct release_counts *c)
+uint64_t release_rule_window(const struct release_evidence *e)
 {
-    const double n = (double)c->canary.results, k = (double)c->canary.failures;
-    const double m = (double)c->old.results, e = (double)c->old.failures;
-    if (c->canary.failures < 3 || k <= RATE_MIN * n || k * m <= RATIO_MIN * e * n) {
-        return false;
+    const struct release_count *canary = &e->total.canary;
+    const struct habit old = habit_of(e, OLD_PRIOR);
+    const bool proven = release_count_successes(canary) > 0;
+    /* Before the first success, an outcome that is rare on the old revision earns nothing. */
+    const double trust = proven ? 1 : lesser(old.rejections + old.unfinished, 1);
+    const uint64_t allowed = RELEASE_UNPROVEN_MAX + 2 * release_count_successes(canary) +
+                             (uint64_t)(2 * trust * normal_results(canary, old));
+    const uint64_t used = canary->results + canary->repeats;
+    if (allowed > used) {
+        return allowed - used;
     }
-    const double rate = (k + e) / (n + m);
-    return g_of(&c->canary, rate) + g_of(&c->old, rate) > G_MAX;
+    if (proven || canary->failures == canary->results) {
+        return only_fails(canary) ? 0 : 1;
+    }
+    return e->recent.old.results < OLD_RESULTS_MIN ? 0 : 1;
 }
 
-/* Only one step is compared. Over several steps the sides have different shares of different
- * times, and an outage that hits both would count against one. */
-bool release_rule_is_worse(const struct release_counts *step, const struct release_counts *total)
-{
-    const bool never_succeeds = total->canary.failures >= RELEASE_UNPROVEN_MAX &&
-                                total->canary.failures == total->canary.results;
-    return exceeds(step) || (never_succeeds && !mostly_fails(&total->old));
-}
-
-uint64_t release_rule_window(const struct release_count *canary)
-{
-    const uint64_t allowed = RELEASE_UNPROVEN_MAX + canary->results - canary->failures;
-    return allowed > canary->failures ? allowed - canary->failures : 1;
-}
+/* ---- The verdict ---- */
 
 static uint64_t patience_ms(const struct release_view *v)
 {
@@ -89,33 +142,148 @@ static enum release_verdict without_instance(const struct release_view *v)
                                                         : RELEASE_WAIT_INSTANCE;
 }
 
-static enum release_verdict step_end(const struct release_view *v)
+enum need { NEED_NOTHING, NEED_STEP, NEED_TIME, NEED_ANSWER, NEED_SUCCESS, NEED_TOTAL, NEED_TRUST };
+
+/* What a step waits for, and until which age of the step. */
+struct step_wait {
+    enum need need;
+    uint64_t until_ms;
+};
+
+static bool is_short(const struct release_view *v)
 {
-    const uint64_t results = v->first_step ? RELEASE_FIRST_RESULTS : RELEASE_LATER_RESULTS;
-    const uint64_t max_ms = (v->first_step ? RELEASE_FIRST_MAX_S : RELEASE_LATER_MAX_S) * 1000;
-    if (v->step.canary.results < results && v->step_ms < max_ms) {
-        return RELEASE_WAIT_RESULTS;
+    return v->first_step && !v->last_step;
+}
+
+static uint64_t step_results(const struct release_view *v)
+{
+    return is_short(v) ? RELEASE_FIRST_RESULTS : RELEASE_LATER_RESULTS;
+}
+
+/* Whether the traffic so far would leave the canary with too few results to be worth the wait. */
+static bool is_sparse(const struct release_view *v)
+{
+    const struct release_counts *step = &v->evidence->step;
+    const double offered = (double)(step->canary.results + step->old.results) * v->weight / 1000;
+    const double taken = (double)(step->canary.results + v->running);
+    return greater(offered, taken) * RELEASE_TOTAL_MAX_S * 1000 <
+           RELEASE_SPARSE_RESULTS * (double)v->step_ms;
+}
+
+static struct step_wait wait_of(const struct release_view *v)
+{
+    const struct release_evidence *e = v->evidence;
+    const uint64_t max_ms = (is_short(v) ? RELEASE_FIRST_MAX_S : RELEASE_LATER_MAX_S) * 1000;
+    const uint64_t proof_ms = max_ms + patience_ms(v);
+    const uint64_t doubt_ms =
+        (v->last_step ? RELEASE_LAST_DOUBT_MAX_S : RELEASE_DOUBT_MAX_S) * 1000;
+    const uint64_t total_ms = RELEASE_TOTAL_MAX_S * 1000;
+    if (v->step_ms < max_ms && e->step.canary.results < step_results(v)) {
+        return (struct step_wait){NEED_STEP, max_ms};
     }
     if (v->step_ms < RELEASE_STEP_MIN_S * 1000) {
-        return RELEASE_WAIT_TIME;
+        return (struct step_wait){NEED_TIME, RELEASE_STEP_MIN_S * 1000};
     }
-    /* With enough results, the comparison has had its chance. */
-    const bool few = v->step.canary.results < results && !mostly_fails(&v->total.old);
-    const bool fails = few && mostly_fails(&v->total.canary);
-    const bool unanswered = few && v->total.canary.results == 0 && v->running > 0;
-    if ((fails || unanswered) && v->step_ms < max_ms + patience_ms(v)) {
-        return RELEASE_WAIT_PROOF;
+    if (v->step_ms < proof_ms && e->total.canary.results == 0 && v->running > 0) {
+        return (struct step_wait){NEED_ANSWER, proof_ms};
     }
-    return fails ? RELEASE_BACK_FAILURES : v->last_step ? RELEASE_GO_DONE : RELEASE_GO_STEP;
+    if (looks_broken(e)) {
+        return (struct step_wait){v->step_ms < proof_ms ? NEED_SUCCESS : NEED_NOTHING, proof_ms};
+    }
+    if (v->step_ms < total_ms && v->last_step && e->total.canary.results < RELEASE_TOTAL_RESULTS &&
+        !is_sparse(v)) {
+        return (struct step_wait){NEED_TOTAL, total_ms};
+    }
+    /* Doubt costs only time, so it needs no correction for the number of tests. */
+    if (v->step_ms < doubt_ms && exceeds(e, 1, 1, SCORE_DOUBT)) {
+        return (struct step_wait){NEED_TRUST, doubt_ms};
+    }
+    return (struct step_wait){NEED_NOTHING, 0};
+}
+
+static enum release_verdict step_end(const struct release_view *v)
+{
+    static const enum release_verdict verdicts[] = {
+        [NEED_STEP] = RELEASE_WAIT_RESULTS,  [NEED_TIME] = RELEASE_WAIT_TIME,
+        [NEED_ANSWER] = RELEASE_WAIT_PROOF,  [NEED_SUCCESS] = RELEASE_WAIT_PROOF,
+        [NEED_TOTAL] = RELEASE_WAIT_RESULTS, [NEED_TRUST] = RELEASE_WAIT_PROOF};
+    const enum need need = wait_of(v).need;
+    if (need != NEED_NOTHING) {
+        return verdicts[need];
+    }
+    if (looks_broken(v->evidence) ||
+        (v->last_step && exceeds(v->evidence, v->tests, EVENTS_MIN, SCORE_FINAL))) {
+        return RELEASE_BACK_FAILURES;
+    }
+    return v->last_step ? RELEASE_GO_DONE : RELEASE_GO_STEP;
 }
 
 enum release_verdict release_rule_next(const struct release_view *v)
 {
-    if (release_rule_is_worse(&v->step, &v->total)) {
+    if (release_rule_is_worse(v->evidence, v->tests)) {
         return RELEASE_BACK_FAILURES;
     }
     if (v->ready == 0) {
         return without_instance(v);
     }
     return !v->shifting ? RELEASE_GO_STEP : v->hold ? RELEASE_WAIT_USER : step_end(v);
+}
+
+/* ---- For people ---- */
+
+void release_rule_reason(const struct release_evidence *e, char *out, size_t size)
+{
+    const struct release_count *canary = &e->total.canary, *old = &e->total.old;
+    const struct {
+        const char *what;
+        uint64_t canary, old;
+    } rows[] = {
+        {"invocations failed", canary->failures, old->failures},
+        {"responses had an HTTP status 4xx", canary->rejections, old->rejections},
+        {"responses did not finish", canary->unfinished, old->unfinished},
+    };
+    size_t worst = 0;
+    double excess_max = -2;
+    for (size_t k = 0; k < sizeof rows / sizeof rows[0]; k++) {
+        const double excess =
+            rate(rows[k].canary, canary->results) - rate(rows[k].old, old->results);
+        if (rows[k].canary > 0 && excess > excess_max) {
+            worst = k;
+            excess_max = excess;
+        }
+    }
+    (void)snprintf(out, size,
+                   "%" PRIu64 " of %" PRIu64 " %s on the canary revision, and %" PRIu64
+                   " of %" PRIu64 " on the old revision",
+                   rows[worst].canary, canary->results, rows[worst].what, rows[worst].old,
+                   old->results);
+}
+
+void release_rule_waits_for(const struct release_view *v, char *out, size_t size)
+{
+    const struct release_evidence *e = v->evidence;
+    const struct step_wait wait = wait_of(v);
+    const uint64_t left_s = (wait.until_ms - v->step_ms + 999) / 1000;
+    if (wait.need == NEED_STEP || wait.need == NEED_TOTAL) {
+        const bool total = wait.need == NEED_TOTAL;
+        (void)snprintf(out, size,
+                       "%" PRIu64 " results of the canary revision%s (%" PRIu64
+                       " so far), or %" PRIu64 " more seconds",
+                       total ? RELEASE_TOTAL_RESULTS : step_results(v),
+                       total ? " in all steps" : "",
+                       total ? e->total.canary.results : e->step.canary.results, left_s);
+    } else if (wait.need == NEED_TIME) {
+        (void)snprintf(out, size, "the minimum time of a step, %" PRIu64 " more seconds", left_s);
+    } else if (wait.need == NEED_ANSWER) {
+        (void)snprintf(out, size,
+                       "the first result of the canary revision, at most %" PRIu64 " more seconds",
+                       left_s);
+    } else if (wait.need != NEED_NOTHING) {
+        char reason[200];
+        release_rule_reason(e, reason, sizeof reason);
+        (void)snprintf(out, size, "more results, at most %" PRIu64 " more seconds, because %s",
+                       left_s, reason);
+    } else {
+        (void)snprintf(out, size, "%s", "");
+    }
 }

@@ -19,7 +19,7 @@ enum {
     RELEASE_LATER_MAX_S = 120,
     /* The last step also waits for these results of all steps, up to RELEASE_TOTAL_MAX_S, unless
      * the traffic would not even bring RELEASE_SPARSE_RESULTS in that time. */
-    RELEASE_TOTAL_RESULTS = 100,
+    RELEASE_TOTAL_RESULTS = 150,
     RELEASE_TOTAL_MAX_S = 900,
     RELEASE_SPARSE_RESULTS = 30,
     RELEASE_DOUBT_MAX_S = 300, /* the length of a step while the canary looks worse */
@@ -75,8 +75,8 @@ uint64_t release_rule_window(const struct release_evidence *e);
 
 /* Writes the reason for RELEASE_BACK_FAILURES, for people. */
 void release_rule_reason(const struct release_evidence *e, char *out, size_t size);
-/* Writes the text after "waiting for" if the verdict is RELEASE_WAIT_TIME, RELEASE_WAIT_RESULTS or
- * RELEASE_WAIT_PROOF, and otherwise an empty text. */
+/* Writes the text after "waiting for", with a bound on the time. The verdict must be
+ * RELEASE_WAIT_TIME, RELEASE_WAIT_RESULTS or RELEASE_WAIT_PROOF. */
 void release_rule_waits_for(const struct release_view *v, char *out, size_t size);
 
 #endif
