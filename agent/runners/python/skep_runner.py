@@ -47,7 +47,7 @@ SystemExit, so that `finally` and `with` do their work; soon after comes SIGKILL
 
 Standard library only, Python 3.10. The protocol is common/runner/runner_protocol.h. With one invocation at
 a time the handler runs on the main thread; with more (SKEP_CONCURRENCY), on that many threads, or,
-when it is `async def`, all on one event loop.
+when it is `async def`, all on one event loop, which is that of its set-up (the part "loop").
 """
 
 import json
@@ -359,6 +359,7 @@ class Handler:
     """The user's function and how to call it."""
 
     wants_file = False
+    inherits_settings = True  # Its threads begin with what the set-up has set for the main thread.
 
     def __init__(self, function, folder, module, name):
         self.function = function
@@ -635,9 +636,7 @@ class Runner:
     def _complete(self, value: object, context: Context) -> object:
         """Runs a coroutine or a generator that the handler has returned."""
         if is_awaitable(value) or type(value) is ASYNC_GENERATOR:
-            import asyncio
-
-            return asyncio.run(self._await(value, context))
+            return part("loop").run(self._await(value, context))
         return part("stream").drain(context, value) if type(value) is GENERATOR else value
 
     @staticmethod
@@ -819,13 +818,32 @@ class SkepModule:
         raise AttributeError(f"module 'skep' has no attribute {name!r} inside a function")
 
 
+def set_up(step: object) -> tuple[object, bool]:
+    """What step() returns, and whether it had to be repeated in a running event loop."""
+    try:
+        return step(), False
+    except RuntimeError as error:
+        if str(error) != "no running event loop":
+            raise
+        failed = [error]
+    return part("loop").repeat(step, failed), True
+
+
+def import_file(name: str, path: str) -> types.ModuleType:
+    import importlib.util
+
+    spec = importlib.util.spec_from_file_location(name, path)
+    module = sys.modules[name] = importlib.util.module_from_spec(spec)
+    spec.loader.exec_module(module)
+    return module
+
+
 def load(folder, spec):
     """Imports FILE.py from folder and returns the Handler of FUNCTION (which may have dots).
 
     The module's name is the file's own, unless the standard library has it.
     """
     import importlib
-    import importlib.util
 
     path, _, name = spec.rpartition(":")
     if not path.endswith(".py") or not name:
@@ -839,20 +857,19 @@ def load(folder, spec):
     module_name = path[:-3].replace("/", ".")
     taken = module_name.partition(".")[0]
     if taken in sys.modules or taken in sys.stdlib_module_names or "-" in module_name:
-        module_name = "skep_function"
-        module_spec = importlib.util.spec_from_file_location(module_name, full)
-        module = importlib.util.module_from_spec(module_spec)
-        sys.modules[module_name] = module
-        module_spec.loader.exec_module(module)
+        module, needs_loop = set_up(lambda: import_file("skep_function", full))
     else:
-        module = importlib.import_module(module_name)
+        module, needs_loop = set_up(lambda: importlib.import_module(module_name))
     function = part("signature").find(module, name) if "." in name else getattr(module, name, None)
     if not callable(function):
         raise AttributeError(f"{path} has no function {name}")
     if "SKEP_WEB" in os.environ:
-        return part("web").handler_of(function, folder, module, name, Handler)
-    kind = part("named").NamedHandler if os.environ.get("SKEP_ARGUMENTS") == "named" else Handler
-    handler = kind(function, folder, module, name)
+        handler = part("web").handler_of(function, folder, module, name, Handler)
+    else:
+        kind = part("named").NamedHandler if os.environ.get("SKEP_ARGUMENTS") == "named" else Handler
+        handler = kind(function, folder, module, name)
+    if needs_loop and not handler.is_async:
+        raise RuntimeError(f"the import of {path} needs a running event loop, which only an async handler has; make {name} async")
     if "SKEP_BATCH" in os.environ:
         part("batch").install(handler, name, os.environ["SKEP_BATCH"])
     return handler
@@ -928,7 +945,7 @@ def main(argv):
             part("children").leave_child(error)
         print_error(error)
         log(advised(f"load {argv[2]}: {type(error).__name__}: {error}"))
-        return EXIT_LOAD
+        leave(EXIT_LOAD)  # The agent quotes the last line, and freeing the error may print warnings.
     if os.getpid() != pid:
         part("children").leave_child(None)
     concurrency = concurrency_of(os.environ)

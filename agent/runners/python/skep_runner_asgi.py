@@ -230,8 +230,7 @@ class Handler(base.part("web").Application):
 
     def __init__(self, function: Callable, folder: str, module: object, name: str) -> None:
         super().__init__(function, folder, module, name)
-        self.is_async, self.loop = True, asyncio.new_event_loop()
-        asyncio.set_event_loop(self.loop)
+        self.is_async, self.loop = True, base.part("loop").adopt()
         self.lifespan = Lifespan(function)
         self.loop.run_until_complete(self.lifespan.start())
         if os.environ.get("SKEP_SNAPSHOT") == "memory":

@@ -91,6 +91,18 @@ def park(runner):
     runner.channel.send(base.PARK, 0, 0, status, text)
 
 
+def wait_until_restored(runner: object) -> None:
+    """Serves a parked runner without its event loop, so that nothing of the function runs before the snapshot or before after_restore.
+    A frame that is not about the restore is left for the loop."""
+    runner.is_parked = False
+    while (frame := runner.channel.receive()) is not None and frame[0] == base.WARM:
+        runner.dispatch(frame)
+    if frame is not None and frame[0] == base.RESTORED:
+        runner.dispatch(frame)
+    else:
+        runner.ahead.append(frame)
+
+
 def wait_under_gvisor(channel: object) -> None:
     """Waits for the first frame, before an event loop watches the channel: in a sandbox that Debian 12's runsc has restored, an epoll
     set gets no more events from the channel. Under gVisor, a parked runner goes on only as a restored runner, so the frame comes."""

@@ -66,8 +66,9 @@ def find(module: types.ModuleType, name: str) -> object:
     for word in name.split("."):
         owner, found = found, getattr(found, word, None)
     if isinstance(owner, type) and hasattr(type(found), "__get__"):
-        if any(layer.positional[:1] == ["self"] for layer in layers_of(found)):
-            instance = base.PARTS["instance"] = owner()
+        layers = layers_of(found)
+        if any(layer.positional[:1] == ["self"] for layer in layers):
+            instance = base.PARTS["instance"] = base.part("loop").construct(owner) if is_async(layers) else owner()
             return getattr(instance, word)
     return found
 

@@ -297,6 +297,8 @@ START_RESPONSE_NAMES = ("start", "start_resp", "start_fn", "respond", "sr")
 class Application(base.Handler):
     """A handler whose signature is that of its protocol."""
 
+    inherits_settings = False  # As in other servers: all requests would share an application context that Flask has pushed on import.
+
     def __init__(self, function: Callable, folder: str, module: object, name: str) -> None:
         super().__init__(lambda payload: None, folder, module, name)
         self.function, self.wants_bytes = function, True

@@ -11,7 +11,7 @@ import unittest
 
 RUNNER = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../../agent/runners/python/skep_runner.py")
 HEADER = struct.Struct("<BBHIQQ")
-READY, INVOKE, RESULT, CANCEL, PARK, RESTORED = range(1, 7)
+READY, INVOKE, RESULT, CANCEL, PARK, RESTORED, STOP, WARM = range(1, 9)
 ASK, ANSWER, SPAWN, CHILD_RESULT, PART_GET, PART_PUT = 9, 10, 2, 3, 8, 9
 FIRST, MORE, OUTPUT_IN_PARTS, INPUT_IN_PARTS = 1, 2, 64, 128
 PACKET, PART = 32 << 10, 4 << 20
@@ -21,7 +21,7 @@ FINAL, NEVER_MS, DEADLINE_S = 1, 3600000, 60
 # The handler tells of each batch on a socket, and goes on when the test answers.
 GATE = """
 import asyncio, json, os, socket, skep
-gate = socket.socket(fileno=int(os.environ["GATE"]))
+gate = socket.socket(fileno=os.dup(int(os.environ["GATE"])))
 def enter(value):
     gate.send(json.dumps(value).encode())
 def hold(value):
@@ -125,6 +125,144 @@ class Model:
 
     def test_the_hooks_of_an_object_of_the_module_are_the_modules_to_call(self):
         self.assertEqual(self.steps(self.CODE + "model = Model()", "model.predict"), ["made", "module before", "module after"])
+
+
+class SetUp(RunnerCase):
+    """The import and the constructor share their thread and their event loop with the handler."""
+
+    TASK = """
+async def warm(ready):
+    ready.set()
+def begin(create):
+    ready = asyncio.Event()
+    return ready, create(warm(ready))
+"""
+    MODEL = TASK + """
+runs = []
+class Model:
+    def __init__(self):
+        runs.append(1)
+        self.ready, self.task = %s
+    async def h(self, xs):
+        await self.ready.wait()
+        return [len(runs)]
+"""
+    SETTINGS = """
+import contextvars, decimal, sys, threading, types
+mode = contextvars.ContextVar("mode", default="unset")
+local = threading.local()
+torch = sys.modules["torch"] = types.SimpleNamespace(is_grad_enabled=lambda: getattr(local, "grad", True),
+                                                     set_grad_enabled=lambda on: setattr(local, "grad", on))
+class Model:
+    def __init__(self):
+        decimal.getcontext().rounding = decimal.ROUND_HALF_UP
+        mode.set("set")
+        torch.set_grad_enabled(False)
+    def h(self, xs):
+        return [[str(round(decimal.Decimal("0.125"), 2)), mode.get(), torch.is_grad_enabled()]]
+"""
+
+    def test_a_task_of_the_constructor_runs(self):
+        for create, runs in (("begin(asyncio.get_event_loop().create_task)", 1), ("begin(asyncio.create_task)", 1),
+                             ("begin(lambda work: asyncio.get_running_loop().create_task(work))", 2)):
+            with self.subTest(create):
+                self.start(self.MODEL % create, "Model.h")
+                self.assertEqual(self.answers(0), [[runs]])
+
+    def test_a_task_of_the_constructor_runs_beside_batches(self):
+        self.start(self.MODEL % "begin(asyncio.create_task)", "Model.h", SKEP_BATCH="2 0", SKEP_CONCURRENCY="2")
+        self.assertEqual(self.answers(0), [1])
+
+    def test_the_tasks_of_a_failed_constructor_do_not_run(self):
+        self.start("""
+ran = []
+async def note(): ran.append(1)
+class Model:
+    def __init__(self):
+        self.task, self.loop = asyncio.get_event_loop().create_task(note()), asyncio.get_running_loop()
+    async def h(self):
+        await self.task
+        return ran
+""", "Model.h")
+        self.assertEqual(self.answers(0), [[1]])
+
+    def test_a_task_of_the_import_runs(self):
+        handlers = """
+async def h(): return await ready.wait()
+async def app(scope, receive, send):
+    assert scope["type"] == "http" and await ready.wait()
+    await send({"type": "http.response.start", "status": 200})
+    await send({"type": "http.response.body", "body": b"true"})
+"""
+        for create in ("asyncio.get_event_loop().create_task", "asyncio.create_task"):
+            for handler, environ in (("h", {}), ("app", {"SKEP_WEB": "asgi"})):
+                with self.subTest(create=create, handler=handler):
+                    self.start(f"{self.TASK}ready, task = begin({create}){handlers}", handler, **environ)
+                    self.assertEqual(self.answers(0), [True])
+
+    def test_a_coroutine_of_a_plain_handler_runs_on_the_loop_of_the_import(self):
+        self.start("loop = asyncio.new_event_loop()\nasyncio.set_event_loop(loop)\n"
+                   "async def same(): return asyncio.get_running_loop() is loop\ndef h(): return same()")
+        self.assertEqual(self.answers(0) + self.answers(0), [True, True])
+
+    def test_a_set_up_may_run_or_close_loops_of_its_own(self):
+        for line in ("asyncio.run(asyncio.sleep(0))", "asyncio.get_event_loop().run_until_complete(asyncio.sleep(0))",
+                     "asyncio.get_event_loop().close()", "assert asyncio._get_running_loop() is None"):
+            with self.subTest(line):
+                self.start(f"runs = []\n{line}\nclass Model:\n    def __init__(self):\n        runs.append(1)\n        {line}\n"
+                           "    async def h(self): return runs", "Model.h")
+                self.assertEqual(self.answers(0), [[1]])
+
+    def test_a_loop_that_a_thread_is_to_run_is_left_to_it(self):
+        for arguments in ("target=loop.run_forever", "target=late", "target=given, args=[loop]"):
+            with self.subTest(arguments):
+                self.start(f"""
+import threading
+loop, go = asyncio.get_event_loop(), threading.Event()
+def late(): go.wait(), loop.run_forever()
+def given(own): go.wait(), own.run_forever()
+threading.Thread({arguments}, daemon=True).start()
+async def h():
+    go.set()
+    return asyncio.run_coroutine_threadsafe(asyncio.sleep(0, "done"), loop).result()
+""")
+                self.assertEqual(self.answers(0), ["done"])
+
+    def test_a_plain_handler_whose_set_up_needs_a_loop_fails_the_load(self):
+        self.assertIn("make h async", self.load_error("task = asyncio.create_task(asyncio.sleep(0))\ndef h(): pass"))
+        code = "class Model:\n    def __init__(self): asyncio.create_task(asyncio.sleep(0))\n    def h(self): pass"
+        self.assertIn("RuntimeError: no running event loop", self.load_error(code, handler="Model.h"))
+
+    def test_the_failure_of_a_task_is_logged(self):
+        self.start("async def fail(): raise KeyError('lost')\ntask = asyncio.get_event_loop().create_task(fail())\nasync def h(): pass")
+        self.answers(0)
+        self.log.seek(0)
+        self.assertIn(b"KeyError: 'lost'", self.log.read())
+
+    def test_tasks_begin_after_the_restore(self):
+        code = """
+steps = []
+async def note(): steps.append("task")
+task = asyncio.get_event_loop().create_task(note())
+def after_restore(): steps.append(asyncio.get_running_loop() is task.get_loop())
+async def h(): return steps
+"""
+        for frames, steps in (((WARM, RESTORED), [True, "task"]), ((), ["task"])):
+            self.start(code, SKEP_SNAPSHOT="memory")
+            self.assertEqual(self.receive()[:2], (PARK, OK))
+            for kind in frames:
+                self.send(kind, 1, data=bytes(48))
+                self.assertEqual(self.receive()[:2], (kind, OK))
+            self.assertEqual(self.answers(0), [steps])
+
+    def test_threads_begin_with_the_settings_of_the_set_up(self):
+        self.start(self.SETTINGS, "Model.h", SKEP_CONCURRENCY="2")
+        self.assertEqual(self.answers(0), [[["0.13", "set", False]]])
+
+    def test_the_threads_of_a_wsgi_application_share_no_context(self):
+        self.start(self.SETTINGS + "Model()\ndef app(environ, start_response):\n    start_response('200 OK', [])\n"
+                   "    return [json.dumps(mode.get()).encode()]", "app", SKEP_WEB="wsgi", SKEP_CONCURRENCY="2")
+        self.assertEqual(self.answers(0), ["unset"])
 
 
 class Named(RunnerCase):
