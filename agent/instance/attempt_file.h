@@ -17,13 +17,14 @@ enum { ATTEMPT_FILE_SLOTS_MAX = 1024 };
 enum {
     ATTEMPT_SENT = 1,    /* the runner has all of its input */
     ATTEMPT_STREAMS = 2, /* and has sent an item or a credit */
+    ATTEMPT_BEGUN = 3,   /* or has named it in a BEGUN */
 };
 
 struct attempt_slot {
     uint64_t token; /* 0: free */
     struct id128 invocation;
     uint32_t attempt;
-    uint16_t sent;    /* 0, ATTEMPT_SENT or ATTEMPT_STREAMS */
+    uint16_t sent;    /* 0, or one of the above */
     uint16_t is_http; /* 0 in the files of older agents */
     uint64_t due_unix_ms;
 };

@@ -162,6 +162,9 @@ static void exit_tell(struct instance *i, const struct cell_event *e)
         not_ready_tell(i);
         return;
     }
+    if (was_ready) {
+        instance_waiting_hand_back(i);
+    }
     if (!orderly && !was_ready) {
         last_words(i, text, sizeof text);
     }

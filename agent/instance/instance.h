@@ -211,6 +211,9 @@ void instance_reset(struct instance *i);
 /* ---- instance_runner.c ---- */
 /* Takes fd, the runner's channel, on success. IO. */
 NODISCARD struct status instance_channel_open(struct instance *i, int fd, struct errmsg *msg);
+/* For an instance that has exited in a batch: answers the durable attempts that had not begun, so
+ * that the crash does not count against them. */
+void instance_waiting_hand_back(struct instance *i);
 /* Limits the processor time of an instance that is ready: its start had all that was left. False
  * when that fails, and the instance is ended. */
 bool instance_quota_set(struct instance *i);

@@ -152,7 +152,13 @@ static struct status handler_env_fill(struct spec_parts *p, const struct functio
     if (f->arguments != NULL && f->arguments[0] != '\0') {
         TRY(env_add(p, "SKEP_ARGUMENTS", f->arguments, msg));
     }
-    return f->batch_max > 0 ? env_add(p, "SKEP_BATCH", batch, msg) : status_ok();
+    if (f->batch_max == 0) {
+        return status_ok();
+    }
+    char retries[16];
+    (void)snprintf(retries, sizeof retries, "%" PRIu32, f->retries_max);
+    TRY(env_add(p, "SKEP_RETRIES", retries, msg));
+    return env_add(p, "SKEP_BATCH", batch, msg);
 }
 
 static struct status env_fill(struct spec_parts *p, const struct start *s,

@@ -55,6 +55,57 @@ static void result_tell(struct instance *i, uint64_t token, enum status_code cod
     i->table->events.result(i->table->events.data, &r);
 }
 
+static void begun_take(struct instance *i, const struct runner_frame *f)
+{
+    struct reader r = reader_of(f->data);
+    while (r.rest.size >= sizeof(uint64_t)) {
+        struct attempt_slot *slot = attempt_file_find(&i->attempts, reader_u64(&r));
+        if (slot != NULL && slot->sent == ATTEMPT_SENT) {
+            slot->sent = ATTEMPT_BEGUN;
+        }
+    }
+}
+
+/* Without an attempt that has begun, nobody else would pay for a failure, and it could repeat
+ * without end. */
+static bool has_begun_any(const struct instance *i)
+{
+    for (uint32_t k = 0; k < attempt_file_slots(&i->attempts); k++) {
+        const struct attempt_slot *slot = attempt_file_at(&i->attempts, k);
+        if (slot != NULL && slot->sent == ATTEMPT_BEGUN) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool is_waiting_durable(const struct instance *i, const struct attempt_slot *slot)
+{
+    return slot != NULL && slot->sent <= ATTEMPT_SENT &&
+           attempt_file_term(&i->attempts, slot->token) != 0;
+}
+
+/* UNKNOWN makes the leader queue the invocation again without using a retry. */
+static void hand_back(struct instance *i, uint64_t token)
+{
+    result_tell(i, token, STATUS_UNKNOWN,
+                "it waited for another batch and did not begin; no retry was used",
+                (struct bytes){0}, 0);
+}
+
+void instance_waiting_hand_back(struct instance *i)
+{
+    if (!has_begun_any(i)) {
+        return;
+    }
+    for (uint32_t k = 0; k < attempt_file_slots(&i->attempts); k++) {
+        const struct attempt_slot *slot = attempt_file_at(&i->attempts, k);
+        if (is_waiting_durable(i, slot)) {
+            hand_back(i, slot->token);
+        }
+    }
+}
+
 static void result_take(struct instance *i, const struct runner_frame *f)
 {
     struct snapshots *all = i->table->config.snapshots;
@@ -63,6 +114,11 @@ static void result_take(struct instance *i, const struct runner_frame *f)
         i->served = true;
         snapshots_served(all, &i->meta.revision, i->runner_pid,
                          (instance_now_us() - i->launched_us) / 1000);
+    }
+    if (status_from_wire(f->status) == STATUS_UNKNOWN &&
+        is_waiting_durable(i, attempt_file_find(&i->attempts, f->id)) && has_begun_any(i)) {
+        hand_back(i, f->id);
+        return;
     }
     enum status_code code = code_of_runner(f->status);
     if (code == STATUS_OK) {
@@ -279,6 +335,8 @@ static void on_frame(void *data, const struct runner_frame *frame)
         instance_stream_take(data, frame);
     } else if (frame->type == RUNNER_ASK) {
         instance_ask_take(data, frame);
+    } else if (frame->type == RUNNER_BEGUN) {
+        begun_take(data, frame);
     } else if (frame->type == RUNNER_READY) {
         ready_take(data, frame->arg, frame->id, frame->status);
     } else if (frame->type == RUNNER_NOT_READY) {

@@ -52,6 +52,10 @@
  *     CREDIT    either way        id as in INVOKE, arg: the offset below which items may begin
  *     NOT_READY runner -> agent   before READY; data: what the runner waits for. The last one is
  *     quoted if the start times out
+ *     BEGUN     runner -> agent   from a runner that lets attempts wait for each other; data: the
+ *     ids, 8 bytes each, of those that its handler gets now. While one of them is unanswered, a
+ *     durable attempt that has not begun is not charged with a crash, and a RESULT with UNKNOWN
+ *     hands it back
  *
  * Thread: any; no shared state. */
 #ifndef COMMON_RUNNER_RUNNER_PROTOCOL_H
@@ -94,6 +98,7 @@ enum runner_frame_type {
     RUNNER_ITEM = 11,
     RUNNER_CREDIT = 12,
     RUNNER_NOT_READY = 13,
+    RUNNER_BEGUN = 14,
 };
 enum { RUNNER_ARG_FINAL = 1 }; /* of a RESULT */
 enum { RUNNER_FLAG_FIRST = 1, RUNNER_FLAG_MORE = 2, RUNNER_FLAG_NAMED = 4 };

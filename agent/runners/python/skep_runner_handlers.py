@@ -74,26 +74,52 @@ class NamedHandler(base.Handler):
 
 Each invocation is a task on the event loop, as for an async handler, so it is canceled and answered on its own. It joins the
 queue and waits for its result. A batch starts when it is full or its oldest member has waited long enough, and while fewer than
-concurrency / max batches run. A plain handler runs on a thread.
+concurrency / max batches run. With one batch at a time, a plain handler runs on the main thread and the loop on another thread.
 
 The last member of a running batch is not answered before the batch has ended, even after a cancel or a timeout. So the agent
 sees a handler that hangs, and replaces the instance.
+
+An exception that several members share may quote any of their inputs, so none of them gets its text. Those that may run twice run
+again in halves, until an input fails alone. The others, which are calls and the spawns of a function without retries, fail.
+
+A crash or a timeout cannot be traced to an input either, so a later attempt runs alone. It must not pay for the attempt in front
+of it: BEGUN tells the agent whom a crash concerns, and an attempt that waits too long is handed back.
 """
 
 import asyncio
+import collections
+import contextvars
+import math
 import os
+import queue
 import re
+import struct
+import threading
 from collections import abc
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future
 
 LIST_OF = re.compile(r"(?:\w+\.)*(?:list|List|Sequence|Iterable)\[(.*)\]")
+BEGUN, UNKNOWN = 14, 9  # a type of frame, and a status
+PATIENCE = 0.25  # the part of its time for which a later attempt waits
+SPENT = object()
+SHARED_TEXT = (b"skep.BatchError: the batch of this input failed, and the input is not run twice. The error may quote other inputs, so only the "
+               b"function's log has it. To fail one input, the handler returns an exception in the place of its result")
+
+
+class Verdict(Exception):
+    """The runner's own answer to a member. The arguments are the status, data and arg of the RESULT."""
 
 
 class Member:
-    def __init__(self, value: object, context: object, due: float) -> None:
-        self.value, self.context, self.due = value, context, due
+    def __init__(self, data: bytes, value: object, context: object, due: float) -> None:
+        """due: when its batch starts without being full, or when a later attempt is handed back."""
+        self.data, self.value, self.context, self.due = data, value, context, due
         self.outcome = asyncio.get_running_loop().create_future()  # (result, error, its traceback)
         self.batch = None
+
+    def settle(self, result: object) -> None:
+        if not self.outcome.done():
+            self.outcome.set_result((None, result, result.__traceback__) if isinstance(result, BaseException) else (result, None, None))
 
 
 class Batch:
@@ -102,21 +128,43 @@ class Batch:
         self.task = None
 
 
+def is_durable(context: object) -> bool:
+    return bool(context._flags & base.FLAG_OUTPUT_IN_PARTS)
+
+
+def misfit(error: Exception) -> Exception:
+    """Marks an error about the shape of the results, which quotes no input."""
+    error.skep_is_misfit = True
+    return error
+
+
 class Batcher:
     """Takes the place of a Handler's `call`."""
 
     def __init__(self, handler: object, name: str, size: int, wait_ms: int, concurrency: int) -> None:
         self.handler, self.name, self.size, self.wait = handler, name, size, wait_ms / 1000
         self.is_async, self.named = handler.is_async, hasattr(handler, "keywords_of")
+        self.has_retries = os.environ.get("SKEP_RETRIES", "0") != "0"
         self.slots = max(concurrency // size, 1)
-        self.queue, self.running = [], set()
-        self.timer = self.threads = None
+        self.queue, self.retries = [], []  # Members: first attempts, and later ones
+        self.halves = collections.deque()  # lists of Members, from failed batches
+        self.running = set()
+        self.retry_was_last = False
+        self.timer = self.executor = None
+        self.new_executor = None  # set by the Runner of a plain handler
         self.pid = os.getpid()
 
+    def value_of(self, data: bytes, context: object) -> object:
+        if self.handler.wants_file:
+            return base.part("large").input_of(self.handler, context, data)
+        return self.handler.keywords_of(data) if self.named else self.handler.decode(data)
+
     async def join(self, data: bytes, context: object) -> object:
-        value = self.handler.keywords_of(data) if self.named else self.handler.decode(data)
-        member = Member(value, context, asyncio.get_running_loop().time() + self.wait)
-        self.queue.append(member)
+        is_retry, wait = is_durable(context) and (context.attempt or 1) > 1, self.wait
+        if is_retry:
+            wait = math.inf if context.deadline is None else PATIENCE * context.remaining_ms / 1000
+        member = Member(data, self.value_of(data, context), context, asyncio.get_running_loop().time() + wait)
+        (self.retries if is_retry else self.queue).append(member)
         self.advance()
         try:
             result, error, traceback = await member.outcome
@@ -131,8 +179,9 @@ class Batcher:
     async def leave(self, member: Member) -> None:
         batch = member.batch
         if batch is None:
-            if member in self.queue:
-                self.queue.remove(member)
+            for line in (self.queue, self.retries):
+                if member in line:
+                    line.remove(member)
             self.advance()
             return
         batch.waiting -= 1
@@ -144,19 +193,38 @@ class Batcher:
             except asyncio.CancelledError:
                 pass  # The timeout has followed the cancel.
 
+    def take_due(self, now: float) -> list | None:
+        """The members of the next batch. Later attempts take turns with first attempts, so that neither starve."""
+        if self.halves:
+            return self.halves.popleft()
+        is_due = len(self.queue) >= self.size or (self.queue and now >= self.queue[0].due)
+        if self.retries and not (is_due and self.retry_was_last):
+            self.retry_was_last = True
+            return [self.retries.pop(0)]
+        if not is_due:
+            return None
+        members, self.queue, self.retry_was_last = self.queue[: self.size], self.queue[self.size :], False
+        return members
+
     def advance(self) -> None:
-        """Starts the batches that are due, and sets the timer for the next batch."""
+        """Starts the batches that are due, and sets the timer for what is due next."""
         loop = asyncio.get_running_loop()
         if self.timer is not None:
             self.timer.cancel()
-        while self.queue and len(self.running) < self.slots:
-            if len(self.queue) < self.size and loop.time() < self.queue[0].due:
-                self.timer = loop.call_at(self.queue[0].due, self.advance)
-                return
-            members = [member for member in self.queue[: self.size] if not member.outcome.cancelled()]
-            del self.queue[: self.size]
-            if members:
+        while len(self.running) < self.slots and (members := self.take_due(loop.time())) is not None:
+            if members := [member for member in members if not member.outcome.done()]:
                 self.start(Batch(members))
+        dues = [member.due for member in (self.queue[:1] if len(self.running) < self.slots else self.retries)]
+        if (due := min(dues, default=math.inf)) < math.inf:
+            self.timer = loop.call_at(due, self.on_timer)
+
+    def on_timer(self) -> None:
+        if any(not batch.task.done() for batch in self.running):  # Only then does the agent take an attempt back.
+            now = asyncio.get_running_loop().time()
+            for member in [member for member in self.retries if now >= member.due]:
+                self.retries.remove(member)
+                member.settle(Verdict(UNKNOWN, b"", 0))
+        self.advance()
 
     def start(self, batch: Batch) -> None:
         def done(_: object) -> None:
@@ -165,6 +233,7 @@ class Batcher:
 
         for member in batch.members:
             member.batch = batch
+        base.PARTS["channel"].send(BEGUN, data=b"".join(struct.pack("<Q", member.context._ident) for member in batch.members))
         self.running.add(batch)
         batch.task = asyncio.get_running_loop().create_task(self.run(batch.members))
         batch.task.add_done_callback(done)
@@ -172,53 +241,144 @@ class Batcher:
     async def run(self, members: list) -> None:
         try:
             if self.is_async:
-                results, error = await self.attempt(members)
+                results = await self.attempt(members)
             else:
-                self.threads = self.threads or ThreadPoolExecutor(self.slots, "batch")
-                results, error = await asyncio.get_running_loop().run_in_executor(self.threads, self.attempt_on_thread, members)
+                self.executor = self.executor or self.new_executor()
+                results = await asyncio.get_running_loop().run_in_executor(self.executor, self.attempt_on_thread, members)
         except RuntimeError as failure:  # No thread can start.
-            self.threads, results, error = None, None, failure
-        for at, member in enumerate(members):
-            own = error if error is not None else results[at]
-            if not member.outcome.done():
-                member.outcome.set_result((None, own, own.__traceback__) if isinstance(own, BaseException) else (own, None, None))
+            self.executor = None
+            for member in members:
+                member.settle(failure)
+            return
+        counts = collections.Counter(id(result) for result in results if isinstance(result, BaseException))
+        sharing = {}  # id of an exception -> (that, its Members)
+        for member, result in zip(members, results):
+            if counts[id(result)] < 2:
+                member.settle(result)
+            elif not member.outcome.done():
+                sharing.setdefault(id(result), (result, []))[1].append(member)
+        for error, sharers in sharing.values():
+            self.separate(error, sharers)
+
+    def separate(self, error: BaseException, members: list) -> None:
+        """Queues the members of a shared exception again, or fails them without its text."""
+        again = []
+        for member in members:
+            if self.has_retries and is_durable(member.context):
+                member.batch = None
+                again.append(member)
+            elif "skep_is_misfit" in vars(error):
+                member.settle(error)
+            else:  # Neither is retried, so the flag only tells the leader that the instance is not at fault.
+                member.settle(Verdict(base.FAILED, SHARED_TEXT, base.ARG_FINAL if isinstance(error, base.Final) else 0))
+        base.print_error(error)
+        base.log(f"{len(members)} inputs of a batch share this error; {len(again)} of them run again in smaller batches")
+        middle = len(again) // 2
+        self.halves.extendleft((again[middle:], again[:middle]))
+
+    def take_value(self, member: Member) -> object:
+        """The handler may change or close what it gets, so each run decodes the input again."""
+        value, member.value = member.value, SPENT
+        return self.value_of(member.data, member.context) if value is SPENT else value
 
     def apply(self, members: list) -> object:
-        handler, contexts = self.handler, [member.context for member in members]
+        handler, values, contexts = self.handler, [self.take_value(member) for member in members], [member.context for member in members]
         if self.named:
-            columns = {key: [member.value.get(key, default) for member in members] for key, default in handler.defaults.items()}
-            return handler.apply(columns, contexts)
-        return handler.apply([member.value for member in members], contexts)
+            return handler.apply({key: [value.get(key, default) for value in values] for key, default in handler.defaults.items()}, contexts)
+        return handler.apply(values, contexts)
 
-    async def attempt(self, members: list) -> tuple:
-        """(results, None) or (None, error)."""
+    async def attempt(self, members: list) -> list:
+        """A result or an exception for each member."""
         try:
             return self.outcome(await resolve(self.apply(members)), len(members))
         except BaseException as error:
-            return self.failure(error)
+            return self.failure(error, len(members))
 
-    def attempt_on_thread(self, members: list) -> tuple:
+    def attempt_on_thread(self, members: list) -> list:
         try:
             value = self.apply(members)
-            return self.outcome(asyncio.run(resolve(value)) if base.is_awaitable(value) else value, len(members))
+            return self.outcome(base.part("loop").run(resolve(value)) if base.is_awaitable(value) else value, len(members))
         except BaseException as error:
-            return self.failure(error)
+            return self.failure(error, len(members))
 
-    def failure(self, error: BaseException) -> tuple:
+    def failure(self, error: BaseException, count: int) -> list:
         if os.getpid() != self.pid:
             base.part("children").leave_child(error)
-        return None, error
+        return [error] * count
 
-    def outcome(self, value: object, count: int) -> tuple:
+    def outcome(self, value: object, count: int) -> list:
         if os.getpid() != self.pid:
             base.part("children").leave_child(None)
         kind = type(value)
         if not hasattr(kind, "__len__") or hasattr(kind, "keys") or issubclass(kind, (str, bytes, bytearray, memoryview, abc.Set)):
-            raise TypeError(f"{self.name} returned {kind.__name__}; with batch, return a list with one result for each input")
+            raise misfit(TypeError(f"{self.name} returned {kind.__name__}; with batch, return a list with one result for each input"))
         results = list(value)
         if len(results) != count:
-            raise ValueError(f"{self.name} returned a list of {len(results)} for a batch of {count}; return one result for each input")
-        return results, None
+            raise misfit(ValueError(f"{self.name} returned a list of {len(results)} for a batch of {count}; return one result for each input"))
+        return results
+
+
+class MainThread:
+    """An executor whose only thread is the one that calls `work`."""
+
+    def __init__(self) -> None:
+        self.jobs = queue.SimpleQueue()
+
+    def submit(self, function: abc.Callable, *args: object) -> Future:
+        future = Future()
+        future.set_running_or_notify_cancel()
+        self.jobs.put(lambda: future.set_result(function(*args)))
+        return future
+
+    def work(self) -> None:
+        while (job := self.jobs.get()) is not None:
+            job()
+            del job  # It holds the inputs and the results.
+
+    def stop(self) -> None:
+        self.jobs.put(None)
+
+
+class Runner(base.part("async").AsyncRunner):
+    async def input_of(self, context: object, data: bytes) -> object:
+        """The Batcher opens a file for each run."""
+        return data if self.handler.wants_file else await super().input_of(context, data)
+
+    def finish(self, ident: int, context: object, value: object = None, error: BaseException | None = None, data: bytes = b"") -> None:
+        if type(error) is Verdict:
+            self.answer(ident, context, *error.args)
+        else:
+            super().finish(ident, context, value, error, data)
+
+    def serve(self) -> None:
+        batcher = self.handler.batcher
+        if batcher.is_async:
+            super().serve()
+            return
+        if self.is_parked:
+            base.part("snapshot").wait_until_restored(self)
+        if batcher.slots == 1:
+            self.serve_beside(batcher)
+            return
+        settings = contextvars.copy_context()
+        batcher.new_executor = lambda: settings.run(base.part("threads").executor_for, self.handler, batcher.slots, "batch")
+        asyncio.run(self.main())
+
+    def serve_beside(self, batcher: Batcher) -> None:
+        """Leaves the main thread, and the set-up's event loop, to the handler."""
+        main, ended = MainThread(), Future()
+
+        def run_loop() -> None:
+            try:
+                ended.set_result(asyncio.run(self.main()))
+            except BaseException as error:
+                ended.set_exception(error)
+            main.stop()
+
+        batcher.executor = main
+        threading.Thread(target=contextvars.copy_context().run, args=[run_loop], name="batcher", daemon=True).start()
+        main.work()
+        ended.result()
 
 
 async def resolve(value: object) -> object:
@@ -239,6 +399,7 @@ def install(handler: object, name: str, setting: str) -> None:
         annotation = getattr(layers[-1].function, "__annotations__", {}).get(layers[-1].open[0])
         element = LIST_OF.fullmatch(str(annotation))
         handler.read_annotation(element[1] if element else None)
+    handler.batcher, handler.runner_kind = batcher, Runner
     handler.call, handler.is_async = batcher.join, True
 
 

@@ -364,6 +364,7 @@ class AsyncRunner(base.Runner):
         self.stopped = self.loop = None
         self.reading = threading.Lock()
         self.is_parked = os.environ.get("SKEP_SNAPSHOT") == "memory"  # and no frame has been read yet
+        self.loops = base.part("loop")  # Loaded now, so that a memory snapshot has it.
 
     def on_invoke(self, ident, name, left_ms, data, attempt):
         import asyncio
@@ -398,6 +399,9 @@ class AsyncRunner(base.Runner):
         thread = self.senders[context] = threading.Thread(target=send, name="transfer")
         base.part("large").start(thread)
 
+    async def input_of(self, context: object, data: bytes) -> object:
+        return await base.part("large").ainput_of(self.handler, context, data)
+
     async def run_async(self, ident, context, data):
         import asyncio
 
@@ -407,7 +411,7 @@ class AsyncRunner(base.Runner):
             async with (getattr(asyncio, "timeout", None) or base.part("timeout").Timeout)(left) as limit:
                 context._limit = limit
                 if context._flags & base.FLAGS_UPLOAD == base.FLAG_INPUT_IN_PARTS or self.handler.wants_file:
-                    data = await base.part("large").ainput_of(self.handler, context, data)
+                    data = await self.input_of(context, data)
                 value = self.handler.call(data, context)
                 while base.is_awaitable(value):  # A decorator may answer without the coroutine, or return it.
                     value = await value
@@ -478,12 +482,11 @@ class AsyncRunner(base.Runner):
     def serve(self):
         import asyncio
 
-        loops = base.part("loop")
-        loop = loops.adopt()
+        loop = self.loops.adopt()
         if self.is_parked and asyncio.all_tasks(loop):
-            with loops.entered(loop):
+            with self.loops.entered(loop):
                 base.part("snapshot").wait_until_restored(self)
-        loops.complete(loop, self.main(), set())
+        self.loops.complete(loop, self.main(), set())
         loop.run_until_complete(loop.shutdown_asyncgens())
         loop.run_until_complete(loop.shutdown_default_executor())
 

@@ -7,6 +7,7 @@ import struct
 import subprocess
 import sys
 import tempfile
+import threading
 import unittest
 
 RUNNER = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../../agent/runners/python/skep_runner.py")
@@ -15,7 +16,8 @@ READY, INVOKE, RESULT, CANCEL, PARK, RESTORED, STOP, WARM = range(1, 9)
 ASK, ANSWER, SPAWN, CHILD_RESULT, PART_GET, PART_PUT = 9, 10, 2, 3, 8, 9
 FIRST, MORE, OUTPUT_IN_PARTS, INPUT_IN_PARTS = 1, 2, 64, 128
 PACKET, PART = 32 << 10, 4 << 20
-OK, TIMEOUT, CANCELED, FAILED = 0, 7, 8, 14
+BEGUN = 14
+OK, TIMEOUT, CANCELED, UNKNOWN, FAILED = 0, 7, 8, 9, 14
 FINAL, NEVER_MS, DEADLINE_S = 1, 3600000, 60
 
 # The handler tells of each batch on a socket, and goes on when the test answers.
@@ -42,7 +44,7 @@ class RunnerCase(unittest.TestCase):
         with open(os.path.join(folder.name, "m.py"), "w", encoding="utf-8") as f:
             f.write(GATE + code)
         (self.channel, channel), (self.gate, gate) = (socket.socketpair(type=socket.SOCK_SEQPACKET) for _ in range(2))
-        self.log = tempfile.TemporaryFile()
+        self.log, self.begun = tempfile.TemporaryFile(), []
         with channel, gate:
             self.process = subprocess.Popen(
                 ["sh", "-c", 'exec "$@" 3<&0 </dev/null', "sh", os.environ.get("SKEP_TEST_PYTHON", sys.executable), "-I", "-B", RUNNER,
@@ -57,8 +59,8 @@ class RunnerCase(unittest.TestCase):
         self.launch(code, handler, **environ)
         self.assertEqual(self.receive()[0], READY)
 
-    def start_batch(self, code, size=2, wait_ms=NEVER_MS, concurrency=None, **environ):
-        self.start(code, SKEP_BATCH=f"{size} {wait_ms}", SKEP_CONCURRENCY=str(concurrency or size), **environ)
+    def start_batch(self, code, size=2, wait_ms=NEVER_MS, concurrency=None, handler="h", **environ):
+        self.start(code, handler, SKEP_BATCH=f"{size} {wait_ms}", SKEP_CONCURRENCY=str(concurrency or size), **environ)
 
     def load_error(self, code, **environ):
         self.launch(code, **environ)
@@ -66,13 +68,16 @@ class RunnerCase(unittest.TestCase):
         self.log.seek(0)
         return self.log.read().decode().splitlines()[-1]
 
-    def send(self, kind, ident, arg=0, data=b"", flags=0):
+    def send(self, kind, ident, arg=0, data=b"", flags=0, status=0):
         for at in range(0, len(data) or 1, PACKET):
             bits = (FIRST | flags if at == 0 else 0) | (MORE if at + PACKET < len(data) else 0)
-            self.channel.send(HEADER.pack(kind, bits, 0, len(data[at : at + PACKET]), ident, arg) + data[at : at + PACKET])
+            self.channel.send(HEADER.pack(kind, bits, status, len(data[at : at + PACKET]), ident, arg) + data[at : at + PACKET])
 
     def invoke(self, ident, value, timeout_ms=NEVER_MS):
         self.send(INVOKE, ident, timeout_ms, value if isinstance(value, bytes) else json.dumps(value).encode())
+
+    def spawn(self, ident, value, attempt=1, timeout_ms=NEVER_MS):
+        self.send(INVOKE, ident, timeout_ms, json.dumps(value).encode(), OUTPUT_IN_PARTS, attempt)
 
     def receive(self):
         data, flags = bytearray(), MORE
@@ -80,6 +85,9 @@ class RunnerCase(unittest.TestCase):
             packet = self.channel.recv(1 << 16)
             kind, flags, status, _, ident, arg = HEADER.unpack_from(packet)
             data += packet[HEADER.size:]
+        if kind == BEGUN:
+            self.begun.append([ident for ident, in struct.iter_unpack("<Q", data)])
+            return self.receive()
         return kind, status, ident, arg, bytes(data)
 
     def results(self, count):
@@ -87,7 +95,7 @@ class RunnerCase(unittest.TestCase):
         found = {}
         for _ in range(count):
             _, status, ident, arg, data = self.receive()
-            found[ident] = json.loads(data) if status == OK else (status, arg == FINAL, data.decode().splitlines()[0])
+            found[ident] = json.loads(data) if status == OK else (status, arg == FINAL, data.decode().partition("\n")[0])
         return found
 
     def answers(self, *values):
@@ -383,7 +391,7 @@ class Batches(RunnerCase):
     def test_a_failed_batch_fails_each_member(self):
         for body, text in (("return xs[1:]", "ValueError: h returned a list of 1 for a batch of 2;"),
                            ("return {1: 1, 2: 2}", "TypeError: h returned dict;"), ("return 'ab'", "TypeError: h returned str;"),
-                           ("yield 1", "TypeError: h returned generator;"), ("raise SystemExit(4)", "SystemExit: 4")):
+                           ("yield 1", "TypeError: h returned generator;"), ("raise SystemExit(4)", "skep.BatchError: ")):
             self.start_batch(f"def h(xs): {body}")
             for _ in range(2):
                 self.assertEqual([answer[2][:len(text)] for answer in self.answers(1, 2)], [text] * 2)
@@ -404,6 +412,140 @@ class Batches(RunnerCase):
 
     def test_a_handler_without_inputs_fails_the_load(self):
         self.assertIn("h has no parameter for its inputs", self.load_error("def h(): pass", SKEP_BATCH="2 0"))
+
+
+class BatchesApart(RunnerCase):
+    """One member's input neither fails another member, where that can be helped, nor shows in its error."""
+
+    FAULTS = {
+        "raised": ("def h(xs): return [int(x) for x in xs]", False, "ValueError: invalid literal for int() with base 10: 'private'"),
+        "async": ("async def h(xs): return [int(x) for x in xs]", False, "ValueError: invalid literal for int() with base 10: 'private'"),
+        "final": ("def h(xs):\n    if 'private' in xs: raise skep.Final(xs)\n    return xs", True, "skep.Final: ['private']"),
+        "exit": ("def h(xs):\n    if 'private' in xs: raise SystemExit(xs)\n    return xs", False, "SystemExit: ['private']"),
+        "returned for all": ("def h(xs): return [KeyError(xs)] * len(xs) if 'private' in xs else xs", False, "KeyError: ['private']"),
+    }
+
+    def spawned(self, *values):
+        for ident, value in enumerate(values):
+            self.spawn(ident, value)
+        return [value for _, value in sorted(self.results(len(values)).items())]
+
+    def test_only_the_bad_spawn_fails(self):
+        short = ("def h(xs): return [x for x in xs if x != 'private']", False,
+                 "ValueError: h returned a list of 0 for a batch of 1; return one result for each input")
+        for kind, (code, final, text) in {**self.FAULTS, "short": short}.items():
+            with self.subTest(kind):
+                self.start_batch(code, size=4, SKEP_RETRIES="2")
+                self.assertEqual(self.spawned(0, "private", 2, 3), [0, (FAILED, final, text), 2, 3])
+                self.assertEqual(self.begun, [[0, 1, 2, 3], [0, 1], [0], [1], [2, 3]])
+
+    def test_20_bad_inputs_among_1000_fail_alone(self):
+        values = ["bad" if at % 50 == 7 else at for at in range(1000)]
+        for size in (1000, 100):
+            self.start_batch(self.FAULTS["raised"][0], size=size, concurrency=1000, SKEP_RETRIES="2")
+            sender = threading.Thread(target=lambda: [self.spawn(*pair) for pair in enumerate(values)])
+            sender.start()
+            results = self.results(1000)
+            sender.join()
+            self.assertEqual([results[at] if isinstance(results[at], int) else "bad" for at in range(1000)], values)
+            self.assertLess(len(self.begun), 300)
+
+    def test_what_has_one_attempt_runs_once_and_gets_no_text(self):
+        for kind, (code, final, _) in self.FAULTS.items():
+            for send, retries in ((self.invoke, "2"), (self.spawn, "0")):
+                with self.subTest(kind, retries=retries):
+                    self.start_batch(code, SKEP_RETRIES=retries)
+                    send(0, "private")
+                    send(1, 5)
+                    for _, status, _, arg, text in (self.receive(), self.receive()):
+                        self.assertEqual((status, arg == FINAL), (FAILED, final))
+                        self.assertRegex(text, b"^skep.BatchError: ")
+                        self.assertNotIn(b"private", text)
+                    self.assertEqual(self.begun, [[0, 1]])
+                    self.log.seek(0)
+                    self.assertIn(b"private", self.log.read())
+
+    def test_a_spawn_runs_again_without_the_call_in_its_batch(self):
+        self.start_batch(self.FAULTS["raised"][0], SKEP_RETRIES="2")
+        self.invoke(0, "private")
+        self.spawn(1, 5)
+        self.assertEqual((self.results(2)[1], self.begun), (5, [[0, 1], [1]]))
+
+    def test_a_call_that_fails_alone_gets_its_text(self):
+        code, final, text = self.FAULTS["raised"]
+        self.start_batch(code, wait_ms=0)
+        self.assertEqual(self.answers("private"), [(FAILED, final, text)])
+
+    def test_a_second_run_gets_the_input_as_it_was_sent(self):
+        tail = "\n    assert len(got) == 1\n    return got"
+        for code, environ, result in (("def h(xs):\n    got = [x.pop('a').pop() for x in xs]", {}, 1),
+                                      ("def h(a):\n    got = [x.pop() for x in a]", {"SKEP_ARGUMENTS": "named"}, 1),
+                                      ("def h(xs: 'list[BinaryIO]'):\n    got = [[len(x.read()), x.close()][0] for x in xs]", {}, 10)):
+            self.start_batch(code + tail, SKEP_RETRIES="2", **environ)
+            self.assertEqual(self.spawned({"a": [1]}, {"a": [1]}), [result] * 2)
+
+    def test_a_canceled_member_does_not_run_again(self):
+        self.start_batch("def h(xs):\n    hold(xs)\n    assert len(xs) < 3\n    return xs", size=3, SKEP_RETRIES="2")
+        for ident in range(3):
+            self.spawn(ident, ident)
+        self.entered()
+        self.gate.send(b".")
+        self.assertEqual(self.entered(), [0])
+        self.send(CANCEL, 1)
+        self.assertEqual(self.results(1)[1][0], CANCELED)
+        self.gate.send(b".")
+        self.assertEqual(self.entered(), [2])
+
+    def test_later_attempts_run_alone_and_take_turns_with_batches(self):
+        self.start_batch(HELD["plain"], size=4, concurrency=7)
+        for ident in range(7):
+            self.spawn(ident, ident, attempt=2 if ident < 3 else 1)
+        self.invoke(7, "over the concurrency")
+        self.results(1)
+        for batch in ([0], [3, 4, 5, 6], [1], [2]):
+            self.assertEqual(self.entered(), batch)
+            self.gate.send(b".")
+
+    def test_a_later_attempt_that_waits_too_long_is_handed_back(self):
+        for code in HELD.values():
+            self.start_batch(code)
+            self.spawn(0, "hangs", attempt=2)
+            self.entered()
+            self.spawn(1, "waits", attempt=2, timeout_ms=2000)
+            self.assertEqual((self.results(1)[1][0], self.begun), (UNKNOWN, [[0]]))
+
+
+class BatchThreads(RunnerCase):
+    def test_batches_have_the_settings_of_the_set_up(self):
+        for concurrency in (1, 2):
+            self.start_batch(SetUp.SETTINGS, size=1, concurrency=concurrency, handler="Model.h")
+            self.assertEqual(self.answers(0), [["0.13", "set", False]])
+
+    def test_one_batch_at_a_time_runs_on_the_thread_and_the_loop_of_the_set_up(self):
+        self.start_batch("""
+import sqlite3
+loop, connections = asyncio.get_event_loop(), [sqlite3.connect(":memory:")]
+def after_restore(): connections.append(sqlite3.connect(":memory:"))
+def h(xs): return loop.run_until_complete(asyncio.sleep(0, [c.execute("select 7").fetchone()[0] for c in connections]))
+""", SKEP_SNAPSHOT="memory")
+        self.assertEqual(self.receive()[:2], (PARK, OK))
+        self.send(RESTORED, 1, data=bytes(48))
+        self.assertEqual(self.receive()[:2], (RESTORED, OK))
+        self.assertEqual(self.answers(0, 0), [7, 7])
+
+    def test_a_stop_waits_for_the_running_batch(self):
+        self.start_batch(HELD["plain"], wait_ms=0)
+        self.invoke(1, "a")
+        self.entered()
+        self.send(STOP, 0)
+        self.gate.send(b".")
+        self.assertEqual((self.results(1), self.process.wait(DEADLINE_S)), ({1: "a"}, 0))
+
+    def test_sigterm_ends_an_idle_runner(self):
+        self.start_batch("def h(xs): return xs")
+        self.answers(1, 2)
+        self.process.terminate()
+        self.assertEqual(self.process.wait(DEADLINE_S), 0)
 
 
 class AsyncTransfers(RunnerCase):
@@ -464,6 +606,15 @@ async def app(scope, receive, send):
                 while (frame := self.receive())[0] != RESULT:
                     self.serve(frame)
                 self.assertEqual((frame[1], frame[4] if output else frame[3] >> 8), (OK, output or self.SIZE))
+
+    def test_a_plain_batch_reads_a_large_file_again(self):
+        self.start_batch("def h(xs: 'list[BinaryIO]'): return [len(x.read()) for x in xs][:1]", SKEP_RETRIES="1")
+        for ident in (1, 2):
+            self.send(INVOKE, ident, NEVER_MS, struct.pack("<Q", self.SIZE), OUTPUT_IN_PARTS | INPUT_IN_PARTS)
+        for _ in range(2):
+            while (frame := self.receive())[0] != RESULT:
+                self.serve(frame)
+            self.assertEqual((frame[1], frame[4]), (OK, b"%d" % self.SIZE))
 
     def test_a_cancel_ends_a_transfer(self):
         for handler, word in (("h", None), ("h", b"bytes"), ("h", b"items"), ("app", None)):

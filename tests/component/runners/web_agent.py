@@ -18,7 +18,7 @@ from cluster import wait_for
 HERE = os.path.dirname(os.path.abspath(__file__))
 APPS = os.path.join(HERE, "web")
 DEADLINE = 30
-READY, INVOKE, RESULT, CANCEL, PARK, RESTORED, STOP, WARM, _, _, ITEM, CREDIT, NOT_READY = range(1, 14)
+READY, INVOKE, RESULT, CANCEL, PARK, RESTORED, STOP, WARM, _, _, ITEM, CREDIT, NOT_READY, BEGUN = range(1, 15)
 FIRST, MORE, ITEMS, HTTP, INPUT_IN_PARTS = 1, 2, 8, 16, 128
 FEATURES, UPLOADS = 7, 8
 OK, LIMIT, CANCELED, FAILED = 0, 4, 8, 14
@@ -85,7 +85,9 @@ class Runner:
             assert packet, f"the runner has closed the channel:\n{self.log()}"
             kind, flags, status, _, ident, arg = HEADER.unpack_from(packet)
             first, data = first or (kind, status, ident, arg), data + packet[HEADER.size :]
-            if not flags & MORE:
+            if kind == BEGUN:
+                data, first = b"", None
+            elif not flags & MORE:
                 return Frame(*first, data)
 
     def next(self, ident):

@@ -29,6 +29,16 @@ functions:
   front: {handler: "main.py:front", calls: [model]}
   model: {handler: "main.py:Model.predict", batch: {max: 2, wait: 1m}}
 """
+NUMBERS = """
+import os, time
+
+def handle(inputs):
+    if "crash" in inputs:
+        os._exit(9)
+    if "hang" in inputs:
+        time.sleep(600)
+    return [int(x) for x in inputs]
+"""
 
 
 class Functions(ProjectCase):
@@ -36,6 +46,25 @@ class Functions(ProjectCase):
         folder = os.path.join(self.cluster.folder, "app")
         write_files(folder, {"main.py": CODE, "skep.yaml": manifest})
         return folder
+
+    def dead_letters(self, name, inputs, **settings):
+        """Spawns the inputs in batches, checks that all numbers succeed, and returns the dead letters."""
+        c = self.cluster
+        c.deploy_python(name, NUMBERS, scaling="{max: 1}", retries="{max: 1, backoff: 10ms}", limits="{poison: 2}", **settings)
+        self.addCleanup(c.skep, "function", "delete", name, "--yes")
+        lines = "".join(f"{json.dumps(value)}\n" for value in inputs).encode()
+        outputs = c.skep("spawn", name, "--each", "--wait", input=lines, check=False).stdout.split()
+        self.assertEqual(outputs, [b"%d" % value if isinstance(value, int) else b"-" for value in inputs])
+        return c.rows("dead", "list", name)
+
+    def test_20_bad_inputs_among_1000_batched_jobs_give_20_dead_letters(self):
+        self.assertEqual(len(self.dead_letters("raises", ["bad" if at % 50 == 7 else at for at in range(1000)], batch="{max: 16}")), 20)
+
+    def test_an_input_that_crashes_its_batch_dies_alone(self):
+        self.assertEqual(len(self.dead_letters("crashes", ["crash", *range(7)], batch="{max: 8, wait: 10s}")), 1)
+
+    def test_an_input_that_hangs_its_batch_dies_alone(self):
+        self.assertEqual(len(self.dead_letters("hangs", ["hang", *range(7)], batch="{max: 8, wait: 1s}", timeout="2s", stop_grace="100ms")), 1)
 
     def test_a_deploy_warns_of_mistyped_callees_and_directories(self):
         folder = self.write("runtime: python\nhandler: main.py:front\nfunctions:\n"
