@@ -79,8 +79,8 @@ concurrency / max batches run. With one batch at a time, a plain handler runs on
 The last member of a running batch is not answered before the batch has ended, even after a cancel or a timeout. So the agent
 sees a handler that hangs, and replaces the instance.
 
-An exception that several members share may quote any of their inputs, so none of them gets its text. Those that may run twice run
-again in halves, until an input fails alone. The others, which are calls and the spawns of a function without retries, fail.
+An exception that several members share may quote any of their inputs, so none of them gets its text. They run again in halves,
+until an input fails alone. If the function has no retries, no input may run twice, and they fail.
 
 A crash or a timeout cannot be traced to an input either, so a later attempt runs alone. It must not pay for the attempt in front
 of it: BEGUN tells the agent whom a crash concerns, and an attempt that waits too long is handed back.
@@ -264,12 +264,12 @@ class Batcher:
         """Queues the members of a shared exception again, or fails them without its text."""
         again = []
         for member in members:
-            if self.has_retries and is_durable(member.context):
+            if self.has_retries:
                 member.batch = None
                 again.append(member)
             elif "skep_is_misfit" in vars(error):
                 member.settle(error)
-            else:  # Neither is retried, so the flag only tells the leader that the instance is not at fault.
+            else:  # Nothing is retried, so the flag only tells the leader that the instance is not at fault.
                 member.settle(Verdict(base.FAILED, SHARED_TEXT, base.ARG_FINAL if isinstance(error, base.Final) else 0))
         base.print_error(error)
         base.log(f"{len(members)} inputs of a batch share this error; {len(again)} of them run again in smaller batches")

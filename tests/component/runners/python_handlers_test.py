@@ -452,7 +452,7 @@ class BatchesApart(RunnerCase):
 
     def test_what_has_one_attempt_runs_once_and_gets_no_text(self):
         for kind, (code, final, _) in self.FAULTS.items():
-            for send, retries in ((self.invoke, "2"), (self.spawn, "0")):
+            for send, retries in ((self.invoke, "0"), (self.spawn, "0")):
                 with self.subTest(kind, retries=retries):
                     self.start_batch(code, SKEP_RETRIES=retries)
                     send(0, "private")
@@ -465,11 +465,11 @@ class BatchesApart(RunnerCase):
                     self.log.seek(0)
                     self.assertIn(b"private", self.log.read())
 
-    def test_a_spawn_runs_again_without_the_call_in_its_batch(self):
+    def test_a_call_runs_again_like_a_spawn(self):
         self.start_batch(self.FAULTS["raised"][0], SKEP_RETRIES="2")
-        self.invoke(0, "private")
-        self.spawn(1, 5)
-        self.assertEqual((self.results(2)[1], self.begun), (5, [[0, 1], [1]]))
+        self.spawn(0, "private")
+        self.invoke(1, 5)
+        self.assertEqual((self.results(2)[1], sorted(self.begun)), (5, [[0], [0, 1], [1]]))
 
     def test_a_call_that_fails_alone_gets_its_text(self):
         code, final, text = self.FAULTS["raised"]
