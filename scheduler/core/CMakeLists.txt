@@ -52,6 +52,7 @@ skep_library(scheduler_core
     cluster/survey.c
     cluster/uploads.c
     invocations/affinity.c
+    invocations/ancestors.c
     invocations/attempts.c
     invocations/call_faults.c
     invocations/calls.c
@@ -152,6 +153,7 @@ skep_library(scheduler_core
     query/query_web.c
     query/query_why.c
     scaling/allocation.c
+    scaling/awaited.c
     scaling/balance.c
     scaling/claim_queue.c
     scaling/claims.c
@@ -160,6 +162,7 @@ skep_library(scheduler_core
     scaling/drain.c
     scaling/failing_calls.c
     scaling/fair_share.c
+    scaling/headroom.c
     scaling/holders.c
     scaling/idle_cpu.c
     scaling/instance_health.c
@@ -177,10 +180,15 @@ skep_library(scheduler_core
     scaling/preemption_search.c
     scaling/quotas.c
     scaling/release_evidence.c
+    scaling/release_groups.c
+    scaling/release_moves.c
+    scaling/release_results.c
     scaling/release_rule.c
     scaling/release_runs.c
+    scaling/release_sides.c
     scaling/release_split.c
     scaling/release_starts.c
+    scaling/release_tokens.c
     scaling/restarts.c
     scaling/revision_records.c
     scaling/rollout.c

@@ -364,6 +364,9 @@ struct status core_apply(struct core *c, struct core_time now, uint64_t index,
     if (command_function(cmd) != NULL) {
         decisions_follow(c, command_function(cmd));
         function_state_sync(c, now, command_function(cmd));
+        if (c->catalog.moved_index == index) {
+            function_states_sync_moved(c, now, command_function(cmd));
+        }
     }
     if (c->catalog.label_keys_index == index) {
         nodes_sync(c);
@@ -398,6 +401,7 @@ struct status core_apply(struct core *c, struct core_time now, uint64_t index,
         decisions_add(c, now, "cluster", "the cluster has version %u, requested by %s",
                       catalog_cluster_version(&c->catalog), cmd->by);
         revision_records_upgraded(c);
+        function_states_sync(c, now); /* function_packs depends on the version. */
     }
     const struct job *j = durable_applied(c, cmd, s.code, &o->invocation);
     if (j != NULL) {

@@ -18,7 +18,7 @@
 #include "scheduler/core/pools/pool_rounds.h"
 #include "scheduler/core/scaling/balance.h"
 #include "scheduler/core/scaling/keep_warm.h"
-#include "scheduler/core/scaling/release_runs.h"
+#include "scheduler/core/scaling/release_moves.h"
 #include "scheduler/core/scaling/rollout.h"
 #include "scheduler/core/scaling/trials.h"
 #include "scheduler/core/scaling/waves.h"
@@ -36,9 +36,10 @@ enum {
 bool rounds_may_rest(const struct function_state *f)
 {
     if (f->current == NULL || f->queue != NULL || f->jobs->waiting > 0 || f->pending_us != 0 ||
-        f->canary != NULL || f->pinned > 0 || rollout_is_on(f) || claim_is_open(f) ||
-        f->records.due || scale_changes_exceed(f) || trial_start_is_due(&f->trial_start) ||
-        scale_buffer_target(f) > 0 || load_target_is_active(&f->load) || !balance_is_settled(f) ||
+        f->canary != NULL || f->pinned > 0 || f->awaited.waits > 0 || rollout_is_on(f) ||
+        claim_is_open(f) || f->records.due || scale_changes_exceed(f) ||
+        trial_start_is_due(&f->trial_start) || scale_buffer_target(f) > 0 ||
+        load_target_is_active(&f->load) || !balance_is_settled(f) ||
         f->trial.failures >= TRIAL_FAILURES_MAX) {
         return false;
     }
@@ -107,9 +108,12 @@ void rounds_tick(struct core *c, struct core_time now)
     snapshot_orders_tick(c, now);
     scale_changes_tick(c, now);
     for (struct function_state *f = c->awake; f != NULL; f = f->awake_next) {
+        if (f->awaited.waits > 0) {
+            awaited_follow(c, now, f);
+        }
         rollout_update(c, now, f);
         if (f->canary != NULL) {
-            release_run_tick(c, now, f);
+            release_moves_tick(c, now, f);
         }
         restart_tick(c, now, f);
         trial_tick(c, now, f);

@@ -13,6 +13,7 @@
 struct resources {
     int64_t cpu_millis, memory_bytes, gpu_millis, instances;
     int64_t idle_cpu_millis; /* the part of cpu_millis that idle instances have released */
+    int64_t lent_cpu_millis; /* the part of that whose instances wait for children */
 };
 
 /* The CPU that is reserved on nodes. */
@@ -33,7 +34,8 @@ static inline struct resources resources_add(struct resources a, struct resource
                               .memory_bytes = a.memory_bytes + b.memory_bytes * times,
                               .gpu_millis = a.gpu_millis + b.gpu_millis * times,
                               .instances = a.instances + b.instances * times,
-                              .idle_cpu_millis = a.idle_cpu_millis + b.idle_cpu_millis * times};
+                              .idle_cpu_millis = a.idle_cpu_millis + b.idle_cpu_millis * times,
+                              .lent_cpu_millis = a.lent_cpu_millis + b.lent_cpu_millis * times};
 }
 
 #endif

@@ -273,16 +273,19 @@ static void tell_release_move(struct audit_record *t, const struct catalog *c,
         done && canary != NULL && !status_is_ok(catalog_spec_usable(c, &canary->spec, NULL));
     if (m->cause == RELEASE_CAUSE_USER) {
         tell(t, back ? "release.abort" : "release.promote", m->name);
+    } else if (back && canary != NULL && f->release->record.ending == RELEASE_BACK) {
+        tell(t, "release.end", m->name);
     } else {
         tell(t,
-             back || unusable ? "release.rollback"
-             : done           ? "release.finish"
-                              : "release.step",
+             back || unusable      ? "release.rollback"
+             : done && !m->gradual ? "release.finish"
+                                   : "release.step",
              m->name);
         with(t, "cause", release_cause_name(unusable ? RELEASE_CAUSE_CONFLICT : m->cause));
     }
     with(t, "revision", canary == NULL ? "" : digest(t, &canary->id));
     with_number(t, "step", back || done ? 0 : m->step + UINT64_C(1));
+    with_number(t, "other_functions", m->members_count);
 }
 
 static bool is_released(const struct catalog *c, struct id128 invocation)
@@ -370,8 +373,8 @@ ROW(command_deploy, tell(t, "function.deploy", m->spec->name),
     t->redundant = is_current(c, m->spec->name, &m->revision))
 ROW(command_function_delete, tell(t, "function.delete", m->name))
 ROW(command_function_rollback, tell(t, "function.rollback", m->name),
-    with(t, "revision", digest(t, &m->revision)),
-    t->redundant = is_current(c, m->name, &m->revision))
+    with(t, "revision", digest(t, &m->revision)), with_number(t, "other_functions", m->others_count),
+    t->redundant = m->others_count == 0 && is_current(c, m->name, &m->revision))
 ROW(command_function_scale, tell(t, scale_action(m), m->name), with_overrides(t, m))
 ROW(command_function_restart, tell(t, "function.restart", m->name))
 ROW(command_release_move, tell_release_move(t, c, m))

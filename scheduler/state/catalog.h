@@ -55,9 +55,11 @@ struct catalog_revision {
     uint64_t time_ms;            /* Unix */
     char by[2 * NAME_BYTES_MAX]; /* who deployed it first; empty: not recorded */
     /* The next three are zero in clusters before REVISION_HISTORY_VERSION (revision_history.h). */
-    uint32_t proof;   /* enum revision_proof */
-    uint64_t order;   /* higher for a revision that became current later */
-    bool rolled_back; /* a rollback went to an earlier revision since this one was current */
+    uint32_t proof;       /* enum revision_proof */
+    uint64_t order;       /* higher for a revision that became current later */
+    bool rolled_back;     /* a rollback went to an earlier revision since this one was current */
+    uint64_t application; /* of the last deploy that brought it (releases.h); 0: none */
+    uint64_t deployed_ms; /* when a deploy last made it current; 0 outside of an application */
     struct catalog_revision *prev, *next;
 };
 
@@ -74,6 +76,8 @@ struct catalog_function {
     struct scale_overrides overrides;
     struct function_changes *changes; /* function_changes.h; NULL: none is recorded */
     struct catalog_release *release;  /* its last canary release (releases.h); may be NULL */
+    uint64_t application;             /* of the last deploy of its manifest; 0: none */
+    uint64_t moved_index; /* As chunks_index, for commands that name another function. */
     /* Instances that were started before the first time are replaced. Those that were started
      * before the second get no new invocations. 0: there was no restart. */
     uint64_t restarted_ms, restart_finished_ms;
@@ -132,6 +136,7 @@ struct catalog {
      * snapshot was taken in, the snapshot's index. */
     uint64_t chunks_index;
     uint64_t revoked_index; /* The same of the last command that changed the revocations. */
+    uint64_t moved_index;   /* The highest of the functions'. */
     uint64_t spec_bytes;    /* of all revisions; follows from them */
     struct catalog_function *functions;
     struct catalog_node *nodes;

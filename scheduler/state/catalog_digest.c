@@ -106,6 +106,7 @@ uint64_t catalog_digest(const struct catalog *c)
         h = state_hash(h, f->overrides.items, f->overrides.count * sizeof f->overrides.items[0]);
         const uint64_t restart[] = {f->restarted_ms, f->restart_finished_ms};
         h = f->restarted_ms == 0 ? h : state_hash(h, restart, sizeof restart);
+        h = f->application == 0 ? h : state_hash(h, &f->application, sizeof f->application);
         h = f->release == NULL ? h : digest_state_release(h, &f->release->record);
         struct catalog_revision *r;
         DL_FOREACH(f->revisions, r) {
@@ -113,6 +114,8 @@ uint64_t catalog_digest(const struct catalog *c)
             h = state_hash(h, &r->index, sizeof r->index);
             h = state_hash(h, &r->time_ms, sizeof r->time_ms);
             h = digest_function_spec(h, &r->spec);
+            const uint64_t deploy[] = {r->application, r->deployed_ms};
+            h = f->application == 0 ? h : state_hash(h, deploy, sizeof deploy);
             const uint64_t record[] = {r->proof, r->order, r->rolled_back, f->finished_order};
             h = c->cluster_version < REVISION_HISTORY_VERSION
                     ? h

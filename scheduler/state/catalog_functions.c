@@ -173,11 +173,25 @@ struct status catalog_deploy_check(const struct catalog *c, const struct command
             space.text, space.text);
     }
     TRY(catalog_spec_usable(c, d->spec, msg));
-    TRY(releases_check(f, d, msg));
+    TRY(releases_check(c, f, d, msg));
     if (f == NULL || catalog_revision_find(f, &d->revision) == NULL) {
         TRY(revision_fits(c, f, d, space.text, msg));
     }
     return status_ok();
+}
+
+static void deploy_at_once(struct catalog *c, struct catalog_function *f, const struct command *cmd)
+{
+    const struct command_deploy *d = &cmd->command_deploy;
+    const bool changes = digest_compare(&f->current, &d->revision) != 0;
+    releases_yield(c, f, cmd, &d->revision);
+    catalog_revision_put(c, f, &d->revision, d->spec, c->index, c->time_ms);
+    struct catalog_revision *r = catalog_revision_find(f, &d->revision);
+    catalog_revision_use(c, f, r);
+    if (changes) {
+        r->application = d->application;
+        r->deployed_ms = f->application != 0 ? c->time_ms : 0;
+    }
 }
 
 struct status catalog_apply_deploy(struct catalog *c, const struct command *cmd, struct errmsg *msg)
@@ -186,10 +200,7 @@ struct status catalog_apply_deploy(struct catalog *c, const struct command *cmd,
     struct catalog_function *f = catalog_function_find(c, d->spec->name);
     TRY(catalog_deploy_check(c, d, msg));
     c->chunks_index = c->index;
-    if (releases_wanted(f, d)) {
-        releases_begin(c, f, cmd);
-        return status_ok();
-    }
+    const bool is_release = releases_wanted(f, d);
     if (f == NULL) {
         struct name name;
         TRY(qname_parse("function name", d->spec->name, strlen(d->spec->name), &name, msg));
@@ -198,9 +209,9 @@ struct status catalog_apply_deploy(struct catalog *c, const struct command *cmd,
         f->created_ms = catalog_cluster_version(c) >= CATALOG_VERSION_CREATED ? c->time_ms : 0;
         HASH_ADD_STR(c->functions, name, f);
     }
-    releases_yield(c, f, cmd, &d->revision);
-    catalog_revision_put(c, f, &d->revision, d->spec, c->index, c->time_ms);
-    catalog_revision_use(c, f, catalog_revision_find(f, &d->revision));
+    f->application = d->application != 0 ? d->application : f->application;
+    (is_release ? releases_begin : deploy_at_once)(c, f, cmd);
+    releases_complete(c, d);
     return status_ok();
 }
 
@@ -236,6 +247,7 @@ struct status catalog_apply_function_delete(struct catalog *c, const struct comm
                            "or cancel them: skep cancel --function %s",
                            jobs->queued, f->name, f->name);
     }
+    releases_yield(c, f, cmd, NULL);
     jobs_schedules_keep(&c->jobs, f->name, NULL);
     jobs_uploads_forget_function(&c->jobs, f->name);
     exercises_forget_function(c, f->name);
@@ -244,22 +256,42 @@ struct status catalog_apply_function_delete(struct catalog *c, const struct comm
     return status_ok();
 }
 
-struct status catalog_apply_function_rollback(struct catalog *c, const struct command *cmd,
-                                              struct errmsg *msg)
+static struct status rollback_check(const struct catalog *c, const struct rollback_target *t,
+                                    uint64_t check_index, struct errmsg *msg)
 {
-    const struct command_function_rollback *r = &cmd->command_function_rollback;
     struct catalog_function *f;
-    TRY(function_or_fail(c, r->name, &f, msg));
-    TRY(index_check(f, r->check_index, msg));
-    struct catalog_revision *to = catalog_revision_find(f, &r->revision);
+    TRY(function_or_fail(c, t->name, &f, msg));
+    TRY(index_check(f, check_index, msg));
+    const struct catalog_revision *to = catalog_revision_find(f, &t->revision);
     if (to == NULL) {
         return status_fail(msg, STATUS_NOT_FOUND,
                            "function %s has no such revision; see skep function history %s",
                            f->name, f->name);
     }
     const bool aborts = catalog_canary(f) != NULL && to == catalog_current(f);
-    TRY(aborts ? status_ok() : catalog_spec_usable(c, &to->spec, msg));
-    releases_yield(c, f, cmd, &to->id);
-    catalog_revision_use(c, f, to);
+    return aborts ? status_ok() : catalog_spec_usable(c, &to->spec, msg);
+}
+
+static void roll_back(struct catalog *c, const struct command *cmd, const struct rollback_target *t)
+{
+    struct catalog_function *f = catalog_function_find(c, t->name);
+    releases_yield(c, f, cmd, &t->revision);
+    catalog_revision_use(c, f, catalog_revision_find(f, &t->revision));
+    f->moved_index = c->moved_index = c->index;
+}
+
+struct status catalog_apply_function_rollback(struct catalog *c, const struct command *cmd,
+                                              struct errmsg *msg)
+{
+    const struct command_function_rollback *r = &cmd->command_function_rollback;
+    const struct rollback_target first = {.name = r->name, .revision = r->revision};
+    TRY(rollback_check(c, &first, r->check_index, msg));
+    for (size_t k = 0; k < r->others_count; k++) {
+        TRY(rollback_check(c, &r->others[k], 0, msg));
+    }
+    roll_back(c, cmd, &first);
+    for (size_t k = 0; k < r->others_count; k++) {
+        roll_back(c, cmd, &r->others[k]);
+    }
     return status_ok();
 }

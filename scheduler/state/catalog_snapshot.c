@@ -32,6 +32,7 @@ static struct status export_function(struct catalog_function *f, struct arena *a
     out->index = f->index;
     out->finished_order = f->finished_order;
     out->created_ms = f->created_ms;
+    out->application = f->application;
     out->restarted_ms = f->restarted_ms;
     out->restart_finished_ms = f->restart_finished_ms;
     out->overrides = f->overrides.items;
@@ -56,6 +57,8 @@ static struct status export_function(struct catalog_function *f, struct arena *a
                                     .proof = r->proof,
                                     .by = r->by,
                                     .order = r->order,
+                                    .application = r->application,
+                                    .deployed_ms = r->deployed_ms,
                                     .rolled_back = r->rolled_back};
     }
     return status_ok();
@@ -163,6 +166,7 @@ static struct status import_function(struct catalog *c, const struct state_funct
     f->index = from->index;
     f->finished_order = from->finished_order;
     f->created_ms = from->created_ms;
+    f->application = from->application;
     f->restarted_ms = from->restarted_ms;
     f->restart_finished_ms = from->restart_finished_ms;
     HASH_ADD_STR(c->functions, name, f);
@@ -179,6 +183,8 @@ static struct status import_function(struct catalog *c, const struct state_funct
         struct catalog_revision *kept = catalog_revision_find(f, &r->revision);
         kept->proof = r->proof;
         kept->order = r->order;
+        kept->application = r->application;
+        kept->deployed_ms = r->deployed_ms;
         kept->rolled_back = r->rolled_back;
         (void)snprintf(kept->by, sizeof kept->by, "%s", r->by == NULL ? "" : r->by);
     }

@@ -61,12 +61,37 @@ static const char *change_of(const struct command *cmd, struct function_change *
     case COMMAND_FUNCTION_RESTART:
         out->kind = CHANGE_RESTART;
         return cmd->command_function_restart.name;
-    case COMMAND_RELEASE_MOVE: {
-        const struct command_release_move *move = &cmd->command_release_move;
-        return move->state == RELEASE_DONE || move->state == RELEASE_BACK ? move->name : NULL;
-    }
     default:
         return NULL;
+    }
+}
+
+/* The end of a staged deploy is no change of its own, unless it has failed. */
+static void release_follow(const struct catalog *c, struct catalog_function *f)
+{
+    const struct state_release *r = &f->release->record;
+    if (r->state == RELEASE_BACK || (r->state == RELEASE_DONE && r->steps_count > 0)) {
+        change_add(f, &(struct function_change){.time_ms = c->time_ms,
+                                                .by = r->ended_by,
+                                                .kind = r->state == RELEASE_DONE ? CHANGE_PROMOTE
+                                                                                 : CHANGE_ABORT,
+                                                .revision = r->revision});
+    }
+}
+
+static void others_follow(struct catalog *c, const struct command *cmd,
+                          struct function_change change)
+{
+    for (struct catalog_function *f = cmd->type == COMMAND_RELEASE_MOVE ? c->functions : NULL;
+         f != NULL; f = f->hh.next) {
+        if (f->moved_index == c->index) {
+            release_follow(c, f);
+        }
+    }
+    const struct command_function_rollback *r = &cmd->command_function_rollback;
+    for (size_t k = 0; cmd->type == COMMAND_FUNCTION_ROLLBACK && k < r->others_count; k++) {
+        change.revision = r->others[k].revision;
+        change_add(catalog_function_find(c, r->others[k].name), &change);
     }
 }
 
@@ -75,12 +100,12 @@ void function_changes_follow(struct catalog *c, const struct command *cmd)
     struct function_change change = {.time_ms = c->time_ms, .by = cmd->by == NULL ? "" : cmd->by};
     const char *name = change_of(cmd, &change);
     struct catalog_function *f = name == NULL ? NULL : catalog_function_find(c, name);
-    if (f == NULL || catalog_cluster_version(c) < FUNCTION_CHANGES_VERSION) {
+    if (catalog_cluster_version(c) < FUNCTION_CHANGES_VERSION) {
         return;
     }
-    if (cmd->type == COMMAND_RELEASE_MOVE) { /* A promotion may have failed, and ended it. */
-        change.kind = f->release->record.state == RELEASE_DONE ? CHANGE_PROMOTE : CHANGE_ABORT;
-        change.revision = f->release->record.revision;
+    others_follow(c, cmd, change);
+    if (f == NULL) {
+        return;
     }
     change.revision = digest_is_zero(&change.revision) ? f->current : change.revision;
     struct catalog_revision *r = catalog_revision_find(f, &change.revision);

@@ -290,7 +290,10 @@ static void list_put(struct job *j, bool in)
 
 static struct job_lane *lane_get(struct job_table *t, struct job *j)
 {
-    const struct job_lane_key key = {&j->function->lanes[j->priority], j->tenant};
+    static const struct job_child root;
+    const struct job_child *child = j->child != NULL ? j->child : &root;
+    const struct job_lane_key key = {&j->function->lanes[j->priority], j->tenant, child->turn,
+                                     child->tag.release, child->tag.canary};
     struct job_lane *l;
     HASH_FIND(hh, t->lanes, &key, sizeof key, l);
     if (l == NULL) {
@@ -299,6 +302,7 @@ static struct job_lane *lane_get(struct job_table *t, struct job *j)
         HASH_ADD(hh, t->lanes, key, sizeof l->key, l);
         DL_APPEND(*key.ring, l);
     }
+    l->weight = child->weight;
     return l;
 }
 
@@ -615,13 +619,15 @@ uint64_t jobs_next_end(const struct job_table *t)
 
 /* The next lane of the ring whose tenant may start one; its turn is counted. */
 static struct job_lane *lane_choose(const struct job_function *f, struct job_lane **ring,
-                                    uint64_t now_us)
+                                    uint64_t now_us, const struct job_filter *filter)
 {
     const struct job_lane *first = *ring;
     do {
         struct job_lane *l = *ring;
-        bool may = jobs_tenant_take(l->key.tenant, f, now_us);
-        if (may && ++l->served < l->key.tenant->weight) {
+        bool may = (filter == NULL || filter->passes(filter->data, l->jobs)) &&
+                   jobs_tenant_take(l->key.tenant, f, now_us);
+        if (may &&
+            ++l->served < (l->weight > l->key.tenant->weight ? l->weight : l->key.tenant->weight)) {
             return l;
         }
         l->served = 0; /* Its turn is over, or it cannot use it. */
@@ -636,11 +642,12 @@ static struct job_lane *lane_choose(const struct job_function *f, struct job_lan
     return NULL;
 }
 
-struct job *jobs_pick(struct job_table *t, struct job_function *f, uint64_t now_us)
+struct job *jobs_pick(struct job_table *t, struct job_function *f, uint64_t now_us,
+                      const struct job_filter *filter)
 {
     for (int priority = SPAWN_PRIORITY_MAX; priority > 0 && f->waiting > 0; priority--) {
         struct job_lane *l =
-            f->lanes[priority] == NULL ? NULL : lane_choose(f, &f->lanes[priority], now_us);
+            f->lanes[priority] == NULL ? NULL : lane_choose(f, &f->lanes[priority], now_us, filter);
         if (l != NULL) {
             struct job *j = l->jobs;
             jobs_take(t, j);

@@ -12,7 +12,8 @@
  * Which jobs are busy, and the order in lanes, is the leader's business: it is not part of the
  * replicated state and not in the digest. Waiting jobs of a function lie in lanes, one per priority
  * and tenant; the most urgent priority is served first, tenants within it in weighted turns
- * (deficit round robin: Shreedhar and Varghese, SIGCOMM 1995, with every job of cost 1).
+ * (deficit round robin: Shreedhar and Varghese, SIGCOMM 1995, with every job of cost 1). Children
+ * have a lane for each tenant of their roots, and for each side of a release.
  *
  * Thread: the core's, but for jobs_pin_encode. */
 #ifndef SCHEDULER_STATE_JOBS_H
@@ -69,6 +70,7 @@ struct job_tenant {
     uint64_t queued_max, rate_nano;
     struct job_bucket bucket;
     struct job_turn turn;
+    uint64_t counted; /* only within jobs_startable */
     UT_hash_handle hh;
 };
 
@@ -84,6 +86,8 @@ struct job_namespace {
     uint32_t uploads; /* jobs_uploads.h */
     /* Of the leader. */
     uint32_t running, running_max, waiters;
+    uint32_t parents;       /* running attempts of functions that may call others */
+    uint32_t parents_depth; /* the most that those need for their descendants */
     uint64_t queued_max;
     struct job_turn turn;
     UT_hash_handle hh;
@@ -91,13 +95,16 @@ struct job_namespace {
 
 struct job;
 struct function_state;
+struct waiter;
 
 /* The waiting jobs of one function, priority and tenant, oldest first. */
 struct job_lane {
     struct job_lane_key {
         struct job_lane **ring; /* of the function and priority */
         struct job_tenant *tenant;
+        uint64_t turn, release, canary; /* as in job_child */
     } key;
+    uint32_t weight; /* of the roots' tenant; the larger of the two counts */
     struct job *jobs;
     uint32_t count;
     uint32_t served; /* in its turn */
@@ -120,6 +127,7 @@ enum job_list {
 struct job_function {
     char name[NAME_BYTES_MAX + 1];
     uint64_t jobs, queued, waiting, dead; /* all; QUEUED; in lanes; DEAD */
+    uint64_t tagged[2]; /* QUEUED children on the old side of any release, and on the canary's */
     uint32_t uploads;
     struct job_namespace *space;
     struct job_lane *lanes[SPAWN_PRIORITY_MAX + 1];
@@ -127,6 +135,7 @@ struct job_function {
     /* Of the leader. */
     uint32_t running;
     struct function_state *state; /* which points here; NULL: there is none */
+    struct waiter *awaited;       /* the waits of running parents for its jobs */
     struct job_bucket bucket;
     UT_hash_handle hh;
 };
@@ -155,7 +164,6 @@ struct job_payload {
 };
 
 struct attempt;
-struct waiter;
 
 struct job {
     struct id128 id;
@@ -182,6 +190,7 @@ struct job {
     /* Of the leader. */
     uint32_t attempt;   /* the last one sent */
     bool avoids_canary; /* an attempt has failed on one */
+    bool is_parent;     /* its attempt counts in job_namespace.parents */
     struct attempt *running;
     struct waiter *waiters;
     UT_hash_handle hh;
@@ -326,9 +335,15 @@ void jobs_marker_needle(const struct job_table *t, char out[MARKER_NEEDLE_BYTES]
 size_t jobs_wake(struct job_table *t, uint64_t now_ms, size_t max);
 /* Returns when the next job is due to end or to be forgotten; UINT64_MAX: never. */
 uint64_t jobs_next_end(const struct job_table *t);
+/* Says of the first job of a lane whether the lane's jobs may start. */
+struct job_filter {
+    bool (*passes)(const void *data, const struct job *j);
+    const void *data;
+};
 /* Takes the next job of f out of its lane and marks it as busy. NULL: none may start at the
- * moment. */
-struct job *jobs_pick(struct job_table *t, struct job_function *f, uint64_t now_us);
+ * moment. filter may be NULL. */
+struct job *jobs_pick(struct job_table *t, struct job_function *f, uint64_t now_us,
+                      const struct job_filter *filter);
 /* Marks the job as not busy, and puts it back to where it waits, first in its lane when `first`. */
 void jobs_unbusy(struct job_table *t, struct job *j, uint64_t now_ms, bool first);
 /* Marks the job as busy, and takes it from where it waits. */
@@ -342,8 +357,7 @@ uint64_t jobs_namespace_allowance(const struct job_function *f, uint64_t now_us)
 uint64_t jobs_tenant_allowance(const struct job_tenant *n, const struct job_function *f,
                                uint64_t now_us, uint64_t horizon_us);
 /* How many of f's waiting jobs the limits of their tenants and namespace allow. */
-uint64_t jobs_startable(const struct job_table *t, const struct job_function *f, uint64_t now_us,
-                        uint64_t horizon_us);
+uint64_t jobs_startable(const struct job_function *f, uint64_t now_us, uint64_t horizon_us);
 /* Counts a start of f against the tenant's rate. False: a limit of the tenant forbids it. */
 bool jobs_tenant_take(struct job_tenant *n, const struct job_function *f, uint64_t now_us);
 /* The tokens that the bucket has, plus those that come within horizon_us; 0 if it has none. */

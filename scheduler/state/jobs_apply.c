@@ -6,6 +6,7 @@
 #include "common/trace_context.h"
 #include "scheduler/state/attempt_records.h"
 #include "scheduler/state/jobs_uploads.h"
+#include "scheduler/state/jobs_family.h"
 
 #include <endian.h>
 #include <inttypes.h>
@@ -14,6 +15,8 @@
 
 /* Since which version of the cluster SPAWN_KEPT_MS_MAX holds. */
 enum { KEPT_VERSION = 3 };
+/* Since which version a job records its last redrive. */
+enum { REDRIVEN_VERSION = 13 };
 
 /* ---- How long they stay ---- */
 
@@ -142,12 +145,34 @@ static struct command_spawn compared(const struct spawning *w)
     return s;
 }
 
+static bool has_side_of(const struct job *j, const struct command_spawn *s)
+{
+    return j->child != NULL && s->lineage_count > 0 && j->child->tag.canary == s->lineage->canary &&
+           (!s->lineage->canary || j->child->tag.release == s->lineage->release);
+}
+
+/* A dead letter that the spawn repeats keeps its ID, so that it finds its own children again. */
+static bool revive(struct job_table *t, const struct spawning *w, const struct job *j,
+                   const struct function_spec *spec)
+{
+    const struct command_spawn input = compared(w);
+    return has_side_of(j, w->command) && job_tag_fits(t, &j->key->tag, &input) &&
+           status_is_ok(jobs_redrive(t, w->time_ms, &(struct command_redrive){j->id}, spec, NULL));
+}
+
 static struct status spawn(struct job_table *t, const struct spawning *w,
                            const struct function_spec *spec, struct errmsg *msg)
 {
     const struct command_spawn *s = w->command, input = compared(w);
     const uint64_t time_ms = w->time_ms;
-    const struct job *before = jobs_spawned_before(t, s);
+    struct job *before = jobs_spawned_before(t, s);
+    if (before != NULL && id_compare(before->id, s->renews) == 0 &&
+        (before->state == INVOCATION_DEAD || before->state == INVOCATION_CANCELED) &&
+        !revive(t, w, before, spec)) {
+        TRY(spawn_check(t, s, spec, msg));
+        job_free(t, before);
+        before = NULL;
+    }
     if (before != NULL) {
         return job_tag_fits(t, &before->key->tag, &input) ? status_of(STATUS_EXISTS)
                                                           : key_conflict(s, msg);
@@ -527,6 +552,7 @@ struct status jobs_redrive(struct job_table *t, uint64_t time_ms, const struct c
     s->failures = 0;
     s->not_before_ms = time_ms; /* What limits.queue_age counts from. */
     s->deadline_at_ms = earlier(end_ms, until_ms);
+    s->redriven_ms = t->cluster_version >= REDRIVEN_VERSION ? time_ms : 0;
     s->ended_ms = 0;
     s->expires_ms = 0;
     uint64_t deadline_ms = s->deadline_at_ms;

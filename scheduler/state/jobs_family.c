@@ -55,7 +55,10 @@ void job_family_join(struct job_table *t, struct job *j, const struct lineage *l
     *j->child = (struct job_child){.job = j,
                                    .family = f != NULL ? f : family_new(t, l),
                                    .depth = l->depth,
-                                   .detached = l->detached};
+                                   .detached = l->detached,
+                                   .weight = l->weight,
+                                   .turn = l->turn,
+                                   .tag = {l->release, l->canary}};
     j->child->family->count++;
 }
 
@@ -71,6 +74,9 @@ void job_family_count(struct job_table *t, const struct job *j, bool in)
     }
     if (queued) {
         f->queued += in ? 1 : UINT32_MAX;
+        if (j->child->tag.release != 0) {
+            j->function->tagged[j->child->tag.canary] += in ? 1 : UINT64_MAX;
+        }
         f->space->queued += in ? 1 : UINT64_MAX;
         t->families->queued += in ? 1 : UINT64_MAX;
     }

@@ -6,12 +6,16 @@
 #define SCHEDULER_STATE_JOBS_FAMILY_H
 
 #include "scheduler/state/jobs.h"
+#include "scheduler/state/release_tag.h"
 
 struct job_child {
     struct job *job;
     struct job_family *family;
     uint32_t depth;
     bool detached;
+    uint32_t weight; /* as in lineage, like the next two */
+    uint64_t turn;
+    struct release_tag tag;
     struct job_child *prev, *next; /* in the family's attached or others */
 };
 

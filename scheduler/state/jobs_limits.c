@@ -96,32 +96,22 @@ bool jobs_tenant_take(struct job_tenant *n, const struct job_function *f, uint64
            bucket_take(&n->bucket, n->rate_nano, tenant_burst(n), now_us);
 }
 
-/* How many jobs the lane's tenant has waiting in the function's lanes of higher priority. */
-static uint64_t waiting_ahead(const struct job_table *t, const struct job_function *f,
-                              const struct job_lane *l, int priority)
+uint64_t jobs_startable(const struct job_function *f, uint64_t now_us, uint64_t horizon_us)
 {
-    uint64_t count = 0;
-    for (int above = 1; priority + above <= SPAWN_PRIORITY_MAX; above++) {
-        const struct job_lane_key key = {l->key.ring + above, l->key.tenant};
-        const struct job_lane *other = NULL;
-        if (f->lanes[priority + above] != NULL) {
-            HASH_FIND(hh, t->lanes, &key, sizeof key, other);
+    for (int priority = SPAWN_PRIORITY_MAX; priority > 0; priority--) {
+        for (const struct job_lane *l = f->lanes[priority]; l != NULL; l = l->next) {
+            l->key.tenant->counted = 0;
         }
-        count += other == NULL ? 0 : other->count;
     }
-    return count;
-}
-
-uint64_t jobs_startable(const struct job_table *t, const struct job_function *f, uint64_t now_us,
-                        uint64_t horizon_us)
-{
     const uint64_t max = jobs_namespace_allowance(f, now_us);
     uint64_t count = 0;
     for (int priority = SPAWN_PRIORITY_MAX; priority > 0; priority--) {
         for (const struct job_lane *l = f->lanes[priority]; l != NULL && count < max; l = l->next) {
-            const uint64_t allowed = jobs_tenant_allowance(l->key.tenant, f, now_us, horizon_us);
-            const uint64_t ahead = allowed == 0 ? 0 : waiting_ahead(t, f, l, priority);
-            count += allowed > ahead ? smaller(allowed - ahead, l->count) : 0;
+            struct job_tenant *n = l->key.tenant;
+            const uint64_t more =
+                smaller(jobs_tenant_allowance(n, f, now_us, horizon_us) - n->counted, l->count);
+            n->counted += more;
+            count += more;
         }
     }
     return smaller(count, max);

@@ -140,13 +140,39 @@ static void demand_revision(const struct asker *k, struct request *r,
 }
 
 /* The handler answers for a function or a revision that does not exist. */
+/* The other functions of an application. Only the first demand that is not met is added, and the
+ * first of those in a private namespace, which holds in every mode of access control. */
+static void demand_others(const struct asker *k, const struct rollback_choice *others,
+                          struct request *r)
+{
+    bool added[2] = {false, false};
+    for (size_t n = 0; n < others->count; n++) {
+        const struct catalog_function *f = others->items[n].function;
+        struct request one = {.row = r->row};
+        demand_named(&one, r->row->rights, f->name);
+        demand_revision(k, &one, &others->items[n].to->spec, &catalog_current(f)->spec);
+        for (const struct demand *d = one.demands; d < one.demands + one.count; d++) {
+            const bool is_private = access_is_private(k->access, &d->scope);
+            if ((rights_in(k, &d->scope) & d->rights) == 0 && !added[is_private]) {
+                added[is_private] = true;
+                demand(r, d->rights, &d->scope);
+            }
+        }
+    }
+}
+
 static void demand_rollback(const struct core *c, const struct asker *k, const struct admin *a,
                             struct request *r)
 {
     const struct catalog_function *f = catalog_function_find(&c->catalog, a->name);
     const struct catalog_revision *to;
     demand_named(r, r->row->rights, a->name);
-    if (f != NULL && status_is_ok(revision_choose(c, f, arg_find(a, "revision"), &to, NULL))) {
+    if (f != NULL && revision_wants_all(a)) {
+        struct rollback_choice all;
+        revision_choose_all(c, f, &all);
+        demand_others(k, &all, r);
+    } else if (f != NULL &&
+               status_is_ok(revision_choose(c, f, arg_find(a, "revision"), &to, NULL))) {
         demand_revision(k, r, &to->spec, &catalog_current(f)->spec);
     }
 }
@@ -157,7 +183,15 @@ static void demand_promote(const struct core *c, const struct asker *k, const ch
     const struct catalog_function *f = catalog_function_find(&c->catalog, name);
     demand_named(r, r->row->rights, name);
     if (f != NULL && catalog_canary(f) != NULL) {
+        struct release_members members;
+        struct rollback_choice others = {.count = 0};
+        releases_members(&c->catalog, f, &members);
+        for (size_t n = 1; n < members.count; n++) {
+            others.items[others.count++] =
+                (struct rollback_item){members.items[n], catalog_canary(members.items[n])};
+        }
         demand_revision(k, r, &catalog_canary(f)->spec, &catalog_current(f)->spec);
+        demand_others(k, &others, r);
     }
 }
 

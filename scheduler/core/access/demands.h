@@ -24,7 +24,7 @@ static inline uint32_t rights_in(const struct asker *k, const struct access_scop
                               : access_rights_usable(k->access, k->user, scope, k->now_ms);
 }
 
-enum { DEMANDS_MAX = 7 };
+enum { DEMANDS_MAX = 9 };
 
 /* One of those rights, in the scope or anywhere. */
 struct demand {

@@ -2,6 +2,7 @@
 
 #include "common/manifest/web.h"
 #include "proto/nested.h"
+#include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/revision_notes.h"
 #include "scheduler/state/function_spec.h"
@@ -138,6 +139,53 @@ struct status revision_choose(const struct core *c, const struct catalog_functio
     }
     *out = found;
     return status_ok();
+}
+
+static const struct catalog_revision *previous_of(const struct core *c,
+                                                  const struct catalog_function *f)
+{
+    return revision_previous(function_state_find(c, f->name), f);
+}
+
+void revision_choose_all(const struct core *c, const struct catalog_function *named,
+                         struct rollback_choice *out)
+{
+    const struct catalog_function *last = previous_of(c, named) != NULL ? named : NULL;
+    struct release_members open = {.count = 0};
+    out->count = 0;
+    releases_members(&c->catalog, named, &open);
+    for (const struct catalog_function *f = named->application == 0 ? NULL : c->catalog.functions;
+         f != NULL && open.count == 0; f = f->hh.next) {
+        if (f->application == named->application) {
+            releases_members(&c->catalog, f, &open);
+            last = previous_of(c, f) != NULL &&
+                           (last == NULL ||
+                            catalog_current(f)->deployed_ms > catalog_current(last)->deployed_ms)
+                       ? f
+                       : last;
+        }
+    }
+    if (open.count > 0 || last == NULL) {
+        out->items[0] = (struct rollback_item){
+            open.items[0], open.count > 0 ? catalog_current(open.items[0]) : NULL};
+        out->count = open.count > 0;
+        return;
+    }
+    const uint64_t deploy = catalog_current(last)->application;
+    out->items[out->count++] = (struct rollback_item){last, previous_of(c, last)};
+    for (const struct catalog_function *f = deploy == 0 ? NULL : c->catalog.functions;
+         f != NULL && out->count < RELEASE_MEMBERS_MAX; f = f->hh.next) {
+        if (f != last && f->application == named->application &&
+            catalog_current(f)->application == deploy && previous_of(c, f) != NULL) {
+            out->items[out->count++] = (struct rollback_item){f, previous_of(c, f)};
+        }
+    }
+}
+
+bool revision_wants_all(const struct admin *a)
+{
+    const char *all = arg_find(a, "application");
+    return all[0] != '\0' && strcmp(all, "false") != 0;
 }
 
 /* The index of the last change also counts a deploy that changed nothing, which is certain only

@@ -4,6 +4,7 @@
 #define SCHEDULER_CORE_ACCESS_REVISION_RIGHTS_H
 
 #include "scheduler/core/base/parts.h"
+#include "scheduler/state/releases.h"
 
 /* The permissions that the revision `to` needs besides function.deploy: placement.priority at the
  * function, and secret.write in its namespace. current: the revision that a rollback replaces,
@@ -26,5 +27,19 @@ bool revision_changed_since(const struct catalog *c, const struct job *j);
 
 /* Whether the revision's digest begins with these digits. */
 bool revision_is_named(const struct digest *revision, const char *prefix);
+
+struct rollback_choice {
+    size_t count;
+    struct rollback_item {
+        const struct catalog_function *function;
+        const struct catalog_revision *to;
+    } items[RELEASE_MEMBERS_MAX];
+};
+/* What undoes the last deploy of the function's application: the functions that it has changed,
+ * each with the revision before. During a release, it is the one rollback that aborts it. */
+void revision_choose_all(const struct core *c, const struct catalog_function *named,
+                         struct rollback_choice *out);
+/* Whether the request function.rollback is for the whole application. */
+bool revision_wants_all(const struct admin *a);
 
 #endif

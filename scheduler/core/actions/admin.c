@@ -39,31 +39,73 @@ struct status make_function_delete(const struct action *a, struct command *out)
     return if_index_take(a->admin, &out->command_function_delete.check_index, a->msg);
 }
 
+static struct status rollback_allow(const struct action *a, struct rollback_item r, const char *by)
+{
+    /* The abort of a release brings nothing back: the old revision is still current. */
+    if (catalog_canary(r.function) != NULL && r.to == catalog_current(r.function)) {
+        return status_ok();
+    }
+    const char *slash = strchr(by, '/'); /* ROLE/NAME */
+    TRY(isolation_allow(&a->core->catalog, &r.to->spec, slash != NULL ? slash + 1 : "", a->msg));
+    return spec_is_sensitive(&r.to->spec) ? encryption_admit_input(a->core, a->msg) : status_ok();
+}
+
+/* On success, a->msg holds the reply: the names of the functions, as far as they fit. */
+static struct status application_rollback(const struct action *a, const struct catalog_function *f,
+                                          struct command *out)
+{
+    struct rollback_choice choice;
+    revision_choose_all(a->core, f, &choice);
+    if (arg_find(a->admin, "revision")[0] != '\0' || arg_find(a->admin, "if_index")[0] != '\0') {
+        return status_fail(a->msg, STATUS_INVALID,
+                           "the rollback of an application takes no revision and no index");
+    }
+    if (choice.count == 0) {
+        return status_fail(a->msg, STATUS_NOT_FOUND,
+                           "no function of the manifest of %s has an earlier revision", f->name);
+    }
+    struct rollback_target *all = mem_must(arena_zalloc(a->arena, choice.count, sizeof *all));
+    for (size_t k = 0; k < choice.count; k++) {
+        TRY(rollback_allow(a, choice.items[k], out->by));
+        all[k] = (struct rollback_target){choice.items[k].function->name, choice.items[k].to->id};
+    }
+    for (size_t k = 0, used = 0; k < choice.count && used < sizeof a->msg->text; k++) {
+        used += (size_t)snprintf(a->msg->text + used, sizeof a->msg->text - used, "%s%s",
+                                 k > 0 ? ", " : "", all[k].name);
+    }
+    out->command_function_rollback =
+        (struct command_function_rollback){.name = all->name,
+                                           .revision = all->revision,
+                                           .others = all + 1,
+                                           .others_count = choice.count - 1};
+    return status_ok();
+}
+
 /* revision: a digest or a unique prefix of one; empty: the one that served before. On success,
- * a->msg holds the reply: "revision DIGEST is current", and "; WARNING" if it has never served. */
+ * a->msg holds the reply: "revision DIGEST is current", and perhaps "; WARNING". */
 struct status make_function_rollback(const struct action *a, struct command *out)
 {
     const struct catalog_function *f = catalog_function_find(&a->core->catalog, a->admin->name);
     if (f == NULL) {
         return function_unknown(a->core, a->admin->name, "", a->msg);
     }
-    const struct catalog_revision *found;
-    TRY(revision_choose(a->core, f, arg_find(a->admin, "revision"), &found, a->msg));
-    /* The abort of a release brings nothing back: the old revision is still current. */
-    if (catalog_canary(f) == NULL || found != catalog_current(f)) {
-        const char *slash = strchr(out->by, '/'); /* ROLE/NAME */
-        TRY(isolation_allow(&a->core->catalog, &found->spec, slash != NULL ? slash + 1 : "",
-                            a->msg));
-        TRY(spec_is_sensitive(&found->spec) ? encryption_admit_input(a->core, a->msg)
-                                            : status_ok());
+    out->type = COMMAND_FUNCTION_ROLLBACK;
+    if (revision_wants_all(a->admin)) {
+        return application_rollback(a, f, out);
     }
+    const struct catalog_revision *found;
+    struct rollback_choice all;
+    TRY(revision_choose(a->core, f, arg_find(a->admin, "revision"), &found, a->msg));
+    TRY(rollback_allow(a, (struct rollback_item){f, found}, out->by));
+    revision_choose_all(a->core, f, &all);
     char to[DIGEST_STRING_BYTES];
     digest_format(&found->id, to);
     bool served =
         proof_may_have_served(revision_proof(function_state_find(a->core, f->name), found));
     (void)snprintf(a->msg->text, sizeof a->msg->text, "revision %s is current%s", to,
-                   served ? "" : "; none of its instances has been ready yet");
-    out->type = COMMAND_FUNCTION_ROLLBACK;
+                   !served         ? "; none of its instances has been ready yet"
+                   : all.count > 1 ? "; the other functions of its manifest keep their revisions"
+                                   : "");
     out->command_function_rollback =
         (struct command_function_rollback){.name = a->admin->name, .revision = found->id};
     return if_index_take(a->admin, &out->command_function_rollback.check_index, a->msg);

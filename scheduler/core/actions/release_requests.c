@@ -4,13 +4,13 @@
 #include "scheduler/core/access/revision_rights.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/model/functions.h"
-#include "scheduler/core/scaling/release_runs.h"
+#include "scheduler/core/scaling/release_groups.h"
+#include "scheduler/core/scaling/release_moves.h"
 
 #include <string.h>
 
-/* Fills what both actions share. The argument revision, if given, must name the canary. */
-static struct status move_make(const struct action *a, struct command *out,
-                               const struct state_release **record)
+/* The argument revision, if given, must name the canary. */
+static struct status member_find(const struct action *a, const struct function_state **out)
 {
     const char *name = a->admin->name, *wanted = arg_find(a->admin, "revision");
     const struct catalog_function *k = catalog_function_find(&a->core->catalog, name);
@@ -28,27 +28,27 @@ static struct status move_make(const struct action *a, struct command *out,
                            "the canary revision of %s is not %.20s; see skep release status %s",
                            name, wanted, name);
     }
-    struct release_figures *figures =
-        mem_must(arena_zalloc(a->arena, RELEASE_SIDES, sizeof *figures));
-    release_run_figures(f->release, figures);
-    *record = f->release->record;
-    out->type = COMMAND_RELEASE_MOVE;
-    out->command_release_move = (struct command_release_move){.name = name,
-                                                              .id = (*record)->id,
-                                                              .cause = RELEASE_CAUSE_USER,
-                                                              .reason = "",
-                                                              .figures = figures,
-                                                              .figures_count = RELEASE_SIDES};
+    *out = f;
     return status_ok();
+}
+
+static void move_make(const struct action *a, const struct function_state *f, uint32_t state,
+                      struct command *out)
+{
+    out->type = COMMAND_RELEASE_MOVE;
+    out->command_release_move =
+        (struct command_release_move){.cause = RELEASE_CAUSE_USER, .reason = ""};
+    release_moves_end(a->core, f, state, a->arena, &out->command_release_move);
 }
 
 /* With the argument step, only the next step begins. After the last step, that is the end. */
 struct status make_release_promote(const struct action *a, struct command *out)
 {
-    const struct state_release *r;
+    const struct function_state *f;
     const char *step = arg_find(a->admin, "step");
     const bool one_step = step[0] != '\0' && strcmp(step, "false") != 0;
-    TRY(move_make(a, out, &r));
+    TRY(member_find(a, &f));
+    const struct state_release *r = release_group_record(f->release_group);
     if (one_step && r->state == RELEASE_STARTING) {
         return status_fail(
             a->msg, STATUS_CONFLICT,
@@ -56,17 +56,25 @@ struct status make_release_promote(const struct action *a, struct command *out)
             "status %s",
             a->admin->name, a->admin->name);
     }
-    const bool ends = !one_step || r->step + 1 == r->steps_count;
-    out->command_release_move.state = ends ? RELEASE_DONE : RELEASE_SHIFTING;
-    out->command_release_move.step = ends ? 0 : r->step + 1;
+    if (r->ending == RELEASE_BACK) {
+        return status_fail(a->msg, STATUS_CONFLICT,
+                           "the release of %s is being rolled back; deploy it again",
+                           a->admin->name);
+    }
+    move_make(a, f, RELEASE_DONE, out);
+    if (one_step && r->step + 1 < r->steps_count) {
+        out->command_release_move.state = RELEASE_SHIFTING;
+        out->command_release_move.step = r->step + 1;
+        out->command_release_move.gradual = false;
+    }
     return status_ok();
 }
 
 struct status make_release_abort(const struct action *a, struct command *out)
 {
-    const struct state_release *r;
-    TRY(move_make(a, out, &r));
-    out->command_release_move.state = RELEASE_BACK;
+    const struct function_state *f;
+    TRY(member_find(a, &f));
+    move_make(a, f, RELEASE_BACK, out);
     out->command_release_move.reason = "the release was aborted";
     return status_ok();
 }

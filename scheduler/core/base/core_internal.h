@@ -112,6 +112,8 @@ struct core {
     struct effort effort;
     struct attempt *attempts;
     struct call_load calls;
+    struct release_group *release_groups; /* by key */
+    uint64_t release_windows;             /* how many of those there have been */
     struct nested *nested;       /* nested_waits.h; NULL until a function has called another */
     struct former_calls *former; /* NULL until a call outlasts this scheduler's leadership */
     uint64_t stop_us;            /* when the scheduler was told to stop; 0: it was not */

@@ -6,6 +6,7 @@
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/scaling/instance_states.h"
+#include "scheduler/core/scaling/release_groups.h"
 
 enum { PLACE_SETS = 256, PLACES_A_SET = 4, CHOICES_MAX = 64 };
 
@@ -21,7 +22,7 @@ struct session_places {
  * input if it may not have that input, or if it keeps failing. */
 bool affinity_serves(struct core_time now, const struct instance *i)
 {
-    if (i->leaving.ordered == LEAVE_UNHEALTHY) {
+    if (i->leaving.ordered == LEAVE_UNHEALTHY || release_group_ends_sessions(now, i)) {
         return false;
     }
     return instance_usable(i) ||

@@ -17,6 +17,8 @@
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/scaling/instance_states.h"
 #include "scheduler/core/scaling/keep_warm.h"
+#include "scheduler/core/scaling/release_results.h"
+#include "scheduler/core/scaling/release_sides.h"
 #include "scheduler/core/scaling/release_split.h"
 #include "scheduler/core/scaling/rollout.h"
 
@@ -75,10 +77,14 @@ struct instance *attempt_place_on(const struct core *c, const struct function_st
 struct instance *attempt_place(const struct core *c, const struct function_state *f, size_t bytes,
                                bool durable)
 {
+    if (f->canary == NULL) {
+        return attempt_place_on(c, f, NULL, bytes, durable);
+    }
     struct instance *i = f->canary_free != NULL && release_split_is_due(f)
                              ? attempt_place_on(c, f, f->canary, bytes, durable)
                              : NULL;
-    return i != NULL ? i : attempt_place_on(c, f, NULL, bytes, durable);
+    return i != NULL || release_split_closes_old(f) ? i
+                                                    : attempt_place_on(c, f, NULL, bytes, durable);
 }
 
 void attempt_enter(struct core_time now, struct attempt *a, struct instance *i)
@@ -100,6 +106,9 @@ void attempt_enter(struct core_time now, struct attempt *a, struct instance *i)
 void attempt_leave(struct attempt *a)
 {
     struct instance *i = a->instance;
+    if (a->release.window != 0) {
+        release_results_close(a);
+    }
     DL_DELETE(i->attempts, a);
     i->inflight--;
     instance_vacate(i, a->connection);
@@ -111,8 +120,8 @@ void attempt_run(struct core *c, struct core_time now, struct attempt *a, struct
                  const struct attempt_input *input)
 {
     CHECK(i->in_free || a->named == i);
-    if (i->function->canary != NULL && a->pin == NULL && a->named == NULL) {
-        release_split_sent(c, i);
+    if (i->function->release_group != NULL) {
+        release_split_sent(c, now, a, i);
     }
     a->named = NULL;
     attempt_enter(now, a, i);
@@ -154,6 +163,10 @@ void attempt_send(struct core *c, struct core_time now, const struct attempt *a,
         m.invoke.queue_us = now.mono_us > a->arrived_us ? now.mono_us - a->arrived_us : 0;
         m.invoke.cold = a->cold || a->waited;
     }
+    uint8_t origin[RELEASE_ORIGIN_BYTES];
+    if (a->release.tag.release != 0) {
+        m.invoke.origin = release_origin_write(a->release.tag, origin);
+    }
     c->env.send(c->env.data, i->node->peer, &m);
 }
 
@@ -175,6 +188,7 @@ void attempt_abandon(struct core *c, struct attempt *a, const char *reason)
         .invocation = a->id, .attempt = a->attempt, .connection = a->connection};
     attempt_leave(a);
     instance_foreign_add(i, &left);
+    i->foreigners->prev->canceled = true;
     c->env.send(c->env.data, i->node->peer, &m);
 }
 

@@ -3,11 +3,28 @@
 #define SCHEDULER_CORE_INVOCATIONS_ATTEMPTS_H
 
 #include "scheduler/core/base/parts.h"
+#include "scheduler/core/invocations/nested_waits.h"
 #include "scheduler/core/invocations/streams.h"
+#include "scheduler/state/jobs_family.h"
 
 enum attempt_state { ATTEMPT_QUEUED = 1, ATTEMPT_RUNNING };
 /* Why an attempt that has a slot was not sent to its agent: call_faults.h. */
 enum attempt_held { HELD_NOT, HELD_TO_FAIL, HELD_TO_SLOW };
+
+/* Who has chosen an attempt's side of a release. */
+enum attempt_side { SIDE_BY_SPLIT, SIDE_BY_BROWSER, SIDE_BY_PARENT, SIDE_BY_CALLER };
+
+/* An attempt's part in a release. All zeros outside of one. */
+struct attempt_release {
+    struct release_tag tag; /* which its children follow */
+    enum attempt_side by;
+    bool counted;    /* in the release's results */
+    bool aside;      /* it has gone to the old side, when the canary could not have taken it */
+    uint64_t window; /* release_group.window while it is open in that; otherwise 0 */
+    uint64_t token;  /* that its browser has sent: release_tokens.h */
+    /* By release_run.bit: the functions for which a good, or a bad, child has been counted. */
+    uint64_t children[2];
+};
 
 /* A call that is held, queued or running, or a running attempt of a durable invocation. */
 struct attempt {
@@ -18,7 +35,7 @@ struct attempt {
     struct function_state *function;
     struct instance *instance;  /* while running */
     struct id128 ran_on;        /* that instance, also afterwards */
-    struct revision_state *pin; /* the revision that its caller chose; NULL: any */
+    struct revision_state *pin; /* the revision that it must run on; NULL: any */
     struct instance *named;     /* while it waits for that instance: affinity.h */
     struct id128 wanted;        /* the instance that its caller has named, and its session */
     uint64_t session;
@@ -32,6 +49,7 @@ struct attempt {
     uint8_t *payload;
     size_t payload_size;
     struct stream_state stream;
+    struct attempt_release release;
     /* when the caller's timeout ends; for a start and an attempt, the function's */
     uint64_t due_us;
     /* when dispatch_expire looks: due_us, or a little later for a running call */
@@ -41,7 +59,6 @@ struct attempt {
     uint32_t refused; /* how often an agent refused it, except for lack of room */
     bool cold;
     bool connection;                       /* it counts in instance.connections, and has no slot */
-    bool counted;                          /* in the results of a release */
     bool on_canary;                        /* it is durable, and its failure uses up no retry */
     bool unsent;                           /* its invoke waits here for a payload outside the log */
     bool waited;                           /* it waited for the start of its instance */
@@ -56,6 +73,14 @@ struct attempt {
 static inline struct bytes attempt_trace(const struct attempt *a)
 {
     return bytes_of(a->trace, a->trace_size);
+}
+
+/* Zero for an invocation that no function has made. */
+static inline struct id128 attempt_parent(const struct attempt *a)
+{
+    return a->wait != NULL                           ? a->wait->parent->key.invocation
+           : a->job != NULL && a->job->child != NULL ? a->job->child->family->parent
+                                                     : (struct id128){0};
 }
 
 /* Whether an attempt that ran and ended with that code counts against its revision. */

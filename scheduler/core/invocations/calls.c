@@ -21,7 +21,10 @@
 #include "scheduler/core/scaling/holders.h"
 #include "scheduler/core/scaling/instance_watch.h"
 #include "scheduler/core/scaling/keep_warm.h"
-#include "scheduler/core/scaling/release_runs.h"
+#include "scheduler/core/scaling/release_groups.h"
+#include "scheduler/core/scaling/release_results.h"
+#include "scheduler/core/scaling/release_sides.h"
+#include "scheduler/core/scaling/release_tokens.h"
 #include "scheduler/core/scaling/trials.h"
 #include "scheduler/state/function_spec.h"
 
@@ -131,6 +134,9 @@ static void call_end(struct core *c, struct core_time now, struct attempt *a,
         .type = MESSAGE_CALL_REPLY, .request = a->request, .call_reply = *reply};
     answer.call_reply.invocation = a->id;
     answer.call_reply.cold = a->cold;
+    if (a->release.tag.release != 0 && reply->code == STATUS_OK && !stream_has_begun(&a->stream)) {
+        answer.call_reply.release_token = release_token_next(a);
+    }
     /* The server queues outputs by namespace. */
     answer.call_reply.function = reply->output.size > 0 ? a->function->name : "";
     streams_conclude(c, &a->stream, a->function->name, &answer.call_reply);
@@ -216,6 +222,19 @@ static struct attempt *call_next(struct core *c, struct core_time now, struct fu
     return NULL;
 }
 
+/* Whether a call whose revision has gone may run on the current one. */
+static bool is_unpinned(const struct attempt *a)
+{
+    return a->release.by == SIDE_BY_BROWSER ||
+           (a->release.by == SIDE_BY_PARENT && !a->release.tag.canary);
+}
+
+static void unpin(struct attempt *a)
+{
+    a->pin = NULL;
+    a->release = (struct attempt_release){0};
+}
+
 void calls_unname(struct core *c, struct instance *i)
 {
     while (i->named != NULL) {
@@ -223,6 +242,19 @@ void calls_unname(struct core *c, struct instance *i)
         leave_queue(a);
         a->named = NULL;
         enter_queue(c, a, true);
+    }
+}
+
+void calls_unpin(struct core *c, const struct revision_state *s)
+{
+    for (struct attempt *a = s->pinned == NULL ? NULL : s->pinned->prev, *before; a != NULL;
+         a = before) {
+        before = a == s->pinned ? NULL : a->prev;
+        if (is_unpinned(a)) {
+            leave_queue(a);
+            unpin(a);
+            enter_queue(c, a, true);
+        }
     }
 }
 
@@ -260,12 +292,30 @@ static bool affinity_follow(struct core *c, struct core_time now, struct attempt
     return i != NULL;
 }
 
+/* Moves a child that was queued before the release began to the queue of the old revision. */
+static bool side_follow(struct core *c, struct attempt *a)
+{
+    struct function_state *f = a->function;
+    const struct release_tag tag = release_tag_of_call(c, a);
+    if (a->wait == NULL || release_tag_decides(f, a->release.tag) || !release_tag_decides(f, tag)) {
+        return false;
+    }
+    leave_queue(a);
+    a->release = (struct attempt_release){.tag = tag, .by = SIDE_BY_PARENT};
+    a->pin = f->canary != NULL ? f->side : NULL;
+    enter_queue(c, a, a->pin == NULL);
+    return true;
+}
+
 bool calls_run(struct core *c, struct core_time now, struct function_state *f)
 {
     struct instance *i = NULL;
     struct attempt *a = f->pinned > 0 ? pinned_calls_next(c, f, &i) : NULL;
     if (a == NULL) {
         a = call_next(c, now, f);
+        if (a != NULL && f->release_group != NULL && side_follow(c, a)) {
+            return true;
+        }
         if (a != NULL && has_affinity(a) && affinity_follow(c, now, a)) {
             return true;
         }
@@ -295,9 +345,16 @@ static uint64_t default_timeout_ms(const struct function_state *f)
     return longest;
 }
 
+/* What is decided about a call before it is made. */
+struct admission {
+    enum stream_mode mode;
+    struct attempt_release release;
+    struct revision_state *pin;
+};
+
 static struct attempt *call_new(struct core *c, struct core_time now, uint64_t peer,
                                 const struct message *m, struct function_state *f,
-                                enum stream_mode mode)
+                                const struct admission *how)
 {
     struct attempt *a = attempt_new(trace_context_checked(m->call.trace));
     uint8_t *payload = mem_dup(m->call.payload.data, m->call.payload.size);
@@ -313,13 +370,14 @@ static struct attempt *call_new(struct core *c, struct core_time now, uint64_t p
     a->depth = m->call.caller_count == 1 ? m->call.caller->depth + 1 : 0;
     a->payload = payload;
     a->payload_size = m->call.payload.size;
-    a->stream.mode = mode;
+    a->stream.mode = how->mode;
     a->stream.kind = m->call.kind == ITEM_KIND_HTTP ? ITEM_KIND_HTTP : ITEM_KIND_NONE;
     if (f->current->spec.web_affinity) {
         a->wanted = m->call.instance;
         a->session = m->call.session;
     }
     a->stream.body_follows = m->call.body_follows;
+    a->release = how->release;
     a->arrived_us = now.mono_us;
     uint64_t timeout_ms = m->call.timeout_ms != 0 ? m->call.timeout_ms : default_timeout_ms(f);
     if (timeout_ms > CORE_TIMEOUT_MS_MAX) {
@@ -336,24 +394,47 @@ static struct attempt *call_new(struct core *c, struct core_time now, uint64_t p
     return a;
 }
 
-static void receive_pinned(struct core *c, struct core_time now, uint64_t peer,
-                           const struct message *m, struct function_state *f, enum stream_mode mode)
+/* Decides who chooses the call's side of a release. A session's instance comes before a token. */
+static struct status side_admit(const struct core *c, struct core_time now,
+                                struct function_state *f, const struct call *m,
+                                struct admission *how, struct errmsg *msg)
 {
-    struct errmsg msg;
-    struct revision_state *side;
-    const struct status found = pinned_calls_side(f, m->call.revision, &side, &msg);
-    if (!status_is_ok(found)) {
-        refuse(c, peer, m, found.code, msg.text);
-        return;
+    struct attempt_release *r = &how->release;
+    if (m->revision != NULL && m->revision[0] != '\0') {
+        r->by = SIDE_BY_CALLER;
+        return pinned_calls_side(f, m->revision, &how->pin, msg);
     }
+    if (f->release_group == NULL) {
+        return status_ok();
+    }
+    r->token = release_token_find(f, m);
+    if (release_tag_decides(f, r->tag)) {
+        r->by = SIDE_BY_PARENT;
+    } else if (r->token != 0 && release_token_binds(now, f, r->token, m->opens_page) &&
+               !(f->current->spec.web_affinity &&
+                 affinity_find(c, now, f, m->instance, m->session) != NULL)) {
+        r->by = SIDE_BY_BROWSER;
+        r->tag = (struct release_tag){f->release_group->key, release_token_is_canary(r->token)};
+    }
+    if (r->by != SIDE_BY_SPLIT && f->canary != NULL) {
+        how->pin = r->tag.canary ? f->canary : f->side;
+    }
+    return status_ok();
+}
+
+static void receive_pinned(struct core *c, struct core_time now, uint64_t peer,
+                           const struct message *m, struct function_state *f,
+                           const struct admission *how)
+{
+    struct revision_state *side = how->pin;
     const bool waits = attempt_place_on(c, f, side, m->call.payload.size, false) == NULL;
-    if (f->pinned >= PINNED_CALLS_MAX ||
+    if ((f->pinned >= PINNED_CALLS_MAX && how->release.by == SIDE_BY_CALLER) ||
         (waits && f->queued + f->pinned >= f->current->spec.queue_max)) {
         refuse_for_limit(c, now, peer, m, f,
                          "too many calls of the function are queued; try again");
         return;
     }
-    struct attempt *a = call_new(c, now, peer, m, f, mode);
+    struct attempt *a = call_new(c, now, peer, m, f, how);
     if (a == NULL) {
         refuse_for_limit(c, now, peer, m, f, "the scheduler is out of memory; try again");
         return;
@@ -362,10 +443,18 @@ static void receive_pinned(struct core *c, struct core_time now, uint64_t peer,
     a->cold = side->ready == 0;
     enter_queue(c, a, false);
     dispatch(c, now, f);
-    allocation_request(c, now, f);
+    if (waits) {
+        allocation_request(c, now, f);
+    }
 }
 
 void calls_receive(struct core *c, struct core_time now, uint64_t peer, const struct message *m)
+{
+    calls_receive_child(c, now, peer, m, (struct release_tag){0});
+}
+
+void calls_receive_child(struct core *c, struct core_time now, uint64_t peer,
+                         const struct message *m, struct release_tag tag)
 {
     if (!c->leader || c->refuses_work) {
         send_not_leader(c, peer, m);
@@ -401,14 +490,19 @@ void calls_receive(struct core *c, struct core_time now, uint64_t peer, const st
         refuse_for_limit(c, now, peer, m, f, full.text);
         return;
     }
-    enum stream_mode mode = STREAM_OFF;
+    struct admission how = {.mode = STREAM_OFF, .release.tag = tag};
     if (m->call.stream != STREAM_OFF &&
-        !status_is_ok(work_bounds_stream(c, now, f, m->call.stream, &mode, &full))) {
+        !status_is_ok(work_bounds_stream(c, now, f, m->call.stream, &how.mode, &full))) {
         refuse_for_limit(c, now, peer, m, f, full.text);
         return;
     }
-    if (m->call.revision != NULL && m->call.revision[0] != '\0') {
-        receive_pinned(c, now, peer, m, f, mode);
+    const struct status sided = side_admit(c, now, f, &m->call, &how, &full);
+    if (!status_is_ok(sided)) {
+        refuse(c, peer, m, sided.code, full.text);
+        return;
+    }
+    if (how.pin != NULL) {
+        receive_pinned(c, now, peer, m, f, &how);
         return;
     }
     struct instance *at_once = f->queue == NULL && !is_congested(c, peer, f)
@@ -429,7 +523,7 @@ void calls_receive(struct core *c, struct core_time now, uint64_t peer, const st
         refuse_for_limit(c, now, peer, m, f, text);
         return;
     }
-    struct attempt *a = call_new(c, now, peer, m, f, mode);
+    struct attempt *a = call_new(c, now, peer, m, f, &how);
     if (a == NULL) {
         refuse_for_limit(c, now, peer, m, f, "the scheduler is out of memory; try again");
         return;
@@ -490,6 +584,9 @@ void calls_refused(struct core *c, struct core_time now, struct attempt *a, cons
     if (a->function->current == NULL) {
         calls_fail(c, now, a, STATUS_NOT_FOUND, "the function was deleted");
         return;
+    }
+    if (a->pin != NULL && a->pin->revision == NULL && is_unpinned(a)) {
+        unpin(a);
     }
     if (a->pin != NULL && a->pin->revision == NULL) {
         calls_fail(c, now, a, STATUS_CONFLICT, PINNED_GONE_TEXT);
@@ -612,10 +709,8 @@ void calls_forget_peer(struct core *c, uint64_t peer, uint64_t request)
         if (a->state == ATTEMPT_QUEUED) {
             leave_queue(a);
         } else {
-            if (a->function->canary != NULL) { /* A caller that got nothing may have given up. */
-                release_run_result(c, c->gate.now, a,
-                                   stream_has_begun(&a->stream) ? STATUS_OK : STATUS_TIMEOUT,
-                                   "the caller disconnected");
+            if (a->function->release_group != NULL) {
+                release_results_caller_left(c, c->gate.now, a);
             }
             instance_health_note_abandoned(c, c->gate.now, a);
             attempt_abandon(c, a, "the caller disconnected");

@@ -3,6 +3,7 @@
 #define SCHEDULER_CORE_INVOCATIONS_CALLS_H
 
 #include "scheduler/core/base/parts.h"
+#include "scheduler/state/release_tag.h"
 
 #define CALLS_LOST_TEXT "leadership was lost while the call ran; it may have been done"
 
@@ -40,5 +41,10 @@ void calls_fail_queue(struct core *c, struct core_time now, struct function_stat
 /* The peer is gone: nobody waits for its calls any more. */
 /* Ends the peer's call of that request without an answer; 0: all his calls. */
 void calls_forget_peer(struct core *c, uint64_t peer, uint64_t request);
+/* calls_receive for a call that a function makes. */
+void calls_receive_child(struct core *c, struct core_time now, uint64_t peer,
+                         const struct message *m, struct release_tag tag);
+/* The side's revision has gone: the calls that may run on another move to the function's queue. */
+void calls_unpin(struct core *c, const struct revision_state *s);
 
 #endif

@@ -45,12 +45,11 @@ bool connection_begin(struct core *c, struct attempt *a)
     return true;
 }
 
-void connections_end(struct core *c, struct core_time now, struct instance *i)
+void connections_end(struct core *c, struct core_time now, struct instance *i, const char *why)
 {
     char text[REASON_BYTES_MAX];
     uint32_t count = 0;
-    (void)snprintf(text, sizeof text, "the stream was ended, because its instance stops: %s",
-                   leaving_reason_text(c, i));
+    (void)snprintf(text, sizeof text, "the stream was ended, because its instance stops: %s", why);
     for (struct attempt *a = i->attempts, *next; a != NULL; a = next) {
         next = a->next;
         if (stream_has_begun(&a->stream)) {
@@ -74,6 +73,6 @@ void connections_end(struct core *c, struct core_time now, struct instance *i)
     }
     if (count > 0) {
         decisions_of(c, now, ABOUT(.function = i->function->name), "end %u stream%s on %s: %s",
-                     count, count == 1 ? "" : "s", i->node->name, leaving_reason_text(c, i));
+                     count, count == 1 ? "" : "s", i->node->name, why);
     }
 }

@@ -16,6 +16,6 @@ void connection_head_note(struct core *c, struct core_time now, struct attempt *
 /* Called when that entry is due. True: the call has given up its slot. */
 bool connection_begin(struct core *c, struct attempt *a);
 /* Cancels the streams of an instance that is past its deadline, and tells their callers. */
-void connections_end(struct core *c, struct core_time now, struct instance *i);
+void connections_end(struct core *c, struct core_time now, struct instance *i, const char *why);
 
 #endif

@@ -24,7 +24,7 @@
 #include "scheduler/core/scaling/instance_states.h"
 #include "scheduler/core/scaling/keep_warm.h"
 #include "scheduler/core/scaling/preemption.h"
-#include "scheduler/core/scaling/release_runs.h"
+#include "scheduler/core/scaling/release_results.h"
 #include "scheduler/core/scaling/rollout.h"
 
 enum { CALLS_PER_JOB = 3 }; /* when both wait, calls take so many slots for each durable attempt */
@@ -80,8 +80,8 @@ void dispatch_job(struct core *c, struct core_time now, const struct job *j)
 static void release_count(struct core *c, struct core_time now, struct attempt *a,
                           enum status_code code, const char *message)
 {
-    if (a->function->canary != NULL) {
-        release_run_result(c, now, a, code, message);
+    if (a->function->release_group != NULL) {
+        release_results_end(c, now, a, code, message);
     }
 }
 

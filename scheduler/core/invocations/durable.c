@@ -23,7 +23,9 @@
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/scaling/demand.h"
 #include "scheduler/core/scaling/instance_states.h"
+#include "scheduler/core/scaling/release_groups.h"
 #include "scheduler/core/scaling/release_runs.h"
+#include "scheduler/core/scaling/release_sides.h"
 #include "scheduler/core/scaling/release_split.h"
 #include "scheduler/state/function_spec.h"
 
@@ -34,7 +36,7 @@ enum {
     /* How long an invoke may be on its way, since the agent counts the timeout from its arrival.
      * Longer than one waits for its payload outside the log. */
     INVOKE_WAY_US = 12000000,
-    PASSED_MAX = 64, /* large inputs that one dispatch passes over */
+    PASSED_MAX = 64, /* jobs without an instance that one dispatch passes over */
     WAKE_MAX = 2000,
     COLLECT_MAX = 5000,
     COLLECT_APPLY_MAX = 8,
@@ -43,8 +45,15 @@ enum {
 
 /* ---- What the state machine tells ---- */
 
-static void running_more(struct job *j)
+static void running_more(const struct core *c, struct job *j)
 {
+    struct job_namespace *n = j->function->space;
+    j->is_parent = headroom_applies(j->function->state);
+    n->parents += j->is_parent;
+    if (j->is_parent && n->running_max != 0) {
+        const uint32_t depth = headroom_depth(c, j->function->state);
+        n->parents_depth = n->parents == 1 || depth > n->parents_depth ? depth : n->parents_depth;
+    }
     j->function->running++;
     j->function->space->running++;
     j->tenant->running++;
@@ -54,6 +63,7 @@ static void running_less(struct job *j)
 {
     CHECK(j->function->running > 0);
     CHECK(j->tenant->running > 0);
+    j->function->space->parents -= j->is_parent;
     j->function->running--;
     j->function->space->running--;
     j->tenant->running--;
@@ -107,11 +117,10 @@ static void run_job(struct core *c, struct core_time now, struct job *j,
         instance_is_live(i) ? &i->side->revision->spec : &i->function->current->spec;
     a->id = j->id;
     a->job = j;
-    /* It returns to the canary only if the old revision cannot start, and then its failure
-     * counts. */
-    a->on_canary = !instance_is_current(i) && (attempt != 0 || !j->avoids_canary) &&
-                   release_run_covers(c, i->function, i);
     a->function = i->function;
+    a->release.tag = release_tag_of_job(c, j);
+    a->release.by =
+        release_tag_decides(a->function, a->release.tag) ? SIDE_BY_PARENT : SIDE_BY_SPLIT;
     a->arrived_us = job_arrived_us(c, now, content);
     a->attempt_ms = content->timeout_ms != 0 ? content->timeout_ms : spec->timeout_ms;
     a->unsent = attempt == 0 && !digest_is_zero(&content->payload_ref);
@@ -131,6 +140,13 @@ static void run_job(struct core *c, struct core_time now, struct job *j,
         instance_refile(c, i);
     }
     j->attempt = a->attempt;
+    /* A root returns to the canary only if the old revision cannot start, and then its failure
+     * counts. A child cannot leave its parent's side. */
+    a->on_canary = a->release.by == SIDE_BY_SPLIT && (attempt != 0 || !j->avoids_canary) &&
+                   (instance_is_current(i)
+                        ? release_tag_decides(a->function, a->release.tag) && a->release.tag.canary
+                        : release_run_covers(c, i->function, i));
+    a->on_canary = a->on_canary && !release_group_is_promoting(a->function->release_group);
 }
 
 /* The attempt is over. */
@@ -241,7 +257,11 @@ const struct job *durable_applied(struct core *c, const struct command *cmd,
 
 bool durable_is_held(const struct core *c, const struct job *j)
 {
-    return j->state == INVOCATION_QUEUED && !j->busy && durable_hold(c) != NULL;
+    const struct waiter *w = j->waiters;
+    while (w != NULL && w->awaited_prev == NULL) {
+        w = w->next;
+    }
+    return j->state == INVOCATION_QUEUED && !j->busy && w == NULL && durable_hold(c) != NULL;
 }
 
 /* Work that has waited longer than limits.queue_age fails as too old, instead of being done in a
@@ -261,32 +281,6 @@ static bool is_too_old(const struct core *c, struct core_time now, const struct 
     return true;
 }
 
-/* Takes the next job, and changes *i if a large input needs another instance. A large input that no
- * free instance takes goes to the end of its lane, so that other jobs pass it. */
-static struct job *pick(struct core *c, struct core_time now, struct function_state *f,
-                        struct instance **i)
-{
-    struct job *passed[PASSED_MAX], *j;
-    size_t count = 0;
-    while ((j = jobs_pick(&c->catalog.jobs, f->jobs, now.mono_us)) != NULL && j->large) {
-        struct instance *taker = payload_parts_place(c, *i);
-        if (taker != NULL) {
-            *i = taker;
-            break;
-        }
-        bucket_give(&j->tenant->bucket, j->tenant->rate_nano);
-        passed[count++] = j;
-        j = NULL;
-        if (count == PASSED_MAX) {
-            break;
-        }
-    }
-    for (size_t k = 0; k < count; k++) {
-        jobs_unbusy(&c->catalog.jobs, passed[k], durable_wall_ms(c, now), false);
-    }
-    return j;
-}
-
 /* What a former leader has seen. A record names no revision if the instance was not known. */
 static bool has_failed_on_canary(const struct core *c, const struct function_state *f,
                                  const struct job *j)
@@ -304,25 +298,106 @@ static bool has_failed_on_canary(const struct core *c, const struct function_sta
     return failed;
 }
 
-/* Takes the next job as pick does. One that has failed on a canary waits for the old revision. */
-static struct job *pick_side(struct core *c, struct core_time now, struct function_state *f,
-                             struct instance **i)
+/* The instances that would get a job now. In a release, a child needs its parent's side. */
+struct places {
+    const struct core *core;
+    const struct function_state *function;
+    struct instance *root, *sides[2];
+};
+
+static struct instance *place_of(const struct places *p, const struct job *j)
 {
-    struct job *j = pick(c, now, f, i);
-    if (j == NULL || (*i)->side != f->canary) {
-        return j;
+    if (p->function->canary == NULL) {
+        return p->root;
     }
-    j->avoids_canary = j->avoids_canary || (j->attempts > 0 && has_failed_on_canary(c, f, j));
-    if (!j->avoids_canary || release_split_overflows(f)) {
-        return j;
+    const struct release_tag tag = release_tag_of_job(p->core, j);
+    return release_tag_decides(p->function, tag) ? p->sides[tag.canary] : p->root;
+}
+
+static bool has_place(const void *data, const struct job *j)
+{
+    return place_of(data, j) != NULL;
+}
+
+/* During a hold, only the jobs that a running parent waits for start. */
+static struct job *awaited_pick(struct core *c, struct core_time now, const struct places *p)
+{
+    struct job_function *f = p->function->jobs;
+    uint32_t looks = 0;
+    for (struct waiter *w = f->awaited; w != NULL && looks++ < DURABLE_AWAITED_MAX;
+         w = w->awaited_next) {
+        if (w->job->lane != NULL && has_place(p, w->job) &&
+            jobs_tenant_take(w->job->tenant, f, now.mono_us)) {
+            jobs_take(&c->catalog.jobs, w->job);
+            return w->job;
+        }
     }
-    *i = attempt_place_on(c, f, NULL, SPAWN_INLINE_BYTES_MAX, true);
-    if (*i != NULL && (!j->large || (*i = payload_parts_place(c, *i)) != NULL)) {
-        return j;
-    }
-    bucket_give(&j->tenant->bucket, j->tenant->rate_nano);
-    jobs_unbusy(&c->catalog.jobs, j, durable_wall_ms(c, now), true);
     return NULL;
+}
+
+/* A root that has failed on the canary's side, or has children on the old side, stays there. */
+static bool avoids_canary(const struct core *c, const struct function_state *f, struct job *j)
+{
+    const struct job_family *family = job_family_find(&c->catalog.jobs, j->id);
+    const struct job_child *child = family == NULL             ? NULL
+                                    : family->attached != NULL ? family->attached
+                                                               : family->others;
+    j->avoids_canary = j->avoids_canary || (child != NULL && !child->tag.canary) ||
+                       (j->attempts > 0 && has_failed_on_canary(c, f, j));
+    return j->avoids_canary && !release_group_is_promoting(f->release_group);
+}
+
+/* NULL: the job must wait for another instance. */
+static struct instance *instance_for(const struct core *c, const struct places *p, struct job *j)
+{
+    const struct function_state *f = p->function;
+    struct instance *i = place_of(p, j);
+    const bool is_root =
+        f->release_group != NULL && !release_tag_decides(f, release_tag_of_job(c, j));
+    if (is_root && avoids_canary(c, f, j) && i->side == f->canary && !release_split_overflows(f)) {
+        i = p->sides[false];
+    }
+    return i != NULL && j->large ? payload_parts_place(c, i) : i;
+}
+
+/* Takes the next job, and sets *i to its instance. A job that no free instance takes goes to the
+ * end of its lane, so that other jobs pass it. */
+static struct job *pick(struct core *c, struct core_time now, const struct places *p,
+                        struct instance **i)
+{
+    const struct job_filter filter = {has_place, p};
+    struct job_function *f = p->function->jobs;
+    const bool held = f->awaited != NULL && durable_hold(c) != NULL;
+    struct job *passed[PASSED_MAX], *j = NULL;
+    size_t count = 0;
+    while (j == NULL && count < PASSED_MAX &&
+           (j = held ? awaited_pick(c, now, p)
+                     : jobs_pick(&c->catalog.jobs, f, now.mono_us,
+                                 p->function->canary != NULL ? &filter : NULL)) != NULL) {
+        if ((*i = instance_for(c, p, j)) == NULL) {
+            bucket_give(&j->tenant->bucket, j->tenant->rate_nano);
+            passed[count++] = j;
+            j = NULL;
+        }
+    }
+    for (size_t k = 0; k < count; k++) {
+        jobs_unbusy(&c->catalog.jobs, passed[k], durable_wall_ms(c, now), false);
+    }
+    return j;
+}
+
+/* A parent that still runs on a canary which was given up must not get the old revision's
+ * answer. */
+static bool is_orphaned(const struct core *c, const struct function_state *f, const struct job *j,
+                        char text[REASON_BYTES_MAX])
+{
+    if (j->child == NULL || !j->child->tag.canary || j->waiters == NULL) {
+        return false;
+    }
+    const struct attempt *parent = attempt_find(c, j->child->family->parent);
+    (void)snprintf(text, REASON_BYTES_MAX, "its parent runs a canary revision that was given up");
+    return (parent == NULL || parent->release.tag.canary) &&
+           release_tag_is_lost(catalog_function_find(&c->catalog, f->name), j->child->tag);
 }
 
 bool durable_run(struct core *c, struct core_time now, struct function_state *f)
@@ -332,22 +407,29 @@ bool durable_run(struct core *c, struct core_time now, struct function_state *f)
     }
     const struct function_spec *spec = &f->current->spec;
     if (jobs_running_allowance(f->jobs->running, spec->running_max) == 0 ||
-        jobs_namespace_allowance(f->jobs, now.mono_us) == 0) {
+        jobs_namespace_allowance(f->jobs, now.mono_us) == 0 ||
+        durable_parent_allowance(c, f) == 0) {
         return false;
     }
     /* A larger payload lies outside the log, and is sent when there is room for it. */
-    struct instance *i = attempt_place(c, f, SPAWN_INLINE_BYTES_MAX, true);
-    if (i == NULL ||
+    struct places p = {
+        .core = c, .function = f, .root = attempt_place(c, f, SPAWN_INLINE_BYTES_MAX, true)};
+    if (f->canary != NULL) {
+        p.sides[false] = attempt_place_on(c, f, NULL, SPAWN_INLINE_BYTES_MAX, true);
+        p.sides[true] = attempt_place_on(c, f, f->canary, SPAWN_INLINE_BYTES_MAX, true);
+    }
+    if ((p.root == NULL && p.sides[false] == NULL && p.sides[true] == NULL) ||
         !bucket_take(&f->jobs->bucket, spec_rate_nano(spec), spec->rate_burst, now.mono_us)) {
         return false;
     }
-    struct job *j = pick_side(c, now, f, &i);
+    struct instance *i = NULL;
+    struct job *j = pick(c, now, &p, &i);
     if (j == NULL) {
         bucket_give(&f->jobs->bucket, spec_rate_nano(spec));
         return false;
     }
     char too_old[REASON_BYTES_MAX];
-    if (is_too_old(c, now, f, j, too_old)) {
+    if (is_too_old(c, now, f, j, too_old) || is_orphaned(c, f, j, too_old)) {
         bucket_give(&f->jobs->bucket, spec_rate_nano(spec));
         bucket_give(&j->tenant->bucket, j->tenant->rate_nano);
         bool proposed = finishing_too_old(c, now, j, too_old);
@@ -360,7 +442,7 @@ bool durable_run(struct core *c, struct core_time now, struct function_state *f)
     struct state_job content;
     jobs_content(&c->catalog.jobs, j, &a, &content);
     c->stats.attempts_durable++;
-    running_more(j);
+    running_more(c, j);
     run_job(c, now, j, &content, i, 0, c->term);
     limit_turns_use(c, now, f, j);
     arena_close(&a);
@@ -380,7 +462,7 @@ bool durable_adopt(struct core *c, struct core_time now, struct instance *i,
     struct state_job content;
     jobs_content(&c->catalog.jobs, j, &a, &content);
     jobs_take(&c->catalog.jobs, j);
-    running_more(j);
+    running_more(c, j);
     run_job(c, now, j, &content, i, r->attempt, r->attempt_term);
     arena_close(&a);
     return true;

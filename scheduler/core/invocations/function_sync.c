@@ -10,6 +10,7 @@
 #include "scheduler/core/scaling/failing_calls.h"
 #include "scheduler/core/scaling/instance_states.h"
 #include "scheduler/core/scaling/keep_warm.h"
+#include "scheduler/core/scaling/release_groups.h"
 #include "scheduler/core/scaling/release_runs.h"
 #include "scheduler/core/scaling/restarts.h"
 #include "scheduler/core/scaling/rollout.h"
@@ -37,7 +38,7 @@ static struct function_state *function_state_new(struct core *c, const char *nam
     memcpy(f->name, name, strlen(name) + 1);
     f->next = f->side = revision_state_get(f, &(struct digest){{0}});
     f->group = fleet_group_new(c->fleet, f->name);
-    f->priority = MANIFEST_PRIORITY_DEFAULT;
+    f->priority = f->own_priority = MANIFEST_PRIORITY_DEFAULT;
     HASH_ADD_STR(c->functions, name, f);
     namespace_state_enter(c, f);
     return f;
@@ -57,6 +58,7 @@ static void function_state_free(struct core *c, struct function_state *f)
     fleet_group_free(c->fleet, f->group);
     namespace_state_leave(c, f);
     HASH_DEL(c->functions, f);
+    release_group_leave(c, f);
     release_run_close(f);
     mem_free(f->sessions);
     mem_free(f->canary);
@@ -146,24 +148,27 @@ static void follow(struct core *c, struct core_time now, struct function_state *
     function_group_ask(c, f);
     if (r != NULL) {
         uint32_t said = spec_priority(&r->spec);
-        f->priority = said < MANIFEST_PRIORITY_MAX ? said : MANIFEST_PRIORITY_MAX;
+        f->own_priority = said < MANIFEST_PRIORITY_MAX ? said : MANIFEST_PRIORITY_MAX;
     }
+    awaited_follow(c, now, f);
     fair_share_follow(c, f);
     keep_warm_follow(c, now, f);
     f->jobs = jobs_function_get(&c->catalog.jobs, f->name);
     f->jobs->state = f;
-    if (r == NULL) {
-        calls_fail_queue(c, now, f, STATUS_NOT_FOUND, "the function was deleted");
-    }
     for (struct revision_state *s = f->sides, *next; s != NULL; s = next) {
         next = s->next;
         if (s->revision == NULL) {
+            calls_unpin(c, s);
             pinned_calls_fail(c, now, s, STATUS_CONFLICT, PINNED_GONE_TEXT);
             revision_state_release(f, s);
         }
     }
+    if (r == NULL) {
+        calls_fail_queue(c, now, f, STATUS_NOT_FOUND, "the function was deleted");
+    }
     struct instance *i;
     DL_FOREACH(f->instances, i) {
+        i->packed = instance_is_live(i) ? function_packs(c, &i->side->revision->spec) : i->packed;
         instance_changed(c, i);
     }
     rollout_update(c, now, f);
@@ -186,6 +191,15 @@ void function_state_sync(struct core *c, struct core_time now, const char *name)
     follow(c, now, f, known);
     if (deployed) {
         trial_start_plan(c, f);
+    }
+}
+
+void function_states_sync_moved(struct core *c, struct core_time now, const char *except)
+{
+    for (const struct catalog_function *k = c->catalog.functions; k != NULL; k = k->hh.next) {
+        if (k->moved_index == c->catalog.index && strcmp(k->name, except) != 0) {
+            function_state_sync(c, now, k->name);
+        }
     }
 }
 

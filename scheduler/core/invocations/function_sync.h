@@ -14,5 +14,7 @@ void function_states_sync(struct core *c, struct core_time now);
 void function_state_release(struct core *c, struct function_state *f);
 /* Frees all states; instances and calls are gone before. */
 void function_states_clear(struct core *c);
+/* Follows the functions that the last command has changed without naming them. */
+void function_states_sync_moved(struct core *c, struct core_time now, const char *except);
 
 #endif

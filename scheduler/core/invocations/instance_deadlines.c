@@ -14,6 +14,7 @@
 #include "scheduler/core/scaling/instance_watch.h"
 #include "scheduler/core/scaling/keep_warm.h"
 #include "scheduler/core/scaling/label_updates.h"
+#include "scheduler/core/scaling/release_groups.h"
 #include "scheduler/core/scaling/release_starts.h"
 #include "scheduler/core/scaling/restarts.h"
 #include "scheduler/core/scaling/rollout.h"
@@ -38,6 +39,9 @@ static const char *stop_reason(const struct core *c, struct core_time now, struc
                                char text[REASON_BYTES_MAX])
 {
     const struct function_state *f = i->function;
+    if (i->leaving.awaited) {
+        return NULL;
+    }
     if (instance_is_leaving(i) && !rollout_serves(i)) {
         /* A new leader does not know yet whether an old revision must serve. */
         const bool unsure = leaving_reason(i) == LEAVE_REVISION && !core_settled(c, now);
@@ -79,7 +83,9 @@ static void look(struct core *c, struct core_time now, struct instance *i)
     try_withheld(c, now, i);
     instance_health_look(c, now, i);
     if (leaving_look(c, now, i)) {
-        connections_end(c, now, i);
+        connections_end(c, now, i, leaving_reason_text(c, i));
+    } else if (release_group_ends_sessions(now, i)) {
+        connections_end(c, now, i, "its side of a release has ended");
     }
     if (i->named != NULL) {
         calls_run_named(c, now, i);
@@ -90,7 +96,7 @@ static void look(struct core *c, struct core_time now, struct instance *i)
     if (i->state == INSTANCE_STOPPING && now.mono_us >= instance_stop_due_us(i)) {
         i->stop_sent_us = now.mono_us;
         instance_send_stop(c, i->node->peer, i->id, true, "again");
-    } else if (i->state == INSTANCE_STARTING && i->node->drain.on) {
+    } else if (i->state == INSTANCE_STARTING && i->node->drain.on && !i->leaving.awaited) {
         instance_retire(c, now, i, "the node is draining");
     } else if (i->state == INSTANCE_STARTING && i->misplaced_us != 0) {
         instance_retire(c, now, i, label_updates_reason(c, i));

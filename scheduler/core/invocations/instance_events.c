@@ -95,7 +95,7 @@ void instance_gone(struct core *c, struct core_time now, struct instance *i, enu
             f->trial.failed_instance = id;
         } else if (start_is_own_fault(known)) {
             revision_records_prove(c, f, &live->id, PROOF_FAILED);
-            release_run_start_failed(c, now, f, message);
+            release_run_start_failed(c, now, f, id, message);
         }
         start_failed(c, now, live);
         waiting_calls_fail(c, now, f, live, code, message);

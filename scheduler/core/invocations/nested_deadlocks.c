@@ -7,7 +7,6 @@
 #include "scheduler/core/invocations/outcomes.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
-#include "scheduler/core/model/nodes.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -45,61 +44,6 @@ static bool is_blocked(const struct instance *i)
     return i->stuck > 0 && i->stuck >= i->inflight + i->foreign;
 }
 
-/* An idle instance that scaling.min keeps would have been evicted by now, if that were allowed. */
-static bool stays(const struct instance *i)
-{
-    return is_blocked(i) || (i->shelf != SHELF_NONE && function_surplus(i->function) == 0);
-}
-
-static const char *quota_obstacle(const struct function_state *f)
-{
-    struct resources freed[HOLDINGS] = {{0}}, all[HOLDINGS] = {{0}};
-    for (const struct function_state *g = f->space->functions; g != NULL; g = g->space_next) {
-        for (const struct instance *i = g->instances; i != NULL; i = i->next) {
-            const struct resources held = instance_resources(i);
-            freed[i->holding] = resources_add(freed[i->holding], held, !stays(i));
-            all[i->holding] = resources_add(all[i->holding], held, !stays(i) || is_blocked(i));
-        }
-    }
-    return quota_exceeded(f, freed) != QUOTA_RESOURCES && quota_exceeded(f, all) == QUOTA_RESOURCES
-               ? "the quota of its namespace"
-               : NULL;
-}
-
-/* What the node lacks for f while the instances that stay are there; NULL: nothing. */
-static const char *node_lack(const struct node *n, const struct function_state *f, bool *blocked)
-{
-    struct resources after = function_request(f);
-    for (const struct instance *i = n->instances; i != NULL; i = i->node_next) {
-        after = resources_add(after, instance_resources(i), stays(i));
-        *blocked = *blocked || is_blocked(i);
-    }
-    return after.memory_bytes > resources_bytes(n->memory_bytes) ? "the memory that it needs"
-           : function_next_spec(f)->gpu_count > 0 &&
-                   after.gpu_millis > (int64_t)n->gpu.gpus_count * 1000
-               ? "the GPUs that it needs"
-           : resources_cpu_reserved(after) > n->cpu_millis ? "the CPU that it needs"
-                                                           : NULL;
-}
-
-/* The search ends at the first node that stuck parents do not fill. */
-static const char *nodes_obstacle(const struct core *c, const struct function_state *f)
-{
-    const char *why = NULL;
-    for (const struct node *n = c->nodes; n != NULL; n = n->hh.next) {
-        if (!node_starts_cells(n) || n->mode != NODE_MODE_NORMAL || obstacles_lasting(n, f) != 0) {
-            continue;
-        }
-        bool blocked = false;
-        const char *lack = node_lack(n, f, &blocked);
-        if (lack == NULL) {
-            return NULL;
-        }
-        why = blocked ? lack : why;
-    }
-    return why;
-}
-
 static const char *slot_obstacle(const struct core *c, const struct function_state *f)
 {
     const bool full = f->slots >= (uint64_t)f->bounds.max * f->current->spec.concurrency;
@@ -117,10 +61,11 @@ static const char *slot_obstacle(const struct core *c, const struct function_sta
     if (f->pending_us == 0 || f->obstacles.never) {
         return NULL;
     }
-    if (!quota_allows(f)) {
-        return quota_obstacle(f);
+    if (f->obstacles.quota) {
+        return headroom_is_stuck(c, f, true) ? "the quota of its namespace" : NULL;
     }
-    return f->obstacles.booting || f->obstacles.boot_ms != 0 ? NULL : nodes_obstacle(c, f);
+    const bool grows = f->obstacles.booting || f->obstacles.boot_ms != 0;
+    return !grows && headroom_is_stuck(c, f, false) ? "the capacity that it needs" : NULL;
 }
 
 static bool is_reached(uint32_t running, uint32_t max)
@@ -318,7 +263,7 @@ void nested_deadlocks_break(struct core *c, struct core_time now)
     struct check k = {.core = c};
     struct nested_parent *p;
     for (p = c->nested->parents; p != NULL; p = p->hh.next) {
-        stuck_set(c, p, true);
+        stuck_set(c, p, !id_is_zero(p->key.invocation));
     }
     bool changed = true;
     for (uint32_t n = 0; n < PASSES_MAX && changed; n++) {

@@ -1,5 +1,6 @@
 /* Finds the parents that wait for children which cannot start until a waiting parent ends, and
- * fails some of those waits.
+ * fails some of those waits. Since capacity is left for children (headroom.h), that happens only in
+ * a recursion, or to a tree that does not fit the cluster or its quota.
  *
  * All parents begin as stuck. A parent is not stuck if one of its children runs and is not stuck
  * itself, or can start once the work that is not stuck has ended. This repeats until nothing

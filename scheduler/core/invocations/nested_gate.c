@@ -4,6 +4,7 @@
 #include "common/store/digest.h"
 #include "proto/nested.h"
 #include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/invocations/ancestors.h"
 #include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/invocations/calls.h"
 #include "scheduler/core/invocations/nested_cancels.h"
@@ -14,8 +15,10 @@
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
+#include "scheduler/core/scaling/release_sides.h"
 #include "scheduler/state/function_spec.h"
 #include "scheduler/state/jobs_family.h"
+#include "scheduler/state/releases.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -33,6 +36,7 @@ struct asker {
     const char *function;
     const struct catalog_revision *revision;
     uint32_t depth;
+    struct release_tag tag; /* of its children */
 };
 
 static bool runs_on(const struct core *c, struct id128 invocation, const struct instance *i)
@@ -79,11 +83,15 @@ static struct status asker_find(const struct core *c, uint64_t peer, const struc
         return status_fail(msg, STATUS_DENIED, "the calling revision of %s is no longer stored",
                            f->name);
     }
+    const struct attempt *a = attempt_find(c, caller->invocation);
+    const struct release_tag echoed = release_origin_read(caller->origin);
+    const struct release_tag own = echoed.release != 0 || a == NULL ? echoed : a->release.tag;
     *out = (struct asker){.invocation = caller->invocation,
                           .instance = i,
                           .function = i->function->name,
                           .revision = r,
-                          .depth = depth_of(c, caller)};
+                          .depth = depth_of(c, caller),
+                          .tag = release_tag_below(i, own)};
     return status_ok();
 }
 
@@ -180,6 +188,12 @@ static struct status child_check(const struct core *c, const struct asker *k, co
                            "data_class: phi to %s",
                            k->function, callee);
     }
+    if (release_tag_is_lost(f, k->tag)) {
+        return status_fail(msg, STATUS_CONFLICT,
+                           "%s cannot call %s: this invocation is on a canary revision that was "
+                           "given up",
+                           k->function, callee);
+    }
     if (k->depth >= NESTED_DEPTH_MAX) {
         return status_fail(msg, STATUS_LIMIT,
                            "%s cannot call %s: calls between functions nest at most %d deep",
@@ -200,26 +214,85 @@ static struct status own_check(const struct core *c, const struct asker *k, stru
 
 /* ---- Spawns ---- */
 
-/* A redriven parent asks for the children that were canceled with it. Their keys are taken, so
- * their successors get a suffix. */
-static void key_renew(const struct core *c, struct nested_spawn *n, struct command_spawn *s)
+/* Whether the parent has been redriven since its child ended. */
+static bool predates_redrive(const struct core *c, const struct asker *k, const struct job *child)
 {
+    const struct job *parent = jobs_find(&c->catalog.jobs, k->invocation);
+    if (parent == NULL || id_compare(child->child->family->parent, parent->id) != 0) {
+        return false;
+    }
+    struct arena a = {0};
+    struct state_job above, below;
+    jobs_content(&c->catalog.jobs, parent, &a, &above);
+    jobs_content(&c->catalog.jobs, child, &a, &below);
+    arena_close(&a);
+    return below.ended_ms <= above.redriven_ms;
+}
+
+/* Whether the child was spawned on the canary's side of a release that the asker is not on. */
+static bool is_canarys(const struct core *c, const struct asker *k, const struct job *j)
+{
+    const struct catalog_function *own = catalog_function_find(&c->catalog, k->function);
+    const struct release_tag tag = j->child->tag;
+    return tag.canary && !(k->tag.canary && k->tag.release == tag.release) &&
+           (release_tags_differ(own, tag, k->tag) ||
+            release_tags_differ(catalog_function_find(&c->catalog, j->function->name), tag,
+                                k->tag));
+}
+
+/* A child that has not succeeded yields its key to a parent that has been redriven, and one of a
+ * canary revision yields it to the old revision. */
+static bool yields(const struct core *c, const struct asker *k, const struct job *j)
+{
+    return j->child != NULL && core_cluster_version(c) >= APPLICATION_VERSION &&
+           (j->state == INVOCATION_DEAD || nested_canceled_with_parent(c, j)) &&
+           (is_canarys(c, k, j) || predates_redrive(c, k, j));
+}
+
+/* A key that the runner has derived stands for the result of one revision. If it is taken by a
+ * child of the other revision, or by one that was canceled with the parent, its successor gets a
+ * suffix. */
+static void key_renew(const struct core *c, const struct asker *k, struct nested_spawn *n,
+                      struct command_spawn *s)
+{
+    const struct catalog_function *callee = catalog_function_find(&c->catalog, s->function);
     char parent[ID_STRING_BYTES];
     const char *key = s->key;
     id_format(n->lineage.parent, INVOCATION_PREFIX, parent);
-    if (strncmp(key, parent, strlen(parent)) != 0 || strlen(key) + sizeof "~100" > sizeof n->key) {
-        return;
-    }
-    for (unsigned k = 1; k <= RESPAWNS_MAX; k++) {
+    const bool derived =
+        strncmp(key, parent, strlen(parent)) == 0 && strlen(key) + sizeof "~100" <= sizeof n->key;
+    for (unsigned count = 1; count <= RESPAWNS_MAX && callee != NULL; count++) {
         const struct job *j = jobs_spawned_before(&c->catalog.jobs, s);
-        if (j == NULL || !nested_canceled_with_parent(c, j)) {
+        if (j != NULL && yields(c, k, j)) {
+            s->renews = j->id;
             return;
         }
-        (void)snprintf(n->key, sizeof n->key, "%s~%u", key, k);
+        if (j == NULL || !derived || j->child == NULL ||
+            !(nested_canceled_with_parent(c, j) ||
+              (!j->child->detached && release_tags_differ(callee, j->child->tag, k->tag)))) {
+            return;
+        }
+        (void)snprintf(n->key, sizeof n->key, "%s~%u", key, count);
         s->key = n->key;
     }
 }
 
+static void inherit(const struct core *c, const struct asker *k, const struct spawn *m,
+                    struct lineage *l, struct command_spawn *s)
+{
+    const struct turn turn = ancestors_turn(c, k->invocation);
+    if (!l->detached && m->priority == 0) {
+        s->priority = turn.priority;
+    }
+    if (core_cluster_version(c) >= APPLICATION_VERSION) {
+        l->turn = turn.tenant;
+        l->weight = turn.weight;
+        l->release = k->tag.release;
+        l->canary = k->tag.canary;
+    }
+}
+
+/* A spawn without a parent counts as a child of its instance. */
 static void spawn_fill(const struct core *c, const struct asker *k, const struct spawn *m,
                        struct nested_spawn *n, struct command_spawn *s)
 {
@@ -228,11 +301,12 @@ static void spawn_fill(const struct core *c, const struct asker *k, const struct
                                   .function = k->function,
                                   .depth = k->depth + 1,
                                   .detached = m->caller->detach || !has_parent};
+    inherit(c, k, m, &n->lineage, s);
     tenant_of(k->function, &n->tenant);
     s->tenant = n->tenant.text;
     s->lineage = &n->lineage;
     s->lineage_count = 1;
-    key_renew(c, n, s);
+    key_renew(c, k, n, s);
 }
 
 struct status nested_spawn_fill(const struct core *c, uint64_t peer, const struct spawn *m,
@@ -352,14 +426,15 @@ static void call_take(struct core *c, struct core_time now, uint64_t peer, const
     const struct peer *p = peer_find(c, peer);
     const uint32_t before = p->calls;
     struct nested_wait *w = nested_wait_begin(c, now, k->instance, k->invocation, k->depth);
-    nested_lend_for(c, k->instance, function_state_find(c, m->call.function));
+    nested_lend_for(c, now, w->parent, function_state_find(c, m->call.function));
     struct caller caller = *m->call.caller;
     struct message call = *m;
     caller.depth = k->depth;
     call.call.caller = &caller;
     call.call.stream = STREAM_OFF;
     call.call.kind = ITEM_KIND_NONE;
-    calls_receive(c, now, peer, &call);
+    k->instance->function->headroom.keeps_cpu |= id_is_zero(k->invocation);
+    calls_receive_child(c, now, peer, &call, k->tag);
     struct attempt *a = p->calls > before ? p->called->peer_prev : NULL;
     if (a != NULL && a->request == m->request && a->wait == NULL) {
         w->call = a;
@@ -378,7 +453,8 @@ static void outcome_take(struct core *c, struct core_time now, uint64_t peer, co
     if (w != NULL && w->key.request == m->request && w->wait == NULL) {
         w->wait = nested_wait_begin(c, now, k->instance, k->invocation, k->depth);
         w->wait->waiter = w;
-        nested_lend_for(c, k->instance, w->job->function->state);
+        k->instance->function->headroom.keeps_cpu |= id_is_zero(k->invocation);
+        nested_lend_for(c, now, w->wait->parent, w->job->function->state);
     }
 }
 

@@ -3,8 +3,11 @@
 #include "common/share.h"
 #include "proto/nested.h"
 #include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/invocations/ancestors.h"
+#include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/invocations/nested_cancels.h"
 #include "scheduler/core/invocations/nested_deadlocks.h"
+#include "scheduler/core/invocations/outcomes.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/scaling/idle_cpu.h"
@@ -14,6 +17,7 @@
 
 enum {
     CHECK_US = 250000,
+    LAPSE_US = 1000000,     /* after the next check is due */
     CHECK_US_PER_WAIT = 20, /* A check walks all waits, so many make checks rarer. */
 };
 
@@ -94,6 +98,9 @@ static void parent_free(struct core *c, struct nested_parent *p)
         i->waiting -= !id_is_zero(p->key.invocation);
         if (i->cpu_released && instance_works(i)) {
             idle_cpu_take_back(c, i);
+        } else if (i->cpu_lent && i->waiting == 0) {
+            fair_share_release_cpu(c, i, true); /* Now it is only idle. */
+            quota_watch(c, i->function->space);
         }
     }
     if (p->space->waits == 0) {
@@ -184,10 +191,48 @@ void nested_waits_forget(struct core *c, uint64_t peer, uint64_t request)
 
 /* ---- Lending ---- */
 
-void nested_lend_for(struct core *c, struct instance *i, const struct function_state *callee)
+static uint64_t period_us(const struct nested *n)
 {
-    if (callee != NULL && callee->free == NULL) {
+    return CHECK_US + n->waits * CHECK_US_PER_WAIT;
+}
+
+/* Only its deployers can give a function more than the default priority, so an ancestor in another
+ * namespace passes on no more than that. */
+static void callee_note(struct core *c, struct core_time now, const struct instance *parent,
+                        struct inheritance from, struct function_state *callee)
+{
+    if (callee->space != parent->function->space && from.priority > MANIFEST_PRIORITY_DEFAULT) {
+        from.priority = MANIFEST_PRIORITY_DEFAULT;
+    }
+    awaited_note(c, callee, &from, c->nested->passes,
+                 now.mono_us + period_us(c->nested) + LAPSE_US);
+}
+
+void nested_lend_for(struct core *c, struct core_time now, const struct nested_parent *p,
+                     struct function_state *callee)
+{
+    struct instance *i = nested_parent_instance(c, p);
+    if (i != NULL && callee != NULL && callee->current != NULL && callee->free == NULL) {
         idle_cpu_lend(c, i);
+        callee_note(c, now, i, ancestors_inheritance(c, now, i, p->key.invocation), callee);
+        awaited_follow(c, now, callee);
+    }
+}
+
+static void parent_check(struct core *c, struct core_time now, const struct nested_parent *p,
+                         struct instance *i)
+{
+    const struct inheritance from = ancestors_inheritance(c, now, i, p->key.invocation);
+    if (now.mono_us - p->since_us >= CHECK_US) {
+        idle_cpu_lend(c, i);
+    }
+    for (const struct nested_wait *w = p->waits; w != NULL; w = w->next) {
+        struct function_state *callee = w->call != NULL     ? w->call->function
+                                        : w->waiter != NULL ? w->waiter->job->function->state
+                                                            : NULL;
+        if (callee != NULL && callee->current != NULL) {
+            callee_note(c, now, i, from, callee);
+        }
     }
 }
 
@@ -198,15 +243,15 @@ void nested_tick(struct core *c, struct core_time now)
         return;
     }
     nested_cancels_tick(c, now);
-    if (n->parents == NULL ||
-        now.mono_us - n->checked_us < CHECK_US + n->waits * CHECK_US_PER_WAIT) {
+    if (n->parents == NULL || now.mono_us - n->checked_us < period_us(n)) {
         return;
     }
     n->checked_us = now.mono_us;
+    n->passes++;
     for (const struct nested_parent *p = n->parents; p != NULL; p = p->hh.next) {
         struct instance *i = nested_parent_instance(c, p);
-        if (i != NULL && now.mono_us - p->since_us >= CHECK_US) {
-            idle_cpu_lend(c, i);
+        if (i != NULL) {
+            parent_check(c, now, p, i);
         }
     }
     nested_deadlocks_break(c, now);

@@ -1,8 +1,10 @@
 /* The running invocations that wait for children: for a call, or for the outcome of a spawn.
  *
  * An instance whose attempts all wait releases its CPU as an idle one does (idle_cpu.h), and takes
- * it back without asking when a wait ends. Its memory, GPUs, slots and quota stay taken, so a child
- * may still be unable to start: nested_deadlocks.h. */
+ * it back without asking when a wait ends. Its memory, GPUs and slots stay taken, so capacity is
+ * left for its children (headroom.h), which inherit its rank (awaited.h).
+ *
+ * An instance that asks without a parent is a parent whose invocation is zero. It lends nothing. */
 #ifndef SCHEDULER_CORE_INVOCATIONS_NESTED_WAITS_H
 #define SCHEDULER_CORE_INVOCATIONS_NESTED_WAITS_H
 
@@ -42,7 +44,7 @@ struct nested {
     struct nested_space *spaces;
     struct nested_wait *former; /* those known by key */
     uint64_t waits;
-    uint64_t checked_us;
+    uint64_t checked_us, passes;
     struct nested_cancel *cancels; /* nested_cancels.c, like the next */
     uint32_t cancels_pending;
 };
@@ -63,9 +65,10 @@ void nested_wait_end(struct core *c, struct nested_wait *w);
 void nested_wait_keep(struct core *c, struct nested_wait *w, uint64_t peer, uint64_t request);
 /* request 0: all of the peer's; peer 0: those of all peers. */
 void nested_waits_forget(struct core *c, uint64_t peer, uint64_t request);
-/* Lends the instance's CPU at once if the callee, which may be NULL, needs an instance. Otherwise
- * the tick does so, since that is too dear for each warm call. */
-void nested_lend_for(struct core *c, struct instance *i, const struct function_state *callee);
+/* Lends the parent's CPU and passes its rank on at once if the callee, which may be NULL, needs an
+ * instance. Otherwise the tick does so, since that is too dear for each warm call. */
+void nested_lend_for(struct core *c, struct core_time now, const struct nested_parent *p,
+                     struct function_state *callee);
 
 /* NULL: that attempt does not wait. */
 struct nested_parent *nested_parent_find(const struct core *c, struct id128 invocation,

@@ -129,6 +129,9 @@ static void waiter_free(struct core *c, struct waiter *w)
     if (w->wait != NULL) {
         nested_wait_end(c, w->wait);
     }
+    if (w->awaited_prev != NULL) {
+        DL_DELETE2(w->job->function->awaited, w, awaited_prev, awaited_next);
+    }
     DL_DELETE(w->job->waiters, w);
     HASH_DEL(c->waiters, w);
     c->waiters_count--;
@@ -249,8 +252,10 @@ void outcomes_receive(struct core *c, struct core_time now, uint64_t peer, const
         outcome_send(c, &asker, j); /* An end that stays: true whoever leads. */
         return;
     }
+    const bool of_parent = p->who.role == ROLE_AGENT && m->outcome_query.caller_count == 1 &&
+                           !id_is_zero(m->outcome_query.caller->invocation);
     if (j == NULL || j->state == INVOCATION_DEAD || m->outcome_query.wait_ms == 0 ||
-        durable_is_held(c, j)) { /* Nobody waits for what nobody begins. */
+        (!of_parent && durable_is_held(c, j))) { /* Nobody waits for what nobody begins. */
         read_later(c, now, &asker, m->outcome_query.invocation);
         return;
     }
@@ -269,6 +274,9 @@ void outcomes_receive(struct core *c, struct core_time now, uint64_t peer, const
                                                                       : CORE_TIMEOUT_MS_MAX;
     wheel_add(&c->waits, &w->deadline, now.mono_us + (uint64_t)wait_ms * 1000);
     DL_APPEND(j->waiters, w);
+    if (of_parent) {
+        DL_APPEND2(j->function->awaited, w, awaited_prev, awaited_next);
+    }
     HASH_ADD(hh, c->waiters, key, sizeof w->key, w);
     c->waiters_count++;
     j->function->space->waiters++;

@@ -15,6 +15,7 @@ struct waiter {
     struct wheel_entry deadline;
     struct waiter *prev, *next; /* of the job */
     struct waiter *peer_prev, *peer_next;
+    struct waiter *awaited_prev, *awaited_next; /* of its function; NULL: no parent asks */
     UT_hash_handle hh; /* of the core: skep-web cancels waits by the hundred */
 };
 

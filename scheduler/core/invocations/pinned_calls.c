@@ -6,6 +6,7 @@
 #include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/invocations/calls.h"
 #include "scheduler/core/model/functions.h"
+#include "scheduler/core/scaling/release_runs.h"
 
 #include <string.h>
 
@@ -13,7 +14,8 @@ struct status pinned_calls_side(const struct function_state *f, const char *pref
                                 struct revision_state **out, struct errmsg *msg)
 {
     const bool current = revision_is_named(&f->side->id, prefix);
-    const bool canary = f->canary != NULL && revision_is_named(&f->canary->id, prefix);
+    const bool canary =
+        f->canary != NULL && !release_is_staged(f) && revision_is_named(&f->canary->id, prefix);
     if (current != canary) {
         *out = current ? f->side : f->canary;
         return status_ok();

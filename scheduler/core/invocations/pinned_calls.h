@@ -1,12 +1,13 @@
-/* Calls that name their revision: the current one or the canary. Such a call waits in a queue of
- * that revision, so that it holds up no call that any revision may take. It counts neither towards
- * the canary's share nor in its results. */
+/* Calls that must run on the current revision or on the canary, because they name it, or because
+ * their parent or their browser is on that side. Such a call waits in a queue of that revision, so
+ * that it holds up no call that any revision may take. */
 #ifndef SCHEDULER_CORE_INVOCATIONS_PINNED_CALLS_H
 #define SCHEDULER_CORE_INVOCATIONS_PINNED_CALLS_H
 
 #include "scheduler/core/base/parts.h"
 
-/* Of a function, so that they can all fail in one turn of the event loop. */
+/* Of those of a function that name their revision, so that they can all fail in one turn of the
+ * event loop. */
 enum { PINNED_CALLS_MAX = 1024 };
 
 #define PINNED_GONE_TEXT "the revision that the call names has stopped serving"

@@ -10,7 +10,7 @@
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
-#include "scheduler/core/scaling/release_runs.h"
+#include "scheduler/core/scaling/release_tokens.h"
 
 #include <string.h>
 
@@ -79,22 +79,19 @@ uint32_t streams_http_status(struct bytes response)
     return 0;
 }
 
-/* A response may last for hours, so a release and the instance's health count it by its head.
- * Returns the instance, or zero for a call of a former leader. */
-static struct id128 head_note(struct core *c, struct core_time now, const struct stream_route *r,
-                              const struct items *items)
+/* A response may last for hours, so the instance's health counts it by its head. A call of a former
+ * leader names no instance and no side. */
+static void head_note(struct core *c, struct core_time now, const struct stream_route *r,
+                      struct items *items)
 {
     struct attempt *a = attempt_find(c, items->invocation);
     r->stream->http_status = streams_http_status(items->items[0].data);
-    if (a == NULL) {
-        return (struct id128){0};
+    if (a != NULL) {
+        instance_health_note(c, now, a, STATUS_OK, false);
+        connection_head_note(c, now, a, items->items[0].data);
+        items->instance = a->ran_on;
+        items->release_token = release_token_next(a);
     }
-    if (a->function->canary != NULL) {
-        release_run_result(c, now, a, STATUS_OK, "");
-    }
-    instance_health_note(c, now, a, STATUS_OK, false);
-    connection_head_note(c, now, a, items->items[0].data);
-    return a->ran_on;
 }
 
 static void output_pass(struct core *c, struct core_time now, const struct stream_route *r,
@@ -105,8 +102,11 @@ static void output_pass(struct core *c, struct core_time now, const struct strea
         return;
     }
     struct message m = {.type = MESSAGE_ITEMS, .request = r->request, .items = *items};
-    const bool is_head = items->offset == 0 && r->stream->kind == ITEM_KIND_HTTP;
-    m.items.instance = is_head ? head_note(c, now, r, items) : (struct id128){0};
+    m.items.instance = (struct id128){0};
+    m.items.release_token = 0;
+    if (items->offset == 0 && r->stream->kind == ITEM_KIND_HTTP) {
+        head_note(c, now, r, &m.items);
+    }
     m.items.function = r->function; /* The server queues outputs by namespace. */
     c->stats.stream_items += items->items_count;
     c->env.send(c->env.data, r->caller, &m);
@@ -120,6 +120,10 @@ static void input_pass(struct core *c, struct core_time now, const struct stream
         stream_break(c, now, items->invocation,
                      "the stream broke off: input was unexpected, lost, or sent without credit");
         return;
+    }
+    if (s->body_asked && items->items_count > 0 &&
+        items->items[items->items_count - 1].kind == ITEM_KIND_END) {
+        s->body_us = now.mono_us;
     }
     struct message m = {.type = MESSAGE_ITEMS, .items = *items};
     m.items.attempt = r->attempt;

@@ -23,6 +23,7 @@ struct stream_state {
     bool lasts;           /* the function's timeout does not apply: connections.h */
     struct item_flow output, input;
     bool body_follows, body_asked; /* of an upload */
+    uint64_t body_us;              /* when its last item was passed on; 0: not yet */
 };
 
 /* Where the items of a running call come from and go to. Valid until the next event. */
@@ -36,6 +37,12 @@ struct stream_route {
 static inline bool stream_has_begun(const struct stream_state *s)
 {
     return s->output.offset > 0;
+}
+
+/* Whether the handler may be waiting for its caller's upload. */
+static inline bool stream_awaits_body(const struct stream_state *s)
+{
+    return s->body_asked && s->body_us == 0;
 }
 
 /* Whether the call must not run again. Only then may its caller send input. */

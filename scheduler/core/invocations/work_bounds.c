@@ -224,7 +224,7 @@ struct status work_bounds_spawn(struct core *c, struct core_time now, const stru
                                 const struct core_storing *storing, struct errmsg *msg)
 {
     const struct function_state *f = function_state_find(c, s->function);
-    if (jobs_spawned_before(&c->catalog.jobs, s) != NULL) {
+    if (id_is_zero(s->renews) && jobs_spawned_before(&c->catalog.jobs, s) != NULL) {
         return status_ok();
     }
     char tenant[JOB_TENANT_NAME_BYTES];

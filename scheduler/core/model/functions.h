@@ -7,10 +7,12 @@
 
 #include "scheduler/core/base/parts.h"
 #include "scheduler/core/model/namespace_states.h"
+#include "scheduler/core/scaling/awaited.h"
 #include "scheduler/core/scaling/claims.h"
 #include "scheduler/core/scaling/crash_loops.h"
 #include "scheduler/core/scaling/failing_calls.h"
 #include "scheduler/core/scaling/fair_share.h"
+#include "scheduler/core/scaling/headroom.h"
 #include "scheduler/core/scaling/instance_health.h"
 #include "scheduler/core/scaling/obstacles.h"
 #include "scheduler/core/scaling/restarts.h"
@@ -61,11 +63,19 @@ struct function_state {
     struct revision_state *sides;
     struct revision_state *canary; /* NULL without an open release, and on a follower */
     struct release_run *release;   /* release_runs.h; not NULL while there is a canary */
+    /* The open release of its application, also if the function has not changed; may be NULL. */
+    struct release_group *release_group;
+    struct function_state *member_prev, *member_next;
+    bool is_changed_member; /* it counts in release_group.changed */
+    uint64_t application;
     /* side or canary: the revision of the next start, which the claim and the group are for */
     struct revision_state *next;
-    uint64_t index;    /* of the command that made it current */
-    uint64_t used_ms;  /* the catalog's time when current became that, or when it was loaded */
-    uint32_t priority; /* placement.priority, 1 to MANIFEST_PRIORITY_MAX */
+    uint64_t index;        /* of the command that made it current */
+    uint64_t used_ms;      /* the catalog's time when current became that, or when it was loaded */
+    uint32_t own_priority; /* placement.priority, 1 to MANIFEST_PRIORITY_MAX */
+    uint32_t priority;     /* the same, or a higher one that it inherits: awaited.h */
+    struct awaited awaited;
+    struct headroom headroom;
     /* scaling.min, max and buffer with their overrides. Read these, never those of the spec. */
     struct scale_bounds bounds;
     struct scale_buffer buffer;

@@ -16,6 +16,7 @@ struct foreign {
     uint32_t attempt;
     bool stream;     /* it has sent items, and has not been canceled */
     bool connection; /* it counts in instance.connections */
+    bool canceled;   /* by this leader, which repeats that if the agent has not heard it */
     struct foreign *prev, *next;
 };
 
@@ -53,6 +54,7 @@ struct instance {
     bool candidate, needed; /* balance.c */
     bool forced;            /* ended before its work was: by a drain or a preemption */
     bool cpu_released;      /* it is idle or waits, and reserves no CPU: idle_cpu.h */
+    bool cpu_lent;          /* it has released its CPU because it waits */
     bool pause_renewed;     /* set while preemption.c updates the pauses of a claim */
     bool reported;          /* the registration being taken names it */
     /* set while its READY event is handled: calls that it gets meanwhile have waited for it */
@@ -80,6 +82,7 @@ struct instance {
     uint32_t kept_for;      /* enum auto_idle_reason */
     uint64_t kept_until_us; /* 0: not decided */
 
+    uint64_t failed_us;     /* when a release last counted a failure of it */
     uint64_t withheld_us;   /* when the agent last refused a call for lack of room */
     uint64_t start_seen_us; /* when the agent last said that it fetches, waits or starts */
     uint64_t place_us;      /* of its start: not the agent's part */

@@ -42,6 +42,7 @@ struct namespace_state {
     struct output_upload *outputs; /* output_queue.h */
     struct quota quota;            /* valid while it has functions */
     struct namespace_share share;
+    struct resources surge;      /* the sum of its functions' */
     struct meter *meter;         /* usage_levels.h; may be NULL */
     struct capacity_scope scope; /* of its quota */
     uint64_t starvation_next_us; /* no eviction by PREEMPT_STARVATION for it before */

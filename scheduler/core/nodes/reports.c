@@ -142,7 +142,18 @@ static void orphan_cancel(struct core *c, const struct node *n, const struct att
     }
     const struct cancel x = {
         .invocation = r->invocation, .attempt = r->attempt, .instance = r->instance};
-    attempt_orphan_cancel(c, n->peer, n->reads, c->term, x);
+    const struct instance *i = instance_find(c, r->instance);
+    const struct foreign *known = i == NULL ? NULL : i->foreigners;
+    while (known != NULL && id_compare(known->invocation, r->invocation) != 0) {
+        known = known->next;
+    }
+    if (known == NULL || !known->canceled) {
+        attempt_orphan_cancel(c, n->peer, n->reads, c->term, x);
+        return;
+    }
+    struct message again = {.type = MESSAGE_CANCEL, .term = c->term, .cancel = x};
+    again.cancel.reason = "the call was canceled";
+    c->env.send(c->env.data, n->peer, &again);
 }
 
 /* Calls that ran here but that the agent no longer knows, and attempts it runs that nobody here
@@ -151,6 +162,11 @@ static void sync_attempts(struct core *c, struct core_time now, struct node *n,
                           const struct node_register *r)
 {
     mark_attempts(c, n, r);
+    for (size_t k = 0; k < r->attempts_count; k++) {
+        if (attempt_find(c, r->attempts[k].invocation) == NULL) {
+            orphan_cancel(c, n, &r->attempts[k]);
+        }
+    }
     for (struct instance *i = n->instances; i != NULL; i = i->node_next) {
         instance_foreign_clear(i);
         struct attempt *w, *next;
@@ -167,9 +183,6 @@ static void sync_attempts(struct core *c, struct core_time now, struct node *n,
         struct instance *i = instance_find(c, r->attempts[k].instance);
         const struct attempt *w = attempt_find(c, r->attempts[k].invocation);
         bool ours = w != NULL && w->instance == i;
-        if (w == NULL) {
-            orphan_cancel(c, n, &r->attempts[k]);
-        }
         if (i == NULL || i->node != n || ours || durable_adopt(c, now, i, &r->attempts[k])) {
             continue;
         }

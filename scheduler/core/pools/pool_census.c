@@ -8,6 +8,7 @@
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/model/pool_machines.h"
 #include "scheduler/core/scaling/demand.h"
+#include "scheduler/core/scaling/release_runs.h"
 #include "scheduler/core/scaling/release_starts.h"
 #include "scheduler/placement/pool_forecast.h"
 
@@ -158,7 +159,7 @@ static uint64_t backlog_slots(const struct core *c, const struct function_state 
     const uint64_t run_us = larger(mean_us != 0 ? mean_us : RUN_US_ASSUMED, t->youngest_us);
     uint64_t startable = durable_demand(c, f);
     if (startable == 1 && c->shared_limits) {
-        startable = smaller(1, jobs_startable(&c->catalog.jobs, f->jobs, c->round_us, 0));
+        startable = smaller(1, jobs_startable(f->jobs, c->round_us, 0));
     }
     const uint64_t waiting = f->queued + (startable > 0 ? f->jobs->waiting : 0);
     return smaller(pool_backlog_slots(waiting, run_us, boot_ms), f->queued + startable);
@@ -259,7 +260,8 @@ static void instances_hold(struct pool_census *s, struct core_time now,
 {
     struct packing_need *outgoing = NULL;
     uint32_t replaced = 0, overbooked = 0;
-    const uint32_t canaries = f->next == f->canary ? release_starts_lacking(s->core, f) : 0;
+    const uint32_t canaries =
+        f->next == f->canary && !release_is_staged(f) ? release_starts_lacking(s->core, f) : 0;
     const bool old_stay = canaries > 0 && !release_starts_may_evict(f);
     for (const struct instance *i = f->instances; i != NULL; i = i->next) {
         const bool staying = i->holding == HOLDING_STAYING;

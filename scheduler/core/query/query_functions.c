@@ -156,6 +156,7 @@ struct status ask_function(const struct core *c, const struct query *q, struct t
     put_start(c, t, f->name);
     put_calls_fail(c, t, function_state_find(c, f->name));
     put_canary(t, f);
+    put_application(c, t, f);
     put_scale_bounds(c, t, f);
     put_number(t, "package_bytes", s->package_bytes);
     struct buffer text = {0};

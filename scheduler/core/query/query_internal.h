@@ -97,6 +97,8 @@ void put_revision_authors(struct table *t, const struct catalog_function *f,
 /* query_releases.c: the fields of `function` during a release, and the row of `why` for a release
  * that is open or was rolled back. */
 void put_canary(struct table *t, const struct catalog_function *k);
+/* The other functions of the manifest from which it was last deployed, if there are any. */
+void put_application(const struct core *c, struct table *t, const struct catalog_function *k);
 void why_release(const struct core *c, const char *function, struct table *t);
 
 /* query_scale.c */

@@ -3,6 +3,8 @@
 #include "scheduler/core/access/gate.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/query/query_internal.h"
+#include "scheduler/core/scaling/release_groups.h"
+#include "scheduler/core/scaling/release_moves.h"
 #include "scheduler/core/scaling/release_runs.h"
 #include "scheduler/core/scaling/release_split.h"
 
@@ -42,6 +44,48 @@ static void put_figures(struct table *t, const struct function_state *f,
     }
 }
 
+/* A list of the functions that the asker may see. */
+struct names {
+    char text[RELEASE_MEMBERS_MAX * (NAME_BYTES_MAX + 2)];
+    size_t used;
+};
+
+static void name_add(const struct core *c, struct names *n, const char *function)
+{
+    if (gate_sees(c, function) && n->used < sizeof n->text) {
+        n->used += (size_t)snprintf(n->text + n->used, sizeof n->text - n->used, "%s%s",
+                                    n->used > 0 ? ", " : "", function);
+    }
+}
+
+/* The other functions that have a canary in the same open release. */
+static void put_others(const struct core *c, struct table *t, const struct function_state *f)
+{
+    struct names names = {.used = 0};
+    for (const struct function_state *g =
+             f == NULL || f->canary == NULL ? NULL : f->release_group->members;
+         g != NULL && g->canary != NULL; g = g->member_next) {
+        if (g != f) {
+            name_add(c, &names, g->name);
+        }
+    }
+    put(t, "released_with", VALUE_TEXT, names.text);
+}
+
+void put_application(const struct core *c, struct table *t, const struct catalog_function *k)
+{
+    struct names names = {.used = 0};
+    for (const struct catalog_function *g = k->application == 0 ? NULL : c->catalog.functions;
+         g != NULL; g = g->hh.next) {
+        if (g != k && g->application == k->application) {
+            name_add(c, &names, g->name);
+        }
+    }
+    if (names.used > 0) {
+        put(t, "deployed_with", VALUE_TEXT, names.text);
+    }
+}
+
 static void release_row(const struct core *c, struct table *t, const struct catalog_function *k)
 {
     const struct function_state *f = function_state_find(c, k->name);
@@ -49,7 +93,7 @@ static void release_row(const struct core *c, struct table *t, const struct cata
     char steps[RELEASE_STEPS_TEXT_BYTES], waits_for[REASON_BYTES_MAX] = "";
     release_steps_format(r->steps, r->steps_count, steps);
     if (f != NULL && f->canary != NULL) {
-        release_run_explain(t->now, f, waits_for);
+        release_moves_explain(c, t->now, f, waits_for);
     }
     row_begin(t);
     put(t, "function", VALUE_TEXT, k->name);
@@ -74,6 +118,12 @@ static void release_row(const struct core *c, struct table *t, const struct cata
     put(t, "error", VALUE_TEXT, has_error ? f->release->error : "");
     put(t, "waits_for", VALUE_TEXT, waits_for);
     put_figures(t, f, r);
+    put_others(c, t, f);
+    char instance[ID_STRING_BYTES] = "";
+    if (has_error && !id_is_zero(f->release->failed_instance)) {
+        id_format(f->release->failed_instance, INSTANCE_PREFIX, instance);
+    }
+    put(t, "failed_instance", VALUE_TEXT, instance);
 }
 
 struct status ask_releases(const struct core *c, const struct query *q, struct table *t,
@@ -130,9 +180,15 @@ void why_release(const struct core *c, const char *function, struct table *t)
     char revision[DIGEST_STRING_BYTES], waits_for[REASON_BYTES_MAX];
     digest_format(&r->revision, revision);
     if (f->canary == NULL) {
-        line_say(&l, "the canary revision %.12s was rolled back because %s", revision, r->reason);
+        line_say(&l, "%s %.12s was rolled back because %s",
+                 r->steps_count > 0 ? "the canary revision" : "the deploy of revision", revision,
+                 r->reason);
+    } else if (r->steps_count == 0) {
+        release_moves_explain(c, t->now, f, waits_for);
+        line_say(&l, "revision %.12s is not current yet: its deploy waits for %s", revision,
+                 waits_for);
     } else {
-        release_run_explain(t->now, f, waits_for);
+        release_moves_explain(c, t->now, f, waits_for);
         line_say(
             &l,
             "the canary revision %.12s has %g%% of the invocations, and its release waits for %s",

@@ -137,10 +137,14 @@ static bool quota_is_awaited(const struct core *c, struct core_time now,
 bool scope_excludes(const struct core *c, struct core_time now, const struct capacity_scope *s,
                     const struct function_state *f)
 {
-    if (s->node != NULL && quota_is_awaited(c, now, f)) {
+    if (s->node != NULL && quota_is_awaited(c, now, f) && !awaited_is_urgent(f)) {
         return true;
     }
     if (s->holder == NULL || s->holder == f || f->priority > s->holder->priority) {
+        return false;
+    }
+    /* The holder may be waiting for a parent, which cannot finish without this instance. */
+    if (!s->granted && awaited_is_urgent(f) && revision_state_staying(f->next) == 0) {
         return false;
     }
     return s->granted || (!scope_yields(c, now, s, f, now.mono_us) && !can_backfill(now, s, f));
@@ -149,6 +153,9 @@ bool scope_excludes(const struct core *c, struct core_time now, const struct cap
 static bool fits_slack(const struct capacity_scope *s, const struct function_state *f)
 {
     const struct resources request = function_request(f);
+    if (headroom_applies(s->holder) && headroom_applies(f)) {
+        return false; /* The slack may be what the holder's callees need. */
+    }
     /* The holder may have evicted an instance only for anti-affinity. */
     if (function_next_spec(s->holder)->anti_affinity_count +
             function_next_spec(f)->anti_affinity_count >

@@ -2,6 +2,7 @@
 
 #include "common/manifest/keys.h"
 #include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/invocations/outcomes.h"
 #include "scheduler/core/model/blockages.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/state/settings.h"
@@ -26,7 +27,7 @@ void durable_hold_text(const struct core *c, char out[REASON_BYTES_MAX])
 bool durable_may_start(const struct core *c, const struct function_state *f)
 {
     return f->jobs != NULL && f->current != NULL && f->jobs->waiting > 0 &&
-           durable_hold(c) == NULL && !unstored_blocks(c, f->jobs);
+           (f->jobs->awaited != NULL || durable_hold(c) == NULL) && !unstored_blocks(c, f->jobs);
 }
 
 static uint64_t smaller(uint64_t a, uint64_t b)
@@ -43,6 +44,32 @@ static uint64_t rate_horizon_us(const struct function_state *f)
                         : smaller(mean_us, (uint64_t)f->times.start_us);
 }
 
+/* Parents must not take all the attempts that their namespace may run. One parent always starts.
+ * Roots leave enough for the deepest tree that is running, or they would starve its children. */
+uint64_t durable_parent_allowance(const struct core *c, const struct function_state *f)
+{
+    const struct job_namespace *n = f->jobs->space;
+    if (n->running_max == 0 || !headroom_applies(f)) {
+        return UINT64_MAX;
+    }
+    const bool is_child = f->jobs->awaited != NULL;
+    const uint32_t own = headroom_depth(c, f);
+    const uint64_t taken =
+        (uint64_t)n->parents + (is_child || own > n->parents_depth ? own : n->parents_depth);
+    return taken < n->running_max ? n->running_max - taken
+                                  : n->parents == 0 || (is_child && f->jobs->running == 0);
+}
+
+static uint64_t awaited_waiting(const struct function_state *f)
+{
+    uint64_t count = 0, looks = 0;
+    for (const struct waiter *w = f->jobs->awaited; w != NULL && looks++ < DURABLE_AWAITED_MAX;
+         w = w->awaited_next) {
+        count += w->job->lane != NULL;
+    }
+    return count;
+}
+
 uint64_t durable_own_allowance(const struct core *c, uint64_t now_us,
                                const struct function_state *f)
 {
@@ -50,7 +77,10 @@ uint64_t durable_own_allowance(const struct core *c, uint64_t now_us,
         return 0;
     }
     const struct function_spec *spec = &f->current->spec;
-    return smaller(jobs_running_allowance(f->jobs->running, spec->running_max),
+    const bool held = f->jobs->awaited != NULL && durable_hold(c) != NULL;
+    const uint64_t admitted =
+        smaller(held ? awaited_waiting(f) : UINT64_MAX, durable_parent_allowance(c, f));
+    return smaller(smaller(admitted, jobs_running_allowance(f->jobs->running, spec->running_max)),
                    bucket_allowance(f->jobs->bucket, spec_rate_nano(spec), spec->rate_burst, now_us,
                                     rate_horizon_us(f)));
 }
@@ -64,7 +94,7 @@ uint32_t durable_demand(const struct core *c, const struct function_state *f)
     }
     uint64_t count = f->jobs->waiting;
     if (c->shared_limits) {
-        count = jobs_startable(&c->catalog.jobs, f->jobs, c->round_us, rate_horizon_us(f));
+        count = jobs_startable(f->jobs, c->round_us, rate_horizon_us(f));
     }
     /* A function gives up its turn while it waits for capacity, but not its claim. */
     if (count == 0 && f->pending_us != 0 && f->instances == NULL) {

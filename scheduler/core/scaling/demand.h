@@ -18,5 +18,10 @@ uint64_t durable_own_allowance(const struct core *c, uint64_t now_us,
 /* Whether durable invocations of the function wait, and neither a hold nor a blockage stops
  * them. */
 bool durable_may_start(const struct core *c, const struct function_state *f);
+/* How many attempts of a function that calls others may start under namespace.NAME.running. */
+uint64_t durable_parent_allowance(const struct core *c, const struct function_state *f);
+
+/* During a hold, only so many of a function's awaited jobs are looked at. */
+enum { DURABLE_AWAITED_MAX = 4096 };
 
 #endif

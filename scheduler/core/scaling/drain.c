@@ -124,6 +124,8 @@ void drain_explain(const struct instance *i, struct core_time now, char *out, si
             end_us > now.mono_us ? (end_us - now.mono_us + 999999) / 1000000 : 0;
         (void)snprintf(out, out_size, "runs %u invocation%s, for %llu s at most",
                        i->inflight + i->foreign, i->inflight + i->foreign == 1 ? "" : "s", left_s);
+    } else if (i->leaving.awaited) {
+        (void)snprintf(out, out_size, "serves the children of invocations that are running");
     } else if (i->state == INSTANCE_READY && rollout_serves(i)) {
         (void)snprintf(out, out_size, "serves until an instance elsewhere is ready%s%s",
                        i->function->pending_us != 0 ? "; no node fits it: " : "",

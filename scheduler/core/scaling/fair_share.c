@@ -33,7 +33,8 @@ struct resources instance_resources(const struct instance *i)
                               .memory_bytes = resources_bytes(i->memory_bytes),
                               .gpu_millis = i->gpu_millis,
                               .instances = 1,
-                              .idle_cpu_millis = i->cpu_released ? i->cpu_millis : 0};
+                              .idle_cpu_millis = i->cpu_released ? i->cpu_millis : 0,
+                              .lent_cpu_millis = i->cpu_lent ? i->cpu_millis : 0};
 }
 
 struct resources holdings_total(const struct resources held[HOLDINGS])
@@ -155,6 +156,7 @@ void fair_share_release_cpu(const struct core *c, struct instance *i, bool relea
     holdings_add(f->share.held, i, -1);
     holdings_add(f->space->share.held, i, -1);
     i->cpu_released = released;
+    i->cpu_lent = released && i->waiting > 0;
     holdings_add(f->share.held, i, 1);
     holdings_add(f->space->share.held, i, 1);
     parts_update(c, f);

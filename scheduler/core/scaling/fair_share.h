@@ -43,6 +43,7 @@ struct rank {
 struct function_share {
     struct resources held[HOLDINGS]; /* HOLDING_NONE stays zero */
     struct share_parts parts[SHARE_KINDS];
+    struct resources surge;             /* quota_surge_set */
     uint32_t priority;                  /* under which the parts are summed */
     struct function_state *prev, *next; /* in cluster_share.holders; prev is NULL outside */
 };
@@ -66,7 +67,7 @@ struct resources holdings_total(const struct resources held[HOLDINGS]);
 
 /* Counts the instance after a change of its state. */
 void fair_share_count(struct core *c, struct instance *i);
-/* Sets the instance's cpu_released. CPU that is released counts in no share. */
+/* Sets the instance's cpu_released and cpu_lent. CPU that is released counts in no share. */
 void fair_share_release_cpu(const struct core *c, struct instance *i, bool released);
 /* Follows a change of the function's priority, request or scaling.min. */
 void fair_share_follow(struct core *c, struct function_state *f);

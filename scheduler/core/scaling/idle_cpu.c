@@ -79,6 +79,7 @@ void idle_cpu_lend(struct core *c, struct instance *i)
 void idle_cpu_take_back(struct core *c, struct instance *i)
 {
     released_set(c, i, false);
+    quota_watch(c, i->function->space);
     if (is_overbooked(i->node)) {
         node_look_at(c, i->node, 0);
     }

@@ -123,10 +123,11 @@ void instance_health_note(struct core *c, struct core_time now, const struct att
 
 void instance_health_note_abandoned(struct core *c, struct core_time now, const struct attempt *a)
 {
-    const uint64_t ran_us = now.mono_us - a->sent_us;
+    const uint64_t ran_us = now.mono_us - (a->stream.body_us != 0 ? a->stream.body_us : a->sent_us);
     const uint64_t usual_us = a->instance->side->health.usual_us;
     const bool hangs = usual_us != 0 && ran_us >= HUNG_US_MIN && ran_us >= HUNG_MEANS * usual_us;
-    if (a->held == HELD_NOT && !stream_is_committed(&a->stream) && hangs) {
+    if (a->held == HELD_NOT && !stream_has_begun(&a->stream) && !stream_awaits_body(&a->stream) &&
+        hangs) {
         failure_note(c, now, a->instance);
     }
 }

@@ -12,7 +12,8 @@
 
 bool instance_usable(const struct instance *i)
 {
-    return i->state == INSTANCE_READY && (!instance_is_leaving(i) || rollout_serves(i)) &&
+    return i->state == INSTANCE_READY &&
+           (!instance_is_leaving(i) || rollout_serves(i) || i->leaving.awaited) &&
            node_ready(i->node) && !i->ending && i->paused_for == NULL;
 }
 

@@ -9,6 +9,7 @@
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/scaling/idle_cpu.h"
 #include "scheduler/core/scaling/keep_warm.h"
+#include "scheduler/core/scaling/release_groups.h"
 
 uint64_t instance_start_due_us(const struct instance *i)
 {
@@ -24,7 +25,8 @@ uint64_t instance_stop_due_us(const struct instance *i)
 static uint64_t life_due_us(const struct instance *i)
 {
     const bool finishes = (i->paused_for != NULL || i->ending) && i->inflight + i->foreign > 0;
-    if (i->withheld > 0 || i->named != NULL || finishes || instance_is_leaving(i)) {
+    if (i->withheld > 0 || i->named != NULL || finishes || instance_is_leaving(i) ||
+        i->leaving.awaited || release_group_is_ending(i->function->release_group)) {
         return 0;
     }
     if (i->state == INSTANCE_STARTING || i->state == INSTANCE_STOPPING) {

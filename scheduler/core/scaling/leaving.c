@@ -153,9 +153,20 @@ static bool is_closed(const struct instance *i)
            (instance_is_leaving(i) || i->paused_for != NULL || i->ending);
 }
 
+static void awaited_update(struct core *c, struct instance *i)
+{
+    const bool awaited = leaving_reason(i) == LEAVE_DRAIN && i->side->ready == i->side->leaving &&
+                         awaited_passes_drain(i->function, i->node);
+    if (awaited != i->leaving.awaited) {
+        i->leaving.awaited = awaited;
+        instance_refile(c, i);
+    }
+}
+
 bool leaving_look(struct core *c, struct core_time now, struct instance *i)
 {
     struct leaving *l = &i->leaving;
+    awaited_update(c, i);
     if (!must_vacate(i)) {
         l->since_us = l->booted_us = 0;
     } else if (!l->closed && waits_in_vain(now, i)) {

@@ -33,6 +33,7 @@ struct leaving {
     enum leave_reason ordered;
     bool replaced;      /* it serves despite that order, and counts in function_state.outdated */
     bool closed;        /* it does not serve again, even if its replacement stops */
+    bool awaited;       /* it serves all the same, because running parents need it: awaited.h */
     uint64_t since_us;  /* since when it waits for a replacement */
     uint64_t booted_us; /* when a machine was last on its way for that replacement */
     uint64_t closed_us; /* since when it takes no new work */

@@ -184,6 +184,10 @@ static bool explain(struct core *c, struct core_time now, struct function_state 
                           pools.wait_ms == 0;
     char text[REASON_BYTES_MAX];
     line_write(&s, nodes, function_next_spec(f), text);
+    if (s.reserved > 0 && f->headroom.callee.text[0] != '\0') {
+        (void)snprintf(text, sizeof text, "the free capacity is left for %s, which it calls",
+                       decisions_other(f->name, f->headroom.callee.text));
+    }
     if (pools.some) {
         const size_t used = strlen(text);
         (void)snprintf(text + used, sizeof text - used, "; %.*s", REASON_BYTES_MAX - 3, pools.text);
@@ -196,7 +200,7 @@ static bool explain(struct core *c, struct core_time now, struct function_state 
 /* The text changes with each start in the namespace, so only the first is a decision. */
 static void quota_note(struct core *c, struct core_time now, struct function_state *f, bool news)
 {
-    f->pending_for_good = quota_explain(f, f->pending_why);
+    f->pending_for_good = quota_explain(c, f, f->pending_why);
     if (news || !f->obstacles.quota) {
         decisions_of(c, now, ABOUT(.function = f->name), "an instance waits: %s", f->pending_why);
     }
@@ -210,7 +214,7 @@ void obstacles_note(struct core *c, struct core_time now, struct function_state 
     const struct obstacles *o = &f->obstacles;
     bool news = f->pending_us == 0;
     f->pending_us = news ? now.mono_us : f->pending_us;
-    if (!quota_allows(f)) {
+    if (!quota_allows(c, f)) {
         quota_note(c, now, f, news);
         return;
     }

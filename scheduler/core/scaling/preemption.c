@@ -8,6 +8,7 @@
 #include "scheduler/core/scaling/demand.h"
 #include "scheduler/core/scaling/instance_states.h"
 #include "scheduler/core/scaling/preemption_search.h"
+#include "scheduler/core/scaling/release_runs.h"
 #include "scheduler/core/scaling/scale.h"
 
 #include <stdio.h>
@@ -47,7 +48,7 @@ uint32_t preemption_wanted(const struct core *c, struct core_time now,
         return 0;
     }
     if (f->next == f->canary) {
-        return f->claim.granted == 0 && f->canary->starting == 0;
+        return f->claim.granted == 0 && f->canary->starting == 0 && !release_is_staged(f);
     }
     const int64_t ready = f->side->ready - f->side->leaving, starting = f->side->starting;
     const int64_t granted = claim_expected(f);
@@ -59,7 +60,8 @@ uint32_t preemption_wanted(const struct core *c, struct core_time now,
     const bool lasting = function_serving(f) == 0 || required > 0 || waited_us > start_us;
     int64_t count = larger(lasting ? larger(ready, 1) : 0, instances_for_queue(c, f, start_us));
     count = larger(count - starting, f->handover.old_serves ? 0 : required);
-    return (uint32_t)larger((count < wanted ? count : wanted) - granted, 0);
+    count = larger((count < wanted ? count : wanted) - granted, 0);
+    return count < awaited_instances_lacking(f) ? (uint32_t)count : awaited_instances_lacking(f);
 }
 
 /* ---- Evicting ---- */
@@ -127,6 +129,16 @@ static void plan_execute(struct core *c, struct core_time now, struct function_s
 
 /* ---- Waiting for victims ---- */
 
+/* Paused parents wait for the function, so its oldest instance goes on. */
+static bool must_serve_parents(const struct instance *i)
+{
+    const struct instance *oldest = awaited_is_urgent(i->function) ? i->function->instances : NULL;
+    while (oldest != NULL && (oldest->holding != HOLDING_STAYING || oldest->side != i->side)) {
+        oldest = oldest->next;
+    }
+    return oldest == i;
+}
+
 /* Work that ends well before the plan is ready does not delay it. But streams that only the
  * function's timeout can end must stop arriving, since that time runs from the pause. Both times
  * are estimates, so a higher priority lets only short work pass. */
@@ -134,7 +146,7 @@ static bool should_pause(const struct preemption_plan *p, const struct victim *v
 {
     const struct instance *i = v->instance;
     const bool bounded = v->verdict.rule == PREEMPT_LOWER_PRIORITY && p->ready_us > PASSING_US_MAX;
-    return i->holding != HOLDING_NONE && v->verdict.grace_us == 0 &&
+    return i->holding != HOLDING_NONE && v->verdict.grace_us == 0 && !must_serve_parents(i) &&
            (!run_times_fit(&i->function->times, 0, bounded ? PASSING_US_MAX : p->ready_us) ||
             (!v->ends_streams && instance_has_streams(i)));
 }
@@ -337,7 +349,7 @@ static void offer_to(struct core *c, struct core_time now, struct function_state
 {
     const struct claimant k = claimant_of(c, now, f);
     if (victim_assess(&k, i).ready_us > 0 || !preemption_may_plan(&k, scope) ||
-        quota_allows(f) != (scope->node != NULL) || preemption_wanted(c, now, f) == 0) {
+        quota_allows(c, f) != (scope->node != NULL) || preemption_wanted(c, now, f) == 0) {
         return;
     }
     struct preemption_plan plan;

@@ -20,6 +20,7 @@ struct planner {
     const struct claimant *claimant;
     struct capacity_scope *scope;
     struct fleet_hold **holds; /* scratch space, one for each candidate */
+    uint64_t *steps;
 };
 
 /* ---- Candidates ---- */
@@ -36,7 +37,8 @@ static size_t candidates_list(const struct planner *p, struct victim *out)
     size_t count = 0;
     if (scope->node != NULL) {
         /* Where only CPU is lacking, an instance that reserves none frees nothing. */
-        const bool only_cpu = fleet_failing(p->claimant->function->group, scope->node->placed, NULL,
+        const bool only_cpu = !headroom_applies(p->claimant->function) &&
+                              fleet_failing(p->claimant->function->group, scope->node->placed, NULL,
                                             0) == 1u << FLEET_CHECK_CPU;
         for (struct instance *i = scope->node->instances; i != NULL; i = i->node_next) {
             if (!only_cpu || !i->cpu_released) {
@@ -84,20 +86,25 @@ static bool is_enough(const struct planner *p, const struct victim *v, size_t co
 {
     const struct function_state *f = p->claimant->function;
     const struct node *n = p->scope->node;
+    struct headroom_check headroom = {
+        .core = p->claimant->core, .function = f, .gone = v, .gone_count = count};
     if (n == NULL) {
         struct resources freed[HOLDINGS] = {{0}};
         for (size_t k = 0; k < count; k++) {
             const struct instance *i = v[k].instance;
             freed[i->holding] = resources_add(freed[i->holding], instance_resources(i), 1);
         }
-        return quota_exceeded(f, freed) == QUOTA_RESOURCES;
+        return quota_exceeded(f, freed) == QUOTA_RESOURCES && quota_leaves_headroom(&headroom);
     }
     for (size_t k = 0; k < count; k++) {
         p->holds[k] = v[k].instance->hold;
     }
     /* Devices that the agent is checking will be clean in a moment. */
     const uint32_t passing = n->gpu_unchecked ? 1u << FLEET_CHECK_GPU_DIRTY : 0;
-    return (fleet_failing(f->group, n->placed, p->holds, count) & ~passing) == 0;
+    const bool enough = (fleet_failing(f->group, n->placed, p->holds, count) & ~passing) == 0 &&
+                        headroom_on_node(&headroom, n);
+    *p->steps += headroom.steps;
+    return enough;
 }
 
 /* The whole list is enough. */
@@ -190,6 +197,7 @@ bool preemption_plan_open(struct preemption_plan *out, const struct claimant *k,
     const size_t size = preemption_plan_size(scope) + 1;
     const struct planner p = {.claimant = k,
                               .scope = scope,
+                              .steps = steps,
                               .holds = mem_must(mem_alloc(size * sizeof(struct fleet_hold *)))};
     struct victim *v = mem_must(mem_alloc(size * sizeof *v));
     const size_t count = assess(&p, v, candidates_list(&p, v), false);

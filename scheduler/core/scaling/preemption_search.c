@@ -259,7 +259,7 @@ void preemption_search_open(struct preemption_search *s, struct core *c, struct 
         f->claim.no_other_victims = !any_node(s, &k, &sample);
         k.spares_own = false;
     }
-    if (quota_allows(f)) {
+    if (quota_allows(c, f)) {
         plan_on_nodes(s, &k, &sample);
         return;
     }

@@ -7,6 +7,7 @@
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/scaling/instance_states.h"
+#include "scheduler/core/scaling/release_runs.h"
 #include "scheduler/state/settings.h"
 
 #include <stdio.h>
@@ -91,6 +92,28 @@ static struct resources reserved_against(const struct function_state *f)
     return binds ? function_request(s->holder) : (struct resources){0};
 }
 
+static struct resources less_lent(struct resources r)
+{
+    r.cpu_millis -= r.lent_cpu_millis;
+    r.lent_cpu_millis = 0;
+    return r;
+}
+
+void quota_surge_set(struct core *c, struct function_state *f, struct resources surge)
+{
+    f->space->surge = resources_add(resources_add(f->space->surge, f->share.surge, -1), surge, 1);
+    const bool ends = surge.instances < f->share.surge.instances;
+    f->share.surge = surge;
+    c->allocation.over_quota = c->allocation.over_quota || ends;
+}
+
+/* As the first instance of a rolling update does, that of a canary may exceed the quota. */
+static bool may_surge(const struct function_state *f)
+{
+    return f->canary != NULL && f->next == f->canary && revision_state_staying(f->canary) == 0 &&
+           f->release->may_surge;
+}
+
 enum quota_resource quota_exceeded(const struct function_state *f,
                                    const struct resources freed[HOLDINGS])
 {
@@ -98,11 +121,17 @@ enum quota_resource quota_exceeded(const struct function_state *f,
     const struct resources request = function_request(f);
     struct resources after = resources_add(n->share.held[HOLDING_STAYING], reserved_against(f), 1);
     after = resources_add(resources_add(after, freed[HOLDING_STAYING], -1), request, 1);
+    if (may_surge(f)) {
+        after = resources_add(resources_add(after, n->surge, -1), request, -1);
+    }
+    after = f->awaited.waits > 0 ? less_lent(after) : after;
     const enum quota_resource lasting = first_exceeded(&n->quota, after, request);
     after = resources_add(after, n->share.held[HOLDING_LEAVING], 1);
     after = resources_add(after, freed[HOLDING_LEAVING], -1);
+    after = f->awaited.waits > 0 ? less_lent(after) : after;
     /* An extra instance would undo a grant, whose holder would then evict again. */
-    if (f->share.held[HOLDING_LEAVING].instances > 0 && reserved_against(f).instances == 0) {
+    if (f->share.held[HOLDING_LEAVING].instances > 0 && !may_surge(f) &&
+        reserved_against(f).instances == 0) {
         after = resources_add(after, request, -1);
     }
     return lasting != QUOTA_RESOURCES ? lasting : first_exceeded(&n->quota, after, request);
@@ -117,9 +146,15 @@ bool quota_is_full(const struct function_state *f)
 
 static const struct resources nothing[HOLDINGS];
 
-bool quota_allows(const struct function_state *f)
+bool quota_leaves_headroom(struct headroom_check *k)
 {
-    return quota_exceeded(f, nothing) == QUOTA_RESOURCES;
+    return !headroom_applies(k->function) || may_surge(k->function) || headroom_in_quota(k);
+}
+
+bool quota_allows(const struct core *c, const struct function_state *f)
+{
+    return quota_exceeded(f, nothing) == QUOTA_RESOURCES &&
+           quota_leaves_headroom(&(struct headroom_check){.core = c, .function = f});
 }
 
 bool quota_allows_more(const struct function_state *f, uint32_t count)
@@ -155,14 +190,21 @@ static bool explain_too_large(const struct quota *q, const char *space, struct r
     return true;
 }
 
-bool quota_explain(const struct function_state *f, char out[REASON_BYTES_MAX])
+bool quota_explain(const struct core *c, const struct function_state *f, char out[REASON_BYTES_MAX])
 {
     const struct namespace_state *n = f->space;
     if (explain_too_large(&n->quota, n->name.text, function_request(f), out)) {
         return true;
     }
     const enum quota_resource r = quota_exceeded(f, nothing);
-    CHECK(r < QUOTA_RESOURCES);
+    if (r == QUOTA_RESOURCES) {
+        struct headroom_check k = {.core = c, .function = f};
+        const bool named = !quota_leaves_headroom(&k) && k.lacking != NULL;
+        (void)snprintf(out, REASON_BYTES_MAX,
+                       "the rest of the quota of namespace %s is left for %s, which it calls",
+                       n->name.text, named ? k.lacking->name : "a function");
+        return false;
+    }
     const struct resources held =
         resources_add(holdings_total(n->share.held), reserved_against(f), 1);
     char limit[UNIT_STRING_BYTES], used[UNIT_STRING_BYTES];
@@ -190,7 +232,8 @@ struct status core_quota_check(const struct core *c, const struct function_spec 
 /* The quota that is exceeded, among the resources that `held` has. */
 static enum quota_resource excess_of(const struct namespace_state *n, struct resources held)
 {
-    return first_exceeded(&n->quota, n->share.held[HOLDING_STAYING], held);
+    const struct resources used = resources_add(n->share.held[HOLDING_STAYING], n->surge, -1);
+    return first_exceeded(&n->quota, less_lent(used), held);
 }
 
 static bool has_excess(const struct namespace_state *n)
@@ -203,7 +246,8 @@ void quota_watch(struct core *c, const struct namespace_state *n)
     c->allocation.over_quota = c->allocation.over_quota || has_excess(n);
 }
 
-/* The function that ranks last among those that hold an exceeded resource. */
+/* The function that ranks last among those that hold an exceeded resource. A child comes before its
+ * parents, which could not finish without it. */
 static struct function_state *last_function(const struct core *c, const struct namespace_state *n)
 {
     struct function_state *last = NULL;
@@ -216,7 +260,8 @@ static struct function_state *last_function(const struct core *c, const struct n
         }
         const struct rank rank = fair_share_rank(c, f, resources_add(held, function_request(f), -1),
                                                  r == QUOTA_GPUS ? SHARE_GPU : SHARE_COMPUTE);
-        const int order = last == NULL ? 1 : rank_compare(rank, last_rank);
+        const int awaited = last == NULL ? 0 : (last->awaited.waits > 0) - (f->awaited.waits > 0);
+        const int order = last == NULL ? 1 : awaited != 0 ? awaited : rank_compare(rank, last_rank);
         if (order > 0 ||
             (order == 0 && held.instances > last->share.held[HOLDING_STAYING].instances)) {
             last = f;

@@ -4,6 +4,7 @@
 #define SCHEDULER_CORE_SCALING_QUOTAS_H
 
 #include "scheduler/core/scaling/fair_share.h"
+#include "scheduler/core/scaling/headroom.h"
 
 #define QUOTA_NONE INT64_MAX
 
@@ -26,13 +27,18 @@ void quotas_follow(struct core *c);
 enum quota_resource quota_exceeded(const struct function_state *f,
                                    const struct resources freed[HOLDINGS]);
 /* Whether the quotas allow f's next instance now. */
-bool quota_allows(const struct function_state *f);
+bool quota_allows(const struct core *c, const struct function_state *f);
+/* The part of that which concerns the function's callees: headroom.h. */
+bool quota_leaves_headroom(struct headroom_check *k);
+/* Sets what the function's canary holds beyond the quota. */
+void quota_surge_set(struct core *c, struct function_state *f, struct resources surge);
 /* The same if so many other instances of f start first. */
 bool quota_allows_more(const struct function_state *f, uint32_t count);
 /* Whether the quotas exclude f's next instance even once all leaving instances are gone. */
 bool quota_is_full(const struct function_state *f);
 /* Describes why quota_allows is false. Returns true if one instance alone exceeds a quota. */
-bool quota_explain(const struct function_state *f, char out[REASON_BYTES_MAX]);
+bool quota_explain(const struct core *c, const struct function_state *f,
+                   char out[REASON_BYTES_MAX]);
 
 /* Notes that the namespace's holdings have grown. */
 void quota_watch(struct core *c, const struct namespace_state *n);

@@ -37,7 +37,6 @@ struct release_view {
     bool first_step, last_step, hold;
     const struct release_evidence *evidence;
     uint32_t tests;           /* comparisons that decide the release together; at least 1 */
-    uint32_t steps_left;      /* after this one */
     uint32_t weight;          /* the canary's share in this step, in thousandths */
     uint32_t running;         /* invocations on the canary */
     uint32_t ready, starting; /* its instances */

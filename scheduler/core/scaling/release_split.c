@@ -4,52 +4,123 @@
 #include "scheduler/core/scaling/release_split.h"
 
 #include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
+#include "scheduler/core/scaling/release_groups.h"
+#include "scheduler/core/scaling/release_results.h"
 #include "scheduler/core/scaling/release_runs.h"
 
-/* A canary that was busy catches up by at most one invocation. */
-enum { CREDIT_MAX = 2 * RELEASE_WEIGHT_ALL };
+/* A canary that was busy catches up by at most one invocation. Browsers that stay with it can put
+ * it further ahead, and then it gets no new ones. */
+enum { CREDIT_MAX = 2 * RELEASE_WEIGHT_ALL, CREDIT_MIN = -100 * RELEASE_WEIGHT_ALL };
 
-static int32_t weight_of(const struct release_run *run)
+static int32_t weight_of(const struct release_group *g)
 {
-    return (int32_t)release_weight(run->record);
+    return (int32_t)release_weight(release_group_record(g));
 }
 
-void release_split_begin(struct release_run *run)
+void release_split_begin(struct core_time now, struct release_group *g)
 {
-    run->credit = 0;
-    run->threshold = 1;
+    g->credit = 0;
+    g->threshold = 1;
+    g->canary_us = now.mono_us;
 }
 
 bool release_split_overflows(const struct function_state *f)
 {
     return f->side->ready == 0 && !f->handover.old_serves && f->canary->ready > 0 &&
-           weight_of(f->release) > 0 &&
+           weight_of(f->release_group) > 0 &&
            (f->side->failures > 0 || f->side->refused > 0 || f->release->old_lacks_capacity);
+}
+
+bool release_split_closes_old(const struct function_state *f)
+{
+    return f->release_group->old_is_closed;
+}
+
+static bool is_wanted(const struct release_group *g)
+{
+    return weight_of(g) > 0 && g->proposed != RELEASE_BACK &&
+           (!g->worse || release_group_is_ending(g));
+}
+
+/* Without the old side, one invocation at a time is better than none. */
+static bool window_is_open(const struct function_state *f)
+{
+    const struct release_group *g = f->release_group;
+    if (release_group_is_ending(g) ||
+        (f->canary != NULL && g->open == 0 && release_split_overflows(f))) {
+        return true;
+    }
+    return g->open < release_rule_window(&g->roots) &&
+           (f->canary == NULL || f->release->open < release_rule_window(&f->release->evidence));
 }
 
 bool release_split_is_due(const struct function_state *f)
 {
-    const struct release_run *run = f->release;
-    if (weight_of(run) == 0 || run->worse || run->proposed == RELEASE_BACK ||
-        f->canary->slots >= release_rule_window(&run->total.canary)) {
-        return false;
-    }
-    return run->credit + weight_of(run) >= run->threshold || release_split_overflows(f);
+    const struct release_group *g = f->release_group;
+    return is_wanted(g) && window_is_open(f) &&
+           (release_group_is_ending(g) || g->credit + weight_of(g) >= g->threshold ||
+            (f->canary != NULL && release_split_overflows(f)));
 }
 
-void release_split_sent(struct core *c, const struct instance *i)
+/* Until the canary has had a success, its browsers must not raise the cost of a broken revision. */
+bool release_split_keeps_browsers(const struct function_state *f)
+{
+    const struct release_count *n = &f->release_group->roots.total.canary;
+    return is_wanted(f->release_group) && (f->canary == NULL || f->canary->ready > 0) &&
+           (n->results > n->failures + n->rejections + n->unfinished || window_is_open(f));
+}
+
+static void credit_note(struct core *c, struct release_group *g, bool canary)
+{
+    g->credit += weight_of(g);
+    if (canary) {
+        g->credit -= RELEASE_WEIGHT_ALL;
+        g->threshold = 1 + (int32_t)(c->env.random(c->env.data) % RELEASE_WEIGHT_ALL);
+    }
+    g->credit = g->credit > CREDIT_MAX   ? CREDIT_MAX
+                : g->credit < CREDIT_MIN ? CREDIT_MIN
+                                         : g->credit;
+}
+
+/* A function that has not changed runs both sides in the same instances. */
+static bool side_choose(const struct attempt *a, const struct instance *i)
 {
     const struct function_state *f = i->function;
-    struct release_run *run = f->release;
-    if (release_split_overflows(f)) {
+    if (f->canary != NULL) {
+        return i->side == f->canary;
+    }
+    if (a->release.by != SIDE_BY_SPLIT) {
+        return a->release.tag.canary;
+    }
+    if (release_group_record(f->release_group)->ending == 0 && a->job != NULL &&
+        a->job->avoids_canary) {
+        return false;
+    }
+    return release_group_is_newcomer(f)
+               ? release_group_record(f->release_group)->ending != RELEASE_BACK
+               : release_split_is_due(f);
+}
+
+void release_split_sent(struct core *c, struct core_time now, struct attempt *a,
+                        const struct instance *i)
+{
+    const struct function_state *f = i->function;
+    struct release_group *g = f->release_group;
+    if (!release_group_splits(g)) {
         return;
     }
-    run->credit += weight_of(run);
-    if (i->side == f->canary) {
-        run->credit -= RELEASE_WEIGHT_ALL;
-        run->threshold = 1 + (int32_t)(c->env.random(c->env.data) % RELEASE_WEIGHT_ALL);
+    const bool canary = side_choose(a, i), is_root = a->release.by <= SIDE_BY_BROWSER;
+    a->release.tag = (struct release_tag){g->key, canary};
+    a->release.aside = !canary && a->release.by == SIDE_BY_SPLIT &&
+                       (!window_is_open(f) || (f->canary != NULL && f->canary_free == NULL));
+    if (is_root && canary) {
+        g->canary_us = now.mono_us;
+        release_results_open(a);
     }
-    run->credit = run->credit < CREDIT_MAX ? run->credit : CREDIT_MAX;
+    if (is_root && a->named == NULL && (f->canary == NULL || !release_split_overflows(f))) {
+        credit_note(c, g, canary);
+    }
 }

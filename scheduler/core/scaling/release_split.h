@@ -1,4 +1,4 @@
-/* Divides a function's invocations between its canary and the old revision.
+/* Divides the roots of a release's functions between the canary's side and the old side.
  *
  * The step's weight is a ceiling: the canary gets at most that share and one more invocation, and
  * nothing waits for it while the old revision has a free slot. */
@@ -7,19 +7,24 @@
 
 #include "scheduler/core/base/parts.h"
 
-struct release_run;
+struct release_group;
 
 /* A step begins. Its first invocation goes to the canary. */
-void release_split_begin(struct release_run *run);
+void release_split_begin(struct core_time now, struct release_group *g);
 
-/* In the others, the function has a canary. */
+/* In the others, the function is a member of a release. */
 
-/* Whether the canary gets all invocations, because the old revision has no instance and cannot
+/* Whether its canary gets all invocations, because the old revision has no instance and cannot
  * start one. */
 bool release_split_overflows(const struct function_state *f);
-/* Whether the next invocation goes to the canary, if that has a free slot. */
+/* Whether roots wait for its canary, although the old revision has a free slot. */
+bool release_split_closes_old(const struct function_state *f);
+/* Whether the next root goes to the canary's side, if that has a free slot. */
 bool release_split_is_due(const struct function_state *f);
-/* Notes that an invocation without a chosen revision was sent to the instance. */
-void release_split_sent(struct core *c, const struct instance *i);
+/* Whether the browsers on the canary's side stay there. */
+bool release_split_keeps_browsers(const struct function_state *f);
+/* Gives the attempt, which is sent to the instance, its side. */
+void release_split_sent(struct core *c, struct core_time now, struct attempt *a,
+                        const struct instance *i);
 
 #endif

@@ -5,7 +5,9 @@
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/scaling/demand.h"
 #include "scheduler/core/scaling/instance_states.h"
+#include "scheduler/core/scaling/release_groups.h"
 #include "scheduler/core/scaling/release_runs.h"
+#include "scheduler/core/scaling/release_sides.h"
 #include "scheduler/core/scaling/release_split.h"
 #include "scheduler/core/scaling/scale.h"
 #include "scheduler/core/scaling/start_failures.h"
@@ -14,6 +16,8 @@
 
 /* Longer than a claim waits for other victims before it evicts an instance of its own function. */
 enum { TURN_US = 5000000 };
+/* A release that is held for longer must stay within the quota. */
+enum { SURGE_MS_MAX = 3600000 };
 
 static uint64_t smaller(uint64_t a, uint64_t b)
 {
@@ -25,18 +29,49 @@ static uint64_t divided_up(uint64_t a, uint64_t b)
     return (a + b - 1) / b;
 }
 
-/* One, or enough for the canary's share of the slots that were busy lately. */
+static uint64_t larger(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
+/* The waiting jobs that may run on either side. */
+static uint64_t roots_waiting(const struct core *c, const struct function_state *f)
+{
+    const uint64_t *following = f->release->following, all = f->jobs->waiting;
+    return f->queued + smaller(all - smaller(all, following[0] + following[1]),
+                               durable_own_allowance(c, c->round_us, f));
+}
+
+uint32_t release_starts_old_demand(const struct core *c, const struct function_state *f)
+{
+    const uint64_t *following = f->release->following, all = f->jobs->waiting;
+    const bool closed = release_split_closes_old(f);
+    const uint64_t jobs = closed ? following[0] : all - smaller(all, following[1]);
+    return (closed ? 0 : f->queued) + f->side->pinned_count +
+           (uint32_t)smaller(jobs, durable_demand(c, f));
+}
+
+/* One, or enough for the canary's share of the slots that were busy lately, and for the invocations
+ * that must run on it. */
 static uint32_t wanted(const struct core *c, const struct function_state *f)
 {
     const struct release_run *run = f->release;
     const uint32_t concurrency = f->canary->revision->spec.concurrency;
     const uint64_t share =
-        release_split_overflows(f)
-            ? (uint64_t)f->slots + function_demand(c, f)
+        release_split_overflows(f) ? (uint64_t)f->slots + function_demand(c, f)
+        : release_split_closes_old(f)
+            ? larger(f->handover.slots, f->canary->slots + roots_waiting(c, f))
             : divided_up((uint64_t)f->handover.slots * release_weight(run->record),
                          RELEASE_WEIGHT_ALL);
+    const uint64_t window =
+        run->record->ending != 0 ? UINT64_MAX : release_rule_window(&run->evidence);
+    const uint64_t waiting =
+        f->canary->pinned_count +
+        (run->following[1] == 0
+             ? 0
+             : smaller(run->following[1], durable_own_allowance(c, c->round_us, f)));
     const uint64_t slots =
-        smaller(share, release_rule_window(&run->total.canary)) + f->canary->pinned_count;
+        larger(smaller(share, window), waiting > 0 ? f->canary->slots + waiting : 0);
     const uint64_t count = f->canary->ready == 0 || concurrency == 0
                                ? 1
                                : smaller(divided_up(slots, concurrency), f->bounds.max);
@@ -46,7 +81,11 @@ static uint32_t wanted(const struct core *c, const struct function_state *f)
 uint32_t release_starts_lacking(const struct core *c, const struct function_state *f)
 {
     const uint32_t want = wanted(c, f), have = revision_state_staying(f->canary);
-    const bool ends = f->release->worse || f->release->proposed == RELEASE_BACK;
+    const struct release_group *g = f->release_group;
+    const bool is_needed = f->canary->pinned_count + f->release->following[1] > 0;
+    const bool ends = release_group_is_ending(g)
+                          ? f->release->record->ending == RELEASE_BACK && !is_needed
+                          : g->worse || g->proposed == RELEASE_BACK;
     return want > have && !ends && f->canary->revision->spec.concurrency > 0 ? want - have : 0;
 }
 
@@ -67,8 +106,9 @@ bool release_starts_may_evict(const struct function_state *f)
 {
     const uint64_t old = f->side->ready - f->side->leaving;
     const uint64_t canaries = revision_state_staying(f->canary);
-    return old > 1 && (canaries == 0 || (canaries + 1) * RELEASE_WEIGHT_ALL <=
-                                            (canaries + old) * release_weight(f->release->record));
+    return old > 1 && !release_is_staged(f) &&
+           (canaries == 0 || (canaries + 1) * RELEASE_WEIGHT_ALL <=
+                                 (canaries + old) * release_weight(f->release->record));
 }
 
 /* ---- Whose start is next ---- */
@@ -106,8 +146,31 @@ static void function_next_set(struct core *c, struct function_state *f, struct r
     fair_share_follow(c, f);
 }
 
+static void following_count(const struct core *c, const struct function_state *f)
+{
+    uint64_t *following = f->release->following;
+    following[0] = following[1] = 0;
+    for (int priority = SPAWN_PRIORITY_MAX; priority > 0 && f->jobs->waiting > 0; priority--) {
+        for (const struct job_lane *l = f->jobs->lanes[priority]; l != NULL; l = l->next) {
+            const struct release_tag tag = release_tag_of_job(c, l->jobs);
+            following[tag.canary] += release_tag_decides(f, tag) ? l->count : 0;
+        }
+    }
+}
+
+static void surge_update(struct core *c, struct core_time now, struct function_state *f)
+{
+    f->release->may_surge = durable_wall_ms(c, now) < f->release->began_ms + SURGE_MS_MAX &&
+                            revision_state_staying(f->side) > 0;
+    const bool surges = f->release->may_surge && revision_state_staying(f->canary) > 0;
+    quota_surge_set(c, f,
+                    surges ? spec_request(&f->canary->revision->spec) : (struct resources){0});
+}
+
 void release_starts_choose(struct core *c, struct core_time now, struct function_state *f)
 {
+    following_count(c, f);
+    surge_update(c, now, f);
     struct revision_state *next = next_choose(c, now, f);
     if (next != f->next) {
         f->release->turn_us = now.mono_us;
@@ -159,4 +222,7 @@ void release_starts_tick(struct core *c, struct core_time now, struct function_s
     capacity_note(now, f);
     leaving_update(c, f);
     release_starts_choose(c, now, f);
+    f->release->is_grown =
+        f->canary->starting == 0 &&
+        (release_starts_lacking(c, f) == 0 || (f->next == f->canary && f->pending_us != 0));
 }

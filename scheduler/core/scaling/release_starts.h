@@ -18,6 +18,8 @@ void release_starts_choose(struct core *c, struct core_time now, struct function
 uint32_t release_starts_lacking(const struct core *c, const struct function_state *f);
 /* Whether the canary has more ready instances than it needs. */
 bool release_starts_exceed(const struct core *c, const struct function_state *f);
+/* function_demand for the old revision. */
+uint32_t release_starts_old_demand(const struct core *c, const struct function_state *f);
 /* scaling.min for the old revision. */
 uint32_t release_starts_old_min(const struct function_state *f);
 /* Whether the canary's next instance may take the place of an old one. */

@@ -15,15 +15,20 @@
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/scaling/demand.h"
 #include "scheduler/core/scaling/instance_states.h"
+#include "scheduler/core/scaling/release_runs.h"
 #include "scheduler/core/scaling/release_starts.h"
 #include "scheduler/core/scaling/rollout.h"
 #include "scheduler/core/scaling/start_failures.h"
 #include "scheduler/placement/autoscale.h"
 #include "scheduler/state/access_private.h"
 
+#include <string.h>
+
 enum {
     CALLS_ROOM_WAIT_MS = 1000, /* for room towards a node, until another instance is asked for */
     FULL_WAVES_SKIPPED_MAX = 32,
+    HEADROOM_NODES_MAX = 8,
+    DRAINING_AFTER_US = 2000000, /* Until then, an eviction on another node may help. */
 };
 
 static void start_send(struct core *c, struct instance *i, struct text *gpus)
@@ -95,8 +100,10 @@ static struct instance *start(struct core *c, struct core_time now, struct funct
                                       .gpus = gpus,
                                       .gpus_count = spec->gpu_count,
                                       .gpu_share_millis = spec->gpu_share_millis};
+    const bool may_surge = f->next == f->canary && f->release->may_surge;
     const struct core_time began = {.unix_ms = log_start_ms(c, now, f->name)};
     struct instance *i = instance_new(c, now, f, n, core_new_id(c, began), &claim);
+    i->leaving.awaited = n->drain.on;
     instance_changed(c, i);
     c->stats.cold_starts++;
     usage_started(c, now, f, n);
@@ -104,6 +111,9 @@ static struct instance *start(struct core *c, struct core_time now, struct funct
     if (choice->avoided && f->next->refused > 0) {
         /* It is tried again: the others that refused have their turn. */
         start_avoid(c, i, now.mono_us + REFUSED_AVOID_US);
+    }
+    if (may_surge) {
+        quota_surge_set(c, f, spec_request(spec));
     }
     claim_fulfilled(c, f, n);
     start_send(c, i, gpus);
@@ -121,18 +131,32 @@ static void start_for_demand(struct core *c, struct core_time now, struct functi
                  f->next->starting, f->next->ready);
 }
 
-/* Skips the nodes that are reserved for others. */
-static bool place_find(struct core *c, struct core_time now, const struct function_state *f,
-                       struct fleet_choice *out)
+static bool leaves_headroom(struct core *c, struct function_state *f, const struct node *n)
 {
-    if (!quota_allows(f)) {
-        return false;
+    struct headroom_check k = {.core = c, .function = f};
+    const bool leaves = headroom_on_node(&k, n);
+    effort_spend(&c->effort, k.steps);
+    if (!leaves && k.lacking != NULL) {
+        memcpy(f->headroom.callee.text, k.lacking->name, sizeof f->headroom.callee.text);
     }
+    return leaves;
+}
+
+/* Skips the nodes that are reserved for others, and those that the function's callees need. */
+static bool node_find_free(struct core *c, struct core_time now, struct function_state *f,
+                           struct fleet_choice *out)
+{
     struct node *skipped = NULL;
+    uint32_t needed = 0;
     bool found = false;
-    while (fleet_choose(c->fleet, f->group, now.mono_us, out)) {
+    f->headroom.callee.text[0] = '\0';
+    while (needed < HEADROOM_NODES_MAX && fleet_choose(c->fleet, f->group, now.mono_us, out)) {
         struct node *n = fleet_node_owner(out->node);
         found = !node_is_reserved(c, now, n, f);
+        if (found && headroom_applies(f) && !leaves_headroom(c, f, n)) {
+            found = false;
+            needed++;
+        }
         if (found || out->avoided) {
             break;
         }
@@ -146,6 +170,49 @@ static bool place_find(struct core *c, struct core_time now, const struct functi
     return found;
 }
 
+static bool children_lack_a_node(struct core_time now, const struct function_state *f)
+{
+    if (f->awaited.waits == 0 || f->pending_us == 0 ||
+        (!f->pending_for_good && now.mono_us - f->pending_us < DRAINING_AFTER_US)) {
+        return false;
+    }
+    const struct instance *i = f->instances;
+    while (i != NULL &&
+           (i->side != f->next || (i->counted != INSTANCE_STARTING && !instance_usable(i)))) {
+        i = i->next;
+    }
+    return i == NULL;
+}
+
+/* Placement takes the node for one in use, for this one decision. A node that is empty already may
+ * be shut down at any moment. */
+static bool node_find_draining(struct core *c, struct core_time now, struct function_state *f,
+                               struct fleet_choice *out)
+{
+    bool found = false;
+    effort_spend(&c->effort, HASH_COUNT(c->nodes));
+    for (struct node *n = c->nodes; n != NULL && !found; n = n->hh.next) {
+        if (n->mode == NODE_MODE_DRAINING && n->instances != NULL && awaited_passes_drain(f, n) &&
+            fleet_failing(f->group, n->placed, NULL, 0) == 1u << FLEET_CHECK_MODE &&
+            n->isolation.failed[0] == '\0') {
+            n->mode = NODE_MODE_NORMAL;
+            node_describe(c, n);
+            found = node_find_free(c, now, f, out);
+            n->mode = NODE_MODE_DRAINING;
+            node_describe(c, n);
+        }
+    }
+    return found;
+}
+
+static bool place_find(struct core *c, struct core_time now, struct function_state *f,
+                       struct fleet_choice *out)
+{
+    return quota_allows(c, f) &&
+           (node_find_free(c, now, f, out) ||
+            (children_lack_a_node(now, f) && node_find_draining(c, now, f, out)));
+}
+
 /* Whether waiting for a wave on `first` is better than a start on `other`. */
 static bool is_worse(const struct fleet_choice *other, const struct fleet_choice *first)
 {
@@ -157,7 +224,7 @@ static bool is_worse(const struct fleet_choice *other, const struct fleet_choice
 /* The wave of the chosen node is full. A slow node must not hold up the starts on all others, so
  * the start is ordered if the wave of a comparable node admits it. It moves to that node, unless
  * the manifest or the packing of GPUs chose the first. False: the start has to wait. */
-static bool full_wave_pass(struct core *c, struct core_time now, const struct function_state *f,
+static bool full_wave_pass(struct core *c, struct core_time now, struct function_state *f,
                            struct fleet_choice *choice)
 {
     struct fleet_node *skipped[FULL_WAVES_SKIPPED_MAX];
@@ -191,7 +258,9 @@ uint32_t scale_current_wanted(const struct core *c, struct core_time now,
     /* With a free slot it is room on the way to it that calls wait for; others may have some. */
     bool passing = f->free != NULL && f->queue != NULL &&
                    now.mono_us - f->queue->arrived_us < CALLS_ROOM_WAIT_MS * 1000;
-    const struct autoscale_view load = {.queued = function_demand(c, f) - (passing ? f->queued : 0),
+    const uint32_t queued = f->canary != NULL ? release_starts_old_demand(c, f)
+                                              : function_demand(c, f) - (passing ? f->queued : 0);
+    const struct autoscale_view load = {.queued = queued,
                                         .starting = f->side->starting,
                                         .ready = f->side->ready - f->side->leaving,
                                         .concurrency = spec->concurrency,
@@ -221,7 +290,7 @@ uint32_t scale_wanted(const struct core *c, struct core_time now, const struct f
     return f->next == f->canary ? release_starts_lacking(c, f) : scale_current_wanted(c, now, f);
 }
 
-bool scale_fits(struct core *c, struct core_time now, const struct function_state *f)
+bool scale_fits(struct core *c, struct core_time now, struct function_state *f)
 {
     struct fleet_choice choice;
     return place_find(c, now, f, &choice);
@@ -257,8 +326,8 @@ struct instance *scale_prewarm(struct core *c, struct core_time now, struct func
     if (HASH_COUNT(c->instances) >= CORE_INSTANCES_MAX || !place_find(c, now, f, &choice) ||
         !secret_updates_start_fits(c, function_next_spec(f), fleet_node_owner(choice.node))) {
         decisions_of(c, now, ABOUT(.function = f->name), "no instance is pre-warmed: %s",
-                     quota_allows(f) ? "there is no free capacity for it"
-                                     : "it would exceed a quota of its namespace");
+                     quota_allows(c, f) ? "there is no free capacity for it"
+                                        : "it would exceed a quota of its namespace");
         return NULL;
     }
     struct instance *i = start(c, now, f, &choice);

@@ -18,7 +18,7 @@ uint32_t scale_current_wanted(const struct core *c, struct core_time now,
 /* How many instances of the revision whose start is next are lacking, and may start now. */
 uint32_t scale_wanted(const struct core *c, struct core_time now, const struct function_state *f);
 /* Whether there is free capacity for the next instance. The work does not grow with the cluster. */
-bool scale_fits(struct core *c, struct core_time now, const struct function_state *f);
+bool scale_fits(struct core *c, struct core_time now, struct function_state *f);
 /* Starts one instance in free capacity. */
 enum scale_outcome scale_start(struct core *c, struct core_time now, struct function_state *f);
 /* Starts an instance that no work waits for, in free capacity. The caller has offered that capacity

@@ -29,6 +29,7 @@
 #include <string.h>
 
 enum {
+    TOGETHER_MS = 600000,
     SHOWN = 12,                  /* digits of a revision in texts */
     TRYING_US = 10000000,        /* after a start was allowed: no more starts are wanted */
     QUEUE_PATIENCE_US = 1000000, /* work that waits longer finds too few instances */
@@ -228,6 +229,38 @@ static bool nothing_serves(struct core_time now, const struct function_state *f)
     return f->side->ready == 0 && f->side->starting == 0 && (!old || late);
 }
 
+static bool may_return(const struct core *c, const struct rollback_item *r)
+{
+    struct function_spec spec = r->to->spec;
+    const struct command_deploy d = {.spec = &spec, .revision = r->to->id};
+    return status_is_ok(catalog_deploy_check(&c->catalog, &d, NULL));
+}
+
+/* A staged deploy could not try the revision, for lack of capacity. Its other functions go back
+ * with it, unless they have served for a while. Returns how many those are. */
+static size_t others_choose(const struct core *c, struct core_time now,
+                            const struct function_state *f,
+                            struct rollback_target out[RELEASE_MEMBERS_MAX])
+{
+    const struct catalog_function *k = catalog_function_find(&c->catalog, f->name);
+    const uint64_t within_ms =
+        TOGETHER_MS + TRIAL_FAILURES_MAX * f->current->spec.startup_timeout_ms;
+    struct rollback_choice all = {.count = 0};
+    size_t count = 0;
+    if (f->current->application != 0 &&
+        durable_wall_ms(c, now) < f->current->deployed_ms + within_ms) {
+        revision_choose_all(c, k, &all);
+    }
+    for (const struct rollback_item *r = all.items; r < all.items + all.count; r++) {
+        const struct function_state *g = function_state_find(c, r->function->name);
+        if (g != f && g->canary == NULL && g->current->application == f->current->application &&
+            objection(c, g, r->to) == NULL && may_return(c, r)) {
+            out[count++] = (struct rollback_target){r->function->name, r->to->id};
+        }
+    }
+    return count;
+}
+
 void trial_tick(struct core *c, struct core_time now, struct function_state *f)
 {
     struct trial *t = &f->trial;
@@ -241,10 +274,14 @@ void trial_tick(struct core *c, struct core_time now, struct function_state *f)
     *w = (struct way_back){.core = c, .from = f->current->id, .to = to->id};
     memcpy(w->function, f->name, sizeof w->function);
     t->undoing = true;
+    struct rollback_target others[RELEASE_MEMBERS_MAX];
     const struct command cmd = {
         .type = COMMAND_FUNCTION_ROLLBACK,
         .by = "scheduler",
-        .command_function_rollback = {.name = w->function, .revision = w->to}};
+        .command_function_rollback = {.name = w->function,
+                                      .revision = w->to,
+                                      .others = others,
+                                      .others_count = others_choose(c, now, f, others)}};
     core_submit(c, now, &cmd, on_back, w);
 }
 

@@ -230,7 +230,7 @@ static void wait_for_attempts(const struct claimant *k, struct victim *v,
 static bool is_kept_by_compute(const struct claimant *k, const struct instance *i)
 {
     const uint32_t gpu_checks = 1u << FLEET_CHECK_GPU | 1u << FLEET_CHECK_GPU_DIRTY;
-    return !k->starved && quota_allows(k->function) &&
+    return !k->starved && quota_allows(k->core, k->function) &&
            (fleet_failing(k->function->group, i->node->placed, NULL, 0) & gpu_checks) == 0 &&
            rank_compare(fair_share_rank_of(k->core, i, SHARE_COMPUTE), k->next[SHARE_COMPUTE]) <= 0;
 }

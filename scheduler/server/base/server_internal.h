@@ -152,7 +152,9 @@ struct deploy_job {
     uint64_t check_index;
     struct release_step steps[RELEASE_STEPS_MAX]; /* as in command_deploy, like the next two */
     size_t steps_count;
-    bool hold;
+    bool hold, staged;
+    uint64_t application;
+    uint32_t functions;
     uint64_t deadline_us;
     struct digests digests; /* the chunks */
     struct deploy_peer {

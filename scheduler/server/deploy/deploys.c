@@ -25,7 +25,9 @@
 #include "scheduler/state/function_spec.h"
 #include "scheduler/state/image_quota.h"
 #include "scheduler/state/isolation_policy.h"
+#include "scheduler/state/releases.h"
 
+#include <endian.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -290,7 +292,10 @@ static struct command_deploy deploy_command(struct deploy_job *job)
                                    .inventory = job->inventory,
                                    .steps = job->steps,
                                    .steps_count = job->steps_count,
-                                   .hold = job->hold};
+                                   .hold = job->hold,
+                                   .application = job->application,
+                                   .functions = job->functions,
+                                   .staged = job->staged};
 }
 
 static void job_submit(struct server *s, struct deploy_job *job)
@@ -350,7 +355,9 @@ static void on_proved(void *data, struct status status, const char *message)
         if (job->trial && status_is_ok(tried)) { /* A new leader is asked again in this way. */
             trial_start_request(s->core, job->spec.name, &job->revision);
         }
-        session_reply_detail(s, job->client, job->request, tried, msg.text, 0, bytes_of(NULL, 0));
+        session_reply_detail(
+            s, job->client, job->request, tried, msg.text, 0,
+            bytes_of(&job->revision, status_is_ok(tried) ? sizeof job->revision : 0));
         job_free(s, job);
     } else {
         job_replicate(s, job);
@@ -465,6 +472,26 @@ static struct status layers_check(const struct catalog *c, struct deploy_job *jo
     return there ? status_ok() : status_fail(msg, STATUS_CONFLICT, UPLOAD_INCOMPLETE("layers"));
 }
 
+/* The deployer's name is part of the ID, so that nobody else can join the application's release. An
+ * older cluster deploys each function on its own. */
+static struct status application_take(const struct server *s, const struct session *from,
+                                      struct deploy_job *job, const struct deploy *deploy)
+{
+    if (deploy->application == 0 || core_cluster_version(s->core) < APPLICATION_VERSION) {
+        return status_ok();
+    }
+    const uint64_t given = htole64(deploy->application);
+    const struct bytes parts[] = {bytes_of(&given, sizeof given),
+                                  bytes_of(from->who.name.text, strlen(from->who.name.text))};
+    struct digest d;
+    TRY(digest_of(parts, sizeof parts / sizeof parts[0], &d));
+    memcpy(&job->application, d.v, sizeof job->application);
+    job->application |= 1;
+    job->functions = deploy->functions;
+    job->staged = deploy->staged && job->steps_count == 0;
+    return status_ok();
+}
+
 static struct status deploy_fill(struct server *s, const struct session *from,
                                  struct deploy_job *job, const struct deploy *deploy,
                                  struct errmsg *msg)
@@ -477,6 +504,7 @@ static struct status deploy_fill(struct server *s, const struct session *from,
     TRY(spec_release_steps(&job->spec, job->steps, &job->steps_count, msg));
     job->hold = job->spec.release_hold;
     spec_release_clear(&job->spec);
+    TRY(application_take(s, from, job, deploy));
     if (core_cluster_version(s->core) < RATE_REST_VERSION && job->spec.rate_milli > 0) {
         job->spec.rate_rest = 0; /* Its schedulers count in thousandths of a second's work. */
     }

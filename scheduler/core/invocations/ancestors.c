@@ -1,0 +1,71 @@
+#include "scheduler/core/invocations/ancestors.h"
+
+#include "proto/nested.h"
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/invocations/attempts.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
+#include "scheduler/core/model/nodes.h"
+#include "scheduler/core/scaling/instance_states.h"
+
+#include <string.h>
+
+static const struct attempt *parent_find(const struct core *c, const struct attempt *a)
+{
+    const struct attempt *parent = attempt_find(c, attempt_parent(a));
+    return parent != NULL && parent->instance != NULL ? parent : NULL;
+}
+
+/* A priority above the default stays within its namespace. */
+static void ancestor_add(struct inheritance *to, const struct instance *i, bool same_namespace)
+{
+    const uint32_t own = i->function->own_priority;
+    const uint32_t priority =
+        same_namespace || own < MANIFEST_PRIORITY_DEFAULT ? own : MANIFEST_PRIORITY_DEFAULT;
+    to->priority = priority > to->priority ? priority : to->priority;
+    to->began_us = i->node->drain.on ? 0 : to->began_us;
+    to->urgent = to->urgent || !instance_usable(i);
+}
+
+struct inheritance ancestors_inheritance(const struct core *c, struct core_time now,
+                                         const struct instance *i, struct id128 invocation)
+{
+    const struct attempt *a = attempt_find(c, invocation);
+    /* What this leader has not started is older than all that it knows. */
+    struct inheritance from = {.began_us = a == NULL && !id_is_zero(invocation) ? 0 : now.mono_us};
+    ancestor_add(&from, i, true);
+    a = a != NULL && a->instance == i ? a : NULL;
+    for (uint32_t k = 0; a != NULL && k <= NESTED_DEPTH_MAX; k++, a = parent_find(c, a)) {
+        const uint64_t began_us = a->job != NULL && a->attempt_term != c->term ? 0 : a->sent_us;
+        from.began_us = began_us < from.began_us ? began_us : from.began_us;
+        ancestor_add(&from, a->instance, a->function->space == i->function->space);
+    }
+    return from;
+}
+
+static struct turn turn_of(uint32_t priority, uint32_t weight, const char *tenant)
+{
+    return (struct turn){priority, weight, hash_fnv1a(HASH_FNV1A, tenant, strlen(tenant))};
+}
+
+struct turn ancestors_turn(const struct core *c, struct id128 invocation)
+{
+    const struct attempt *root = NULL;
+    for (uint32_t k = 0; k <= NESTED_DEPTH_MAX; k++) {
+        const struct job *j = jobs_find(&c->catalog.jobs, invocation);
+        if (j != NULL) {
+            return j->child != NULL && j->child->turn != 0
+                       ? (struct turn){j->priority, j->child->weight, j->child->turn}
+                       : turn_of(j->priority, j->tenant->weight, j->tenant->name);
+        }
+        const struct attempt *a = attempt_find(c, invocation);
+        if (a == NULL) {
+            break;
+        }
+        root = a;
+        invocation = attempt_parent(a);
+    }
+    const struct peer *p = root == NULL || root->wait != NULL ? NULL : peer_find(c, root->peer);
+    return p == NULL ? (struct turn){.priority = SPAWN_PRIORITY_DEFAULT}
+                     : turn_of(SPAWN_PRIORITY_DEFAULT, 1, p->who.name.text);
+}

@@ -1,0 +1,19 @@
+/* What a child inherits from the invocations above it. It is read from the ancestors that run, so
+ * it ends at a call that a former leader has started. */
+#ifndef SCHEDULER_CORE_INVOCATIONS_ANCESTORS_H
+#define SCHEDULER_CORE_INVOCATIONS_ANCESTORS_H
+
+#include "scheduler/core/scaling/awaited.h"
+
+/* For the children of an invocation, which may be zero, that runs on the instance. */
+struct inheritance ancestors_inheritance(const struct core *c, struct core_time now,
+                                         const struct instance *i, struct id128 invocation);
+
+/* The place of a tree of invocations among the jobs that wait. */
+struct turn {
+    uint32_t priority, weight;
+    uint64_t tenant; /* a hash; 0: not known */
+};
+struct turn ancestors_turn(const struct core *c, struct id128 invocation);
+
+#endif

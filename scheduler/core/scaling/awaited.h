@@ -1,0 +1,39 @@
+/* What a function gets while running parents wait for its invocations. Such children are admitted
+ * work: their roots have passed the queues, the holds and the drains already.
+ *
+ * nested_waits.c notes the waits again and again. What is not noted any more lapses. */
+#ifndef SCHEDULER_CORE_SCALING_AWAITED_H
+#define SCHEDULER_CORE_SCALING_AWAITED_H
+
+#include "scheduler/core/base/parts.h"
+
+/* What a waiting parent passes on. */
+struct inheritance {
+    uint32_t priority; /* the highest placement.priority of its ancestors and itself */
+    uint64_t began_us; /* when the oldest of those began; 0: one of them is on a draining node */
+    bool urgent;       /* one of them takes no new work, and something waits for its end */
+};
+
+/* All zeros: no parent waits. */
+struct awaited {
+    uint32_t waits;
+    struct inheritance most;
+    uint64_t pass;     /* the check of all waits that has counted them */
+    uint64_t until_us; /* when it lapses */
+};
+
+/* Notes one wait. A later pass starts the count again. */
+void awaited_note(struct core *c, struct function_state *f, const struct inheritance *from,
+                  uint64_t pass, uint64_t until_us);
+/* Sets f->priority, to the function's own or to the inherited one. */
+void awaited_follow(struct core *c, struct core_time now, struct function_state *f);
+
+/* How many more instances an inherited priority may get by preemption; UINT32_MAX without one. */
+uint32_t awaited_instances_lacking(const struct function_state *f);
+/* Whether the function may use that node, although it is draining. */
+bool awaited_passes_drain(const struct function_state *f, const struct node *n);
+/* Whether an instance of the function must take work, so that an instance which others wait for
+ * can finish its own. */
+bool awaited_is_urgent(const struct function_state *f);
+
+#endif

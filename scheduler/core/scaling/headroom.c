@@ -1,0 +1,341 @@
+#include "scheduler/core/scaling/headroom.h"
+
+#include "proto/nested.h"
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
+#include "scheduler/core/model/nodes.h"
+#include "scheduler/core/scaling/victims.h"
+
+enum {
+    FAMILY_MAX = 64,
+    VISITS_MAX = 128, /* of callees; the paths beyond count as fitting */
+    STEPS_MAX = 4096, /* over nodes and instances; those beyond count as full */
+    TRIES_MAX = 4,    /* nodes for one callee whose own callees must fit too */
+};
+
+/* Which instances keep their capacity. */
+enum holders {
+    HOLDERS_LASTING, /* those of higher priorities, and those that scaling.min keeps */
+    HOLDERS_PARENTS, /* those, and the instances of functions that call others */
+    HOLDERS_IDLE,    /* only idle ones that scaling.min keeps */
+    HOLDERS_STUCK,   /* those, and the instances whose attempts are all stuck */
+};
+
+/* The search for a place for each function on a path, on the nodes or within the quota. */
+struct search {
+    struct headroom_check *check;
+    enum holders holders;
+    bool in_quota;
+    const struct node *start;                        /* of the root's instance; NULL: any */
+    const struct function_state *family[FAMILY_MAX]; /* the root, and then its descendants */
+    size_t family_count;
+    struct place {
+        const struct function_state *function;
+        const struct node *node;
+        struct resources request;
+    } path[NESTED_DEPTH_MAX + 1];
+    size_t depth;
+    struct resources quota_held;
+    uint32_t visits, steps;
+};
+
+/* ---- Callees ---- */
+
+bool headroom_applies(const struct function_state *f)
+{
+    return f->current != NULL && function_next_spec(f)->calls_count > 0;
+}
+
+static const struct function_state *callee_find(const struct core *c,
+                                                const struct function_state *f, size_t at)
+{
+    struct name name;
+    const struct function_state *g =
+        status_is_ok(nested_callee(f->name, function_next_spec(f)->calls[at].text, &name, NULL))
+            ? function_state_find(c, name.text)
+            : NULL;
+    return g != NULL && g->current != NULL ? g : NULL;
+}
+
+static bool in_family(const struct search *s, const struct function_state *f, size_t from)
+{
+    while (from < s->family_count && s->family[from] != f) {
+        from++;
+    }
+    return from < s->family_count;
+}
+
+static void family_find(struct search *s)
+{
+    s->family[s->family_count++] = s->check->function;
+    for (size_t k = 0; k < s->family_count; k++) {
+        for (size_t at = 0; at < function_next_spec(s->family[k])->calls_count; at++) {
+            const struct function_state *g = callee_find(s->check->core, s->family[k], at);
+            if (g != NULL && s->family_count < FAMILY_MAX && !in_family(s, g, 0)) {
+                s->family[s->family_count++] = g;
+            }
+        }
+    }
+}
+
+static bool on_path(const struct search *s, const struct function_state *f)
+{
+    size_t k = 0;
+    while (k < s->depth && s->path[k].function != f) {
+        k++;
+    }
+    return k < s->depth;
+}
+
+/* ---- What is held ---- */
+
+static bool is_within_min(const struct instance *i)
+{
+    uint32_t left = i->holding == HOLDING_STAYING ? i->function->bounds.min : 0;
+    const struct instance *each = i->function->instances;
+    for (; left > 0 && each != i; each = each->next) {
+        left -= each->holding == HOLDING_STAYING;
+    }
+    return left > 0;
+}
+
+static bool is_gone(const struct headroom_check *k, const struct instance *i)
+{
+    for (size_t n = 0; n < k->gone_count; n++) {
+        if (k->gone[n].instance == i) {
+            return true;
+        }
+    }
+    return i->holding == HOLDING_NONE;
+}
+
+static bool is_held(const struct search *s, const struct instance *i)
+{
+    const struct function_state *root = s->check->function, *g = i->function;
+    if (s->holders == HOLDERS_IDLE || s->holders == HOLDERS_STUCK) {
+        return (i->shelf != SHELF_NONE && function_surplus(g) == 0) ||
+               (s->holders == HOLDERS_STUCK && i->stuck > 0 &&
+                i->stuck >= i->inflight + i->foreign);
+    }
+    const bool kept = g != root && g->priority >= root->priority &&
+                      (is_within_min(i) || (i->side == g->canary && i->holding != HOLDING_NONE));
+    const bool descends = in_family(s, g, 1);
+    const bool outranks = !descends && g->priority > root->priority && !headroom_applies(g);
+    const bool waits = s->holders == HOLDERS_PARENTS && !descends && headroom_applies(g) &&
+                       !(s->in_quota && g == root && i->holding == HOLDING_LEAVING);
+    return (kept || outranks || waits) && !is_gone(s->check, i);
+}
+
+static bool lends_cpu(const struct function_state *f)
+{
+    return headroom_applies(f) && !f->headroom.keeps_cpu &&
+           function_next_spec(f)->server_count == 0;
+}
+
+static struct resources held_by(const struct search *s, const struct instance *i)
+{
+    struct resources r = is_held(s, i) ? instance_resources(i) : (struct resources){0};
+    const bool lends = s->holders <= HOLDERS_PARENTS && lends_cpu(i->function);
+    const int64_t free_millis = s->in_quota ? r.lent_cpu_millis : r.idle_cpu_millis;
+    /* An idle instance keeps its part of the quota, and nothing may evict this one. */
+    const bool keeps = !i->node->idle_frees_cpu || (s->in_quota && is_within_min(i));
+    r.cpu_millis -= lends && !keeps ? r.cpu_millis : free_millis;
+    return r;
+}
+
+static struct resources path_request(const struct search *s, const struct node *n)
+{
+    struct resources sum = {0};
+    for (size_t k = 0; k < s->depth; k++) {
+        const struct place *p = &s->path[k];
+        const bool lends = k + 1 < s->depth && lends_cpu(p->function);
+        sum = resources_add(sum, p->request, p->node == n);
+        sum.cpu_millis -= p->node == n && lends ? p->request.cpu_millis : 0;
+    }
+    return sum;
+}
+
+/* A root without GPUs cannot take those of its callees. */
+static bool is_within(const struct search *s, struct resources r, struct resources limit)
+{
+    const struct resources last = s->path[s->depth - 1].request;
+    return (last.cpu_millis == 0 || r.cpu_millis <= limit.cpu_millis) &&
+           (last.memory_bytes == 0 || r.memory_bytes <= limit.memory_bytes) &&
+           (last.gpu_millis == 0 || s->path[0].request.gpu_millis == 0 ||
+            r.gpu_millis <= limit.gpu_millis);
+}
+
+/* Whether the last function of the path fits where it was put. */
+static bool last_fits(struct search *s)
+{
+    const struct node *n = s->path[s->depth - 1].node;
+    struct resources r = path_request(s, n);
+    if (s->in_quota) {
+        const int64_t *limits = s->check->function->space->quota.limits;
+        return is_within(s, resources_add(r, s->quota_held, 1),
+                         (struct resources){.cpu_millis = limits[QUOTA_CPU],
+                                            .memory_bytes = limits[QUOTA_MEMORY],
+                                            .gpu_millis = limits[QUOTA_GPUS]});
+    }
+    for (const struct instance *i = n->instances; i != NULL; i = i->node_next) {
+        r = resources_add(r, held_by(s, i), 1);
+    }
+    s->steps += n->instances_count;
+    return is_within(s, r,
+                     (struct resources){.cpu_millis = n->cpu_millis,
+                                        .memory_bytes = resources_bytes(n->memory_bytes),
+                                        .gpu_millis = (int64_t)fleet_node_gpus(n->placed) * 1000});
+}
+
+/* ---- Paths ---- */
+
+static bool function_fits(struct search *s, const struct function_state *f);
+
+static bool callees_fit(struct search *s, const struct function_state *f)
+{
+    const bool descends = s->holders <= HOLDERS_PARENTS && s->depth <= NESTED_DEPTH_MAX;
+    for (size_t at = 0;
+         descends && at < function_next_spec(f)->calls_count && s->visits < VISITS_MAX; at++) {
+        const struct function_state *g = callee_find(s->check->core, f, at);
+        if (g != NULL && !on_path(s, g) && !function_fits(s, g)) {
+            s->check->lacking = s->check->lacking != NULL ? s->check->lacking : g;
+            return false;
+        }
+    }
+    return true;
+}
+
+/* needs: the function takes capacity there. Counts in *tries if that much is free. */
+static bool place_try(struct search *s, const struct function_state *f, const struct node *n,
+                      bool needs, uint32_t *tries)
+{
+    s->path[s->depth++] = (struct place){f, n, needs ? function_request(f) : (struct resources){0}};
+    /* Placement and the quota have admitted the root itself. */
+    const bool given = s->depth == 1 && s->holders == HOLDERS_PARENTS && s->start == n;
+    const bool has_place = !needs || given || last_fits(s);
+    *tries += has_place;
+    const bool fits = has_place && callees_fit(s, f);
+    s->depth--;
+    return fits;
+}
+
+static bool may_run(const struct function_state *f, const struct node *n)
+{
+    return node_starts_cells(n) && n->mode == NODE_MODE_NORMAL && obstacles_lasting(n, f) == 0;
+}
+
+/* The nodes that are likely to fit come first, since the search may end before the last node. */
+static bool nodes_try(struct search *s, const struct function_state *f)
+{
+    const struct core *c = s->check->core;
+    struct fleet_choice choice;
+    const struct node *first = f->instances != NULL ? f->instances->node : s->start;
+    if (fleet_choose(c->fleet, f->group, c->round_us, &choice)) {
+        first = fleet_node_owner(choice.node);
+    }
+    uint32_t tries = 0;
+    if (first != NULL && may_run(f, first) && place_try(s, f, first, true, &tries)) {
+        return true;
+    }
+    for (const struct node *n = c->nodes; n != NULL && tries < TRIES_MAX && s->steps++ < STEPS_MAX;
+         n = n->hh.next) {
+        if (n != first && may_run(f, n) && place_try(s, f, n, true, &tries)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A callee needs no place if it keeps an instance, or cannot meet the root's instance. */
+static bool function_fits(struct search *s, const struct function_state *f)
+{
+    const struct function_state *root = s->check->function;
+    uint32_t tries = 0;
+    s->visits++;
+    const bool is_kept = f != root && f->priority >= root->priority && f->bounds.min > 0 &&
+                         revision_state_staying(f->side) > 0;
+    const bool is_apart =
+        s->in_quota ? f->space != root->space : s->start != NULL && !may_run(f, s->start);
+    if (s->in_quota || (f != root && (is_kept || is_apart))) {
+        return place_try(s, f, NULL, !is_kept && !is_apart, &tries);
+    }
+    return f == root && s->start != NULL ? place_try(s, f, s->start, true, &tries)
+                                         : nodes_try(s, f);
+}
+
+static bool tree_fits(struct headroom_check *k, enum holders holders, bool in_quota,
+                      const struct node *start)
+{
+    struct search s = {.check = k, .holders = holders, .in_quota = in_quota, .start = start};
+    family_find(&s);
+    for (const struct function_state *g = in_quota ? k->function->space->functions : NULL;
+         g != NULL; g = g->space_next) {
+        for (const struct instance *i = g->instances; i != NULL; i = i->next, s.steps++) {
+            s.quota_held = resources_add(s.quota_held, held_by(&s, i), 1);
+        }
+    }
+    const bool fits = function_fits(&s, k->function);
+    k->steps += s.steps + s.visits;
+    return fits;
+}
+
+/* A child's own first instance cannot wait for its parents to leave. */
+static bool is_allowed(struct headroom_check *k, bool in_quota, const struct node *n)
+{
+    const struct function_state *f = k->function;
+    k->lacking = NULL;
+    if (!headroom_applies(f) || tree_fits(k, HOLDERS_PARENTS, in_quota, n)) {
+        return true;
+    }
+    const bool is_first_child = f->awaited.waits > 0 && revision_state_staying(f->next) == 0;
+    struct headroom_check other = {.core = k->core, .function = f};
+    const bool could_fit =
+        tree_fits(&other, is_first_child ? HOLDERS_PARENTS : HOLDERS_LASTING, in_quota, NULL);
+    k->steps += other.steps;
+    return !could_fit;
+}
+
+bool headroom_on_node(struct headroom_check *k, const struct node *n)
+{
+    return is_allowed(k, false, n);
+}
+
+bool headroom_in_quota(struct headroom_check *k)
+{
+    const int64_t *limits = k->function->space->quota.limits;
+    const bool unlimited = limits[QUOTA_CPU] == QUOTA_NONE && limits[QUOTA_MEMORY] == QUOTA_NONE &&
+                           limits[QUOTA_GPUS] == QUOTA_NONE;
+    return unlimited || is_allowed(k, true, NULL);
+}
+
+bool headroom_is_stuck(const struct core *c, const struct function_state *f, bool in_quota)
+{
+    struct headroom_check k = {.core = c, .function = f};
+    return !tree_fits(&k, HOLDERS_STUCK, in_quota, NULL) && k.steps < STEPS_MAX &&
+           tree_fits(&k, HOLDERS_IDLE, in_quota, NULL);
+}
+
+static uint32_t depth_below(struct search *s, const struct function_state *f)
+{
+    uint32_t most = 0;
+    s->path[s->depth++].function = f;
+    for (size_t at = 0; s->depth <= NESTED_DEPTH_MAX && at < function_next_spec(f)->calls_count &&
+                        s->visits++ < VISITS_MAX;
+         at++) {
+        const struct function_state *g = callee_find(s->check->core, f, at);
+        const uint32_t depth = g == NULL || on_path(s, g)
+                                   ? 0
+                                   : depth_below(s, g) + (g->space == s->check->function->space);
+        most = depth > most ? depth : most;
+    }
+    s->depth--;
+    return most;
+}
+
+uint32_t headroom_depth(const struct core *c, const struct function_state *f)
+{
+    struct headroom_check k = {.core = c, .function = f};
+    struct search s = {.check = &k};
+    return depth_below(&s, f);
+}

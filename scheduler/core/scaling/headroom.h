@@ -1,0 +1,43 @@
+/* Capacity that is left for children. An instance that waits for a child keeps its memory and its
+ * GPUs, so parents must not fill the cluster or their quota.
+ *
+ * A function with `calls` starts an instance only if every path of its callees still fits beside
+ * the instances that a child could not evict: those of parents, of higher priorities, and those
+ * that scaling.min keeps. Then the parent that has started last can always finish. The rule does
+ * not apply if the path would not fit without the parents either. */
+#ifndef SCHEDULER_CORE_SCALING_HEADROOM_H
+#define SCHEDULER_CORE_SCALING_HEADROOM_H
+
+#include "scheduler/core/base/parts.h"
+
+struct victim;
+
+struct headroom {
+    bool keeps_cpu;     /* its instances have called without a parent, and so lend nothing */
+    struct name callee; /* for which its last start left the capacity; empty: none */
+};
+
+/* Whether the next instance of the function may wait for children. */
+bool headroom_applies(const struct function_state *f);
+
+struct headroom_check {
+    const struct core *core;
+    const struct function_state *function;
+    const struct victim *gone; /* instances that count as stopped */
+    size_t gone_count;
+    const struct function_state *lacking; /* set by a refusal: the callee that would not fit */
+    uint64_t steps;                       /* grows by the effort */
+};
+
+/* Whether the function's next instance may start on that node, or within its quota. */
+bool headroom_on_node(struct headroom_check *k, const struct node *n);
+bool headroom_in_quota(struct headroom_check *k);
+
+/* How many attempts the descendants of one attempt may need at a time in its namespace. */
+uint32_t headroom_depth(const struct core *c, const struct function_state *f);
+
+/* Whether only instances that are stuck (nested_deadlocks.h) keep the function's next instance
+ * from the nodes, or from its quota. */
+bool headroom_is_stuck(const struct core *c, const struct function_state *f, bool in_quota);
+
+#endif

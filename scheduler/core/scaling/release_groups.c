@@ -1,0 +1,224 @@
+#include "scheduler/core/scaling/release_groups.h"
+
+#include "proto/nested.h"
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/invocations/attempts.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
+#include "scheduler/core/scaling/release_runs.h"
+
+enum { GROWTH_US_MAX = 60000000 }; /* for the canary's instances, before the old side closes */
+
+/* ---- Members ---- */
+
+static void member_add(struct release_group *g, struct function_state *f)
+{
+    f->release_group = g;
+    if (f->canary != NULL) {
+        DL_PREPEND2(g->members, f, member_prev, member_next);
+        f->release->bit = UINT64_C(1) << g->joined++ % RELEASE_MEMBERS_MAX;
+        g->changed++;
+    } else {
+        DL_APPEND2(g->members, f, member_prev, member_next);
+    }
+    f->is_changed_member = f->canary != NULL;
+}
+
+static void member_remove(struct release_group *g, struct function_state *f)
+{
+    DL_DELETE2(g->members, f, member_prev, member_next);
+    g->changed -= f->is_changed_member;
+    f->release_group = NULL;
+}
+
+void release_group_leave(struct core *c, struct function_state *f)
+{
+    struct release_group *g = f->release_group;
+    if (g == NULL) {
+        return;
+    }
+    member_remove(g, f);
+    if (g->changed == 0) {
+        while (g->members != NULL) {
+            member_remove(g, g->members);
+        }
+        HASH_DEL(c->release_groups, g);
+        mem_free(g);
+    }
+}
+
+static struct release_group *group_new(struct core *c, const struct function_state *first)
+{
+    struct release_group *g = mem_must(mem_zalloc(1, sizeof *g));
+    g->key = release_key(first->canary->revision);
+    g->window = ++c->release_windows;
+    HASH_ADD(hh, c->release_groups, key, sizeof g->key, g);
+    for (struct function_state *f = g->key == first->application ? c->functions : NULL; f != NULL;
+         f = f->hh.next) {
+        if (f->application == g->key && f->canary == NULL && f->release_group == NULL) {
+            member_add(g, f);
+        }
+    }
+    return g;
+}
+
+void release_group_follow(struct core *c, struct function_state *f)
+{
+    const uint64_t key = f->canary != NULL ? release_key(f->canary->revision) : f->application;
+    struct release_group *g = f->release_group;
+    if (g != NULL && g->key == key && f->is_changed_member == (f->canary != NULL) &&
+        (f->canary == NULL || f->release->bit != 0)) {
+        return;
+    }
+    release_group_leave(c, f);
+    HASH_FIND(hh, c->release_groups, &key, sizeof key, g);
+    g = g == NULL && f->canary != NULL ? group_new(c, f) : g;
+    if (g != NULL) {
+        member_add(g, f);
+    }
+}
+
+const struct state_release *release_group_record(const struct release_group *g)
+{
+    return g->members->release->record;
+}
+
+bool release_group_splits(const struct release_group *g)
+{
+    return g != NULL && release_group_record(g)->steps_count > 0;
+}
+
+bool release_group_is_ending(const struct release_group *g)
+{
+    return g != NULL && release_group_record(g)->ending != 0;
+}
+
+bool release_group_is_promoting(const struct release_group *g)
+{
+    return g != NULL && release_group_record(g)->ending == RELEASE_DONE;
+}
+
+uint32_t release_group_tests(const struct release_group *g)
+{
+    return g->changed + (g->members->member_next != NULL);
+}
+
+bool release_group_is_newcomer(const struct function_state *f)
+{
+    return f->canary == NULL && f->current != NULL &&
+           f->current->application == f->release_group->key;
+}
+
+static bool calls_member(const struct release_group *g, const struct catalog_revision *r)
+{
+    for (const struct function_state *f = r == NULL || r->spec.calls_count == 0 ? NULL : g->members;
+         f != NULL; f = f->member_next) {
+        if (nested_names(&r->spec, f->name)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool release_group_ends_gradually(const struct core *c, const struct release_group *g,
+                                  uint32_t state)
+{
+    const struct state_release *r = release_group_record(g);
+    if (core_cluster_version(c) < APPLICATION_VERSION || r->steps_count == 0 ||
+        r->ending == state ||
+        (state == RELEASE_BACK && r->state == RELEASE_STARTING && r->ending == 0)) {
+        return false;
+    }
+    for (const struct function_state *f = g->members; f != NULL; f = f->member_next) {
+        if (calls_member(g, f->current) ||
+            (f->canary != NULL && calls_member(g, f->canary->revision))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* ---- A gradual end ---- */
+
+static uint64_t timeout_ms_of(const struct release_group *g)
+{
+    uint64_t longest = 0;
+    for (const struct function_state *f = g->members; f != NULL; f = f->member_next) {
+        for (const struct revision_state *s = f->sides; s != NULL; s = s->next) {
+            const uint64_t ms = s->revision == NULL ? 0 : s->revision->spec.timeout_ms;
+            longest = ms > longest ? ms : longest;
+        }
+    }
+    return longest;
+}
+
+uint64_t release_group_left_ms(struct core_time now, const struct release_group *g)
+{
+    const uint64_t max_ms = RELEASE_PATIENCE_S * UINT64_C(1000) + timeout_ms_of(g);
+    const uint64_t used_ms = (now.mono_us - g->step_us) / 1000;
+    return used_ms < max_ms ? max_ms - used_ms : 0;
+}
+
+/* Of an attempt that a former leader has started on a function that has not changed, only its agent
+ * knows the side. */
+static bool runs_loser(const struct release_group *g, const struct instance *i, bool canary)
+{
+    const struct function_state *f = i->function;
+    if (f->canary != NULL) {
+        return (i->side == f->canary) == canary && i->inflight + i->foreign > 0;
+    }
+    for (const struct attempt *a = i->attempts; a != NULL; a = a->next) {
+        const struct release_tag tag = a->release.tag;
+        if (!a->stream.lasts && (tag.release != g->key || tag.canary == canary)) {
+            return true;
+        }
+    }
+    return i->foreign > i->connections;
+}
+
+static bool has_losers(const struct release_group *g, const struct function_state *f, bool canary)
+{
+    if (f->jobs->tagged[canary] > 0 ||
+        (f->canary != NULL &&
+         ((canary ? f->canary : f->side)->pinned_count > 0 || f->release->following[canary] > 0))) {
+        return true;
+    }
+    for (const struct instance *i = f->instances; i != NULL; i = i->next) {
+        if (runs_loser(g, i, canary)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool release_group_settle(struct core_time now, struct release_group *g)
+{
+    const bool promotes = release_group_is_promoting(g);
+    bool ready = true, grown = true, broken = false, losers = false;
+    for (const struct function_state *f = g->members; f != NULL; f = f->member_next) {
+        if (f->canary != NULL) {
+            ready = ready && f->canary->ready > 0;
+            grown = grown && f->release->is_grown;
+            broken = broken || (f->canary->ready == 0 &&
+                                f->release->failed_starts >= RELEASE_FAILED_STARTS_MAX);
+        }
+        losers = losers || has_losers(g, f, !promotes);
+    }
+    g->old_is_closed = promotes && ready &&
+                       (g->old_is_closed || grown || now.mono_us - g->step_us >= GROWTH_US_MAX);
+    return release_group_left_ms(now, g) == 0 ||
+           (promotes ? g->old_is_closed && !losers : broken || !losers);
+}
+
+bool release_group_ends_sessions(struct core_time now, const struct instance *i)
+{
+    const struct function_state *f = i->function;
+    const struct release_group *g = f->release_group;
+    if (f->canary == NULL || !release_group_is_ending(g)) {
+        return false;
+    }
+    const bool promotes = release_group_is_promoting(g);
+    return promotes != (i->side == f->canary) &&
+           (g->proposed != 0 ||
+            now.mono_us - g->step_us >= (promotes ? i->timeout_us : i->stream_grace_us));
+}
