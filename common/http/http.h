@@ -30,7 +30,7 @@
 enum {
     HTTP_HEAD_BYTES_MAX = 16 << 10, /* a request's line and headers; more: 431, or 414 */
     HTTP_HEADERS_MAX = 100,         /* of a request; more: 431 */
-    HTTP_ANSWER_HEADERS_MAX = 136,  /* of an answer, with those of http_config */
+    HTTP_ANSWER_HEADERS_MAX = 137,  /* of an answer, with those of http_config */
     HTTP_STREAMS_MAX = 128,         /* requests at once on a connection of HTTP/2 */
     HTTP_LISTENERS_MAX = 8,
     HTTP_STREAM_QUEUE_BYTES = 64 << 10, /* the usual cap of a streamed answer */

@@ -2,11 +2,16 @@
 
 #include "common/hash.h"
 
+#include <endian.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
-enum { NAME_BYTES = 32 };
+/* Several releases can share a host, so the first half of a token names its cookie. */
+#define RELEASE_COOKIE "skep-release-"
+
+enum { NAME_BYTES = 32, HALF_DIGITS = 8, RELEASE_COOKIE_S = 86400 };
 
 static uint64_t text_hash(uint64_t h, const char *text, size_t size)
 {
@@ -86,4 +91,46 @@ void function_affinity_cookie(const struct http_request *r, const char *function
     id_format(instance, INSTANCE_PREFIX, id);
     (void)snprintf(out, AFFINITY_COOKIE_BYTES, "%s%s; Path=/; HttpOnly; SameSite=Lax%s", name, id,
                    r->secure ? "; Secure" : "");
+}
+
+static bool half_read(const char *at, uint64_t *out)
+{
+    char digits[HALF_DIGITS + 1];
+    (void)snprintf(digits, sizeof digits, "%.8s", at);
+    *out = *out << 32 | strtoull(digits, NULL, 16);
+    return strspn(digits, "0123456789abcdef") == HALF_DIGITS;
+}
+
+/* Browsers send their newest cookies last, so those are kept. A client that is no browser says
+ * nothing about pages, and may move with any request. */
+void function_affinity_releases(const struct http_request *r,
+                                uint64_t tokens[AFFINITY_RELEASES_MAX], struct call *out)
+{
+    const size_t name_size = strlen(RELEASE_COOKIE);
+    size_t count = 0;
+    for (size_t i = 0; i < r->headers_count; i++) {
+        const char *at = strcmp(r->headers[i].name, "cookie") == 0 ? r->headers[i].value : "";
+        for (; *(at += strspn(at, "; ")) != '\0'; at += strcspn(at, ";")) {
+            uint64_t token = 0;
+            if (strncmp(at, RELEASE_COOKIE, name_size) == 0 && half_read(at + name_size, &token) &&
+                at[name_size + HALF_DIGITS] == '=' &&
+                half_read(at + name_size + HALF_DIGITS + 1, &token)) {
+                tokens[count++ % AFFINITY_RELEASES_MAX] = htole64(token);
+            }
+        }
+    }
+    count = count < AFFINITY_RELEASES_MAX ? count : AFFINITY_RELEASES_MAX;
+    out->release_tokens = bytes_of(tokens, count * sizeof tokens[0]);
+    out->opens_page =
+        count > 0 && (opens_page(r) || (http_header_find(r, "sec-fetch-dest") == NULL &&
+                                        http_header_find(r, "referer") == NULL));
+}
+
+void function_affinity_release_cookie(const struct http_request *r, uint64_t token,
+                                      char out[AFFINITY_COOKIE_BYTES])
+{
+    (void)snprintf(
+        out, AFFINITY_COOKIE_BYTES,
+        RELEASE_COOKIE "%08" PRIx32 "=%08" PRIx32 "; Path=/; Max-Age=%d; HttpOnly; SameSite=Lax%s",
+        (uint32_t)(token >> 32), (uint32_t)token, RELEASE_COOKIE_S, r->secure ? "; Secure" : "");
 }

@@ -37,7 +37,8 @@ struct proxied {
     struct buffer input;            /* of a tunnel: it waits for credit */
     struct websocket_frames frames; /* towards the client of a tunnel */
     struct function_affinity affinity;
-    struct id128 instance; /* that answers; zero: not known */
+    uint64_t release_token; /* of the response */
+    struct id128 instance;  /* that answers; zero: not known */
     uv_timer_t *timer;
     uint64_t active_ms;
     bool doubted;   /* the leader is being asked about the token */
@@ -302,8 +303,8 @@ static void buffering_forbid(struct http_header *headers, size_t *count)
 static struct status response_begin(struct proxied *p, struct bytes body, struct errmsg *msg)
 {
     const struct http_response *response = &p->response;
-    struct http_header headers[HTTP_RESPONSE_HEADERS_MAX + 3];
-    char invocation[ID_STRING_BYTES], cookie[AFFINITY_COOKIE_BYTES];
+    struct http_header headers[HTTP_RESPONSE_HEADERS_MAX + 4];
+    char invocation[ID_STRING_BYTES], cookie[AFFINITY_COOKIE_BYTES], side[AFFINITY_COOKIE_BYTES];
     struct http_answer answer = {.status = response->status,
                                  .headers = headers,
                                  .body = body,
@@ -321,6 +322,10 @@ static struct status response_begin(struct proxied *p, struct bytes body, struct
         id_compare(p->instance, p->affinity.instance) != 0) {
         function_affinity_cookie(p->http, p->target.function, p->instance, cookie);
         headers[answer.headers_count++] = (struct http_header){"set-cookie", cookie};
+    }
+    if (p->release_token != 0) {
+        function_affinity_release_cookie(p->http, p->release_token, side);
+        headers[answer.headers_count++] = (struct http_header){"set-cookie", side};
     }
     p->report.status = answer.status;
     if (response->state == HTTP_RESPONSE_DONE && answer.status != 101) {
@@ -357,6 +362,8 @@ static struct status response_relay(struct proxied *p, const struct message *m, 
     TRY(response_parse(p, m, body, msg));
     if (id_is_zero(p->instance)) {
         p->instance = m->type == MESSAGE_CALL_REPLY ? m->call_reply.instance : m->items.instance;
+        p->release_token =
+            m->type == MESSAGE_CALL_REPLY ? m->call_reply.release_token : m->items.release_token;
     }
     if (p->response.state == HTTP_RESPONSE_TUNNEL) {
         websocket_frames_feed(&p->frames, bytes_of(body->data, body->size));
@@ -464,15 +471,17 @@ static void call_start(struct proxied *p)
     }
     if (status_is_ok(s)) {
         struct trace_context trace;
-        const struct message m = {.type = MESSAGE_CALL,
-                                  .call = {.function = p->target.function,
-                                           .payload = bytes_of(payload->data, payload->size),
-                                           .body_follows = r->upload,
-                                           .kind = ITEM_KIND_HTTP,
-                                           .trace = request_trace(r, &trace),
-                                           .instance = p->affinity.instance,
-                                           .session = p->affinity.session,
-                                           .stream = STREAM_ALL}};
+        uint64_t tokens[AFFINITY_RELEASES_MAX];
+        struct message m = {.type = MESSAGE_CALL,
+                            .call = {.function = p->target.function,
+                                     .payload = bytes_of(payload->data, payload->size),
+                                     .body_follows = r->upload,
+                                     .kind = ITEM_KIND_HTTP,
+                                     .trace = request_trace(r, &trace),
+                                     .instance = p->affinity.instance,
+                                     .session = p->affinity.session,
+                                     .stream = STREAM_ALL}};
+        function_affinity_releases(r, tokens, &m.call);
         const bool absent = p->target.function[0] == '\0';
         p->upstream_request.answered = absent ? on_absent_judged : on_answer;
         p->upstream_request.retries = is_idempotent(r->method) && !r->upload;

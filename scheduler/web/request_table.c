@@ -28,7 +28,7 @@ static const char *const only_on_links[MESSAGE_TYPE_COUNT_] = {
  * that no token can send are not listed. */
 static const struct pair arguments[] = {
     {.key = "function.delete", .value = "if_index"},
-    {.key = "function.rollback", .value = "revision if_index"},
+    {.key = "function.rollback", .value = "revision if_index application=true"},
     {.key = "function.scale", .value = "min max buffer for reset=true"},
     {.key = "function.restart", .value = ""},
     {.key = "release.promote", .value = "revision step=true"},

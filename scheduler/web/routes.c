@@ -58,7 +58,7 @@ const struct route routes[] = {
           serve_action, .what = "function.delete", .params = PARAMS_OF_CONDITIONS, ONE(CHANGE)),
     ROUTE("POST", FUNCTION "/rollback", "rollBack", "Roll back to an earlier revision",
           serve_action, .what = "function.rollback",
-          .params = PARAM_BIT(REVISION) | PARAMS_OF_CONDITIONS, ONE(CHANGE)),
+          .params = PARAM_BIT(REVISION) | PARAM_BIT(APPLICATION) | PARAMS_OF_CONDITIONS, ONE(CHANGE)),
     ROUTE("POST", FUNCTION "/restart", "restart", "Replace all instances of a function",
           serve_action, .what = "function.restart", ONE(CHANGE)),
     ROUTE("POST", FUNCTION "/scale", "scale", "Override scaling bounds",

@@ -379,6 +379,7 @@ static void action_send(struct exchange *x, const char *index)
         {.key = "revision", .value = params_text(&x->params, PARAM_REVISION)},
         {.key = "revision", .value = params_text(&x->params, PARAM_CANARY)},
         {.key = "step", .value = x->params.numbers[PARAM_STEP] != 0 ? "true" : ""},
+        {.key = "application", .value = x->params.numbers[PARAM_APPLICATION] != 0 ? "true" : ""},
         {.key = "reason", .value = params_text(&x->params, PARAM_REASON)},
         {.key = "lazy", .value = x->params.numbers[PARAM_LAZY] != 0 ? "yes" : ""},
         {.key = "force", .value = x->params.numbers[PARAM_FORCE] != 0 ? "yes" : ""},

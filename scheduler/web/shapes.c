@@ -31,7 +31,7 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
     [SHAPE_FUNCTION_WHOLE] = {.name = "FunctionWhole", .base = SHAPE_FUNCTION,
         TEXTS = "start? start_why? failed_revision? failed_why? serving_revision? rollout? "
                 "trial? trial_why? failed_instance? scale_overrides? url? restart? "
-                "restart_why? canary_revision? canary_share? " CALLS_FAIL_TEXTS,
+                "restart_why? canary_revision? canary_share? deployed_with? " CALLS_FAIL_TEXTS,
         BOOLS = "calls_fail?",
         NUMBERS = "failed_starts? package_bytes effective_min? effective_max? effective_buffer? "
                   "restarted_ms?",
@@ -40,9 +40,9 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
         TEXTS = "revision state? by? rollback_by?", NUMBERS = "index time_ms rollback_ms?",
         BOOLS = "current canary? rolled_back? rollback_target?"},
     [SHAPE_CANARY_RELEASE] = {.name = "CanaryRelease",
-        .states = "starting running held promoted rolled_back superseded",
+        .states = "starting running held promoting rolling_back promoted rolled_back superseded",
         TEXTS = "function state revision old_revision current_revision share steps by ended_by "
-                "cause reason error waits_for",
+                "cause reason error waits_for released_with? failed_instance?",
         NUMBERS = "id share_milli step began_ms moved_ms calls failures p50_us p99_us instances "
                   "old_calls old_failures old_p50_us old_p99_us old_instances",
         BOOLS = "open hold"},

@@ -73,6 +73,13 @@ export function rollBack(f, revisions, chosen = revisions.find((r) => r.rollback
   });
 }
 
+export const rollBackApplication = (f) => f.deployed_with && action("Roll back all", `functions of the manifest of ${f.name}`, deployer(f.name), {
+  title: `Roll back the application of ${f.name}?`, danger: true,
+  facts: [["Function", f.name], ["Deployed with", f.deployed_with]],
+  effect: f.canary_revision ? "The open release ends." : "Each function that the last deploy of their manifest has changed goes back to the revision before.",
+  send: () => send("function.rollback", f.name, { application: true }, `Rolled back the application of ${f.name}.`),
+});
+
 export const restart = (f) => action("Restart", f.name, deployer(f.name), {
   title: `Restart ${f.name}?`,
   facts: [["Function", f.name], ["Instances", format.count(f.instances)]],
@@ -111,7 +118,7 @@ export const resetScale = (f) => Boolean(f.scale_overrides) && action("Reset sca
 // ---- Releases ----
 
 const releaseFacts = (r) => [["Function", r.function], ["New revision", [revision(r.revision), ` has ${r.share_milli / 10} % of the calls`]],
-  ["Old revision", revision(r.old_revision)]];
+  ["Old revision", revision(r.old_revision)], ...(r.released_with ? [["Also for", r.released_with]] : [])];
 
 // The leader checks only the revision, which a later release can have too. sameStep: the release must not have advanced.
 async function releaseChange(r, sameStep = false) {

@@ -141,7 +141,7 @@ export function oneFunction({ name, filters, needs }) {
   return [
     parts.heading(f.name, {
       back: "Functions", beside: parts.badge(f.tone, f.state), below: traits(f),
-      actions: buttons(actions.scale(f), actions.resetScale(f), actions.restart(f), actions.rollBack(f, revisions)),
+      actions: buttons(actions.scale(f), actions.resetScale(f), actions.restart(f), actions.rollBack(f, revisions), actions.rollBackApplication(f)),
     }),
     needList((needs ?? []).filter((need) => need.about === "function" && need.object === f.name)),
     h("div.tabs",

@@ -15,7 +15,7 @@ const OPEN_SHOWN = 50;
 const ENDED_SHOWN = 20;
 const CHANGES_SHOWN = 100;
 const LIST_ALL = "skep release status";
-const TONES = { starting: "info", running: "info", held: "warn", promoted: "good", rolled_back: "bad" };
+const TONES = { starting: "info", running: "info", held: "warn", promoting: "good", rolling_back: "bad", promoted: "good", rolled_back: "bad" };
 const CHANGES = { deploy: "deployed", rollback: "rolled back to", restart: "restarted", promote: "promoted", abort: "aborted" };
 
 const state = (r) => parts.badge(TONES[r.state] ?? "idle", r.state.replace("_", " "));
@@ -36,16 +36,17 @@ function sides(r) {
 }
 
 export function releaseCard(r) {
-  const steps = [...r.steps.split(","), "100%"].map((step, i) => [i > 0 && " → ", r.open && i + 1 === r.step ? h("b", step) : step]);
+  const steps = [...r.steps.split(",").filter(Boolean), "100%"].map((step, i) => [i > 0 && " → ", r.open && i + 1 === r.step ? h("b", step) : step]);
   const waits = r.state === "held" ? "you to advance, promote or abort it" : r.waits_for;
   const sentence = r.open ? waits && `Waits for ${waits}.` : r.reason;
   return h("section.card.release", { key: r.function, "aria-label": `Release of ${r.function}` },
     h("div.heading",
       h("div.named",
         h("div.title", h("h2", r.open ? "Release of " : "Last release of ", parts.functionLink(r.function)), state(r)),
-        h("small", `by ${format.user(r.by)}, `, parts.ago(r.began_ms), " · steps ", steps,
+        h("small", `by ${format.user(r.by)}, `, parts.ago(r.began_ms), " · steps ", steps, r.released_with && ` · with ${r.released_with}`,
           !r.open && [" · ended ", parts.ago(r.moved_ms), r.ended_by && ` by ${format.user(r.ended_by)}`])),
-      r.open && buttons(actions.advance(r), actions.promote(r), actions.abort(r))),
+      r.open && buttons(r.state !== "promoting" && r.state !== "rolling_back" && actions.advance(r), r.state !== "rolling_back" && actions.promote(r),
+        actions.abort(r))),
     r.open && h("div.bar", h("span", "New"), meter([r.share_milli / 1000, "info"]), h("span", h("b", `${r.share_milli / 10} %`), h("small", " of calls"))),
     sentence && h("p.quiet", cut(sentence, { characters: 300 })),
     r.error && h("p.quiet", "Last error: ", cut(r.error)),
