@@ -95,6 +95,7 @@ skep_library(skep_cli
     common/standard_output.c
     common/trace_option.c
     common/web_file.c
+    deploy/application.c
     deploy/chunk_upload.c
     deploy/deploy_plan.c
     deploy/deploy_warnings.c

@@ -7,6 +7,7 @@
 #include "cli/dev/function_url.h"
 #include "cli/packages/packages.h"
 
+#include "cli/deploy/application.h"
 #include "cli/deploy/release_plan.h"
 #include "cli/deploy/release_wait.h"
 #include "common/manifest/web.h"
@@ -98,12 +99,15 @@ static void url_print(const struct deployment *d, const char *url)
     (void)putchar('\n');
 }
 
-static bool commit(struct deployment *d, json_t *rows, int *code)
+static bool commit(struct deployment *d, int *code)
 {
     const long long check = d->cli->options.check_index;
-    if (!deployment_send(d, check > 0 ? (uint64_t)check : check == 0 ? CHECK_INDEX_NEW : 0, code)) {
-        return false;
-    }
+    return deployment_send(d, check > 0 ? (uint64_t)check : check == 0 ? CHECK_INDEX_NEW : 0, code);
+}
+
+/* deployed false: a staged deploy was given up. */
+static void commit_tell(struct deployment *d, bool deployed, json_t *rows)
+{
     char url[FUNCTION_URL_BYTES] = "";
     if (d->spec.web) {
         function_url_ask(d->cli, d->client, d->spec.name, url);
@@ -111,6 +115,9 @@ static bool commit(struct deployment *d, json_t *rows, int *code)
     (void)json_array_append_new(
         rows, json_pack("{s:s, s:s, s:I, s:s*}", "name", d->spec.name, "revision", d->revision,
                         "index", (json_int_t)d->index, "url", d->spec.web ? url : NULL));
+    if (!deployed) {
+        return;
+    }
     if (!d->cli->json) {
         (void)printf("%s is deployed: revision %.12s, index %" PRIu64 "\n", d->spec.name,
                      d->revision, d->index);
@@ -127,11 +134,49 @@ static bool commit(struct deployment *d, json_t *rows, int *code)
     }
     deployment_warn_of_callees(d);
     deployment_warn_of_overrides(d);
-    return true;
+}
+
+static int first_failure(int code, int next)
+{
+    return code == CLI_DONE ? next : code;
+}
+
+/* Follows the releases, and sets whether each function's revision has become current. */
+static int releases_wait(struct deployment *d, bool current[MANIFEST_FUNCTIONS_MAX])
+{
+    int code = CLI_DONE;
+    for (size_t i = 0; i < d->functions_count; i++) {
+        deployment_select(d, i);
+        current[i] = !d->staged && d->spec.release_steps_count == 0;
+        code = current[i] ? code : first_failure(code, release_wait(d, &current[i]));
+    }
+    return code;
+}
+
+/* Returns how many functions were committed. A staged revision has no URL before it is current, so
+ * it is printed later. */
+static size_t commit_all(struct deployment *d, json_t *rows, int *code)
+{
+    size_t count = 0;
+    for (; count < d->functions_count; count++) {
+        deployment_select(d, count);
+        if (!commit(d, code)) {
+            break;
+        }
+        if (!d->staged) {
+            commit_tell(d, true, rows);
+        }
+    }
+    if (count > 0 && count < d->functions_count) {
+        (void)fprintf(stderr,
+                      "skep: the deploy stopped at %s, after %zu of %zu functions; run it again\n",
+                      d->spec.name, count, d->functions_count);
+    }
+    return count;
 }
 
 /* All functions are committed before the first wait, so their instances start together. */
-static int deploy(struct deployment *d)
+static int deploy(struct deployment *d, bool leaves_some)
 {
     int code = CLI_DONE;
     if (d->functions_count > 1 && !deployment_each(d, deployment_try, &code)) {
@@ -140,26 +185,25 @@ static int deploy(struct deployment *d)
         return code;
     }
     d->trial = d->cli->options.at_once == 0 && d->cli->options.no_trial == 0;
+    if (d->functions_count > 1 || leaves_some) {
+        application_name(d);
+    }
     json_t *rows = json_array();
-    size_t count = 0;
-    for (; count < d->functions_count; count++) {
-        deployment_select(d, count);
-        if (!commit(d, rows, &code)) {
-            break;
+    bool current[MANIFEST_FUNCTIONS_MAX] = {false};
+    const size_t count = commit_all(d, rows, &code);
+    const bool waits = code == CLI_DONE && d->cli->options.at_once == 0;
+    if (d->staged) {
+        code = waits ? releases_wait(d, current) : code;
+        for (size_t i = 0; i < count; i++) {
+            deployment_select(d, i);
+            commit_tell(d, current[i], rows);
         }
     }
     (void)rows_print(d, rows);
-    if (count > 0 && count < d->functions_count) {
-        (void)fprintf(stderr,
-                      "skep: the deploy stopped at %s, after %zu of %zu functions; run it again\n",
-                      d->spec.name, count, d->functions_count);
-    }
-    const bool waits = code == CLI_DONE && d->cli->options.at_once == 0;
-    for (size_t i = 0; i < count && waits; i++) {
+    code = waits && !d->staged ? releases_wait(d, current) : code;
+    for (size_t i = 0; i < count; i++) {
         deployment_select(d, i);
-        const int started =
-            d->spec.release_steps_count > 0 ? release_wait(d) : start_wait_for_deploy(d);
-        code = code == CLI_DONE ? started : code;
+        code = current[i] ? first_failure(code, start_wait_for_deploy(d)) : code;
     }
     return code;
 }
@@ -177,7 +221,8 @@ int verb_deploy(struct cli *cli)
         code = cli_usage("--check-index is about one function; choose it with --function");
     } else if (deployment_each(&d, release_plan_take, &code) && deployment_connect(&d, &code) &&
                deployment_each(&d, packages_build, &code)) {
-        code = cli->options.plan != 0 ? plan(&d) : deploy(&d);
+        const bool leaves_some = application_prepare(&d);
+        code = cli->options.plan != 0 ? plan(&d) : deploy(&d, leaves_some);
     }
     deployment_close(&d);
     return code;

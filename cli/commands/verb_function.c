@@ -3,7 +3,10 @@
 #include "cli/deploy/start_wait.h"
 #include "cli/dev/function_url.h"
 
+#include "cli/deploy/application.h"
+#include "cli/deploy/release_wait.h"
 #include "common/mem.h"
+#include "scheduler/state/releases.h"
 
 #include <string.h>
 
@@ -45,10 +48,49 @@ static int rollback_wait(struct client *c, const char *function)
     return start_wait(c, function, "");
 }
 
-/* Also runs skep release promote, which makes another revision current in the same way. */
+static int application_wait(struct client *c, const char *function)
+{
+    struct arena a = {0};
+    int code = rollback_wait(c, function);
+    char *rest = application_others(c, function, &a);
+    for (const char *other; (other = application_next(&rest)) != NULL;) {
+        const int started = rollback_wait(c, other);
+        code = code == CLI_DONE ? started : code;
+    }
+    arena_close(&a);
+    return code;
+}
+
+static int promotion_wait(struct client *c, const char *function)
+{
+    return release_wait_for_promotion(c, function) ? rollback_wait(c, function) : CLI_DONE;
+}
+
+int verb_release_promote(struct cli *cli)
+{
+    return change_and_wait(cli, promotion_wait);
+}
+
 int verb_function_rollback(struct cli *cli)
 {
-    return change_and_wait(cli, rollback_wait);
+    if (cli->options.application == 0) {
+        return change_and_wait(cli, rollback_wait);
+    }
+    /* An older leader would roll back the one function. */
+    int code = CLI_DONE;
+    struct arena a = {0};
+    struct records rows;
+    struct errmsg msg = {.text = ""};
+    struct client *c = cli_connect(cli, &code);
+    if (c != NULL &&
+        status_is_ok(cli_records_ask(c, "function", cli_first_arg(cli), &a, &rows, &msg)) &&
+        client_leader_reads(c) < APPLICATION_VERSION) {
+        code = cli_fail(status_of(STATUS_UNSUPPORTED),
+                        "--application needs an upgrade of the schedulers");
+    }
+    client_close(c);
+    arena_close(&a);
+    return code == CLI_DONE ? change_and_wait(cli, application_wait) : code;
 }
 
 int verb_function_restart(struct cli *cli)

@@ -39,6 +39,7 @@ static int show(struct cli *cli, struct cli_answer *answer)
     }
     const struct record *r = &answer->records.rows[0];
     line_print("function", r, "function");
+    line_print("with", r, "released_with");
     line_print("state", r, "state");
     line_print("share", r, "share");
     line_print("steps", r, "steps");

@@ -27,7 +27,7 @@ struct options {
     char *key, *delay, *at, *deadline, *ttl, *function, *node, *traceparent;
     int yes, detach, follow, plan, schedulers, agents, concurrency, payload, tail, port, gpus;
     char *ca, *cluster_key, *walls_not_needed;
-    int each, wait, priority, stale, time, hold, no_hold, at_once, now;
+    int each, wait, priority, stale, time, hold, no_hold, at_once, now, application;
     char *config, *idle;
     long long check_index; /* -1: not given */
     int watch, times, all, lines, stream;
@@ -271,6 +271,7 @@ int verb_exercise_stop(struct cli *cli);
 int verb_function_delete(struct cli *cli);
 int verb_function_rollback(struct cli *cli);
 int verb_function_restart(struct cli *cli);
+int verb_release_promote(struct cli *cli);
 int verb_release_status(struct cli *cli);
 int verb_function_show(struct cli *cli);
 int verb_host_check(struct cli *cli);

@@ -56,6 +56,8 @@ struct deployment {
     struct function_spec spec; /* in the arena */
     bool manifest_packed;      /* false: skep.yaml has sensitive values or several functions */
     bool trial;                /* deployment_send requests a trial instance */
+    bool staged;               /* as in the message deploy, like the next: application.h */
+    uint64_t application;
     struct package_list files;
     struct package package;
     struct chunk_list chunks;
@@ -63,7 +65,7 @@ struct deployment {
     struct deployment_layer layers[DEPLOYMENT_LAYERS_MAX];
     size_t layers_count;
     struct arena arena;
-    char revision[DIGEST_STRING_BYTES]; /* after deployment_send */
+    char revision[DIGEST_STRING_BYTES]; /* after deployment_send or deployment_try */
     uint64_t index;
 };
 

@@ -10,15 +10,18 @@
 enum {
     ASK_EVERY_MS = 50,
     ASK_EVERY_MS_MAX = 500,
-    TELL_AGAIN_MS = 30000,  /* some CI systems end a job that prints nothing */
+    TELL_AGAIN_MS = 30000, /* some CI systems end a job that prints nothing */
+    PROMOTING_MS_MAX = 60000,
     SILENCE_MS_MAX = 300000 /* without an answer of any leader */
 };
 
 struct followed {
+    struct client *client;
     const char *function, *revision;
     uint64_t index; /* of the deploy */
     char told[32];  /* the state and the step that were printed last */
     uint64_t told_ms;
+    bool staged;
     bool current; /* the revision has become the current one */
 };
 
@@ -30,6 +33,14 @@ static uint64_t now_ms(void)
 static void progress_tell(struct followed *f, const struct record *r)
 {
     char state[sizeof f->told];
+    if (f->staged) {
+        f->told_ms = f->told_ms != 0 ? f->told_ms : now_ms();
+        if (now_ms() - f->told_ms >= TELL_AGAIN_MS) {
+            f->told_ms = now_ms();
+            start_wait_tell(f->function, "waiting for %s", record_value(r, "waits_for"));
+        }
+        return;
+    }
     (void)snprintf(state, sizeof state, "%s %s", record_value(r, "state"), record_value(r, "step"));
     if (strcmp(state, f->told) == 0 && now_ms() - f->told_ms < TELL_AGAIN_MS) {
         return;
@@ -43,6 +54,14 @@ static void progress_tell(struct followed *f, const struct record *r)
 static void end_tell(const struct followed *f, const struct record *r)
 {
     const char *error = record_value(r, "error");
+    start_wait_log_print(f->client, f->function, record_value(r, "failed_instance"));
+    if (f->staged) {
+        start_wait_tell(f->function, "revision %.12s %s: %s; revision %.12s stays current%s%s",
+                        f->revision, error[0] == '\0' ? "is not deployed" : "did not start",
+                        record_value(r, "reason"), record_value(r, "current_revision"),
+                        error[0] == '\0' ? "" : "; the last error was ", error);
+        return;
+    }
     start_wait_tell(
         f->function, "canary revision %.12s was %s by %s: %s; revision %.12s is current%s%s",
         f->revision, record_is(r, "state", "superseded") ? "superseded" : "rolled back",
@@ -64,6 +83,26 @@ static void promotion_tell(const struct followed *f, const struct record *r)
                     record_value(r, "old_failures"), record_value(r, "old_calls"));
 }
 
+/* The functions of a release are followed one after the other, and share this wait. */
+static bool promotion_is_awaited(const struct record *r)
+{
+    static char moved[32];
+    static uint64_t since_ms;
+    if (!record_is(r, "moved_ms", moved)) {
+        (void)snprintf(moved, sizeof moved, "%s", record_value(r, "moved_ms"));
+        since_ms = now_ms();
+    }
+    return now_ms() - since_ms < PROMOTING_MS_MAX;
+}
+
+static void promoting_tell(const char *function, const struct record *r)
+{
+    start_wait_tell(
+        function,
+        "canary revision %.12s gets all new invocations, and becomes current after a wait for %s",
+        record_value(r, "revision"), record_value(r, "waits_for"));
+}
+
 /* r: the function's last release; NULL: it has had none. True: it is over, with that exit code. */
 static bool is_over(struct followed *f, const struct record *r, int *code)
 {
@@ -73,16 +112,23 @@ static bool is_over(struct followed *f, const struct record *r, int *code)
     *code = f->current ? CLI_DONE : CLI_FAILED;
     if (f->current) {
         /* A release's ID is the index of the deploy that began it. */
-        if (promoted &&
+        if (promoted && !f->staged &&
             (f->told_ms != 0 || strtoull(record_value(r, "id"), NULL, 10) == f->index)) {
             promotion_tell(f, r);
         }
     } else if (!own) {
         start_wait_tell(
-            f->function, "canary revision %.12s was superseded by revision %.12s", f->revision,
+            f->function, "%srevision %.12s was superseded by revision %.12s",
+            f->staged ? "" : "canary ", f->revision,
             record_value(r, record_is(r, "open", "true") ? "revision" : "current_revision"));
-    } else if (!record_is(r, "open", "true")) {
+    } else if (!record_is(r, "open", "true") || record_is(r, "state", "rolling_back")) {
         end_tell(f, r);
+    } else if (record_is(r, "state", "promoting")) {
+        if (promotion_is_awaited(r)) {
+            return false;
+        }
+        promoting_tell(f->function, r);
+        *code = CLI_DONE;
     } else if (record_is(r, "state", "held")) {
         start_wait_tell(
             f->function,
@@ -109,11 +155,15 @@ static struct status ask(struct client *client, struct followed *f, bool *over, 
     return s;
 }
 
-int release_wait(const struct deployment *d)
+int release_wait(const struct deployment *d, bool *current)
 {
     struct client *client = d->client;
     const char *function = d->spec.name;
-    struct followed f = {.function = function, .revision = d->revision, .index = d->index};
+    struct followed f = {.client = client,
+                         .function = function,
+                         .revision = d->revision,
+                         .index = d->index,
+                         .staged = d->staged};
     uint64_t answered_ms = now_ms();
     for (uint32_t pause_ms = ASK_EVERY_MS;;
          pause_ms += pause_ms < ASK_EVERY_MS_MAX ? ASK_EVERY_MS : 0) {
@@ -122,7 +172,8 @@ int release_wait(const struct deployment *d)
         int code = CLI_DONE;
         const struct status s = ask(client, &f, &over, &code, &msg);
         if (over) {
-            return f.current ? start_wait_for_deploy(d) : code;
+            *current = f.current;
+            return code;
         }
         if (s.code == STATUS_NOT_FOUND) {
             start_wait_tell(function, "the function was deleted during its release");
@@ -135,4 +186,25 @@ int release_wait(const struct deployment *d)
         }
         client_pause(client, pause_ms);
     }
+}
+
+bool release_wait_for_promotion(struct client *client, const char *function)
+{
+    bool promoting = true, awaited = true;
+    while (promoting && awaited) {
+        struct arena a = {0};
+        struct records rows;
+        struct errmsg ignored = {.text = ""};
+        promoting =
+            status_is_ok(cli_records_ask(client, "releases", function, &a, &rows, &ignored)) &&
+            rows.rows_count == 1 && record_is(&rows.rows[0], "state", "promoting");
+        awaited = promoting && promotion_is_awaited(&rows.rows[0]);
+        if (awaited) {
+            client_pause(client, 2 * ASK_EVERY_MS);
+        } else if (promoting) {
+            promoting_tell(function, &rows.rows[0]);
+        }
+        arena_close(&a);
+    }
+    return !promoting;
 }

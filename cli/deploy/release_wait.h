@@ -1,4 +1,4 @@
-/* Follows the canary release that a deploy has asked for, and prints its progress on stderr.
+/* Follows the canary release or the staged deploy of a function, and prints its progress on stderr.
  *
  * Thread: one, blocking. */
 #ifndef CLI_DEPLOY_RELEASE_WAIT_H
@@ -6,9 +6,12 @@
 
 #include "cli/deploy/deployment.h"
 
-/* Returns the exit code: that of start_wait once the revision is current, also if it needed no
- * release; 0 at a held step; 1 with the reason if the release ended otherwise; 5 if the release
- * cannot be read. */
-int release_wait(const struct deployment *d);
+/* Returns the exit code: 0 once the revision is current, also if it needed no release, and then
+ * sets
+ * *current; 0 at a held step, and if the promotion takes long; 1 with the reason if the release
+ * ended otherwise; 5 if the release cannot be read. */
+int release_wait(const struct deployment *d, bool *current);
+/* Waits for a while if the function's release is promoting. False: it still is. */
+bool release_wait_for_promotion(struct client *client, const char *function);
 
 #endif

@@ -66,8 +66,7 @@ static bool on_log_data(void *data, const struct message *m)
            !d.end && tail->text.size <= LOG_BYTES_MAX;
 }
 
-/* Prints nothing if the log is empty or gone, or if the user may not read it. */
-static void log_print(const struct waited *w, const char *instance)
+void start_wait_log_print(struct client *client, const char *function, const char *instance)
 {
     struct log_tail tail = {0};
     struct errmsg ignored = {.text = ""};
@@ -75,10 +74,10 @@ static void log_print(const struct waited *w, const char *instance)
         .selector = instance, .tail_lines = LOG_LINES, .tail_bytes = LOG_BYTES_MAX};
     if (instance[0] != '\0') {
         (void)!status_is_ok(
-            client_follow_logs(w->client, &request, &tail.cursor, on_log_data, &tail, &ignored));
+            client_follow_logs(client, &request, &tail.cursor, on_log_data, &tail, &ignored));
     }
     if (tail.text.size > 0) {
-        start_wait_tell(w->function, "the log of instance %s ends with:", instance);
+        start_wait_tell(function, "the log of instance %s ends with:", instance);
     }
     for (size_t at = 0, size; at < tail.text.size; at += size + 1) {
         const uint8_t *line = tail.text.data + at, *end = memchr(line, '\n', tail.text.size - at);
@@ -120,7 +119,7 @@ static int did_not_start(const struct waited *w, const struct record *f)
         (void)snprintf(then, sizeof then, "revision %.*s still serves (%lu instance%s)",
                        REVISION_SHOWN, serves, count, count == 1 ? "" : "s");
     }
-    log_print(w, record_value(f, "failed_instance"));
+    start_wait_log_print(w->client, w->function, record_value(f, "failed_instance"));
     const char *tries = record_value(f, "failed_starts");
     start_wait_tell(w->function, "revision %.*s did not start: %s (%s tr%s); %s", REVISION_SHOWN,
                     w->revision, record_value(f, "failed_why"), tries,

@@ -21,5 +21,8 @@ int start_wait_for_restart(struct client *client, const char *function);
 /* Prints one line about the function on stderr. The text may hold anything. */
 void start_wait_tell(const char *function, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
+/* Prints the last lines of the instance's log on stderr. Prints nothing if the log is empty or
+ * gone, or if the user may not read it. */
+void start_wait_log_print(struct client *client, const char *function, const char *instance);
 
 #endif

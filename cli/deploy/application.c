@@ -1,0 +1,161 @@
+#include "cli/deploy/application.h"
+
+#include "cli/deploy/deployment_set.h"
+#include "common/hash.h"
+#include "common/manifest/release.h"
+#include "common/mem.h"
+#include "scheduler/state/releases.h"
+
+#include <string.h>
+
+char *application_others(struct client *client, const char *function, struct arena *a)
+{
+    struct records rows;
+    struct errmsg ignored = {.text = ""};
+    const bool known =
+        status_is_ok(cli_records_ask(client, "function", function, a, &rows, &ignored)) &&
+        rows.rows_count == 1;
+    const char *names = known ? record_value(&rows.rows[0], "deployed_with") : "";
+    return memcpy(mem_must(arena_zalloc(a, strlen(names) + 1, 1)), names, strlen(names) + 1);
+}
+
+const char *application_next(char **rest)
+{
+    const char *name = strsep(rest, ",");
+    name = name == NULL ? "" : name + strspn(name, " ");
+    return name[0] == '\0' ? NULL : name;
+}
+
+/* ---- What is left behind ---- */
+
+struct seen {
+    const char *names[2 * MANIFEST_FUNCTIONS_MAX];
+    size_t count;
+};
+
+/* False: the name was there, or the list is full. */
+static bool seen_add(struct seen *s, const char *name)
+{
+    size_t k = 0;
+    while (k < s->count && strcmp(s->names[k], name) != 0) {
+        k++;
+    }
+    const bool is_new = k == s->count && k < sizeof s->names / sizeof s->names[0];
+    if (is_new) {
+        s->names[s->count++] = name;
+    }
+    return is_new;
+}
+
+static bool is_in_manifest(const struct deployment *d, const char *name)
+{
+    size_t k = 0;
+    while (k < d->manifest.count && strcmp(d->manifest.specs[k].name, name) != 0) {
+        k++;
+    }
+    return k < d->manifest.count;
+}
+
+static void left_warn(const char *name)
+{
+    (void)fputs("warning: ", stderr);
+    output_text(stderr, name);
+    (void)fputs(" is no longer in " MANIFEST_FILE ", but stays deployed, with its schedules; to "
+                "remove it, run skep function delete ",
+                stderr);
+    output_text(stderr, name);
+    (void)fputc('\n', stderr);
+}
+
+static bool left_behind_warn(const struct deployment *d)
+{
+    struct arena a = {0};
+    struct seen seen = {.count = 0};
+    bool some = false;
+    for (size_t k = 0; k < d->manifest.count; k++) {
+        const char *own = d->manifest.specs[k].name;
+        char *rest = seen_add(&seen, own) ? application_others(d->client, own, &a) : NULL;
+        for (const char *other; (other = application_next(&rest)) != NULL;) {
+            if (seen_add(&seen, other) && !is_in_manifest(d, other)) {
+                left_warn(other);
+                some = true;
+            }
+        }
+    }
+    arena_close(&a);
+    return some;
+}
+
+/* ---- One release ---- */
+
+static bool has_same_steps(const struct function_spec *a, const struct function_spec *b)
+{
+    struct release_step x[RELEASE_STEPS_MAX], y[RELEASE_STEPS_MAX];
+    size_t x_count = 0, y_count = 0;
+    return status_is_ok(spec_release_steps(a, x, &x_count, NULL)) &&
+           status_is_ok(spec_release_steps(b, y, &y_count, NULL)) && x_count == y_count &&
+           memcmp(x, y, x_count * sizeof x[0]) == 0;
+}
+
+static void steps_unify(struct deployment *d)
+{
+    const struct function_spec *first = NULL;
+    bool hold = false;
+    deployment_select(d, 0);
+    for (size_t k = 0; k < d->functions_count; k++) {
+        const struct function_spec *spec = &d->functions[k].spec;
+        first = first == NULL && spec->release_steps_count > 0 ? spec : first;
+        hold = hold || spec->release_hold;
+    }
+    for (size_t k = 0; k < d->functions_count && first != NULL; k++) {
+        deployment_select(d, k);
+        if (d->spec.release_steps_count == 0) {
+            continue;
+        }
+        if (!has_same_steps(&d->spec, first) || d->spec.release_hold != hold) {
+            (void)fprintf(stderr,
+                          "warning: %s: the functions of a manifest have one release, with the "
+                          "steps of %s%s\n",
+                          d->spec.name, first->name, hold ? " and hold" : "");
+        }
+        d->spec.release_steps = first->release_steps;
+        d->spec.release_steps_count = first->release_steps_count;
+        d->spec.release_hold = hold;
+    }
+}
+
+bool application_prepare(struct deployment *d)
+{
+    if (d->cli->options.function != NULL || client_leader_reads(d->client) < APPLICATION_VERSION) {
+        return false;
+    }
+    if (d->functions_count > 1 && !deployment_cluster_is_older(d, APPLICATION_VERSION)) {
+        steps_unify(d);
+    }
+    return left_behind_warn(d);
+}
+
+static uint64_t text_add(uint64_t h, const char *text)
+{
+    return hash_fnv1a(h, text, strlen(text) + 1);
+}
+
+/* A deploy that is repeated has the same ID, and so continues its release. */
+void application_name(struct deployment *d)
+{
+    uint64_t h = hash_fnv1a(HASH_FNV1A, d->chunks.digests, d->chunks.count * DIGEST_BYTES);
+    bool has_steps = false;
+    deployment_select(d, 0);
+    for (const struct deployment_function *f = d->functions; f < d->functions + d->functions_count;
+         f++) {
+        h = text_add(text_add(text_add(h, f->spec.name), f->revision),
+                     f->spec.release_hold ? "hold" : "");
+        for (size_t k = 0; k < f->spec.release_steps_count; k++) {
+            h = text_add(h, f->spec.release_steps[k].text);
+            has_steps = true;
+        }
+    }
+    d->staged = d->trial && d->functions_count > 1 && !has_steps &&
+                client_leader_reads(d->client) >= APPLICATION_VERSION;
+    d->application = text_add(h, d->staged ? "staged" : "") | 1;
+}
