@@ -4,6 +4,7 @@
 #include "common/hash.h"
 #include "common/manifest/release.h"
 #include "common/mem.h"
+#include "proto/nested.h"
 #include "scheduler/state/releases.h"
 
 #include <string.h>
@@ -97,11 +98,35 @@ static bool has_same_steps(const struct function_spec *a, const struct function_
            memcmp(x, y, x_count * sizeof x[0]) == 0;
 }
 
+static bool are_linked(const struct function_spec *a, const struct function_spec *b)
+{
+    return nested_names(a, b->name) || nested_names(b, a->name);
+}
+
+/* A function cannot stay out of the release of a function that it calls, or that calls it. */
+static void takers_find(const struct deployment *d, bool takes_part[MANIFEST_FUNCTIONS_MAX])
+{
+    for (size_t k = 0; k < d->functions_count; k++) {
+        takes_part[k] = d->functions[k].spec.release_steps_count > 0;
+    }
+    for (bool more = true; more;) {
+        more = false;
+        for (size_t n = 0; n < d->functions_count * d->functions_count; n++) {
+            const size_t in = n / d->functions_count, out = n % d->functions_count;
+            if (takes_part[in] && !takes_part[out] &&
+                are_linked(&d->functions[in].spec, &d->functions[out].spec)) {
+                takes_part[out] = more = true;
+            }
+        }
+    }
+}
+
 static void steps_unify(struct deployment *d)
 {
     const struct function_spec *first = NULL;
-    bool hold = false;
+    bool hold = false, takes_part[MANIFEST_FUNCTIONS_MAX] = {false};
     deployment_select(d, 0);
+    takers_find(d, takes_part);
     for (size_t k = 0; k < d->functions_count; k++) {
         const struct function_spec *spec = &d->functions[k].spec;
         first = first == NULL && spec->release_steps_count > 0 ? spec : first;
@@ -109,7 +134,7 @@ static void steps_unify(struct deployment *d)
     }
     for (size_t k = 0; k < d->functions_count && first != NULL; k++) {
         deployment_select(d, k);
-        if (d->spec.release_steps_count == 0) {
+        if (!takes_part[k]) {
             continue;
         }
         if (!has_same_steps(&d->spec, first) || d->spec.release_hold != hold) {
@@ -156,6 +181,7 @@ void application_name(struct deployment *d)
         }
     }
     d->staged = d->trial && d->functions_count > 1 && !has_steps &&
-                client_leader_reads(d->client) >= APPLICATION_VERSION;
+                client_leader_reads(d->client) >= APPLICATION_VERSION &&
+                !deployment_cluster_is_older(d, APPLICATION_VERSION);
     d->application = text_add(h, d->staged ? "staged" : "") | 1;
 }

@@ -179,6 +179,10 @@ int release_wait(const struct deployment *d, bool *current)
             start_wait_tell(function, "the function was deleted during its release");
             return CLI_FAILED;
         }
+        if (s.code == STATUS_DENIED && f.staged) { /* As in start_wait. */
+            *current = true;
+            return CLI_DONE;
+        }
         answered_ms = status_is_ok(s) ? now_ms() : answered_ms;
         if (s.code == STATUS_DENIED || now_ms() - answered_ms > SILENCE_MS_MAX) {
             start_wait_tell(function, "the release goes on, but cannot be followed: %s", msg.text);

@@ -86,8 +86,9 @@ struct job_namespace {
     uint32_t uploads; /* jobs_uploads.h */
     /* Of the leader. */
     uint32_t running, running_max, waiters;
-    uint32_t parents;       /* running attempts of functions that may call others */
-    uint32_t parents_depth; /* the most that those need for their descendants */
+    uint32_t parents;            /* running attempts of functions that may call others */
+    uint32_t parents_depth;      /* the most that those need for their descendants */
+    struct job_turn parent_turn; /* No other function starts a root that may have children. */
     uint64_t queued_max;
     struct job_turn turn;
     UT_hash_handle hh;

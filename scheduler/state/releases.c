@@ -177,6 +177,18 @@ static void move(struct catalog *c, struct catalog_function *f, const char *by,
     moved_note(c, f);
 }
 
+/* A reason about one member must not reach the readers of another namespace. */
+static const char *reason_for(const struct catalog_function *f,
+                              const struct catalog_function *about, const char *reason)
+{
+    struct name own, other;
+    qname_namespace(f->name, &own);
+    qname_namespace(about->name, &other);
+    return strcmp(own.text, other.text) == 0
+               ? reason
+               : "a function of its manifest in another namespace has ended the release";
+}
+
 /* Moves the members of f's release other than f. */
 static void others_move(struct catalog *c, const struct catalog_function *f, const char *by,
                         const struct command_release_move *m)
@@ -184,7 +196,9 @@ static void others_move(struct catalog *c, const struct catalog_function *f, con
     struct release_members members;
     releases_members(c, f, &members);
     for (size_t k = 1; k < members.count; k++) {
-        move(c, members.items[k], by, m);
+        struct command_release_move own = *m;
+        own.reason = reason_for(members.items[k], f, m->reason);
+        move(c, members.items[k], by, &own);
     }
 }
 
@@ -391,14 +405,16 @@ static struct status promotion_check(const struct catalog *c, const struct funct
     return isolation_allow(c, spec, slash != NULL ? slash + 1 : "", msg);
 }
 
+/* *last is the member that was checked last. */
 static struct status promotions_check(const struct catalog *c,
                                       const struct release_members *members, const char *user,
-                                      struct errmsg *msg)
+                                      const struct catalog_function **last, struct errmsg *msg)
 {
     for (size_t k = 0; k < members->count; k++) {
         const struct catalog_function *f = members->items[k];
         const struct state_release *r = &f->release->record;
         const bool asked = r->ending == RELEASE_DONE && r->cause == RELEASE_CAUSE_USER;
+        *last = f;
         TRY(promotion_check(c, &catalog_canary(f)->spec,
                             user != NULL ? user
                             : asked      ? r->ended_by
@@ -445,9 +461,11 @@ struct status releases_apply_move(struct catalog *c, const struct command *cmd, 
     releases_members(c, named, &members);
     const bool by_user = m.cause == RELEASE_CAUSE_USER;
     struct errmsg why = {.text = ""};
-    const struct status usable = m.state == RELEASE_DONE
-                                     ? promotions_check(c, &members, by_user ? cmd->by : NULL, &why)
-                                     : status_ok();
+    const struct catalog_function *refused = named;
+    const struct status usable =
+        m.state == RELEASE_DONE
+            ? promotions_check(c, &members, by_user ? cmd->by : NULL, &refused, &why)
+            : status_ok();
     if (!status_is_ok(usable) && by_user) {
         return status_fail(msg, usable.code, "%s", why.text);
     }
@@ -455,7 +473,6 @@ struct status releases_apply_move(struct catalog *c, const struct command *cmd, 
         m.gradual = m.gradual || named->release->record.ending != 0;
         m.state = RELEASE_BACK;
         m.cause = RELEASE_CAUSE_CONFLICT;
-        m.reason = why.text;
     }
     for (size_t k = 0; k < members.count; k++) {
         struct catalog_function *f = members.items[k];
@@ -463,6 +480,7 @@ struct status releases_apply_move(struct catalog *c, const struct command *cmd, 
         const bool was_ending = f->release->record.ending != 0;
         /* The index is what users pass to --check-index, so the leader's moves leave it. */
         const uint64_t index = by_user ? c->index : f->index;
+        m.reason = status_is_ok(usable) ? m.reason : reason_for(f, refused, why.text);
         if (k > 0) {
             figures_choose(&m, f->name);
         }

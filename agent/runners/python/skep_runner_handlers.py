@@ -162,7 +162,7 @@ class Batcher:
     async def join(self, data: bytes, context: object) -> object:
         is_retry, wait = is_durable(context) and (context.attempt or 1) > 1, self.wait
         if is_retry:
-            wait = math.inf if context.deadline is None else PATIENCE * context.remaining_ms / 1000
+            wait = math.inf if context.deadline is None or context._flags & base.FLAG_INPUT_IN_PARTS else PATIENCE * context.remaining_ms / 1000
         member = Member(data, self.value_of(data, context), context, asyncio.get_running_loop().time() + wait)
         (self.retries if is_retry else self.queue).append(member)
         self.advance()
@@ -223,7 +223,7 @@ class Batcher:
             now = asyncio.get_running_loop().time()
             for member in [member for member in self.retries if now >= member.due]:
                 self.retries.remove(member)
-                member.settle(Verdict(UNKNOWN, b"", 0))
+                member.settle(Verdict(UNKNOWN, b"it waited for another batch, and did not begin", 0))
         self.advance()
 
     def start(self, batch: Batch) -> None:
@@ -341,7 +341,9 @@ class MainThread:
 
 class Runner(base.part("async").AsyncRunner):
     async def input_of(self, context: object, data: bytes) -> object:
-        """The Batcher opens a file for each run."""
+        """The Batcher opens a file for each run. A large input can exhaust the memory before its batch begins, so it counts as begun."""
+        if context._flags & base.FLAG_INPUT_IN_PARTS:
+            base.PARTS["channel"].send(BEGUN, data=struct.pack("<Q", context._ident))
         return data if self.handler.wants_file else await super().input_of(context, data)
 
     def finish(self, ident: int, context: object, value: object = None, error: BaseException | None = None, data: bytes = b"") -> None:

@@ -165,7 +165,8 @@ current = base.part("current").invocation
 
 
 def executor_for(handler: object, count: int, name: str) -> ThreadPoolExecutor:
-    """Its threads begin with the calling thread's context variables, decimal context and gradient mode of PyTorch."""
+    """Its threads begin with the calling thread's decimal context, gradient mode of PyTorch, and context variables that hold plain values.
+    An object, such as a connection, may belong to its thread."""
     if not handler.inherits_settings:
         return ThreadPoolExecutor(count, name)
     decimal, torch = sys.modules.get("decimal"), sys.modules.get("torch")
@@ -175,7 +176,8 @@ def executor_for(handler: object, count: int, name: str) -> ThreadPoolExecutor:
 
     def inherit() -> None:
         for variable, value in variables.items():
-            variable.set(value)
+            if isinstance(value, (bool, int, float, str, bytes)):
+                variable.set(value)
         if arithmetic is not None:
             decimal.setcontext(arithmetic.copy())  # Handlers change it in place.
         if without_gradients:

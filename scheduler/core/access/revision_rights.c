@@ -141,10 +141,17 @@ struct status revision_choose(const struct core *c, const struct catalog_functio
     return status_ok();
 }
 
+/* Unlike revision_previous, it does not prefer a revision that has served: the functions must go
+ * back to the same deploy, also those that nobody has invoked. */
 static const struct catalog_revision *previous_of(const struct core *c,
-                                                  const struct catalog_function *f)
+                                                  const struct catalog_function *k)
 {
-    return revision_previous(function_state_find(c, f->name), f);
+    const struct function_state *f = function_state_find(c, k->name);
+    const struct catalog_revision *found = NULL, *current = catalog_current(k);
+    for (const struct catalog_revision *r = k->revisions; r != current; r = r->next) {
+        found = !revision_is_rolled_back(f, r) && revision_proof(f, r) != PROOF_FAILED ? r : found;
+    }
+    return found;
 }
 
 void revision_choose_all(const struct core *c, const struct catalog_function *named,
@@ -171,12 +178,15 @@ void revision_choose_all(const struct core *c, const struct catalog_function *na
         out->count = open.count > 0;
         return;
     }
+    /* A manifest that is deployed again has its earlier ID, as have revisions that stayed. */
     const uint64_t deploy = catalog_current(last)->application;
     out->items[out->count++] = (struct rollback_item){last, previous_of(c, last)};
     for (const struct catalog_function *f = deploy == 0 ? NULL : c->catalog.functions;
          f != NULL && out->count < RELEASE_MEMBERS_MAX; f = f->hh.next) {
         if (f != last && f->application == named->application &&
-            catalog_current(f)->application == deploy && previous_of(c, f) != NULL) {
+            catalog_current(f)->application == deploy &&
+            catalog_current(f)->deployed_ms > out->items[0].to->deployed_ms &&
+            previous_of(c, f) != NULL) {
             out->items[out->count++] = (struct rollback_item){f, previous_of(c, f)};
         }
     }

@@ -60,6 +60,12 @@ static struct status application_rollback(const struct action *a, const struct c
         return status_fail(a->msg, STATUS_INVALID,
                            "the rollback of an application takes no revision and no index");
     }
+    if (f->application == 0) {
+        return status_fail(a->msg, STATUS_CONFLICT,
+                           "no deploy of %s with other functions is recorded; roll back each "
+                           "function on its own",
+                           f->name);
+    }
     if (choice.count == 0) {
         return status_fail(a->msg, STATUS_NOT_FOUND,
                            "no function of the manifest of %s has an earlier revision", f->name);

@@ -12,7 +12,9 @@
 
 static const struct attempt *parent_find(const struct core *c, const struct attempt *a)
 {
-    const struct attempt *parent = attempt_find(c, attempt_parent(a));
+    const bool is_alone = a->job != NULL && a->job->child != NULL && a->job->child->detached &&
+                          a->job->waiters == NULL;
+    const struct attempt *parent = is_alone ? NULL : attempt_find(c, attempt_parent(a));
     return parent != NULL && parent->instance != NULL ? parent : NULL;
 }
 
@@ -23,7 +25,8 @@ static void ancestor_add(struct inheritance *to, const struct instance *i, bool 
     const uint32_t priority =
         same_namespace || own < MANIFEST_PRIORITY_DEFAULT ? own : MANIFEST_PRIORITY_DEFAULT;
     to->priority = priority > to->priority ? priority : to->priority;
-    to->began_us = i->node->drain.on ? 0 : to->began_us;
+    /* An instance that serves only for children gets new roots too, which must not keep it. */
+    to->began_us = i->node->drain.on && !i->leaving.awaited ? 0 : to->began_us;
     to->urgent = to->urgent || !instance_usable(i);
 }
 
@@ -41,6 +44,16 @@ struct inheritance ancestors_inheritance(const struct core *c, struct core_time 
         ancestor_add(&from, a->instance, a->function->space == i->function->space);
     }
     return from;
+}
+
+bool ancestors_include(const struct core *c, struct id128 invocation,
+                       const struct function_state *f)
+{
+    const struct attempt *a = attempt_find(c, invocation);
+    for (uint32_t k = 0; a != NULL && a->function != f && k < NESTED_DEPTH_MAX; k++) {
+        a = parent_find(c, a);
+    }
+    return a != NULL && a->function == f;
 }
 
 static struct turn turn_of(uint32_t priority, uint32_t weight, const char *tenant)

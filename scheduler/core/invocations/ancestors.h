@@ -9,6 +9,10 @@
 struct inheritance ancestors_inheritance(const struct core *c, struct core_time now,
                                          const struct instance *i, struct id128 invocation);
 
+/* Whether the invocation or one above it is of the function. */
+bool ancestors_include(const struct core *c, struct id128 invocation,
+                       const struct function_state *f);
+
 /* The place of a tree of invocations among the jobs that wait. */
 struct turn {
     uint32_t priority, weight;

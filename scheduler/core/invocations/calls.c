@@ -24,6 +24,7 @@
 #include "scheduler/core/scaling/release_groups.h"
 #include "scheduler/core/scaling/release_results.h"
 #include "scheduler/core/scaling/release_sides.h"
+#include "scheduler/core/scaling/release_split.h"
 #include "scheduler/core/scaling/release_tokens.h"
 #include "scheduler/core/scaling/trials.h"
 #include "scheduler/state/function_spec.h"
@@ -311,6 +312,13 @@ bool calls_run(struct core *c, struct core_time now, struct function_state *f)
 {
     struct instance *i = NULL;
     struct attempt *a = f->pinned > 0 ? pinned_calls_next(c, f, &i) : NULL;
+    if (a != NULL && a->release.by == SIDE_BY_BROWSER && a->pin == f->canary &&
+        !release_split_keeps_browsers(f)) {
+        leave_queue(a);
+        unpin(a);
+        enter_queue(c, a, true);
+        return true;
+    }
     if (a == NULL) {
         a = call_next(c, now, f);
         if (a != NULL && f->release_group != NULL && side_follow(c, a)) {
@@ -427,7 +435,8 @@ static void receive_pinned(struct core *c, struct core_time now, uint64_t peer,
                            const struct admission *how)
 {
     struct revision_state *side = how->pin;
-    const bool waits = attempt_place_on(c, f, side, m->call.payload.size, false) == NULL;
+    const bool waits = attempt_place_on(c, f, pinned_calls_filter(f, side, how->release.by),
+                                        m->call.payload.size, false) == NULL;
     if ((f->pinned >= PINNED_CALLS_MAX && how->release.by == SIDE_BY_CALLER) ||
         (waits && f->queued + f->pinned >= f->current->spec.queue_max)) {
         refuse_for_limit(c, now, peer, m, f,

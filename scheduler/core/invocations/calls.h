@@ -44,7 +44,8 @@ void calls_forget_peer(struct core *c, uint64_t peer, uint64_t request);
 /* calls_receive for a call that a function makes. */
 void calls_receive_child(struct core *c, struct core_time now, uint64_t peer,
                          const struct message *m, struct release_tag tag);
-/* The side's revision has gone: the calls that may run on another move to the function's queue. */
+/* The side's revision has gone, or does not start: the calls that may run on another move to the
+ * function's queue. */
 void calls_unpin(struct core *c, const struct revision_state *s);
 
 #endif

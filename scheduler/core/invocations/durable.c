@@ -136,6 +136,9 @@ static void run_job(struct core *c, struct core_time now, struct job *j,
         attempt_run(c, now, a, i, &input);
     } else {
         a->attempt = attempt;
+        if (i->side == i->function->canary) {
+            a->release.tag = release_tag_below(i, a->release.tag);
+        }
         attempt_enter(now, a, i);
         instance_refile(c, i);
     }

@@ -41,6 +41,9 @@ static void waiting_calls_fail(struct core *c, struct core_time now, struct func
     char text[REASON_BYTES_MAX];
     (void)snprintf(text, sizeof text, "an instance could not start: %s", message);
     code = code == STATUS_OK ? STATUS_CRASHED : code;
+    if (s == f->canary || f->handover.old_serves) {
+        calls_unpin(c, s);
+    }
     pinned_calls_fail(c, now, s, code, text);
     if (!f->handover.old_serves && !trial_goes_on(c, f) &&
         (f->canary == NULL || !release_split_overflows(f))) {

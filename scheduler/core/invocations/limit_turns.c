@@ -46,17 +46,39 @@ static bool has_turn(struct core_time now, const struct function_state *f, const
 }
 
 /* A function must not hold up the others while it waits for capacity, or cannot start. */
-static bool can_use_turn(const struct core *c, struct core_time now, const struct function_state *f)
+static bool can_get_slot(const struct function_state *f)
 {
-    if (durable_own_allowance(c, now.mono_us, f) == 0) {
-        return false;
-    }
     return f->slots < (uint64_t)f->bounds.max * f->current->spec.concurrency &&
            (f->free != NULL || (f->pending_us == 0 && f->side->failures + f->side->refused == 0));
 }
 
+static bool can_use_turn(const struct core *c, struct core_time now, const struct function_state *f)
+{
+    return durable_own_allowance(c, now.mono_us, f) > 0 && can_get_slot(f);
+}
+
+/* A deep tree needs more attempts left than a shallow one, whose backlog would never leave them. */
+static void parent_turn_enter(const struct core *c, struct core_time now,
+                              const struct function_state *f)
+{
+    struct job_turn *t = &f->jobs->space->parent_turn;
+    if (!durable_may_start(c, f) || f->jobs->awaited != NULL || !can_get_slot(f) ||
+        jobs_running_allowance(f->jobs->running, f->current->spec.running_max) == 0) {
+        return;
+    }
+    if (durable_parent_allowance(c, f) == 0 ||
+        (has_turn(now, f, t) && can_use_turn(c, now, f) &&
+         (jobs_namespace_allowance(f->jobs, now.mono_us) == 0 ||
+          jobs_startable(f->jobs, now.mono_us, 0) > 0))) {
+        turn_enter(c, now, f, t, true);
+    }
+}
+
 void limit_turns_enter(const struct core *c, struct core_time now, struct function_state *f)
 {
+    if (f->jobs->space->running_max != 0 && headroom_applies(f)) {
+        parent_turn_enter(c, now, f);
+    }
     if (!c->shared_limits || !can_use_turn(c, now, f)) {
         return;
     }
@@ -82,6 +104,9 @@ void limit_turns_use(const struct core *c, struct core_time now, struct function
                      const struct job *j)
 {
     f->job_started_us = now.mono_us;
+    if (has_turn(now, f, &j->function->space->parent_turn)) {
+        j->function->space->parent_turn.until_us = 0;
+    }
     if (!c->shared_limits || can_use_turn(c, now, f)) {
         return;
     }

@@ -15,6 +15,7 @@
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
+#include "scheduler/core/scaling/release_groups.h"
 #include "scheduler/core/scaling/release_sides.h"
 #include "scheduler/state/function_spec.h"
 #include "scheduler/state/jobs_family.h"
@@ -26,6 +27,7 @@
 
 #define TENANT_PREFIX "function."
 
+enum { KEEPS_CPU_US = 600000000 };
 enum { BY_BYTES = sizeof "function/" + NAME_BYTES_MAX, RESPAWNS_MAX = 100 };
 
 /* ---- Who asks ---- */
@@ -401,6 +403,20 @@ static void request_count(struct core *c, const struct asker *k, const struct me
     }
 }
 
+/* Of a root that a former leader has started, only its agent knows the side. */
+static void asker_note(const struct core *c, struct core_time now, const struct asker *k)
+{
+    struct attempt *a = attempt_find(c, k->invocation);
+    if (a != NULL && a->job != NULL && a->release.tag.release == 0 && k->tag.canary) {
+        a->release.tag = k->tag;
+        a->on_canary = !release_group_is_promoting(a->function->release_group) &&
+                       a->function->release_group != NULL;
+    }
+    if (id_is_zero(k->invocation) && k->instance->state == INSTANCE_READY) {
+        k->instance->function->headroom.keeps_cpu_us = now.mono_us + KEEPS_CPU_US;
+    }
+}
+
 bool core_admit_nested(struct core *c, struct core_time now, uint64_t peer, const struct message *m)
 {
     struct asker k;
@@ -411,6 +427,7 @@ bool core_admit_nested(struct core *c, struct core_time now, uint64_t peer, cons
     if (status_is_ok(s)) {
         s = request_check(c, &k, m, &msg);
         request_count(c, &k, m, s.code);
+        asker_note(c, now, &k);
     }
     const bool silent = m->type == MESSAGE_CHILD_CHANGE && m->child_change.change == CHILD_AWAITED;
     if (!status_is_ok(s) && !silent) {
@@ -426,15 +443,15 @@ static void call_take(struct core *c, struct core_time now, uint64_t peer, const
     const struct peer *p = peer_find(c, peer);
     const uint32_t before = p->calls;
     struct nested_wait *w = nested_wait_begin(c, now, k->instance, k->invocation, k->depth);
-    nested_lend_for(c, now, w->parent, function_state_find(c, m->call.function));
+    struct function_state *callee = function_state_find(c, m->call.function);
+    nested_lend_for(c, now, w->parent, callee);
     struct caller caller = *m->call.caller;
     struct message call = *m;
     caller.depth = k->depth;
     call.call.caller = &caller;
     call.call.stream = STREAM_OFF;
     call.call.kind = ITEM_KIND_NONE;
-    k->instance->function->headroom.keeps_cpu |= id_is_zero(k->invocation);
-    calls_receive_child(c, now, peer, &call, k->tag);
+    calls_receive_child(c, now, peer, &call, release_tag_of_child(c, callee, k->function, k->tag));
     struct attempt *a = p->calls > before ? p->called->peer_prev : NULL;
     if (a != NULL && a->request == m->request && a->wait == NULL) {
         w->call = a;
@@ -453,7 +470,6 @@ static void outcome_take(struct core *c, struct core_time now, uint64_t peer, co
     if (w != NULL && w->key.request == m->request && w->wait == NULL) {
         w->wait = nested_wait_begin(c, now, k->instance, k->invocation, k->depth);
         w->wait->waiter = w;
-        k->instance->function->headroom.keeps_cpu |= id_is_zero(k->invocation);
         nested_lend_for(c, now, w->wait->parent, w->job->function->state);
     }
 }

@@ -198,9 +198,11 @@ static uint64_t period_us(const struct nested *n)
 
 /* Only its deployers can give a function more than the default priority, so an ancestor in another
  * namespace passes on no more than that. */
-static void callee_note(struct core *c, struct core_time now, const struct instance *parent,
+static void callee_note(struct core *c, struct core_time now, const struct nested_parent *p,
                         struct inheritance from, struct function_state *callee)
 {
+    const struct instance *parent = nested_parent_instance(c, p);
+    from.recursive = headroom_applies(callee) && ancestors_include(c, p->key.invocation, callee);
     if (callee->space != parent->function->space && from.priority > MANIFEST_PRIORITY_DEFAULT) {
         from.priority = MANIFEST_PRIORITY_DEFAULT;
     }
@@ -214,7 +216,7 @@ void nested_lend_for(struct core *c, struct core_time now, const struct nested_p
     struct instance *i = nested_parent_instance(c, p);
     if (i != NULL && callee != NULL && callee->current != NULL && callee->free == NULL) {
         idle_cpu_lend(c, i);
-        callee_note(c, now, i, ancestors_inheritance(c, now, i, p->key.invocation), callee);
+        callee_note(c, now, p, ancestors_inheritance(c, now, i, p->key.invocation), callee);
         awaited_follow(c, now, callee);
     }
 }
@@ -231,7 +233,7 @@ static void parent_check(struct core *c, struct core_time now, const struct nest
                                         : w->waiter != NULL ? w->waiter->job->function->state
                                                             : NULL;
         if (callee != NULL && callee->current != NULL) {
-            callee_note(c, now, i, from, callee);
+            callee_note(c, now, p, from, callee);
         }
     }
 }

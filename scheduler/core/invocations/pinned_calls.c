@@ -49,6 +49,13 @@ void pinned_calls_leave(struct attempt *a)
     a->function->pinned--;
 }
 
+const struct revision_state *pinned_calls_filter(const struct function_state *f,
+                                                 const struct revision_state *s,
+                                                 enum attempt_side by)
+{
+    return s == f->side && f->canary != NULL && by != SIDE_BY_CALLER ? NULL : s;
+}
+
 /* Naming a revision must not let a call pass those that have waited longer for the same slot. */
 static bool is_behind(const struct function_state *f, const struct attempt *a)
 {
@@ -63,7 +70,8 @@ struct attempt *pinned_calls_next(const struct core *c, const struct function_st
         struct attempt *a = s->pinned;
         if (a != NULL && !is_behind(f, a) &&
             (c->env.congested == NULL || !c->env.congested(c->env.data, a->peer, f->name)) &&
-            (*on = attempt_place_on(c, f, s, a->payload_size, false)) != NULL) {
+            (*on = attempt_place_on(c, f, pinned_calls_filter(f, s, a->release.by), a->payload_size,
+                                    false)) != NULL) {
             return a;
         }
     }

@@ -15,6 +15,7 @@ void awaited_note(struct core *c, struct function_state *f, const struct inherit
     a->most.priority = from->priority > a->most.priority ? from->priority : a->most.priority;
     a->most.began_us = from->began_us < a->most.began_us ? from->began_us : a->most.began_us;
     a->most.urgent = a->most.urgent || from->urgent;
+    a->most.recursive = a->most.recursive || from->recursive;
     function_wake(c, f);
 }
 

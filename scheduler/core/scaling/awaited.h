@@ -12,6 +12,7 @@ struct inheritance {
     uint32_t priority; /* the highest placement.priority of its ancestors and itself */
     uint64_t began_us; /* when the oldest of those began; 0: one of them is on a draining node */
     bool urgent;       /* one of them takes no new work, and something waits for its end */
+    bool recursive;    /* the child is of a function that one of them is of */
 };
 
 /* All zeros: no parent waits. */

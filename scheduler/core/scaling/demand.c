@@ -8,6 +8,7 @@
 #include "scheduler/state/settings.h"
 
 #include <stdio.h>
+#include <string.h>
 
 const char *durable_hold(const struct core *c)
 {
@@ -53,11 +54,17 @@ uint64_t durable_parent_allowance(const struct core *c, const struct function_st
         return UINT64_MAX;
     }
     const bool is_child = f->jobs->awaited != NULL;
+    const struct job_turn *turn = &n->parent_turn;
+    if (!is_child && c->round_us < turn->until_us && strcmp(turn->function, f->name) != 0) {
+        return 0;
+    }
     const uint32_t own = headroom_depth(c, f);
     const uint64_t taken =
         (uint64_t)n->parents + (is_child || own > n->parents_depth ? own : n->parents_depth);
-    return taken < n->running_max ? n->running_max - taken
-                                  : n->parents == 0 || (is_child && f->jobs->running == 0);
+    return taken < n->running_max
+               ? n->running_max - taken
+               : n->parents == 0 ||
+                     (is_child && (f->jobs->running == 0 || f->awaited.most.recursive));
 }
 
 static uint64_t awaited_waiting(const struct function_state *f)

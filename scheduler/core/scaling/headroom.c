@@ -122,21 +122,22 @@ static bool is_held(const struct search *s, const struct instance *i)
                       (is_within_min(i) || (i->side == g->canary && i->holding != HOLDING_NONE));
     const bool descends = in_family(s, g, 1);
     const bool outranks = !descends && g->priority > root->priority && !headroom_applies(g);
-    const bool waits = s->holders == HOLDERS_PARENTS && !descends && headroom_applies(g) &&
-                       !(s->in_quota && g == root && i->holding == HOLDING_LEAVING);
+    const bool waits =
+        s->holders == HOLDERS_PARENTS && !descends && headroom_applies(g) &&
+        !(g == root && i->holding == HOLDING_LEAVING && (s->in_quota || g->slots == 0));
     return (kept || outranks || waits) && !is_gone(s->check, i);
 }
 
-static bool lends_cpu(const struct function_state *f)
+static bool lends_cpu(const struct search *s, const struct function_state *f)
 {
-    return headroom_applies(f) && !f->headroom.keeps_cpu &&
+    return headroom_applies(f) && s->check->core->round_us >= f->headroom.keeps_cpu_us &&
            function_next_spec(f)->server_count == 0;
 }
 
 static struct resources held_by(const struct search *s, const struct instance *i)
 {
     struct resources r = is_held(s, i) ? instance_resources(i) : (struct resources){0};
-    const bool lends = s->holders <= HOLDERS_PARENTS && lends_cpu(i->function);
+    const bool lends = s->holders <= HOLDERS_PARENTS && lends_cpu(s, i->function);
     const int64_t free_millis = s->in_quota ? r.lent_cpu_millis : r.idle_cpu_millis;
     /* An idle instance keeps its part of the quota, and nothing may evict this one. */
     const bool keeps = !i->node->idle_frees_cpu || (s->in_quota && is_within_min(i));
@@ -149,7 +150,7 @@ static struct resources path_request(const struct search *s, const struct node *
     struct resources sum = {0};
     for (size_t k = 0; k < s->depth; k++) {
         const struct place *p = &s->path[k];
-        const bool lends = k + 1 < s->depth && lends_cpu(p->function);
+        const bool lends = k + 1 < s->depth && lends_cpu(s, p->function);
         sum = resources_add(sum, p->request, p->node == n);
         sum.cpu_millis -= p->node == n && lends ? p->request.cpu_millis : 0;
     }
@@ -264,11 +265,27 @@ static bool function_fits(struct search *s, const struct function_state *f)
                                          : nodes_try(s, f);
 }
 
+/* Most namespaces are far from their quota, and then need no pass over their instances. */
+static bool family_fits_quota(const struct search *s)
+{
+    const struct namespace_state *n = s->check->function->space;
+    struct resources r = holdings_total(n->share.held);
+    for (size_t k = 0; k < s->family_count; k++) {
+        r = resources_add(r, function_request(s->family[k]), 1);
+    }
+    return r.cpu_millis <= n->quota.limits[QUOTA_CPU] &&
+           r.memory_bytes <= n->quota.limits[QUOTA_MEMORY] &&
+           r.gpu_millis <= n->quota.limits[QUOTA_GPUS];
+}
+
 static bool tree_fits(struct headroom_check *k, enum holders holders, bool in_quota,
                       const struct node *start)
 {
     struct search s = {.check = k, .holders = holders, .in_quota = in_quota, .start = start};
     family_find(&s);
+    if (in_quota && family_fits_quota(&s)) {
+        return true;
+    }
     for (const struct function_state *g = in_quota ? k->function->space->functions : NULL;
          g != NULL; g = g->space_next) {
         for (const struct instance *i = g->instances; i != NULL; i = i->next, s.steps++) {
@@ -280,7 +297,7 @@ static bool tree_fits(struct headroom_check *k, enum holders holders, bool in_qu
     return fits;
 }
 
-/* A child's own first instance cannot wait for its parents to leave. */
+/* A child's first instance cannot wait for its parents to leave, nor can any in a recursion. */
 static bool is_allowed(struct headroom_check *k, bool in_quota, const struct node *n)
 {
     const struct function_state *f = k->function;
@@ -288,7 +305,8 @@ static bool is_allowed(struct headroom_check *k, bool in_quota, const struct nod
     if (!headroom_applies(f) || tree_fits(k, HOLDERS_PARENTS, in_quota, n)) {
         return true;
     }
-    const bool is_first_child = f->awaited.waits > 0 && revision_state_staying(f->next) == 0;
+    const bool is_first_child =
+        f->awaited.most.recursive || (f->awaited.waits > 0 && revision_state_staying(f->next) == 0);
     struct headroom_check other = {.core = k->core, .function = f};
     const bool could_fit =
         tree_fits(&other, is_first_child ? HOLDERS_PARENTS : HOLDERS_LASTING, in_quota, NULL);

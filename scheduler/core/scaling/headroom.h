@@ -13,7 +13,8 @@
 struct victim;
 
 struct headroom {
-    bool keeps_cpu;     /* its instances have called without a parent, and so lend nothing */
+    /* Until then it counts as calling without parents, which lend nothing. */
+    uint64_t keeps_cpu_us;
     struct name callee; /* for which its last start left the capacity; empty: none */
 };
 

@@ -61,7 +61,8 @@ uint32_t preemption_wanted(const struct core *c, struct core_time now,
     int64_t count = larger(lasting ? larger(ready, 1) : 0, instances_for_queue(c, f, start_us));
     count = larger(count - starting, f->handover.old_serves ? 0 : required);
     count = larger((count < wanted ? count : wanted) - granted, 0);
-    return count < awaited_instances_lacking(f) ? (uint32_t)count : awaited_instances_lacking(f);
+    const uint32_t awaited = awaited_instances_lacking(f);
+    return awaited > 0 && awaited < count ? awaited : (uint32_t)count;
 }
 
 /* ---- Evicting ---- */

@@ -94,7 +94,10 @@ static bool is_enough(const struct planner *p, const struct victim *v, size_t co
             const struct instance *i = v[k].instance;
             freed[i->holding] = resources_add(freed[i->holding], instance_resources(i), 1);
         }
-        return quota_exceeded(f, freed) == QUOTA_RESOURCES && quota_leaves_headroom(&headroom);
+        const bool enough =
+            quota_exceeded(f, freed) == QUOTA_RESOURCES && quota_leaves_headroom(&headroom);
+        *p->steps += headroom.steps;
+        return enough;
     }
     for (size_t k = 0; k < count; k++) {
         p->holds[k] = v[k].instance->hold;

@@ -26,6 +26,12 @@ static void member_add(struct release_group *g, struct function_state *f)
 
 static void member_remove(struct release_group *g, struct function_state *f)
 {
+    for (const struct instance *i = f->instances; i != NULL; i = i->next) {
+        for (struct attempt *a = i->attempts; a != NULL; a = a->next) {
+            g->open -= a->release.window == g->window && a->release.by != SIDE_BY_PARENT;
+            a->release.window = 0;
+        }
+    }
     DL_DELETE2(g->members, f, member_prev, member_next);
     g->changed -= f->is_changed_member;
     f->release_group = NULL;

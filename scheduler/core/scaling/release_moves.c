@@ -85,6 +85,14 @@ static bool has_traffic(const struct function_state *f)
     return n->canary.results + n->old.results + f->slots + f->connections > 0;
 }
 
+/* All the traffic may be that of browsers which stay on the old side. */
+static bool lacks_trial(const struct release_view *v)
+{
+    const struct release_counts *n = &v->evidence->total;
+    return v->weight > 0 && n->canary.results == 0 && n->old.results >= RELEASE_LATER_RESULTS &&
+           v->step_ms < RELEASE_LAST_DOUBT_MAX_S * UINT64_C(1000);
+}
+
 /* A function that nobody invokes does not hold up those that have results. */
 static enum release_verdict member_verdict(const struct core *c, struct core_time now,
                                            const struct function_state *f, bool others_have_traffic)
@@ -100,6 +108,9 @@ static enum release_verdict member_verdict(const struct core *c, struct core_tim
     const struct release_view view = view_of(now, f);
     const enum release_verdict verdict =
         f->release->worse ? RELEASE_BACK_FAILURES : release_rule_next(&view);
+    if (verdict == RELEASE_GO_DONE && lacks_trial(&view)) {
+        return RELEASE_WAIT_PROOF;
+    }
     return verdict == RELEASE_WAIT_RESULTS && others_have_traffic && !has_traffic(f)
                ? RELEASE_GO_DONE
                : verdict;
@@ -134,6 +145,16 @@ static struct verdict verdict_of(const struct core *c, struct core_time now,
                : v;
 }
 
+/* The reason of an end reaches the readers of all members. */
+static bool spans_namespaces(const struct release_group *g)
+{
+    const struct function_state *f = g->members;
+    while (f != NULL && f->space == g->members->space) {
+        f = f->member_next;
+    }
+    return f != NULL;
+}
+
 static enum release_cause cause_explain(const struct release_group *g, struct verdict v, char *out,
                                         size_t size)
 {
@@ -152,7 +173,7 @@ static enum release_cause cause_explain(const struct release_group *g, struct ve
         (void)snprintf(
             out, size,
             "there is no capacity for the canary revision beside the old revision (%.*s)",
-            (int)size - 80, run->lacking_why);
+            (int)size - 80, spans_namespaces(g) ? "see skep why" : run->lacking_why);
         return RELEASE_CAUSE_CAPACITY;
     }
     (void)snprintf(out, size, "no instance of the %s revision became ready in time", which);
@@ -235,11 +256,7 @@ static void move_propose(struct core *c, struct core_time now, struct release_gr
 static size_t member_name(const struct release_group *g, const struct function_state *f,
                           char out[REASON_BYTES_MAX])
 {
-    bool named = f != NULL && g->members->member_next != NULL;
-    for (const struct function_state *each = g->members; each != NULL && named;
-         each = each->member_next) {
-        named = each->space == f->space;
-    }
+    const bool named = f != NULL && g->members->member_next != NULL && !spans_namespaces(g);
     return named ? (size_t)snprintf(out, REASON_BYTES_MAX, "in %s, ", f->name) : 0;
 }
 
@@ -320,6 +337,12 @@ static void wait_explain(struct core_time now, const struct function_state *f,
     } else {
         const struct release_view view = view_of(now, f);
         release_rule_waits_for(&view, out, size);
+        if (out[0] == '\0') {
+            (void)snprintf(out, size,
+                           "the first result of the canary revision, at most %" PRIu64
+                           " more seconds",
+                           RELEASE_LAST_DOUBT_MAX_S - view.step_ms / 1000);
+        }
     }
 }
 

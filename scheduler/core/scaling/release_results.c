@@ -25,7 +25,7 @@ void release_results_open(struct attempt *a)
 {
     struct function_state *f = a->function;
     a->release.window = f->release_group->window;
-    f->release_group->open++;
+    f->release_group->open += a->release.by != SIDE_BY_PARENT;
     if (f->canary != NULL) {
         f->release->open++;
     }
@@ -35,7 +35,7 @@ void release_results_close(struct attempt *a)
 {
     struct function_state *f = a->function;
     if (f->release_group != NULL && f->release_group->window == a->release.window) {
-        f->release_group->open--;
+        f->release_group->open -= a->release.by != SIDE_BY_PARENT;
         if (f->canary != NULL && f->release->open > 0) {
             f->release->open--;
         }
@@ -121,6 +121,7 @@ static bool is_compared(const struct attempt *a)
 {
     const struct function_state *f = a->function;
     return release_group_splits(f->release_group) && a->release.by != SIDE_BY_CALLER &&
+           !release_group_is_newcomer(f) &&
            (instance_is_live(a->instance) ||
             digest_compare(&a->instance->side->id, &f->handover.revision) == 0);
 }

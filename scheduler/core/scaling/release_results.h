@@ -10,7 +10,7 @@
 
 struct release_group;
 
-/* A root on the canary's side is open until it is counted, or leaves its instance. */
+/* An attempt on the canary's side is open until it is counted, or leaves its instance. */
 void release_results_open(struct attempt *a);
 void release_results_close(struct attempt *a);
 

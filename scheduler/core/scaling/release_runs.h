@@ -26,7 +26,7 @@ struct release_run {
     struct release_evidence evidence;
     struct usage_spread durations[RELEASE_SIDES];
     bool worse;    /* release_rule_is_worse has been true in this step */
-    uint64_t open; /* as in release_group */
+    uint64_t open; /* attempts on the canary that are not counted yet */
     uint64_t bit;  /* tells it from the other members */
 
     /* release_starts.c */

@@ -78,8 +78,8 @@ bool release_tag_decides(const struct function_state *f, struct release_tag tag)
     return f->release_group != NULL && f->release_group->key == tag.release;
 }
 
-static struct release_tag or_old(const struct core *c, const struct function_state *f,
-                                 const char *parent, struct release_tag tag)
+struct release_tag release_tag_of_child(const struct core *c, const struct function_state *f,
+                                        const char *parent, struct release_tag tag)
 {
     if (f == NULL || !release_group_splits(f->release_group) || release_tag_decides(f, tag)) {
         return tag;
@@ -92,13 +92,14 @@ static struct release_tag or_old(const struct core *c, const struct function_sta
 
 struct release_tag release_tag_of_job(const struct core *c, const struct job *j)
 {
-    return j->child == NULL
-               ? (struct release_tag){0}
-               : or_old(c, j->function->state, j->child->family->function.text, j->child->tag);
+    return j->child == NULL ? (struct release_tag){0}
+                            : release_tag_of_child(c, j->function->state,
+                                                   j->child->family->function.text, j->child->tag);
 }
 
 struct release_tag release_tag_of_call(const struct core *c, const struct attempt *a)
 {
     return a->wait == NULL ? a->release.tag
-                           : or_old(c, a->function, a->wait->parent->function.text, a->release.tag);
+                           : release_tag_of_child(c, a->function, a->wait->parent->function.text,
+                                                  a->release.tag);
 }

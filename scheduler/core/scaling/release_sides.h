@@ -25,9 +25,12 @@ bool release_tags_differ(const struct catalog_function *k, struct release_tag a,
 
 /* Whether the tag decides the side of an invocation of the function. */
 bool release_tag_decides(const struct function_state *f, struct release_tag tag);
-/* The tag of a job. A child that a member has spawned before the release is on the old side. */
+/* The tag with which a child of that parent runs in f, which may be NULL. A member's child whose
+ * tree has begun before the release is on the old side. */
+struct release_tag release_tag_of_child(const struct core *c, const struct function_state *f,
+                                        const char *parent, struct release_tag tag);
+/* The same for a job, and for a call that waits. */
 struct release_tag release_tag_of_job(const struct core *c, const struct job *j);
-/* The same for a call that waits. */
 struct release_tag release_tag_of_call(const struct core *c, const struct attempt *a);
 
 #endif

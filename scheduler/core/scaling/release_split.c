@@ -45,6 +45,15 @@ static bool is_wanted(const struct release_group *g)
            (!g->worse || release_group_is_ending(g));
 }
 
+/* The roots of other members must not send it more children than its own window allows. */
+static bool is_unproven_and_full(const struct function_state *f)
+{
+    const struct release_count *n = &f->release->evidence.total.canary;
+    return n->results == n->failures + n->rejections + n->unfinished &&
+           f->release->open + f->release->following[true] + f->canary->pinned_count >=
+               RELEASE_UNPROVEN_MAX + n->rejections + n->unfinished;
+}
+
 /* Without the old side, one invocation at a time is better than none. */
 static bool window_is_open(const struct function_state *f)
 {
@@ -52,6 +61,12 @@ static bool window_is_open(const struct function_state *f)
     if (release_group_is_ending(g) ||
         (f->canary != NULL && g->open == 0 && release_split_overflows(f))) {
         return true;
+    }
+    for (const struct function_state *each = g->members; each != NULL && each->canary != NULL;
+         each = each->member_next) {
+        if (each != f && is_unproven_and_full(each) && f->current->spec.calls_count > 0) {
+            return false;
+        }
     }
     return g->open < release_rule_window(&g->roots) &&
            (f->canary == NULL || f->release->open < release_rule_window(&f->release->evidence));
@@ -116,8 +131,11 @@ void release_split_sent(struct core *c, struct core_time now, struct attempt *a,
     a->release.tag = (struct release_tag){g->key, canary};
     a->release.aside = !canary && a->release.by == SIDE_BY_SPLIT &&
                        (!window_is_open(f) || (f->canary != NULL && f->canary_free == NULL));
-    if (is_root && canary) {
-        g->canary_us = now.mono_us;
+    if (release_group_is_newcomer(f)) {
+        return; /* It has no other side, so it takes nothing of the canary's share. */
+    }
+    g->canary_us = is_root && canary ? now.mono_us : g->canary_us;
+    if (canary && a->release.by != SIDE_BY_CALLER) {
         release_results_open(a);
     }
     if (is_root && a->named == NULL && (f->canary == NULL || !release_split_overflows(f))) {

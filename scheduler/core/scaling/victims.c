@@ -109,6 +109,9 @@ static struct preemption_view view_of(const struct claimant *k, const struct ins
         v.siblings = revision_state_staying(i->side) - (i->counted != 0);
         v.scale_min = i->side == g->canary ? 1 : release_starts_old_min(g);
     }
+    if (awaited_instances_lacking(f) == 0) { /* Its other work has inherited nothing. */
+        v.priority_order = g->priority < f->own_priority ? 1 : -1;
+    }
     if (f == g) {
         view_own(k, i, &v);
     }
@@ -229,8 +232,9 @@ static void wait_for_attempts(const struct claimant *k, struct victim *v,
  * functions could evict each other in a circle: two of them by GPUs, and the third by CPU. */
 static bool is_kept_by_compute(const struct claimant *k, const struct instance *i)
 {
+    static const struct resources nothing[HOLDINGS];
     const uint32_t gpu_checks = 1u << FLEET_CHECK_GPU | 1u << FLEET_CHECK_GPU_DIRTY;
-    return !k->starved && quota_allows(k->core, k->function) &&
+    return !k->starved && quota_exceeded(k->function, nothing) == QUOTA_RESOURCES &&
            (fleet_failing(k->function->group, i->node->placed, NULL, 0) & gpu_checks) == 0 &&
            rank_compare(fair_share_rank_of(k->core, i, SHARE_COMPUTE), k->next[SHARE_COMPUTE]) <= 0;
 }

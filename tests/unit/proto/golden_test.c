@@ -86,18 +86,21 @@ static void message_is(enum message_type type, const char *hex)
         m.call.revision = "";
         m.call.instance = (struct id128){0};
         m.call.session = 0;
-        m.call.body_follows = false;
+        m.call.body_follows = m.call.opens_page = false;
+        m.call.release_tokens = (struct bytes){0};
     }
     if (type == MESSAGE_CALL_REPLY) {
         m.call_reply.function = "";
         m.call_reply.kind = 0;
         m.call_reply.offset = 0;
         m.call_reply.unserved = false;
+        m.call_reply.release_token = 0;
     }
     if (type == MESSAGE_INVOKE) {
         m.invoke.kind = m.invoke.stream = m.invoke.depth = 0;
         m.invoke.trace.size = m.invoke.queue_us = 0;
         m.invoke.cold = m.invoke.body_follows = false;
+        m.invoke.origin = (struct bytes){0};
     }
     if (type == MESSAGE_RESULT) {
         m.result.kind = 0;

@@ -9,6 +9,7 @@
 #include "proto/nested.h"
 #include "proto/version.h"
 #include "scheduler/core/invocations/nested_deadlocks.h"
+#include "scheduler/core/model/functions.h"
 #include "scheduler/state/jobs_family.h"
 #include "tests/unit/scheduler/world.h"
 
@@ -48,7 +49,8 @@ static void ask(struct world *w, uint64_t peer, struct message m)
 
 /* Invocation n runs on instance n. */
 #define FROM(n)                                                                                    \
-    .caller = &(struct caller){invocation_n(w, n), instance_n(w, n), false, 0}, .caller_count = 1
+    .caller = &(struct caller){.invocation = invocation_n(w, n), .instance = instance_n(w, n)},    \
+    .caller_count = 1
 #define CALL(n, name)                                                                              \
     ask(w, AGENT, (struct message){.type = MESSAGE_CALL, .call = {.function = name, FROM(n)}})
 #define SPAWN(n, name, text)                                                                       \
@@ -112,31 +114,208 @@ static void parents_that_fill_the_cpu_lend_it(void **state)
     expect_records(w, "cpu_reserved_millis=1100 ");
 }
 
-static void of_parents_that_fill_the_memory_the_newest_fails(void **state)
+static void set(struct world *w, const char *key, const char *value)
 {
-    struct world *w = *state;
-    w->spec.memory_bytes = WORLD_MEMORY / 2;
-    parents_run(w, 2);
-    CALL(1, "child");
-    world_run(w, DEADLOCK_MS);
-    assert_null(strstr(w->text, "deadlock")); /* v2 works, and will free its memory. */
-    SPAWN(2, "child", "k");
-    AWAIT(2, 3);
-    world_run(w, DEADLOCK_MS);
-    assert_null(strstr(w->text, "call_reply"));
-    said(w, "outcome 7 LIMIT deadlock: child cannot start, since parents that wait for children "
-            "hold the memory that it needs: parent (v-");
+    apply(w, (struct command){.type = COMMAND_SETTING, .command_setting = {key, value}});
 }
 
-static void a_quota_that_parents_fill_is_a_deadlock(void **state)
+static void not_said(const struct world *w, const char *text)
+{
+    if (strstr(w->text, text) != NULL) {
+        fail_msg("\"%s\" is in:\n%s", text, w->text);
+    }
+}
+
+/* Two parents would fit, but then their child would not. */
+static void second_parent_waits(struct world *w, const char *why)
+{
+    w->spec.memory_bytes = WORLD_MEMORY / 2;
+    parents_run(w, 1);
+    user_spawn(w, 1, 2, &(struct spawn){.function = "parent"});
+    world_run(w, DEADLOCK_MS);
+    not_said(w, "start");
+    user_query(w, 9, "why", "parent");
+    expect_records(w, why);
+    CALL(1, "child");
+    world_run(w, 100);
+    said(w, "a1 start i2 child");
+}
+
+static void parents_leave_memory_for_their_child(void **state)
+{
+    second_parent_waits(*state, "the free capacity is left for child, which it calls");
+}
+
+static void parents_leave_quota_for_their_child(void **state)
+{
+    char limit[16];
+    (void)snprintf(limit, sizeof limit, "%d", WORLD_MEMORY);
+    set(*state, "namespace.default.memory", limit);
+    second_parent_waits(*state, "the quota of namespace default is left for child, which it calls");
+}
+
+static void a_tree_that_cannot_fit_starts_and_is_a_deadlock(void **state)
 {
     struct world *w = *state;
-    apply(w, (struct command){.type = COMMAND_SETTING,
-                              .command_setting = {"namespace.default.cpu", "100m"}});
+    w->spec.memory_bytes = WORLD_MEMORY;
+    parents_run(w, 1);
+    SPAWN(1, "child", "k");
+    AWAIT(1, 2);
+    world_run(w, DEADLOCK_MS);
+    said(w, "outcome 7 LIMIT deadlock: child cannot start, since parents that wait for children "
+            "hold the capacity that it needs: parent (v-");
+}
+
+static void lent_cpu_is_lent_within_the_quota_to_children_alone(void **state)
+{
+    struct world *w = *state;
+    set(w, "namespace.default.cpu", "100m");
+    w->spec.calls_count = 0;
+    world_deploy(w, "other", 5);
+    w->spec.calls_count = 1;
+    parents_run(w, 1);
+    user_call(w, 1, 8, "other", "", 0);
+    CALL(1, "child");
+    world_run(w, 100);
+    said(w, "a1 start i2 child");
+    agent_ready(w, 1, 2);
+    world_run(w, DEADLOCK_MS);
+    not_said(w, "start");
+    not_said(w, "stop");
+    agent_result(w, 1, 2, 1, 2, STATUS_OK, "out");
+    world_run(w, 100);
+    said(w, "a1 stop i2"); /* The namespace is above its quota again. */
+}
+
+static void parents_leave_running_attempts_for_their_child(void **state)
+{
+    struct world *w = *state;
+    set(w, "namespace.default.running", "2");
+    parents_run(w, 1);
+    user_spawn(w, 1, 2, &(struct spawn){.function = "parent"});
+    world_run(w, 1100);
+    not_said(w, "start");
+    SPAWN(1, "child", "k");
+    said(w, "a1 start i2 child");
+}
+
+static void an_awaited_child_passes_a_hold_and_its_sibling_does_not(void **state)
+{
+    struct world *w = *state;
+    parents_run(w, 1);
+    set(w, "work.hold", "migration");
+    SPAWN(1, "child", "first");
+    SPAWN(1, "child", "second");
+    world_run(w, 1100);
+    not_said(w, "start");
+    AWAIT(1, 3);
+    world_run(w, 100);
+    agent_ready(w, 1, 2);
+    said(w, "invoke v3");
+    agent_durable_result(w, 1, 3, 1, 2, STATUS_OK, "out");
+    world_run(w, 1100);
+    not_said(w, "invoke");
+}
+
+static void a_child_starts_on_its_parents_draining_node(void **state)
+{
+    struct world *w = *state;
+    parents_run(w, 1);
+    user_admin(w, 8, "node.drain", "n1", NULL, NULL);
+    user_call(w, 1, 9, "child", "", 0);
+    world_run(w, DEADLOCK_MS);
+    not_said(w, "start");
+    CALL(1, "child");
+    world_run(w, 500);
+    said(w, "a1 start i2 child");
+    agent_ready(w, 1, 2);
+    agent_result(w, 1, 2, 1, 2, STATUS_OK, "out");
+    agent_result(w, 1, 3, 1, 2, STATUS_OK, "out");
+    said(w, "a1 call_reply 7 OK out");
+    world_run(w, DEADLOCK_MS);
+    said(w, "a1 stop i2");
+}
+
+static uint32_t priority_of(const struct world *w, const char *function)
+{
+    return function_state_find(w->core, function)->priority;
+}
+
+static void a_child_inherits_the_priority_within_its_namespace_while_it_is_awaited(void **state)
+{
+    struct world *w = *state;
+    w->spec.priority = 8;
     parents_run(w, 1);
     CALL(1, "child");
+    CALL(1, "shop/child");
+    world_run(w, 500);
+    assert_int_equal(priority_of(w, "child"), 8);
+    assert_int_equal(priority_of(w, "shop/child"), MANIFEST_PRIORITY_DEFAULT);
+    agent_ready(w, 1, 2);
+    agent_result(w, 1, 2, 1, 2, STATUS_OK, "out");
     world_run(w, DEADLOCK_MS);
-    said(w, "hold the quota of its namespace");
+    assert_int_equal(priority_of(w, "child"), MANIFEST_PRIORITY_DEFAULT);
+}
+
+static void children_take_turns_by_the_tenant_of_their_root(void **state)
+{
+    struct world *w = *state;
+    w->spec.concurrency = 2;
+    world_deploy(w, "parent", 4);
+    user_spawn(w, 1, 1, &(struct spawn){.function = "parent", .priority = 2});
+    user_spawn(w, 2, 2, &(struct spawn){.function = "parent", .priority = 2});
+    world_run(w, 1100);
+    agent_ready(w, 1, 1);
+    for (unsigned n = 0; n < 4; n++) {
+        struct caller from = {.invocation = invocation_n(w, 1 + n / 3),
+                              .instance = instance_n(w, 1)};
+        ask(w, AGENT,
+            (struct message){
+                .type = MESSAGE_SPAWN,
+                .spawn = {.function = "child", .key = "", .caller = &from, .caller_count = 1}});
+    }
+    assert_int_equal(jobs_find(&core_catalog(w->core)->jobs, invocation_n(w, 3))->priority, 2);
+    agent_ready(w, 1, 2);
+    said(w, "invoke v3");
+    agent_durable_result(w, 1, 3, 1, 2, STATUS_OK, "out");
+    said(w, "invoke v6");
+}
+
+static void only_a_redrive_of_the_parent_revives_its_dead_child(void **state)
+{
+    struct world *w = *state;
+    w->final = true;
+    parents_run(w, 1);
+    SPAWN(1, "child", "k");
+    agent_ready(w, 1, 2);
+    agent_durable_result(w, 1, 2, 1, 2, STATUS_FAILED, "bug");
+    world_run(w, 100);
+    SPAWN(1, "child", "k");
+    assert_int_equal(state_of(w, 2), INVOCATION_DEAD);
+    agent_durable_result(w, 1, 1, 1, 1, STATUS_FAILED, "bug");
+    world_run(w, 100);
+    user_on_invocation(w, 8, "dead.redrive", 1);
+    world_run(w, 100);
+    SPAWN(1, "child", "k");
+    assert_int_equal(state_of(w, 2), INVOCATION_QUEUED);
+}
+
+static void an_instance_calls_without_a_parent_and_lends_nothing(void **state)
+{
+    struct world *w = *state;
+    parents_run(w, 1);
+    struct caller alone = {.instance = instance_n(w, 1)};
+    ask(w, AGENT,
+        (struct message){.type = MESSAGE_CALL,
+                         .call = {.function = "child", .caller = &alone, .caller_count = 1}});
+    said(w, "a1 start i2 child");
+    world_run(w, DEADLOCK_MS);
+    user_query(w, 9, "nodes", "");
+    expect_records(w, "cpu_reserved_millis=200 ");
+    ask(w, AGENT,
+        (struct message){.type = MESSAGE_CALL,
+                         .call = {.function = "shop/other", .caller = &alone, .caller_count = 1}});
+    said(w, "DENIED");
 }
 
 static void a_running_limit_that_parents_fill_is_a_deadlock(void **state)
@@ -148,6 +327,20 @@ static void a_running_limit_that_parents_fill_is_a_deadlock(void **state)
     AWAIT(1, 2);
     world_run(w, DEADLOCK_MS);
     said(w, "limits.running");
+}
+
+static void a_recursion_takes_the_capacity_of_other_callees_and_then_is_a_deadlock(void **state)
+{
+    struct world *w = *state;
+    w->spec.memory_bytes = WORLD_MEMORY / 2;
+    parents_run(w, 1);
+    CALL(1, "parent");
+    world_run(w, 500);
+    agent_ready(w, 1, 2);
+    said(w, "invoke");
+    CALL(2, "parent");
+    world_run(w, DEADLOCK_MS);
+    said(w, "deadlock: parent cannot start");
 }
 
 static void the_depth_is_bounded(void **state)
@@ -286,7 +479,8 @@ static void a_new_leader_takes_the_depth_of_a_call_from_its_agent(void **state)
     struct world *w = *state;
     call_outlives_its_leader(w, false);
     assert_int_equal(state_of(w, 2), INVOCATION_QUEUED);
-    struct caller deepest = {invocation_n(w, 1), instance_n(w, 1), false, NESTED_DEPTH_MAX};
+    struct caller deepest = {
+        .invocation = invocation_n(w, 1), .instance = instance_n(w, 1), .depth = NESTED_DEPTH_MAX};
     ask(w, AGENT,
         (struct message){.type = MESSAGE_CALL,
                          .call = {.function = "child", .caller = &deepest, .caller_count = 1}});
@@ -297,7 +491,7 @@ static void the_children_of_a_parent_are_bounded(void **state)
 {
     struct world *w = *state;
     parents_run(w, 1);
-    struct lineage lineage = {invocation_n(w, 1), "parent", 1, false};
+    struct lineage lineage = {.parent = invocation_n(w, 1), .function = "parent", .depth = 1};
     for (uint64_t n = 1; n < NESTED_PARENT_CHILDREN_MAX; n++) {
         apply(w, (struct command){.type = COMMAND_SPAWN,
                                   .command_spawn = {.invocation = {9, n},
@@ -380,9 +574,19 @@ int main(void)
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
     const struct CMUnitTest tests[] = {
         TEST(parents_that_fill_the_cpu_lend_it),
-        TEST(of_parents_that_fill_the_memory_the_newest_fails),
-        TEST(a_quota_that_parents_fill_is_a_deadlock),
+        TEST(parents_leave_memory_for_their_child),
+        TEST(parents_leave_quota_for_their_child),
+        TEST(a_tree_that_cannot_fit_starts_and_is_a_deadlock),
+        TEST(lent_cpu_is_lent_within_the_quota_to_children_alone),
+        TEST(parents_leave_running_attempts_for_their_child),
+        TEST(an_awaited_child_passes_a_hold_and_its_sibling_does_not),
+        TEST(a_child_starts_on_its_parents_draining_node),
+        TEST(a_child_inherits_the_priority_within_its_namespace_while_it_is_awaited),
+        TEST(children_take_turns_by_the_tenant_of_their_root),
+        TEST(only_a_redrive_of_the_parent_revives_its_dead_child),
+        TEST(an_instance_calls_without_a_parent_and_lends_nothing),
         TEST(a_running_limit_that_parents_fill_is_a_deadlock),
+        TEST(a_recursion_takes_the_capacity_of_other_callees_and_then_is_a_deadlock),
         TEST(the_depth_is_bounded),
         TEST(only_named_callees_of_the_same_class_and_running_callers_pass),
         TEST(a_function_sees_only_its_own_children),

@@ -417,7 +417,6 @@ static bool release_play(struct world *w)
                                     .first_step = true,
                                     .ready = 1,
                                     .last_step = s->steps[1] == 0,
-                                    .steps_left = s->steps[1] != 0,
                                     .weight = s->steps[0],
                                     .tests = s->functions == 0 ? 1 : s->functions};
     memset(w->evidence, 0, sizeof w->evidence);
@@ -435,7 +434,6 @@ static bool release_play(struct world *w)
         if (verdict == RELEASE_GO_STEP) {
             w->view.first_step = false;
             w->view.last_step = true;
-            w->view.steps_left = 0;
             w->view.weight = s->steps[++w->step];
             w->step_began_ms = w->now_ms;
             for (uint32_t f = 0; f < w->view.tests; f++) {

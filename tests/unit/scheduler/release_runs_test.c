@@ -1,6 +1,7 @@
 /* Canary releases under load: shares, verdicts, instances and leader changes. */
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/invocations/streams.h"
+#include "scheduler/core/scaling/release_rule.h"
 #include "scheduler/state/pools.h"
 #include "tests/unit/scheduler/release_kit.h"
 
@@ -129,7 +130,9 @@ static void at_most_one_percent_of_equal_revisions_are_rolled_back(void **state)
     for (uint32_t n = 0; n < RELEASES; n++) {
         k->revisions[10].fails_milli = k->revisions[11].fails_milli = rates[n % 3];
         kit_release(k, kit_current(k) == 10 ? 11 : 10, false);
-        for (uint32_t s = 0; s < 60 && release_is_open(kit_record(k)); s++) {
+        for (uint32_t s = 0;
+             s < RELEASE_DOUBT_MAX_S + RELEASE_LAST_DOUBT_MAX_S && release_is_open(kit_record(k));
+             s++) {
             kit_run(k, 1000);
         }
     }
@@ -290,8 +293,7 @@ static void a_single_failure_delays_the_step_and_then_ends_the_release(void **st
     kit_run(k, 500);
     kit_call(k, NULL);
     kit_run(k, 2 * MINUTE_MS);
-    expect_status(k,
-                  "waits_for=more results, because most invocations of the canary revision failed");
+    expect_status(k, "more seconds, because 1 of 1 invocations failed on the canary revision");
     kit_run_until(k, RELEASE_BACK, 0, 10 * MINUTE_MS);
 }
 

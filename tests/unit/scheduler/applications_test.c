@@ -1,0 +1,468 @@
+/* One release for the functions of a manifest. front calls middle, which calls price. The agent
+ * obeys by itself, and each invocation of a tree must run the version of the others. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "proto/nested.h"
+#include "proto/version.h"
+#include "scheduler/core/invocations/attempts.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
+#include "scheduler/state/releases.h"
+#include "tests/unit/scheduler/world.h"
+
+#include <string.h>
+
+enum { AGENT = 101, STEP_MS = 50, FUNCTIONS = 3, PRICE = 2, RUNS_MAX = 1024, VERSIONS_MAX = 8 };
+
+static const char *const names[FUNCTIONS] = {"front", "middle", "price"};
+static const uint32_t steps[] = {100, 500};
+
+/* An invocation that the agent runs. version 0: its tree has not met a function that changed. */
+struct run {
+    struct id128 id;
+    unsigned version;
+    bool asked, failed;
+};
+
+struct app {
+    struct world *world;
+    unsigned broken[FUNCTIONS]; /* the version whose starts fail */
+    unsigned failing;           /* the version whose price fails */
+    bool same_middle;           /* middle has one revision for all versions */
+    uint32_t callers, work_ms;
+    uint64_t requests, mixed, failed, served[VERSIONS_MAX];
+    struct run runs[RUNS_MAX];
+    size_t runs_count;
+};
+
+static unsigned version_of(const struct digest *revision)
+{
+    return revision->v[0] / 10u;
+}
+
+static const struct catalog_function *function_of(const struct app *a, unsigned n)
+{
+    return catalog_function_find(core_catalog(a->world->core), names[n]);
+}
+
+static const struct state_release *record_of(const struct app *a)
+{
+    return &function_of(a, 0)->release->record;
+}
+
+static enum status_code deploy_one(struct app *a, unsigned n, unsigned version, size_t steps_count,
+                                   bool hold)
+{
+    struct function_spec spec = a->world->spec;
+    struct text callee = {names[n < PRICE ? n + 1 : 0]};
+    struct release_step all[] = {{steps[0]}, {steps[1]}};
+    spec.name = names[n];
+    spec.calls = &callee;
+    spec.calls_count = n < PRICE;
+    const unsigned revision = (n == 1 && a->same_middle ? 0 : version * 10) + n + 1;
+    const struct command cmd = {.type = COMMAND_DEPLOY,
+                                .by = "user/alice",
+                                .time_ms = a->world->now.unix_ms,
+                                .command_deploy = {.spec = &spec,
+                                                   .revision = world_revision(revision),
+                                                   .steps = all,
+                                                   .steps_count = steps_count,
+                                                   .hold = hold,
+                                                   .application = version * 16 + steps_count,
+                                                   .functions = n == 0 ? FUNCTIONS : 0,
+                                                   .staged = steps_count == 0}};
+    return world_apply(a->world, &cmd).code;
+}
+
+static void deploy(struct app *a, unsigned version, size_t steps_count, bool hold)
+{
+    for (unsigned n = FUNCTIONS; n-- > 0;) {
+        assert_int_equal(deploy_one(a, n, version, steps_count, hold), STATUS_OK);
+    }
+}
+
+/* ---- The agent ---- */
+
+static struct run *run_get(struct app *a, struct id128 id)
+{
+    for (size_t k = 0; k < RUNS_MAX; k++) {
+        if (id_compare(a->runs[k].id, id) == 0) {
+            return &a->runs[k];
+        }
+    }
+    struct run *r = &a->runs[a->runs_count++ % RUNS_MAX];
+    *r = (struct run){.id = id};
+    return r;
+}
+
+static void receive(struct app *a, uint64_t peer, const struct message *m)
+{
+    struct world *w = a->world;
+    forget_lines(w);
+    w->instances.count = w->invocations.count = 0;
+    if (message_caller(m) == NULL || core_admit_nested(w->core, w->now, peer, m)) {
+        core_receive(w->core, w->now, peer, m);
+    }
+}
+
+static void instance_step(struct app *a, unsigned n, const struct instance *i)
+{
+    const bool fails = i->state == INSTANCE_STARTING && a->broken[n] == version_of(&i->side->id) &&
+                       a->broken[n] != 0;
+    struct instance_report r = {.instance = i->id,
+                                .revision = i->side->id,
+                                .function = names[n],
+                                .state = i->state == INSTANCE_STARTING && !fails ? INSTANCE_READY
+                                                                                 : INSTANCE_ENDED,
+                                .concurrency = i->concurrency,
+                                .message = fails ? "no database" : ""};
+    receive(a, AGENT,
+            &(struct message){
+                .type = MESSAGE_INSTANCE_EVENT,
+                .term = WORLD_TERM,
+                .instance_event = {.report = &r, .code = fails ? STATUS_CRASHED : STATUS_OK}});
+}
+
+static void attempt_step(struct app *a, unsigned n, const struct attempt *t)
+{
+    struct run *r = run_get(a, t->id), *parent = n == 0 ? NULL : run_get(a, attempt_parent(t));
+    const unsigned own = version_of(&t->instance->side->id),
+                   above = parent == NULL ? 0 : parent->version;
+    r->version = own != 0 ? own : above;
+    if (a->world->now.mono_us - t->sent_us < a->work_ms * UINT64_C(1000)) {
+        return;
+    }
+    if (n < PRICE && !r->asked) {
+        struct caller from = {.invocation = t->id, .instance = t->instance->id};
+        r->asked = r->failed = true;
+        receive(a, AGENT,
+                &(struct message){
+                    .type = MESSAGE_CALL,
+                    .request = NESTED_REQUEST | ++a->requests,
+                    .call = {.function = names[n + 1], .caller = &from, .caller_count = 1}});
+    } else if (nested_parent_find(a->world->core, t->id, t->instance->id) == NULL) {
+        const bool fails = n == PRICE ? own == a->failing : r->failed;
+        a->mixed += above != 0 && above != r->version;
+        a->failed += n == 0 && fails;
+        a->served[r->version] += n == 0 && !fails;
+        if (parent != NULL) {
+            parent->failed = fails;
+        }
+        receive(a, AGENT,
+                &(struct message){.type = MESSAGE_RESULT,
+                                  .term = WORLD_TERM,
+                                  .result = {.invocation = t->id,
+                                             .attempt = t->attempt,
+                                             .instance = t->instance->id,
+                                             .code = fails ? STATUS_FAILED : STATUS_OK,
+                                             .message = ""}});
+    }
+}
+
+static void function_step(struct app *a, unsigned n)
+{
+    struct id128 instances[RUNS_MAX], attempts[RUNS_MAX];
+    size_t instances_count = 0, attempts_count = 0;
+    const struct function_state *f = function_state_find(a->world->core, names[n]);
+    for (const struct instance *i = f == NULL ? NULL : f->instances; i != NULL; i = i->next) {
+        instances[instances_count] = i->id;
+        instances_count += i->state != INSTANCE_READY;
+        for (const struct attempt *t = i->attempts; t != NULL; t = t->next) {
+            attempts[attempts_count++] = t->id;
+        }
+    }
+    for (size_t k = 0; k < instances_count; k++) {
+        instance_step(a, n, instance_find(a->world->core, instances[k]));
+    }
+    for (size_t k = 0; k < attempts_count; k++) {
+        attempt_step(a, n, attempt_find(a->world->core, attempts[k]));
+    }
+}
+
+static void run(struct app *a, uint64_t ms)
+{
+    struct world *w = a->world;
+    for (uint64_t passed = 0; passed < ms; passed += STEP_MS) {
+        for (uint64_t n = function_state_find(w->core, "front")->calls.count; n < a->callers; n++) {
+            receive(a, 1,
+                    &(struct message){.type = MESSAGE_CALL,
+                                      .request = ++a->requests,
+                                      .call = {.function = "front"}});
+        }
+        for (unsigned n = 0; n < FUNCTIONS; n++) {
+            function_step(a, n);
+        }
+        agent_heartbeat(w, 1, 0);
+        world_tick(w, STEP_MS);
+    }
+    core_check(w->core);
+}
+
+static void run_to_end(struct app *a, enum release_state state)
+{
+    for (unsigned s = 0; s < 200 && release_is_open(record_of(a)); s++) {
+        run(a, 1000);
+    }
+    assert_int_equal(record_of(a)->state, state);
+}
+
+static void expect_version(const struct app *a, unsigned version)
+{
+    for (unsigned n = 0; n < FUNCTIONS; n++) {
+        assert_null(catalog_canary(function_of(a, n)));
+        assert_int_equal(version_of(&function_of(a, n)->current),
+                         n == 1 && a->same_middle ? 0 : version);
+    }
+}
+
+static void admin(struct app *a, const char *action, const char *name, const char *key)
+{
+    forget_lines(a->world);
+    user_admin(a->world, 1, action, name, key, "true");
+    assert_non_null(strstr(a->world->text, "reply 1 OK"));
+}
+
+static int setup(void **state)
+{
+    struct app *a = mem_must(mem_zalloc(1, sizeof *a));
+    void *world = NULL;
+    (void)world_setup_led(&world);
+    struct world *w = a->world = world;
+    const struct command cmd = {.type = COMMAND_CLUSTER_VERSION,
+                                .by = "user/alice",
+                                .command_cluster_version = {VERSION_LATEST}};
+    assert_int_equal(world_apply(w, &cmd).code, STATUS_OK);
+    w->unnamed = true;
+    w->spec.memory_bytes = 1;
+    w->spec.cpu_millis = 10;
+    w->spec.concurrency = 8;
+    w->spec.scale_max = 16;
+    w->spec.queue_max = 1000;
+    w->spec.idle_ms = w->spec.timeout_ms = 60000;
+    a->callers = 30;
+    a->work_ms = 100;
+    deploy(a, 1, 0, false);
+    run(a, 2000);
+    *state = a;
+    return 0;
+}
+
+static int teardown(void **state)
+{
+    struct app *a = *state;
+    void *world = a->world;
+    a->callers = a->work_ms = 0;
+    run(a, 1000);
+    forget_lines(a->world);
+    a->world->instances.count = a->world->invocations.count = 0;
+    mem_free(a);
+    return world_teardown(&world);
+}
+
+/* ---- Canary releases ---- */
+
+static void a_good_version_is_promoted_without_a_mixed_tree(void **state)
+{
+    struct app *a = *state;
+    deploy(a, 2, 2, false);
+    run_to_end(a, RELEASE_DONE);
+    run(a, 2000);
+    expect_version(a, 2);
+    assert_true(a->served[1] > 100 && a->served[2] > 100);
+    assert_int_equal(a->mixed + a->failed, 0);
+}
+
+static void the_side_passes_through_a_function_that_has_not_changed(void **state)
+{
+    struct app *a = *state;
+    a->same_middle = true;
+    deploy(a, 1, 0, false);
+    run(a, 2000);
+    a_good_version_is_promoted_without_a_mixed_tree(state);
+}
+
+static void one_failing_function_rolls_all_back_within_ten_requests(void **state)
+{
+    struct app *a = *state;
+    a->failing = 2;
+    a->work_ms = 1000;
+    deploy(a, 2, 2, false);
+    run_to_end(a, RELEASE_BACK);
+    run(a, 5000);
+    expect_version(a, 1);
+    assert_in_range(a->failed, 3, 10);
+    assert_int_equal(a->mixed, 0);
+}
+
+static void user_ends(struct app *a, const char *action, const char *ending, enum release_state end)
+{
+    a->work_ms = 1000;
+    deploy(a, 2, 2, true);
+    run(a, 4500);
+    admin(a, action, "price", NULL);
+    assert_string_equal(release_state_name(record_of(a)), ending);
+    run_to_end(a, end);
+    run(a, 5000);
+    expect_version(a, end == RELEASE_DONE ? 2 : 1);
+    assert_string_equal(record_of(a)->ended_by, "user/user1");
+    assert_int_equal(a->mixed + a->failed, 0);
+}
+
+static void a_promotion_waits_for_the_old_trees(void **state)
+{
+    user_ends(*state, "release.promote", "promoting", RELEASE_DONE);
+}
+
+static void an_abort_waits_for_the_new_trees(void **state)
+{
+    user_ends(*state, "release.abort", "rolling_back", RELEASE_BACK);
+}
+
+static void the_trees_of_a_superseded_version_fail_rather_than_mix(void **state)
+{
+    struct app *a = *state;
+    a->work_ms = 1000;
+    deploy(a, 2, 2, true);
+    for (int k = 0; k < 100 && function_state_find(a->world->core, "front")->canary->slots == 0;
+         k++) {
+        run(a, STEP_MS);
+    }
+    deploy(a, 3, 2, true);
+    run(a, 5000);
+    assert_true(a->failed > 0);
+    assert_int_equal(a->mixed, 0);
+}
+
+static void a_canary_may_exceed_a_full_quota_by_one_instance(void **state)
+{
+    struct app *a = *state;
+    a->callers = 1;
+    a->world->spec.scale_max = 1;
+    deploy(a, 2, 0, false);
+    run(a, 3000);
+    const struct command quota = {.type = COMMAND_SETTING,
+                                  .by = "user/alice",
+                                  .command_setting = {"namespace.default.memory", "3"}};
+    assert_int_equal(world_apply(a->world, &quota).code, STATUS_OK);
+    deploy(a, 3, 2, true);
+    run(a, 3000);
+    assert_int_equal(record_of(a)->state, RELEASE_SHIFTING);
+    for (unsigned n = 0; n < FUNCTIONS; n++) {
+        assert_int_equal(function_state_find(a->world->core, names[n])->instances_count, 2);
+    }
+}
+
+/* ---- Plain deploys and rollbacks ---- */
+
+static void no_function_switches_if_another_cannot_start(void **state)
+{
+    struct app *a = *state;
+    a->broken[0] = 2;
+    deploy(a, 2, 0, false);
+    run_to_end(a, RELEASE_BACK);
+    expect_version(a, 1);
+    assert_non_null(strstr(function_of(a, PRICE)->release->record.reason, "in front, 3 starts"));
+    assert_int_equal(a->mixed + a->failed + a->served[2], 0);
+}
+
+static void a_lack_of_capacity_does_not_stop_a_plain_deploy(void **state)
+{
+    struct app *a = *state;
+    a->world->spec.memory_bytes = WORLD_MEMORY;
+    a->callers = 0;
+    deploy(a, 2, 0, false);
+    run(a, 3000);
+    expect_version(a, 2);
+}
+
+static void an_interrupted_deploy_switches_nothing(void **state)
+{
+    struct app *a = *state;
+    a->callers = 1;
+    assert_int_equal(deploy_one(a, PRICE, 2, 0, false), STATUS_OK);
+    assert_int_equal(deploy_one(a, 1, 2, 0, false), STATUS_OK);
+    run(a, 125000);
+    assert_int_equal(deploy_one(a, 0, 2, 0, false), STATUS_CONFLICT);
+    expect_version(a, 1);
+    deploy(a, 2, 0, false);
+    run_to_end(a, RELEASE_DONE);
+    expect_version(a, 2);
+}
+
+static void each_rollback_undoes_one_deploy_of_the_application(void **state)
+{
+    struct app *a = *state;
+    for (unsigned version = 2; version <= 3; version++) {
+        deploy(a, version, 0, false);
+        run(a, 2000);
+    }
+    admin(a, "function.rollback", "middle", "application");
+    expect_version(a, 2);
+    admin(a, "function.rollback", "front", "application");
+    expect_version(a, 1);
+}
+
+static void a_rollback_leaves_what_the_last_deploy_has_not_changed(void **state)
+{
+    struct app *a = *state;
+    deploy(a, 2, 0, false);
+    run(a, 2000);
+    a->same_middle = true;
+    deploy(a, 3, 0, false);
+    run(a, 2000);
+    deploy(a, 4, 0, false);
+    run(a, 2000);
+    deploy(a, 3, 0, false);
+    run(a, 2000);
+    admin(a, "function.rollback", "front", "application");
+    expect_version(a, 4);
+}
+
+static void a_snapshot_keeps_a_release_that_is_ending(void **state)
+{
+    struct app *a = *state;
+    struct world *w = a->world;
+    struct buffer saved = {0};
+    a->work_ms = 1000;
+    deploy(a, 2, 2, true);
+    run(a, 2000);
+    admin(a, "release.promote", "front", NULL);
+    const uint64_t digest = catalog_digest(core_catalog(w->core));
+    world_follow(w, "127.0.0.1:2");
+    world_snapshot(w, &saved);
+    assert_int_equal(core_restore(w->core, w->now, bytes_of(saved.data, saved.size), NULL).code,
+                     STATUS_OK);
+    buffer_close(&saved);
+    assert_int_equal(catalog_digest(core_catalog(w->core)), digest);
+    world_lead(w, WORLD_TERM);
+    agent_register_empty(w, 1);
+    a->callers = 0;
+    run_to_end(a, RELEASE_DONE);
+    expect_version(a, 2);
+}
+
+int main(void)
+{
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+    const struct CMUnitTest tests[] = {
+        TEST(a_good_version_is_promoted_without_a_mixed_tree),
+        TEST(the_side_passes_through_a_function_that_has_not_changed),
+        TEST(one_failing_function_rolls_all_back_within_ten_requests),
+        TEST(a_promotion_waits_for_the_old_trees),
+        TEST(an_abort_waits_for_the_new_trees),
+        TEST(the_trees_of_a_superseded_version_fail_rather_than_mix),
+        TEST(a_canary_may_exceed_a_full_quota_by_one_instance),
+        TEST(no_function_switches_if_another_cannot_start),
+        TEST(a_lack_of_capacity_does_not_stop_a_plain_deploy),
+        TEST(an_interrupted_deploy_switches_nothing),
+        TEST(each_rollback_undoes_one_deploy_of_the_application),
+        TEST(a_rollback_leaves_what_the_last_deploy_has_not_changed),
+        TEST(a_snapshot_keeps_a_release_that_is_ending),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
