@@ -1,5 +1,6 @@
 """Canary releases, as users run them. The rules are tested in tests/unit/scheduler/release_*_test.c and by the simulator."""
 
+import json
 from pathlib import Path
 
 from canaries import FAILS, answers, deploying, project, traffic
@@ -18,6 +19,19 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.end_headers()
 
 http.server.HTTPServer(("127.0.0.1", int(os.environ["PORT"])), Handler).serve_forever()
+"""
+
+SHOP = """
+import os, skep
+def price(payload): return {"FIELD": 5}
+def cart(payload): return "FIELD" * (skep.function("price").call()["FIELD"] // 5)
+"""
+SHOP_MANIFEST = """
+runtime: python
+resources: {cpu: 100m}
+functions:
+  price: {handler: "main.py:price"}
+  CART: {handler: "main.py:cart", calls: [price], web: {login: none}}
 """
 
 
@@ -109,18 +123,55 @@ class Canaries(RoutesCase):
         write_files(folder, {"main.py": answers("new")})
         with deploying(cluster, folder) as deploy:
             wait_for(lambda: [row["function"] for row in cluster.rows("release", "status") if row["state"] == "running"] == ["one", "two"], "both canaries run")
-            cluster.skep("release", "promote", "two")
             cluster.skep("function", "rollback", "one")
             said = deploy.communicate(timeout=COMMAND_SECONDS)[1].decode()
         self.assertEqual(deploy.returncode, FAILED, said)
         self.assertRegex(said, r"one: canary revision \w+ was rolled back by user/dev")
-        self.assertRegex(said, r"two: canary revision \w+ is promoted; it had no invocations")
+        self.assertRegex(said, r"two: canary revision \w+ was rolled back by user/dev: one, which is part of the same release")
         self.assertEqual([cluster.skep("call", name, "--revision", cluster.rows("function", "show", name)[0]["revision"]).stdout
-                          for name in ("one", "two", "three")], [b'"old"', b'"new"', b'"new"'])
+                          for name in ("one", "two", "three")], [b'"old"', b'"old"', b'"new"'])
         self.fails(FAILED, "deploy", project(cluster, "one", "import absent\n"), "--canary", "10%", says="3 starts of the canary revision failed.*absent")
         self.fails(FAILED, "deploy", project(cluster, "one", answers("web"), "web: {}\n"), "--hold", says="cannot change web.*--at-once")
         for options in (("--canary", "10"), ("--canary", "50%,10%"), ("--canary", "100%"), ("--canary", ""), ("--hold", "--at-once")):
             self.fails(USAGE, "deploy", folder, *options, says="--canary")
+
+    def test_an_application_is_deployed_released_and_rolled_back_as_a_whole(self):
+        cluster, folder = self.cluster, Path(self.cluster.folder, "shop")
+
+        def write(field, more="", cart="cart"):
+            write_files(folder, {"main.py": SHOP.replace("FIELD", field) + more, "skep.yaml": SHOP_MANIFEST.replace("CART", cart)})
+
+        def page(**headers):
+            answer = self.get("cart.localhost", **headers)
+            return answer.body.decode().strip('"'), (answer.headers["Set-Cookie"] or "").partition(";")[0]
+
+        write("euros")
+        cluster.skep("deploy", folder)
+        write("cents", "if os.environ['SKEP_FUNCTION'] == 'cart':\n    import absent\n")
+        self.fails(FAILED, "deploy", folder, says=r"(?s)price: revision \w+ is not deployed: in cart, 3 starts.*absent")
+        self.assertEqual(json.loads(cluster.call("price")), {"euros": 5})
+
+        write("cents")
+        cluster.skep("deploy", folder, "--canary", "50%", "--hold")
+        self.assertEqual(self.status("cart")["released_with"], "price")
+        cookies = dict(page() for _ in range(8))
+        self.assertEqual(cookies.keys(), {"euros", "cents"})
+        for field, cookie in cookies.items():
+            self.assertEqual({page(cookie=cookie) for _ in range(4)}, {(field, "")})
+        with traffic(lambda: page()[0]) as seen:
+            cluster.skep("release", "promote", "price")
+        self.assertLessEqual(seen.keys(), {"euros", "cents"})
+        self.assertEqual((self.status("cart")["state"], page()), ("promoted", ("cents", "")))
+
+        token = cluster.rows("token", "create", "carter", "--role", "developer", "--in", "default/cart")[0]["token"]
+        path = "/api/v1/functions/cart/rollback?application=true"
+        self.assertEqual(Api(self.web["url"], token, self.web["ca"]).ask("POST", path).status, 403)
+        self.assertIn(b"price", cluster.skep("function", "rollback", "cart", "--application").stdout)
+        self.assertEqual((page()[0], json.loads(cluster.call("price"))), ("euros", {"euros": 5}))
+
+        write("euros", cart="basket")
+        for options in (["--plan"], []):
+            self.assertIn(b"cart is no longer in skep.yaml", cluster.skep("deploy", folder, *options).stderr)
 
     def test_nested_calls_and_streams_take_part(self):
         self.release("inner", "def handle(payload):\n    yield 'whole'\n")

@@ -693,7 +693,7 @@ class FilesOfVersionTen(FilesOfVersionNine):
 
     def is_whole(self, interval):
         super().is_whole(interval)
-        tried, undone = self.rows("release", "status")
+        tried, undone = self.rows("release", "status")[:2]
         self.assertEqual((tried["steps"], tried["step"], tried["hold"], tried["by"]), ("0%,25%", 2, True, "user/dev"))
         self.assertIn((tried["state"], tried["cause"]), (("held", ""), ("rolled_back", "capacity")))  # No node runs here.
         self.assertEqual((undone["state"], undone["cause"], undone["calls"] + undone["old_calls"]), ("rolled_back", "user", 1))
@@ -722,6 +722,42 @@ class FilesOfVersionTwelve(FilesOfVersionEleven):
         super().is_whole(interval)
         (row,) = self.rows("function", "show", "web")
         self.assertEqual([row[key] for key in ("web_ready", "web_affinity", "web_connections", "stream_grace_ms")], ["/index.html", True, 900, 45000])
+
+
+class FilesOfVersionThirteen(FilesOfVersionTwelve):
+    """They also have an application of two functions, which was deployed twice."""
+
+    VERSION = 13
+    FUNCTIONS = (*FilesOfVersionTwelve.FUNCTIONS, "yard", "yarn")
+
+    def is_whole(self, interval):
+        super().is_whole(interval)
+        self.assertEqual(self.rows("function", "show", "yard")[0]["deployed_with"], "yarn")
+        self.assertEqual([(row["state"], row["steps"]) for row in self.rows("release", "status")[2:]], [("promoted", "")] * 2)
+
+
+class FromVersionTwelve(Files):
+    VERSION, CLUSTER, SEAL = FilesOfVersionTwelve.VERSION, FilesOfVersionTwelve.CLUSTER, FilesOfVersionTwelve.SEAL
+
+    def test_functions_become_an_application_only_after_the_switch(self) -> None:
+        def deploy(program):
+            self.write("pair/skep.yaml", f"command: [{program}]\nfunctions: {{left: {{}}, right: {{}}}}\n")
+            self.skep("deploy", "pair", "--at-once")
+            return [self.rows("function", "show", name)[0]["revision"] for name in ("left", "right")]
+
+        os.mkdir(os.path.join(self.folder, "pair"))
+        process = self.serve(BIN)
+        deploy("cat")
+        before = deploy("tac")
+        done = run([os.path.join(BIN, "skep"), "function", "rollback", "left", "--application"], env=self.environ, cwd=self.folder)
+        self.assertIn(b"roll back each function on its own", done.stderr)
+        self.skep("cluster", "finalize")
+        self.assertNotEqual(deploy("rev"), before)
+        self.end(process)
+        process = self.serve(BIN)
+        self.skep("function", "rollback", "left", "--application")
+        self.assertEqual([self.rows("function", "show", name)[0]["revision"] for name in ("left", "right")], before)
+        self.end(process)
 
 
 class FromVersionEleven(Files):

@@ -127,6 +127,14 @@ def fill_version_12(cluster: Cluster) -> None:
                          web="{ready: /index.html, affinity: yes}")
 
 
+def fill_version_13(cluster: Cluster) -> None:
+    folder = Path(cluster.folder, "yard")
+    manifest = "runtime: python\nhandler: main.py:handle\nresources: {cpu: 100m}\nfunctions: {yard: {calls: [yarn]}, yarn: {}}\n"
+    for comment in ("first", "second"):
+        write_files(folder, {"skep.yaml": manifest, "main.py": f"{GREET}# {comment}\n"})
+        cluster.skep("deploy", folder)
+
+
 def fill(cluster: Cluster) -> None:
     cluster.deploy_python("greet", GREET, schedules='[{name: yearly, cron: "0 0 1 1 *"}]')
     cluster.skep("setting", "set", "tenant.dev.weight", "3")
@@ -150,6 +158,7 @@ def fill(cluster: Cluster) -> None:
     fill_version_10(cluster)
     fill_version_11(cluster)
     fill_version_12(cluster)
+    fill_version_13(cluster)
 
     def has_snapshot() -> bool:
         """Whether a snapshot-TERM-INDEX-TIME holds all of the above. The commands repeat a value, so the audit log only counts them."""

@@ -6,6 +6,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdio.h>
 #include <string.h>
 
 #include <cmocka.h>
@@ -33,6 +34,25 @@ static void a_cookie_comes_back_for_its_function_only(void **state)
     assert_true(id_is_zero(affinity_of("a:1", "cookie", cookie, false).instance));
     function_affinity_cookie(&(struct http_request){0}, "g", instance, cookie);
     assert_true(id_is_zero(affinity_of("a:1", "cookie", cookie, false).instance));
+}
+
+static void the_cookies_of_releases_come_back_as_their_tokens(void **state)
+{
+    char cookie[AFFINITY_COOKIE_BYTES], both[2 * AFFINITY_COOKIE_BYTES];
+    uint64_t tokens[AFFINITY_RELEASES_MAX];
+    struct call call = {0};
+    (void)state;
+    function_affinity_release_cookie(&(struct http_request){0}, UINT64_C(0x0123456789abcdef),
+                                     cookie);
+    (void)snprintf(both, sizeof both, "skep-release-0123=4; %s; skep-release-01234567", cookie);
+    const struct http_header headers[] = {{"cookie", both}, {"sec-fetch-dest", "script"}};
+    function_affinity_releases(
+        &(struct http_request){.method = "GET", .headers = headers, .headers_count = 2}, tokens,
+        &call);
+    assert_int_equal(call.release_tokens.size, sizeof tokens[0]);
+    assert_memory_equal(call.release_tokens.data, "\xef\xcd\xab\x89\x67\x45\x23\x01",
+                        sizeof tokens[0]);
+    assert_false(call.opens_page);
 }
 
 static void a_session_follows_the_address_of_the_client(void **state)
@@ -77,6 +97,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_cookie_comes_back_for_its_function_only),
+        cmocka_unit_test(the_cookies_of_releases_come_back_as_their_tokens),
         cmocka_unit_test(a_session_follows_the_address_of_the_client),
         cmocka_unit_test(the_close_frame_comes_only_between_frames),
         cmocka_unit_test(only_websockets_and_event_streams_last),
