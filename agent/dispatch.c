@@ -361,6 +361,7 @@ static void on_peer_open(void *data, uint64_t peer, const char *name, const stru
         uplink_drop(a->uplink, peer, "cannot register");
         return;
     }
+    agent_core_peer_version(a->core, peer, hello->version_max);
     dispatch_arm(a);
 }
 

@@ -4,6 +4,7 @@
 #include "common/check.h"
 #include "common/wall.h"
 #include "proto/nested.h"
+#include "proto/version.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -233,6 +234,7 @@ struct status agent_core_peer_open_in(struct agent_core *c, uint64_t now_us, uin
         return status_of(STATUS_NOMEM);
     }
     p->handle = peer;
+    p->version = VERSION_LATEST;
     p->foreign = !cluster_id_has_log(cluster) || allegiance_is_foreign(&c->allegiance, cluster);
     HASH_ADD(hh, c->peers, handle, sizeof p->handle, p);
     if (!HASH_IN(p)) {
@@ -241,6 +243,14 @@ struct status agent_core_peer_open_in(struct agent_core *c, uint64_t now_us, uin
     }
     peer_register(c, now_us, p);
     return status_ok();
+}
+
+void agent_core_peer_version(struct agent_core *c, uint64_t peer, uint32_t version)
+{
+    struct core_peer *p = peer_find(c, peer);
+    if (p != NULL) {
+        p->version = version;
+    }
 }
 
 void agent_core_peer_close(struct agent_core *c, uint64_t now_us, uint64_t peer)
@@ -357,6 +367,7 @@ static void lead_take(struct agent_core *c, uint64_t now_us, uint64_t peer, cons
     c->retention_ms = m->lead.retention_ms;
     c->leader_takes_nested = m->lead.nested;
     c->leader_takes_parts = m->lead.takes_parts;
+    c->leader_version = p->version;
     c->lease_seen_us = now_us;
     c->env.lead(c->env.data, peer, m->term, &m->lead);
     if (other) {

@@ -150,6 +150,9 @@ NODISCARD struct status agent_core_peer_open(struct agent_core *c, uint64_t now_
 /* The same, with the cluster ID of the scheduler's hello. */
 NODISCARD struct status agent_core_peer_open_in(struct agent_core *c, uint64_t now_us,
                                                 uint64_t peer, const struct cluster_id *cluster);
+/* Sets the latest version that the peer's hello names, before its first message. Without this call,
+ * a peer has VERSION_LATEST. Unknown peers are ignored. */
+void agent_core_peer_version(struct agent_core *c, uint64_t peer, uint32_t version);
 /* A connection is gone. Unknown peers are ignored. */
 void agent_core_peer_close(struct agent_core *c, uint64_t now_us, uint64_t peer);
 
@@ -213,7 +216,8 @@ void agent_core_credit(struct agent_core *c, uint64_t now_us, const struct credi
 void agent_core_stream_lost(struct agent_core *c, uint64_t now_us, const struct attempt_report *r);
 
 /* A request that the attempt makes of another function. env.answer follows once, at once or later,
- * unless the kind of request has no answer. */
+ * unless the kind of request has no answer. If of->invocation is zero, the request has no parent:
+ * it belongs to of->instance. */
 void agent_core_ask(struct agent_core *c, uint64_t now_us, const struct attempt_report *of,
                     const struct runner_ask *ask);
 

@@ -245,7 +245,11 @@ void core_invoke(struct agent_core *c, uint64_t now_us, const struct invoke *i)
         return;
     }
     c->stats.invokes++;
-    a->depth = i->depth;
+    a->depth = to->depth_last = i->depth;
+    if (i->origin.size > 0 && i->origin.size <= sizeof a->invoke_origin) {
+        memcpy(a->invoke_origin, i->origin.data, i->origin.size);
+        a->invoke_origin_bytes = i->origin.size;
+    }
     a->origin = i->durable ? 0 : c->leader;
     a->takes_items = !i->durable && i->stream != STREAM_OFF;
     a->is_http = i->kind == ITEM_KIND_HTTP;

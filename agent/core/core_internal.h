@@ -9,6 +9,7 @@
 #include "agent/core/allegiance.h"
 #include "agent/core/stopped_calls.h"
 #include "common/mem.h"
+#include "proto/nested.h"
 
 /* uthash iterates in the order of insertion, which keeps the core deterministic. An element that
  * did not get in for lack of memory has no table: see HASH_IN. */
@@ -23,6 +24,7 @@
 
 struct core_peer {
     uint64_t handle;
+    uint32_t version;            /* the latest that its hello names */
     uint64_t answered;           /* the last heartbeat that it has answered */
     uint64_t awaited;            /* the heartbeat that it must answer before an exit; 0: none */
     bool register_due;           /* node_register could not be sent: tried again by the tick */
@@ -38,6 +40,12 @@ struct core_kept;
 struct core_request;
 struct core_result_share;
 struct core_stream;
+
+/* Open requests, of an attempt or of an instance itself. */
+struct core_requests {
+    struct core_request *first; /* oldest first */
+    uint32_t count;
+};
 
 struct core_instance {
     struct id128 id;
@@ -69,6 +77,8 @@ struct core_instance {
     enum status_code end_code; /* why the core ended it, with message; OK when it did not */
     char message[INSTANCE_MESSAGE_BYTES];
     struct core_attempt *attempts;
+    struct core_requests requests; /* those without a parent */
+    uint32_t depth_last;           /* of the last invoke */
     UT_hash_handle hh;
 };
 
@@ -92,9 +102,11 @@ struct core_attempt {
     /* Why it is given up, with verdict_text; OK before. */
     enum status_code verdict;
     char verdict_text[VERDICT_BYTES];
-    struct core_request *requests; /* open ones, oldest first */
-    uint32_t requests_count, waits;
-    uint32_t depth;                   /* as in its invoke */
+    struct core_requests requests;
+    uint32_t waits;
+    uint32_t depth;                                 /* as in its invoke */
+    uint8_t invoke_origin[NESTED_ORIGIN_BYTES_MAX]; /* the same */
+    size_t invoke_origin_bytes;
     bool spawned;                     /* it has asked to spawn a child that is not detached */
     struct core_attempt *prev, *next; /* of its instance */
     UT_hash_handle hh;
@@ -154,6 +166,7 @@ struct agent_core {
     uint64_t request_last;
     bool leader_takes_parts;
     bool leader_takes_nested;
+    uint32_t leader_version;
     struct stopped_calls stopped;
     struct agent_core_stats stats;
 };
@@ -250,6 +263,8 @@ void core_requests_lead(struct agent_core *c);
 void core_requests_peer_close(struct agent_core *c, uint64_t peer);
 /* Cancels the attempt's open requests. */
 void core_requests_end(struct agent_core *c, struct core_attempt *a);
+/* Cancels the requests without a parent of an instance that has ended. */
+void core_requests_instance_end(struct agent_core *c, struct core_instance *i);
 void core_requests_free(struct agent_core *c);
 
 /* core_streams.c */

@@ -1,10 +1,12 @@
-/* Requests that running attempts make of other functions. The agent adds who asks, passes the
- * request to the leader, and passes the answer back. It repeats nothing: the runner does.
+/* Requests that instances make of other functions. The agent adds who asks, passes the request to
+ * the leader, and passes the answer back. It repeats nothing: the runner does. A request's parent
+ * is a running attempt. A request without a parent belongs to the instance, and lends no CPU.
  *
  *     ask -> open -> the scheduler's answer
  *              | another leader: NOT_LEADER, but a call stays with the scheduler that runs it
  *              | the connection closes: UNKNOWN
- *              | the attempt is given up or ends: CANCELED, and the scheduler is told */
+ *              | the attempt is given up or ends: CANCELED, and the scheduler is told
+ *              | the instance ends: the scheduler is told */
 #include "agent/core/core_internal.h"
 
 #include "proto/nested.h"
@@ -14,6 +16,11 @@
 #include <stdio.h>
 #include <string.h>
 
+struct asker {
+    struct core_instance *instance;
+    struct core_attempt *parent; /* NULL: none */
+};
+
 struct core_request {
     uint64_t number; /* of the message */
     uint64_t id;     /* the runner's */
@@ -21,15 +28,20 @@ struct core_request {
     uint64_t told; /* a later leader that knows of this wait; 0: none */
     bool call;
     bool takes_parts; /* of a result that is not to be small */
-    bool waits;       /* for a child to finish */
-    struct core_attempt *attempt;
-    struct core_request *prev, *next; /* of the attempt */
+    bool waits;       /* its parent does, for a child to finish */
+    struct asker asker;
+    struct core_request *prev, *next; /* of the asker */
     UT_hash_handle hh;
 };
 
 static struct bytes text_bytes(const char *text)
 {
     return bytes_of(text, text == NULL ? 0 : strlen(text));
+}
+
+static struct core_requests *requests_of(struct asker k)
+{
+    return k.parent != NULL ? &k.parent->requests : &k.instance->requests;
 }
 
 static void refuse(struct agent_core *c, struct id128 instance, uint64_t id, enum status_code code,
@@ -47,13 +59,13 @@ static void cancel_send(struct agent_core *c, uint64_t peer, const struct core_r
 
 static void request_free(struct agent_core *c, struct core_request *r)
 {
-    struct core_attempt *a = r->attempt;
+    struct core_requests *open = requests_of(r->asker);
     cancel_send(c, r->told, r);
-    a->requests_count--;
-    if (r->waits && --a->waits == 0) {
-        a->instance->waiting--;
+    open->count--;
+    if (r->waits && --r->asker.parent->waits == 0) {
+        r->asker.instance->waiting--;
     }
-    DL_DELETE(a->requests, r);
+    DL_DELETE(open->first, r);
     HASH_DEL(c->requests, r);
     mem_free(r);
 }
@@ -61,11 +73,11 @@ static void request_free(struct agent_core *c, struct core_request *r)
 static void request_fail(struct agent_core *c, struct core_request *r, enum status_code code,
                          const char *text)
 {
-    refuse(c, r->attempt->instance->id, r->id, code, text);
+    refuse(c, r->asker.instance->id, r->id, code, text);
     request_free(c, r);
 }
 
-static struct core_request *request_new(struct agent_core *c, struct core_attempt *a,
+static struct core_request *request_new(struct agent_core *c, struct asker k,
                                         const struct runner_ask *ask)
 {
     struct core_request *r = mem_alloc(sizeof *r);
@@ -79,23 +91,59 @@ static struct core_request *request_new(struct agent_core *c, struct core_attemp
         .peer = c->leader,
         .call = call,
         .takes_parts = ask->kind == RUNNER_ASK_RESULT && (ask->flags & RUNNER_ASK_SMALL) == 0,
-        .waits = call || (ask->kind == RUNNER_ASK_RESULT && ask->timeout_ms > 0),
-        .attempt = a};
+        .waits =
+            k.parent != NULL && (call || (ask->kind == RUNNER_ASK_RESULT && ask->timeout_ms > 0)),
+        .asker = k};
     HASH_ADD(hh, c->requests, number, sizeof r->number, r);
     if (!HASH_IN(r)) {
         mem_free(r);
         return NULL;
     }
-    DL_APPEND(a->requests, r);
-    a->requests_count++;
-    if (r->waits && a->waits++ == 0) {
-        a->instance->waiting++;
+    DL_APPEND(requests_of(k)->first, r);
+    requests_of(k)->count++;
+    if (r->waits && k.parent->waits++ == 0) {
+        k.instance->waiting++;
     }
     return r;
 }
 
+/* ---- Who asks ---- */
+
+static struct bytes origin_of(const struct core_attempt *a)
+{
+    return bytes_of(a->invoke_origin, a->invoke_origin_bytes);
+}
+
+/* Any running attempt may have caused the request, or the last attempt if none runs. Taking the
+ * deepest bounds recursion, and a deep invocation has no effect once a later one has begun. */
+static struct caller caller_without_parent(const struct core_instance *i)
+{
+    struct caller caller = {.instance = i->id, .depth = i->depth_last, .detach = true};
+    for (const struct core_attempt *a = i->attempts; a != NULL; a = a->next) {
+        if (a == i->attempts) {
+            caller.depth = a->depth;
+            caller.origin = origin_of(a);
+        }
+        caller.depth = a->depth > caller.depth ? a->depth : caller.depth;
+        if (!bytes_equal(caller.origin, origin_of(a))) {
+            caller.origin = bytes_of(NULL, 0);
+        }
+    }
+    return caller;
+}
+
+static struct caller caller_of(struct asker k)
+{
+    return k.parent == NULL ? caller_without_parent(k.instance)
+                            : (struct caller){.invocation = k.parent->key.invocation,
+                                              .instance = k.instance->id,
+                                              .depth = k.parent->depth,
+                                              .origin = origin_of(k.parent)};
+}
+
 /* ---- From the runner ---- */
 
+/* a: NULL without a parent. */
 static struct message message_of(const struct core_attempt *a, const struct runner_ask *ask,
                                  const char *function, struct caller *caller,
                                  struct trace_context *room)
@@ -108,7 +156,7 @@ static struct message message_of(const struct core_attempt *a, const struct runn
     case RUNNER_ASK_PART_GET:
         return (struct message){
             .type = MESSAGE_OUTCOME_QUERY,
-            .outcome_query = {.invocation = own ? a->key.invocation : ask->invocation,
+            .outcome_query = {.invocation = own ? caller->invocation : ask->invocation,
                               .part = ask->timeout_ms,
                               .input = own,
                               .caller = caller,
@@ -119,8 +167,8 @@ static struct message message_of(const struct core_attempt *a, const struct runn
                                              .upload = ask->text,
                                              .number = ask->timeout_ms,
                                              .data = ask->payload,
-                                             .attempt = (uint32_t)a->key.attempt,
-                                             .attempt_term = a->attempt_term,
+                                             .attempt = a != NULL ? (uint32_t)a->key.attempt : 0,
+                                             .attempt_term = a != NULL ? a->attempt_term : 0,
                                              .caller = caller,
                                              .caller_count = 1}};
     case RUNNER_ASK_CALL:
@@ -169,18 +217,34 @@ static struct message message_of(const struct core_attempt *a, const struct runn
     }
 }
 
-static struct status request_send(struct agent_core *c, uint64_t now_us, struct core_attempt *a,
+static struct status parentless_check(const struct agent_core *c, const struct runner_ask *ask,
+                                      struct errmsg *msg)
+{
+    if ((ask->kind == RUNNER_ASK_PART_GET && id_is_zero(ask->invocation)) ||
+        (ask->kind == RUNNER_ASK_PART_PUT && ask->function[0] == '\0')) {
+        return status_fail(msg, STATUS_INVALID, "only an invocation has an input and an output");
+    }
+    if (c->leader_version < NESTED_WITHOUT_PARENT_VERSION) {
+        return status_fail(msg, STATUS_UNSUPPORTED,
+                           "the leader is too old for calls from servers, background threads and "
+                           "other code outside a running handler; upgrade it");
+    }
+    return status_ok();
+}
+
+static struct status request_send(struct agent_core *c, uint64_t now_us, struct asker k,
                                   const struct runner_ask *ask, struct errmsg *msg)
 {
     struct name callee = {{0}};
     if (ask->kind == RUNNER_ASK_CALL || ask->kind == RUNNER_ASK_SPAWN ||
         (ask->kind == RUNNER_ASK_PART_PUT && ask->function[0] != '\0')) {
-        TRY(nested_callee(a->instance->function.text, ask->function, &callee, msg));
+        TRY(nested_callee(k.instance->function.text, ask->function, &callee, msg));
     }
-    if (a->requests_count >= NESTED_PARENT_REQUESTS_MAX) {
+    if (requests_of(k)->count >= NESTED_PARENT_REQUESTS_MAX) {
         return status_fail(msg, STATUS_LIMIT,
-                           "this invocation has %d open calls and waits, the most that one may "
+                           "this %s has %d open calls and waits, the most that one may "
                            "have; use map for more inputs",
+                           k.parent != NULL ? "invocation" : "instance",
                            NESTED_PARENT_REQUESTS_MAX);
     }
     if (!agent_core_has_lease(c, now_us)) {
@@ -194,17 +258,20 @@ static struct status request_send(struct agent_core *c, uint64_t now_us, struct 
         return status_fail(msg, STATUS_UNSUPPORTED,
                            "the leader is too old for calls between functions; upgrade it");
     }
-    struct core_request *r = request_new(c, a, ask);
+    if (k.parent == NULL) {
+        TRY(parentless_check(c, ask, msg));
+    }
+    struct core_request *r = request_new(c, k, ask);
     if (r == NULL) {
         return status_fail(msg, STATUS_UNAVAILABLE, "the agent is out of memory");
     }
-    struct caller caller = {.invocation = a->key.invocation,
-                            .instance = a->instance->id,
-                            .depth = a->depth,
-                            .detach = (ask->flags & RUNNER_ASK_DETACH) != 0};
-    a->spawned |= ask->kind == RUNNER_ASK_SPAWN && !caller.detach;
+    struct caller caller = caller_of(k);
+    if (k.parent != NULL) {
+        caller.detach = (ask->flags & RUNNER_ASK_DETACH) != 0;
+        k.parent->spawned |= ask->kind == RUNNER_ASK_SPAWN && !caller.detach;
+    }
     struct trace_context trace;
-    struct message m = message_of(a, ask, callee.text, &caller, &trace);
+    struct message m = message_of(k.parent, ask, callee.text, &caller, &trace);
     m.request = r->number;
     if (!c->env.send(c->env.data, r->peer, &m)) {
         request_free(c, r);
@@ -213,33 +280,37 @@ static struct status request_send(struct agent_core *c, uint64_t now_us, struct 
     return status_ok();
 }
 
-static struct core_request *request_find(const struct core_attempt *a, uint64_t id)
+static struct core_request *request_find(struct asker k, uint64_t id)
 {
     struct core_request *r;
-    DL_SEARCH_SCALAR(a->requests, r, id, id);
+    DL_SEARCH_SCALAR(requests_of(k)->first, r, id, id);
     return r;
 }
 
 void agent_core_ask(struct agent_core *c, uint64_t now_us, const struct attempt_report *of,
                     const struct runner_ask *ask)
 {
-    struct core_attempt *a = core_attempt_find(c, of->invocation, of->attempt);
-    if (a == NULL || a->verdict != STATUS_OK) {
+    const bool has_parent = !id_is_zero(of->invocation);
+    const struct asker k = {core_instance_find(c, of->instance),
+                            has_parent ? core_attempt_find(c, of->invocation, of->attempt) : NULL};
+    if (has_parent && (k.parent == NULL || k.parent->verdict != STATUS_OK)) {
         refuse(c, of->instance, ask->id, STATUS_CANCELED, CORE_PARENT_OVER_TEXT);
+    } else if (k.instance == NULL) {
+        refuse(c, of->instance, ask->id, STATUS_CANCELED, "the calling instance has ended");
     } else if (ask->kind == RUNNER_ASK_DROP) {
-        struct core_request *r = request_find(a, ask->id);
+        struct core_request *r = request_find(k, ask->id);
         if (r != NULL) {
             cancel_send(c, r->peer, r);
             request_free(c, r);
         }
     } else if (ask->kind == RUNNER_ASK_CHECK) {
-        if (request_find(a, ask->id) == NULL) {
+        if (request_find(k, ask->id) == NULL) {
             refuse(c, of->instance, ask->id, STATUS_UNKNOWN,
                    "the answer was lost: the agent restarted, or too many outputs were not read");
         }
     } else {
         struct errmsg msg = {.text = ""};
-        const struct status s = request_send(c, now_us, a, ask, &msg);
+        const struct status s = request_send(c, now_us, k, ask, &msg);
         if (!status_is_ok(s)) {
             refuse(c, of->instance, ask->id, s.code, msg.text);
         }
@@ -301,7 +372,7 @@ void core_requests_answer(struct agent_core *c, uint64_t peer, const struct mess
             answer.flags = RUNNER_ANSWER_IN_PARTS;
             answer.data = bytes_of(&size, sizeof size);
         }
-        c->env.answer(c->env.data, r->attempt->instance->id, &answer);
+        c->env.answer(c->env.data, r->asker.instance->id, &answer);
         request_free(c, r);
     }
 }
@@ -309,9 +380,7 @@ void core_requests_answer(struct agent_core *c, uint64_t peer, const struct mess
 /* The new leader must know that the attempt waits, or it would not lend the instance's CPU. */
 static void wait_tell(struct agent_core *c, struct core_request *r)
 {
-    struct caller caller = {.invocation = r->attempt->key.invocation,
-                            .instance = r->attempt->instance->id,
-                            .depth = r->attempt->depth};
+    struct caller caller = caller_of(r->asker);
     const struct message m = {
         .type = MESSAGE_CHILD_CHANGE,
         .request = r->number,
@@ -323,11 +392,11 @@ void core_requests_lead(struct agent_core *c)
 {
     struct core_request *r, *next;
     HASH_ITER(hh, c->requests, r, next) {
-        if (r->call) {
-            wait_tell(c, r);
-        } else {
+        if (!r->call) {
             cancel_send(c, r->peer, r);
             request_fail(c, r, STATUS_UNKNOWN, "the leader changed");
+        } else if (r->waits) {
+            wait_tell(c, r);
         }
     }
 }
@@ -346,9 +415,19 @@ void core_requests_peer_close(struct agent_core *c, uint64_t peer)
 
 void core_requests_end(struct agent_core *c, struct core_attempt *a)
 {
-    while (a->requests != NULL) {
-        cancel_send(c, a->requests->peer, a->requests);
-        request_fail(c, a->requests, STATUS_CANCELED, CORE_PARENT_OVER_TEXT);
+    struct core_request *r, *next;
+    DL_FOREACH_SAFE(a->requests.first, r, next) {
+        cancel_send(c, r->peer, r);
+        request_fail(c, r, STATUS_CANCELED, CORE_PARENT_OVER_TEXT);
+    }
+}
+
+void core_requests_instance_end(struct agent_core *c, struct core_instance *i)
+{
+    struct core_request *r, *next;
+    DL_FOREACH_SAFE(i->requests.first, r, next) {
+        cancel_send(c, r->peer, r);
+        request_free(c, r);
     }
 }
 

@@ -456,6 +456,7 @@ void agent_core_instance_ended(struct agent_core *c, uint64_t now_us, struct id1
     i->state = INSTANCE_ENDED;
     core_attempts_crash(c, now_us, i, ours, i->message);
     CHECK(i->inflight == 0);
+    core_requests_instance_end(c, i);
     instance_event(c, i, code);
     instance_free(c, i);
 }

@@ -279,6 +279,8 @@ void instance_span_end(struct instance *i, struct id128 invocation, uint32_t att
 NODISCARD struct status instance_launch_in_turn(struct instance *i, struct errmsg *msg);
 /* The instance is ready, or its start is over: another may begin. Safe at any time. */
 void instance_turn_end(struct instance *i);
+/* Lets the next start go ahead, if this instance is starting and holds a turn. */
+void instance_turn_return(struct instance *i);
 
 /* ---- instance_gpus.c ---- */
 /* Whether the snapshot's device memory can go to the instance's own devices. If not, origin_why has

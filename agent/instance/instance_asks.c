@@ -26,22 +26,33 @@ void instance_table_answer(struct instance_table *t, struct id128 instance,
     }
 }
 
+static struct status ask_pass(struct instance *i, const struct runner_frame *f, struct errmsg *msg)
+{
+    struct runner_ask ask;
+    struct attempt_report of = {.instance = i->id};
+    TRY(runner_ask_decode(f, &ask, msg));
+    if (f->arg != RUNNER_ASK_NO_PARENT) {
+        const struct attempt_slot *slot = attempt_file_find(&i->attempts, f->arg);
+        if (slot == NULL) {
+            return status_fail(msg, STATUS_CANCELED, "the calling invocation has finished");
+        }
+        of.invocation = slot->invocation;
+        of.attempt = slot->attempt;
+    } else if (i->own) { /* No leader knows this instance. */
+        return status_fail(msg, STATUS_UNSUPPORTED, RUNNER_ASK_SNAPSHOT_TEXT);
+    }
+    instance_turn_return(i); /* The callee may need it for its own start. */
+    i->table->events.ask(i->table->events.data, &of, &ask);
+    return status_ok();
+}
+
 void instance_ask_take(struct instance *i, const struct runner_frame *f)
 {
-    const struct attempt_slot *slot = attempt_file_find(&i->attempts, f->arg);
-    struct runner_ask ask;
     struct errmsg msg = {.text = ""};
-    struct status s = runner_ask_decode(f, &ask, &msg);
-    if (status_is_ok(s) && slot != NULL) {
-        const struct attempt_report of = {
-            .invocation = slot->invocation, .attempt = slot->attempt, .instance = i->id};
-        i->table->events.ask(i->table->events.data, &of, &ask);
-        return;
+    const struct status s = ask_pass(i, f, &msg);
+    if (!status_is_ok(s)) {
+        const struct runner_answer refusal = {
+            .id = f->id, .code = s.code, .data = bytes_of(msg.text, strlen(msg.text))};
+        (void)!status_is_ok(answer_send(i, &refusal));
     }
-    if (status_is_ok(s)) {
-        s = status_fail(&msg, STATUS_CANCELED, "the calling invocation has finished");
-    }
-    const struct runner_answer refusal = {
-        .id = f->id, .code = s.code, .data = bytes_of(msg.text, strlen(msg.text))};
-    (void)!status_is_ok(answer_send(i, &refusal));
 }

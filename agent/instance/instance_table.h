@@ -75,7 +75,8 @@ struct instance_table_events {
     void (*parked)(void *data, struct id128 instance, int pid, const char *why);
     void (*ended)(void *data, struct id128 instance, enum status_code code, const char *message);
     void (*result)(void *data, const struct result *r);
-    /* A running attempt asks something of another function; see instance_table_answer. */
+    /* An instance asks something of another function, as in agent_core_ask; see
+     * instance_table_answer. */
     void (*ask)(void *data, const struct attempt_report *of, const struct runner_ask *ask);
     /* As agent_core_item, agent_core_credit and agent_core_stream_lost. */
     void (*item)(void *data, const struct items *m);

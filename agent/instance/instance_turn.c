@@ -118,3 +118,11 @@ void instance_turn_end(struct instance *i)
         turns_soon(t, 0);
     }
 }
+
+void instance_turn_return(struct instance *i)
+{
+    if (i->turn.cost != 0 && i->turn.goes) {
+        instance_turn_end(i);
+        tell(i, TURN_RETURNED);
+    }
+}

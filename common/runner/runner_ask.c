@@ -1,5 +1,6 @@
 #include "common/runner/runner_ask.h"
 
+#include "common/check.h"
 #include "common/utf8.h"
 
 #include <string.h>
@@ -72,6 +73,60 @@ struct status runner_ask_decode(const struct runner_frame *f, struct runner_ask 
     }
     *out = a;
     return status_ok();
+}
+
+static struct status head_write(const struct runner_ask *a, struct buffer *data)
+{
+    const uint64_t numbers[] = {a->delay_ms, a->at_ms,           a->deadline_ms,
+                                a->ttl_ms,   a->invocation.high, a->invocation.low};
+    const uint8_t flags = (uint8_t)(a->flags | (a->trace.size > 0 ? RUNNER_ASK_TRACED : 0) |
+                                    (a->upload[0] != '\0' ? RUNNER_ASK_IN_PARTS : 0));
+    const uint8_t small[] = {flags, a->priority, (uint8_t)strlen(a->function),
+                             (uint8_t)strlen(a->text)};
+    TRY(buffer_put_u32(data, a->timeout_ms));
+    TRY(buffer_append(data, small, sizeof small));
+    for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++) {
+        TRY(buffer_put_u64(data, numbers[i]));
+    }
+    return status_ok();
+}
+
+struct status runner_ask_encode(const struct runner_ask *a, struct buffer *data,
+                                struct runner_frame *out)
+{
+    CHECK(a->trace.size <= UINT16_MAX);
+    TRY(head_write(a, data));
+    TRY(buffer_printf(data, "%s%s", a->function, a->text));
+    if (a->trace.size > 0) {
+        TRY(buffer_put_u16(data, (uint16_t)a->trace.size));
+        TRY(buffer_append(data, a->trace.data, a->trace.size));
+    }
+    if (a->upload[0] != '\0') {
+        TRY(buffer_put_u64(data, a->upload_bytes));
+        TRY(buffer_append(data, a->upload, strlen(a->upload)));
+    } else {
+        TRY(buffer_append(data, a->payload.data, a->payload.size));
+    }
+    *out = (struct runner_frame){.type = RUNNER_ASK,
+                                 .status = (uint16_t)a->kind,
+                                 .id = a->id,
+                                 .arg = RUNNER_ASK_NO_PARENT,
+                                 .data = bytes_of(data->data, data->size)};
+    return status_ok();
+}
+
+struct runner_answer runner_answer_decode(const struct runner_frame *f)
+{
+    struct reader r = reader_of(f->data);
+    struct runner_answer a = {
+        .id = f->id, .code = status_from_wire(f->status), .retry_after_ms = (uint32_t)f->arg};
+    a.invocation.high = reader_u64(&r);
+    a.invocation.low = reader_u64(&r);
+    a.state = reader_u8(&r);
+    a.flags = reader_u8(&r);
+    a.result_code = reader_u16(&r);
+    a.data = r.failed ? bytes_of(NULL, 0) : r.rest;
+    return a;
 }
 
 struct status runner_answer_encode(const struct runner_answer *a, struct buffer *data,

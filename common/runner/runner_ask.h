@@ -1,4 +1,4 @@
-/* The frames by which a running invocation calls other functions: ASK from the runner, and one
+/* The frames by which an instance calls other functions: ASK from the runner, and one
  * ANSWER to it from the agent. docs/reference/runner-protocol.md has their layout and the rules for
  * a runner.
  *
@@ -7,6 +7,12 @@
 #define COMMON_RUNNER_RUNNER_ASK_H
 
 #include "common/runner/runner_frames.h"
+
+#define RUNNER_ASK_SNAPSHOT_TEXT                                                                   \
+    "an instance that prepares a memory snapshot cannot call functions; call on first use"
+
+/* In the arg of an ASK, in place of the id of an INVOKE: the request belongs to the instance. */
+enum { RUNNER_ASK_NO_PARENT = 0 };
 
 /* In the status of an ASK. */
 enum runner_ask_kind {
@@ -73,6 +79,12 @@ struct runner_answer {
  * RUNNER_FRAME_BYTES_MAX. */
 NODISCARD struct status runner_ask_decode(const struct runner_frame *f, struct runner_ask *out,
                                           struct errmsg *msg);
+/* Fills an ASK without a parent, whose data is appended to `data`, which must be empty. The flags
+ * for a trace and for a spawn in parts follow from `trace` and `upload`. NOMEM. */
+NODISCARD struct status runner_ask_encode(const struct runner_ask *a, struct buffer *data,
+                                          struct runner_frame *out);
+/* Decodes an ANSWER, from which the data borrows. What a short frame lacks reads as zero. */
+struct runner_answer runner_answer_decode(const struct runner_frame *f);
 /* Fills an ANSWER whose data is appended to `data`, which must be empty. NOMEM. */
 NODISCARD struct status runner_answer_encode(const struct runner_answer *a, struct buffer *data,
                                              struct runner_frame *out);

@@ -6,6 +6,7 @@
 #include <cmocka.h>
 
 #include "common/mem.h"
+#include "proto/nested.h"
 #include "tests/unit/agent/recording.h"
 
 #include <stdio.h>
@@ -55,6 +56,9 @@ static bool on_send(void *data, uint64_t peer, const struct message *m)
     struct recording *r = data;
     if (r->send_fails || (r->items_fail && m->type == MESSAGE_ITEMS)) {
         return false;
+    }
+    if (message_caller(m) != NULL) {
+        r->caller = *message_caller(m);
     }
     note(r, "send %llu ", (unsigned long long)peer);
     switch (m->type) {

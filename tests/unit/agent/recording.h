@@ -23,6 +23,8 @@ struct recording {
     enum status_code invoke_code; /* what env.invoke and env.stream answer */
     bool send_fails, items_fail;
     uint64_t now_us;
+    /* of the last request with one; its origin lasts as long as its attempt */
+    struct caller caller;
 };
 
 /* cmocka fixtures; *state is the recording. */

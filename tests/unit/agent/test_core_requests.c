@@ -1,4 +1,4 @@
-/* Requests that running attempts make of other functions. */
+/* Requests that instances make of other functions. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -14,8 +14,9 @@
 
 static void lead(struct recording *r, uint64_t peer, uint64_t term)
 {
-    const struct message m = {
-        .type = MESSAGE_LEAD, .term = term, .lead = {.leader = "s", .nested = true}};
+    const struct message m = {.type = MESSAGE_LEAD,
+                              .term = term,
+                              .lead = {.leader = "s", .nested = true, .takes_parts = true}};
     agent_core_receive(r->core, r->now_us, peer, &m);
 }
 
@@ -146,6 +147,107 @@ static void one_namespace_cannot_displace_the_stopped_calls_of_another(void **st
     assert_int_equal(id_compare(s.calls[1].invocation, invocation_n(2)), 0);
 }
 
+static void instance_ask(struct recording *r, unsigned instance, uint64_t id,
+                         enum runner_ask_kind kind)
+{
+    agent_core_ask(r->core, r->now_us, &(struct attempt_report){.instance = instance_n(instance)},
+                   &(struct runner_ask){.id = id, .kind = kind, .function = "child"});
+}
+
+static void invoke_second(struct recording *r, unsigned invocation, uint32_t depth,
+                          const char *origin)
+{
+    const struct message m = {.type = MESSAGE_INVOKE,
+                              .term = 5,
+                              .invoke = {.invocation = invocation_n(invocation),
+                                         .attempt = 1,
+                                         .instance = instance_n(2),
+                                         .depth = depth,
+                                         .origin = bytes_of(origin, strlen(origin))}};
+    agent_core_receive(r->core, r->now_us, 1, &m);
+}
+
+static struct caller caller_of_second(struct recording *r)
+{
+    instance_ask(r, 2, 7, RUNNER_ASK_SPAWN);
+    assert_true(id_is_zero(r->caller.invocation) && r->caller.detach);
+    return r->caller;
+}
+
+static void a_request_without_a_parent_lends_no_cpu_and_ends_with_its_instance(void **state)
+{
+    struct recording *r = *state;
+    instance_ask(r, 1, 7, RUNNER_ASK_CALL);
+    instance_ask(r, 1, 8, RUNNER_ASK_PART_GET);
+    instance_ask(r, 2, 9, RUNNER_ASK_CALL);
+    recording_expect(r, "send 1 call\nanswer 8 INVALID\nanswer 9 CANCELED\n");
+    assert_int_equal(agent_core_stats(r->core).cpu_millis_used, 100);
+    result_of(r, 1, STATUS_OK, "");
+    lead(r, 1, 6);
+    instance_ask(r, 1, 7, RUNNER_ASK_CHECK);
+    assert_true(strstr(r->text, "answer") == NULL && strstr(r->text, "child_change") == NULL &&
+                strstr(r->text, "call_cancel") == NULL);
+    agent_core_instance_ended(r->core, r->now_us, instance_n(1), STATUS_CRASHED, "");
+    assert_non_null(strstr(r->text, "send 1 call_cancel\n"));
+}
+
+static void a_request_without_a_parent_is_as_deep_as_what_runs(void **state)
+{
+    struct recording *r = *state;
+    have_ready(r, 2, 4);
+    invoke_second(r, 2, 5, "");
+    invoke_second(r, 3, 2, "");
+    assert_int_equal(caller_of_second(r).depth, 5);
+    result_of(r, 2, STATUS_OK, "");
+    result_of(r, 3, STATUS_OK, "");
+    assert_int_equal(caller_of_second(r).depth, 2);
+    invoke_second(r, 4, 0, "");
+    assert_int_equal(caller_of_second(r).depth, 0);
+}
+
+static void the_origin_is_returned_unless_it_is_in_doubt(void **state)
+{
+    struct recording *r = *state;
+    const struct attempt_report of = {
+        .invocation = invocation_n(4), .attempt = 1, .instance = instance_n(2)};
+    have_ready(r, 2, 4);
+    assert_int_equal(caller_of_second(r).origin.size, 0);
+    invoke_second(r, 2, 0, "old");
+    invoke_second(r, 3, 0, "old");
+    assert_true(bytes_equal(caller_of_second(r).origin, bytes_of("old", 3)));
+    result_of(r, 3, STATUS_OK, "");
+    invoke_second(r, 4, 0, "new");
+    assert_int_equal(caller_of_second(r).origin.size, 0);
+    agent_core_ask(r->core, r->now_us, &of,
+                   &(struct runner_ask){.id = 8, .kind = RUNNER_ASK_CALL, .function = "child"});
+    assert_true(bytes_equal(r->caller.origin, bytes_of("new", 3)));
+}
+
+static void an_instance_has_its_own_bound(void **state)
+{
+    struct recording *r = *state;
+    for (uint64_t id = 1; id <= NESTED_PARENT_REQUESTS_MAX; id++) {
+        instance_ask(r, 1, id, RUNNER_ASK_CALL);
+        recording_expect(r, "send 1 call\n");
+    }
+    instance_ask(r, 1, 0, RUNNER_ASK_CALL);
+    ask(r, 0, RUNNER_ASK_CALL);
+    instance_ask(r, 1, 1, RUNNER_ASK_DROP);
+    instance_ask(r, 1, 0, RUNNER_ASK_CALL);
+    recording_expect(r, "answer 0 LIMIT\nsend 1 call\nsend 1 call_cancel\nsend 1 call\n");
+}
+
+static void a_leader_of_version_12_needs_a_parent(void **state)
+{
+    struct recording *r = *state;
+    agent_core_peer_version(r->core, 1, NESTED_WITHOUT_PARENT_VERSION - 1);
+    lead(r, 1, 5);
+    recording_clear(r);
+    instance_ask(r, 1, 7, RUNNER_ASK_CALL);
+    ask(r, 8, RUNNER_ASK_CALL);
+    recording_expect(r, "answer 7 UNSUPPORTED\nsend 1 call\n");
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, recording_teardown)
@@ -158,6 +260,11 @@ int main(void)
         TEST(a_new_leader_hears_of_a_canceled_call_that_had_spawned),
         TEST(a_call_that_has_lost_its_caller_keeps_its_children),
         TEST(one_namespace_cannot_displace_the_stopped_calls_of_another),
+        TEST(a_request_without_a_parent_lends_no_cpu_and_ends_with_its_instance),
+        TEST(a_request_without_a_parent_is_as_deep_as_what_runs),
+        TEST(the_origin_is_returned_unless_it_is_in_doubt),
+        TEST(an_instance_has_its_own_bound),
+        TEST(a_leader_of_version_12_needs_a_parent),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
