@@ -200,7 +200,7 @@ class Frames:
 
 
 class Channel:
-    """Whole frames in and out of descriptor 3. One thread receives; any may send."""
+    """Whole frames in and out of descriptor 3. One thread at a time receives; any may send."""
 
     def __init__(self, fd):
         self.sock = socket.socket(fileno=fd)
@@ -210,6 +210,7 @@ class Channel:
         self.sock.set_inheritable(False)
         self.frames = Frames()
         self.lock = threading.Lock()
+        self.reading = threading.RLock()
         # One byte more than a packet may have, so that a longer one shows.
         self.packet = memoryview(bytearray(HEADER.size + PACKET_DATA_MAX + 1))
 
@@ -228,13 +229,13 @@ class Channel:
         """
         while True:
             try:
-                size = self.sock.recv_into(self.packet, 0, flags)
+                with self.reading:
+                    size = self.sock.recv_into(self.packet, 0, flags)
+                    if size == 0 and self._ended():
+                        return None
+                    frame = self.frames.take(self.packet[:size])
             except ConnectionError:
                 return None
-            if size == 0 and self._ended():
-                return None
-            try:
-                frame = self.frames.take(self.packet[:size])
             except ProtocolError as error:
                 log(f"packet ignored: {error}")
                 continue
@@ -767,6 +768,18 @@ def expect_children():
         setattr(os, name, starter(getattr(os, name)))
 
 
+def expect_threads() -> None:
+    """Notes the invocation during which a thread starts. That tells a handler's threads from background threads."""
+    plain = threading.Thread.start
+
+    def start(thread: threading.Thread) -> None:
+        thread._skep_during = tuple(getattr(PARTS.get("runner"), "running", ()))[:1]
+        plain(thread)
+
+    start.__doc__ = plain.__doc__
+    threading.Thread.start = start
+
+
 def reap(idle):
     """Waits for what has lost its parent in the cell, when there is anything."""
     if os.getpid() == 1:
@@ -930,8 +943,9 @@ def main(argv):
     signal.signal(signal.SIGTERM, interrupt)
     signal.signal(signal.SIGINT, interrupt)
     handlers = [interrupt]
-    PARTS.update(read_parts(), channel=channel, handlers=handlers)
+    PARTS.update(read_parts(), channel=channel, handlers=handlers, pid=pid)
     expect_children()
+    expect_threads()
     if os.environ.get("SKEP_SNAPSHOT") == "memory":
         part("snapshot").expect()
     sys.meta_path.insert(0, LoggingFinder)

@@ -1,4 +1,4 @@
-"""Parts of skep_runner.py (see read_parts there) by which a handler calls other functions."""
+"""Parts of skep_runner.py (see read_parts there) by which a function calls other functions."""
 
 # ==== current
 """Tells the invocations of one instance apart."""
@@ -65,6 +65,7 @@ import itertools
 import math
 import os
 import select
+import socket
 import struct
 import threading
 import time
@@ -84,6 +85,8 @@ BACKOFF_S, BACKOFF_S_MAX = 0.02, 1.0
 WAIT_S = 60.0  # of one request for a result
 READ_S = 0.1  # another thread may take the frame that a reading thread waits for
 LOOP_S = 0.02  # after which a thread reads in place of the event loop, which may be waiting for that thread
+POOL_MODULES = ("concurrent.futures.thread", "multiprocessing.pool")  # Their threads work for whoever submits.
+SNAPSHOT_TEXT = "an instance that prepares a memory snapshot cannot call functions; call on first use, or in after_restore"
 
 numbers = itertools.count(1)
 sent = {}  # id -> Request
@@ -96,6 +99,26 @@ def on_answer(frame: tuple) -> None:
     if request is not None:
         request.frame = frame
         request.wake()
+
+
+def take_answers() -> None:
+    """Reads answers while the runner does not: during set-up, and in hooks. Other frames stay in the channel for the runner."""
+    channel = base.PARTS["channel"]
+    if not channel.reading.acquire(blocking=False):
+        return
+    try:
+        while (kind := channel.sock.recv(1, socket.MSG_PEEK | socket.MSG_DONTWAIT)) == bytes([base.ANSWER]):
+            if frame := channel.frames.take(memoryview(channel.sock.recv(len(channel.packet)))):
+                on_answer(frame)
+        INSTANCE.is_stopping |= kind in (b"", bytes([base.STOP]))
+    except ConnectionError:
+        INSTANCE.is_stopping = True
+    except BlockingIOError:
+        pass
+    except base.ProtocolError as error:
+        base.log(f"packet ignored: {error}")
+    finally:
+        channel.reading.release()
 
 
 def drop_abandoned() -> None:
@@ -117,34 +140,64 @@ def id_parts(text: str) -> tuple[int, int]:
     return divmod(sum(base.BASE32.index(digit) << 5 * at for at, digit in enumerate(reversed(digits))), 1 << 64)
 
 
+class Instance:
+    """Asks for code that belongs to no running invocation."""
+
+    ident, context = 0, None
+    is_stopping = False  # known here only before the runner reads the channel
+
+    def check(self) -> None:
+        if os.environ.get("SKEP_SNAPSHOT") == "memory" and "restored" not in base.PARTS:
+            raise errors.make(errors.Invalid, SNAPSHOT_TEXT, code="UNSUPPORTED")
+        if self.is_stopping or None in getattr(base.PARTS.get("runner"), "ahead", ()):
+            raise errors.Canceled("the calling instance is stopping")
+
+    def has_returned(self) -> bool:
+        return False
+
+    def key_of(self, name: str, data: bytes) -> str:
+        return os.urandom(16).hex()
+
+
+INSTANCE = Instance()
+
+
+def input_tag(prefix: str, data: bytes) -> str:
+    import hashlib
+
+    tag = hashlib.blake2b(prefix.encode(), digest_size=10)
+    tag.update(data)
+    return tag.hexdigest()
+
+
 class Parent:
     """The invocation that asks."""
 
     def __init__(self, ident: int, context: object) -> None:
         self.ident, self.context = ident, context
         self.counters = {}
-
-    def count(self, what: object) -> int:
-        """How often that was counted before."""
-        return next(self.counters.setdefault(what, itertools.count()))
+        self.timed_out = False
 
     def check(self) -> None:
-        runner = base.PARTS["runner"]
-        if self.context.remaining_ms == 0:
+        """The agent refuses the requests of an invocation that has returned."""
+        if self.timed_out or (self.context.remaining_ms == 0 and is_running(self.context)):
+            self.timed_out = True
             raise errors.Timeout("the calling invocation has timed out")
-        if self.context._canceled or runner.running.get(self.ident) is not self.context or None in runner.ahead:
+        if self.context._canceled or None in base.PARTS["runner"].ahead:
             raise errors.Canceled("the calling invocation was canceled or has finished")
+
+    def has_returned(self) -> bool:
+        return not (is_running(self.context) or self.context._canceled or self.timed_out)
+
+    def key_of(self, name: str, data: bytes) -> str:
+        """The same in each attempt of the parent, in whatever order its threads or tasks spawn. The id is in the hash, so
+        that equal inputs of two parents cannot be told by their keys."""
+        own = self.context.invocation_id
+        tag = input_tag(f"{own} {name} ", data)
+        return f"{own}.{tag}.{next(self.counters.setdefault(tag, itertools.count()))}"
 
 
 parents_lock = threading.Lock()
-
-
-def parent_now() -> Parent | None:
-    runner = base.PARTS.get("runner")
-    if runner is None or runner.pid != os.getpid():
-        return None
-    found = next(iter(list(runner.running.items())), None) if runner.concurrency == 1 else base.part("current").invocation.get()
-    return None if found is None else parent_for(found[1])
 
 
 def parent_for(context: object) -> Parent:
@@ -154,15 +207,41 @@ def parent_for(context: object) -> Parent:
         return context._parent
 
 
-def parent_of(creator: Parent | None) -> Parent:
-    """creator: the invocation that made the object which asks. A thread that the handler has started knows no other."""
+def is_running(context: object) -> bool:
+    return base.PARTS["runner"].running.get(context._ident) is context
+
+
+def is_open(context: object) -> bool:
+    """The task of a canceled ASGI request goes on after its result, and must not start new work."""
+    return is_running(context) or (context._canceled and context._ident in getattr(base.PARTS["runner"], "tasks", ()))
+
+
+def works_for(runner: object, ident: int) -> bool:
+    """Whether this thread counts as part of the only invocation, though no context variable says so."""
+    thread = threading.current_thread()
+    if thread is threading.main_thread():
+        return not runner.handler.is_async  # Otherwise this is a task that no handler has created.
+    is_pooled = getattr(getattr(thread, "_target", None), "__module__", None) in POOL_MODULES
+    return is_pooled or ident in getattr(thread, "_skep_during", (ident,))
+
+
+def context_now() -> object:
+    """The Context of the invocation that the calling code belongs to, which may have ended. None for background code."""
     runner = base.PARTS.get("runner")
-    if runner is not None and runner.pid == os.getpid() and (parent := parent_now() or creator):
-        return parent
-    raise errors.Invalid(
-        "only a running handler can call functions: not while its module loads, in a hook, or in another process. "
-        "For a thread, call skep.function() in the handler and pass the object"
-    )
+    if runner is None:
+        return None
+    if found := base.part("current").invocation.get():
+        return found[1]
+    only = list(runner.running.values()) if runner.concurrency == 1 else ()
+    return only[0] if only and works_for(runner, only[0]._ident) else None
+
+
+def parent_of(made_in: object) -> Parent | Instance:
+    """made_in: the Context in which the asking object was made. A handler's thread has no other when several invocations run."""
+    if base.PARTS.get("pid") != os.getpid():
+        raise errors.Invalid("a process that a handler has started cannot call functions; use a thread, or a `server` function")
+    context = context_now() or made_in
+    return parent_for(context) if context is not None and is_open(context) else INSTANCE
 
 
 class Answer:
@@ -180,7 +259,7 @@ class Answer:
 class Request:
     """One request with its repeats. It has ended when `answer` or `error` is set."""
 
-    def __init__(self, parent: Parent, kind: int, *, function: str = "", text: str = "", payload: bytes = b"", invocation: str | None = None,
+    def __init__(self, parent: Parent | Instance, kind: int, *, function: str = "", text: str = "", payload: bytes = b"", invocation: str | None = None,
                  flags: int = 0, repeatable: bool = True, timeout_ms: int = 0, priority: int = 0, delay_ms: int = 0, at_ms: int = 0,
                  deadline_ms: int = 0, ttl_ms: int = 0, trace: bytes = b"") -> None:
         parent.check()
@@ -198,6 +277,7 @@ class Request:
         self.frame = self.answer = self.error = self.failing_since = None
         self.wake = lambda: None
         self.is_output = kind == PART_PUT and not function
+        self.outlives_parent = repeatable and bool(function or invocation)
         self.backoff, self.in_doubt = BACKOFF_S, False
         self.send()
 
@@ -226,6 +306,10 @@ class Request:
     def take(self, answer: Answer, now: float) -> None:
         if answer.code == "INVALID" and self.trace is not None and not answer.flags & RAN:
             self.drop_trace()  # An older agent refuses the flag. Any other reason comes again.
+            self.send()
+            return
+        if answer.code == "CANCELED" and not answer.flags & RAN and self.outlives_parent and self.parent.has_returned():
+            self.parent = INSTANCE
             self.send()
             return
         if answer.code == "OK":
@@ -270,8 +354,14 @@ class Request:
 
 def is_read_by_waiters() -> bool:
     """With one plain invocation at a time, the runner's only thread is in the handler."""
-    runner = base.PARTS["runner"]
-    return runner.concurrency == 1 and not runner.handler.is_async
+    runner = base.PARTS.get("runner")
+    return runner is not None and runner.concurrency == 1 and not runner.handler.is_async
+
+
+def may_be_unread() -> bool:
+    """Whether the runner may be in set-up or in a hook."""
+    runner = base.PARTS.get("runner")
+    return runner is None or (runner.loop is None if runner.handler.is_async else not runner.running)
 
 
 class Blocking:
@@ -292,8 +382,13 @@ class Blocking:
             take()
 
     async def pause(self, seconds: float) -> None:
-        runner = base.PARTS["runner"]
-        if runner.handler.is_async and threading.current_thread() is threading.main_thread():
+        runner, is_main = base.PARTS.get("runner"), threading.current_thread() is threading.main_thread()
+        if may_be_unread():
+            if is_main:
+                self.read(min(seconds, LOOP_S), take_answers)
+            else:
+                self.event.wait(min(seconds, LOOP_S)) or take_answers()
+        elif runner.handler.is_async and is_main:
             self.read(seconds, runner.read_ahead)
         elif runner.handler.is_async:
             self.event.wait(min(seconds, LOOP_S)) or runner.read_ahead()
@@ -325,9 +420,7 @@ class Looping:
         import asyncio
 
         self.loop, self.event = asyncio.get_running_loop(), asyncio.Event()
-        if is_read_by_waiters():
-            self.readers[self.loop] = self.readers.get(self.loop, 0) + 1
-            self.loop.add_reader(base.RUNNER_FD, base.PARTS["runner"].look)
+        self.reads = False
 
     def wake(self) -> None:
         try:
@@ -336,6 +429,12 @@ class Looping:
             pass  # The loop is closed.
 
     async def pause(self, seconds: float) -> None:
+        if may_be_unread():
+            take_answers()
+            seconds = min(seconds, LOOP_S)
+        elif is_read_by_waiters() and not self.reads:
+            self.reads, self.readers[self.loop] = True, self.readers.get(self.loop, 0) + 1
+            self.loop.add_reader(base.RUNNER_FD, base.PARTS["runner"].look)
         timer = self.loop.call_later(seconds, self.event.set)
         try:
             await self.event.wait()
@@ -344,7 +443,7 @@ class Looping:
         self.event.clear()
 
     def close(self) -> None:
-        if self.loop in self.readers:
+        if self.reads:
             self.readers[self.loop] -= 1
             if self.readers[self.loop] == 0:
                 del self.readers[self.loop]
@@ -408,8 +507,8 @@ def header_of(carrier: object, name: str) -> str:
 
 
 def encode(given: object, context: object) -> bytes:
-    """given: the option `trace`; context: of the invocation that asks."""
-    carrier = of_current_span() or context.trace if given is None else {"traceparent": given} if isinstance(given, str) else given
+    """given: the option `trace`; context: of the invocation that asks, or None."""
+    carrier = of_current_span() or getattr(context, "trace", {}) if given is None else {"traceparent": given} if isinstance(given, str) else given
     if not hasattr(carrier, "items"):  # The headers of Flask are not a Mapping.
         raise errors.Invalid(f"trace: {given!r} is neither a traceparent nor a mapping of headers")
     parent, state = header_of(carrier, "traceparent"), header_of(carrier, "tracestate")
@@ -424,7 +523,6 @@ def encode(given: object, context: object) -> bytes:
 """What `import skep` has in a function: the names of the client (clients/python/skep.py) that need no address and no token."""
 
 import collections
-import hashlib
 import json
 import math
 import os
@@ -526,25 +624,11 @@ def value_of(outcome: object, output: str) -> object:
     return decode(outcome, output)
 
 
-def input_tag(prefix: str, data: bytes) -> str:
-    tag = hashlib.blake2b(prefix.encode(), digest_size=10)
-    tag.update(data)
-    return tag.hexdigest()
-
-
-def input_key(parent: object, name: str, data: bytes) -> str:
-    """The same in each attempt of the parent, in whatever order its threads or tasks spawn. The id is in the hash, so
-    that equal inputs of two parents cannot be told by their keys."""
-    own = parent.context.invocation_id
-    tag = input_tag(f"{own} {name} ", data)
-    return f"{own}.{tag}.{parent.count(tag)}"
-
-
 class Invocation:
     """A durable invocation that this function has spawned. `existing`: its key was known, as in a retry of the parent."""
 
-    def __init__(self, invocation_id: str, output: str = "auto", creator: object = None) -> None:
-        self.id, self._output, self._creator = asks.id_text(*asks.id_parts(invocation_id)), output_check(output), creator
+    def __init__(self, invocation_id: str, output: str = "auto") -> None:
+        self.id, self._output, self._made_in = asks.id_text(*asks.id_parts(invocation_id)), output_check(output), asks.context_now()
         self.key, self.existing = None, False
 
     def __repr__(self) -> str:
@@ -574,14 +658,14 @@ class Invocation:
     def _request(self, kind: int, **fields: object) -> object:
         if kind == asks.RESULT:
             fields["flags"] = fields.get("flags", 0) | asks.IN_PARTS
-        return asks.Request(asks.parent_of(self._creator), kind, invocation=self.id, **fields)
+        return asks.Request(asks.parent_of(self._made_in), kind, invocation=self.id, **fields)
 
     async def _ask(self, how: type, kind: int, until: float = math.inf, **fields: object) -> object:
         try:
             answer = await asks.answer_of(how, self._request(kind, **fields), until)
             if answer is not None and answer.flags & asks.OUTPUT_IN_PARTS:
                 large = base.part("large")
-                parts = large.Parts(asks.parent_of(self._creator), *large.SIZE.unpack(answer.data), self.id)
+                parts = large.Parts(asks.parent_of(self._made_in), *large.SIZE.unpack(answer.data), self.id)
                 answer.data = await large.waiting(how, parts.readall)
             return answer
         except errors.Error as error:
@@ -612,7 +696,7 @@ class Function:
     def __init__(self, name: str, output: str = "auto") -> None:
         if not isinstance(name, str):
             raise errors.Invalid(f"{name!r} is not a function's name")
-        self.name, self._output, self._creator = name, output_check(output), asks.parent_now()
+        self.name, self._output, self._made_in = name, output_check(output), asks.context_now()
 
     def __repr__(self) -> str:
         return f"<skep.Function {self.name}>"
@@ -643,7 +727,7 @@ class Function:
 
     async def _call(self, how: type, payload: object, timeout: object, again: bool, trace: object) -> object:
         until = math.inf if timeout is None else time.monotonic() + seconds_of("timeout", timeout) + GRACE_S
-        parent = asks.parent_of(self._creator)
+        parent = asks.parent_of(self._made_in)
         request = asks.Request(parent, asks.CALL, function=self.name, payload=encode(payload), repeatable=again, trace=traces.encode(trace, parent.context),
                                **options_of(timeout=timeout))
         answer = await asks.answer_of(how, request, until)
@@ -652,13 +736,13 @@ class Function:
         return decode(answer, self._output)
 
     def _spawned(self, parent: object, answer: object, key: str) -> Invocation:
-        spawned = Invocation(answer.invocation, self._output, parent)
-        spawned.key, spawned.existing = key, bool(answer.flags & asks.EXISTING)
+        spawned = Invocation(answer.invocation, self._output)
+        spawned.key, spawned.existing, spawned._made_in = key, bool(answer.flags & asks.EXISTING), parent.context
         return spawned
 
     async def _spawn(self, how: type, payload: object, key: str | None, options: dict, trace: object) -> Invocation:
-        parent, data = asks.parent_of(self._creator), encode(payload, base.LARGE_BYTES_MAX)
-        key = input_key(parent, self.name, data) if key is None else key_check(key)
+        parent, data = asks.parent_of(self._made_in), encode(payload, base.LARGE_BYTES_MAX)
+        key = parent.key_of(self.name, data) if key is None else key_check(key)
         options["trace"] = traces.encode(trace, parent.context)
         try:
             if len(data) > base.FRAME_BYTES_MAX:
@@ -677,7 +761,7 @@ def function(name: str, *, output: str = "auto") -> Function:
 
 
 def invocation(invocation_id: str, *, output: str = "auto") -> Invocation:
-    return Invocation(invocation_id, output, asks.parent_now())
+    return Invocation(invocation_id, output)
 
 
 class MapBase:
@@ -690,7 +774,7 @@ class MapBase:
         if errors not in ("raise", "return") or not isinstance(window, int) or window < 1:
             raise base.part("errors").Invalid('errors must be "raise" or "return", and window at least 1')
         self.key = None if key is None else key_check(key, room=20)
-        self._callee, self._inputs, self._parent = callee, inputs, asks.parent_of(callee._creator)
+        self._callee, self._inputs, self._parent = callee, inputs, asks.parent_of(callee._made_in)
         self._ordered, self._raises, self._window, self._release = ordered, errors == "raise", window, release
         self._options = options_of(priority, None, detach, deadline=deadline, ttl=ttl, timeout=timeout)
         self._options["trace"] = traces.encode(trace, self._parent.context)
@@ -719,8 +803,8 @@ class MapBase:
     def _key(self, index: int, data: bytes) -> str:
         if self.key is not None:
             return f"{self.key}-{index + 1}"
-        self._prefix = self._prefix or input_key(self._parent, self._callee.name, data)
-        return f"{self._prefix}.{index}.{input_tag(self._prefix, data)}"
+        self._prefix = self._prefix or self._parent.key_of(self._callee.name, data)
+        return f"{self._prefix}.{index}.{asks.input_tag(self._prefix, data)}"
 
     def _end(self, index: int, outcome: object, child: Invocation | None) -> None:
         self._ended[index] = outcome, child

@@ -106,7 +106,7 @@ class Parts(io.RawIOBase):
         if len(data) != min(PART_BYTES, self.size - (number - 1) * PART_BYTES):
             raise errors.Error(f"part {number} of the payload has the wrong size")
         self.number, self.data = number, memoryview(data)
-        if in_order and number * PART_BYTES < self.size and base.PARTS["runner"].concurrency == 1:
+        if in_order and number * PART_BYTES < self.size and getattr(base.PARTS.get("runner"), "concurrency", 1) == 1:
             self.ahead = self.request(number + 1)
 
     def readinto(self, buffer: object) -> int:

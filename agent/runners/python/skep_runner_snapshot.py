@@ -35,6 +35,7 @@ def on_restored(runner, ident, unix_us, data, asks_features):
                 who, _, node = instance.decode("ascii").partition("\0")
                 rename(*who.partition(" ")[::2], node)
             generators.reseed(entropy)
+            base.PARTS["restored"] = True
             generators.restored()
             Family.tell()
             if runner.handler.restored is not None:

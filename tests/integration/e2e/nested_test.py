@@ -21,10 +21,10 @@ def handle(p):
 """
 
 PARENT = HOLD + """
-import asyncio, concurrent.futures, skep
+import asyncio, concurrent.futures, queue, threading, skep
 square = skep.function("square")
 try:
-    square.call(1)
+    AT_IMPORT = "FILLS_NODE" in os.environ or square.call(2)  # An import lends no CPU.
 except skep.Invalid as error:
     AT_IMPORT = str(error)
 
@@ -33,6 +33,16 @@ def caught(work):
         return work()
     except skep.Error as error:
         return f"{type(error).__name__}: {error}"
+
+jobs, done = queue.Queue(), queue.Queue()
+def work():
+    while True:
+        done.put(caught(jobs.get()))
+threading.Thread(target=work, daemon=True).start()
+
+def in_background(job):
+    jobs.put(job)
+    return done.get()
 
 async def together():
     called = await asyncio.gather(*(square.acall(n) for n in range(3)))
@@ -45,10 +55,11 @@ def everything():
     large = b"\\xff" + bytes((4 << 20) - 1)
     late = square.spawn(1, delay="1h")
     return {
+        "background": in_background(lambda: [square.call(3), square.spawn(large + b"12").result() == b"21" + large[::-1], *square.map([4, 5])]),
         "call": square.call(3), "threads": threads, "map": [getattr(y, "index", y) for y in square.map([3, "fail", 2], errors="return")],
         "large": [square.call(large) == large[::-1], list(square.map([large])) == [large[::-1]]],
         "failed": caught(lambda: square.call("fail")).split("\\n")[0], "unnamed": caught(lambda: skep.function("other").call()),
-        "late": [caught(lambda: late.result(0))[:8], late.cancel(), caught(late.result)[:8]], "import": AT_IMPORT[:22],
+        "late": [caught(lambda: late.result(0))[:8], late.cancel(), caught(late.result)[:8]], "import": AT_IMPORT,
     }
 
 def handle(p, context):
@@ -74,9 +85,10 @@ async def handle_async(p):
 """
 
 EVERYTHING = {
+    "background": [9, True, 16, 25],
     "call": 9, "threads": [n * n for n in range(8)], "map": [9, 1, 4], "large": [True, True], "failed": "Failed: ValueError: as asked",
     "unnamed": "Denied: parent may not call other; add this line to its skep.yaml and deploy it again: calls: [square, other]",
-    "late": ["NotEnded", True, "Canceled"], "import": "only a running handler", "together": [[0, 1, 4], 16, [25, 36]],
+    "late": ["NotEnded", True, "Canceled"], "import": 4, "together": [[0, 1, 4], 16, [25, 36]],
 }
 
 
@@ -140,7 +152,7 @@ class Nested(ClusterCase):
         self.cluster.deploy_python("square", CHILD, scaling="{idle: 300ms}")
         self.addCleanup(self.prepare)
         wait_for(lambda: not self.cluster.ps("square"), "the child has no instance")
-        self.deploy(resources=f"{{cpu: {os.cpu_count() * 500}m}}")
+        self.deploy(resources=f"{{cpu: {os.cpu_count() * 500}m}}", env="{FILLS_NODE: 'yes'}")
         parents = [self.spawn("parent", {"hold": "full"}) for _ in range(2)]
         wait_for(lambda: self.cluster.holding("parent", "full") == 2, "both parents run")
         self.cluster.release("parent", "full")
