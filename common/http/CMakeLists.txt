@@ -26,15 +26,15 @@ skep_library(skep_http_response
 
 skep_library(skep_http_certificate SOURCES certificate.c LINK skep_common PkgConfig::openssl)
 
+# HTTP/1.1 on plain bytes. It needs no loop and no TLS, so a static program can link it.
+skep_library(skep_http_session
+  SOURCES exchange.c h1.c session.c target.c upload.c words.c
+  LINK skep_http_response skep_common llhttp)
+target_include_directories(skep_http_session SYSTEM PUBLIC ${libuv_INCLUDE_DIRS})
+
 skep_library(skep_http
   SOURCES
     conn.c
-    exchange.c
-    h1.c
     h2.c
     server.c
-    session.c
-    target.c
-    upload.c
-    words.c
-  LINK skep_http_certificate skep_http_response skep_common skep_net PkgConfig::libuv PkgConfig::openssl PkgConfig::libnghttp2 llhttp)
+  LINK skep_http_session skep_http_certificate skep_http_response skep_common skep_net PkgConfig::libuv PkgConfig::openssl PkgConfig::libnghttp2 llhttp)

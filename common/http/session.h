@@ -1,5 +1,5 @@
 /* HTTP on one connection, between plain bytes and the owner's callbacks: no socket, no TLS, and no
- * clock but shared->now_ms. For this folder and its tests.
+ * clock but shared->now_ms. For this folder, its tests, and owners without a libuv loop.
  *
  *     http_session_open -> (feed | tick | stop -> pump -> send `out` -> sent)* ->
  *     http_session_close
