@@ -2,6 +2,7 @@
 skep_library(skep_common
   SOURCES
     arena.c
+    base64.c
     buffer.c
     build_stamp.c
     build_version.c

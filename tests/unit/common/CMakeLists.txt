@@ -1,4 +1,5 @@
 skep_test(arena_test SOURCES arena_test.c LINK skep_common)
+skep_test(base64_test SOURCES base64_test.c LINK skep_common)
 skep_test(buffer_test SOURCES buffer_test.c LINK skep_common)
 skep_test(child_spawn_test SOURCES child_spawn_test.c LINK skep_common)
 skep_test(clock_test SOURCES clock_test.c LINK skep_common)
