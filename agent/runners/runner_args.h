@@ -19,6 +19,9 @@
 
 #define RUNNER_APP_FOLDER "/app"
 #define RUNNER_FILES_FOLDER "/opt/skep"
+/* Where a server's processes call functions. A memory snapshot can hold a listener in /tmp. */
+#define RUNNER_API_VARIABLE "SKEP_API_SOCKET"
+#define RUNNER_API_SOCKET "/tmp/.skep-api.sock"
 #define RUNNER_PYTHON "/usr/bin/python3"
 
 /* As the cell's limits (agent/cell/common/cell.h): words, and bytes of one with its NUL. */

@@ -1,4 +1,10 @@
+# jansson by name, not by path: the static program needs the archive.
+skep_library(agent_runners_api
+  SOURCES api_calls.c api_request.c api_response.c
+  LINK skep_http_session skep_runner_protocol skep_common -ljansson)
+
 add_executable(skep-server-runner
+  api_socket.c
   backend.c
   main.c
   plain_call.c
@@ -6,7 +12,7 @@ add_executable(skep-server-runner
   relays.c
   request_body.c)
 target_link_libraries(skep-server-runner
-  PRIVATE project_options project_warnings agent_runners agent_runners_channel agent_runners_failure skep_http_response)
+  PRIVATE project_options project_warnings agent_runners agent_runners_api agent_runners_channel agent_runners_failure skep_http_response)
 set_target_properties(skep-server-runner PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${SKEP_RUNNERS_FOLDER})
 
 # Static, since an image need not have our libc. Sanitizers cannot be linked that way.
@@ -15,6 +21,9 @@ if(NOT SKEP_SANITIZE AND NOT SKEP_FUZZ AND NOT SKEP_COVERAGE)
 endif()
 
 configure_file(skep_node_random.cjs ${SKEP_RUNNERS_FOLDER}/skep_node_random.cjs COPYONLY)
+configure_file(${CMAKE_SOURCE_DIR}/clients/python/skep.py ${SKEP_RUNNERS_FOLDER}/clients/skep.py COPYONLY)
+configure_file(${CMAKE_SOURCE_DIR}/clients/node/skep.mjs ${SKEP_RUNNERS_FOLDER}/clients/skep.mjs COPYONLY)
 
 install(TARGETS skep-server-runner RUNTIME DESTINATION lib/skep/runners)
 install(FILES skep_node_random.cjs DESTINATION lib/skep/runners)
+install(FILES ${CMAKE_SOURCE_DIR}/clients/python/skep.py ${CMAKE_SOURCE_DIR}/clients/node/skep.mjs DESTINATION lib/skep/runners/clients)

@@ -5,7 +5,11 @@
  * the server does. SIGTERM goes on to the server's process group, and so does a STOP once the
  * running invocations have finished. Orphans are reaped.
  *
+ * The server may call other functions (api_socket.h) from its start to its end, so every wait of
+ * the runner serves that socket.
+ *
  * One thread and one epoll set. */
+#include "agent/runners/http/api_socket.h"
 #include "agent/runners/http/readiness.h"
 #include "agent/runners/http/relays.h"
 #include "agent/runners/runner_args.h"
@@ -21,6 +25,7 @@
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
 #include <sys/prctl.h>
+#include <sys/resource.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
@@ -42,6 +47,8 @@ struct runner {
     struct backend backend;
     struct readiness readiness;
     struct relays relays;
+    struct api_socket api;
+    int api_wait_ms; /* as api_socket_advance has returned it */
     bool stopping;
     bool told_server; /* SIGTERM has gone to the server */
 };
@@ -83,7 +90,99 @@ static bool wants_snapshot(void)
     return text != NULL && strcmp(text, "memory") == 0;
 }
 
+/* ---- Waiting ---- */
+
+static void receive(struct runner *r);
+
+/* -1 means no limit. */
+static int sooner(int a_ms, int b_ms)
+{
+    return a_ms < 0 || (b_ms >= 0 && b_ms < a_ms) ? b_ms : a_ms;
+}
+
+/* Waits for so long, and handles all events but the channel's. Returns whether that has one. */
+static bool events_take(struct runner *r, int wait_ms)
+{
+    struct relays *relays = &r->relays;
+    struct epoll_event events[EVENTS_MAX];
+    const int count = epoll_wait(relays->epoll_fd, events, EVENTS_MAX, wait_ms);
+    bool has_frames = false;
+    relays->now_ms = now_ms();
+    relays->has_yielded = false;
+    api_socket_time(&r->api, relays->now_ms);
+    for (int i = 0; i < count; i++) {
+        if (events[i].data.u32 == EVENT_CHANNEL) {
+            has_frames = true;
+        } else if (events[i].data.u32 == EVENT_SIGNAL) {
+            signals_take(r);
+        } else if (events[i].data.u32 >= API_EVENT_FIRST) {
+            api_socket_on_event(&r->api, events[i].data.u32, events[i].events);
+        } else {
+            relays_on_event(relays, events[i].data.u32, events[i].events);
+        }
+    }
+    return has_frames;
+}
+
+/* A wait outside `serve`, when the epoll set does not have the channel. Reads the channel only for
+ * the sake of answers. Returns whether fd is readable. */
+static bool aside_wait(struct runner *r, int fd, int wait_ms)
+{
+    const bool awaits_answers = r->api.calls.open != NULL && !r->relays.channel_lost;
+    struct pollfd fds[] = {{.fd = fd, .events = POLLIN},
+                           {.fd = awaits_answers ? RUNNER_FD : -1, .events = POLLIN},
+                           {.fd = r->relays.epoll_fd, .events = POLLIN}};
+    (void)poll(fds, sizeof fds / sizeof fds[0], sooner(wait_ms, r->api_wait_ms));
+    (void)events_take(r, 0);
+    if (fds[1].revents != 0) {
+        receive(r);
+    }
+    r->api_wait_ms = api_socket_advance(&r->api);
+    return fds[0].revents != 0;
+}
+
 /* ---- The start ---- */
+
+static void on_ask(void *data, const struct runner_frame *frame)
+{
+    frame_send(data, frame);
+}
+
+/* The client comes last on PYTHONPATH, so a function's own skep.py wins. A server runs without the
+ * socket if that cannot be made. */
+static void api_open(struct runner *r)
+{
+    const char *path = getenv(RUNNER_API_VARIABLE), *before = getenv("PYTHONPATH");
+    struct errmsg msg = {{0}};
+    struct buffer python = {0};
+    api_socket_init(&r->api, r->relays.epoll_fd);
+    r->api.calls.data = r;
+    r->api.calls.send = on_ask;
+    r->api.calls.for_snapshot = wants_snapshot();
+    r->api_wait_ms = -1;
+    if (path == NULL || path[0] == '\0') {
+        return;
+    }
+    if (!status_is_ok(api_socket_listen(&r->api, path, &msg))) {
+        channel_log("skep-runner: the server cannot call functions: %s", msg.text);
+    }
+    const bool extends = before != NULL && before[0] != '\0';
+    if (status_is_ok(buffer_printf(&python, "%s%s%s/clients%c", extends ? before : "",
+                                   extends ? ":" : "", RUNNER_FILES_FOLDER, '\0'))) {
+        (void)setenv("PYTHONPATH", (const char *)python.data, 1);
+    }
+    buffer_close(&python);
+}
+
+/* For the relays and the socket's clients. The server has started, and keeps the soft limit. */
+static void files_limit_raise(void)
+{
+    struct rlimit files;
+    if (getrlimit(RLIMIT_NOFILE, &files) == 0) {
+        files.rlim_cur = files.rlim_max;
+        (void)setrlimit(RLIMIT_NOFILE, &files);
+    }
+}
 
 /* Node's generators cannot be reseeded, so a preloaded file replaces them. */
 static void node_options_extend(void)
@@ -108,12 +207,17 @@ static bool start_is_over(void *data)
     return r->backend.exited || terminated;
 }
 
+static void on_wait(void *data, int fd, int ms)
+{
+    (void)aside_wait(data, fd, ms);
+}
+
 /* False: the server has exited, or the runner is to. */
 static bool server_wait(struct runner *r)
 {
     struct readiness *probe = &r->readiness;
     readiness_init(probe, &r->backend, getenv("SKEP_READY"), wants_snapshot(),
-                   (struct readiness_events){r, on_not_ready, start_is_over});
+                   (struct readiness_events){r, on_not_ready, start_is_over, on_wait});
     for (bool logged = false; !start_is_over(r);) {
         if (readiness_probe(probe)) {
             return true;
@@ -124,7 +228,7 @@ static bool server_wait(struct runner *r)
                         "$SKEP_SOCKET; if it has a fixed port, set env.PORT to that port",
                         r->backend.port);
         }
-        (void)poll(NULL, 0, readiness_pause_ms(probe));
+        readiness_pause(probe);
     }
     return false;
 }
@@ -133,13 +237,8 @@ static bool server_wait(struct runner *r)
  * has restored, an epoll set gets no more events from the channel. */
 static void park(struct runner *r)
 {
-    struct pollfd fds[] = {{.fd = RUNNER_FD, .events = POLLIN},
-                           {.fd = signal_fd, .events = POLLIN}};
     frame_send(r, &(struct runner_frame){.type = RUNNER_PARK});
-    while (fds[0].revents == 0 && !terminated && !r->backend.exited) {
-        if (poll(fds, 2, -1) > 0 && fds[1].revents != 0) {
-            signals_take(r);
-        }
+    while (!terminated && !r->backend.exited && !aside_wait(r, RUNNER_FD, -1)) {
     }
 }
 
@@ -165,6 +264,7 @@ static bool become_ready(struct runner *r)
 static void on_restored(struct runner *r, const struct runner_frame *frame)
 {
     uint8_t data[RUNNER_RESTORED_BYTES_MAX];
+    r->api.calls.for_snapshot = false;
     (void)kill(-r->backend.pid, SIGURG);
     frame_send(r, &(struct runner_frame){
                       .type = RUNNER_RESTORED,
@@ -181,6 +281,9 @@ static void on_frame(struct runner *r, const struct runner_frame *frame)
     case RUNNER_CREDIT:
     case RUNNER_ITEM:
         relays_take(&r->relays, frame);
+        break;
+    case RUNNER_ANSWER:
+        api_calls_answer(&r->api.calls, frame);
         break;
     case RUNNER_RESTORED:
         on_restored(r, frame);
@@ -237,26 +340,13 @@ static void serve(struct runner *r)
         relays->channel_lost = true;
     }
     while (!is_over(r)) {
-        struct epoll_event events[EVENTS_MAX];
-        const int count = epoll_wait(relays->epoll_fd, events, EVENTS_MAX,
-                                     relays->needs_tick ? RELAYS_TICK_MS : -1);
-        bool has_frames = false;
-        relays->now_ms = now_ms();
-        relays->has_yielded = false;
-        if (!relays->needs_tick) {
-            tick_ms = relays->now_ms + RELAYS_TICK_MS;
-        }
-        for (int i = 0; i < count; i++) {
-            if (events[i].data.u32 == EVENT_CHANNEL) {
-                has_frames = true;
-            } else if (events[i].data.u32 == EVENT_SIGNAL) {
-                signals_take(r);
-            } else {
-                relays_on_event(relays, events[i].data.u32, events[i].events);
-            }
-        }
-        if (has_frames) {
+        const bool ticked = relays->needs_tick;
+        if (events_take(r, sooner(ticked ? RELAYS_TICK_MS : -1, r->api_wait_ms))) {
             receive(r);
+        }
+        r->api_wait_ms = api_socket_advance(&r->api);
+        if (!ticked) {
+            tick_ms = relays->now_ms + RELAYS_TICK_MS;
         }
         if (relays->needs_tick && relays->now_ms >= tick_ms) {
             relays_tick(relays);
@@ -266,6 +356,7 @@ static void serve(struct runner *r)
             server_tell(r);
         }
     }
+    (void)epoll_ctl(relays->epoll_fd, EPOLL_CTL_DEL, RUNNER_FD, NULL);
 }
 
 /* ---- The end ---- */
@@ -295,7 +386,7 @@ static int end(struct runner *r, bool was_ready)
         return EXIT_SERVER;
     }
     while (!backend_is_gone(&r->backend)) { /* The agent kills the cell after stop_grace. */
-        (void)poll(NULL, 0, RELAYS_TICK_MS);
+        (void)aside_wait(r, -1, RELAYS_TICK_MS);
         backend_reap(&r->backend);
     }
     return r->relays.channel_lost ? EXIT_CHANNEL : EXIT_STOPPED;
@@ -348,9 +439,11 @@ int main(int argc, char **argv)
     r.relays = (struct relays){
         .channel = &r.channel, .backend = &r.backend, .epoll_fd = epoll_fd, .count = concurrency()};
     relays_open(&r.relays);
+    api_open(&r);
     int code = EXIT_SERVER;
     if (status_is_ok(events_open(epoll_fd, &msg)) &&
         status_is_ok(backend_start(&r.backend, argv[1], argv + 2, &msg))) {
+        files_limit_raise();
         const bool ready = become_ready(&r);
         if (ready && !terminated) {
             serve(&r);
@@ -359,6 +452,7 @@ int main(int argc, char **argv)
     } else {
         channel_log("skep-runner: %s", msg.text);
     }
+    api_socket_close(&r.api);
     relays_close(&r.relays);
     channel_close(&r.channel);
     return code;

@@ -5,7 +5,6 @@
 #include "common/http/response.h"
 
 #include <errno.h>
-#include <poll.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
@@ -58,11 +57,19 @@ uint64_t readiness_waited_ms(const struct readiness *r)
     return now_ms() - r->begun_ms;
 }
 
-int readiness_pause_ms(const struct readiness *r)
+static void pause_for(const struct readiness *r, uint64_t ms)
+{
+    const uint64_t until_ms = now_ms() + ms;
+    for (uint64_t at_ms; (at_ms = now_ms()) < until_ms && !r->events.is_over(r->events.data);) {
+        r->events.wait(r->events.data, -1, (int)(until_ms - at_ms));
+    }
+}
+
+void readiness_pause(const struct readiness *r)
 {
     const uint64_t ms = (r->listened ? REQUEST_PAUSE_MS_MIN : 1) + readiness_waited_ms(r) / 32;
     const uint64_t ms_max = r->listened ? REQUEST_PAUSE_MS_MAX : CONNECT_PAUSE_MS_MAX;
-    return (int)(ms < ms_max ? ms : ms_max);
+    pause_for(r, ms < ms_max ? ms : ms_max);
 }
 
 __attribute__((format(printf, 2, 3))) static void not_ready(struct readiness *r, const char *format,
@@ -82,9 +89,9 @@ __attribute__((format(printf, 2, 3))) static void not_ready(struct readiness *r,
 /* ---- One connection ---- */
 
 /* Returns as read does. EAGAIN: nothing has arrived for a while. */
-static ssize_t receive(int fd, uint8_t out[READ_BYTES])
+static ssize_t receive(const struct readiness *r, int fd, uint8_t out[READ_BYTES])
 {
-    (void)poll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1, POLL_MS);
+    r->events.wait(r->events.data, fd, POLL_MS);
     return recv(fd, out, READ_BYTES, 0);
 }
 
@@ -109,11 +116,11 @@ static bool request_send(const struct readiness *r, int fd)
 }
 
 /* Feeds what arrives next. Keeps only as much of the body as a text can quote. */
-static struct status response_step(struct http_response *p, int fd, struct buffer *body,
-                                   struct errmsg *msg)
+static struct status response_step(const struct readiness *r, struct http_response *p, int fd,
+                                   struct buffer *body, struct errmsg *msg)
 {
     uint8_t data[READ_BYTES];
-    const ssize_t size = receive(fd, data);
+    const ssize_t size = receive(r, fd, data);
     if (size > 0) {
         return http_response_feed(p, bytes_of(data, (size_t)size),
                                   body->size < READINESS_TEXT_BYTES_MAX ? body : NULL, msg);
@@ -139,7 +146,7 @@ static struct status head_read(struct readiness *r, struct http_response *p, int
         if (now_ms() - sent_ms >= POLL_MS) {
             not_ready(r, "GET %s: the server listens, but has not responded", r->path);
         }
-        TRY(response_step(p, fd, body, msg));
+        TRY(response_step(r, p, fd, body, msg));
     }
     return status_ok();
 }
@@ -151,7 +158,7 @@ static void body_read(const struct readiness *r, struct http_response *p, int fd
     const uint64_t until_ms = now_ms() + BODY_MS_MAX;
     struct errmsg ignored = {.text = ""};
     while (p->state == HTTP_RESPONSE_BODY && goes_on(r, until_ms) &&
-           status_is_ok(response_step(p, fd, body, &ignored))) {
+           status_is_ok(response_step(r, p, fd, body, &ignored))) {
     }
 }
 
@@ -198,7 +205,7 @@ static void close_wait(const struct readiness *r, int fd)
     uint8_t rest[READ_BYTES];
     (void)shutdown(fd, SHUT_WR);
     while (goes_on(r, until_ms)) {
-        const ssize_t size = receive(fd, rest);
+        const ssize_t size = receive(r, fd, rest);
         if (size == 0 || (size < 0 && errno != EAGAIN && errno != EINTR)) {
             return;
         }
@@ -229,7 +236,7 @@ bool readiness_probe(struct readiness *r)
     if (ready && r->for_snapshot) {
         /* A server shuts a socket down before it closes it, and ends an endless response only when
          * a write fails. */
-        (void)poll(NULL, 0, SETTLE_MS);
+        pause_for(r, SETTLE_MS);
     }
     return ready;
 }

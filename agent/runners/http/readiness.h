@@ -1,6 +1,6 @@
 /* Finds out whether the function's server is ready, by the test that web.ready selects.
  *
- *     readiness_init -> (readiness_probe, a pause of readiness_pause_ms)* until it returns true
+ *     readiness_init -> (readiness_probe, readiness_pause)* until it returns true
  *
  * Thread: the runner's only one. A probe blocks. */
 #ifndef AGENT_RUNNERS_HTTP_READINESS_H
@@ -17,6 +17,8 @@ struct readiness_events {
     void (*not_ready)(void *data, const char *why);
     /* Asked while a probe waits. True ends the probe. */
     bool (*is_over)(void *data);
+    /* Waits for at most so long, or until fd is readable; fd may be -1. It may return earlier. */
+    void (*wait)(void *data, int fd, int ms);
 };
 
 struct readiness {
@@ -38,6 +40,6 @@ void readiness_init(struct readiness *r, struct backend *b, const char *test, bo
 /* Makes one attempt, on a connection of its own. True: the server is ready. */
 bool readiness_probe(struct readiness *r);
 uint64_t readiness_waited_ms(const struct readiness *r);
-int readiness_pause_ms(const struct readiness *r);
+void readiness_pause(const struct readiness *r);
 
 #endif

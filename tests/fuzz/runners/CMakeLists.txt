@@ -12,3 +12,8 @@ skep_fuzz(runner_ask_fuzz
   SOURCES runner_ask_fuzz.c
   LINK skep_runner_protocol
   CORPUS ${CMAKE_SOURCE_DIR}/tests/fuzz/corpus/runner_ask_fuzz)
+
+skep_fuzz(api_calls_fuzz
+  SOURCES api_calls_fuzz.c
+  LINK agent_runners_api
+  CORPUS ${CMAKE_SOURCE_DIR}/tests/fuzz/corpus/api_calls_fuzz)

@@ -1,0 +1,42 @@
+/* Decodes a request on the instance's socket (docs/reference/http-api.md) into the ASKs that do its
+ * work. Any process of the cell may have sent it. The agent and the leader check names and limits.
+ *
+ * Thread: any; no shared state. */
+#ifndef AGENT_RUNNERS_HTTP_API_REQUEST_H
+#define AGENT_RUNNERS_HTTP_API_REQUEST_H
+
+#include "common/arena.h"
+#include "common/http/http.h"
+#include "common/runner/runner_ask.h"
+
+enum {
+    API_BODY_BYTES_MAX = 8 << 20,
+    API_BATCH_ITEMS_MAX = 256,
+    API_BATCH_VALUES_MAX = 4096, /* in its JSON */
+};
+
+enum api_route {
+    API_CALL,
+    API_SPAWN,
+    API_PART_PUT,
+    API_RESULT,
+    API_OUTPUT,
+    API_CANCEL,
+    API_RELEASE,
+    API_SPAWNS, /* batches from here on */
+    API_OUTCOMES,
+    API_RELEASES,
+};
+
+struct api_request {
+    enum api_route route;
+    struct runner_ask *asks; /* without ids; they borrow from the arena and the request's body */
+    size_t count;            /* 1 unless it is a batch */
+    bool takes_parts;
+};
+
+/* NOT_FOUND for an unknown path or method, INVALID, NOMEM. */
+NODISCARD struct status api_request_decode(const struct http_request *r, struct arena *arena,
+                                           struct api_request *out, struct errmsg *msg);
+
+#endif

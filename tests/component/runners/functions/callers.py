@@ -1,0 +1,68 @@
+"""Handlers whose calls come from different threads and tasks. See calls_test.py."""
+
+import asyncio
+import concurrent.futures
+import os
+import queue
+import threading
+
+import skep
+
+child = skep.function("child")
+pool = concurrent.futures.ThreadPoolExecutor(1)
+pool.submit(int).result()
+jobs: queue.Queue = queue.Queue()
+tasks = set()
+
+
+def report(work: object) -> None:
+    try:
+        print(f"got {work()}.", flush=True)
+    except skep.Error as error:
+        print(f"got {type(error).__name__}: {error}", flush=True)
+
+
+def background() -> None:
+    while True:
+        report(jobs.get())
+        jobs.task_done()
+
+
+def after_restore() -> None:
+    report(child.call)
+
+
+def plain(what: str) -> object:
+    if what == "pool":
+        return pool.submit(child.call).result()
+    if what == "own":
+        return pool.submit(skep.function("child").call).result()
+    if what in ("background", "later"):
+        jobs.put(child.call)
+        return jobs.join() if what == "background" else None
+    thread = threading.Thread(target=report, args=(child.call if what == "thread" else lambda: child.spawn().existing,))
+    thread.start()
+    return thread.join() if what == "thread" else child.call()
+
+
+async def later() -> None:
+    print(f"got {await child.acall()}.", flush=True)
+
+
+async def looping(what: str) -> object:
+    if what == "later":
+        return tasks.add(asyncio.create_task(later()))
+    try:
+        await child.acall()
+    finally:
+        report(child.call)
+
+
+threading.Thread(target=background, daemon=True).start()
+match os.environ.get("AT_IMPORT"):
+    case "main":
+        report(child.call)
+    case "thread":
+        pool.submit(report, child.call).result()
+    case "loop":
+        report(lambda: asyncio.run(child.acall()))
