@@ -446,7 +446,7 @@ function tokenIn(path) {
 const bare = (url = "") => url?.replace(/\/+$/, "");
 const unbracketed = (host) => host.replace(/^\[(.*)\]$/, "$1");
 
-// Arguments come first, then the environment, then web.json.
+// Arguments come first, then the environment, then web.json, then the socket of a `server` function, which needs no token.
 function settings({ url, token, tokenFile, ca, proxy }) {
   url ||= process.env.SKEP_URL;
   token ||= tokenIn(tokenFile) || process.env.SKEP_TOKEN || tokenIn(process.env.SKEP_TOKEN_FILE);
@@ -463,6 +463,8 @@ function settings({ url, token, tokenFile, ca, proxy }) {
     [url, token] = [url || saved.url, token || saved.token];
     if (!ca && saved.ca) [ca, caSource] = [savedCa(path, saved.ca), `${path}: ca`];
   } else if (!token && saved.token) throw new Invalid(`SKEP_TOKEN is not set, and the token in ${path} is not for ${url}`);
+  const local = process.env.SKEP_API_SOCKET;
+  if (!url && local && existsSync(local)) return { url: `unix:${local}`, local };
   if (!url || !token) {
     throw new Invalid(`${url ? "SKEP_TOKEN" : "SKEP_URL"} is not set, and ${path} does not have it: \`skep dev\` and \`skep token create --save\` write that file`);
   }
@@ -603,10 +605,10 @@ class Connection {
   }
 
   async open(request, proxy, limit = CONNECT_MS) {
-    const { url, address, secureContext } = this.link;
+    const { url, address, secureContext, local } = this.link;
     const { host, port } = proxy ?? address;
     await this.#step(limit, request, (resolve, reject) => {
-      this.#socket = net.connect({ host, port, noDelay: true }, resolve).on("error", reject);
+      this.#socket = net.connect(local ? { path: local } : { host, port, noDelay: true }, resolve).on("error", reject);
     });
     this.#socket.setKeepAlive(true, IDLE_MS); // a call may be silent for hours
     if (proxy) await this.#tunnel(request, proxy, limit, `${address.parts.hostname}:${address.port}`);
@@ -866,7 +868,8 @@ class Link {
 
   constructor(given, patience) {
     const found = settings(given);
-    this.address = addressOf(found.url);
+    this.local = found.local;
+    this.address = addressOf(found.local ? "http://localhost" : found.url);
     this.secureContext = this.address.secure ? secureContextOf(found) : undefined;
     this.proxy = found.proxy && parseProxy(found.proxy);
     if (found.proxy && !this.proxy) throw new Invalid("proxy: not an address such as http://USER:PASSWORD@HOST:PORT");
@@ -918,7 +921,8 @@ class Link {
 
   async #exchange(connection, request, token) {
     const query = String(new URLSearchParams(request.parameters));
-    const headers = { host: this.address.parts.host, authorization: `Bearer ${token}`, "user-agent": `skep.mjs/${version}`, "skep-parts": "1" };
+    const headers = { host: this.address.parts.host, "user-agent": `skep.mjs/${version}`, "skep-parts": "1" };
+    if (token) headers.authorization = `Bearer ${token}`;
     Object.assign(headers, request.trace);
     if (request.key) headers["idempotency-key"] = Buffer.from(request.key).toString("latin1");
     if (request.stream) headers.accept = ITEMS_TYPE;

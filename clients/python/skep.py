@@ -559,6 +559,9 @@ class _Connection:
 
     async def connect(self, address: Any) -> None:
         self.sock.setblocking(False)
+        if isinstance(address, str):  # A Unix socket connects at once, or not at all.
+            self.sock.connect(address)
+            return
         self.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         # A call may be silent for hours. These notice within a minute that the server's machine has gone.
         self.sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
@@ -876,6 +879,7 @@ class _Settings(NamedTuple):
     ca: str | None
     ca_source: str  # for messages
     proxy: str | None
+    local: str | None = None  # the path of the instance's socket, which needs no token
 
 
 class _Given(NamedTuple):
@@ -946,7 +950,7 @@ def _token_in(path: str | None) -> str | None:
 
 
 def _settings(given: _Given) -> _Settings:
-    """Arguments come first, then the environment, then web.json."""
+    """Arguments come first, then the environment, then web.json, then the socket of a `server` function."""
     url, ca, ca_source = given.url or os.environ.get("SKEP_URL"), given.ca or os.environ.get("SKEP_CA"), "ca"
     token = given.token or _token_in(given.token_file) or os.environ.get("SKEP_TOKEN") or _token_in(os.environ.get("SKEP_TOKEN_FILE"))
     path = _web_file()
@@ -963,6 +967,8 @@ def _settings(given: _Given) -> _Settings:
             ca, ca_source = _saved_ca(path, saved["ca"]), f"{path}: ca"
     elif not token and saved.get("token"):
         raise Invalid(f"SKEP_TOKEN is not set, and the token in {path} is not for {url}")
+    if not url and os.path.exists(local := os.environ.get("SKEP_API_SOCKET", "")):
+        return _Settings(f"unix:{local}", "", None, ca_source, None, local)
     if not url or not token:
         raise Invalid(f"{'SKEP_TOKEN' if url else 'SKEP_URL'} is not set, and {path} does not have it: `skep dev` and `skep token create --save` write that file")
     if not re.fullmatch(r"[!-~]+", token.strip()):
@@ -1077,6 +1083,7 @@ class _Request:
 
 class Client:
     """A cluster's API. What is not given comes from SKEP_URL, SKEP_TOKEN, SKEP_TOKEN_FILE, SKEP_CA and HTTPS_PROXY, or from web.json.
+    Without an address, a process of a `server` function uses its instance's socket.
 
     token_file: a file with the token. It is read again when the cluster refuses the token, and so are the environment and web.json.
     ca: a PEM file with the authority of the server's certificate; without one the system's authorities count.
@@ -1091,7 +1098,7 @@ class Client:
 
     def _open(self, given: _Given, settings: _Settings, patience: float) -> None:
         self._given, self._settings, self._patience, self.url = given, settings, patience, settings.url
-        parts, self._host, self._port = _address(self.url)
+        parts, self._host, self._port = _address("http://localhost" if settings.local else self.url)
         try:
             self._tls = ssl.create_default_context(cafile=settings.ca) if parts.scheme == "https" else None
         except OSError as error:
@@ -1134,7 +1141,12 @@ class Client:
     async def _dial(self, waiter: _Waiter, deadline: _Deadline, proxy: _Proxy | None, limit: float = _CONNECT_S) -> _Connection:
         host, port = (proxy.host, proxy.port) if proxy else (self._host, self._port)
         failure = OSError("no address")
-        for family, kind, protocol, _, address in await waiter.resolve(host, port, _silence_s(limit, deadline)):
+        addresses: Sequence[tuple[Any, ...]]
+        if self._settings.local:
+            addresses = [(socket.AF_UNIX, socket.SOCK_STREAM, 0, "", self._settings.local)]
+        else:
+            addresses = await waiter.resolve(host, port, _silence_s(limit, deadline))
+        for family, kind, protocol, _, address in addresses:
             with contextlib.ExitStack() as undo:
                 try:
                     connection = _Connection(socket.socket(family, kind, protocol), self._owner, waiter, deadline)
@@ -1204,7 +1216,8 @@ class Client:
         query = "?" + urllib.parse.urlencode(request.parameters) if request.parameters else ""
         key = f"Idempotency-Key: {request.key}\r\n" if request.key else ""
         accept = f"Accept: {_ITEMS_TYPE}\r\n" if request.stream else ""
-        head = (f"{request.method} {self._base}{request.path}{query} HTTP/1.1\r\n{self._headers}Authorization: Bearer {token}\r\n{key}{accept}"
+        authorization = f"Authorization: Bearer {token}\r\n" if token else ""
+        head = (f"{request.method} {self._base}{request.path}{query} HTTP/1.1\r\n{self._headers}{authorization}{key}{accept}"
                 f"{request.trace}Content-Length: {len(request.body)}\r\n\r\n")
         connection.waiter, connection.deadline = waiter, _Deadline(request.until, request.grace)
         try:
