@@ -32,7 +32,7 @@ set(themes smoke tutorials ordinary access owners audit backup hold disaster dur
 # Runners with a sanitizer need its library, which is in none of the images that the tests make.
 if(NOT SKEP_SANITIZE)
   list(APPEND themes encryption image vault layers ecosystems ml_cell torch web_apps libcuda cdi self_check host_check)
-  list(APPEND themes readiness model_servers)
+  list(APPEND themes readiness model_servers server_calls calling_apps)
 endif()
 list(APPEND themes nested streams large_payloads traces opentelemetry statistics)
 list(APPEND themes functions)
@@ -51,7 +51,7 @@ if(NOT SKEP_SANITIZE)
   list(APPEND themes ${storage_themes})
 endif()
 # These install packages from registries, and so keep the machine's network.
-set(with_registries ecosystems ml_cell model_servers session_apps torch)
+set(with_registries calling_apps ecosystems ml_cell model_servers session_apps torch)
 foreach(theme ${themes})
   set(network ${CMAKE_SOURCE_DIR}/tests/lib/own_network.sh)
   if(theme IN_LIST with_registries)
