@@ -561,7 +561,7 @@ const struct manifest_key manifest_keys[] = {
     {LIST("calls", TEXTS, calls, 0, MANIFEST_CALLS_MAX), .flags = KEY_FIELD_OPTIONAL,
      .expected = "a list of function names, such as [square, shop/resize]", .check = callee_check,
      .text_field = "calls",
-     .help = "[Functions that the handler may call](../guides/calling-functions.md). A name "
+     .help = "[Functions that this function may call](../guides/calling-functions.md). A name "
              "without a namespace is in the function's own."},
     {LIST("network.egress", TEXTS, egress, 0, MANIFEST_EGRESS_MAX), .default_text = "none",
      .flags = KEY_MAY_BE_OFF, .single = EGRESS_INTERNET,
