@@ -388,7 +388,7 @@ class Blocking:
                 self.read(min(seconds, LOOP_S), take_answers)
             else:
                 self.event.wait(min(seconds, LOOP_S)) or take_answers()
-        elif runner.handler.is_async and is_main:
+        elif runner.handler.is_async and threading.get_ident() == getattr(runner, "loop_thread", threading.main_thread().ident):
             self.read(seconds, runner.read_ahead)
         elif runner.handler.is_async:
             self.event.wait(min(seconds, LOOP_S)) or runner.read_ahead()

@@ -468,7 +468,7 @@ class AsyncRunner(base.Runner):
     async def main(self):
         import asyncio
 
-        self.stopped, self.loop = asyncio.Event(), asyncio.get_running_loop()
+        self.stopped, self.loop, self.loop_thread = asyncio.Event(), asyncio.get_running_loop(), threading.get_ident()
         if self.is_parked:
             base.part("snapshot").wait_under_gvisor(self.channel)
         if self.ahead:

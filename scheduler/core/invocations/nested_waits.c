@@ -95,8 +95,8 @@ static void parent_free(struct core *c, struct nested_parent *p)
 {
     struct instance *i = nested_parent_instance(c, p);
     if (i != NULL) {
-        i->waiting -= !id_is_zero(p->key.invocation);
-        if (i->cpu_released && instance_works(i)) {
+        i->waiting -= p->lends;
+        if (i->cpu_released && (instance_works(i) || i->state == INSTANCE_STARTING)) {
             idle_cpu_take_back(c, i);
         } else if (i->cpu_lent && i->waiting == 0) {
             fair_share_release_cpu(c, i, true); /* Now it is only idle. */
@@ -136,7 +136,8 @@ struct nested_wait *nested_wait_begin(struct core *c, struct core_time now, stru
     }
     if (p->sequence != i->sequence) { /* It is new, or its instance was lost and adopted. */
         p->sequence = i->sequence;
-        i->waiting += !id_is_zero(invocation);
+        p->lends = !id_is_zero(invocation) || i->state == INSTANCE_STARTING;
+        i->waiting += p->lends;
     }
     struct nested_wait *w = mem_must(mem_zalloc(1, sizeof *w));
     w->parent = p;

@@ -4,7 +4,8 @@
  * it back without asking when a wait ends. Its memory, GPUs and slots stay taken, so capacity is
  * left for its children (headroom.h), which inherit its rank (awaited.h).
  *
- * An instance that asks without a parent is a parent whose invocation is zero. It lends nothing. */
+ * An instance that asks without a parent is a parent whose invocation is zero. It lends only while
+ * it starts. */
 #ifndef SCHEDULER_CORE_INVOCATIONS_NESTED_WAITS_H
 #define SCHEDULER_CORE_INVOCATIONS_NESTED_WAITS_H
 
@@ -31,6 +32,7 @@ struct nested_parent {
     struct name function;
     struct nested_space *space;
     uint32_t depth;
+    bool lends; /* it counts in instance.waiting */
     struct nested_wait *waits;
     uint64_t since_us;
     /* nested_deadlocks.c */

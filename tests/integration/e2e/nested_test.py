@@ -24,7 +24,7 @@ PARENT = HOLD + """
 import asyncio, concurrent.futures, queue, threading, skep
 square = skep.function("square")
 try:
-    AT_IMPORT = "FILLS_NODE" in os.environ or square.call(2)  # An import lends no CPU.
+    AT_IMPORT = square.call(2)
 except skep.Invalid as error:
     AT_IMPORT = str(error)
 
@@ -152,7 +152,7 @@ class Nested(ClusterCase):
         self.cluster.deploy_python("square", CHILD, scaling="{idle: 300ms}")
         self.addCleanup(self.prepare)
         wait_for(lambda: not self.cluster.ps("square"), "the child has no instance")
-        self.deploy(resources=f"{{cpu: {os.cpu_count() * 500}m}}", env="{FILLS_NODE: 'yes'}")
+        self.deploy(resources=f"{{cpu: {os.cpu_count() * 500}m}}")
         parents = [self.spawn("parent", {"hold": "full"}) for _ in range(2)]
         wait_for(lambda: self.cluster.holding("parent", "full") == 2, "both parents run")
         self.cluster.release("parent", "full")
