@@ -373,7 +373,8 @@ ROW(command_deploy, tell(t, "function.deploy", m->spec->name),
     t->redundant = is_current(c, m->spec->name, &m->revision))
 ROW(command_function_delete, tell(t, "function.delete", m->name))
 ROW(command_function_rollback, tell(t, "function.rollback", m->name),
-    with(t, "revision", digest(t, &m->revision)), with_number(t, "other_functions", m->others_count),
+    with(t, "revision", digest(t, &m->revision)),
+    with_number(t, "other_functions", m->others_count),
     t->redundant = m->others_count == 0 && is_current(c, m->name, &m->revision))
 ROW(command_function_scale, tell(t, scale_action(m), m->name), with_overrides(t, m))
 ROW(command_function_restart, tell(t, "function.restart", m->name))

@@ -5,8 +5,8 @@
 #include "common/store/digest.h"
 #include "common/trace_context.h"
 #include "scheduler/state/attempt_records.h"
-#include "scheduler/state/jobs_uploads.h"
 #include "scheduler/state/jobs_family.h"
+#include "scheduler/state/jobs_uploads.h"
 
 #include <endian.h>
 #include <inttypes.h>

@@ -59,7 +59,9 @@ static bool repeats_instance(struct core_time now, const struct attempt *a, enum
 /* The children of a call that names its revision do not count at all. */
 static bool repeats_sibling(const struct core *c, const struct attempt *a, bool bad)
 {
-    struct attempt *parent = attempt_find(c, attempt_parent(a));
+    const struct id128 id = attempt_parent(a);
+    struct attempt *parent;
+    HASH_FIND(hh, c->attempts, &id, sizeof id, parent);
     if (parent == NULL) {
         return false;
     }
