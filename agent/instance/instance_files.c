@@ -225,7 +225,8 @@ static struct status env_fill(struct spec_parts *p, const struct start *s,
     if (f->web_ready != NULL && f->web_ready[0] != '\0') {
         TRY(env_add(p, "SKEP_READY", f->web_ready, msg));
     }
-    if (strcmp(f->runtime, "server") == 0 && !env_has(p, RUNNER_API_VARIABLE)) {
+    if (strcmp(f->runtime, "server") == 0 && f->calls_count > 0 &&
+        !env_has(p, RUNNER_API_VARIABLE)) {
         TRY(env_add(p, RUNNER_API_VARIABLE, RUNNER_API_SOCKET, msg));
     }
     if (s->gpus_count > 0) {

@@ -278,7 +278,7 @@ class Channel:
 class Context:
     """What a handler may know about its invocation."""
 
-    __slots__ = ("_name", "attempt", "deadline", "_canceled", "_look", "_parent", "_ident", "_flags", "_stream", "_http", "_limit")
+    __slots__ = ("_name", "attempt", "deadline", "_canceled", "_look", "_parent", "_ident", "_flags", "_stream", "_http", "_limit", "_failed")
 
     def __init__(self, name, left_ms, attempt=0, look=None, ident=0):
         self._name = name
@@ -559,6 +559,8 @@ class Runner:
         self.answer(ident, context, *transfer(*args))
 
     def answer(self, ident: int, context: Context, status: int, text: bytes, arg: int) -> None:
+        if status != OK:
+            context._failed = True
         with self.lock:
             if self.running.get(ident) is context:
                 del self.running[ident]

@@ -86,7 +86,7 @@ WAIT_S = 60.0  # of one request for a result
 READ_S = 0.1  # another thread may take the frame that a reading thread waits for
 LOOP_S = 0.02  # after which a thread reads in place of the event loop, which may be waiting for that thread
 POOL_MODULES = ("concurrent.futures.thread", "multiprocessing.pool")  # Their threads work for whoever submits.
-SNAPSHOT_TEXT = "an instance that prepares a memory snapshot cannot call functions; call on first use, or in after_restore"
+SNAPSHOT_TEXT = "an instance that prepares a memory snapshot cannot call functions; call on first use"
 
 numbers = itertools.count(1)
 sent = {}  # id -> Request
@@ -187,7 +187,7 @@ class Parent:
             raise errors.Canceled("the calling invocation was canceled or has finished")
 
     def has_returned(self) -> bool:
-        return not (is_running(self.context) or self.context._canceled or self.timed_out)
+        return not (is_running(self.context) or self.context._canceled or self.timed_out or has_failed(self.context))
 
     def key_of(self, name: str, data: bytes) -> str:
         """The same in each attempt of the parent, in whatever order its threads or tasks spawn. The id is in the hash, so
@@ -236,11 +236,22 @@ def context_now() -> object:
     return only[0] if only and works_for(runner, only[0]._ident) else None
 
 
-def parent_of(made_in: object) -> Parent | Instance:
-    """made_in: the Context in which the asking object was made. A handler's thread has no other when several invocations run."""
+def has_failed(context: object) -> bool:
+    """What a failed invocation has left running must start no work, which its retry would start again. A web app's tasks serve later requests."""
+    return hasattr(context, "_failed") and "SKEP_WEB" not in os.environ
+
+
+def parent_of(made_in: object, spawns: bool = False) -> Parent | Instance:
+    """made_in: the Context in which the asking object was made. A handler's thread has no other when several invocations run.
+    spawns: a worker thread may do that for the only invocation, whose retry must find the same children."""
     if base.PARTS.get("pid") != os.getpid():
         raise errors.Invalid("a process that a handler has started cannot call functions; use a thread, or a `server` function")
-    context = context_now() or made_in
+    context, runner = context_now(), base.PARTS.get("runner")
+    if context is not None and has_failed(context):
+        raise errors.Canceled("the calling invocation was canceled or has failed")
+    if context is None and spawns and runner is not None and runner.concurrency == 1:
+        context = next(iter(list(runner.running.values())), None)
+    context = context or made_in
     return parent_for(context) if context is not None and is_open(context) else INSTANCE
 
 
@@ -741,7 +752,7 @@ class Function:
         return spawned
 
     async def _spawn(self, how: type, payload: object, key: str | None, options: dict, trace: object) -> Invocation:
-        parent, data = asks.parent_of(self._made_in), encode(payload, base.LARGE_BYTES_MAX)
+        parent, data = asks.parent_of(self._made_in, True), encode(payload, base.LARGE_BYTES_MAX)
         key = parent.key_of(self.name, data) if key is None else key_check(key)
         options["trace"] = traces.encode(trace, parent.context)
         try:
@@ -774,7 +785,7 @@ class MapBase:
         if errors not in ("raise", "return") or not isinstance(window, int) or window < 1:
             raise base.part("errors").Invalid('errors must be "raise" or "return", and window at least 1')
         self.key = None if key is None else key_check(key, room=20)
-        self._callee, self._inputs, self._parent = callee, inputs, asks.parent_of(callee._made_in)
+        self._callee, self._inputs, self._parent = callee, inputs, asks.parent_of(callee._made_in, True)
         self._ordered, self._raises, self._window, self._release = ordered, errors == "raise", window, release
         self._options = options_of(priority, None, detach, deadline=deadline, ttl=ttl, timeout=timeout)
         self._options["trace"] = traces.encode(trace, self._parent.context)

@@ -35,12 +35,12 @@ def on_restored(runner, ident, unix_us, data, asks_features):
                 who, _, node = instance.decode("ascii").partition("\0")
                 rename(*who.partition(" ")[::2], node)
             generators.reseed(entropy)
-            base.PARTS["restored"] = True
             generators.restored()
             Family.tell()
             if runner.handler.restored is not None:
                 runner.handler.restored(entropy, unix_us)
             runner.handler.hook("after_restore")
+            base.PARTS["restored"] = True  # The hook also runs in the instance that checks a snapshot, which cannot call.
         except BaseException as error:
             base.print_error(error)
             status, text = base.FAILED, base.cut(f"{type(error).__name__}: {error}")

@@ -21,16 +21,6 @@ enum {
 
 /* ---- The window ---- */
 
-void release_results_open(struct attempt *a)
-{
-    struct function_state *f = a->function;
-    a->release.window = f->release_group->window;
-    f->release_group->open += a->release.by != SIDE_BY_PARENT;
-    if (f->canary != NULL) {
-        f->release->open++;
-    }
-}
-
 void release_results_close(struct attempt *a)
 {
     struct function_state *f = a->function;

@@ -11,7 +11,6 @@
 struct release_group;
 
 /* An attempt on the canary's side is open until it is counted, or leaves its instance. */
-void release_results_open(struct attempt *a);
 void release_results_close(struct attempt *a);
 
 /* These count an attempt of a member of a release, before the attempt leaves its instance. */

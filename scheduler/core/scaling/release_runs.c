@@ -17,11 +17,6 @@ enum {
 
 /* ---- Following the record ---- */
 
-bool release_is_staged(const struct function_state *f)
-{
-    return f->canary != NULL && f->release->record->steps_count == 0;
-}
-
 void release_run_close(struct function_state *f)
 {
     mem_free(f->release);

@@ -9,6 +9,7 @@
 #include "scheduler/core/model/usage.h"
 #include "scheduler/core/scaling/release_rule.h"
 #include "scheduler/state/releases.h"
+#include "scheduler/core/model/functions.h"
 
 /* Lives while the release is open. After a rollback it stays, for its error. */
 struct release_run {
@@ -45,7 +46,10 @@ struct release_run {
 
 /* Whether the function's canary is that of a staged deploy, which gets no invocation, and only
  * free capacity. */
-bool release_is_staged(const struct function_state *f);
+static inline bool release_is_staged(const struct function_state *f)
+{
+    return f->canary != NULL && f->release->record->steps_count == 0;
+}
 
 /* Follows the function's record, after f->canary has. known: NULL once it is deleted. */
 void release_run_follow(struct core *c, struct core_time now, struct function_state *f,

@@ -8,7 +8,6 @@
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/scaling/release_groups.h"
-#include "scheduler/core/scaling/release_results.h"
 #include "scheduler/core/scaling/release_runs.h"
 
 /* A canary that was busy catches up by at most one invocation. Browsers that stay with it can put
@@ -119,6 +118,17 @@ static bool side_choose(const struct attempt *a, const struct instance *i)
                : release_split_is_due(f);
 }
 
+/* The attempt stays open until release_results_close. */
+static void window_enter(struct attempt *a)
+{
+    struct function_state *f = a->function;
+    a->release.window = f->release_group->window;
+    f->release_group->open += a->release.by != SIDE_BY_PARENT;
+    if (f->canary != NULL) {
+        f->release->open++;
+    }
+}
+
 void release_split_sent(struct core *c, struct core_time now, struct attempt *a,
                         const struct instance *i)
 {
@@ -136,7 +146,7 @@ void release_split_sent(struct core *c, struct core_time now, struct attempt *a,
     }
     g->canary_us = is_root && canary ? now.mono_us : g->canary_us;
     if (canary && a->release.by != SIDE_BY_CALLER) {
-        release_results_open(a);
+        window_enter(a);
     }
     if (is_root && a->named == NULL && (f->canary == NULL || !release_split_overflows(f))) {
         credit_note(c, g, canary);

@@ -55,15 +55,17 @@ class Python(WebCase):
         runner.wait_log("got Canceled: the calling instance is stopping")
         self.assertEqual(runner.process.wait(DEADLINE), 0)
 
-    def test_calls_are_refused_before_a_snapshot_and_work_in_after_restore(self) -> None:
+    def test_calls_are_refused_until_a_snapshot_is_restored(self) -> None:
         for handler, concurrency in (("plain", 1), ("plain", 4), ("looping", 4)):
             runner = self.python(handler, concurrency, AT_IMPORT="main", SKEP_SNAPSHOT="memory")
             self.assertEqual(runner.frame().type, PARK)
             self.assertIn("got Invalid: an instance that prepares a memory snapshot", runner.log())
             runner.send(RESTORED, 1, bytes(48))
-            answer(runner, asked(runner))
             self.assertEqual(runner.frame()[:2], (RESTORED, OK))
-            self.assertIn("got 49.", runner.log())
+            self.assertEqual(runner.log().count("got Invalid"), 2)
+            ident = self.invoke(runner, "own")
+            answer(runner, asked(runner))
+            self.assertEqual(runner.rest(ident).status, OK)
 
     def test_a_handlers_thread_has_its_parent_and_a_background_thread_has_none(self) -> None:
         for concurrency, parented in ((1, ("thread", "pool", "own")), (4, ("own",))):
