@@ -95,6 +95,11 @@ class Python(WebCase):
         again = asked(runner, SPAWN)
         self.assertEqual((frames[SPAWN].arg, again.arg, again.data), (ident, NO_PARENT, frames[SPAWN].data))
 
+    def test_the_task_that_a_failed_invocation_leaves_behind_spawns_nothing(self) -> None:
+        runner = self.python("looping", 4)
+        self.invoke(runner, "fail")
+        runner.wait_log("got Canceled: the calling invocation was canceled or has failed")
+
     def test_the_task_of_a_canceled_invocation_gets_canceled(self) -> None:
         runner = self.python("looping", 4)
         ident = self.invoke(runner, "cancel")

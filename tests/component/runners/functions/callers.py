@@ -49,7 +49,15 @@ async def later() -> None:
     print(f"got {await child.acall()}.", flush=True)
 
 
+async def left_over() -> None:
+    await asyncio.sleep(0.05)
+    report(child.spawn)
+
+
 async def looping(what: str) -> object:
+    if what == "fail":
+        tasks.add(asyncio.create_task(left_over()))
+        raise ValueError(what)
     if what == "later":
         return tasks.add(asyncio.create_task(later()))
     try:
