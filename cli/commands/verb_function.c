@@ -73,7 +73,11 @@ int verb_release_promote(struct cli *cli)
 
 int verb_function_rollback(struct cli *cli)
 {
-    if (cli->options.application == 0) {
+    bool whole = false;
+    for (size_t k = 0; k < cli->sent_count; k++) {
+        whole = whole || strcmp(cli->sent[k].key, "application") == 0;
+    }
+    if (!whole) {
         return change_and_wait(cli, rollback_wait);
     }
     /* An older leader would roll back the one function. */

@@ -27,7 +27,7 @@ struct options {
     char *key, *delay, *at, *deadline, *ttl, *function, *node, *traceparent;
     int yes, detach, follow, plan, schedulers, agents, concurrency, payload, tail, port, gpus;
     char *ca, *cluster_key, *walls_not_needed;
-    int each, wait, priority, stale, time, hold, no_hold, at_once, now, application;
+    int each, wait, priority, stale, time, hold, no_hold, at_once, now;
     char *config, *idle;
     long long check_index; /* -1: not given */
     int watch, times, all, lines, stream;

@@ -260,11 +260,14 @@ const struct job *durable_applied(struct core *c, const struct command *cmd,
 
 bool durable_is_held(const struct core *c, const struct job *j)
 {
+    if (j->state != INVOCATION_QUEUED || j->busy || durable_hold(c) == NULL) {
+        return false;
+    }
     const struct waiter *w = j->waiters;
     while (w != NULL && w->awaited_prev == NULL) {
         w = w->next;
     }
-    return j->state == INVOCATION_QUEUED && !j->busy && w == NULL && durable_hold(c) != NULL;
+    return w == NULL;
 }
 
 /* Work that has waited longer than limits.queue_age fails as too old, instead of being done in a

@@ -64,7 +64,8 @@ class Python(WebCase):
             self.assertEqual(runner.frame()[:2], (RESTORED, OK))
             self.assertEqual(runner.log().count("got Invalid"), 2)
             ident = self.invoke(runner, "own")
-            answer(runner, asked(runner))
+            for _ in range(2 if handler == "looping" else 1):
+                answer(runner, asked(runner))
             self.assertEqual(runner.rest(ident).status, OK)
 
     def test_a_handlers_thread_has_its_parent_and_a_background_thread_has_none(self) -> None:
