@@ -41,6 +41,7 @@ skep_library(simulation
     feature.c
     forgetting.c
     functions.c
+    handlers.c
     handovers.c
     instances.c
     invariants.c
@@ -48,6 +49,7 @@ skep_library(simulation
     ledger.c
     linear.c
     linear_models.c
+    manifests.c
     network.c
     operators.c
     payload_disk.c

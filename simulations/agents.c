@@ -1,6 +1,7 @@
 #include "simulations/agents.h"
 
 #include "simulations/checks.h"
+#include "simulations/handlers.h"
 #include "simulations/instances.h"
 #include "simulations/residents.h"
 #include "simulations/services.h"
@@ -218,6 +219,11 @@ static struct status env_stream(void *data, struct id128 instance, const struct 
     return streamers_credit(data, instance, m);
 }
 
+static void env_answer(void *data, struct id128 instance, const struct runner_answer *answer)
+{
+    handlers_answer(data, instance, answer);
+}
+
 static uint64_t env_unix_ms(void *data)
 {
     const struct agent *a = data;
@@ -330,6 +336,15 @@ void agent_item(struct agent *a, const struct items *m)
     arm(a);
 }
 
+void agent_ask(const struct run *r, const struct runner_ask *ask)
+{
+    struct agent *a = r->owner->agent;
+    const struct attempt_report of = {
+        .invocation = r->invocation, .attempt = r->attempt, .instance = r->owner->id};
+    agent_core_ask(a->core, now_of(a), &of, ask);
+    arm(a);
+}
+
 bool agent_result(struct agent *a, const struct result *r)
 {
     if (a->core == NULL) {
@@ -433,6 +448,7 @@ void agent_start(struct agent *a)
                                   .invoke = env_invoke,
                                   .cancel = env_cancel,
                                   .stream = env_stream,
+                                  .answer = env_answer,
                                   .lead = env_lead,
                                   .unix_ms = env_unix_ms};
     const struct agent_core_config config = {.boot = a->boot,

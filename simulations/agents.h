@@ -32,6 +32,10 @@ struct run {
     bool finished; /* its result waits for an agent */
     enum status_code code;
     uint8_t output[OUTPUT_BYTES];
+    struct handler *handler; /* handlers.h; NULL: it has made no request */
+    uint32_t versions;       /* manifests.h: those on which it and its descendants have run */
+    uint32_t contract;       /* that its input was made for; 0: it fits all */
+    bool has_reason;         /* to fail, other than a fault */
 };
 
 /* A simulated instance; it stays in memory after its end, so that events may name it. */
@@ -42,10 +46,12 @@ struct instance_run {
     struct digest revision;
     const struct function *function;
     enum canary_kind canary;
+    uint32_t versions; /* manifests.h; as of its start */
+    uint64_t asked;    /* the requests of its handlers */
     uint32_t cpu_millis, concurrency;
     uint64_t memory_bytes, timeout_ms, began_us, startup_us;
     uint64_t invoked_us, returned_us; /* when it last got work, and last finished some */
-    bool failed;                      /* its last attempt did */
+    uint32_t failures;                /* of its last attempts, in a row */
     uint32_t gpus;                    /* which of its machine, as bits */
     bool ready, gone, stopping;
     bool excluded;    /* it is from before a finished restart */

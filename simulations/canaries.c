@@ -128,7 +128,8 @@ static void start_note(const struct world *w, const struct start *m)
 {
     struct canaries *k = w->canaries;
     const struct function *f = function_find(w, m->spec->name);
-    if (f != NULL && f->run_us_max > 0) { /* Nobody calls a resident. */
+    /* Nobody calls a resident, and manifests.c watches the drawn functions. */
+    if (f != NULL && f->run_us_max > 0 && f->drawn == NULL) {
         struct ordered *o = mem_must(mem_zalloc(1, sizeof *o));
         *o = (struct ordered){
             .id = m->instance, .function = f, .version = function_canary_version(f, &m->revision)};
@@ -219,7 +220,7 @@ static void move_check(const struct scheduler *s, const struct command_release_m
 void canaries_applies(const struct scheduler *s, const struct command *cmd)
 {
     const struct command_finish *f = &cmd->command_finish;
-    if (cmd->type == COMMAND_RELEASE_MOVE) {
+    if (cmd->type == COMMAND_RELEASE_MOVE && s->world->manifests == NULL) {
         move_check(s, &cmd->command_release_move);
     } else if (cmd->type == COMMAND_FINISH && f->attempt == 1 && !f->canary &&
                strcmp(f->message, CANARY_ERROR) == 0) {

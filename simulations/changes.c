@@ -4,6 +4,7 @@
 #include "simulations/operators.h"
 
 enum { CHANGES = 8, POLL_MS = 250, DRAINED_MS_MAX = 20000, MIN_MAX = 3 };
+enum { HOLD_MS = 40000, FAILING_MS = 20000 };
 
 static void deploy(struct world *w, struct function_record *r)
 {
@@ -82,10 +83,26 @@ static void drain(struct world *w, struct function_record *r)
     drain_await(w, a, world_below(w, DRAINED_MS_MAX));
 }
 
+static void hold_end(struct world *w, void *data, uint64_t arg)
+{
+    (void)data;
+    (void)arg;
+    world_trace(w, "operator: end the hold");
+    operators_setting(w->operators, world_now(w), "work.hold", "");
+}
+
+static void hold(struct world *w, struct function_record *r)
+{
+    (void)r;
+    world_trace(w, "operator: hold");
+    operators_setting(w->operators, world_now(w), "work.hold", "maintenance");
+    world_after(w, HOLD_MS * MS_US, hold_end, NULL, 0);
+}
+
 static void change(struct world *w, void *data, uint64_t random)
 {
     static void (*const actions[])(struct world *, struct function_record *) = {
-        deploy, deploy, roll_back, restart, scale, drain};
+        deploy, deploy, roll_back, restart, scale, drain, hold};
     if (w->clients->stopped) {
         return;
     }
@@ -97,7 +114,9 @@ static void change(struct world *w, void *data, uint64_t random)
     w->streams[FEATURE_CHANGES] = random;
     world_stream_use(w, FEATURE_CHANGES);
     struct function_record *r = &w->ledger->records[world_below(w, w->functions_count)];
-    actions[world_below(w, sizeof actions / sizeof actions[0])](w, r);
+    const size_t first = w->manifests != NULL && r->function->tree.member ? 3 : 0;
+    const size_t count = sizeof actions / sizeof actions[0] - !world_has(w, FEATURE_NESTED);
+    actions[first + world_below(w, count - first)](w, r);
 }
 
 void changes_plan(struct world *w)
@@ -106,4 +125,20 @@ void changes_plan(struct world *w)
         const uint64_t after_us = world_below(w, w->shape.load_seconds * SECOND_US * 2 / 3);
         world_after(w, after_us, change, NULL, world_random(w));
     }
+}
+
+static void failing_set(struct world *w, void *data, uint64_t failing)
+{
+    struct function_record *r = data;
+    world_trace(w, "%s %s", r->function->name, failing != 0 ? "fails from now on" : "is fixed");
+    r->failing = failing != 0;
+}
+
+void changes_plan_bad_callee(struct world *w)
+{
+    const uint64_t after_us = world_below(w, w->shape.load_seconds * SECOND_US * 2 / 3);
+    size_t k = world_between(w, 1, w->functions_count - 1);
+    k = w->functions[k].tree.called ? k : 1;
+    world_after(w, after_us, failing_set, &w->ledger->records[k], true);
+    world_after(w, after_us + FAILING_MS * MS_US, failing_set, &w->ledger->records[k], false);
 }

@@ -217,6 +217,11 @@ void checks_moved(struct checks *c, const struct scheduler *s, uint64_t index,
         allowed = allowed ||
                   (legal[i].type == cmd->type && legal[i].from == c->moving && legal[i].to == now);
     }
+    struct applied *a;
+    HASH_FIND(hh, c->applied, &index, sizeof index, a);
+    if (a == NULL && now != c->moving) {
+        errand_moved(c->world->errands, *invocation_of(cmd), c->moving, now);
+    }
     if (!allowed) {
         world_fail(c->world, "%s moves an invocation from state %u to %u by %s %" PRIu64, s->name,
                    c->moving, now, command_type_name(cmd->type), index);

@@ -1,6 +1,7 @@
 #include "simulations/clients.h"
 
 #include "simulations/invariants.h"
+#include "simulations/manifests.h"
 #include "simulations/streamers.h"
 
 #include <string.h>
@@ -77,6 +78,9 @@ static bool allowed(const struct request *call, enum status_code code)
     case STATUS_CANCELED:
     case STATUS_IO: /* an instance could not start */
         return !call->final;
+    case STATUS_CONFLICT: /* its side of a release was given up */
+        return call->kin.parent != NULL &&
+               manifests_may_refuse(call->client->world, call->kin.parent);
     default:
         return false;
     }
@@ -243,7 +247,6 @@ static struct request *call_new(struct client *c, const struct function *f)
     call->client = c;
     call->asked_us = world_now(c->world);
     call->truth = STATUS_INTERNAL;
-    streamers_plan(call);
     all->calls[all->calls_count++] = call;
     all->outstanding++;
     return call;
@@ -263,6 +266,7 @@ static void next_call(struct world *w, void *data, uint64_t arg)
         return;
     }
     struct request *call = call_new(c, &functions[world_below(w, FUNCTIONS_COUNT)]);
+    streamers_plan(call);
     bool short_timeout = world_has(w, FEATURE_BAD_INSTANCES) && world_chance(w, 200);
     call->timeout_ms = short_timeout ? (uint32_t)world_between(w, 50, 4000) : 0;
     world_stream_use(w, STREAM_WORLD);
@@ -272,9 +276,24 @@ static void next_call(struct world *w, void *data, uint64_t arg)
 void clients_call(struct clients *all, const struct function *f, uint32_t timeout_ms)
 {
     struct request *call = call_new(&all->each[all->calls_count % all->count], f);
+    streamers_plan(call);
     call->timeout_ms = timeout_ms;
     world_stream_use(all->world, STREAM_WORLD);
     call_send(all->world, call, 0);
+}
+
+struct request *clients_nested(struct clients *all, const struct function *f)
+{
+    return call_new(&all->each[0], f);
+}
+
+void clients_nested_end(struct request *call, enum status_code code, struct bytes output,
+                        const char *message)
+{
+    check_truth(call, &(struct call_reply){.code = code, .output = output});
+    call->refused = claims_not_run(code);
+    call->kin.awaited_us = 0;
+    call_end(call, code, message);
 }
 
 void clients_final(struct clients *all, uint32_t each)
@@ -283,6 +302,7 @@ void clients_final(struct clients *all, uint32_t each)
     for (size_t f = 0; f < all->world->functions_count; f++) {
         for (uint32_t i = 0; i < each; i++) {
             struct request *call = call_new(&all->each[i % all->count], &all->world->functions[f]);
+            streamers_plan(call);
             call->final = true;
             call->timeout_ms = FINAL_TIMEOUT_MS;
             all->final_count++;

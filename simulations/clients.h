@@ -34,6 +34,9 @@ struct request {
     struct id128 invocation;
     bool stays_open;                 /* its handler does not return */
     uint32_t waited_ms, needless_ms; /* for an instance; invariants.h */
+    struct kin kin;
+    uint32_t versions; /* these two as in its run */
+    bool has_reason;
 };
 
 struct client {
@@ -66,6 +69,10 @@ void clients_call(struct clients *c, const struct function *f, uint32_t timeout_
 void clients_final(struct clients *c, uint32_t each);
 
 /* ---- The ledger, for instances ---- */
+/* A handler makes a call, whose payload is its number and a zero; and the call is answered. */
+struct request *clients_nested(struct clients *c, const struct function *f);
+void clients_nested_end(struct request *call, enum status_code code, struct bytes output,
+                        const char *message);
 /* An instance begins to run this payload. NULL: the payload is none of ours. */
 struct request *clients_executes(struct clients *c, struct bytes payload, uint32_t *hop);
 /* ... and is done with it. Writes the output. */

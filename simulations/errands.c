@@ -1,6 +1,7 @@
 #include "simulations/errands.h"
 
 #include "common/store/chunks.h"
+#include "proto/part_list.h"
 #include "simulations/agents.h"
 #include "simulations/invariants.h"
 #include "simulations/stores.h"
@@ -12,6 +13,7 @@
 #define ERRAND_MARK (UINT64_C(1) << 63)
 enum {
     OUTPUT_WORDS = 3,
+    LAST_PART_BYTES_MIN = 32,
     SKEW_MS = 1500, /* how far the wall clocks of schedulers are apart when none jumps */
 };
 
@@ -57,6 +59,7 @@ struct errand *errand_new(struct errands *l, const struct function *f)
     struct errand *e = mem_must(mem_zalloc(1, sizeof *e));
     e->number = l->count;
     e->function = f;
+    e->first = e;
     e->asked_us = world_now(l->world);
     l->items[l->count++] = e;
     return e;
@@ -82,10 +85,15 @@ struct errand *errand_find(const struct errands *l, struct id128 invocation)
 
 size_t errand_payload(const struct errand *e, uint8_t *out, size_t size)
 {
-    const uint64_t words[2] = {e->number | ERRAND_MARK, e->number * 31};
+    const uint64_t words[2] = {e->first->number | ERRAND_MARK, e->first->number * 31};
     CHECK(size >= sizeof words);
     memcpy(out, words, sizeof words);
     return sizeof words;
+}
+
+uint64_t errand_large_bytes(const struct errand *e, bool output)
+{
+    return (uint64_t)(output ? 2 : 1) * PART_BYTES + LAST_PART_BYTES_MIN + e->first->number;
 }
 
 /* The errand is that invocation and no other. */
@@ -98,6 +106,29 @@ static void identify(struct errands *l, struct errand *e, struct id128 invocatio
         world_fail(l->world, "errand %" PRIu64 " is two invocations, %08x and %08x", e->number,
                    world_short(e->invocation), world_short(invocation));
     }
+}
+
+/* A key passes on from a child that has failed for good, and to the other side of a release. */
+struct errand *errand_of_key(struct errands *l, struct errand *first, struct id128 invocation)
+{
+    struct errand *e = first;
+    while (!id_is_zero(e->invocation) && id_compare(e->invocation, invocation) != 0) {
+        if (e->renewed == NULL) {
+            const bool yields = e->seen == INVOCATION_DEAD || e->seen == INVOCATION_CANCELED ||
+                                l->world->manifests != NULL;
+            if (!yields) {
+                break;
+            }
+            e->renewed = errand_new(l, e->function);
+            e->renewed->first = first;
+            e->renewed->kin.parent = e->kin.parent;
+            e->renewed->large = e->large;
+            e->renewed->open = 1;
+        }
+        e = e->renewed;
+    }
+    identify(l, e, invocation);
+    return e;
 }
 
 void errands_harmed(struct world *w, struct bytes payload)
@@ -192,7 +223,7 @@ static void check_lost(struct errands *l, const struct errand *e, const char *me
     if (strstr(message, "input is lost") == NULL) {
         return;
     }
-    if (!e->harmed) {
+    if (!e->first->harmed) {
         world_fail(w, "errand %" PRIu64 " died of a lost input, which no disk has lost", e->number);
     }
     for (uint32_t i = 0; i < w->schedulers->count; i++) {
@@ -328,11 +359,17 @@ struct errand *errand_executes(struct errands *l, const struct invoke *i, uint64
     struct reader r = reader_of(i->payload);
     uint64_t number = reader_u64(&r) & ~ERRAND_MARK;
     uint64_t check = reader_u64(&r);
-    if (r.failed || number >= l->count || check != number * 31 || !i->durable) {
+    bool valid = !r.failed && check == number * 31;
+    if (payload_is_large(i->payload_bytes)) {
+        number = i->payload_bytes - PART_BYTES - LAST_PART_BYTES_MIN;
+        valid = true;
+    }
+    if (!valid || number >= l->count || !i->durable) {
         world_fail(l->world, "an instance was given a durable payload that nobody sent");
         return NULL;
     }
     struct errand *e = errand_at(l, number);
+    e = e->kin.parent != NULL ? errand_of_key(l, e, i->invocation) : e;
     check_may_run(l, e, i, term);
     identify(l, e, i->invocation);
     if (e->executions_count == e->executions_capacity) {
@@ -345,23 +382,46 @@ struct errand *errand_executes(struct errands *l, const struct invoke *i, uint64
     return e;
 }
 
-void errand_executed(struct errands *l, struct errand *e, uint32_t attempt, uint64_t term,
-                     enum status_code code, uint8_t *output, size_t size)
+void errand_executed(struct errands *l, struct run *r)
 {
+    struct errand *e = r->errand;
     uint64_t words[OUTPUT_WORDS];
-    CHECK(size == sizeof words);
-    output_of(e, attempt, term, words);
-    memcpy(output, words, sizeof words);
+    _Static_assert(sizeof r->output == sizeof words, "an output is these words");
+    output_of(e, r->attempt, r->attempt_term, words);
+    memcpy(r->output, words, sizeof words);
     for (size_t i = 0; i < e->executions_count; i++) {
         struct execution *x = &e->executions[i];
-        if (x->attempt == attempt && x->term == term) {
+        if (x->attempt == r->attempt && x->term == r->attempt_term) {
             CHECK(!x->completed);
             x->completed = true;
-            x->code = code;
+            x->code = r->code;
+            x->versions = r->versions;
             return;
         }
     }
     world_fail(l->world, "errand %" PRIu64 " ended an attempt that it never began", e->number);
+}
+
+static const struct execution *success_find(const struct errand *e, uint32_t attempt, uint64_t term)
+{
+    for (size_t i = 0; i < e->executions_count; i++) {
+        const struct execution *x = &e->executions[i];
+        if (x->attempt == attempt && x->term == term && x->completed && x->code == STATUS_OK) {
+            return x;
+        }
+    }
+    return NULL;
+}
+
+const struct execution *errand_execution(const struct errand *e)
+{
+    size_t count = e->executions_count;
+    while (count > 0 && !e->executions[count - 1].completed) {
+        count--;
+    }
+    return e->accepted ? success_find(e, e->accepted_attempt, e->accepted_term)
+           : count > 0 ? &e->executions[count - 1]
+                       : NULL;
 }
 
 void errand_last_output(const struct errand *e, uint8_t *output, size_t size)
@@ -386,11 +446,13 @@ void errand_finishes(struct errands *l, const struct command_finish *f)
     if (f->code != STATUS_OK) {
         if (e != NULL) {
             check_lost(l, e, f->message);
-            invariants_attempt_failed(w, e, f->message);
+            invariants_attempt_failed(w, e, f);
         }
         return;
     }
-    const struct execution *x = e == NULL ? NULL : find_by_output(e, f->output, &f->output_ref);
+    const struct execution *x = e == NULL  ? NULL
+                                : e->large ? success_find(e, f->attempt, f->attempt_term)
+                                           : find_by_output(e, f->output, &f->output_ref);
     if (x == NULL) {
         world_fail(w, "a success of invocation %08x is committed that no instance had",
                    world_short(f->invocation));
@@ -408,4 +470,14 @@ void errand_finishes(struct errands *l, const struct command_finish *f)
         e->accepted_attempt = x->attempt;
         e->accepted_term = x->term;
     }
+}
+
+void errand_moved(struct errands *l, struct id128 invocation, uint32_t from, uint32_t to)
+{
+    struct errand *e = errand_find(l, invocation);
+    if (e == NULL || from == 0) {
+        return;
+    }
+    *(to == INVOCATION_QUEUED ? &e->redriven_us : &e->ended_us) = world_now(l->world);
+    e->seen = e->kin.parent != NULL ? (enum invocation_state)to : e->seen;
 }

@@ -4,7 +4,8 @@
  *     errand_new -> asked -> (refused | acknowledged) -> executions -> an outcome that stays
  *
  * An errand is at most one invocation, however often it is asked for: either it has an idempotency
- * key, or it is asked for again only after it was certainly refused.
+ * key, or it is asked for again only after it was certainly refused. The key of a child may get
+ * another invocation, which is an errand of its own with the payload of the first.
  *
  * Thread: one. */
 #ifndef SIMULATIONS_ERRANDS_H
@@ -24,6 +25,7 @@ struct execution {
     uint64_t term;
     enum status_code code;
     bool completed;
+    uint32_t versions; /* as in its run */
 };
 
 struct errand {
@@ -46,7 +48,14 @@ struct errand {
     bool accepted;
     uint32_t accepted_attempt;
     uint64_t accepted_term;
-    enum invocation_state seen; /* the last outcome read; 0: none */
+    enum invocation_state seen;     /* the last outcome read, or the state of a child; 0: none */
+    uint64_t ended_us, redriven_us; /* when that was last committed; 0: never */
+    /* handlers.h */
+    struct kin kin;
+    struct errand *first, *renewed;       /* the first invocation of its key, and the next one */
+    struct errand *children[CALLEES_MAX]; /* the first of each step; the others follow it */
+    bool maps_large;                      /* its first step has payloads in parts */
+    bool large, released;                 /* it has those; its parent has read the output */
     /* The last invoke that a leader sent, for the bugs in tamper.c. */
     uint32_t sent_attempt;
     uint64_t sent_term;
@@ -67,6 +76,13 @@ struct errand *errand_at(const struct errands *l, uint64_t number);
 /* NULL when it is none of ours. */
 struct errand *errand_find(const struct errands *l, struct id128 invocation);
 size_t errand_payload(const struct errand *e, uint8_t *out, size_t size);
+/* The size of a large errand's input or output. An invoke names the errand only by that size. */
+uint64_t errand_large_bytes(const struct errand *e, bool output);
+/* The errand that is this invocation of a child's key. The world fails if the key must not have
+ * another invocation. */
+struct errand *errand_of_key(struct errands *l, struct errand *first, struct id128 invocation);
+/* The attempt whose success was committed, or else the last one that has ended. NULL: none has. */
+const struct execution *errand_execution(const struct errand *e);
 
 /* The ledger of another world goes on here, from a backup that holds this state. promised: those of
  * its first `count` errands that must be there. */
@@ -88,9 +104,8 @@ bool errands_own(struct bytes payload);
 /* An attempt begins. NULL: the payload is none of ours; the world has failed. */
 struct errand *errand_executes(struct errands *l, const struct invoke *i, uint64_t term,
                                uint32_t agent);
-/* ... and is done. Writes the output. */
-void errand_executed(struct errands *l, struct errand *e, uint32_t attempt, uint64_t term,
-                     enum status_code code, uint8_t *output, size_t size);
+/* ... and is done. Writes the run's output. */
+void errand_executed(struct errands *l, struct run *r);
 
 /* The output of the last success, whatever the cluster says. Zeros when there was none. */
 void errand_last_output(const struct errand *e, uint8_t *output, size_t size);
@@ -98,5 +113,8 @@ void errand_last_output(const struct errand *e, uint8_t *output, size_t size);
 /* ---- What the state machine does ---- */
 /* A committed end of an attempt, about to be applied for the first time anywhere. */
 void errand_finishes(struct errands *l, const struct command_finish *f);
+/* A command, applied for the first time anywhere, has moved the invocation from one state to
+ * another. */
+void errand_moved(struct errands *l, struct id128 invocation, uint32_t from, uint32_t to);
 
 #endif

@@ -4,8 +4,10 @@
 #include "simulations/canaries.h"
 #include "simulations/changes.h"
 #include "simulations/faults.h"
+#include "simulations/handlers.h"
 #include "simulations/handovers.h"
 #include "simulations/keepers.h"
+#include "simulations/manifests.h"
 #include "simulations/plans.h"
 #include "simulations/replacements.h"
 #include "simulations/restarts.h"
@@ -17,6 +19,7 @@
 #define F(name) FEATURE_BIT(name)
 #define ALL ((UINT64_C(1) << FEATURE_COUNT_) - 1)
 #define MEMBERSHIP (F(REPLACE) | F(GROWTH) | F(MEMBERS))
+#define TREES (F(SERVICES) | F(NESTED))
 /* These name the functions of functions.c, or size the nodes and the load for them. */
 #define FIXED_FUNCTIONS                                                                            \
     (F(CANARIES) | F(BROKEN_DEPLOYS) | F(ADMIN) | F(RESTARTS) | F(MANY_NODES) | F(MANY_CALLS) |    \
@@ -67,9 +70,23 @@ static const struct row {
          300, .needs = F(SERVICES), .refines = true},
     [FEATURE_GPUS] = {"gpus", "some functions need a GPU, and only one node has any", LOSSY, 500,
                       .needs = F(SERVICES), .refines = true},
-    [FEATURE_CHANGES] = {"changes",
-                         "a random operator deploys, rolls back, restarts, scales and drains",
-                         LOSSY, 700, .needs = F(SERVICES), .refines = true, .plan = changes_plan},
+    [FEATURE_CHANGES] =
+        {"changes", "a random operator deploys, rolls back, restarts, scales, drains and holds",
+         LOSSY, 700, .needs = F(SERVICES), .refines = true, .plan = changes_plan},
+    [FEATURE_NESTED] = {"nested", "handlers call, spawn and map other functions", LOSSY, 400,
+                        .needs = F(SERVICES), .refines = true},
+    [FEATURE_PARTS] = {"parts", "one map has inputs and outputs in parts, which crowd the stores",
+                       LOSSY, 10, .needs = TREES | F(PAYLOADS),
+                       .excludes = F(BAD_CALLEE) | F(MANIFESTS), .excludes_faults = true,
+                       .plan = handlers_plan_parts},
+    [FEATURE_QUOTAS] = {"quotas", "a namespace has quotas, and a limit of running attempts", LOSSY,
+                        400, .needs = TREES, .refines = true},
+    [FEATURE_BAD_CALLEE] = {"bad-callee", "a callee fails for a while, and parents are redriven",
+                            LOSSY, 300, .needs = TREES, .refines = true,
+                            .plan = changes_plan_bad_callee},
+    [FEATURE_MANIFESTS] = {"manifests", "good and bad versions of a whole manifest are released",
+                           LOSSY, 500, .needs = TREES, .refines = true,
+                           .shape = {.load_seconds = 300}, .plan = manifests_plan},
     [FEATURE_UPGRADE] = {"upgrade", "schedulers of version 1 are upgraded and rolled back", FAULT,
                          100,
                          .excludes = MEMBERSHIP | F(ACCESS) | F(AUDIT) | F(CANARIES) | F(ADMIN) |
@@ -195,6 +212,8 @@ static const struct {
      STORE_LOAD | LINK_FAULTS | NEW_LEADERS | F(SCHEDULER_PAUSES) | F(DISK_FAILURES) | F(AUDIT)},
     {"fleet", COMMON_FAULTS | CRASHES | AGENT_FAULTS | F(FLEET) | F(MANY_CALLS)},
     {"servers", F(LONG_HANDLERS) | F(OPEN_STREAMS) | F(GPUS) | F(CHANGES)},
+    {"trees", F(NESTED) | F(QUOTAS) | F(BAD_CALLEE) | F(CHANGES)},
+    {"applications", F(MANIFESTS) | NEW_LEADERS},
     {"retention", F(RETENTION)},
     {"handover", F(HANDOVERS) | F(MANY_CALLS) | F(MANY_SPAWNS)},
     {"restart", F(HANDOVERS) | F(RESTARTS) | F(MANY_CALLS) | F(MANY_SPAWNS)},

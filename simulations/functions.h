@@ -8,6 +8,39 @@
 #include "proto/message.h"
 #include "simulations/world.h"
 
+enum { CALLEES_MAX = 2, CALLER_TIMEOUT_MS = 60000 };
+
+/* A step of a handler: it awaits so many children at once. */
+struct callee {
+    const struct function *function;
+    uint32_t count;
+    bool spawned; /* otherwise they are called */
+    bool own_key; /* otherwise the runner derives the keys */
+};
+
+/* A drawn function's place among those that call each other. Callees come later in the list. */
+struct tree_place {
+    struct callee callees[CALLEES_MAX];
+    uint32_t callees_count;
+    uint32_t below;     /* its descendants, as bits by their place in the list */
+    uint32_t size;      /* the invocations of one tree, with the root */
+    bool called;        /* it is a callee */
+    bool takes_parts;   /* with the feature `parts` */
+    bool member;        /* of the manifest, which has all functions of its namespace */
+    uint32_t space;     /* the number of its namespace */
+    uint32_t inherited; /* the highest priority of an ancestor; 0: it has none */
+    /* The most that one instance of each function on a path from here needs. */
+    uint32_t depth, cpu_millis, memory_mib, gpus;
+    /* Of its namespace; 0: none. */
+    uint32_t quota_cpu_millis, quota_memory_mib, running_max;
+};
+
+/* The relation of a call or an errand to the handler that has asked for it. */
+struct kin {
+    const struct run *parent; /* the last attempt that has; NULL: it is a root */
+    uint64_t awaited_us;      /* since when that attempt waits for it; 0: it does not */
+};
+
 struct function {
     const char *name;
     uint32_t cpu_millis, memory_mib;
@@ -29,7 +62,19 @@ struct function {
     const struct function_spec *drawn; /* the parsed manifest */
     bool streams;                      /* its calls send items while they run */
     uint32_t stays_open;               /* of a thousand calls: they run until their timeout */
+    struct tree_place tree;
 };
+
+/* The highest priority that its instances can have. */
+static inline uint32_t function_top_priority(const struct function *f)
+{
+    return f->tree.inherited > f->priority ? f->tree.inherited : f->priority;
+}
+
+static inline bool function_is_in_tree(const struct function *f)
+{
+    return f->tree.called || f->tree.callees_count > 0;
+}
 
 enum {
     FUNCTIONS_COUNT = 8,

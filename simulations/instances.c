@@ -1,10 +1,16 @@
 #include "simulations/instances.h"
 
 #include "common/hash.h"
+#include "proto/part_list.h"
 #include "simulations/canaries.h"
 #include "simulations/errands.h"
+#include "simulations/handlers.h"
 #include "simulations/invariants.h"
+#include "simulations/ledger.h"
+#include "simulations/manifests.h"
 #include "simulations/streamers.h"
+
+#include <string.h>
 
 /* of a thousand, while the world is not calm */
 enum { START_REFUSED = 20, INVOKE_REFUSED = 5, DEAF = 200 };
@@ -26,7 +32,7 @@ static bool happens(struct agent *a, uint32_t permille)
     return wild(a) && world_chance(a->world, permille);
 }
 
-static struct instance_run *find(struct agent *a, struct id128 id)
+struct instance_run *instance_run_find(struct agent *a, struct id128 id)
 {
     struct instance_run *i;
     for (i = a->instances; i != NULL; i = i->next) {
@@ -41,6 +47,7 @@ static void runs_drop(struct instance_run *i)
 {
     struct run *r, *next;
     DL_FOREACH_SAFE(i->runs, r, next) {
+        handler_end(r);
         DL_DELETE(i->runs, r);
         DL_APPEND(i->agent->ended_runs, r);
         r->owner = NULL;
@@ -97,12 +104,20 @@ static void on_started(struct world *w, void *data, uint64_t arg)
     agent_instance_ready(a, i);
 }
 
+bool instance_needs_cpu(const struct instance_run *i)
+{
+    const struct run *r = i->runs;
+    while (r != NULL && (r->finished || handler_callee(r) != NULL)) {
+        r = r->next;
+    }
+    return !i->gone && (r != NULL || (!i->ready && !i->stopping));
+}
+
 uint32_t instances_cpu(const struct agent *a)
 {
     uint32_t cpu_millis = 0;
     for (const struct instance_run *i = a->instances; i != NULL; i = i->next) {
-        bool needs_cpu = !i->gone && (i->running > 0 || (!i->ready && !i->stopping));
-        cpu_millis += needs_cpu ? i->cpu_millis : 0;
+        cpu_millis += instance_needs_cpu(i) ? i->cpu_millis : 0;
     }
     return cpu_millis;
 }
@@ -131,6 +146,7 @@ struct status instance_begin(struct agent *a, const struct start *s, struct errm
                                .revision = s->revision,
                                .function = f,
                                .canary = canary_kind_of(function_canary_version(f, &s->revision)),
+                               .versions = manifests_versions(w, f, &s->revision),
                                .cpu_millis = s->spec->cpu_millis,
                                .concurrency = s->spec->concurrency,
                                .memory_bytes = s->spec->memory_bytes,
@@ -140,7 +156,8 @@ struct status instance_begin(struct agent *a, const struct start *s, struct errm
     DL_APPEND(a->instances, i);
     a->memory_used += i->memory_bytes;
     check_capacity(a);
-    world_trace(w, "%s instance %08x %s starts", a->name, world_short(i->id), f->name);
+    world_trace(w, "%s instance %08x %s starts, of versions %x", a->name, world_short(i->id),
+                f->name, i->versions);
     const uint64_t start_ms = world_between(w, f->start_ms_min, f->start_ms_max);
     world_after(w, is_hurried(i) ? HURRIED_US : start_ms * MS_US, on_started, i, 0);
     return status_ok();
@@ -157,7 +174,7 @@ static void on_stopped(struct world *w, void *data, uint64_t killed)
 
 void instance_stop(struct agent *a, struct id128 id, bool kill)
 {
-    struct instance_run *i = find(a, id);
+    struct instance_run *i = instance_run_find(a, id);
     if (i == NULL) {
         return; /* its end is on its way to the core, or came before */
     }
@@ -174,30 +191,65 @@ void instance_stop(struct agent *a, struct id128 id, bool kill)
 
 static void on_read(struct world *w, void *data, uint64_t arg);
 
-static void run_finish(struct run *r, enum status_code code)
+const struct function *run_function(const struct run *r)
+{
+    return r->errand != NULL ? r->errand->function : r->call->function;
+}
+
+const struct kin *run_kin(const struct run *r)
+{
+    return r->errand != NULL ? &r->errand->kin : &r->call->kin;
+}
+
+const struct run *run_root(const struct run *r)
+{
+    while (run_kin(r)->parent != NULL) {
+        r = run_kin(r)->parent;
+    }
+    return r;
+}
+
+void run_finish(struct run *r, enum status_code code)
 {
     struct instance_run *i = r->owner;
     CHECK(!r->finished);
+    handler_end(r);
     r->finished = true;
     r->code = code;
     i->running--;
     struct world *w = i->agent->world;
     i->returned_us = world_now(w);
-    i->failed = code != STATUS_OK;
+    i->failures = code != STATUS_OK ? i->failures + 1 : 0;
     if (r->errand != NULL) {
-        errand_executed(w->errands, r->errand, r->attempt, r->attempt_term, code, r->output,
-                        sizeof r->output);
+        errand_executed(w->errands, r);
     } else {
         clients_executed(r->call, r->hop, code, r->output);
+        r->call->versions = r->versions;
+        r->call->has_reason = r->has_reason;
     }
     on_read(w, r, 0);
+}
+
+/* Whether the handler of a drawn function fails for its code, or for its input. */
+static bool is_bad(const struct run *r)
+{
+    const struct instance_run *i = r->owner;
+    struct world *w = i->agent->world;
+    if (i->function->drawn == NULL || is_hurried(i)) {
+        return false;
+    }
+    if (i->canary == CANARY_FAILING) {
+        manifests_failed(w, i);
+    }
+    return i->canary == CANARY_FAILING || ledger_record(w, i->function)->failing ||
+           (r->contract != 0 && i->function->tree.member && r->contract != manifests_contract(i));
 }
 
 static void on_finished(struct world *w, void *data, uint64_t arg)
 {
     (void)arg;
     struct run *r = data;
-    if (r->owner == NULL || r->finished) {
+    if (r->owner == NULL || r->finished || r->handler != NULL) {
         return;
     }
     if (r->call != NULL && !streamers_send(r, r->call->items)) {
@@ -214,8 +266,13 @@ static void on_finished(struct world *w, void *data, uint64_t arg)
         r->hangs = true;
         return;
     }
-    run_finish(r, happens(a, f->fails) || r->owner->canary == CANARY_FAILING ? STATUS_FAILED
-                                                                             : STATUS_OK);
+    r->has_reason = is_bad(r);
+    if (happens(a, f->fails) || r->has_reason ||
+        (r->owner->canary == CANARY_FAILING && f->drawn == NULL)) {
+        run_finish(r, STATUS_FAILED);
+    } else if (!handler_begin(r)) {
+        run_finish(r, STATUS_OK);
+    }
 }
 
 /* A handler that streams sends its items at even intervals, and the last one when it returns. */
@@ -262,6 +319,7 @@ static void on_read(struct world *w, void *data, uint64_t arg)
     r->owner = NULL;
     uint8_t wrong[OUTPUT_BYTES] = {0};
     bool swapped = world_bug(w, SIMULATION_BUG_FALSE_OUTPUT, 50);
+    const bool large = r->code == STATUS_OK && r->errand != NULL && r->errand->large;
     const struct result result = {
         .invocation = r->invocation,
         .attempt = r->attempt,
@@ -271,10 +329,13 @@ static void on_read(struct world *w, void *data, uint64_t arg)
         .code = (uint32_t)r->code,
         .offset = r->flow.offset,
         .message = r->code == STATUS_OK          ? ""
+                   : r->has_reason               ? HANDLER_ERROR
                    : i->canary == CANARY_FAILING ? CANARY_ERROR
                                                  : "the handler raised an error",
-        .output = r->code == STATUS_OK ? bytes_of(swapped ? wrong : r->output, OUTPUT_BYTES)
-                                       : bytes_of(NULL, 0)};
+        .upload_bytes = large ? errand_large_bytes(r->errand, true) : 0,
+        .output = r->code == STATUS_OK && !large
+                      ? bytes_of(swapped ? wrong : r->output, OUTPUT_BYTES)
+                      : bytes_of(NULL, 0)};
     CHECK(agent_result(i->agent, &result));
 }
 
@@ -322,11 +383,15 @@ static struct run *run_new(struct agent *a, struct instance_run *i, const struct
                       .invocation = m->invocation,
                       .attempt = m->attempt,
                       .attempt_term = a->sender_term,
+                      .versions = manifests_versions(w, i->function, &i->revision),
                       .began_us = world_now(w),
                       .deadline_us = world_now(w) + (uint64_t)m->timeout_ms * MS_US};
-    if (errands_own(m->payload)) {
+    if (errands_own(m->payload) || payload_is_large(m->payload_bytes)) {
         check_fenced(a, m);
         run.errand = errand_executes(w->errands, m, a->sender_term, a->number);
+        if (m->payload.size == PAYLOAD_HEAD_BYTES + sizeof run.contract) {
+            memcpy(&run.contract, m->payload.data + PAYLOAD_HEAD_BYTES, sizeof run.contract);
+        }
     } else {
         run.call = clients_executes(w->clients, m->payload, &run.hop);
     }
@@ -341,7 +406,7 @@ static struct run *run_new(struct agent *a, struct instance_run *i, const struct
 struct status instance_invoke(struct agent *a, const struct invoke *m, struct errmsg *msg)
 {
     struct world *w = a->world;
-    struct instance_run *i = find(a, m->instance);
+    struct instance_run *i = instance_run_find(a, m->instance);
     if (i == NULL || !i->ready || i->stopping || happens(a, INVOKE_REFUSED)) {
         return status_fail(msg, STATUS_UNAVAILABLE, "the instance does not take it");
     }
@@ -363,11 +428,12 @@ struct status instance_invoke(struct agent *a, const struct invoke *m, struct er
     DL_APPEND(i->runs, r);
     i->running++;
     i->invoked_us = world_now(w);
-    world_trace(w, "%s instance %08x runs %s %llu", a->name, world_short(i->id),
-                r->errand != NULL ? "errand" : "call",
+    world_trace(w, "%s instance %08x runs %08x, %s %llu", a->name, world_short(i->id),
+                world_short(r->invocation), r->errand != NULL ? "errand" : "call",
                 (unsigned long long)(r->errand != NULL ? r->errand->number : r->call->number));
     if (r->errand != NULL) {
         check_limit(w, i->function);
+        invariants_attempt_began(w, r);
     }
     run_plan(r);
     return status_ok();
@@ -385,7 +451,7 @@ static void on_canceled(struct world *w, void *data, uint64_t arg)
 
 void instance_cancel(struct agent *a, struct id128 id, struct id128 invocation, uint32_t attempt)
 {
-    struct instance_run *i = find(a, id);
+    struct instance_run *i = instance_run_find(a, id);
     struct run *r;
     if (i == NULL) {
         return;
@@ -424,6 +490,7 @@ void instances_resume(struct agent *a)
     struct run *r;
     for (i = a->instances; i != NULL; i = i->next) {
         DL_FOREACH(i->runs, r) {
+            handler_resume(r);
             if (r->finished) {
                 world_after(a->world, world_between(a->world, 1000, 20000), on_read, r, 0);
             }
@@ -445,10 +512,11 @@ void instances_free(struct agent *a)
     struct instance_run *i, *next;
     struct run *r, *next_run;
     DL_FOREACH_SAFE(a->instances, i, next) {
-        runs_drop(i);
+        DL_CONCAT(a->ended_runs, i->runs);
         mem_free(i);
     }
     DL_FOREACH_SAFE(a->ended_runs, r, next_run) {
+        mem_free(r->handler);
         mem_free(r);
     }
 }

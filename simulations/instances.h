@@ -18,7 +18,17 @@ void instance_end(struct instance_run *i, enum status_code code, const char *mes
 void instances_resume(struct agent *a);
 /* Every handler that runs returns within a second. */
 void instances_return(struct agent *a);
-/* The CPU of the instances that start or work. */
+/* NULL: it is gone. */
+struct instance_run *instance_run_find(struct agent *a, struct id128 id);
+/* The run's handler returns. */
+void run_finish(struct run *r, enum status_code code);
+const struct function *run_function(const struct run *r);
+const struct kin *run_kin(const struct run *r);
+/* The attempt at the top of the run's tree. */
+const struct run *run_root(const struct run *r);
+/* Whether it starts, or has a handler that is not waiting for children. */
+bool instance_needs_cpu(const struct instance_run *i);
+/* The CPU of those instances. */
 uint32_t instances_cpu(const struct agent *a);
 void instances_free(struct agent *a);
 
@@ -27,6 +37,7 @@ void agent_instance_ready(struct agent *a, const struct instance_run *i);
 void agent_instance_ended(struct agent *a, const struct instance_run *i, enum status_code code,
                           const char *message);
 void agent_item(struct agent *a, const struct items *m);
+void agent_ask(const struct run *r, const struct runner_ask *ask);
 /* False while the agent is down. */
 bool agent_result(struct agent *a, const struct result *r);
 /* Whether its revision never starts. */

@@ -1,7 +1,11 @@
 #include "simulations/invariants.h"
 
+#include "scheduler/core/scaling/instance_health.h"
 #include "simulations/errands.h"
+#include "simulations/handlers.h"
+#include "simulations/instances.h"
 #include "simulations/ledger.h"
+#include "simulations/manifests.h"
 
 #include <inttypes.h>
 #include <stdarg.h>
@@ -17,6 +21,8 @@ static const struct {
     [INVARIANT_DRAINS] = {"drains", "drains end under load"},
     [INVARIANT_PREEMPTIONS] = {"preemptions", "a higher priority gets capacity in time"},
     [INVARIANT_BALANCE] = {"balance", "the instances of scaling.min share the calls"},
+    [INVARIANT_TREES] = {"trees", "a tree of invocations that fits the cluster finishes"},
+    [INVARIANT_RELEASES] = {"releases", "the functions of a manifest are released as a whole"},
 };
 
 enum {
@@ -30,6 +36,7 @@ enum {
     GRACE_MS = 30000,   /* of a stream whose capacity is needed */
     SEARCH_MS = 30000,  /* for a replacement to find capacity before it takes its own function's */
     SLACK_MS = 20000,   /* in each bound */
+    ATTEMPTS_MAX = 40,  /* of a parent */
     TEXT_BYTES = 160,
 };
 
@@ -44,14 +51,16 @@ struct watch {
     uint64_t outranks_us;  /* since when only lower priorities have kept it from an instance */
     uint64_t outranked_us; /* when a higher priority last waited during its change */
     uint64_t victims_ms;   /* the longest call that those have had to finish since then */
+    uint64_t stalled_us;   /* since when its awaited children have had no cause to wait */
+    uint64_t blockers_ms;  /* as victims_ms, for them */
 };
 
 struct invariants {
     struct watch watches[SERVICES_MAX];
+    uint64_t misfit_us; /* when a tree last waited that cannot fit */
 };
 
-__attribute__((format(printf, 3, 4))) static void violate(struct world *w, enum invariant which,
-                                                          const char *format, ...)
+void invariants_violate(struct world *w, enum invariant which, const char *format, ...)
 {
     char text[SIMULATION_FAILURE_BYTES_MAX];
     va_list args;
@@ -80,7 +89,7 @@ static uint64_t healthy_us(const struct world *w)
     return w->disturbed_us == 0 ? 0 : w->disturbed_us + SETTLE_MS * MS_US;
 }
 
-static bool applies(const struct world *w, uint64_t since_us)
+bool invariants_apply(const struct world *w, uint64_t since_us)
 {
     return w->invariants != NULL && !w->clients->stopped && since_us >= healthy_us(w);
 }
@@ -93,7 +102,9 @@ static struct watch *watch_of(const struct world *w, const struct function *f)
 /* How long an instance that takes no more work may need to become idle. */
 static uint64_t work_ms(const struct function *f)
 {
-    return f->stays_open > 0 ? f->timeout_ms : f->run_us_max / MS_US;
+    return f->stays_open > 0 || f->tree.callees_count > 0 || f->tree.takes_parts
+               ? f->timeout_ms
+               : f->run_us_max / MS_US;
 }
 
 /* The same, if its capacity is needed: then streams get only a grace period. */
@@ -183,7 +194,7 @@ static void outage_check(struct world *w, const struct function_record *r, struc
             memcpy(k->why, text, sizeof text);
         }
         if (k->needless && r->min > 0) {
-            violate(w, INVARIANT_MINIMUM, "despite scaling.min, %s", text);
+            invariants_violate(w, INVARIANT_MINIMUM, "despite scaling.min, %s", text);
         }
     }
 }
@@ -241,7 +252,11 @@ static void wait_note_end(struct world *w, const struct function *f)
 
 void invariants_call_failed(struct world *w, const struct request *call)
 {
-    if (!applies(w, call->asked_us)) {
+    /* A handler has its reasons, and the end of a parent is judged by itself. */
+    if (!invariants_apply(w, call->asked_us) ||
+        (call->outcome == STATUS_FAILED && call->has_reason) ||
+        (call->kin.parent != NULL &&
+         (call->outcome == STATUS_CANCELED || call->outcome == STATUS_CONFLICT))) {
         return;
     }
     const struct function *f = call->function;
@@ -253,41 +268,56 @@ void invariants_call_failed(struct world *w, const struct request *call)
     const bool waited_in_vain =
         call->needless_ms >= DISPATCH_MS && 2 * call->needless_ms >= call->waited_ms;
     if (is_late && waited_in_vain && !call->stays_open) {
-        violate(w, INVARIANT_CAUSES,
-                "call %" PRIu64 " of %s timed out after a needless wait of %u ms: %s", call->number,
-                f->name, call->needless_ms, k->why);
+        invariants_violate(w, INVARIANT_CAUSES,
+                           "call %" PRIu64 " of %s timed out after a needless wait of %u ms: %s",
+                           call->number, f->name, call->needless_ms, k->why);
     } else if (call->outcome == STATUS_LIMIT && k->needless) {
-        violate(w, INVARIANT_CAUSES, "call %" PRIu64 " found the queue full: %s", call->number,
-                k->why);
+        invariants_violate(w, INVARIANT_CAUSES, "call %" PRIu64 " found the queue full: %s",
+                           call->number, k->why);
     } else if (!is_late && call->outcome != STATUS_LIMIT && !stream_may_end(w, call)) {
-        violate(w, INVARIANT_CAUSES, "call %" PRIu64 " of %s ended %s without a cause",
-                call->number, f->name, status_name(call->outcome));
+        invariants_violate(w, INVARIANT_CAUSES, "call %" PRIu64 " of %s ended %s without a cause",
+                           call->number, f->name, status_name(call->outcome));
     }
 }
 
-/* In a healthy cluster, handlers succeed within their timeout. */
-void invariants_attempt_failed(struct world *w, const struct errand *e, const char *message)
+/* In a healthy cluster, handlers succeed within their timeout. A parent may fail or time out with
+ * its children. An output that yields its space to another one is lost, which uses no retry. */
+void invariants_attempt_failed(struct world *w, const struct errand *e,
+                               const struct command_finish *f)
 {
-    if (!applies(w, e->asked_us)) {
+    if (!invariants_apply(w, e->asked_us)) {
+        return;
+    }
+    if (e->large && f->code != STATUS_UNKNOWN) {
+        invariants_violate(w, INVARIANT_TREES,
+                           "errand %" PRIu64 ", which has parts, uses a retry: %s", e->number,
+                           f->message);
+    }
+    const bool orphaned = e->kin.parent != NULL && strstr(f->message, "was given up") != NULL &&
+                          manifests_may_refuse(w, e->kin.parent);
+    if (e->large || orphaned || strcmp(f->message, HANDLER_ERROR) == 0 ||
+        (f->code == STATUS_TIMEOUT && e->function->tree.callees_count > 0)) {
         return;
     }
     ledger_sample(w); /* A preemption can be quicker than the next sample. */
     if (ledger_rival(w, e->function, e->function->priority + 1) == NULL) {
-        violate(w, INVARIANT_CAUSES, "an attempt of %s failed without a cause: %s",
-                e->function->name, message);
+        invariants_violate(w, INVARIANT_CAUSES, "an attempt of %s failed without a cause: %s",
+                           e->function->name, f->message);
     }
 }
 
 /* ---- Changes end ---- */
 
 /* The bound is for each replaced instance. A function that has given up one instance keeps the
- * others while that capacity goes to another function. A higher priority that waits comes first. */
+ * others while that capacity goes to another function. A higher priority that waits comes first,
+ * and so does an open release on a full cluster. */
 static void rollout_check(struct world *w, const struct function_record *r,
                           const struct instance_run *i)
 {
     const struct function *f = r->function;
     struct watch *k = watch_of(w, f);
-    if (ledger_rival(w, f, f->priority + 1) != NULL) {
+    if (ledger_rival(w, f, f->priority + 1) != NULL ||
+        (r->canary != 0 && ledger_node_for(w, f, 0) == NULL)) {
         k->outranked_us = world_now(w);
     }
     const uint64_t since_us = later(later(later(r->change_us, r->progress_us), k->outranked_us),
@@ -297,25 +327,30 @@ static void rollout_check(struct world *w, const struct function_record *r,
         return;
     }
     if (i->invoked_us > since_us + bound_ms * MS_US) {
-        violate(w, INVARIANT_ROLLOUTS,
-                "%" PRIu64 " s after the %s of %s, %s still gets work (%u slots, timeout %u s)",
-                ms_since(w, r->change_us) / 1000, r->change, f->name,
-                r->ready == 1 ? "its only, old instance" : "an old instance", f->concurrency,
-                f->timeout_ms / 1000);
+        invariants_violate(w, INVARIANT_ROLLOUTS,
+                           "%" PRIu64
+                           " s after the %s of %s, %s still gets work (%u slots, timeout %u s)",
+                           ms_since(w, r->change_us) / 1000, r->change, f->name,
+                           r->ready == 1 ? "its only, old instance" : "an old instance",
+                           f->concurrency, f->timeout_ms / 1000);
     } else if (ms_since(w, since_us) > bound_ms + work_ms(f)) {
-        violate(w, INVARIANT_ROLLOUTS, "%" PRIu64 " s after the %s of %s, an old instance is left",
-                ms_since(w, r->change_us) / 1000, r->change, f->name);
+        invariants_violate(w, INVARIANT_ROLLOUTS,
+                           "%" PRIu64 " s after the %s of %s, an old instance is left",
+                           ms_since(w, r->change_us) / 1000, r->change, f->name);
     }
 }
 
-/* An instance serves for as long as its replacement may take to start, and then finishes. */
+/* An instance serves for as long as its replacement may take to start, and then finishes. A callee
+ * may stay until its ancestors have. */
 static void drain_check(struct world *w, const struct instance_run *i)
 {
     const struct function *f = i->function;
     const uint64_t since_us = later(w->ledger->drain_us, healthy_us(w));
-    if (ms_since(w, since_us) > f->startup_timeout_ms + work_ms(f) + SLACK_MS) {
-        violate(w, INVARIANT_DRAINS, "%" PRIu64 " s after the drain of %s, %s still runs there",
-                ms_since(w, w->ledger->drain_us) / 1000, i->agent->name, f->name);
+    const uint64_t tree_ms = f->tree.called ? CALLER_TIMEOUT_MS : 0;
+    if (ms_since(w, since_us) > f->startup_timeout_ms + work_ms(f) + tree_ms + SLACK_MS) {
+        invariants_violate(w, INVARIANT_DRAINS,
+                           "%" PRIu64 " s after the drain of %s, %s still runs there",
+                           ms_since(w, w->ledger->drain_us) / 1000, i->agent->name, f->name);
     }
 }
 
@@ -363,11 +398,238 @@ static void preemption_check(struct world *w, const struct function_record *r, s
     k->outranks_us = k->outranks_us == 0 ? world_now(w) : later(k->outranks_us, r->change_us);
     k->victims_ms = later(k->victims_ms, victims_ms(w, f->priority, &streams));
     if (ms_since(w, k->outranks_us) > k->victims_ms + SLACK_MS) {
-        violate(w, INVARIANT_PREEMPTIONS,
-                "%s has waited %" PRIu64 " s for capacity that %s of a lower priority hold",
-                f->name, ms_since(w, k->outranks_us) / 1000, streams ? "streams" : "instances");
+        invariants_violate(
+            w, INVARIANT_PREEMPTIONS,
+            "%s has waited %" PRIu64 " s for capacity that %s of a lower priority hold", f->name,
+            ms_since(w, k->outranks_us) / 1000, streams ? "streams" : "instances");
     }
 }
+
+/* ---- Trees ---- */
+
+struct holding {
+    uint64_t cpu_millis, memory_mib, gpus;
+};
+
+/* Whether the parent's child cannot evict the instance. The scaling.min of its ancestors must leave
+ * capacity for it. In a release, the old side keeps instances, but the canary's side yields. */
+static bool is_kept(const struct instance_run *i, const struct run *parent)
+{
+    const struct world *w = i->agent->world;
+    const struct function_record *r = ledger_record(w, i->function);
+    const struct run *above = parent;
+    while (above != NULL && run_function(above) != r->function) {
+        above = run_kin(above)->parent;
+    }
+    return (r->canary != 0 && !manifests_is_old(w, parent)) ||
+           (r->min > 0 && above == NULL &&
+            function_top_priority(r->function) >=
+                ledger_child_priority(parent, handler_callee(parent)));
+}
+
+static void holding_add(struct holding *h, const struct function *f, bool counts)
+{
+    h->cpu_millis += counts ? f->cpu_millis : 0;
+    h->memory_mib += counts ? f->memory_mib : 0;
+    h->gpus += counts ? f->gpu_count : 0;
+}
+
+/* Whether the path fits beside what is held. Alone, it needs the CPU of only one instance at a
+ * time. A limit of 0 is none. */
+static bool path_fits(const struct tree_place *t, const struct holding *h, uint64_t cpu_millis,
+                      uint64_t memory_mib)
+{
+    return (cpu_millis == 0 || h->cpu_millis == 0 || h->cpu_millis + t->cpu_millis <= cpu_millis) &&
+           (memory_mib == 0 || h->memory_mib + t->memory_mib <= memory_mib);
+}
+
+/* The leader leaves capacity for children when a parent's instance starts. Returns whether that can
+ * be gone: a node drains, a kept instance has come later, or a parent is being replaced. */
+static bool headroom_may_be_gone(const struct world *w, const struct run *parent)
+{
+    if (w->ledger->draining != NULL && run_root(parent)->began_us >= w->ledger->drain_us) {
+        return true;
+    }
+    for (uint32_t n = 0; n < w->agents->count; n++) {
+        for (const struct instance_run *i = w->agents->each[n].instances; i != NULL; i = i->next) {
+            const bool replaced = i->function->tree.callees_count > 0 &&
+                                  (ledger_is_outdated(ledger_record(w, i->function), i) ||
+                                   i->failures >= HEALTH_FAILURES_MAX);
+            if (!i->gone &&
+                (replaced || (i->began_us > parent->owner->began_us && is_kept(i, parent)))) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+/* Whether the tree's deepest path fits one node, or has a node for each function, beside the
+ * instances that stay. A tree that begins during a drain must do without that node. */
+static bool tree_fits(const struct world *w, const struct run *parent)
+{
+    const struct run *root = run_root(parent);
+    const struct tree_place *t = &run_function(root)->tree;
+    const struct tree_place *quota = &w->functions[1].tree; /* f2 is always a member. */
+    struct holding members = {0};
+    uint32_t empty = 0;
+    bool fits = false;
+    for (const struct agent *a = w->agents->each; a < w->agents->each + w->agents->count; a++) {
+        struct holding kept = {0};
+        for (const struct instance_run *i = a->instances; i != NULL; i = i->next) {
+            const bool stays = !i->gone && is_kept(i, parent);
+            holding_add(&kept, i->function, stays);
+            holding_add(&members, i->function, stays && i->function->tree.member);
+        }
+        if (a != w->ledger->draining || root->began_us < w->ledger->drain_us) {
+            empty += kept.memory_mib == 0;
+            fits = fits || (path_fits(t, &kept, a->cpu_millis, a->memory_bytes >> 20) &&
+                            kept.gpus + t->gpus <= a->inventory.gpus_count);
+        }
+    }
+    return (fits || (t->gpus == 0 && empty >= t->depth)) &&
+           path_fits(t, &members, quota->quota_cpu_millis, quota->quota_memory_mib) &&
+           (ledger_node_for(w, handler_callee(parent), 0) != NULL ||
+            !headroom_may_be_gone(w, parent));
+}
+
+/* A tree that cannot fit holds the capacity of others too, until its own deadlock is broken. */
+static bool trees_fit(struct world *w)
+{
+    for (uint32_t n = 0; n < w->agents->count; n++) {
+        for (const struct instance_run *i = w->agents->each[n].instances; i != NULL; i = i->next) {
+            const struct run *r = i->runs;
+            while (r != NULL && (handler_callee(r) == NULL || tree_fits(w, r))) {
+                r = r->next;
+            }
+            if (r != NULL) {
+                w->invariants->misfit_us = world_now(w);
+                return false;
+            }
+        }
+    }
+    return !ledger_is_recent(w, w->invariants->misfit_us);
+}
+
+/* Whether the awaited children of the function may have to wait for work that goes on, or for an
+ * idle instance of a higher priority. */
+static bool children_have_cause(const struct world *w, const struct function_record *r)
+{
+    const struct function *callee = r->function;
+    for (uint32_t n = 0; n < w->agents->count; n++) {
+        for (const struct instance_run *i = w->agents->each[n].instances; i != NULL; i = i->next) {
+            const struct function *f = i->function;
+            const bool precedes = function_top_priority(f) >= r->child_priority ||
+                                  (f->tree.member && callee->tree.running_max > 0);
+            const bool outranks = !i->gone && i->running == 0 && f->priority > r->child_priority;
+            const bool works = instance_needs_cpu(i) || ms_since(w, i->invoked_us) <= SAMPLE_MS;
+            if ((works && (precedes || f == callee)) || (f == callee && i->running > 0) ||
+                outranks) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+/* Holds, drains, limits and the backlog of a lower priority are no cause for a child to wait. */
+static void stall_check(struct world *w, const struct function_record *r, struct watch *k)
+{
+    const struct function *f = r->function;
+    bool streams = false;
+    if (r->child_priority == 0 || children_have_cause(w, r) || !trees_fit(w)) {
+        k->stalled_us = k->blockers_ms = 0;
+        return;
+    }
+    k->stalled_us = k->stalled_us == 0 ? world_now(w) : k->stalled_us;
+    k->blockers_ms = later(k->blockers_ms, victims_ms(w, r->child_priority, &streams));
+    if (ms_since(w, k->stalled_us) > k->blockers_ms + SLACK_MS) {
+        invariants_violate(w, INVARIANT_TREES,
+                           "invocation %08x has awaited %s for %" PRIu64
+                           " s, while nothing of priority %u or more has worked",
+                           world_short(r->parent->invocation), f->name,
+                           ms_since(w, k->stalled_us) / 1000, r->child_priority);
+    }
+}
+
+void invariants_deadlock(struct world *w, const struct run *r, const char *text)
+{
+    if (invariants_apply(w, world_now(w)) && trees_fit(w) &&
+        invariants_apply(w, run_root(r)->began_us)) {
+        invariants_violate(w, INVARIANT_TREES, "a tree that fits ends with a %s", text);
+    }
+}
+
+/* The priority that a durable root has, and gives to its descendants. 0: the root is a call. */
+static uint32_t spawn_priority(const struct run *r)
+{
+    while (r->errand != NULL && r->errand->kin.parent != NULL) {
+        r = r->errand->kin.parent;
+    }
+    return r->errand == NULL          ? 0
+           : r->errand->priority != 0 ? r->errand->priority
+                                      : SPAWN_PRIORITY_DEFAULT;
+}
+
+/* In a release, each child waits for an instance of its own side. */
+void invariants_attempt_began(struct world *w, const struct run *r)
+{
+    const struct function *f = r->errand->function;
+    const uint32_t own = spawn_priority(r);
+    if (f->tree.callees_count > 0 && r->errand->executions_count > ATTEMPTS_MAX &&
+        invariants_apply(w, r->errand->asked_us)) {
+        invariants_violate(w, INVARIANT_TREES,
+                           "errand %" PRIu64 " of %s has not ended after %d attempts",
+                           r->errand->number, f->name, ATTEMPTS_MAX);
+    }
+    if (!f->tree.called || own == 0 || ledger_is_recent(w, ledger_record(w, f)->changing_us)) {
+        return;
+    }
+    for (uint64_t k = w->ledger->first_errand; k < errands_count(w->errands); k++) {
+        const struct errand *e = errand_at(w->errands, k);
+        if (e->function == f && e->executions_count == 0 && !e->large && e->kin.awaited_us != 0 &&
+            ms_since(w, e->kin.awaited_us) > DISPATCH_MS && invariants_apply(w, e->asked_us) &&
+            spawn_priority(e->kin.parent) > own) {
+            invariants_violate(w, INVARIANT_TREES,
+                               "errand %" PRIu64
+                               " of a root with priority %u runs before errand %" PRIu64
+                               " of a root with priority %u",
+                               r->errand->number, own, e->number, spawn_priority(e->kin.parent));
+        }
+    }
+}
+
+void invariants_child_ended(struct world *w, const struct run *r, const struct errand *child)
+{
+    const uint64_t redriven_us = r->errand != NULL ? r->errand->redriven_us : 0;
+    if (child->ended_us != 0 && child->ended_us < redriven_us && redriven_us < r->began_us &&
+        invariants_apply(w, child->ended_us)) {
+        invariants_violate(w, INVARIANT_TREES,
+                           "errand %" PRIu64 " fails after its redrive with the old failure of its "
+                           "child, errand %" PRIu64,
+                           r->errand->number, child->number);
+    }
+}
+
+/* A key is refused for another input, unless its child has died on the side of a canary. */
+void invariants_spawn_refused(struct world *w, const struct run *r, const struct errand *first,
+                              uint64_t asked_us, enum status_code code, const char *text)
+{
+    const struct errand *last = first;
+    while (last->renewed != NULL) {
+        last = last->renewed;
+    }
+    const bool taken = w->manifests != NULL && !id_is_zero(last->invocation) &&
+                       (last->seen != INVOCATION_DEAD || last->ended_us >= asked_us ||
+                        !manifests_is_canary(w, last->kin.parent));
+    if (code != STATUS_CANCELED && !taken && !manifests_may_refuse(w, r) &&
+        invariants_apply(w, first->asked_us)) {
+        invariants_violate(w, INVARIANT_TREES, "the spawn of errand %" PRIu64 " ends %s: %s",
+                           first->number, status_name(code), text);
+    }
+}
+
+/* ---- Sampling ---- */
 
 /* A fault can leave a handler hanging until its timeout. The fault lasts for that long. */
 static bool fault_lingers(const struct world *w)
@@ -395,7 +657,7 @@ static void sample(struct world *w, void *data, uint64_t arg)
     if (fault_lingers(w)) {
         world_disturb(w);
     }
-    if (!w->loaded || !applies(w, world_now(w))) {
+    if (!w->loaded || !invariants_apply(w, world_now(w))) {
         memset(v->watches, 0, sizeof v->watches);
         return;
     }
@@ -403,6 +665,7 @@ static void sample(struct world *w, void *data, uint64_t arg)
         outage_check(w, &w->ledger->records[k], &v->watches[k]);
         unused_check(w, &w->ledger->records[k], &v->watches[k]);
         preemption_check(w, &w->ledger->records[k], &v->watches[k]);
+        stall_check(w, &w->ledger->records[k], &v->watches[k]);
     }
     calls_charge(w);
     instances_check(w);
@@ -432,7 +695,7 @@ static void balance_check(struct world *w, void *data, uint64_t load)
             if (i->gone || !i->ready || i->function != r->function) {
                 continue;
             }
-            const bool light = i != chosen && !i->stopping && !i->failed &&
+            const bool light = i != chosen && !i->stopping && i->failures == 0 &&
                                i->running + 2 <= load &&
                                later(i->returned_us, i->began_us + i->startup_us) < since_us;
             lighter += light;
@@ -440,17 +703,18 @@ static void balance_check(struct world *w, void *data, uint64_t load)
             least = light && i->running < least ? i->running : least;
         }
     }
-    if (lighter > 0 && loaded < r->min && is_settled(w, r) && applies(w, since_us)) {
-        violate(w, INVARIANT_BALANCE,
-                "a call of %s goes to an instance with %" PRIu64
-                " in flight, while another of its scaling.min of %u has %u",
-                r->function->name, load, r->min, least);
+    if (lighter > 0 && loaded < r->min && is_settled(w, r) && invariants_apply(w, since_us)) {
+        invariants_violate(w, INVARIANT_BALANCE,
+                           "a call of %s goes to an instance with %" PRIu64
+                           " in flight, while another of its scaling.min of %u has %u",
+                           r->function->name, load, r->min, least);
     }
 }
 
 void invariants_dispatched(struct world *w, struct instance_run *i)
 {
-    if (applies(w, world_now(w)) && i->running >= 2 && ledger_record(w, i->function)->min >= 2) {
+    if (invariants_apply(w, world_now(w)) && i->running >= 2 &&
+        ledger_record(w, i->function)->min >= 2) {
         world_after(w, NETWORK_MS * MS_US, balance_check, i, i->running);
     }
 }

@@ -1,5 +1,7 @@
 #include "simulations/ledger.h"
 
+#include "common/function/manifest_limits.h"
+#include "scheduler/core/scaling/instance_health.h"
 #include "simulations/errands.h"
 #include "simulations/instances.h"
 
@@ -29,6 +31,9 @@ struct function_record *ledger_record(const struct world *w, const struct functi
 bool ledger_is_outdated(const struct function_record *r, const struct instance_run *i)
 {
     const struct digest current = function_revision(r->function, r->version);
+    if (r->canary != 0 && function_canary_version(r->function, &i->revision) == r->canary) {
+        return false;
+    }
     return i->began_us < r->restarted_us || digest_compare(&i->revision, &current) != 0;
 }
 
@@ -48,9 +53,9 @@ bool ledger_node_is_empty(const struct agent *a)
 
 static bool would_fit(const struct agent *a, const struct function *f, uint32_t priority)
 {
-    uint64_t cpu_millis = f->cpu_millis, memory_mib = f->memory_mib, gpus = f->gpu_count;
+    uint64_t cpu_millis = f->tree.cpu_millis, memory_mib = f->tree.memory_mib, gpus = f->tree.gpus;
     for (const struct instance_run *i = a->instances; i != NULL; i = i->next) {
-        if (!i->gone && i->function->priority >= priority) {
+        if (!i->gone && function_top_priority(i->function) >= priority) {
             cpu_millis += i->cpu_millis;
             memory_mib += i->function->memory_mib;
             gpus += i->function->gpu_count;
@@ -60,13 +65,32 @@ static bool would_fit(const struct agent *a, const struct function *f, uint32_t 
            gpus <= a->inventory.gpus_count;
 }
 
+static bool quota_allows(const struct world *w, const struct function *f)
+{
+    const struct tree_place *t = &f->tree;
+    uint64_t cpu_millis = t->cpu_millis, memory_mib = t->memory_mib;
+    const struct tree_place *quota = &w->functions[1].tree; /* f2 is always a member. */
+    if (quota->quota_cpu_millis + quota->quota_memory_mib == 0) {
+        return true;
+    }
+    for (uint32_t n = 0; n < w->agents->count; n++) {
+        for (const struct instance_run *i = w->agents->each[n].instances; i != NULL; i = i->next) {
+            cpu_millis += !i->gone && i->function->tree.member ? i->cpu_millis : 0;
+            memory_mib += !i->gone && i->function->tree.member ? i->function->memory_mib : 0;
+        }
+    }
+    return (!t->member && t->callees_count == 0) ||
+           ((quota->quota_cpu_millis == 0 || cpu_millis <= quota->quota_cpu_millis) &&
+            (quota->quota_memory_mib == 0 || memory_mib <= quota->quota_memory_mib));
+}
+
 const struct agent *ledger_node_for(const struct world *w, const struct function *f,
                                     uint32_t priority)
 {
     for (uint32_t n = 0; n < w->agents->count; n++) {
         const struct agent *a = &w->agents->each[n];
         if (a != w->ledger->draining && would_fit(a, f, priority)) {
-            return a;
+            return quota_allows(w, f) ? a : NULL;
         }
     }
     return NULL;
@@ -82,12 +106,25 @@ const struct function *ledger_rival(const struct world *w, const struct function
 {
     for (size_t k = 0; k < w->functions_count; k++) {
         const struct function *other = &w->functions[k];
-        if (other != f && other->priority >= priority &&
+        if (other != f && function_top_priority(other) >= priority &&
             ledger_is_recent(w, w->ledger->records[k].wanting_us)) {
             return other;
         }
     }
     return NULL;
+}
+
+uint32_t ledger_child_priority(const struct run *parent, const struct function *callee)
+{
+    uint32_t priority = callee->priority, cap = UINT32_MAX;
+    for (const struct run *r = parent; r != NULL && r->owner != NULL;
+         r = run_kin(r)->awaited_us != 0 ? run_kin(r)->parent : NULL) {
+        const struct function *f = r->owner->function;
+        cap = f->tree.space != callee->tree.space ? MANIFEST_PRIORITY_DEFAULT : cap;
+        const uint32_t given = f->priority < cap ? f->priority : cap;
+        priority = given > priority ? given : priority;
+    }
+    return priority;
 }
 
 /* ---- Keeping it ---- */
@@ -111,6 +148,16 @@ static uint64_t cpu_requested(const struct agent *a)
     return cpu_millis;
 }
 
+/* A waiting parent takes its CPU back whenever a child ends. */
+static bool may_be_overbooked(const struct agent *a)
+{
+    uint64_t cpu_millis = 0;
+    for (const struct instance_run *i = a->instances; i != NULL; i = i->next) {
+        cpu_millis += i->running > 0 || instance_needs_cpu(i) ? i->cpu_millis : 0;
+    }
+    return cpu_millis > a->cpu_millis;
+}
+
 /* Counts the function's instances. Returns how many durable attempts they run. */
 static uint32_t instances_count(const struct world *w, struct function_record *r)
 {
@@ -131,13 +178,14 @@ static uint32_t instances_count(const struct world *w, struct function_record *r
             r->full_us = i->running >= i->concurrency ? now_us : r->full_us;
             attempts += i->runs != NULL && i->runs->errand != NULL ? i->running : 0;
             r->invoked_us = i->invoked_us > r->invoked_us ? i->invoked_us : r->invoked_us;
-            if (instances_cpu(a) > a->cpu_millis) {
-                r->overbooked_us = r->wanting_us = now_us;
+            r->wanting_us = may_be_overbooked(a) ? now_us : r->wanting_us;
+            if (i->ready && instances_cpu(a) > a->cpu_millis) {
+                r->overbooked_us = now_us;
                 r->overbooked = a;
             }
             r->sharing_us = cpu_requested(a) > a->cpu_millis ? now_us : r->sharing_us;
             r->crowded_us = outdated && cpu_requested(a) > a->cpu_millis ? now_us : r->crowded_us;
-            if (a == w->ledger->draining) {
+            if (a == w->ledger->draining || i->failures >= HEALTH_FAILURES_MAX) {
                 r->changing_us = r->wanting_us = now_us;
             }
         }
@@ -159,7 +207,8 @@ static uint64_t oldest_waiting_us(const struct world *w, const struct function *
 /* An upper bound: the ledger learns of a dead invocation only when a spawner reads it. */
 static bool errand_is_open(const struct errand *e)
 {
-    return !e->accepted && e->seen != INVOCATION_DEAD && (e->acknowledged || e->open > 0);
+    return !e->accepted && e->seen != INVOCATION_DEAD && e->seen != INVOCATION_CANCELED &&
+           (e->acknowledged || e->open > 0);
 }
 
 static uint32_t errands_open(const struct world *w, const struct function *f)
@@ -182,11 +231,40 @@ static void record_sample(const struct world *w, struct function_record *r)
                          ? now_us
                          : r->progress_us;
     r->replacing = r->replacing && (r->outdated > 0 || r->current == 0);
-    r->changing_us = r->replacing ? now_us : r->changing_us;
+    r->changing_us = r->replacing || r->canary != 0 ? now_us : r->changing_us;
     r->waiting_us = oldest_waiting_us(w, r->function);
+    if (r->ready > 0 && r->function->tree.callees_count > 0 && !quota_allows(w, r->function)) {
+        r->wanting_us = now_us; /* A parent takes back the quota that it has lent. */
+    }
     if (r->waiting_us != 0 || errands_open(w, r->function) > attempts || r->outdated > 0 ||
-        r->starting > 0 || r->ready < r->min) {
+        r->starting > 0 || r->ready < r->min || r->canary != 0) {
         r->wanting_us = now_us;
+    }
+}
+
+static void child_note(const struct world *w, const struct function *f, const struct kin *kin)
+{
+    struct function_record *r = ledger_record(w, f);
+    const uint32_t priority = kin->awaited_us == 0 ? 0 : ledger_child_priority(kin->parent, f);
+    if (priority > r->child_priority) {
+        r->child_priority = priority;
+        r->parent = kin->parent;
+    }
+}
+
+static void children_sample(const struct world *w)
+{
+    for (uint64_t k = w->ledger->first_call; k < w->clients->calls_count; k++) {
+        const struct request *call = w->clients->calls[k];
+        if (ledger_call_waits(call)) {
+            child_note(w, call->function, &call->kin);
+        }
+    }
+    for (uint64_t k = w->ledger->first_errand; k < errands_count(w->errands); k++) {
+        const struct errand *e = errand_at(w->errands, k);
+        if (e->executions_count == 0) {
+            child_note(w, e->function, &e->kin);
+        }
     }
 }
 
@@ -202,5 +280,7 @@ void ledger_sample(struct world *w)
     }
     for (size_t k = 0; k < w->functions_count; k++) {
         record_sample(w, &l->records[k]);
+        l->records[k].child_priority = 0;
     }
+    children_sample(w);
 }

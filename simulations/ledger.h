@@ -12,7 +12,9 @@ struct function_record {
     const struct function *function;
     /* What the operator has asked for. */
     uint32_t version, previous, newest;
+    uint32_t canary; /* the version of an open release; 0: none */
     uint32_t min;
+    bool failing; /* by the feature `bad-callee` */
     uint64_t restarted_us, scaled_us;
     const char *change; /* the last deploy, rollback or restart */
     uint64_t change_us;
@@ -21,12 +23,15 @@ struct function_record {
     uint32_t current; /* ready instances that are not outdated */
     bool replacing;   /* from a change until a new instance is ready and no outdated one is left */
     uint64_t waiting_us; /* since when its oldest waiting call has waited */
+    /* Of its children that a parent awaits, and that have not begun. */
+    uint32_t child_priority;  /* the highest placement priority; 0: there is none */
+    const struct run *parent; /* of such a child */
     /* The last time at which this was so. */
     uint64_t invoked_us;    /* an instance got work */
     uint64_t full_us;       /* an instance had no free slot */
     uint64_t wanting_us;    /* work waited, or it lacked an instance for scaling.min or a change */
-    uint64_t changing_us;   /* it was replacing instances, or had one on a draining node */
-    uint64_t overbooked_us; /* it had an instance on a node whose CPU was overbooked */
+    uint64_t changing_us;   /* it was replacing instances, or had one that drains or fails */
+    uint64_t overbooked_us; /* it had a ready instance on a node whose CPU was overbooked */
     uint64_t sharing_us;    /* an instance was on a node whose CPU would not do if all worked */
     uint64_t crowded_us;  /* an outdated instance could not be replaced in place, for lack of CPU */
     uint64_t progress_us; /* a new instance became ready, or an outdated one stopped */
@@ -54,12 +59,15 @@ bool ledger_is_outdated(const struct function_record *r, const struct instance_r
 bool ledger_call_waits(const struct request *call);
 bool ledger_node_is_empty(const struct agent *a);
 /* A node that is not draining and would fit another instance, if the instances below that priority
- * were gone. Idle instances count with their CPU. NULL: none. */
+ * were gone. Idle instances count with their CPU. A caller needs capacity for its callees there,
+ * and all of it must be within the quotas. NULL: none. */
 const struct agent *ledger_node_for(const struct world *w, const struct function *f,
                                     uint32_t priority);
 /* Another function of at least that priority that has lately wanted an instance. NULL: none. */
 const struct function *ledger_rival(const struct world *w, const struct function *f,
                                     uint32_t priority);
+/* The placement priority that a child has at least, while this run awaits it. */
+uint32_t ledger_child_priority(const struct run *parent, const struct function *callee);
 /* Whether that time is at most a few seconds ago. */
 bool ledger_is_recent(const struct world *w, uint64_t at_us);
 

@@ -39,6 +39,7 @@ struct step {
     const char *action; /* or a setting's value */
     char node[32];      /* or its key, or a function */
     event_fn done;
+    struct command_deploy deploy;
 };
 
 struct operators {
@@ -112,7 +113,8 @@ static void step_answered(struct operators *o, enum status_code code, const char
         return;
     case STATUS_CONFLICT: /* a scheduler is away, or it is being done */
     case STATUS_EXISTS:
-        if (s->kind == STEP_RELEASE) { /* It has ended, perhaps by an earlier try. */
+        /* The release has ended, perhaps after an earlier try. */
+        if (s->kind == STEP_RELEASE || s->deploy.application != 0) {
             step_next(o);
             return;
         }
@@ -123,6 +125,10 @@ static void step_answered(struct operators *o, enum status_code code, const char
         break;
     case STATUS_NOT_FOUND: /* a node that has not been admitted yet */
     case STATUS_TIMEOUT:
+        if (s->kind == STEP_ROLLBACK && s->version == 0) {
+            step_next(o);
+            return;
+        }
         if (s->kind == STEP_NODE || s->kind == STEP_JOIN || s->kind == STEP_LEAVE) {
             step_again(o);
             return;
@@ -168,10 +174,9 @@ static void try_deploy(struct operators *o, struct scheduler *leader)
     spec.data_class =
         s->function->phi && world_has(o->world, FEATURE_PAYLOADS) ? "phi" : spec.data_class;
     struct command cmd = {
-        .type = COMMAND_DEPLOY,
-        .by = "user/operator",
-        .command_deploy = {.spec = &spec, .revision = function_revision(s->function, s->version)}};
-    canaries_steps(s->version, &cmd.command_deploy);
+        .type = COMMAND_DEPLOY, .by = "user/operator", .command_deploy = s->deploy};
+    cmd.command_deploy.spec = &spec;
+    cmd.command_deploy.revision = function_revision(s->function, s->version);
     struct ask *ask = mem_must(mem_zalloc(1, sizeof *ask));
     *ask = (struct ask){o, o->try_number};
     core_submit(leader->core, scheduler_time(leader), &cmd, on_proposed, ask);
@@ -281,6 +286,8 @@ static void try_message(struct operators *o, struct scheduler *leader)
     if (s->kind == STEP_ROLLBACK) {
         revision = function_revision(s->function, s->version);
         digest_format(&revision, text);
+        argument =
+            s->version == 0 ? (struct pair){.key = "application", .value = "true"} : argument;
         m.admin = (struct admin){.action = "function.rollback",
                                  .name = s->function->name,
                                  .args = &argument,
@@ -442,6 +449,14 @@ void operators_deploy(struct operators *o, uint64_t at_us, const struct function
     struct step *s = step_add(o, STEP_DEPLOY, at_us);
     s->function = f;
     s->version = version;
+    canaries_steps(version, &s->deploy);
+}
+
+void operators_deploy_as(struct operators *o, const struct function *f, uint32_t version,
+                         const struct command_deploy *how)
+{
+    operators_deploy(o, world_now(o->world), f, version);
+    o->steps[o->count - 1].deploy = *how;
 }
 
 void operators_rollback(struct operators *o, uint64_t at_us, const struct function *f,

@@ -18,6 +18,10 @@ void operators_start(struct operators *o);
 /* Each adds a step, to be begun not before that time. */
 void operators_deploy(struct operators *o, uint64_t at_us, const struct function *f,
                       uint32_t version);
+/* Deploys at once. `how` has the fields of the command other than its spec and revision. */
+void operators_deploy_as(struct operators *o, const struct function *f, uint32_t version,
+                         const struct command_deploy *how);
+/* Version 0 rolls back the last deploy of the function's whole manifest, if there is one. */
 void operators_rollback(struct operators *o, uint64_t at_us, const struct function *f,
                         uint32_t version);
 /* action: release.promote, release.abort. The release may have ended before. */

@@ -1,6 +1,7 @@
 #include "simulations/payload_disk.h"
 
 #include "common/hash.h"
+#include "simulations/handlers.h"
 
 #include <string.h>
 
@@ -212,7 +213,8 @@ struct status sim_store_put(struct payload_store *d, const struct digest *digest
 {
     struct disk_file *f;
     HASH_FIND(hh, d->files, digest, sizeof *digest, f);
-    if (d->full) {
+    if (d->full || (world_has(d->world, FEATURE_PARTS) &&
+                    sim_store_stats(d).bytes + data.size > HANDLERS_STORE_BYTES)) {
         return status_fail(msg, STATUS_LIMIT, "the payload store is full");
     }
     if (too_late(d)) {

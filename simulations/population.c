@@ -7,6 +7,7 @@
 #include "simulations/faults.h"
 #include "simulations/keepers.h"
 #include "simulations/ledger.h"
+#include "simulations/manifests.h"
 #include "simulations/operators.h"
 #include "simulations/racers.h"
 #include "simulations/reads.h"
@@ -30,6 +31,7 @@ void population_open(struct world *w, uint64_t seed)
     w->functions_count = FUNCTIONS_COUNT;
     w->services = services_new(w);
     w->ledger = ledger_new(w);
+    w->manifests = manifests_new(w);
     w->network = network_new(w);
     w->checks = checks_new(w);
     w->errands = errands_new(w);
@@ -69,6 +71,7 @@ void population_close(struct world *w)
     operators_free(w->operators);
     checks_free(w->checks);
     mem_free(w->invariants);
+    mem_free(w->manifests);
     mem_free(w->ledger);
     services_free(w->services);
     network_free(w->network);

@@ -1,11 +1,14 @@
 #include "simulations/schedulers.h"
 
 #include "proto/need.h"
+#include "proto/nested.h"
 #include "proto/version.h"
 #include "simulations/backups.h"
 #include "simulations/canaries.h"
 #include "simulations/checks.h"
+#include "simulations/handlers.h"
 #include "simulations/keepers.h"
+#include "simulations/manifests.h"
 #include "simulations/reads.h"
 #include "simulations/replacements.h"
 #include "simulations/stores.h"
@@ -97,6 +100,7 @@ static void apply(struct scheduler *s, uint64_t index, const struct command *cmd
     canaries_applies(s, cmd);
     struct status applied = core_apply(s->core, scheduler_time(s), index, cmd, &msg);
     checks_moved(s->world->checks, s, index, cmd);
+    manifests_applied(s, cmd);
     reads_applied(s->world->reads, s);
     if (s->store != NULL) {
         store_applied(s->store, cmd, applied);
@@ -311,6 +315,7 @@ static void on_opened(void *data, uint64_t handle, struct endpoint *peer)
     (void)snprintf(who.name.text, sizeof who.name.text, "%s", peer->name);
     reads_opened(s->world->reads, handle, peer);
     core_peer_open(s->core, scheduler_time(s), handle, &who);
+    core_agent_speaks(s->core, handle, VERSION_LATEST);
 }
 
 static void on_closed(void *data, uint64_t handle)
@@ -377,7 +382,10 @@ static void on_message(void *data, uint64_t handle, struct endpoint *peer, struc
     if (tamper_request(s, handle, &m)) {
         return;
     }
-    if (peer->role != ROLE_USER || core_admit(s->core, scheduler_time(s), handle, &m)) {
+    const struct core_time now = scheduler_time(s);
+    if (peer->role == ROLE_USER
+            ? core_admit(s->core, now, handle, &m)
+            : message_caller(&m) == NULL || core_admit_nested(s->core, now, handle, &m)) {
         env_admitted(s, handle, &m);
     }
 }
@@ -435,7 +443,8 @@ void scheduler_start(struct scheduler *s)
                                  .random = env_random,
                                  .payload_dropped = env_dropped,
                                  .admitted = env_admitted};
-    struct core_config core_config = {0};
+    struct core_config core_config = {.payload_files_bytes_max =
+                                          world_has(w, FEATURE_PARTS) ? HANDLERS_STORE_BYTES : 0};
     reads_configure(w->reads, &core_config);
     s->core = mem_must(core_new(&env, &core_config));
     s->clock_offset_us = world_below(w, 1000 * SECOND_US);

@@ -3,6 +3,7 @@
 #include "common/function/manifest_limits.h"
 #include "common/manifest/load.h"
 #include "simulations/instances.h"
+#include "simulations/ledger.h"
 #include "simulations/operators.h"
 #include "simulations/residents.h"
 #include "simulations/spawners.h"
@@ -18,12 +19,16 @@ enum {
     GAP_US_MAX = 15000000,
     DEPLOY_GAP_MS = 4000, /* lets the instances of the previous function become idle */
     PHASE_MS_MAX = 60000,
+    /* Of the tree below f1. */
+    TREE_DEPTH_MAX = 3,
+    TREE_SIZE_MAX = 8,
 };
 
 struct service {
     bool durable;        /* it is spawned, not called */
     bool steady;         /* otherwise its load comes and goes */
     uint64_t gap_us;     /* between invocations, on average */
+    uint32_t burst;      /* invocations at a time; 0: only its parents invoke it */
     uint32_t timeout_ms; /* of its callers; 0: the default */
     uint32_t instances;  /* that its load and scaling.min need */
     uint64_t random;     /* the state of its own stream */
@@ -62,6 +67,106 @@ static uint64_t log_uniform(struct world *w, uint64_t low, uint64_t high)
     return world_between(w, larger(top / 2, low), top);
 }
 
+/* ---- Trees ---- */
+
+static void callee_draw(struct world *w, struct services *all, size_t k, size_t callee)
+{
+    struct tree_place *t = &all->functions[k].tree, *below = &all->functions[callee].tree;
+    const uint32_t spare = (k == 0 ? 2 * TREE_SIZE_MAX : TREE_SIZE_MAX) - t->size;
+    struct callee c = {.function = &all->functions[callee], .count = PICK(w, 1, 1, 2, 4)};
+    c.spawned = world_chance(w, 600);
+    c.own_key = world_chance(w, 300);
+    c.count = (uint32_t)clamp(c.count, 0, spare / below->size);
+    if (c.count > 0 && (k == 0 || below->depth < TREE_DEPTH_MAX)) {
+        t->callees[t->callees_count++] = c;
+        t->size += c.count * below->size;
+        t->depth = (uint32_t)larger(t->depth, below->depth + 1);
+        t->below |= below->below | 1U << callee;
+        below->called = true;
+    }
+}
+
+static void trees_draw(struct world *w, struct services *all)
+{
+    const size_t count = w->functions_count;
+    world_stream_use(w, FEATURE_NESTED);
+    const uint32_t home = (uint32_t)world_below(w, NAMESPACES);
+    for (size_t k = count; k-- > 0;) {
+        struct tree_place *t = &all->functions[k].tree;
+        t->size = t->depth = 1;
+        t->member = world_chance(w, 750) || k == 1;
+        t->space = t->member ? home : (home + PICK(w, 1, 2)) % NAMESPACES;
+        t->takes_parts = k == 1 && world_has(w, FEATURE_PARTS);
+        if (k + 1 < count && (k == 0 || world_chance(w, 500))) {
+            callee_draw(w, all, k, k + 1);
+        }
+        if (k + 2 < count && world_chance(w, 200)) {
+            callee_draw(w, all, k, world_between(w, k + 2, count - 1));
+        }
+    }
+    world_stream_use(w, FEATURE_SERVICES);
+}
+
+/* A sensitive function may call only others of its class. */
+static void trees_sum(const struct world *w, struct services *all)
+{
+    for (size_t k = w->functions_count; k-- > 0;) {
+        struct function *f = &all->functions[k];
+        struct tree_place *t = &f->tree;
+        for (uint32_t n = 0; n < t->callees_count; n++) {
+            const struct tree_place *below = &t->callees[n].function->tree;
+            t->cpu_millis = (uint32_t)larger(t->cpu_millis, below->cpu_millis);
+            t->memory_mib = (uint32_t)larger(t->memory_mib, below->memory_mib);
+            t->gpus = (uint32_t)larger(t->gpus, below->gpus);
+            f->phi = f->phi && t->callees[n].function->phi;
+        }
+        t->cpu_millis += f->cpu_millis;
+        t->memory_mib += f->memory_mib;
+        t->gpus += f->gpu_count;
+        f->phi = f->phi && !world_has(w, FEATURE_PARTS);
+        for (size_t n = k + 1; n < w->functions_count; n++) {
+            uint32_t *inherited = &all->functions[n].tree.inherited;
+            *inherited = (uint32_t)larger(*inherited, (t->below >> n & 1) != 0 ? f->priority : 0);
+        }
+    }
+}
+
+/* The manifest's namespace has them. Waiting parents lend their CPU, and keep their memory and
+ * their running attempt. */
+static void quotas_draw(struct world *w, struct services *all)
+{
+    uint32_t cpu_millis = 0, memory_mib = 0, depth = 0;
+    for (size_t k = 0; k < w->functions_count; k++) {
+        depth = (uint32_t)larger(depth, all->functions[k].tree.depth);
+        cpu_millis = (uint32_t)larger(cpu_millis, all->functions[k].cpu_millis);
+        memory_mib = (uint32_t)larger(memory_mib, all->functions[k].tree.memory_mib);
+    }
+    world_stream_use(w, FEATURE_QUOTAS);
+    cpu_millis *= PICK(w, 0, 0, 1, 2, 4);
+    memory_mib *= PICK(w, 0, 0, 1, 2);
+    const uint32_t running_max = depth * PICK(w, 0, 0, 1, 1, 2);
+    for (size_t k = 0; k < w->functions_count; k++) {
+        struct tree_place *t = &all->functions[k].tree;
+        t->quota_cpu_millis = t->member ? cpu_millis : 0;
+        t->quota_memory_mib = t->member ? memory_mib : 0;
+        t->running_max = t->member ? running_max : 0;
+    }
+    world_stream_use(w, FEATURE_SERVICES);
+}
+
+static void quota_set(struct world *w, const char *key, uint32_t value, const char *unit)
+{
+    char name[NAME_BYTES_MAX];
+    char *text = mem_must(arena_alloc(&w->services->specs, NAME_BYTES_MAX));
+    (void)snprintf(name, sizeof name, "namespace.%s.%s", namespaces[w->functions[1].tree.space],
+                   key);
+    (void)snprintf(text, NAME_BYTES_MAX, "%u%s", value, unit);
+    if (value > 0) {
+        world_trace(w, "%s is %s", name, text);
+        operators_setting(w->operators, world_now(w), name, text);
+    }
+}
+
 /* ---- Functions ---- */
 
 static bool is_latecomer(const struct world *w, size_t number)
@@ -79,10 +184,21 @@ static void key_draw(struct world *w, struct buffer *yaml, const char *key, uint
 
 static void manifest_draw(struct world *w, uint32_t number, bool gpu, struct buffer *yaml)
 {
-    const uint64_t space = world_chance(w, 500) ? 0 : world_between(w, 1, NAMESPACES - 1);
+    const struct tree_place *t = &w->functions[number].tree;
+    const uint64_t drawn = world_chance(w, 500) ? 0 : world_between(w, 1, NAMESPACES - 1);
+    const uint64_t space = world_has(w, FEATURE_NESTED) ? t->space : drawn;
     WRITE(yaml, "{name: %s%sf%u, runtime: c, handler: ./handler, ",
           space == 0 ? "" : namespaces[space], space == 0 ? "" : "/", number + 1);
-    key_draw(w, yaml, "timeout", PICK(w, 5, 20, 60, 120), "s");
+    for (uint32_t n = 0; n < t->callees_count; n++) {
+        const struct function *callee = t->callees[n].function;
+        WRITE(yaml, "%s%s/f%td%s, ", n == 0 ? "calls: [" : "", namespaces[callee->tree.space],
+              callee - w->functions + 1, n + 1 == t->callees_count ? "]" : "");
+    }
+    if (t->callees_count > 0 || t->takes_parts) {
+        WRITE(yaml, "timeout: %dms, ", CALLER_TIMEOUT_MS);
+    } else {
+        key_draw(w, yaml, "timeout", PICK(w, 5, 20, 60, 120), "s");
+    }
     key_draw(w, yaml, "startup_timeout", PICK(w, 15, 30), "s");
     WRITE(yaml, "resources: {%s", gpu ? "gpu: {count: 1}, " : "");
     key_draw(w, yaml, "cpu", PICK(w, 250, 1000, 2000), "m");
@@ -90,7 +206,7 @@ static void manifest_draw(struct world *w, uint32_t number, bool gpu, struct buf
     WRITE(yaml, "}, scaling: {");
     const uint32_t slots = PICK(w, 8, 64);
     const uint32_t min = PICK(w, 1, 1, 1, 2, 3);
-    if (world_chance(w, 500) || world_has(w, FEATURE_BUSY_SERVERS)) {
+    if (world_chance(w, 500) || world_has(w, FEATURE_BUSY_SERVERS) || t->takes_parts) {
         WRITE(yaml, "concurrency: %u, ", slots);
     }
     if ((world_chance(w, 500) || world_has(w, FEATURE_BUSY_SERVERS)) && !is_latecomer(w, number)) {
@@ -98,7 +214,9 @@ static void manifest_draw(struct world *w, uint32_t number, bool gpu, struct buf
     }
     key_draw(w, yaml, "max", PICK(w, 3, 4, 8), "");
     key_draw(w, yaml, "idle", PICK(w, 2, 30, 3600), "s");
-    key_draw(w, yaml, "queue", PICK(w, 10, 100), "");
+    if (!t->called) { /* A parent whose call is refused does not lend its CPU. */
+        key_draw(w, yaml, "queue", PICK(w, 10, 100), "");
+    }
     WRITE(yaml, "}, placement: {");
     const uint32_t priority = PICK(w, 1, 4, 6, 9);
     if (world_chance(w, 500) || is_latecomer(w, number)) {
@@ -138,7 +256,8 @@ static void function_draw(struct world *w, uint32_t number, struct arena *a, str
                              .fails = 50,
                              .crashes = 10,
                              .hangs = 10,
-                             .phi = number % 2 == 0};
+                             .phi = number % 2 == 0,
+                             .tree = out->tree};
 }
 
 /* Every number is drawn under all features, so that a feature changes only its own property. */
@@ -146,9 +265,10 @@ static void handler_draw(struct world *w, const struct service *s, struct functi
 {
     const uint64_t short_ms = log_uniform(w, 1, SHORT_RUN_MS_MAX);
     const uint64_t long_ms = log_uniform(w, SHORT_RUN_MS_MAX, f->timeout_ms - f->timeout_ms / 20);
-    const bool is_long = world_chance(w, 700) && world_has(w, FEATURE_LONG_HANDLERS);
+    const bool alone = !function_is_in_tree(f);
+    const bool is_long = world_chance(w, 700) && world_has(w, FEATURE_LONG_HANDLERS) && alone;
     const uint32_t stays_open = PICK(w, 0, 100, 300);
-    f->streams = world_chance(w, 700) && world_has(w, FEATURE_OPEN_STREAMS) && !s->durable;
+    f->streams = world_chance(w, 700) && world_has(w, FEATURE_OPEN_STREAMS) && !s->durable && alone;
     f->stays_open = f->streams ? stays_open : 0;
     const uint64_t least_ms = world_has(w, FEATURE_BUSY_SERVERS) ? BUSY_RUN_MS : 0;
     f->run_us_max = (uint32_t)(larger(is_long ? long_ms : short_ms, least_ms) * MS_US);
@@ -167,6 +287,12 @@ static void load_draw(struct world *w, const struct function *f, struct service 
     s->timeout_ms = world_chance(w, 500) ? (uint32_t)(f->run_us_max / MS_US + patience_ms) : 0;
     s->steady = world_chance(w, 600);
     s->random = world_random(w);
+    s->burst = 1;
+    if (function_is_in_tree(f)) {
+        s->burst = f->tree.called ? PICK(w, 0, 0, 1) : PICK(w, 1, 4, 10);
+        s->gap_us = larger(s->gap_us, GAP_US_MIN * f->tree.size) * larger(s->burst, 1);
+        s->timeout_ms = world_chance(w, 300) ? s->timeout_ms : 0;
+    }
 }
 
 /* ---- Nodes ---- */
@@ -185,9 +311,17 @@ static void nodes_draw(struct world *w, struct services *all)
         all->cpu_millis = larger(all->cpu_millis, f->cpu_millis);
         all->memory_mib = larger(all->memory_mib, f->memory_mib);
     }
+    uint64_t gpus_min = 1;
+    for (size_t k = 0; k < w->functions_count; k++) {
+        /* A path fits one node, or has a node for each of its functions. */
+        const struct tree_place *t = &all->functions[k].tree;
+        const bool spreads = t->depth <= w->shape.agents && t->gpus == 0;
+        all->memory_mib = larger(all->memory_mib, spreads ? 0 : t->memory_mib);
+        gpus_min = larger(gpus_min, t->gpus);
+    }
     all->cpu_millis = larger(all->cpu_millis, cpu_millis * percent / 100 / w->shape.agents);
     all->memory_mib = larger(all->memory_mib, memory_mib * percent / 100 / w->shape.agents);
-    all->gpus = gpus == 0 ? 0 : clamp(gpus * percent / 100, 1, AGENT_GPUS_MAX);
+    all->gpus = gpus == 0 ? 0 : clamp(gpus * percent / 100, gpus_min, AGENT_GPUS_MAX);
     world_trace(w, "%u nodes have %llu%% of the demand: each %llu millis and %llu MiB; %llu GPUs",
                 w->shape.agents, (unsigned long long)percent, (unsigned long long)all->cpu_millis,
                 (unsigned long long)all->memory_mib, (unsigned long long)all->gpus);
@@ -227,10 +361,12 @@ static void invoke(struct world *w, void *data, uint64_t phase_end_us)
     }
     world_at(w, next_us, invoke, s, phase_end_us);
     s->random = world_random(w);
-    if (s->durable) {
-        spawners_spawn(w->spawners, f);
-    } else {
-        clients_call(w->clients, f, s->timeout_ms);
+    for (uint32_t n = 0; n < s->burst; n++) {
+        if (s->durable) {
+            spawners_spawn(w->spawners, f);
+        } else {
+            clients_call(w->clients, f, s->timeout_ms);
+        }
     }
 }
 
@@ -255,8 +391,13 @@ void services_deploy(struct world *w)
     for (size_t k = 1; k < NAMESPACES; k++) {
         operators_namespace(w->operators, now_us, namespaces[k]);
     }
+    quota_set(w, "cpu", w->functions[1].tree.quota_cpu_millis, "m");
+    quota_set(w, "memory", w->functions[1].tree.quota_memory_mib, "Mi");
+    quota_set(w, "running", w->functions[1].tree.running_max, "");
     for (size_t k = 0; k < w->functions_count; k++) {
-        operators_deploy(w->operators, now_us + k * DEPLOY_GAP_MS * MS_US, &w->functions[k], 1);
+        /* A parent leaves capacity only for the callees that exist when it starts. */
+        const size_t n = world_has(w, FEATURE_NESTED) ? w->functions_count - 1 - k : k;
+        operators_deploy(w->operators, now_us + k * DEPLOY_GAP_MS * MS_US, &w->functions[n], 1);
     }
 }
 
@@ -272,6 +413,17 @@ void services_end(struct world *w)
     }
 }
 
+bool services_rest(const struct world *w, char *why, size_t why_size)
+{
+    for (uint32_t n = 0; n < w->agents->count && world_has(w, FEATURE_NESTED); n++) {
+        if (!ledger_node_is_empty(&w->agents->each[n])) {
+            (void)snprintf(why, why_size, "%s still has instances", w->agents->each[n].name);
+            return false;
+        }
+    }
+    return true;
+}
+
 struct services *services_new(struct world *w)
 {
     if (!world_has(w, FEATURE_SERVICES)) {
@@ -281,11 +433,14 @@ struct services *services_new(struct world *w)
     world_stream_use(w, FEATURE_SERVICES);
     w->functions = all->functions;
     w->functions_count = world_between(w, 2, SERVICES_MAX);
+    if (world_has(w, FEATURE_NESTED)) {
+        trees_draw(w, all);
+    }
     for (uint32_t k = 0; k < w->functions_count; k++) {
         struct function *f = &all->functions[k];
         struct service *s = &all->each[k];
         function_draw(w, k, &all->specs, f);
-        s->durable = world_chance(w, k == 0 ? 0 : 300);
+        s->durable = world_chance(w, f->tree.callees_count > 0 ? 600 : k == 0 ? 0 : 300);
         handler_draw(w, s, f);
         load_draw(w, f, s);
         world_trace(w, "%s starts in %u ms and runs for %u ms at most; it is %s every %llu ms%s",
@@ -294,6 +449,16 @@ struct services *services_new(struct world *w)
                     : f->streams ? "streamed"
                                  : "called",
                     (unsigned long long)(s->gap_us / MS_US), s->steady ? "" : ", with pauses");
+        for (const struct callee *c = f->tree.callees; c < f->tree.callees + f->tree.callees_count;
+             c++) {
+            world_trace(w, "%s gets bursts of %u, and %s f%td %u times%s", f->name, s->burst,
+                        c->spawned ? "spawns" : "calls", c->function - w->functions + 1, c->count,
+                        c->spawned && c->own_key ? " with its own keys" : "");
+        }
+    }
+    trees_sum(w, all);
+    if (world_has(w, FEATURE_QUOTAS)) {
+        quotas_draw(w, all);
     }
     nodes_draw(w, all);
     world_stream_use(w, STREAM_WORLD);

@@ -4,6 +4,9 @@
  * product's default. The nodes together have 0.5, 1 or 3 times the CPU and memory that the load
  * needs, and at least one fits each function. With `gpus`, only n1 has GPUs.
  *
+ * With `nested`, functions call later ones, and f1 always calls f2. The deepest path of each tree
+ * fits the nodes and the quotas, but often nothing else does. Callers get their load in bursts.
+ *
  * Thread: one. */
 #ifndef SIMULATIONS_SERVICES_H
 #define SIMULATIONS_SERVICES_H
@@ -24,5 +27,8 @@ void services_plan(struct world *w);
 /* The load has stopped: handlers return, and no function keeps an idle instance from now on. So
  * the final invocations of every priority find capacity. */
 void services_end(struct world *w);
+/* With `nested`, the final trees begin on an empty cluster. Returns whether they may, and
+ * otherwise writes why not. */
+bool services_rest(const struct world *w, char *why, size_t why_size);
 
 #endif

@@ -99,7 +99,7 @@ static void wait_converged(struct world *w, void *data, uint64_t since_us)
         world_after(w, POLL_MS * MS_US, wait_converged, NULL, world_now(w));
         return;
     }
-    if (checks_converged(w->checks, why, sizeof why)) {
+    if (checks_converged(w->checks, why, sizeof why) && services_rest(w, why, sizeof why)) {
         world_trace(w, "converged");
         clients_final(w->clients, FINAL_EACH);
         spawners_final(w->spawners, FINAL_EACH);

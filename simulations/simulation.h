@@ -72,6 +72,8 @@ enum { SIMULATION_FAILURE_BYTES_MAX = 512 };
     X(NO_SPREAD, "no-spread", "placement.spread is lost on the way into the log")                  \
     X(SHORT_REPORT, "short-report", "the last leader overlooks one instance of each node")         \
     X(DRAIN_LOST, "drain-lost", "a drain reaches the leader as a cordon")                          \
+    X(LOW_CHILD, "low-child", "children enter the log with the default priority")                  \
+    X(LONE_RELEASE, "lone-release", "each function of a manifest gets a release of its own")       \
     X(LARGE_REQUEST, "large-request", "the leader takes each instance for twice its size")         \
     X(SMALL_REQUEST, "small-request", "the leader takes each instance for half its size")          \
     X(OTHER_WEIGHT, "other-weight",                                                                \

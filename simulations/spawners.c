@@ -392,6 +392,12 @@ static void spawn_one(struct spawner *p, const struct function *f)
     }
 }
 
+/* Children belong to their parents, whose requests are not in the histories. */
+static bool is_known_root(const struct errand *e)
+{
+    return !id_is_zero(e->invocation) && e->kin.parent == NULL;
+}
+
 /* One of its errands whose invocation is known, rather a recent one; NULL: none this time. */
 static struct errand *pick_errand(struct spawner *p)
 {
@@ -402,7 +408,7 @@ static struct errand *pick_errand(struct spawner *p)
     }
     uint64_t back = world_below(w, world_chance(w, 700) && count > 30 ? 30 : count);
     struct errand *e = errand_at(w->errands, count - 1 - back);
-    return id_compare(e->invocation, (struct id128){0, 0}) == 0 ? NULL : e;
+    return is_known_root(e) ? e : NULL;
 }
 
 static void act(struct world *w, void *data, uint64_t arg)
@@ -466,7 +472,7 @@ void spawners_verify(struct spawners *all)
         if (e->final && !e->acknowledged) {
             world_fail(w, "errand %" PRIu64 " of the last batch was not taken", e->number);
         }
-        if (id_compare(e->invocation, (struct id128){0, 0}) != 0) {
+        if (is_known_root(e)) {
             struct spawn_request *r = request_new(&all->each[i % all->count], REQUEST_READ, e);
             r->verify = true;
             world_after(w, world_around(w, 500) * MS_US, request_send, r, 0);

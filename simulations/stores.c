@@ -1,5 +1,6 @@
 #include "simulations/stores.h"
 
+#include "scheduler/core/invocations/payload_parts.h"
 #include "scheduler/payloads/payloads.h"
 #include "scheduler/state/function_spec.h"
 #include "simulations/backups.h"
@@ -144,6 +145,9 @@ static void env_no_space(void *data, uint64_t peer, const struct message *m, con
     struct scheduler *s = st->scheduler;
     if (m->type == MESSAGE_SPAWN) {
         core_input_refused(s->core, m->spawn.function);
+    } else if (m->type == MESSAGE_PART_PUT) {
+        core_input_refused(s->core, payloads_function(st->payloads, m));
+        payload_parts_refused(s->core, scheduler_time(s), &m->part_put, why);
     } else if (env_peer_open(st, peer)) {
         core_output_refused(s->core, scheduler_time(s), peer, &m->result, why);
     }
@@ -191,6 +195,10 @@ static struct status env_check(void *data, uint64_t peer, const struct message *
 {
     const struct store *st = data;
     const struct core_storing others = {storing->bytes, storing->own_bytes, storing->own_spawns};
+    if (m->type == MESSAGE_PART_PUT) {
+        return payload_parts_check(st->scheduler->core, scheduler_time(st->scheduler), peer,
+                                   &m->part_put, &others, msg);
+    }
     return m->type == MESSAGE_SPAWN
                ? core_spawn_check(st->scheduler->core, scheduler_time(st->scheduler), peer,
                                   &m->spawn, &others, msg)
@@ -290,11 +298,15 @@ bool store_receive(struct store *st, uint64_t peer, const struct message *m)
 {
     switch (m->type) {
     case MESSAGE_SPAWN:
+    case MESSAGE_PART_PUT:
     case MESSAGE_PAYLOAD_PUT:
     case MESSAGE_PAYLOAD_HAVE:
     case MESSAGE_PAYLOAD_GET:
     case MESSAGE_PAYLOAD_DATA:
         break;
+    case MESSAGE_CALL_CANCEL:
+        payloads_cancel(st->payloads, peer, m->call_cancel.call);
+        return false;
     case MESSAGE_RESULT:
         if (!m->result.durable) {
             return false;
@@ -327,6 +339,8 @@ void store_applied(struct store *st, const struct command *cmd, struct status ap
         ended(st->payloads, &cmd->command_spawn.payload_ref);
     } else if (cmd->type == COMMAND_FINISH) {
         ended(st->payloads, &cmd->command_finish.output_ref);
+    } else if (cmd->type == COMMAND_PART) {
+        ended(st->payloads, &cmd->command_part.ref);
     } else if (cmd->type == COMMAND_RESTORE) {
         payloads_restored(st->payloads);
     }

@@ -197,8 +197,14 @@ void tamper_propose(struct scheduler *s, struct command *c)
     if (c->type == COMMAND_DEPLOY && is(s, SIMULATION_BUG_NO_SPREAD)) {
         c->command_deploy.spec->spread = "";
     }
+    if (c->type == COMMAND_DEPLOY && is(s, SIMULATION_BUG_LONE_RELEASE)) {
+        c->command_deploy.application = c->command_deploy.functions = 0;
+    }
     if (c->type != COMMAND_SPAWN) {
         return;
+    }
+    if (c->command_spawn.lineage_count > 0 && is(s, SIMULATION_BUG_LOW_CHILD)) {
+        c->command_spawn.priority = SPAWN_PRIORITY_DEFAULT;
     }
     if (is(s, SIMULATION_BUG_NO_DELAY)) {
         c->command_spawn.not_before_ms = 0;

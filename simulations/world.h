@@ -89,6 +89,7 @@ struct world {
     struct services *services;
     struct ledger *ledger;
     struct invariants *invariants;
+    struct manifests *manifests;
     uint64_t bug_count;
 };
 

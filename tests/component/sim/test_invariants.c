@@ -14,6 +14,7 @@
 #define F(name) FEATURE_BIT(name)
 #define GPU_SERVERS (F(BUSY_SERVERS) | F(OPEN_STREAMS) | F(GPUS))
 #define LONG_CALLS (F(LONG_HANDLERS) | F(OPEN_STREAMS) | F(GPUS) | F(CHANGES))
+#define TREES (F(NESTED) | F(QUOTAS) | F(BAD_CALLEE) | F(CHANGES))
 
 static void expect_to_hold(uint64_t features, uint64_t seed)
 {
@@ -74,6 +75,72 @@ static void long_calls_do_not_pass_a_higher_priority(void **state)
     expect_to_hold(LONG_CALLS, 61);
 }
 
+static void parents_leave_memory_for_their_children(void **state)
+{
+    (void)state;
+    expect_to_hold(F(NESTED), 2);
+}
+
+static void parents_leave_quota_and_running_attempts_for_their_children(void **state)
+{
+    (void)state;
+    expect_to_hold(TREES, 25);
+    expect_to_hold(TREES, 12);
+}
+
+static void an_awaited_child_passes_drains_and_holds(void **state)
+{
+    (void)state;
+    expect_to_hold(F(NESTED) | F(GPUS) | F(CHANGES), 2);
+    expect_to_hold(TREES, 34);
+}
+
+static void a_child_has_the_priority_of_its_root(void **state)
+{
+    (void)state;
+    expect_to_hold(F(NESTED), 15);
+}
+
+static void a_manifest_is_released_as_a_whole(void **state)
+{
+    (void)state;
+    expect_to_hold(F(MANIFESTS), 11);
+}
+
+static void a_dead_child_yields_to_a_redrive_and_to_another_input(void **state)
+{
+    (void)state;
+    expect_to_hold(F(MANIFESTS), 17);
+    expect_to_hold(F(MANIFESTS), 31);
+}
+
+static void a_release_on_a_full_cluster_lets_the_old_trees_finish(void **state)
+{
+    (void)state;
+    expect_to_hold(F(MANIFESTS), 2);
+    expect_to_hold(F(MANIFESTS), 49);
+}
+
+static void lent_quota_is_not_taken_back_from_a_minimum(void **state)
+{
+    (void)state;
+    expect_to_hold(TREES, 110);
+}
+
+static void trees_of_two_priorities_do_not_block_each_other(void **state)
+{
+    (void)state;
+    expect_to_hold(TREES, 308);
+    expect_to_hold(TREES, 403);
+    expect_to_hold(TREES, 413);
+}
+
+static void large_outputs_finish_one_after_another(void **state)
+{
+    (void)state;
+    expect_to_hold(F(PARTS), 3);
+}
+
 int main(void)
 {
     log_open("test", LOG_LEVEL_ERROR, LOG_FORMAT_KV, open("/dev/null", O_WRONLY | O_CLOEXEC));
@@ -86,6 +153,16 @@ int main(void)
         cmocka_unit_test(a_busy_server_is_replaced),
         cmocka_unit_test(streams_yield_to_a_higher_priority),
         cmocka_unit_test(long_calls_do_not_pass_a_higher_priority),
+        cmocka_unit_test(parents_leave_memory_for_their_children),
+        cmocka_unit_test(parents_leave_quota_and_running_attempts_for_their_children),
+        cmocka_unit_test(an_awaited_child_passes_drains_and_holds),
+        cmocka_unit_test(a_child_has_the_priority_of_its_root),
+        cmocka_unit_test(a_manifest_is_released_as_a_whole),
+        cmocka_unit_test(a_dead_child_yields_to_a_redrive_and_to_another_input),
+        cmocka_unit_test(a_release_on_a_full_cluster_lets_the_old_trees_finish),
+        cmocka_unit_test(lent_quota_is_not_taken_back_from_a_minimum),
+        cmocka_unit_test(trees_of_two_priorities_do_not_block_each_other),
+        cmocka_unit_test(large_outputs_finish_one_after_another),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

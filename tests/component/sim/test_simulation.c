@@ -267,6 +267,8 @@ static const struct {
     {SIMULATION_BUG_NO_SPREAD, "fleet", "is not spread"},
     {SIMULATION_BUG_SHORT_REPORT, "fleet", "though nothing is missing"},
     {SIMULATION_BUG_DRAIN_LOST, "servers", "after the drain of"},
+    {SIMULATION_BUG_LOW_CHILD, "trees", "runs before errand"},
+    {SIMULATION_BUG_LONE_RELEASE, "applications", "releases: "},
     {SIMULATION_BUG_LARGE_REQUEST, "contention", "needlessly"},
     {SIMULATION_BUG_SMALL_REQUEST, "contention", "does not fit after"},
     {SIMULATION_BUG_OTHER_WEIGHT, "contention", "which then comes first"},
