@@ -24,9 +24,10 @@ uint64_t instance_stop_due_us(const struct instance *i)
 
 static uint64_t life_due_us(const struct instance *i)
 {
+    const struct function_state *f = i->function;
     const bool finishes = (i->paused_for != NULL || i->ending) && i->inflight + i->foreign > 0;
     if (i->withheld > 0 || i->named != NULL || finishes || instance_is_leaving(i) ||
-        i->leaving.awaited || release_group_is_ending(i->function->release_group)) {
+        i->leaving.awaited || (f->canary != NULL && release_group_is_ending(f->release_group))) {
         return 0;
     }
     if (i->state == INSTANCE_STARTING || i->state == INSTANCE_STOPPING) {
@@ -35,7 +36,6 @@ static uint64_t life_due_us(const struct instance *i)
     if (i->inflight + i->foreign > 0 || i->shelf == SHELF_KEPT) {
         return UINT64_MAX;
     }
-    const struct function_state *f = i->function;
     return f->warm != NULL && i->side != f->canary
                ? keep_warm_due_us(i)
                : i->used_us + i->side->revision->spec.idle_ms * 1000;
