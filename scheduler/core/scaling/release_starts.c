@@ -111,6 +111,16 @@ bool release_starts_may_evict(const struct function_state *f)
                                  (canaries + old) * release_weight(f->release->record));
 }
 
+bool release_starts_gives_way(const struct instance *i, const struct function_state *f)
+{
+    const struct function_state *g = i->function;
+    return i->side == g->canary && i->state == INSTANCE_READY && i->inflight + i->foreign == 0 &&
+           g->canary->pinned_count + g->release->following[1] == 0 &&
+           !release_group_is_promoting(g->release_group) && f->awaited.waits > 0 &&
+           (f->space == g->space || f->priority >= g->priority) && f->next == f->side &&
+           revision_state_staying(f->side) == 0;
+}
+
 /* ---- Whose start is next ---- */
 
 static struct revision_state *next_choose(const struct core *c, struct core_time now,

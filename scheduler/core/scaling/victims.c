@@ -115,6 +115,11 @@ static struct preemption_view view_of(const struct claimant *k, const struct ins
     if (f == g) {
         view_own(k, i, &v);
     }
+    if (i->holding == HOLDING_STAYING && release_starts_gives_way(i, f)) {
+        v.scale_min = 0;
+        v.forecast = v.replaceable = true; /* It counts as spare. */
+        v.prefers_others = false;
+    }
     return v;
 }
 
