@@ -25,6 +25,13 @@ static int64_t instances_needed(const struct function_state *f)
     return concurrency == 0 ? 0 : ((int64_t)f->awaited.waits + concurrency - 1) / concurrency;
 }
 
+/* In a release, the instances of one side are of no use to the children of the other. */
+static int64_t instances_held(const struct function_state *f)
+{
+    return f->canary != NULL ? revision_state_staying(f->next)
+                             : f->share.held[HOLDING_STAYING].instances;
+}
+
 /* The function's other work must not ride on the inherited priority. So it holds only for as many
  * instances as the children need. */
 void awaited_follow(struct core *c, struct core_time now, struct function_state *f)
@@ -32,8 +39,8 @@ void awaited_follow(struct core *c, struct core_time now, struct function_state 
     if (f->current == NULL || now.mono_us >= f->awaited.until_us) {
         f->awaited = (struct awaited){0};
     }
-    const bool inherits = f->awaited.most.priority > f->own_priority &&
-                          f->share.held[HOLDING_STAYING].instances <= instances_needed(f);
+    const bool inherits =
+        f->awaited.most.priority > f->own_priority && instances_held(f) <= instances_needed(f);
     const uint32_t priority = inherits ? f->awaited.most.priority : f->own_priority;
     if (priority != f->priority) {
         f->priority = priority;
@@ -47,8 +54,7 @@ uint32_t awaited_instances_lacking(const struct function_state *f)
     if (f->priority == f->own_priority) {
         return UINT32_MAX;
     }
-    const int64_t lacking =
-        instances_needed(f) - f->share.held[HOLDING_STAYING].instances - claim_expected(f);
+    const int64_t lacking = instances_needed(f) - instances_held(f) - claim_expected(f);
     return lacking > 0 ? (uint32_t)lacking : 0;
 }
 
