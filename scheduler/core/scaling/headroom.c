@@ -80,6 +80,17 @@ static void family_find(struct search *s)
     }
 }
 
+bool headroom_descends(const struct core *c, const struct function_state *f,
+                       const struct function_state *g)
+{
+    if (!headroom_applies(g)) {
+        return false;
+    }
+    struct search s = {.check = &(struct headroom_check){.core = c, .function = g}};
+    family_find(&s);
+    return in_family(&s, f, 1);
+}
+
 static bool on_path(const struct search *s, const struct function_state *f)
 {
     size_t k = 0;

@@ -34,6 +34,10 @@ struct headroom_check {
 bool headroom_on_node(struct headroom_check *k, const struct node *n);
 bool headroom_in_quota(struct headroom_check *k);
 
+/* Whether g calls f, directly or through other functions. */
+bool headroom_descends(const struct core *c, const struct function_state *f,
+                       const struct function_state *g);
+
 /* How many attempts the descendants of one attempt may need at a time in its namespace. */
 uint32_t headroom_depth(const struct core *c, const struct function_state *f);
 

@@ -129,12 +129,12 @@ static bool does_not_start(const struct function_state *f)
 }
 
 /* Until the victim's durable attempts may be interrupted. A revision that does not start interrupts
- * nothing. */
+ * nothing. A child spares its ancestors, which would only run again and ask for it again. */
 static int64_t interrupt_in_us(const struct claimant *k, const struct victim *v)
 {
     const struct function_state *f = k->function, *g = v->instance->function;
     const int64_t reclaim_us = k->core->allocation.reclaim_after_us;
-    if (does_not_start(f)) {
+    if (does_not_start(f) || (f->awaited.waits > 0 && headroom_descends(k->core, f, g))) {
         return PREEMPTION_NEVER;
     }
     if (g->priority < f->priority) {
