@@ -134,7 +134,10 @@ static bool is_held(const struct search *s, const struct instance *i)
     const bool kept = g != root && g->priority >= root->priority &&
                       (is_within_min(i) || (i->side == g->canary && i->holding != HOLDING_NONE));
     const bool descends = in_family(s, g, 1);
-    const bool outranks = !descends && g->priority > root->priority && !headroom_applies(g);
+    /* A higher priority may soon be gone, so it waives the rule only for a first instance. */
+    const bool outranks =
+        !descends && g->priority > root->priority && !headroom_applies(g) &&
+        (s->holders == HOLDERS_PARENTS || revision_state_staying(root->next) == 0);
     const bool waits =
         s->holders == HOLDERS_PARENTS && !descends && headroom_applies(g) &&
         !(g == root && i->holding == HOLDING_LEAVING && (s->in_quota || g->slots == 0));
