@@ -329,13 +329,15 @@ static bool has_place(const void *data, const struct job *j)
 static struct job *awaited_pick(struct core *c, struct core_time now, const struct places *p)
 {
     struct job_function *f = p->function->jobs;
-    uint32_t looks = 0;
-    for (struct waiter *w = f->awaited; w != NULL && looks++ < DURABLE_AWAITED_MAX;
-         w = w->awaited_next) {
-        if (w->job->lane != NULL && has_place(p, w->job) &&
-            jobs_tenant_take(w->job->tenant, f, now.mono_us)) {
-            jobs_take(&c->catalog.jobs, w->job);
-            return w->job;
+    for (uint32_t priority = SPAWN_PRIORITY_MAX; priority > 0; priority--) {
+        uint32_t looks = 0;
+        for (struct waiter *w = f->lanes[priority] != NULL ? f->awaited : NULL;
+             w != NULL && looks++ < DURABLE_AWAITED_MAX; w = w->awaited_next) {
+            if (w->job->lane != NULL && w->job->priority == priority && has_place(p, w->job) &&
+                jobs_tenant_take(w->job->tenant, f, now.mono_us)) {
+                jobs_take(&c->catalog.jobs, w->job);
+                return w->job;
+            }
         }
     }
     return NULL;
