@@ -248,9 +248,13 @@ void quota_watch(struct core *c, const struct namespace_state *n)
 }
 
 /* If parents have taken back the CPU that they lent, their own tree gives it up: a parent that has
- * other instances, else an idle child, else the parent. Higher values go first. */
+ * other instances, else an idle child, else the parent. What scaling.min keeps goes last. Higher
+ * values go first. */
 static int blame_of(const struct core *c, const struct function_state *f)
 {
+    if (f->share.held[HOLDING_STAYING].instances <= f->bounds.min) {
+        return -2;
+    }
     if (f->awaited.waits > 0) {
         return f->slots + f->side->starting + function_demand(c, f) == 0 ? 2 : -1;
     }
