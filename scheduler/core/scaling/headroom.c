@@ -138,8 +138,10 @@ static bool is_held(const struct search *s, const struct instance *i)
     const bool outranks =
         !descends && g->priority > root->priority && !headroom_applies(g) &&
         (s->holders == HOLDERS_PARENTS || revision_state_staying(root->next) == 0);
+    /* A descendant that waits cannot move to where the search puts it. */
+    const bool stands = !descends || (!s->in_quota && i->waiting > 0 && root->instances != NULL);
     const bool waits =
-        s->holders == HOLDERS_PARENTS && !descends && headroom_applies(g) &&
+        s->holders == HOLDERS_PARENTS && stands && headroom_applies(g) &&
         !(g == root && i->holding == HOLDING_LEAVING && (s->in_quota || g->slots == 0));
     return (kept || outranks || waits) && !is_gone(s->check, i);
 }
