@@ -159,7 +159,8 @@ static struct resources held_by(const struct search *s, const struct instance *i
     const int64_t free_millis = s->in_quota ? r.lent_cpu_millis : r.idle_cpu_millis;
     /* An idle instance keeps its part of the quota, and nothing may evict this one. */
     const bool keeps = !i->node->idle_frees_cpu || (s->in_quota && is_within_min(i));
-    r.cpu_millis -= lends && !keeps ? r.cpu_millis : free_millis;
+    const bool lent_for_now = lends && s->in_quota && keeps;
+    r.cpu_millis -= lends && !keeps ? r.cpu_millis : lent_for_now ? 0 : free_millis;
     return r;
 }
 
