@@ -17,10 +17,11 @@ enum {
 
 /* Which instances keep their capacity. */
 enum holders {
-    HOLDERS_LASTING, /* those of higher priorities, and those that scaling.min keeps */
-    HOLDERS_PARENTS, /* those, and the instances of functions that call others */
-    HOLDERS_IDLE,    /* only idle ones that scaling.min keeps */
-    HOLDERS_STUCK,   /* those, and the instances whose attempts are all stuck */
+    HOLDERS_LASTING,   /* those of higher priorities, and those that scaling.min keeps */
+    HOLDERS_ANCESTORS, /* those, and the instances of the functions that call the root */
+    HOLDERS_PARENTS,   /* those, and the instances of functions that call others */
+    HOLDERS_IDLE,      /* only idle ones that scaling.min keeps */
+    HOLDERS_STUCK,     /* those, and the instances whose attempts are all stuck */
 };
 
 /* The search for a place for each function on a path, on the nodes or within the quota. */
@@ -140,8 +141,11 @@ static bool is_held(const struct search *s, const struct instance *i)
         (s->holders == HOLDERS_PARENTS || revision_state_staying(root->next) == 0);
     /* A descendant that waits cannot move to where the search puts it. */
     const bool stands = !descends || (!s->in_quota && i->waiting > 0 && root->instances != NULL);
+    const bool counts =
+        s->holders == HOLDERS_PARENTS ||
+        (s->holders == HOLDERS_ANCESTORS && headroom_descends(s->check->core, root, g));
     const bool waits =
-        s->holders == HOLDERS_PARENTS && stands && headroom_applies(g) &&
+        counts && stands && headroom_applies(g) &&
         !(g == root && i->holding == HOLDING_LEAVING && (s->in_quota || g->slots == 0));
     return (kept || outranks || waits) && !is_gone(s->check, i);
 }
@@ -316,7 +320,8 @@ static bool tree_fits(struct headroom_check *k, enum holders holders, bool in_qu
     return fits;
 }
 
-/* A child's first instance cannot wait for its parents to leave, nor can any in a recursion. */
+/* A child's first instance cannot wait for its parents to leave, nor can any in a recursion. It
+ * can wait for the parents of other trees. */
 static bool is_allowed(struct headroom_check *k, bool in_quota, const struct node *n)
 {
     const struct function_state *f = k->function;
@@ -324,11 +329,13 @@ static bool is_allowed(struct headroom_check *k, bool in_quota, const struct nod
     if (!headroom_applies(f) || tree_fits(k, HOLDERS_PARENTS, in_quota, n)) {
         return true;
     }
-    const bool is_first_child =
-        f->awaited.most.recursive || (f->awaited.waits > 0 && revision_state_staying(f->next) == 0);
+    const bool is_first_child = f->awaited.waits > 0 && revision_state_staying(f->next) == 0;
     struct headroom_check other = {.core = k->core, .function = f};
-    const bool could_fit =
-        tree_fits(&other, is_first_child ? HOLDERS_PARENTS : HOLDERS_LASTING, in_quota, NULL);
+    const bool could_fit = tree_fits(&other,
+                                     f->awaited.most.recursive ? HOLDERS_PARENTS
+                                     : is_first_child          ? HOLDERS_ANCESTORS
+                                                               : HOLDERS_LASTING,
+                                     in_quota, NULL);
     k->steps += other.steps;
     return !could_fit;
 }
