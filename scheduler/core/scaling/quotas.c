@@ -85,11 +85,13 @@ static enum quota_resource first_exceeded(const struct quota *q, struct resource
     return r;
 }
 
-/* The part of the quota that was freed for another function, which has not started yet. */
+/* The part of the quota that was freed for another function, which has not started yet. That may
+ * be waiting for a parent, which cannot finish without the first instance of f. */
 static struct resources reserved_against(const struct function_state *f)
 {
     const struct capacity_scope *s = &f->space->scope;
-    const bool binds = s->granted && s->holder != f && s->holder->priority >= f->priority;
+    const bool binds = s->granted && s->holder != f && s->holder->priority >= f->priority &&
+                       !(awaited_is_urgent(f) && revision_state_staying(f->next) == 0);
     return binds ? function_request(s->holder) : (struct resources){0};
 }
 
