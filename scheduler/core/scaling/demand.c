@@ -45,6 +45,17 @@ static uint64_t rate_horizon_us(const struct function_state *f)
                         : smaller(mean_us, (uint64_t)f->times.start_us);
 }
 
+/* Whether each parent that runs in the namespace may be waiting for f. */
+static bool only_ancestors_run(const struct core *c, const struct function_state *f)
+{
+    const struct function_state *g = f->space->functions;
+    while (g != NULL &&
+           (!headroom_applies(g) || g->jobs->running == 0 || headroom_descends(c, f, g))) {
+        g = g->space_next;
+    }
+    return g == NULL;
+}
+
 /* Parents must not take all the attempts that their namespace may run. One parent always starts.
  * Roots leave enough for the deepest tree that is running, or they would starve its children. */
 uint64_t durable_parent_allowance(const struct core *c, const struct function_state *f)
@@ -64,7 +75,7 @@ uint64_t durable_parent_allowance(const struct core *c, const struct function_st
     return taken < n->running_max
                ? n->running_max - taken
                : n->parents == 0 ||
-                     (is_child && (f->jobs->running == 0 || f->awaited.most.recursive));
+                     (is_child && (f->awaited.most.recursive || only_ancestors_run(c, f)));
 }
 
 static uint64_t awaited_waiting(const struct function_state *f)
