@@ -4,6 +4,7 @@
  *     leader's view is compared -> end */
 #include "simulations/simulation.h"
 
+#include "scheduler/core/scaling/release_rule.h"
 #include "simulations/agents.h"
 #include "simulations/backups.h"
 #include "simulations/canaries.h"
@@ -31,7 +32,8 @@
 enum {
     CONVERGE_MS = 90000, /* a function that did not start backs off for up to 30 s */
     POLL_MS = 200,
-    RELEASE_MS = 240000, /* for both steps of a release without traffic */
+    /* For both steps of a release whose traffic has ended. */
+    RELEASE_MS = (RELEASE_FIRST_MAX_S + RELEASE_TOTAL_MAX_S) * 1000,
     FINAL_EACH = 3,
     QUIET_MS = 45000, /* longer than any idle time, and than a drain waits for room */
 };
