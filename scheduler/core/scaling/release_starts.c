@@ -115,8 +115,7 @@ bool release_starts_gives_way(const struct instance *i, const struct function_st
 {
     const struct function_state *g = i->function;
     return i->side == g->canary && i->state == INSTANCE_READY && i->inflight + i->foreign == 0 &&
-           g->canary->pinned_count + g->release->following[1] == 0 &&
-           !release_group_is_promoting(g->release_group) && f->awaited.waits > 0 &&
+           g->canary->pinned_count + g->release->following[1] == 0 && f->awaited.waits > 0 &&
            (f->space == g->space || f->priority >= g->priority) && f->next == f->side &&
            revision_state_staying(f->side) == 0;
 }
@@ -136,7 +135,10 @@ static struct revision_state *next_choose(const struct core *c, struct core_time
     if (f->claim.granted > 0) {
         return f->next;
     }
-    const bool old_is_down = revision_state_staying(f->side) == 0 && !run->old_lacks_capacity;
+    const bool old_is_awaited =
+        f->awaited.waits > 0 && f->canary->pinned_count + run->following[1] == 0;
+    const bool old_is_down =
+        revision_state_staying(f->side) == 0 && (!run->old_lacks_capacity || old_is_awaited);
     if (old_is_down || start_backs_off(c, now, f, f->canary)) {
         return f->side;
     }
