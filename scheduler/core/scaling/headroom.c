@@ -133,7 +133,8 @@ static bool is_held(const struct search *s, const struct instance *i)
                 i->stuck >= i->inflight + i->foreign);
     }
     const bool kept = g != root && g->priority >= root->priority &&
-                      (is_within_min(i) || (i->side == g->canary && i->holding != HOLDING_NONE));
+                      (is_within_min(i) || (i->side == g->canary && i->holding != HOLDING_NONE &&
+                                            s->holders == HOLDERS_PARENTS));
     const bool descends = in_family(s, g, 1);
     /* A higher priority may soon be gone, so it waives the rule only for a first instance. */
     const bool outranks =
