@@ -126,6 +126,8 @@ enum quota_resource quota_exceeded(const struct function_state *f,
     after = resources_add(resources_add(after, freed[HOLDING_STAYING], -1), request, 1);
     if (may_surge(f)) {
         after = resources_add(resources_add(after, n->surge, -1), request, -1);
+    } else if (f->awaited.waits > 0 && revision_state_staying(f->next) == 0) {
+        after = resources_add(after, n->surge, -1); /* Canaries have left it no headroom. */
     }
     after = f->awaited.waits > 0 ? less_lent(after) : after;
     const enum quota_resource lasting = first_exceeded(&n->quota, after, request);
