@@ -92,7 +92,8 @@ class Readiness(ClusterCase):
         wait_for(lambda: not self.cluster.ps("pair"), "pair is scaled to zero")
         good = self.show("pair")["revision"]
         write_files(folder, {"main.py": "import absent\n"})
-        self.fails(FAILED, "deploy", folder, says=f"pair: .* did not start: .*; back to revision {good[:12]}")
+        self.fails(FAILED, "deploy", folder, says=f"pair: .* did not start: .*; revision {good[:12]} stays current")
+        self.fails(FAILED, "deploy", folder, "--function", "pair", says=f"pair: .* did not start: .*; back to revision {good[:12]}")
         self.assertEqual((self.cluster.call("pair"), self.show("other")["trial"]), (b'"good"', "passed"))
 
     def test_no_trial_and_at_once_start_nothing(self) -> None:

@@ -728,7 +728,7 @@ class FilesOfVersionThirteen(FilesOfVersionTwelve):
     """They also have an application of two functions, which was deployed twice."""
 
     VERSION = 13
-    FUNCTIONS = (*FilesOfVersionTwelve.FUNCTIONS, "yard", "yarn")
+    FUNCTIONS = (*FilesOfVersionTwelve.FUNCTIONS, "yarn", "yard")
 
     def is_whole(self, interval):
         super().is_whole(interval)
