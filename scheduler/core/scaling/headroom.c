@@ -140,8 +140,8 @@ static bool is_held(const struct search *s, const struct instance *i)
     const bool outranks =
         !descends && g->priority > root->priority && !headroom_applies(g) &&
         (s->holders == HOLDERS_PARENTS || revision_state_staying(root->next) == 0);
-    /* A descendant that waits cannot move to where the search puts it. */
-    const bool stands = !descends || (!s->in_quota && i->waiting > 0 && root->instances != NULL);
+    /* A descendant that has work cannot move to where the search puts it. */
+    const bool stands = !descends || (!s->in_quota && i->shelf == SHELF_NONE);
     const bool counts =
         s->holders == HOLDERS_PARENTS ||
         (s->holders == HOLDERS_ANCESTORS && headroom_descends(s->check->core, root, g));
