@@ -171,6 +171,11 @@ void manifests_applied(const struct scheduler *s, const struct command *cmd)
          cmd->type != COMMAND_FUNCTION_ROLLBACK)) {
         return;
     }
+    for (size_t k = 0; k < w->functions_count; k++) {
+        if (catalog_function_find(c, w->functions[k].name) == NULL) {
+            return; /* A follower that is still applying the first deploys. */
+        }
+    }
     m->index = c->index;
     m->changed_us = world_now(w);
     uint32_t current = ALL_VERSIONS, canary = 0, canaries[SERVICES_MAX] = {0};
