@@ -308,15 +308,29 @@ void invariants_attempt_failed(struct world *w, const struct errand *e,
 
 /* ---- Changes end ---- */
 
+/* Whether the minimums of the other functions leave too little of the quota for an instance. */
+static bool minimums_fill_quota(const struct world *w, const struct function *f)
+{
+    const struct tree_place *t = &f->tree;
+    uint64_t cpu_millis = f->cpu_millis, memory_mib = f->memory_mib;
+    for (const struct function *g = w->functions; g < w->functions + w->functions_count; g++) {
+        const uint64_t kept = g != f && g->tree.member ? ledger_record(w, g)->min : 0;
+        cpu_millis += kept * g->cpu_millis;
+        memory_mib += kept * g->memory_mib;
+    }
+    return (t->quota_cpu_millis != 0 && cpu_millis > t->quota_cpu_millis) ||
+           (t->quota_memory_mib != 0 && memory_mib > t->quota_memory_mib);
+}
+
 /* The bound is for each replaced instance. A function that has given up one instance keeps the
  * others while that capacity goes to another function. A higher priority that waits comes first,
- * and so does an open release on a full cluster. */
+ * and so do an open release on a full cluster and the minimums within a quota. */
 static void rollout_check(struct world *w, const struct function_record *r,
                           const struct instance_run *i)
 {
     const struct function *f = r->function;
     struct watch *k = watch_of(w, f);
-    if (ledger_rival(w, f, f->priority + 1) != NULL ||
+    if (ledger_rival(w, f, f->priority + 1) != NULL || minimums_fill_quota(w, f) ||
         (r->canary != 0 && ledger_node_for(w, f, 0) == NULL)) {
         k->outranked_us = world_now(w);
     }
@@ -341,12 +355,16 @@ static void rollout_check(struct world *w, const struct function_record *r,
 }
 
 /* An instance serves for as long as its replacement may take to start, and then finishes. A callee
- * may stay until its ancestors have. */
+ * may stay until its ancestors have done both. */
 static void drain_check(struct world *w, const struct instance_run *i)
 {
     const struct function *f = i->function;
     const uint64_t since_us = later(w->ledger->drain_us, healthy_us(w));
-    const uint64_t tree_ms = f->tree.called ? CALLER_TIMEOUT_MS : 0;
+    uint64_t tree_ms = 0;
+    for (const struct function *g = w->functions; g < f && f->tree.called; g++) {
+        const uint64_t stay_ms = g->startup_timeout_ms + CALLER_TIMEOUT_MS;
+        tree_ms = later(tree_ms, g->tree.callees_count > 0 ? stay_ms : 0);
+    }
     if (ms_since(w, since_us) > f->startup_timeout_ms + work_ms(f) + tree_ms + SLACK_MS) {
         invariants_violate(w, INVARIANT_DRAINS,
                            "%" PRIu64 " s after the drain of %s, %s still runs there",
