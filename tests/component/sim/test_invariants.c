@@ -79,6 +79,7 @@ static void parents_leave_memory_for_their_children(void **state)
 {
     (void)state;
     expect_to_hold(F(NESTED), 2);
+    expect_to_hold(TREES | F(MANIFESTS), 1162);
 }
 
 static void parents_leave_quota_and_running_attempts_for_their_children(void **state)
@@ -119,6 +120,7 @@ static void a_release_on_a_full_cluster_lets_the_old_trees_finish(void **state)
     (void)state;
     expect_to_hold(F(MANIFESTS), 2);
     expect_to_hold(F(MANIFESTS), 49);
+    expect_to_hold(TREES | F(MANIFESTS), 1179);
 }
 
 static void lent_quota_is_not_taken_back_from_a_minimum(void **state)
