@@ -196,7 +196,7 @@ bool core_is_former_leader(const struct agent_core *c, uint64_t origin, uint64_t
 struct core_instance *core_instance_find(const struct agent_core *c, struct id128 id);
 void core_instance_report(const struct core_instance *i, struct instance_report *out);
 /* The CPU of the instances that start or work. Idle instances reserve none, nor do those whose
- * attempts all wait for children. */
+ * start, or all of whose attempts, wait for children. */
 uint64_t core_cpu_reserved(const struct agent_core *c);
 void core_start(struct agent_core *c, uint64_t now_us, const struct start *s);
 void core_stop(struct agent_core *c, uint64_t now_us, const struct stop *s);

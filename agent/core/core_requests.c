@@ -1,6 +1,7 @@
 /* Requests that instances make of other functions. The agent adds who asks, passes the request to
  * the leader, and passes the answer back. It repeats nothing: the runner does. A request's parent
- * is a running attempt. A request without a parent belongs to the instance, and lends no CPU.
+ * is a running attempt. A request without a parent belongs to the instance, and lends CPU only
+ * while that starts.
  *
  *     ask -> open -> the scheduler's answer
  *              | another leader: NOT_LEADER, but a call stays with the scheduler that runs it

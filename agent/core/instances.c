@@ -93,7 +93,8 @@ uint64_t core_cpu_reserved(const struct agent_core *c)
 {
     uint64_t cpu_millis = 0;
     for (const struct core_instance *i = c->instances; i != NULL; i = i->hh.next) {
-        cpu_millis += i->state == INSTANCE_STARTING || i->inflight > i->waiting ? i->cpu_millis : 0;
+        const bool starts = i->state == INSTANCE_STARTING && i->requests.count == 0;
+        cpu_millis += starts || i->inflight > i->waiting ? i->cpu_millis : 0;
     }
     return cpu_millis;
 }

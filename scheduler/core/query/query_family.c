@@ -19,6 +19,16 @@ struct members {
     char text[NAMED_MAX * MEMBER_BYTES];
 };
 
+/* A request without a parent belongs to its instance. */
+static void member_format(struct id128 invocation, char out[ID_STRING_BYTES])
+{
+    if (id_is_zero(invocation)) {
+        (void)snprintf(out, ID_STRING_BYTES, "an instance");
+    } else {
+        id_format(invocation, INVOCATION_PREFIX, out);
+    }
+}
+
 static void member_add(const struct core *c, struct members *m, struct id128 invocation,
                        const char *function, const char *state)
 {
@@ -26,7 +36,7 @@ static void member_add(const struct core *c, struct members *m, struct id128 inv
     if (m->named < NAMED_MAX && gate_sees(c, function)) {
         char id[ID_STRING_BYTES];
         const size_t used = strlen(m->text);
-        id_format(invocation, INVOCATION_PREFIX, id);
+        member_format(invocation, id);
         (void)snprintf(m->text + used, sizeof m->text - used, "%s%s (%s%s%s)",
                        m->named++ > 0 ? ", " : "", id, function, state[0] != '\0' ? ", " : "",
                        state);
@@ -133,7 +143,7 @@ static void why_waits(const struct core *c, const char *name, const struct neste
     char id[ID_STRING_BYTES], lead[REASON_BYTES_MAX];
     struct members m = {0};
     awaited_add(c, p, false, &m);
-    id_format(p->key.invocation, INVOCATION_PREFIX, id);
+    member_format(p->key.invocation, id);
     (void)snprintf(lead, sizeof lead, "%s %swaits for children", id,
                    i->cpu_released ? "lends its CPU and " : "");
     row_put(t, name, lead, members_text(&m));
