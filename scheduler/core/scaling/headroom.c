@@ -127,7 +127,7 @@ static bool is_held(const struct search *s, const struct instance *i)
 {
     const struct function_state *root = s->check->function, *g = i->function;
     if (s->holders == HOLDERS_IDLE || s->holders == HOLDERS_STUCK) {
-        return (i->shelf != SHELF_NONE && function_surplus(g) == 0 &&
+        return (i->shelf != SHELF_NONE && g->bounds.min > 0 && function_surplus(g) == 0 &&
                 !release_starts_gives_way(i, root)) ||
                (s->holders == HOLDERS_STUCK && i->stuck > 0 &&
                 i->stuck >= i->inflight + i->foreign);
