@@ -178,7 +178,9 @@ static uint32_t instances_count(const struct world *w, struct function_record *r
             r->full_us = i->running >= i->concurrency ? now_us : r->full_us;
             attempts += i->runs != NULL && i->runs->errand != NULL ? i->running : 0;
             r->invoked_us = i->invoked_us > r->invoked_us ? i->invoked_us : r->invoked_us;
-            r->wanting_us = may_be_overbooked(a) ? now_us : r->wanting_us;
+            /* A function scales out before its slots are full. */
+            const bool nearly_full = i->concurrency > 1 && 4 * i->running >= 3 * i->concurrency;
+            r->wanting_us = nearly_full || may_be_overbooked(a) ? now_us : r->wanting_us;
             if (i->ready && instances_cpu(a) > a->cpu_millis) {
                 r->overbooked_us = now_us;
                 r->overbooked = a;

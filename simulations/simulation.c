@@ -32,8 +32,8 @@
 enum {
     CONVERGE_MS = 90000, /* a function that did not start backs off for up to 30 s */
     POLL_MS = 200,
-    /* For both steps of a release whose traffic has ended. */
-    RELEASE_MS = (RELEASE_FIRST_MAX_S + RELEASE_TOTAL_MAX_S) * 1000,
+    /* For both steps of a release whose traffic has ended while it was in doubt. */
+    RELEASE_MS = (RELEASE_DOUBT_MAX_S + RELEASE_LAST_DOUBT_MAX_S) * 1000,
     FINAL_EACH = 3,
     QUIET_MS = 45000, /* longer than any idle time, and than a drain waits for room */
 };
