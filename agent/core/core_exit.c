@@ -31,10 +31,11 @@ enum agent_exit agent_core_exit(struct agent_core *c, uint64_t now_us)
     if (c->stop_us == 0) {
         c->stop_us = now_us;
     }
+    if (owes_former_leader(c) && now_us < after_ms(c->stop_us, EXIT_CALLS_MS)) {
+        c->notice_us = 0; /* The leader may have changed during the notice. */
+        return AGENT_EXIT_SERVE;
+    }
     if (c->notice_us == 0) {
-        if (owes_former_leader(c) && now_us < after_ms(c->stop_us, EXIT_CALLS_MS)) {
-            return AGENT_EXIT_SERVE;
-        }
         c->notice_us = now_us;
         core_peer_await(c, c->leader);
     }
