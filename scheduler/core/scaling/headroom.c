@@ -128,7 +128,7 @@ static bool is_held(const struct search *s, const struct instance *i)
     const struct function_state *root = s->check->function, *g = i->function;
     if (s->holders == HOLDERS_IDLE || s->holders == HOLDERS_STUCK) {
         return (i->shelf != SHELF_NONE && g->bounds.min > 0 && function_surplus(g) == 0 &&
-                !release_starts_gives_way(i, root)) ||
+                g->priority >= root->priority && !release_starts_gives_way(i, root)) ||
                (s->holders == HOLDERS_STUCK && i->stuck > 0 &&
                 i->stuck >= i->inflight + i->foreign);
     }
@@ -145,9 +145,9 @@ static bool is_held(const struct search *s, const struct instance *i)
     const bool counts =
         s->holders == HOLDERS_PARENTS ||
         (s->holders == HOLDERS_ANCESTORS && headroom_descends(s->check->core, root, g));
-    const bool waits =
-        counts && stands && headroom_applies(g) &&
-        !(g == root && i->holding == HOLDING_LEAVING && (s->in_quota || g->slots == 0));
+    const bool waits = counts && stands && headroom_applies(g) &&
+                       !(g == root && i->holding == HOLDING_LEAVING &&
+                         ((s->in_quota && !i->leaving.closed) || g->slots == 0));
     return (kept || outranks || waits) && !is_gone(s->check, i);
 }
 

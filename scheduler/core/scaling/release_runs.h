@@ -6,10 +6,10 @@
 #ifndef SCHEDULER_CORE_SCALING_RELEASE_RUNS_H
 #define SCHEDULER_CORE_SCALING_RELEASE_RUNS_H
 
+#include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/usage.h"
 #include "scheduler/core/scaling/release_rule.h"
 #include "scheduler/state/releases.h"
-#include "scheduler/core/model/functions.h"
 
 /* Lives while the release is open. After a rollback it stays, for its error. */
 struct release_run {
