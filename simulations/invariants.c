@@ -252,11 +252,13 @@ static void wait_note_end(struct world *w, const struct function *f)
 
 void invariants_call_failed(struct world *w, const struct request *call)
 {
-    /* A handler has its reasons, and the end of a parent is judged by itself. */
+    /* A handler has its reasons, and the end of a parent is judged by itself. A runner repeats its
+     * call at the next leader. */
     if (!invariants_apply(w, call->asked_us) ||
         (call->outcome == STATUS_FAILED && call->has_reason) ||
         (call->kin.parent != NULL &&
-         (call->outcome == STATUS_CANCELED || call->outcome == STATUS_CONFLICT))) {
+         (call->outcome == STATUS_CANCELED || call->outcome == STATUS_CONFLICT ||
+          call->outcome == STATUS_NOT_LEADER))) {
         return;
     }
     const struct function *f = call->function;
