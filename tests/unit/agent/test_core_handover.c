@@ -176,6 +176,17 @@ static void an_exit_waits_for_older_calls_of_a_scheduler_that_leads_again(void *
     assert_int_equal(exit_step(r), AGENT_EXIT_SERVE);
 }
 
+static void an_exit_waits_for_the_calls_of_a_leader_that_changes_during_it(void **state)
+{
+    struct recording *r = *state;
+    have_ready(r, 1, 2);
+    receive_invoke(r, 1, 5, 1, 1, 3600000);
+    assert_int_equal(exit_step(r), AGENT_EXIT_NOTIFY);
+    assert_true(status_is_ok(agent_core_peer_open(r->core, r->now_us, 2)));
+    receive_lead(r, 2, 6, 3600000);
+    assert_int_equal(exit_step(r), AGENT_EXIT_SERVE);
+}
+
 static void a_result_that_waited_for_the_next_agent_is_no_timeout(void **state)
 {
     struct recording *r = *state;
@@ -257,6 +268,7 @@ int main(void)
         LED(an_exit_waits_for_results_and_not_for_attempts),
         LED(an_exit_waits_until_a_former_leader_has_its_result),
         LED(an_exit_waits_for_older_calls_of_a_scheduler_that_leads_again),
+        LED(an_exit_waits_for_the_calls_of_a_leader_that_changes_during_it),
         LED(a_result_that_waited_for_the_next_agent_is_no_timeout),
         LED(an_exit_delivers_durable_results_to_a_late_leader),
         LED(an_exit_with_durable_results_waits_a_bounded_time),
