@@ -245,9 +245,13 @@ static bool place_try(struct search *s, const struct function_state *f, const st
     return fits;
 }
 
-static bool may_run(const struct function_state *f, const struct node *n)
+/* A draining node is no headroom, but a child that is waiting may still get it. */
+static bool may_run(const struct search *s, const struct function_state *f, const struct node *n)
 {
-    return node_starts_cells(n) && n->mode == NODE_MODE_NORMAL && obstacles_lasting(n, f) == 0;
+    const bool passes =
+        s->holders > HOLDERS_PARENTS && n->mode == NODE_MODE_DRAINING && awaited_passes_drain(f, n);
+    return node_starts_cells(n) && (n->mode == NODE_MODE_NORMAL || passes) &&
+           obstacles_lasting(n, f) == 0;
 }
 
 /* The nodes that are likely to fit come first, since the search may end before the last node. */
@@ -260,12 +264,12 @@ static bool nodes_try(struct search *s, const struct function_state *f)
         first = fleet_node_owner(choice.node);
     }
     uint32_t tries = 0;
-    if (first != NULL && may_run(f, first) && place_try(s, f, first, true, &tries)) {
+    if (first != NULL && may_run(s, f, first) && place_try(s, f, first, true, &tries)) {
         return true;
     }
     for (const struct node *n = c->nodes; n != NULL && tries < TRIES_MAX && s->steps++ < STEPS_MAX;
          n = n->hh.next) {
-        if (n != first && may_run(f, n) && place_try(s, f, n, true, &tries)) {
+        if (n != first && may_run(s, f, n) && place_try(s, f, n, true, &tries)) {
             return true;
         }
     }
@@ -281,7 +285,7 @@ static bool function_fits(struct search *s, const struct function_state *f)
     const bool is_kept = f != root && f->priority >= root->priority && f->bounds.min > 0 &&
                          revision_state_staying(f->side) > 0;
     const bool is_apart =
-        s->in_quota ? f->space != root->space : s->start != NULL && !may_run(f, s->start);
+        s->in_quota ? f->space != root->space : s->start != NULL && !may_run(s, f, s->start);
     if (s->in_quota || (f != root && (is_kept || is_apart))) {
         return place_try(s, f, NULL, !is_kept && !is_apart, &tries);
     }
