@@ -142,14 +142,14 @@ struct status revision_choose(const struct core *c, const struct catalog_functio
 }
 
 /* Unlike revision_previous, it does not prefer a revision that has served: the functions must go
- * back to the same deploy, also those that nobody has invoked. */
+ * back to the same deploy, also those that nobody has invoked, or whose starts failed then. */
 static const struct catalog_revision *previous_of(const struct core *c,
                                                   const struct catalog_function *k)
 {
     const struct function_state *f = function_state_find(c, k->name);
     const struct catalog_revision *found = NULL, *current = catalog_current(k);
     for (const struct catalog_revision *r = k->revisions; r != current; r = r->next) {
-        found = !revision_is_rolled_back(f, r) && revision_proof(f, r) != PROOF_FAILED ? r : found;
+        found = revision_is_rolled_back(f, r) ? found : r;
     }
     return found;
 }
