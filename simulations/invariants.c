@@ -607,9 +607,9 @@ void invariants_attempt_began(struct world *w, const struct run *r)
     }
     for (uint64_t k = w->ledger->first_errand; k < errands_count(w->errands); k++) {
         const struct errand *e = errand_at(w->errands, k);
-        if (e->function == f && e->executions_count == 0 && !e->large && e->kin.awaited_us != 0 &&
-            ms_since(w, e->kin.awaited_us) > DISPATCH_MS && invariants_apply(w, e->asked_us) &&
-            spawn_priority(e->kin.parent) > own) {
+        if (e->function == f && e->executions_count + e->sent_attempt == 0 && !e->large &&
+            e->kin.awaited_us != 0 && ms_since(w, e->kin.awaited_us) > DISPATCH_MS &&
+            invariants_apply(w, e->asked_us) && spawn_priority(e->kin.parent) > own) {
             invariants_violate(w, INVARIANT_TREES,
                                "errand %" PRIu64
                                " of a root with priority %u runs before errand %" PRIu64
