@@ -495,7 +495,8 @@ class Scheduled(SchedulingCase):
         cluster.skep("setting", "set", "backup.since", "2020-01-01T00:00:00Z")
         self.configure(f'{{every: 48h, to: "file:{folder}"}}')
         wait_for(lambda: cluster.metric("skep_backups_removed_total") >= 2, "old backups were removed")
-        left = [n for n in os.listdir(folder) if n.endswith(".skepbackup")]
+        made_before = f"dev-{now:%Y%m%dT%H%M%SZ}"  # The leader may add a backup without payloads at any time.
+        left = [n for n in os.listdir(folder) if n.endswith(".skepbackup") and (n < made_before or ".no-payloads." not in n)]
         self.assertEqual(sorted(left), sorted([names[1], names[6], without]))
         self.assertIn('event="backups are kept for 7 days only"', cluster.log("s1"))
 
