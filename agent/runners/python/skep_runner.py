@@ -50,6 +50,7 @@ a time the handler runs on the main thread; with more (SKEP_CONCURRENCY), on tha
 when it is `async def`, all on one event loop, which is that of its set-up (the part "loop").
 """
 
+import importlib.util  # Functions also use it after a plain `import importlib`.
 import json
 import os
 import re
@@ -845,8 +846,6 @@ def set_up(step: object) -> tuple[object, bool]:
 
 
 def import_file(name: str, path: str) -> types.ModuleType:
-    import importlib.util
-
     spec = importlib.util.spec_from_file_location(name, path)
     module = sys.modules[name] = importlib.util.module_from_spec(spec)
     spec.loader.exec_module(module)
@@ -858,8 +857,6 @@ def load(folder, spec):
 
     The module's name is the file's own, unless the standard library has it.
     """
-    import importlib
-
     path, _, name = spec.rpartition(":")
     if not path.endswith(".py") or not name:
         raise ValueError(f"handler {spec!r} is not FILE.py:FUNCTION")

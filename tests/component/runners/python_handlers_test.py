@@ -9,6 +9,7 @@ import sys
 import tempfile
 import threading
 import unittest
+import unittest.mock
 
 RUNNER = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../../agent/runners/python/skep_runner.py")
 HEADER = struct.Struct("<BBHIQQ")
@@ -220,6 +221,11 @@ async def app(scope, receive, send):
                 self.start(f"runs = []\n{line}\nclass Model:\n    def __init__(self):\n        runs.append(1)\n        {line}\n"
                            "    async def h(self): return runs", "Model.h")
                 self.assertEqual(self.answers(0), [[1]])
+
+    def test_a_module_finds_importlib_util_without_importing_it(self):
+        with unittest.mock.patch(f"{__name__}.GATE", ""):  # Its imports load importlib.util.
+            self.start("import importlib\nfound = importlib.util.find_spec('json')\ndef h(): return found.name")
+        self.assertEqual(self.answers(0), ["json"])
 
     def test_a_loop_that_a_thread_is_to_run_is_left_to_it(self):
         for arguments in ("target=loop.run_forever", "target=late", "target=given, args=[loop]"):
