@@ -262,10 +262,15 @@ def is_taken(loop: asyncio.AbstractEventLoop) -> bool:
     return loop.is_running()
 
 
+def has_ended(loop: asyncio.AbstractEventLoop) -> bool:
+    """A loop that was stopped while it did not run would end its next run at once."""
+    return loop.is_closed() or getattr(loop, "_stopping", False)
+
+
 def find() -> asyncio.AbstractEventLoop | None:
     """The set-up's loop, if it has one that the main thread can run."""
     global known
-    known = next((loop for loop in (loop_of_thread(), known) if loop is not None and not loop.is_closed() and not is_taken(loop)), None)
+    known = next((loop for loop in (loop_of_thread(), known) if loop is not None and not has_ended(loop) and not is_taken(loop)), None)
     return known
 
 

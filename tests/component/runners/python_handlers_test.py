@@ -222,6 +222,11 @@ async def app(scope, receive, send):
                            "    async def h(self): return runs", "Model.h")
                 self.assertEqual(self.answers(0), [[1]])
 
+    def test_a_set_up_may_stop_its_loop(self):
+        self.start("loop = asyncio.get_event_loop()\nloop.run_until_complete(asyncio.sleep(0))\nloop.stop()\n"
+                   "async def h(): return await asyncio.sleep(0.01, 7)")
+        self.assertEqual(self.answers(0) + self.answers(0), [7, 7])
+
     def test_a_module_finds_importlib_util_without_importing_it(self):
         with unittest.mock.patch(f"{__name__}.GATE", ""):  # Its imports load importlib.util.
             self.start("import importlib\nfound = importlib.util.find_spec('json')\ndef h(): return found.name")
