@@ -438,8 +438,10 @@ class AsyncRunner(base.Runner):
 
     def end(self, ident, status, text):
         context = self.running.pop(ident, None)
-        if context is not None and context._stream is not None:
-            context._stream.end(status, text, 0)
+        if context is not None:
+            context._failed = True
+            if context._stream is not None:
+                context._stream.end(status, text, 0)
         self.result(ident, status, text)
 
     def on_cancel(self, ident):

@@ -11,12 +11,12 @@ import tempfile
 import unittest
 
 from cluster import wait_for
-from web_agent import APPS, CANCEL, CANCELED, DEADLINE, HERE, LIMIT, NOT_READY, OK, PARK, READY, RESTORED, RESULT, STOP, Frame, Runner, WebCase
+from web_agent import APPS, CANCEL, CANCELED, DEADLINE, HERE, INVOKE, LIMIT, NOT_READY, OK, PARK, READY, RESTORED, RESULT, STOP, Frame, Runner, WebCase
 
 PYTHON = [sys.executable, "-I", "-B", f"{HERE}/../../../agent/runners/python/skep_runner.py", f"{HERE}/functions"]
 ASK, ANSWER, NAMED, NO_PARENT = 9, 10, 4, 0
 CALL, SPAWN, OUTCOME, _, _, DROP, CHECK = range(1, 8)
-NOT_FOUND, DENIED, UNAVAILABLE, UNKNOWN = 2, 5, 6, 9
+NOT_FOUND, DENIED, UNAVAILABLE, TIMEOUT, UNKNOWN = 2, 5, 6, 7, 9
 QUEUED, DONE, RAN, OMITTED, SMALL = 1, 2, 2, 4, 2
 SENT_MAX, ASKS_MAX, BATCH_MAX = 1024, 8192, 256
 IDS = [f"v-{number:026}" for number in range(1, 5)]
@@ -100,6 +100,17 @@ class Python(WebCase):
         runner = self.python("looping", 4)
         self.invoke(runner, "fail")
         runner.wait_log("got Canceled: the calling invocation was canceled or has failed")
+
+    def test_the_task_that_a_timeout_or_a_cancel_leaves_behind_spawns_nothing(self) -> None:
+        for timeout_ms, status in ((1000, TIMEOUT), (0, CANCELED)):
+            with self.subTest(status=status):
+                runner = self.python("looping", 4)
+                runner.send(INVOKE, 1, struct.pack("<QQ", 1, 1) + b'"hang"', timeout_ms, flags=NAMED)
+                runner.wait_log("hangs")
+                if status == CANCELED:
+                    runner.send(CANCEL, 1)
+                self.assertEqual(runner.frame()[:2], (RESULT, status))
+                runner.wait_log("got Canceled: the calling invocation was canceled or has failed")
 
     def test_the_task_of_a_canceled_invocation_gets_canceled(self) -> None:
         runner = self.python("looping", 4)

@@ -54,7 +54,16 @@ async def left_over() -> None:
     report(child.spawn)
 
 
+async def outlive(handler: asyncio.Task) -> None:
+    print("hangs", flush=True)
+    await asyncio.wait([handler])
+    report(child.spawn)
+
+
 async def looping(what: str) -> object:
+    if what == "hang":
+        tasks.add(asyncio.create_task(outlive(asyncio.current_task())))
+        await asyncio.Event().wait()
     if what == "fail":
         tasks.add(asyncio.create_task(left_over()))
         raise ValueError(what)
