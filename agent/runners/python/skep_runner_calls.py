@@ -243,13 +243,14 @@ def has_failed(context: object) -> bool:
 
 def parent_of(made_in: object, spawns: bool = False) -> Parent | Instance:
     """made_in: the Context in which the asking object was made. A handler's thread has no other when several invocations run.
-    spawns: a worker thread may do that for the only invocation, whose retry must find the same children."""
+    spawns: a worker thread or task may do that for the only invocation, whose retry must find the same children."""
     if base.PARTS.get("pid") != os.getpid():
         raise errors.Invalid("a process that a handler has started cannot call functions; use a thread, or a `server` function")
     context, runner = context_now(), base.PARTS.get("runner")
     if context is not None and has_failed(context):
         raise errors.Canceled("the calling invocation was canceled or has failed")
-    if context is None and spawns and runner is not None and runner.concurrency == 1:
+    is_worker = context is None or (not is_running(context) and "SKEP_WEB" not in os.environ)
+    if is_worker and spawns and runner is not None and runner.concurrency == 1:
         context = next(iter(list(runner.running.values())), None)
     context = context or made_in
     return parent_for(context) if context is not None and is_open(context) else INSTANCE

@@ -112,6 +112,12 @@ class Python(WebCase):
                 self.assertEqual(runner.frame()[:2], (RESULT, status))
                 runner.wait_log("got Canceled: the calling invocation was canceled or has failed")
 
+    def test_the_only_invocation_is_the_parent_of_what_an_older_task_spawns(self) -> None:
+        runner = self.python("looping")
+        self.assertEqual(runner.rest(self.invoke(runner, "worker")).status, OK)
+        ident = self.invoke(runner, "order")
+        self.assertEqual(asked(runner, SPAWN).arg, ident)
+
     def test_the_task_of_a_canceled_invocation_gets_canceled(self) -> None:
         runner = self.python("looping", 4)
         ident = self.invoke(runner, "cancel")

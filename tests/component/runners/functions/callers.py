@@ -13,6 +13,7 @@ pool = concurrent.futures.ThreadPoolExecutor(1)
 pool.submit(int).result()
 jobs: queue.Queue = queue.Queue()
 tasks = set()
+ordered = asyncio.Event()
 
 
 def report(work: object) -> None:
@@ -60,10 +61,20 @@ async def outlive(handler: asyncio.Task) -> None:
     report(child.spawn)
 
 
+async def worker() -> None:
+    await ordered.wait()
+    await child.aspawn()
+
+
 async def looping(what: str) -> object:
     if what == "hang":
         tasks.add(asyncio.create_task(outlive(asyncio.current_task())))
         await asyncio.Event().wait()
+    if what == "worker":
+        return tasks.add(asyncio.create_task(worker()))
+    if what == "order":
+        ordered.set()
+        return await asyncio.gather(*tasks)
     if what == "fail":
         tasks.add(asyncio.create_task(left_over()))
         raise ValueError(what)
