@@ -328,7 +328,8 @@ class Context:
         """Milliseconds left, 0 when the timeout has passed; None without one."""
         if self.deadline is None:
             return None
-        return max(0, int((self.deadline - time.monotonic()) * 1000))
+        left = self.deadline - time.monotonic()
+        return int(left * 1000) if left > 0 else 0
 
     @property
     def canceled(self):
@@ -414,6 +415,8 @@ class Handler:
         return self.apply(None if self.payload_as is None else self.decode(data), context)
 
     def apply(self, payload, context):
+        if self.payload_as == BY_POSITION and self.context_as is None:  # The usual call needs no list and no dictionary.
+            return self.function(payload)
         args, keywords = [], {}
         if self.payload_as == BY_POSITION:
             args.append(payload)
