@@ -22,6 +22,7 @@ skep_test(scheduler_revisions_test SOURCES revisions_test.c LINK scheduler_world
 skep_test(scheduler_restarts_test SOURCES restarts_test.c LINK scheduler_world)
 skep_test(scheduler_revisions_random_test SOURCES revisions_random_test.c LINK scheduler_world)
 skep_test(scheduler_release_rule_test SOURCES release_rule_test.c LINK scheduler_core)
+skep_test(scheduler_release_capacity_test SOURCES release_capacity_test.c release_kit.c LINK scheduler_world)
 skep_test(scheduler_release_runs_test SOURCES release_runs_test.c release_kit.c LINK scheduler_world)
 skep_test(scheduler_releases_test SOURCES releases_test.c release_kit.c LINK scheduler_world)
 skep_test(scheduler_retention_test SOURCES retention_test.c LINK scheduler_world)

@@ -106,6 +106,21 @@ void kit_call(struct kit *k, const char *revision)
     core_receive(k->world->core, k->world->now, 1, &m);
 }
 
+void kit_admin(struct kit *k, const char *action, const char *key, const char *value)
+{
+    forget_lines(k->world);
+    user_admin(k->world, 1, action, "f", key, value);
+}
+
+struct kit *kit_serving(void **state, unsigned revision, uint32_t callers)
+{
+    struct kit *k = *state;
+    assert_int_equal(kit_deploy(k, revision, NULL, false).code, STATUS_OK);
+    k->callers = callers;
+    kit_run(k, 1000);
+    return k;
+}
+
 /* ---- Agents ---- */
 
 static struct {
@@ -294,6 +309,11 @@ unsigned kit_current(const struct kit *k)
     return kit_function(k)->current.v[0];
 }
 
+struct core_stats kit_stats(const struct kit *k)
+{
+    return core_stats(k->world->core);
+}
+
 uint32_t kit_instances(const struct kit *k, unsigned revision, const char *node)
 {
     uint32_t count = 0;
@@ -309,4 +329,20 @@ void kit_expect(const struct kit *k, const char *text)
     if (strstr(k->world->text, text) == NULL) {
         fail_msg("\"%s\" is not among the lines:\n%s", text, k->world->text);
     }
+}
+
+void kit_expect_status(struct kit *k, const char *text)
+{
+    user_query(k->world, 1, "release", "f");
+    expect_records(k->world, text);
+}
+
+void kit_expect_share(struct kit *k, unsigned old, unsigned canary, uint32_t weight)
+{
+    kit_run(k, 500);
+    k->revisions[old].sent = k->revisions[canary].sent = 0;
+    kit_run(k, 2000);
+    const uint32_t own = k->revisions[canary].sent, all = own + k->revisions[old].sent;
+    assert_true(all >= 40);
+    assert_in_range(own, all * weight * 9 / 10000, all * weight / 1000 + 3);
 }

@@ -37,6 +37,10 @@ struct kit {
 
 int kit_setup(void **state);
 int kit_teardown(void **state);
+#define KIT_TEST(name) cmocka_unit_test_setup_teardown(name, kit_setup, kit_teardown)
+
+/* Deploys world.spec as that revision, and serves so many callers for a second. */
+struct kit *kit_serving(void **state, unsigned revision, uint32_t callers);
 
 /* Deploys world.spec as that revision. steps: thousandths, up to a 0; NULL: a plain deploy. */
 struct status kit_deploy(struct kit *k, unsigned revision, const uint32_t *steps, bool hold);
@@ -45,6 +49,8 @@ void kit_release(struct kit *k, unsigned revision, bool hold);
 void kit_apply(struct kit *k, struct command cmd, enum status_code expected);
 /* revision may be NULL. */
 void kit_call(struct kit *k, const char *revision);
+/* An action on the function. Only its own lines are left. */
+void kit_admin(struct kit *k, const char *action, const char *key, const char *value);
 void kit_run(struct kit *k, uint64_t ms);
 /* Runs until the release has that state and step, which must take less than limit_ms. */
 void kit_run_until(struct kit *k, enum release_state state, uint32_t step, uint64_t limit_ms);
@@ -54,9 +60,14 @@ void kit_change_leader(struct kit *k);
 const struct catalog_function *kit_function(const struct kit *k);
 const struct state_release *kit_record(const struct kit *k);
 unsigned kit_current(const struct kit *k);
+struct core_stats kit_stats(const struct kit *k);
 /* Of that revision, without those that stop. node NULL: on any. */
 uint32_t kit_instances(const struct kit *k, unsigned revision, const char *node);
 /* Asserts that the last lines hold this text. */
 void kit_expect(const struct kit *k, const char *text);
+/* Asserts that the status of the release holds this text. */
+void kit_expect_status(struct kit *k, const char *text);
+/* Over two seconds, the canary gets that share of the attempts, and at most a tenth less. */
+void kit_expect_share(struct kit *k, unsigned old, unsigned canary, uint32_t weight);
 
 #endif
