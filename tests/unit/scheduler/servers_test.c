@@ -28,19 +28,30 @@ enum { AGENT_1 = 101, TIMEOUT_MS = 120000, GRACE_MS = 30000 };
 static struct world *w;
 static uint64_t requests;
 
-static int setup(void **state)
+static void version_set(uint32_t version)
+{
+    const struct command cmd = {
+        .type = COMMAND_CLUSTER_VERSION, .by = "", .command_cluster_version = {.version = version}};
+    assert_true(status_is_ok(world_apply(w, &cmd)));
+}
+
+static int setup_version_11(void **state)
 {
     const int rc = world_setup_led(state);
     w = *state;
-    const struct command version = {.type = COMMAND_CLUSTER_VERSION,
-                                    .by = "",
-                                    .command_cluster_version = {.version = VERSION_LATEST}};
-    assert_true(status_is_ok(world_apply(w, &version)));
+    version_set(11);
     w->unnamed = true;
     w->spec.web = true;
     w->spec.concurrency = 8;
     w->spec.queue_max = 100;
     w->spec.timeout_ms = TIMEOUT_MS;
+    return rc;
+}
+
+static int setup(void **state)
+{
+    const int rc = setup_version_11(state);
+    version_set(VERSION_LATEST);
     return rc;
 }
 
@@ -176,6 +187,17 @@ static void a_batch_still_fills(void **state)
     for (unsigned k = 1; k < 8; k++) {
         assert_int_equal(place_of(send_get()), first);
     }
+}
+
+static void instances_from_before_version_12_are_packed_until_it_is_finalized(void **state)
+{
+    (void)state;
+    serve(2, 1, 2);
+    const unsigned first = finish(send_get(), STATUS_OK);
+    assert_int_equal(finish(send_get(), STATUS_OK), first);
+    version_set(12);
+    const unsigned next = place_of(send_get());
+    assert_int_not_equal(place_of(send_get()), next);
 }
 
 static void lasting_load_adds_an_instance_that_becomes_surplus_and_stops(void **state)
@@ -331,6 +353,55 @@ static void an_instance_whose_callers_give_up_is_replaced(void **state)
     }
     world_run(w, 12000);
     assert_true(said("start i2"));
+}
+
+/* Returns the failures of an instance after an upload has timed out there. The last item of the
+ * body comes after so long, if at all. */
+static uint32_t upload_times_out(uint64_t body_ms, bool ends)
+{
+    core_agent_speaks(w->core, AGENT_1, VERSION_LATEST);
+    serve(2, 1, 1);
+    (void)finish(send_get(), STATUS_OK);
+    const struct message call = {
+        .type = MESSAGE_CALL,
+        .request = ++requests,
+        .call = {
+            .function = "f", .kind = ITEM_KIND_HTTP, .stream = STREAM_ALL, .body_follows = true}};
+    core_receive(w->core, w->now, 1, &call);
+    const struct id128 id = w->core->attempts->id;
+    const struct message credit = {
+        .type = MESSAGE_CREDIT,
+        .credit = {.invocation = id, .attempt = 1, .until = ITEM_WINDOW_BYTES}};
+    core_receive(w->core, w->now, AGENT_1, &credit);
+    world_run(w, body_ms);
+    struct stream_item body[] = {{.data = bytes_of("x", 1)}, {.kind = ITEM_KIND_END}};
+    const struct message items = {
+        .type = MESSAGE_ITEMS,
+        .items = {.invocation = id, .items = body, .items_count = ends ? 2 : 1}};
+    core_receive(w->core, w->now, 1, &items);
+    assert_true(said("a1 items"));
+    world_run(w, TIMEOUT_MS - body_ms);
+    result_send(id, instance_n(w, 1), STATUS_TIMEOUT);
+    assert_true(said(" TIMEOUT "));
+    return instance_find(w->core, instance_n(w, 1))->health.failures;
+}
+
+static void a_handler_that_hangs_after_a_complete_upload_has_failed(void **state)
+{
+    (void)state;
+    assert_int_equal(upload_times_out(1000, true), 1);
+}
+
+static void an_upload_that_stalls_is_not_the_handlers_failure(void **state)
+{
+    (void)state;
+    assert_int_equal(upload_times_out(1000, false), 0);
+}
+
+static void an_upload_that_ends_just_before_the_timeout_is_not_the_handlers_failure(void **state)
+{
+    (void)state;
+    assert_int_equal(upload_times_out(TIMEOUT_MS - 1000, true), 0);
 }
 
 /* ---- Connections ---- */
@@ -572,6 +643,9 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(needed_instances_take_turns_and_share_the_load),
         TEST(a_batch_still_fills),
+        cmocka_unit_test_setup_teardown(
+            instances_from_before_version_12_are_packed_until_it_is_finalized, setup_version_11,
+            world_teardown),
         TEST(lasting_load_adds_an_instance_that_becomes_surplus_and_stops),
         TEST(an_instance_at_its_cpu_request_gets_help_if_work_can_be_shared),
         TEST(a_broken_instance_fails_five_calls_and_is_replaced),
@@ -582,6 +656,9 @@ int main(void)
         TEST(an_idle_instance_serves_until_its_replacement_is_ready),
         TEST(an_acquittal_keeps_scaling_max_and_the_backoff),
         TEST(an_instance_whose_callers_give_up_is_replaced),
+        TEST(a_handler_that_hangs_after_a_complete_upload_has_failed),
+        TEST(an_upload_that_stalls_is_not_the_handlers_failure),
+        TEST(an_upload_that_ends_just_before_the_timeout_is_not_the_handlers_failure),
         TEST(connections_give_up_their_slots_up_to_their_bound),
         TEST(the_timeout_spares_websockets_and_event_streams_of_a_get),
         TEST(a_call_waits_for_the_instance_that_it_names),
