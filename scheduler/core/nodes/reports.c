@@ -134,11 +134,12 @@ static void mark_attempts(struct core *c, const struct node *n, const struct nod
 }
 
 /* Cancels a call that this leader sent and has answered since: it took the node for lost, or its
- * cancel did not arrive. A call of an older term may still have its caller at a former leader. */
-static void orphan_cancel(struct core *c, const struct node *n, const struct attempt_report *r)
+ * cancel did not arrive. A call of an older term may still have its caller at a former leader.
+ * Returns whether it has repeated a cancel. */
+static bool orphan_cancel(struct core *c, const struct node *n, const struct attempt_report *r)
 {
     if (r->durable || r->attempt_term != c->term) {
-        return;
+        return false;
     }
     const struct cancel x = {
         .invocation = r->invocation, .attempt = r->attempt, .instance = r->instance};
@@ -149,11 +150,12 @@ static void orphan_cancel(struct core *c, const struct node *n, const struct att
     }
     if (known == NULL || !known->canceled) {
         attempt_orphan_cancel(c, n->peer, n->reads, c->term, x);
-        return;
+        return false;
     }
     struct message again = {.type = MESSAGE_CANCEL, .term = c->term, .cancel = x};
     again.cancel.reason = "the call was canceled";
     c->env.send(c->env.data, n->peer, &again);
+    return true;
 }
 
 /* Calls that ran here but that the agent no longer knows, and attempts it runs that nobody here
@@ -161,11 +163,12 @@ static void orphan_cancel(struct core *c, const struct node *n, const struct att
 static void sync_attempts(struct core *c, struct core_time now, struct node *n,
                           const struct node_register *r)
 {
+    /* The agent can miss a repeated cancel too, so the mark outlasts the list that is rebuilt. */
+    bool *canceled = mem_must(mem_zalloc(r->attempts_count + 1, sizeof *canceled));
     mark_attempts(c, n, r);
     for (size_t k = 0; k < r->attempts_count; k++) {
-        if (attempt_find(c, r->attempts[k].invocation) == NULL) {
-            orphan_cancel(c, n, &r->attempts[k]);
-        }
+        canceled[k] = attempt_find(c, r->attempts[k].invocation) == NULL &&
+                      orphan_cancel(c, n, &r->attempts[k]);
     }
     for (struct instance *i = n->instances; i != NULL; i = i->node_next) {
         instance_foreign_clear(i);
@@ -189,8 +192,10 @@ static void sync_attempts(struct core *c, struct core_time now, struct node *n,
         if (instance_slots_used(i) < i->concurrency ||
             (r->attempts[k].connection && i->connections < i->connections_max)) {
             instance_foreign_add(i, &r->attempts[k]);
+            i->foreigners->prev->canceled = canceled[k];
         }
     }
+    mem_free(canceled);
 }
 
 void reports_take(struct core *c, struct core_time now, struct node *n,

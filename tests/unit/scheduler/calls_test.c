@@ -600,6 +600,37 @@ static void a_caller_that_goes_takes_its_calls_along(void **state)
     expect(w, "a1 invoke v2.1 i1 another's\n");
 }
 
+/* The agent connects again, and reports that it still runs v2 on i1. */
+static void reconnect(struct world *w)
+{
+    struct instance_report report = report_n(w, 1, INSTANCE_READY);
+    struct attempt_report attempt = {.invocation = invocation_n(w, 2),
+                                     .attempt = 1,
+                                     .attempt_term = WORLD_TERM,
+                                     .instance = report.instance};
+    agent_close(w, 1);
+    agent_open(w, 1);
+    forget_lines(w);
+    agent_register(
+        w, 1,
+        &(struct node_register){
+            .instances = &report, .instances_count = 1, .attempts = &attempt, .attempts_count = 1});
+}
+
+/* A cancel with the reason "the caller is gone" would spare the call's children. */
+static void a_cancel_that_the_agent_has_missed_is_repeated(void **state)
+{
+    struct world *w = *state;
+    have_warm(w);
+    user_call(w, 1, 2, "f", "", 100);
+    world_run(w, 3000);
+    assert_non_null(strstr(w->text, "a1 cancel v2.1 i1"));
+    for (unsigned k = 0; k < 2; k++) {
+        reconnect(w);
+        expect(w, "a1 cancel v2.1 i1 the call was canceled\n");
+    }
+}
+
 static void a_caller_without_calls_goes_quietly(void **state)
 {
     struct world *w = *state;
@@ -725,6 +756,7 @@ int main(void)
         LED(the_calls_of_a_congested_caller_wait_and_let_others_pass),
         LED(a_long_queue_of_a_congested_caller_hides_no_other_call),
         LED(a_caller_that_goes_takes_its_calls_along),
+        LED(a_cancel_that_the_agent_has_missed_is_repeated),
         LED(a_caller_without_calls_goes_quietly),
         LED(lost_leadership_answers_queued_and_running_calls_apart),
         LED(leading_on_in_the_same_term_changes_nothing),
