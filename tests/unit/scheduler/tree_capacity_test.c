@@ -1,0 +1,657 @@
+/* Trees of invocations that compete for nodes, quotas and running attempts. The agents start and
+ * stop instances by themselves, and an attempt runs until the test finishes it. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "proto/nested.h"
+#include "proto/version.h"
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/invocations/attempts.h"
+#include "scheduler/core/invocations/nested_deadlocks.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
+#include "scheduler/core/model/nodes.h"
+#include "scheduler/state/releases.h"
+#include "tests/unit/scheduler/world.h"
+
+#include <string.h>
+
+enum { STEP_MS = 50, SETTLE_MS = 2 * NESTED_DEADLOCK_MS, LONG_MS = 600000, HIGH = 9 };
+
+static struct world *w;
+static uint64_t requests;
+static unsigned slow, broken; /* the revisions whose starts do not end, and fail */
+
+/* Zero means the default. */
+struct function {
+    const char *name;
+    unsigned revision;
+    uint32_t memory, cpu, priority, min, max, idle_ms;
+    struct text calls[2];
+    uint32_t application, functions; /* as in command_deploy */
+    bool canary;                     /* It is held, and gets only the calls that name it. */
+};
+
+static void apply(struct command cmd)
+{
+    cmd.by = "user/user1";
+    cmd.time_ms = w->now.unix_ms;
+    assert_int_equal(world_apply(w, &cmd).code, STATUS_OK);
+}
+
+static void set(const char *key, const char *value)
+{
+    apply((struct command){.type = COMMAND_SETTING, .command_setting = {key, value}});
+}
+
+static void deploy(struct function f)
+{
+    struct function_spec spec = w->spec;
+    spec.name = f.name;
+    spec.memory_bytes = f.memory != 0 ? f.memory : 1;
+    spec.cpu_millis = f.cpu != 0 ? f.cpu : 10;
+    spec.priority = f.priority;
+    spec.scale_min = f.min;
+    spec.scale_max = f.max != 0 ? f.max : spec.scale_max;
+    spec.idle_ms = f.idle_ms != 0 ? f.idle_ms : LONG_MS;
+    spec.calls = f.calls;
+    spec.calls_count = (size_t)(f.calls[0].text != NULL) + (f.calls[1].text != NULL);
+    apply((struct command){
+        .type = COMMAND_DEPLOY,
+        .command_deploy = {.spec = &spec,
+                           .revision = world_revision(f.revision != 0 ? f.revision : 1),
+                           .steps = &(struct release_step){0},
+                           .steps_count = f.canary,
+                           .hold = f.canary,
+                           .application = f.application,
+                           .functions = f.functions,
+                           .staged = f.application != 0 && !f.canary}});
+}
+
+#define DEPLOY(...) deploy((struct function){.name = __VA_ARGS__})
+
+static void node_add(unsigned n)
+{
+    agent_open(w, n);
+    agent_register(w, n, &(struct node_register){.idle_frees_cpu = true});
+}
+
+static int setup(void **state)
+{
+    (void)world_setup_led(state);
+    w = *state;
+    slow = broken = 0;
+    apply((struct command){.type = COMMAND_CLUSTER_VERSION,
+                           .command_cluster_version = {VERSION_LATEST}});
+    agent_close(w, 1);
+    node_add(1);
+    w->spec.timeout_ms = w->spec.startup_timeout_ms = LONG_MS;
+    return 0;
+}
+
+/* ---- Agents and handlers ---- */
+
+static void receive(uint64_t peer, struct message m)
+{
+    if (message_caller(&m) == NULL || core_admit_nested(w->core, w->now, peer, &m)) {
+        core_receive(w->core, w->now, peer, &m);
+    }
+    world_commit(w);
+}
+
+/* Returns whether an agent has reported the end of a start or of a stop. */
+static bool agents_step(void)
+{
+    const struct instance *i = w->core->instances;
+    while (i != NULL && i->state != INSTANCE_STOPPING &&
+           (i->state != INSTANCE_STARTING || i->side->id.v[0] == slow)) {
+        i = i->hh.next;
+    }
+    if (i == NULL) {
+        return false;
+    }
+    const bool starts = i->state == INSTANCE_STARTING, fails = starts && i->side->id.v[0] == broken;
+    struct instance_report r = {.instance = i->id,
+                                .revision = i->side->id,
+                                .function = i->function->name,
+                                .state = starts && !fails ? INSTANCE_READY : INSTANCE_ENDED,
+                                .concurrency = 1,
+                                .message = ""};
+    receive(i->node->peer,
+            (struct message){
+                .type = MESSAGE_INSTANCE_EVENT,
+                .term = WORLD_TERM,
+                .instance_event = {.report = &r, .code = fails ? STATUS_CRASHED : STATUS_OK}});
+    return true;
+}
+
+/* Runs until a deadlock would have been reported. */
+static void settle(void)
+{
+    for (uint64_t ms = 0; ms < SETTLE_MS; ms += STEP_MS) {
+        while (agents_step()) {
+        }
+        world_run(w, STEP_MS);
+        core_check(w->core);
+    }
+}
+
+static bool said(const char *text)
+{
+    return strstr(w->text, text) != NULL;
+}
+
+static uint32_t instances(const char *name)
+{
+    return function_state_find(w->core, name)->instances_count;
+}
+
+/* The attempt on the function's oldest busy instance of that revision, or of any for 0. */
+static const struct attempt *attempt_on(const char *name, unsigned revision)
+{
+    const struct instance *i = function_state_find(w->core, name)->instances;
+    while (i != NULL && (i->attempts == NULL || (revision != 0 && i->side->id.v[0] != revision))) {
+        i = i->next;
+    }
+    return i == NULL ? NULL : i->attempts;
+}
+
+static const struct attempt *running(const char *name)
+{
+    const struct attempt *a = attempt_on(name, 0);
+    if (a == NULL) {
+        fail_msg("%s does not run:\n%s", name, w->text);
+    }
+    return a;
+}
+
+/* revision: a prefix in hex, or NULL. */
+static void user_calls(const char *name, const char *revision)
+{
+    receive(1, (struct message){.type = MESSAGE_CALL,
+                                .request = ++requests,
+                                .call = {.function = name, .revision = revision}});
+    settle();
+}
+
+static void user_spawns(const char *name)
+{
+    user_spawn(w, 1, ++requests, &(struct spawn){.function = name});
+    settle();
+}
+
+static void calls(const struct attempt *parent, const char *name)
+{
+    struct caller from = {.invocation = parent->id, .instance = parent->instance->id};
+    receive(parent->instance->node->peer,
+            (struct message){.type = MESSAGE_CALL,
+                             .request = NESTED_REQUEST | ++requests,
+                             .call = {.function = name, .caller = &from, .caller_count = 1}});
+    settle();
+}
+
+/* The parent spawns a child and waits for it. Returns the child. */
+static struct id128 awaits(const struct attempt *parent, const char *name, uint32_t priority)
+{
+    struct caller from = {.invocation = parent->id, .instance = parent->instance->id};
+    const uint64_t agent = parent->instance->node->peer;
+    const unsigned n = w->invocations.count + 1;
+    receive(agent, (struct message){.type = MESSAGE_SPAWN,
+                                    .request = NESTED_REQUEST | ++requests,
+                                    .spawn = {.function = name,
+                                              .key = "",
+                                              .priority = priority,
+                                              .caller = &from,
+                                              .caller_count = 1}});
+    assert_int_equal(w->invocations.count, n);
+    receive(agent, (struct message){.type = MESSAGE_OUTCOME_QUERY,
+                                    .request = NESTED_REQUEST | ++requests,
+                                    .outcome_query = {.invocation = invocation_n(w, n),
+                                                      .wait_ms = LONG_MS,
+                                                      .caller = &from,
+                                                      .caller_count = 1}});
+    settle();
+    return invocation_n(w, n);
+}
+
+static void finish(const struct attempt *a)
+{
+    receive(a->instance->node->peer, (struct message){.type = MESSAGE_RESULT,
+                                                      .term = WORLD_TERM,
+                                                      .result = {.invocation = a->id,
+                                                                 .attempt = a->attempt,
+                                                                 .attempt_term = a->attempt_term,
+                                                                 .durable = a->job != NULL,
+                                                                 .instance = a->instance->id,
+                                                                 .message = ""}});
+    settle();
+}
+
+/* ---- What parents leave for children ---- */
+
+/* Four attempts of this size fit. The second tree must not take the fourth for its middle. */
+static void two_trees_finish(uint32_t memory)
+{
+    DEPLOY("leaf", .memory = memory);
+    DEPLOY("middle1", .memory = memory, .calls = {{"leaf"}});
+    DEPLOY("middle2", .memory = memory, .calls = {{"leaf"}});
+    DEPLOY("front1", .memory = memory, .calls = {{"middle1"}});
+    DEPLOY("front2", .memory = memory, .calls = {{"middle2"}});
+    user_spawns("front1");
+    user_spawns("front2");
+    (void)awaits(running("front1"), "middle1", 0);
+    (void)awaits(running("front2"), "middle2", 0);
+    assert_null(attempt_on("middle2", 0));
+    (void)awaits(running("middle1"), "leaf", 0);
+    finish(running("leaf"));
+    finish(running("middle1"));
+    finish(running("front1"));
+}
+
+static void the_last_running_attempt_is_kept_for_a_leaf(void **state)
+{
+    (void)state;
+    set("namespace.default.running", "4");
+    two_trees_finish(1);
+    (void)awaits(running("middle2"), "leaf", 0);
+    assert_non_null(running("leaf"));
+    assert_false(said("deadlock"));
+}
+
+static void a_first_child_waits_for_the_parents_of_another_tree(void **state)
+{
+    (void)state;
+    two_trees_finish(WORLD_MEMORY / 4);
+    settle();
+    (void)awaits(running("middle2"), "leaf", 0);
+    assert_non_null(running("leaf"));
+    assert_false(said("deadlock"));
+}
+
+static void busy_descendants_count_against_a_new_parent(void **state)
+{
+    (void)state;
+    DEPLOY("leaf", .memory = 500);
+    DEPLOY("middle", .memory = 200, .calls = {{"leaf"}});
+    DEPLOY("front", .memory = 300, .calls = {{"middle"}});
+    user_calls("middle", NULL);
+    user_calls("middle", NULL);
+    assert_int_equal(instances("middle"), 2);
+    user_calls("front", NULL);
+    assert_int_equal(instances("front"), 0);
+    calls(running("middle"), "leaf");
+    assert_non_null(running("leaf"));
+}
+
+/* The child fits beside one parent, but neither beside two nor beside "other". */
+static void first_parent_runs(void)
+{
+    DEPLOY("child", .memory = 500);
+    DEPLOY("parent", .memory = 300, .calls = {{"child"}});
+    user_calls("parent", NULL);
+}
+
+static void second_parent_waits(void)
+{
+    assert_int_equal(instances("other"), 1);
+    user_calls("parent", NULL);
+    assert_int_equal(instances("parent"), 1);
+}
+
+static void a_higher_priority_in_the_way_does_not_waive_headroom(void **state)
+{
+    (void)state;
+    first_parent_runs();
+    DEPLOY("other", .memory = 300, .priority = HIGH);
+    user_calls("other", NULL);
+    second_parent_waits();
+}
+
+static void a_canary_in_the_way_does_not_waive_headroom(void **state)
+{
+    (void)state;
+    first_parent_runs();
+    DEPLOY("other", .memory = 300);
+    DEPLOY("other", 2, .memory = 300, .canary = true);
+    settle();
+    second_parent_waits();
+}
+
+static void a_minimum_that_lends_its_cpu_counts_against_the_quota(void **state)
+{
+    (void)state;
+    set("namespace.default.cpu", "550m");
+    DEPLOY("small", .cpu = 50);
+    DEPLOY("large", .cpu = 350);
+    DEPLOY("parent", .cpu = 250, .min = 1, .calls = {{"small"}, {"large"}});
+    user_calls("parent", NULL);
+    calls(running("parent"), "small");
+    assert_true(running("parent")->instance->cpu_lent);
+    user_calls("parent", NULL);
+    assert_int_equal(instances("parent"), 1);
+}
+
+static void a_replaced_parent_counts_against_the_quota_while_it_runs(void **state)
+{
+    (void)state;
+    set("namespace.default.memory", "100");
+    DEPLOY("child", .memory = 30);
+    DEPLOY("parent", .memory = 30, .calls = {{"child"}});
+    user_calls("parent", NULL);
+    user_admin(w, ++requests, "function.restart", "parent", NULL, NULL);
+    user_calls("parent", NULL);
+    assert_true(running("parent")->instance->leaving.closed);
+    user_calls("parent", NULL);
+    assert_int_equal(instances("parent"), 2);
+    calls(running("parent"), "child");
+    assert_non_null(running("child"));
+}
+
+/* ---- Children that only have to wait ---- */
+
+static void child_waits_for_busy(const char *child)
+{
+    calls(running("parent"), child);
+    assert_int_equal(instances(child), 0);
+    assert_false(said("deadlock"));
+    finish(running("busy"));
+    assert_non_null(running(child));
+}
+
+/* In another namespace the child stays below its parent, so it pauses nothing while it waits. */
+static void a_minimum_of_a_lower_priority_is_no_deadlock(void **state)
+{
+    (void)state;
+    apply((struct command){.type = COMMAND_NAMESPACE_PUT,
+                           .command_namespace_put = {.name = "shop", .owner = "user2"}});
+    DEPLOY("shop/child", .memory = 600, .priority = HIGH - 1);
+    DEPLOY("parent", .memory = 300, .priority = HIGH, .calls = {{"shop/child"}});
+    DEPLOY("busy", .memory = 300, .priority = HIGH, .idle_ms = 1);
+    user_calls("parent", NULL);
+    user_calls("busy", NULL);
+    DEPLOY("kept", .memory = 300, .min = 1);
+    settle();
+    assert_int_equal(instances("kept"), 1);
+    child_waits_for_busy("shop/child");
+}
+
+static void a_draining_node_that_the_child_may_use_is_no_deadlock(void **state)
+{
+    (void)state;
+    DEPLOY("child", .memory = 600);
+    DEPLOY("parent", .memory = 600, .calls = {{"child"}});
+    DEPLOY("busy", .memory = 600);
+    DEPLOY("lasting");
+    user_calls("busy", NULL);
+    user_calls("lasting", NULL); /* It keeps the drain from ending. */
+    node_add(2);
+    user_calls("parent", NULL);
+    user_admin(w, ++requests, "node.drain", "n1", NULL, NULL);
+    child_waits_for_busy("child");
+}
+
+static void an_idle_instance_that_is_being_replaced_is_no_deadlock(void **state)
+{
+    (void)state;
+    DEPLOY("child", .memory = 500);
+    DEPLOY("parent", .memory = 300, .calls = {{"child"}});
+    DEPLOY("other", 2, .memory = 300, .priority = HIGH);
+    user_calls("parent", NULL);
+    user_calls("other", NULL);
+    finish(running("other"));
+    slow = 2;
+    user_admin(w, ++requests, "function.restart", "other", NULL, NULL);
+    calls(running("parent"), "child");
+    assert_int_equal(instances("other"), 2);
+    assert_int_equal(instances("child"), 0);
+    assert_false(said("deadlock"));
+    user_admin(w, ++requests, "function.delete", "other", NULL, NULL);
+    settle();
+    assert_non_null(running("child"));
+}
+
+/* ---- Priorities ---- */
+
+static void a_child_does_not_interrupt_its_durable_parent(void **state)
+{
+    (void)state;
+    DEPLOY("child", .memory = 600, .priority = HIGH);
+    DEPLOY("parent", .memory = 600, .calls = {{"child"}});
+    user_spawns("parent");
+    calls(running("parent"), "child");
+    assert_false(said("a1 cancel") || said("a1 stop") || said("a1 kill"));
+    assert_true(said("deadlock: child cannot start"));
+}
+
+static void awaited_children_pass_a_hold_by_priority(void **state)
+{
+    (void)state;
+    DEPLOY("child", .max = 1);
+    DEPLOY("parent", .calls = {{"child"}});
+    user_spawns("parent");
+    user_calls("child", NULL);
+    set("work.hold", "migration");
+    const struct id128 low = awaits(running("parent"), "child", 1);
+    const struct id128 high = awaits(running("parent"), "child", 2);
+    finish(running("child"));
+    assert_int_equal(id_compare(running("child")->id, high), 0);
+    finish(running("child"));
+    assert_int_equal(id_compare(running("child")->id, low), 0);
+}
+
+static void a_minimum_stays_when_lent_quota_is_taken_back(void **state)
+{
+    (void)state;
+    set("namespace.default.cpu", "300m");
+    DEPLOY("child", .cpu = 100, .max = 1);
+    DEPLOY("parent", .cpu = 100, .min = 1, .priority = HIGH, .calls = {{"child"}});
+    DEPLOY("other", .cpu = 100);
+    user_calls("parent", NULL);
+    user_calls("other", NULL);
+    user_calls("other", NULL);
+    calls(running("parent"), "child");
+    user_calls("child", NULL);
+    finish(running("child"));
+    assert_false(instance_is_leaving(running("parent")->instance));
+    assert_int_equal(function_state_find(w->core, "other")->side->leaving, 1);
+}
+
+/* "large" has freed its part of the quota, and now waits for the parent to leave the node. */
+static void the_child_of_a_paused_parent_passes_a_grant_of_the_quota(void **state)
+{
+    (void)state;
+    set("namespace.default.memory", "1250");
+    DEPLOY("child", .memory = 200);
+    DEPLOY("parent", .memory = 300, .calls = {{"child"}});
+    DEPLOY("idle", .memory = 300);
+    DEPLOY("large", .memory = 900, .priority = HIGH);
+    user_calls("parent", NULL);
+    user_calls("idle", NULL);
+    finish(running("idle"));
+    user_calls("large", NULL);
+    assert_true(running("parent")->function->space->scope.granted);
+    calls(running("parent"), "child");
+    finish(running("child"));
+    finish(running("parent"));
+    assert_non_null(running("large"));
+}
+
+/* ---- Releases ---- */
+
+/* Deploys an application in which front calls leaf. */
+static void application_deploy(unsigned front, unsigned leaf, uint32_t memory, bool canary)
+{
+    DEPLOY("leaf", leaf, .memory = memory, .application = front, .canary = canary);
+    DEPLOY("front", front, .memory = memory, .calls = {{"leaf"}}, .application = front,
+           .functions = 2, .canary = canary);
+    settle();
+}
+
+static const struct catalog_function *function_of(const char *name)
+{
+    return catalog_function_find(core_catalog(w->core), name);
+}
+
+static void admin(const char *action, const char *key)
+{
+    forget_lines(w);
+    user_admin(w, 1, action, "front", key, "true");
+    assert_true(said("u1 reply 1 OK"));
+}
+
+/* An old root runs. Two idle canaries and a higher priority fill the rest of the node. */
+static void canaries_fill_the_node(void)
+{
+    application_deploy(1, 1, 200, false);
+    user_calls("front", NULL);
+    application_deploy(2, 2, 200, true);
+    DEPLOY("other", .memory = 400, .min = 1, .priority = HIGH);
+    settle();
+    assert_int_equal(instances("other"), 1);
+    assert_int_equal(instances("front"), 2);
+    assert_int_equal(function_state_find(w->core, "leaf")->canary->ready, 1);
+}
+
+static void an_idle_canary_yields_to_a_child_of_the_old_side(void **state)
+{
+    (void)state;
+    canaries_fill_the_node();
+    calls(running("front"), "leaf");
+    assert_non_null(attempt_on("leaf", 1));
+}
+
+static void an_idle_canary_yields_also_while_it_is_promoted(void **state)
+{
+    (void)state;
+    canaries_fill_the_node();
+    admin("release.promote", NULL);
+    calls(running("front"), "leaf");
+    assert_non_null(attempt_on("leaf", 1));
+}
+
+static void an_awaited_old_side_starts_before_its_canary(void **state)
+{
+    (void)state;
+    DEPLOY("child", .memory = 300);
+    DEPLOY("parent", .memory = 300, .calls = {{"child"}});
+    DEPLOY("busy", .memory = 600, .priority = HIGH, .idle_ms = 1);
+    user_calls("parent", NULL);
+    user_calls("busy", NULL);
+    DEPLOY("child", 2, .memory = 300, .canary = true);
+    calls(running("parent"), "child");
+    settle(); /* If the sides took turns, it would now be the canary's. */
+    slow = 2;
+    finish(running("busy"));
+    assert_non_null(attempt_on("child", 1));
+    assert_int_equal(function_state_find(w->core, "child")->instances->side->id.v[0], 1);
+}
+
+static void a_canary_does_not_count_against_the_quota_of_a_first_child(void **state)
+{
+    (void)state;
+    set("namespace.default.memory", "60");
+    application_deploy(1, 1, 30, false);
+    user_calls("front", NULL);
+    application_deploy(2, 1, 30, true);
+    user_calls("front", "02");
+    assert_non_null(attempt_on("front", 2));
+    calls(attempt_on("front", 1), "leaf");
+    assert_non_null(running("leaf"));
+}
+
+static void a_child_of_the_old_side_evicts_by_its_inherited_priority_beside_a_canary(void **state)
+{
+    (void)state;
+    DEPLOY("child", .memory = 300);
+    DEPLOY("parent", .memory = 300, .priority = HIGH, .calls = {{"child"}});
+    DEPLOY("other", .memory = 300, .min = 1);
+    user_calls("parent", NULL);
+    DEPLOY("child", 2, .memory = 300, .canary = true);
+    user_calls("child", "02");
+    assert_int_equal(instances("other"), 1);
+    calls(running("parent"), "child");
+    assert_non_null(attempt_on("child", 1));
+}
+
+/* core_check, in settle, compares each instance's watch with the time that is due. */
+static void a_release_ends_beside_an_instance_of_an_unchanged_member(void **state)
+{
+    (void)state;
+    application_deploy(1, 1, 100, false);
+    user_calls("front", NULL);
+    calls(running("front"), "leaf");
+    application_deploy(2, 1, 100, true);
+    admin("release.promote", NULL);
+    core_check(w->core);
+    settle();
+    assert_string_equal(release_state_name(&function_of("front")->release->record), "promoting");
+    finish(running("leaf"));
+    finish(running("front"));
+    assert_int_equal(function_of("front")->release->record.state, RELEASE_DONE);
+}
+
+static void a_rollback_includes_a_function_whose_starts_had_failed(void **state)
+{
+    (void)state;
+    broken = 11;
+    application_deploy(1, 11, 100, false);
+    user_calls("leaf", NULL);
+    application_deploy(2, 12, 100, false);
+    assert_int_equal(function_of("leaf")->current.v[0], 12);
+    admin("function.rollback", "application");
+    assert_int_equal(function_of("front")->current.v[0], 1);
+    assert_int_equal(function_of("leaf")->current.v[0], 11);
+}
+
+/* ---- Explanations ---- */
+
+static void why_names_a_caller_without_a_parent_as_an_instance(void **state)
+{
+    (void)state;
+    DEPLOY("child");
+    DEPLOY("parent", .calls = {{"child"}});
+    user_calls("parent", NULL);
+    calls(&(struct attempt){.instance = running("parent")->instance}, "child");
+    user_query(w, 9, "why", "parent");
+    expect_records(w, "decision=an instance waits for children: v-");
+    user_query(w, 9, "why", "child");
+    expect_records(w, "decision=parents that wait for it: an instance (parent)\n");
+    char child[ID_STRING_BYTES];
+    id_format(running("child")->id, INVOCATION_PREFIX, child);
+    user_query(w, 9, "why", child);
+    expect_records(w, "decision=parent: an instance (parent)\n");
+}
+
+int main(void)
+{
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
+    const struct CMUnitTest tests[] = {
+        TEST(the_last_running_attempt_is_kept_for_a_leaf),
+        TEST(a_first_child_waits_for_the_parents_of_another_tree),
+        TEST(busy_descendants_count_against_a_new_parent),
+        TEST(a_higher_priority_in_the_way_does_not_waive_headroom),
+        TEST(a_canary_in_the_way_does_not_waive_headroom),
+        TEST(a_minimum_that_lends_its_cpu_counts_against_the_quota),
+        TEST(a_replaced_parent_counts_against_the_quota_while_it_runs),
+        TEST(a_minimum_of_a_lower_priority_is_no_deadlock),
+        TEST(a_draining_node_that_the_child_may_use_is_no_deadlock),
+        TEST(an_idle_instance_that_is_being_replaced_is_no_deadlock),
+        TEST(a_child_does_not_interrupt_its_durable_parent),
+        TEST(awaited_children_pass_a_hold_by_priority),
+        TEST(a_minimum_stays_when_lent_quota_is_taken_back),
+        TEST(the_child_of_a_paused_parent_passes_a_grant_of_the_quota),
+        TEST(an_idle_canary_yields_to_a_child_of_the_old_side),
+        TEST(an_idle_canary_yields_also_while_it_is_promoted),
+        TEST(an_awaited_old_side_starts_before_its_canary),
+        TEST(a_canary_does_not_count_against_the_quota_of_a_first_child),
+        TEST(a_child_of_the_old_side_evicts_by_its_inherited_priority_beside_a_canary),
+        TEST(a_release_ends_beside_an_instance_of_an_unchanged_member),
+        TEST(a_rollback_includes_a_function_whose_starts_had_failed),
+        TEST(why_names_a_caller_without_a_parent_as_an_instance),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
