@@ -157,15 +157,19 @@ class LargePayloads(ClusterCase):
 
     def test_an_upload_and_a_run_survive_their_leaders(self):
         cluster, data = self.cluster, noise(3 * PART, 3)
+        # A copy that arrives after its command stays for 3 minutes. Without the third scheduler, each command waits for both copies.
+        first, (second, third) = cluster.elected(), cluster.followers()
+        cluster.kill(third)
+        self.addCleanup(cluster.restart, third)
         before = self.stored()
         with spawn([os.path.join(BIN, "skep"), "spawn", "files", "-"], env=cluster.environ, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as sender:
             sender.stdin.write(b"hold" + data[:LARGE])
             sender.stdin.flush()
             wait_for(lambda: len(self.stored() - before) >= 2, "two parts are stored")
-            cluster.transfer(cluster.followers()[0])
+            cluster.transfer(second)
             invocation = sender.communicate(data[LARGE:], timeout=90)[0].decode().strip()
         wait_for(lambda: cluster.holding("files", "middle"), "a part of the output is sent")
-        cluster.transfer(cluster.followers()[0])
+        cluster.transfer(first)
         cluster.release("files", "middle")
         self.same(cluster.skep("result", invocation, "--wait").stdout, data)
         (row,) = cluster.rows("result", invocation)
