@@ -259,7 +259,8 @@ static void start(struct member *m)
                                           .election_timeout_ms = ELECTION_MS,
                                           .heartbeat_ms = HEARTBEAT_MS,
                                           .snapshot_threshold = 20 + (uint32_t)below(r, 400),
-                                          .snapshot_trailing = 8};
+                                          .snapshot_trailing = 8,
+                                          .catch_up_index = m->stored.catch_up_index};
     const struct replica_events events = {.data = m,
                                           .send = on_send,
                                           .on_apply = on_apply,

@@ -238,6 +238,10 @@ static void try_member(struct operators *o, struct scheduler *leader)
         replica_remove(leader->replica, who->id, on_changed, ask);
         return;
     }
+    who->catch_up_index = replica_status(leader->replica).commit_index;
+    if (who->replica != NULL) {
+        replica_catch_up(who->replica, who->catch_up_index);
+    }
     struct replica_member m = {.id = who->id, .role = REPLICA_VOTER};
     (void)snprintf(m.address, sizeof m.address, "%s", who->address);
     replica_add(leader->replica, &m, on_changed, ask);

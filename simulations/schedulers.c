@@ -463,6 +463,7 @@ void scheduler_start(struct scheduler *s)
     }
     config.free_bytes_min = REPLACEMENTS_FREE_BYTES_MIN;
     config.id = s->id;
+    config.catch_up_index = s->catch_up_index;
     config.address = s->address;
     config.random_seed = world_random(w);
     config.snapshot_threshold = w->snapshot_threshold;

@@ -30,6 +30,7 @@ struct scheduler {
     struct endpoint *endpoint;
     struct replica *replica; /* NULL while down */
     struct core *core;
+    uint64_t catch_up_index;        /* stands in for the record of log_origin.h */
     struct store *store;            /* NULL: no payloads stay outside the log */
     uint64_t links[SCHEDULERS_MAX]; /* connections to the others, 0: none */
     /* after such a connection closes, packets are lost until then */

@@ -489,6 +489,15 @@ static void give_timeout(struct guard *g)
     }
 }
 
+/* A member that has joined with an empty disk, under the name of an earlier member, passes through
+ * old configurations. If it is the only voter of such a configuration, it needs no vote to lead,
+ * and would split the cluster. */
+static bool is_alone_in_the_past(const struct guard *g)
+{
+    return raft_last_index(g->raft) < g->catch_up_index && guard_conf_alone(g) &&
+           g->raft->state != RAFT_LEADER;
+}
+
 static void base_tick(struct raft_io *base)
 {
     struct guard *g = guard_of_base(base);
@@ -497,7 +506,7 @@ static void base_tick(struct raft_io *base)
     }
     g->ticks++;
     give_timeout(g);
-    if (must_wait(g)) {
+    if (must_wait(g) || is_alone_in_the_past(g)) {
         return;
     }
     guard_enter(g);
@@ -525,7 +534,21 @@ static int guard_start(struct raft_io *io, unsigned msecs, raft_io_tick_cb tick,
     g->tick = tick;
     g->recv = recv;
     guard_conf_started(g);
+    struct raft_server *self = member_of(g->raft, g->raft->id);
+    g->demoted = self != NULL && is_alone_in_the_past(g);
+    if (g->demoted) {
+        self->role = RAFT_STANDBY; /* The only voter would lead at once. */
+    }
     return g->base->start(g->base, msecs, base_tick, base_recv);
+}
+
+void guard_started(struct guard *g)
+{
+    struct raft_server *self = g->demoted ? member_of(g->raft, g->raft->id) : NULL;
+    if (self != NULL) {
+        self->role = RAFT_VOTER;
+    }
+    g->demoted = false;
 }
 
 static void base_closed(struct raft_io *base)
@@ -595,7 +618,8 @@ static bool mark_fits(struct guard *g, uint64_t last_index)
 static int alone_begins(struct guard *g, raft_term *term, raft_id *voted_for, uint64_t last_index)
 {
     bool has_led = last_index > 1; /* The first entry is the first configuration. */
-    if (!has_led || !guard_conf_alone(g) || !guard_has(g, GUARD_ALONE)) {
+    if (!has_led || last_index < g->catch_up_index || !guard_conf_alone(g) ||
+        !guard_has(g, GUARD_ALONE)) {
         return 0;
     }
     int rv = g->base->set_term(g->base, *term + 1);

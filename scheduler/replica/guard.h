@@ -102,8 +102,10 @@ struct guard {
     struct raft *raft;
     void (*fatal)(void *data, const char *why);
     void *data;
-    uint32_t cures_off; /* enum guard_cure; for simulators */
-    uint64_t mark;      /* an entry that this disk held and that is committed; 0: not known */
+    uint32_t cures_off;      /* enum guard_cure; for simulators */
+    uint64_t mark;           /* an entry that this disk held and that is committed; 0: not known */
+    uint64_t catch_up_index; /* replica_catch_up */
+    bool demoted;            /* libraft sees this server as a standby while it starts */
 
     raft_io_tick_cb tick;
     raft_io_recv_cb recv;
@@ -136,6 +138,8 @@ struct guard {
  * take note. cures_off and mark may be set before raft_init. */
 void guard_init(struct guard *g, struct raft_io *base, struct raft *raft,
                 void (*fatal)(void *data, const char *why), void *data);
+/* Call it when raft_start has returned. */
+void guard_started(struct guard *g);
 /* Frees the guard's memory. Call it once libraft has been closed. */
 void guard_end(struct guard *g);
 

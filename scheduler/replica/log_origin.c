@@ -9,6 +9,7 @@ static void change(struct log_origin *o, const struct log_origin_record *to)
     o->failed = o->failed || !o->store(o->data, to);
     if (!o->failed) {
         o->record = *to;
+        replica_catch_up(o->replica, to->catch_up_index);
         o->changed(o->data);
     }
 }

@@ -15,7 +15,8 @@
  * A member without a log cannot tell whether it is new or has lost its disk. Once it knows of a
  * log, it does not vote, since it may have acknowledged entries that a candidate lacks. After a
  * leader has reached it, it votes only for candidates that have all that this leader had, until it
- * has caught up itself.
+ * has caught up itself. Until then it does not lead either: open its replica with the record's
+ * catch_up_index.
  *
  * Thread: the replica's. No I/O but through `store`. */
 #ifndef SCHEDULER_REPLICA_LOG_ORIGIN_H

@@ -136,6 +136,11 @@ uint64_t replica_mark(const struct replica *r)
     return !r->started ? 0 : stored < committed ? stored : committed;
 }
 
+void replica_catch_up(struct replica *r, uint64_t index)
+{
+    r->guard.catch_up_index = index;
+}
+
 static void raft_closed(struct raft *raft)
 {
     struct replica *r = raft->data;
@@ -206,6 +211,7 @@ struct status replica_create(struct replica **out, struct replica_host *host,
     host->io.async_work = host_async_work;
     guard_init(&r->guard, &host->io, &r->raft, guard_failed, r);
     r->guard.mark = host->mark;
+    r->guard.catch_up_index = config->catch_up_index;
     r->guard.cures_off = host->cures_off;
     replica_fsm_init(r);
     int rv = raft_init(&r->raft, &r->guard.io, &r->fsm, config->id, config->address);
@@ -220,6 +226,7 @@ struct status replica_create(struct replica **out, struct replica_host *host,
     configure(r, config);
     guard_enter(&r->guard);
     rv = raft_start(&r->raft);
+    guard_started(&r->guard);
     guard_leave(&r->guard);
     if (rv != 0 || r->guard.failed) {
         struct status s = start_failed(r, config, rv, msg);

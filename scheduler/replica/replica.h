@@ -74,6 +74,7 @@ struct replica_config {
     uint64_t ballast_bytes;       /* of a file that is given up when the disk is full; 0: none */
     uint64_t free_bytes_min;      /* below it replica_propose refuses; 0: no mark */
     uint64_t random_seed;
+    uint64_t catch_up_index; /* replica_catch_up */
 };
 
 struct replica_events {
@@ -210,5 +211,9 @@ void replica_transfer(struct replica *r, uint64_t id, replica_change_cb cb, void
 /* Whether a transfer of leadership is about to begin or is running, so that a new proposal would
  * probably end with NOT_LEADER. */
 bool replica_is_transferring(const struct replica *r);
+
+/* A member that has joined does not lead as the only voter until its log has reached that index,
+ * which the leader had at the join. 0: it has no such entry to wait for. */
+void replica_catch_up(struct replica *r, uint64_t index);
 
 #endif

@@ -152,15 +152,15 @@ static struct status open_replica(struct server *s, struct errmsg *msg)
     char folder[SERVER_PATH_BYTES];
     server_replica_path(s, folder);
     TRY(server_make_folder(folder, msg));
-    const struct replica_config config = {.folder = folder,
-                                          .id = member_id_of(s->config->id.text),
-                                          .address = s->config->advertise,
-                                          .election_timeout_ms = s->config->election_timeout_ms,
-                                          .heartbeat_ms = s->config->heartbeat_ms,
-                                          .snapshot_threshold = s->config->snapshot_entries,
-                                          .ballast_bytes = s->config->ballast_bytes,
-                                          .free_bytes_min = s->config->free_bytes_min,
-                                          .random_seed = core_env_random(s)};
+    struct replica_config config = {.folder = folder,
+                                    .id = member_id_of(s->config->id.text),
+                                    .address = s->config->advertise,
+                                    .election_timeout_ms = s->config->election_timeout_ms,
+                                    .heartbeat_ms = s->config->heartbeat_ms,
+                                    .snapshot_threshold = s->config->snapshot_entries,
+                                    .ballast_bytes = s->config->ballast_bytes,
+                                    .free_bytes_min = s->config->free_bytes_min,
+                                    .random_seed = core_env_random(s)};
     if (server_founds(s)) {
         struct replica_member members[REPLICA_MEMBERS_MAX] = {{.id = 0}};
         for (size_t i = 0; i < s->config->peers_count && i < REPLICA_MEMBERS_MAX; i++) {
@@ -178,8 +178,11 @@ static struct status open_replica(struct server *s, struct errmsg *msg)
     }
     struct replica_events events = *core_env_events();
     events.data = s;
+    struct log_origin_record origin;
+    TRY(origins_read(folder, &origin, msg));
+    config.catch_up_index = origin.catch_up_index;
     TRY(replica_open(&s->replica, s->loop, &config, &events, msg));
-    return origins_open(s, msg);
+    return origins_open(s, &origin, msg);
 }
 
 static void server_free(struct server *s)

@@ -173,13 +173,16 @@ static void on_changed(void *data)
     }
 }
 
-struct status origins_open(struct server *s, struct errmsg *msg)
+struct status origins_open(struct server *s, const struct log_origin_record *record,
+                           struct errmsg *msg)
 {
     char folder[SERVER_PATH_BYTES];
     server_replica_path(s, folder);
-    s->origin = (struct log_origin){
-        .replica = s->replica, .store = on_store, .changed = on_changed, .data = s};
-    TRY(origins_read(folder, &s->origin.record, msg));
+    s->origin = (struct log_origin){.record = *record,
+                                    .replica = s->replica,
+                                    .store = on_store,
+                                    .changed = on_changed,
+                                    .data = s};
     tell_core(s);
     uint64_t high = core_env_random(s);
     log_origin_start(&s->origin, id_make(server_now(s).unix_ms, high, core_env_random(s)));

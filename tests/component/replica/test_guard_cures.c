@@ -238,6 +238,20 @@ static void a_voter_alone_leads_in_a_new_term_after_each_start(void **state)
     assert_int_equal(led[1], led[0]);
 }
 
+/* Its log is as a member of the same name has it while it catches up with a larger cluster. */
+static void a_voter_alone_does_not_lead_before_it_has_caught_up(void **state)
+{
+    (void)state;
+    const struct replica_member one = {.id = 1, .address = "h:1", .role = REPLICA_VOTER};
+    struct replica_config config = {.id = 1, .address = "h:1", .catch_up_index = 2};
+    struct sim_raft *w = sim_raft_new(1);
+    assert_true(status_is_ok(sim_raft_bootstrap(w, &config, &one, 1, NULL)));
+    assert_int_equal(leads_in(w, &config), 0);
+    config.catch_up_index = 1;
+    assert_int_not_equal(leads_in(w, &config), 0);
+    sim_raft_free(w);
+}
+
 static void cures_have_names(void **state)
 {
     (void)state;
@@ -254,10 +268,11 @@ int main(void)
     log_open("test", LOG_LEVEL_ERROR, LOG_FORMAT_KV, nowhere); /* stops are part of the game */
     static char mixes[][16] = {"cpds",   "cpdsz",         "cpdsztve", "cpdszf", "cpdsznq",
                                "cpdszm", "cpdszmtvfnrqe", "cpdszre",  "cpdsk",  "cpdszmtfqek"};
-    enum { OTHERS = 3 };
+    enum { OTHERS = 4 };
     struct CMUnitTest tests[sizeof mixes / sizeof mixes[0] + OTHERS] = {
         cmocka_unit_test(cures_have_names),
         cmocka_unit_test(each_cure_is_needed),
+        cmocka_unit_test(a_voter_alone_does_not_lead_before_it_has_caught_up),
         cmocka_unit_test(a_voter_alone_leads_in_a_new_term_after_each_start),
     };
     for (size_t i = 0; i < sizeof mixes / sizeof mixes[0]; i++) {
