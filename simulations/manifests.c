@@ -111,14 +111,14 @@ bool manifests_join(struct run *r, uint32_t versions, uint64_t asked_us, bool ow
     if (!is_member(w, r->owner->function) || w->clients->stopped) {
         return true;
     }
-    if ((r->versions & versions) != 0) {
-        r->versions &= versions;
-        return true;
-    }
     /* The child of an earlier attempt is renewed only within a release, and for a derived key. */
     const bool kept =
         asked_us < r->began_us &&
         (own_key || m->canary == 0 || asked_us < m->canary_us || asked_us <= m->rolled_us);
+    if ((r->versions & versions) != 0) {
+        r->versions &= kept ? r->versions : versions;
+        return true;
+    }
     if (!kept && !may_mix(w, r)) {
         invariants_violate(w, INVARIANT_RELEASES,
                            "invocation %08x of %s runs version %u, and its child version %u",

@@ -154,12 +154,26 @@ static const struct catalog_revision *previous_of(const struct core *c,
     return found;
 }
 
+/* A revision that is deployed again moves to the end of the history, and so leaves no record of
+ * which revision it preceded. */
+static bool has_lost_previous(const struct core *c, const struct catalog_function *k)
+{
+    const struct catalog_revision *current = catalog_current(k), *previous = previous_of(c, k);
+    const struct catalog_revision *r = current->next;
+    while (r != NULL &&
+           (r->index >= current->index || (previous != NULL && r->index <= previous->index))) {
+        r = r->next;
+    }
+    return r != NULL;
+}
+
 void revision_choose_all(const struct core *c, const struct catalog_function *named,
                          struct rollback_choice *out)
 {
     const struct catalog_function *last = previous_of(c, named) != NULL ? named : NULL;
     struct release_members open = {.count = 0};
     out->count = 0;
+    out->unknown = NULL;
     releases_members(&c->catalog, named, &open);
     for (const struct catalog_function *f = named->application == 0 ? NULL : c->catalog.functions;
          f != NULL && open.count == 0; f = f->hh.next) {
@@ -183,10 +197,12 @@ void revision_choose_all(const struct core *c, const struct catalog_function *na
     out->items[out->count++] = (struct rollback_item){last, previous_of(c, last)};
     for (const struct catalog_function *f = deploy == 0 ? NULL : c->catalog.functions;
          f != NULL && out->count < RELEASE_MEMBERS_MAX; f = f->hh.next) {
-        if (f != last && f->application == named->application &&
-            catalog_current(f)->application == deploy &&
-            catalog_current(f)->deployed_ms > out->items[0].to->deployed_ms &&
-            previous_of(c, f) != NULL) {
+        if (f->application != named->application || catalog_current(f)->application != deploy ||
+            (f != last && catalog_current(f)->deployed_ms <= out->items[0].to->deployed_ms)) {
+            continue;
+        }
+        out->unknown = has_lost_previous(c, f) ? f : out->unknown;
+        if (f != last && previous_of(c, f) != NULL) {
             out->items[out->count++] = (struct rollback_item){f, previous_of(c, f)};
         }
     }

@@ -30,6 +30,7 @@ bool revision_is_named(const struct digest *revision, const char *prefix);
 
 struct rollback_choice {
     size_t count;
+    const struct catalog_function *unknown; /* its revision before that deploy is not known */
     struct rollback_item {
         const struct catalog_function *function;
         const struct catalog_revision *to;

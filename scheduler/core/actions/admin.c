@@ -70,6 +70,13 @@ static struct status application_rollback(const struct action *a, const struct c
         return status_fail(a->msg, STATUS_NOT_FOUND,
                            "no function of the manifest of %s has an earlier revision", f->name);
     }
+    if (choice.unknown != NULL) {
+        return status_fail(a->msg, STATUS_CONFLICT,
+                           "an earlier revision of %s was deployed again, so its history does not "
+                           "reach further back; deploy the version that you want, or roll back "
+                           "each function with --revision",
+                           choice.unknown->name);
+    }
     struct rollback_target *all = mem_must(arena_zalloc(a->arena, choice.count, sizeof *all));
     for (size_t k = 0; k < choice.count; k++) {
         TRY(rollback_allow(a, choice.items[k], out->by));

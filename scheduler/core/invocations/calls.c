@@ -402,6 +402,15 @@ static struct attempt *call_new(struct core *c, struct core_time now, uint64_t p
     return a;
 }
 
+/* After a leader change, the node of the session's instance may not have reported yet. */
+static bool may_have_session(const struct core *c, struct core_time now, struct function_state *f,
+                             const struct call *m)
+{
+    return f->current->spec.web_affinity &&
+           ((!id_is_zero(m->instance) && !core_settled(c, now)) ||
+            affinity_find(c, now, f, m->instance, m->session) != NULL);
+}
+
 /* Decides who chooses the call's side of a release. A session's instance comes before a token. */
 static struct status side_admit(const struct core *c, struct core_time now,
                                 struct function_state *f, const struct call *m,
@@ -419,8 +428,7 @@ static struct status side_admit(const struct core *c, struct core_time now,
     if (release_tag_decides(f, r->tag)) {
         r->by = SIDE_BY_PARENT;
     } else if (r->token != 0 && release_token_binds(now, f, r->token, m->opens_page) &&
-               !(f->current->spec.web_affinity &&
-                 affinity_find(c, now, f, m->instance, m->session) != NULL)) {
+               !may_have_session(c, now, f, m)) {
         r->by = SIDE_BY_BROWSER;
         r->tag = (struct release_tag){f->release_group->key, release_token_is_canary(r->token)};
     }

@@ -118,6 +118,7 @@ static void run_job(struct core *c, struct core_time now, struct job *j,
     a->id = j->id;
     a->job = j;
     a->function = i->function;
+    a->depth = j->child != NULL ? j->child->depth : 0;
     a->release.tag = release_tag_of_job(c, j);
     a->release.by =
         release_tag_decides(a->function, a->release.tag) ? SIDE_BY_PARENT : SIDE_BY_SPLIT;

@@ -88,12 +88,16 @@ static struct status asker_find(const struct core *c, uint64_t peer, const struc
     const struct attempt *a = attempt_find(c, caller->invocation);
     const struct release_tag echoed = release_origin_read(caller->origin);
     const struct release_tag own = echoed.release != 0 || a == NULL ? echoed : a->release.tag;
+    /* The instance's requests are on both sides, or there are none. If such calls all went to the
+     * old side, the callees of a busy server would never be tried. */
+    const bool undecided =
+        id_is_zero(caller->invocation) && own.release == 0 && release_has_no_side(i->function);
     *out = (struct asker){.invocation = caller->invocation,
                           .instance = i,
                           .function = i->function->name,
                           .revision = r,
                           .depth = depth_of(c, caller),
-                          .tag = release_tag_below(i, own)};
+                          .tag = undecided ? own : release_tag_below(i, own)};
     return status_ok();
 }
 
@@ -238,8 +242,8 @@ static bool is_canarys(const struct core *c, const struct asker *k, const struct
     const struct release_tag tag = j->child->tag;
     return tag.canary && !(k->tag.canary && k->tag.release == tag.release) &&
            (release_tags_differ(own, tag, k->tag) ||
-            release_tags_differ(catalog_function_find(&c->catalog, j->function->name), tag,
-                                k->tag));
+            release_trees_differ(c, catalog_function_find(&c->catalog, j->function->name), tag,
+                                 k->tag));
 }
 
 /* A child that has not succeeded yields its key to a parent that has been redriven, and one of a
@@ -271,7 +275,7 @@ static void key_renew(const struct core *c, const struct asker *k, struct nested
         }
         if (j == NULL || !derived || j->child == NULL ||
             !(nested_canceled_with_parent(c, j) ||
-              (!j->child->detached && release_tags_differ(callee, j->child->tag, k->tag)))) {
+              (!j->child->detached && release_trees_differ(c, callee, j->child->tag, k->tag)))) {
             return;
         }
         (void)snprintf(n->key, sizeof n->key, "%s~%u", key, count);
@@ -344,9 +348,10 @@ static struct status spawn_check(const struct core *c, const struct asker *k, co
     const struct job_family *f = job_family_find(t, n.lineage.parent);
     if (f != NULL && f->queued >= NESTED_PARENT_CHILDREN_MAX) {
         return status_fail(msg, STATUS_LIMIT,
-                           "this invocation of %s has %d unfinished children, the most that one "
+                           "this %s of %s has %d unfinished children, the most that one "
                            "may have; wait for results before you spawn more",
-                           k->function, NESTED_PARENT_CHILDREN_MAX);
+                           id_is_zero(k->invocation) ? "instance" : "invocation", k->function,
+                           NESTED_PARENT_CHILDREN_MAX);
     }
     const struct share_use use = {job_families_queued(t, k->function) + 1, t->families->queued + 1};
     return share_fits(use, NESTED_CHILDREN_MAX)
@@ -451,7 +456,9 @@ static void call_take(struct core *c, struct core_time now, uint64_t peer, const
     call.call.caller = &caller;
     call.call.stream = STREAM_OFF;
     call.call.kind = ITEM_KIND_NONE;
-    calls_receive_child(c, now, peer, &call, release_tag_of_child(c, callee, k->function, k->tag));
+    calls_receive_child(
+        c, now, peer, &call,
+        release_tag_of_child(c, callee, k->function, id_is_zero(k->invocation), k->tag));
     struct attempt *a = p->calls > before ? p->called->peer_prev : NULL;
     if (a != NULL && a->request == m->request && a->wait == NULL) {
         w->call = a;

@@ -95,6 +95,8 @@ static void release_row(const struct core *c, struct table *t, const struct cata
     if (f != NULL && f->canary != NULL) {
         release_moves_explain(c, t->now, f, waits_for);
     }
+    /* A release that has begun again still has the record of its earlier end. */
+    const bool decided = !release_is_open(r) || r->ending != 0;
     row_begin(t);
     put(t, "function", VALUE_TEXT, k->name);
     put_number(t, "id", r->id);
@@ -109,11 +111,11 @@ static void release_row(const struct core *c, struct table *t, const struct cata
     put_number(t, "step", r->step + 1);
     put_bool(t, "hold", r->hold);
     put(t, "by", VALUE_TEXT, r->by);
-    put(t, "ended_by", VALUE_TEXT, r->ended_by);
+    put(t, "ended_by", VALUE_TEXT, decided ? r->ended_by : "");
     put_number(t, "began_ms", r->began_ms);
     put_number(t, "moved_ms", r->moved_ms);
-    put(t, "cause", VALUE_TEXT, release_cause_name(r->cause));
-    put(t, "reason", VALUE_TEXT, r->reason);
+    put(t, "cause", VALUE_TEXT, release_cause_name(decided ? r->cause : RELEASE_CAUSE_NONE));
+    put(t, "reason", VALUE_TEXT, decided ? r->reason : "");
     const bool has_error = f != NULL && f->release != NULL && gate_reads_words(c, k->name);
     put(t, "error", VALUE_TEXT, has_error ? f->release->error : "");
     put(t, "waits_for", VALUE_TEXT, waits_for);

@@ -109,10 +109,14 @@ uint32_t release_group_tests(const struct release_group *g)
     return g->changed + (g->members->member_next != NULL);
 }
 
+/* A manifest that is deployed again has its earlier key, and so have its unchanged functions. Those
+ * became current before the old revisions that the release replaces. */
 bool release_group_is_newcomer(const struct function_state *f)
 {
-    return f->canary == NULL && f->current != NULL &&
-           f->current->application == f->release_group->key;
+    const struct release_group *g = f->release_group;
+    const struct catalog_revision *old = g->members->current;
+    return f->canary == NULL && f->current != NULL && f->current->application == g->key &&
+           f->current->deployed_ms > old->deployed_ms && f->current->deployed_ms > old->time_ms;
 }
 
 static bool calls_member(const struct release_group *g, const struct catalog_revision *r)

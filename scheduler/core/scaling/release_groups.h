@@ -30,6 +30,7 @@ struct release_group {
     uint64_t window;               /* tells it from all other groups */
     uint64_t open;                 /* roots on the canary's side that are not counted yet */
     uint64_t looked_us;
+    uint64_t anew_us; /* when a deploy last began it again; earlier attempts do not count */
     uint8_t rejected[RELEASE_BROWSERS / 8]; /* the browsers for which a 4xx has been counted */
 
     /* release_split.c: the canary is due once credit reaches threshold. */

@@ -42,12 +42,25 @@ static struct release_view view_of(struct core_time now, const struct function_s
         .ready = f->canary->ready,
         .starting = f->canary->starting,
         .failed_starts = run->failed_starts,
+        .old_roots = run->old_roots,
         .never_fits = run->never_fits,
         .step_ms = (now.mono_us - f->release_group->step_us) / 1000,
         .unready_ms = (now.mono_us - run->ready_us) / 1000,
         .lacking_ms = run->lacking_us == 0 ? 0 : (now.mono_us - run->lacking_us) / 1000,
         .timeout_ms = f->canary->revision->spec.timeout_ms,
         .boot_ms = run->boot_ms};
+}
+
+/* A callee's canary may succeed, and still break a caller that has not changed. */
+static struct release_view roots_view(struct core_time now, const struct release_group *g)
+{
+    struct release_view v = view_of(now, g->members);
+    v.evidence = &g->roots;
+    v.only_doubts = true;
+    v.running = (uint32_t)g->open;
+    v.old_roots = g->roots.total.old.results;
+    v.ready = 1; /* The members' verdicts cover their instances. */
+    return v;
 }
 
 /* As with a function that is deployed alone, a lack of capacity does not stop a plain deploy. */
@@ -85,14 +98,6 @@ static bool has_traffic(const struct function_state *f)
     return n->canary.results + n->old.results + f->slots + f->connections > 0;
 }
 
-/* All the traffic may be that of browsers which stay on the old side. */
-static bool lacks_trial(const struct release_view *v)
-{
-    const struct release_counts *n = &v->evidence->total;
-    return v->weight > 0 && n->canary.results == 0 && n->old.results >= RELEASE_LATER_RESULTS &&
-           v->step_ms < RELEASE_LAST_DOUBT_MAX_S * UINT64_C(1000);
-}
-
 /* A function that nobody invokes does not hold up those that have results. */
 static enum release_verdict member_verdict(const struct core *c, struct core_time now,
                                            const struct function_state *f, bool others_have_traffic)
@@ -108,9 +113,6 @@ static enum release_verdict member_verdict(const struct core *c, struct core_tim
     const struct release_view view = view_of(now, f);
     const enum release_verdict verdict =
         f->release->worse ? RELEASE_BACK_FAILURES : release_rule_next(&view);
-    if (verdict == RELEASE_GO_DONE && lacks_trial(&view)) {
-        return RELEASE_WAIT_PROOF;
-    }
     return verdict == RELEASE_WAIT_RESULTS && others_have_traffic && !has_traffic(f)
                ? RELEASE_GO_DONE
                : verdict;
@@ -140,6 +142,11 @@ static struct verdict verdict_of(const struct core *c, struct core_time now,
         const enum release_verdict own = member_verdict(c, now, f, traffic);
         v = precedence_of(own) > precedence_of(v.verdict) ? (struct verdict){own, f} : v;
     }
+    if (precedence_of(v.verdict) == 0 && r->state == RELEASE_SHIFTING &&
+        release_group_tests(g) > 1) {
+        const struct release_view view = roots_view(now, g);
+        v = (struct verdict){release_rule_next(&view), NULL};
+    }
     return g->worse && v.verdict < RELEASE_BACK_FAILURES
                ? (struct verdict){RELEASE_BACK_FAILURES, NULL}
                : v;
@@ -163,6 +170,13 @@ static enum release_cause cause_explain(const struct release_group *g, struct ve
     if (v.verdict == RELEASE_BACK_FAILURES) {
         release_rule_reason(run == NULL ? &g->roots : &run->evidence, out, size);
         return RELEASE_CAUSE_FAILURES;
+    }
+    if (v.verdict == RELEASE_BACK_UNTRIED) {
+        (void)snprintf(out, size,
+                       "the canary revision got no request in %d minutes, while the old revision "
+                       "did; deploy with --hold or --at-once",
+                       RELEASE_LAST_DOUBT_MAX_S / 60);
+        return RELEASE_CAUSE_CONFLICT;
     }
     if (v.verdict == RELEASE_BACK_STARTS || run == NULL) {
         (void)snprintf(out, size, "%u starts of the %s revision failed",
@@ -337,12 +351,6 @@ static void wait_explain(struct core_time now, const struct function_state *f,
     } else {
         const struct release_view view = view_of(now, f);
         release_rule_waits_for(&view, out, size);
-        if (out[0] == '\0') {
-            (void)snprintf(out, size,
-                           "the first result of the canary revision, at most %" PRIu64
-                           " more seconds",
-                           RELEASE_LAST_DOUBT_MAX_S - view.step_ms / 1000);
-        }
     }
 }
 
@@ -364,7 +372,10 @@ void release_moves_explain(const struct core *c, struct core_time now,
         (void)snprintf(out, REASON_BYTES_MAX, "its next move to be committed");
     } else if (v.verdict == RELEASE_WAIT_USER) {
         (void)snprintf(out, REASON_BYTES_MAX, "skep release promote %s", f->name);
-    } else if (v.of->space != f->space) {
+    } else if (v.of == NULL && !spans_namespaces(g)) {
+        const struct release_view view = roots_view(now, g);
+        release_rule_waits_for(&view, out, REASON_BYTES_MAX);
+    } else if (v.of == NULL || v.of->space != f->space) {
         (void)snprintf(out, REASON_BYTES_MAX, "a function of its manifest in another namespace");
     } else {
         const size_t used =

@@ -113,7 +113,7 @@ static bool is_compared(const struct attempt *a)
 {
     const struct function_state *f = a->function;
     return release_group_splits(f->release_group) && a->release.by != SIDE_BY_CALLER &&
-           !release_group_is_newcomer(f) &&
+           !release_group_is_newcomer(f) && a->sent_us >= f->release_group->anew_us &&
            (instance_is_live(a->instance) ||
             digest_compare(&a->instance->side->id, &f->handover.revision) == 0);
 }
@@ -154,6 +154,7 @@ static bool result_count(struct core *c, struct core_time now, struct attempt *a
         evidence_add(&run->evidence, a, canary, outcome, repeats);
         usage_spread_add(&run->durations[canary ? SIDE_CANARY : SIDE_OLD], now.mono_us - a->sent_us,
                          !again);
+        run->old_roots += is_root && !canary;
         run->failed_starts = canary && outcome == RELEASE_SUCCESS ? 0 : run->failed_starts;
         run->worse = run->worse || release_rule_is_worse(&run->evidence, release_group_tests(g));
         g->worse = g->worse || run->worse;

@@ -170,6 +170,14 @@ static bool is_sparse(const struct release_view *v)
            RELEASE_SPARSE_RESULTS * (double)v->step_ms;
 }
 
+/* All the traffic may be that of browsers which stay on the old side. Children do not count, since
+ * the new revision of their caller may not call the function any more. */
+static bool is_untried(const struct release_view *v)
+{
+    return v->last_step && v->weight > 0 && v->evidence->total.canary.results == 0 &&
+           v->old_roots >= RELEASE_LATER_RESULTS;
+}
+
 static struct step_wait wait_of(const struct release_view *v)
 {
     const struct release_evidence *e = v->evidence;
@@ -178,7 +186,7 @@ static struct step_wait wait_of(const struct release_view *v)
     const uint64_t doubt_ms =
         (v->last_step ? RELEASE_LAST_DOUBT_MAX_S : RELEASE_DOUBT_MAX_S) * 1000;
     const uint64_t total_ms = RELEASE_TOTAL_MAX_S * 1000;
-    if (v->step_ms < max_ms && e->step.canary.results < step_results(v)) {
+    if (!v->only_doubts && v->step_ms < max_ms && e->step.canary.results < step_results(v)) {
         return (struct step_wait){NEED_STEP, max_ms};
     }
     if (v->step_ms < RELEASE_STEP_MIN_S * 1000) {
@@ -190,9 +198,12 @@ static struct step_wait wait_of(const struct release_view *v)
     if (looks_broken(e)) {
         return (struct step_wait){v->step_ms < proof_ms ? NEED_SUCCESS : NEED_NOTHING, proof_ms};
     }
-    if (v->step_ms < total_ms && v->last_step && e->total.canary.results < RELEASE_TOTAL_RESULTS &&
-        !is_sparse(v)) {
+    if (!v->only_doubts && v->step_ms < total_ms && v->last_step &&
+        e->total.canary.results < RELEASE_TOTAL_RESULTS && !is_sparse(v)) {
         return (struct step_wait){NEED_TOTAL, total_ms};
+    }
+    if (v->step_ms < doubt_ms && is_untried(v)) {
+        return (struct step_wait){NEED_ANSWER, doubt_ms};
     }
     /* Doubt costs only time, so it needs no correction for the number of tests. */
     if (v->step_ms < doubt_ms && exceeds(e, 1, 1, SCORE_DOUBT)) {
@@ -215,7 +226,7 @@ static enum release_verdict step_end(const struct release_view *v)
         (v->last_step && exceeds(v->evidence, v->tests, EVENTS_MIN, SCORE_FINAL))) {
         return RELEASE_BACK_FAILURES;
     }
-    return v->last_step ? RELEASE_GO_DONE : RELEASE_GO_STEP;
+    return is_untried(v) ? RELEASE_BACK_UNTRIED : v->last_step ? RELEASE_GO_DONE : RELEASE_GO_STEP;
 }
 
 enum release_verdict release_rule_next(const struct release_view *v)

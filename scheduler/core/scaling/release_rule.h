@@ -35,12 +35,14 @@ enum {
 struct release_view {
     bool shifting; /* the canary gets invocations; false: its first instance is not ready yet */
     bool first_step, last_step, hold;
+    bool only_doubts; /* other comparisons decide when a step has enough results */
     const struct release_evidence *evidence;
     uint32_t tests;           /* comparisons that decide the release together; at least 1 */
     uint32_t weight;          /* the canary's share in this step, in thousandths */
     uint32_t running;         /* invocations on the canary */
     uint32_t ready, starting; /* its instances */
     uint32_t failed_starts;
+    uint64_t old_roots; /* the old revision's results that were requests from outside */
     bool never_fits;
     uint64_t step_ms;    /* since the step began */
     uint64_t unready_ms; /* since the canary last had a ready instance */
@@ -61,6 +63,7 @@ enum release_verdict {
     RELEASE_BACK_STARTS,
     RELEASE_BACK_UNREADY,
     RELEASE_BACK_CAPACITY,
+    RELEASE_BACK_UNTRIED, /* the old revision gets requests, and the canary none */
 };
 
 enum release_verdict release_rule_next(const struct release_view *v);

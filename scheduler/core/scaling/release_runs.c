@@ -53,18 +53,37 @@ static void state_tell(struct core *c, struct core_time now, const struct functi
     }
 }
 
+/* A deploy during a rollback begins the release again, and most members keep their records. */
+static void results_forget(struct release_run *run)
+{
+    run->evidence = (struct release_evidence){0};
+    memset(run->durations, 0, sizeof run->durations);
+    run->old_roots = run->error_ms = 0;
+    run->failed_starts = 0;
+    run->error[0] = '\0';
+}
+
 /* The members follow one by one, so the first of them begins the group's step. */
 static void step_begin(struct core *c, struct core_time now, struct function_state *f)
 {
     struct release_run *run = f->release;
     struct release_group *g = f->canary != NULL ? f->release_group : NULL;
+    const bool is_anew = run->record->state == RELEASE_STARTING && run->record->ending == 0;
     run->moves = run->record->moves;
     run->worse = false;
+    if (is_anew) {
+        results_forget(run);
+    }
     release_evidence_step(&run->evidence);
     if (g != NULL && (g->moved_index != c->catalog.index || g->step_us == 0)) {
         g->moved_index = c->catalog.index;
+        g->anew_us = is_anew && g->step_us != 0 ? now.mono_us : g->anew_us;
         g->step_us = now.mono_us;
         g->worse = g->old_is_closed = false;
+        if (is_anew) {
+            g->roots = (struct release_evidence){0};
+            memset(g->rejected, 0, sizeof g->rejected);
+        }
         release_evidence_step(&g->roots);
         release_split_begin(now, g);
     }

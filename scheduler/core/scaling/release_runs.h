@@ -26,9 +26,10 @@ struct release_run {
     /* release_results.c */
     struct release_evidence evidence;
     struct usage_spread durations[RELEASE_SIDES];
-    bool worse;    /* release_rule_is_worse has been true in this step */
-    uint64_t open; /* attempts on the canary that are not counted yet */
-    uint64_t bit;  /* tells it from the other members */
+    uint64_t old_roots; /* release_view */
+    bool worse;         /* release_rule_is_worse has been true in this step */
+    uint64_t open;      /* attempts on the canary that are not counted yet */
+    uint64_t bit;       /* tells it from the other members */
 
     /* release_starts.c */
     uint64_t turn_us;    /* since when the next start is of the side that it is now */

@@ -78,28 +78,46 @@ bool release_tag_decides(const struct function_state *f, struct release_tag tag)
     return f->release_group != NULL && f->release_group->key == tag.release;
 }
 
+bool release_trees_differ(const struct core *c, const struct catalog_function *k,
+                          struct release_tag a, struct release_tag b)
+{
+    const struct function_state *f = function_state_find(c, k->name);
+    return release_tags_differ(k, a, b) ||
+           (f != NULL && catalog_current(k)->spec.calls_count > 0 &&
+            (a.canary && release_tag_decides(f, a)) != (b.canary && release_tag_decides(f, b)));
+}
+
+bool release_has_no_side(const struct function_state *f)
+{
+    return release_group_splits(f->release_group) && f->canary == NULL &&
+           !release_group_is_newcomer(f);
+}
+
 struct release_tag release_tag_of_child(const struct core *c, const struct function_state *f,
-                                        const char *parent, struct release_tag tag)
+                                        const char *parent, bool alone, struct release_tag tag)
 {
     if (f == NULL || !release_group_splits(f->release_group) || release_tag_decides(f, tag)) {
         return tag;
     }
     const struct function_state *above = function_state_find(c, parent);
-    return above != NULL && above->release_group == f->release_group
+    return above != NULL && above->release_group == f->release_group &&
+                   !(alone && release_has_no_side(above))
                ? (struct release_tag){f->release_group->key, false}
                : tag;
 }
 
 struct release_tag release_tag_of_job(const struct core *c, const struct job *j)
 {
-    return j->child == NULL ? (struct release_tag){0}
-                            : release_tag_of_child(c, j->function->state,
-                                                   j->child->family->function.text, j->child->tag);
+    return j->child == NULL
+               ? (struct release_tag){0}
+               : release_tag_of_child(c, j->function->state, j->child->family->function.text,
+                                      j->child->detached, j->child->tag);
 }
 
 struct release_tag release_tag_of_call(const struct core *c, const struct attempt *a)
 {
-    return a->wait == NULL ? a->release.tag
-                           : release_tag_of_child(c, a->function, a->wait->parent->function.text,
-                                                  a->release.tag);
+    return a->wait == NULL
+               ? a->release.tag
+               : release_tag_of_child(c, a->function, a->wait->parent->function.text,
+                                      id_is_zero(a->wait->parent->key.invocation), a->release.tag);
 }

@@ -12,6 +12,8 @@
 #include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
+#include "scheduler/core/scaling/release_runs.h"
+#include "scheduler/core/scaling/release_sides.h"
 #include "scheduler/state/releases.h"
 #include "tests/unit/scheduler/world.h"
 
@@ -31,9 +33,11 @@ struct run {
 
 struct app {
     struct world *world;
-    unsigned broken[FUNCTIONS]; /* the version whose starts fail */
-    unsigned failing;           /* the version whose price fails */
-    bool same_middle;           /* middle has one revision for all versions */
+    unsigned broken[FUNCTIONS];   /* the version whose starts fail */
+    unsigned failing;             /* the version whose price fails */
+    unsigned breaking;            /* the version whose price succeeds, but makes middle fail */
+    unsigned without_price;       /* the version whose middle does not call price */
+    bool same_front, same_middle; /* the function has one revision for all versions */
     uint32_t callers, work_ms;
     uint64_t requests, mixed, failed, served[VERSIONS_MAX];
     struct run runs[RUNS_MAX];
@@ -52,7 +56,12 @@ static const struct catalog_function *function_of(const struct app *a, unsigned 
 
 static const struct state_release *record_of(const struct app *a)
 {
-    return &function_of(a, 0)->release->record;
+    return &function_of(a, PRICE)->release->record;
+}
+
+static bool is_same(const struct app *a, unsigned n)
+{
+    return (n == 0 && a->same_front) || (n == 1 && a->same_middle);
 }
 
 static enum status_code deploy_one(struct app *a, unsigned n, unsigned version, size_t steps_count,
@@ -64,7 +73,7 @@ static enum status_code deploy_one(struct app *a, unsigned n, unsigned version, 
     spec.name = names[n];
     spec.calls = &callee;
     spec.calls_count = n < PRICE;
-    const unsigned revision = (n == 1 && a->same_middle ? 0 : version * 10) + n + 1;
+    const unsigned revision = (is_same(a, n) ? 0 : version * 10) + n + 1;
     const struct command cmd = {.type = COMMAND_DEPLOY,
                                 .by = "user/alice",
                                 .time_ms = a->world->now.unix_ms,
@@ -137,7 +146,7 @@ static void attempt_step(struct app *a, unsigned n, const struct attempt *t)
     if (a->world->now.mono_us - t->sent_us < a->work_ms * UINT64_C(1000)) {
         return;
     }
-    if (n < PRICE && !r->asked) {
+    if (n < PRICE && !r->asked && (n == 0 || own == 0 || own != a->without_price)) {
         struct caller from = {.invocation = t->id, .instance = t->instance->id};
         r->asked = r->failed = true;
         receive(a, AGENT,
@@ -151,7 +160,7 @@ static void attempt_step(struct app *a, unsigned n, const struct attempt *t)
         a->failed += n == 0 && fails;
         a->served[r->version] += n == 0 && !fails;
         if (parent != NULL) {
-            parent->failed = fails;
+            parent->failed = fails || (n == PRICE && own == a->breaking);
         }
         receive(a, AGENT,
                 &(struct message){.type = MESSAGE_RESULT,
@@ -205,7 +214,7 @@ static void run(struct app *a, uint64_t ms)
 
 static void run_to_end(struct app *a, enum release_state state)
 {
-    for (unsigned s = 0; s < 200 && release_is_open(record_of(a)); s++) {
+    for (unsigned s = 0; s < 1200 && release_is_open(record_of(a)); s++) {
         run(a, 1000);
     }
     assert_int_equal(record_of(a)->state, state);
@@ -215,8 +224,7 @@ static void expect_version(const struct app *a, unsigned version)
 {
     for (unsigned n = 0; n < FUNCTIONS; n++) {
         assert_null(catalog_canary(function_of(a, n)));
-        assert_int_equal(version_of(&function_of(a, n)->current),
-                         n == 1 && a->same_middle ? 0 : version);
+        assert_int_equal(version_of(&function_of(a, n)->current), is_same(a, n) ? 0 : version);
     }
 }
 
@@ -297,6 +305,111 @@ static void one_failing_function_rolls_all_back_within_ten_requests(void **state
     expect_version(a, 1);
     assert_in_range(a->failed, 3, 10);
     assert_int_equal(a->mixed, 0);
+}
+
+static const struct release_counts *price_results(const struct app *a)
+{
+    return &function_state_find(a->world->core, "price")->release->evidence.total;
+}
+
+static void only_price_changes(struct app *a)
+{
+    a->same_front = a->same_middle = true;
+    deploy(a, 2, 2, false);
+    run_to_end(a, RELEASE_DONE);
+    run(a, 2000);
+}
+
+static void a_callee_that_breaks_its_unchanged_caller_is_not_promoted(void **state)
+{
+    struct app *a = *state;
+    only_price_changes(a);
+    a->breaking = 3;
+    a->callers = 1;
+    deploy(a, 3, 2, false);
+    for (int k = 0; k < 1000 && a->failed < 2; k++) {
+        run(a, STEP_MS);
+    }
+    a->callers = 0; /* Two failures are too few for the comparison. */
+    run(a, 200000);
+    user_query(a->world, 1, "releases", "price");
+    expect_records(a->world, "because 2 of 2 invocations failed on the canary revision");
+    run_to_end(a, RELEASE_BACK);
+    expect_version(a, 2);
+}
+
+static void a_version_that_is_deployed_again_gets_only_its_share(void **state)
+{
+    struct app *a = *state;
+    only_price_changes(a);
+    deploy(a, 3, 2, false);
+    run_to_end(a, RELEASE_DONE);
+    deploy(a, 2, 2, true);
+    run(a, 10000);
+    assert_true(price_results(a)->canary.results > 0);
+    assert_true(price_results(a)->old.results > 5 * price_results(a)->canary.results);
+}
+
+static void a_deploy_during_a_rollback_is_judged_anew(void **state)
+{
+    struct app *a = *state;
+    a->failing = 2;
+    a->work_ms = 1000;
+    deploy(a, 2, 2, false);
+    for (int k = 0; k < 1000 && record_of(a)->ending == 0; k++) {
+        run(a, STEP_MS);
+    }
+    assert_int_equal(record_of(a)->ending, RELEASE_BACK);
+    a->failing = 0;
+    a->work_ms = 100;
+    deploy(a, 2, 2, false);
+    user_query(a->world, 1, "releases", "front");
+    expect_records(a->world, " reason= ");
+    run_to_end(a, RELEASE_DONE);
+    expect_version(a, 2);
+}
+
+static void a_callee_that_the_new_version_does_not_call_is_promoted_with_it(void **state)
+{
+    struct app *a = *state;
+    a->without_price = 2;
+    a->callers = 4;
+    deploy(a, 2, 2, false);
+    run_to_end(a, RELEASE_DONE);
+    expect_version(a, 2);
+}
+
+static void the_calls_of_an_unchanged_server_try_the_canary(void **state)
+{
+    struct app *a = *state;
+    only_price_changes(a);
+    a->callers = 0;
+    deploy(a, 3, 2, true);
+    run(a, 2000);
+    struct caller alone = {.instance =
+                               function_state_find(a->world->core, "middle")->instances->id};
+    for (unsigned k = 0; k < 50; k++) {
+        receive(
+            a, AGENT,
+            &(struct message){.type = MESSAGE_CALL,
+                              .request = NESTED_REQUEST | ++a->requests,
+                              .call = {.function = "price", .caller = &alone, .caller_count = 1}});
+        run(a, 200);
+    }
+    assert_in_range(price_results(a)->canary.results, 3, 7);
+}
+
+/* A retried parent must not get the result that such a child has got from the other side. */
+static void the_sides_differ_in_an_unchanged_function_that_calls_a_changed_one(void **state)
+{
+    struct app *a = *state;
+    only_price_changes(a);
+    deploy(a, 3, 2, true);
+    const uint64_t key = release_key(catalog_canary(function_of(a, PRICE)));
+    const struct release_tag canary = {key, true}, old = {key, false}, before = {0};
+    assert_true(release_trees_differ(a->world->core, function_of(a, 1), old, canary));
+    assert_true(release_trees_differ(a->world->core, function_of(a, 1), before, canary));
+    assert_false(release_trees_differ(a->world->core, function_of(a, 1), before, old));
 }
 
 static void user_ends(struct app *a, const char *action, const char *ending, enum release_state end)
@@ -423,6 +536,22 @@ static void a_rollback_leaves_what_the_last_deploy_has_not_changed(void **state)
     expect_version(a, 4);
 }
 
+static void a_rollback_beyond_what_the_history_knows_is_refused(void **state)
+{
+    struct app *a = *state;
+    for (unsigned version = 2; version <= 4; version++) {
+        a->same_middle = version != 3;
+        deploy(a, version, 0, false);
+        run(a, 2000);
+    }
+    admin(a, "function.rollback", "front", "application");
+    forget_lines(a->world);
+    user_admin(a->world, 1, "function.rollback", "front", "application", "true");
+    assert_non_null(strstr(a->world->text, "CONFLICT an earlier revision of middle was deployed"));
+    a->same_middle = false;
+    expect_version(a, 3);
+}
+
 static void a_snapshot_keeps_a_release_that_is_ending(void **state)
 {
     struct app *a = *state;
@@ -453,6 +582,12 @@ int main(void)
         TEST(a_good_version_is_promoted_without_a_mixed_tree),
         TEST(the_side_passes_through_a_function_that_has_not_changed),
         TEST(one_failing_function_rolls_all_back_within_ten_requests),
+        TEST(a_callee_that_breaks_its_unchanged_caller_is_not_promoted),
+        TEST(a_version_that_is_deployed_again_gets_only_its_share),
+        TEST(a_deploy_during_a_rollback_is_judged_anew),
+        TEST(a_callee_that_the_new_version_does_not_call_is_promoted_with_it),
+        TEST(the_calls_of_an_unchanged_server_try_the_canary),
+        TEST(the_sides_differ_in_an_unchanged_function_that_calls_a_changed_one),
         TEST(a_promotion_waits_for_the_old_trees),
         TEST(an_abort_waits_for_the_new_trees),
         TEST(the_trees_of_a_superseded_version_fail_rather_than_mix),
@@ -462,6 +597,7 @@ int main(void)
         TEST(an_interrupted_deploy_switches_nothing),
         TEST(each_rollback_undoes_one_deploy_of_the_application),
         TEST(a_rollback_leaves_what_the_last_deploy_has_not_changed),
+        TEST(a_rollback_beyond_what_the_history_knows_is_refused),
         TEST(a_snapshot_keeps_a_release_that_is_ending),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

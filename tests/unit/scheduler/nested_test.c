@@ -8,6 +8,7 @@
 
 #include "proto/nested.h"
 #include "proto/version.h"
+#include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/invocations/nested_deadlocks.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/state/jobs_family.h"
@@ -318,6 +319,16 @@ static void an_instance_calls_without_a_parent_and_lends_nothing(void **state)
     said(w, "DENIED");
 }
 
+/* The agent gives a spawn without a parent the depth of the instance's attempts. */
+static void a_durable_attempt_carries_its_depth(void **state)
+{
+    struct world *w = *state;
+    parents_run(w, 1);
+    SPAWN(1, "child", "k");
+    agent_ready(w, 1, 2);
+    assert_int_equal(attempt_find(w->core, invocation_n(w, 2))->depth, 1);
+}
+
 static void a_running_limit_that_parents_fill_is_a_deadlock(void **state)
 {
     struct world *w = *state;
@@ -585,6 +596,7 @@ int main(void)
         TEST(children_take_turns_by_the_tenant_of_their_root),
         TEST(only_a_redrive_of_the_parent_revives_its_dead_child),
         TEST(an_instance_calls_without_a_parent_and_lends_nothing),
+        TEST(a_durable_attempt_carries_its_depth),
         TEST(a_running_limit_that_parents_fill_is_a_deadlock),
         TEST(a_recursion_takes_the_capacity_of_other_callees_and_then_is_a_deadlock),
         TEST(the_depth_is_bounded),

@@ -123,6 +123,9 @@ static void each_sample_of_failures_has_its_verdict(void **state)
         {{FIRST, .step_ms = 660000}, {1, 1, 5, 0}, RELEASE_BACK_FAILURES},
         {{FIRST, .step_ms = 660000}, {1, 1, 5, 5}, RELEASE_BACK_FAILURES},
         {{FIRST, .step_ms = 660000}, {3, 2, 5, 0}, RELEASE_BACK_FAILURES},
+        {{LAST, .old_roots = 200, .step_ms = 1799999}, {0, 0, 200, 0}, RELEASE_WAIT_PROOF},
+        {{LAST, .old_roots = 200, .step_ms = 1800000}, {0, 0, 200, 0}, RELEASE_BACK_UNTRIED},
+        {{LAST, .step_ms = 900000}, {0, 0, 200, 0}, RELEASE_GO_DONE},
     };
     for (size_t k = 0; k < COUNT_OF(rows); k++) {
         const struct release_evidence e = evidence_of(rows[k].sample, RELEASE_FAILURE);
@@ -277,6 +280,9 @@ static void each_wait_is_told_with_its_bound(void **state)
         {{FIRST, .running = 1, .step_ms = 60000},
          {0},
          "the first result of the canary revision, at most 600 more seconds"},
+        {{LAST, .old_roots = 200, .step_ms = 900000},
+         {0, 0, 200, 0},
+         "the first result of the canary revision, at most 900 more seconds"},
         {{FIRST, .step_ms = 60000},
          {50, 2, 450, 0},
          "more results, at most 240 more seconds, because 2 of 50 invocations failed on the "
