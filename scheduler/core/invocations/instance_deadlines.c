@@ -105,10 +105,7 @@ static void look(struct core *c, struct core_time now, struct instance *i)
     } else if (overdue && !instance_is_live(i)) {
         instance_kill(c, now, i, "its revision was replaced while it started");
     } else if (overdue) {
-        instance_send_stop(c, i->node->peer, i->id, true, "did not become ready in time");
-        i->unheard = true;
-        instance_gone(c, now, i, STATUS_TIMEOUT, "it did not become ready in time");
-        return;
+        instance_start_give_up(c, now, i);
     } else if (i->state == INSTANCE_READY && i->inflight + i->foreign == 0) {
         look_idle(c, now, i);
         idle_cpu_look(c, now, i);

@@ -51,6 +51,52 @@ static void waiting_calls_fail(struct core *c, struct core_time now, struct func
     }
 }
 
+static bool start_is_awaited(struct core *c, const struct instance *i)
+{
+    const struct function_state *f = i->function;
+    return instance_is_live(i) && (i->side == f->canary || !trial_start_is_unawaited(c, f));
+}
+
+struct failed_start {
+    struct function_state *function;
+    struct revision_state *side;
+    struct node *node;
+    struct id128 instance;
+    enum status_code code;  /* for the calls that wait */
+    enum status_code cause; /* tells whether the revision is to blame */
+    const char *message;
+};
+
+static void start_fail(struct core *c, struct core_time now, const struct failed_start *s)
+{
+    struct function_state *f = s->function;
+    if (s->side == f->side) {
+        trial_failed(c, now, f, s->node->name, s->cause, s->message);
+        f->trial.failed_instance = s->instance;
+    } else if (start_is_own_fault(s->cause)) {
+        revision_records_prove(c, f, &s->side->id, PROOF_FAILED);
+        release_run_start_failed(c, now, f, s->instance, s->message);
+    }
+    start_failed(c, now, s->side);
+    waiting_calls_fail(c, now, f, s->side, s->code, s->message);
+    allocation_start_failed(f, s->node);
+}
+
+void instance_start_give_up(struct core *c, struct core_time now, struct instance *i)
+{
+    char explained[REASON_BYTES_MAX];
+    const char *message = start_failure_explain(
+        i->side, STATUS_TIMEOUT, "it did not become ready in time", explained, sizeof explained);
+    const bool awaited = start_is_awaited(c, i);
+    start_avoid(c, i, now.mono_us + FAILED_AVOID_US);
+    instance_kill(c, now, i, "did not become ready in time");
+    if (awaited) {
+        start_fail(c, now,
+                   &(struct failed_start){i->function, i->side, i->node, i->id, STATUS_TIMEOUT,
+                                          STATUS_UNAVAILABLE, message});
+    }
+}
+
 void instance_gone(struct core *c, struct core_time now, struct instance *i, enum status_code code,
                    const char *message)
 {
@@ -73,8 +119,7 @@ void instance_gone(struct core *c, struct core_time now, struct instance *i, enu
     dispatch_fail_instance(c, now, i, lost, message);
     calls_unname(c, i);
     struct revision_state *live = instance_is_live(i) ? i->side : NULL;
-    const bool unheard = i->unheard;
-    const struct id128 id = i->id;
+    const struct failed_start failure = {f, live, n, i->id, code, code, message};
     bool began = !starting || !start_is_refused(code);
     if (began || i->gpu_millis % 1000 != 0) { /* Others may have used a shared device before. */
         node_gpus_doubt(c, now, i);
@@ -85,24 +130,13 @@ void instance_gone(struct core *c, struct core_time now, struct instance *i, enu
     if (starting && began) {
         start_avoid(c, i, now.mono_us + FAILED_AVOID_US);
     }
-    const bool awaited =
-        starting && live != NULL && (live == f->canary || !trial_start_is_unawaited(c, f));
+    const bool awaited = starting && start_is_awaited(c, i);
     snapshot_keeps_plan(c, now, i);
     instance_remove(c, i);
     if (awaited && start_is_refused(code)) {
         start_refused(c, now, live, node, message);
     } else if (awaited) {
-        const enum status_code known = unheard ? STATUS_UNAVAILABLE : code;
-        if (live == f->side) {
-            trial_failed(c, now, f, node, known, message);
-            f->trial.failed_instance = id;
-        } else if (start_is_own_fault(known)) {
-            revision_records_prove(c, f, &live->id, PROOF_FAILED);
-            release_run_start_failed(c, now, f, id, message);
-        }
-        start_failed(c, now, live);
-        waiting_calls_fail(c, now, f, live, code, message);
-        allocation_start_failed(f, n);
+        start_fail(c, now, &failure);
     }
     allocation_instance_gone(c, now, f, n);
     function_state_release(c, f);

@@ -10,5 +10,8 @@ void instance_gone(struct core *c, struct core_time now, struct instance *i, enu
                    const char *message);
 void instances_event(struct core *c, struct core_time now, struct node *n,
                      const struct instance_report *r, enum status_code code);
+/* Fails the overdue start of a live revision, of which the agent has said nothing. The instance
+ * keeps its capacity until the agent reports its end. */
+void instance_start_give_up(struct core *c, struct core_time now, struct instance *i);
 
 #endif

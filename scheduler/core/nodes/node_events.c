@@ -1,6 +1,7 @@
 #include "scheduler/core/nodes/node_events.h"
 
 #include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/invocations/dispatch.h"
 #include "scheduler/core/invocations/instance_events.h"
 #include "scheduler/core/invocations/nested_cancels.h"
@@ -415,6 +416,20 @@ static void node_lose(struct core *c, struct node *n)
     node_look_at(c, n, 0);
 }
 
+/* The node may only seem lost because this leader was paused, and has been replaced. The next
+ * leader cannot know that the callers are gone. */
+static void calls_cancel(struct core *c, const struct instance *i)
+{
+    const struct node *n = i->node;
+    for (const struct attempt *a = n->peer != 0 ? i->attempts : NULL; a != NULL; a = a->next) {
+        if (a->job == NULL && a->held == HELD_NOT) {
+            attempt_orphan_cancel(
+                c, n->peer, n->reads, c->term,
+                (struct cancel){.invocation = a->id, .attempt = a->attempt, .instance = i->id});
+        }
+    }
+}
+
 /* Its instances are gone for us: the agent takes no new work without its leader, so nothing of them
  * runs twice under two terms. */
 static void node_write_off(struct core *c, struct core_time now, struct node *n, const char *why)
@@ -426,6 +441,7 @@ static void node_write_off(struct core *c, struct core_time now, struct node *n,
     /* Removing one may scale its function and add others, never on this node. */
     while (n->instances != NULL) {
         struct instance *i = n->instances;
+        calls_cancel(c, i);
         instance_gone(c, now, i,
                       i->state == INSTANCE_STARTING ? STATUS_UNAVAILABLE : STATUS_UNKNOWN, text);
     }

@@ -281,10 +281,16 @@ static void a_start_that_takes_too_long_is_killed(void **state)
     world_run(w, 100);
     expect(
         w,
+        "a1 stop i1 did not become ready in time\n"
         "a1 kill i1 did not become ready in time\n"
         "u1 call_reply 1 TIMEOUT an instance could not start: it did not become ready in time\n");
     agent_ready(w, 1, 1); /* The agent was slow to hear. */
-    expect(w, "a1 kill i1 not known to the leader\n");
+    expect(w, "");
+    user_query(w, 9, "nodes", "");
+    expect_records(w, "memory_reserved_bytes=100 ");
+    agent_ended(w, 1, 1, STATUS_CRASHED, "killed");
+    user_query(w, 9, "nodes", "");
+    expect_records(w, "memory_reserved_bytes=0 ");
 }
 
 static void a_replaced_start_is_not_reported_as_late(void **state)

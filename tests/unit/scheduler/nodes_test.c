@@ -390,6 +390,7 @@ static void a_silent_node_is_lost_with_its_calls(void **state)
     world_run(w, 100);
     expect(
         w,
+        "a1 cancel v2.1 i1 the caller is gone\n"
         "u1 call_reply 2 UNKNOWN node n1 was lost (no heartbeat); the call may have been done\n");
     struct core_stats s = core_stats(w->core);
     assert_int_equal(s.instances, 0);
@@ -554,7 +555,8 @@ static void a_removed_node_is_lost_at_once_and_forgotten_when_it_goes(void **sta
     user_call(w, 1, 2, "f", "", 0);
     forget_lines(w);
     user_admin(w, 3, "node.remove", "n1", NULL, NULL);
-    expect(w, "u1 call_reply 2 UNKNOWN node n1 was lost (removed by an operator); the call may "
+    expect(w, "a1 cancel v2.1 i1 the caller is gone\n"
+              "u1 call_reply 2 UNKNOWN node n1 was lost (removed by an operator); the call may "
               "have been done\n"
               "u1 reply 3 OK\n");
     assert_int_equal(core_stats(w->core).nodes_ready, 0);
