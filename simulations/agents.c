@@ -3,6 +3,7 @@
 #include "simulations/checks.h"
 #include "simulations/handlers.h"
 #include "simulations/instances.h"
+#include "simulations/ledger.h"
 #include "simulations/residents.h"
 #include "simulations/services.h"
 #include "simulations/streamers.h"
@@ -280,6 +281,9 @@ static void on_message(void *data, uint64_t handle, struct endpoint *peer, struc
         (world_has(a->world, FEATURE_FLEET) || world_has(a->world, FEATURE_SERVICES))) {
         residents_check_start(a, &m.start);
     } else if (m.type == MESSAGE_STOP) {
+        if (a->world->ledger != NULL) {
+            ledger_sample(a->world); /* The wait that caused it may end before the next sample. */
+        }
         world_trace(a->world, "%s instance %08x is to stop: %s", a->name,
                     world_short(m.stop.instance), m.stop.reason);
     }

@@ -201,10 +201,11 @@ static bool step_begin(struct run *r)
     struct handler *h = r->handler;
     const struct tree_place *t = &r->owner->function->tree;
     const bool large = r->errand != NULL && r->errand->maps_large && h->next == 0;
-    /* After the load, a backlog of trees could take long on a small cluster. */
+    /* After the load, a backlog of trees could take long on a small cluster. But large outputs fill
+     * the store until their parent has read them. */
     const struct run *root = run_root(r);
     const bool final = root->errand != NULL ? root->errand->final : root->call->final;
-    if (h->next == t->callees_count || (world_of(r)->clients->stopped && !final) ||
+    if (h->next == t->callees_count || (world_of(r)->clients->stopped && !final && !large) ||
         (r->errand != NULL && r->errand->large)) {
         return false;
     }
