@@ -283,7 +283,8 @@ void invariants_call_failed(struct world *w, const struct request *call)
 }
 
 /* In a healthy cluster, handlers succeed within their timeout. A parent may fail or time out with
- * its children. An output that yields its space to another one is lost, which uses no retry. */
+ * its children, or be interrupted for them. An output that yields its space to another one is lost,
+ * which uses no retry. */
 void invariants_attempt_failed(struct world *w, const struct errand *e,
                                const struct command_finish *f)
 {
@@ -297,7 +298,9 @@ void invariants_attempt_failed(struct world *w, const struct errand *e,
     }
     const bool orphaned = e->kin.parent != NULL && strstr(f->message, "was given up") != NULL &&
                           manifests_may_refuse(w, e->kin.parent);
-    if (e->large || orphaned || strcmp(f->message, HANDLER_ERROR) == 0 ||
+    const bool yielded = e->function->tree.callees_count > 0 && f->code == STATUS_UNKNOWN &&
+                         strstr(f->message, "so that a child can use") != NULL;
+    if (e->large || orphaned || yielded || strcmp(f->message, HANDLER_ERROR) == 0 ||
         (f->code == STATUS_TIMEOUT && e->function->tree.callees_count > 0)) {
         return;
     }

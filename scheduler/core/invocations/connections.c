@@ -68,6 +68,7 @@ void connections_end(struct core *c, struct core_time now, struct instance *i, c
                                                  .reason = text}};
             c->env.send(c->env.data, i->node->peer, &m);
             f->stream = false;
+            f->canceled = true;
             count++;
         }
     }

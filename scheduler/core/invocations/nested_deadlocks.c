@@ -7,6 +7,7 @@
 #include "scheduler/core/invocations/outcomes.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
+#include "scheduler/core/scaling/instance_states.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -14,10 +15,15 @@
 enum {
     PASSES_MAX = 32,
     PARENTS_NAMED_MAX = 3,
+    SEARCHES_MAX = 8, /* for an instance to interrupt, in one check */
     /* One failure often frees the others, so a check fails only one of so many stuck parents. */
     FAILED_ONE_IN = 4,
     TEXT_BYTES = 3 * REASON_BYTES_MAX,
+    INTERRUPTIONS_MAX = 3, /* of an invocation; then it gets the error */
 };
+
+static const char quota_text[] = "the quota of its namespace";
+static const char capacity_text[] = "the capacity that it needs";
 
 /* A child that waits for a slot. */
 struct queued {
@@ -62,10 +68,10 @@ static const char *slot_obstacle(const struct core *c, const struct function_sta
         return NULL;
     }
     if (f->obstacles.quota) {
-        return headroom_is_stuck(c, f, true) ? "the quota of its namespace" : NULL;
+        return headroom_is_stuck(c, f, true) ? quota_text : NULL;
     }
     const bool grows = f->obstacles.booting || f->obstacles.boot_ms != 0;
-    return !grows && headroom_is_stuck(c, f, false) ? "the capacity that it needs" : NULL;
+    return !grows && headroom_is_stuck(c, f, false) ? capacity_text : NULL;
 }
 
 static bool is_reached(uint32_t running, uint32_t max)
@@ -195,6 +201,21 @@ static void parents_name(const struct core *c, const struct nested_parent *own, 
     }
 }
 
+/* The parent's first wait for a child that is queued; NULL: it has none. */
+static struct nested_wait *queued_wait(const struct nested_parent *p, struct queued *out)
+{
+    struct nested_wait *w = p->waits;
+    while (w != NULL && !is_queued(w, out)) {
+        w = w->next;
+    }
+    return w;
+}
+
+static bool has_queued_child(const struct nested_parent *p)
+{
+    return queued_wait(p, &(struct queued){0}) != NULL;
+}
+
 /* A wait that is to fail. Failing one changes no other wait. */
 struct deadlock_end {
     struct nested_wait *wait;
@@ -208,10 +229,7 @@ static struct deadlock_end *failure_new(struct check *k, struct core_time now,
                                         const struct nested_parent *p)
 {
     struct queued q;
-    struct nested_wait *w = p->waits;
-    while (w != NULL && !is_queued(w, &q)) {
-        w = w->next;
-    }
+    struct nested_wait *w = queued_wait(p, &q);
     if (w == NULL) {
         return NULL;
     }
@@ -230,27 +248,60 @@ static struct deadlock_end *failure_new(struct check *k, struct core_time now,
     return f;
 }
 
-static bool has_queued_child(const struct nested_parent *p)
+static bool is_due(struct core_time now, const struct nested_parent *p)
+{
+    return p->stuck_us != 0 && now.mono_us - p->stuck_us >= NESTED_DEADLOCK_MS * 1000;
+}
+
+/* Whether the instance's attempts may all run again. */
+static bool may_interrupt(const struct instance *i)
+{
+    for (const struct attempt *a = i->attempts; a != NULL; a = a->next) {
+        if (a->job == NULL ||
+            a->job->attempts >= a->job->failures + a->job->crashes + INTERRUPTIONS_MAX) {
+            return false;
+        }
+    }
+    return is_blocked(i) && i->foreign == 0 && i->function->current != NULL &&
+           i->function->current->spec.retries_max > 0;
+}
+
+/* Whether the parent has only lost the capacity that was left for its child. Its next instance then
+ * waits until that is free again. */
+static bool lost_headroom(struct check *k, const struct nested_parent *p, const struct instance *i)
 {
     struct queued q;
-    const struct nested_wait *w = p->waits;
-    while (w != NULL && !is_queued(w, &q)) {
-        w = w->next;
-    }
-    return w != NULL;
+    const char *why = queued_wait(p, &q) == NULL ? NULL : obstacle_of(k, &q);
+    return (why == quota_text || why == capacity_text) && !q.function->awaited.most.recursive &&
+           headroom_fits_alone(k->core, i->function);
 }
 
 /* The newest parents have done the least work. */
-static struct deadlock_end *failures_choose(struct check *k, struct core_time now, bool settled)
+static struct instance *interruption_choose(struct check *k, struct core_time now)
+{
+    const struct nested_parent *head = k->core->nested->parents;
+    uint32_t searches = 0;
+    for (const struct nested_parent *p = ELMT_FROM_HH(head->hh.tbl, head->hh.tbl->tail);
+         p != NULL && searches < SEARCHES_MAX; p = p->hh.prev) {
+        struct instance *i = is_due(now, p) ? nested_parent_instance(k->core, p) : NULL;
+        if (i != NULL && has_queued_child(p) && may_interrupt(i)) {
+            searches++;
+            if (lost_headroom(k, p, i)) {
+                return i;
+            }
+        }
+    }
+    return NULL;
+}
+
+static struct deadlock_end *failures_choose(struct check *k, struct core_time now)
 {
     const struct nested_parent *head = k->core->nested->parents;
     struct deadlock_end *all = NULL;
     uint32_t due = 0;
     for (struct nested_parent *p = ELMT_FROM_HH(head->hh.tbl, head->hh.tbl->tail); p != NULL;
          p = p->hh.prev) {
-        p->stuck_us = !p->stuck || !settled ? 0 : p->stuck_us != 0 ? p->stuck_us : now.mono_us;
-        if (p->stuck_us != 0 && now.mono_us - p->stuck_us >= NESTED_DEADLOCK_MS * 1000 &&
-            has_queued_child(p) && due++ % FAILED_ONE_IN == 0) {
+        if (is_due(now, p) && has_queued_child(p) && due++ % FAILED_ONE_IN == 0) {
             struct deadlock_end *f = failure_new(k, now, p);
             LL_PREPEND(all, f);
         }
@@ -263,16 +314,28 @@ void nested_deadlocks_break(struct core *c, struct core_time now)
     struct check k = {.core = c};
     struct nested_parent *p;
     for (p = c->nested->parents; p != NULL; p = p->hh.next) {
-        stuck_set(c, p, !id_is_zero(p->key.invocation));
+        const struct instance *i = nested_parent_instance(c, p);
+        stuck_set(c, p,
+                  !id_is_zero(p->key.invocation) && i != NULL && i->state != INSTANCE_STOPPING);
     }
     bool changed = true;
     for (uint32_t n = 0; n < PASSES_MAX && changed; n++) {
         changed = pass(&k);
     }
-    struct deadlock_end *failures = failures_choose(&k, now, !changed), *f, *next;
+    for (p = c->nested->parents; p != NULL; p = p->hh.next) {
+        p->stuck_us = !p->stuck || changed ? 0 : p->stuck_us != 0 ? p->stuck_us : now.mono_us;
+    }
+    struct instance *interrupted = interruption_choose(&k, now);
+    struct deadlock_end *failures = interrupted == NULL ? failures_choose(&k, now) : NULL, *f,
+                        *next;
     verdicts_clear(&k);
     for (p = c->nested->parents; p != NULL; p = p->hh.next) {
         stuck_set(c, p, false);
+    }
+    if (interrupted != NULL) {
+        instance_interrupt(c, now, interrupted,
+                           "interrupted, so that a child can use its capacity");
+        rollout_update(c, now, interrupted->function);
     }
     LL_FOREACH_SAFE(failures, f, next) {
         if (f->wait->call != NULL) {

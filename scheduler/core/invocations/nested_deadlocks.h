@@ -1,6 +1,7 @@
 /* Finds the parents that wait for children which cannot start until a waiting parent ends, and
- * fails some of those waits. Since capacity is left for children (headroom.h), that happens only in
- * a recursion, or to a tree that does not fit the cluster or its quota.
+ * fails some of those waits. Since capacity is left for children (headroom.h), that happens in a
+ * recursion, or to a tree that does not fit the cluster or its quota. If a tree has only lost that
+ * capacity, an instance of durable parents is interrupted instead, where there is one.
  *
  * All parents begin as stuck. A parent is not stuck if one of its children runs and is not stuck
  * itself, or can start once the work that is not stuck has ended. This repeats until nothing

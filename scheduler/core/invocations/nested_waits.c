@@ -202,13 +202,14 @@ static uint64_t period_us(const struct nested *n)
 static void callee_note(struct core *c, struct core_time now, const struct nested_parent *p,
                         struct inheritance from, struct function_state *callee)
 {
-    const struct instance *parent = nested_parent_instance(c, p);
+    struct instance *parent = nested_parent_instance(c, p);
     from.recursive = headroom_applies(callee) && ancestors_include(c, p->key.invocation, callee);
     if (callee->space != parent->function->space && from.priority > MANIFEST_PRIORITY_DEFAULT) {
         from.priority = MANIFEST_PRIORITY_DEFAULT;
     }
     awaited_note(c, callee, &from, c->nested->passes,
                  now.mono_us + period_us(c->nested) + LAPSE_US);
+    awaited_note_parent(callee, parent);
 }
 
 void nested_lend_for(struct core *c, struct core_time now, const struct nested_parent *p,

@@ -101,7 +101,11 @@ bool instance_runs_calls(const struct instance *i)
             return true;
         }
     }
-    return i->foreign > 0; /* Nobody knows what those are. */
+    const struct foreign *f = i->foreigners;
+    while (f != NULL && f->canceled) {
+        f = f->next;
+    }
+    return f != NULL; /* Nobody knows what that is. */
 }
 
 bool instance_has_streams(const struct instance *i)

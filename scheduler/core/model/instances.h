@@ -3,6 +3,7 @@
 #define SCHEDULER_CORE_MODEL_INSTANCES_H
 
 #include "scheduler/core/base/parts.h"
+#include "scheduler/core/scaling/awaited.h"
 #include "scheduler/core/scaling/balance.h"
 #include "scheduler/core/scaling/fair_share.h"
 #include "scheduler/core/scaling/instance_health.h"
@@ -47,8 +48,7 @@ struct instance {
     uint32_t withheld; /* slots left free, since the agent refused calls for lack of room */
     bool counted_leaving;
     bool in_free;
-    bool ending;  /* its agent stops it, and would refuse what comes */
-    bool unheard; /* its agent has not said what became of its start */
+    bool ending; /* its agent stops it, and would refuse what comes */
     bool batches;
     bool packed;            /* it gets calls as if it had one slot: balance.h */
     bool candidate, needed; /* balance.c */
@@ -64,6 +64,7 @@ struct instance {
     enum holding holding;
     enum balance_tier tier; /* while in_free */
     struct leaving leaving;
+    struct awaited_callee callee;
     struct instance_health health;
     uint64_t timeout_us, stream_grace_us; /* of its revision */
     enum shelf shelf;
@@ -76,7 +77,7 @@ struct instance {
     struct instance *shelf_prev, *shelf_next;
     struct wheel_entry watch; /* when instance_deadlines.c checks it */
     uint64_t sequence;        /* grows in the order in which this leader learns of instances */
-    uint64_t created_us, used_us, stop_sent_us, startup_us;
+    uint64_t created_us, used_us, stop_sent_us, stopping_us, startup_us;
     /* keep_warm.c, until the instance is used again */
     bool prewarmed;
     uint32_t kept_for;      /* enum auto_idle_reason */
@@ -135,7 +136,7 @@ bool instance_is_current(const struct instance *i);
 bool instance_is_live(const struct instance *i);
 /* Whether an attempt runs there that does not wait for children. */
 bool instance_works(const struct instance *i);
-/* Whether anything but durable attempts of this leader runs there. */
+/* Whether anything runs there but durable attempts of this leader, and canceled attempts. */
 bool instance_runs_calls(const struct instance *i);
 /* Whether a call there has sent items, and has not been canceled. */
 bool instance_has_streams(const struct instance *i);

@@ -1,7 +1,10 @@
 #include "scheduler/core/scaling/awaited.h"
 
 #include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
+
+#include <string.h>
 
 void awaited_note(struct core *c, struct function_state *f, const struct inheritance *from,
                   uint64_t pass, uint64_t until_us)
@@ -17,6 +20,24 @@ void awaited_note(struct core *c, struct function_state *f, const struct inherit
     a->most.urgent = a->most.urgent || from->urgent;
     a->most.recursive = a->most.recursive || from->recursive;
     function_wake(c, f);
+}
+
+static uint64_t name_hash(const struct function_state *f)
+{
+    return hash_fnv1a(HASH_FNV1A, f->name, strlen(f->name));
+}
+
+void awaited_note_parent(const struct function_state *f, struct instance *parent)
+{
+    if (awaited_lacks_instance(f)) {
+        parent->callee = (struct awaited_callee){name_hash(f), f->awaited.until_us};
+    }
+}
+
+bool awaited_blocks(struct core_time now, const struct function_state *f, const struct instance *i)
+{
+    return i->waiting > 0 && now.mono_us < i->callee.until_us && awaited_lacks_instance(f) &&
+           i->callee.hash == name_hash(f);
 }
 
 static int64_t instances_needed(const struct function_state *f)
@@ -64,6 +85,11 @@ bool awaited_passes_drain(const struct function_state *f, const struct node *n)
     const struct drain *d = &n->drain;
     return f->awaited.waits > 0 && d->on && f->awaited.most.began_us < d->since_us &&
            d->forced == 0;
+}
+
+bool awaited_lacks_instance(const struct function_state *f)
+{
+    return f->awaited.waits > 0 && revision_state_staying(f->next) == 0;
 }
 
 bool awaited_is_urgent(const struct function_state *f)

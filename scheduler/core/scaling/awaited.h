@@ -23,9 +23,19 @@ struct awaited {
     uint64_t until_us; /* when it lapses */
 };
 
+/* The callee without an instance that an instance's attempts were last seen to wait for. */
+struct awaited_callee {
+    uint64_t hash; /* of its name */
+    uint64_t until_us;
+};
+
 /* Notes one wait. A later pass starts the count again. */
 void awaited_note(struct core *c, struct function_state *f, const struct inheritance *from,
                   uint64_t pass, uint64_t until_us);
+/* Notes the instance of that wait's parent. */
+void awaited_note_parent(const struct function_state *f, struct instance *parent);
+/* Whether the instance cannot become idle before the function has its first instance. */
+bool awaited_blocks(struct core_time now, const struct function_state *f, const struct instance *i);
 /* Sets f->priority, to the function's own or to the inherited one. */
 void awaited_follow(struct core *c, struct core_time now, struct function_state *f);
 
@@ -33,6 +43,8 @@ void awaited_follow(struct core *c, struct core_time now, struct function_state 
 uint32_t awaited_instances_lacking(const struct function_state *f);
 /* Whether the function may use that node, although it is draining. */
 bool awaited_passes_drain(const struct function_state *f, const struct node *n);
+/* Whether parents wait for the function, and its next instance would be the first on that side. */
+bool awaited_lacks_instance(const struct function_state *f);
 /* Whether an instance of the function must take work, so that an instance which others wait for
  * can finish its own. */
 bool awaited_is_urgent(const struct function_state *f);

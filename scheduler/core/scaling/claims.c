@@ -17,7 +17,7 @@ void scope_release(struct capacity_scope *s)
         s->holder->claim.granted -= s->granted && s->node != NULL;
         DL_DELETE(s->holder->claim.reserved, s);
         s->holder = NULL;
-        s->granted = false;
+        s->granted = s->in_place = false;
     }
 }
 
@@ -52,6 +52,29 @@ void claim_grant(struct function_state *f, struct capacity_scope *s, struct reso
     f->claim.granted += s->node != NULL;
 }
 
+void claim_grant_in_place(struct function_state *f, struct capacity_scope *s, uint64_t until_us)
+{
+    claim_grant(f, s, (struct resources){0}, until_us);
+    s->slack = (struct resources){0};
+    s->in_place = true;
+}
+
+/* The reservation is only provisional, until the next search of that function. */
+static void scope_hand_back(const struct core *c, struct capacity_scope *s)
+{
+    struct function_state *first = NULL;
+    for (uint32_t k = 0; k < s->watchers_count; k++) {
+        struct function_state *g = s->watchers[k];
+        if (g->claim.target == s && (first == NULL || fair_share_precedes(c, g, first))) {
+            first = g;
+        }
+    }
+    if (first != NULL) {
+        claim_reserve(first, s, (struct resources){0}, c->round_us);
+        first->claim.search_us = 0;
+    }
+}
+
 static int64_t times_in(int64_t amount, int64_t one)
 {
     return one == 0 ? NODE_INSTANCES_MAX : amount > 0 ? amount / one : 0;
@@ -72,6 +95,15 @@ int64_t claim_expected(const struct function_state *f)
     return count;
 }
 
+static bool is_clearing(struct core_time now, const struct node *n)
+{
+    const struct instance *i = n->stopping > 0 ? n->instances : NULL;
+    while (i != NULL && (i->state != INSTANCE_STOPPING || instance_stop_hangs(now, i))) {
+        i = i->node_next;
+    }
+    return i != NULL || n->gpu_unchecked;
+}
+
 /* A quota stays granted while the function looks for a node. */
 void claim_expire(struct core_time now, struct function_state *f)
 {
@@ -80,8 +112,8 @@ void claim_expire(struct core_time now, struct function_state *f)
         if (!s->granted || s->node == NULL) {
             continue;
         }
-        const bool clearing = s->node->stopping > 0 || s->node->gpu_unchecked;
-        if (!node_starts_cells(s->node) || (!clearing && now.mono_us > s->until_us)) {
+        if (!node_starts_cells(s->node) ||
+            (now.mono_us > s->until_us && !is_clearing(now, s->node))) {
             scope_release(s);
         }
     }
@@ -144,7 +176,7 @@ bool scope_excludes(const struct core *c, struct core_time now, const struct cap
         return false;
     }
     /* The holder may be waiting for a parent, which cannot finish without this instance. */
-    if (!s->granted && awaited_is_urgent(f) && revision_state_staying(f->next) == 0) {
+    if (!s->granted && awaited_is_urgent(f) && awaited_lacks_instance(f)) {
         return false;
     }
     return s->granted || (!scope_yields(c, now, s, f, now.mono_us) && !can_backfill(now, s, f));
@@ -272,6 +304,7 @@ void claim_close(struct core *c, struct function_state *f)
 
 void claim_fulfilled(struct core *c, struct function_state *f, struct node *n)
 {
+    const bool in_place = n->scope.holder == f && n->scope.in_place;
     if (n->scope.holder == f) {
         scope_release(&n->scope);
     } else if (n->scope.holder != NULL) {
@@ -282,6 +315,9 @@ void claim_fulfilled(struct core *c, struct function_state *f, struct node *n)
     }
     claim_withdraw(c, f);
     f->claim.search_us = 0;
+    if (in_place) {
+        scope_hand_back(c, &n->scope);
+    }
 }
 
 void claims_forget_node(struct core *c, struct node *n)

@@ -24,6 +24,7 @@ struct namespace_state;
 struct capacity_scope {
     uint32_t watchers_count;
     bool granted;
+    bool in_place; /* the grant has only interrupted another function's reservation */
     struct function_state *holder; /* of the reservation; NULL: there is none */
     struct node *node;             /* NULL for a quota */
     struct namespace_state *space; /* NULL for a node */
@@ -75,6 +76,9 @@ void claim_reserve(struct function_state *f, struct capacity_scope *s, struct re
 /* The same for capacity that is being freed now; the grant lasts until until_us at least. */
 void claim_grant(struct function_state *f, struct capacity_scope *s, struct resources freed,
                  uint64_t until_us);
+/* The same for a replacement in place on a node that another function has reserved. That function
+ * keeps its pauses and the free capacity, and gets the reservation back with the start. */
+void claim_grant_in_place(struct function_state *f, struct capacity_scope *s, uint64_t until_us);
 /* How many instances f's granted nodes will hold: a large victim may free enough for several. */
 int64_t claim_expected(const struct function_state *f);
 /* Ends the scope's reservation, if it has one. */

@@ -57,7 +57,9 @@ static bool only_ancestors_run(const struct core *c, const struct function_state
 }
 
 /* Parents must not take all the attempts that their namespace may run. One parent always starts.
- * Roots leave enough for the deepest tree that is running, or they would starve its children. */
+ * Roots leave enough for the deepest tree that is running, or they would starve its children.
+ * Parents whose callees are all in other namespaces leave one attempt too: they may be waiting for
+ * capacity that is held by a parent which needs that attempt. */
 uint64_t durable_parent_allowance(const struct core *c, const struct function_state *f)
 {
     const struct job_namespace *n = f->jobs->space;
@@ -69,7 +71,7 @@ uint64_t durable_parent_allowance(const struct core *c, const struct function_st
     if (!is_child && c->round_us < turn->until_us && strcmp(turn->function, f->name) != 0) {
         return 0;
     }
-    const uint32_t own = headroom_depth(c, f);
+    const uint32_t depth = headroom_depth(c, f), own = depth > 0 ? depth : 1;
     const uint64_t taken =
         (uint64_t)n->parents + (is_child || own > n->parents_depth ? own : n->parents_depth);
     return taken < n->running_max

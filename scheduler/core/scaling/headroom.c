@@ -15,20 +15,24 @@ enum {
     TRIES_MAX = 4,    /* nodes for one callee whose own callees must fit too */
 };
 
-/* Which instances keep their capacity. */
+/* Kinds of instances that keep their capacity in a search. */
 enum holders {
-    HOLDERS_LASTING,   /* those of higher priorities, and those that scaling.min keeps */
-    HOLDERS_ANCESTORS, /* those, and the instances of the functions that call the root */
-    HOLDERS_PARENTS,   /* those, and the instances of functions that call others */
-    HOLDERS_IDLE,      /* only idle ones that scaling.min keeps */
-    HOLDERS_STUCK,     /* those, and the instances whose attempts are all stuck */
+    HOLDERS_MINIMUMS = 1 << 0,  /* those that the scaling.min of other functions keeps */
+    HOLDERS_HIGHER = 1 << 1,    /* those of higher priorities */
+    HOLDERS_ANCESTORS = 1 << 2, /* those of the functions that call the root */
+    HOLDERS_PARENTS = 1 << 3,   /* those of all functions that call others, and of canaries */
+    HOLDERS_OLD = 1 << 4,       /* the root's own that are leaving */
+    /* With these, the search is for the root alone, beside the instances as they are now. */
+    HOLDERS_IDLE = 1 << 5,  /* idle ones that scaling.min keeps */
+    HOLDERS_STUCK = 1 << 6, /* those whose attempts are all stuck */
 };
 
 /* The search for a place for each function on a path, on the nodes or within the quota. */
 struct search {
     struct headroom_check *check;
-    enum holders holders;
+    uint32_t holders;
     bool in_quota;
+    bool root_runs;                                  /* it needs no further instance */
     const struct node *start;                        /* of the root's instance; NULL: any */
     const struct function_state *family[FAMILY_MAX]; /* the root, and then its descendants */
     size_t family_count;
@@ -101,7 +105,26 @@ static bool on_path(const struct search *s, const struct function_state *f)
     return k < s->depth;
 }
 
+enum yield headroom_yield(const struct core *c, const struct instance *i,
+                          const struct function_state *f)
+{
+    const struct function_state *g = i->function;
+    if (!awaited_lacks_instance(f) || i->state != INSTANCE_READY || i->inflight + i->foreign > 0 ||
+        (f->space != g->space && f->priority < g->priority)) {
+        return YIELD_NOT;
+    }
+    if (i->side == g->canary && f->next == f->side && !release_starts_is_needed(g)) {
+        return YIELD_AT_ONCE;
+    }
+    return g != f && g->slots > 0 && headroom_descends(c, f, g) ? YIELD_LAST : YIELD_NOT;
+}
+
 /* ---- What is held ---- */
+
+static bool is_for_root_alone(const struct search *s)
+{
+    return (s->holders & HOLDERS_IDLE) != 0;
+}
 
 static bool is_within_min(const struct instance *i)
 {
@@ -123,32 +146,77 @@ static bool is_gone(const struct headroom_check *k, const struct instance *i)
     return i->holding == HOLDING_NONE;
 }
 
-static bool is_held(const struct search *s, const struct instance *i)
+static bool is_minimum(const struct search *s, const struct instance *i)
 {
     const struct function_state *root = s->check->function, *g = i->function;
-    if (s->holders == HOLDERS_IDLE || s->holders == HOLDERS_STUCK) {
-        return (i->shelf != SHELF_NONE && g->bounds.min > 0 && function_surplus(g) == 0 &&
-                g->priority >= root->priority && !release_starts_gives_way(i, root)) ||
-               (s->holders == HOLDERS_STUCK && i->stuck > 0 &&
-                i->stuck >= i->inflight + i->foreign);
+    return g != root && g->priority >= root->priority && is_within_min(i);
+}
+
+static bool is_canary(const struct search *s, const struct instance *i)
+{
+    const struct function_state *root = s->check->function, *g = i->function;
+    return g != root && g->priority >= root->priority && i->side == g->canary;
+}
+
+static bool is_higher(const struct search *s, const struct instance *i)
+{
+    const struct function_state *g = i->function;
+    return g->priority > s->check->function->priority && !headroom_applies(g) &&
+           !in_family(s, g, 1);
+}
+
+static bool is_old(const struct search *s, const struct instance *i)
+{
+    return i->function == s->check->function && i->holding == HOLDING_LEAVING;
+}
+
+/* The search finds a place for each descendant, so a descendant's instance counts only if its work
+ * keeps it on a node. The root's instance does not count beside its own replacement, unless the
+ * function has work. */
+static bool is_parent(const struct search *s, const struct instance *i)
+{
+    const struct function_state *g = i->function;
+    const bool moves = in_family(s, g, 1) && (s->in_quota || i->shelf != SHELF_NONE);
+    const bool replaced = is_old(s, i) && (s->root_runs || (s->in_quota && !i->leaving.closed) ||
+                                           g->slots + g->queued + g->jobs->waiting == 0);
+    return headroom_applies(g) && !moves && !replaced;
+}
+
+static bool is_ancestor(const struct search *s, const struct instance *i)
+{
+    return is_parent(s, i) && headroom_descends(s->check->core, s->check->function, i->function);
+}
+
+static bool is_kept_idle(const struct search *s, const struct instance *i)
+{
+    const struct function_state *root = s->check->function, *g = i->function;
+    return i->shelf != SHELF_NONE && g->bounds.min > 0 && function_surplus(g) == 0 &&
+           g->priority >= root->priority && headroom_yield(s->check->core, i, root) == YIELD_NOT;
+}
+
+static bool is_stuck(const struct search *s, const struct instance *i)
+{
+    (void)s;
+    return i->stuck > 0 && i->stuck >= i->inflight + i->foreign;
+}
+
+static bool is_held(const struct search *s, const struct instance *i)
+{
+    static const struct {
+        enum holders kind;
+        bool (*includes)(const struct search *s, const struct instance *i);
+    } kinds[] = {
+        {HOLDERS_MINIMUMS, is_minimum},   {HOLDERS_HIGHER, is_higher},
+        {HOLDERS_PARENTS, is_parent},     {HOLDERS_PARENTS, is_canary},
+        {HOLDERS_IDLE, is_kept_idle},     {HOLDERS_STUCK, is_stuck},
+        {HOLDERS_ANCESTORS, is_ancestor}, {HOLDERS_OLD, is_old},
+    };
+    for (size_t k = 0; k < sizeof kinds / sizeof kinds[0]; k++) {
+        if ((s->holders & kinds[k].kind) != 0 && kinds[k].includes(s, i)) {
+            return is_for_root_alone(s) || !is_gone(s->check, i);
+        }
     }
-    const bool kept = g != root && g->priority >= root->priority &&
-                      (is_within_min(i) || (i->side == g->canary && i->holding != HOLDING_NONE &&
-                                            s->holders == HOLDERS_PARENTS));
-    const bool descends = in_family(s, g, 1);
-    /* A higher priority may soon be gone, so it waives the rule only for a first instance. */
-    const bool outranks =
-        !descends && g->priority > root->priority && !headroom_applies(g) &&
-        (s->holders == HOLDERS_PARENTS || revision_state_staying(root->next) == 0);
-    /* A descendant that has work cannot move to where the search puts it. */
-    const bool stands = !descends || (!s->in_quota && i->shelf == SHELF_NONE);
-    const bool counts =
-        s->holders == HOLDERS_PARENTS ||
-        (s->holders == HOLDERS_ANCESTORS && headroom_descends(s->check->core, root, g));
-    const bool waits = counts && stands && headroom_applies(g) &&
-                       !(g == root && i->holding == HOLDING_LEAVING &&
-                         ((s->in_quota && !i->leaving.closed) || g->slots == 0));
-    return (kept || outranks || waits) && !is_gone(s->check, i);
+    return false;
 }
 
 static bool lends_cpu(const struct search *s, const struct function_state *f)
@@ -160,7 +228,7 @@ static bool lends_cpu(const struct search *s, const struct function_state *f)
 static struct resources held_by(const struct search *s, const struct instance *i)
 {
     struct resources r = is_held(s, i) ? instance_resources(i) : (struct resources){0};
-    const bool lends = s->holders <= HOLDERS_PARENTS && lends_cpu(s, i->function);
+    const bool lends = !is_for_root_alone(s) && lends_cpu(s, i->function);
     const int64_t free_millis = s->in_quota ? r.lent_cpu_millis : r.idle_cpu_millis;
     /* An idle instance keeps its part of the quota, and nothing may evict this one. */
     const bool keeps = !i->node->idle_frees_cpu || (s->in_quota && is_within_min(i));
@@ -187,7 +255,7 @@ static bool is_within(const struct search *s, struct resources r, struct resourc
     const struct resources last = s->path[s->depth - 1].request;
     return (last.cpu_millis == 0 || r.cpu_millis <= limit.cpu_millis) &&
            (last.memory_bytes == 0 || r.memory_bytes <= limit.memory_bytes) &&
-           (last.gpu_millis == 0 || s->path[0].request.gpu_millis == 0 ||
+           (last.gpu_millis == 0 || function_request(s->check->function).gpu_millis == 0 ||
             r.gpu_millis <= limit.gpu_millis);
 }
 
@@ -219,7 +287,7 @@ static bool function_fits(struct search *s, const struct function_state *f);
 
 static bool callees_fit(struct search *s, const struct function_state *f)
 {
-    const bool descends = s->holders <= HOLDERS_PARENTS && s->depth <= NESTED_DEPTH_MAX;
+    const bool descends = !is_for_root_alone(s) && s->depth <= NESTED_DEPTH_MAX;
     for (size_t at = 0;
          descends && at < function_next_spec(f)->calls_count && s->visits < VISITS_MAX; at++) {
         const struct function_state *g = callee_find(s->check->core, f, at);
@@ -237,7 +305,7 @@ static bool place_try(struct search *s, const struct function_state *f, const st
 {
     s->path[s->depth++] = (struct place){f, n, needs ? function_request(f) : (struct resources){0}};
     /* Placement and the quota have admitted the root itself. */
-    const bool given = s->depth == 1 && s->holders == HOLDERS_PARENTS && s->start == n;
+    const bool given = s->depth == 1 && (s->holders & HOLDERS_PARENTS) != 0 && s->start == n;
     const bool has_place = !needs || given || last_fits(s);
     *tries += has_place;
     const bool fits = has_place && callees_fit(s, f);
@@ -249,7 +317,7 @@ static bool place_try(struct search *s, const struct function_state *f, const st
 static bool may_run(const struct search *s, const struct function_state *f, const struct node *n)
 {
     const bool passes =
-        s->holders > HOLDERS_PARENTS && n->mode == NODE_MODE_DRAINING && awaited_passes_drain(f, n);
+        is_for_root_alone(s) && n->mode == NODE_MODE_DRAINING && awaited_passes_drain(f, n);
     return node_starts_cells(n) && (n->mode == NODE_MODE_NORMAL || passes) &&
            obstacles_lasting(n, f) == 0;
 }
@@ -282,6 +350,9 @@ static bool function_fits(struct search *s, const struct function_state *f)
     const struct function_state *root = s->check->function;
     uint32_t tries = 0;
     s->visits++;
+    if (f == root && s->root_runs) {
+        return place_try(s, f, NULL, false, &tries);
+    }
     const bool is_kept = f != root && f->priority >= root->priority && f->bounds.min > 0 &&
                          revision_state_staying(f->side) > 0;
     const bool is_apart =
@@ -306,10 +377,10 @@ static bool family_fits_quota(const struct search *s)
            r.gpu_millis <= n->quota.limits[QUOTA_GPUS];
 }
 
-static bool tree_fits(struct headroom_check *k, enum holders holders, bool in_quota,
-                      const struct node *start)
+static bool search_fits(struct search s)
 {
-    struct search s = {.check = k, .holders = holders, .in_quota = in_quota, .start = start};
+    struct headroom_check *k = s.check;
+    const bool in_quota = s.in_quota;
     family_find(&s);
     if (in_quota && family_fits_quota(&s)) {
         return true;
@@ -325,24 +396,35 @@ static bool tree_fits(struct headroom_check *k, enum holders holders, bool in_qu
     return fits;
 }
 
-/* A child's first instance cannot wait for its parents to leave, nor can any in a recursion. It
- * can wait for the parents of other trees. */
+static bool tree_fits(struct headroom_check *k, uint32_t holders, bool in_quota,
+                      const struct node *start)
+{
+    return search_fits(
+        (struct search){.check = k, .holders = holders, .in_quota = in_quota, .start = start});
+}
+
+/* The rule is waived where waiting would be in vain. A child's first instance cannot wait for its
+ * ancestors to leave, nor can any instance in a recursion. A higher priority may stay for good, so
+ * a first instance needs only the capacity that would be left without it. */
 static bool is_allowed(struct headroom_check *k, bool in_quota, const struct node *n)
 {
     const struct function_state *f = k->function;
+    const uint32_t parents = HOLDERS_MINIMUMS | HOLDERS_PARENTS;
     k->lacking = NULL;
-    if (!headroom_applies(f) || tree_fits(k, HOLDERS_PARENTS, in_quota, n)) {
+    if (!headroom_applies(f) || tree_fits(k, parents | HOLDERS_HIGHER, in_quota, n)) {
         return true;
     }
-    const bool is_first_child = f->awaited.waits > 0 && revision_state_staying(f->next) == 0;
+    const bool recursive = f->awaited.most.recursive;
+    const uint32_t lasting = recursive                   ? parents
+                             : awaited_lacks_instance(f) ? HOLDERS_MINIMUMS | HOLDERS_ANCESTORS
+                                                         : HOLDERS_MINIMUMS;
     struct headroom_check other = {.core = k->core, .function = f};
-    const bool could_fit = tree_fits(&other,
-                                     f->awaited.most.recursive ? HOLDERS_PARENTS
-                                     : is_first_child          ? HOLDERS_ANCESTORS
-                                                               : HOLDERS_LASTING,
-                                     in_quota, NULL);
+    const bool waived = !tree_fits(&other, lasting, in_quota, NULL) ||
+                        ((recursive || revision_state_staying(f->next) == 0) &&
+                         !tree_fits(&other, lasting | HOLDERS_HIGHER, in_quota, NULL) &&
+                         tree_fits(k, parents, in_quota, n));
     k->steps += other.steps;
-    return !could_fit;
+    return waived;
 }
 
 bool headroom_on_node(struct headroom_check *k, const struct node *n)
@@ -358,10 +440,33 @@ bool headroom_in_quota(struct headroom_check *k)
     return unlimited || is_allowed(k, true, NULL);
 }
 
+bool headroom_fits_alone(const struct core *c, const struct function_state *f)
+{
+    struct headroom_check k = {.core = c, .function = f};
+    return tree_fits(&k, HOLDERS_MINIMUMS | HOLDERS_ANCESTORS, false, NULL) &&
+           tree_fits(&k, HOLDERS_MINIMUMS | HOLDERS_ANCESTORS, true, NULL);
+}
+
+static bool is_taken_by_old(struct headroom_check *k, bool in_quota)
+{
+    struct search s = {.check = k,
+                       .holders = HOLDERS_MINIMUMS | HOLDERS_PARENTS,
+                       .in_quota = in_quota,
+                       .root_runs = true};
+    const bool fits_without = search_fits(s);
+    s.holders |= HOLDERS_OLD;
+    return fits_without && !search_fits(s);
+}
+
+bool headroom_is_taken_by_old(struct headroom_check *k)
+{
+    return is_taken_by_old(k, false) || is_taken_by_old(k, true);
+}
+
 bool headroom_is_stuck(const struct core *c, const struct function_state *f, bool in_quota)
 {
     struct headroom_check k = {.core = c, .function = f};
-    return !tree_fits(&k, HOLDERS_STUCK, in_quota, NULL) && k.steps < STEPS_MAX &&
+    return !tree_fits(&k, HOLDERS_IDLE | HOLDERS_STUCK, in_quota, NULL) && k.steps < STEPS_MAX &&
            tree_fits(&k, HOLDERS_IDLE, in_quota, NULL);
 }
 

@@ -38,8 +38,19 @@ bool headroom_in_quota(struct headroom_check *k);
 bool headroom_descends(const struct core *c, const struct function_state *f,
                        const struct function_state *g);
 
+/* An idle instance may stop, despite scaling.min, for the first instance that waiting parents need.
+ * A canary's does so at once. An ancestor's does so if no other victim is found soon. */
+enum yield { YIELD_NOT, YIELD_AT_ONCE, YIELD_LAST };
+enum yield headroom_yield(const struct core *c, const struct instance *i,
+                          const struct function_state *f);
+
 /* How many attempts the descendants of one attempt may need at a time in its namespace. */
 uint32_t headroom_depth(const struct core *c, const struct function_state *f);
+
+/* Whether each path of the function's callees would fit if no other parents ran. */
+bool headroom_fits_alone(const struct core *c, const struct function_state *f);
+/* Whether the function's callees fit only once its leaving instances have stopped. */
+bool headroom_is_taken_by_old(struct headroom_check *k);
 
 /* Whether only instances that are stuck (nested_deadlocks.h) keep the function's next instance
  * from the nodes, or from its quota. */

@@ -142,13 +142,19 @@ void instance_retire(struct core *c, struct core_time now, struct instance *i, c
     }
     rollout_stops(i);
     i->state = INSTANCE_STOPPING;
-    i->stop_sent_us = now.mono_us;
+    i->stop_sent_us = i->stopping_us = now.mono_us;
     c->stats.instances_stopped++;
     i->node->stopping++;
     instance_changed(c, i);
     decisions_of(c, now, ABOUT(.function = i->function->name), "stop an instance on %s: %s",
                  i->node->name, reason);
     instance_send_stop(c, i->node->peer, i->id, false, reason);
+}
+
+bool instance_stop_hangs(struct core_time now, const struct instance *i)
+{
+    enum { STOP_US_MAX = 330000000 }; /* more than the longest stop_grace */
+    return i->stopping_us != 0 && now.mono_us - i->stopping_us > STOP_US_MAX;
 }
 
 void instance_finish(struct core *c, struct core_time now, struct instance *i, const char *reason)
@@ -168,4 +174,12 @@ void instance_kill(struct core *c, struct core_time now, struct instance *i, con
 {
     instance_retire(c, now, i, reason);
     instance_send_stop(c, i->node->peer, i->id, true, reason);
+}
+
+void instance_interrupt(struct core *c, struct core_time now, struct instance *i,
+                        const char *reason)
+{
+    i->forced = true;
+    c->stats.attempts_preempted += i->inflight;
+    instance_kill(c, now, i, reason);
 }

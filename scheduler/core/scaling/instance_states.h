@@ -27,5 +27,10 @@ void instance_kill(struct core *c, struct core_time now, struct instance *i, con
 void instances_clear(struct core *c);
 /* Frees an instance that runs no attempt of this leader. */
 void instance_remove(struct core *c, struct instance *i);
+/* Kills the instance. Its durable attempts end as those of a lost node do, and use up no retry. */
+void instance_interrupt(struct core *c, struct core_time now, struct instance *i,
+                        const char *reason);
+/* Whether the instance was told to stop so long ago that nobody should wait for its capacity. */
+bool instance_stop_hangs(struct core_time now, const struct instance *i);
 
 #endif

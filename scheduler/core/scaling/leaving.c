@@ -16,6 +16,7 @@ enum {
     CAPACITY_WAIT_US = 30000000, /* for a replacement that no node and no pool can take */
     BOOT_WAIT_US = 1800000000,   /* for a pool whose machines do not arrive */
     WANT_LAPSES_US = 5000000,
+    CALM_US = 3000000, /* without overbooking, after which no capacity is claimed for a move */
 };
 
 /* ---- Reasons ---- */
@@ -68,7 +69,7 @@ void leaving_revoke(struct core *c, struct instance *i)
     if (i->leaving.replaced && !i->leaving.closed && i->state == INSTANCE_READY) {
         i->leaving.ordered = LEAVE_NONE;
         i->leaving.replaced = false;
-        i->leaving.since_us = i->leaving.booted_us = 0;
+        i->leaving.since_us = i->leaving.booted_us = i->leaving.calm_us = 0;
         i->function->outdated--;
         instance_changed(c, i);
     }
@@ -101,6 +102,17 @@ static bool may_stay(const struct instance *i)
 {
     return i->leaving.ordered == LEAVE_CPU && i->state == INSTANCE_READY &&
            fleet_node_use(i->node->placed).cpu_millis <= i->node->cpu_millis;
+}
+
+/* An overbooking that has passed justifies no eviction. A replacement that is on its way goes
+ * on. */
+static bool has_calmed(struct core_time now, struct instance *i)
+{
+    const struct function_state *f = i->function;
+    struct leaving *l = &i->leaving;
+    l->calm_us = !may_stay(i) ? 0 : l->calm_us != 0 ? l->calm_us : later(now.mono_us, 1);
+    return l->calm_us != 0 && now.mono_us - l->calm_us >= CALM_US && f->pending_us != 0 &&
+           f->claim.granted == 0 && !f->obstacles.booting;
 }
 
 static bool waits_in_vain(struct core_time now, struct instance *i)
@@ -169,6 +181,9 @@ bool leaving_look(struct core *c, struct core_time now, struct instance *i)
     awaited_update(c, i);
     if (!must_vacate(i)) {
         l->since_us = l->booted_us = 0;
+    } else if (l->replaced && has_calmed(now, i)) {
+        l->closed = false;
+        leaving_revoke(c, i);
     } else if (!l->closed && waits_in_vain(now, i)) {
         (may_stay(i) ? leaving_revoke : leaving_close)(c, i);
     }

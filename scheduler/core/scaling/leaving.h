@@ -36,6 +36,7 @@ struct leaving {
     bool awaited;       /* it serves all the same, because running parents need it: awaited.h */
     uint64_t since_us;  /* since when it waits for a replacement */
     uint64_t booted_us; /* when a machine was last on its way for that replacement */
+    uint64_t calm_us;   /* since when the node that it leaves for CPU has not been overbooked */
     uint64_t closed_us; /* since when it takes no new work */
     uint64_t wanted_us, renewed_us; /* the first and the last call of leaving_want */
 };

@@ -108,9 +108,7 @@ static void evict(struct core *c, struct core_time now, struct function_state *f
     if (i->inflight == 0) {
         instance_retire(c, now, i, reason);
     } else {
-        i->forced = true; /* Its attempts end as those of a lost node: they use up no retry. */
-        c->stats.attempts_preempted += i->inflight;
-        instance_kill(c, now, i, reason);
+        instance_interrupt(c, now, i, reason);
     }
     rollout_update(c, now, i->function);
 }
@@ -118,7 +116,11 @@ static void evict(struct core *c, struct core_time now, struct function_state *f
 static void plan_execute(struct core *c, struct core_time now, struct function_state *f,
                          const struct preemption_plan *p)
 {
-    claim_grant(f, p->scope, p->freed, now.mono_us + CLAIM_GRANT_US);
+    if (p->in_place) {
+        claim_grant_in_place(f, p->scope, now.mono_us + CLAIM_GRANT_US);
+    } else {
+        claim_grant(f, p->scope, p->freed, now.mono_us + CLAIM_GRANT_US);
+    }
     for (size_t k = 0; k < p->count; k++) {
         if (p->victims[k].instance->holding != HOLDING_NONE) {
             evict(c, now, f, &p->victims[k]);
@@ -299,7 +301,7 @@ static void search_execute(struct core *c, struct core_time now, struct function
         }
         const struct claimant k = claimant_of(c, now, f);
         struct preemption_plan plan;
-        if (preemption_plan_open(&plan, &k, s->plans[n].scope, &s->steps)) {
+        if (preemption_search_scope(&plan, &k, s->plans[n].scope, &s->steps)) {
             if (plan.ready_us == 0) {
                 plan_execute(c, now, f, &plan);
             }
@@ -331,7 +333,9 @@ void preemption_search(struct core *c, struct core_time now, struct function_sta
     if (s.count > 0 && f->claim.entitled_us == 0) {
         f->claim.entitled_us = now.mono_us;
     }
-    if (s.count == 0) {
+    if (s.count == 0 && f->claim.target != NULL && f->claim.target->in_place) {
+        f->claim.search_us = now.mono_us + SEARCH_EVERY_US; /* It gets the node back. */
+    } else if (s.count == 0) {
         search_failed(c, now, f, s.steps);
     } else if (search_is_ready(&s)) {
         (needs_quota_and_node(&s) ? search_execute_both : search_execute)(c, now, f, &s);
@@ -349,13 +353,13 @@ static void offer_to(struct core *c, struct core_time now, struct function_state
                      struct instance *i, struct capacity_scope *scope)
 {
     const struct claimant k = claimant_of(c, now, f);
-    if (victim_assess(&k, i).ready_us > 0 || !preemption_may_plan(&k, scope) ||
-        quota_allows(c, f) != (scope->node != NULL) || preemption_wanted(c, now, f) == 0) {
+    if (victim_assess(&k, i).ready_us > 0 || quota_allows(c, f) != (scope->node != NULL) ||
+        preemption_wanted(c, now, f) == 0) {
         return;
     }
     struct preemption_plan plan;
     uint64_t steps = 0;
-    if (preemption_plan_open(&plan, &k, scope, &steps)) {
+    if (preemption_search_scope(&plan, &k, scope, &steps)) {
         if (plan.ready_us == 0) {
             plan_execute(c, now, f, &plan);
         } else if (f->claim.target == scope) {

@@ -13,6 +13,7 @@ struct preemption_plan {
     int64_t ready_us; /* until all victims can be evicted; 0: now */
     int64_t lost_us;  /* the sum over the victims */
     struct resources freed;
+    bool in_place; /* it passes another function's reservation: claim_grant_in_place */
 };
 
 /* False: the instances that may be evicted do not free enough, and there is nothing to close.

@@ -132,7 +132,7 @@ static bool is_as_large(const struct function_state *f, const struct function_st
  * It does not keep others from reclaiming what the holder has no right to interrupt. Nothing is
  * reclaimed within a quota, and a claim that ranks earlier needs no such exception: only an overdue
  * holder excludes it. */
-bool preemption_may_plan(const struct claimant *k, const struct capacity_scope *scope)
+static bool may_plan(const struct claimant *k, const struct capacity_scope *scope)
 {
     if (scope->holder == k->function) {
         return scope->node == NULL ||
@@ -148,12 +148,46 @@ bool preemption_may_plan(const struct claimant *k, const struct capacity_scope *
     return !scope_excludes(k->core, k->now, scope, k->function);
 }
 
+static bool is_neutral(const struct function_state *f, const struct preemption_plan *p)
+{
+    struct resources more = function_request(f);
+    for (size_t n = 0; n < p->count; n++) {
+        const struct instance *i = p->victims[n].instance;
+        more = resources_add(more, instance_resources(i), i->function == f ? -1 : 0);
+    }
+    return more.cpu_millis <= 0 && more.memory_bytes <= 0 && more.gpu_millis <= 0;
+}
+
+/* A replacement in place takes nothing from the holder of a reservation, who may wait for hours. */
+static bool replacement_plan_open(struct preemption_plan *p, struct claimant k,
+                                  struct capacity_scope *scope, uint64_t *steps)
+{
+    const struct function_state *f = k.function;
+    k.only_own = true;
+    if (scope->node == NULL || scope->holder == NULL || scope->granted ||
+        scope->holder->priority > f->priority || f->share.held[HOLDING_LEAVING].instances == 0 ||
+        !preemption_plan_open(p, &k, scope, steps)) {
+        return false;
+    }
+    if (!is_neutral(f, p)) {
+        preemption_plan_close(p);
+        return false;
+    }
+    p->in_place = true;
+    return true;
+}
+
+bool preemption_search_scope(struct preemption_plan *p, const struct claimant *k,
+                             struct capacity_scope *scope, uint64_t *steps)
+{
+    return may_plan(k, scope) ? preemption_plan_open(p, k, scope, steps)
+                              : replacement_plan_open(p, *k, scope, steps);
+}
+
 static void plan_on(struct preemption_search *s, const struct claimant *k,
                     struct capacity_scope *scope)
 {
-    if (preemption_may_plan(k, scope)) {
-        s->count += preemption_plan_open(&s->plans[s->count], k, scope, &s->steps);
-    }
+    s->count += preemption_search_scope(&s->plans[s->count], k, scope, &s->steps);
 }
 
 /* Whether a node of the sample has a plan; keeps none. */

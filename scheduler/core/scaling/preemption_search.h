@@ -18,7 +18,8 @@ struct preemption_search {
 void preemption_search_open(struct preemption_search *s, struct core *c, struct core_time now,
                             struct function_state *f);
 void preemption_search_close(struct preemption_search *s);
-/* Whether the claimant may plan in the scope, given the scope's reservation. */
-bool preemption_may_plan(const struct claimant *k, const struct capacity_scope *scope);
+/* As preemption_plan_open, but only as far as the scope's reservation allows. */
+bool preemption_search_scope(struct preemption_plan *p, const struct claimant *k,
+                             struct capacity_scope *scope, uint64_t *steps);
 
 #endif

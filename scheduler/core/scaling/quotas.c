@@ -91,7 +91,7 @@ static struct resources reserved_against(const struct function_state *f)
 {
     const struct capacity_scope *s = &f->space->scope;
     const bool binds = s->granted && s->holder != f && s->holder->priority >= f->priority &&
-                       !(awaited_is_urgent(f) && revision_state_staying(f->next) == 0);
+                       !(awaited_is_urgent(f) && awaited_lacks_instance(f));
     return binds ? function_request(s->holder) : (struct resources){0};
 }
 
@@ -126,7 +126,7 @@ enum quota_resource quota_exceeded(const struct function_state *f,
     after = resources_add(resources_add(after, freed[HOLDING_STAYING], -1), request, 1);
     if (may_surge(f)) {
         after = resources_add(resources_add(after, n->surge, -1), request, -1);
-    } else if (f->awaited.waits > 0 && revision_state_staying(f->next) == 0) {
+    } else if (awaited_lacks_instance(f)) {
         after = resources_add(after, n->surge, -1); /* Canaries have left it no headroom. */
     }
     after = f->awaited.waits > 0 ? less_lent(after) : after;

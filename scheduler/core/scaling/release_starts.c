@@ -78,14 +78,18 @@ static uint32_t wanted(const struct core *c, const struct function_state *f)
     return count > 1 ? (uint32_t)count : 1;
 }
 
+bool release_starts_is_needed(const struct function_state *f)
+{
+    return f->canary->pinned_count + f->release->following[1] > 0;
+}
+
 uint32_t release_starts_lacking(const struct core *c, const struct function_state *f)
 {
     const uint32_t want = wanted(c, f), have = revision_state_staying(f->canary);
     const struct release_group *g = f->release_group;
-    const bool is_needed = f->canary->pinned_count + f->release->following[1] > 0;
-    const bool ends = release_group_is_ending(g)
-                          ? f->release->record->ending == RELEASE_BACK && !is_needed
-                          : g->worse || g->proposed == RELEASE_BACK;
+    const bool ends = release_group_is_ending(g) ? f->release->record->ending == RELEASE_BACK &&
+                                                       !release_starts_is_needed(f)
+                                                 : g->worse || g->proposed == RELEASE_BACK;
     return want > have && !ends && f->canary->revision->spec.concurrency > 0 ? want - have : 0;
 }
 
@@ -106,18 +110,13 @@ bool release_starts_may_evict(const struct function_state *f)
 {
     const uint64_t old = f->side->ready - f->side->leaving;
     const uint64_t canaries = revision_state_staying(f->canary);
+    if (canaries == 0 && release_group_is_promoting(f->release_group) &&
+        f->side->slots + f->side->pinned_count + f->release->following[0] == 0) {
+        return true;
+    }
     return old > 1 && !release_is_staged(f) &&
            (canaries == 0 || (canaries + 1) * RELEASE_WEIGHT_ALL <=
                                  (canaries + old) * release_weight(f->release->record));
-}
-
-bool release_starts_gives_way(const struct instance *i, const struct function_state *f)
-{
-    const struct function_state *g = i->function;
-    return i->side == g->canary && i->state == INSTANCE_READY && i->inflight + i->foreign == 0 &&
-           g->canary->pinned_count + g->release->following[1] == 0 && f->awaited.waits > 0 &&
-           (f->space == g->space || f->priority >= g->priority) && f->next == f->side &&
-           revision_state_staying(f->side) == 0;
 }
 
 /* ---- Whose start is next ---- */
@@ -135,8 +134,7 @@ static struct revision_state *next_choose(const struct core *c, struct core_time
     if (f->claim.granted > 0) {
         return f->next;
     }
-    const bool old_is_awaited =
-        f->awaited.waits > 0 && f->canary->pinned_count + run->following[1] == 0;
+    const bool old_is_awaited = f->awaited.waits > 0 && !release_starts_is_needed(f);
     const bool old_is_down =
         revision_state_staying(f->side) == 0 && (!run->old_lacks_capacity || old_is_awaited);
     if (old_is_down || start_backs_off(c, now, f, f->canary)) {

@@ -24,8 +24,7 @@ uint32_t release_starts_old_demand(const struct core *c, const struct function_s
 uint32_t release_starts_old_min(const struct function_state *f);
 /* Whether the canary's next instance may take the place of an old one. */
 bool release_starts_may_evict(const struct function_state *f);
-/* Whether the instance is an idle one of a canary, and must give way because f has no instance for
- * children that are not on a canary's side. i may be of any function. */
-bool release_starts_gives_way(const struct instance *i, const struct function_state *f);
+/* Whether invocations wait that must run on the canary. */
+bool release_starts_is_needed(const struct function_state *f);
 
 #endif

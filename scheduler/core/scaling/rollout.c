@@ -30,7 +30,12 @@
 #include "scheduler/core/scaling/quotas.h"
 #include "scheduler/core/scaling/release_runs.h"
 
-enum { SLOTS_LATELY_US = 60000000, BUSY_LATELY_US = 1000000, WAITING_US = 2000000 };
+enum {
+    SLOTS_LATELY_US = 60000000,
+    BUSY_LATELY_US = 1000000,
+    WAITING_US = 2000000,
+    HEADROOM_EVERY_US = 1000000,
+};
 
 static bool is_old(const struct instance *i)
 {
@@ -82,11 +87,26 @@ static uint32_t enough_elsewhere(const struct function_state *f)
 }
 
 /* A full quota admits no more replacements. To wait for them would keep the namespace over its
- * quota for good. */
+ * quota for good. Nor may old instances keep the capacity that the function's callees need. */
 static bool has_taken_over(const struct function_state *f, uint32_t enough)
 {
-    const uint32_t ready = f->handover.ready;
-    return ready >= enough || (ready > 0 && f->side->starting == 0 && quota_is_full(f));
+    const struct handover *h = &f->handover;
+    return h->ready >= enough ||
+           (h->ready > 0 && f->side->starting == 0 && (quota_is_full(f) || h->takes_headroom));
+}
+
+/* The search is too dear for each round. */
+static void headroom_look(struct core *c, struct core_time now, struct function_state *f)
+{
+    struct handover *h = &f->handover;
+    if (h->ready == 0 || h->old + h->leaving == 0 || f->pending_us == 0 || !headroom_applies(f)) {
+        h->takes_headroom = false;
+    } else if (now.mono_us >= h->headroom_due_us) {
+        struct headroom_check k = {.core = c, .function = f};
+        h->takes_headroom = headroom_is_taken_by_old(&k);
+        h->headroom_due_us = now.mono_us + HEADROOM_EVERY_US;
+        effort_spend(&c->effort, k.steps);
+    }
 }
 
 static bool is_recorded(const struct core *c, const struct function_state *f)
@@ -269,6 +289,7 @@ void rollout_update(struct core *c, struct core_time now, struct function_state 
         return;
     }
     bool some = count(now, f) && f->current != NULL, settled = core_settled(c, now);
+    headroom_look(c, now, f);
     if (c->leader && settled && !h->finished && f->current != NULL &&
         (has_taken_over(f, enough_new(f)) || !old_remains(f))) {
         finish(c, f);

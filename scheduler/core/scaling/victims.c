@@ -6,10 +6,17 @@
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/scaling/demand.h"
+#include "scheduler/core/scaling/instance_states.h"
 #include "scheduler/core/scaling/keep_warm.h"
 #include "scheduler/core/scaling/release_starts.h"
 
-enum { UNKNOWN_ATTEMPT_US_MIN = 1000000, SHORT_PAUSE_US = 10000000 };
+enum {
+    UNKNOWN_ATTEMPT_US_MIN = 1000000,
+    SHORT_PAUSE_US = 10000000,
+    YIELD_LAST_US = 1000000,
+    CANCELED_US = 2000000,
+    PAUSED_BONUS = 4,
+};
 
 static int64_t since(struct core_time now, uint64_t then_us)
 {
@@ -87,6 +94,18 @@ static int64_t starvation_wait_us(const struct claimant *k)
     return -since(k->now, next_us);
 }
 
+/* Whether the instance is of a callee that runs on the quota which the claimant's old instances
+ * lend. Their replacement cannot start until both have stopped. */
+static bool borrows_quota(const struct claimant *k, const struct instance *i)
+{
+    static const struct resources nothing[HOLDINGS];
+    const struct function_state *f = k->function, *g = i->function;
+    return f->share.held[HOLDING_LEAVING].instances > 0 &&
+           f->share.held[HOLDING_STAYING].instances == 0 && g != f && g->space == f->space &&
+           g->priority <= f->priority && headroom_applies(f) &&
+           quota_exceeded(f, nothing) == QUOTA_CPU && headroom_descends(k->core, g, f);
+}
+
 static struct preemption_view view_of(const struct claimant *k, const struct instance *i)
 {
     const struct function_state *f = k->function, *g = i->function;
@@ -115,7 +134,10 @@ static struct preemption_view view_of(const struct claimant *k, const struct ins
     if (f == g) {
         view_own(k, i, &v);
     }
-    if (i->holding == HOLDING_STAYING && release_starts_gives_way(i, f)) {
+    v.forecast = v.forecast || borrows_quota(k, i); /* It counts as spare. */
+    const enum yield yield =
+        i->holding == HOLDING_STAYING ? headroom_yield(k->core, i, f) : YIELD_NOT;
+    if (yield == YIELD_AT_ONCE || (yield == YIELD_LAST && k->waited_us >= YIELD_LAST_US)) {
         v.scale_min = 0;
         v.forecast = v.replaceable = true; /* It counts as spare. */
         v.prefers_others = false;
@@ -175,6 +197,20 @@ bool victim_takes_work(const struct instance *i)
     return !is_stopping(i) && !i->leaving.closed;
 }
 
+/* A handler may ignore a cancel until its timeout. Nobody waits for its result, so it has only a
+ * moment longer than the instance's streams. */
+static int64_t canceled_left_us(const struct claimant *k, const struct victim *v)
+{
+    const uint64_t deadline_us = leaving_deadline_us(k->now, v->instance);
+    const int64_t grace_us = (int64_t)v->instance->stream_grace_us;
+    if (!v->ends_streams) {
+        return PREEMPTION_NEVER;
+    }
+    const int64_t left_us =
+        deadline_us == UINT64_MAX ? grace_us : CANCELED_US - since(k->now, deadline_us);
+    return left_us < 0 ? 0 : left_us < grace_us ? left_us : grace_us;
+}
+
 /* Plain calls are never interrupted, nor are attempts of which this leader knows nothing. Returns
  * the time until no attempt is left. */
 static int64_t attempts_left_us(const struct claimant *k, struct victim *v, int64_t interrupt_us)
@@ -183,8 +219,9 @@ static int64_t attempts_left_us(const struct claimant *k, struct victim *v, int6
     const int64_t streams_us = streams_left_us(k, v);
     int64_t all_us = 0;
     for (const struct foreign *a = i->foreigners; a != NULL; a = a->next) {
-        const int64_t left_us =
-            a->stream ? streams_us : since(k->now, i->used_us) + UNKNOWN_ATTEMPT_US_MIN;
+        const int64_t guess_us = since(k->now, i->used_us) + UNKNOWN_ATTEMPT_US_MIN;
+        const int64_t limit_us = a->canceled ? canceled_left_us(k, v) : guess_us;
+        const int64_t left_us = a->stream ? streams_us : limit_us < guess_us ? limit_us : guess_us;
         all_us = left_us > all_us ? left_us : all_us;
     }
     for (const struct attempt *a = i->attempts; a != NULL; a = a->next) {
@@ -213,6 +250,15 @@ static bool pause_would_block(const struct victim *v, bool own, int64_t left_us)
            (unusual && (own || instance_runs_calls(i)));
 }
 
+/* Whether the instance has been replaced, so that its function holds the capacity twice, while the
+ * claimant has none. */
+static bool keeps_out(const struct claimant *k, const struct instance *i,
+                      const struct preemption_view *view)
+{
+    return view->stopping && view->priority_order >= 0 && k->starved &&
+           i->function->share.held[HOLDING_STAYING].instances > 0;
+}
+
 /* That protection ends once the claimant has waited for the victim's timeout. All work that was
  * open at the beginning has had its time then, so the streams get only their grace period. */
 static void wait_for_attempts(const struct claimant *k, struct victim *v,
@@ -224,7 +270,8 @@ static void wait_for_attempts(const struct claimant *k, struct victim *v,
     const bool is_last = interrupt_us == PREEMPTION_NEVER && !view->stopping &&
                          view->siblings <= 0 && i->concurrency + i->connections_max > 1;
     const bool overdue = is_last && starts && k->waited_us >= (int64_t)i->timeout_us;
-    const bool may_end = own ? starts : interrupt_us <= 0 || overdue;
+    const bool may_end =
+        own ? starts : interrupt_us <= 0 || overdue || (starts && keeps_out(k, i, view));
     v->ends_streams = may_end;
     const int64_t left_us = attempts_left_us(k, v, interrupt_us);
     v->ready_us = is_last && !overdue && pause_would_block(v, own, left_us) ? PREEMPTION_NEVER
@@ -244,10 +291,24 @@ static bool is_kept_by_compute(const struct claimant *k, const struct instance *
            rank_compare(fair_share_rank_of(k->core, i, SHARE_COMPUTE), k->next[SHARE_COMPUTE]) <= 0;
 }
 
+/* Whether the function's other instances are all starting, and so cannot take over yet. */
+static bool serves_alone(const struct instance *i)
+{
+    return i->state == INSTANCE_READY && i->side->starting > 0 &&
+           function_serving(i->function) == 1;
+}
+
 struct victim victim_assess(const struct claimant *k, struct instance *i)
 {
     struct victim v = {.instance = i, .verdict = {.rule = PREEMPT_STOPPING}};
     if (i->holding == HOLDING_NONE) {
+        v.ready_us = instance_stop_hangs(k->now, i) ? PREEMPTION_NEVER : 0;
+        return v;
+    }
+    if (k->only_own &&
+        (i->function != k->function || (i->paused_for != NULL && i->paused_for != k->function &&
+                                        i->inflight + i->foreign == 0))) {
+        v.ready_us = PREEMPTION_NEVER;
         return v;
     }
     struct preemption_view view = view_of(k, i);
@@ -261,10 +322,18 @@ struct victim victim_assess(const struct claimant *k, struct instance *i)
         v.outranked = view.rank_order > 0;
         v.excess = rank.namespace_share;
     }
+    v.paused = i->paused_for == k->function;
     v.verdict = preemption_policy_decide(&view);
+    if (v.verdict.rule == PREEMPT_OVER_SHARE && serves_alone(i)) {
+        v.verdict.grace_us = view.start_us > 0 ? view.start_us : UNKNOWN_ATTEMPT_US_MIN;
+    }
     v.ready_us = v.verdict.grace_us;
     if (v.verdict.rule == PREEMPT_SPARE) {
         v.excess = (double)view.idle_us;
+    }
+    /* A parent that waits for the claimant does not become idle before the claimant has run. */
+    if (!view.same_function && awaited_blocks(k->now, k->function, i)) {
+        v.ready_us = PREEMPTION_NEVER;
     }
     if (v.ready_us != PREEMPTION_NEVER) {
         wait_for_attempts(k, &v, &view);
@@ -281,12 +350,19 @@ static uint32_t harm_of(const struct victim *v)
     return unused && v->lost_us == 0 ? 0 : v->instance->function->priority;
 }
 
+/* An attempt's expected time grows as it runs. Without a bonus for the victim that is paused
+ * already, two busy instances would take turns, and neither would become idle. */
+static int64_t wait_of(const struct victim *v)
+{
+    return v->paused && v->ready_us > 0 ? v->ready_us / PAUSED_BONUS + 1 : v->ready_us;
+}
+
 int victim_compare(const void *a, const void *b)
 {
     const struct victim *x = a, *y = b;
     const int orders[] = {
         ORDER(x->instance->holding != HOLDING_NONE, y->instance->holding != HOLDING_NONE),
-        ORDER(x->ready_us, y->ready_us),
+        ORDER(wait_of(x), wait_of(y)),
         ORDER(harm_of(x), harm_of(y)),
         ORDER(x->lost_us, y->lost_us),
         ORDER(y->excess, x->excess),

@@ -15,6 +15,7 @@ struct claimant {
     int64_t waited_us;
     bool starved;    /* it has work and no instance */
     bool spares_own; /* its own old instances are no candidates */
+    bool only_own;   /* only those are, unless another function has paused one until it was idle */
 };
 
 struct victim {
@@ -22,6 +23,7 @@ struct victim {
     struct preemption_verdict verdict;
     bool outranked;    /* it ranks after the claimant's next instance */
     bool ends_streams; /* the claimant may end its streams, after their grace period */
+    bool paused;       /* for this claimant */
     int64_t ready_us;  /* until it can be evicted; 0: now; PREEMPTION_NEVER */
     int64_t lost_us;   /* the run time of its attempts, which an eviction now would lose */
     double excess;     /* of otherwise equal victims, the one with the most is evicted first */

@@ -119,7 +119,7 @@ static const struct stat_row rows[] = {
     {PLAIN("skep_durable_attempts_lost_total", "Attempts lost with their node."),
      CORE(attempts_lost), false},
     {PLAIN("skep_durable_attempts_preempted_total",
-           "Attempts interrupted for a higher priority or by reclaim_after."),
+           "Attempts interrupted for a higher priority, by reclaim_after, or in a deadlock."),
      CORE(attempts_preempted), false},
     {PLAIN("skep_durable_attempts_canary_total",
            "Attempts that failed on a canary revision, and were retried without using up a retry."),

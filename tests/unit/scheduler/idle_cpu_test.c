@@ -9,6 +9,8 @@
 #include "proto/version.h"
 #include "tests/unit/scheduler/world.h"
 
+#include <string.h>
+
 static void node_returns(struct world *w, struct instance_report *found, size_t count, bool frees)
 {
     agent_close(w, 1);
@@ -110,6 +112,22 @@ static void a_lasting_overbooking_stops_the_last_instance_when_it_is_idle(void *
     assert_int_equal(core_stats(w->core).instances_overbooked, 1);
 }
 
+static void an_overbooking_that_has_passed_claims_no_capacity(void **state)
+{
+    struct world *w = *state;
+    low_works(w);
+    user_admin(w, 9, "function.scale", "low", "min", "1");
+    user_call(w, 1, 3, "f", "", 0);
+    world_run(w, 3000);
+    user_query(w, 9, "why", "low");
+    expect_records(w, "serves until it is replaced: the CPU of its node is overbooked");
+    agent_result(w, 1, 3, 1, 1, STATUS_OK, "");
+    world_run(w, 5000);
+    user_query(w, 9, "why", "low");
+    assert_null(strstr(w->records, "until it is replaced"));
+    forget_lines(w);
+}
+
 static void a_quota_counts_the_cpu_of_idle_instances(void **state)
 {
     struct world *w = *state;
@@ -153,6 +171,7 @@ int main(void)
         TEST(the_cpu_is_released_after_a_second_and_taken_back_by_a_call),
         TEST(a_short_overbooking_evicts_nothing),
         TEST(a_lasting_overbooking_stops_the_last_instance_when_it_is_idle),
+        TEST(an_overbooking_that_has_passed_claims_no_capacity),
         TEST(a_quota_counts_the_cpu_of_idle_instances),
         TEST(on_an_older_agent_idle_instances_reserve_their_cpu),
         TEST(idle_instances_beyond_the_cpu_are_adopted),

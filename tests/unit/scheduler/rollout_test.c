@@ -7,6 +7,7 @@
 
 #include <cmocka.h>
 
+#include "scheduler/core/model/instances.h"
 #include "tests/unit/scheduler/world.h"
 
 static void expect_function(struct world *w, const char *text)
@@ -234,7 +235,8 @@ static void a_way_back_gives_old_instances_their_work_again(void **state)
     world_deploy(w, "g", 3);
     w->spec.cpu_millis = WORLD_CPU;
     world_deploy(w, "f", 2);
-    world_run(w, 31000); /* It has given way: nothing new comes to it. */
+    world_run(w, 15000);
+    assert_non_null(instance_find(w->core, instance_n(w, 1))->paused_for);
     user_admin(w, 3, "function.rollback", "f", "revision", "09");
     forget_lines(w);
     user_call(w, 1, 4, "f", "b", 0);

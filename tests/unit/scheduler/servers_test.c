@@ -12,6 +12,7 @@
 #include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
+#include "scheduler/core/scaling/victims.h"
 #include "tests/unit/scheduler/world.h"
 
 #include <stdio.h>
@@ -566,6 +567,18 @@ static void a_replacement_that_needs_the_place_ends_streams(void **state)
     stream_ends_after_the_grace(socket);
 }
 
+static void a_handler_that_ignores_the_end_of_its_stream_does_not_hold_up_a_deploy(void **state)
+{
+    (void)state;
+    (void)node_fill();
+    world_deploy(w, "f", 3);
+    world_run(w, GRACE_MS + 1000);
+    assert_true(said("the stream was ended"));
+    assert_false(said("stop i1"));
+    world_run(w, 2000);
+    assert_true(said("stop i1 evicted for the new revision"));
+}
+
 static void a_higher_priority_ends_streams(void **state)
 {
     (void)state;
@@ -585,6 +598,102 @@ static void an_equal_priority_waits_for_the_timeout_of_a_last_instance_with_a_st
     user_spawn(w, 2, 1, &(struct spawn){.function = "g"});
     run_with_traffic(TIMEOUT_MS);
     stream_ends_after_the_grace(socket);
+}
+
+static void a_replaced_instance_ends_its_streams_for_a_function_that_has_none(void **state)
+{
+    (void)state;
+    w->spec.memory_bytes = WORLD_MEMORY / 2;
+    serve(2, 1, 1);
+    const struct id128 socket = stream_begin(send_get(), UPGRADED)->id;
+    serve(3, 2, 1);
+    w->spec.scale_min = 0;
+    world_deploy(w, "g", 4);
+    user_spawn(w, 2, 1, &(struct spawn){.function = "g"});
+    stream_ends_after_the_grace(socket);
+}
+
+/* g has reserved the node, and waits for a job of h. */
+static void a_replacement_in_place_passes_the_reservation_of_another_function(void **state)
+{
+    (void)state;
+    w->spec.memory_bytes = WORLD_MEMORY / 4;
+    w->spec.timeout_ms = 3600000;
+    serve(2, 1, 1);
+    w->spec.scale_min = 0;
+    w->spec.concurrency = 1;
+    w->spec.memory_bytes = 3 * WORLD_MEMORY / 4;
+    world_deploy(w, "h", 3);
+    world_deploy(w, "g", 4);
+    user_spawn(w, 2, 1, &(struct spawn){.function = "h"});
+    world_run(w, 100);
+    agent_ready(w, 1, 2);
+    user_spawn(w, 2, 2, &(struct spawn){.function = "g"});
+    world_run(w, 35000);
+    assert_non_null(function_state_find(w->core, "g")->claim.reserved);
+    user_admin(w, 9, "function.restart", "f", NULL, NULL);
+    for (unsigned k = 0; k < 150 && !said("stop i1 evicted for its replacement"); k++) {
+        world_run(w, 100);
+    }
+    assert_true(said("stop i1 evicted for its replacement"));
+    world_run(w, 1000);
+    agent_ended(w, 1, 1, STATUS_OK, "");
+    assert_true(said("start i3 f"));
+    assert_non_null(function_state_find(w->core, "g")->claim.reserved);
+}
+
+static void a_replacement_keeps_its_paused_victim_when_another_looks_a_little_sooner(void **state)
+{
+    (void)state;
+    serve(2, 1, 2);
+    struct instance *first = function()->instances;
+    const struct victim paused = {.instance = first, .paused = true, .ready_us = 8000000};
+    struct victim other = {.instance = first->next, .ready_us = 6000000};
+    assert_true(victim_compare(&paused, &other) < 0);
+    other.ready_us = 1000000;
+    assert_true(victim_compare(&paused, &other) > 0);
+}
+
+static void a_claim_does_not_wait_for_an_instance_that_never_stops(void **state)
+{
+    (void)state;
+    w->spec.memory_bytes = WORLD_MEMORY;
+    agent_up(w, 2);
+    serve(2, 1, 1);
+    user_admin(w, 9, "function.scale", "f", "min", "2");
+    world_run(w, 100);
+    agent_ready(w, 2, 2);
+    w->spec.priority = 9;
+    world_deploy(w, "g", 3);
+    world_run(w, 300000);
+    assert_true(said("stop i1") != said("stop i2"));
+    world_run(w, 60000);
+    assert_true(said("stop i1") && said("stop i2"));
+}
+
+static void fair_sharing_does_not_pause_the_only_ready_instance_while_others_start(void **state)
+{
+    (void)state;
+    w->spec.memory_bytes = 3 * WORLD_MEMORY / 4;
+    w->spec.startup_timeout_ms = TIMEOUT_MS;
+    serve(2, 1, 1);
+    (void)send_get();
+    agent_up(w, 2);
+    user_admin(w, 9, "function.scale", "f", "min", "2");
+    world_run(w, 100);
+    assert_int_equal(function()->side->starting, 1);
+    user_admin(w, 9, "node.cordon", "n2", NULL, NULL);
+    w->spec.memory_bytes = WORLD_MEMORY / 2;
+    w->spec.scale_min = 0;
+    const struct command shop = {.type = COMMAND_NAMESPACE_PUT,
+                                 .by = "user/user1",
+                                 .command_namespace_put = {.name = "shop", .owner = "user2"}};
+    assert_true(status_is_ok(world_apply(w, &shop)));
+    world_deploy(w, "shop/g", 3);
+    user_spawn(w, 2, 1, &(struct spawn){.function = "shop/g"});
+    world_run(w, 5000);
+    assert_non_null(function_state_find(w->core, "shop/g")->claim.target);
+    assert_int_equal(place_of(send_get()), 1);
 }
 
 static void a_deploy_does_not_block_calls_behind_one_long_job(void **state)
@@ -668,8 +777,14 @@ int main(void)
         TEST(a_session_keeps_its_instance_when_others_come),
         TEST(after_a_deploy_a_session_stays_whole_until_the_timeout),
         TEST(a_replacement_that_needs_the_place_ends_streams),
+        TEST(a_handler_that_ignores_the_end_of_its_stream_does_not_hold_up_a_deploy),
         TEST(a_higher_priority_ends_streams),
         TEST(an_equal_priority_waits_for_the_timeout_of_a_last_instance_with_a_stream),
+        TEST(a_replaced_instance_ends_its_streams_for_a_function_that_has_none),
+        TEST(a_replacement_in_place_passes_the_reservation_of_another_function),
+        TEST(fair_sharing_does_not_pause_the_only_ready_instance_while_others_start),
+        TEST(a_replacement_keeps_its_paused_victim_when_another_looks_a_little_sooner),
+        TEST(a_claim_does_not_wait_for_an_instance_that_never_stops),
         TEST(a_deploy_does_not_block_calls_behind_one_long_job),
         TEST(a_drain_ends_a_websocket_after_the_timeout),
         TEST(a_new_leader_counts_and_ends_the_connections_that_it_finds),

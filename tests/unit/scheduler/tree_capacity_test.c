@@ -272,6 +272,131 @@ static void a_first_child_waits_for_the_parents_of_another_tree(void **state)
     assert_false(said("deadlock"));
 }
 
+static void parents_that_call_another_namespace_leave_one_running_attempt(void **state)
+{
+    (void)state;
+    apply((struct command){.type = COMMAND_NAMESPACE_PUT,
+                           .command_namespace_put = {.name = "shop", .owner = "user2"}});
+    set("namespace.default.running", "2");
+    DEPLOY("shop/child");
+    DEPLOY("parent", .calls = {{"shop/child"}});
+    DEPLOY("other");
+    user_spawns("parent");
+    user_spawns("parent");
+    user_spawns("other");
+    assert_int_equal(instances("parent"), 1);
+    assert_non_null(running("other"));
+}
+
+/* The second node cannot take the child. The parent must wait for it, although a higher priority
+ * keeps the tree from fitting now. */
+static void a_first_parent_does_not_take_the_only_place_of_its_child(void **state)
+{
+    (void)state;
+    DEPLOY("busy", .memory = 700, .priority = HIGH, .idle_ms = 1);
+    DEPLOY("child", .memory = 800);
+    DEPLOY("parent", .memory = 400, .calls = {{"child"}});
+    DEPLOY("kept", .memory = 300, .min = 1);
+    settle();
+    user_calls("busy", NULL);
+    node_add(2);
+    user_calls("parent", NULL);
+    assert_int_equal(instances("parent"), 0);
+    finish(running("busy"));
+    calls(running("parent"), "child");
+    assert_non_null(running("child"));
+}
+
+static void an_idle_minimum_of_an_ancestor_yields_to_the_first_child(void **state)
+{
+    (void)state;
+    DEPLOY("child", .memory = 100);
+    DEPLOY("parent", .memory = 300, .min = 2, .calls = {{"child"}});
+    user_calls("parent", NULL);
+    assert_int_equal(instances("parent"), 2);
+    DEPLOY("child", 2, .memory = 500);
+    calls(running("parent"), "child");
+    assert_non_null(running("child"));
+    assert_false(said("deadlock"));
+}
+
+static void a_child_does_not_wait_for_the_capacity_of_its_own_parent(void **state)
+{
+    (void)state;
+    DEPLOY("child", .memory = 600, .priority = 8);
+    DEPLOY("parent", .memory = 300, .calls = {{"child"}});
+    DEPLOY("busy", .memory = 300, .priority = HIGH);
+    user_calls("parent", NULL);
+    user_calls("busy", NULL);
+    calls(running("parent"), "child");
+    assert_null(running("parent")->instance->paused_for);
+}
+
+static void old_instances_do_not_keep_the_capacity_of_the_callee_for_an_unmet_minimum(void **state)
+{
+    (void)state;
+    DEPLOY("child", .memory = 500);
+    DEPLOY("parent", .memory = 400, .min = 3, .calls = {{"child"}});
+    settle();
+    assert_int_equal(instances("parent"), 1);
+    DEPLOY("parent", 2, .memory = 400, .min = 3, .calls = {{"child"}});
+    settle();
+    assert_int_equal(instances("parent"), 1);
+    user_calls("parent", NULL);
+    calls(attempt_on("parent", 2), "child");
+    assert_non_null(running("child"));
+}
+
+static void a_parent_is_replaced_although_its_callee_runs_on_the_quota_that_it_lends(void **state)
+{
+    (void)state;
+    set("namespace.default.cpu", "500m");
+    DEPLOY("child", .cpu = 500);
+    DEPLOY("parent", .cpu = 250, .min = 1, .calls = {{"child"}});
+    user_calls("parent", NULL);
+    calls(running("parent"), "child");
+    DEPLOY("parent", 2, .cpu = 250, .min = 1, .calls = {{"child"}});
+    for (int k = 0; k < 4; k++) {
+        settle();
+    }
+    assert_non_null(function_state_find(w->core, "parent")->claim.target);
+    finish(running("child"));
+    finish(running("parent"));
+    assert_int_equal(function_state_find(w->core, "parent")->side->ready, 1);
+}
+
+/* The child grows after its parents have started. */
+static void two_parents_lose_headroom(uint32_t retries)
+{
+    w->spec.retries_max = retries;
+    DEPLOY("child", .memory = 100);
+    DEPLOY("parent", .memory = 400, .calls = {{"child"}});
+    user_spawns("parent");
+    user_spawns("parent");
+    DEPLOY("child", 2, .memory = 500);
+    const struct instance *first = function_state_find(w->core, "parent")->instances;
+    calls(first->attempts, "child");
+    calls(first->next->attempts, "child");
+}
+
+static void a_durable_parent_is_interrupted_for_a_child_that_has_lost_its_headroom(void **state)
+{
+    (void)state;
+    two_parents_lose_headroom(1);
+    assert_non_null(running("child"));
+    assert_int_equal(instances("parent"), 1);
+    assert_false(said("deadlock"));
+    assert_int_equal(function_state_find(w->core, "parent")->jobs->waiting, 1);
+}
+
+static void a_parent_without_retries_gets_the_error_instead(void **state)
+{
+    (void)state;
+    two_parents_lose_headroom(0);
+    assert_true(said("deadlock"));
+    assert_int_equal(instances("parent"), 2);
+}
+
 static void busy_descendants_count_against_a_new_parent(void **state)
 {
     (void)state;
@@ -531,6 +656,12 @@ static void an_idle_canary_yields_also_while_it_is_promoted(void **state)
     admin("release.promote", NULL);
     calls(running("front"), "leaf");
     assert_non_null(attempt_on("leaf", 1));
+    finish(running("leaf"));
+    finish(running("front"));
+    for (int k = 0; k < 5; k++) {
+        settle(); /* Now the canary replaces the last old instance. */
+    }
+    assert_null(function_state_find(w->core, "front")->canary);
 }
 
 static void an_awaited_old_side_starts_before_its_canary(void **state)
@@ -632,6 +763,14 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(the_last_running_attempt_is_kept_for_a_leaf),
         TEST(a_first_child_waits_for_the_parents_of_another_tree),
+        TEST(parents_that_call_another_namespace_leave_one_running_attempt),
+        TEST(a_first_parent_does_not_take_the_only_place_of_its_child),
+        TEST(an_idle_minimum_of_an_ancestor_yields_to_the_first_child),
+        TEST(a_child_does_not_wait_for_the_capacity_of_its_own_parent),
+        TEST(old_instances_do_not_keep_the_capacity_of_the_callee_for_an_unmet_minimum),
+        TEST(a_parent_is_replaced_although_its_callee_runs_on_the_quota_that_it_lends),
+        TEST(a_durable_parent_is_interrupted_for_a_child_that_has_lost_its_headroom),
+        TEST(a_parent_without_retries_gets_the_error_instead),
         TEST(busy_descendants_count_against_a_new_parent),
         TEST(a_higher_priority_in_the_way_does_not_waive_headroom),
         TEST(a_canary_in_the_way_does_not_waive_headroom),
