@@ -155,13 +155,11 @@ static const struct catalog_revision *previous_of(const struct core *c,
 }
 
 /* A revision that is deployed again moves to the end of the history, and so leaves no record of
- * which revision it preceded. */
-static bool has_lost_previous(const struct core *c, const struct catalog_function *k)
+ * which revision it preceded. One without an order has never been current. */
+static bool has_lost_previous(const struct catalog_function *k)
 {
-    const struct catalog_revision *current = catalog_current(k), *previous = previous_of(c, k);
-    const struct catalog_revision *r = current->next;
-    while (r != NULL &&
-           (r->index >= current->index || (previous != NULL && r->index <= previous->index))) {
+    const struct catalog_revision *current = catalog_current(k), *r = current->next;
+    while (r != NULL && (r->index >= current->index || r->order == 0)) {
         r = r->next;
     }
     return r != NULL;
@@ -201,7 +199,7 @@ void revision_choose_all(const struct core *c, const struct catalog_function *na
             (f != last && catalog_current(f)->deployed_ms <= out->items[0].to->deployed_ms)) {
             continue;
         }
-        out->unknown = has_lost_previous(c, f) ? f : out->unknown;
+        out->unknown = has_lost_previous(f) ? f : out->unknown;
         if (f != last && previous_of(c, f) != NULL) {
             out->items[out->count++] = (struct rollback_item){f, previous_of(c, f)};
         }

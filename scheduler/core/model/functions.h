@@ -67,6 +67,7 @@ struct function_state {
     struct release_group *release_group;
     struct function_state *member_prev, *member_next;
     bool is_changed_member; /* it counts in release_group.changed */
+    bool runs_new_code;     /* release_group_is_bystander */
     uint64_t application;
     /* side or canary: the revision of the next start, which the claim and the group are for */
     struct revision_state *next;

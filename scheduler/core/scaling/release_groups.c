@@ -14,6 +14,7 @@ enum { GROWTH_US_MAX = 60000000 }; /* for the canary's instances, before the old
 static void member_add(struct release_group *g, struct function_state *f)
 {
     f->release_group = g;
+    g->traced = false;
     if (f->canary != NULL) {
         DL_PREPEND2(g->members, f, member_prev, member_next);
         f->release->bit = UINT64_C(1) << g->joined++ % RELEASE_MEMBERS_MAX;
@@ -34,6 +35,7 @@ static void member_remove(struct release_group *g, struct function_state *f)
     }
     DL_DELETE2(g->members, f, member_prev, member_next);
     g->changed -= f->is_changed_member;
+    g->traced = false;
     f->release_group = NULL;
 }
 
@@ -74,6 +76,7 @@ void release_group_follow(struct core *c, struct function_state *f)
     struct release_group *g = f->release_group;
     if (g != NULL && g->key == key && f->is_changed_member == (f->canary != NULL) &&
         (f->canary == NULL || f->release->bit != 0)) {
+        g->traced = false; /* Its calls may have changed. */
         return;
     }
     release_group_leave(c, f);
@@ -110,13 +113,50 @@ uint32_t release_group_tests(const struct release_group *g)
 }
 
 /* A manifest that is deployed again has its earlier key, and so have its unchanged functions. Those
- * became current before the old revisions that the release replaces. */
+ * became current before the old revisions that the release replaces, by a deploy or a rollback. */
 bool release_group_is_newcomer(const struct function_state *f)
 {
     const struct release_group *g = f->release_group;
     const struct catalog_revision *old = g->members->current;
     return f->canary == NULL && f->current != NULL && f->current->application == g->key &&
-           f->current->deployed_ms > old->deployed_ms && f->current->deployed_ms > old->time_ms;
+           f->current->deployed_ms > old->deployed_ms && f->current->deployed_ms > old->time_ms &&
+           (g->members->canary == NULL || g->members->canary->revision->order == 0 ||
+            f->current->order > old->order);
+}
+
+static bool calls_new_code(const struct function_state *f)
+{
+    const struct function_state *callee =
+        f->current == NULL || f->current->spec.calls_count == 0 ? NULL : f->release_group->members;
+    while (callee != NULL &&
+           !(callee->runs_new_code && nested_names(&f->current->spec, callee->name))) {
+        callee = callee->member_next;
+    }
+    return callee != NULL;
+}
+
+static void new_code_trace(struct release_group *g)
+{
+    for (struct function_state *f = g->members; f != NULL; f = f->member_next) {
+        f->runs_new_code = f->canary != NULL || release_group_is_newcomer(f);
+    }
+    for (bool grew = true; grew;) {
+        grew = false;
+        for (struct function_state *f = g->members; f != NULL; f = f->member_next) {
+            if (!f->runs_new_code && calls_new_code(f)) {
+                f->runs_new_code = grew = true;
+            }
+        }
+    }
+    g->traced = true;
+}
+
+bool release_group_is_bystander(const struct function_state *f)
+{
+    if (!f->release_group->traced) {
+        new_code_trace(f->release_group);
+    }
+    return !f->runs_new_code;
 }
 
 static bool calls_member(const struct release_group *g, const struct catalog_revision *r)
@@ -150,7 +190,7 @@ bool release_group_ends_gradually(const struct core *c, const struct release_gro
 
 /* ---- A gradual end ---- */
 
-static uint64_t timeout_ms_of(const struct release_group *g)
+uint64_t release_group_timeout_ms(const struct release_group *g)
 {
     uint64_t longest = 0;
     for (const struct function_state *f = g->members; f != NULL; f = f->member_next) {
@@ -164,7 +204,7 @@ static uint64_t timeout_ms_of(const struct release_group *g)
 
 uint64_t release_group_left_ms(struct core_time now, const struct release_group *g)
 {
-    const uint64_t max_ms = RELEASE_PATIENCE_S * UINT64_C(1000) + timeout_ms_of(g);
+    const uint64_t max_ms = RELEASE_PATIENCE_S * UINT64_C(1000) + release_group_timeout_ms(g);
     const uint64_t used_ms = (now.mono_us - g->step_us) / 1000;
     return used_ms < max_ms ? max_ms - used_ms : 0;
 }

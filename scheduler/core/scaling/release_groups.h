@@ -23,6 +23,7 @@ struct release_group {
     uint32_t proposed;              /* the state that a move in flight goes to; 0: none */
     uint64_t again_us;              /* after a failed proposal, the next waits until then */
     bool old_is_closed;             /* it is promoting, and the old side gets no more roots */
+    bool traced;                    /* runs_new_code of its members is up to date */
 
     /* release_results.c */
     struct release_evidence roots; /* of all members */
@@ -54,6 +55,10 @@ bool release_group_is_promoting(const struct release_group *g);
 uint32_t release_group_tests(const struct release_group *g);
 /* Whether the member's only revision has come with this release, and so is on the canary's side. */
 bool release_group_is_newcomer(const struct function_state *f);
+/* Whether the member runs no new code, not even in its descendants. */
+bool release_group_is_bystander(const struct function_state *f);
+/* The longest timeout of its members' revisions. */
+uint64_t release_group_timeout_ms(const struct release_group *g);
 /* Whether a move to that state must be gradual. */
 bool release_group_ends_gradually(const struct core *c, const struct release_group *g,
                                   uint32_t state);

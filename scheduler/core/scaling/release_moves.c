@@ -57,6 +57,7 @@ static struct release_view roots_view(struct core_time now, const struct release
     struct release_view v = view_of(now, g->members);
     v.evidence = &g->roots;
     v.only_doubts = true;
+    v.timeout_ms = release_group_timeout_ms(g);
     v.running = (uint32_t)g->open;
     v.old_roots = g->roots.total.old.results;
     v.ready = 1; /* The members' verdicts cover their instances. */

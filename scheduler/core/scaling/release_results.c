@@ -113,7 +113,8 @@ static bool is_compared(const struct attempt *a)
 {
     const struct function_state *f = a->function;
     return release_group_splits(f->release_group) && a->release.by != SIDE_BY_CALLER &&
-           !release_group_is_newcomer(f) && a->sent_us >= f->release_group->anew_us &&
+           !release_group_is_newcomer(f) && !release_group_is_bystander(f) &&
+           a->sent_us >= f->release_group->anew_us &&
            (instance_is_live(a->instance) ||
             digest_compare(&a->instance->side->id, &f->handover.revision) == 0);
 }

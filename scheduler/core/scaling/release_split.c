@@ -145,7 +145,8 @@ void release_split_sent(struct core *c, struct core_time now, struct attempt *a,
         return; /* It has no other side, so it takes nothing of the canary's share. */
     }
     g->canary_us = is_root && canary ? now.mono_us : g->canary_us;
-    if (canary && a->release.by != SIDE_BY_CALLER) {
+    /* A bystander still chooses sides, since its browsers may use other members. */
+    if (canary && a->release.by != SIDE_BY_CALLER && !release_group_is_bystander(f)) {
         window_enter(a);
     }
     if (is_root && a->named == NULL && (f->canary == NULL || !release_split_overflows(f))) {

@@ -38,6 +38,7 @@ struct app {
     unsigned breaking;            /* the version whose price succeeds, but makes middle fail */
     unsigned without_price;       /* the version whose middle does not call price */
     bool same_front, same_middle; /* the function has one revision for all versions */
+    bool front_apart;             /* front calls nothing, and always fails */
     uint32_t callers, work_ms;
     uint64_t requests, mixed, failed, served[VERSIONS_MAX];
     struct run runs[RUNS_MAX];
@@ -72,7 +73,7 @@ static enum status_code deploy_one(struct app *a, unsigned n, unsigned version, 
     struct release_step all[] = {{steps[0]}, {steps[1]}};
     spec.name = names[n];
     spec.calls = &callee;
-    spec.calls_count = n < PRICE;
+    spec.calls_count = n < PRICE && !(n == 0 && a->front_apart);
     const unsigned revision = (is_same(a, n) ? 0 : version * 10) + n + 1;
     const struct command cmd = {.type = COMMAND_DEPLOY,
                                 .by = "user/alice",
@@ -145,6 +146,9 @@ static void attempt_step(struct app *a, unsigned n, const struct attempt *t)
     r->version = own != 0 ? own : above;
     if (a->world->now.mono_us - t->sent_us < a->work_ms * UINT64_C(1000)) {
         return;
+    }
+    if (n == 0 && a->front_apart) {
+        r->asked = r->failed = true;
     }
     if (n < PRICE && !r->asked && (n == 0 || own == 0 || own != a->without_price)) {
         struct caller from = {.invocation = t->id, .instance = t->instance->id};
@@ -336,6 +340,51 @@ static void a_callee_that_breaks_its_unchanged_caller_is_not_promoted(void **sta
     expect_records(a->world, "because 2 of 2 invocations failed on the canary revision");
     run_to_end(a, RELEASE_BACK);
     expect_version(a, 2);
+}
+
+static void a_release_waits_as_long_as_its_unchanged_caller_may_run(void **state)
+{
+    struct app *a = *state;
+    a->world->spec.timeout_ms = 3600000;
+    only_price_changes(a);
+    a->world->spec.timeout_ms = 60000;
+    a->breaking = 3;
+    a->callers = 1;
+    deploy(a, 3, 2, false);
+    for (int k = 0; k < 1000 && a->failed == 0; k++) {
+        run(a, STEP_MS);
+    }
+    a->callers = 0;
+    run(a, 1200000);
+    assert_int_equal(a->failed, 1);
+    assert_int_equal(record_of(a)->state, RELEASE_SHIFTING);
+    assert_int_equal(record_of(a)->ending, 0);
+}
+
+static void the_failures_of_a_function_that_runs_no_new_code_do_not_count(void **state)
+{
+    struct app *a = *state;
+    a->same_front = a->same_middle = a->front_apart = true;
+    deploy(a, 2, 0, false);
+    run(a, 2000);
+    deploy(a, 3, 2, false);
+    run_to_end(a, RELEASE_DONE);
+    assert_true(a->failed > 100);
+}
+
+static void a_version_of_which_one_function_was_rolled_back_gets_only_its_share(void **state)
+{
+    struct app *a = *state;
+    deploy(a, 2, 2, false);
+    run_to_end(a, RELEASE_DONE);
+    forget_lines(a->world);
+    user_admin(a->world, 1, "function.rollback", "price", NULL, NULL);
+    run(a, 2000);
+    assert_int_equal(version_of(&function_of(a, PRICE)->current), 1);
+    deploy(a, 2, 2, true);
+    run(a, 10000);
+    assert_true(price_results(a)->canary.results > 0);
+    assert_true(price_results(a)->old.results > 5 * price_results(a)->canary.results);
 }
 
 static void a_version_that_is_deployed_again_gets_only_its_share(void **state)
@@ -552,6 +601,35 @@ static void a_rollback_beyond_what_the_history_knows_is_refused(void **state)
     expect_version(a, 3);
 }
 
+/* middle has the revisions A, B, A, C, A. Its history keeps only B, C, A. */
+static void a_revision_that_returned_twice_also_ends_the_rollbacks(void **state)
+{
+    struct app *a = *state;
+    for (unsigned version = 2; version <= 6; version++) {
+        a->same_middle = version % 2 == 0;
+        deploy(a, version, 0, false);
+        run(a, 2000);
+    }
+    admin(a, "function.rollback", "front", "application");
+    forget_lines(a->world);
+    user_admin(a->world, 1, "function.rollback", "front", "application", "true");
+    assert_non_null(strstr(a->world->text, "CONFLICT an earlier revision of middle was deployed"));
+}
+
+static void a_canary_that_was_tried_twice_does_not_prevent_a_rollback(void **state)
+{
+    struct app *a = *state;
+    a->failing = 2;
+    deploy(a, 2, 2, false);
+    run_to_end(a, RELEASE_BACK);
+    deploy(a, 3, 0, false);
+    run(a, 2000);
+    deploy(a, 2, 2, false);
+    run_to_end(a, RELEASE_BACK);
+    admin(a, "function.rollback", "front", "application");
+    expect_version(a, 1);
+}
+
 static void a_snapshot_keeps_a_release_that_is_ending(void **state)
 {
     struct app *a = *state;
@@ -583,6 +661,9 @@ int main(void)
         TEST(the_side_passes_through_a_function_that_has_not_changed),
         TEST(one_failing_function_rolls_all_back_within_ten_requests),
         TEST(a_callee_that_breaks_its_unchanged_caller_is_not_promoted),
+        TEST(a_release_waits_as_long_as_its_unchanged_caller_may_run),
+        TEST(the_failures_of_a_function_that_runs_no_new_code_do_not_count),
+        TEST(a_version_of_which_one_function_was_rolled_back_gets_only_its_share),
         TEST(a_version_that_is_deployed_again_gets_only_its_share),
         TEST(a_deploy_during_a_rollback_is_judged_anew),
         TEST(a_callee_that_the_new_version_does_not_call_is_promoted_with_it),
@@ -598,6 +679,8 @@ int main(void)
         TEST(each_rollback_undoes_one_deploy_of_the_application),
         TEST(a_rollback_leaves_what_the_last_deploy_has_not_changed),
         TEST(a_rollback_beyond_what_the_history_knows_is_refused),
+        TEST(a_revision_that_returned_twice_also_ends_the_rollbacks),
+        TEST(a_canary_that_was_tried_twice_does_not_prevent_a_rollback),
         TEST(a_snapshot_keeps_a_release_that_is_ending),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
