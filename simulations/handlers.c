@@ -19,6 +19,7 @@ enum {
     WAIT_MS = 60000,   /* of one request for a result */
     PART_GAP_MS = 500, /* to compute one part of an output */
     LARGE_TIMEOUT_MS = 25000,
+    REDRIVE_POLL_MS = 1000,
 };
 
 /* A child:       CALL, or (UPLOAD ->) SPAWN -> RESULT (-> DOWNLOAD -> RELEASE) -> DONE
@@ -39,6 +40,7 @@ enum phase {
 struct branch {
     enum phase phase;
     uint32_t part, backoff_ms;
+    bool uploaded;
     uint64_t id; /* of the open request; 0: none */
     uint64_t due_us, asked_us;
     struct request *call; /* that is open */
@@ -88,12 +90,27 @@ static void part_next(struct branch *b, const struct errand *e, bool output, enu
     b->phase = last ? then : b->phase;
 }
 
+/* The children of a dead parent go on, and their outputs fill the store until it is redriven. */
+static void parts_redrive(struct world *w, void *data, uint64_t arg)
+{
+    struct errand *e = data;
+    if (e->accepted) {
+        return;
+    }
+    if (w->clients->stopped && e->ended_us > e->redriven_us) {
+        spawners_redrive(w->spawners, e);
+    }
+    world_after(w, REDRIVE_POLL_MS * MS_US, parts_redrive, e, arg);
+}
+
 static void parts_spawn(struct world *w, void *data, uint64_t arg)
 {
     (void)data;
     (void)arg;
     spawners_spawn(w->spawners, &w->functions[0]);
-    errand_at(w->errands, errands_count(w->errands) - 1)->maps_large = true;
+    struct errand *e = errand_at(w->errands, errands_count(w->errands) - 1);
+    e->maps_large = true;
+    parts_redrive(w, e, 0);
 }
 
 void handlers_plan_parts(struct world *w)
@@ -195,6 +212,13 @@ static struct errand *children_of(struct run *r, const struct callee *c, bool la
     return *known;
 }
 
+/* As the Python runner does, a parent uploads no input for a child that has not failed. */
+static bool must_upload(const struct errand *first)
+{
+    return first->large && (id_is_zero(first->invocation) || first->renewed != NULL ||
+                            first->seen == INVOCATION_DEAD || first->seen == INVOCATION_CANCELED);
+}
+
 /* Returns false if no step is left. */
 static bool step_begin(struct run *r)
 {
@@ -219,7 +243,9 @@ static bool step_begin(struct run *r)
         *b = (struct branch){.phase = PHASE_CALL, .part = 1};
         if (first != NULL) {
             b->first = errand_at(world_of(r)->errands, first->number + k);
-            b->phase = b->first->released ? PHASE_DONE : large ? PHASE_UPLOAD : PHASE_SPAWN;
+            b->phase = b->first->released      ? PHASE_DONE
+                       : must_upload(b->first) ? PHASE_UPLOAD
+                                               : PHASE_SPAWN;
         }
     }
     h->next++;
@@ -323,6 +349,7 @@ static void branch_succeeded(struct run *r, struct branch *b, const struct runne
 {
     switch (b->phase) {
     case PHASE_UPLOAD:
+        b->uploaded = true;
         part_next(b, b->first, false, PHASE_SPAWN);
         break;
     case PHASE_SPAWN:
@@ -359,6 +386,11 @@ static void branch_answered(struct run *r, struct branch *b, const struct runner
         (void)snprintf(text, sizeof text, "%.*s", (int)a->data.size, (const char *)a->data.data);
         world_trace(w, "%08x is answered %s: %s", world_short(r->invocation), status_name(a->code),
                     text);
+    }
+    if (a->code == STATUS_INVALID && b->phase == PHASE_SPAWN && b->first->large && !b->uploaded) {
+        b->phase = PHASE_UPLOAD;
+        world_at(w, b->due_us, advance, r, 0);
+        return;
     }
     if (a->code == STATUS_LIMIT && strncmp(text, "deadlock", strlen("deadlock")) == 0) {
         invariants_deadlock(w, r, text);

@@ -450,6 +450,11 @@ void spawners_spawn(struct spawners *all, const struct function *f)
     spawn_one(&all->each[errands_count(all->world->errands) % all->count], f);
 }
 
+void spawners_redrive(struct spawners *all, struct errand *e)
+{
+    request_send(all->world, request_new(&all->each[0], REQUEST_REDRIVE, e), 0);
+}
+
 void spawners_final(struct spawners *all, uint32_t each)
 {
     struct world *w = all->world;

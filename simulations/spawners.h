@@ -24,6 +24,7 @@ void spawners_start(struct spawners *s);
 void spawners_stop(struct spawners *s);
 /* Spawns one invocation. */
 void spawners_spawn(struct spawners *s, const struct function *f);
+void spawners_redrive(struct spawners *s, struct errand *e);
 /* One more batch of errands that must all be done. */
 void spawners_final(struct spawners *s, uint32_t each);
 /* Reads the outcome of every errand whose invocation is known. */

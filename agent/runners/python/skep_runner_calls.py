@@ -752,12 +752,27 @@ class Function:
         spawned.key, spawned.existing, spawned._made_in = key, bool(answer.flags & asks.EXISTING), parent.context
         return spawned
 
+    async def _find_large(self, how: type, parent: object, key: str, size: int, options: dict) -> Invocation | None:
+        """The child of an earlier attempt, unless it has failed. To upload its input again could fail, because the outputs that this
+        attempt must read may fill the store. A spawn of an unknown upload compares only the key and the size."""
+        payload = base.part("large").SIZE.pack(size) + os.urandom(16).hex().encode()
+        request = asks.Request(parent, asks.SPAWN, function=self.name, text=key, payload=payload, **{**options, "flags": options["flags"] | asks.IN_PARTS})
+        try:
+            child = self._spawned(parent, await asks.answer_of(how, request), key)
+            look = asks.Request(parent, asks.RESULT, invocation=child.id, flags=asks.SMALL | asks.IN_PARTS)
+            return child if (await asks.answer_of(how, look)).state in (asks.QUEUED, asks.DONE) else None
+        except (errors.Invalid, errors.Gone):
+            return None
+
     async def _spawn(self, how: type, payload: object, key: str | None, options: dict, trace: object) -> Invocation:
         parent, data = asks.parent_of(self._made_in, True), encode(payload, base.LARGE_BYTES_MAX)
+        repeats = key is None and parent.context is not None and (parent.context.attempt or 1) > 1  # A derived key covers the input.
         key = parent.key_of(self.name, data) if key is None else key_check(key)
         options["trace"] = traces.encode(trace, parent.context)
         try:
             if len(data) > base.FRAME_BYTES_MAX:
+                if repeats and (child := await self._find_large(how, parent, key, len(data), options)) is not None:
+                    return child
                 large = base.part("large")
                 data, options = await large.waiting(how, large.upload, parent, self.name, data), {**options, "flags": options["flags"] | asks.IN_PARTS}
             answer = await asks.answer_of(how, asks.Request(parent, asks.SPAWN, function=self.name, text=key, payload=data, **options))

@@ -573,6 +573,7 @@ async def h(p: bytes):
     if p == b"file": return io.BytesIO(bytes({SIZE}))
     if p == b"items": return pieces()
     if p == b"spawn": return bool(await skep.function("f").aspawn(bytes({SIZE}), key="k"))
+    if p == b"derived": return bool(await skep.function("f").aspawn(bytes({SIZE})))
     if p == b"result": return len(await skep.invocation("v-" + "1" * 26, output="bytes").aresult())
     return len(p)
 async def app(scope, receive, send):
@@ -617,6 +618,19 @@ async def app(scope, receive, send):
                 while (frame := self.receive())[0] != RESULT:
                     self.serve(frame)
                 self.assertEqual((frame[1], frame[4] if output else frame[3] >> 8), (OK, output or self.SIZE))
+
+    def test_a_retried_parent_uploads_no_input_for_a_child_that_it_has(self):
+        done, dead = 2, 3
+        for word, attempt, state, uploads in ((b"derived", 2, done, False), (b"derived", 2, dead, True), (b"derived", 1, done, True),
+                                              (b"spawn", 2, done, True)):
+            with self.subTest(word=word, attempt=attempt, state=state):
+                self.start(self.CODE, "h")
+                self.send(INVOKE, 1, NEVER_MS, word, status=attempt)
+                asked = set()
+                while (frame := self.receive())[0] != RESULT:
+                    asked.add(frame[1])
+                    self.send(ANSWER, frame[2], data=struct.pack("<QQBBH", 1, 1, state, 1, 0))
+                self.assertEqual((frame[1], frame[4], PART_PUT in asked), (OK, b"true", uploads))
 
     def test_a_plain_batch_reads_a_large_file_again(self):
         self.start_batch("def h(xs: 'list[BinaryIO]'): return [len(x.read()) for x in xs][:1]", SKEP_RETRIES="1")

@@ -34,6 +34,11 @@ def handle(p: BinaryIO):
         return (piece for piece in iter(lambda: p.read(1 << 20), b""))
     if do == b"nest":
         return skep.function("reverse", output="bytes").spawn(p.read()).result()
+    if do == b"redo":
+        child = skep.function("reverse", output="bytes").spawn(data := p.read())
+        if not child.existing:
+            raise ValueError(len(child.result()))
+        return child.result() + skep.function("reverse", output="bytes").spawn(data[::-1]).result()
     if do == b"path":
         p.seek(-3, 2)
         with open("/tmp/out", "wb") as f:
@@ -177,6 +182,10 @@ class LargePayloads(ClusterCase):
         cluster.skep("release", invocation)
         wait_for(lambda: not glob.glob(f"{cluster.data}/*/data/payloads/new.*") and all(
             os.path.basename(path) in map(os.path.basename, before) for path in self.stored()), "all parts are deleted", 60)
+
+    def test_a_retried_parent_finds_its_large_child_and_spawns_another(self):
+        data = noise(5 << 20, 6)
+        self.same(self.through("files", b"redo" + data), data[::-1] + data)
 
     def test_the_api_and_the_clients_stream_files(self):
         data = noise(LARGE, 4)
