@@ -178,6 +178,9 @@ void instance_stop(struct agent *a, struct id128 id, bool kill)
     if (i == NULL) {
         return; /* its end is on its way to the core, or came before */
     }
+    if (!i->ready && !i->stopping) {
+        invariants_start_stopped(a->world, i);
+    }
     i->stopping = true;
     if (!kill && happens(a, DEAF)) {
         return;

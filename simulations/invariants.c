@@ -37,6 +37,9 @@ enum {
     SEARCH_MS = 30000,  /* for a replacement to find capacity before it takes its own function's */
     SLACK_MS = 20000,   /* in each bound */
     ATTEMPTS_MAX = 40,  /* of a parent */
+    SPARE_MS = 30000,   /* for which a function's last instance may idle despite its equals */
+    FUTILE_MAX = 24,    /* starts of a function that the leader stops, within FUTILE_MS */
+    FUTILE_MS = 5000,
     TEXT_BYTES = 160,
 };
 
@@ -53,6 +56,8 @@ struct watch {
     uint64_t victims_ms;   /* the longest call that those have had to finish since then */
     uint64_t stalled_us;   /* since when its awaited children have had no cause to wait */
     uint64_t blockers_ms;  /* as victims_ms, for them */
+    uint64_t futile_us;    /* since when `futile` counts */
+    uint32_t futile;       /* its instances that were stopped while they started */
 };
 
 struct invariants {
@@ -535,7 +540,8 @@ static bool trees_fit(struct world *w)
 }
 
 /* Whether the awaited children of the function may have to wait for work that goes on, or for an
- * idle instance of a higher priority. */
+ * idle instance of a higher priority. One of the same priority is a cause only until it is
+ * spare. */
 static bool children_have_cause(const struct world *w, const struct function_record *r)
 {
     const struct function *callee = r->function;
@@ -544,7 +550,10 @@ static bool children_have_cause(const struct world *w, const struct function_rec
             const struct function *f = i->function;
             const bool precedes = function_top_priority(f) >= r->child_priority ||
                                   (f->tree.member && callee->tree.running_max > 0);
-            const bool outranks = !i->gone && i->running == 0 && f->priority > r->child_priority;
+            const bool keeps = f->priority == r->child_priority && f != callee &&
+                               ms_since(w, i->returned_us) <= SPARE_MS;
+            const bool outranks =
+                !i->gone && i->running == 0 && (f->priority > r->child_priority || keeps);
             const bool works = instance_needs_cpu(i) || ms_since(w, i->invoked_us) <= SAMPLE_MS;
             if ((works && (precedes || f == callee)) || (f == callee && i->running > 0) ||
                 outranks) {
@@ -726,11 +735,32 @@ static void balance_check(struct world *w, void *data, uint64_t load)
             least = light && i->running < least ? i->running : least;
         }
     }
-    if (lighter > 0 && loaded < r->min && is_settled(w, r) && invariants_apply(w, since_us)) {
+    if (lighter == 0 || loaded >= r->min) {
+        return;
+    }
+    ledger_sample(w); /* A rival may have begun to wait since the last sample. */
+    if (is_settled(w, r) && invariants_apply(w, since_us)) {
         invariants_violate(w, INVARIANT_BALANCE,
                            "a call of %s goes to an instance with %" PRIu64
                            " in flight, while another of its scaling.min of %u has %u",
                            r->function->name, load, r->min, least);
+    }
+}
+
+void invariants_start_stopped(struct world *w, const struct instance_run *i)
+{
+    if (!invariants_apply(w, world_now(w))) {
+        return;
+    }
+    struct watch *k = watch_of(w, i->function);
+    if (ms_since(w, k->futile_us) > FUTILE_MS) {
+        k->futile_us = world_now(w);
+        k->futile = 0;
+    }
+    if (++k->futile > FUTILE_MAX) {
+        invariants_violate(w, INVARIANT_PREEMPTIONS,
+                           "%u instances of %s were stopped during their start within %d s",
+                           k->futile, i->function->name, FUTILE_MS / 1000);
     }
 }
 

@@ -41,6 +41,8 @@ void invariants_violate(struct world *w, enum invariant which, const char *forma
 /* These do nothing in a world without invariants. */
 /* The instance is about to get a call. */
 void invariants_dispatched(struct world *w, struct instance_run *i);
+/* The instance is told to stop before it is ready. */
+void invariants_start_stopped(struct world *w, const struct instance_run *i);
 void invariants_call_failed(struct world *w, const struct request *call);
 /* A failed attempt of the invocation is being committed. */
 void invariants_attempt_failed(struct world *w, const struct errand *e,

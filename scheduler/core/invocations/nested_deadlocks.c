@@ -20,6 +20,8 @@ enum {
     FAILED_ONE_IN = 4,
     TEXT_BYTES = 3 * REASON_BYTES_MAX,
     INTERRUPTIONS_MAX = 3, /* of an invocation; then it gets the error */
+    /* How long the error is put off while the interruptions of others may still help. */
+    PUT_OFF_MS = 2 * NESTED_DEADLOCK_MS,
 };
 
 static const char quota_text[] = "the quota of its namespace";
@@ -248,22 +250,25 @@ static struct deadlock_end *failure_new(struct check *k, struct core_time now,
     return f;
 }
 
-static bool is_due(struct core_time now, const struct nested_parent *p)
+static bool is_due(struct core_time now, const struct nested_parent *p, uint64_t later_ms)
 {
-    return p->stuck_us != 0 && now.mono_us - p->stuck_us >= NESTED_DEADLOCK_MS * 1000;
+    return p->stuck_us != 0 && now.mono_us - p->stuck_us >= (NESTED_DEADLOCK_MS + later_ms) * 1000;
 }
 
 /* Whether the instance's attempts may all run again. */
 static bool may_interrupt(const struct instance *i)
 {
+    if (!is_blocked(i) || i->foreign > 0 || i->function->current == NULL ||
+        i->function->current->spec.retries_max == 0) {
+        return false;
+    }
     for (const struct attempt *a = i->attempts; a != NULL; a = a->next) {
         if (a->job == NULL ||
             a->job->attempts >= a->job->failures + a->job->crashes + INTERRUPTIONS_MAX) {
             return false;
         }
     }
-    return is_blocked(i) && i->foreign == 0 && i->function->current != NULL &&
-           i->function->current->spec.retries_max > 0;
+    return true;
 }
 
 /* Whether the parent has only lost the capacity that was left for its child. Its next instance then
@@ -273,6 +278,7 @@ static bool lost_headroom(struct check *k, const struct nested_parent *p, const 
     struct queued q;
     const char *why = queued_wait(p, &q) == NULL ? NULL : obstacle_of(k, &q);
     return (why == quota_text || why == capacity_text) && !q.function->awaited.most.recursive &&
+           (i->gpus > 0 || !q.function->obstacles.gpus) &&
            headroom_fits_alone(k->core, i->function);
 }
 
@@ -283,7 +289,7 @@ static struct instance *interruption_choose(struct check *k, struct core_time no
     uint32_t searches = 0;
     for (const struct nested_parent *p = ELMT_FROM_HH(head->hh.tbl, head->hh.tbl->tail);
          p != NULL && searches < SEARCHES_MAX; p = p->hh.prev) {
-        struct instance *i = is_due(now, p) ? nested_parent_instance(k->core, p) : NULL;
+        struct instance *i = is_due(now, p, 0) ? nested_parent_instance(k->core, p) : NULL;
         if (i != NULL && has_queued_child(p) && may_interrupt(i)) {
             searches++;
             if (lost_headroom(k, p, i)) {
@@ -294,14 +300,22 @@ static struct instance *interruption_choose(struct check *k, struct core_time no
     return NULL;
 }
 
-static struct deadlock_end *failures_choose(struct check *k, struct core_time now)
+static bool must_fail(const struct check *k, struct core_time now, const struct nested_parent *p,
+                      bool interrupts)
+{
+    return is_due(now, p, interrupts ? PUT_OFF_MS : 0) && has_queued_child(p) &&
+           !(interrupts && may_interrupt(nested_parent_instance(k->core, p)));
+}
+
+/* interrupts: this check interrupts an instance. */
+static struct deadlock_end *failures_choose(struct check *k, struct core_time now, bool interrupts)
 {
     const struct nested_parent *head = k->core->nested->parents;
     struct deadlock_end *all = NULL;
     uint32_t due = 0;
     for (struct nested_parent *p = ELMT_FROM_HH(head->hh.tbl, head->hh.tbl->tail); p != NULL;
          p = p->hh.prev) {
-        if (is_due(now, p) && has_queued_child(p) && due++ % FAILED_ONE_IN == 0) {
+        if (must_fail(k, now, p, interrupts) && due++ % FAILED_ONE_IN == 0) {
             struct deadlock_end *f = failure_new(k, now, p);
             LL_PREPEND(all, f);
         }
@@ -326,16 +340,10 @@ void nested_deadlocks_break(struct core *c, struct core_time now)
         p->stuck_us = !p->stuck || changed ? 0 : p->stuck_us != 0 ? p->stuck_us : now.mono_us;
     }
     struct instance *interrupted = interruption_choose(&k, now);
-    struct deadlock_end *failures = interrupted == NULL ? failures_choose(&k, now) : NULL, *f,
-                        *next;
+    struct deadlock_end *failures = failures_choose(&k, now, interrupted != NULL), *f, *next;
     verdicts_clear(&k);
     for (p = c->nested->parents; p != NULL; p = p->hh.next) {
         stuck_set(c, p, false);
-    }
-    if (interrupted != NULL) {
-        instance_interrupt(c, now, interrupted,
-                           "interrupted, so that a child can use its capacity");
-        rollout_update(c, now, interrupted->function);
     }
     LL_FOREACH_SAFE(failures, f, next) {
         if (f->wait->call != NULL) {
@@ -344,5 +352,10 @@ void nested_deadlocks_break(struct core *c, struct core_time now)
             outcomes_fail_waiter(c, f->wait->waiter, STATUS_LIMIT, f->text);
         }
         mem_free(f);
+    }
+    if (interrupted != NULL) {
+        instance_interrupt(c, now, interrupted,
+                           "interrupted, so that a child can use its capacity");
+        rollout_update(c, now, interrupted->function);
     }
 }

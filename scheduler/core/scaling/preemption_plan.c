@@ -82,12 +82,26 @@ static size_t assess(const struct planner *p, struct victim *v, size_t count, bo
 
 /* ---- Choosing ---- */
 
+/* Whether the function's own instances among the victims free all that it requests. */
+static bool is_neutral(const struct function_state *f, const struct victim *v, size_t count)
+{
+    struct resources more = function_request(f);
+    for (size_t k = 0; k < count; k++) {
+        const struct instance *i = v[k].instance;
+        more = resources_add(more, instance_resources(i), i->function == f ? -1 : 0);
+    }
+    return more.cpu_millis <= 0 && more.memory_bytes <= 0 && more.gpu_millis <= 0;
+}
+
 static bool is_enough(const struct planner *p, const struct victim *v, size_t count)
 {
     const struct function_state *f = p->claimant->function;
     const struct node *n = p->scope->node;
     struct headroom_check headroom = {
         .core = p->claimant->core, .function = f, .gone = v, .gone_count = count};
+    if (p->claimant->only_own && !is_neutral(f, v, count)) {
+        return false;
+    }
     if (n == NULL) {
         struct resources freed[HOLDINGS] = {{0}};
         for (size_t k = 0; k < count; k++) {

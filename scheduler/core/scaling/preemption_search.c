@@ -148,16 +148,6 @@ static bool may_plan(const struct claimant *k, const struct capacity_scope *scop
     return !scope_excludes(k->core, k->now, scope, k->function);
 }
 
-static bool is_neutral(const struct function_state *f, const struct preemption_plan *p)
-{
-    struct resources more = function_request(f);
-    for (size_t n = 0; n < p->count; n++) {
-        const struct instance *i = p->victims[n].instance;
-        more = resources_add(more, instance_resources(i), i->function == f ? -1 : 0);
-    }
-    return more.cpu_millis <= 0 && more.memory_bytes <= 0 && more.gpu_millis <= 0;
-}
-
 /* A replacement in place takes nothing from the holder of a reservation, who may wait for hours. */
 static bool replacement_plan_open(struct preemption_plan *p, struct claimant k,
                                   struct capacity_scope *scope, uint64_t *steps)
@@ -167,10 +157,6 @@ static bool replacement_plan_open(struct preemption_plan *p, struct claimant k,
     if (scope->node == NULL || scope->holder == NULL || scope->granted ||
         scope->holder->priority > f->priority || f->share.held[HOLDING_LEAVING].instances == 0 ||
         !preemption_plan_open(p, &k, scope, steps)) {
-        return false;
-    }
-    if (!is_neutral(f, p)) {
-        preemption_plan_close(p);
         return false;
     }
     p->in_place = true;

@@ -95,13 +95,15 @@ static bool has_taken_over(const struct function_state *f, uint32_t enough)
            (h->ready > 0 && f->side->starting == 0 && (quota_is_full(f) || h->takes_headroom));
 }
 
-/* The search is too dear for each round. */
+/* Only a rollout that has no victim to wait for is stuck. The search is too dear for each round. */
 static void headroom_look(struct core *c, struct core_time now, struct function_state *f)
 {
     struct handover *h = &f->handover;
-    if (h->ready == 0 || h->old + h->leaving == 0 || f->pending_us == 0 || !headroom_applies(f)) {
+    const bool stuck = f->pending_us != 0 && now.mono_us - f->pending_us >= WAITING_US &&
+                       f->claim.target == NULL && f->claim.granted == 0;
+    if (h->ready == 0 || h->old + h->leaving == 0 || !stuck || !headroom_applies(f)) {
         h->takes_headroom = false;
-    } else if (now.mono_us >= h->headroom_due_us) {
+    } else if (now.mono_us >= h->headroom_due_us && effort_allows(&c->effort, true)) {
         struct headroom_check k = {.core = c, .function = f};
         h->takes_headroom = headroom_is_taken_by_old(&k);
         h->headroom_due_us = now.mono_us + HEADROOM_EVERY_US;

@@ -95,12 +95,13 @@ static int64_t starvation_wait_us(const struct claimant *k)
 }
 
 /* Whether the instance is of a callee that runs on the quota which the claimant's old instances
- * lend. Their replacement cannot start until both have stopped. */
+ * lend. Their replacement cannot start until both have stopped. A callee that is starting has yet
+ * to serve them. */
 static bool borrows_quota(const struct claimant *k, const struct instance *i)
 {
     static const struct resources nothing[HOLDINGS];
     const struct function_state *f = k->function, *g = i->function;
-    return f->share.held[HOLDING_LEAVING].instances > 0 &&
+    return i->state == INSTANCE_READY && f->share.held[HOLDING_LEAVING].instances > 0 &&
            f->share.held[HOLDING_STAYING].instances == 0 && g != f && g->space == f->space &&
            g->priority <= f->priority && headroom_applies(f) &&
            quota_exceeded(f, nothing) == QUOTA_CPU && headroom_descends(k->core, g, f);

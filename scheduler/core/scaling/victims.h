@@ -15,7 +15,9 @@ struct claimant {
     int64_t waited_us;
     bool starved;    /* it has work and no instance */
     bool spares_own; /* its own old instances are no candidates */
-    bool only_own;   /* only those are, unless another function has paused one until it was idle */
+    /* Only those are, unless another function has paused one until it was idle. They must free all
+     * that it requests. */
+    bool only_own;
 };
 
 struct victim {

@@ -614,16 +614,17 @@ static void a_replaced_instance_ends_its_streams_for_a_function_that_has_none(vo
 }
 
 /* g has reserved the node, and waits for a job of h. */
-static void a_replacement_in_place_passes_the_reservation_of_another_function(void **state)
+/* g has reserved the node, and waits for a long job of h. */
+static void replace_beside_a_reservation(uint64_t job_bytes)
 {
-    (void)state;
     w->spec.memory_bytes = WORLD_MEMORY / 4;
     w->spec.timeout_ms = 3600000;
     serve(2, 1, 1);
     w->spec.scale_min = 0;
     w->spec.concurrency = 1;
-    w->spec.memory_bytes = 3 * WORLD_MEMORY / 4;
+    w->spec.memory_bytes = job_bytes;
     world_deploy(w, "h", 3);
+    w->spec.memory_bytes = 3 * WORLD_MEMORY / 4;
     world_deploy(w, "g", 4);
     user_spawn(w, 2, 1, &(struct spawn){.function = "h"});
     world_run(w, 100);
@@ -640,6 +641,18 @@ static void a_replacement_in_place_passes_the_reservation_of_another_function(vo
     agent_ended(w, 1, 1, STATUS_OK, "");
     assert_true(said("start i3 f"));
     assert_non_null(function_state_find(w->core, "g")->claim.reserved);
+}
+
+static void a_replacement_in_place_passes_the_reservation_of_another_function(void **state)
+{
+    (void)state;
+    replace_beside_a_reservation(3 * WORLD_MEMORY / 4);
+}
+
+static void a_replacement_in_place_leaves_the_free_capacity_to_the_reservation(void **state)
+{
+    (void)state;
+    replace_beside_a_reservation(WORLD_MEMORY / 2);
 }
 
 static void a_replacement_keeps_its_paused_victim_when_another_looks_a_little_sooner(void **state)
@@ -783,6 +796,7 @@ int main(void)
         TEST(a_replaced_instance_ends_its_streams_for_a_function_that_has_none),
         TEST(a_replacement_in_place_passes_the_reservation_of_another_function),
         TEST(fair_sharing_does_not_pause_the_only_ready_instance_while_others_start),
+        TEST(a_replacement_in_place_leaves_the_free_capacity_to_the_reservation),
         TEST(a_replacement_keeps_its_paused_victim_when_another_looks_a_little_sooner),
         TEST(a_claim_does_not_wait_for_an_instance_that_never_stops),
         TEST(a_deploy_does_not_block_calls_behind_one_long_job),

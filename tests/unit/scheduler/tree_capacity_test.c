@@ -184,13 +184,18 @@ static void user_spawns(const char *name)
     settle();
 }
 
-static void calls(const struct attempt *parent, const char *name)
+static void call_send(const struct attempt *parent, const char *name)
 {
     struct caller from = {.invocation = parent->id, .instance = parent->instance->id};
     receive(parent->instance->node->peer,
             (struct message){.type = MESSAGE_CALL,
                              .request = NESTED_REQUEST | ++requests,
                              .call = {.function = name, .caller = &from, .caller_count = 1}});
+}
+
+static void calls(const struct attempt *parent, const char *name)
+{
+    call_send(parent, name);
     settle();
 }
 
@@ -365,6 +370,37 @@ static void a_parent_is_replaced_although_its_callee_runs_on_the_quota_that_it_l
     assert_int_equal(function_state_find(w->core, "parent")->side->ready, 1);
 }
 
+static void the_replacement_of_a_parent_does_not_evict_a_callee_that_starts(void **state)
+{
+    (void)state;
+    set("namespace.default.cpu", "500m");
+    slow = 7;
+    DEPLOY("child", 7, .cpu = 500);
+    DEPLOY("parent", .cpu = 250, .min = 1, .calls = {{"child"}});
+    user_calls("parent", NULL);
+    calls(running("parent"), "child");
+    DEPLOY("parent", 2, .cpu = 250, .min = 1, .calls = {{"child"}});
+    settle();
+    settle();
+    assert_int_equal(w->core->stats.instances_stopped, 0);
+}
+
+static void busy_parents_at_their_quota_are_replaced_one_by_one(void **state)
+{
+    (void)state;
+    set("namespace.default.memory", "700");
+    DEPLOY("child", .memory = 100);
+    DEPLOY("parent", .memory = 200, .calls = {{"child"}});
+    for (int k = 0; k < 3; k++) {
+        user_calls("parent", NULL);
+    }
+    DEPLOY("parent", 2, .memory = 200, .calls = {{"child"}});
+    settle();
+    const struct handover *h = &function_state_find(w->core, "parent")->handover;
+    assert_int_equal(h->ready, 1);
+    assert_true(h->old_serves);
+}
+
 /* The child grows after its parents have started. */
 static void two_parents_lose_headroom(uint32_t retries)
 {
@@ -395,6 +431,31 @@ static void a_parent_without_retries_gets_the_error_instead(void **state)
     two_parents_lose_headroom(0);
     assert_true(said("deadlock"));
     assert_int_equal(instances("parent"), 2);
+}
+
+/* The small parents can be interrupted, but only the end of the call frees enough. */
+static void interruptions_that_do_not_help_do_not_put_off_the_error(void **state)
+{
+    (void)state;
+    enum { SMALL = 40 };
+    w->spec.retries_max = 1;
+    w->spec.queue_max = 2 * SMALL;
+    w->unnamed = true;
+    DEPLOY("child", .memory = 100);
+    DEPLOY("large", .memory = 600, .calls = {{"child"}});
+    DEPLOY("small", .max = SMALL, .calls = {{"child"}});
+    user_calls("large", NULL);
+    for (unsigned k = 0; k < SMALL; k++) {
+        user_spawns("small");
+    }
+    DEPLOY("child", 2, .memory = 500);
+    for (const struct instance *i = function_state_find(w->core, "small")->instances; i != NULL;
+         i = i->next) {
+        call_send(i->attempts, "child");
+    }
+    calls(running("large"), "child");
+    settle();
+    assert_true(said("deadlock"));
 }
 
 static void busy_descendants_count_against_a_new_parent(void **state)
@@ -605,6 +666,27 @@ static void the_child_of_a_paused_parent_passes_a_grant_of_the_quota(void **stat
     assert_non_null(running("large"));
 }
 
+/* urgent has evicted small for its child's part of the quota, and waits for a node. */
+static void a_parent_does_not_restart_into_the_headroom_that_it_was_evicted_for(void **state)
+{
+    (void)state;
+    apply((struct command){.type = COMMAND_NAMESPACE_PUT,
+                           .command_namespace_put = {.name = "shop", .owner = "user2"}});
+    set("namespace.default.memory", "1000");
+    node_add(2);
+    DEPLOY("shop/busy", .memory = 800);
+    DEPLOY("shop/other");
+    DEPLOY("child", .memory = 600);
+    DEPLOY("small", .memory = 150, .min = 1, .calls = {{"shop/other"}});
+    DEPLOY("urgent", .memory = 300, .priority = HIGH, .calls = {{"child"}});
+    user_calls("shop/busy", NULL);
+    user_calls("shop/busy", NULL);
+    user_calls("urgent", NULL);
+    assert_int_equal(w->core->stats.instances_stopped, 1);
+    finish(running("shop/busy"));
+    assert_non_null(running("urgent"));
+}
+
 /* ---- Releases ---- */
 
 /* Deploys an application in which front calls leaf. */
@@ -769,8 +851,11 @@ int main(void)
         TEST(a_child_does_not_wait_for_the_capacity_of_its_own_parent),
         TEST(old_instances_do_not_keep_the_capacity_of_the_callee_for_an_unmet_minimum),
         TEST(a_parent_is_replaced_although_its_callee_runs_on_the_quota_that_it_lends),
+        TEST(the_replacement_of_a_parent_does_not_evict_a_callee_that_starts),
+        TEST(busy_parents_at_their_quota_are_replaced_one_by_one),
         TEST(a_durable_parent_is_interrupted_for_a_child_that_has_lost_its_headroom),
         TEST(a_parent_without_retries_gets_the_error_instead),
+        TEST(interruptions_that_do_not_help_do_not_put_off_the_error),
         TEST(busy_descendants_count_against_a_new_parent),
         TEST(a_higher_priority_in_the_way_does_not_waive_headroom),
         TEST(a_canary_in_the_way_does_not_waive_headroom),
@@ -783,6 +868,7 @@ int main(void)
         TEST(awaited_children_pass_a_hold_by_priority),
         TEST(a_minimum_stays_when_lent_quota_is_taken_back),
         TEST(the_child_of_a_paused_parent_passes_a_grant_of_the_quota),
+        TEST(a_parent_does_not_restart_into_the_headroom_that_it_was_evicted_for),
         TEST(an_idle_canary_yields_to_a_child_of_the_old_side),
         TEST(an_idle_canary_yields_also_while_it_is_promoted),
         TEST(an_awaited_old_side_starts_before_its_canary),
