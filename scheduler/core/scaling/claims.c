@@ -175,8 +175,9 @@ bool scope_excludes(const struct core *c, struct core_time now, const struct cap
     if (s->holder == NULL || s->holder == f || f->priority > s->holder->priority) {
         return false;
     }
-    /* The holder may be waiting for a parent, which cannot finish without this instance. */
-    if (!s->granted && awaited_is_urgent(f) && awaited_lacks_instance(f)) {
+    /* The holder may be waiting for a parent, which cannot finish without this instance. A
+     * granted node is about to be free, but a granted quota may still wait for its node. */
+    if ((!s->granted || s->node == NULL) && awaited_is_urgent(f) && awaited_lacks_instance(f)) {
         return false;
     }
     return s->granted || (!scope_yields(c, now, s, f, now.mono_us) && !can_backfill(now, s, f));

@@ -36,6 +36,7 @@ struct search {
     const struct node *start;                        /* of the root's instance; NULL: any */
     const struct function_state *family[FAMILY_MAX]; /* the root, and then its descendants */
     size_t family_count;
+    uint32_t priority; /* the lowest that one of them has while the root waits for it */
     struct place {
         const struct function_state *function;
         const struct node *node;
@@ -83,6 +84,19 @@ static void family_find(struct search *s)
             }
         }
     }
+}
+
+/* Another namespace inherits at most the default priority. */
+static uint32_t lowest_priority(const struct search *s)
+{
+    const struct function_state *root = s->check->function;
+    uint32_t lowest = root->priority;
+    for (size_t k = 1; k < s->family_count; k++) {
+        const uint32_t own = s->family[k]->own_priority;
+        const uint32_t most = own > MANIFEST_PRIORITY_DEFAULT ? own : MANIFEST_PRIORITY_DEFAULT;
+        lowest = s->family[k]->space != root->space && most < lowest ? most : lowest;
+    }
+    return lowest;
 }
 
 bool headroom_descends(const struct core *c, const struct function_state *f,
@@ -149,7 +163,7 @@ static bool is_gone(const struct headroom_check *k, const struct instance *i)
 static bool is_minimum(const struct search *s, const struct instance *i)
 {
     const struct function_state *root = s->check->function, *g = i->function;
-    return g != root && g->priority >= root->priority && is_within_min(i);
+    return g != root && g->priority >= s->priority && is_within_min(i);
 }
 
 static bool is_canary(const struct search *s, const struct instance *i)
@@ -161,8 +175,7 @@ static bool is_canary(const struct search *s, const struct instance *i)
 static bool is_higher(const struct search *s, const struct instance *i)
 {
     const struct function_state *g = i->function;
-    return g->priority > s->check->function->priority && !headroom_applies(g) &&
-           !in_family(s, g, 1);
+    return g->priority > s->priority && !headroom_applies(g) && !in_family(s, g, 1);
 }
 
 static bool is_old(const struct search *s, const struct instance *i)
@@ -213,7 +226,10 @@ static bool is_held(const struct search *s, const struct instance *i)
     };
     for (size_t k = 0; k < sizeof kinds / sizeof kinds[0]; k++) {
         if ((s->holders & kinds[k].kind) != 0 && kinds[k].includes(s, i)) {
-            return is_for_root_alone(s) || !is_gone(s->check, i);
+            /* A minimum that only the root may evict would start again in the callee's place. */
+            const bool returns = kinds[k].kind == HOLDERS_MINIMUMS &&
+                                 i->function->priority < s->check->function->priority;
+            return is_for_root_alone(s) || returns || !is_gone(s->check, i);
         }
     }
     return false;
@@ -353,7 +369,7 @@ static bool function_fits(struct search *s, const struct function_state *f)
     if (f == root && s->root_runs) {
         return place_try(s, f, NULL, false, &tries);
     }
-    const bool is_kept = f != root && f->priority >= root->priority && f->bounds.min > 0 &&
+    const bool is_kept = f != root && f->priority >= s->priority && f->bounds.min > 0 &&
                          revision_state_staying(f->side) > 0;
     const bool is_apart =
         s->in_quota ? f->space != root->space : s->start != NULL && !may_run(s, f, s->start);
@@ -382,6 +398,7 @@ static bool search_fits(struct search s)
     struct headroom_check *k = s.check;
     const bool in_quota = s.in_quota;
     family_find(&s);
+    s.priority = in_quota ? k->function->priority : lowest_priority(&s);
     if (in_quota && family_fits_quota(&s)) {
         return true;
     }

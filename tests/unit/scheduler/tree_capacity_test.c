@@ -666,6 +666,42 @@ static void the_child_of_a_paused_parent_passes_a_grant_of_the_quota(void **stat
     assert_non_null(running("large"));
 }
 
+static void the_child_of_a_paused_parent_evicts_despite_a_grant_of_the_quota(void **state)
+{
+    (void)state;
+    set("namespace.default.cpu", "1");
+    DEPLOY("child", .cpu = 900);
+    DEPLOY("parent", .cpu = 100, .memory = 300, .calls = {{"child"}});
+    DEPLOY("idle", .cpu = 400, .priority = 1);
+    DEPLOY("large", .cpu = 400, .memory = 900, .priority = HIGH);
+    user_calls("parent", NULL);
+    user_calls("idle", NULL);
+    user_calls("idle", NULL);
+    finish(running("idle"));
+    finish(running("idle"));
+    user_calls("large", NULL);
+    assert_true(running("parent")->function->space->scope.granted);
+    assert_int_equal(instances("idle"), 1);
+    calls(running("parent"), "child");
+    finish(running("child"));
+    finish(running("parent"));
+    assert_non_null(running("large"));
+}
+
+/* The child does not inherit the priority with which the parent could evict the minimum. */
+static void a_minimum_counts_against_a_parent_whose_child_is_in_another_namespace(void **state)
+{
+    (void)state;
+    apply((struct command){.type = COMMAND_NAMESPACE_PUT,
+                           .command_namespace_put = {.name = "shop", .owner = "user2"}});
+    DEPLOY("shop/kept", .memory = 300, .min = 1);
+    DEPLOY("shop/child", .memory = 300);
+    DEPLOY("parent", .memory = 300, .priority = HIGH, .calls = {{"shop/child"}});
+    user_calls("parent", NULL);
+    user_calls("parent", NULL);
+    assert_int_equal(instances("parent") + instances("shop/kept"), 2);
+}
+
 /* urgent has evicted small for its child's part of the quota, and waits for a node. */
 static void a_parent_does_not_restart_into_the_headroom_that_it_was_evicted_for(void **state)
 {
@@ -868,6 +904,8 @@ int main(void)
         TEST(awaited_children_pass_a_hold_by_priority),
         TEST(a_minimum_stays_when_lent_quota_is_taken_back),
         TEST(the_child_of_a_paused_parent_passes_a_grant_of_the_quota),
+        TEST(the_child_of_a_paused_parent_evicts_despite_a_grant_of_the_quota),
+        TEST(a_minimum_counts_against_a_parent_whose_child_is_in_another_namespace),
         TEST(a_parent_does_not_restart_into_the_headroom_that_it_was_evicted_for),
         TEST(an_idle_canary_yields_to_a_child_of_the_old_side),
         TEST(an_idle_canary_yields_also_while_it_is_promoted),
