@@ -332,8 +332,7 @@ static bool minimums_fill_quota(const struct world *w, const struct function *f)
            (t->quota_memory_mib != 0 && memory_mib > t->quota_memory_mib);
 }
 
-/* The bound is for each replaced instance. A function that has given up one instance keeps the
- * others while that capacity goes to another function. A higher priority that waits comes first,
+/* The bound is for each replaced instance. A higher priority that waits comes first,
  * and so do an open release on a full cluster and the minimums within a quota. */
 static void rollout_check(struct world *w, const struct function_record *r,
                           const struct instance_run *i)
@@ -347,9 +346,6 @@ static void rollout_check(struct world *w, const struct function_record *r,
     const uint64_t since_us = later(later(later(r->change_us, r->progress_us), k->outranked_us),
                                     later(r->crowded_us, healthy_us(w)));
     const uint64_t bound_ms = SEARCH_MS + needed_work_ms(f) + f->start_ms_max + SLACK_MS;
-    if (r->gave_up && r->current == 0 && ledger_node_for(w, f, 0) == NULL) {
-        return;
-    }
     if (i->invoked_us > since_us + bound_ms * MS_US) {
         invariants_violate(w, INVARIANT_ROLLOUTS,
                            "%" PRIu64

@@ -135,7 +135,6 @@ void ledger_replaces(struct world *w, struct function_record *r, const char *cha
     r->change = change;
     r->change_us = r->changing_us = world_now(w);
     r->replacing = true;
-    r->gave_up = false;
 }
 
 /* Idle instances count too, though they have released their CPU. */
@@ -228,7 +227,6 @@ static void record_sample(const struct world *w, struct function_record *r)
     const uint64_t now_us = world_now(w);
     const uint32_t outdated = r->outdated, current = r->current;
     const uint32_t attempts = instances_count(w, r);
-    r->gave_up = r->gave_up || r->outdated < outdated;
     r->progress_us = r->outdated < outdated || (r->current > current && r->current <= r->outdated)
                          ? now_us
                          : r->progress_us;

@@ -36,7 +36,6 @@ struct function_record {
     uint64_t crowded_us;  /* an outdated instance could not be replaced in place, for lack of CPU */
     uint64_t progress_us; /* a new instance became ready, or an outdated one stopped */
     const struct agent *overbooked; /* the node of overbooked_us */
-    bool gave_up;                   /* an outdated instance has stopped since the change */
 };
 
 struct ledger {

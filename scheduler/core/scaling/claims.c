@@ -29,9 +29,17 @@ static struct resources node_free_resources(const struct node *n)
                                               resources_bytes(use.memory_bytes)};
 }
 
+void claim_displace(struct function_state *f)
+{
+    f->replacing = f->replacing && f->next->failures > 0;
+}
+
 void claim_reserve(struct function_state *f, struct capacity_scope *s, struct resources freed,
                    uint64_t until_us)
 {
+    if (s->granted && s->holder != f) {
+        claim_displace(s->holder);
+    }
     scope_release(s);
     s->holder = f;
     s->until_us = until_us;
@@ -310,6 +318,9 @@ void claim_fulfilled(struct core *c, struct function_state *f, struct node *n)
         scope_release(&n->scope);
     } else if (n->scope.holder != NULL) {
         n->scope.slack = resources_add(n->scope.slack, function_request(f), -1);
+        if (n->scope.granted && f->priority > n->scope.holder->priority) {
+            claim_displace(n->scope.holder);
+        }
     }
     if (f->space->scope.holder == f) {
         scope_release(&f->space->scope);

@@ -103,6 +103,9 @@ static void evict(struct core *c, struct core_time now, struct function_state *f
     } else if (v->verdict.rule == PREEMPT_STARVATION) {
         f->space->starvation_next_us = now.mono_us + PREEMPTION_STARVATION_US;
     }
+    if (i->function != f && i->state == INSTANCE_STARTING && instance_is_live(i)) {
+        claim_displace(i->function);
+    }
     claim_resume(c, i);
     CHECK(!instance_runs_calls(i));
     if (i->inflight == 0) {

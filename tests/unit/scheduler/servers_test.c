@@ -655,6 +655,53 @@ static void a_replacement_in_place_leaves_the_free_capacity_to_the_reservation(v
     replace_beside_a_reservation(WORLD_MEMORY / 2);
 }
 
+/* f gives up one of its two instances for a deploy, and a higher priority takes that capacity. */
+static void replacement_is_displaced(bool while_starting)
+{
+    w->spec.memory_bytes = WORLD_MEMORY / 3;
+    w->spec.priority = 9;
+    w->spec.idle_ms = 3600000;
+    world_deploy(w, "g", 4);
+    w->spec.scale_min = 1;
+    world_deploy(w, "h", 5);
+    world_run(w, 100);
+    agent_ready(w, 1, 1);
+    w->spec.priority = 0;
+    serve(2, 2, 2);
+    world_deploy(w, "f", 3);
+    for (unsigned k = 0; k < 150 && !said("evicted for the new revision"); k++) {
+        world_run(w, 100);
+    }
+    const unsigned given = said("stop i2 evicted for the new revision") ? 2 : 3;
+    if (while_starting) {
+        agent_ended(w, 1, given, STATUS_OK, "");
+        assert_true(said("start i4 f"));
+    }
+    forget_lines(w);
+    const struct attempt *busy = send_get(); /* The other old instance is no easy victim. */
+    user_call(w, 1, ++requests, "g", GET, 600000);
+    world_run(w, 1000);
+    result_send(busy->id, busy->instance->id, STATUS_OK);
+    agent_ended(w, 1, while_starting ? 4 : given, STATUS_OK, "");
+    for (unsigned k = 0; k < 150; k++) {
+        world_run(w, 100);
+    }
+    assert_int_equal(function_state_find(w->core, "g")->instances_count, 1);
+    assert_true(said("evicted for the new revision"));
+}
+
+static void a_deploy_goes_on_if_a_higher_priority_takes_the_capacity_that_it_freed(void **state)
+{
+    (void)state;
+    replacement_is_displaced(false);
+}
+
+static void a_deploy_goes_on_if_a_higher_priority_evicts_its_first_start(void **state)
+{
+    (void)state;
+    replacement_is_displaced(true);
+}
+
 static void a_replacement_keeps_its_paused_victim_when_another_looks_a_little_sooner(void **state)
 {
     (void)state;
@@ -797,6 +844,8 @@ int main(void)
         TEST(a_replacement_in_place_passes_the_reservation_of_another_function),
         TEST(fair_sharing_does_not_pause_the_only_ready_instance_while_others_start),
         TEST(a_replacement_in_place_leaves_the_free_capacity_to_the_reservation),
+        TEST(a_deploy_goes_on_if_a_higher_priority_takes_the_capacity_that_it_freed),
+        TEST(a_deploy_goes_on_if_a_higher_priority_evicts_its_first_start),
         TEST(a_replacement_keeps_its_paused_victim_when_another_looks_a_little_sooner),
         TEST(a_claim_does_not_wait_for_an_instance_that_never_stops),
         TEST(a_deploy_does_not_block_calls_behind_one_long_job),
