@@ -79,6 +79,13 @@ uint32_t awaited_instances_lacking(const struct function_state *f)
     return lacking > 0 ? (uint32_t)lacking : 0;
 }
 
+uint32_t awaited_start_priority(const struct function_state *f)
+{
+    return f->priority == f->own_priority || instances_held(f) < instances_needed(f)
+               ? f->priority
+               : f->own_priority;
+}
+
 /* Trees that begin later do not count, or the drain would never end. */
 bool awaited_passes_drain(const struct function_state *f, const struct node *n)
 {

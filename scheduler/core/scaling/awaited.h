@@ -41,6 +41,8 @@ void awaited_follow(struct core *c, struct core_time now, struct function_state 
 
 /* How many more instances an inherited priority may get by preemption; UINT32_MAX without one. */
 uint32_t awaited_instances_lacking(const struct function_state *f);
+/* The priority of the function's next instance. It inherits none if the children have enough. */
+uint32_t awaited_start_priority(const struct function_state *f);
 /* Whether the function may use that node, although it is draining. */
 bool awaited_passes_drain(const struct function_state *f, const struct node *n);
 /* Whether parents wait for the function, and its next instance would be the first on that side. */

@@ -180,7 +180,7 @@ bool scope_excludes(const struct core *c, struct core_time now, const struct cap
     if (s->node != NULL && quota_is_awaited(c, now, f) && !awaited_is_urgent(f)) {
         return true;
     }
-    if (s->holder == NULL || s->holder == f || f->priority > s->holder->priority) {
+    if (s->holder == NULL || s->holder == f || awaited_start_priority(f) > s->holder->priority) {
         return false;
     }
     /* The holder may be waiting for a parent, which cannot finish without this instance. A

@@ -90,7 +90,8 @@ static enum quota_resource first_exceeded(const struct quota *q, struct resource
 static struct resources reserved_against(const struct function_state *f)
 {
     const struct capacity_scope *s = &f->space->scope;
-    const bool binds = s->granted && s->holder != f && s->holder->priority >= f->priority &&
+    const bool binds = s->granted && s->holder != f &&
+                       s->holder->priority >= awaited_start_priority(f) &&
                        !(awaited_is_urgent(f) && awaited_lacks_instance(f));
     return binds ? function_request(s->holder) : (struct resources){0};
 }

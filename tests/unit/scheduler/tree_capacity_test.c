@@ -702,6 +702,26 @@ static void a_minimum_counts_against_a_parent_whose_child_is_in_another_namespac
     assert_int_equal(instances("parent") + instances("shop/kept"), 2);
 }
 
+/* The child keeps its inherited priority for the instance that it has, but not for its minimum. */
+static void a_callee_does_not_start_its_minimum_in_the_grant_of_a_higher_priority(void **state)
+{
+    (void)state;
+    DEPLOY("child", .memory = 200, .priority = 1, .min = 3);
+    DEPLOY("parent", .memory = 100, .priority = HIGH, .calls = {{"child"}});
+    DEPLOY("large", .memory = 600, .priority = 6);
+    user_calls("parent", NULL);
+    calls(running("parent"), "child");
+    user_call(w, 1, ++requests, "large", "", LONG_MS);
+    for (unsigned k = 0; k < 20; k++) {
+        world_run(w, STEP_MS); /* The victims are slow to stop. */
+    }
+    (void)agents_step();
+    world_run(w, STEP_MS);
+    settle();
+    assert_non_null(running("large"));
+    assert_int_equal(w->core->stats.instances_stopped, 2);
+}
+
 /* urgent has evicted small for its child's part of the quota, and waits for a node. */
 static void a_parent_does_not_restart_into_the_headroom_that_it_was_evicted_for(void **state)
 {
@@ -904,6 +924,7 @@ int main(void)
         TEST(awaited_children_pass_a_hold_by_priority),
         TEST(a_minimum_stays_when_lent_quota_is_taken_back),
         TEST(the_child_of_a_paused_parent_passes_a_grant_of_the_quota),
+        TEST(a_callee_does_not_start_its_minimum_in_the_grant_of_a_higher_priority),
         TEST(the_child_of_a_paused_parent_evicts_despite_a_grant_of_the_quota),
         TEST(a_minimum_counts_against_a_parent_whose_child_is_in_another_namespace),
         TEST(a_parent_does_not_restart_into_the_headroom_that_it_was_evicted_for),
