@@ -249,7 +249,8 @@ static bool quota_plan_protects(const struct claimant *k, const struct preemptio
 
 /* Several victims on a node may take long to become idle. A function that lost its only instance
  * for the quota would be down for all that time. So the node's plans stay in the search then, and
- * also if evicting for the quota first would make them impossible. */
+ * also if evicting for the quota first would make them impossible. So they do once others have
+ * passed a grant of the quota, as children may: those would start again before a node is free. */
 static void plan_on_quota(struct preemption_search *s, const struct claimant *k,
                           const struct sample *sample, bool has_node)
 {
@@ -258,8 +259,10 @@ static void plan_on_quota(struct preemption_search *s, const struct claimant *k,
         return;
     }
     plan_on_nodes(s, k, sample);
+    const struct capacity_scope *quota = &k->function->space->scope;
     const bool together =
-        s->count > 1 && ((s->plans[1].count > 1 && evicts_an_only_instance(&s->plans[0])) ||
+        s->count > 1 && ((quota->granted && quota->holder == k->function) ||
+                         (s->plans[1].count > 1 && evicts_an_only_instance(&s->plans[0])) ||
                          quota_plan_protects(k, &s->plans[0], &s->plans[1]));
     while (s->count > 1 && !together) {
         preemption_plan_close(&s->plans[--s->count]);

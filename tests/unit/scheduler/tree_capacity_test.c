@@ -647,11 +647,10 @@ static void a_minimum_stays_when_lent_quota_is_taken_back(void **state)
 }
 
 /* "large" has freed its part of the quota, and now waits for the parent to leave the node. */
-static void the_child_of_a_paused_parent_passes_a_grant_of_the_quota(void **state)
+static void child_passes_a_grant_of_the_quota(void)
 {
-    (void)state;
     set("namespace.default.memory", "1250");
-    DEPLOY("child", .memory = 200);
+    DEPLOY("child", 7, .memory = 200);
     DEPLOY("parent", .memory = 300, .calls = {{"child"}});
     DEPLOY("idle", .memory = 300);
     DEPLOY("large", .memory = 900, .priority = HIGH);
@@ -661,6 +660,20 @@ static void the_child_of_a_paused_parent_passes_a_grant_of_the_quota(void **stat
     user_calls("large", NULL);
     assert_true(running("parent")->function->space->scope.granted);
     calls(running("parent"), "child");
+}
+
+static void the_holder_of_a_quota_evicts_no_more_until_it_has_a_node(void **state)
+{
+    (void)state;
+    slow = 7;
+    child_passes_a_grant_of_the_quota();
+    assert_int_equal(w->core->stats.instances_stopped, 1);
+}
+
+static void the_child_of_a_paused_parent_passes_a_grant_of_the_quota(void **state)
+{
+    (void)state;
+    child_passes_a_grant_of_the_quota();
     finish(running("child"));
     finish(running("parent"));
     assert_non_null(running("large"));
@@ -924,6 +937,7 @@ int main(void)
         TEST(awaited_children_pass_a_hold_by_priority),
         TEST(a_minimum_stays_when_lent_quota_is_taken_back),
         TEST(the_child_of_a_paused_parent_passes_a_grant_of_the_quota),
+        TEST(the_holder_of_a_quota_evicts_no_more_until_it_has_a_node),
         TEST(a_callee_does_not_start_its_minimum_in_the_grant_of_a_higher_priority),
         TEST(the_child_of_a_paused_parent_evicts_despite_a_grant_of_the_quota),
         TEST(a_minimum_counts_against_a_parent_whose_child_is_in_another_namespace),
