@@ -106,8 +106,9 @@ void scale_buffer_fill(struct core *c, struct core_time now, struct function_sta
     }
     char why[REASON_BYTES_MAX];
     const bool for_load = scale_buffer_target(f) <= f->load.instances;
-    if (for_load && function_demand(c, f) > 0) {
-        return; /* The queue gets its instances by the fair order. */
+    /* The queue gets its instances by the fair order, and a load that has passed needs none. */
+    if (for_load && (function_demand(c, f) > 0 || f->slots + f->connections == 0)) {
+        return;
     }
     if (!for_load) {
         (void)snprintf(why, sizeof why, "scaling.buffer is %u, with %u busy", f->bounds.buffer,

@@ -325,7 +325,9 @@ struct victim victim_assess(const struct claimant *k, struct instance *i)
     }
     v.paused = i->paused_for == k->function;
     v.verdict = preemption_policy_decide(&view);
-    if (v.verdict.rule == PREEMPT_OVER_SHARE && serves_alone(i)) {
+    const bool needs_sibling = v.verdict.rule == PREEMPT_OVER_SHARE ||
+                               (v.verdict.rule == PREEMPT_SPARE && view.scale_min > 0);
+    if (needs_sibling && serves_alone(i)) {
         v.verdict.grace_us = view.start_us > 0 ? view.start_us : UNKNOWN_ATTEMPT_US_MIN;
     }
     v.ready_us = v.verdict.grace_us;

@@ -756,6 +756,52 @@ static void fair_sharing_does_not_pause_the_only_ready_instance_while_others_sta
     assert_int_equal(place_of(send_get()), 1);
 }
 
+static void a_start_does_not_make_the_only_ready_instance_of_a_minimum_spare(void **state)
+{
+    (void)state;
+    w->spec.memory_bytes = WORLD_MEMORY / 4;
+    w->spec.startup_timeout_ms = w->spec.idle_ms = TIMEOUT_MS;
+    serve(2, 1, 1);
+    for (unsigned k = 0; k < 100; k++) {
+        world_run(w, 100);
+    }
+    user_admin(w, 9, "function.scale", "f", "min", "2");
+    world_run(w, 100);
+    user_admin(w, 9, "function.scale", "f", "min", "1");
+    w->spec.memory_bytes = 2 * WORLD_MEMORY / 3;
+    w->spec.scale_min = 0;
+    w->spec.priority = 1;
+    world_deploy(w, "g", 3);
+    user_spawn(w, 2, 1, &(struct spawn){.function = "g"});
+    world_run(w, 2000);
+    assert_int_equal(function()->side->starting, 1);
+    assert_false(said("stop i1"));
+}
+
+static void a_load_that_has_passed_starts_no_instance(void **state)
+{
+    (void)state;
+    w->spec.memory_bytes = WORLD_MEMORY / 4;
+    serve(2, 1, 1);
+    const struct attempt *open[7];
+    for (unsigned k = 0; k < 7; k++) {
+        open[k] = send_get();
+    }
+    user_admin(w, 9, "node.cordon", "n1", NULL, NULL);
+    for (unsigned k = 0; k < 100; k++) {
+        world_run(w, 100);
+    }
+    for (unsigned k = 0; k < 7; k++) {
+        result_send(open[k]->id, open[k]->instance->id, STATUS_OK);
+    }
+    user_admin(w, 9, "node.uncordon", "n1", NULL, NULL);
+    for (unsigned k = 0; k < 60; k++) {
+        world_run(w, 100);
+    }
+    assert_int_equal(function()->load.instances, 2);
+    assert_int_equal(function()->instances_count, 1);
+}
+
 static void a_deploy_does_not_block_calls_behind_one_long_job(void **state)
 {
     (void)state;
@@ -843,6 +889,8 @@ int main(void)
         TEST(a_replaced_instance_ends_its_streams_for_a_function_that_has_none),
         TEST(a_replacement_in_place_passes_the_reservation_of_another_function),
         TEST(fair_sharing_does_not_pause_the_only_ready_instance_while_others_start),
+        TEST(a_start_does_not_make_the_only_ready_instance_of_a_minimum_spare),
+        TEST(a_load_that_has_passed_starts_no_instance),
         TEST(a_replacement_in_place_leaves_the_free_capacity_to_the_reservation),
         TEST(a_deploy_goes_on_if_a_higher_priority_takes_the_capacity_that_it_freed),
         TEST(a_deploy_goes_on_if_a_higher_priority_evicts_its_first_start),
