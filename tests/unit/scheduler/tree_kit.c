@@ -1,0 +1,198 @@
+#include "tests/unit/scheduler/tree_kit.h"
+
+struct world *w;
+uint64_t requests;
+unsigned slow, broken;
+
+void apply(struct command cmd)
+{
+    cmd.by = "user/user1";
+    cmd.time_ms = w->now.unix_ms;
+    assert_int_equal(world_apply(w, &cmd).code, STATUS_OK);
+}
+
+void set(const char *key, const char *value)
+{
+    apply((struct command){.type = COMMAND_SETTING, .command_setting = {key, value}});
+}
+
+void deploy(struct function f)
+{
+    struct function_spec spec = w->spec;
+    spec.name = f.name;
+    spec.memory_bytes = f.memory != 0 ? f.memory : 1;
+    spec.cpu_millis = f.cpu != 0 ? f.cpu : 10;
+    spec.priority = f.priority;
+    spec.scale_min = f.min;
+    spec.scale_max = f.max != 0 ? f.max : spec.scale_max;
+    spec.idle_ms = f.idle_ms != 0 ? f.idle_ms : LONG_MS;
+    spec.calls = f.calls;
+    spec.calls_count = (size_t)(f.calls[0].text != NULL) + (f.calls[1].text != NULL);
+    apply((struct command){
+        .type = COMMAND_DEPLOY,
+        .command_deploy = {.spec = &spec,
+                           .revision = world_revision(f.revision != 0 ? f.revision : 1),
+                           .steps = &(struct release_step){0},
+                           .steps_count = f.canary,
+                           .hold = f.canary,
+                           .application = f.application,
+                           .functions = f.functions,
+                           .staged = f.application != 0 && !f.canary}});
+}
+
+void node_add(unsigned n)
+{
+    agent_open(w, n);
+    agent_register(w, n, &(struct node_register){.idle_frees_cpu = true});
+}
+
+int setup(void **state)
+{
+    (void)world_setup_led(state);
+    w = *state;
+    slow = broken = 0;
+    apply((struct command){.type = COMMAND_CLUSTER_VERSION,
+                           .command_cluster_version = {VERSION_LATEST}});
+    agent_close(w, 1);
+    node_add(1);
+    w->spec.timeout_ms = w->spec.startup_timeout_ms = LONG_MS;
+    return 0;
+}
+
+/* ---- Agents and handlers ---- */
+
+void receive(uint64_t peer, struct message m)
+{
+    if (message_caller(&m) == NULL || core_admit_nested(w->core, w->now, peer, &m)) {
+        core_receive(w->core, w->now, peer, &m);
+    }
+    world_commit(w);
+}
+
+bool agents_step(void)
+{
+    const struct instance *i = w->core->instances;
+    while (i != NULL && i->state != INSTANCE_STOPPING &&
+           (i->state != INSTANCE_STARTING || i->side->id.v[0] == slow)) {
+        i = i->hh.next;
+    }
+    if (i == NULL) {
+        return false;
+    }
+    const bool starts = i->state == INSTANCE_STARTING, fails = starts && i->side->id.v[0] == broken;
+    struct instance_report r = {.instance = i->id,
+                                .revision = i->side->id,
+                                .function = i->function->name,
+                                .state = starts && !fails ? INSTANCE_READY : INSTANCE_ENDED,
+                                .concurrency = 1,
+                                .message = ""};
+    receive(i->node->peer,
+            (struct message){
+                .type = MESSAGE_INSTANCE_EVENT,
+                .term = WORLD_TERM,
+                .instance_event = {.report = &r, .code = fails ? STATUS_CRASHED : STATUS_OK}});
+    return true;
+}
+
+void settle(void)
+{
+    for (uint64_t ms = 0; ms < SETTLE_MS; ms += STEP_MS) {
+        while (agents_step()) {
+        }
+        world_run(w, STEP_MS);
+        core_check(w->core);
+    }
+}
+
+bool said(const char *text)
+{
+    return strstr(w->text, text) != NULL;
+}
+
+uint32_t instances(const char *name)
+{
+    return function_state_find(w->core, name)->instances_count;
+}
+
+const struct attempt *attempt_on(const char *name, unsigned revision)
+{
+    const struct instance *i = function_state_find(w->core, name)->instances;
+    while (i != NULL && (i->attempts == NULL || (revision != 0 && i->side->id.v[0] != revision))) {
+        i = i->next;
+    }
+    return i == NULL ? NULL : i->attempts;
+}
+
+const struct attempt *running(const char *name)
+{
+    const struct attempt *a = attempt_on(name, 0);
+    if (a == NULL) {
+        fail_msg("%s does not run:\n%s", name, w->text);
+    }
+    return a;
+}
+
+void user_calls(const char *name, const char *revision)
+{
+    receive(1, (struct message){.type = MESSAGE_CALL,
+                                .request = ++requests,
+                                .call = {.function = name, .revision = revision}});
+    settle();
+}
+
+void user_spawns(const char *name)
+{
+    user_spawn(w, 1, ++requests, &(struct spawn){.function = name});
+    settle();
+}
+
+void call_send(const struct attempt *parent, const char *name)
+{
+    struct caller from = {.invocation = parent->id, .instance = parent->instance->id};
+    receive(parent->instance->node->peer,
+            (struct message){.type = MESSAGE_CALL,
+                             .request = NESTED_REQUEST | ++requests,
+                             .call = {.function = name, .caller = &from, .caller_count = 1}});
+}
+
+void calls(const struct attempt *parent, const char *name)
+{
+    call_send(parent, name);
+    settle();
+}
+
+struct id128 awaits(const struct attempt *parent, const char *name, uint32_t priority)
+{
+    struct caller from = {.invocation = parent->id, .instance = parent->instance->id};
+    const uint64_t agent = parent->instance->node->peer;
+    const unsigned n = w->invocations.count + 1;
+    receive(agent, (struct message){.type = MESSAGE_SPAWN,
+                                    .request = NESTED_REQUEST | ++requests,
+                                    .spawn = {.function = name,
+                                              .key = "",
+                                              .priority = priority,
+                                              .caller = &from,
+                                              .caller_count = 1}});
+    assert_int_equal(w->invocations.count, n);
+    receive(agent, (struct message){.type = MESSAGE_OUTCOME_QUERY,
+                                    .request = NESTED_REQUEST | ++requests,
+                                    .outcome_query = {.invocation = invocation_n(w, n),
+                                                      .wait_ms = LONG_MS,
+                                                      .caller = &from,
+                                                      .caller_count = 1}});
+    settle();
+    return invocation_n(w, n);
+}
+
+void finish(const struct attempt *a)
+{
+    receive(a->instance->node->peer, (struct message){.type = MESSAGE_RESULT,
+                                                      .term = WORLD_TERM,
+                                                      .result = {.invocation = a->id,
+                                                                 .attempt = a->attempt,
+                                                                 .attempt_term = a->attempt_term,
+                                                                 .durable = a->job != NULL,
+                                                                 .instance = a->instance->id,
+                                                                 .message = ""}});
+    settle();
+}

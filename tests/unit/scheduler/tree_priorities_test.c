@@ -1,0 +1,173 @@
+/* What children inherit, and how they meet the claims of other priorities. */
+#include "tests/unit/scheduler/tree_kit.h"
+
+static void a_child_does_not_interrupt_its_durable_parent(void **state)
+{
+    (void)state;
+    DEPLOY("child", .memory = 600, .priority = HIGH);
+    DEPLOY("parent", .memory = 600, .calls = {{"child"}});
+    user_spawns("parent");
+    calls(running("parent"), "child");
+    assert_false(said("a1 cancel") || said("a1 stop") || said("a1 kill"));
+    assert_true(said("deadlock: child cannot start"));
+}
+
+static void awaited_children_pass_a_hold_by_priority(void **state)
+{
+    (void)state;
+    DEPLOY("child", .max = 1);
+    DEPLOY("parent", .calls = {{"child"}});
+    user_spawns("parent");
+    user_calls("child", NULL);
+    set("work.hold", "migration");
+    const struct id128 low = awaits(running("parent"), "child", 1);
+    const struct id128 high = awaits(running("parent"), "child", 2);
+    finish(running("child"));
+    assert_int_equal(id_compare(running("child")->id, high), 0);
+    finish(running("child"));
+    assert_int_equal(id_compare(running("child")->id, low), 0);
+}
+
+static void a_minimum_stays_when_lent_quota_is_taken_back(void **state)
+{
+    (void)state;
+    set("namespace.default.cpu", "300m");
+    DEPLOY("child", .cpu = 100, .max = 1);
+    DEPLOY("parent", .cpu = 100, .min = 1, .priority = HIGH, .calls = {{"child"}});
+    DEPLOY("other", .cpu = 100);
+    user_calls("parent", NULL);
+    user_calls("other", NULL);
+    user_calls("other", NULL);
+    calls(running("parent"), "child");
+    user_calls("child", NULL);
+    finish(running("child"));
+    assert_false(instance_is_leaving(running("parent")->instance));
+    assert_int_equal(function_state_find(w->core, "other")->side->leaving, 1);
+}
+
+/* "large" has freed its part of the quota, and now waits for the parent to leave the node. */
+static void child_passes_a_grant_of_the_quota(void)
+{
+    set("namespace.default.memory", "1250");
+    DEPLOY("child", 7, .memory = 200);
+    DEPLOY("parent", .memory = 300, .calls = {{"child"}});
+    DEPLOY("idle", .memory = 300);
+    DEPLOY("large", .memory = 900, .priority = HIGH);
+    user_calls("parent", NULL);
+    user_calls("idle", NULL);
+    finish(running("idle"));
+    user_calls("large", NULL);
+    assert_true(running("parent")->function->space->scope.granted);
+    calls(running("parent"), "child");
+}
+
+static void the_holder_of_a_quota_evicts_no_more_until_it_has_a_node(void **state)
+{
+    (void)state;
+    slow = 7;
+    child_passes_a_grant_of_the_quota();
+    assert_int_equal(w->core->stats.instances_stopped, 1);
+}
+
+static void the_child_of_a_paused_parent_passes_a_grant_of_the_quota(void **state)
+{
+    (void)state;
+    child_passes_a_grant_of_the_quota();
+    finish(running("child"));
+    finish(running("parent"));
+    assert_non_null(running("large"));
+}
+
+static void the_child_of_a_paused_parent_evicts_despite_a_grant_of_the_quota(void **state)
+{
+    (void)state;
+    set("namespace.default.cpu", "1");
+    DEPLOY("child", .cpu = 900);
+    DEPLOY("parent", .cpu = 100, .memory = 300, .calls = {{"child"}});
+    DEPLOY("idle", .cpu = 400, .priority = 1);
+    DEPLOY("large", .cpu = 400, .memory = 900, .priority = HIGH);
+    user_calls("parent", NULL);
+    user_calls("idle", NULL);
+    user_calls("idle", NULL);
+    finish(running("idle"));
+    finish(running("idle"));
+    user_calls("large", NULL);
+    assert_true(running("parent")->function->space->scope.granted);
+    assert_int_equal(instances("idle"), 1);
+    calls(running("parent"), "child");
+    finish(running("child"));
+    finish(running("parent"));
+    assert_non_null(running("large"));
+}
+
+/* The child does not inherit the priority with which the parent could evict the minimum. */
+static void a_minimum_counts_against_a_parent_whose_child_is_in_another_namespace(void **state)
+{
+    (void)state;
+    apply((struct command){.type = COMMAND_NAMESPACE_PUT,
+                           .command_namespace_put = {.name = "shop", .owner = "user2"}});
+    DEPLOY("shop/kept", .memory = 300, .min = 1);
+    DEPLOY("shop/child", .memory = 300);
+    DEPLOY("parent", .memory = 300, .priority = HIGH, .calls = {{"shop/child"}});
+    user_calls("parent", NULL);
+    user_calls("parent", NULL);
+    assert_int_equal(instances("parent") + instances("shop/kept"), 2);
+}
+
+/* The child keeps its inherited priority for the instance that it has, but not for its minimum. */
+static void a_callee_does_not_start_its_minimum_in_the_grant_of_a_higher_priority(void **state)
+{
+    (void)state;
+    DEPLOY("child", .memory = 200, .priority = 1, .min = 3);
+    DEPLOY("parent", .memory = 100, .priority = HIGH, .calls = {{"child"}});
+    DEPLOY("large", .memory = 600, .priority = 6);
+    user_calls("parent", NULL);
+    calls(running("parent"), "child");
+    user_call(w, 1, ++requests, "large", "", LONG_MS);
+    for (unsigned k = 0; k < 20; k++) {
+        world_run(w, STEP_MS); /* The victims are slow to stop. */
+    }
+    (void)agents_step();
+    world_run(w, STEP_MS);
+    settle();
+    assert_non_null(running("large"));
+    assert_int_equal(w->core->stats.instances_stopped, 2);
+}
+
+/* urgent has evicted small for its child's part of the quota, and waits for a node. */
+static void a_parent_does_not_restart_into_the_headroom_that_it_was_evicted_for(void **state)
+{
+    (void)state;
+    apply((struct command){.type = COMMAND_NAMESPACE_PUT,
+                           .command_namespace_put = {.name = "shop", .owner = "user2"}});
+    set("namespace.default.memory", "1000");
+    node_add(2);
+    DEPLOY("shop/busy", .memory = 800);
+    DEPLOY("shop/other");
+    DEPLOY("child", .memory = 600);
+    DEPLOY("small", .memory = 150, .min = 1, .calls = {{"shop/other"}});
+    DEPLOY("urgent", .memory = 300, .priority = HIGH, .calls = {{"child"}});
+    user_calls("shop/busy", NULL);
+    user_calls("shop/busy", NULL);
+    user_calls("urgent", NULL);
+    assert_int_equal(w->core->stats.instances_stopped, 1);
+    finish(running("shop/busy"));
+    assert_non_null(running("urgent"));
+}
+
+int main(void)
+{
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
+    const struct CMUnitTest tests[] = {
+        TEST(a_child_does_not_interrupt_its_durable_parent),
+        TEST(awaited_children_pass_a_hold_by_priority),
+        TEST(a_minimum_stays_when_lent_quota_is_taken_back),
+        TEST(the_child_of_a_paused_parent_passes_a_grant_of_the_quota),
+        TEST(the_holder_of_a_quota_evicts_no_more_until_it_has_a_node),
+        TEST(a_callee_does_not_start_its_minimum_in_the_grant_of_a_higher_priority),
+        TEST(the_child_of_a_paused_parent_evicts_despite_a_grant_of_the_quota),
+        TEST(a_minimum_counts_against_a_parent_whose_child_is_in_another_namespace),
+        TEST(a_parent_does_not_restart_into_the_headroom_that_it_was_evicted_for),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
