@@ -445,6 +445,7 @@ void errand_finishes(struct errands *l, const struct command_finish *f)
     struct errand *e = errand_find(l, f->invocation);
     if (f->code != STATUS_OK) {
         if (e != NULL) {
+            e->preempted += strstr(f->message, "which has a higher priority") != NULL;
             check_lost(l, e, f->message);
             invariants_attempt_failed(w, e, f);
         }

@@ -42,6 +42,7 @@ struct errand {
     bool again;              /* it was queued in a backup, and runs again */
     struct id128 invocation; /* zero: not known */
     uint32_t cancels;        /* asked for */
+    uint32_t preempted;      /* attempts that a higher priority has ended */
     struct execution *executions;
     size_t executions_count, executions_capacity;
     /* The success that was committed. */

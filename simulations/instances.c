@@ -223,6 +223,7 @@ void run_finish(struct run *r, enum status_code code)
     struct world *w = i->agent->world;
     i->returned_us = world_now(w);
     i->failures = code != STATUS_OK ? i->failures + 1 : 0;
+    i->failures_most = i->failures > i->failures_most ? i->failures : i->failures_most;
     if (r->errand != NULL) {
         errand_executed(w->errands, r);
     } else {

@@ -478,7 +478,9 @@ static bool headroom_may_be_gone(const struct world *w, const struct run *parent
         for (const struct instance_run *i = w->agents->each[n].instances; i != NULL; i = i->next) {
             const bool replaced = i->function->tree.callees_count > 0 &&
                                   (ledger_is_outdated(ledger_record(w, i->function), i) ||
-                                   i->failures >= HEALTH_FAILURES_MAX);
+                                   i->failures >= HEALTH_FAILURES_MAX ||
+                                   (i->failures_most >= HEALTH_FAILURES_MAX &&
+                                    i->began_us < parent->owner->began_us));
             if (!i->gone &&
                 (replaced || (i->began_us > parent->owner->began_us && is_kept(i, parent)))) {
                 return true;
@@ -486,6 +488,20 @@ static bool headroom_may_be_gone(const struct world *w, const struct run *parent
         }
     }
     return false;
+}
+
+/* Whether the memory quota has no space for the parent's child. */
+static bool quota_lacks_memory(const struct world *w, const struct run *parent)
+{
+    const struct function *callee = handler_callee(parent);
+    struct holding members = {0};
+    for (const struct agent *a = w->agents->each; a < w->agents->each + w->agents->count; a++) {
+        for (const struct instance_run *i = a->instances; i != NULL; i = i->next) {
+            holding_add(&members, i->function, !i->gone && i->function->tree.member);
+        }
+    }
+    return callee->tree.quota_memory_mib != 0 &&
+           members.memory_mib + callee->memory_mib > callee->tree.quota_memory_mib;
 }
 
 /* Whether the tree's deepest path fits one node, or has a node for each function, beside the
@@ -513,7 +529,8 @@ static bool tree_fits(const struct world *w, const struct run *parent)
     }
     return (fits || (t->gpus == 0 && empty >= t->depth)) &&
            path_fits(t, &members, quota->quota_cpu_millis, quota->quota_memory_mib) &&
-           (ledger_node_for(w, handler_callee(parent), 0) != NULL ||
+           ((ledger_node_for(w, handler_callee(parent), 0) != NULL &&
+             !quota_lacks_memory(w, parent)) ||
             !headroom_may_be_gone(w, parent));
 }
 
@@ -604,7 +621,8 @@ void invariants_attempt_began(struct world *w, const struct run *r)
 {
     const struct function *f = r->errand->function;
     const uint32_t own = spawn_priority(r);
-    if (f->tree.callees_count > 0 && r->errand->executions_count > ATTEMPTS_MAX &&
+    if (f->tree.callees_count > 0 &&
+        r->errand->executions_count > ATTEMPTS_MAX + r->errand->preempted &&
         invariants_apply(w, r->errand->asked_us)) {
         invariants_violate(w, INVARIANT_TREES,
                            "errand %" PRIu64 " of %s has not ended after %d attempts",
