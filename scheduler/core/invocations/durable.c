@@ -50,6 +50,7 @@ static void running_more(const struct core *c, struct job *j)
     struct job_namespace *n = j->function->space;
     j->is_parent = headroom_applies(j->function->state);
     n->parents += j->is_parent;
+    j->function->state->awaited.overdraws = false;
     if (j->is_parent && n->running_max != 0) {
         const uint32_t depth = headroom_depth(c, j->function->state);
         n->parents_depth = n->parents == 1 || depth > n->parents_depth ? depth : n->parents_depth;

@@ -7,6 +7,7 @@
 #include "scheduler/core/invocations/outcomes.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
+#include "scheduler/core/scaling/demand.h"
 #include "scheduler/core/scaling/instance_states.h"
 
 #include <stdio.h>
@@ -26,6 +27,7 @@ enum {
 
 static const char quota_text[] = "the quota of its namespace";
 static const char capacity_text[] = "the capacity that it needs";
+static const char allowance_text[] = "the running attempts that parents may have";
 
 /* A child that waits for a slot. */
 struct queued {
@@ -85,8 +87,10 @@ static const char *limit_obstacle(const struct core *c, const struct queued *q)
 {
     const struct job_function *f = q->function->jobs;
     const uint32_t own_max = q->function->current->spec.running_max;
-    if (!is_reached(f->running, own_max) && !is_reached(f->space->running, f->space->running_max) &&
-        !is_reached(q->tenant->running, q->tenant->running_max)) {
+    const bool reached = is_reached(f->running, own_max) ||
+                         is_reached(f->space->running, f->space->running_max) ||
+                         is_reached(q->tenant->running, q->tenant->running_max);
+    if (!reached && (f->awaited == NULL || durable_parent_allowance(c, q->function) > 0)) {
         return NULL;
     }
     uint32_t own = 0, space = 0, tenant = 0;
@@ -103,7 +107,8 @@ static const char *limit_obstacle(const struct core *c, const struct queued *q)
                ? "all the running attempts that its namespace may have"
            : is_reached(tenant, q->tenant->running_max)
                ? "all the running attempts that its tenant may have"
-               : NULL;
+           : !reached && space >= f->space->parents ? allowance_text
+                                                    : NULL;
 }
 
 /* ---- Children ---- */
@@ -282,6 +287,17 @@ static bool lost_headroom(struct check *k, const struct nested_parent *p, const 
            headroom_fits_alone(k->core, i->function);
 }
 
+/* A child that may call others is held back so that leaves can run. If the parents of those leaves
+ * wait for the child's own parent, it runs all the same. */
+static void overdraw_allow(struct check *k, const struct nested_parent *p)
+{
+    struct queued q;
+    if (queued_wait(p, &q) != NULL && obstacle_of(k, &q) == allowance_text) {
+        q.function->awaited.overdraws = true;
+        function_wake(k->core, q.function);
+    }
+}
+
 /* The newest parents have done the least work. */
 static struct instance *interruption_choose(struct check *k, struct core_time now)
 {
@@ -338,6 +354,9 @@ void nested_deadlocks_break(struct core *c, struct core_time now)
     }
     for (p = c->nested->parents; p != NULL; p = p->hh.next) {
         p->stuck_us = !p->stuck || changed ? 0 : p->stuck_us != 0 ? p->stuck_us : now.mono_us;
+        if (p->stuck_us != 0) {
+            overdraw_allow(&k, p);
+        }
     }
     struct instance *interrupted = interruption_choose(&k, now);
     struct deadlock_end *failures = failures_choose(&k, now, interrupted != NULL), *f, *next;

@@ -11,7 +11,7 @@ void awaited_note(struct core *c, struct function_state *f, const struct inherit
 {
     struct awaited *a = &f->awaited;
     if (a->waits == 0 || a->pass != pass) {
-        *a = (struct awaited){.most = *from, .pass = pass};
+        *a = (struct awaited){.most = *from, .pass = pass, .overdraws = a->overdraws};
     }
     a->waits++;
     a->until_us = until_us;
@@ -77,6 +77,14 @@ uint32_t awaited_instances_lacking(const struct function_state *f)
     }
     const int64_t lacking = instances_needed(f) - instances_held(f) - claim_expected(f);
     return lacking > 0 ? (uint32_t)lacking : 0;
+}
+
+uint32_t awaited_keep_priority(const struct function_state *f)
+{
+    return f->current != NULL && f->awaited.most.priority > f->priority &&
+                   instances_held(f) <= instances_needed(f)
+               ? f->awaited.most.priority
+               : f->priority;
 }
 
 uint32_t awaited_start_priority(const struct function_state *f)

@@ -18,6 +18,7 @@ struct inheritance {
 /* All zeros: no parent waits. */
 struct awaited {
     uint32_t waits;
+    bool overdraws; /* its next attempt may take what is left for leaves: nested_deadlocks.h */
     struct inheritance most;
     uint64_t pass;     /* the check of all waits that has counted them */
     uint64_t until_us; /* when it lapses */
@@ -41,6 +42,9 @@ void awaited_follow(struct core *c, struct core_time now, struct function_state 
 
 /* How many more instances an inherited priority may get by preemption; UINT32_MAX without one. */
 uint32_t awaited_instances_lacking(const struct function_state *f);
+/* The priority of the function's next victim. The instances that the children need keep the
+ * inherited priority, also if a plan evicts the others. */
+uint32_t awaited_keep_priority(const struct function_state *f);
 /* The priority of the function's next instance. It inherits none if the children have enough. */
 uint32_t awaited_start_priority(const struct function_state *f);
 /* Whether the function may use that node, although it is draining. */

@@ -77,7 +77,8 @@ uint64_t durable_parent_allowance(const struct core *c, const struct function_st
     return taken < n->running_max
                ? n->running_max - taken
                : n->parents == 0 ||
-                     (is_child && (f->awaited.most.recursive || only_ancestors_run(c, f)));
+                     (is_child && (f->awaited.most.recursive || f->awaited.overdraws ||
+                                   only_ancestors_run(c, f)));
 }
 
 static uint64_t awaited_waiting(const struct function_state *f)

@@ -104,13 +104,15 @@ static bool borrows_quota(const struct claimant *k, const struct instance *i)
     return i->state == INSTANCE_READY && f->share.held[HOLDING_LEAVING].instances > 0 &&
            f->share.held[HOLDING_STAYING].instances == 0 && g != f && g->space == f->space &&
            g->priority <= f->priority && headroom_applies(f) &&
-           quota_exceeded(f, nothing) == QUOTA_CPU && headroom_descends(k->core, g, f);
+           quota_exceeded(f, nothing) == QUOTA_CPU &&
+           (g->awaited.waits > 0 || headroom_descends(k->core, g, f));
 }
 
 static struct preemption_view view_of(const struct claimant *k, const struct instance *i)
 {
     const struct function_state *f = k->function, *g = i->function;
-    struct preemption_view v = {.priority_order = (int)f->priority - (int)g->priority,
+    const uint32_t priority = f == g ? g->priority : awaited_keep_priority(g);
+    struct preemption_view v = {.priority_order = (int)f->priority - (int)priority,
                                 .same_function = f == g,
                                 .same_namespace = f->space == g->space,
                                 .stopping = is_stopping(i),
@@ -130,7 +132,7 @@ static struct preemption_view view_of(const struct claimant *k, const struct ins
         v.scale_min = i->side == g->canary ? 1 : release_starts_old_min(g);
     }
     if (awaited_instances_lacking(f) == 0) { /* Its other work has inherited nothing. */
-        v.priority_order = g->priority < f->own_priority ? 1 : -1;
+        v.priority_order = priority < f->own_priority ? 1 : -1;
     }
     if (f == g) {
         view_own(k, i, &v);
@@ -334,8 +336,12 @@ struct victim victim_assess(const struct claimant *k, struct instance *i)
     if (v.verdict.rule == PREEMPT_SPARE) {
         v.excess = (double)view.idle_us;
     }
-    /* A parent that waits for the claimant does not become idle before the claimant has run. */
-    if (!view.same_function && awaited_blocks(k->now, k->function, i)) {
+    /* A parent that waits for the claimant does not become idle before the claimant has run. It
+     * must time out if the claimant has other work, and a higher priority of its own. */
+    const struct function_state *f = k->function;
+    if (!view.same_function && awaited_blocks(k->now, f, i) &&
+        (i->function->priority >= f->own_priority ||
+         function_demand(k->core, f) <= f->awaited.waits)) {
         v.ready_us = PREEMPTION_NEVER;
     }
     if (v.ready_us != PREEMPTION_NEVER) {

@@ -58,6 +58,25 @@ static void parents_that_call_another_namespace_leave_one_running_attempt(void *
     assert_non_null(running("other"));
 }
 
+/* job waits for the memory of front, whose child waits for the attempt that is left for job's. */
+static void a_middle_takes_the_last_running_attempt_to_end_a_deadlock(void **state)
+{
+    (void)state;
+    set("namespace.default.running", "2");
+    DEPLOY("leaf");
+    DEPLOY("large", .memory = 600);
+    DEPLOY("middle", .calls = {{"leaf"}});
+    DEPLOY("front", .memory = 600, .calls = {{"middle"}});
+    DEPLOY("job", .calls = {{"large"}});
+    user_spawns("job");
+    user_calls("front", NULL);
+    (void)awaits(running("front"), "middle", 0);
+    assert_null(attempt_on("middle", 0));
+    calls(running("job"), "large");
+    assert_non_null(running("middle"));
+    assert_false(said("deadlock"));
+}
+
 /* The second node cannot take the child. The parent must wait for it, although a higher priority
  * keeps the tree from fitting now. */
 static void a_first_parent_does_not_take_the_only_place_of_its_child(void **state)
@@ -133,6 +152,26 @@ static void a_parent_is_replaced_although_its_callee_runs_on_the_quota_that_it_l
     finish(running("child"));
     finish(running("parent"));
     assert_int_equal(function_state_find(w->core, "parent")->side->ready, 1);
+}
+
+static void a_parent_is_replaced_although_the_callee_of_another_borrows_its_quota(void **state)
+{
+    (void)state;
+    set("namespace.default.cpu", "1200m");
+    DEPLOY("child");
+    DEPLOY("other", .cpu = 500);
+    DEPLOY("parent", .cpu = 1000, .min = 1, .calls = {{"child"}});
+    DEPLOY("front", .calls = {{"other"}});
+    user_calls("parent", NULL);
+    calls(running("parent"), "child");
+    user_calls("front", NULL);
+    calls(running("front"), "other");
+    assert_non_null(running("other"));
+    DEPLOY("parent", 2, .cpu = 1000, .min = 1, .calls = {{"child"}});
+    for (int k = 0; k < 4; k++) {
+        settle();
+    }
+    assert_non_null(function_state_find(w->core, "parent")->claim.target);
 }
 
 static void the_replacement_of_a_parent_does_not_evict_a_callee_that_starts(void **state)
@@ -524,11 +563,13 @@ int main(void)
         TEST(the_last_running_attempt_is_kept_for_a_leaf),
         TEST(a_first_child_waits_for_the_parents_of_another_tree),
         TEST(parents_that_call_another_namespace_leave_one_running_attempt),
+        TEST(a_middle_takes_the_last_running_attempt_to_end_a_deadlock),
         TEST(a_first_parent_does_not_take_the_only_place_of_its_child),
         TEST(an_idle_minimum_of_an_ancestor_yields_to_the_first_child),
         TEST(a_child_does_not_wait_for_the_capacity_of_its_own_parent),
         TEST(old_instances_do_not_keep_the_capacity_of_the_callee_for_an_unmet_minimum),
         TEST(a_parent_is_replaced_although_its_callee_runs_on_the_quota_that_it_lends),
+        TEST(a_parent_is_replaced_although_the_callee_of_another_borrows_its_quota),
         TEST(the_replacement_of_a_parent_does_not_evict_a_callee_that_starts),
         TEST(busy_parents_at_their_quota_are_replaced_one_by_one),
         TEST(a_durable_parent_is_interrupted_for_a_child_that_has_lost_its_headroom),

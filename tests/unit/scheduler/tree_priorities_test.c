@@ -134,6 +134,31 @@ static void a_callee_does_not_start_its_minimum_in_the_grant_of_a_higher_priorit
     assert_int_equal(w->core->stats.instances_stopped, 2);
 }
 
+static void a_callee_with_more_instances_keeps_those_that_its_parents_need(void **state)
+{
+    (void)state;
+    DEPLOY("child", .memory = 200, .priority = 1, .min = 3);
+    DEPLOY("parent", .memory = 100, .priority = HIGH, .calls = {{"child"}});
+    DEPLOY("large", .memory = 800, .priority = 6);
+    user_calls("parent", NULL);
+    (void)awaits(running("parent"), "child", 0);
+    user_calls("large", NULL);
+    assert_int_equal(w->core->stats.instances_stopped, 0);
+}
+
+static void the_own_calls_of_a_callee_preempt_a_parent_of_a_lower_priority(void **state)
+{
+    (void)state;
+    DEPLOY("child", .memory = 600, .priority = 8);
+    DEPLOY("parent", .memory = 300, .calls = {{"child"}});
+    DEPLOY("busy", .memory = 300, .priority = HIGH);
+    user_calls("parent", NULL);
+    user_calls("busy", NULL);
+    calls(running("parent"), "child");
+    user_calls("child", NULL);
+    assert_non_null(running("parent")->instance->paused_for);
+}
+
 /* urgent has evicted small for its child's part of the quota, and waits for a node. */
 static void a_parent_does_not_restart_into_the_headroom_that_it_was_evicted_for(void **state)
 {
@@ -163,6 +188,8 @@ int main(void)
         TEST(awaited_children_pass_a_hold_by_priority),
         TEST(a_minimum_stays_when_lent_quota_is_taken_back),
         TEST(the_child_of_a_paused_parent_passes_a_grant_of_the_quota),
+        TEST(a_callee_with_more_instances_keeps_those_that_its_parents_need),
+        TEST(the_own_calls_of_a_callee_preempt_a_parent_of_a_lower_priority),
         TEST(the_holder_of_a_quota_evicts_no_more_until_it_has_a_node),
         TEST(a_callee_does_not_start_its_minimum_in_the_grant_of_a_higher_priority),
         TEST(the_child_of_a_paused_parent_evicts_despite_a_grant_of_the_quota),
