@@ -174,6 +174,31 @@ static bool quota_is_awaited(const struct core *c, struct core_time now,
     return lacking != QUOTA_RESOURCES && quota_amount(function_request(f), lacking) > 0;
 }
 
+bool scope_quota_admits_child(const struct capacity_scope *s, const struct function_state *f)
+{
+    const struct capacity_scope *target = s->holder->claim.target;
+    return awaited_lacks_instance(f) &&
+           (awaited_is_urgent(f) || (s->granted && target != NULL && target->node != NULL));
+}
+
+/* The holder may be waiting for a parent, which cannot finish without f's first instance. A granted
+ * node is about to be free. */
+static bool scope_admits_child(struct core_time now, const struct capacity_scope *s,
+                               const struct function_state *f)
+{
+    if (s->node == NULL) {
+        return scope_quota_admits_child(s, f);
+    }
+    if (s->granted || !awaited_lacks_instance(f)) {
+        return false;
+    }
+    const struct instance *i = s->node->instances;
+    while (i != NULL && !awaited_blocks(now, f, i)) {
+        i = i->node_next;
+    }
+    return i != NULL || awaited_is_urgent(f);
+}
+
 bool scope_excludes(const struct core *c, struct core_time now, const struct capacity_scope *s,
                     const struct function_state *f)
 {
@@ -183,9 +208,7 @@ bool scope_excludes(const struct core *c, struct core_time now, const struct cap
     if (s->holder == NULL || s->holder == f || awaited_start_priority(f) > s->holder->priority) {
         return false;
     }
-    /* The holder may be waiting for a parent, which cannot finish without this instance. A
-     * granted node is about to be free, but a granted quota may still wait for its node. */
-    if ((!s->granted || s->node == NULL) && awaited_is_urgent(f) && awaited_lacks_instance(f)) {
+    if (scope_admits_child(now, s, f)) {
         return false;
     }
     return s->granted || (!scope_yields(c, now, s, f, now.mono_us) && !can_backfill(now, s, f));

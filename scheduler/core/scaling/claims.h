@@ -84,6 +84,9 @@ void claim_grant_in_place(struct function_state *f, struct capacity_scope *s, ui
 void claim_displace(struct function_state *f);
 /* How many instances f's granted nodes will hold: a large victim may free enough for several. */
 int64_t claim_expected(const struct function_state *f);
+/* Whether f's first instance passes the reservation of a quota, whose holder may be waiting for the
+ * capacity of f's parents. */
+bool scope_quota_admits_child(const struct capacity_scope *s, const struct function_state *f);
 /* Ends the scope's reservation, if it has one. */
 void scope_release(struct capacity_scope *s);
 /* Ends f's watches, and its reservations other than grants. */

@@ -228,7 +228,8 @@ static bool is_held(const struct search *s, const struct instance *i)
         if ((s->holders & kinds[k].kind) != 0 && kinds[k].includes(s, i)) {
             /* A minimum that only the root may evict would start again in the callee's place. */
             const bool returns = kinds[k].kind == HOLDERS_MINIMUMS &&
-                                 i->function->priority < s->check->function->priority;
+                                 i->function->priority < s->check->function->priority &&
+                                 !in_family(s, i->function, 1);
             return is_for_root_alone(s) || returns || !is_gone(s->check, i);
         }
     }
@@ -360,6 +361,17 @@ static bool nodes_try(struct search *s, const struct function_state *f)
     return false;
 }
 
+/* Whether an instance of the function's current revision stays, despite the plan. */
+static bool has_instance(const struct search *s, const struct function_state *f)
+{
+    int64_t left = revision_state_staying(f->side);
+    for (size_t k = 0; k < s->check->gone_count; k++) {
+        const struct instance *i = s->check->gone[k].instance;
+        left -= i->side == f->side && i->holding == HOLDING_STAYING;
+    }
+    return left > 0;
+}
+
 /* A callee needs no place if it keeps an instance, or cannot meet the root's instance. */
 static bool function_fits(struct search *s, const struct function_state *f)
 {
@@ -369,8 +381,8 @@ static bool function_fits(struct search *s, const struct function_state *f)
     if (f == root && s->root_runs) {
         return place_try(s, f, NULL, false, &tries);
     }
-    const bool is_kept = f != root && f->priority >= s->priority && f->bounds.min > 0 &&
-                         revision_state_staying(f->side) > 0;
+    const bool is_kept =
+        f != root && f->priority >= s->priority && f->bounds.min > 0 && has_instance(s, f);
     const bool is_apart =
         s->in_quota ? f->space != root->space : s->start != NULL && !may_run(s, f, s->start);
     if (s->in_quota || (f != root && (is_kept || is_apart))) {

@@ -10,6 +10,7 @@
 #include "scheduler/core/scaling/preemption_search.h"
 #include "scheduler/core/scaling/release_runs.h"
 #include "scheduler/core/scaling/scale.h"
+#include "scheduler/core/scaling/start_failures.h"
 
 #include <stdio.h>
 
@@ -105,6 +106,7 @@ static void evict(struct core *c, struct core_time now, struct function_state *f
     }
     if (i->function != f && i->state == INSTANCE_STARTING && instance_is_live(i)) {
         claim_displace(i->function);
+        start_evicted(now, i->side);
     }
     claim_resume(c, i);
     CHECK(!instance_runs_calls(i));

@@ -92,7 +92,7 @@ static struct resources reserved_against(const struct function_state *f)
     const struct capacity_scope *s = &f->space->scope;
     const bool binds = s->granted && s->holder != f &&
                        s->holder->priority >= awaited_start_priority(f) &&
-                       !(awaited_is_urgent(f) && awaited_lacks_instance(f));
+                       !scope_quota_admits_child(s, f);
     return binds ? function_request(s->holder) : (struct resources){0};
 }
 

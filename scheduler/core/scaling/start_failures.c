@@ -71,6 +71,14 @@ bool start_backs_off(const struct core *c, struct core_time now, const struct fu
            (s == f->side && crash_loop_backs_off(c, now, f));
 }
 
+void start_evicted(struct core_time now, struct revision_state *s)
+{
+    enum { PAUSE_US = 1000000 };
+    if (s->backoff_until_us < now.mono_us + PAUSE_US) {
+        s->backoff_until_us = now.mono_us + PAUSE_US;
+    }
+}
+
 void start_refused(const struct core *c, struct core_time now, struct revision_state *s,
                    const char *node, const char *message)
 {

@@ -20,6 +20,8 @@ void start_allowed(struct revision_state *s);
 void start_refused(const struct core *c, struct core_time now, struct revision_state *s,
                    const char *node, const char *message);
 void start_failed(struct core *c, struct core_time now, struct revision_state *s);
+/* A start of the side was evicted. The pause bounds how often two functions can undo each other. */
+void start_evicted(struct core_time now, struct revision_state *s);
 /* Returns the message of a failed start of the side, or out, which adds advice. */
 const char *start_failure_explain(const struct revision_state *s, enum status_code code,
                                   const char *message, char *out, size_t size);

@@ -1,6 +1,9 @@
 /* What children inherit, and how they meet the claims of other priorities. */
 #include "tests/unit/scheduler/tree_kit.h"
 
+#include "scheduler/core/scaling/quotas.h"
+#include "scheduler/core/scaling/scale.h"
+
 static void a_child_does_not_interrupt_its_durable_parent(void **state)
 {
     (void)state;
@@ -159,6 +162,75 @@ static void the_own_calls_of_a_callee_preempt_a_parent_of_a_lower_priority(void 
     assert_non_null(running("parent")->instance->paused_for);
 }
 
+/* large waits for the parent's capacity. The wait is noted by hand as not urgent, which it is if
+ * the parent's calls have been so short that the parent is not paused. */
+static void child_passes_a_claim_that_has_not_paused_its_parent(void)
+{
+    DEPLOY("child", .memory = 200);
+    DEPLOY("parent", .memory = 300, .calls = {{"child"}});
+    DEPLOY("idle", .memory = 300);
+    DEPLOY("large", .memory = 900, .priority = HIGH);
+    user_calls("parent", NULL);
+    user_calls("idle", NULL);
+    finish(running("idle"));
+    user_calls("large", NULL);
+    const struct function_state *parent = function_state_find(w->core, "parent");
+    struct function_state *child = function_state_find(w->core, "child");
+    child->awaited = (struct awaited){.waits = 1, .until_us = w->now.mono_us + 1};
+    awaited_note_parent(child, parent->instances);
+    parent->instances->waiting++;
+    assert_true(quota_allows(w->core, child));
+    assert_false(node_is_reserved(w->core, w->now, parent->instances->node, child));
+    parent->instances->waiting--;
+    child->awaited = (struct awaited){0};
+}
+
+static void a_first_child_passes_a_reservation_that_waits_for_its_parent(void **state)
+{
+    (void)state;
+    child_passes_a_claim_that_has_not_paused_its_parent();
+}
+
+static void a_first_child_passes_a_grant_of_the_quota_whose_holder_waits_for_a_node(void **state)
+{
+    (void)state;
+    set("namespace.default.memory", "1250");
+    child_passes_a_claim_that_has_not_paused_its_parent();
+}
+
+static void a_function_whose_start_was_evicted_waits_a_second(void **state)
+{
+    (void)state;
+    slow = 7;
+    DEPLOY("low", 7, .memory = 600, .priority = 1, .min = 1);
+    DEPLOY("high", .memory = 600);
+    settle();
+    node_add(2);
+    user_admin(w, 9, "node.cordon", "n2", NULL, NULL);
+    world_commit(w);
+    user_call(w, 1, ++requests, "high", "", LONG_MS);
+    world_run(w, STEP_MS);
+    user_admin(w, 9, "node.uncordon", "n2", NULL, NULL);
+    world_commit(w);
+    const struct function_state *low = function_state_find(w->core, "low");
+    assert_int_equal(low->side->starting, 0);
+    assert_int_equal(scale_wanted(w->core, w->now, low), 0);
+    settle();
+    assert_int_equal(low->side->starting, 1);
+}
+
+static void a_parent_does_not_evict_the_minimum_that_it_needs_as_its_callee(void **state)
+{
+    (void)state;
+    apply((struct command){.type = COMMAND_NAMESPACE_PUT,
+                           .command_namespace_put = {.name = "shop", .owner = "user2"}});
+    DEPLOY("shop/child", .memory = 400, .min = 1);
+    DEPLOY("parent", .memory = 400, .priority = HIGH, .min = 2, .calls = {{"shop/child"}});
+    settle();
+    assert_int_equal(instances("parent"), 1);
+    assert_int_equal(w->core->stats.instances_stopped, 0);
+}
+
 /* urgent has evicted small for its child's part of the quota, and waits for a node. */
 static void a_parent_does_not_restart_into_the_headroom_that_it_was_evicted_for(void **state)
 {
@@ -188,6 +260,10 @@ int main(void)
         TEST(awaited_children_pass_a_hold_by_priority),
         TEST(a_minimum_stays_when_lent_quota_is_taken_back),
         TEST(the_child_of_a_paused_parent_passes_a_grant_of_the_quota),
+        TEST(a_first_child_passes_a_reservation_that_waits_for_its_parent),
+        TEST(a_first_child_passes_a_grant_of_the_quota_whose_holder_waits_for_a_node),
+        TEST(a_function_whose_start_was_evicted_waits_a_second),
+        TEST(a_parent_does_not_evict_the_minimum_that_it_needs_as_its_callee),
         TEST(a_callee_with_more_instances_keeps_those_that_its_parents_need),
         TEST(the_own_calls_of_a_callee_preempt_a_parent_of_a_lower_priority),
         TEST(the_holder_of_a_quota_evicts_no_more_until_it_has_a_node),
