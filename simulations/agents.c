@@ -283,6 +283,10 @@ static void on_message(void *data, uint64_t handle, struct endpoint *peer, struc
     } else if (m.type == MESSAGE_STOP) {
         if (a->world->ledger != NULL) {
             ledger_sample(a->world); /* The wait that caused it may end before the next sample. */
+            const struct instance_run *i = instance_run_find(a, m.stop.instance);
+            if (i != NULL && strstr(m.stop.reason, "evicted for a function of") != NULL) {
+                ledger_record(a->world, i->function)->evicted_us = world_now(a->world);
+            }
         }
         world_trace(a->world, "%s instance %08x is to stop: %s", a->name,
                     world_short(m.stop.instance), m.stop.reason);

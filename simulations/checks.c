@@ -316,6 +316,10 @@ bool checks_converged(struct checks *c, char *why, size_t why_size)
     if (!checks_level(c, why, why_size)) {
         return false;
     }
+    if (network_is_breaking(w->network)) {
+        (void)snprintf(why, why_size, "a broken connection has not closed");
+        return false;
+    }
     for (uint32_t i = 0; i < w->agents->count; i++) {
         const struct agent *a = &w->agents->each[i];
         if (agent_core_leader(a->core) == 0) {

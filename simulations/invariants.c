@@ -140,7 +140,7 @@ static bool outage_describe(const struct world *w, const struct function_record 
 {
     const struct function *rival = ledger_rival(w, r->function, r->function->priority);
     const char *state = r->ready == 0 ? "has lost its last instance" : "leaves free slots unused";
-    if (ledger_is_recent(w, r->overbooked_us)) {
+    if (ledger_is_recent(w, r->overbooked_us) && !ledger_is_recent(w, r->evicted_us)) {
         (void)snprintf(out, TEXT_BYTES, "%s %s on an overbooked node", r->function->name, state);
         const struct agent *fits = ledger_node_for(w, r->function, 0);
         return r->starting == 0 && (fits == NULL || fits == r->overbooked);

@@ -575,6 +575,16 @@ void network_heal(struct network *n)
     unblock_streams(n);
 }
 
+bool network_is_breaking(const struct network *n)
+{
+    const struct connection *c = n->live;
+    while (c != NULL &&
+           !((c->stream[0].shut && c->end[1].open) || (c->stream[1].shut && c->end[0].open))) {
+        c = c->next;
+    }
+    return c != NULL;
+}
+
 void network_loss(struct network *n, uint32_t lost, uint32_t doubled, uint32_t late)
 {
     n->lost = lost;

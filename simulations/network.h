@@ -68,6 +68,8 @@ void network_reset_one(struct network *n);
 /* Breaks every connection between the two. */
 void network_reset(struct network *n, const struct endpoint *a, const struct endpoint *b);
 void network_heal(struct network *n);
+/* Whether an endpoint has yet to learn that one of its connections is broken. */
+bool network_is_breaking(const struct network *n);
 /* Of a thousand packets. */
 void network_loss(struct network *n, uint32_t lost, uint32_t doubled, uint32_t late);
 /* Its process stands still that long, as under SIGSTOP. */
