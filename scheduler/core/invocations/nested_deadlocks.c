@@ -288,11 +288,13 @@ static bool lost_headroom(struct check *k, const struct nested_parent *p, const 
 }
 
 /* A child that may call others is held back so that leaves can run. If the parents of those leaves
- * wait for the child's own parent, it runs all the same. */
+ * wait for the child's own parent, it runs all the same. That cannot help a function whose running
+ * attempts are stuck themselves. */
 static void overdraw_allow(struct check *k, const struct nested_parent *p)
 {
     struct queued q;
-    if (queued_wait(p, &q) != NULL && obstacle_of(k, &q) == allowance_text) {
+    if (queued_wait(p, &q) != NULL && obstacle_of(k, &q) == allowance_text &&
+        q.function->jobs->running == 0) {
         q.function->awaited.overdraws = true;
         function_wake(k->core, q.function);
     }

@@ -340,8 +340,10 @@ void claim_fulfilled(struct core *c, struct function_state *f, struct node *n)
     if (n->scope.holder == f) {
         scope_release(&n->scope);
     } else if (n->scope.holder != NULL) {
+        const bool takes_grant =
+            f->priority > n->scope.holder->priority && !fits_slack(&n->scope, f);
         n->scope.slack = resources_add(n->scope.slack, function_request(f), -1);
-        if (n->scope.granted && f->priority > n->scope.holder->priority) {
+        if (n->scope.granted && takes_grant) {
             claim_displace(n->scope.holder);
         }
     }

@@ -82,15 +82,18 @@ static size_t assess(const struct planner *p, struct victim *v, size_t count, bo
 
 /* ---- Choosing ---- */
 
-/* Whether the function's own instances among the victims free all that it requests. */
+/* Whether one instance of the function among the victims frees all that it requests. */
 static bool is_neutral(const struct function_state *f, const struct victim *v, size_t count)
 {
-    struct resources more = function_request(f);
     for (size_t k = 0; k < count; k++) {
         const struct instance *i = v[k].instance;
-        more = resources_add(more, instance_resources(i), i->function == f ? -1 : 0);
+        const struct resources more = resources_add(function_request(f), instance_resources(i), -1);
+        if (i->function == f && more.cpu_millis <= 0 && more.memory_bytes <= 0 &&
+            more.gpu_millis <= 0) {
+            return true;
+        }
     }
-    return more.cpu_millis <= 0 && more.memory_bytes <= 0 && more.gpu_millis <= 0;
+    return false;
 }
 
 static bool is_enough(const struct planner *p, const struct victim *v, size_t count)

@@ -152,18 +152,10 @@ bool quota_is_full(const struct function_state *f)
 
 static const struct resources nothing[HOLDINGS];
 
-/* A grant to a parent includes the headroom for its callees. Another parent would take that, and be
- * evicted again at once. */
-static bool would_undo_grant(const struct function_state *f)
-{
-    const struct function_state *holder = f->space->scope.holder;
-    return reserved_against(f).instances > 0 && headroom_applies(holder) && f->awaited.waits == 0;
-}
-
 bool quota_leaves_headroom(struct headroom_check *k)
 {
     const struct function_state *f = k->function;
-    return !headroom_applies(f) || may_surge(f) || (!would_undo_grant(f) && headroom_in_quota(k));
+    return !headroom_applies(f) || may_surge(f) || headroom_in_quota(k);
 }
 
 bool quota_allows(const struct core *c, const struct function_state *f)
@@ -212,13 +204,6 @@ bool quota_explain(const struct core *c, const struct function_state *f, char ou
         return true;
     }
     const enum quota_resource r = quota_exceeded(f, nothing);
-    if (r == QUOTA_RESOURCES && would_undo_grant(f)) {
-        (void)snprintf(
-            out, REASON_BYTES_MAX,
-            "the rest of the quota of namespace %s is reserved for a function that waits",
-            n->name.text);
-        return false;
-    }
     if (r == QUOTA_RESOURCES) {
         struct headroom_check k = {.core = c, .function = f};
         const bool named = !quota_leaves_headroom(&k) && k.lacking != NULL;

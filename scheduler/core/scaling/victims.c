@@ -8,7 +8,9 @@
 #include "scheduler/core/scaling/demand.h"
 #include "scheduler/core/scaling/instance_states.h"
 #include "scheduler/core/scaling/keep_warm.h"
+#include "scheduler/core/scaling/release_groups.h"
 #include "scheduler/core/scaling/release_starts.h"
+#include "scheduler/state/jobs_family.h"
 
 enum {
     UNKNOWN_ATTEMPT_US_MIN = 1000000,
@@ -61,17 +63,25 @@ static bool is_stopping(const struct instance *i)
            (i->holding == HOLDING_LEAVING && !rollout_serves(i));
 }
 
+/* Unlike the revision's counts, the holdings lack the victims that a plan has already. */
+static bool is_last_old(const struct function_state *f)
+{
+    return !release_group_is_promoting(f->release_group) &&
+           f->share.held[HOLDING_STAYING].instances <= revision_state_staying(f->canary) + 1;
+}
+
 /* Until a replacement has become ready, a function gives up capacity of its own only once. So a
- * revision that does not start cannot take the function down. */
+ * revision that does not start takes no further instance down (but see claim_displace). */
 static void view_own(const struct claimant *k, const struct instance *i, struct preemption_view *v)
 {
     const struct function_state *f = k->function;
     const uint32_t serving = function_serving(f);
     const bool needed = f->next->ready == f->next->leaving || serving <= v->scale_min;
     v->siblings = serving > 0 ? serving - 1 : 0;
-    const bool yields = f->next == f->canary && i->side == f->side
-                            ? i->state == INSTANCE_READY && release_starts_may_evict(f)
-                            : i->holding == HOLDING_LEAVING;
+    const bool yields =
+        f->next == f->canary && i->side == f->side
+            ? i->state == INSTANCE_READY && release_starts_may_evict(f) && !is_last_old(f)
+            : i->holding == HOLDING_LEAVING;
     /* A new instance in the same place would overbook the node in the same way. */
     const bool must_move = i->leaving.ordered == LEAVE_CPU;
     v->replaceable = yields && !must_move && !k->spares_own && !f->replacing;
@@ -153,13 +163,28 @@ static bool does_not_start(const struct function_state *f)
     return f->next->ready == 0 && f->next->failures >= TRIAL_FAILURES_MAX;
 }
 
+/* Whether a durable attempt there has unfinished children. It need not be waiting for them yet. */
+static bool has_children(const struct core *c, const struct instance *i)
+{
+    for (const struct attempt *a = i->attempts; a != NULL; a = a->next) {
+        const struct job_family *family =
+            a->job != NULL ? job_family_find(&c->catalog.jobs, a->id) : NULL;
+        if (family != NULL && family->queued > 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Until the victim's durable attempts may be interrupted. A revision that does not start interrupts
  * nothing. A child spares its ancestors, which would only run again and ask for it again. */
 static int64_t interrupt_in_us(const struct claimant *k, const struct victim *v)
 {
     const struct function_state *f = k->function, *g = v->instance->function;
     const int64_t reclaim_us = k->core->allocation.reclaim_after_us;
-    if (does_not_start(f) || (f->awaited.waits > 0 && headroom_descends(k->core, f, g))) {
+    if (does_not_start(f) ||
+        (headroom_applies(g) && (f->awaited.waits > 0 || has_children(k->core, v->instance)) &&
+         headroom_descends(k->core, f, g))) {
         return PREEMPTION_NEVER;
     }
     if (g->priority < f->priority) {
@@ -327,8 +352,9 @@ struct victim victim_assess(const struct claimant *k, struct instance *i)
     }
     v.paused = i->paused_for == k->function;
     v.verdict = preemption_policy_decide(&view);
-    const bool needs_sibling = v.verdict.rule == PREEMPT_OVER_SHARE ||
-                               (v.verdict.rule == PREEMPT_SPARE && view.scale_min > 0);
+    const bool needs_sibling =
+        v.verdict.rule == PREEMPT_OVER_SHARE ||
+        (v.verdict.rule == PREEMPT_SPARE && view.scale_min > 0 && view.priority_order <= 0);
     if (needs_sibling && serves_alone(i)) {
         v.verdict.grace_us = view.start_us > 0 ? view.start_us : UNKNOWN_ATTEMPT_US_MIN;
     }

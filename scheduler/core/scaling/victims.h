@@ -15,8 +15,8 @@ struct claimant {
     int64_t waited_us;
     bool starved;    /* it has work and no instance */
     bool spares_own; /* its own old instances are no candidates */
-    /* Only those are, unless another function has paused one until it was idle. They must free all
-     * that it requests. */
+    /* Only those are, unless another function has paused one until it was idle. One of them must
+     * free all that it requests. */
     bool only_own;
 };
 

@@ -73,6 +73,18 @@ static void the_last_old_instance_is_not_evicted(void **state)
     assert_int_equal(k->ready_min, 1);
 }
 
+static void a_large_canary_does_not_evict_the_last_two_old_instances_together(void **state)
+{
+    struct kit *k = *state;
+    k->world->spec.cpu_millis = WORLD_CPU / 2;
+    kit_serving(state, 10, 20);
+    k->ready_min = UINT32_MAX;
+    k->world->spec.cpu_millis = WORLD_CPU;
+    kit_release(k, 2, false);
+    kit_run_until(k, RELEASE_BACK, 0, 2 * MINUTE_MS + 1000);
+    assert_int_equal(k->ready_min, 2);
+}
+
 /* Acts for a second as the pool's runner, whose provider lists the machines that it has added. */
 static void pool_serve(struct kit *k)
 {
@@ -275,6 +287,7 @@ int main(void)
         KIT_TEST(the_old_revision_scales_during_a_release),
         KIT_TEST(on_a_full_cluster_old_instances_make_room),
         KIT_TEST(the_last_old_instance_is_not_evicted),
+        KIT_TEST(a_large_canary_does_not_evict_the_last_two_old_instances_together),
         KIT_TEST(a_pool_gets_time_to_add_a_machine_for_the_canary),
         KIT_TEST(a_release_waits_while_no_node_is_ready),
         KIT_TEST(a_restored_release_waits_for_a_node_that_fits),

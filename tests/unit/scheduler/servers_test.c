@@ -702,6 +702,25 @@ static void a_deploy_goes_on_if_a_higher_priority_evicts_its_first_start(void **
     replacement_is_displaced(true);
 }
 
+static void a_start_beside_the_freed_capacity_does_not_displace_a_deploy(void **state)
+{
+    (void)state;
+    w->spec.memory_bytes = WORLD_MEMORY / 10;
+    w->spec.priority = 9;
+    world_deploy(w, "g", 4);
+    w->spec.memory_bytes = 2 * WORLD_MEMORY / 5;
+    w->spec.priority = 0;
+    serve(2, 1, 2);
+    world_deploy(w, "f", 3);
+    for (unsigned k = 0; k < 150 && !said("evicted for the new revision"); k++) {
+        world_run(w, 100);
+    }
+    user_call(w, 1, ++requests, "g", GET, 600000);
+    world_run(w, 100);
+    assert_true(said("start i3 g"));
+    assert_true(function()->replacing);
+}
+
 static void a_replacement_keeps_its_paused_victim_when_another_looks_a_little_sooner(void **state)
 {
     (void)state;
@@ -892,6 +911,7 @@ int main(void)
         TEST(a_start_does_not_make_the_only_ready_instance_of_a_minimum_spare),
         TEST(a_load_that_has_passed_starts_no_instance),
         TEST(a_replacement_in_place_leaves_the_free_capacity_to_the_reservation),
+        TEST(a_start_beside_the_freed_capacity_does_not_displace_a_deploy),
         TEST(a_deploy_goes_on_if_a_higher_priority_takes_the_capacity_that_it_freed),
         TEST(a_deploy_goes_on_if_a_higher_priority_evicts_its_first_start),
         TEST(a_replacement_keeps_its_paused_victim_when_another_looks_a_little_sooner),

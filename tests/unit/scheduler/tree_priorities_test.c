@@ -231,6 +231,23 @@ static void a_parent_does_not_evict_the_minimum_that_it_needs_as_its_callee(void
     assert_int_equal(w->core->stats.instances_stopped, 0);
 }
 
+static void a_child_does_not_interrupt_a_parent_that_does_not_wait_for_it_yet(void **state)
+{
+    (void)state;
+    DEPLOY("child", .cpu = WORLD_CPU, .priority = HIGH);
+    DEPLOY("parent", .cpu = WORLD_CPU, .calls = {{"child"}});
+    user_spawns("parent");
+    const struct attempt *parent = running("parent");
+    struct caller from = {.invocation = parent->id, .instance = parent->instance->id};
+    receive(parent->instance->node->peer,
+            (struct message){
+                .type = MESSAGE_SPAWN,
+                .request = NESTED_REQUEST | ++requests,
+                .spawn = {.function = "child", .key = "", .caller = &from, .caller_count = 1}});
+    settle();
+    assert_int_equal(w->core->stats.attempts_preempted, 0);
+}
+
 /* urgent has evicted small for its child's part of the quota, and waits for a node. */
 static void a_parent_does_not_restart_into_the_headroom_that_it_was_evicted_for(void **state)
 {
@@ -260,6 +277,7 @@ int main(void)
         TEST(awaited_children_pass_a_hold_by_priority),
         TEST(a_minimum_stays_when_lent_quota_is_taken_back),
         TEST(the_child_of_a_paused_parent_passes_a_grant_of_the_quota),
+        TEST(a_child_does_not_interrupt_a_parent_that_does_not_wait_for_it_yet),
         TEST(a_first_child_passes_a_reservation_that_waits_for_its_parent),
         TEST(a_first_child_passes_a_grant_of_the_quota_whose_holder_waits_for_a_node),
         TEST(a_function_whose_start_was_evicted_waits_a_second),
