@@ -133,8 +133,17 @@ static bool may_be_out(const struct world *w, const struct function_record *r)
            ledger_rival(w, r->function, r->function->priority + 1) != NULL;
 }
 
+static uint32_t starts_on(const struct agent *a, const struct function *f)
+{
+    uint32_t count = 0;
+    for (const struct instance_run *i = a->instances; i != NULL; i = i->next) {
+        count += i->function == f && !i->ready && !i->gone && !i->stopping;
+    }
+    return count;
+}
+
 /* Returns whether fair sharing explains the outage: the same priority needs the capacity. An
- * overbooked node is no reason while another node would fit. */
+ * overbooked node is no reason while another node would fit, or starts a replacement. */
 static bool outage_describe(const struct world *w, const struct function_record *r,
                             char out[TEXT_BYTES])
 {
@@ -143,7 +152,8 @@ static bool outage_describe(const struct world *w, const struct function_record 
     if (ledger_is_recent(w, r->overbooked_us) && !ledger_is_recent(w, r->evicted_us)) {
         (void)snprintf(out, TEXT_BYTES, "%s %s on an overbooked node", r->function->name, state);
         const struct agent *fits = ledger_node_for(w, r->function, 0);
-        return r->starting == 0 && (fits == NULL || fits == r->overbooked);
+        return r->starting == starts_on(r->overbooked, r->function) &&
+               (fits == NULL || fits == r->overbooked);
     }
     if (rival == NULL) {
         (void)snprintf(out, TEXT_BYTES, "%s %s", r->function->name, state);
