@@ -342,6 +342,26 @@ static bool minimums_fill_quota(const struct world *w, const struct function *f)
            (t->quota_memory_mib != 0 && memory_mib > t->quota_memory_mib);
 }
 
+/* Whether a function's only instance is not closed yet because of one long attempt: a job, or a
+ * call of a former leader, which the present leader does not know to be a stream. Both delays end
+ * with the function's timeout. */
+static bool long_attempt_protects(const struct world *w, const struct function_record *r,
+                                  const struct instance_run *i)
+{
+    if (r->ready != 1 || r->function->concurrency == 1 ||
+        ms_since(w, r->change_us) > r->function->timeout_ms) {
+        return false;
+    }
+    for (const struct run *run = i->runs; run != NULL; run = run->next) {
+        const bool inherited = run->began_us + SETTLE_MS * MS_US < healthy_us(w);
+        if (!run->finished && ms_since(w, run->began_us) > GRACE_MS &&
+            (inherited || run->errand != NULL)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* The bound is for each replaced instance. A higher priority that waits comes first,
  * and so do an open release on a full cluster and the minimums within a quota. */
 static void rollout_check(struct world *w, const struct function_record *r,
@@ -350,7 +370,7 @@ static void rollout_check(struct world *w, const struct function_record *r,
     const struct function *f = r->function;
     struct watch *k = watch_of(w, f);
     if (ledger_rival(w, f, f->priority + 1) != NULL || minimums_fill_quota(w, f) ||
-        (r->canary != 0 && ledger_node_for(w, f, 0) == NULL)) {
+        long_attempt_protects(w, r, i) || (r->canary != 0 && ledger_node_for(w, f, 0) == NULL)) {
         k->outranked_us = world_now(w);
     }
     const uint64_t since_us = later(later(later(r->change_us, r->progress_us), k->outranked_us),
