@@ -1,5 +1,5 @@
 /* The contract between `skep pool run` and a provider: one JSON request on the provider's standard
- * input, one JSON answer on its standard output. docs/operate/node-pools.md describes both.
+ * input, one JSON answer on its standard output. docs/operate/pool-providers.md describes both.
  *
  * Thread: any; no shared state. */
 #ifndef CLI_POOL_PROVIDER_H

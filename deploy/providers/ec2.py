@@ -1,7 +1,7 @@
 #!/usr/bin/python3 -I
 """A node pool provider for Amazon EC2. It runs the `aws` program, which finds its credentials as usual.
 
-It reads one request from standard input and writes one answer; docs/operate/node-pools.md has the contract.
+It reads one request from standard input and writes one answer; docs/operate/pool-providers.md has the contract.
 The pool's options describe an instance:
 
   launch_template=NAME   a launch template, by name or ID, optionally with :VERSION; the other options override it

@@ -1,7 +1,7 @@
 #!/usr/bin/python3 -I
 """A node pool provider whose machines are agent processes on this host, for `skep dev --pool` and for tests.
 
-It reads one request from standard input and writes one answer; docs/operate/node-pools.md has the contract.
+It reads one request from standard input and writes one answer; docs/operate/pool-providers.md has the contract.
 The pool's options describe a machine, and inject faults:
 
   cpu=2             CPUs that instances may reserve (default: the host's)

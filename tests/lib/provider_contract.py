@@ -1,4 +1,4 @@
-"""The conformance test of a node pool's provider (docs/operate/node-pools.md). It is one sequence, since a request may take seconds."""
+"""The conformance test of a node pool's provider (docs/operate/pool-providers.md). It is one sequence, since a request may take seconds."""
 
 import json
 
