@@ -184,12 +184,12 @@ static bool is_old(const struct search *s, const struct instance *i)
 }
 
 /* The search finds a place for each descendant, so a descendant's instance counts only if its work
- * keeps it on a node. The root's instance does not count beside its own replacement, unless the
- * function has work. */
+ * keeps it. The root's instance does not count beside its own replacement, unless the function has
+ * work. */
 static bool is_parent(const struct search *s, const struct instance *i)
 {
     const struct function_state *g = i->function;
-    const bool moves = in_family(s, g, 1) && (s->in_quota || i->shelf != SHELF_NONE);
+    const bool moves = in_family(s, g, 1) && i->shelf != SHELF_NONE;
     const bool replaced = is_old(s, i) && (s->root_runs || (s->in_quota && !i->leaving.closed) ||
                                            g->slots + g->queued + g->jobs->waiting == 0);
     return headroom_applies(g) && !moves && !replaced;
@@ -372,6 +372,16 @@ static bool has_instance(const struct search *s, const struct function_state *f)
     return left > 0;
 }
 
+/* Whether the quota that is held includes an instance that can run the callee. */
+static bool is_in_held_quota(const struct search *s, const struct function_state *f)
+{
+    const struct instance *i = s->in_quota ? f->instances : NULL;
+    while (i != NULL && !(i->side == f->next && is_held(s, i))) {
+        i = i->next;
+    }
+    return i != NULL;
+}
+
 /* A callee needs no place if it keeps an instance, or cannot meet the root's instance. */
 static bool function_fits(struct search *s, const struct function_state *f)
 {
@@ -382,7 +392,8 @@ static bool function_fits(struct search *s, const struct function_state *f)
         return place_try(s, f, NULL, false, &tries);
     }
     const bool is_kept =
-        f != root && f->priority >= s->priority && f->bounds.min > 0 && has_instance(s, f);
+        f != root && (is_in_held_quota(s, f) ||
+                      (f->priority >= s->priority && f->bounds.min > 0 && has_instance(s, f)));
     const bool is_apart =
         s->in_quota ? f->space != root->space : s->start != NULL && !may_run(s, f, s->start);
     if (s->in_quota || (f != root && (is_kept || is_apart))) {

@@ -325,6 +325,24 @@ static void a_minimum_that_lends_its_cpu_counts_against_the_quota(void **state)
     assert_int_equal(instances("parent"), 1);
 }
 
+static void each_busy_callee_counts_against_the_quota_of_a_root(void **state)
+{
+    (void)state;
+    set("namespace.default.memory", "500");
+    DEPLOY("leaf", .memory = 300);
+    DEPLOY("middle", .memory = 100, .calls = {{"leaf"}});
+    DEPLOY("root", .memory = 100, .calls = {{"middle"}});
+    user_calls("middle", NULL);
+    user_calls("middle", NULL);
+    user_calls("root", NULL);
+    assert_int_equal(instances("middle"), 2);
+    assert_int_equal(instances("root"), 0);
+    finish(running("middle"));
+    assert_non_null(running("root"));
+    calls(running("middle"), "leaf");
+    assert_non_null(running("leaf"));
+}
+
 static void a_replaced_parent_counts_against_the_quota_while_it_runs(void **state)
 {
     (void)state;
@@ -579,6 +597,7 @@ int main(void)
         TEST(a_higher_priority_in_the_way_does_not_waive_headroom),
         TEST(a_canary_in_the_way_does_not_waive_headroom),
         TEST(a_minimum_that_lends_its_cpu_counts_against_the_quota),
+        TEST(each_busy_callee_counts_against_the_quota_of_a_root),
         TEST(a_replaced_parent_counts_against_the_quota_while_it_runs),
         TEST(a_minimum_of_a_lower_priority_is_no_deadlock),
         TEST(a_draining_node_that_the_child_may_use_is_no_deadlock),
