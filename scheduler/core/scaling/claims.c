@@ -37,7 +37,7 @@ void claim_displace(struct function_state *f)
 void claim_reserve(struct function_state *f, struct capacity_scope *s, struct resources freed,
                    uint64_t until_us)
 {
-    if (s->granted && s->holder != f) {
+    if (s->granted && f->priority > s->holder->priority) {
         claim_displace(s->holder);
     }
     scope_release(s);

@@ -198,6 +198,24 @@ static void a_first_child_passes_a_grant_of_the_quota_whose_holder_waits_for_a_n
     child_passes_a_claim_that_has_not_paused_its_parent();
 }
 
+static void only_a_higher_priority_makes_a_deploy_give_up_a_second_instance(void **state)
+{
+    (void)state;
+    DEPLOY("deployed");
+    DEPLOY("child");
+    DEPLOY("urgent", .priority = HIGH);
+    struct function_state *f = function_state_find(w->core, "deployed");
+    struct capacity_scope *quota = &f->space->scope;
+    f->replacing = true;
+    claim_grant(f, quota, (struct resources){0}, 0);
+    claim_grant(function_state_find(w->core, "child"), quota, (struct resources){0}, 0);
+    assert_true(f->replacing);
+    claim_grant(f, quota, (struct resources){0}, 0);
+    claim_grant(function_state_find(w->core, "urgent"), quota, (struct resources){0}, 0);
+    assert_false(f->replacing);
+    scope_release(quota);
+}
+
 static void a_function_whose_start_was_evicted_waits_a_second(void **state)
 {
     (void)state;
@@ -281,6 +299,7 @@ int main(void)
         TEST(a_first_child_passes_a_reservation_that_waits_for_its_parent),
         TEST(a_first_child_passes_a_grant_of_the_quota_whose_holder_waits_for_a_node),
         TEST(a_function_whose_start_was_evicted_waits_a_second),
+        TEST(only_a_higher_priority_makes_a_deploy_give_up_a_second_instance),
         TEST(a_parent_does_not_evict_the_minimum_that_it_needs_as_its_callee),
         TEST(a_callee_with_more_instances_keeps_those_that_its_parents_need),
         TEST(the_own_calls_of_a_callee_preempt_a_parent_of_a_lower_priority),
