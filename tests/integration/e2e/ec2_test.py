@@ -5,23 +5,27 @@ moto ignores client tokens and has no quotas: pools_test.py checks how the provi
 
 import base64
 import ctypes
+import http.server
 import os
 import re
 import signal
 import socket
 import subprocess
 import tempfile
+import threading
 import unittest
 import urllib.parse
 import urllib.request
+from pathlib import Path
 
-from cluster import BIN, ClusterCase, free_ports, run, spawn, wait_for
+from cluster import BIN, HOLD, ClusterCase, free_ports, run, spawn, wait_for
 from provider_contract import ProviderContract
 
 AWS, MOTO = "/usr/bin/aws", "/var/cache/skep-moto"
 CLONE_NEWNET = 0x40000000
 REGION, IMAGE = "us-east-1", "ami-12c6146b"
 ORDER_SECONDS = 180  # Each run of aws takes seconds of CPU time.
+MANUAL = Path(__file__).resolve().parents[3] / "docs/operate/pool-providers.md"
 
 
 def setUpModule():
@@ -35,6 +39,33 @@ def setUpModule():
 def stop(process):
     process.terminate()
     process.wait()
+
+
+def script_under(heading: str) -> str:
+    return re.findall(rf"### {heading}\n.*?```sh\n(.*?)```", MANUAL.read_text(), re.S)[0]
+
+
+class Metadata(http.server.BaseHTTPRequestHandler):
+    """IMDSv2, with a spot notice once `notice` is set."""
+
+    notice, asked = threading.Event(), threading.Semaphore(0)
+
+    def answer(self, status: int, body: bytes) -> None:
+        self.send_response_only(status)
+        self.end_headers()
+        self.wfile.write(body)
+
+    def do_PUT(self) -> None:
+        self.answer(200 if self.path == "/latest/api/token" and self.headers["X-aws-ec2-metadata-token-ttl-seconds"] else 400, b"session")
+
+    def do_GET(self) -> None:
+        if self.headers["X-aws-ec2-metadata-token"] != "session":
+            self.answer(401, b"")
+        elif self.path == "/latest/meta-data/spot/instance-action" and self.notice.is_set():
+            self.answer(200, b'{"action": "terminate", "time": "2027-01-31T08:30:00Z"}')
+        else:
+            self.answer(404, b"Not Found")
+            self.asked.release()
 
 
 class Ec2(ProviderContract, ClusterCase):
@@ -99,6 +130,43 @@ class Ec2(ProviderContract, ClusterCase):
                     "--config-out", f"{folder}/config.yaml"])
         self.assertEqual(done.returncode, 0, done.stderr)
         self.cluster.adopt("agent", "ec2", self.cluster.spawn_daemon("agent", "ec2"))
+        os.symlink(f"{folder}/config.yaml", f"{root}/etc/skep/agent.yaml")
+
+    def interrupt(self, node: str) -> None:
+        """Runs the manual's script on the machine of `boot`. The node drains on the notice and not before, and a running invocation finishes."""
+        cluster = self.cluster
+        server = self.enterContext(http.server.HTTPServer(("127.0.0.1", 0), Metadata))
+        threading.Thread(target=server.serve_forever, args=(0.05,)).start()
+        self.addCleanup(server.shutdown)
+        watcher = spawn(["sh", "-c", script_under("Drain on a spot notice"), "skep-spot-drain", f"http://127.0.0.1:{server.server_port}", "0.2"],
+                        env={**self.environ, "PATH": f"{BIN}:/usr/bin:/bin", "SKEP_HOST_ROOT": f"{cluster.folder}/machine"}, stdout=subprocess.DEVNULL)
+        self.addCleanup(stop, watcher)
+        cluster.deploy_python("work", HOLD + "def handle(gate):\n    hold(gate)\n    return gate\n", timeout="10m")
+        invocation = cluster.skep("spawn", "work", "--data", '"notice"').stdout.decode().strip()
+        wait_for(lambda: cluster.holding("work", "notice"), "the invocation runs")
+        for _ in range(2):
+            self.assertTrue(Metadata.asked.acquire(timeout=ORDER_SECONDS))
+        self.assertEqual(cluster.nodes()[node]["state"], "ready")
+        Metadata.notice.set()
+        wait_for(lambda: cluster.nodes()[node]["state"] == "draining", "the drain")
+        cluster.release("work", "notice")
+        self.assertEqual(cluster.skep("result", invocation, "--wait").stdout.strip(), b'"notice"')
+        self.assertEqual(watcher.wait(ORDER_SECONDS), 0)
+
+    def test_the_manuals_launch_template_gives_a_large_disk_in_the_first_subnet(self) -> None:
+        environ = {**self.environ, "AWS_DEFAULT_REGION": REGION, "AMI": IMAGE}
+        aws = f'aws() {{ {AWS} --endpoint-url http://127.0.0.1:{self.port} "$@"; }}\n'
+        done = run(["sh", "-ec", aws + script_under("A launch template for GPU pools")], env=environ, timeout=ORDER_SECONDS)
+        self.assertEqual(done.returncode, 0, done.stderr)
+        subnets = re.findall(r"<subnetId>([^<]*)<", self.ec2("DescribeSubnets", {}))[1:3]
+        self.OPTIONS = {"launch_template": "skep-gpu:1", "type": "g6.2xlarge", "subnet": ",".join(subnets)}
+        added = self.ask("add", "large-a", pool="large")
+        self.assertTrue(added["ok"], added)
+        described = self.ec2("DescribeInstances", {"InstanceId.1": added["id"]})
+        for element in (f"<imageId>{IMAGE}<", "<instanceType>g6.2xlarge<", f"<subnetId>{subnets[0]}<", "<httpTokens>required<"):
+            self.assertIn(element, described)
+        (volume,) = re.findall(r"<volumeId>([^<]*)<", described)
+        self.assertIn("<size>200<", self.ec2("DescribeVolumes", {"VolumeId.1": volume}))
 
     def test_an_instance_joins_by_its_user_data_and_is_terminated_with_its_pool(self):
         cluster = self.cluster
@@ -118,6 +186,7 @@ class Ec2(ProviderContract, ClusterCase):
         wait_for(lambda: cluster.nodes().get(machine["name"], {}).get("state") == "ready", "the machine's node", ORDER_SECONDS)
         cluster.deploy_python("echo", "def handle(payload):\n    return payload\n")
         self.assertEqual(cluster.call("echo", '"from EC2"').strip(), b'"from EC2"')
+        self.interrupt(machine["name"])
 
         cluster.skep("pool", "delete", "cloud", "--yes")
         self.assertEqual(runner.wait(ORDER_SECONDS), 0)

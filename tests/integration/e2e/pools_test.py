@@ -5,6 +5,8 @@ import json
 import os
 import tempfile
 import unittest
+from pathlib import Path
+from typing import Any
 
 from cluster import BIN, HOLD, USAGE, ClusterCase, pid_alive, run, wait_for
 from provider_contract import ProviderContract
@@ -104,6 +106,87 @@ class Ec2Errors(unittest.TestCase):
         request = {"do": "add", "cluster": "c", "pool": "p", "machine": "m", "options": {"launch_template": "t"}, "user_data": ""}
         for code, error in (("IdempotentParameterMismatch", None), ("VcpuLimitExceeded", "quota"), ("RequestLimitExceeded", "busy"),
                             ("InsufficientInstanceCapacity", "capacity"), ("UnauthorizedOperation", "denied"),
-                            ("InvalidAMIID.NotFound", "invalid"), ("InternalError", "internal")):
+                            ("InvalidAMIID.NotFound", "invalid"), ("InternalError", "internal"), ("Unsupported", "invalid"),
+                            ("AuthFailure", "denied"), ("InvalidClientTokenId", "denied"), ("Throttling", "busy"),
+                            ("RequestExpired", "internal"), ("InvalidSignatureException", "internal")):
             done = run([os.path.join(BIN, "skep-provider-ec2"), "--aws", aws], input=json.dumps(request).encode(), env={"CODE": code})
             self.assertEqual(json.loads(done.stdout), {"ok": False, "error": error, "message": f"{code}: why"} if error else {"ok": True})
+
+
+class Ec2Choices(unittest.TestCase):
+    """Several subnets and types. The script logs each request, and answers with the next of the files 0, 1, ...: JSON, or an error code."""
+
+    AWS = """#!/bin/sh
+        cd "${0%/*}"
+        answer=$(cat "$(wc -l <log)")
+        echo "[\\"$4\\", $(cat "${6#file://}")]" >>log
+        case "$answer" in '{'*) echo "$answer"; exit ;; esac
+        echo "An error occurred ($answer) when calling the Any operation: why" >&2
+        exit 254
+        """
+    FULL = "InsufficientInstanceCapacity"
+    OLDER, OWN, YOUNGER = ({"InstanceId": f"i-{9 - n}", "LaunchTime": f"2027-01-01T00:00:0{n}+00:00", "State": {"Name": "pending"}} for n in range(3))
+    STARTED, ADDED = {"Instances": [OWN]}, {"ok": True, "id": OWN["InstanceId"]}
+
+    @staticmethod
+    def listing(*instances: dict[str, Any]) -> dict[str, Any]:
+        return {"Reservations": [{"Instances": instances}]}
+
+    def add(self, *answers: Any, machine: str = "m", **options: str) -> Any:
+        """EC2 lists no instance at first, and then gives exactly these answers. Sets `requests`, and `runs` to those of run-instances."""
+        folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        for name, text in (("aws", self.AWS), ("log", ""), *enumerate((self.listing(), *answers))):
+            (folder / str(name)).write_text(text if isinstance(text, str) else json.dumps(text))
+        (folder / "aws").chmod(0o700)
+        request = {"do": "add", "cluster": "c", "pool": "p", "machine": machine, "user_data": str(folder),
+                   "options": {"launch_template": "t", "subnet": "a,b", **options}}
+        done = run([os.path.join(BIN, "skep-provider-ec2"), "--aws", folder / "aws"], input=json.dumps(request).encode())
+        self.requests = [json.loads(line) for line in (folder / "log").read_text().splitlines()][1:]
+        self.runs = [parameters for operation, parameters in self.requests if operation == "run-instances"]
+        self.assertEqual(len(self.requests), len(answers), done.stdout)
+        return json.loads(done.stdout)
+
+    def tried(self) -> list[str]:
+        return [parameters["InstanceType"] + parameters["SubnetId"] for parameters in self.runs]
+
+    def test_each_type_is_tried_in_each_subnet(self) -> None:
+        refusals = (self.FULL, "Unsupported", "InsufficientFreeAddressesInSubnet", "SpotMaxPriceTooLow")
+        self.assertEqual(self.add(*refusals, self.STARTED, self.listing(), type="x,y", subnet="a, b,a c,"), self.ADDED)
+        self.assertEqual(self.tried(), ["xa", "xb", "xc", "ya", "yb"])
+
+    def test_a_quota_skips_to_the_next_type(self) -> None:
+        self.assertEqual(self.add("VcpuLimitExceeded", self.FULL, self.FULL, type="x,y")["error"], "quota")
+        self.assertEqual(self.tried(), ["xa", "ya", "yb"])
+
+    def test_options_are_invalid_only_if_no_zone_offers_the_type(self) -> None:
+        for first, second, error in ((self.FULL, "Unsupported", "capacity"), ("Unsupported", self.FULL, "capacity"), ("Unsupported", "Unsupported", "invalid")):
+            self.assertEqual(self.add(first, second)["error"], error)
+
+    def test_a_token_belongs_to_a_name_and_a_choice(self) -> None:
+        tokens = []
+        for options in ({}, {"subnet": "b,a"}, {"machine": "n"}):
+            self.add(self.FULL, self.FULL, **options)
+            tokens += [parameters["ClientToken"] for parameters in self.runs]
+        self.assertEqual(tokens[:2], [tokens[3], tokens[2]])
+        self.assertEqual(len(set(tokens)), 4)
+
+    def test_no_other_subnet_is_tried_if_an_instance_may_have_started(self) -> None:
+        self.assertEqual(self.add("IdempotentParameterMismatch"), {"ok": True})
+        for lost in ("InternalError", "no code", "{"):
+            answer = self.add(lost)
+            self.assertEqual((answer["error"], answer["retry_after_s"]), ("internal", 60))
+
+    def test_the_younger_instance_of_concurrent_adds_is_terminated(self) -> None:
+        self.assertEqual(self.add(self.STARTED, self.listing(self.OLDER), {})["id"], self.OLDER["InstanceId"])
+        self.assertEqual(self.requests[-1], ["terminate-instances", {"InstanceIds": [self.OWN["InstanceId"]]}])
+        self.assertEqual(self.add(self.STARTED, self.listing(self.YOUNGER, self.OWN)), self.ADDED)
+
+    def test_an_error_after_the_start_does_not_fail_the_add(self) -> None:
+        self.assertEqual(self.add(self.STARTED, "AuthFailure"), self.ADDED)
+
+    def test_twelve_choices_are_the_limit(self) -> None:
+        self.assertEqual(self.add(*[self.FULL] * 12, type="u,v,w,x,y,z")["error"], "capacity")
+        for subnets, said in ((",".join("abcdefghijklm"), "at most 12"), (",", "subnet is empty")):
+            answer = self.add(subnet=subnets)
+            self.assertEqual(answer["error"], "invalid")
+            self.assertIn(said, answer["message"])
