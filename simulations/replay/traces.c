@@ -23,6 +23,7 @@ struct trace {
     struct workload_lines *lines;
     const struct format *format;
     char separator;
+    bool quoted; /* the line has ended within quotes */
     char *cells[TRACE_COLUMNS_MAX];
     size_t cells_count, columns_count;
     size_t columns[NAMED_MAX]; /* where the format's columns are */
@@ -36,22 +37,15 @@ struct format {
     double memory, gpus, slots, start; /* of its functions */
 };
 
-bool traces_is_header(const char *line)
-{
-    line += strspn(line, " \t");
-    const char *after = line + strcspn(line, " \t,;");
-    after += strspn(after, " \t");
-    return *after == ',' || *after == ';';
-}
-
 /* Cuts a cell off *rest, without its quotes and the blanks around it. *rest is NULL after the last
  * cell. */
-static char *cell_take(char **rest, char separator)
+static char *cell_take(struct trace *t, char **rest)
 {
-    char *cell = *rest + strspn(*rest, " \t"), *in = cell, *out = cell;
-    for (bool quoted = false; *in != '\0' && (quoted || *in != separator); in++) {
+    const char separator = t->separator;
+    char *cell = *rest + strspn(*rest, separator == '\t' ? " " : " \t"), *in = cell, *out = cell;
+    for (t->quoted = false; *in != '\0' && (t->quoted || *in != separator); in++) {
         if (*in == '"') {
-            quoted = !quoted;
+            t->quoted = !t->quoted;
         } else {
             /* Where a semicolon separates cells, a comma is the decimal mark. */
             *out++ = separator == ';' && *in == ',' ? '.' : *in;
@@ -72,7 +66,7 @@ static struct status cells_split(struct trace *t, struct errmsg *msg)
         if (t->cells_count == TRACE_COLUMNS_MAX) {
             return status_fail(msg, STATUS_LIMIT, "more than %d columns", TRACE_COLUMNS_MAX);
         }
-        t->cells[t->cells_count++] = cell_take(&rest, t->separator);
+        t->cells[t->cells_count++] = cell_take(t, &rest);
     }
     return status_ok();
 }
@@ -105,15 +99,47 @@ static struct status stamp(const struct trace *t, size_t column, double *out_s, 
     return status_ok();
 }
 
+static void lower(char *text)
+{
+    for (; *text != '\0'; text++) {
+        *text = (char)tolower((unsigned char)*text);
+    }
+}
+
 /* Joins an application and its function. Azure names both by hashes, which are too long. */
 static void name_join(const char *app, const char *function, char out[NAME_BYTES_MAX + 1])
 {
     int part = strlen(app) + strlen(function) < NAME_BYTES_MAX ? NAME_BYTES_MAX : HASH_PREFIX_BYTES;
     (void)snprintf(out, NAME_BYTES_MAX + 1, "%.*s%s%.*s", part, app, app[0] == '\0' ? "" : "-",
                    part, function);
-    for (char *at = out; *at != '\0'; at++) {
-        *at = (char)tolower((unsigned char)*at);
+    lower(out);
+}
+
+/* Makes a function's name of any text but an empty one. If more than its case must change, a hash
+ * (FNV-1a) keeps it apart from similar texts. */
+static void name_make(const char *text, char out[NAME_BYTES_MAX + 1])
+{
+    enum { STEM_BYTES_MAX = NAME_BYTES_MAX - sizeof "-01234567" };
+    struct name valid;
+    text = qname_strip_default(text);
+    (void)snprintf(out, NAME_BYTES_MAX + 1, "%s", text);
+    lower(out);
+    const char *name = qname_strip_default(out);
+    if (strlen(out) == strlen(text) &&
+        (text[0] == '\0' || status_is_ok(qname_parse("", name, strlen(name), &valid, NULL)))) {
+        return;
     }
+    uint32_t hash = 2166136261U;
+    size_t size = 0;
+    for (const char *at = text; *at != '\0'; at++) {
+        const int c = tolower((unsigned char)*at);
+        hash = (hash ^ (uint32_t)c) * 16777619U;
+        if (size < STEM_BYTES_MAX && (isalnum(c) || (size > 0 && out[size - 1] != '-'))) {
+            out[size++] = (char)(isalnum(c) ? c : '-');
+        }
+    }
+    (void)snprintf(out + size, NAME_BYTES_MAX + 1 - size, "%s%08x",
+                   size > 0 && out[size - 1] != '-' ? "-" : "", hash);
 }
 
 /* A trace records what was served, so no limit of the manifest refuses a call. */
@@ -158,10 +184,21 @@ static struct status call_add(struct trace *t, const char *name, struct traced_c
 
 static struct status row_plain(struct trace *t, struct errmsg *msg)
 {
-    struct traced_call call;
-    TRY(number(t, 1, TIME_S_MAX, &call.at_s, msg));
+    char name[NAME_BYTES_MAX + 1];
+    struct traced_call call = {0};
+    if (strcmp(cell(t, 0), "Total") == 0) {
+        return status_fail(msg, STATUS_INVALID,
+                           "delete the row of totals, or write total if that is a function");
+    }
+    /* Such characters arrive as '?', so different names would become one. */
+    if (t->lines->unit_bytes == 2 && strchr(cell(t, 0), '?') != NULL) {
+        return status_fail(msg, STATUS_INVALID, "function: for this name, save the file as UTF-8");
+    }
+    TRY(strchr(cell(t, 1), ':') != NULL ? stamp(t, 1, &call.at_s, msg)
+                                        : number(t, 1, TIME_S_MAX, &call.at_s, msg));
     TRY(number(t, 2, LENGTH_S_MAX, &call.length_s, msg));
-    return call_add(t, cell(t, 0), call, msg);
+    name_make(cell(t, 0), name);
+    return call_add(t, name, call, msg);
 }
 
 static struct status row_azure_2021(struct trace *t, struct errmsg *msg)
@@ -298,9 +335,54 @@ static bool columns_find(struct trace *t, const struct format *format)
     return true;
 }
 
+/* The comma or semicolon that follows the line's first word, or NUL. */
+static char separator_after_word(const char *line)
+{
+    line += strspn(line, " \t");
+    line += strcspn(line, " \t,;");
+    line += strspn(line, " \t");
+    return (char)(*line == ',' || *line == ';' ? *line : '\0');
+}
+
+static bool is_column(const char *text, size_t size)
+{
+    for (size_t i = 0; i < sizeof formats / sizeof formats[0]; i++) {
+        for (const char *const *column = formats[i].columns; *column != NULL; column++) {
+            if (strlen(*column) == size && strncasecmp(text, *column, size) == 0) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+/* A workload file may have tabs too, but its lines do not name two columns. */
+bool traces_is_header(const char *line)
+{
+    static const char between[] = " \t,;\"";
+    size_t columns = 0;
+    for (const char *at = line; *at != '\0' && *at != '#'; at += strspn(at, between)) {
+        const size_t size = strcspn(at, " \t,;\"#");
+        columns += is_column(at, size);
+        at += size;
+    }
+    return columns >= 2 || separator_after_word(line) != '\0';
+}
+
 static struct status header_read(struct trace *t, struct errmsg *msg)
 {
-    t->separator = t->lines->text[strcspn(t->lines->text, ",;")];
+    /* Exports for Excel may name their separator in a line of its own. */
+    if (strcmp(t->lines->text, "sep=;") == 0 || strcmp(t->lines->text, "sep=,") == 0) {
+        TRY(workload_lines_next(t->lines, msg));
+    }
+    const char *line = t->lines->text;
+    if (line == NULL) {
+        return status_fail(msg, STATUS_INVALID, "the trace has no header");
+    }
+    t->separator = separator_after_word(line);
+    if (t->separator == '\0') {
+        t->separator = line[strcspn(line, ",;\t")];
+    }
     TRY(cells_split(t, msg));
     t->columns_count = t->cells_count;
     for (size_t i = 0; i < sizeof formats / sizeof formats[0]; i++) {
@@ -311,7 +393,7 @@ static struct status header_read(struct trace *t, struct errmsg *msg)
     }
     return status_fail(msg, STATUS_INVALID,
                        "not the header of an invocation trace; a trace of your own needs the "
-                       "columns function,time,duration");
+                       "columns function,time,duration, between commas, semicolons or tabs");
 }
 
 /* The replay begins with the file's first invocation. */
@@ -344,8 +426,9 @@ struct status traces_read(struct workload *w, struct workload_lines *lines, stru
     while (lines->text != NULL) {
         TRY(cells_split(&t, msg));
         if (t.cells_count != t.columns_count) {
-            return status_fail(msg, STATUS_INVALID, "the row has %zu columns, and the header %zu",
-                               t.cells_count, t.columns_count);
+            return status_fail(msg, STATUS_INVALID, "the row has %zu columns, and the header %zu%s",
+                               t.cells_count, t.columns_count,
+                               t.quoted ? "; a quoted cell must end on its line" : "");
         }
         TRY(t.format->row(&t, msg));
         TRY(workload_lines_next(lines, msg));

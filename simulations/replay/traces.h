@@ -13,7 +13,7 @@ enum {
     TRACE_CALLS_PER_MINUTE_MAX = 6000000,
 };
 
-/* Whether a file with this first line is CSV. */
+/* Whether a file with this first line is CSV, with commas, semicolons or tabs. */
 bool traces_is_header(const char *line);
 /* Reads from the header, which is the current line, to the end. After an error, lines->place is the
  * line at fault. */

@@ -244,6 +244,27 @@ class ReplayTest(unittest.TestCase):
         plain = self.replay("function,time,duration\nf,0,1.5\n").stdout
         self.assertEqual(self.replay('"Time";"Function";"Duration"\r\n0;"f";1,5\r\n;;\r\n').stdout, plain)
 
+    def test_traces_as_people_save_them(self) -> None:
+        plain = self.replay("function,time,duration\nresizeimage,0,1.5\nshop/mail,2.25,1\nresizeimage,3,1\n").stdout
+        tabs = "function\ttime\tduration\r\nResizeImage\t0\t1.5\r\nShop/Mail\t2.25\t1\r\nDefault/resizeImage\t3\t1\r\n"
+        dated = ('Request ID,function,time,duration\n"a ""b"", c",ResizeImage,2027-01-31T08:30:00Z,1.5\n'
+                 ",shop/mail,2027-01-31 08:30:02.250,1\n,ResizeImage,2027-01-31T09:30:03+01:00,1\n")
+        indexed = "".join(f"\t\t{line}\n" for line in tabs.replace("time", '"Time"').splitlines())
+        for content in (tabs.encode("utf-8-sig"), tabs.encode("utf-16"), indexed, dated, "sep=;\n" + dated.replace(",", ";").replace(".", ",")):
+            with self.subTest(content):
+                self.assertEqual(self.replay(content).stdout, plain)
+
+    def test_names_of_a_trace_stay_apart(self) -> None:
+        names = ("GET /users", "get users", "get-users", "図", "表", "_", "x" * 63, "x" * 64, "x" * 65, "default/" + "y" * 63)
+        self.replay("function,time,duration\n" + "".join(f"{name},0,1\n" for name in (*names, "get /Users")))
+        rows = self.rows()
+        self.assertEqual([row["asked"] for row in rows], ["2"] + ["1"] * (len(names) - 1))
+        self.assertRegex(rows[0]["function"], "^get-users-[0-9a-f]{8}$")
+        self.assertEqual([rows[i]["function"] for i in (2, 6, 9)], ["get-users", "x" * 63, "y" * 63])
+
+    def test_a_workload_file_may_name_columns(self) -> None:
+        self.replay("fn\ttime\tcalls=1\t# function\ttime\tduration\n" + SMALL)
+
     def test_errors_name_the_file_and_line(self):
         for content, said in (
             (SMALL + "fn g cals=1\n", "input:4: unknown key 'cals'; did you mean calls?"),
@@ -259,6 +280,16 @@ class ReplayTest(unittest.TestCase):
             (SMALL + "".join(f"pool p{k} cpu=1000\n" for k in range(17)), "input:20: more than 16 pools"),
             (SMALL + "fn g copies=10000\n", "input:4: more than 10000 functions"),
             ("function,time,duration\r\nf,1,1\r\nf,2\r\n", "input:3: the row has 2 columns"),
+            ("function\ttime\nf\t1\n", "input:1: not the header of an invocation trace"),
+            ("function time duration\nf 1 1\n", "between commas, semicolons or tabs"),
+            ("function\ttime\tduration\nf\t1,204\t1\n", "input:2: time: '1,204' is not a plain number"),
+            ("function\ttime\tduration\n\t1\t1\n", "input:2: function is empty"),
+            ("function,time,duration\nf,01/02/2027 08:30,1\n", 'input:2: time: "01/02/2027 08:30" is not a time such as'),
+            ("function,time,duration\nf,1,1\nf,2027-01-31T08:30Z,1\n", "input:3: the trace spans more than"),
+            ("function,time,duration\nf,1,1\nTotal,1,1\n", "input:3: delete the row of totals"),
+            ('function,time,duration\n"f\ng",1,1\n', "input:2: the row has 1 columns, and the header 3; a quoted cell must end"),
+            ("function,time,duration\n図,1,1\n".encode("utf-16"), "input:2: function: for this name, save the file as UTF-8"),
+            ("sep=;\n", "input:1: the trace has no header"),
             (b"\x1f\x8b\x08\0", "input:1: not a text file"),
             ("", "input: no function"),
         ):
