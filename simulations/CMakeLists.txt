@@ -30,6 +30,7 @@ skep_library(simulation
     changes.c
     checks.c
     clients.c
+    console.c
     contention.c
     contention_bugs.c
     contention_evictions.c
@@ -54,10 +55,9 @@ skep_library(simulation
     operators.c
     payload_disk.c
     plans.c
+    pool_checks.c
     pool_cloud.c
-    pool_hosts.c
-    pool_scenario.c
-    pool_world.c
+    pools.c
     population.c
     racers.c
     reads.c

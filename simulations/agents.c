@@ -278,7 +278,7 @@ static void on_message(void *data, uint64_t handle, struct endpoint *peer, struc
     tamper_agent(a->world, a->core, &handle, &m);
     bool obeys = handle == agent_core_leader(a->core) && m.term == a->term_heard;
     if (m.type == MESSAGE_START && obeys &&
-        (world_has(a->world, FEATURE_FLEET) || world_has(a->world, FEATURE_SERVICES))) {
+        (world_has(a->world, FEATURE_FLEET) || a->world->ledger != NULL)) {
         residents_check_start(a, &m.start);
     } else if (m.type == MESSAGE_STOP) {
         if (a->world->ledger != NULL) {
@@ -468,8 +468,11 @@ void agent_start(struct agent *a)
                                              .labels_count = a->labels_count};
     struct status made = agent_core_new(&a->core, &config, &env);
     CHECK(status_is_ok(made));
-    if (a->inventory.gpus_count > 0) {
+    if (a->inventory.state != GPU_STATE_NONE) {
         agent_core_gpus(a->core, &a->inventory);
+    }
+    if (a->volumes.disk_bytes > 0) {
+        agent_core_volumes(a->core, &a->volumes);
     }
     world_trace(w, "%s starts", a->name);
     world_disturb(w);
@@ -500,7 +503,9 @@ void agent_crash(struct agent *a)
 void agent_lose(struct agent *a)
 {
     world_trace(a->world, "%s is lost", a->name);
-    down(a, true);
+    if (a->core != NULL) {
+        down(a, true);
+    }
     a->lost = true;
     struct instance_run *i;
     for (i = a->instances; i != NULL; i = i->next) {
@@ -508,6 +513,12 @@ void agent_lose(struct agent *a)
             instance_end(i, STATUS_CRASHED, "the machine is gone");
         }
     }
+}
+
+void agent_retire(struct agent *a)
+{
+    a->retired = a->endpoint->revoked = true;
+    agent_lose(a);
 }
 
 bool agent_paused(const struct agent *a)
@@ -520,16 +531,50 @@ void agent_pause(struct agent *a, uint64_t for_us)
     network_pause(a->world->network, a->endpoint, for_us);
 }
 
+struct agent *agents_add(struct agents *all, const char *name)
+{
+    CHECK(all->count < AGENTS_MAX);
+    struct agent *a = &all->each[all->count];
+    const struct endpoint_events events = {
+        .data = a, .opened = on_opened, .closed = on_closed, .message = on_message};
+    a->world = all->world;
+    a->number = all->count++;
+    (void)snprintf(a->name, sizeof a->name, "%s", name);
+    a->endpoint = network_endpoint(all->world->network, a->name, ROLE_AGENT, &events, NULL);
+    return a;
+}
+
+void agents_start_large(struct agents *all)
+{
+    static struct text everyone = {"*"};
+    static struct directory_report directory = {
+        .name = LARGE_DIRECTORY, .namespaces = &everyone, .namespaces_count = 1, .problem = ""};
+    struct agent *a = agents_add(all, "large");
+    a->cpu_millis = 256000;
+    a->memory_bytes = UINT64_C(1) << 40;
+    a->volumes = (struct volume_inventory){
+        .disk_bytes = UINT64_C(1) << 40, .directories = &directory, .directories_count = 1};
+    agent_start(a);
+}
+
+struct agent *agents_find(struct agents *all, const char *name)
+{
+    for (struct agent *a = all->each; a < all->each + all->count; a++) {
+        if (strcmp(a->name, name) == 0) {
+            return a;
+        }
+    }
+    return NULL;
+}
+
 struct agents *agents_new(struct world *w, uint32_t count)
 {
-    CHECK(count <= AGENTS_MAX);
     struct agents *all = mem_must(mem_zalloc(1, sizeof *all));
     all->world = w;
-    all->count = count;
     for (uint32_t i = 0; i < count; i++) {
-        struct agent *a = &all->each[i];
-        a->world = w;
-        a->number = i;
+        char name[16];
+        (void)snprintf(name, sizeof name, "n%u", i + 1);
+        struct agent *a = agents_add(all, name);
         a->cpu_millis = (uint32_t)world_between(w, 8, 20) * 100;
         /* Each function fits somewhere, also while one node drains. */
         bool large = i == 0 || (i == 2 && world_has(w, FEATURE_BROKEN_DEPLOYS));
@@ -545,10 +590,6 @@ struct agents *agents_new(struct world *w, uint32_t count)
         } else if (w->services != NULL) {
             services_equip(w->services, a);
         }
-        (void)snprintf(a->name, sizeof a->name, "n%u", i + 1);
-        const struct endpoint_events events = {
-            .data = a, .opened = on_opened, .closed = on_closed, .message = on_message};
-        a->endpoint = network_endpoint(w->network, a->name, ROLE_AGENT, &events, NULL);
     }
     return all;
 }

@@ -9,6 +9,8 @@
 #include "simulations/clients.h"
 #include "simulations/network.h"
 
+#define LARGE_DIRECTORY "models"
+
 enum { AGENT_LABELS_MAX = 3, AGENT_GPUS_MAX = 4 };
 
 struct agent;
@@ -63,10 +65,11 @@ struct instance_run {
 struct agent {
     struct world *world;
     uint32_t number;
-    char name[16];
+    char name[32];
     struct endpoint *endpoint;
     struct agent_core *core; /* NULL while the process is down */
     bool lost;               /* the machine is gone */
+    bool retired;            /* and never comes back */
     uint64_t boot;
     uint64_t term_heard; /* outlives the process */
     uint64_t clock_offset_us;
@@ -78,7 +81,8 @@ struct agent {
     size_t labels_count;
     struct gpu_inventory inventory; /* zeros: it has no GPUs */
     struct gpu_report gpus[AGENT_GPUS_MAX];
-    uint64_t gpu_changes; /* as of the last heartbeat */
+    struct volume_inventory volumes; /* zeros: it has no disk */
+    uint64_t gpu_changes;            /* as of the last heartbeat */
     char uuids[AGENT_GPUS_MAX][16];
     struct instance_run *instances;
     struct run *ended_runs; /* of no use any more, but events may name them */
@@ -98,12 +102,20 @@ struct agents {
 struct agents *agents_new(struct world *w, uint32_t count);
 void agents_free(struct agents *a);
 void agents_start(struct agents *a);
+/* Adds a machine without capacity, whose agent has yet to start. */
+struct agent *agents_add(struct agents *all, const char *name);
+/* Starts a node that fits all functions at once, and offers LARGE_DIRECTORY. */
+void agents_start_large(struct agents *all);
+/* NULL: there has never been one of that name. */
+struct agent *agents_find(struct agents *all, const char *name);
 /* The process starts and adopts what is there. A lost machine comes back empty. */
 void agent_start(struct agent *a);
 /* A step of an orderly exit. True: the process may end. */
 bool agent_exits(struct agent *a);
 void agent_crash(struct agent *a);
 void agent_lose(struct agent *a);
+/* It is lost for good. */
+void agent_retire(struct agent *a);
 /* The process stands still: its instances go on. */
 void agent_pause(struct agent *a, uint64_t for_us);
 bool agent_paused(const struct agent *a);

@@ -2,6 +2,7 @@
 
 #include "common/hash.h"
 #include "simulations/agents.h"
+#include "simulations/console.h"
 #include "simulations/errands.h"
 #include "simulations/instances.h"
 #include "simulations/operators.h"
@@ -10,7 +11,8 @@
 #include <inttypes.h>
 #include <string.h>
 
-enum { CORE_CHECK_US = 20000, SLOW_CORE_CHECK_US = 250000, TERMS_MAX = 4096 };
+enum { CORE_CHECK_US = 20000, SLOW_CORE_CHECK_US = 250000, VERY_SLOW_CORE_CHECK_US = 5000000 };
+enum { TERMS_MAX = 4096 };
 
 /* Who was obeyed in a term by an agent. */
 struct obeyed {
@@ -50,7 +52,10 @@ static void on_check(struct world *w, void *data, uint64_t turn)
     if (s->core != NULL) {
         core_check(s->core);
     }
-    world_after(w, world_is_slow(w) ? SLOW_CORE_CHECK_US : CORE_CHECK_US, on_check, data, turn + 1);
+    const uint64_t pause_us = world_is_very_slow(w) ? VERY_SLOW_CORE_CHECK_US
+                              : world_is_slow(w)    ? SLOW_CORE_CHECK_US
+                                                    : CORE_CHECK_US;
+    world_after(w, pause_us, on_check, data, turn + 1);
 }
 
 struct checks *checks_new(struct world *w)
@@ -320,17 +325,19 @@ bool checks_converged(struct checks *c, char *why, size_t why_size)
         (void)snprintf(why, why_size, "a broken connection has not closed");
         return false;
     }
+    uint32_t nodes = 0;
     for (uint32_t i = 0; i < w->agents->count; i++) {
         const struct agent *a = &w->agents->each[i];
-        if (agent_core_leader(a->core) == 0) {
+        nodes += !a->retired;
+        if (!a->retired && agent_core_leader(a->core) == 0) {
             (void)snprintf(why, why_size, "%s obeys nobody", a->name);
             return false;
         }
     }
     struct core_stats stats = core_stats(leader->core);
-    if (stats.nodes_ready != w->agents->count) {
+    if (stats.nodes_ready != nodes) {
         (void)snprintf(why, why_size, "%" PRIu64 " of %u nodes are ready", stats.nodes_ready,
-                       w->agents->count);
+                       nodes);
         return false;
     }
     if (w->clients->outstanding + spawners_outstanding(w->spawners) > 0 ||
@@ -395,6 +402,9 @@ static void final_agents(struct checks *c)
     struct world *w = c->world;
     for (uint32_t i = 0; i < w->agents->count; i++) {
         const struct agent *a = &w->agents->each[i];
+        if (a->retired) {
+            continue;
+        }
         const struct agent_core_stats stats = agent_core_stats(a->core);
         if (stats.attempts > 0 || stats.results_held > 0) {
             world_fail(w, "%s still holds %" PRIu64 " attempts and %" PRIu64 " results", a->name,
@@ -426,6 +436,9 @@ void checks_final(struct checks *c)
         world_fail(w, "%" PRIu64 " of %" PRIu64 " final calls were answered OK",
                    w->clients->final_ok, w->clients->final_count);
     }
+    if (w->pools != NULL && spawners_unfinished(w->spawners) > 0) {
+        world_fail(w, "acknowledged jobs were not done");
+    }
     if (w->all_must_succeed && spawners_done(w->spawners) != spawners_spawned(w->spawners)) {
         world_fail(w, "%" PRIu64 " of %" PRIu64 " spawns are done though nothing failed",
                    spawners_done(w->spawners), spawners_spawned(w->spawners));
@@ -438,28 +451,18 @@ void checks_final(struct checks *c)
 
 /* ---- The leader's view against what is there ---- */
 
-static const char *field(const struct record *r, const char *key)
-{
-    for (size_t i = 0; i < r->fields_count; i++) {
-        if (strcmp(r->fields[i].key, key) == 0) {
-            return r->fields[i].value;
-        }
-    }
-    return "";
-}
-
 static const struct instance_run *find_real(struct world *w, const struct record *row)
 {
     for (uint32_t n = 0; n < w->agents->count; n++) {
         const struct agent *a = &w->agents->each[n];
-        if (strcmp(a->name, field(row, "node")) != 0) {
+        if (strcmp(a->name, console_field(row, "node")) != 0) {
             continue;
         }
         const struct instance_run *i;
         for (i = a->instances; i != NULL; i = i->next) {
             char text[ID_STRING_BYTES];
             id_format(i->id, INSTANCE_PREFIX, text);
-            if (!i->gone && strcmp(text, field(row, "instance")) == 0) {
+            if (!i->gone && strcmp(text, console_field(row, "instance")) == 0) {
                 return i;
             }
         }
@@ -503,17 +506,18 @@ void checks_instances(struct checks *c, const struct records *records)
         const struct instance_run *i = find_real(w, row);
         /* While the old revision serves, the leader retries a broken one, even at rest. */
         const char *state = i != NULL && instance_is_broken(i) ? "starting" : "ready";
-        if (i == NULL || strcmp(field(row, "state"), state) != 0) {
+        if (i == NULL || strcmp(console_field(row, "state"), state) != 0) {
             world_fail(w, "the leader believes in a %s instance %s of %s on %s, which %s",
-                       field(row, "state"), field(row, "instance"), field(row, "function"),
-                       field(row, "node"), i == NULL ? "is not there" : "is there");
-        } else if (strcmp(field(row, "running"), "0") != 0) {
+                       console_field(row, "state"), console_field(row, "instance"),
+                       console_field(row, "function"), console_field(row, "node"),
+                       i == NULL ? "is not there" : "is there");
+        } else if (strcmp(console_field(row, "running"), "0") != 0) {
             world_fail(w, "a slot leaked: instance %s of %s on %s runs nothing, the leader says %s",
-                       field(row, "instance"), field(row, "function"), field(row, "node"),
-                       field(row, "running"));
-        } else if (operators_drained(w->operators, field(row, "node"))) {
-            world_fail(w, "node %s is drained, yet %s runs there", field(row, "node"),
-                       field(row, "function"));
+                       console_field(row, "instance"), console_field(row, "function"),
+                       console_field(row, "node"), console_field(row, "running"));
+        } else if (operators_drained(w->operators, console_field(row, "node"))) {
+            world_fail(w, "node %s is drained, yet %s runs there", console_field(row, "node"),
+                       console_field(row, "function"));
         }
     }
     if (real != records->rows_count) {

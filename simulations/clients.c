@@ -397,7 +397,7 @@ void clients_start(struct clients *all)
         for (uint32_t s = 0; s < w->schedulers->count; s++) {
             network_dial(w->network, c->endpoint, w->schedulers->each[s].endpoint);
         }
-        if (w->services == NULL) {
+        if (w->ledger == NULL) {
             world_after(w, world_between(w, 1, SECOND_US), next_call, c, 0);
         }
     }

@@ -34,6 +34,7 @@ struct errand {
     char key[ERRAND_KEY_BYTES]; /* empty: none */
     uint32_t priority, timeout_ms;
     uint64_t delay_ms, deadline_ms; /* 0: none */
+    uint64_t run_us;                /* of its handler; 0: drawn */
     bool final;                     /* of the last batch: must be done */
     uint64_t asked_us;              /* first */
     uint32_t open;                  /* tries whose outcome is not known, or not yet */

@@ -128,12 +128,6 @@ static void fault_clock(struct world *w, void *data, uint64_t arg)
     }
 }
 
-static void transfer_done(void *data, struct status s, const char *message)
-{
-    struct world *w = data;
-    world_trace(w, "transfer: %s %s", status_name(s.code), message);
-}
-
 static void fault_transfer(struct world *w, void *data, uint64_t arg)
 {
     (void)data;
@@ -142,7 +136,7 @@ static void fault_transfer(struct world *w, void *data, uint64_t arg)
     struct scheduler *to = pick_scheduler(w);
     if (leader != NULL && to != NULL && to != leader && !w->calm) {
         world_trace(w, "transfer from %s to %s", leader->name, to->name);
-        replica_transfer(leader->replica, to->id, transfer_done, w);
+        replica_transfer(leader->replica, to->id, schedulers_transferred, w);
     }
 }
 
@@ -151,16 +145,26 @@ static void agent_back(struct world *w, void *data, uint64_t arg)
     (void)w;
     (void)arg;
     struct agent *a = data;
-    if (a->core == NULL) {
+    if (a->core == NULL && !a->retired) {
         agent_start(a);
     }
+}
+
+/* NULL: there is none, or faults are over. */
+static struct agent *pick_agent(struct world *w)
+{
+    struct agent *a = &w->agents->each[world_below(w, w->agents->count + (w->agents->count == 0))];
+    for (uint32_t tries = 0; a->retired && tries < AGENTS_MAX; tries++) {
+        a = &w->agents->each[world_below(w, w->agents->count)];
+    }
+    return a->endpoint == NULL || w->calm ? NULL : a;
 }
 
 static void fault_agent(struct world *w, void *data, uint64_t lose)
 {
     (void)data;
-    struct agent *a = &w->agents->each[world_below(w, w->agents->count)];
-    if (a->core == NULL || w->calm) {
+    struct agent *a = pick_agent(w);
+    if (a == NULL || a->core == NULL) {
         return;
     }
     if (lose != 0) {
@@ -175,8 +179,8 @@ static void fault_pause_agent(struct world *w, void *data, uint64_t arg)
 {
     (void)data;
     (void)arg;
-    struct agent *a = &w->agents->each[world_below(w, w->agents->count)];
-    if (a->core != NULL && !agent_paused(a) && !w->calm) {
+    struct agent *a = pick_agent(w);
+    if (a != NULL && a->core != NULL && !agent_paused(a)) {
         agent_pause(a, world_between(w, 100, 9000) * MS_US);
     }
 }
@@ -185,8 +189,8 @@ static void fault_slow_agent(struct world *w, void *data, uint64_t arg)
 {
     (void)data;
     (void)arg;
-    struct agent *a = &w->agents->each[world_below(w, w->agents->count)];
-    if (!w->calm) {
+    struct agent *a = pick_agent(w);
+    if (a != NULL) {
         a->endpoint->lag_us = world_between(w, 5, 800) * MS_US;
         world_trace(w, "%s is slow: %" PRIu64 " us", a->name, a->endpoint->lag_us);
     }
@@ -196,8 +200,10 @@ static void fault_lying_agent(struct world *w, void *data, uint64_t arg)
 {
     (void)data;
     (void)arg;
-    struct agent *a = &w->agents->each[world_below(w, w->agents->count)];
-    a->lies = !w->calm;
+    struct agent *a = pick_agent(w);
+    if (a != NULL) {
+        a->lies = true;
+    }
 }
 
 static void fault_reset(struct world *w, void *data, uint64_t mean_ms)

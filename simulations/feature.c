@@ -9,6 +9,7 @@
 #include "simulations/keepers.h"
 #include "simulations/manifests.h"
 #include "simulations/plans.h"
+#include "simulations/pools.h"
 #include "simulations/replacements.h"
 #include "simulations/restarts.h"
 #include "simulations/services.h"
@@ -24,6 +25,10 @@
 #define FIXED_FUNCTIONS                                                                            \
     (F(CANARIES) | F(BROKEN_DEPLOYS) | F(ADMIN) | F(RESTARTS) | F(MANY_NODES) | F(MANY_CALLS) |    \
      F(CALL_FLOOD) | F(MANY_SPAWNS))
+/* These choose the functions or the nodes, or are made for a run of a minute. */
+#define OWN_NODES_EXCLUDE                                                                          \
+    (FIXED_FUNCTIONS | MEMBERSHIP | F(SERVICES) | F(FLEET) | F(UPGRADE) | F(ACCESS) |              \
+     F(PAYLOADS) | F(HANDOVERS) | F(BAD_INSTANCES))
 
 enum effect {
     HARMLESS, /* every invocation must still succeed */
@@ -42,6 +47,11 @@ static const struct row {
     struct shape shape; /* lower bounds */
     void (*plan)(struct world *w);
 } rows[FEATURE_COUNT_] = {
+    [FEATURE_POOLS] = {"pools", "a node pool follows the load, while leaders and options change",
+                       LOSSY, 25, .excludes = OWN_NODES_EXCLUDE, .shape = {.seconds = 900},
+                       .plan = pools_plan},
+    [FEATURE_CLOUD_FAULTS] = {"cloud-faults", "a pool's provider, runners and machines fail", FAULT,
+                              900, .needs = F(POOLS), .refines = true, .plan = pools_plan_faults},
     [FEATURE_RETENTION] = {"retention",
                            "a follower and an agent are away beyond retention.payloads", FAULT, 10,
                            .needs = F(PAYLOADS), .excludes = ALL & ~(F(RETENTION) | F(PAYLOADS)),
@@ -214,6 +224,7 @@ static const struct {
     {"servers", F(LONG_HANDLERS) | F(OPEN_STREAMS) | F(GPUS) | F(CHANGES)},
     {"trees", F(NESTED) | F(QUOTAS) | F(BAD_CALLEE) | F(CHANGES)},
     {"applications", F(MANIFESTS) | NEW_LEADERS},
+    {"pools", F(POOLS) | F(CLOUD_FAULTS) | F(PARTITIONS) | F(LEADER_CRASH)},
     {"retention", F(RETENTION)},
     {"handover", F(HANDOVERS) | F(MANY_CALLS) | F(MANY_SPAWNS)},
     {"restart", F(HANDOVERS) | F(RESTARTS) | F(MANY_CALLS) | F(MANY_SPAWNS)},

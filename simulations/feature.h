@@ -13,8 +13,11 @@
 #include <stdint.h>
 #include <stdio.h>
 
-/* Of two drawn features that exclude each other, the earlier one stays. */
+/* Of two drawn features that exclude each other, the earlier one stays. A new feature at the top
+ * changes no random stream of the others. */
 enum feature {
+    FEATURE_POOLS,
+    FEATURE_CLOUD_FAULTS,
     FEATURE_RETENTION,
     FEATURE_FLEET,
     FEATURE_SERVICES,

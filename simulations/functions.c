@@ -1,7 +1,10 @@
 #include "simulations/functions.h"
 
+#include "common/function/manifest_limits.h"
+#include "common/manifest/load.h"
 #include "scheduler/state/function_spec.h"
 
+#include <stdarg.h>
 #include <string.h>
 
 const struct function functions[FUNCTIONS_COUNT] = {
@@ -156,6 +159,44 @@ const struct function residents[RESIDENTS_COUNT] = {
     {RESIDENT("giant", 2, 64000, 64), .priority = 9},
     {RESIDENT("stranger", 2, 100, 64), .zone = "c"},
 };
+
+void function_parse(struct world *w, struct arena *a, struct function *out, const char *format, ...)
+{
+    char yaml[1024];
+    struct errmsg msg = {.text = ""};
+    struct function_spec *spec = mem_must(arena_zalloc(a, 1, sizeof *spec));
+    va_list args;
+    va_start(args, format);
+    (void)vsnprintf(yaml, sizeof yaml, format, args);
+    va_end(args);
+    world_trace(w, "manifest %s", yaml);
+    CHECK(status_is_ok(manifest_parse(MANIFEST_FILE, bytes_of(yaml, strlen(yaml)), a, spec, &msg)));
+    const bool spreads = spec->spread != NULL && spec->spread[0] != '\0';
+    *out = (struct function){.name = spec->name,
+                             .drawn = spec,
+                             .cpu_millis = spec->cpu_millis,
+                             .memory_mib = (uint32_t)(spec->memory_bytes >> 20),
+                             .disk_mib = (uint32_t)(spec->disk_bytes >> 20),
+                             .directory = spec->volumes_count > 0,
+                             .spread = spreads ? spec->spread : NULL,
+                             .gpu_count = spec->gpu_count,
+                             .gpu_share_millis = spec->gpu_share_millis,
+                             .priority =
+                                 spec->priority != 0 ? spec->priority : MANIFEST_PRIORITY_DEFAULT,
+                             .scale_min = spec->scale_min,
+                             .scale_max = spec->scale_max,
+                             .concurrency = spec->concurrency,
+                             .idle_ms = spec->idle_auto ? 0 : (uint32_t)spec->idle_ms,
+                             .timeout_ms = (uint32_t)spec->timeout_ms,
+                             .startup_timeout_ms = (uint32_t)spec->startup_timeout_ms,
+                             .backoff_ms_max = (uint32_t)spec->retry_cap_ms,
+                             .start_fails = 50,
+                             .start_hangs = 10,
+                             .fails = 50,
+                             .crashes = 10,
+                             .hangs = 10,
+                             .tree = out->tree};
+}
 
 const struct function *function_find(const struct world *w, const char *name)
 {

@@ -8,7 +8,7 @@
 #include "proto/message.h"
 #include "simulations/world.h"
 
-enum { CALLEES_MAX = 2, CALLER_TIMEOUT_MS = 60000 };
+enum { DRAWN_MAX = 24, CALLEES_MAX = 2, CALLER_TIMEOUT_MS = 60000 };
 
 /* A step of a handler: it awaits so many children at once. */
 struct callee {
@@ -60,8 +60,10 @@ struct function {
     uint32_t gpu_count, gpu_share_millis, priority;
     /* Of drawn functions (services.h). */
     const struct function_spec *drawn; /* the parsed manifest */
-    bool streams;                      /* its calls send items while they run */
-    uint32_t stays_open;               /* of a thousand calls: they run until their timeout */
+    uint32_t disk_mib;
+    bool directory;      /* it needs one that only a large node has (agents.h) */
+    bool streams;        /* its calls send items while they run */
+    uint32_t stays_open; /* of a thousand calls: they run until their timeout */
     struct tree_place tree;
 };
 
@@ -104,6 +106,9 @@ extern const struct function functions[FUNCTIONS_COUNT];
 /* Nobody calls them: residents.h. */
 extern const struct function residents[RESIDENTS_COUNT];
 
+/* Traces and parses a manifest, and fills in what it says. idle_ms is 0 for `auto`. */
+void function_parse(struct world *w, struct arena *a, struct function *out, const char *format, ...)
+    __attribute__((format(printf, 4, 5)));
 /* NULL when there is none. */
 const struct function *function_find(const struct world *w, const char *name);
 struct digest function_revision(const struct function *f, uint32_t version);

@@ -8,6 +8,7 @@
 #include "simulations/invariants.h"
 #include "simulations/ledger.h"
 #include "simulations/manifests.h"
+#include "simulations/pool_checks.h"
 #include "simulations/streamers.h"
 
 #include <string.h>
@@ -181,6 +182,7 @@ void instance_stop(struct agent *a, struct id128 id, bool kill)
     if (!i->ready && !i->stopping) {
         invariants_start_stopped(a->world, i);
     }
+    pool_checks_stopping(a->world, i);
     i->stopping = true;
     if (!kill && happens(a, DEAF)) {
         return;
@@ -298,6 +300,8 @@ static void run_plan(struct run *r)
         run_us = HURRIED_US;
     } else if (r->call != NULL && r->call->stays_open) {
         run_us = f->timeout_ms * MS_US + SECOND_US;
+    } else if (r->errand != NULL && r->errand->run_us != 0) {
+        run_us = r->errand->run_us;
     }
     if (r->call != NULL && f->streams) {
         world_after(w, 1, on_item_due, r, 1 + run_us / r->call->items);

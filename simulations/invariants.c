@@ -23,6 +23,7 @@ static const struct {
     [INVARIANT_BALANCE] = {"balance", "the instances of scaling.min share the calls"},
     [INVARIANT_TREES] = {"trees", "a tree of invocations that fits the cluster finishes"},
     [INVARIANT_RELEASES] = {"releases", "the functions of a manifest are released as a whole"},
+    [INVARIANT_POOLS] = {"pools", "a pool adds the machines that work needs, and wastes none"},
 };
 
 enum {
@@ -820,7 +821,7 @@ void invariants_dispatched(struct world *w, struct instance_run *i)
 
 struct invariants *invariants_new(struct world *w)
 {
-    if (w->ledger == NULL) {
+    if (w->services == NULL) {
         return NULL;
     }
     struct invariants *v = mem_must(mem_zalloc(1, sizeof *v));

@@ -20,6 +20,7 @@ enum invariant {
     INVARIANT_BALANCE,
     INVARIANT_TREES,
     INVARIANT_RELEASES, /* manifests.h */
+    INVARIANT_POOLS,    /* pool_checks.h */
     INVARIANT_COUNT_
 };
 

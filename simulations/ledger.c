@@ -9,7 +9,7 @@ enum { RECENT_MS = 5000 };
 
 struct ledger *ledger_new(const struct world *w)
 {
-    if (w->services == NULL) {
+    if (w->functions == functions) {
         return NULL;
     }
     struct ledger *l = mem_must(mem_zalloc(1, sizeof *l));
@@ -162,7 +162,7 @@ static uint32_t instances_count(const struct world *w, struct function_record *r
 {
     const uint64_t now_us = world_now(w);
     uint32_t attempts = 0;
-    r->starting = r->ready = r->outdated = r->current = 0;
+    r->starting = r->ready = r->outdated = r->current = r->busy = 0;
     for (uint32_t n = 0; n < w->agents->count; n++) {
         const struct agent *a = &w->agents->each[n];
         for (const struct instance_run *i = a->instances; i != NULL; i = i->next) {
@@ -172,6 +172,7 @@ static uint32_t instances_count(const struct world *w, struct function_record *r
             const bool outdated = ledger_is_outdated(r, i);
             r->starting += !i->ready;
             r->ready += i->ready;
+            r->busy += i->running > 0;
             r->outdated += outdated;
             r->current += i->ready && !outdated;
             r->full_us = i->running >= i->concurrency ? now_us : r->full_us;
@@ -212,13 +213,17 @@ static bool errand_is_open(const struct errand *e)
            (e->acknowledged || e->open > 0);
 }
 
-static uint32_t errands_open(const struct world *w, const struct function *f)
+static uint32_t errands_open(const struct world *w, struct function_record *r, uint32_t attempts)
 {
-    uint32_t count = 0;
+    uint32_t count = 0, queued = 0;
     for (uint64_t k = w->ledger->first_errand; k < errands_count(w->errands); k++) {
         const struct errand *e = errand_at(w->errands, k);
-        count += e->function == f && errand_is_open(e);
+        if (e->function == r->function && errand_is_open(e)) {
+            count++;
+            queued += e->acknowledged && e->ended_us <= e->redriven_us;
+        }
     }
+    r->queued = queued > attempts ? queued - attempts : 0;
     return count;
 }
 
@@ -236,7 +241,7 @@ static void record_sample(const struct world *w, struct function_record *r)
     if (r->ready > 0 && r->function->tree.callees_count > 0 && !quota_allows(w, r->function)) {
         r->wanting_us = now_us; /* A parent takes back the quota that it has lent. */
     }
-    if (r->waiting_us != 0 || errands_open(w, r->function) > attempts || r->outdated > 0 ||
+    if (errands_open(w, r, attempts) > attempts || r->waiting_us != 0 || r->outdated > 0 ||
         r->starting > 0 || r->ready < r->min || r->canary != 0) {
         r->wanting_us = now_us;
     }

@@ -21,6 +21,8 @@ struct function_record {
     /* As of the last sample. Instances that were told to stop do not count. */
     uint32_t starting, ready, outdated;
     uint32_t current; /* ready instances that are not outdated */
+    uint32_t busy;    /* instances that run something */
+    uint32_t queued;  /* acknowledged jobs that neither run nor have ended */
     bool replacing;   /* from a change until a new instance is ready and no outdated one is left */
     uint64_t waiting_us; /* since when its oldest waiting call has waited */
     /* Of its children that a parent awaits, and that have not begun. */
@@ -40,13 +42,13 @@ struct function_record {
 };
 
 struct ledger {
-    struct function_record records[SERVICES_MAX];
+    struct function_record records[DRAWN_MAX];
     const struct agent *draining; /* NULL: none */
     uint64_t drain_us;
     uint64_t first_call, first_errand; /* the earlier ones have ended */
 };
 
-/* NULL without the feature `services`. Free it with mem_free. */
+/* NULL unless the functions are drawn. Free it with mem_free. */
 struct ledger *ledger_new(const struct world *w);
 /* Brings the records up to date. */
 void ledger_sample(struct world *w);

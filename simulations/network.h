@@ -35,6 +35,7 @@ struct endpoint {
     enum role role;
     uint32_t number;
     bool up;
+    bool revoked;   /* its certificate is, so schedulers ignore what it has sent */
     uint64_t epoch; /* of the process behind it */
     uint64_t paused_until_us;
     uint64_t lag_us; /* added to the delay of all it sends and is sent */

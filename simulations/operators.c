@@ -3,9 +3,11 @@
 #include "proto/version.h"
 #include "simulations/canaries.h"
 #include "simulations/checks.h"
+#include "simulations/console.h"
 #include "simulations/replacements.h"
 #include "simulations/versions.h"
 
+#include <stdarg.h>
 #include <string.h>
 
 enum { PATIENT_QUEUE_MAX = 50 };
@@ -17,10 +19,8 @@ enum step_kind {
     STEP_ROLLBACK,
     STEP_RELEASE,
     STEP_ACTION,
-    STEP_SCALE,
     STEP_NODE,
     STEP_DRAINED,
-    STEP_SETTING,
     STEP_JOIN,
     STEP_LEAVE,
     STEP_REPLACE,
@@ -34,10 +34,11 @@ struct step {
     enum step_kind kind;
     uint64_t at_us;
     const struct function *function;
-    uint32_t version;   /* or the scheduler's number, or scaling.min */
-    uint32_t reads;     /* what it is to read */
-    const char *action; /* or a setting's value */
-    char node[32];      /* or its key, or a function */
+    uint32_t version; /* or the scheduler's number */
+    uint32_t reads;   /* what it is to read */
+    const char *action;
+    char node[32];  /* or whatever else the action names */
+    char args[128]; /* "KEY=VALUE KEY=VALUE" */
     event_fn done;
     struct command_deploy deploy;
 };
@@ -125,7 +126,8 @@ static void step_answered(struct operators *o, enum status_code code, const char
         break;
     case STATUS_NOT_FOUND: /* a node that has not been admitted yet */
     case STATUS_TIMEOUT:
-        if (s->kind == STEP_ROLLBACK && s->version == 0) {
+        if ((s->kind == STEP_ROLLBACK && s->version == 0) ||
+            (s->kind == STEP_ACTION && strcmp(s->action, "node.remove") == 0)) {
             step_next(o);
             return;
         }
@@ -283,34 +285,12 @@ static void try_message(struct operators *o, struct scheduler *leader)
         step_again(o);
         return;
     }
-    struct digest revision = {{0}};
-    char text[DIGEST_STRING_BYTES];
-    struct pair argument = {.key = "revision", .value = text};
+    char text[sizeof s->args];
+    struct pair args[CONSOLE_ARGS_MAX];
     struct message m = {.type = MESSAGE_ADMIN, .request = o->try_number};
-    if (s->kind == STEP_ROLLBACK) {
-        revision = function_revision(s->function, s->version);
-        digest_format(&revision, text);
-        argument =
-            s->version == 0 ? (struct pair){.key = "application", .value = "true"} : argument;
-        m.admin = (struct admin){.action = "function.rollback",
-                                 .name = s->function->name,
-                                 .args = &argument,
-                                 .args_count = 1};
-    } else if (s->kind == STEP_SETTING) {
-        argument = (struct pair){.key = "value", .value = s->action};
-        m.admin = (struct admin){
-            .action = "setting.set", .name = s->node, .args = &argument, .args_count = 1};
-    } else if (s->kind == STEP_SCALE) {
-        (void)snprintf(text, sizeof text, "%u", s->version);
-        argument.key = "min";
-        m.admin = (struct admin){.action = "function.scale",
-                                 .name = s->function->name,
-                                 .args = &argument,
-                                 .args_count = 1};
-    } else if (s->kind == STEP_NODE || s->kind == STEP_RELEASE || s->kind == STEP_ACTION) {
-        m.admin = (struct admin){.action = s->action, .name = s->node};
-    } else if (s->kind == STEP_FINALIZE) {
-        m.admin = (struct admin){.action = "cluster.finalize", .name = ""};
+    if (s->action != NULL) {
+        memcpy(text, s->args, sizeof text);
+        m.admin = (struct admin){s->action, s->node, args, console_args(text, args)};
     } else {
         bool node = s->kind == STEP_DRAINED;
         m.type = MESSAGE_QUERY;
@@ -463,51 +443,61 @@ void operators_deploy_as(struct operators *o, const struct function *f, uint32_t
     o->steps[o->count - 1].deploy = *how;
 }
 
+static struct step *action_add(struct operators *o, enum step_kind kind, uint64_t at_us,
+                               const char *action, const char *name)
+{
+    struct step *s = step_add(o, kind, at_us);
+    s->action = action;
+    (void)snprintf(s->node, sizeof s->node, "%s", name);
+    return s;
+}
+
+void operators_admin(struct operators *o, uint64_t at_us, const char *action, const char *name,
+                     const char *format, ...)
+{
+    struct step *s = action_add(o, STEP_ACTION, at_us, action, name);
+    va_list args;
+    va_start(args, format);
+    (void)vsnprintf(s->args, sizeof s->args, format, args);
+    va_end(args);
+}
+
 void operators_rollback(struct operators *o, uint64_t at_us, const struct function *f,
                         uint32_t version)
 {
-    struct step *s = step_add(o, STEP_ROLLBACK, at_us);
-    s->function = f;
+    struct step *s = action_add(o, STEP_ROLLBACK, at_us, "function.rollback", f->name);
+    const struct digest revision = function_revision(f, version);
+    char text[DIGEST_STRING_BYTES];
+    digest_format(&revision, text);
     s->version = version;
+    (void)snprintf(s->args, sizeof s->args, "%s=%s", version == 0 ? "application" : "revision",
+                   version == 0 ? "true" : text);
 }
 
 void operators_release(struct operators *o, uint64_t at_us, const struct function *f,
                        const char *action)
 {
-    struct step *s = step_add(o, STEP_RELEASE, at_us);
-    s->action = action;
-    (void)snprintf(s->node, sizeof s->node, "%s", f->name);
-}
-
-static void action_add(struct operators *o, uint64_t at_us, const char *action, const char *name)
-{
-    struct step *s = step_add(o, STEP_ACTION, at_us);
-    s->action = action;
-    (void)snprintf(s->node, sizeof s->node, "%s", name);
+    (void)action_add(o, STEP_RELEASE, at_us, action, f->name);
 }
 
 void operators_restart(struct operators *o, uint64_t at_us, const struct function *f)
 {
-    action_add(o, at_us, "function.restart", f->name);
+    (void)action_add(o, STEP_ACTION, at_us, "function.restart", f->name);
 }
 
 void operators_namespace(struct operators *o, uint64_t at_us, const char *name)
 {
-    action_add(o, at_us, "namespace.create", name);
+    (void)action_add(o, STEP_ACTION, at_us, "namespace.create", name);
 }
 
 void operators_scale(struct operators *o, uint64_t at_us, const struct function *f, uint32_t min)
 {
-    struct step *s = step_add(o, STEP_SCALE, at_us);
-    s->function = f;
-    s->version = min;
+    operators_admin(o, at_us, "function.scale", f->name, "min=%u", min);
 }
 
 void operators_node(struct operators *o, uint64_t at_us, const char *action, const char *node)
 {
-    struct step *s = step_add(o, STEP_NODE, at_us);
-    s->action = action;
-    (void)snprintf(s->node, sizeof s->node, "%s", node);
+    (void)action_add(o, STEP_NODE, at_us, action, node);
 }
 
 void operators_drain_ends(struct operators *o, uint64_t at_us, const char *node)
@@ -518,9 +508,7 @@ void operators_drain_ends(struct operators *o, uint64_t at_us, const char *node)
 
 void operators_setting(struct operators *o, uint64_t at_us, const char *key, const char *value)
 {
-    struct step *s = step_add(o, STEP_SETTING, at_us);
-    s->action = value;
-    (void)snprintf(s->node, sizeof s->node, "%s", key);
+    operators_admin(o, at_us, "setting.set", key, "value=%s", value);
 }
 
 void operators_join(struct operators *o, uint64_t at_us, uint32_t scheduler)
@@ -542,7 +530,7 @@ void operators_replace(struct operators *o, uint64_t at_us, uint32_t scheduler, 
 
 void operators_finalize(struct operators *o, uint64_t at_us, bool by_itself)
 {
-    (void)step_add(o, by_itself ? STEP_RISE : STEP_FINALIZE, at_us);
+    (void)action_add(o, by_itself ? STEP_RISE : STEP_FINALIZE, at_us, "cluster.finalize", "");
 }
 
 void operators_inspect(struct operators *o, uint64_t at_us, event_fn done)

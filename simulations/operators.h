@@ -21,6 +21,9 @@ void operators_deploy(struct operators *o, uint64_t at_us, const struct function
 /* Deploys at once. `how` has the fields of the command other than its spec and revision. */
 void operators_deploy_as(struct operators *o, const struct function *f, uint32_t version,
                          const struct command_deploy *how);
+/* Any action, with arguments "KEY=VALUE KEY=VALUE". A node to remove may be gone already. */
+void operators_admin(struct operators *o, uint64_t at_us, const char *action, const char *name,
+                     const char *format, ...) __attribute__((format(printf, 5, 6)));
 /* Version 0 rolls back the last deploy of the function's whole manifest, if there is one. */
 void operators_rollback(struct operators *o, uint64_t at_us, const struct function *f,
                         uint32_t version);

@@ -1,8 +1,8 @@
-/* Runners, and the provider that they call. An order takes effect at one time and is answered at
- * another, and either may never come. */
-#include "simulations/pool_world.h"
+#include "simulations/pool_cloud.h"
 
-#include "common/mem.h"
+#include "scheduler/state/pools.h"
+#include "simulations/console.h"
+#include "simulations/pool_checks.h"
 
 #include <string.h>
 
@@ -16,60 +16,179 @@ enum {
 };
 
 struct provider_call {
-    size_t runner;
+    struct runner *runner;
     uint64_t life; /* of the runner */
-    char order[64], verb[8], machine[NAME_BYTES_MAX + 1];
-    uint64_t given_us, acts_us, answers_us; /* the last two UINT64_MAX: done, or never */
-    const char *error;                      /* NULL: none */
-    bool failing;                           /* counts in calls_failing */
-    struct provider_call *prev, *next;
+    char order[64], verb[8], machine[NAME_BYTES_MAX + 1], image[IMAGE_BYTES];
+    uint64_t given_us;
+    const char *error; /* NULL: none */
+    bool failing;      /* counts in calls_failing */
+    struct provider_call *next;
 };
 
-void runner_start(struct pool_world *w, size_t runner)
+/* ---- Hosts ---- */
+
+struct agent *host_agent_add(struct world *w, const char *name)
 {
-    w->runners[runner] = (struct runner){.up = true, .life = w->peers++};
-    pool_world_trace(w, "runner %zu starts", runner);
+    struct agent *a = agents_add(w->agents, name);
+    a->cpu_millis = HOST_CPUS * 1000;
+    a->memory_bytes = (uint64_t)HOST_CPUS << 30;
+    a->volumes.disk_bytes = (uint64_t)HOST_DISK_GIB << 30;
+    return a;
 }
 
-void runner_kill(struct pool_world *w, size_t runner)
+/* The tokens of a name serve one machine, and end when its record moves on. */
+static void host_boot(struct world *w, void *data, uint64_t arg)
 {
-    w->runners[runner] = (struct runner){.up = false};
-    pool_world_trace(w, "runner %zu dies", runner);
+    struct host *h = data;
+    const struct scheduler *leader = schedulers_leader(w->schedulers);
+    if (leader == NULL) {
+        world_after(w, SECOND_US, host_boot, h, arg);
+        return;
+    }
+    const struct catalog_machine *m = catalog_machine_find(core_catalog(leader->core), h->name);
+    if (w->agents->count + 1 >= AGENTS_MAX) {
+        world_fail(w, "the pool has gone through %u machines", w->agents->count);
+    } else if (h->ended_us == 0 && agents_find(w->agents, h->name) == NULL && m != NULL &&
+               (m->state == MACHINE_WANTED || m->state == MACHINE_BOOTING)) {
+        h->agent = host_agent_add(w, h->name);
+        h->agent->inventory.state = w->cloud->gpu_state;
+        agent_start(h->agent);
+    }
 }
 
-/* The second runner is the last to learn of a new leader. */
-static struct pool_scheduler *leader_for(struct pool_world *w, size_t runner)
+struct host *host_create(struct cloud *c, const char *name, bool joins)
 {
-    struct pool_scheduler *other = &w->schedulers[w->leader == w->schedulers];
-    return runner == 1 && other->deposed_until_us != 0 ? other : w->leader;
+    struct world *w = c->world;
+    struct host *h = mem_must(mem_zalloc(1, sizeof *h));
+    const uint64_t boot_us = c->boot_s * SECOND_US;
+    (void)snprintf(h->name, sizeof h->name, "%s", name);
+    h->created_us = world_now(w);
+    DL_APPEND(c->hosts, h);
+    world_trace(w, "the provider starts %s%s", name, joins ? "" : ", which will never join");
+    if (joins) {
+        world_after(w, world_between(w, boot_us * 3 / 4, boot_us), host_boot, h, 0);
+    }
+    return h;
+}
+
+struct host *host_find(const struct cloud *c, const char *name)
+{
+    struct host *h = c->hosts;
+    while (h != NULL && strcmp(h->name, name) != 0) {
+        h = h->next;
+    }
+    return h;
+}
+
+uint32_t hosts_count(const struct cloud *c)
+{
+    uint32_t count;
+    const struct host *h;
+    DL_COUNT(c->hosts, h, count);
+    return count;
+}
+
+bool host_is_connected(const struct host *h)
+{
+    return h->agent != NULL && h->agent->core != NULL && agent_core_leader(h->agent->core) != 0;
+}
+
+static void cut_update(struct world *w, void *data, uint64_t arg)
+{
+    (void)arg;
+    const struct host *h = data;
+    for (uint32_t s = 0; s < w->schedulers->count && h->agent != NULL; s++) {
+        struct endpoint *scheduler = w->schedulers->each[s].endpoint;
+        network_block(w->network, scheduler, h->agent->endpoint, world_now(w) < h->cut_until_us);
+        network_block(w->network, h->agent->endpoint, scheduler, world_now(w) < h->cut_until_us);
+    }
+}
+
+void host_cut(struct host *h, uint64_t for_us)
+{
+    if (h->agent != NULL) {
+        struct world *w = h->agent->world;
+        h->was_cut = true;
+        h->cut_until_us = world_now(w) + for_us;
+        cut_update(w, h, 0);
+        world_after(w, for_us, cut_update, h, 0);
+    }
+}
+
+void host_agent_kill(struct host *h)
+{
+    if (h->agent != NULL) {
+        agent_retire(h->agent);
+        h->agent = NULL;
+    }
+}
+
+void host_end(struct cloud *c, struct host *h)
+{
+    host_agent_kill(h);
+    h->ended_us = world_now(c->world);
+    DL_DELETE(c->hosts, h);
+    DL_APPEND(c->hosts_ended, h);
+}
+
+/* The certificate of a node ends with its machine. */
+void cloud_applied(const struct scheduler *s, const struct command *cmd, struct status applied)
+{
+    struct cloud *c = s->world->cloud;
+    const struct catalog *state = core_catalog(s->core);
+    if (c == NULL || state->index <= c->index) {
+        return;
+    }
+    c->index = state->index;
+    if (cmd->type == COMMAND_MACHINE_MOVE && status_is_ok(applied)) {
+        const struct command_machine_move *move = &cmd->command_machine_move;
+        world_trace(c->world, "%s is %s: %s", move->name, machine_state_name(move->state),
+                    move->why);
+        c->moves++;
+        c->moved_us = world_now(c->world);
+        pool_checks_moved(c->world, move);
+    }
+    for (struct host *h = c->hosts; h != NULL; h = h->next) {
+        const struct catalog_machine *m = catalog_machine_find(state, h->name);
+        if ((m == NULL || m->state == MACHINE_REMOVING) &&
+            catalog_node_find(state, h->name) == NULL) {
+            host_agent_kill(h);
+        }
+    }
 }
 
 /* ---- The provider ---- */
 
-static void add(struct pool_world *w, struct provider_call *call)
+static void add(struct cloud *c, struct provider_call *call)
 {
-    const struct cloud_faults *f = &w->faults;
-    if (host_find(w, call->machine) != NULL) {
+    struct world *w = c->world;
+    if (host_find(c, call->machine) != NULL) {
         return;
     }
-    if (f->quota != 0 && hosts_count(w) >= f->quota) {
+    if (c->faults.quota != 0 && hosts_count(c) >= c->faults.quota) {
         call->error = call->error != NULL ? call->error : "quota";
         return;
     }
-    for (int copies = pool_world_chance(w, f->twice) ? 2 : 1; copies > 0; copies--) {
-        host_create(w, call->machine, !pool_world_chance(w, f->never_join))->unasked =
-            w->now_us > call->given_us + POOL_S(STALL_IN_TIME_S);
+    pool_checks_adding(w, call->machine);
+    for (int copies = world_chance(w, c->faults.twice) ? 2 : 1; copies > 0; copies--) {
+        struct host *h = host_create(c, call->machine, !world_chance(w, c->faults.never_join));
+        h->unasked = world_now(w) > call->given_us + STALL_IN_TIME_S * SECOND_US;
+        memcpy(h->image, call->image, sizeof h->image);
     }
 }
 
-static void remove_all(struct pool_world *w, const char *name)
+static void call_act(struct world *w, void *data, uint64_t arg)
 {
-    for (struct host *h = host_find(w, name); h != NULL; h = host_find(w, name)) {
-        if (host_work(h) > 0 && !h->was_cut) {
-            pool_world_fail(w, "%s was removed with work on it", name);
-        }
-        pool_world_trace(w, "the provider ends %s", name);
-        host_end(h);
+    (void)arg;
+    struct provider_call *call = data;
+    struct host *h;
+    if (strcmp(call->verb, "add") == 0) {
+        add(w->cloud, call);
+    }
+    while (strcmp(call->verb, "remove") == 0 && (h = host_find(w->cloud, call->machine)) != NULL) {
+        pool_checks_removing(w, h);
+        world_trace(w, "the provider ends %s", h->name);
+        host_end(w->cloud, h);
     }
 }
 
@@ -79,14 +198,12 @@ struct listing {
     size_t count;
 };
 
-static void list(const struct pool_world *w, const struct host *hosts, struct listing *l)
+static void list(const struct cloud *c, const struct host *hosts, struct listing *l)
 {
-    const uint64_t lag_us = POOL_S(w->faults.list_lag_s);
-    for (const struct host *h = hosts; h != NULL && !w->faults.list_empty; h = h->next) {
-        const bool hidden = w->bug == SIMULATION_BUG_SHORT_LIST &&
-                            catalog_machine_find(pool_world_catalog(w), h->name) == NULL;
-        if (!hidden && h->created_us + lag_us <= w->now_us &&
-            (h->ended_us == 0 || h->ended_us + lag_us > w->now_us)) {
+    const uint64_t lag_us = c->faults.list_lag_s * SECOND_US, now_us = world_now(c->world);
+    for (const struct host *h = hosts; h != NULL && !c->faults.list_empty; h = h->next) {
+        if (h->created_us + lag_us <= now_us &&
+            (h->ended_us == 0 || h->ended_us + lag_us > now_us)) {
             CHECK(l->count < ROWS_MAX);
             (void)snprintf(l->rows[l->count], ROW_BYTES, "%s running", h->name);
             l->args[l->count] = (struct pair){.key = "machine", .value = l->rows[l->count]};
@@ -95,122 +212,152 @@ static void list(const struct pool_world *w, const struct host *hosts, struct li
     }
 }
 
-static void answer(struct pool_world *w, const struct provider_call *call)
+/* ---- Runners ---- */
+
+static void orders_receive(void *data, const struct message *m);
+
+/* The second runner is the last to learn of a new leader. */
+static void runner_send(struct runner *r, const struct message *m)
 {
-    struct runner *r = &w->runners[call->runner];
-    if (r->life != call->life) {
+    struct schedulers *all = r->cloud->world->schedulers;
+    struct scheduler *leader = schedulers_leader(all), *to = leader;
+    const uint32_t number = (uint32_t)(r - r->cloud->runners);
+    for (struct scheduler *s = all->each; s < all->each + all->count && number == 1; s++) {
+        to = s != leader && s->core != NULL && !scheduler_paused(s) && core_is_leader(s->core) ? s
+                                                                                               : to;
+    }
+    if (to != NULL) {
+        console_send(to, 1 + number, m, (struct console_listener){orders_receive, r});
+    }
+}
+
+static void call_answer(struct world *w, void *data, uint64_t arg)
+{
+    (void)arg;
+    const struct provider_call *call = data;
+    struct cloud *c = w->cloud;
+    c->calls_failing -= call->failing;
+    if (call->runner->life != call->life) {
         return;
     }
     struct listing *l = mem_must(mem_zalloc(1, sizeof *l));
-    r->running--;
+    call->runner->running--;
     l->args[l->count++] = (struct pair){.key = "order", .value = call->order};
     if (call->error != NULL) {
-        pool_world_trace(w, "%s %s fails: %s", call->verb, call->machine, call->error);
+        world_trace(w, "%s %s fails: %s", call->verb, call->machine, call->error);
         l->args[l->count++] = (struct pair){.key = "error", .value = call->error};
     } else if (strcmp(call->verb, "list") == 0) {
-        list(w, w->hosts, l);
-        list(w, w->hosts_ended, l);
+        list(c, c->hosts, l);
+        list(c, c->hosts_ended, l);
     }
-    const struct message m = {.type = MESSAGE_ADMIN,
-                              .admin = {"pool.report", POOL_NAME, l->args, l->count}};
-    pool_world_send(w, leader_for(w, call->runner), PEER_RUNNERS + call->runner, &m);
+    runner_send(call->runner,
+                &(struct message){.type = MESSAGE_ADMIN,
+                                  .admin = {"pool.report", POOL_NAME, l->args, l->count}});
     mem_free(l);
 }
 
-/* ---- Orders ---- */
-
-static const char *field(const struct record *r, const char *key)
+static void fate_draw(struct cloud *c, struct provider_call *call)
 {
-    return arg_find(&(struct admin){.args = r->fields, .args_count = r->fields_count}, key);
-}
-
-static void fate_draw(struct pool_world *w, struct provider_call *call)
-{
-    const struct cloud_faults *f = &w->faults;
+    struct world *w = c->world;
+    const struct cloud_faults *f = &c->faults;
     const bool adds = strcmp(call->verb, "add") == 0;
-    w->adds += adds;
-    call->answers_us = call->acts_us = w->now_us + pool_world_between(w, 0, POOL_S(3));
-    if (adds && f->error != NULL) {
-        call->error = f->error;
-        call->acts_us = UINT64_MAX;
-    } else if (pool_world_chance(w, f->fail)) {
+    uint64_t answers_us = world_below(w, 3 * SECOND_US), acts_us = answers_us;
+    c->adds += adds;
+    if (adds && (f->error != NULL || strcmp(call->image, IMAGE_MISTYPED) == 0)) {
+        call->error = f->error != NULL ? f->error : "invalid";
+        acts_us = NEVER_US;
+    } else if (world_chance(w, f->fail)) {
         call->error = "internal";
-        call->acts_us = UINT64_MAX;
-    } else if (pool_world_chance(w, f->lose_answer)) {
+        acts_us = NEVER_US;
+    } else if (world_chance(w, f->lose_answer)) {
         call->error = "internal";
-    } else if (pool_world_chance(w, f->stall)) {
+    } else if (world_chance(w, f->stall)) {
         call->error = "internal";
-        call->answers_us = w->now_us + POOL_S(KILL_S);
-        call->acts_us = w->now_us + pool_world_between(w, 0, POOL_S(STALL_S_MAX));
+        answers_us = KILL_S * SECOND_US;
+        acts_us = world_below(w, STALL_S_MAX * SECOND_US);
     }
     call->failing = !adds && call->error != NULL;
-    w->calls_failing += call->failing;
+    c->calls_failing += call->failing;
+    if (acts_us != NEVER_US) {
+        world_after(w, acts_us, call_act, call, 0);
+    }
+    world_after(w, answers_us, call_answer, call, 0);
 }
 
-void cloud_receive(struct pool_world *w, size_t runner, const struct message *m)
+static void orders_receive(void *data, const struct message *m)
 {
+    struct runner *r = data;
     for (size_t i = 0; m->type == MESSAGE_RECORDS && i < m->records.rows_count; i++) {
         const struct record *row = &m->records.rows[i];
         struct provider_call *call = mem_must(mem_zalloc(1, sizeof *call));
-        call->runner = runner;
-        call->life = w->runners[runner].life;
-        call->given_us = w->now_us;
-        (void)snprintf(call->order, sizeof call->order, "%s", field(row, "order"));
-        (void)snprintf(call->verb, sizeof call->verb, "%s", field(row, "do"));
-        (void)snprintf(call->machine, sizeof call->machine, "%s", field(row, "machine"));
-        fate_draw(w, call);
-        w->runners[runner].running++;
-        DL_APPEND(w->calls, call);
+        *call = (struct provider_call){.runner = r,
+                                       .life = r->life,
+                                       .given_us = world_now(r->cloud->world),
+                                       .next = r->cloud->calls};
+        (void)snprintf(call->order, sizeof call->order, "%s", console_field(row, "order"));
+        (void)snprintf(call->verb, sizeof call->verb, "%s", console_field(row, "do"));
+        (void)snprintf(call->machine, sizeof call->machine, "%s", console_field(row, "machine"));
+        (void)snprintf(call->image, sizeof call->image, "%s", console_field(row, "option.image"));
+        r->cloud->calls = call;
+        r->running++;
+        fate_draw(r->cloud, call);
     }
 }
 
-static void call_step(struct pool_world *w, struct provider_call *call)
+static void runner_poll(struct world *w, void *data, uint64_t life)
 {
-    if (w->now_us >= call->acts_us) {
-        call->acts_us = UINT64_MAX;
-        if (strcmp(call->verb, "add") == 0) {
-            add(w, call);
-        } else if (strcmp(call->verb, "remove") == 0) {
-            remove_all(w, call->machine);
-        }
+    struct runner *r = data;
+    char id[24];
+    if (r->life != life) {
+        return;
     }
-    if (w->now_us >= call->answers_us) {
-        call->answers_us = UINT64_MAX;
-        w->calls_failing -= call->failing;
-        answer(w, call);
-    }
-    if (call->acts_us == UINT64_MAX && call->answers_us == UINT64_MAX) {
-        DL_DELETE(w->calls, call);
-        mem_free(call);
-    }
+    (void)snprintf(id, sizeof id, "%llu", (unsigned long long)life);
+    runner_send(r, &(struct message){.type = MESSAGE_QUERY,
+                                     .request = 1,
+                                     .query = {"pool_orders", POOL_NAME, .state = id,
+                                               .limit = RUNNER_CALLS_MAX - r->running}});
+    world_after(w, SECOND_US, runner_poll, r, life);
 }
 
-void cloud_step(struct pool_world *w)
+void runner_start(struct cloud *c, size_t runner)
 {
-    struct provider_call *call, *next;
-    DL_FOREACH_SAFE(w->calls, call, next) {
-        call_step(w, call);
-    }
-    for (size_t i = 0; i < POOL_RUNNERS; i++) {
-        struct runner *r = &w->runners[i];
-        if (!r->up || w->now_us < r->poll_us) {
-            continue;
-        }
-        char id[24];
-        (void)snprintf(id, sizeof id, "%llu", (unsigned long long)r->life);
-        const struct message m = {.type = MESSAGE_QUERY,
-                                  .request = 1,
-                                  .query = {"pool_orders", POOL_NAME, .state = id,
-                                            .limit = RUNNER_CALLS_MAX - r->running}};
-        r->poll_us = w->now_us + POOL_S(1);
-        pool_world_send(w, leader_for(w, i), PEER_RUNNERS + i, &m);
-    }
+    c->runners[runner] = (struct runner){.cloud = c, .life = ++c->lives};
+    world_trace(c->world, "runner %zu starts", runner);
+    world_after(c->world, MS_US, runner_poll, &c->runners[runner], c->lives);
 }
 
-void cloud_close(struct pool_world *w)
+void runner_kill(struct cloud *c, size_t runner)
 {
-    struct provider_call *call, *next;
-    DL_FOREACH_SAFE(w->calls, call, next) {
-        mem_free(call);
+    c->runners[runner].life = 0;
+    world_trace(c->world, "runner %zu dies", runner);
+}
+
+/* ---- Life ---- */
+
+struct cloud *cloud_new(struct world *w)
+{
+    if (!world_has(w, FEATURE_POOLS)) {
+        return NULL;
     }
+    struct cloud *c = mem_must(mem_zalloc(1, sizeof *c));
+    *c = (struct cloud){.world = w, .boot_s = 60};
+    runner_start(c, 0);
+    return c;
+}
+
+void cloud_free(struct cloud *c)
+{
+    if (c == NULL) {
+        return;
+    }
+    struct host *h, *next;
+    DL_CONCAT(c->hosts, c->hosts_ended);
+    DL_FOREACH_SAFE(c->hosts, h, next) {
+        mem_free(h);
+    }
+    for (struct provider_call *later; c->calls != NULL; c->calls = later) {
+        later = c->calls->next;
+        mem_free(c->calls);
+    }
+    mem_free(c);
 }

@@ -9,6 +9,7 @@
 #include "simulations/ledger.h"
 #include "simulations/manifests.h"
 #include "simulations/operators.h"
+#include "simulations/pools.h"
 #include "simulations/racers.h"
 #include "simulations/reads.h"
 #include "simulations/spawners.h"
@@ -30,6 +31,7 @@ void population_open(struct world *w, uint64_t seed)
     w->functions = functions;
     w->functions_count = FUNCTIONS_COUNT;
     w->services = services_new(w);
+    w->pools = pools_new(w);
     w->ledger = ledger_new(w);
     w->manifests = manifests_new(w);
     w->network = network_new(w);
@@ -47,6 +49,7 @@ void population_open(struct world *w, uint64_t seed)
     w->racers = racers_new(w);
     w->operators = operators_new(w);
     w->keepers = keepers_new(w);
+    w->cloud = cloud_new(w);
     faults_disks(w);
 }
 
@@ -73,6 +76,8 @@ void population_close(struct world *w)
     mem_free(w->invariants);
     mem_free(w->manifests);
     mem_free(w->ledger);
+    cloud_free(w->cloud);
+    pools_free(w->pools);
     services_free(w->services);
     network_free(w->network);
     sim_raft_free(w->raft);

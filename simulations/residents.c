@@ -102,10 +102,15 @@ static const char *obstacle(const struct agent *a, const struct function *f, uin
         (f->disk != NULL && !has_label(a, "disk", f->disk))) {
         return "without the label";
     }
+    uint64_t disk_mib = f->disk_mib;
     for (const struct instance_run *i = a->instances; i != NULL; i = i->next) {
+        disk_mib += i->gone || i->stopping ? 0 : i->function->disk_mib;
         if (!i->gone && !i->stopping && (shuns(f, i->function) || shuns(i->function, f))) {
             return "against an anti-affinity";
         }
+    }
+    if (disk_mib << 20 > a->volumes.disk_bytes || f->directory > a->volumes.directories_count) {
+        return "without its disk or directory";
     }
     uint32_t usable = 0;
     for (size_t k = 0; k < a->inventory.gpus_count; k++) {

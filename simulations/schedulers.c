@@ -6,11 +6,14 @@
 #include "simulations/backups.h"
 #include "simulations/canaries.h"
 #include "simulations/checks.h"
+#include "simulations/console.h"
 #include "simulations/handlers.h"
 #include "simulations/keepers.h"
 #include "simulations/manifests.h"
+#include "simulations/pool_cloud.h"
 #include "simulations/reads.h"
 #include "simulations/replacements.h"
+#include "simulations/replay/round_checks.h"
 #include "simulations/stores.h"
 #include "simulations/tamper.h"
 #include "simulations/versions.h"
@@ -19,6 +22,7 @@
 
 enum { ELECTION_TIMEOUT_MS = 300, HEARTBEAT_MS = 30, SNAPSHOT_TRAILING = 32, TELL_MS = 250 };
 enum { SLOW_ELECTION_TIMEOUT_MS = 500, SLOW_HEARTBEAT_MS = 125, SLOW_TICK_MS = 50 };
+enum { VERY_SLOW_ELECTION_TIMEOUT_MS = 1000, VERY_SLOW_TICK_MS = 250 };
 enum { REDIAL_MS = 40 };
 
 static const struct replica_config replica_defaults = {.election_timeout_ms = ELECTION_TIMEOUT_MS,
@@ -37,6 +41,9 @@ struct core_time scheduler_time(const struct scheduler *s)
 
 void scheduler_send(struct scheduler *s, uint64_t peer, const struct message *m)
 {
+    if (console_receive(s, peer, m)) {
+        return;
+    }
     s->encode.size = 0;
     struct status encoded = message_encode(m, &s->encode);
     CHECK(status_is_ok(encoded));
@@ -101,6 +108,7 @@ static void apply(struct scheduler *s, uint64_t index, const struct command *cmd
     struct status applied = core_apply(s->core, scheduler_time(s), index, cmd, &msg);
     checks_moved(s->world->checks, s, index, cmd);
     manifests_applied(s, cmd);
+    cloud_applied(s, cmd, applied);
     reads_applied(s->world->reads, s);
     if (s->store != NULL) {
         store_applied(s->store, cmd, applied);
@@ -360,11 +368,19 @@ static void env_admitted(void *data, uint64_t handle, const struct message *admi
     }
 }
 
+void scheduler_receive(struct scheduler *s, uint64_t peer, struct bytes payload)
+{
+    struct message m;
+    if (decode(s, payload, &m) && core_admit(s->core, scheduler_time(s), peer, &m)) {
+        env_admitted(s, peer, &m);
+    }
+}
+
 static void on_message(void *data, uint64_t handle, struct endpoint *peer, struct bytes payload)
 {
     struct scheduler *s = data;
     struct message m;
-    if (!decode(s, payload, &m)) {
+    if (peer->revoked || !decode(s, payload, &m)) {
         return;
     }
     if (m.type == MESSAGE_MEMBER_REPORT) {
@@ -421,11 +437,13 @@ static void on_tick(struct world *w, void *data, uint64_t epoch)
         world_at(w, s->endpoint->paused_until_us, on_tick, s, epoch);
         return;
     }
-    core_tick(s->core, scheduler_time(s));
+    (world_is_very_slow(w) ? round_checks_tick_unchecked : core_tick)(s->core, scheduler_time(s));
     if (s->store != NULL) {
         store_tick(s->store);
     }
-    const uint32_t tick_ms = world_is_slow(w) ? SLOW_TICK_MS : CORE_TICK_MS;
+    const uint32_t tick_ms = world_is_very_slow(w) ? VERY_SLOW_TICK_MS
+                             : world_is_slow(w)    ? SLOW_TICK_MS
+                                                   : CORE_TICK_MS;
     if (s->ticks++ % (TELL_MS / tick_ms) == 0) {
         versions_tell(s);
         replacements_tick(s);
@@ -453,10 +471,15 @@ void scheduler_start(struct scheduler *s)
     s->member = true;
     s->unreadable = false;
     memset(s->heard, 0, sizeof s->heard);
+    memset(s->consoles, 0, sizeof s->consoles);
     world_trace(w, "%s starts", s->name);
     struct replica_config config = replica_defaults;
     config.snapshot_age_ms = 4000; /* a run lasts a minute */
-    if (world_is_slow(w)) {
+    if (world_is_very_slow(w)) {
+        config.election_timeout_ms = VERY_SLOW_ELECTION_TIMEOUT_MS;
+        config.heartbeat_ms = VERY_SLOW_TICK_MS;
+        config.snapshot_age_ms = 400000;
+    } else if (world_is_slow(w)) {
         config.election_timeout_ms = SLOW_ELECTION_TIMEOUT_MS;
         config.heartbeat_ms = SLOW_HEARTBEAT_MS;
         config.snapshot_age_ms = 40000;
@@ -594,6 +617,7 @@ void schedulers_free(struct schedulers *all)
         arena_close(&s->decode);
         buffer_close(&s->encode);
     }
+    buffer_close(&all->rows);
     mem_free(all);
 }
 
@@ -634,6 +658,24 @@ struct scheduler *schedulers_leader(struct schedulers *all)
         }
     }
     return leader;
+}
+
+void schedulers_transferred(void *data, struct status s, const char *message)
+{
+    world_trace(data, "transfer: %s %s", status_name(s.code), message);
+}
+
+void schedulers_transfer(struct world *w, void *data, uint64_t arg)
+{
+    (void)data;
+    (void)arg;
+    const struct scheduler *leader = schedulers_leader(w->schedulers);
+    if (leader != NULL) {
+        const struct scheduler *to =
+            &w->schedulers->each[(leader->number + 1) % w->schedulers->count];
+        world_trace(w, "transfer from %s to %s", leader->name, to->name);
+        replica_transfer(leader->replica, to->id, schedulers_transferred, w);
+    }
 }
 
 struct scheduler *schedulers_find(struct schedulers *all, const char *address)

@@ -11,7 +11,13 @@
 #include "scheduler/state/catalog.h"
 #include "simulations/network.h"
 
-enum { EARLY_MAX = 4096 };
+enum { EARLY_MAX = 4096, CONSOLE_USERS = 3 };
+
+/* console.h */
+struct console_listener {
+    void (*fn)(void *data, const struct message *m);
+    void *data;
+};
 
 /* What one scheduler knows of another one's program. */
 struct heard_scheduler {
@@ -50,6 +56,7 @@ struct scheduler {
     uint64_t clock_rate_ppm;  /* and run at their own pace: this much faster */
     int64_t clock_ahead_ms;   /* wall clocks differ, and jump */
     uint64_t applied;
+    bool consoles[CONSOLE_USERS]; /* that its core knows */
     struct arena decode;
     struct buffer encode;
     /* For the bugs in tamper.c: whose message the core is being given, and an output. */
@@ -66,6 +73,8 @@ struct schedulers {
     struct scheduler each[SCHEDULERS_MAX];
     uint32_t count, founders;
     uint32_t version; /* the cluster's, as soon as one of them has applied it */
+    struct console_listener listeners[CONSOLE_USERS];
+    struct buffer rows; /* of console_query */
 };
 
 /* The first `founders` found the cluster; the others may join later. */
@@ -84,9 +93,15 @@ bool scheduler_paused(const struct scheduler *s);
 void scheduler_retire(struct scheduler *s);
 /* Sends a message as it is. */
 void scheduler_send(struct scheduler *s, uint64_t peer, const struct message *m);
+/* A user's request, which has not come over the network. */
+void scheduler_receive(struct scheduler *s, uint64_t peer, struct bytes payload);
 struct core_time scheduler_time(const struct scheduler *s);
 /* The one that leads and has told its core so; NULL: none. */
 struct scheduler *schedulers_leader(struct schedulers *s);
+/* An event: the leader hands over to the next scheduler. */
+void schedulers_transfer(struct world *w, void *data, uint64_t arg);
+/* Traces the end of a transfer; data is the world. */
+void schedulers_transferred(void *data, struct status s, const char *message);
 struct scheduler *schedulers_find(struct schedulers *s, const char *address);
 
 #endif

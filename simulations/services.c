@@ -1,7 +1,5 @@
 #include "simulations/services.h"
 
-#include "common/function/manifest_limits.h"
-#include "common/manifest/load.h"
 #include "simulations/instances.h"
 #include "simulations/ledger.h"
 #include "simulations/operators.h"
@@ -227,37 +225,14 @@ static void manifest_draw(struct world *w, uint32_t number, bool gpu, struct buf
 
 static void function_draw(struct world *w, uint32_t number, struct arena *a, struct function *out)
 {
-    struct function_spec *spec = mem_must(arena_zalloc(a, 1, sizeof *spec));
     struct buffer yaml = {0};
     const bool gpu = world_chance(w, number == 0 ? 1000 : 500) && world_has(w, FEATURE_GPUS);
     manifest_draw(w, number, gpu, &yaml);
-    world_trace(w, "manifest %.*s", (int)yaml.size, (const char *)yaml.data);
-    CHECK(
-        status_is_ok(manifest_parse(MANIFEST_FILE, bytes_of(yaml.data, yaml.size), a, spec, NULL)));
+    function_parse(w, a, out, "%.*s", (int)yaml.size, (const char *)yaml.data);
     buffer_close(&yaml);
-    const uint32_t start_ms = (uint32_t)log_uniform(w, 250, START_MS_MAX);
-    *out = (struct function){.name = spec->name,
-                             .drawn = spec,
-                             .cpu_millis = spec->cpu_millis,
-                             .memory_mib = (uint32_t)(spec->memory_bytes >> 20),
-                             .gpu_count = spec->gpu_count,
-                             .priority =
-                                 spec->priority != 0 ? spec->priority : MANIFEST_PRIORITY_DEFAULT,
-                             .scale_min = spec->scale_min,
-                             .scale_max = spec->scale_max,
-                             .concurrency = spec->concurrency,
-                             .timeout_ms = (uint32_t)spec->timeout_ms,
-                             .startup_timeout_ms = (uint32_t)spec->startup_timeout_ms,
-                             .backoff_ms_max = (uint32_t)spec->retry_cap_ms,
-                             .start_ms_min = start_ms / 2,
-                             .start_ms_max = start_ms,
-                             .start_fails = 50,
-                             .start_hangs = 10,
-                             .fails = 50,
-                             .crashes = 10,
-                             .hangs = 10,
-                             .phi = number % 2 == 0,
-                             .tree = out->tree};
+    out->start_ms_max = (uint32_t)log_uniform(w, 250, START_MS_MAX);
+    out->start_ms_min = out->start_ms_max / 2;
+    out->phi = number % 2 == 0;
 }
 
 /* Every number is drawn under all features, so that a feature changes only its own property. */
@@ -405,7 +380,9 @@ void services_end(struct world *w)
 {
     for (uint32_t n = 0; n < w->agents->count; n++) {
         instances_return(&w->agents->each[n]);
-        operators_node(w->operators, world_now(w), "node.uncordon", w->agents->each[n].name);
+        if (w->pools == NULL) {
+            operators_node(w->operators, world_now(w), "node.uncordon", w->agents->each[n].name);
+        }
     }
     for (size_t k = 0; k < w->functions_count; k++) {
         operators_scale(w->operators, world_now(w), &w->functions[k], 0);

@@ -16,7 +16,7 @@
 #include "simulations/invariants.h"
 #include "simulations/lost_disks.h"
 #include "simulations/operators.h"
-#include "simulations/pool_scenario.h"
+#include "simulations/pools.h"
 #include "simulations/population.h"
 #include "simulations/raft_chaos.h"
 #include "simulations/reads.h"
@@ -97,7 +97,7 @@ static void wait_converged(struct world *w, void *data, uint64_t since_us)
 {
     (void)data;
     char why[SIMULATION_FAILURE_BYTES_MAX / 2];
-    if (w->services != NULL && instances_hang(w)) { /* Their timeouts can outlast the load. */
+    if (w->ledger != NULL && instances_hang(w)) { /* Their timeouts can outlast the load. */
         world_after(w, POLL_MS * MS_US, wait_converged, NULL, world_now(w));
         return;
     }
@@ -124,7 +124,7 @@ static void wait_released(struct world *w, void *data, uint64_t since_us)
     if (!judges && !w->clients->stopped) {
         w->clients->stopped = true;
         spawners_stop(w->spawners);
-        if (w->services != NULL) {
+        if (w->ledger != NULL) {
             services_end(w);
         }
     }
@@ -147,6 +147,10 @@ static void heal(struct world *w, void *data, uint64_t arg)
     faults_heal(w);
     if (world_has_faults(w)) {
         world_disturb(w);
+    }
+    if (w->pools != NULL) {
+        pools_heal(w, wait_released);
+        return;
     }
     const uint64_t end_us = world_now(w) + (w->shape.load_seconds - w->shape.seconds) * SECOND_US;
     world_at(w, end_us, wait_released, NULL, end_us);
@@ -181,8 +185,10 @@ static void world_open(struct world *w, const struct simulation_options *options
     w->invariants = invariants_new(w);
     if (w->services != NULL) {
         services_deploy(w);
+    } else if (w->pools != NULL) {
+        pools_deploy(w);
     }
-    for (size_t f = 0; f < FUNCTIONS_COUNT && w->services == NULL; f++) {
+    for (size_t f = 0; f < FUNCTIONS_COUNT && w->ledger == NULL; f++) {
         operators_deploy(w->operators, world_now(w), &functions[f], 1);
     }
     if (world_has(w, FEATURE_FLEET)) {
@@ -231,7 +237,6 @@ static const struct other_world {
     struct status (*run)(const struct simulation_options *options, struct simulation_result *out);
 } other_worlds[] = {
     {"contention", "functions compete for a full cluster", contention_run},
-    {"pools", "a node pool whose provider misbehaves", pool_scenario_run},
     {"raft", "bare replicas under chaos; takes no bugs", run_raft},
     {"disks", "a majority restarts with empty disks; takes no bugs", run_disks},
 };

@@ -12,6 +12,7 @@ enum {
     DEADLINE_MS_MAX = 20000,
     DELAY_MS_MAX = 8000,
     PAYLOAD_BYTES = 16,
+    KEPT_MAX = 1024,
 };
 
 enum request_kind { REQUEST_SPAWN, REQUEST_READ, REQUEST_CANCEL, REQUEST_REDRIVE };
@@ -49,6 +50,8 @@ struct spawners {
     struct spawn_request **requests;
     uint64_t requests_count, requests_capacity;
     uint64_t outstanding, spawned, done;
+    struct errand *kept[KEPT_MAX]; /* the jobs of spawners_job that may be open */
+    size_t kept_count;
     bool stopped;
     struct buffer encode;
 };
@@ -427,7 +430,7 @@ static void act(struct world *w, void *data, uint64_t arg)
     uint64_t dice = world_below(w, 100);
     struct errand *e = dice < 60 ? NULL : pick_errand(p);
     if (dice < 60 || e == NULL) {
-        if (w->services == NULL) { /* Drawn functions have their own load. */
+        if (w->ledger == NULL) { /* Drawn functions have their own load. */
             spawn_one(p, &functions[world_below(w, FUNCTIONS_COUNT)]);
         }
         return;
@@ -448,6 +451,49 @@ static void act(struct world *w, void *data, uint64_t arg)
 void spawners_spawn(struct spawners *all, const struct function *f)
 {
     spawn_one(&all->each[errands_count(all->world->errands) % all->count], f);
+}
+
+struct errand *spawners_job(struct spawners *all, const struct function *f)
+{
+    struct errand *e = errand_new(all->world->errands, f);
+    CHECK(all->kept_count < KEPT_MAX);
+    all->kept[all->kept_count++] = e;
+    (void)snprintf(e->key, sizeof e->key, "job-%" PRIu64, e->number);
+    request_send(all->world, request_new(&all->each[0], REQUEST_SPAWN, e), 0);
+    return e;
+}
+
+uint32_t spawners_open(struct spawners *all, const struct function *f)
+{
+    const uint64_t now_us = world_now(all->world);
+    uint32_t count = 0;
+    size_t kept = 0;
+    for (size_t i = 0; i < all->kept_count; i++) {
+        struct errand *e = all->kept[i];
+        if (e->ended_us == 0 && (e->acknowledged || now_us < e->asked_us + PATIENCE_MS * MS_US)) {
+            all->kept[kept++] = e;
+            count += e->function == f;
+        }
+    }
+    all->kept_count = kept;
+    return count;
+}
+
+void spawners_keep(struct spawners *all, const struct function *f, uint32_t count)
+{
+    for (uint32_t open = count == 0 ? 0 : spawners_open(all, f); open < count; open++) {
+        (void)spawners_job(all, f);
+    }
+}
+
+uint64_t spawners_unfinished(const struct spawners *all)
+{
+    uint64_t count = 0;
+    for (uint64_t i = 0; i < errands_count(all->world->errands); i++) {
+        const struct errand *e = errand_at(all->world->errands, i);
+        count += e->acknowledged && !e->accepted && !function_is_in_tree(e->function);
+    }
+    return count;
 }
 
 void spawners_redrive(struct spawners *all, struct errand *e)

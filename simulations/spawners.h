@@ -24,6 +24,12 @@ void spawners_start(struct spawners *s);
 void spawners_stop(struct spawners *s);
 /* Spawns one invocation. */
 void spawners_spawn(struct spawners *s, const struct function *f);
+/* The same without a delay, a deadline or a priority. */
+struct errand *spawners_job(struct spawners *s, const struct function *f);
+/* How many of those have not ended. */
+uint32_t spawners_open(struct spawners *s, const struct function *f);
+/* Adds such jobs until that many are open. */
+void spawners_keep(struct spawners *s, const struct function *f, uint32_t count);
 void spawners_redrive(struct spawners *s, struct errand *e);
 /* One more batch of errands that must all be done. */
 void spawners_final(struct spawners *s, uint32_t each);
@@ -37,5 +43,7 @@ struct endpoint *spawners_endpoint(struct spawners *s, uint32_t number);
 uint64_t spawners_outstanding(const struct spawners *s);
 uint64_t spawners_spawned(const struct spawners *s);
 uint64_t spawners_done(const struct spawners *s);
+/* Acknowledged invocations outside trees that have not succeeded. */
+uint64_t spawners_unfinished(const struct spawners *s);
 
 #endif

@@ -1,5 +1,6 @@
 #include "simulations/tamper.h"
 
+#include "scheduler/state/pools.h"
 #include "simulations/canaries.h"
 #include "simulations/errands.h"
 
@@ -113,6 +114,21 @@ static void misread_node(const struct scheduler *s, struct node_register *r)
     }
 }
 
+static void list_shorten(const struct scheduler *s, struct admin *report)
+{
+    size_t kept = 0;
+    for (size_t i = 0; i < report->args_count; i++) {
+        char name[NAME_BYTES_MAX + 1];
+        const struct pair *p = &report->args[i];
+        (void)snprintf(name, sizeof name, "%.*s", (int)strcspn(p->value, " "), p->value);
+        if (strcmp(p->key, "machine") != 0 ||
+            catalog_machine_find(core_catalog(s->core), name) != NULL) {
+            report->args[kept++] = *p;
+        }
+    }
+    report->args_count = kept;
+}
+
 bool tamper_receive(struct scheduler *s, uint64_t *peer, struct message *m)
 {
     s->asker = *peer;
@@ -126,6 +142,10 @@ bool tamper_receive(struct scheduler *s, uint64_t *peer, struct message *m)
     if (m->type == MESSAGE_ADMIN && strcmp(m->admin.action, "node.drain") == 0 &&
         is(s, SIMULATION_BUG_DRAIN_LOST)) {
         m->admin.action = "node.cordon";
+    }
+    if (m->type == MESSAGE_ADMIN && strcmp(m->admin.action, "pool.report") == 0 &&
+        is(s, SIMULATION_BUG_SHORT_LIST)) {
+        list_shorten(s, &m->admin);
     }
     if (m->type == MESSAGE_ADMIN && strcmp(m->admin.action, "invocation.cancel") == 0 &&
         core_is_leader(s->core) && world_bug(s->world, SIMULATION_BUG_CANCEL_LOST, 3)) {
@@ -178,8 +198,21 @@ static void propose_again(struct scheduler *s, const struct command *c)
     buffer_close(&bytes);
 }
 
+static void pool_change(const struct scheduler *s, struct command *c)
+{
+    if (c->type == COMMAND_POOL_PUT && is(s, SIMULATION_BUG_HIGH_MAX)) {
+        c->command_pool_put.spec->max += 2;
+    } else if (c->type == COMMAND_POOL_PUT && is(s, SIMULATION_BUG_SHORT_LIFE)) {
+        c->command_pool_put.spec->max_age_ms = UINT64_C(25) * 60 * 1000;
+    } else if (c->type == COMMAND_MACHINE_MOVE && is(s, SIMULATION_BUG_NO_DRAIN) &&
+               c->command_machine_move.state == MACHINE_LEAVING) {
+        c->command_machine_move.state = MACHINE_REMOVING;
+    }
+}
+
 void tamper_propose(struct scheduler *s, struct command *c)
 {
+    pool_change(s, c);
     canaries_tamper(s, c);
     if (c->type == COMMAND_AUDIT && is(s, SIMULATION_BUG_AUDIT_BATCH)) {
         c->command_audit.entries_count = 1;

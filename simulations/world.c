@@ -111,7 +111,7 @@ static uint64_t mix(uint64_t z)
 
 uint64_t world_stream_start(uint64_t seed, uint32_t stream)
 {
-    return mix(mix(seed + GAMMA) + (stream + UINT64_C(1)) * GAMMA);
+    return mix(mix(seed + GAMMA) + (stream + UINT64_C(1) - FEATURE_RETENTION) * GAMMA);
 }
 
 void world_stream_use(struct world *w, uint32_t stream)

@@ -90,6 +90,8 @@ struct world {
     struct ledger *ledger;
     struct invariants *invariants;
     struct manifests *manifests;
+    struct cloud *cloud;
+    struct pools *pools;
     uint64_t bug_count;
 };
 
@@ -107,6 +109,12 @@ static inline bool world_has_faults(const struct world *w)
 static inline bool world_is_slow(const struct world *w)
 {
     return w->shape.load_seconds > w->shape.seconds;
+}
+
+/* Runs of an hour tick still less often. */
+static inline bool world_is_very_slow(const struct world *w)
+{
+    return world_has(w, FEATURE_POOLS);
 }
 
 /* ---- Time and events ---- */

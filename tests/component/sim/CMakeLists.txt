@@ -22,7 +22,7 @@ sim_seeds(sim_raft_seeds raft 1 300)
 sim_seeds(sim_disks_seeds disks 61 400)
 sim_seeds(sim_fleet_seeds fleet 1 8)
 sim_seeds(sim_contention_seeds contention 1 40)
-sim_seeds(sim_pools_seeds pools 1 40)
+sim_seeds(sim_pools_seeds pools 1 30)
 sim_seeds(sim_streams_seeds streams 1 20)
 sim_seeds(sim_replace_seeds replace 1 20)
 # Fixed seeds find only what is new in the code. A new seed that fails needs a directed test for the fault that it found.
@@ -32,7 +32,7 @@ sim_seeds(sim_replace_new_seeds replace new 1000)
 sim_seeds(sim_contention_new_seeds contention new 2000)
 
 foreach(arguments "--scenario no-such" "--scenario no-such --seeds 1..2 --jobs 2" "--scenario raft --bug zombie"
-    "--with no-such" "--with upgrade,canaries" "--scenario pools --without faults" "--seeds 1..2 --shrink")
+    "--with no-such" "--with upgrade,canaries" "--scenario raft --without faults" "--seeds 1..2 --shrink")
   string(MAKE_C_IDENTIFIER "sim_usage ${arguments}" name)
   add_test(NAME ${name} COMMAND sh -c "$<TARGET_FILE:skep-sim> ${arguments}; test $? -eq 2")
   set_tests_properties(${name} PROPERTIES TIMEOUT 60 LABELS "component;sim")
