@@ -48,8 +48,9 @@
  * who changed a function. 11: restores of the whole state, backups that share images, reports of
  * the schedulers' health. 12: restores revoke the members that a revoked certificate admitted,
  * web.ready, web.affinity, web.connections, stream_grace, request bodies as items. 13: one release
- * for the functions of a manifest, and what children inherit from their root invocation. */
-enum { VERSION_LATEST = 13 };
+ * for the functions of a manifest, and what children inherit from their root invocation. 14: the
+ * templates of node pools, and a machine beyond a pool's max. */
+enum { VERSION_LATEST = 14 };
 
 struct version_range {
     uint32_t min, max;

@@ -119,6 +119,7 @@ skep_library(scheduler_core
     pools/pool_resize.c
     pools/pool_rounds.c
     pools/pool_sizing.c
+    pools/pool_template.c
     query/job_search.c
     query/query.c
     query/query_access.c

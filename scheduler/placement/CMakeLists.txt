@@ -24,8 +24,9 @@ skep_library(scheduler_placement
     load_levels.c
     node_tree.c
     packer.c
+    pool_bursts.c
     pool_forecast.c
-    pool_packing.c
+    pool_plan.c
     load_target.c
     preemption_policy.c
     run_times.c

@@ -59,7 +59,7 @@ static void contest_run(struct fleet *f, struct fleet_group *g, struct contest *
  * function is part of the arrival that opened it, unless that was before this leader's time. */
 static bool is_arrival(const struct fleet *f, const struct fleet_group *g)
 {
-    if (f->with_gpus.count == 0 || g->arrived) {
+    if (f->with_gpus.count == 0 || f->is_copy || g->arrived) {
         return false;
     }
     return !fleet_group_shares_equally(g) || g->opened == NULL || g->opened->carriers_count == 0 ||
@@ -89,7 +89,7 @@ bool fleet_choose(struct fleet *f, struct fleet_group *g, uint64_t now_us, struc
     if (arrives && demand.gpus > 0) {
         packer_note_arrival(f->packer, &demand);
     }
-    if (f->with_gpus.count > 0 && packer_prepare(f->packer)) {
+    if (f->with_gpus.count > 0 && !f->is_copy && packer_prepare(f->packer)) {
         c.packer = f->packer;
     }
     fleet_group_forgive(g, now_us);

@@ -122,7 +122,7 @@ void fleet_index_put(struct fleet *f, struct fleet_node *n)
     n->branch.own = offer_of(f, n);
     order_set(&n->branch, n);
     node_tree_insert(tree_of(f, &n->branch), &n->branch);
-    if (n->devices.count > 0) {
+    if (n->devices.count > 0 && !f->is_copy) {
         pack(f, n);
     }
 }

@@ -15,6 +15,7 @@
 #ifndef SCHEDULER_PLACEMENT_FLEET_INTERNAL_H
 #define SCHEDULER_PLACEMENT_FLEET_INTERNAL_H
 
+#include "common/arena.h"
 #include "proto/volumes.h"
 #include "scheduler/placement/devices.h"
 #include "scheduler/placement/fleet.h"
@@ -149,6 +150,7 @@ struct fleet_group {
 struct fleet {
     enum fleet_policy policy;
     bool disks_shared;
+    bool is_copy;             /* for pool_plan.c; it has no packer */
     struct fleet_node *nodes; /* the latest gain first */
     uint64_t ids, gains, decisions, looks;
     size_t groups_count;
@@ -187,6 +189,13 @@ void fleet_index_check(const struct fleet *f);
 
 /* The node's label with that key; NULL without one. */
 const struct tag *fleet_node_label(const struct fleet_node *n, const struct tag *key);
+
+/* Makes a new node like a node of another fleet, but closed, and without instances, stock and
+ * caches. repaired: no GPU is dirty, and no directory unavailable. The arena must outlast it. */
+void fleet_node_copy(struct fleet *f, struct fleet_node *n, const struct fleet_node *from,
+                     bool repaired, struct arena *a);
+/* Sets whether the node takes instances. */
+void fleet_node_open(struct fleet *f, struct fleet_node *n, bool open);
 
 /* ---- fleet_groups.c ---- */
 

@@ -137,6 +137,64 @@ void fleet_node_describe(struct fleet *f, struct fleet_node *n, const struct fle
     fleet_gain(f, n);
 }
 
+static void volumes_copy(struct fleet *f, struct fleet_node *n, const struct node_volumes *from,
+                         bool repaired, struct arena *a)
+{
+    struct directory_report directories[DIRECTORIES_MAX];
+    struct volume_inventory v = {.disk_bytes = from->disk_bytes, .directories = directories};
+    for (size_t i = 0; i < from->count && v.directories_count < DIRECTORIES_MAX; i++) {
+        if (from->all[i].directory != NULL) {
+            struct directory_report *d = &directories[v.directories_count++];
+            *d = *from->all[i].directory;
+            d->problem = repaired ? "" : d->problem;
+        }
+    }
+    struct volume_inventory kept;
+    (void)mem_must(status_is_ok(volume_inventory_copy(a, &v, &kept)) ? n : NULL);
+    fleet_node_volumes(f, n, &kept);
+}
+
+void fleet_node_copy(struct fleet *f, struct fleet_node *n, const struct fleet_node *from,
+                     bool repaired, struct arena *a)
+{
+    struct pair *labels = mem_must(arena_zalloc(a, from->labels_count, sizeof *labels));
+    for (size_t i = 0; i < from->labels_count; i++) {
+        labels[i] = (struct pair){.key = tag_text(from->labels[i]->key),
+                                  .value = tag_text(from->labels[i])};
+    }
+    struct gpu_report gpus[GPUS_MAX];
+    struct gpu_inventory inventory = {
+        .state = GPU_STATE_OK, .gpus = gpus, .shared = from->devices.shared};
+    for (; inventory.gpus_count < from->devices.count; inventory.gpus_count++) {
+        const struct device *d = &from->devices.all[inventory.gpus_count];
+        struct gpu_report *g = &gpus[inventory.gpus_count];
+        *g = d->kind->report;
+        g->health = GPU_HEALTH_OK;
+        g->uuid = d->uuid;
+        g->dirty = d->dirty && !repaired ? "dirty" : "";
+    }
+    fleet_node_describe(f, n,
+                        &(struct fleet_facts){.ready = true,
+                                              .mode = NODE_MODE_CORDONED,
+                                              .cpu_millis = from->cpu_millis,
+                                              .memory_bytes = from->memory_bytes,
+                                              .reads = from->reads,
+                                              .labels = labels,
+                                              .labels_count = from->labels_count,
+                                              .gpus = &inventory});
+    n->able = from->able;
+    volumes_copy(f, n, &from->volumes, repaired, a);
+}
+
+void fleet_node_open(struct fleet *f, struct fleet_node *n, bool open)
+{
+    n->normal = open;
+    fleet_index_put(f, n);
+    if (open) {
+        fleet_gain(f, n);
+    }
+}
+
 void fleet_node_remove(struct fleet *f, struct fleet_node *n)
 {
     CHECK(n->holds == NULL);

@@ -38,4 +38,18 @@ static inline struct resources resources_add(struct resources a, struct resource
                               .lent_cpu_millis = a.lent_cpu_millis + b.lent_cpu_millis * times};
 }
 
+static inline int64_t resources_times_in(int64_t most, int64_t amount, int64_t one)
+{
+    const int64_t times = one <= 0 ? most : amount > 0 ? amount / one : 0;
+    return times < most ? times : most;
+}
+
+/* How many times `one` fits into `amount`. */
+static inline int64_t resources_times(struct resources amount, struct resources one)
+{
+    const int64_t by_cpu = resources_times_in(INT32_MAX, amount.cpu_millis, one.cpu_millis);
+    const int64_t by_gpus = resources_times_in(by_cpu, amount.gpu_millis, one.gpu_millis);
+    return resources_times_in(by_gpus, amount.memory_bytes, one.memory_bytes);
+}
+
 #endif

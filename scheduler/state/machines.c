@@ -218,7 +218,7 @@ static struct status machine_create(struct catalog *c, struct catalog_pool *p,
     if (catalog_node_find(c, name.text) != NULL && (wanted || !machine_name_is_of(name.text, p))) {
         return status_fail(msg, STATUS_EXISTS, "there is a node %s already", name.text);
     }
-    if (wanted && (p->deleting || p->machines_count >= p->spec.max)) {
+    if (wanted && (p->deleting || p->machines_count >= pool_surge_max(c, p))) {
         return status_fail(msg, STATUS_LIMIT, "pool %s may not grow", p->name);
     }
     struct catalog_machine *m = machine_add(c, p, name.text, move->state);

@@ -44,6 +44,12 @@ uint64_t pool_boot_max_ms(const struct catalog_pool *p)
                                                      : measured_ms;
 }
 
+uint32_t pool_surge_max(const struct catalog *c, const struct catalog_pool *p)
+{
+    return p->spec.max + (catalog_cluster_version(c) >= POOL_TEMPLATE_VERSION && p->spec.max > 0 &&
+                          p->spec.max < POOL_MACHINES_MAX);
+}
+
 /* ---- Checks ---- */
 
 static const char *or_empty(const char *text)
@@ -82,6 +88,10 @@ struct status machine_size_check(const struct machine_size *size, struct errmsg 
     if (strlen(or_empty(size->gpu_model)) >= MACHINE_TEXT_BYTES) {
         return status_fail(msg, STATUS_LIMIT, "gpu_model: at most %d bytes are allowed",
                            MACHINE_TEXT_BYTES - 1);
+    }
+    if (size->registration.size > POOL_REGISTRATION_BYTES_MAX) {
+        return status_fail(msg, STATUS_LIMIT, "registration: at most %d bytes are allowed",
+                           POOL_REGISTRATION_BYTES_MAX);
     }
     return pairs_check(size->labels, size->labels_count, "labels", label_check, msg);
 }
@@ -146,12 +156,18 @@ static struct pair *pairs_copy(struct arena *a, const struct pair *from, size_t 
     return to;
 }
 
-static struct machine_size *size_copy(struct arena *a, const struct machine_size *from)
+struct machine_size *machine_size_copy(struct arena *a, const struct machine_size *from)
 {
     struct machine_size *to = mem_must(arena_alloc(a, sizeof *to));
     *to = *from;
     to->gpu_model = text_copy(a, from->gpu_model);
     to->labels = pairs_copy(a, from->labels, from->labels_count);
+    if (from->registration.size > 0) {
+        to->registration.data = memcpy(mem_must(arena_alloc(a, from->registration.size)),
+                                       from->registration.data, from->registration.size);
+    } else {
+        to->registration.data = NULL;
+    }
     return to;
 }
 
@@ -161,7 +177,7 @@ static void spec_put(struct catalog_pool *p, const struct pool_spec *spec)
     struct arena a = {0};
     struct pool_spec copy = *spec;
     copy.name = p->name;
-    copy.size = size_copy(&a, spec->size);
+    copy.size = machine_size_copy(&a, spec->size);
     copy.labels = pairs_copy(&a, spec->labels, spec->labels_count);
     copy.options = pairs_copy(&a, spec->options, spec->options_count);
     arena_close(&p->arena);
@@ -172,7 +188,7 @@ static void spec_put(struct catalog_pool *p, const struct pool_spec *spec)
 void pool_learn(struct catalog_pool *p, const struct machine_size *size)
 {
     arena_close(&p->learned_arena);
-    p->learned = size == NULL ? NULL : size_copy(&p->learned_arena, size);
+    p->learned = size == NULL ? NULL : machine_size_copy(&p->learned_arena, size);
 }
 
 struct catalog_pool *pool_add(struct catalog *c, const struct pool_spec *spec)

@@ -24,6 +24,8 @@ enum {
     POOL_GPUS_MAX = 64,       /* of a machine */
     MACHINE_SUFFIX_BYTES = 8, /* A managed machine is named POOL-SUFFIX. */
     MACHINE_TEXT_BYTES = 160,
+    POOL_REGISTRATION_BYTES_MAX = 256 << 10,
+    POOL_TEMPLATE_VERSION = 14, /* of the cluster; it also allows one machine beyond max */
 };
 
 /*     WANTED -> BOOTING -> JOINED <-> LEAVING -> REMOVING -> GONE
@@ -91,7 +93,11 @@ NODISCARD struct status pool_or_fail(const struct catalog *c, const char *name,
 
 /* The learned size, else the operator's. Never NULL; without CPU or memory it is not known. */
 const struct machine_size *pool_size(const struct catalog_pool *p);
+/* Compares what an operator can set. */
 bool machine_sizes_equal(const struct machine_size *a, const struct machine_size *b);
+struct machine_size *machine_size_copy(struct arena *a, const struct machine_size *from);
+/* How many machines the pool may have while a machine is being replaced. */
+uint32_t pool_surge_max(const struct catalog *c, const struct catalog_pool *p);
 /* How long a machine may take to join. */
 uint64_t pool_boot_max_ms(const struct catalog_pool *p);
 /* INVALID or LIMIT, naming the field. */

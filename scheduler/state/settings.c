@@ -207,6 +207,7 @@ static const struct {
     {NAMESPACES_SETTINGS "running", count_check, UNIT_COUNT},
     {POLICY_SETTING, policy_check, UNIT_COUNT},
     {RECLAIM_SETTING, reclaim_check, UNIT_DURATION},
+    {REPLACE_SETTING, date_check, UNIT_COUNT},
     {RETENTION_SETTING, retention_check, UNIT_DURATION},
     {"schedulers.dead_after", duration_check, UNIT_DURATION},
     {SCHEDULERS_EXPECTED_SETTING, count_check, UNIT_COUNT},
@@ -316,11 +317,12 @@ struct status setting_check_date(const char *key, const char *value, uint64_t no
                                  struct errmsg *msg)
 {
     uint64_t ms;
-    if (strcmp(key, BACKUP_SINCE_SETTING) == 0 && status_is_ok(date_parse(value, &ms, NULL)) &&
-        ms > now_ms + SETTING_FUTURE_MS_MAX) {
-        return status_fail(msg, STATUS_INVALID,
-                           "%s: %s is in the future, so no backup would be deleted until then", key,
-                           value);
+    const bool replaces = strcmp(key, REPLACE_SETTING) == 0;
+    if ((replaces || strcmp(key, BACKUP_SINCE_SETTING) == 0) &&
+        status_is_ok(date_parse(value, &ms, NULL)) && ms > now_ms + SETTING_FUTURE_MS_MAX) {
+        return status_fail(
+            msg, STATUS_INVALID, "%s: %s is in the future, so %s until then", key, value,
+            replaces ? "each new machine would be replaced again" : "no backup would be deleted");
     }
     return status_ok();
 }

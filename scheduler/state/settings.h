@@ -22,6 +22,9 @@ enum { HOLD_BYTES_MAX = 120 };
 enum { RECLAIM_MS_MIN = 1000, RECLAIM_MS_MAX = 7 * 24 * 3600 * 1000 };
 enum { NAMESPACE_WEIGHT_MAX = 1000 };
 
+/* The machines of node pools that were added before this date are replaced. */
+#define REPLACE_SETTING "pools.replace_before"
+
 /* How long records of the audit log are kept, and how often its head is signed. */
 #define AUDIT_KEEP_SETTING "audit.keep"
 #define AUDIT_KEEP_MS (UINT64_C(9600) * 3600 * 1000)

@@ -110,8 +110,8 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
         NUMBERS = "min max wanted machines ready booting leaving lost outdated cpu_millis "
                   "memory_bytes gpus"},
     [SHAPE_POOL_WHOLE] = {.name = "PoolWhole", .base = SHAPE_POOL,
-        TEXTS = "spare labels options",
-        NUMBERS = "boot_ms boot_max_ms idle_ms max_age_ms gpu_memory_bytes",
+        TEXTS = "spare directories labels options",
+        NUMBERS = "boot_ms boot_max_ms idle_ms max_age_ms gpu_memory_bytes disk_bytes",
         BOOLS = "gvisor images egress"},
     [SHAPE_POOL_SETTINGS] = {.name = "PoolSettings",
         TEXTS = "kind? spare? gpu_model?",

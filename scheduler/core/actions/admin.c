@@ -1,5 +1,6 @@
 /* Handlers of the actions that become log commands, except those of access control, which are in
  * admin_access.c. */
+#include "common/dates.h"
 #include "scheduler/core/access/access_rows.h"
 #include "scheduler/core/access/function_names.h"
 #include "scheduler/core/access/revision_rights.h"
@@ -197,6 +198,11 @@ struct status make_setting_set(const struct action *a, struct command *out)
         return status_fail(a->msg, STATUS_INVALID, "name the setting");
     }
     const char *value = arg_find(a->admin, "value");
+    if (strcmp(a->admin->name, REPLACE_SETTING) == 0 && strcmp(value, "now") == 0) {
+        char *date = mem_must(arena_alloc(a->arena, DATE_STRING_BYTES));
+        date_format(core_wall_ms(a->core, a->now) + 999, date);
+        value = date;
+    }
     TRY(setting_check(a->admin->name, value, a->msg));
     TRY(setting_check_date(a->admin->name, value, a->now.unix_ms, a->msg));
     value =

@@ -53,6 +53,7 @@ static const struct {
     [ALERT_CALLS_TIME_OUT] = {"calls_time_out", 0},
     [ALERT_NO_ROOM] = {"no_room", 30},
     [ALERT_POOL_AT_MAX] = {"pool_at_max", 60},
+    [ALERT_POOL_OUTDATED] = {"pool_outdated", 0},
     [ALERT_STARTS_REFUSED] = {"starts_refused", 30},
     [ALERT_GPU_UNHEALTHY] = {"gpu_unhealthy", 0},
     [ALERT_GPU_DIRTY] = {"gpu_dirty", 60},

@@ -47,23 +47,28 @@ size_t nodes_with(const struct core *c, enum fleet_stock kind, const struct dige
     return count;
 }
 
+struct fleet_facts node_facts(const struct core *c, const struct node *n)
+{
+    return (struct fleet_facts){.ready = node_starts_cells(n),
+                                .mode = n->mode,
+                                .cpu_millis = n->cpu_millis,
+                                .memory_bytes = n->memory_bytes,
+                                .reads = n->reads,
+                                .gvisor = n->gvisor[0] != '\0',
+                                .no_images = n->no_images[0] != '\0',
+                                .egress = n->egress,
+                                .no_phi = encryption_excludes(c, n),
+                                .labels = n->labels,
+                                .labels_count = n->labels_count,
+                                .gpus = n->gpu_said ? &n->gpu : NULL};
+}
+
 void node_describe(struct core *c, struct node *n)
 {
     c->nodes_reported -= n->counted;
     n->counted = n->admitted && n->registered;
     c->nodes_reported += n->counted;
-    const struct fleet_facts facts = {.ready = node_starts_cells(n),
-                                      .mode = n->mode,
-                                      .cpu_millis = n->cpu_millis,
-                                      .memory_bytes = n->memory_bytes,
-                                      .reads = n->reads,
-                                      .gvisor = n->gvisor[0] != '\0',
-                                      .no_images = n->no_images[0] != '\0',
-                                      .egress = n->egress,
-                                      .no_phi = encryption_excludes(c, n),
-                                      .labels = n->labels,
-                                      .labels_count = n->labels_count,
-                                      .gpus = n->gpu_said ? &n->gpu : NULL};
+    const struct fleet_facts facts = node_facts(c, n);
     fleet_node_describe(c->fleet, n->placed, &facts);
     c->fleet_changes++;
 }

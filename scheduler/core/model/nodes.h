@@ -112,6 +112,8 @@ struct stray {
 struct node *node_find(const struct core *c, const char *name);
 /* A round looks at the node's drain, isolation checks and CPU by then; 0: the next one. */
 void node_look_at(struct core *c, struct node *n, uint64_t due_us);
+/* Borrows from the node. pools/pool_template.c must keep each field that this reads. */
+struct fleet_facts node_facts(const struct core *c, const struct node *n);
 /* Tells placement what the node is now. Follows each change of its state, labels or GPUs at once:
  * placement borrows them. */
 void node_describe(struct core *c, struct node *n);

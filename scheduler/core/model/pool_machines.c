@@ -4,6 +4,7 @@
 #include "scheduler/core/model/node_gpus.h"
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/model/pool_states.h"
+#include "scheduler/state/settings.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -62,6 +63,22 @@ bool machine_is_doubled(const struct core *c, const struct catalog_machine *m)
     return w != NULL && w->alive > 1;
 }
 
+static uint64_t replace_before_ms(const struct core *c)
+{
+    return c->pools == NULL ? 0 : c->pools->replace_before_ms;
+}
+
+uint64_t pool_epoch(const struct core *c, const struct catalog_pool *p)
+{
+    return p->index + replace_before_ms(c);
+}
+
+bool machine_is_current(const struct core *c, const struct catalog_machine *m)
+{
+    return m->generation == m->pool->generation &&
+           (m->external || m->created_ms >= replace_before_ms(c));
+}
+
 const char *machine_outdated(const struct core *c, const struct catalog_machine *m)
 {
     const struct catalog_pool *p = m->pool;
@@ -72,8 +89,9 @@ const char *machine_outdated(const struct core *c, const struct catalog_machine 
     if (m->joined_ms != 0 && machine_is_doubled(c, m)) {
         return "the provider has several machines of this name";
     }
-    if (m->generation != p->generation) {
-        return "the pool's options have changed";
+    if (!machine_is_current(c, m)) {
+        return m->generation != p->generation ? "the pool's options have changed"
+                                              : "it is older than " REPLACE_SETTING;
     }
     if (p->spec.max_age_ms != 0 && m->joined_ms != 0 &&
         core_wall_ms(c, now) - m->joined_ms >= p->spec.max_age_ms) {

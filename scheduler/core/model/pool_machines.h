@@ -33,6 +33,11 @@ uint64_t machine_lost_us(const struct core *c, const struct catalog_machine *m);
 bool machine_is_faulty(const struct core *c, const struct catalog_machine *m);
 /* The last list shows several running machines of its name. A `remove` ends all of them. */
 bool machine_is_doubled(const struct core *c, const struct catalog_machine *m);
+/* Changes whenever an operator may have changed what the pool's next machine offers: with each
+ * change or resumption of the pool, and with the setting pools.replace_before. */
+uint64_t pool_epoch(const struct core *c, const struct catalog_pool *p);
+/* It has the pool's current options, and is not older than pools.replace_before. */
+bool machine_is_current(const struct core *c, const struct catalog_machine *m);
 /* Why the machine is to be replaced; NULL: it is not. */
 const char *machine_outdated(const struct core *c, const struct catalog_machine *m);
 /* "wanted", "booting", "ready", "lost", "cordoned", "leaving", "removing" or "stray". */

@@ -69,7 +69,8 @@ struct pool_watch *pool_watch_get(struct core *c, struct core_time now,
     }
     if (w->index != p->index) {
         w->index = p->index;
-        w->due_us = 0;
+        w->changed_us = now.mono_us;
+        w->due_us = w->template.due_us = 0;
         pool_watch_retry(w);
     }
     return w;
@@ -79,7 +80,6 @@ void pool_watch_retry(struct pool_watch *w)
 {
     w->add_fault = (struct provider_fault){.count = 0};
     w->list_fault.until_us = 0;
-    w->no_cdi = false;
     for (struct machine_watch *m = w->machines; m != NULL; m = m->hh.next) {
         m->removal.until_us = 0;
     }
@@ -103,6 +103,10 @@ void pool_watch_free(struct core *c, struct pool_watch *w)
     HASH_ITER(hh, w->machines, m, next) {
         machine_watch_free(w, m);
     }
+    if (w->template.placed != NULL) {
+        fleet_node_remove(c->fleet, w->template.placed);
+    }
+    arena_close(&w->template.arena);
     HASH_DEL(c->pools->pools, w);
     mem_free(w);
 }

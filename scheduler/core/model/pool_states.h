@@ -35,6 +35,7 @@ struct provider_fault {
     uint32_t count;
     bool definite; /* the provider has named a cause, so one failure is worth an alert */
     uint64_t first_us, last_us;
+    bool refused;      /* Credentials or options are wrong. A new runner ends the wait. */
     uint64_t until_us; /* no such order before; UINT64_MAX: until the pool or its runner changes */
     char text[MACHINE_TEXT_BYTES];
 };
@@ -61,12 +62,24 @@ struct pool_totals {
     uint64_t added, removed, join_failures, provider_errors;
 };
 
+/* See pools/pool_template.h. All zeros: the leader has not looked at the pool yet. */
+struct pool_template {
+    struct fleet_node *placed;
+    struct arena arena;
+    const struct machine_size *size; /* its source */
+    struct node_register offer;
+    bool registered; /* it is from a node's registration, not from a size */
+    bool certain;    /* and that node was there after the pool's last change */
+    uint64_t due_us;
+};
+
 struct pool_watch {
     char name[NAME_BYTES_MAX + 1];
-    uint64_t index;     /* of the record that the faults belong to */
-    uint64_t began_us;  /* since when this leader watches the pool */
-    uint64_t due_us;    /* of the next look */
-    uint32_t proposals; /* in flight; no look happens meanwhile */
+    uint64_t index;      /* of the record that the faults belong to */
+    uint64_t changed_us; /* when this leader saw that record first */
+    uint64_t began_us;   /* since when this leader watches the pool */
+    uint64_t due_us;     /* of the next look */
+    uint32_t proposals;  /* in flight; no look happens meanwhile */
     struct pool_want want;
     uint64_t at_max_us; /* since when want.at_max holds; 0: it does not */
     struct pool_runner runners[POOL_RUNNERS_MAX];
@@ -75,7 +88,8 @@ struct pool_watch {
     uint64_t listed_us;   /* when the last list that was believed was ordered; 0: none yet */
     uint64_t list_due_us; /* of the next list */
     struct provider_fault add_fault, list_fault;
-    bool no_cdi; /* The newest machine had GPUs but no CDI file. A change of the pool clears it. */
+    struct pool_template template;
+    char stalled[REASON_BYTES_MAX]; /* why no outdated machine can be replaced; may be empty */
     struct pool_totals totals;
     struct machine_watch *machines;
     UT_hash_handle hh;
@@ -83,8 +97,9 @@ struct pool_watch {
 
 struct pool_states {
     struct pool_watch *pools;
-    struct core_time now; /* of the last round */
-    uint64_t number_last; /* of orders and runners */
+    struct core_time now;       /* of the last round */
+    uint64_t number_last;       /* of orders and runners */
+    uint64_t replace_before_ms; /* the setting, as of the last round */
 };
 
 /* NULL: the leader has not looked at it yet. Borrowed until the next command is applied. */

@@ -120,7 +120,9 @@ static void step_leaving(struct pool_look *k, const struct catalog_machine *m,
     if (!pool_has_runner(k->watch, k->now) || has_stopped(k, m, w)) {
         return;
     }
-    if (is_drained(k, m)) {
+    const bool lacks =
+        k->counts.serving + k->counts.booting + k->counts.lost < k->watch->want.machines;
+    if (is_drained(k, m) && !(lacks && machine_may_return(k, m))) {
         machine_send(k, m, MACHINE_REMOVING, "it is drained");
     } else if (machine_lost_us(k->core, m) >= SECONDS_US(LOST_REPLACE_S) &&
                (k->pool->deleting || (state_age_ms(k, m) >= LOST_REMOVE_MS && !brake_holds(k)))) {

@@ -17,7 +17,7 @@ static bool fault_counts(const struct provider_fault *f)
 static const struct provider_fault *fault_find(const struct catalog_pool *p,
                                                const struct pool_watch *w, const char **verb)
 {
-    bool waits = w->add_fault.until_us == UINT64_MAX;
+    bool waits = w->add_fault.refused;
     for (const struct catalog_machine *m = p->machines; m != NULL; m = m->next) {
         const struct machine_watch *k = machine_watch_find(w, m->name);
         if (k != NULL && fault_counts(&k->removal)) {
@@ -62,6 +62,12 @@ static void managed_check(struct core *c, struct core_time now, const struct cat
                     "new machines did not join, %u times in a row: check their image and their "
                     "route to the schedulers, then run skep pool resume %s",
                     p->failures, p->name);
+    }
+    if (w->stalled[0] != '\0' && !p->deleting) {
+        found.kind = ALERT_POOL_OUTDATED;
+        found.since_us = 0;
+        found.count = 0;
+        alert_raise(c, now, &found, "%s", w->stalled);
     }
     if (w->at_max_us != 0) {
         (void)snprintf(command, sizeof command, "skep pool set %s --max N", p->name);

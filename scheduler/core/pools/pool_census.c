@@ -7,6 +7,7 @@
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/model/pool_machines.h"
+#include "scheduler/core/model/pool_states.h"
 #include "scheduler/core/scaling/demand.h"
 #include "scheduler/core/scaling/release_runs.h"
 #include "scheduler/core/scaling/release_starts.h"
@@ -15,18 +16,20 @@
 #include <stdio.h>
 #include <string.h>
 
-static_assert((int)POOLS_MAX <= (int)PACKING_POOLS_MAX, "each pool has a bit");
+static_assert((int)POOLS_MAX <= (int)PLAN_POOLS_MAX, "each pool has a bit");
 
 enum {
     SLICE_OBJECTS_MAX = 2048, /* functions, instances and nodes */
-    SLICE_LOOKS_MAX = 8192,
+    SLICE_STEPS_MAX = 4096,
+    SPREAD_NODES_MIN = 2,
+    BRIEF_RUNS_MIN = 4, /* within a boot time */
     RUN_US_ASSUMED = 1000000,
     ROLLOUT_PATIENCE_US = 15000000,
 };
 
-/* A node's bin, or what is left of a namespace's quota. */
+/* A node's copy, or what is left of a namespace's quota. */
 struct census_entry {
-    struct packing_bin *bin;
+    struct plan_node *node;
     struct resources quota;      /* beside the instances that are held or placed */
     struct resources load_quota; /* beside the instances that count as load */
     UT_hash_handle hh;
@@ -34,8 +37,9 @@ struct census_entry {
 
 /* A function's instances on nodes that keep them. */
 struct tally {
-    uint64_t busy, starting, resting;
+    uint64_t counted, busy, starting;
     uint64_t staying_busy;   /* of the busy and starting ones: nothing replaces them */
+    uint64_t lending;        /* of those: they wait for children, and have lent their CPU */
     uint64_t youngest_us;    /* the age of the latest attempt that runs; 0: none runs */
     uint64_t draining_slots; /* in use on draining nodes */
 };
@@ -57,7 +61,7 @@ static uint64_t less(uint64_t a, uint64_t b)
 
 static const char *name_keep(struct pool_census *s, const char *name)
 {
-    return mem_must(arena_text(&s->packing.arena, name, strlen(name)));
+    return mem_must(arena_text(&s->plan.arena, name, strlen(name)));
 }
 
 static struct census_entry *entry_find(struct census_entry *all, const char *name)
@@ -70,28 +74,23 @@ static struct census_entry *entry_find(struct census_entry *all, const char *nam
 static struct census_entry *entry_add(struct pool_census *s, struct census_entry **all,
                                       const char *kept_name)
 {
-    struct census_entry *e = mem_must(arena_zalloc(&s->packing.arena, 1, sizeof *e));
+    struct census_entry *e = mem_must(arena_zalloc(&s->plan.arena, 1, sizeof *e));
     HASH_ADD_KEYPTR(hh, *all, kept_name, strlen(kept_name), e);
     return e;
 }
 
-static struct resources capacity_of(const struct node *n)
+/* A fault that each machine of a pool has would otherwise fill the pool. */
+static struct plan_node *node_of(struct pool_census *s, const struct node *n)
 {
-    return (struct resources){.cpu_millis = n->cpu_millis,
-                              .memory_bytes = resources_bytes(n->memory_bytes),
-                              .gpu_millis = (int64_t)fleet_node_gpus(n->placed) * 1000};
-}
-
-static struct packing_bin *bin_of(struct pool_census *s, const struct node *n)
-{
-    struct census_entry *e = entry_find(s->bins, n->name);
+    struct census_entry *e = entry_find(s->nodes, n->name);
     if (e == NULL) {
-        const struct packing_bin bin = {
-            .node = name_keep(s, n->name), .pool = PACKING_NO_POOL, .capacity = capacity_of(n)};
-        e = entry_add(s, &s->bins, bin.node);
-        e->bin = packing_bin_new(&s->packing, &bin);
+        const char *name = name_keep(s, n->name);
+        const bool repaired =
+            n->gpu_unchecked || catalog_pool_of(&s->core->catalog, n->name) != NULL;
+        e = entry_add(s, &s->nodes, name);
+        e->node = plan_node_add(&s->plan, name, n->placed, repaired);
     }
-    return e->bin;
+    return e->node;
 }
 
 static struct census_entry *quotas_of(struct pool_census *s, const struct namespace_state *n)
@@ -125,6 +124,20 @@ static bool is_resting(const struct pool_census *s, const struct instance *i)
     return !is_busy(i) && !i->prewarmed && i->used_us >= s->since_us;
 }
 
+/* False: the instance does not count. fixed: it is busy or reserved. */
+static bool use_of(const struct pool_census *s, const struct instance *i, bool fixed,
+                   enum plan_use *use)
+{
+    const struct function_spec *spec = &i->function->current->spec;
+    *use = fixed              ? (i->cpu_lent ? PLAN_WAITS : PLAN_WORKS)
+           : is_resting(s, i) ? PLAN_RESTS
+           : spec->idle_auto  ? PLAN_SURPLUS
+                              : PLAN_WARM;
+    const bool spreads = spec->spread != NULL && spec->spread[0] != '\0';
+    return stays_on_node(i) &&
+           (*use < PLAN_WARM || (i->holding == HOLDING_STAYING && (*use == PLAN_WARM || spreads)));
+}
+
 static struct tally tally_of(const struct pool_census *s, struct core_time now,
                              const struct function_state *f)
 {
@@ -134,35 +147,41 @@ static struct tally tally_of(const struct pool_census *s, struct core_time now,
             const uint64_t age_us = now.mono_us - i->attempts->prev->sent_us + 1;
             t.youngest_us = t.youngest_us == 0 ? age_us : smaller(t.youngest_us, age_us);
         }
+        enum plan_use use;
+        t.counted += use_of(s, i, is_busy(i), &use);
         if (!stays_on_node(i)) {
             t.draining_slots += i->holding == HOLDING_NONE ? 0 : i->inflight + i->foreign;
         } else if (is_busy(i)) {
             t.busy++;
             t.starting += i->state == INSTANCE_STARTING;
             t.staying_busy += i->holding == HOLDING_STAYING;
-        } else {
-            t.resting += is_resting(s, i);
+            t.lending += i->holding == HOLDING_STAYING && i->cpu_lent;
         }
     }
     return t;
 }
 
+/* If all running attempts are older than the mean, the mean is out of date. */
+static uint64_t run_us_of(const struct function_state *f, const struct tally *t)
+{
+    const uint64_t mean_us = (uint64_t)run_times_mean_us(&f->times);
+    return larger(mean_us != 0 ? mean_us : RUN_US_ASSUMED, t->youngest_us);
+}
+
 /* The slots that waiting work needs, without what a limit of the function or of a tenant holds
- * back. If all running attempts are older than the mean, the mean is out of date. */
+ * back. */
 static uint64_t backlog_slots(const struct core *c, const struct function_state *f,
                               const struct tally *t, uint64_t boot_ms)
 {
     if (f->free != NULL) {
         return 0;
     }
-    const uint64_t mean_us = (uint64_t)run_times_mean_us(&f->times);
-    const uint64_t run_us = larger(mean_us != 0 ? mean_us : RUN_US_ASSUMED, t->youngest_us);
     uint64_t startable = durable_demand(c, f);
     if (startable == 1 && c->shared_limits) {
         startable = smaller(1, jobs_startable(f->jobs, c->round_us, 0));
     }
     const uint64_t waiting = f->queued + (startable > 0 ? f->jobs->waiting : 0);
-    return smaller(pool_backlog_slots(waiting, run_us, boot_ms), f->queued + startable);
+    return smaller(pool_backlog_slots(waiting, run_us_of(f, t), boot_ms), f->queued + startable);
 }
 
 /* The most instances that may be needed: a revision that has not started yet is tried once. */
@@ -175,10 +194,13 @@ static uint64_t instances_max(const struct function_state *f)
 /* The part of a machine that an instance takes; 0: the pool keeps no spare capacity for it. */
 static double machine_share(const struct catalog_pool *p, const struct function_state *f)
 {
-    const struct function_spec *spec = function_next_spec(f);
-    const int64_t count = packing_per_machine(pool_capacity(p), spec_request(spec));
-    if (count == 0 || !pool_size_is_known(p) ||
-        (pool_size(p)->gpu_count > 0) != (spec->gpu_count > 0)) {
+    const struct machine_size *size = pool_size(p);
+    const struct resources request = function_request(f),
+                           machine = {.cpu_millis = size->cpu_millis,
+                                      .memory_bytes = resources_bytes(size->memory_bytes),
+                                      .gpu_millis = (int64_t)size->gpu_count * 1000};
+    const int64_t count = resources_times(machine, request);
+    if (count == 0 || (size->gpu_count > 0) != (request.gpu_millis > 0)) {
         return 0;
     }
     return fleet_groups_clash(f->group, f->group) ? 1 : 1 / (double)count;
@@ -191,14 +213,14 @@ static uint64_t within_quota(struct pool_census *s, const struct function_state 
 {
     struct resources *left = &quotas_of(s, f->space)->load_quota;
     const struct resources size = function_request(f);
-    const uint64_t allowed = smaller(wanted, (uint64_t)packing_per_quota(*left, size));
+    const uint64_t allowed = smaller(wanted, (uint64_t)resources_times(*left, size));
     *left = resources_add(*left, size, -(int64_t)allowed);
     return larger(running, allowed);
 }
 
 /* Sets the need's counts. So far, all but its busy instances are lacking. */
 static void demand_count(struct pool_census *s, const struct function_state *f,
-                         const struct tally *t, struct packing_need *need)
+                         const struct tally *t, struct plan_need *need)
 {
     struct pool_load none = {.work = 0};
     const uint32_t first = need->pools == 0 ? 0 : (uint32_t)__builtin_ctzll(need->pools);
@@ -217,48 +239,61 @@ static void demand_count(struct pool_census *s, const struct function_state *f,
     const uint64_t floor = larger(larger(scale_buffer_floor(f), replacing), for_snapshot);
     const uint64_t needed = larger(larger(working, t->staying_busy), smaller(floor, max));
     need->each = need->pools == 0 ? 0 : machine_share(p, f);
-    need->working = (uint32_t)working;
+    need->working = (uint32_t)less(working, t->lending);
     need->reserved = (uint32_t)(needed - working);
     /* Work that a limit holds back would hold back the work for spare instances too. */
-    need->max = (uint32_t)(f->jobs->waiting > durable_demand(s->core, f) ? working : max);
-    load->work += (double)working * need->each;
+    need->max =
+        (uint32_t)less(f->jobs->waiting > durable_demand(s->core, f) ? working : max, t->lending);
+    load->work += need->working * need->each;
+    if (running > 0 && run_us_of(f, t) < pool_boot_ms(p) * 1000 / BRIEF_RUNS_MIN) {
+        load->brief += (double)(working - running) * need->each;
+    }
     load->busy += t->busy - t->starting;
     load->waiting += slots == 0 ? 0 : function_demand(s->core, f);
     load->backlog += working - running;
     load->reserved += needed - working;
-    /* The packing divides what is left of the quota among the namespace's functions. */
+    /* The plan divides what is left of the quota among the namespace's functions. */
     need->lacking = (uint32_t)(larger(needed, wanted) - t->staying_busy);
 }
 
-/* False: the node is overbooked. */
-static bool hold(struct pool_census *s, const struct instance *i, struct packing_need *need,
-                 bool resting)
+static struct plan_need need_of(struct pool_census *s, const struct function_state *f)
 {
-    const bool held = packing_hold(&s->packing, bin_of(s, i->node), need, resting);
-    if (held && i->holding == HOLDING_STAYING) {
-        *need->quota = resources_add(*need->quota, need->size, -1);
-    }
-    return held;
+    return (struct plan_need){.function = name_keep(s, f->name),
+                              .size = function_request(f),
+                              .pools = pool_list_taking(&s->list, s->core, f),
+                              .spread_nodes = (uint32_t)larger(f->bounds.min, SPREAD_NODES_MIN),
+                              .quota = &quotas_of(s, f->space)->quota};
+}
+
+static struct plan_need *need_add(struct pool_census *s, const struct function_state *f,
+                                  const struct plan_need *need)
+{
+    return plan_need_add(&s->plan, need, f->group, function_next_spec(f), &f->next->id);
 }
 
 /* Instances of another revision than the next have a size of their own. */
-static struct packing_need *outgoing_add(struct pool_census *s, const struct instance *i,
-                                         const struct packing_need *current)
+static struct plan_need *outgoing_add(struct pool_census *s, const struct instance *i,
+                                      const struct plan_need *next)
 {
-    const struct packing_need need = {.function = current->function,
-                                      .size = instance_resources(i),
-                                      .exclusive = current->exclusive,
-                                      .outgoing = true,
-                                      .quota = current->quota};
-    return packing_need_add(&s->packing, &need);
+    const struct plan_need need = {.function = next->function,
+                                   .size = instance_resources(i),
+                                   .spread_nodes = next->spread_nodes,
+                                   .quota = next->quota};
+    struct function_spec spec =
+        i->side->revision != NULL ? i->side->revision->spec : *function_next_spec(i->function);
+    spec.cpu_millis = i->cpu_millis;
+    spec.memory_bytes = i->memory_bytes;
+    spec.gpu_count = i->gpus;
+    spec.gpu_share_millis = i->gpus == 1 ? i->gpu_millis : 0;
+    return plan_need_add(&s->plan, &need, i->function->group, &spec, &i->side->id);
 }
 
 /* A rolling update evicts an old instance if nothing else has capacity, so it asks for no machine
  * until that has failed. An old instance that a canary may not evict keeps its room, even idle. */
 static void instances_hold(struct pool_census *s, struct core_time now,
-                           const struct function_state *f, struct packing_need *need)
+                           const struct function_state *f, struct plan_need *need)
 {
-    struct packing_need *outgoing = NULL;
+    struct plan_need *outgoing = NULL;
     uint32_t replaced = 0, overbooked = 0;
     const uint32_t canaries =
         f->next == f->canary && !release_is_staged(f) ? release_starts_lacking(s->core, f) : 0;
@@ -269,14 +304,16 @@ static void instances_hold(struct pool_census *s, struct core_time now,
         const bool canary = i->side == f->canary;
         const bool reserved =
             staying ? canary || need->lacking > 0 : serves && replaced < f->bounds.min;
-        const bool fixed = is_busy(i) || reserved || (staying && old_stay);
-        if (!stays_on_node(i) || !(fixed || is_resting(s, i))) {
+        enum plan_use use;
+        if (!use_of(s, i, is_busy(i) || reserved || (staying && old_stay), &use)) {
             continue;
         }
         if (outgoing == NULL && i->side != f->next) {
             outgoing = outgoing_add(s, i, need);
         }
-        const bool held = hold(s, i, i->side == f->next ? need : outgoing, !fixed);
+        struct plan_need *own = i->side == f->next ? need : outgoing;
+        const bool held = plan_hold(&s->plan, node_of(s, i->node), own, i->hold, use);
+        *own->quota = resources_add(*own->quota, own->size, -(held && staying && use < PLAN_WARM));
         need->lacking -= staying && reserved && !is_busy(i) && !canary;
         overbooked += staying && !held;
         replaced += serves;
@@ -294,16 +331,20 @@ static void function_count(struct pool_census *s, struct core_time now,
         return;
     }
     const struct tally t = tally_of(s, now, f);
-    if (!f->awake && t.busy + t.resting + t.draining_slots + f->bounds.min == 0) {
+    if (!f->awake && t.counted + t.draining_slots + f->bounds.min == 0) {
         return;
     }
-    struct packing_need need = {.function = name_keep(s, f->name),
-                                .size = function_request(f),
-                                .pools = pool_list_taking(&s->list, s->core, f),
-                                .exclusive = fleet_group_is_exclusive(f->group),
-                                .quota = &quotas_of(s, f->space)->quota};
+    struct plan_need need = need_of(s, f);
     demand_count(s, f, &t, &need);
-    instances_hold(s, now, f, packing_need_add(&s->packing, &need));
+    instances_hold(s, now, f, need_add(s, f, &need));
+    /* Free capacity that is left for a callee is of no use to its parent (scaling/headroom.h). */
+    const struct function_state *callee =
+        f->pending_us == 0 ? NULL : function_state_find(s->core, f->headroom.callee.text);
+    if (callee != NULL && callee->current != NULL) {
+        need = need_of(s, callee);
+        need.lacking = 1;
+        (void)need_add(s, callee, &need);
+    }
 }
 
 static bool stage_stops(struct pool_census *s, const char *next)
@@ -335,7 +376,7 @@ static uint32_t place_in_list(const struct pool_list *l, const struct catalog_po
     while (k < l->count && l->pools[k] != p) {
         k++;
     }
-    return k < l->count ? k : PACKING_NO_POOL;
+    return k < l->count ? k : PLAN_NO_POOL;
 }
 
 static bool all_gpus_fail(const struct node *n)
@@ -352,18 +393,16 @@ static bool all_gpus_fail(const struct node *n)
 static void node_count(struct pool_census *s, const struct node *n)
 {
     const struct catalog_machine *m = catalog_machine_find(&s->core->catalog, n->name);
-    const uint32_t pool = m == NULL ? PACKING_NO_POOL : place_in_list(&s->list, m->pool);
+    const uint32_t pool = m == NULL ? PLAN_NO_POOL : place_in_list(&s->list, m->pool);
     const bool gpus_unknown = !n->gpu_said || n->gpu.state == GPU_STATE_SILENT ||
                               n->gpu.state == GPU_STATE_STARTING || all_gpus_fail(n);
     if (n->cpu_millis == 0 || n->lost || node_cells_fail(n) || n->disk.full ||
         n->mode != NODE_MODE_NORMAL ||
-        (pool != PACKING_NO_POOL &&
+        (pool != PLAN_NO_POOL &&
          (!machine_serves(s->core, m) || (pool_size(m->pool)->gpu_count > 0 && gpus_unknown)))) {
         return;
     }
-    struct packing_bin *b = bin_of(s, n);
-    b->pool = pool;
-    packing_bin_offer(&s->packing, b);
+    plan_node_offer(&s->plan, node_of(s, n), pool);
 }
 
 /* The provider of a blocked pool may never confirm a machine, and after a failed boot the next
@@ -382,11 +421,16 @@ static void pool_count_in(struct pool_census *s, uint32_t k)
 {
     const struct catalog_pool *p = s->list.pools[k];
     const struct pool_counts counts = pool_count(s->core, p);
-    struct packing_pool *pool = &s->packing.pools[k];
+    struct plan_pool *pool = &s->plan.pools[k];
     char why[REASON_BYTES_MAX];
     const struct pool_load *load = &s->loads[k];
     s->present[k] = counts.serving + counts.booting;
-    pool->size = pool_capacity(p);
+    const struct pool_template *t = &pool_watch_find(s->core, p->name)->template;
+    pool->template = plan_node_add(&s->plan, NULL, t->placed, true);
+    pool->sampled = t->certain;
+    for (const struct catalog_machine *m = p->machines; m != NULL && !pool->sampled; m = m->next) {
+        pool->sampled = m->state == MACHINE_JOINED && machine_is_current(s->core, m);
+    }
     pool->spare_share =
         load->work > 0 && load->prepared > load->work ? load->prepared / load->work - 1 : 0;
     pool->blocked = pool_obstacle(s->core, p, why) != NULL;
@@ -394,10 +438,7 @@ static void pool_count_in(struct pool_census *s, uint32_t k)
     pool->min = (uint32_t)smaller(p->spec.min, pool->max);
     const uint64_t coming = pool->blocked ? counts.serving + boots_expected(p, counts.booting)
                                           : larger(counts.serving + counts.booting, pool->min);
-    const struct packing_bin booting = {.pool = k, .kind = BIN_BOOTING, .capacity = pool->size};
-    while (pool->machines < coming) {
-        packing_bin_offer(&s->packing, packing_bin_new(&s->packing, &booting));
-    }
+    pool->booting = (uint32_t)less(coming, pool->machines);
 }
 
 static bool stage_nodes(struct pool_census *s, uint64_t *left)
@@ -418,30 +459,10 @@ static void stage_pools(struct pool_census *s, uint64_t *left)
         pool_count_in(s, s->pools_counted);
         *left = less(*left, s->list.pools[s->pools_counted]->machines_count);
     }
-    s->stage = s->pools_counted < s->list.count ? CENSUS_POOLS : CENSUS_PACKING;
+    s->stage = s->pools_counted < s->list.count ? CENSUS_POOLS : CENSUS_PLAN;
 }
 
-/* ---- Packing ---- */
-
-static bool admits(void *data, const struct packing_need *need, const struct packing_bin *b)
-{
-    const struct pool_census *s = data;
-    if (b->node == NULL) {
-        return (need->pools >> b->pool & 1) != 0;
-    }
-    const struct function_state *f = function_state_find(s->core, need->function);
-    const struct node *n = node_find(s->core, b->node);
-    return f != NULL && f->current != NULL && n != NULL && obstacles_lasting(n, f) == 0;
-}
-
-static bool clash(void *data, const struct packing_need *a, const struct packing_need *b)
-{
-    const struct pool_census *s = data;
-    const struct function_state *f = function_state_find(s->core, a->function);
-    const struct function_state *g = function_state_find(s->core, b->function);
-    return f != NULL && g != NULL && (f != g || a->outgoing == b->outgoing) &&
-           fleet_groups_clash(f->group, g->group);
-}
+/* ---- Life ---- */
 
 void pool_census_begin(struct pool_census *s, struct core *c, uint64_t since_us)
 {
@@ -449,9 +470,8 @@ void pool_census_begin(struct pool_census *s, struct core *c, uint64_t since_us)
     s->core = c;
     s->since_us = since_us;
     pool_list_init(&s->list, c);
-    s->packing.env = (struct packing_env){.data = s, .admits = admits, .clash = clash};
-    s->packing.pools_count = s->list.count;
-    s->packing.arena.bytes_max = SIZE_MAX;
+    plan_open(&s->plan, c->fleet);
+    s->plan.pools_count = s->list.count;
 }
 
 enum census_outcome pool_census_step(struct pool_census *s, struct core_time now)
@@ -465,14 +485,14 @@ enum census_outcome pool_census_step(struct pool_census *s, struct core_time now
     if (s->stage == CENSUS_POOLS) {
         stage_pools(s, &left);
     }
-    return s->stage == CENSUS_PACKING && packing_run(&s->packing, SLICE_LOOKS_MAX) ? CENSUS_DONE
-                                                                                   : CENSUS_GOES_ON;
+    return s->stage == CENSUS_PLAN && plan_run(&s->plan, SLICE_STEPS_MAX) ? CENSUS_DONE
+                                                                          : CENSUS_GOES_ON;
 }
 
 void pool_census_close(struct pool_census *s)
 {
-    HASH_CLEAR(hh, s->bins);
+    HASH_CLEAR(hh, s->nodes);
     HASH_CLEAR(hh, s->quotas);
-    packing_close(&s->packing);
+    plan_close(&s->plan);
     *s = (struct pool_census){.stage = CENSUS_FUNCTIONS};
 }

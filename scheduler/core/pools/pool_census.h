@@ -1,20 +1,21 @@
 /* Counts the demand for the machines of node pools, a slice in each round:
  *
- *     functions (their needed, lacking and spare instances) -> nodes -> placement/pool_packing.h
+ *     functions (their needed, lacking and spare instances) -> nodes -> placement/pool_plan.h
  *
  * An instance is needed while it starts or works, and as far as scaling.min and scaling.buffer ask
  * for it. An instance that has worked since the last census needs a node, but none of its CPU.
- * Other idle instances count as free capacity. */
+ * Other idle instances count as free capacity, but an explicit `idle` keeps their machines. */
 #ifndef SCHEDULER_CORE_POOLS_POOL_CENSUS_H
 #define SCHEDULER_CORE_POOLS_POOL_CENSUS_H
 
 #include "scheduler/core/scaling/pool_fit.h"
-#include "scheduler/placement/pool_packing.h"
+#include "scheduler/placement/pool_plan.h"
 
 /* Of the functions that ask a pool first, wherever they run. Loads are in machines. */
 struct pool_load {
     double prepared; /* given by the owner: the load that spare capacity must allow for */
     double work;     /* of busy instances, and of those that the backlog needs */
+    double brief;    /* of that backlog: short calls of functions that have instances at work */
     uint64_t busy, waiting, backlog, reserved; /* instances; waiting counts invocations */
 };
 
@@ -23,12 +24,12 @@ struct pool_census {
     uint64_t since_us;
     struct pool_list list;
     struct pool_load loads[POOLS_MAX];
-    struct packing packing;
-    enum { CENSUS_FUNCTIONS, CENSUS_NODES, CENSUS_POOLS, CENSUS_PACKING } stage;
+    struct pool_plan plan;
+    enum { CENSUS_FUNCTIONS, CENSUS_NODES, CENSUS_POOLS, CENSUS_PLAN } stage;
     char next[NAME_BYTES_MAX + 1]; /* the function or node at which the stage goes on */
     uint32_t present[POOLS_MAX];   /* machines that serve or boot */
     uint32_t pools_counted;
-    struct census_entry *bins, *quotas;
+    struct census_entry *nodes, *quotas;
 };
 
 enum census_outcome { CENSUS_GOES_ON, CENSUS_DONE, CENSUS_VOID };

@@ -46,8 +46,8 @@ struct poll {
     uint32_t left;
 };
 
-/* A new runner may have other credentials or another provider, so it ends a back-off that only a
- * person can end. */
+/* A new runner may have other credentials or another provider, so it ends the wait after a
+ * refusal. */
 static uint64_t runner_note(struct core *c, struct pool_watch *w, const char *id, uint64_t now_us)
 {
     struct pool_runner *r = &w->runners[0];
@@ -59,7 +59,7 @@ static uint64_t runner_note(struct core *c, struct pool_watch *w, const char *id
     if (r->number == 0 || strcmp(r->id, id) != 0) {
         (void)snprintf(r->id, sizeof r->id, "%s", id);
         r->number = ++c->pools->number_last;
-        w->add_fault.until_us = w->add_fault.until_us == UINT64_MAX ? 0 : w->add_fault.until_us;
+        w->add_fault.until_us = w->add_fault.refused ? 0 : w->add_fault.until_us;
         w->due_us = 0;
     }
     w->polled_us = r->seen_us = now_us;
@@ -214,6 +214,9 @@ static uint64_t backoff_s(const struct report *r, uint32_t failures)
     if (add && error_is(r, "quota", "capacity")) {
         return QUOTA_S;
     }
+    if (add && strcmp(r->error, "denied") == 0) {
+        return ADD_RETRY_S_MAX; /* A clock may be corrected, or credentials renewed. */
+    }
     const uint64_t max_s = add ? ADD_RETRY_S_MAX : RETRY_S_MAX;
     uint64_t s = RETRY_S;
     for (uint32_t i = 1; i < failures && s < max_s; i++) {
@@ -231,7 +234,9 @@ static void fault_note(const struct report *r, struct provider_fault *f)
     f->count += f->count == 0 || r->order.sent_us >= f->last_us;
     f->last_us = now_us;
     f->definite = error_is(r, "quota", "capacity") || error_is(r, "denied", "invalid");
-    const uint64_t until_us = r->order.verb == ORDER_ADD && error_is(r, "denied", "invalid")
+    f->refused = f->until_us == UINT64_MAX ||
+                 (r->order.verb == ORDER_ADD && error_is(r, "denied", "invalid"));
+    const uint64_t until_us = f->refused && strcmp(r->error, "invalid") == 0
                                   ? UINT64_MAX
                                   : now_us + SECONDS_US(backoff_s(r, f->count));
     f->until_us = until_us > f->until_us ? until_us : f->until_us;
@@ -259,7 +264,7 @@ static void add_reported(const struct report *r, struct machine_watch *m)
     }
     if (strcmp(r->error, "busy") == 0) {
         m->not_before_us = now_us + SECONDS_US(BUSY_S);
-    } else {
+    } else if (r->order.sent_us >= r->watch->changed_us) { /* Otherwise it may be corrected. */
         fault_note(r, f);
     }
 }

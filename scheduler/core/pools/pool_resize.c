@@ -4,10 +4,14 @@
  *     too many:  cancel what the provider has not confirmed -> drain the outdated, the emptiest
  *     right:     add successors for a tenth of the outdated -> drain one as each successor serves
  *
- * A machine whose node is lost counts until machine_life.c gives it up. */
+ * A successor may exceed max by one machine. A machine whose node is lost counts until
+ * machine_life.c gives it up. */
 #include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/pools/pool_moves.h"
+#include "scheduler/core/scaling/pool_fit.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -16,7 +20,7 @@ enum { REPLACE_PARTS = 10 };
 
 /* An operator who drains a leaving node gives the drain another reason, and means it to stay. A
  * new leader knows no node as lost during its first lease, so the node must have registered. */
-static bool may_take_back(const struct pool_look *k, const struct catalog_machine *m)
+bool machine_may_return(const struct pool_look *k, const struct catalog_machine *m)
 {
     const struct catalog_node *n = catalog_node_find(&k->core->catalog, m->name);
     const struct node *live = node_find(k->core, m->name);
@@ -24,24 +28,25 @@ static bool may_take_back(const struct pool_look *k, const struct catalog_machin
            live != NULL && node_starts_cells(live) && machine_outdated(k->core, m) == NULL;
 }
 
-static uint32_t room_to_add(const struct pool_look *k)
+static uint32_t room_to_add(const struct pool_look *k, uint32_t max)
 {
     const struct catalog_pool *p = k->pool;
     char obstacle[REASON_BYTES_MAX];
-    if (k->watch->listed_us == 0 || k->counts.all >= p->spec.max ||
+    if (k->watch->listed_us == 0 || k->counts.all >= max ||
         pool_obstacle(k->core, p, obstacle) != NULL) {
         return 0;
     }
     /* While attempts fail, one machine finds out whether they still do. */
     return p->failures >= POOL_FAILURES_SICK || k->watch->add_fault.count > 0
                ? k->counts.booting == 0
-               : p->spec.max - k->counts.all;
+               : max - k->counts.all;
 }
 
 static void machines_add(struct pool_look *k, uint32_t count, bool replaces, const char *why)
 {
     static const char digits[] = "0123456789abcdefghjkmnpqrstvwxyz";
-    const uint32_t room = room_to_add(k);
+    const uint32_t room =
+        room_to_add(k, replaces ? pool_surge_max(&k->core->catalog, k->pool) : k->pool->spec.max);
     for (uint32_t i = 0; i < count && i < room && pool_may_propose(k); i++) {
         char name[NAME_BYTES_MAX + 1], suffix[MACHINE_SUFFIX_BYTES + 1] = "";
         uint64_t bits = k->core->env.random(k->core->env.data);
@@ -61,7 +66,7 @@ static void grow(struct pool_look *k, uint32_t missing)
 {
     for (const struct catalog_machine *m = k->pool->machines; m != NULL && missing > 0;
          m = m->next) {
-        if (may_take_back(k, m)) {
+        if (machine_may_return(k, m)) {
             machine_send(k, m, MACHINE_JOINED, k->watch->want.why);
             missing--;
         }
@@ -69,13 +74,50 @@ static void grow(struct pool_look *k, uint32_t missing)
     machines_add(k, missing, false, k->watch->want.why);
 }
 
+static bool is_broken(const struct pool_look *k, const struct catalog_machine *m)
+{
+    return machine_is_faulty(k->core, m) || machine_is_doubled(k->core, m);
+}
+
+/* A function on the machine that no new machine would run; NULL: there is none. Such a machine
+ * leaves only if its instances fit other nodes, as any surplus machine does. */
+static const struct function_state *stranded_on(const struct pool_look *k,
+                                                const struct catalog_machine *m)
+{
+    const struct node *n = machine_is_doubled(k->core, m) ? NULL : node_find(k->core, m->name);
+    for (const struct instance *i = n == NULL ? NULL : n->instances; i != NULL; i = i->node_next) {
+        const struct function_state *f = i->function;
+        if (i->holding == HOLDING_STAYING && f->current != NULL &&
+            pool_failing(k->core, k->pool, f) != 0 && !pool_prospect_of(k->core, f).fits) {
+            return f;
+        }
+    }
+    return NULL;
+}
+
+/* Why the machine is to be replaced; NULL: it is not, or it cannot be. */
+static const char *replaceable(const struct pool_look *k, const struct catalog_machine *m)
+{
+    const char *why = machine_serves(k->core, m) ? machine_outdated(k->core, m) : NULL;
+    return why != NULL && stranded_on(k, m) == NULL ? why : NULL;
+}
+
+static uint32_t replaceable_count(const struct pool_look *k, uint32_t max)
+{
+    uint32_t count = 0;
+    for (const struct catalog_machine *m = k->pool->machines;
+         m != NULL && count < max && k->counts.outdated > 0; m = m->next) {
+        count += replaceable(k, m) != NULL;
+    }
+    return count;
+}
+
 /* The oldest first. Returns how many of count are left. */
 static uint32_t outdated_drain_where(struct pool_look *k, uint32_t count, bool broken)
 {
     for (const struct catalog_machine *m = k->pool->machines; m != NULL && count > 0; m = m->next) {
-        const char *why = machine_outdated(k->core, m);
-        if (why != NULL && machine_serves(k->core, m) &&
-            broken == (machine_is_faulty(k->core, m) || machine_is_doubled(k->core, m))) {
+        const char *why = broken == is_broken(k, m) ? replaceable(k, m) : NULL;
+        if (why != NULL) {
             machine_send(k, m, MACHINE_LEAVING, why);
             count--;
         }
@@ -109,11 +151,17 @@ static void unconfirmed_cancel(struct pool_look *k, uint32_t surplus)
 
 static void shrink(struct pool_look *k, uint32_t surplus)
 {
-    if (k->counts.outdated > 0) {
+    if (replaceable_count(k, 1) > 0) {
         outdated_drain(k, surplus > k->counts.unproven ? surplus - k->counts.unproven : 0);
         return;
     }
     const struct catalog_machine *m = pool_sizing_emptiest(k->core, k->pool);
+    /* Beyond max, the successor that was of no use leaves, even if it has other work. */
+    if (k->counts.serving == k->pool->spec.max + 1 && k->counts.outdated > 0 &&
+        machine_serves(k->core, k->pool->machines->prev) &&
+        machine_outdated(k->core, k->pool->machines->prev) == NULL) {
+        m = k->pool->machines->prev;
+    }
     if (m != NULL) {
         machine_send(k, m, MACHINE_LEAVING, k->watch->want.why);
     }
@@ -125,7 +173,8 @@ static uint32_t successors_take(const struct pool_look *k)
     uint32_t count = 0;
     for (const struct catalog_machine *m = k->pool->machines; m != NULL; m = m->next) {
         struct machine_watch *w = machine_watch_get(k->watch, m->name);
-        if (w->replaces && machine_serves(k->core, m) && !machine_is_faulty(k->core, m)) {
+        if (w->replaces && machine_serves(k->core, m) && !machine_is_faulty(k->core, m) &&
+            k->watch->template.certain) {
             w->replaces = false;
             count++;
         }
@@ -142,13 +191,32 @@ static void replace(struct pool_look *k)
         pool_obstacle(k->core, k->pool, obstacle) != NULL) {
         return;
     }
-    const uint32_t free = at_once - n->leaving_outdated;
-    const uint32_t count = n->outdated < free ? n->outdated : free;
-    if (n->all < k->pool->spec.max) {
-        machines_add(k, count, true, "it replaces an outdated machine");
-    } else if (n->leaving + n->removing + n->lost == 0 && k->pool->failures == 0 &&
-               k->watch->listed_us != 0) {
-        outdated_drain(k, count); /* max leaves no room for the successor to come first. */
+    machines_add(k, replaceable_count(k, at_once - n->leaving_outdated), true,
+                 "it replaces an outdated machine");
+}
+
+static void stall_note(const struct pool_look *k)
+{
+    const struct catalog_pool *p = k->pool;
+    char *text = k->watch->stalled;
+    text[0] = '\0';
+    if (k->counts.outdated == 0) {
+        return;
+    }
+    if (replaceable_count(k, 1) == 0) {
+        const struct catalog_machine *m = p->machines;
+        while (!machine_serves(k->core, m) || machine_outdated(k->core, m) == NULL) {
+            m = m->next;
+        }
+        (void)snprintf(text, REASON_BYTES_MAX,
+                       "%.50s stays, because no new machine would run %.64s: correct the pool's "
+                       "options, or run skep node drain",
+                       m->name, stranded_on(k, m)->name);
+    } else if (k->counts.serving >= pool_surge_max(&k->core->catalog, p) &&
+               k->counts.serving == p->spec.max) {
+        (void)snprintf(text, REASON_BYTES_MAX, "max leaves no place for a successor: %s",
+                       p->spec.max < POOL_MACHINES_MAX ? "raise it, or run skep cluster finalize"
+                                                       : "remove a node");
     }
 }
 
@@ -156,6 +224,7 @@ void pool_resize(struct pool_look *k)
 {
     const struct pool_counts *n = &k->counts;
     const uint32_t want = k->watch->want.machines, have = n->serving + n->booting + n->lost;
+    stall_note(k);
     if (have < want) {
         grow(k, want - have);
         return;

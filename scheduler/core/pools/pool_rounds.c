@@ -1,67 +1,21 @@
 #include "scheduler/core/pools/pool_rounds.h"
 
-#include "common/function/labels.h"
+#include "common/dates.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/nodes/node_events.h"
 #include "scheduler/core/pools/pool_moves.h"
-
-#include <string.h>
+#include "scheduler/core/pools/pool_template.h"
+#include "scheduler/state/settings.h"
 
 /* A round looks at pools until it has seen so many machines. */
 enum { LOOK_EVERY_US = 1000000, ROUND_MACHINES_MAX = POOL_MACHINES_MAX };
 
-/* Borrows from the node. A GPU that is split into MIG instances counts as those. */
-static struct machine_size size_of(const struct node *n, struct pair labels[POOL_PAIRS_MAX])
-{
-    struct machine_size size = {.cpu_millis = n->cpu_millis,
-                                .memory_bytes = n->memory_bytes,
-                                .gpu_model = "",
-                                .gvisor = n->gvisor[0] != '\0',
-                                .no_images = n->no_images[0] != '\0',
-                                .egress = n->egress,
-                                .labels = labels};
-    for (size_t i = 0; n->gpu_said && i < n->gpu.gpus_count && size.gpu_count < POOL_GPUS_MAX;
-         i++) {
-        const struct gpu_report *g = &n->gpu.gpus[i];
-        if ((!g->mig || g->parent[0] != '\0') && size.gpu_count++ == 0) {
-            size.gpu_model = strlen(g->model) < MACHINE_TEXT_BYTES ? g->model : "";
-            size.gpu_memory_bytes = g->memory_bytes;
-        }
-    }
-    for (size_t i = 0; i < n->claims_count && size.labels_count < POOL_PAIRS_MAX; i++) {
-        if (status_is_ok(label_check(n->claims[i].key, n->claims[i].value, NULL))) {
-            labels[size.labels_count++] = n->claims[i];
-        }
-    }
-    return size;
-}
-
-static bool shows_its_size(const struct node *n)
-{
-    const uint32_t gpus = n != NULL && n->gpu_said ? n->gpu.state : GPU_STATE_NONE;
-    return n != NULL && node_ready(n) && gpus != GPU_STATE_STARTING && gpus != GPU_STATE_FAILING &&
-           gpus != GPU_STATE_SILENT;
-}
-
-/* The newest machine is the best guess for the next one. */
-static void size_learn(struct pool_look *k)
+static void template_record(struct pool_look *k)
 {
     const struct catalog_pool *p = k->pool;
-    const struct node *newest = NULL;
-    for (const struct catalog_machine *m = p->machines; m != NULL; m = m->next) {
-        const struct node *n = node_find(k->core, m->name);
-        if (m->state == MACHINE_JOINED && m->generation == p->generation && shows_its_size(n)) {
-            newest = n;
-        }
-    }
-    if (newest == NULL) {
-        return;
-    }
-    struct pair labels[POOL_PAIRS_MAX];
-    struct machine_size size = size_of(newest, labels);
-    k->watch->no_cdi = size.gpu_count > 0 && newest->gpu.no_cdi;
-    if (p->learned == NULL || !machine_sizes_equal(p->learned, &size)) {
+    struct machine_size size;
+    if (pool_template_news(k->core, p, k->watch, &size)) {
         pool_propose(k, &(struct command){.type = COMMAND_POOL_LEARN,
                                           .command_pool_learn = {.name = p->name,
                                                                  .generation = p->generation,
@@ -100,15 +54,35 @@ static void look(struct pool_look *k)
         if (p->spec.managed) {
             pool_resize(k);
         }
-        size_learn(k);
+        template_record(k);
     } else if (p->machines == NULL && !first_list_comes(k)) {
         pool_propose(k, &(struct command){.type = COMMAND_POOL_CHANGE,
                                           .command_pool_change = {p->name, POOL_END}});
     }
 }
 
+static void templates_follow(struct core *c, struct core_time now)
+{
+    uint64_t before_ms = 0;
+    const char *date = catalog_setting_find(&c->catalog, REPLACE_SETTING, NULL);
+    if (date != NULL && !status_is_ok(date_parse(date, &before_ms, NULL))) {
+        before_ms = 0;
+    }
+    for (const struct catalog_pool *p = c->catalog.pools; p != NULL; p = p->hh.next) {
+        struct pool_watch *w = pool_watch_get(c, now, p);
+        c->pools->replace_before_ms = before_ms;
+        if (now.mono_us >= w->template.due_us) {
+            w->template.due_us = now.mono_us + LOOK_EVERY_US;
+            pool_template_follow(c, p, w);
+        }
+    }
+}
+
 void pool_rounds_tick(struct core *c, struct core_time now)
 {
+    if (c->catalog.pools != NULL) {
+        templates_follow(c, now);
+    }
     pool_sizing_tick(c, now);
     uint32_t seen = 0;
     for (const struct catalog_pool *p = c->catalog.pools; p != NULL; p = p->hh.next) {
@@ -118,7 +92,8 @@ void pool_rounds_tick(struct core *c, struct core_time now)
             continue;
         }
         seen += p->machines_count;
-        w->due_us = now.mono_us + LOOK_EVERY_US;
+        w->due_us = w->template.due_us = now.mono_us + LOOK_EVERY_US;
+        pool_template_follow(c, p, w);
         look(&(struct pool_look){c, now, core_wall_ms(c, now), p, w, pool_count(c, p), 0});
     }
 }
@@ -155,6 +130,9 @@ void pool_rounds_applied(struct core *c, struct core_time now, const struct comm
         node_admitted(c, now, cmd->command_node_admit.name);
     } else if (cmd->type == COMMAND_POOL_PUT || cmd->type == COMMAND_RESTORE) {
         nodes_sync(c);
+        if (c->leader) {
+            templates_follow(c, now);
+        }
     } else if (cmd->type == COMMAND_POOL_CHANGE &&
                catalog_pool_find(&c->catalog, cmd->command_pool_change.name) == NULL) {
         struct pool_watch *w = pool_watch_find(c, cmd->command_pool_change.name);

@@ -1,6 +1,6 @@
 /* The leader looks at each pool once a second, and sooner after a change:
  *
- *     the size of its machines -> how many it wants -> each machine's life -> more or fewer */
+ *     its template -> how many it wants -> each machine's life -> more or fewer */
 #ifndef SCHEDULER_CORE_POOLS_POOL_ROUNDS_H
 #define SCHEDULER_CORE_POOLS_POOL_ROUNDS_H
 

@@ -5,6 +5,7 @@
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/model/pool_machines.h"
 #include "scheduler/core/pools/pool_census.h"
+#include "scheduler/placement/pool_bursts.h"
 #include "scheduler/placement/pool_forecast.h"
 
 #include <inttypes.h>
@@ -21,13 +22,14 @@ enum {
 struct pool_sizing {
     char name[NAME_BYTES_MAX + 1];
     struct pool_forecast forecast;
+    struct pool_bursts bursts;
     struct pool_peaks peaks;
     struct pool_anchor anchor;
     uint32_t packed_last; /* machines, by the census before */
     uint64_t noted_us;    /* the forecast has the seconds until then */
     uint64_t needed_us;   /* when the pool last had no surplus */
     struct pool_figures figures;
-    struct name leavers[PACKING_LEAVERS_MAX], emptiest;
+    struct name leavers[PLAN_LEAVERS_MAX], emptiest;
     uint32_t leavers_count;
     UT_hash_handle hh;
 };
@@ -104,7 +106,7 @@ static void census_begin(struct core *c, struct core_time now)
     pool_census_begin(&s->census, c, s->due_us - SECOND_US + 1);
     for (uint32_t k = 0; k < s->census.list.count; k++) {
         const struct pool_figures *last = &sizing_get(c, now, s->census.list.pools[k])->figures;
-        s->census.loads[k].prepared = last->growth > 1 ? last->prepared : 0;
+        s->census.loads[k].prepared = last->growth > 1 && !last->bursts ? last->prepared : 0;
     }
     s->counting = true;
     s->due_us = now.mono_us + SECOND_US;
@@ -126,22 +128,35 @@ static void anchor_follow(struct pool_sizing *z, const struct catalog_pool *p, u
     }
 }
 
+/* A queue of short calls brings a machine only by raising the quantile. */
+static uint32_t needed_in_bursts(const struct pool_sizing *z, const struct catalog_pool *p,
+                                 const struct pool_load *load, uint32_t needed)
+{
+    const uint32_t held = pool_bursts_machines(&z->bursts, spare_milli_of(p));
+    const double lasting = (double)needed - load->brief;
+    return lasting > held ? (uint32_t)lasting : held;
+}
+
 static void result_take(struct pool_sizing *z, struct core_time now, const struct catalog_pool *p,
-                        const struct pool_load *load, const struct packing_pool *packed)
+                        const struct pool_load *load, const struct plan_pool *packed)
 {
     for (; z->noted_us <= now.mono_us; z->noted_us += SECOND_US) {
         pool_forecast_note(&z->forecast, load->work, packed->cause != NULL, pool_boot_ms(p));
+        pool_bursts_note(&z->bursts, pool_forecast_level(&z->forecast), packed->machines);
     }
+    const bool bursts = p->spec.idle_ms == 0 && pool_bursts_recur(&z->bursts);
     const double growth = pool_forecast_growth(&z->forecast, spare_milli_of(p), pool_boot_ms(p));
     /* Attempts that end together leave resting instances beside the spare ones for one census. */
     const bool blip =
         packed->cause == NULL && z->figures.known && packed->machines > z->packed_last;
-    const uint32_t needed = blip ? z->packed_last : packed->machines;
+    uint32_t needed = blip ? z->packed_last : packed->machines;
+    needed = bursts ? needed_in_bursts(z, p, load, needed) : needed;
     z->packed_last = packed->machines;
     anchor_follow(z, p, needed);
     const uint32_t held = pool_forecast_held(&z->forecast, z->anchor, needed, pool_boot_ms(p));
     pool_peaks_note(&z->peaks, (struct pool_peak){held, now.mono_us}, keep_ms_of(p));
     z->figures = (struct pool_figures){.known = true,
+                                       .bursts = bursts,
                                        .needed = needed,
                                        .load = pool_forecast_level(&z->forecast),
                                        .growth = growth,
@@ -154,6 +169,8 @@ static void result_take(struct pool_sizing *z, struct core_time now, const struc
                                        .spare = packed->spare,
                                        .refused = packed->refused};
     name_set(z->figures.cause, packed->cause);
+    name_set(z->figures.held_by, packed->held_by);
+    z->figures.held_for = packed->held_for;
     name_set(z->emptiest.text, packed->emptiest);
     z->leavers_count = packed->leavers_count;
     for (uint32_t k = 0; k < z->leavers_count; k++) {
@@ -204,7 +221,7 @@ void pool_sizing_tick(struct core *c, struct core_time now)
     for (uint32_t k = 0; outcome == CENSUS_DONE && k < s->census.list.count; k++) {
         const struct catalog_pool *p = s->census.list.pools[k];
         struct pool_sizing *z = sizing_get(c, now, p);
-        result_take(z, now, p, &s->census.loads[k], &s->census.packing.pools[k]);
+        result_take(z, now, p, &s->census.loads[k], &s->census.plan.pools[k]);
         z->needed_us =
             z->peaks.peaks[0].machines >= s->census.present[k] ? now.mono_us : z->needed_us;
     }
@@ -255,6 +272,8 @@ static void why_write(struct pool_want *w, const struct catalog_pool *p,
                        f->waiting == 1 ? " waits" : "s wait");
     } else if (w->machines <= p->spec.min) {
         (void)snprintf(w->why, sizeof w->why, "min is %u", p->spec.min);
+    } else if (f->bursts) {
+        (void)snprintf(w->why, sizeof w->why, "recent bursts needed %u machines", f->needed);
     } else if (f->prepared > f->load) {
         (void)snprintf(w->why, sizeof w->why,
                        "the load of %.2f machines may grow to %.2f within a boot time", f->load,

@@ -7,6 +7,7 @@
 
 #include "scheduler/core/base/answer_table.h"
 #include "scheduler/core/base/parts.h"
+#include "scheduler/placement/pool_plan.h"
 #include "scheduler/state/pools.h"
 
 struct pool_want {
@@ -18,6 +19,7 @@ struct pool_want {
 /* The result of the last census. Loads are in machines. */
 struct pool_figures {
     bool known;
+    bool bursts;           /* `needed` is a quantile: placement/pool_bursts.h */
     uint32_t needed;       /* machines, without those that are only kept */
     uint32_t kept;         /* the highest need within keep_ms */
     uint64_t kept_left_ms; /* until that need is forgotten */
@@ -25,8 +27,9 @@ struct pool_figures {
     uint32_t spare_milli;
     double load, growth, prepared;
     uint64_t busy, waiting, backlog, reserved; /* as in struct pool_load */
-    uint32_t lacking, spare, refused;          /* as in struct packing_pool */
-    char cause[NAME_BYTES_MAX + 1];
+    uint32_t lacking, spare, refused;          /* as in struct plan_pool */
+    char cause[NAME_BYTES_MAX + 1], held_by[NAME_BYTES_MAX + 1];
+    enum plan_stay held_for;
 };
 
 /* In every round, before the pools act. */

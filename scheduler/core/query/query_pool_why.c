@@ -2,6 +2,7 @@
  * do for a function that waits. */
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/pool_machines.h"
+#include "scheduler/core/model/pool_states.h"
 #include "scheduler/core/pools/pool_sizing.h"
 #include "scheduler/core/query/query_internal.h"
 #include "scheduler/core/scaling/pool_fit.h"
@@ -99,11 +100,19 @@ static void growth_row(const struct catalog_pool *p, const struct pool_figures *
                        const char *subject, struct table *t)
 {
     struct line l = {.text = ""};
-    line_say(&l,
-             "in %.10g%% of boot times (%" PRIu64 " s, %s) the load grew by at most %.2f times: "
-             "in the last 10 s it filled %.2f machines, and the pool prepares for %.2f",
-             (double)f->spare_milli / 10, seconds(pool_boot_ms(p)),
-             p->boot_ms != 0 ? "measured" : "assumed", f->growth, f->load, f->prepared);
+    if (f->bursts) {
+        line_say(&l,
+                 "the load comes in bursts, so the pool holds the machines that were enough in "
+                 "%.10g%% of the last 10 minutes",
+                 (double)f->spare_milli / 10);
+    } else {
+        line_say(&l,
+                 "in %.10g%% of boot times (%" PRIu64
+                 " s, %s) the load grew by at most %.2f times: "
+                 "in the last 10 s it filled %.2f machines, and the pool prepares for %.2f",
+                 (double)f->spare_milli / 10, seconds(pool_boot_ms(p)),
+                 p->boot_ms != 0 ? "measured" : "assumed", f->growth, f->load, f->prepared);
+    }
     line_row(t, subject, "pool_growth", &l);
     put_number(t, "spare_milli", f->spare_milli);
     put_number(t, "boot_ms", pool_boot_ms(p));
@@ -128,6 +137,10 @@ static void need_row(const struct core *c, const struct catalog_pool *p,
     if (f->refused > 0) {
         line_say(&l, "; max leaves %u instance%s without capacity", f->refused, plural(f->refused));
     }
+    if (f->held_by[0] != '\0' && f->held_for != STAY_CAPACITY) {
+        line_say(&l, "; the emptiest machine stays for the %s of %s",
+                 f->held_for == STAY_SPREAD ? "placement.spread" : "scaling.idle", f->held_by);
+    }
     if (f->kept > f->needed && n.serving + n.booting > f->needed) {
         line_say(&l, "; it keeps up to %u for another %" PRIu64 " s (idle is %" PRIu64 " s)",
                  f->kept, seconds(f->kept_left_ms), seconds(f->keep_ms));
@@ -140,6 +153,29 @@ static void need_row(const struct core *c, const struct catalog_pool *p,
     put_number(t, "kept", f->kept);
     put_number(t, "kept_left_ms", f->kept_left_ms);
     put_number(t, "idle_ms", f->keep_ms);
+}
+
+static void replacement_row(const struct core *c, const struct catalog_pool *p, const char *subject,
+                            struct table *t)
+{
+    const struct pool_counts n = pool_count(c, p);
+    const struct pool_watch *w = pool_watch_find(c, p->name);
+    const uint32_t outdated = n.outdated + n.leaving_outdated;
+    if (w == NULL || outdated == 0 || p->deleting) {
+        return;
+    }
+    struct line l = {.text = ""};
+    line_say(&l, "%u machine%s outdated; ", outdated, outdated == 1 ? " is" : "s are");
+    if (w->stalled[0] != '\0') {
+        line_say(&l, "%s", w->stalled);
+    } else {
+        line_say(&l, "each stays until its successor serves");
+    }
+    if (w->stalled[0] == '\0' && n.all >= p->spec.max && p->spec.max > 0) {
+        line_say(&l, ", so the pool exceeds its max of %u by one machine", p->spec.max);
+    }
+    line_row(t, subject, "pool_replacement", &l);
+    put_number(t, "outdated", outdated);
 }
 
 bool why_names_pool(const char *subject)
@@ -162,6 +198,7 @@ void why_pool(const struct core *c, const char *subject, struct table *t)
         growth_row(p, &f, subject, t);
         need_row(c, p, &f, subject, t);
     }
+    replacement_row(c, p, subject, t);
     char why[REASON_BYTES_MAX];
     if (p->spec.managed && pool_obstacle(c, p, why) != NULL) {
         struct line l = {.text = ""};

@@ -84,6 +84,21 @@ static void put_pairs(struct table *t, const char *key, const struct pair *pairs
     put(t, key, VALUE_TEXT, text);
 }
 
+static void volumes_put(struct table *t, const struct pool_watch *w)
+{
+    const struct volume_inventory none = {.disk_bytes = 0};
+    const struct volume_inventory *v =
+        w != NULL && w->template.offer.volumes_count > 0 ? w->template.offer.volumes : &none;
+    const size_t size = v->directories_count * (NAME_BYTES_MAX + 1) + 1;
+    char *names = mem_must(arena_zalloc(&t->arena, size, 1));
+    for (size_t i = 0, used = 0; i < v->directories_count; i++) {
+        used += (size_t)snprintf(names + used, size - used, "%s%.*s", i == 0 ? "" : ",",
+                                 NAME_BYTES_MAX, v->directories[i].name);
+    }
+    put_number(t, "disk_bytes", v->disk_bytes);
+    put(t, "directories", VALUE_TEXT, names);
+}
+
 struct status ask_pool(const struct core *c, const struct query *q, struct table *t,
                        struct errmsg *msg)
 {
@@ -108,6 +123,7 @@ struct status ask_pool(const struct core *c, const struct query *q, struct table
     put_bool(t, "gvisor", size->gvisor);
     put_bool(t, "images", !size->no_images);
     put_bool(t, "egress", size->egress);
+    volumes_put(t, pool_watch_find(c, p->name));
     put_pairs(t, "labels", p->spec.labels, p->spec.labels_count);
     put_pairs(t, "options", p->spec.options, p->spec.options_count);
     return status_ok();

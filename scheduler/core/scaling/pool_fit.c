@@ -6,44 +6,20 @@
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/model/pool_machines.h"
 #include "scheduler/core/model/pool_states.h"
-#include "scheduler/placement/gpu_fit.h"
-#include "scheduler/state/isolation_policy.h"
 #include "scheduler/state/node_labels.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
-enum {
-    BOOT_MS_ASSUMED = 60000,
-    BOOTS_AWAITED = 3,
-    WAIT_MS_MIN = 60000,
-    NEWEST_MACHINES_MAX = 8,
-};
+enum { BOOT_MS_ASSUMED = 60000, BOOTS_AWAITED = 3, WAIT_MS_MIN = 60000 };
 
 /* A function goes to the pools of the best tier. */
 enum tier { TIER_FITS, TIER_GUESSED, TIER_WASTES_GPUS, TIER_NONE };
 
-/* Checks, as bits. guessed: they pass only if the machine has more than its pool's record says. */
-struct verdict {
-    uint32_t failing, guessed;
-};
-
 bool pool_size_is_known(const struct catalog_pool *p)
 {
     return pool_size(p)->cpu_millis != 0 && pool_size(p)->memory_bytes != 0;
-}
-
-struct resources pool_capacity(const struct catalog_pool *p)
-{
-    const struct machine_size *size = pool_size(p);
-    const struct resources known = {.cpu_millis = size->cpu_millis,
-                                    .memory_bytes = resources_bytes(size->memory_bytes),
-                                    .gpu_millis = (int64_t)size->gpu_count * 1000};
-    const struct resources endless = {.cpu_millis = INT64_C(1) << 52,
-                                      .memory_bytes = INT64_C(1) << 52,
-                                      .gpu_millis = INT64_C(1) << 52};
-    return pool_size_is_known(p) ? known : endless;
 }
 
 uint64_t pool_boot_ms(const struct catalog_pool *p)
@@ -58,93 +34,63 @@ uint32_t pool_machines_max(const struct catalog_pool *p)
 
 /* ---- Checks ---- */
 
-static void note(struct verdict *v, enum fleet_check check, bool fails, bool known)
+/* The labels of operators are the same on each machine. */
+static bool lacks_recorded_label(const struct core *c, const struct catalog_pool *p,
+                                 const struct function_spec *spec)
 {
-    *(known ? &v->failing : &v->guessed) |= (uint32_t)fails << check;
-}
-
-static const char *label_find(const struct pair *labels, size_t count, const char *key)
-{
-    for (size_t k = 0; k < count; k++) {
-        if (strcmp(labels[k].key, key) == 0) {
-            return labels[k].value;
+    bool lacks = false;
+    for (const struct pair *r = spec->require; r < spec->require + spec->require_count; r++) {
+        bool has = !label_key_recorded(&c->catalog, r->key);
+        for (size_t k = 0; k < p->spec.labels_count; k++) {
+            const struct pair *l = &p->spec.labels[k];
+            has = has || (strcmp(l->key, r->key) == 0 && strcmp(l->value, r->value) == 0);
         }
+        lacks = lacks || !has;
     }
-    return NULL;
+    return lacks;
 }
 
-static void labels_check(struct verdict *v, const struct core *c, const struct catalog_pool *p,
-                         const struct function_spec *spec)
+/* The checks for which the next machine is known to be like the template. Once an operator has
+ * changed the pool, that holds only for the size, until another machine has joined. */
+static uint32_t checks_known(const struct core *c, const struct catalog_pool *p,
+                             const struct pool_template *t, const struct function_spec *spec)
 {
-    const struct machine_size *size = pool_size(p);
-    for (size_t i = 0; i < spec->require_count; i++) {
-        const struct pair *r = &spec->require[i];
-        const bool recorded = label_key_recorded(&c->catalog, r->key);
-        const char *value = recorded ? label_find(p->spec.labels, p->spec.labels_count, r->key)
-                                     : label_find(size->labels, size->labels_count, r->key);
-        note(v, FLEET_CHECK_LABELS, value == NULL || strcmp(value, r->value) != 0,
-             recorded || pool_size_is_known(p));
-    }
+    const struct machine_size *size = t->size;
+    const bool sized = size->cpu_millis != 0 && size->memory_bytes != 0;
+    const bool declared = sized && !t->registered;
+    const bool kind_is_open =
+        (spec->gpu_model != NULL && spec->gpu_model[0] != '\0' && size->gpu_model[0] == '\0') ||
+        (spec->gpu_memory_bytes > 0 && size->gpu_memory_bytes == 0);
+    const bool gpus =
+        spec->gpu_count > size->gpu_count ? sized || size->gpu_count > 0 : !kind_is_open;
+    return (uint32_t)(size->cpu_millis != 0) << FLEET_CHECK_CPU |
+           (uint32_t)(size->memory_bytes != 0) << FLEET_CHECK_MEMORY |
+           (uint32_t)gpus << FLEET_CHECK_GPU | (uint32_t)!t->registered << FLEET_CHECK_IMAGES |
+           (uint32_t)declared << FLEET_CHECK_NETWORK | (uint32_t)declared << FLEET_CHECK_GVISOR |
+           (uint32_t)(declared || lacks_recorded_label(c, p, spec)) << FLEET_CHECK_LABELS;
 }
 
-static void gpus_check(struct verdict *v, const struct catalog_pool *p,
-                       const struct function_spec *spec)
+/* *guessed: the next machine takes the instance only if it has more than the template. */
+static uint32_t template_failing(const struct core *c, const struct catalog_pool *p,
+                                 const struct function_state *f, bool *guessed)
 {
-    const struct machine_size *size = pool_size(p);
-    const bool learned = p->learned != NULL;
-    const struct gpu_report gpu = {.model = size->gpu_model == NULL ? "" : size->gpu_model,
-                                   .parent = "",
-                                   .memory_bytes = size->gpu_memory_bytes};
-    const struct function_spec model = {.gpu_model = spec->gpu_model};
-    note(v, FLEET_CHECK_GPU, spec->gpu_count > size->gpu_count,
-         size->gpu_count > 0 || pool_size_is_known(p));
-    note(v, FLEET_CHECK_GPU, !gpu_is_of_kind(&gpu, &model), learned || gpu.model[0] != '\0');
-    note(v, FLEET_CHECK_GPU, spec->gpu_memory_bytes > gpu.memory_bytes,
-         learned || gpu.memory_bytes > 0);
-}
-
-/* If the pool's newest machine cannot take the instance, another would not either. */
-static uint32_t newest_failing(const struct core *c, const struct catalog_pool *p,
-                               const struct function_state *f)
-{
-    const struct catalog_machine *m = p->machines;
-    for (uint32_t k = 0; k < p->machines_count && k < NEWEST_MACHINES_MAX; k++) {
-        m = m->prev;
-        const struct node *n = node_find(c, m->name);
-        if (n != NULL && m->generation == p->generation && machine_serves(c, m)) {
-            return obstacles_lasting(n, f);
-        }
+    const struct pool_watch *w = pool_watch_find(c, p->name);
+    *guessed = true;
+    if (w == NULL || w->template.placed == NULL) {
+        return 0;
     }
-    return 0;
-}
-
-static struct verdict verdict_of(const struct core *c, const struct catalog_pool *p,
-                                 const struct function_state *f)
-{
-    const struct function_spec *spec = function_next_spec(f);
-    const struct machine_size *size = pool_size(p);
-    const bool known = pool_size_is_known(p);
-    const bool image = spec->image != NULL && spec->image[0] != '\0';
-    struct verdict v = {.failing = newest_failing(c, p, f)};
-    note(&v, FLEET_CHECK_CPU, size->cpu_millis != 0 && spec->cpu_millis > size->cpu_millis, true);
-    note(&v, FLEET_CHECK_MEMORY, size->memory_bytes != 0 && spec->memory_bytes > size->memory_bytes,
-         true);
-    note(&v, FLEET_CHECK_NETWORK, spec->egress_count > 0 && !size->egress, known);
-    note(&v, FLEET_CHECK_GVISOR, isolation_is_gvisor(spec) && !size->gvisor, known);
-    note(&v, FLEET_CHECK_IMAGES, (image || spec->layers_count > 0) && size->no_images, true);
-    labels_check(&v, c, p, spec);
-    if (spec->gpu_count > 0) {
-        const struct pool_watch *w = pool_watch_find(c, p->name);
-        note(&v, FLEET_CHECK_GPU_CDI, image && w != NULL && w->no_cdi, true);
-        gpus_check(&v, p, spec);
-    }
-    return v;
+    const struct pool_template *t = &w->template;
+    const uint32_t failing = fleet_failing_empty(f->group, t->placed) & ~(1u << FLEET_CHECK_READY);
+    *guessed = failing != 0;
+    return failing == 0 || t->certain ? failing
+                                      : failing & checks_known(c, p, t, function_next_spec(f));
 }
 
 uint32_t pool_failing(const struct core *c, const struct catalog_pool *p,
                       const struct function_state *f)
 {
-    return verdict_of(c, p, f).failing;
+    bool guessed;
+    return template_failing(c, p, f, &guessed);
 }
 
 /* ---- The choice among pools ---- */
@@ -152,14 +98,14 @@ uint32_t pool_failing(const struct core *c, const struct catalog_pool *p,
 static enum tier tier_of_pool(const struct core *c, const struct catalog_pool *p,
                               const struct function_state *f)
 {
-    const struct verdict v = verdict_of(c, p, f);
-    if (v.failing != 0 || pool_machines_max(p) == 0) {
+    bool guessed;
+    if (template_failing(c, p, f, &guessed) != 0 || pool_machines_max(p) == 0) {
         return TIER_NONE;
     }
     if (pool_size(p)->gpu_count > 0 && function_next_spec(f)->gpu_count == 0) {
         return TIER_WASTES_GPUS;
     }
-    return v.guessed != 0 ? TIER_GUESSED : TIER_FITS;
+    return guessed ? TIER_GUESSED : TIER_FITS;
 }
 
 void pool_list_init(struct pool_list *l, const struct core *c)
@@ -206,9 +152,11 @@ static void misfit_write(const struct catalog_pool *p, enum fleet_check check,
                        amount, cpu ? "CPU" : "memory");
     } else {
         (void)snprintf(out, REASON_BYTES_MAX, "pool %s has machines %s%s", p->name,
-                       check == FLEET_CHECK_GPU ? "without such GPUs" : obstacle_text(check),
+                       check == FLEET_CHECK_GPU    ? "without such GPUs"
+                       : check == FLEET_CHECK_DISK ? "with too small a disk"
+                                                   : obstacle_text(check),
                        check == FLEET_CHECK_GPU_CDI ? "; run " GPU_CDI_COMMAND
-                                                      " at boot, then skep pool set"
+                                                      " at boot, then skep pool resume"
                                                     : "");
     }
 }

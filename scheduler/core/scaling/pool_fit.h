@@ -3,7 +3,6 @@
 #define SCHEDULER_CORE_SCALING_POOL_FIT_H
 
 #include "scheduler/core/base/parts.h"
-#include "scheduler/placement/resources.h"
 #include "scheduler/state/pools.h"
 
 /* The managed pools in the order in which they are asked: those without GPUs first, then the
@@ -20,14 +19,12 @@ uint64_t pool_list_taking(const struct pool_list *l, const struct core *c,
                           const struct function_state *f);
 
 bool pool_size_is_known(const struct catalog_pool *p);
-/* What a machine offers. While the size is not known, one machine is assumed to hold everything. */
-struct resources pool_capacity(const struct catalog_pool *p);
 /* The measured boot time, or a minute before the first boot. */
 uint64_t pool_boot_ms(const struct catalog_pool *p);
 /* The pool's max; 0 once it is being deleted. */
 uint32_t pool_machines_max(const struct catalog_pool *p);
-/* The checks that an empty machine of the pool fails, as in fleet_failing. What is not known of the
- * machine counts as passed. */
+/* The checks of placement that the pool's template fails (pools/pool_template.h). What is not known
+ * of the next machine counts as passed. */
 uint32_t pool_failing(const struct core *c, const struct catalog_pool *p,
                       const struct function_state *f);
 

@@ -27,6 +27,7 @@
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/scaling/instance_states.h"
+#include "scheduler/core/scaling/pool_fit.h"
 #include "scheduler/core/scaling/quotas.h"
 #include "scheduler/core/scaling/release_runs.h"
 
@@ -83,6 +84,7 @@ static uint32_t enough_elsewhere(const struct function_state *f)
     const uint32_t had = h->busy > h->restarted ? h->busy : h->restarted;
     uint64_t busy = needed_lately(f) < had ? needed_lately(f) : had;
     busy += busy == 0 && h->restarted > 0;
+    busy = busy > h->warm ? busy : h->warm;
     return at_most(busy > f->bounds.min ? busy : f->bounds.min, f->bounds.max);
 }
 
@@ -189,6 +191,30 @@ void rollout_slots(struct core_time now, struct function_state *f)
     }
 }
 
+/* A pool's drain also replaces the instances that an explicit `idle` keeps. Returns how many
+ * instances the function had when the latest such drain began. */
+static uint32_t warm_count(const struct core *c, const struct function_state *f)
+{
+    if (f->draining == 0 || f->current == NULL || f->current->spec.idle_auto) {
+        return 0;
+    }
+    uint64_t since_us = 0;
+    for (const struct instance *i = f->instances; i != NULL; i = i->next) {
+        const struct catalog_machine *m = i->node->drain.on && could_serve(i)
+                                              ? catalog_machine_find(&c->catalog, i->node->name)
+                                              : NULL;
+        if (m != NULL && m->state == MACHINE_LEAVING && pool_machines_max(m->pool) > 0 &&
+            i->node->drain.since_us > since_us) {
+            since_us = i->node->drain.since_us;
+        }
+    }
+    uint32_t count = 0;
+    for (const struct instance *i = f->instances; i != NULL; i = i->next) {
+        count += could_serve(i) && instance_is_current(i) && i->created_us < since_us;
+    }
+    return count;
+}
+
 /* True: the function has instances that others take over from. */
 static bool count(struct core_time now, struct function_state *f)
 {
@@ -291,6 +317,7 @@ void rollout_update(struct core *c, struct core_time now, struct function_state 
         return;
     }
     bool some = count(now, f) && f->current != NULL, settled = core_settled(c, now);
+    h->warm = warm_count(c, f);
     headroom_look(c, now, f);
     if (c->leader && settled && !h->finished && f->current != NULL &&
         (has_taken_over(f, enough_new(f)) || !old_remains(f))) {

@@ -291,15 +291,15 @@ static void new_options_replace_a_tenth_at_once_and_the_new_machines_come_first(
     shows(w, "pool", "machines=12 ready=12 booting=0 leaving=0 lost=0 outdated=0");
 }
 
-static void at_max_the_old_machine_goes_first_and_broken_options_cost_only_that_one(void **state)
+static void at_max_broken_options_cost_no_machine(void **state)
 {
     struct world *w = with_machines(state, "min=3 max=3", 3);
     w->cloud->faults.never_join = 1000;
     set(w, "option=image=broken");
     for (int minute = 0; minute < 90; minute++) {
         run(w, MINUTE_S);
-        assert_in_range(hosts_count(w->cloud), 2, 3);
-        assert_int_equal(in_state(w, MACHINE_JOINED), 2);
+        assert_in_range(hosts_count(w->cloud), 3, 4);
+        assert_int_equal(in_state(w, MACHINE_JOINED), 3);
     }
 }
 
@@ -451,9 +451,9 @@ static void an_image_whose_gpus_fail_displaces_no_machine(void **state)
     gpus_break(state, "min=3 max=6", 3);
 }
 
-static void at_max_an_image_whose_gpus_fail_displaces_one_machine(void **state)
+static void at_max_an_image_whose_gpus_fail_displaces_no_machine(void **state)
 {
-    gpus_break(state, "min=3 max=3", 2);
+    gpus_break(state, "min=3 max=3", 3);
 }
 
 /* ---- Providers that fail ---- */
@@ -503,10 +503,10 @@ static void a_quota_is_asked_again_after_five_minutes(void **state)
     no_pool_alert(w);
 }
 
-static void a_denial_lasts_until_the_pool_or_its_runner_changes(void **state)
+static void invalid_options_wait_until_the_pool_or_its_runner_changes(void **state)
 {
     struct world *w = *state;
-    w->cloud->faults.error = "denied";
+    w->cloud->faults.error = "invalid";
     set(w, "min=1 max=1");
     run(w, UINT64_C(30) * MINUTE_S);
     assert_int_equal(w->cloud->adds, 1);
@@ -673,7 +673,7 @@ int main(void)
         TEST(a_new_leader_keeps_a_spare_machine_until_the_load_falls),
         TEST(work_that_max_forbids_raises_an_alert),
         TEST(new_options_replace_a_tenth_at_once_and_the_new_machines_come_first),
-        TEST(at_max_the_old_machine_goes_first_and_broken_options_cost_only_that_one),
+        TEST(at_max_broken_options_cost_no_machine),
         TEST(the_same_options_again_replace_nothing),
         TEST(max_age_replaces_a_machine),
         TEST(a_lost_machine_is_replaced_and_removed_although_leaders_change),
@@ -685,11 +685,11 @@ int main(void)
         TEST(a_cordoned_machine_may_reboot_and_is_removed_if_it_stays_lost),
         TEST(a_machine_whose_gpus_fail_for_ten_minutes_is_replaced),
         TEST(an_image_whose_gpus_fail_displaces_no_machine),
-        TEST(at_max_an_image_whose_gpus_fail_displaces_one_machine),
+        TEST(at_max_an_image_whose_gpus_fail_displaces_no_machine),
         TEST(machines_that_never_join_are_tried_ever_more_rarely),
         TEST(one_slow_boot_does_not_lengthen_boot_max),
         TEST(a_quota_is_asked_again_after_five_minutes),
-        TEST(a_denial_lasts_until_the_pool_or_its_runner_changes),
+        TEST(invalid_options_wait_until_the_pool_or_its_runner_changes),
         TEST(other_errors_double_the_pause_up_to_ten_minutes),
         TEST(a_doubled_machine_is_removed_with_its_double),
         TEST(a_pool_keeps_its_capacity_although_every_machine_is_doubled),

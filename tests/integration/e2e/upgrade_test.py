@@ -736,6 +736,18 @@ class FilesOfVersionThirteen(FilesOfVersionTwelve):
         self.assertEqual([(row["state"], row["steps"]) for row in self.rows("release", "status")[2:]], [("promoted", "")] * 2)
 
 
+class FilesOfVersionFourteen(FilesOfVersionThirteen):
+    """They also have a pool's template."""
+
+    VERSION = 14
+    SETTINGS = (*FilesOfVersionThirteen.SETTINGS, ("pools.replace_before", "2027-01-31T08:30:00Z"))
+
+    def is_whole(self, interval):
+        super().is_whole(interval)
+        (group,) = self.rows("pool", "show", "group")
+        self.assertEqual((group["cpu_millis"], group["disk_bytes"]), (3000, 100 << 20))
+
+
 class FromVersionTwelve(Files):
     VERSION, CLUSTER, SEAL = FilesOfVersionTwelve.VERSION, FilesOfVersionTwelve.CLUSTER, FilesOfVersionTwelve.SEAL
 

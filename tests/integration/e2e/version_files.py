@@ -135,6 +135,18 @@ def fill_version_13(cluster: Cluster) -> None:
         cluster.skep("deploy", folder)
 
 
+def fill_version_14(cluster: Cluster) -> None:
+    """A machine of the external pool runs until the pool has its template."""
+    cluster.skep("setting", "set", "pools.replace_before", "2027-01-31T08:30:00Z")
+    config = Path(cluster.folder, "first.yaml")
+    config.write_text(config.read_text() + "\ncapacity: {cpu: 3, disk: 100Mi}\n")
+    with subprocess.Popen([os.path.join(BIN, "skep-agent"), "--config", config], env=cluster.environ, stderr=subprocess.DEVNULL) as agent:
+        try:
+            wait_for(lambda: cluster.rows("pool", "show", "group")[0]["size_from"] == "node", "the pool's template")
+        finally:
+            agent.terminate()
+
+
 def fill(cluster: Cluster) -> None:
     cluster.deploy_python("greet", GREET, schedules='[{name: yearly, cron: "0 0 1 1 *"}]')
     cluster.skep("setting", "set", "tenant.dev.weight", "3")
@@ -159,6 +171,7 @@ def fill(cluster: Cluster) -> None:
     fill_version_11(cluster)
     fill_version_12(cluster)
     fill_version_13(cluster)
+    fill_version_14(cluster)
 
     def has_snapshot() -> bool:
         """Whether a snapshot-TERM-INDEX-TIME holds all of the above. The commands repeat a value, so the audit log only counts them."""

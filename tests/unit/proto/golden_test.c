@@ -416,7 +416,7 @@ static void pools_and_machines_keep_their_bytes(void **state)
 {
     (void)state;
     struct pair pair = {.key = "k", .value = "v"};
-    struct machine_size size = {1, 2, 3, "a", 4, true, true, true, &pair, 1};
+    struct machine_size size = {1, 2, 3, "a", 4, true, true, true, &pair, 1, .reads = 0};
     struct pool_spec spec = {"b", true, 5, 6, 7, 8, 9, 10, &size, &pair, 1, &pair, 1};
     struct state_pool pool = {&spec, &size, 1, 1, 2, true, true, 3, 4, 5};
     struct state_machine machine = {"c", "b", 1, 2, 3, true, 4, 5, 6, "d", "e"};

@@ -1,215 +1,22 @@
-/* How many machines the leader adds to pools, and what it says about that. A provider carries out
- * every order, and a machine has the size of node n1. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
+/* How many machines the leader adds to pools, and what it says about that. */
+#include "tests/unit/scheduler/pool_kit.h"
 
 #include "common/function/image_ref.h"
 #include "common/function/manifest_limits.h"
 #include "common/hex.h"
 #include "proto/codec.h"
-#include "scheduler/core/base/core_internal.h"
-#include "scheduler/core/model/pool_machines.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
 #include "scheduler/core/pools/pool_census.h"
+#include "scheduler/core/scaling/idle_cpu.h"
 #include "scheduler/core/scaling/trial_starts.h"
-#include "tests/unit/scheduler/workload.h"
-
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-enum { MACHINES_MAX = 32, FIRST_PEER = 1000, POLL_MS = 250, WORD_BYTES = 128, SETTLED_MS = 40000 };
-
-/* A pool whose name begins with "full" has no quota left at its provider. */
-static struct provider {
-    struct workload *load;
-    struct world *world;
-    uint64_t boot_ms;
-    struct gpu_inventory *gpus; /* of each machine, or NULL */
-    const char *no_cells;       /* likewise */
-    struct machine {
-        char name[WORD_BYTES], pool[WORD_BYTES];
-        uint64_t joins_ms;
-        bool joined, ended;
-    } machines[MACHINES_MAX];
-    unsigned added;
-} provider;
-
-static void receive(uint64_t peer, const struct message *m)
-{
-    core_receive(provider.world->core, provider.world->now, peer, m);
-    world_commit(provider.world);
-}
-
-static void admin(const char *action, const char *name, struct pair *args, size_t count)
-{
-    forget_lines(provider.world);
-    receive(1, &(struct message){
-                   .type = MESSAGE_ADMIN,
-                   .request = 1,
-                   .admin = {.action = action, .name = name, .args = args, .args_count = count}});
-    assert_non_null(strstr(provider.world->text, "u1 reply 1 OK"));
-}
-
-static void pool_set(const char *name, const char *key, const char *value)
-{
-    admin("pool.set", name, &(struct pair){.key = key, .value = value}, 1);
-}
-
-static void pool_add(const char *name, const char *max)
-{
-    struct pair args[] = {{.key = "max", .value = max},
-                          {.key = "idle", .value = "10s"},
-                          {.key = "cpu", .value = "1"},
-                          {.key = "memory", .value = "1000"}};
-    admin("pool.set", name, args, sizeof args / sizeof args[0]);
-}
-
-static void order_run(const char *pool, const char *id, const char *verb, const char *name)
-{
-    struct pair args[MACHINES_MAX + 1] = {{.key = "order", .value = id}};
-    char listed[MACHINES_MAX][2 * WORD_BYTES];
-    size_t count = 1;
-    if (strcmp(verb, "add") == 0 && strncmp(pool, "full", 4) == 0) {
-        args[count++] = (struct pair){.key = "error", .value = "quota"};
-    } else if (strcmp(verb, "add") == 0) {
-        assert_true(provider.added < MACHINES_MAX);
-        struct machine *m = &provider.machines[provider.added++];
-        (void)snprintf(m->name, sizeof m->name, "%s", name);
-        (void)snprintf(m->pool, sizeof m->pool, "%s", pool);
-        m->joins_ms = provider.load->passed_ms + provider.boot_ms;
-    }
-    for (unsigned k = 0; k < provider.added; k++) {
-        struct machine *m = &provider.machines[k];
-        m->ended = m->ended || (strcmp(verb, "remove") == 0 && strcmp(m->name, name) == 0);
-        if (strcmp(verb, "list") == 0 && !m->ended && strcmp(m->pool, pool) == 0) {
-            (void)snprintf(listed[k], sizeof listed[k], "%s running", m->name);
-            args[count++] = (struct pair){.key = "machine", .value = listed[k]};
-        }
-    }
-    admin("pool.report", pool, args, count);
-}
-
-static void orders_run(const char *pool)
-{
-    for (;;) {
-        char id[WORD_BYTES], verb[WORD_BYTES], name[WORD_BYTES] = "";
-        provider.world->records[0] = '\0';
-        receive(1, &(struct message){
-                       .type = MESSAGE_QUERY,
-                       .request = 1,
-                       .query = {.what = "pool_orders", .name = pool, .state = "r", .limit = 1}});
-        if (sscanf(provider.world->records, "order=%127s do=%127s pool=%*s machine=%127[^ \n]", id,
-                   verb, name) < 2) {
-            return;
-        }
-        order_run(pool, id, verb, name);
-    }
-}
-
-static void machine_step(unsigned k)
-{
-    struct machine *m = &provider.machines[k];
-    if (m->ended || provider.load->passed_ms < m->joins_ms) {
-        return;
-    }
-    if (!m->joined) {
-        struct identity who = {.role = ROLE_AGENT};
-        memcpy(who.name.text, m->name, NAME_BYTES_MAX);
-        m->joined = true;
-        core_peer_open(provider.world->core, provider.world->now, FIRST_PEER + k, &who);
-        receive(FIRST_PEER + k,
-                &(struct message){.type = MESSAGE_NODE_REGISTER,
-                                  .term = WORLD_TERM,
-                                  .node_register = {.boot = 1,
-                                                    .cpu_millis = WORLD_CPU,
-                                                    .memory_bytes = WORLD_MEMORY,
-                                                    .no_cells = provider.no_cells,
-                                                    .gpu = provider.gpus,
-                                                    .gpu_count = provider.gpus != NULL,
-                                                    .idle_frees_cpu = true}});
-    }
-    receive(FIRST_PEER + k,
-            &(struct message){.type = MESSAGE_HEARTBEAT,
-                              .term = WORLD_TERM,
-                              .heartbeat = {.results_kept = 1, .no_cells = provider.no_cells}});
-}
-
-static const struct catalog *catalog(void)
-{
-    return core_catalog(provider.world->core);
-}
-
-static void run(uint64_t ms)
-{
-    for (uint64_t passed = 0; passed < ms; passed += POLL_MS) {
-        for (const struct catalog_pool *p = catalog()->pools; p != NULL; p = p->hh.next) {
-            orders_run(p->name);
-        }
-        for (unsigned k = 0; k < provider.added; k++) {
-            machine_step(k);
-        }
-        workload_run(provider.load, POLL_MS);
-    }
-}
-
-static struct pool_counts counts(const char *pool)
-{
-    return pool_count(provider.world->core, catalog_pool_find(catalog(), pool));
-}
-
-/* The pool comes to that size, and no machine is added or drained afterwards. */
-static void expect_steady(const char *pool, uint32_t machines)
-{
-    run(SETTLED_MS);
-    const unsigned added = provider.added;
-    for (unsigned k = 0; k < SETTLED_MS / POLL_MS; k++) {
-        assert_int_equal(counts(pool).serving, machines);
-        assert_int_equal(counts(pool).all, machines);
-        run(POLL_MS);
-    }
-    assert_int_equal(provider.added, added);
-}
-
-static void ask(const char *what, const char *name)
-{
-    user_query(provider.world, 1, what, name);
-}
-
-static struct load *add(struct load load)
-{
-    return workload_add(provider.load, load);
-}
-
-/* Node n1 is in no pool. */
-static int setup_with_node(void **state)
-{
-    (void)workload_setup(state);
-    struct workload *l = *state;
-    provider = (struct provider){.load = l, .world = l->world, .boot_ms = 2000};
-    return 0;
-}
-
-static int setup(void **state)
-{
-    (void)setup_with_node(state);
-    provider.world->alive[1] = false;
-    agent_close(provider.world, 1);
-    user_admin(provider.world, 1, "node.remove", "n1", "force", "true");
-    world_run(provider.world, 5000);
-    assert_null(catalog()->nodes);
-    return 0;
-}
 
 /* ---- How many ---- */
 
 static void a_backlog_brings_machines_and_idle_instances_hold_none(void **state)
 {
     (void)state;
-    pool_add("cpu", "10");
+    pool_create("cpu", "10");
     struct load *work =
         add((struct load){.name = "work", .cpu = 250, .ms = 8000, .idle_ms = LONG_MS});
     expect_steady("cpu", 0);
@@ -223,7 +30,7 @@ static void a_backlog_brings_machines_and_idle_instances_hold_none(void **state)
 static void short_calls_hold_their_machine(void **state)
 {
     (void)state;
-    pool_add("cpu", "10");
+    pool_create("cpu", "10");
     add((struct load){.name = "api", .cpu = 250, .ms = 1, .call_every_ms = 7000});
     expect_steady("cpu", 1);
 }
@@ -231,7 +38,7 @@ static void short_calls_hold_their_machine(void **state)
 static void scaling_min_counts_in_full_although_it_is_idle(void **state)
 {
     (void)state;
-    pool_add("cpu", "10");
+    pool_create("cpu", "10");
     const struct load *api = add((struct load){.name = "api", .cpu = 250, .min = 9});
     expect_steady("cpu", 3);
     assert_int_equal(workload_held(provider.load, api), 9);
@@ -240,7 +47,7 @@ static void scaling_min_counts_in_full_although_it_is_idle(void **state)
 static void a_buffer_counts(void **state)
 {
     (void)state;
-    pool_add("cpu", "10");
+    pool_create("cpu", "10");
     provider.world->spec.scale_buffer = 4;
     add((struct load){.name = "api", .cpu = 250, .ms = LONG_MS, .backlog = 1});
     expect_steady("cpu", 2);
@@ -249,7 +56,7 @@ static void a_buffer_counts(void **state)
 static void large_instances_need_a_machine_each_and_small_ones_fill_them(void **state)
 {
     (void)state;
-    pool_add("cpu", "10");
+    pool_create("cpu", "10");
     add((struct load){.name = "large", .cpu = 750, .ms = LONG_MS, .backlog = 4});
     expect_steady("cpu", 4);
     add((struct load){.name = "small", .cpu = 250, .ms = LONG_MS, .backlog = 4});
@@ -260,7 +67,7 @@ static void anti_affinity_needs_separate_machines(void **state)
 {
     (void)state;
     struct text shunned = {"a"};
-    pool_add("cpu", "10");
+    pool_create("cpu", "10");
     provider.world->spec.anti_affinity = &shunned;
     provider.world->spec.anti_affinity_count = 1;
     add((struct load){.name = "a", .cpu = 10, .min = 3});
@@ -271,7 +78,7 @@ static void anti_affinity_needs_separate_machines(void **state)
 static void limits_add_no_machine(void **state)
 {
     (void)state;
-    pool_add("cpu", "10");
+    pool_create("cpu", "10");
     add((struct load){.name = "bounded", .cpu = 500, .max = 2, .ms = LONG_MS, .backlog = 20});
     expect_steady("cpu", 1);
     add((struct load){.name = "lab/quota", .cpu = 500, .ms = LONG_MS})->backlog = 20;
@@ -288,7 +95,7 @@ static void limits_add_no_machine(void **state)
 static void a_backlog_beyond_a_quota_is_no_load(void **state)
 {
     (void)state;
-    pool_add("cpu", "30");
+    pool_create("cpu", "30");
     workload_set(provider.load, "namespace.lab.cpu", "1");
     add((struct load){.name = "lab/a", .cpu = 500, .max = 20, .ms = LONG_MS, .backlog = 20});
     expect_steady("cpu", 1);
@@ -301,7 +108,7 @@ static void a_backlog_beyond_a_quota_is_no_load(void **state)
 static void work_that_fits_other_nodes_holds_no_machine(void **state)
 {
     (void)state;
-    pool_add("cpu", "10");
+    pool_create("cpu", "10");
     struct load *work = add((struct load){.name = "work", .cpu = 250, .ms = 4000, .backlog = 4});
     expect_steady("cpu", 0);
     work->backlog = 8;
@@ -315,7 +122,7 @@ static void work_that_fits_other_nodes_holds_no_machine(void **state)
 static void a_rolling_update_of_a_full_pool_adds_no_machine(void **state)
 {
     (void)state;
-    pool_add("cpu", "10");
+    pool_create("cpu", "10");
     const struct load *api = add((struct load){.name = "api", .cpu = 500, .min = 2});
     expect_steady("cpu", 1);
     workload_deploy(provider.load, api);
@@ -326,7 +133,7 @@ static void a_rolling_update_of_a_full_pool_adds_no_machine(void **state)
 static void a_revision_that_does_not_start_gets_one_machine(void **state)
 {
     (void)state;
-    pool_add("cpu", "10");
+    pool_create("cpu", "10");
     struct load *work =
         add((struct load){.name = "work", .cpu = 1000, .broken = true, .backlog = 1});
     run(10000);
@@ -335,14 +142,66 @@ static void a_revision_that_does_not_start_gets_one_machine(void **state)
     assert_int_equal(provider.added, 1);
 }
 
+static void parents_that_lend_their_cpu_bring_no_machine(void **state)
+{
+    (void)state;
+    pool_create("cpu", "1");
+    struct load *parent = add((struct load){.name = "parent", .cpu = 500, .ms = LONG_MS});
+    for (parent->backlog = 1; parent->backlog <= 8; parent->backlog++) {
+        run(10000);
+        struct instance *i = function_state_find(provider.world->core, "parent")->instances->prev;
+        i->waiting = 1;
+        idle_cpu_lend(provider.world->core, i);
+    }
+    parent->backlog = 8;
+    pool_set("cpu", "max", "10");
+    expect_steady("cpu", 1);
+    assert_int_equal(workload_held(provider.load, parent), 8);
+}
+
+static void capacity_that_is_left_for_a_callee_is_not_the_parents(void **state)
+{
+    (void)state;
+    pool_create("cpu", "10");
+    add((struct load){.name = "child", .cpu = 10, .memory = 400});
+    provider.world->spec.calls = &(struct text){"child"};
+    provider.world->spec.calls_count = 1;
+    const struct load *parent =
+        add((struct load){.name = "parent", .cpu = 10, .memory = 400, .ms = LONG_MS, .backlog = 2});
+    expect_steady("cpu", 2);
+    assert_int_equal(workload_held(provider.load, parent), 2);
+}
+
+static void recurring_bursts_hold_their_machines_until_they_end(void **state)
+{
+    (void)state;
+    pool_create("cpu", "10");
+    pool_set("cpu", "idle", "auto");
+    provider.boot_ms = 20000;
+    struct load *work = add((struct load){.name = "work", .cpu = 500, .max = 4, .ms = 1000});
+    unsigned added = 0;
+    for (unsigned burst = 0; burst < 6; burst++) {
+        added = burst == 3 ? provider.added : added;
+        work->backlog = 200;
+        run(40000);
+        work->backlog = 0;
+        run(240000);
+    }
+    assert_int_equal(provider.added, added);
+    ask("why", "pool/cpu");
+    expect_records(provider.world, "the load comes in bursts");
+    run(600000);
+    expect_steady("cpu", 0);
+}
+
 /* ---- Which pool ---- */
 
 static void the_next_pool_takes_what_the_first_cannot(void **state)
 {
     (void)state;
-    pool_add("full", "10");
-    pool_add("small", "2");
-    pool_add("last", "10");
+    pool_create("full", "10");
+    pool_create("small", "2");
+    pool_create("last", "10");
     add((struct load){
         .name = "work", .cpu = 1000, .min = 5, .max = 5, .ms = LONG_MS, .backlog = 5});
     expect_steady("last", 3);
@@ -355,7 +214,7 @@ static void the_next_pool_takes_what_the_first_cannot(void **state)
 static void a_function_is_not_told_the_providers_words(void **state)
 {
     (void)state;
-    pool_add("full", "10");
+    pool_create("full", "10");
     add((struct load){.name = "work", .cpu = 1000, .ms = LONG_MS, .backlog = 5});
     run(10000);
     ask("why", "work");
@@ -366,8 +225,8 @@ static void labels_choose_the_pool(void **state)
 {
     (void)state;
     struct pair zone = {.key = "zone", .value = "b"};
-    pool_add("a", "10");
-    pool_add("b", "10");
+    pool_create("a", "10");
+    pool_create("b", "10");
     pool_set("a", "label", "zone=a");
     pool_set("b", "label", "zone=b");
     provider.world->spec.require = &zone;
@@ -394,7 +253,7 @@ static void a_pool_of_unknown_size_begins_with_one_machine(void **state)
 static void a_call_waits_for_the_boot_without_an_alert(void **state)
 {
     (void)state;
-    pool_add("cpu", "10");
+    pool_create("cpu", "10");
     provider.boot_ms = 100000;
     struct load *api = add((struct load){.name = "api", .cpu = 100});
     provider.world->spec.timeout_ms = provider.world->spec.startup_timeout_ms = 1000;
@@ -440,8 +299,8 @@ static void machines_without_a_cdi_file_are_tried_once_for_an_image(void **state
     image_ref_format(image.name, &image.digest, ref);
     provider.world->spec.image = ref;
     provider.world->spec.gpu_count = 1;
-    provider.gpus = &all;
-    pool_add("gpu", "10");
+    provider.offer.gpu = &all;
+    pool_create("gpu", "10");
     pool_set("gpu", "gpus", "1");
     const struct load *model = add((struct load){.name = "model", .cpu = 100, .min = 1});
     run(SETTLED_MS);
@@ -473,8 +332,8 @@ static void gpus_that_fail_on_each_machine_do_not_fill_the_pool(void **state)
     static struct gpu_report gpu = {.uuid = "GPU-1", .model = "H100", .health = GPU_HEALTH_FAILED};
     static struct gpu_inventory all = {.state = GPU_STATE_OK, .gpus = &gpu, .gpus_count = 1};
     provider.world->spec.gpu_count = 1;
-    provider.gpus = &all;
-    pool_add("gpu", "10");
+    provider.offer.gpu = &all;
+    pool_create("gpu", "10");
     pool_set("gpu", "gpus", "1");
     expect_few_machines("gpu");
 }
@@ -483,9 +342,9 @@ static void cells_that_fail_on_each_machine_do_not_fill_the_pool(void **state)
 {
     (void)state;
     static struct gpu_inventory none = {.state = GPU_STATE_NONE};
-    provider.gpus = &none;
-    provider.no_cells = "no cell starts";
-    pool_add("cpu", "10");
+    provider.offer.gpu = &none;
+    provider.offer.no_cells = "no cell starts";
+    pool_create("cpu", "10");
     expect_few_machines("cpu");
 }
 
@@ -497,7 +356,7 @@ static void a_node_whose_cells_fail_is_no_capacity(void **state)
     agent_open(provider.world, 1);
     agent_register(provider.world, 1, &(struct node_register){.no_cells = beat.heartbeat.no_cells});
     provider.world->alive[1] = false;
-    pool_add("cpu", "10");
+    pool_create("cpu", "10");
     const struct load *api = add((struct load){.name = "api", .cpu = 100, .min = 1});
     for (unsigned k = 0; k < SETTLED_MS / POLL_MS && api->starts == 0; k++) {
         receive(101, &beat); /* The world gives n1 this peer number. */
@@ -511,7 +370,7 @@ static void a_node_whose_cells_fail_is_no_capacity(void **state)
 static void what_no_machine_takes_never_fits(void **state)
 {
     (void)state;
-    pool_add("cpu", "10");
+    pool_create("cpu", "10");
     add((struct load){.name = "large", .cpu = 1500, .min = 1});
     expect_steady("cpu", 0);
     ask("alerts", "");
@@ -552,7 +411,7 @@ static void a_plan_learns_where_an_instance_would_fit(void **state)
 {
     (void)state;
     expect_fit(2000, "fits=never pools=\n");
-    pool_add("cpu", "10");
+    pool_create("cpu", "10");
     pool_set("cpu", "cpu", "2");
     run(1000);
     expect_fit(1000, "fits=node");
@@ -575,7 +434,7 @@ static void a_plan_learns_where_an_instance_would_fit(void **state)
 static void a_pool_at_its_max_says_so(void **state)
 {
     (void)state;
-    pool_add("cpu", "1");
+    pool_create("cpu", "1");
     add((struct load){.name = "work", .cpu = 1000, .ms = LONG_MS, .backlog = 3});
     expect_steady("cpu", 1);
     ask("why", "pool/cpu");
@@ -590,7 +449,7 @@ static void a_pool_at_its_max_says_so(void **state)
 static void a_deploy_brings_the_machine_that_takes_its_snapshot(void **state)
 {
     (void)state;
-    pool_add("cpu", "10");
+    pool_create("cpu", "10");
     run(1000);
     provider.world->spec.snapshot = "memory";
     const struct load *api = add((struct load){.name = "api", .cpu = 100});
@@ -601,7 +460,7 @@ static void a_deploy_brings_the_machine_that_takes_its_snapshot(void **state)
 static void a_trial_instance_brings_no_machine(void **state)
 {
     (void)state;
-    pool_add("cpu", "10");
+    pool_create("cpu", "10");
     run(1000);
     provider.world->spec.snapshot = "memory";
     add((struct load){.name = "api", .cpu = 100});
@@ -616,7 +475,7 @@ static void a_census_of_many_functions_takes_several_rounds(void **state)
     (void)state;
     struct pool_census *census = mem_must(mem_zalloc(1, sizeof *census));
     struct world *w = provider.world;
-    pool_add("cpu", "1000");
+    pool_create("cpu", "1000");
     w->spec.scale_min = 1;
     for (unsigned k = 0; k < 3000; k++) {
         char name[WORD_BYTES];
@@ -628,13 +487,10 @@ static void a_census_of_many_functions_takes_several_rounds(void **state)
         assert_true(++steps < 100);
     }
     assert_true(steps > 1);
-    assert_int_equal(census->packing.pools[0].machines, 300);
+    assert_int_equal(census->plan.pools[0].machines, 300);
     pool_census_close(census);
     mem_free(census);
 }
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, workload_teardown)
-#define WITH_NODE(name) cmocka_unit_test_setup_teardown(name, setup_with_node, workload_teardown)
 
 int main(void)
 {
@@ -650,6 +506,9 @@ int main(void)
         WITH_NODE(work_that_fits_other_nodes_holds_no_machine),
         TEST(a_rolling_update_of_a_full_pool_adds_no_machine),
         TEST(a_revision_that_does_not_start_gets_one_machine),
+        TEST(parents_that_lend_their_cpu_bring_no_machine),
+        TEST(capacity_that_is_left_for_a_callee_is_not_the_parents),
+        TEST(recurring_bursts_hold_their_machines_until_they_end),
         TEST(the_next_pool_takes_what_the_first_cannot),
         TEST(a_function_is_not_told_the_providers_words),
         WITH_NODE(labels_choose_the_pool),

@@ -112,7 +112,7 @@ static void set_changes_only_what_it_names(void **state)
                       "size_from=operator");
     expect_records(w, "spare=99.5% boot_ms=0 boot_max_ms=90000 idle_ms=300000 "
                       "max_age_ms=604800000 gpu_memory_bytes=0 gvisor=false images=false "
-                      "egress=true labels=zone=a options=a=x=y,c=3");
+                      "egress=true disk_bytes=0 directories= labels=zone=a options=a=x=y,c=3");
 }
 
 static void bad_values_are_refused_by_name(void **state)
@@ -181,7 +181,6 @@ static void a_machine_that_joins_at_the_last_moment_is_not_removed(void **state)
 {
     struct world *w = with_pool(state, "1");
     assert_int_equal(move(w, MACHINE, MACHINE_WANTED, 0), STATUS_OK);
-    assert_int_equal(move(w, "cpu-0000000b", MACHINE_WANTED, 0), STATUS_LIMIT);
     assert_int_equal(move(w, MACHINE, MACHINE_LEAVING, 1), STATUS_INVALID);
     assert_int_equal(move(w, MACHINE, MACHINE_BOOTING, 1), STATUS_OK);
     assert_int_equal(catalog_node_mode(catalog(w), MACHINE), NODE_MODE_CORDONED);
@@ -189,6 +188,21 @@ static void a_machine_that_joins_at_the_last_moment_is_not_removed(void **state)
     assert_int_equal(catalog_node_mode(catalog(w), MACHINE), NODE_MODE_NORMAL);
     assert_int_equal(move(w, MACHINE, MACHINE_REMOVING, 2), STATUS_CONFLICT);
     assert_int_equal(state_of(w, MACHINE), MACHINE_JOINED);
+}
+
+static void one_machine_may_exceed_max_from_version_14(void **state)
+{
+    struct world *w = *state;
+    const struct command version = {.type = COMMAND_CLUSTER_VERSION,
+                                    .by = "",
+                                    .command_cluster_version = {POOL_TEMPLATE_VERSION - 1}};
+    assert_int_equal(world_apply(w, &version).code, STATUS_OK);
+    set(w, "max", "1");
+    assert_int_equal(move(w, MACHINE, MACHINE_WANTED, 0), STATUS_OK);
+    assert_int_equal(move(w, "cpu-0000000b", MACHINE_WANTED, 0), STATUS_LIMIT);
+    upgrade(w);
+    assert_int_equal(move(w, "cpu-0000000b", MACHINE_WANTED, 0), STATUS_OK);
+    assert_int_equal(move(w, "cpu-0000000c", MACHINE_WANTED, 0), STATUS_LIMIT);
 }
 
 static void a_machine_that_joins_too_late_gets_no_node(void **state)
@@ -422,6 +436,7 @@ int main(void)
         TEST(pools_and_options_have_limits),
         TEST(of_two_changes_at_once_the_second_is_refused),
         TEST(a_machine_that_joins_at_the_last_moment_is_not_removed),
+        TEST(one_machine_may_exceed_max_from_version_14),
         TEST(a_machine_that_joins_too_late_gets_no_node),
         TEST(an_uncordon_takes_a_leaving_machine_back),
         TEST(a_provider_cannot_claim_another_node),

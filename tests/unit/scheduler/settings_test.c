@@ -128,7 +128,8 @@ static void another_key_is_refused_with_those_that_there_are(void **state)
                        "no setting is named \"%s\"; there are access.review_every, audit.*, "
                        "backup.since, cluster.finalize_after, exercises.allowed, functions.domain, "
                        "isolation.*, namespace.NAME.*, namespaces.*, placement.*, "
-                       "retention.payloads, schedulers.%s, seal.required, tenant.NAME.%s, vuln.*, "
+                       "pools.replace_before, retention.payloads, schedulers.%s, seal.required, "
+                       "tenant.NAME.%s, vuln.*, "
                        "work.hold",
                        keys[i], keys[i][0] == 's' ? "dead_after|expected|stop_timeout" : "*",
                        keys[i][0] == 't' ? "isolation|queued|rate|running|weight" : "*");
