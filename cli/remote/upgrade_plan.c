@@ -70,7 +70,7 @@ void upgrade_plan_make(struct remote_hosts *hosts, const struct records *members
                                           [STAGE_FIRST_NODE] = "upgrade alone, test",
                                           [STAGE_NODE] = "upgrade in a batch",
                                           [STAGE_GATEWAY] = "upgrade",
-                                          [STAGE_POOL] = "left to its pool",
+                                          [STAGE_POOL] = "replace at the end",
                                           [STAGE_LOST] = "skipped: lost"};
     /* The first node is one where an earlier run failed, or else one that can run the test call. */
     struct remote_host *first = NULL;
@@ -80,6 +80,8 @@ void upgrade_plan_make(struct remote_hosts *hosts, const struct records *members
         const struct record *node = row_of(h, HOST_AGENT, nodes);
         if (h->examined) {
             h->stage = stage_of(h, row_of(h, HOST_SCHEDULER, members), node, version);
+        } else if (h->stage == STAGE_POOL && node != NULL && record_is(node, "build", version)) {
+            h->stage = STAGE_CURRENT;
         }
         int rank = h->stage != STAGE_NODE || node == NULL ? 0
                    : !node_is_connected(node)             ? 3

@@ -16,7 +16,7 @@ enum upgrade_stage {
     STAGE_FIRST_NODE,
     STAGE_NODE,    /* the only stage whose hosts go in batches */
     STAGE_GATEWAY, /* also a node that runs a gateway */
-    STAGE_POOL,    /* left to replacement */
+    STAGE_POOL,    /* its pool replaces it */
     STAGE_LOST,    /* a lost node whose host does not answer */
 };
 

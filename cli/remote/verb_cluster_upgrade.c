@@ -290,11 +290,47 @@ static int stop_explain(const struct remote_host *failed)
                     msg.text);
 }
 
+static void pools_explain(struct upgrade *u)
+{
+    struct records pools;
+    if (hosts_in(u, STAGE_POOL) == 0 ||
+        !status_is_ok(cluster_view_ask(&u->view, "pools", "", &pools, NULL))) {
+        return;
+    }
+    for (const struct record *p = pools.rows; p < pools.rows + pools.rows_count; p++) {
+        const unsigned long machines = strtoul(record_value(p, "machines"), NULL, 10),
+                            max = strtoul(record_value(p, "max"), NULL, 10);
+        if (machines > 0 && !record_is(p, "kind", "managed")) {
+            rolling_say("pools", "%s is external: replace its machines yourself",
+                        record_value(p, "name"));
+        } else if (machines > 0 && machines >= max) {
+            rolling_say("pools", "%s will exceed its max of %lu by one machine while it replaces",
+                        record_value(p, "name"), max);
+        }
+    }
+}
+
+/* A leader from before the setting refuses it, as after a rollback. */
+static void pools_replace(struct upgrade *u)
+{
+    struct errmsg msg = {.text = ""};
+    const struct admin action = {.action = "setting.set",
+                                 .name = "pools.replace_before",
+                                 .args = &(struct pair){.key = "value", .value = "now"},
+                                 .args_count = 1};
+    if (status_is_ok(cluster_view_act(&u->view, &action, NULL, &msg))) {
+        rolling_say("pools", "replacing their machines; see skep pool list");
+    } else {
+        rolling_say("pools", "their machines keep their build until they are replaced: %.200s",
+                    msg.text);
+    }
+}
+
 static int rest_explain(struct upgrade *u)
 {
     struct records members;
     if (hosts_in(u, STAGE_POOL) > 0) {
-        rolling_say("pools", "their machines get the build when they are replaced");
+        pools_replace(u);
     }
     if (status_is_ok(cluster_view_ask(&u->view, "cluster", "", &members, NULL)) &&
         members.rows_count > 0 &&
@@ -391,6 +427,7 @@ int verb_cluster_upgrade(struct cli *cli)
     if (code == CLI_DONE) {
         rolling_say(client_cluster(u.view.link.client), "to %s, nodes in batches of %zu",
                     u.packages.version, u.parallel);
+        pools_explain(&u);
         code = o->plan != 0 ? remote_hosts_print(&u.hosts, cli->json) : hosts_upgrade(&u);
     }
     remote_hosts_close(&u.hosts);

@@ -321,6 +321,20 @@ static void an_upgrade_begins_with_what_is_down_and_ends_with_gateways(void **st
     assert_int_equal(host("n2")->stage, STAGE_FIRST_NODE);
 }
 
+static void pools_replace_only_machines_of_another_build(void **state)
+{
+    (void)state;
+    struct record nodes[] = {ROW(F("name", "new"), F("build", "0.1.0+2")),
+                             ROW(F("name", "old"), F("build", "0.1.0"))};
+    hosts_add("new,old", HOST_AGENT);
+    host("new")->examined = host("old")->examined = false;
+    host("new")->stage = host("old")->stage = STAGE_POOL;
+    upgrade_plan_make(&hosts, &(struct records){0}, &(struct records)RECORDS(nodes),
+                      packages.version);
+    assert_string_equal(host("new")->action, "up to date");
+    assert_string_equal(host("old")->action, "replace at the end");
+}
+
 static void a_downgrade_to_older_packages_needs_an_open_upgrade(void **state)
 {
     (void)state;
@@ -353,6 +367,7 @@ int main(void)
         T(up_repeats_an_interrupted_bootstrap_on_its_host),
         T(up_refuses_hosts_that_cannot_take_their_roles),
         T(an_upgrade_begins_with_what_is_down_and_ends_with_gateways),
+        T(pools_replace_only_machines_of_another_build),
         T(a_downgrade_to_older_packages_needs_an_open_upgrade),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
