@@ -217,6 +217,14 @@ static uint32_t nodes_with(const struct world *w, const struct function *f)
 
 static void leaving_check(struct world *w, const struct host *h)
 {
+    uint32_t serving = 0;
+    for (const struct host *other = w->cloud->hosts; other != NULL; other = other->next) {
+        serving += other->agent != NULL && !other->leaving;
+    }
+    if (serving < w->pools->min) {
+        VIOLATE(w, "%s leaves before a successor serves, so %u of min %u are left", h->name,
+                serving, w->pools->min);
+    }
     const struct instance_run *i = h->agent->instances;
     for (; i != NULL && !is_outdated(w, h); i = i->next) {
         const struct function *f = i->function;

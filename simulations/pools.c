@@ -15,6 +15,7 @@ enum {
     STEPS_PER_S = 4,
     CHANGE_EVERY_S = 45,
     FAULT_EVERY_S = 40,
+    MISTYPED_S = 150,
     HEAL_S = 2 * 60 * 60, /* Machines are replaced one at a time, each after its longest job. */
     QUIET_S = 5 * 60,     /* without a move, after which the pool has settled */
     HISTORY_BOOTS = 25,   /* until a leader trusts the growth that it has seen */
@@ -36,6 +37,13 @@ static const struct pool_workload {
 } workloads[POOL_FUNCTIONS_MAX] = {
     {"web", SLOT "scaling: {max: 100, queue: 1000}", 1000, 20, 20, 21, 4},
     {"batch", SLOT "scaling: {max: 100}", 700, 20, 120, 0, 2},
+    {"encode", "resources: {cpu: 250m, disk: 6Gi}, scaling: {max: 100}", 300, 60, 120, 0, 1},
+    {"pair", "scaling: {min: 2, max: 2}, placement: {spread: node}", 300, 1, 1, 60, 0},
+    {"model", "resources: {memory: 2Gi}, scaling: {idle: 6m}", 300, 1, 1, 240, 0},
+    {"stranger", "volumes: {/data: {directory: " LARGE_DIRECTORY "}}", 300, 1, 1, 0, 0},
+    {"parent", "calls: [child], resources: {cpu: 2, memory: 64Mi}, scaling: {max: 100}", 300, 0, 0,
+     0, 2},
+    {"child", "scaling: {concurrency: 64}", 0, 200, 300, 0, 0},
 };
 
 static uint32_t sometimes(struct world *w, uint32_t most)
@@ -76,6 +84,13 @@ static void typo_fix(struct world *w, void *data, uint64_t arg)
         image_change(w);
         pool_set(w, "");
     }
+}
+
+static void options_mistype(struct world *w)
+{
+    (void)snprintf(w->pools->image, IMAGE_BYTES, IMAGE_MISTYPED);
+    pool_set(w, "");
+    world_after(w, MISTYPED_S * SECOND_US, typo_fix, NULL, 0);
 }
 
 static void leader_change(struct world *w)
@@ -122,9 +137,9 @@ static void load_step(struct world *w, uint64_t step)
 
 static void change(struct world *w, void *data, uint64_t random)
 {
-    static void (*const changes[])(struct world *) = {load_change,   load_change,   load_change,
-                                                      load_change,   load_change,   leader_change,
-                                                      leader_change, leader_change, options_change};
+    static void (*const changes[])(struct world *) = {
+        load_change,   load_change,   load_change,   load_change,    load_change,
+        leader_change, leader_change, leader_change, options_change, options_mistype};
     if (w->calm) {
         return;
     }
@@ -440,7 +455,7 @@ struct pools *pools_new(struct world *w)
     for (const struct pool_workload *k = workloads; k < workloads + POOL_FUNCTIONS_MAX; k++) {
         struct function *f = &p->functions[count];
         f->tree.called = count > 0 && f[-1].drawn->calls_count > 0;
-        if (k->name == NULL || (!world_chance(w, k->permille) && !f->tree.called)) {
+        if (!world_chance(w, k->permille) && !f->tree.called) {
             continue;
         }
         function_parse(w, &p->specs, f,
