@@ -5,6 +5,8 @@
 
 /* In no_cells of node_register and heartbeat. */
 #define NODE_CHECKS_CELL_PENDING "its first cell is starting"
+/* In gvisor_why of node_register and heartbeat. */
+#define NODE_CHECKS_GVISOR_PENDING "being probed"
 /* In gpu_report.dirty. */
 #define NODE_CHECKS_CUDA_PENDING "is being checked with CUDA"
 

@@ -4,6 +4,7 @@
 #include "common/function/package.h"
 #include "common/log.h"
 #include "common/mem.h"
+#include "proto/node_checks.h"
 
 #include <errno.h>
 #include <limits.h>
@@ -227,7 +228,7 @@ static void probe(struct gvisor *g, bool is_retry)
         why_set(g, "the agent does not run as root");
     } else if (folder_set(g, g->config->data)) {
         if (g->platform[0] == '\0' && !is_retry) {
-            why_set(g, "being probed");
+            why_set(g, NODE_CHECKS_GVISOR_PENDING);
         }
         g->answer_size = 0;
         g->ended = false;

@@ -58,14 +58,15 @@ static uint64_t cost_on(const struct contest *c, const struct fleet_node *n, uin
     const struct fleet_group *g = c->group;
     const struct shape *s = &g->ask.shape;
     const uint64_t options = devices_options(&n->devices, g, s);
+    const uint64_t own = held_among(&n->devices, options);
     if (c->packer == NULL) {
-        *devices = shape_shares(s) ? options & -options : options;
-        return 0;
+        const uint64_t best = own != 0 ? own : options;
+        *devices = shape_shares(s) ? best & -best : options;
+        return shape_shares(s) && own == 0 ? COST_OPENS_DEVICE : 0;
     }
     if (!fleet_group_shares_equally(g)) {
         return packer_cost(c->packer, n->packed, s, options, devices);
     }
-    const uint64_t own = held_among(&n->devices, options);
     if (own != 0) {
         return packer_cost(c->packer, n->packed, s, own, devices);
     }

@@ -322,8 +322,12 @@ void fleet_search(struct fleet *f, struct fleet_group *g, struct contest *c)
     }
     wishes_prepare(&s);
     plain_search(&s);
-    s.weighs = c->packer != NULL;
-    if (s.weighs && f->with_gpus.count > PACKER_UNLISTED_MAX && is_promising(&s, &f->with_gpus)) {
+    s.weighs = c->packer != NULL || shape->gpus > 0;
+    if (c->packer == NULL && s.weighs) { /* The tree's order stands in for the packer's lists. */
+        visit_carriers(&s, g->opened);
+        s.weighed_max = WEIGHED_MAX;
+    } else if (s.weighs && f->with_gpus.count > PACKER_UNLISTED_MAX &&
+               is_promising(&s, &f->with_gpus)) {
         visit_candidates(&s);
     }
     if (is_promising(&s, &f->with_gpus)) {

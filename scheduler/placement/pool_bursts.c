@@ -5,14 +5,23 @@ enum { FALL = 4 };
 void pool_bursts_note(struct pool_bursts *b, double load, uint32_t needed)
 {
     b->needs[b->seconds++ % POOL_BURSTS_SECONDS] = needed;
-    if (load > b->last && load > b->peak) {
-        b->peak = load;
-    } else if (load * FALL < b->peak) {
-        b->ended_s[1] = b->ended_s[0];
-        b->ended_s[0] = b->seconds;
-        b->peak = 0;
+    if (b->on) {
+        b->peak = load > b->peak ? load : b->peak;
+        if (load * FALL < b->peak) {
+            b->ended_s[1] = b->ended_s[0];
+            b->ended_s[0] = b->seconds;
+            b->on = false;
+            b->trough = load;
+        }
+        return;
     }
-    b->last = load;
+    b->trough = load < b->trough ? load : b->trough;
+    const bool comparable =
+        load * FALL >= b->peak || b->seconds - b->ended_s[0] >= POOL_BURSTS_SECONDS;
+    if (load > FALL * b->trough && comparable) {
+        b->on = true;
+        b->peak = load;
+    }
 }
 
 bool pool_bursts_recur(const struct pool_bursts *b)

@@ -15,12 +15,13 @@ enum { POOL_BURSTS_SECONDS = 600 };
 struct pool_bursts {
     uint32_t needs[POOL_BURSTS_SECONDS]; /* a ring, in machines */
     uint64_t seconds;
-    double peak;         /* of the load, since the last burst ended; 0: it is still falling */
-    double last;         /* the load of the second before */
+    bool on;
+    double peak, trough; /* of the load: in the last burst, and since */
     uint64_t ended_s[2]; /* the last two bursts, the latest first; 0: none */
 };
 
-/* Adds the next second. A burst has ended when the load has fallen to a quarter. */
+/* Adds the next second. A burst ends when the load has fallen to a quarter. The next begins when
+ * the load has risen fourfold, and to a quarter of the last burst. */
 void pool_bursts_note(struct pool_bursts *b, double load, uint32_t needed);
 /* Whether two bursts have ended within the history. */
 bool pool_bursts_recur(const struct pool_bursts *b);

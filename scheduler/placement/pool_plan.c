@@ -4,8 +4,10 @@
 
 #include <string.h>
 
-/* After so many machines of a pool that cannot be emptied, the fuller machines are not tried. */
-enum { FAILURES_MAX = 32 };
+enum {
+    FAILURES_MAX = 32, /* machines whose instances fit nowhere else; fuller ones are not tried */
+    LOOKS_A_STEP = 32,
+};
 
 enum stage { STAGE_SORT, STAGE_LACKING, STAGE_SPARE, STAGE_IDLE, STAGE_SHRINK, STAGE_FREE };
 
@@ -63,8 +65,10 @@ static struct plan_item *item_new(struct pool_plan *p, struct plan_item item)
 static struct plan_node *choose(struct pool_plan *p, const struct plan_need *n, uint64_t *devices)
 {
     struct fleet_choice choice;
-    p->steps++;
-    if (!fleet_choose(p->fleet, n->group, 0, &choice)) {
+    const uint64_t looks = fleet_looks(p->fleet);
+    const bool found = fleet_choose(p->fleet, n->group, 0, &choice);
+    p->steps += 1 + (fleet_looks(p->fleet) - looks) / LOOKS_A_STEP;
+    if (!found) {
         return NULL;
     }
     *devices = 0;
@@ -92,6 +96,7 @@ static bool pool_gives(struct pool_plan *p, uint32_t k, const struct plan_need *
                                                   pool->machines + pool->booting < pool->max;
     if (has && !(guess && pool->grows)) {
         pool->booting -= from == SOURCE_BOOTING;
+        pool->coming++;
         plan_node_offer(p, plan_node_add(p, NULL, pool->template->placed, true), k);
     } else if (!guess || !(pool->grows || pool->sampled)) {
         return false;
@@ -106,6 +111,7 @@ static uint32_t grow(struct pool_plan *p, const struct plan_need *n, enum source
     for (enum source from = SOURCE_BOOTING; from <= last; from++) {
         for (uint32_t k = 0; k < p->pools_count; k++) {
             if ((n->pools >> k & 1) != 0 && pool_gives(p, k, n, from)) {
+                p->pools[k].lasting = p->pools[k].lasting || p->stage == STAGE_SHRINK;
                 return k;
             }
         }
@@ -165,6 +171,7 @@ static int64_t instance_place(struct pool_plan *p, struct plan_need *n, bool spa
             *(refused ? &each->refused : spare ? &each->spare : &each->lacking) += count;
             const bool waits = !spare && (to == NULL || to->name == NULL);
             each->cause = each->cause == NULL && waits ? n->function : each->cause;
+            each->lasting = each->lasting || (waits && !n->brief);
         }
     }
     return count;
@@ -206,7 +213,7 @@ static struct plan_item *items_lift(struct pool_plan *p, struct plan_node *from)
     return all;
 }
 
-/* Work that would not start a GPU machine does not hold one either. */
+/* Work that would not start a GPU machine does not hold one either: it may stay without a place. */
 static bool item_move(struct pool_plan *p, struct plan_item *i, bool gpus_idle, enum plan_stay *why)
 {
     const struct plan_need *n = i->need;
@@ -215,7 +222,7 @@ static bool item_move(struct pool_plan *p, struct plan_item *i, bool gpus_idle, 
     const bool spreads = g->ask.spread_key != NULL ||
                          (g->ask.spread_nodes && HASH_COUNT(g->crowds) < n->spread_nodes);
     *why = STAY_SPREAD;
-    if (spreads && n->has_surplus && i->crowd_max == 0) {
+    if (spreads && n->has_surplus && n->has_others && i->crowd_max == 0) {
         return false; /* An idle instance elsewhere would take over, and none would start. */
     }
     if (i->use == PLAN_SURPLUS) {
@@ -223,9 +230,6 @@ static bool item_move(struct pool_plan *p, struct plan_item *i, bool gpus_idle, 
     }
     uint64_t devices;
     struct plan_node *to = choose(p, n, &devices);
-    if (to == NULL && misplaced && grow(p, n, SOURCE_NEW) != PLAN_NO_POOL) {
-        to = choose(p, n, &devices);
-    }
     if (to == NULL) {
         *why = i->use == PLAN_WARM ? STAY_IDLE : STAY_CAPACITY;
         return misplaced;
@@ -246,6 +250,14 @@ static const struct plan_need *node_empty(struct pool_plan *p, struct plan_node 
     struct plan_item *all = items_lift(p, node), *stays = all;
     while (stays != NULL && item_move(p, stays, gpus_idle, why)) {
         stays = stays->next;
+    }
+    /* Such work brings its own machines only now that the node is sure to leave. */
+    for (struct plan_item *i = all; stays == NULL && i != NULL; i = i->next) {
+        if (i->hold == NULL && i->use != PLAN_WARM && i->use != PLAN_SURPLUS &&
+            (choose(p, i->need, &i->devices) != NULL ||
+             grow(p, i->need, SOURCE_NEW) != PLAN_NO_POOL)) {
+            (void)item_move(p, i, true, why);
+        }
     }
     if (stays == NULL) {
         return NULL;
@@ -274,7 +286,7 @@ static void node_give_up(struct pool_plan *p, struct plan_node *node)
         }
         return;
     }
-    pool->failures += tried;
+    pool->failures += tried && why == STAY_CAPACITY;
     if (pool->emptiest == NULL) {
         pool->emptiest = node->name;
         pool->held_by = stays != NULL ? stays->function : NULL;
@@ -438,6 +450,7 @@ bool plan_hold(struct pool_plan *p, struct plan_node *node, struct plan_need *n,
         p, (struct plan_item){.need = n, .use = use, .home = node, .devices = real->devices});
     node->used = node->used || use != PLAN_SURPLUS;
     n->has_surplus = n->has_surplus || use == PLAN_SURPLUS;
+    n->has_others = n->has_others || use != PLAN_SURPLUS;
     if (use == PLAN_WARM || use == PLAN_SURPLUS) {
         LL_PREPEND(p->idle, i);
     } else {

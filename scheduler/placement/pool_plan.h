@@ -28,6 +28,7 @@ struct plan_need {
     uint64_t pools;          /* as bits: the pools that may add a machine for it */
     struct resources *quota; /* what is left of it; NULL: none */
     uint32_t lacking;        /* instances to place */
+    bool brief;              /* they are for a queue of short calls beside running instances */
     uint32_t spread_nodes;   /* `spread: node` keeps the instances on up to this many nodes */
     /* For its part of the spare capacity of the first of its pools. */
     double each;                /* the part of a machine that an instance takes; 0: it gets none */
@@ -37,7 +38,7 @@ struct plan_need {
     struct fleet_group *group;
     const struct function_spec *volumes; /* only its disk and volumes are set; NULL: none */
     struct plan_item *resting;
-    bool has_surplus;
+    bool has_surplus, has_others;
     struct plan_need *prev, *next;
 };
 
@@ -70,6 +71,8 @@ struct plan_pool {
 
     uint32_t machines; /* that it needs */
     bool grows;        /* Some instance waits for a booting or new machine. */
+    uint32_t coming;   /* such machines among those that it needs */
+    bool lasting;      /* Some of those instances are not brief. */
     double spare_due;  /* in machines: too little for another instance so far */
     /* Instances that are placed on its machines, and that its max keeps out. */
     uint32_t lacking, spare, refused;

@@ -33,6 +33,11 @@ bool node_cells_fail(const struct node *n)
     return n->no_cells[0] != '\0' && strcmp(n->no_cells, NODE_CHECKS_CELL_PENDING) != 0;
 }
 
+bool node_probes_gvisor(const struct node *n)
+{
+    return strcmp(n->gvisor_why, NODE_CHECKS_GVISOR_PENDING) == 0;
+}
+
 size_t nodes_with(const struct core *c, enum fleet_stock kind, const struct digest *id,
                   uint64_t turn, struct pair *out, size_t max)
 {

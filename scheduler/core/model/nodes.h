@@ -129,6 +129,8 @@ bool node_ready(const struct node *n);
 bool node_starts_cells(const struct node *n);
 /* Whether the agent has tried to start a cell, and failed. */
 bool node_cells_fail(const struct node *n);
+/* Whether the agent has yet to say if gVisor works. */
+bool node_probes_gvisor(const struct node *n);
 /* Whether all that a new instance leaves on the node's disk is encrypted, provided that the cluster
  * has a key. */
 bool node_encrypts(const struct node *n);

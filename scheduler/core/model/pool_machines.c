@@ -57,6 +57,12 @@ bool machine_is_faulty(const struct core *c, const struct catalog_machine *m)
     return failed || node_gpus_await_check(n);
 }
 
+bool machine_is_proven(const struct core *c, const struct catalog_machine *m)
+{
+    const struct node *n = node_find(c, m->name);
+    return !machine_is_faulty(c, m) && (n == NULL || !node_probes_gvisor(n));
+}
+
 bool machine_is_doubled(const struct core *c, const struct catalog_machine *m)
 {
     const struct machine_watch *w = machine_watch_find(pool_watch_find(c, m->pool->name), m->name);
@@ -70,7 +76,7 @@ static uint64_t replace_before_ms(const struct core *c)
 
 uint64_t pool_epoch(const struct core *c, const struct catalog_pool *p)
 {
-    return p->index + replace_before_ms(c);
+    return p->index + replace_before_ms(c) + core_cluster_version(c);
 }
 
 bool machine_is_current(const struct core *c, const struct catalog_machine *m)
@@ -129,7 +135,7 @@ struct pool_counts pool_count(const struct core *c, const struct catalog_pool *p
             const bool outdated = machine_outdated(c, m) != NULL;
             n.serving++;
             n.outdated += outdated;
-            n.unproven += !outdated && machine_is_faulty(c, m);
+            n.unproven += !outdated && !machine_is_proven(c, m);
         } else if (machine_lost_us(c, m) != 0) {
             n.lost++;
         } else {

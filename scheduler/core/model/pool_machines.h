@@ -18,8 +18,8 @@ struct pool_counts {
     uint32_t held;     /* cordoned or drained by an operator */
     uint32_t removing; /* REMOVING and STRAY */
     uint32_t all;
-    uint32_t outdated; /* of those that serve */
-    uint32_t unproven; /* serve and are not outdated, but their GPUs do not work yet */
+    uint32_t outdated;                       /* of those that serve */
+    uint32_t unproven;                       /* serve and are not outdated, but are not proven */
     uint32_t leaving_outdated, leaving_lost; /* of those that leave */
 };
 
@@ -31,10 +31,12 @@ bool machine_serves(const struct core *c, const struct catalog_machine *m);
 uint64_t machine_lost_us(const struct core *c, const struct catalog_machine *m);
 /* Its node has not started a cell, or has a GPU that has failed or is not checked yet. */
 bool machine_is_faulty(const struct core *c, const struct catalog_machine *m);
+/* It is not faulty, and its node has finished its checks. */
+bool machine_is_proven(const struct core *c, const struct catalog_machine *m);
 /* The last list shows several running machines of its name. A `remove` ends all of them. */
 bool machine_is_doubled(const struct core *c, const struct catalog_machine *m);
 /* Changes whenever an operator may have changed what the pool's next machine offers: with each
- * change or resumption of the pool, and with the setting pools.replace_before. */
+ * change or resumption of the pool, the setting pools.replace_before, and an upgrade. */
 uint64_t pool_epoch(const struct core *c, const struct catalog_pool *p);
 /* It has the pool's current options, and is not older than pools.replace_before. */
 bool machine_is_current(const struct core *c, const struct catalog_machine *m);

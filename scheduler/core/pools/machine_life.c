@@ -58,8 +58,9 @@ static void step_booting(struct pool_look *k, const struct catalog_machine *m,
                          const struct machine_watch *w)
 {
     char why[MACHINE_TEXT_BYTES], limit[UNIT_STRING_BYTES];
-    if (k->pool->deleting) {
-        machine_send(k, m, MACHINE_REMOVING, deleted);
+    if (k->pool->deleting || !machine_is_current(k->core, m)) {
+        machine_send(k, m, MACHINE_REMOVING,
+                     k->pool->deleting ? deleted : machine_outdated(k->core, m));
         return;
     }
     if (state_age_ms(k, m) >= pool_boot_max_ms(k->pool)) {

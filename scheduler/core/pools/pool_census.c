@@ -27,7 +27,7 @@ enum {
     ROLLOUT_PATIENCE_US = 15000000,
 };
 
-/* A node's copy, or what is left of a namespace's quota. */
+/* A node's copy, what is left of a namespace's quota, or a callee that has got a place. */
 struct census_entry {
     struct plan_node *node;
     struct resources quota;      /* beside the instances that are held or placed */
@@ -233,8 +233,8 @@ static void demand_count(struct pool_census *s, const struct function_state *f,
     const uint64_t running = less(t->staying_busy, t->starting);
     const uint64_t wanted = larger(running, smaller(running + backlog, max));
     const uint64_t working = within_quota(s, f, running, wanted);
-    const uint64_t replacing =
-        rollout_wanted(f) == 0 ? 0 : rollout_wanted(f) + f->handover.ready + f->side->starting;
+    const uint64_t starts = rollout_wanted_for_work(f);
+    const uint64_t replacing = starts == 0 ? 0 : starts + f->handover.ready + f->side->starting;
     const bool for_snapshot = f->trial_start.state == TRIAL_START_FOR_SNAPSHOT;
     const uint64_t floor = larger(larger(scale_buffer_floor(f), replacing), for_snapshot);
     const uint64_t needed = larger(larger(working, t->staying_busy), smaller(floor, max));
@@ -245,9 +245,8 @@ static void demand_count(struct pool_census *s, const struct function_state *f,
     need->max =
         (uint32_t)less(f->jobs->waiting > durable_demand(s->core, f) ? working : max, t->lending);
     load->work += need->working * need->each;
-    if (running > 0 && run_us_of(f, t) < pool_boot_ms(p) * 1000 / BRIEF_RUNS_MIN) {
-        load->brief += (double)(working - running) * need->each;
-    }
+    need->brief = running > 0 && needed == working &&
+                  run_us_of(f, t) < pool_boot_ms(p) * 1000 / BRIEF_RUNS_MIN;
     load->busy += t->busy - t->starting;
     load->waiting += slots == 0 ? 0 : function_demand(s->core, f);
     load->backlog += working - running;
@@ -340,8 +339,10 @@ static void function_count(struct pool_census *s, struct core_time now,
     /* Free capacity that is left for a callee is of no use to its parent (scaling/headroom.h). */
     const struct function_state *callee =
         f->pending_us == 0 ? NULL : function_state_find(s->core, f->headroom.callee.text);
-    if (callee != NULL && callee->current != NULL) {
+    if (callee != NULL && callee->current != NULL && callee->slots == 0 &&
+        entry_find(s->callees, callee->name) == NULL) {
         need = need_of(s, callee);
+        (void)entry_add(s, &s->callees, need.function);
         need.lacking = 1;
         (void)need_add(s, callee, &need);
     }
@@ -399,7 +400,8 @@ static void node_count(struct pool_census *s, const struct node *n)
     if (n->cpu_millis == 0 || n->lost || node_cells_fail(n) || n->disk.full ||
         n->mode != NODE_MODE_NORMAL ||
         (pool != PLAN_NO_POOL &&
-         (!machine_serves(s->core, m) || (pool_size(m->pool)->gpu_count > 0 && gpus_unknown)))) {
+         (!machine_serves(s->core, m) || (node_probes_gvisor(n) && n->instances == NULL) ||
+          (pool_size(m->pool)->gpu_count > 0 && gpus_unknown)))) {
         return;
     }
     plan_node_offer(&s->plan, node_of(s, n), pool);
@@ -493,6 +495,7 @@ void pool_census_close(struct pool_census *s)
 {
     HASH_CLEAR(hh, s->nodes);
     HASH_CLEAR(hh, s->quotas);
+    HASH_CLEAR(hh, s->callees);
     plan_close(&s->plan);
     *s = (struct pool_census){.stage = CENSUS_FUNCTIONS};
 }

@@ -15,7 +15,6 @@
 struct pool_load {
     double prepared; /* given by the owner: the load that spare capacity must allow for */
     double work;     /* of busy instances, and of those that the backlog needs */
-    double brief;    /* of that backlog: short calls of functions that have instances at work */
     uint64_t busy, waiting, backlog, reserved; /* instances; waiting counts invocations */
 };
 
@@ -29,7 +28,7 @@ struct pool_census {
     char next[NAME_BYTES_MAX + 1]; /* the function or node at which the stage goes on */
     uint32_t present[POOLS_MAX];   /* machines that serve or boot */
     uint32_t pools_counted;
-    struct census_entry *nodes, *quotas;
+    struct census_entry *nodes, *quotas, *callees;
 };
 
 enum census_outcome { CENSUS_GOES_ON, CENSUS_DONE, CENSUS_VOID };

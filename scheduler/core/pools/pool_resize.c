@@ -84,11 +84,12 @@ static bool is_broken(const struct pool_look *k, const struct catalog_machine *m
 static const struct function_state *stranded_on(const struct pool_look *k,
                                                 const struct catalog_machine *m)
 {
-    const struct node *n = machine_is_doubled(k->core, m) ? NULL : node_find(k->core, m->name);
+    const bool judged = k->watch->template.certain && !machine_is_doubled(k->core, m);
+    const struct node *n = judged ? node_find(k->core, m->name) : NULL;
     for (const struct instance *i = n == NULL ? NULL : n->instances; i != NULL; i = i->node_next) {
         const struct function_state *f = i->function;
         if (i->holding == HOLDING_STAYING && f->current != NULL &&
-            pool_failing(k->core, k->pool, f) != 0 && !pool_prospect_of(k->core, f).fits) {
+            pool_failing(k->core, k->pool, f) != 0) {
             return f;
         }
     }
@@ -151,8 +152,14 @@ static void unconfirmed_cancel(struct pool_look *k, uint32_t surplus)
 
 static void shrink(struct pool_look *k, uint32_t surplus)
 {
-    if (replaceable_count(k, 1) > 0) {
-        outdated_drain(k, surplus > k->counts.unproven ? surplus - k->counts.unproven : 0);
+    const struct pool_counts *n = &k->counts;
+    const uint32_t count = surplus > n->unproven ? surplus - n->unproven : 0;
+    if (n->outdated < n->serving && replaceable_count(k, 1) > 0) {
+        outdated_drain(k, count);
+        return;
+    }
+    /* While all machines are outdated, the oldest may be the only one that is of use. */
+    if (n->outdated > 0 && outdated_drain_where(k, count, true) < count) {
         return;
     }
     const struct catalog_machine *m = pool_sizing_emptiest(k->core, k->pool);
@@ -173,7 +180,7 @@ static uint32_t successors_take(const struct pool_look *k)
     uint32_t count = 0;
     for (const struct catalog_machine *m = k->pool->machines; m != NULL; m = m->next) {
         struct machine_watch *w = machine_watch_get(k->watch, m->name);
-        if (w->replaces && machine_serves(k->core, m) && !machine_is_faulty(k->core, m) &&
+        if (w->replaces && machine_serves(k->core, m) && machine_is_proven(k->core, m) &&
             k->watch->template.certain) {
             w->replaces = false;
             count++;
@@ -204,14 +211,18 @@ static void stall_note(const struct pool_look *k)
         return;
     }
     if (replaceable_count(k, 1) == 0) {
-        const struct catalog_machine *m = p->machines;
-        while (!machine_serves(k->core, m) || machine_outdated(k->core, m) == NULL) {
-            m = m->next;
+        for (const struct catalog_machine *m = p->machines; m != NULL && text[0] == '\0';
+             m = m->next) {
+            const bool outdated =
+                machine_serves(k->core, m) && machine_outdated(k->core, m) != NULL;
+            const struct function_state *f = outdated ? stranded_on(k, m) : NULL;
+            if (f != NULL) {
+                (void)snprintf(text, REASON_BYTES_MAX,
+                               "%.50s stays, because no new machine would run %.64s: correct the "
+                               "pool's options, or run skep node drain",
+                               m->name, f->name);
+            }
         }
-        (void)snprintf(text, REASON_BYTES_MAX,
-                       "%.50s stays, because no new machine would run %.64s: correct the pool's "
-                       "options, or run skep node drain",
-                       m->name, stranded_on(k, m)->name);
     } else if (k->counts.serving >= pool_surge_max(&k->core->catalog, p) &&
                k->counts.serving == p->spec.max) {
         (void)snprintf(text, REASON_BYTES_MAX, "max leaves no place for a successor: %s",

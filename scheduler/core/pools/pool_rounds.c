@@ -52,6 +52,7 @@ static void look(struct pool_look *k)
     }
     if (!p->deleting) {
         if (p->spec.managed) {
+            k->counts = pool_count(k->core, p); /* A GPU may have recovered. */
             pool_resize(k);
         }
         template_record(k);

@@ -130,11 +130,11 @@ static void anchor_follow(struct pool_sizing *z, const struct catalog_pool *p, u
 
 /* A queue of short calls brings a machine only by raising the quantile. */
 static uint32_t needed_in_bursts(const struct pool_sizing *z, const struct catalog_pool *p,
-                                 const struct pool_load *load, uint32_t needed)
+                                 const struct plan_pool *plan)
 {
     const uint32_t held = pool_bursts_machines(&z->bursts, spare_milli_of(p));
-    const double lasting = (double)needed - load->brief;
-    return lasting > held ? (uint32_t)lasting : held;
+    const uint32_t needed = plan->machines - (plan->lasting ? 0 : plan->coming);
+    return needed > held ? needed : held;
 }
 
 static void result_take(struct pool_sizing *z, struct core_time now, const struct catalog_pool *p,
@@ -150,7 +150,7 @@ static void result_take(struct pool_sizing *z, struct core_time now, const struc
     const bool blip =
         packed->cause == NULL && z->figures.known && packed->machines > z->packed_last;
     uint32_t needed = blip ? z->packed_last : packed->machines;
-    needed = bursts ? needed_in_bursts(z, p, load, needed) : needed;
+    needed = bursts ? needed_in_bursts(z, p, packed) : needed;
     z->packed_last = packed->machines;
     anchor_follow(z, p, needed);
     const uint32_t held = pool_forecast_held(&z->forecast, z->anchor, needed, pool_boot_ms(p));

@@ -17,8 +17,8 @@ enum { UUID_BYTES = 12 };
 static bool shows_its_size(const struct node *n)
 {
     const uint32_t gpus = n != NULL && n->gpu_said ? n->gpu.state : GPU_STATE_NONE;
-    return n != NULL && node_ready(n) && gpus != GPU_STATE_STARTING && gpus != GPU_STATE_FAILING &&
-           gpus != GPU_STATE_SILENT;
+    return n != NULL && node_ready(n) && !node_probes_gvisor(n) && gpus != GPU_STATE_STARTING &&
+           gpus != GPU_STATE_FAILING && gpus != GPU_STATE_SILENT;
 }
 
 static const struct node *newest_node(const struct core *c, const struct catalog_pool *p)

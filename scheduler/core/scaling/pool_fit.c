@@ -57,12 +57,14 @@ static uint32_t checks_known(const struct core *c, const struct catalog_pool *p,
 {
     const struct machine_size *size = t->size;
     const bool sized = size->cpu_millis != 0 && size->memory_bytes != 0;
-    const bool declared = sized && !t->registered;
+    const bool declared = sized && !t->registered && p->boot_ms == 0; /* before any machine */
     const bool kind_is_open =
         (spec->gpu_model != NULL && spec->gpu_model[0] != '\0' && size->gpu_model[0] == '\0') ||
         (spec->gpu_memory_bytes > 0 && size->gpu_memory_bytes == 0);
-    const bool gpus =
-        spec->gpu_count > size->gpu_count ? sized || size->gpu_count > 0 : !kind_is_open;
+    /* The last machine may have lacked its driver. */
+    const bool counted =
+        (sized || size->gpu_count > 0) && size->gpu_count >= p->spec.size->gpu_count;
+    const bool gpus = spec->gpu_count > size->gpu_count ? counted : !kind_is_open;
     return (uint32_t)(size->cpu_millis != 0) << FLEET_CHECK_CPU |
            (uint32_t)(size->memory_bytes != 0) << FLEET_CHECK_MEMORY |
            (uint32_t)gpus << FLEET_CHECK_GPU | (uint32_t)!t->registered << FLEET_CHECK_IMAGES |

@@ -78,13 +78,13 @@ static uint32_t enough_new(const struct function_state *f)
 
 /* So many must be ready on other nodes before those on draining ones end. A restart also replaces
  * idle instances, as a deploy does. */
-static uint32_t enough_elsewhere(const struct function_state *f)
+static uint32_t enough_elsewhere(const struct function_state *f, uint32_t warm)
 {
     const struct handover *h = &f->handover;
     const uint32_t had = h->busy > h->restarted ? h->busy : h->restarted;
     uint64_t busy = needed_lately(f) < had ? needed_lately(f) : had;
     busy += busy == 0 && h->restarted > 0;
-    busy = busy > h->warm ? busy : h->warm;
+    busy = busy > warm ? busy : warm;
     return at_most(busy > f->bounds.min ? busy : f->bounds.min, f->bounds.max);
 }
 
@@ -192,7 +192,7 @@ void rollout_slots(struct core_time now, struct function_state *f)
 }
 
 /* A pool's drain also replaces the instances that an explicit `idle` keeps. Returns how many
- * instances the function had when the latest such drain began. */
+ * instances the function had when the first such drain began. */
 static uint32_t warm_count(const struct core *c, const struct function_state *f)
 {
     if (f->draining == 0 || f->current == NULL || f->current->spec.idle_auto) {
@@ -204,7 +204,7 @@ static uint32_t warm_count(const struct core *c, const struct function_state *f)
                                               ? catalog_machine_find(&c->catalog, i->node->name)
                                               : NULL;
         if (m != NULL && m->state == MACHINE_LEAVING && pool_machines_max(m->pool) > 0 &&
-            i->node->drain.since_us > since_us) {
+            (since_us == 0 || i->node->drain.since_us < since_us)) {
             since_us = i->node->drain.since_us;
         }
     }
@@ -325,7 +325,7 @@ void rollout_update(struct core *c, struct core_time now, struct function_state 
     }
     bool old_serves = some && h->old > 0 && settled && !has_taken_over(f, enough_new(f));
     bool leaving_serves =
-        some && h->leaving > 0 && (!settled || !has_taken_over(f, enough_elsewhere(f)));
+        some && h->leaving > 0 && (!settled || !has_taken_over(f, enough_elsewhere(f, h->warm)));
     if (some && h->leaving_serves && !leaving_serves && h->ready > 0) {
         give_up_leaving(f);
     }
@@ -347,7 +347,7 @@ bool rollout_serves(const struct instance *i)
            (is_old(i) ? h->old_serves : leaving_serves);
 }
 
-uint32_t rollout_wanted(const struct function_state *f)
+static uint32_t wanted_with(const struct function_state *f, uint32_t warm)
 {
     const struct handover *h = &f->handover;
     uint32_t wanted = 0, here = h->ready + f->side->starting;
@@ -355,10 +355,20 @@ uint32_t rollout_wanted(const struct function_state *f)
         /* The first one shows whether the revision starts at all. */
         wanted = rollout_is_unproven(f) ? 1 : enough_new(f);
     }
-    if (h->leaving_serves && enough_elsewhere(f) > wanted) {
-        wanted = enough_elsewhere(f);
+    if (h->leaving_serves && enough_elsewhere(f, warm) > wanted) {
+        wanted = enough_elsewhere(f, warm);
     }
     return wanted > here ? wanted - here : 0;
+}
+
+uint32_t rollout_wanted(const struct function_state *f)
+{
+    return wanted_with(f, f->handover.warm);
+}
+
+uint32_t rollout_wanted_for_work(const struct function_state *f)
+{
+    return wanted_with(f, 0);
 }
 
 bool rollout_is_unproven(const struct function_state *f)

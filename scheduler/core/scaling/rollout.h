@@ -51,6 +51,8 @@ bool rollout_serves(const struct instance *i);
 /* How many instances of the current revision must start, so that they can take over; those that are
  * on their way are not among them. */
 uint32_t rollout_wanted(const struct function_state *f);
+/* The same without those that only replace idle instances. */
+uint32_t rollout_wanted_for_work(const struct function_state *f);
 /* Whether an older revision serves, and no instance of the current one has been ready yet. */
 bool rollout_is_unproven(const struct function_state *f);
 

@@ -6,6 +6,7 @@
 
 #include <cmocka.h>
 
+#include "scheduler/placement/pool_bursts.h"
 #include "scheduler/placement/pool_forecast.h"
 
 enum { BOOT_MS = 60000, KEEP_MS = 120000, SECOND_US = 1000000 };
@@ -162,9 +163,24 @@ static void too_many_peaks_keep_machines_longer(void **state)
     assert_int_equal(p.peaks[0].machines, 0);
 }
 
+static void the_noisy_tail_of_a_batch_is_no_second_burst(void **state)
+{
+    (void)state;
+    static struct pool_bursts b;
+    static const double loads[] = {100, 24, 24.1, 5, 0, 0.1, 0};
+    for (size_t k = 0; k < sizeof loads / sizeof loads[0]; k++) {
+        pool_bursts_note(&b, loads[k], 0);
+    }
+    assert_false(pool_bursts_recur(&b));
+    pool_bursts_note(&b, 30, 0);
+    pool_bursts_note(&b, 0, 0);
+    assert_true(pool_bursts_recur(&b));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(the_noisy_tail_of_a_batch_is_no_second_burst),
         cmocka_unit_test(a_constant_load_gets_no_spare_capacity),
         cmocka_unit_test(the_dips_of_a_steady_load_are_no_growth),
         cmocka_unit_test(one_step_counts_only_for_a_high_spare),

@@ -105,6 +105,7 @@ static void machine_step(unsigned k)
                                               .term = WORLD_TERM,
                                               .heartbeat = {.results_kept = 1,
                                                             .gvisor = provider.offer.gvisor,
+                                                            .gvisor_why = provider.offer.gvisor_why,
                                                             .encryption = provider.offer.encryption,
                                                             .no_cells = provider.offer.no_cells}});
 }

@@ -129,6 +129,25 @@ static void resting_instances_count_as_spare_ones(void **state)
     assert_int_equal(plan.pools[0].spare, 2);
 }
 
+static void shares_fill_the_gpus_that_they_have_opened(void **state)
+{
+    (void)state;
+    struct gpu_report gpu = {.uuid = "GPU-1", .health = GPU_HEALTH_OK};
+    const struct gpu_inventory one = {
+        .state = GPU_STATE_OK, .gpus = &gpu, .gpus_count = 1, .shared = true};
+    fleet_node_describe(fleet, machine, &(struct fleet_facts){.memory_bytes = 4000, .gpus = &one});
+    for (unsigned k = 0; k < 100; k++) {
+        plan_node_offer(&plan, plan_node_add(&plan, "n", machine, true), 0);
+    }
+    const struct function_spec spec = {.memory_bytes = 1, .gpu_count = 1, .gpu_share_millis = 100};
+    const struct plan_need need = {.function = "f", .pools = 1, .lacking = 200};
+    for (unsigned k = 0; k < 3; k++) {
+        (void)plan_need_add(&plan, &need, group, &spec, &revision);
+    }
+    finish();
+    assert_int_equal(plan.pools[0].machines, 60);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -138,6 +157,7 @@ int main(void)
         TEST(a_half_empty_cluster_shrinks_in_few_slices),
         TEST(a_new_machine_of_an_earlier_pool_is_filled),
         TEST(resting_instances_count_as_spare_ones),
+        TEST(shares_fill_the_gpus_that_they_have_opened),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

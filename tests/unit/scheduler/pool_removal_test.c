@@ -1,6 +1,7 @@
 /* Which machines a pool keeps when it shrinks, and when it replaces them. */
 #include "tests/unit/scheduler/pool_kit.h"
 
+#include "proto/node_checks.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
@@ -121,6 +122,33 @@ static void idle_instances_move_with_an_explicit_idle(void **state)
     assert_int_equal(model->starts, 6);
 }
 
+static void moving_idle_instances_need_no_cpu_at_once(void **state)
+{
+    (void)state;
+    pool_begin("2", "10");
+    provider.world->spec.idle_auto = false;
+    pool_set("cpu", "max", "2");
+    const struct load *model =
+        add((struct load){.name = "model", .cpu = 500, .idle_ms = LONG_MS, .min = 8});
+    run(SETTLED_MS);
+    assert_int_equal(workload_held(provider.load, model), 8);
+    user_admin(provider.world, 1, "function.scale", "model", "min", "0");
+    pool_set("cpu", "min", "0");
+    run(3000);
+    pool_set("cpu", "max", "10");
+    expect_steady("cpu", 1);
+    assert_true(provider.added == 2 && workload_held(provider.load, model) == 8);
+}
+
+static void an_idle_instance_with_spread_holds_no_machine(void **state)
+{
+    (void)state;
+    pool_create("cpu", "10");
+    provider.world->spec.spread = "node";
+    workload_call(provider.load, add((struct load){.name = "api", .cpu = 100, .idle_ms = LONG_MS}));
+    expect_steady("cpu", 0);
+}
+
 static void an_idle_instance_brings_no_machine(void **state)
 {
     (void)state;
@@ -204,6 +232,53 @@ static void a_machine_stays_if_its_successor_cannot_run_its_work(void **state)
     expect_records(provider.world, "because no new machine would run api");
 }
 
+static void a_typo_that_is_corrected_during_the_boot_costs_no_machine(void **state)
+{
+    (void)state;
+    const struct load *api = only_machine_serves();
+    provider.boot_ms = 20000;
+    pool_set("cpu", "option", "type=small");
+    run(10000);
+    pool_set("cpu", "option", "type=large");
+    run(15000);
+    assert_true(provider.machines[1].ended && !provider.machines[1].joined && api->starts == 1);
+    run(SETTLED_MS);
+    expect_steady("cpu", 1);
+    assert_int_equal(counts("cpu").outdated, 0);
+}
+
+static void a_successor_is_judged_after_its_gvisor_probe(void **state)
+{
+    (void)state;
+    provider.offer.gvisor = "systrap";
+    provider.world->spec.isolation = "gvisor";
+    const struct load *api = only_machine_serves();
+    provider.offer.gvisor = "";
+    provider.offer.gvisor_why = NODE_CHECKS_GVISOR_PENDING;
+    pool_set("cpu", "option", "type=other");
+    run(10000);
+    assert_true(counts("cpu").serving == 2 && api->starts == 1);
+    provider.offer.gvisor = "systrap";
+    provider.offer.gvisor_why = "";
+    expect_steady("cpu", 1);
+    assert_true(provider.machines[0].ended && provider.added == 2);
+}
+
+static void a_machine_that_recovers_is_not_outdated(void **state)
+{
+    (void)state;
+    provider.offer.gpu = &(struct gpu_inventory){.state = GPU_STATE_NONE};
+    pool_begin("1", "1");
+    provider.error = "quota";
+    provider.offer.no_cells = "no cell starts";
+    run(11 * 60000);
+    assert_int_equal(counts("cpu").outdated, 1);
+    provider.offer.no_cells = "";
+    run(SETTLED_MS);
+    expect_steady("cpu", 1);
+    assert_int_equal(provider.added, 1);
+}
+
 static void a_setting_replaces_each_machine_once(void **state)
 {
     (void)state;
@@ -260,11 +335,16 @@ int main(void)
         TEST(spread_over_a_label_keeps_a_machine_in_each_zone),
         TEST(an_explicit_idle_holds_its_machine),
         TEST(idle_instances_move_with_an_explicit_idle),
+        TEST(moving_idle_instances_need_no_cpu_at_once),
+        TEST(an_idle_instance_with_spread_holds_no_machine),
         TEST(an_idle_instance_brings_no_machine),
         TEST(a_machine_with_a_cache_leaves_last),
         TEST(the_successor_exceeds_max_and_serves_first),
         TEST(a_refused_option_removes_no_machine),
         TEST(a_machine_stays_if_its_successor_cannot_run_its_work),
+        TEST(a_typo_that_is_corrected_during_the_boot_costs_no_machine),
+        TEST(a_successor_is_judged_after_its_gvisor_probe),
+        TEST(a_machine_that_recovers_is_not_outdated),
         TEST(a_setting_replaces_each_machine_once),
         TEST(a_late_refusal_does_not_block_corrected_options),
         TEST(denied_is_retried_every_ten_minutes),
