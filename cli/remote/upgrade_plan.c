@@ -70,7 +70,7 @@ void upgrade_plan_make(struct remote_hosts *hosts, const struct records *members
                                           [STAGE_FIRST_NODE] = "upgrade alone, test",
                                           [STAGE_NODE] = "upgrade in a batch",
                                           [STAGE_GATEWAY] = "upgrade",
-                                          [STAGE_POOL] = "replace at the end",
+                                          [STAGE_POOL] = "left to its pool",
                                           [STAGE_LOST] = "skipped: lost"};
     /* The first node is one where an earlier run failed, or else one that can run the test call. */
     struct remote_host *first = NULL;

@@ -303,11 +303,30 @@ static void pools_explain(struct upgrade *u)
         if (machines > 0 && !record_is(p, "kind", "managed")) {
             rolling_say("pools", "%s is external: replace its machines yourself",
                         record_value(p, "name"));
-        } else if (machines > 0 && machines >= max) {
-            rolling_say("pools", "%s will exceed its max of %lu by one machine while it replaces",
-                        record_value(p, "name"), max);
+        } else if (machines > 0) {
+            rolling_say("pools", "%s replaces its machines at the end%s", record_value(p, "name"),
+                        machines < max ? ""
+                                       : ", and exceeds its max by one machine for that (from "
+                                         "cluster version 14 on)");
         }
     }
+}
+
+/* A repeated upgrade must not replace the successors again. */
+static bool pools_are_replacing(struct upgrade *u)
+{
+    struct arena a = {0};
+    struct records machines;
+    int code = CLI_DONE;
+    bool all = cluster_view_machines(&u->view, "", &a, &machines, &code);
+    for (size_t i = 0; all && i < u->hosts.count; i++) {
+        const struct remote_host *h = remote_host_of(u->hosts.items[i]);
+        const struct record *m = records_find(&machines, "name", h->name);
+        all = h->stage != STAGE_POOL || m == NULL || record_is(m, "outdated", "true") ||
+              record_is(m, "external", "true");
+    }
+    arena_close(&a);
+    return all;
 }
 
 /* A leader from before the setting refuses it, as after a rollback. */
@@ -329,7 +348,7 @@ static void pools_replace(struct upgrade *u)
 static int rest_explain(struct upgrade *u)
 {
     struct records members;
-    if (hosts_in(u, STAGE_POOL) > 0) {
+    if (hosts_in(u, STAGE_POOL) > 0 && !pools_are_replacing(u)) {
         pools_replace(u);
     }
     if (status_is_ok(cluster_view_ask(&u->view, "cluster", "", &members, NULL)) &&

@@ -332,7 +332,7 @@ static void pools_replace_only_machines_of_another_build(void **state)
     upgrade_plan_make(&hosts, &(struct records){0}, &(struct records)RECORDS(nodes),
                       packages.version);
     assert_string_equal(host("new")->action, "up to date");
-    assert_string_equal(host("old")->action, "replace at the end");
+    assert_string_equal(host("old")->action, "left to its pool");
 }
 
 static void a_downgrade_to_older_packages_needs_an_open_upgrade(void **state)
