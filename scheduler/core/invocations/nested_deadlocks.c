@@ -287,14 +287,25 @@ static bool lost_headroom(struct check *k, const struct nested_parent *p, const 
            headroom_fits_alone(k->core, i->function);
 }
 
+/* Whether a spawned descendant in f's namespace waits for an instance. */
+static bool descendant_waits(const struct core *c, const struct function_state *f)
+{
+    const struct function_state *g = f->space->functions;
+    while (g != NULL && (g == f || g->jobs == NULL || g->jobs->awaited == NULL ||
+                         !awaited_lacks_instance(g) || !headroom_descends(c, g, f))) {
+        g = g->space_next;
+    }
+    return g != NULL;
+}
+
 /* A child that may call others is held back so that leaves can run. If the parents of those leaves
  * wait for the child's own parent, it runs all the same. That cannot help a function whose running
- * attempts are stuck themselves. */
+ * attempts are stuck themselves, or that would wait for the same leaves. */
 static void overdraw_allow(struct check *k, const struct nested_parent *p)
 {
     struct queued q;
     if (queued_wait(p, &q) != NULL && obstacle_of(k, &q) == allowance_text &&
-        q.function->jobs->running == 0) {
+        q.function->jobs->running == 0 && !descendant_waits(k->core, q.function)) {
         q.function->awaited.overdraws = true;
         function_wake(k->core, q.function);
     }

@@ -77,6 +77,21 @@ static void a_middle_takes_the_last_running_attempt_to_end_a_deadlock(void **sta
     assert_false(said("deadlock"));
 }
 
+static void a_middle_leaves_the_last_running_attempt_to_its_own_waiting_leaf(void **state)
+{
+    (void)state;
+    set("namespace.default.running", "2");
+    DEPLOY("large", .memory = 600);
+    DEPLOY("middle", .calls = {{"large"}});
+    DEPLOY("front", .memory = 600, .calls = {{"middle"}});
+    DEPLOY("job", .calls = {{"large"}});
+    user_spawns("job");
+    user_calls("front", NULL);
+    (void)awaits(running("front"), "middle", 0);
+    (void)awaits(running("job"), "large", 0);
+    assert_int_equal(instances("middle"), 0);
+}
+
 /* The second node cannot take the child. The parent must wait for it, although a higher priority
  * keeps the tree from fitting now. */
 static void a_first_parent_does_not_take_the_only_place_of_its_child(void **state)
@@ -582,6 +597,7 @@ int main(void)
         TEST(a_first_child_waits_for_the_parents_of_another_tree),
         TEST(parents_that_call_another_namespace_leave_one_running_attempt),
         TEST(a_middle_takes_the_last_running_attempt_to_end_a_deadlock),
+        TEST(a_middle_leaves_the_last_running_attempt_to_its_own_waiting_leaf),
         TEST(a_first_parent_does_not_take_the_only_place_of_its_child),
         TEST(an_idle_minimum_of_an_ancestor_yields_to_the_first_child),
         TEST(a_child_does_not_wait_for_the_capacity_of_its_own_parent),
