@@ -122,6 +122,9 @@ void claim_expire(struct core_time now, struct function_state *f)
         }
         if (!node_starts_cells(s->node) ||
             (now.mono_us > s->until_us && !is_clearing(now, s->node))) {
+            if (fleet_failing(f->group, s->node->placed, NULL, 0) == 1u << FLEET_CHECK_CPU) {
+                claim_displace(f); /* Idle instances there have taken their CPU back. */
+            }
             scope_release(s);
         }
     }

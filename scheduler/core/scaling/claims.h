@@ -79,7 +79,7 @@ void claim_grant(struct function_state *f, struct capacity_scope *s, struct reso
 /* The same for a replacement in place on a node that another function has reserved. That function
  * keeps its pauses and the free capacity, and gets the reservation back with the start. */
 void claim_grant_in_place(struct function_state *f, struct capacity_scope *s, uint64_t until_us);
-/* A higher priority has taken the capacity that was freed for f. Unless its starts fail, f may give
+/* The capacity that was freed for f is gone before its start. Unless its starts fail, f may give
  * up another instance of its own. */
 void claim_displace(struct function_state *f);
 /* How many instances f's granted nodes will hold: a large victim may free enough for several. */

@@ -123,6 +123,10 @@ enum quota_resource quota_exceeded(const struct function_state *f,
 {
     const struct namespace_state *n = f->space;
     const struct resources request = function_request(f);
+    /* CPU that is lent counts for a holder that nobody awaits, so to borrow it would undo the
+     * grant. */
+    const bool borrows = f->awaited.waits > 0 &&
+                         (reserved_against(f).instances == 0 || n->scope.holder->awaited.waits > 0);
     struct resources after = resources_add(n->share.held[HOLDING_STAYING], reserved_against(f), 1);
     after = resources_add(resources_add(after, freed[HOLDING_STAYING], -1), request, 1);
     if (may_surge(f)) {
@@ -130,11 +134,11 @@ enum quota_resource quota_exceeded(const struct function_state *f,
     } else if (awaited_lacks_instance(f)) {
         after = resources_add(after, n->surge, -1); /* Canaries have left it no headroom. */
     }
-    after = f->awaited.waits > 0 ? less_lent(after) : after;
+    after = borrows ? less_lent(after) : after;
     const enum quota_resource lasting = first_exceeded(&n->quota, after, request);
     after = resources_add(after, n->share.held[HOLDING_LEAVING], 1);
     after = resources_add(after, freed[HOLDING_LEAVING], -1);
-    after = f->awaited.waits > 0 ? less_lent(after) : after;
+    after = borrows ? less_lent(after) : after;
     /* An extra instance would undo a grant, whose holder would then evict again. */
     if (f->share.held[HOLDING_LEAVING].instances > 0 && !may_surge(f) &&
         reserved_against(f).instances == 0) {
@@ -154,8 +158,7 @@ static const struct resources nothing[HOLDINGS];
 
 bool quota_leaves_headroom(struct headroom_check *k)
 {
-    const struct function_state *f = k->function;
-    return !headroom_applies(f) || may_surge(f) || headroom_in_quota(k);
+    return !headroom_applies(k->function) || may_surge(k->function) || headroom_in_quota(k);
 }
 
 bool quota_allows(const struct core *c, const struct function_state *f)

@@ -216,6 +216,36 @@ static void only_a_higher_priority_makes_a_deploy_give_up_a_second_instance(void
     scope_release(quota);
 }
 
+static void a_deploy_goes_on_if_woken_instances_take_its_cpu(void **state)
+{
+    (void)state;
+    DEPLOY("deployed", .cpu = WORLD_CPU);
+    DEPLOY("woken", .cpu = 100);
+    user_calls("woken", NULL);
+    struct function_state *f = function_state_find(w->core, "deployed");
+    f->replacing = true;
+    claim_grant(f, &running("woken")->instance->node->scope, (struct resources){0}, 0);
+    claim_expire(w->now, f);
+    assert_false(f->replacing);
+}
+
+static void a_child_does_not_borrow_the_quota_that_was_freed_for_another(void **state)
+{
+    (void)state;
+    set("namespace.default.cpu", "600m");
+    DEPLOY("child", .cpu = 100);
+    DEPLOY("parent", .cpu = 300, .calls = {{"child"}});
+    DEPLOY("urgent", .cpu = 200, .priority = HIGH);
+    user_calls("parent", NULL);
+    calls(running("parent"), "child");
+    const struct function_state *child = function_state_find(w->core, "child");
+    assert_true(quota_allows(w->core, child));
+    claim_grant(function_state_find(w->core, "urgent"), &child->space->scope, (struct resources){0},
+                0);
+    assert_false(quota_allows(w->core, child));
+    scope_release(&child->space->scope);
+}
+
 static void a_function_whose_start_was_evicted_waits_a_second(void **state)
 {
     (void)state;
@@ -299,6 +329,8 @@ int main(void)
         TEST(a_first_child_passes_a_reservation_that_waits_for_its_parent),
         TEST(a_first_child_passes_a_grant_of_the_quota_whose_holder_waits_for_a_node),
         TEST(a_function_whose_start_was_evicted_waits_a_second),
+        TEST(a_deploy_goes_on_if_woken_instances_take_its_cpu),
+        TEST(a_child_does_not_borrow_the_quota_that_was_freed_for_another),
         TEST(only_a_higher_priority_makes_a_deploy_give_up_a_second_instance),
         TEST(a_parent_does_not_evict_the_minimum_that_it_needs_as_its_callee),
         TEST(a_callee_with_more_instances_keeps_those_that_its_parents_need),
