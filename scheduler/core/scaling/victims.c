@@ -319,6 +319,13 @@ static bool is_kept_by_compute(const struct claimant *k, const struct instance *
            rank_compare(fair_share_rank_of(k->core, i, SHARE_COMPUTE), k->next[SHARE_COMPUTE]) <= 0;
 }
 
+/* The other side of that circle: the namespace would lose the CPU to whoever wants the freed GPU,
+ * and take both back by its rank in GPUs. */
+static bool is_kept_by_gpus(const struct claimant *k, const struct instance *i)
+{
+    return !k->starved && i->gpus > 0 && i->function->space == k->function->space;
+}
+
 /* Whether the function's other instances are all starting, and so cannot take over yet. */
 static bool serves_alone(const struct instance *i)
 {
@@ -344,7 +351,8 @@ struct victim victim_assess(const struct claimant *k, struct instance *i)
         const enum share_kind kind = victim_share_kind(k, i);
         const struct rank rank = fair_share_rank_of(k->core, i, kind);
         view.rank_order = rank_compare(rank, k->next[kind]);
-        if (kind == SHARE_GPU && view.rank_order > 0 && is_kept_by_compute(k, i)) {
+        if (view.rank_order > 0 &&
+            (kind == SHARE_GPU ? is_kept_by_compute(k, i) : is_kept_by_gpus(k, i))) {
             view.rank_order = 0;
         }
         v.outranked = view.rank_order > 0;

@@ -134,6 +134,12 @@ class ReplayTest(unittest.TestCase):
         self.replay(load, "--seconds", "200")
         self.assertEqual(self.summary("starts"), starts)
 
+    def test_a_namespace_does_not_evict_its_gpu_instances_in_a_circle(self):
+        self.replay("seconds 200\nnode cpu=6000 memory=8000 gpus=4\nnode cpu=4000 memory=8000 gpus=4\n"
+                    "fn a/small cpu=500 memory=250 gpus=1 backlog=22 ms=500 start=600\nfn b/cpu cpu=1000 memory=250 backlog=8 ms=1500\n"
+                    "fn b/large cpu=1000 memory=3000 gpus=1 backlog=14 ms=8000 start=600\n")
+        self.assertLess(self.summary("starts")[0], 25)
+
     def test_a_claim_on_a_quota_gets_its_turn_among_claims_on_a_node(self):
         self.replay("seconds 200\nnode cpu=2000\nset namespace.t.memory 4000Mi\nfn t/a cpu=2000 backlog=8\nfn t/b cpu=2000 backlog=8\n"
                     "fn t/large cpu=500 memory=4000 burst=1 from=30 want=100\n")
