@@ -133,7 +133,10 @@ double pool_forecast_load(const struct pool_forecast *f, double growth)
 uint32_t pool_forecast_held(const struct pool_forecast *f, struct pool_anchor anchor,
                             uint32_t needed, uint64_t boot_ms)
 {
-    const double level = pool_forecast_level(f), most = level * UNSEEN_GROWTH_MAX;
+    const double level = pool_forecast_level(f);
+    /* Minimums and waiting parents need machines too, but are no load. */
+    const double base = anchor.found && level >= LOAD_OFFSET && needed > level ? needed : level;
+    const double most = base + level * (UNSEEN_GROWTH_MAX - 1);
     const uint32_t unseen = (uint32_t)most + (most > (uint32_t)most);
     uint32_t held = anchor.machines < unseen ? anchor.machines : unseen;
     if (f->seconds >= WINDOWS_MIN * (window_s(boot_ms) + LEVEL_S) && held > needed + 1) {

@@ -40,6 +40,7 @@ double pool_forecast_load(const struct pool_forecast *f, double growth);
 struct pool_anchor {
     uint32_t machines;
     double level;
+    bool found; /* by this leader */
 };
 
 /* How many machines to keep although only `needed` are needed now. While the load has not fallen

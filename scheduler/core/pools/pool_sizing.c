@@ -78,7 +78,7 @@ static struct pool_sizing *sizing_get(struct core *c, struct core_time now,
         z = mem_must(mem_zalloc(1, sizeof *z));
         memcpy(z->name, p->name, sizeof z->name);
         z->noted_us = now.mono_us;
-        z->anchor.machines = present_in(c, p);
+        z->anchor = (struct pool_anchor){.machines = present_in(c, p), .found = true};
         const uint64_t ms = LEARNING_BOOTS * pool_boot_ms(p);
         const struct pool_peak found = {
             z->anchor.machines, now.mono_us + (ms < LEARNING_MS_MAX ? ms : LEARNING_MS_MAX) * 1000};
@@ -122,7 +122,7 @@ static void anchor_follow(struct pool_sizing *z, const struct catalog_pool *p, u
 {
     const double level = pool_forecast_level(&z->forecast);
     if (needed >= z->anchor.machines || needed >= z->peaks.peaks[0].machines) {
-        z->anchor = (struct pool_anchor){needed > p->spec.min ? needed : 0, level};
+        z->anchor = (struct pool_anchor){needed > p->spec.min ? needed : 0, level, false};
     } else if (z->forecast.seconds <= pool_boot_ms(p) / 1000) {
         z->anchor.level = level; /* of the machines that this leader has found */
     }

@@ -177,9 +177,19 @@ static void the_noisy_tail_of_a_batch_is_no_second_burst(void **state)
     assert_true(pool_bursts_recur(&b));
 }
 
+static void a_new_leader_keeps_spare_capacity_beside_minimums(void **state)
+{
+    (void)state;
+    static struct pool_forecast f;
+    pool_forecast_note(&f, 0.5, false, 60000);
+    assert_int_equal(pool_forecast_held(&f, (struct pool_anchor){9, 0.5, true}, 3, 60000), 4);
+    assert_int_equal(pool_forecast_held(&f, (struct pool_anchor){9, 0.5, false}, 3, 60000), 3);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_new_leader_keeps_spare_capacity_beside_minimums),
         cmocka_unit_test(the_noisy_tail_of_a_batch_is_no_second_burst),
         cmocka_unit_test(a_constant_load_gets_no_spare_capacity),
         cmocka_unit_test(the_dips_of_a_steady_load_are_no_growth),
