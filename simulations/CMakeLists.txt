@@ -32,12 +32,10 @@ skep_library(simulation
     clients.c
     console.c
     contention.c
-    contention_bugs.c
-    contention_evictions.c
-    contention_ledger.c
-    contention_load.c
-    contention_progress.c
     errands.c
+    fairness.c
+    fairness_evictions.c
+    fairness_progress.c
     faults.c
     feature.c
     forgetting.c
@@ -67,6 +65,7 @@ skep_library(simulation
     restored.c
     schedulers.c
     services.c
+    shares.c
     simulation.c
     spawners.c
     stores.c
@@ -75,7 +74,7 @@ skep_library(simulation
     versions.c
     world.c
   LINK sim_raft replay scheduler_core agent_core skep_store skep_proto skep_common PkgConfig::libuv)
-# contention.c learns from these two calls for whom instances are evicted.
+# fairness.c learns from these two calls for whom instances are evicted.
 foreach(name claim_grant claim_withdraw)
   target_link_options(simulation INTERFACE LINKER:--wrap=${name},--undefined=__wrap_${name})
 endforeach()

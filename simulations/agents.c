@@ -1,6 +1,7 @@
 #include "simulations/agents.h"
 
 #include "simulations/checks.h"
+#include "simulations/contention.h"
 #include "simulations/handlers.h"
 #include "simulations/instances.h"
 #include "simulations/ledger.h"
@@ -116,8 +117,13 @@ bool agent_exits(struct agent *a)
 
 static bool send_as_is(struct agent *a, uint64_t peer, const struct message *m)
 {
+    const struct contention *c = a->world->contention;
+    struct message sent = *m;
+    if (m->type == MESSAGE_NODE_REGISTER && c != NULL && a->number < c->nodes_count) {
+        sent.node_register.idle_frees_cpu = !c->nodes[a->number].legacy;
+    }
     a->encode.size = 0;
-    struct status encoded = message_encode(m, &a->encode);
+    struct status encoded = message_encode(&sent, &a->encode);
     CHECK(status_is_ok(encoded));
     return network_send(a->world->network, peer, bytes_of(a->encode.data, a->encode.size));
 }
@@ -277,7 +283,7 @@ static void on_message(void *data, uint64_t handle, struct endpoint *peer, struc
     a->sender_term = m.term;
     tamper_agent(a->world, a->core, &handle, &m);
     bool obeys = handle == agent_core_leader(a->core) && m.term == a->term_heard;
-    if (m.type == MESSAGE_START && obeys &&
+    if (m.type == MESSAGE_START && obeys && a->world->contention == NULL &&
         (world_has(a->world, FEATURE_FLEET) || a->world->ledger != NULL)) {
         residents_check_start(a, &m.start);
     } else if (m.type == MESSAGE_STOP) {
@@ -554,6 +560,10 @@ void agents_start_large(struct agents *all)
     a->memory_bytes = UINT64_C(1) << 40;
     a->volumes = (struct volume_inventory){
         .disk_bytes = UINT64_C(1) << 40, .directories = &directory, .directories_count = 1};
+    if (all->world->contention != NULL) {
+        residents_give_gpus(a, AGENT_GPUS_MAX);
+        a->inventory.shared = true;
+    }
     agent_start(a);
 }
 

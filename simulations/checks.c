@@ -11,7 +11,7 @@
 #include <inttypes.h>
 #include <string.h>
 
-enum { CORE_CHECK_US = 20000, SLOW_CORE_CHECK_US = 250000, VERY_SLOW_CORE_CHECK_US = 5000000 };
+enum { CORE_CHECK_US = 20000, SLOW_CORE_CHECK_US = 250000, RARE_CORE_CHECK_US = 5000000 };
 enum { TERMS_MAX = 4096 };
 
 /* Who was obeyed in a term by an agent. */
@@ -52,9 +52,9 @@ static void on_check(struct world *w, void *data, uint64_t turn)
     if (s->core != NULL) {
         core_check(s->core);
     }
-    const uint64_t pause_us = world_is_very_slow(w) ? VERY_SLOW_CORE_CHECK_US
-                              : world_is_slow(w)    ? SLOW_CORE_CHECK_US
-                                                    : CORE_CHECK_US;
+    const uint64_t pause_us = world_has_many_jobs(w) ? RARE_CORE_CHECK_US
+                              : world_is_slow(w)     ? SLOW_CORE_CHECK_US
+                                                     : CORE_CHECK_US;
     world_after(w, pause_us, on_check, data, turn + 1);
 }
 

@@ -25,6 +25,7 @@ struct request {
     uint32_t executed, refused, completed;
     uint32_t timeout_ms;
     uint64_t asked_us;
+    int64_t queued_us;      /* shares.h: since when it waits at the leader; 0: it does not */
     enum status_code truth; /* what the instance answered */
     bool answered;
     bool final; /* of the last batch: must be OK */

@@ -1,207 +1,264 @@
-/* No message says for whom an instance is evicted. The link therefore wraps two functions of the
- * core: the stops between claim_grant and claim_withdraw are one eviction. */
 #include "simulations/contention.h"
 
-#include "scheduler/core/model/functions.h"
-#include "scheduler/core/model/nodes.h"
-#include "simulations/contention_bugs.h"
-#include "simulations/contention_progress.h"
-#include "simulations/replay/arrivals.h"
+#include "simulations/operators.h"
+#include "simulations/residents.h"
+#include "simulations/spawners.h"
 
-#include <string.h>
+enum { REFILL_MS = 50, CALL_TIMEOUT_MS = 20000, BURST_GAP_MS = 40000 };
 
-enum { SAMPLE_US = 250000 };
+static const char *const namespaces[LOAD_NAMESPACES_MAX] = {"t0", "t1", "t2"};
+static const char *const nodes[LOAD_NODES_MAX] = {"n1", "n2", "n3"};
+static const char *const quotas[] = {"cpu", "memory", "gpus"};
 
-struct contention {
-    const struct simulation_options *options;
-    struct simulation_result *result;
-    struct ledger ledger;
-    struct progress progress;
-    struct eviction eviction;
-    struct function_spec spec;
-};
-
-static struct contention *running;
-
-static void trace(struct contention *c, const struct ledger_function *f, size_t node,
-                  const char *what, const char *why)
+/* One statement draws one number: C does not order a call's arguments. */
+static uint32_t between(struct world *w, uint32_t low, uint32_t high)
 {
-    const uint64_t parts[] = {(uint64_t)c->ledger.now_us, (uint64_t)(f - c->ledger.functions),
-                              node};
-    for (size_t k = 0; k < sizeof parts / sizeof parts[0]; k++) {
-        c->result->hash ^= parts[k];
-        c->result->hash = arrivals_random(&c->result->hash);
-    }
-    c->result->events++;
-    if (c->options->trace != NULL && c->ledger.failure[0] == '\0') {
-        (void)fprintf(c->options->trace, "# %.3f n%zu %s %s (has %lld, %lld waiting) %s\n",
-                      (double)c->ledger.now_us / SECOND_US, node + 1, what, f->name,
-                      (long long)ledger_instances(&c->ledger, f, true),
-                      (long long)ledger_waiting(&c->ledger, f), why);
+    return (uint32_t)world_between(w, low, high);
+}
+
+static bool one_in(struct world *w, uint32_t n)
+{
+    return world_below(w, n) == 0;
+}
+
+static uint64_t time_of(const struct world *w, uint32_t seconds)
+{
+    const uint64_t at_us = w->contention->origin_us + seconds * SECOND_US;
+    return at_us > world_now(w) ? at_us : world_now(w);
+}
+
+/* ---- Nodes and functions ---- */
+
+static void nodes_draw(struct world *w, struct contention *c)
+{
+    c->nodes_count = between(w, 1, LOAD_NODES_MAX);
+    c->gpus = one_in(w, 3) ? between(w, 1, AGENT_GPUS_MAX) : 0;
+    for (struct contention_node *n = c->nodes; n < c->nodes + c->nodes_count; n++) {
+        n->cpus = 2 * between(w, 1, c->nodes_count == 1 ? 4 : 3);
+        n->gpus = n == c->nodes || one_in(w, 3) ? c->gpus : 0;
+        n->legacy = one_in(w, 5);
+        c->cpus += n->cpus;
+        c->node_cpus_max = n->cpus > c->node_cpus_max ? n->cpus : c->node_cpus_max;
+        world_trace(w, "%s has %u CPUs and %u GPUs%s", nodes[n - c->nodes], n->cpus, n->gpus,
+                    n->legacy ? ", and a legacy agent" : "");
     }
 }
 
-/* ---- Evictions ---- */
-
-void contention_real_grant(struct function_state *f, struct capacity_scope *s,
-                           struct resources freed, uint64_t until_us) __asm__("__real_claim_grant");
-void contention_grant(struct function_state *f, struct capacity_scope *s, struct resources freed,
-                      uint64_t until_us) __asm__("__wrap_claim_grant");
-void contention_real_withdraw(struct core *core,
-                              struct function_state *f) __asm__("__real_claim_withdraw");
-void contention_withdraw(struct core *core,
-                         struct function_state *f) __asm__("__wrap_claim_withdraw");
-
-void contention_grant(struct function_state *f, struct capacity_scope *s, struct resources freed,
-                      uint64_t until_us)
+static void manifest_draw(struct world *w, struct contention *c, uint32_t index, bool large)
 {
-    if (running != NULL && freed.instances > 0) {
-        ledger_refresh(&running->ledger);
-        running->eviction =
-            (struct eviction){.taker = ledger_function_get(&running->ledger, f->name),
-                              .for_quota = s->node == NULL,
-                              .node = s->node == NULL ? 0 : (size_t)(s->node->name[1] - '1')};
+    static const char *const idles[] = {"auto", "auto", "10s", "1h"};
+    struct function *f = &c->functions[index];
+    char gpu[48] = "";
+    f->tree.space = between(w, 0, c->namespaces - 1);
+    const uint32_t cpu = large ? 1000 * between(w, 2, c->node_cpus_max) : 500U << between(w, 0, 2);
+    const uint32_t memory = one_in(w, 5) ? 1000 * between(w, 1, 4) : 250;
+    if (c->gpus > 0 && one_in(w, 3)) {
+        const bool shares = one_in(w, 3);
+        (void)snprintf(gpu, sizeof gpu, shares ? ", gpu: {share: %um}" : ", gpu: {count: %u}",
+                       shares  ? 250 * between(w, 1, 2)
+                       : large ? between(w, 1, c->gpus)
+                               : 1);
     }
-    contention_real_grant(f, s, freed, until_us);
+    const char *idle = idles[between(w, 0, 3)];
+    const uint32_t slots = one_in(w, 4) ? between(w, 2, 3) : 1;
+    const uint32_t min = one_in(w, 7) ? between(w, 1, 2) : 0;
+    const uint32_t max = one_in(w, 6) ? between(w, 2, 4) : 100;
+    const uint32_t buffer = one_in(w, 8);
+    const uint32_t priority = c->priorities && one_in(w, 2) ? between(w, 4, 6) : 5;
+    function_parse(w, &c->specs, f,
+                   "{name: t%u/f%u, runtime: c, handler: ./handler, timeout: 24h, "
+                   "resources: {cpu: %um, memory: %uMi%s}, placement: {priority: %u}, scaling: "
+                   "{min: %u, max: %u, concurrency: %u, buffer: %u, idle: %s, queue: 1000}}",
+                   f->tree.space, index, cpu, memory, gpu, priority, min, max, slots, buffer, idle);
+    f->start_ms_min = f->start_ms_max = 100 * between(w, 2, 10);
 }
 
-void contention_withdraw(struct core *core, struct function_state *f)
+/* The first two functions are lasting backlogs, which fill the cluster. */
+static void function_draw(struct world *w, struct contention *c, uint32_t index,
+                          uint32_t backlogs_in_ten)
 {
-    struct contention *c = running;
-    if (c != NULL && c->eviction.count > 0) {
-        struct eviction *e = &c->eviction;
-        trace(c, e->taker, e->node, "evicted for", e->for_quota ? "in its quota" : "");
-        eviction_check(&c->ledger, e);
-        progress_eviction(&c->progress, &c->ledger, e);
-        for (size_t k = 0; k < e->count; k++) {
-            e->victims[k]->stopped = true;
+    struct contention_load *l = &c->loads[index];
+    const bool backlog = index < 2 || between(w, 1, 10) <= backlogs_in_ten;
+    const bool large = index >= 2 && one_in(w, 6);
+    uint32_t run_ms;
+    manifest_draw(w, c, index, large);
+    l->from_s = between(w, 0, 40);
+    l->durable = backlog || large;
+    if (backlog) {
+        l->backlog = between(w, 4, 24);
+        run_ms = c->long_jobs && one_in(w, 2) ? 8000 : 500 * between(w, 1, 6);
+    } else if (large) {
+        l->gap_ms = 33000;
+        run_ms = 1000 * between(w, 1, 4);
+    } else {
+        l->burst = one_in(w, 3) ? between(w, 2, 20) : 0;
+        l->gap_ms = l->burst > 0 ? BURST_GAP_MS : 10000 / between(w, 1, 15);
+        run_ms = 100 * between(w, 1, l->burst > 0 ? 10 : 15);
+    }
+    const bool ends = !backlog || (index >= 2 && one_in(w, 4));
+    l->to_s = ends ? between(w, LOAD_STEADY_S - 60, LOAD_STEADY_S - 10) : UINT32_MAX;
+    c->functions[index].run_us_min = run_ms * 500;
+    c->functions[index].run_us_max = run_ms * 1500;
+    world_trace(w, "f%u runs for %u ms, from %u s to %u s; backlog %u, gap %u ms, burst %u", index,
+                run_ms, l->from_s, l->to_s, l->backlog, l->gap_ms, l->burst);
+}
+
+struct contention *contention_new(struct world *w)
+{
+    if (!world_has(w, FEATURE_CONTENTION)) {
+        return NULL;
+    }
+    struct contention *c = mem_must(mem_zalloc(1, sizeof *c));
+    world_stream_use(w, FEATURE_CONTENTION);
+    c->origin_us = world_now(w);
+    c->version = 1;
+    nodes_draw(w, c);
+    c->namespaces = between(w, 1, LOAD_NAMESPACES_MAX);
+    c->priorities = one_in(w, 3);
+    c->long_jobs = one_in(w, 3);
+    const bool crowd = one_in(w, 3); /* more functions than places */
+    w->functions = c->functions;
+    w->functions_count = crowd ? c->cpus + between(w, 1, 6) : between(w, 3, 7);
+    for (uint32_t k = 0; k < w->functions_count; k++) {
+        function_draw(w, c, k, crowd ? 7 : 3);
+    }
+    w->shape.agents = 0;
+    w->shape.spawns_per_s = 1;
+    world_stream_use(w, STREAM_WORLD);
+    return c;
+}
+
+void contention_free(struct contention *c)
+{
+    if (c != NULL) {
+        arena_close(&c->specs);
+        mem_free(c);
+    }
+}
+
+/* ---- The operator ---- */
+
+static void share_set(struct world *w, uint64_t at_us, uint32_t space, const char *word,
+                      const char *value)
+{
+    char key[NAME_BYTES_MAX];
+    (void)snprintf(key, sizeof key, "namespace.t%u.%s", space, word);
+    operators_setting(w->operators, at_us, key, value);
+}
+
+static void share_draw(struct world *w, uint64_t at_us, const struct function *f)
+{
+    const struct contention *c = w->contention;
+    const uint32_t kind = between(w, 0, c->gpus > 0 ? 5 : 4);
+    const uint32_t amount = kind < 3    ? between(w, 1, 4)
+                            : kind == 5 ? between(w, 1, c->gpus)
+                                        : between(w, 2, c->cpus);
+    char value[16];
+    (void)snprintf(value, sizeof value, "%u%s", kind == 4 ? amount * LOAD_MIB_PER_CPU : amount,
+                   kind == 4 ? "Mi" : "");
+    share_set(w, at_us, f->tree.space, kind < 3 ? "weight" : quotas[kind - 3], value);
+}
+
+static const struct function *function_pick(struct world *w)
+{
+    return &w->functions[world_below(w, w->functions_count)];
+}
+
+void contention_deploy(struct world *w)
+{
+    const struct contention *c = w->contention;
+    const uint64_t now_us = world_now(w);
+    for (uint32_t n = 0; n < c->nodes_count; n++) {
+        struct agent *a = agents_add(w->agents, nodes[n]);
+        a->cpu_millis = c->nodes[n].cpus * 1000;
+        a->memory_bytes = (uint64_t)c->nodes[n].cpus * LOAD_MIB_PER_CPU << 20;
+        if (c->nodes[n].gpus > 0) {
+            residents_give_gpus(a, c->nodes[n].gpus);
+            a->inventory.shared = true;
+        }
+        agent_start(a);
+    }
+    world_stream_use(w, FEATURE_CONTENTION);
+    operators_finalize(w->operators, now_us, true);
+    for (uint32_t k = 0; k < c->namespaces; k++) {
+        operators_namespace(w->operators, now_us, namespaces[k]);
+    }
+    if (c->long_jobs && !one_in(w, 3)) {
+        operators_admin(w->operators, now_us, "setting.set", "placement.reclaim_after", "value=%us",
+                        between(w, 2, 6));
+    }
+    for (uint32_t left = between(w, 0, 3); left > 0; left--) {
+        share_draw(w, now_us, function_pick(w));
+    }
+    for (size_t k = 0; k < w->functions_count; k++) {
+        operators_deploy(w->operators, now_us, &w->functions[k], 1);
+    }
+    world_stream_use(w, STREAM_WORLD);
+}
+
+static void change_draw(struct world *w)
+{
+    struct contention *c = w->contention;
+    const uint32_t kind = between(w, 0, 8);
+    const struct function *f = function_pick(w);
+    const char *node = nodes[world_below(w, c->nodes_count)];
+    const uint64_t at_us = time_of(w, between(w, 20, LOAD_STEADY_S - 30));
+    const uint64_t undone_us = at_us + between(w, 5, 30) * SECOND_US;
+    if (kind < 3) {
+        operators_deploy(w->operators, at_us, f, ++c->version);
+    } else if (kind == 3) {
+        operators_deploy(w->operators, at_us, f, VERSION_BROKEN);
+        operators_deploy(w->operators, undone_us, f, ++c->version);
+    } else if (kind == 4) {
+        operators_node(w->operators, at_us, "node.drain", node);
+        operators_node(w->operators, undone_us, "node.uncordon", node);
+    } else if (kind < 7) {
+        world_at(w, at_us, schedulers_transfer, NULL, 0);
+    } else {
+        share_draw(w, at_us, f);
+    }
+}
+
+void contention_end(struct world *w)
+{
+    for (uint32_t k = 0; k < w->contention->namespaces; k++) {
+        for (size_t q = 0; q < sizeof quotas / sizeof quotas[0]; q++) {
+            share_set(w, world_now(w), k, quotas[q], "");
         }
     }
-    if (c != NULL) {
-        c->eviction.taker = NULL;
-        c->eviction.count = 0;
-    }
-    contention_real_withdraw(core, f);
+    agents_start_large(w->agents);
 }
 
-/* False: the stop belongs to an eviction, which is recorded as a whole. */
-static bool stop_note(struct contention *c, const struct stop *m)
-{
-    struct eviction *e = &c->eviction;
-    struct ledger_instance *i = ledger_instance_find(&c->ledger, m->instance);
-    if (i == NULL) {
-        return true;
-    }
-    trace(c, i->function, i->node, m->kill ? "kill" : "stop", m->reason);
-    if (m->kill) {
-        eviction_check_kill(&c->ledger, e, i);
-    }
-    if (e->taker == NULL) {
-        progress_stop(&c->progress, &c->ledger);
-    } else if (!i->stopped && (e->count == 0 || e->victims[e->count - 1] != i)) {
-        CHECK(e->count < EVICTION_VICTIMS_MAX);
-        e->victims[e->count++] = i;
-    }
-    return e->taker == NULL;
-}
+/* ---- The load ---- */
 
-/* ---- The replay's probe ---- */
-
-static void on_ordered(void *data, int64_t now_us, size_t node, struct message *m)
+static void arrive(struct world *w, void *data, uint64_t index)
 {
-    struct contention *c = data;
-    struct ledger *l = &c->ledger;
-    l->now_us = now_us;
-    contention_bug_order(c->options->bug, l, node, m);
-    if (m->type == MESSAGE_START) {
-        const struct ledger_function *f = ledger_function_get(l, m->start.spec->name);
-        trace(c, f, node, "start", "");
-        ledger_refresh(l);
-        eviction_check_start(l, f, node);
-        progress_start(&c->progress, l);
+    const struct contention_load *l = data;
+    const struct function *f = &w->functions[index];
+    if (w->clients->stopped || world_now(w) >= time_of(w, l->to_s)) {
+        return;
     }
-    if (m->type != MESSAGE_STOP || stop_note(c, &m->stop)) {
-        ledger_order(l, node, m);
+    const uint64_t gap_us = l->backlog > 0 ? REFILL_MS * MS_US
+                            : l->burst > 0 ? l->gap_ms * MS_US
+                                           : world_around(w, l->gap_ms * MS_US);
+    world_after(w, gap_us, arrive, data, index);
+    if (l->backlog > 0) {
+        spawners_keep(w->spawners, f, l->backlog);
+    } else if (l->durable) {
+        (void)spawners_job(w->spawners, f);
+    }
+    for (uint32_t n = 0; !l->durable && (n == 0 || n < l->burst); n++) {
+        clients_call(w->clients, f, CALL_TIMEOUT_MS);
     }
 }
 
-static void on_reported(void *data, int64_t now_us, size_t node, struct message *m)
+void contention_plan(struct world *w)
 {
-    (void)node;
-    struct contention *c = data;
-    c->ledger.now_us = now_us;
-    ledger_report(&c->ledger, m);
-    contention_bug_report(c->options->bug, m);
-}
-
-static void on_proposed(void *data, struct command *cmd)
-{
-    struct contention *c = data;
-    c->result->commands++;
-    ledger_command(&c->ledger, cmd);
-    contention_bug_command(c->options->bug, cmd, &c->spec);
-}
-
-static void on_ticked(void *data, int64_t now_us, struct core *core)
-{
-    struct contention *c = data;
-    struct ledger *l = &c->ledger;
-    l->now_us = now_us;
-    l->core = core;
-    if (c->options->bug != SIMULATION_BUG_NONE) {
-        contention_bug_tick(c->options->bug, l);
+    for (uint32_t left = between(w, 0, 5); left > 0; left--) {
+        change_draw(w);
     }
-    if (now_us % SAMPLE_US == 0) {
-        ledger_refresh(l);
-        progress_sample(&c->progress, l);
+    for (size_t k = 0; k < w->functions_count; k++) {
+        struct contention_load *l = &w->contention->loads[k];
+        world_at(w, time_of(w, l->from_s), arrive, l, k);
     }
-    if (now_us == LOAD_SECONDS * SECOND_US - SAMPLE_US) {
-        progress_end(&c->progress, l);
-    }
-}
-
-/* ---- A run ---- */
-
-static struct status play(struct contention *c, const struct workload *w, struct errmsg *msg)
-{
-    const struct replay_probe probe = {c, on_ordered, on_reported, on_proposed, on_ticked};
-    struct replay_run run = {.nodes_count = w->nodes_count, .probe = &probe};
-    struct simulation_result *r = c->result;
-    ledger_init(&c->ledger, w, &run);
-    c->ledger.only = contention_bug_invariant(c->options->bug);
-    running = c;
-    const struct status played = replay_play(w, &run, c->options->seed, NULL, msg);
-    running = NULL;
-    for (const struct tally *t = run.tallies; t < run.tallies + w->functions_count; t++) {
-        r->calls += t->calls.asked;
-        r->calls_ok += t->calls.done;
-        r->spawned += t->jobs.asked;
-        r->done += t->jobs.done;
-    }
-    r->leaders = c->ledger.term;
-    ledger_close(&c->ledger);
-    replay_run_close(&run);
-    return played;
-}
-
-struct status contention_run(const struct simulation_options *options,
-                             struct simulation_result *out)
-{
-    struct contention c = {.options = options, .result = out};
-    struct buffer text = {0};
-    struct workload w = {0};
-    struct errmsg msg = {.text = ""};
-    *out = (struct simulation_result){.virtual_ms = UINT64_C(1000) * LOAD_SECONDS};
-    contention_load_write(options->seed, &text);
-    if (options->trace != NULL) {
-        (void)fwrite(text.data, 1, text.size, options->trace);
-    }
-    struct status s = workload_read(&w, "workload", bytes_of(text.data, text.size), &msg);
-    s = status_is_ok(s) ? workload_complete(&w, "workload", &msg) : s;
-    s = status_is_ok(s) ? play(&c, &w, &msg) : s;
-    (void)snprintf(out->failure, sizeof out->failure, "%.*s", SIMULATION_FAILURE_BYTES_MAX - 1,
-                   status_is_ok(s) ? c.ledger.failure : msg.text);
-    workload_close(&w);
-    buffer_close(&text);
-    return status_of(status_is_ok(s) && out->failure[0] == '\0' ? STATUS_OK : STATUS_FAILED);
 }

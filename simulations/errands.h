@@ -39,6 +39,7 @@ struct errand {
     uint64_t asked_us;              /* first */
     uint32_t open;                  /* tries whose outcome is not known, or not yet */
     bool acknowledged;
+    bool reported;           /* shares.h: a leader has heard of its success */
     bool harmed;             /* a disk has lost its input, or an output */
     bool again;              /* it was queued in a backup, and runs again */
     struct id128 invocation; /* zero: not known */

@@ -3,6 +3,7 @@
 #include "simulations/backups.h"
 #include "simulations/canaries.h"
 #include "simulations/changes.h"
+#include "simulations/contention.h"
 #include "simulations/faults.h"
 #include "simulations/handlers.h"
 #include "simulations/handovers.h"
@@ -47,6 +48,10 @@ static const struct row {
     struct shape shape; /* lower bounds */
     void (*plan)(struct world *w);
 } rows[FEATURE_COUNT_] = {
+    [FEATURE_CONTENTION] = {"contention", "up to 24 functions compete for a full cluster", LOSSY,
+                            25, .excludes = OWN_NODES_EXCLUDE | F(POOLS) | F(STREAMS),
+                            .excludes_faults = true, .shape = {.load_seconds = LOAD_SECONDS},
+                            .plan = contention_plan},
     [FEATURE_POOLS] = {"pools", "a node pool follows the load, while leaders and options change",
                        LOSSY, 25, .excludes = OWN_NODES_EXCLUDE, .shape = {.seconds = 900},
                        .plan = pools_plan},
@@ -224,6 +229,7 @@ static const struct {
     {"servers", F(LONG_HANDLERS) | F(OPEN_STREAMS) | F(GPUS) | F(CHANGES)},
     {"trees", F(NESTED) | F(QUOTAS) | F(BAD_CALLEE) | F(CHANGES)},
     {"applications", F(MANIFESTS) | NEW_LEADERS},
+    {"contention", F(CONTENTION)},
     {"pools", F(POOLS) | F(CLOUD_FAULTS) | F(PARTITIONS) | F(LEADER_CRASH)},
     {"retention", F(RETENTION)},
     {"handover", F(HANDOVERS) | F(MANY_CALLS) | F(MANY_SPAWNS)},

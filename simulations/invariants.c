@@ -24,6 +24,7 @@ static const struct {
     [INVARIANT_TREES] = {"trees", "a tree of invocations that fits the cluster finishes"},
     [INVARIANT_RELEASES] = {"releases", "the functions of a manifest are released as a whole"},
     [INVARIANT_POOLS] = {"pools", "a pool adds the machines that work needs, and wastes none"},
+    [INVARIANT_FAIRNESS] = {"fairness", "a full cluster is shared by priorities and weights"},
 };
 
 enum {

@@ -21,6 +21,7 @@ enum invariant {
     INVARIANT_TREES,
     INVARIANT_RELEASES, /* manifests.h */
     INVARIANT_POOLS,    /* pool_checks.h */
+    INVARIANT_FAIRNESS, /* fairness.h */
     INVARIANT_COUNT_
 };
 

@@ -454,6 +454,11 @@ bool network_is_open(const struct network *n, uint64_t handle)
     return n->connections[number]->end[(handle - 2) & 1].open;
 }
 
+const struct endpoint *network_peer(const struct network *n, uint64_t handle)
+{
+    return n->connections[(handle - 2) >> 1]->end[1 - ((handle - 2) & 1)].endpoint;
+}
+
 bool network_send(struct network *n, uint64_t handle, struct bytes payload)
 {
     if (!network_is_open(n, handle)) {

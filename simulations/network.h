@@ -57,6 +57,8 @@ void network_down(struct network *n, struct endpoint *e, bool silently);
 void network_dial(struct network *n, struct endpoint *from, struct endpoint *to);
 /* False when that connection is not open. */
 bool network_send(struct network *n, uint64_t handle, struct bytes payload);
+/* The other end of a connection. */
+const struct endpoint *network_peer(const struct network *n, uint64_t handle);
 bool network_is_open(const struct network *n, uint64_t handle);
 void network_packet(struct network *n, struct endpoint *from, struct endpoint *to,
                     struct bytes payload);

@@ -4,6 +4,8 @@
 #include "simulations/backups.h"
 #include "simulations/canaries.h"
 #include "simulations/checks.h"
+#include "simulations/contention.h"
+#include "simulations/fairness.h"
 #include "simulations/faults.h"
 #include "simulations/keepers.h"
 #include "simulations/ledger.h"
@@ -15,7 +17,7 @@
 #include "simulations/spawners.h"
 
 /* Until the first snapshot a restarted scheduler knows only what is in its log. */
-enum { SNAPSHOT_OFTEN = 64, SNAPSHOT_NEVER = 1000000 };
+enum { SNAPSHOT_OFTEN = 64, SNAPSHOT_RARELY = 4096, SNAPSHOT_NEVER = 1000000 };
 
 void population_open(struct world *w, uint64_t seed)
 {
@@ -27,11 +29,14 @@ void population_open(struct world *w, uint64_t seed)
     w->hash = UINT64_C(0xcbf29ce484222325);
     w->raft = sim_raft_new(world_random(w));
     bool never = world_chance(w, 500) && world_has(w, FEATURE_POWER_FAILURES);
-    w->snapshot_threshold = never ? SNAPSHOT_NEVER : SNAPSHOT_OFTEN;
     w->functions = functions;
     w->functions_count = FUNCTIONS_COUNT;
     w->services = services_new(w);
     w->pools = pools_new(w);
+    w->contention = contention_new(w);
+    w->snapshot_threshold = never                   ? SNAPSHOT_NEVER
+                            : w->contention != NULL ? SNAPSHOT_RARELY
+                                                    : SNAPSHOT_OFTEN;
     w->ledger = ledger_new(w);
     w->manifests = manifests_new(w);
     w->network = network_new(w);
@@ -50,6 +55,7 @@ void population_open(struct world *w, uint64_t seed)
     w->operators = operators_new(w);
     w->keepers = keepers_new(w);
     w->cloud = cloud_new(w);
+    w->fairness = fairness_new(w);
     faults_disks(w);
 }
 
@@ -61,6 +67,8 @@ void population_start(struct world *w)
 
 void population_close(struct world *w)
 {
+    fairness_free(w->fairness);
+    w->fairness = NULL;
     schedulers_free(w->schedulers);
     agents_free(w->agents);
     clients_free(w->clients);
@@ -76,6 +84,7 @@ void population_close(struct world *w)
     mem_free(w->invariants);
     mem_free(w->manifests);
     mem_free(w->ledger);
+    contention_free(w->contention);
     cloud_free(w->cloud);
     pools_free(w->pools);
     services_free(w->services);

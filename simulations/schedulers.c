@@ -7,6 +7,7 @@
 #include "simulations/canaries.h"
 #include "simulations/checks.h"
 #include "simulations/console.h"
+#include "simulations/fairness.h"
 #include "simulations/handlers.h"
 #include "simulations/keepers.h"
 #include "simulations/manifests.h"
@@ -64,6 +65,7 @@ static void env_send(void *data, uint64_t peer, const struct message *m)
         (s->store != NULL && store_send(s->store, peer, &sent))) {
         return;
     }
+    fairness_sends(s, peer, &sent);
     scheduler_send(s, peer, &sent);
 }
 
@@ -100,11 +102,13 @@ static uint64_t env_random(void *data)
 
 /* ---- The replica's events ---- */
 
-static void apply(struct scheduler *s, uint64_t index, const struct command *cmd)
+static void apply(struct scheduler *s, uint64_t index, struct command *cmd)
 {
     struct errmsg msg = {.text = ""};
     checks_applies(s->world->checks, s, index, cmd);
     canaries_applies(s, cmd);
+    fairness_applies(s, index, cmd);
+    tamper_apply(s, cmd);
     struct status applied = core_apply(s->core, scheduler_time(s), index, cmd, &msg);
     checks_moved(s->world->checks, s, index, cmd);
     manifests_applied(s, cmd);
@@ -225,6 +229,7 @@ static void on_role(void *data, const struct replica_status *st)
                 (unsigned long long)st->term, name);
     if (st->leader) {
         checks_leads(w->checks, s->number, st->term);
+        fairness_leads(s);
         world_disturb(w);
     }
     uint64_t term = w->bug == SIMULATION_BUG_STALE_TERM ? 1 : st->term;
@@ -358,6 +363,7 @@ static void env_admitted(void *data, uint64_t handle, const struct message *admi
 {
     struct scheduler *s = data;
     struct message m = *admitted;
+    fairness_receives(s, handle, &m);
     if (tamper_receive(s, &handle, &m) ||
         (s->store != NULL && store_receive(s->store, handle, &m))) {
         return;
@@ -437,7 +443,8 @@ static void on_tick(struct world *w, void *data, uint64_t epoch)
         world_at(w, s->endpoint->paused_until_us, on_tick, s, epoch);
         return;
     }
-    (world_is_very_slow(w) ? round_checks_tick_unchecked : core_tick)(s->core, scheduler_time(s));
+    (world_has_many_jobs(w) ? round_checks_tick_unchecked : core_tick)(s->core, scheduler_time(s));
+    tamper_tick(s);
     if (s->store != NULL) {
         store_tick(s->store);
     }

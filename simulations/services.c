@@ -380,7 +380,7 @@ void services_end(struct world *w)
 {
     for (uint32_t n = 0; n < w->agents->count; n++) {
         instances_return(&w->agents->each[n]);
-        if (w->pools == NULL) {
+        if (w->services != NULL) {
             operators_node(w->operators, world_now(w), "node.uncordon", w->agents->each[n].name);
         }
     }

@@ -124,6 +124,9 @@ static void wait_released(struct world *w, void *data, uint64_t since_us)
     if (!judges && !w->clients->stopped) {
         w->clients->stopped = true;
         spawners_stop(w->spawners);
+        if (w->contention != NULL) {
+            contention_end(w);
+        }
         if (w->ledger != NULL) {
             services_end(w);
         }
@@ -187,6 +190,8 @@ static void world_open(struct world *w, const struct simulation_options *options
         services_deploy(w);
     } else if (w->pools != NULL) {
         pools_deploy(w);
+    } else if (w->contention != NULL) {
+        contention_deploy(w);
     }
     for (size_t f = 0; f < FUNCTIONS_COUNT && w->ledger == NULL; f++) {
         operators_deploy(w->operators, world_now(w), &functions[f], 1);
@@ -236,7 +241,6 @@ static const struct other_world {
     const char *name, *text;
     struct status (*run)(const struct simulation_options *options, struct simulation_result *out);
 } other_worlds[] = {
-    {"contention", "functions compete for a full cluster", contention_run},
     {"raft", "bare replicas under chaos; takes no bugs", run_raft},
     {"disks", "a majority restarts with empty disks; takes no bugs", run_disks},
 };

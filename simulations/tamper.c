@@ -1,6 +1,9 @@
 #include "simulations/tamper.h"
 
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/model/functions.h"
 #include "scheduler/state/pools.h"
+#include "simulations/agents.h"
 #include "simulations/canaries.h"
 #include "simulations/errands.h"
 
@@ -8,6 +11,7 @@
 #include <string.h>
 
 enum { FRAME_HEAD_BYTES = 4, CLOCK_AHEAD_MS = 25 * 3600 * 1000 };
+enum { FLAP_US = 8000000, LARGE_CPU_MILLIS = 2000 };
 
 static bool is(const struct scheduler *s, enum simulation_bug bug)
 {
@@ -25,8 +29,23 @@ static void show_last_success(struct scheduler *s, struct message *m)
     }
 }
 
+static void kill_a_call(const struct scheduler *s, uint64_t peer, struct stop *m)
+{
+    const char *node = network_peer(s->world->network, peer)->name;
+    const struct instance_run *i = agents_find(s->world->agents, node)->instances;
+    for (; i != NULL; i = i->next) {
+        if (i->runs != NULL && i->runs->call != NULL && !i->stopping) {
+            m->instance = i->id;
+            m->kill = true;
+        }
+    }
+}
+
 bool tamper_send(struct scheduler *s, uint64_t peer, struct message *m)
 {
+    if (m->type == MESSAGE_STOP && is(s, SIMULATION_BUG_KILL_CALLS)) {
+        kill_a_call(s, peer, &m->stop);
+    }
     if (m->type == MESSAGE_OUTCOME && is(s, SIMULATION_BUG_DOUBLE_ACCEPT)) {
         show_last_success(s, m);
     }
@@ -109,7 +128,8 @@ static void misread_node(const struct scheduler *s, struct node_register *r)
     if (is(s, SIMULATION_BUG_NO_GPUS)) {
         r->gpu_count = 0;
     }
-    if (is(s, SIMULATION_BUG_SHORT_REPORT) && s->world->steady && r->instances_count > 0) {
+    if (r->instances_count > 0 && (is(s, SIMULATION_BUG_LOST_HOLDING) ||
+                                   (is(s, SIMULATION_BUG_SHORT_REPORT) && s->world->steady))) {
         r->instances_count--;
     }
 }
@@ -255,6 +275,63 @@ void tamper_propose(struct scheduler *s, struct command *c)
         acknowledge_early(s, &c->command_spawn);
     }
 }
+
+/* ---- Out of the log ---- */
+
+static void setting_change(const struct scheduler *s, struct command_setting *setting)
+{
+    const char *word = strrchr(setting->key, '.') + 1;
+    if (is(s, SIMULATION_BUG_OTHER_WEIGHT) && strcmp(word, "weight") == 0) {
+        setting->value = strcmp(setting->value, "1") == 0 ? "2" : "1";
+    } else if (is(s, SIMULATION_BUG_RECLAIM_EARLY) && strcmp(word, "reclaim_after") == 0) {
+        setting->value = "1s";
+    } else if (is(s, SIMULATION_BUG_NO_QUOTA) && strcmp(word, "cpu") == 0) {
+        setting->value = "1000";
+    }
+}
+
+static void spec_change(const struct scheduler *s, struct function_spec *spec)
+{
+    if (is(s, SIMULATION_BUG_LARGE_REQUEST)) {
+        spec->cpu_millis *= 2;
+    } else if (is(s, SIMULATION_BUG_SMALL_REQUEST)) {
+        spec->cpu_millis /= 2;
+    } else if (is(s, SIMULATION_BUG_LOW_PRIORITY) && spec->cpu_millis >= LARGE_CPU_MILLIS) {
+        spec->priority = 1;
+    } else if (is(s, SIMULATION_BUG_FALSE_MIN)) {
+        spec->scale_min += 3;
+        spec->scale_max += 3;
+    } else if (is(s, SIMULATION_BUG_LOW_MAX) && spec->name[1] == '0' && spec->scale_min <= 1) {
+        spec->scale_max = 1;
+    }
+}
+
+void tamper_apply(const struct scheduler *s, struct command *c)
+{
+    if (c->type == COMMAND_SETTING && strchr(c->command_setting.key, '.') != NULL) {
+        setting_change(s, &c->command_setting);
+    } else if (c->type == COMMAND_DEPLOY) {
+        spec_change(s, c->command_deploy.spec);
+    }
+}
+
+/* ---- Inside the core ---- */
+
+void tamper_tick(const struct scheduler *s)
+{
+    const bool forgets = is(s, SIMULATION_BUG_FORGET_STARTS);
+    struct function_state *f = s->core->functions;
+    for (; f != NULL && (forgets || is(s, SIMULATION_BUG_WEIGHTS_FLAP)); f = f->hh.next) {
+        const uint64_t phase = world_now(s->world) / FLAP_US + (uint8_t)f->name[1];
+        if (forgets) {
+            f->times.start_us = 0;
+        } else {
+            f->space->quota.weight = phase % 2 == 0 ? 1 : 4;
+        }
+    }
+}
+
+/* ---- Between schedulers ---- */
 
 bool tamper_stranger(const struct scheduler *s, const struct scheduler *sender)
 {

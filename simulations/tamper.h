@@ -18,6 +18,10 @@ bool tamper_request(struct scheduler *s, uint64_t peer, const struct message *m)
 bool tamper_receive(struct scheduler *s, uint64_t *peer, struct message *m);
 /* Before it goes into the log. May propose more. */
 void tamper_propose(struct scheduler *s, struct command *c);
+/* Between the log and the core, in the same way on each replica. */
+void tamper_apply(const struct scheduler *s, struct command *c);
+/* After a tick. May change the leader's soft state. */
+void tamper_tick(const struct scheduler *s);
 /* May tell the core that the proposal is committed before it is. */
 void tamper_acknowledge(struct scheduler *s, uint64_t ticket, const struct command *c);
 /* Is a Raft message of this sender dropped? */

@@ -92,6 +92,8 @@ struct world {
     struct manifests *manifests;
     struct cloud *cloud;
     struct pools *pools;
+    struct contention *contention;
+    struct fairness *fairness;
     uint64_t bug_count;
 };
 
@@ -109,6 +111,12 @@ static inline bool world_has_faults(const struct world *w)
 static inline bool world_is_slow(const struct world *w)
 {
     return w->shape.load_seconds > w->shape.seconds;
+}
+
+/* Such runs store thousands of jobs, so walks through the whole state are rare in them. */
+static inline bool world_has_many_jobs(const struct world *w)
+{
+    return w->pools != NULL || w->contention != NULL;
 }
 
 /* Runs of an hour tick still less often. */

@@ -123,12 +123,7 @@ static void on_send(void *data, uint64_t peer, const struct message *m)
         return;
     }
     if (peer != USER_PEER) {
-        struct message order = *m;
-        if (r->run->probe != NULL) {
-            r->run->probe->ordered(r->run->probe->data, r->agenda.now_us, peer - FIRST_NODE_PEER,
-                                   &order);
-        }
-        model_agents_receive(r->agents, peer - FIRST_NODE_PEER, &order);
+        model_agents_receive(r->agents, peer - FIRST_NODE_PEER, m);
         return;
     }
     const struct workload_function *f =
@@ -163,9 +158,6 @@ static struct status on_propose(void *data, uint64_t ticket, const struct comman
         cmd.command_spawn.payload_bytes = sizeof input;
         tally_of(r, f)->jobs.asked++;
         open_change(r, f, 1);
-    }
-    if (r->run->probe != NULL) {
-        r->run->probe->proposed(r->run->probe->data, &cmd);
     }
     r->proposed = mem_must(
         mem_grow(r->proposed, r->proposed_count, &r->proposed_capacity, sizeof *r->proposed));
@@ -203,9 +195,6 @@ static void on_report(void *data, size_t node, const struct message *report)
     struct replay *r = data;
     struct message m = *report;
     m.term = r->term;
-    if (r->run->probe != NULL) {
-        r->run->probe->reported(r->run->probe->data, r->agenda.now_us, node, &m);
-    }
     r->open_count -= m.type == MESSAGE_RESULT && m.result.durable && m.result.code == STATUS_OK;
     core_receive(r->core, now(r), FIRST_NODE_PEER + node, &m);
     commit(r);
@@ -447,9 +436,6 @@ static void tick_ring(void *data)
         }
         round_checks_tick_unchecked(r->core, now(r));
         commit(r);
-        if (r->run->probe != NULL) {
-            r->run->probe->ticked(r->run->probe->data, r->agenda.now_us, r->core);
-        }
     }
     agenda_set(&r->agenda, &r->tick, r->agenda.now_us + TICK_US);
 }

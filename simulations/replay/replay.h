@@ -12,24 +12,13 @@
 
 #include <stdio.h>
 
-/* Sees what passes between the parts, and may change its own copy of it. Times are the agenda's. */
-struct replay_probe {
-    void *data;
-    /* by the leader */
-    void (*ordered)(void *data, int64_t now_us, size_t node, struct message *m);
-    void (*reported)(void *data, int64_t now_us, size_t node, struct message *m); /* by an agent */
-    void (*proposed)(void *data, struct command *cmd);
-    void (*ticked)(void *data, int64_t now_us, struct core *c);
-};
-
 /* One variant of a workload, and the sum of its seeds. */
 struct replay_run {
     char label[64];
     char idle[UNIT_STRING_BYTES]; /* of every function; empty: as the workload says */
     size_t nodes_count;           /* the node lines keep their proportions */
     bool timers_as_calls;
-    bool legacy;                      /* every node has legacy=1 */
-    const struct replay_probe *probe; /* may be NULL */
+    bool legacy; /* every node has legacy=1 */
 
     uint64_t seeds_count;
     double cpu_s, gpu_s; /* the capacity of the nodes in no pool, integrated over time */

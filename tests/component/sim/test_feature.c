@@ -83,10 +83,10 @@ static void every_scenario_is_a_preset_that_loses_no_feature(void **state)
 {
     (void)state;
     static const char *const names[] = {
-        "spine",   "quiet",    "storm",     "durable",  "clocks",       "members",
-        "upgrade", "power",    "payloads",  "backup",   "releases",     "access",
-        "audit",   "fleet",    "retention", "handover", "restart",      "replace",
-        "streams", "canaries", "servers",   "trees",    "applications", "pools"};
+        "spine",     "quiet",        "storm",   "durable",   "clocks",  "members",  "upgrade",
+        "power",     "payloads",     "backup",  "releases",  "access",  "audit",    "fleet",
+        "retention", "handover",     "restart", "replace",   "streams", "canaries", "servers",
+        "trees",     "applications", "pools",   "contention"};
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         uint64_t preset = 0;
         assert_true(feature_preset(names[i], &preset));

@@ -1,9 +1,9 @@
 /* Judges the cluster over time: who waits and for how long, what the leader's claims and sums
  * hold, and where steady backlogs come to rest. */
-#ifndef SIMULATIONS_CONTENTION_PROGRESS_H
-#define SIMULATIONS_CONTENTION_PROGRESS_H
+#ifndef SIMULATIONS_FAIRNESS_PROGRESS_H
+#define SIMULATIONS_FAIRNESS_PROGRESS_H
 
-#include "simulations/contention_evictions.h"
+#include "simulations/fairness_evictions.h"
 
 /* All zeros at first. */
 struct progress {
@@ -13,12 +13,12 @@ struct progress {
 };
 
 /* Each is called before the ledger records the event. */
-void progress_start(struct progress *p, const struct ledger *l);
-void progress_eviction(struct progress *p, struct ledger *l, const struct eviction *e);
+void progress_start(struct progress *p, const struct shares *l);
+void progress_eviction(struct progress *p, struct shares *l, const struct eviction *e);
 /* An instance stops for another reason than an eviction. */
-void progress_stop(struct progress *p, const struct ledger *l);
+void progress_stop(struct progress *p, const struct shares *l);
 /* Called a few times a second. */
-void progress_sample(struct progress *p, struct ledger *l);
-void progress_end(const struct progress *p, struct ledger *l);
+void progress_sample(struct progress *p, struct shares *l);
+void progress_end(const struct progress *p, struct shares *l);
 
 #endif

@@ -1,4 +1,4 @@
-#include "simulations/contention_progress.h"
+#include "simulations/fairness_progress.h"
 
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/model/functions.h"
@@ -20,30 +20,30 @@ enum {
 };
 
 #define EACH_FUNCTION(l, f)                                                                        \
-    for (struct ledger_function *f = (l)->functions; f < (l)->functions + (l)->functions_count; f++)
+    for (struct shares_function *f = (l)->functions; f < (l)->functions + (l)->functions_count; f++)
 
-static bool has_passed(const struct ledger *l, int64_t since_us, int64_t seconds)
+static bool has_passed(const struct shares *l, int64_t since_us, int64_t seconds)
 {
-    return l->now_us - since_us > seconds * SECOND_US;
+    return l->now_us - since_us > seconds * SECOND;
 }
 
-static bool fits_somewhere(const struct ledger *l, const struct ledger_function *f, bool unreserved)
+static bool fits_somewhere(const struct shares *l, const struct shares_function *f, bool unreserved)
 {
     bool fits = false;
     size_t index = 0;
     for (const struct node *n = l->core->nodes; n != NULL && !fits; n = n->hh.next) {
-        index = (size_t)(n->name[1] - '1');
+        index = shares_node(n->name);
         const struct function_state *holder = n->scope.holder;
         const bool reserved = holder != NULL && holder->instances == NULL;
-        fits = !(unreserved && reserved) && ledger_fits_node(l, f, index) &&
-               ledger_node_open(l, index);
+        fits = !(unreserved && reserved) && shares_fits_node(l, f, index) &&
+               shares_node_open(l, index);
     }
-    return fits && ledger_fits_quota(l, f, true);
+    return fits && shares_fits_quota(l, f, true);
 }
 
-static void restore_all(const struct ledger *l)
+static void restore_all(const struct shares *l)
 {
-    for (struct ledger_instance *i = l->instances; i != NULL; i = i->next) {
+    for (struct shares_instance *i = l->instances; i != NULL; i = i->next) {
         i->gone = false;
     }
 }
@@ -51,19 +51,19 @@ static void restore_all(const struct ledger *l)
 /* ---- Waiting ---- */
 
 /* Whether f would fit without its equals and lessers, and no higher priority waits. */
-static bool could_start(struct ledger *l, const struct ledger_function *f)
+static bool could_start(struct shares *l, const struct shares_function *f)
 {
     EACH_FUNCTION(l, g)
     {
-        if (g->keys->priority > f->keys->priority && ledger_waiting(l, g) > 0) {
+        if (g->of->priority > f->of->priority && shares_waiting(l, g) > 0) {
             return false;
         }
     }
-    for (struct ledger_instance *i = l->instances; i != NULL; i = i->next) {
-        const struct ledger_function *g = i->function;
+    for (struct shares_instance *i = l->instances; i != NULL; i = i->next) {
+        const struct shares_function *g = i->function;
         i->gone =
-            g->keys->priority < f->keys->priority ||
-            (g->keys->priority == f->keys->priority && (g->space != f->space || g->keys->min == 0));
+            g->of->priority < f->of->priority ||
+            (g->of->priority == f->of->priority && (g->space != f->space || g->of->scale_min == 0));
     }
     const bool fits = fits_somewhere(l, f, false);
     restore_all(l);
@@ -71,11 +71,12 @@ static bool could_start(struct ledger *l, const struct ledger_function *f)
 }
 
 /* A new leader counts all waits from its election. */
-static void check_wait(struct ledger *l, struct ledger_function *f)
+static void check_wait(struct shares *l, struct shares_function *f)
 {
-    const int64_t waiting = ledger_waiting(l, f), all = ledger_instances(l, f, true);
-    const int64_t staying = ledger_instances(l, f, false);
-    const bool needs = waiting > 0 || (double)staying < f->keys->min || staying < all || f->broken;
+    const int64_t waiting = shares_waiting(l, f), all = shares_instances(l, f, true);
+    const int64_t staying = shares_instances(l, f, false);
+    const bool needs =
+        waiting > 0 || (double)staying < f->of->scale_min || staying < all || f->broken;
     *(needs ? &f->needed_us : &f->content_us) = l->now_us;
     f->served_us = waiting == 0 ? l->now_us : f->served_us;
     if (waiting == 0 || all > 0 || f->broken || !has_passed(l, l->failover_us, 1) ||
@@ -84,21 +85,21 @@ static void check_wait(struct ledger *l, struct ledger_function *f)
         f->preceded = 0;
     } else if (has_passed(l, f->starved_us,
                           WAIT_S_MAX + STARVATION_S * __builtin_popcount(f->preceded))) {
-        ledger_fail(l, INVARIANT_PROGRESS, "%s has had work and no instance since %.1f s", f->name,
-                    (double)f->starved_us / SECOND_US);
+        shares_fail(l, FAIRNESS_PROGRESS, "%s has had work and no instance since %.1f s",
+                    f->of->name, (double)f->starved_us / SECOND);
     }
 }
 
 /* ---- The leader's state ---- */
 
-static void check_claimant(struct ledger *l, const struct function_state *f, const char *what)
+static void check_claimant(struct shares *l, const struct function_state *f, const char *what)
 {
-    if (f != NULL && has_passed(l, ledger_function_get(l, f->name)->needed_us, CLAIM_LATE_S)) {
-        ledger_fail(l, INVARIANT_CLAIMS, "%s needs no instance, and %s", f->name, what);
+    if (f != NULL && has_passed(l, shares_function_get(l, f->name)->needed_us, CLAIM_LATE_S)) {
+        shares_fail(l, FAIRNESS_CLAIMS, "%s needs no instance, and %s", f->name, what);
     }
 }
 
-static void check_scope(struct ledger *l, const struct capacity_scope *s)
+static void check_scope(struct shares *l, const struct capacity_scope *s)
 {
     check_claimant(l, s->holder, "has a reservation");
     for (uint32_t k = 0; k < s->watchers_count; k++) {
@@ -107,9 +108,9 @@ static void check_scope(struct ledger *l, const struct capacity_scope *s)
 }
 
 /* A new leader counts an instance that was told to stop until its work ends. */
-static void check_holdings(struct ledger *l, const struct namespace_state *n)
+static void check_holdings(struct shares *l, const struct namespace_state *n)
 {
-    const struct ledger_namespace *space = &l->spaces[n->name.text[1] - '0'];
+    const struct shares_namespace *space = &l->spaces[n->name.text[1] - '0'];
     const struct resources *held = n->share.held;
     const double said[AMOUNTS] = {
         (double)(held[HOLDING_STAYING].cpu_millis + held[HOLDING_LEAVING].cpu_millis),
@@ -117,27 +118,27 @@ static void check_holdings(struct ledger *l, const struct namespace_state *n)
         (double)(held[HOLDING_STAYING].gpu_millis + held[HOLDING_LEAVING].gpu_millis)};
     for (enum amount a = 0; a < AMOUNTS; a++) {
         double least = 0, most = 0;
-        for (const struct ledger_instance *i = l->instances; i != NULL; i = i->next) {
+        for (const struct shares_instance *i = l->instances; i != NULL; i = i->next) {
             const double amount = i->function->space == space ? i->function->request[a] : 0;
             least += i->stopped ? 0 : amount;
             most += i->stopped && i->started_us > l->failover_us ? 0 : amount;
         }
         if (said[a] < least || said[a] > most) {
-            ledger_fail(l, INVARIANT_QUOTAS,
+            shares_fail(l, FAIRNESS_QUOTAS,
                         "the leader's holdings of %s are %.0f, and a recount gives %.0f",
                         n->name.text, said[a], least);
         }
     }
 }
 
-void progress_sample(struct progress *p, struct ledger *l)
+void progress_sample(struct progress *p, struct shares *l)
 {
     if (!has_passed(l, 0, SETTLED_S)) {
         p->upset_us = l->now_us;
     }
-    for (const struct ledger_instance *i = l->instances; i != NULL; i = i->next) {
-        if (i->jobs > 0 && i->function->keys->to < LOAD_SECONDS &&
-            ledger_waiting(l, i->function) == 0) {
+    for (const struct shares_instance *i = l->instances; i != NULL; i = i->next) {
+        if (i->jobs > 0 && i->function->load->to_s < LOAD_SECONDS &&
+            shares_waiting(l, i->function) == 0) {
             p->upset_us = l->now_us; /* A backlog runs out. */
         }
     }
@@ -153,7 +154,7 @@ void progress_sample(struct progress *p, struct ledger *l)
     }
     for (const struct namespace_state *n = l->core->namespaces; n != NULL; n = n->hh.next) {
         check_scope(l, &n->scope);
-        if (n->functions != NULL && l->now_us > l->failover_us) {
+        if (n->functions != NULL) {
             check_holdings(l, n);
         }
     }
@@ -161,80 +162,77 @@ void progress_sample(struct progress *p, struct ledger *l)
 
 /* ---- Steady backlogs ---- */
 
-void progress_start(struct progress *p, const struct ledger *l)
+void progress_start(struct progress *p, const struct shares *l)
 {
     p->started_us = l->now_us;
     p->starts += has_passed(l, 0, SETTLED_S);
 }
 
-void progress_stop(struct progress *p, const struct ledger *l)
+void progress_stop(struct progress *p, const struct shares *l)
 {
     p->upset_us = l->now_us;
 }
 
-void progress_eviction(struct progress *p, struct ledger *l, const struct eviction *e)
+void progress_eviction(struct progress *p, struct shares *l, const struct eviction *e)
 {
     /* A plan is the soonest set of victims, so a valid set of several may be found only late. */
-    bool upsets = ledger_instances(l, e->taker, true) == 0 ||
+    bool upsets = shares_instances(l, e->taker, true) == 0 ||
                   (e->count > 1 && has_passed(l, p->started_us, MOVES_S_MAX));
     for (size_t k = 0; k < e->count; k++) {
-        upsets = upsets || ledger_waiting(l, e->victims[k]->function) == 0;
+        upsets = upsets || shares_waiting(l, e->victims[k]->function) == 0;
     }
     if (upsets) {
         p->upset_us = l->now_us;
     } else if (has_passed(l, p->upset_us, MOVES_S_MAX)) {
-        ledger_fail(l, INVARIANT_CHURN,
-                    "%s still evicts, although nothing has changed since %.1f s", e->taker->name,
-                    (double)p->upset_us / SECOND_US);
+        shares_fail(l, FAIRNESS_CHURN, "%s still evicts, although nothing has changed since %.1f s",
+                    e->taker->of->name, (double)p->upset_us / SECOND);
     }
 }
 
-static void check_starts(const struct progress *p, struct ledger *l)
+static void check_starts(const struct progress *p, struct shares *l)
 {
-    double cpu = 0, request = INFINITY, slice_s = INFINITY;
-    for (size_t n = 0; n < l->workload->groups_count; n++) {
-        cpu += l->workload->groups[n].cpu;
-    }
+    const double cpu = 1000.0 * l->world->contention->cpus;
+    double request = INFINITY, slice_s = INFINITY;
     EACH_FUNCTION(l, f)
     {
         request = fmin(request, f->request[AMOUNT_CPU]);
-        slice_s = fmin(slice_s, (double)ledger_time_slice_us(f) / SECOND_US);
+        slice_s = fmin(slice_s, (double)shares_time_slice_us(f) / SECOND);
     }
     if ((double)p->starts > cpu / request * ((LOAD_SECONDS - SETTLED_S) / slice_s + 1)) {
-        ledger_fail(l, INVARIANT_CHURN,
+        shares_fail(l, FAIRNESS_CHURN,
                     "%lld starts are more than one for each place and time slice",
                     (long long)p->starts);
     }
 }
 
 /* Tries f without all lower priorities, and without each single instance that ranks later. */
-static void check_rest(struct ledger *l, const struct ledger_function *f)
+static void check_rest(struct shares *l, const struct shares_function *f)
 {
-    for (struct ledger_instance *i = l->instances; i != NULL; i = i->next) {
-        i->gone = i->function->keys->priority < f->keys->priority;
+    for (struct shares_instance *i = l->instances; i != NULL; i = i->next) {
+        i->gone = i->function->of->priority < f->of->priority;
     }
     if (fits_somewhere(l, f, true)) {
-        ledger_fail(l, INVARIANT_REST,
-                    "at rest, %s waits although only lower priorities are in its way", f->name);
+        shares_fail(l, FAIRNESS_REST,
+                    "at rest, %s waits although only lower priorities are in its way", f->of->name);
     }
-    for (struct ledger_instance *i = l->instances; i != NULL; i = i->next) {
+    for (struct shares_instance *i = l->instances; i != NULL; i = i->next) {
         if (i->gone || i->function == f) {
             continue;
         }
-        const bool lacks_gpus = !ledger_fits_gpus(l, f, i->node);
+        const bool lacks_gpus = !shares_fits_gpus(l, f, i->node);
         i->gone = true;
-        if (ledger_precedes(l, f, i->function) &&
-            (lacks_gpus || ledger_precedes_by(l, f, i->function, false)) &&
+        if (shares_precedes(l, f, i->function) &&
+            (lacks_gpus || shares_precedes_by(l, f, i->function, false)) &&
             fits_somewhere(l, f, true)) {
-            ledger_fail(l, INVARIANT_REST, "at rest, %s comes before an instance of %s on n%zu",
-                        f->name, i->function->name, i->node + 1);
+            shares_fail(l, FAIRNESS_REST, "at rest, %s comes before an instance of %s on n%zu",
+                        f->of->name, i->function->of->name, i->node + 1);
         }
         i->gone = false;
     }
     restore_all(l);
 }
 
-void progress_end(const struct progress *p, struct ledger *l)
+void progress_end(const struct progress *p, struct shares *l)
 {
     check_starts(p, l);
     if (!has_passed(l, p->started_us, REST_S) || !has_passed(l, p->upset_us, REST_S)) {
@@ -242,10 +240,11 @@ void progress_end(const struct progress *p, struct ledger *l)
     }
     EACH_FUNCTION(l, f)
     {
-        const double instances = (double)ledger_instances(l, f, true);
-        const bool lasts = f->keys->backlog > 0 && f->keys->to > LOAD_SECONDS;
-        const struct capacity_scope *quota = &function_state_find(l->core, f->name)->space->scope;
-        if (lasts && !quota->granted && !f->broken && instances < f->keys->max &&
+        const double instances = (double)shares_instances(l, f, true);
+        const bool lasts = f->load->backlog > 0 && f->load->to_s > LOAD_SECONDS;
+        const struct capacity_scope *quota =
+            &function_state_find(l->core, f->of->name)->space->scope;
+        if (lasts && !quota->granted && !f->broken && instances < f->of->scale_max &&
             has_passed(l, f->served_us, REST_S)) {
             check_rest(l, f);
         }
