@@ -64,6 +64,7 @@ skep_library(simulation
     restarts.c
     restored.c
     schedulers.c
+    server_checks.c
     services.c
     shares.c
     simulation.c
@@ -71,6 +72,7 @@ skep_library(simulation
     stores.c
     streamers.c
     tamper.c
+    tree_checks.c
     versions.c
     world.c
   LINK sim_raft replay scheduler_core agent_core skep_store skep_proto skep_common PkgConfig::libuv)

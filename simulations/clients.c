@@ -1,7 +1,7 @@
 #include "simulations/clients.h"
 
-#include "simulations/invariants.h"
 #include "simulations/manifests.h"
+#include "simulations/server_checks.h"
 #include "simulations/streamers.h"
 
 #include <string.h>
@@ -103,7 +103,7 @@ static void call_end(struct request *call, enum status_code code, const char *me
         world_fail(w, "call %llu of %s ended %s: %s", (unsigned long long)call->number,
                    call->function->name, status_name(code), message);
     } else if (code != STATUS_OK) {
-        invariants_call_failed(w, call);
+        server_checks_call_failed(w, call);
     }
 }
 

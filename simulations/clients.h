@@ -34,7 +34,7 @@ struct request {
     struct item_flow flow;
     struct id128 invocation;
     bool stays_open;                 /* its handler does not return */
-    uint32_t waited_ms, needless_ms; /* for an instance; invariants.h */
+    uint32_t waited_ms, needless_ms; /* for an instance; server_checks.h */
     struct kin kin;
     uint32_t versions; /* these two as in its run */
     bool has_reason;

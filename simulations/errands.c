@@ -3,7 +3,7 @@
 #include "common/store/chunks.h"
 #include "proto/part_list.h"
 #include "simulations/agents.h"
-#include "simulations/invariants.h"
+#include "simulations/server_checks.h"
 #include "simulations/stores.h"
 
 #include <inttypes.h>
@@ -447,7 +447,7 @@ void errand_finishes(struct errands *l, const struct command_finish *f)
         if (e != NULL) {
             e->preempted += strstr(f->message, "which has a higher priority") != NULL;
             check_lost(l, e, f->message);
-            invariants_attempt_failed(w, e, f);
+            server_checks_attempt_failed(w, e, f);
         }
         return;
     }

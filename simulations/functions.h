@@ -8,6 +8,7 @@
 #include "proto/message.h"
 #include "simulations/world.h"
 
+enum { GRACE_MS = 30000 }; /* of a stream whose capacity is needed */
 enum { DRAWN_MAX = 24, CALLEES_MAX = 2, CALLER_TIMEOUT_MS = 60000 };
 
 /* A step of a handler: it awaits so many children at once. */
@@ -71,6 +72,20 @@ struct function {
 static inline uint32_t function_top_priority(const struct function *f)
 {
     return f->tree.inherited > f->priority ? f->tree.inherited : f->priority;
+}
+
+/* How long an instance that takes no more work may need to become idle. */
+static inline uint64_t function_work_ms(const struct function *f)
+{
+    return f->stays_open > 0 || f->tree.callees_count > 0 || f->tree.takes_parts
+               ? f->timeout_ms
+               : f->run_us_max / MS_US;
+}
+
+/* The same, if its capacity is needed: then streams get only a grace period. */
+static inline uint64_t function_needed_work_ms(const struct function *f)
+{
+    return f->streams && function_work_ms(f) > GRACE_MS ? GRACE_MS : function_work_ms(f);
 }
 
 static inline bool function_is_in_tree(const struct function *f)

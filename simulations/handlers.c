@@ -2,10 +2,10 @@
 
 #include "proto/part_list.h"
 #include "simulations/instances.h"
-#include "simulations/invariants.h"
 #include "simulations/ledger.h"
 #include "simulations/manifests.h"
 #include "simulations/spawners.h"
+#include "simulations/tree_checks.h"
 
 #include <inttypes.h>
 #include <string.h>
@@ -333,7 +333,7 @@ static void result_answered(struct run *r, struct branch *b, const struct runner
     }
     e->kin.awaited_us = 0;
     if (!done) {
-        invariants_child_ended(w, r, e);
+        tree_checks_child_ended(w, r, e);
     } else if (!e->large) {
         errand_outcome(
             w->errands, e,
@@ -393,9 +393,9 @@ static void branch_answered(struct run *r, struct branch *b, const struct runner
         return;
     }
     if (a->code == STATUS_LIMIT && strncmp(text, "deadlock", strlen("deadlock")) == 0) {
-        invariants_deadlock(w, r, text);
+        tree_checks_deadlock(w, r, text);
     } else if (a->code != STATUS_OK && b->phase == PHASE_SPAWN && !passes(a)) {
-        invariants_spawn_refused(w, r, b->first, b->asked_us, a->code, text);
+        tree_checks_spawn_refused(w, r, b->first, b->asked_us, a->code, text);
     }
     if (b->call != NULL) {
         call_answered(r, b, a, text);

@@ -5,11 +5,12 @@
 #include "simulations/canaries.h"
 #include "simulations/errands.h"
 #include "simulations/handlers.h"
-#include "simulations/invariants.h"
 #include "simulations/ledger.h"
 #include "simulations/manifests.h"
 #include "simulations/pool_checks.h"
+#include "simulations/server_checks.h"
 #include "simulations/streamers.h"
+#include "simulations/tree_checks.h"
 
 #include <string.h>
 
@@ -180,7 +181,7 @@ void instance_stop(struct agent *a, struct id128 id, bool kill)
         return; /* its end is on its way to the core, or came before */
     }
     if (!i->ready && !i->stopping) {
-        invariants_start_stopped(a->world, i);
+        server_checks_start_stopped(a->world, i);
     }
     pool_checks_stopping(a->world, i);
     i->stopping = true;
@@ -431,7 +432,7 @@ struct status instance_invoke(struct agent *a, const struct invoke *m, struct er
         return status_fail(msg, STATUS_INVALID, "unknown payload");
     }
     if (r->call != NULL) {
-        invariants_dispatched(w, i);
+        server_checks_dispatched(w, i);
     }
     DL_APPEND(i->runs, r);
     i->running++;
@@ -441,7 +442,7 @@ struct status instance_invoke(struct agent *a, const struct invoke *m, struct er
                 (unsigned long long)(r->errand != NULL ? r->errand->number : r->call->number));
     if (r->errand != NULL) {
         check_limit(w, i->function);
-        invariants_attempt_began(w, r);
+        tree_checks_attempt_began(w, r);
     }
     run_plan(r);
     return status_ok();

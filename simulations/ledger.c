@@ -127,6 +127,20 @@ uint32_t ledger_child_priority(const struct run *parent, const struct function *
     return priority;
 }
 
+uint64_t ledger_victims_ms(const struct world *w, uint32_t priority, bool *streams)
+{
+    uint64_t longest_ms = 0;
+    for (uint32_t n = 0; n < w->agents->count; n++) {
+        for (const struct instance_run *i = w->agents->each[n].instances; i != NULL; i = i->next) {
+            if (i->runs != NULL && i->runs->call != NULL && i->function->priority < priority) {
+                longest_ms = later(longest_ms, function_needed_work_ms(i->function));
+                *streams = *streams || i->function->streams;
+            }
+        }
+    }
+    return longest_ms;
+}
+
 /* ---- Keeping it ---- */
 
 void ledger_replaces(struct world *w, struct function_record *r, const char *change)

@@ -70,6 +70,9 @@ const struct function *ledger_rival(const struct world *w, const struct function
                                     uint32_t priority);
 /* The placement priority that a child has at least, while this run awaits it. */
 uint32_t ledger_child_priority(const struct run *parent, const struct function *callee);
+/* How long the instances below that priority may need to finish their plain calls. Their streams
+ * and durable attempts may be interrupted. Sets *streams if there are any. */
+uint64_t ledger_victims_ms(const struct world *w, uint32_t priority, bool *streams);
 /* Whether that time is at most a few seconds ago. */
 bool ledger_is_recent(const struct world *w, uint64_t at_us);
 

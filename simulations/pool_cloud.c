@@ -355,8 +355,8 @@ void cloud_free(struct cloud *c)
     DL_FOREACH_SAFE(c->hosts, h, next) {
         mem_free(h);
     }
-    for (struct provider_call *later; c->calls != NULL; c->calls = later) {
-        later = c->calls->next;
+    for (struct provider_call *rest; c->calls != NULL; c->calls = rest) {
+        rest = c->calls->next;
         mem_free(c->calls);
     }
     mem_free(c);

@@ -81,7 +81,8 @@ void population_close(struct world *w)
     errands_free(w->errands);
     operators_free(w->operators);
     checks_free(w->checks);
-    mem_free(w->invariants);
+    mem_free(w->server_checks);
+    mem_free(w->tree_checks);
     mem_free(w->manifests);
     mem_free(w->ledger);
     contention_free(w->contention);

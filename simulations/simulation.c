@@ -185,7 +185,7 @@ static void world_open(struct world *w, const struct simulation_options *options
     population_open(w, options->seed * UINT64_C(0x9e3779b97f4a7c15) + 1);
     population_start(w);
     operators_start(w->operators);
-    w->invariants = invariants_new(w);
+    invariants_start(w);
     if (w->services != NULL) {
         services_deploy(w);
     } else if (w->pools != NULL) {

@@ -14,6 +14,11 @@ uint64_t world_now(const struct world *w)
     return sim_raft_now_us(w->raft);
 }
 
+uint64_t world_ms_since(const struct world *w, uint64_t at_us)
+{
+    return (world_now(w) - at_us) / MS_US;
+}
+
 uint64_t world_unix_ms(const struct world *w)
 {
     return UNIX_BASE_MS + w->unix_ahead_ms + world_now(w) / MS_US;

@@ -88,7 +88,8 @@ struct world {
     struct canaries *canaries;
     struct services *services;
     struct ledger *ledger;
-    struct invariants *invariants;
+    struct server_checks *server_checks;
+    struct tree_checks *tree_checks;
     struct manifests *manifests;
     struct cloud *cloud;
     struct pools *pools;
@@ -96,6 +97,11 @@ struct world {
     struct fairness *fairness;
     uint64_t bug_count;
 };
+
+static inline uint64_t later(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
 
 static inline bool world_has(const struct world *w, enum feature f)
 {
@@ -127,6 +133,7 @@ static inline bool world_is_very_slow(const struct world *w)
 
 /* ---- Time and events ---- */
 uint64_t world_now(const struct world *w);
+uint64_t world_ms_since(const struct world *w, uint64_t at_us);
 uint64_t world_unix_ms(const struct world *w);
 void world_at(struct world *w, uint64_t at_us, event_fn fn, void *data, uint64_t arg);
 void world_after(struct world *w, uint64_t delay_us, event_fn fn, void *data, uint64_t arg);
