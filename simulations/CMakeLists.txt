@@ -74,6 +74,7 @@ skep_library(simulation
     tamper.c
     tree_checks.c
     versions.c
+    why.c
     world.c
   LINK sim_raft replay scheduler_core agent_core skep_store skep_proto skep_common PkgConfig::libuv)
 # fairness.c learns from these two calls for whom instances are evicted.

@@ -52,6 +52,7 @@ struct instance_run {
     uint64_t asked;    /* the requests of its handlers */
     uint32_t cpu_millis, concurrency;
     uint64_t memory_bytes, timeout_ms, began_us, startup_us;
+    uint64_t ended_us;
     uint64_t invoked_us, returned_us; /* when it last got work, and last finished some */
     uint32_t failures;                /* of its last attempts, in a row */
     uint32_t failures_most;           /* the highest that this count has been */

@@ -88,6 +88,7 @@ static void hold_end(struct world *w, void *data, uint64_t arg)
     (void)data;
     (void)arg;
     world_trace(w, "operator: end the hold");
+    w->ledger->holds--;
     operators_setting(w->operators, world_now(w), "work.hold", "");
 }
 
@@ -95,6 +96,7 @@ static void hold(struct world *w, struct function_record *r)
 {
     (void)r;
     world_trace(w, "operator: hold");
+    w->ledger->holds++;
     operators_setting(w->operators, world_now(w), "work.hold", "maintenance");
     world_after(w, HOLD_MS * MS_US, hold_end, NULL, 0);
 }

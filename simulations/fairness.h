@@ -18,5 +18,4 @@ void fairness_leads(const struct scheduler *s);
 void fairness_sends(const struct scheduler *s, uint64_t peer, const struct message *m);
 void fairness_receives(const struct scheduler *s, uint64_t peer, const struct message *m);
 void fairness_applies(const struct scheduler *s, uint64_t index, const struct command *cmd);
-
 #endif

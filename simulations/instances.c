@@ -66,6 +66,7 @@ void instance_end(struct instance_run *i, enum status_code code, const char *mes
     world_trace(a->world, "%s instance %08x %s ended: %s", a->name, world_short(i->id),
                 i->function->name, message);
     i->gone = true;
+    i->ended_us = world_now(a->world);
     if (a->world->bug != SIMULATION_BUG_ZOMBIE || a->lost) {
         a->memory_used -= i->memory_bytes;
     }

@@ -21,6 +21,7 @@ static const struct {
     [INVARIANT_RELEASES] = {"releases", "the functions of a manifest are released as a whole"},
     [INVARIANT_POOLS] = {"pools", "a pool adds the machines that work needs, and wastes none"},
     [INVARIANT_FAIRNESS] = {"fairness", "a full cluster is shared by priorities and weights"},
+    [INVARIANT_WHY] = {"why", "skep why gives every waiter a true cause, and true times"},
 };
 
 enum { OVERDUE_MS = 5000 }; /* beyond its longest run, after which a handler counts as hanging */

@@ -22,6 +22,7 @@ enum invariant {
     INVARIANT_RELEASES, /* manifests.h */
     INVARIANT_POOLS,    /* pool_checks.h */
     INVARIANT_FAIRNESS, /* fairness.h */
+    INVARIANT_WHY,      /* why.h */
     INVARIANT_COUNT_
 };
 

@@ -45,6 +45,7 @@ struct ledger {
     struct function_record records[DRAWN_MAX];
     const struct agent *draining; /* NULL: none */
     uint64_t drain_us;
+    uint32_t holds;                    /* by work.hold, that have not ended */
     uint64_t first_call, first_errand; /* the earlier ones have ended */
 };
 

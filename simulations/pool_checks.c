@@ -124,18 +124,7 @@ void pool_checks_stopping(struct world *w, const struct instance_run *i)
 
 /* ---- Growing ---- */
 
-/* A machine counts against max from its order until the leader is sure that it is gone. */
-static bool can_grow(const struct world *w, const struct catalog *c)
-{
-    const struct pools *p = w->pools;
-    bool can = HASH_COUNT(c->machines) < p->max && strcmp(p->image, IMAGE_MISTYPED) != 0;
-    for (const struct host *h = w->cloud->hosts; h != NULL; h = h->next) {
-        can = can && h->agent != NULL;
-    }
-    return can;
-}
-
-static void growth_check(struct world *w, const struct catalog *c, const struct function_record *r)
+static void growth_check(struct world *w, const struct function_record *r)
 {
     const struct function *f = r->function;
     struct pool_checks *k = w->pools->checks;
@@ -145,7 +134,7 @@ static void growth_check(struct world *w, const struct catalog *c, const struct 
         k->worked_us = world_now(w);
     }
     const bool unserved =
-        is_healthy(w) && waits && r->starting == 0 && r->ready < f->scale_max && can_grow(w, c);
+        is_healthy(w) && waits && r->starting == 0 && r->ready < f->scale_max && pools_can_grow(w);
     *unserved_s = unserved ? *unserved_s + 1 : 0;
     if (*unserved_s > GROW_S) {
         VIOLATE(w, "%s has waited for %d s, and the pool stays at %u of %u machines", f->name,
@@ -286,7 +275,7 @@ void pool_checks_sample(struct world *w, const struct catalog *c)
     surplus_check(w, c);
     empty_check(w);
     for (size_t k = 0; k < w->functions_count; k++) {
-        growth_check(w, c, &w->ledger->records[k]);
+        growth_check(w, &w->ledger->records[k]);
         promise_check(w, &w->functions[k], &w->pools->checks->promises[k]);
     }
 }

@@ -98,6 +98,18 @@ static void leader_change(struct world *w)
     schedulers_transfer(w, NULL, 0);
 }
 
+/* A machine counts against max from its order until the leader is sure that it is gone. */
+bool pools_can_grow(const struct world *w)
+{
+    const struct catalog *c = core_catalog(schedulers_leader(w->schedulers)->core);
+    const struct pools *p = w->pools;
+    bool can = HASH_COUNT(c->machines) < p->max && strcmp(p->image, IMAGE_MISTYPED) != 0;
+    for (const struct host *h = w->cloud->hosts; h != NULL; h = h->next) {
+        can = can && h->agent != NULL;
+    }
+    return can;
+}
+
 /* ---- The load ---- */
 
 /* Each level is at most that share of its highest. */

@@ -45,6 +45,8 @@ void pools_deploy(struct world *w);
 /* Starts the load, the changes and the checks. */
 void pools_plan(struct world *w);
 void pools_plan_faults(struct world *w);
+/* Whether nothing keeps the pool from adding a machine, and none boots. Needs a leader. */
+bool pools_can_grow(const struct world *w);
 /* The faults have ended. Runs the other stages, and then calls `then`. */
 void pools_heal(struct world *w, event_fn then);
 

@@ -24,6 +24,7 @@
 #include "simulations/restored.h"
 #include "simulations/services.h"
 #include "simulations/spawners.h"
+#include "simulations/why.h"
 #include "simulations/world.h"
 
 #include <inttypes.h>
@@ -186,6 +187,7 @@ static void world_open(struct world *w, const struct simulation_options *options
     population_start(w);
     operators_start(w->operators);
     invariants_start(w);
+    w->why = why_new(w);
     if (w->services != NULL) {
         services_deploy(w);
     } else if (w->pools != NULL) {

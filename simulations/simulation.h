@@ -90,7 +90,9 @@ enum { SIMULATION_FAILURE_BYTES_MAX = 512 };
     X(SHORT_LIST, "short-list", "a provider's list loses the machines that have no record")        \
     X(NO_DRAIN, "no-drain", "a machine is removed in place of being drained")                      \
     X(HIGH_MAX, "high-max", "the leader adds 2 to a pool's max")                                   \
-    X(SHORT_LIFE, "short-life", "every pool gets a max_age of 25 minutes")
+    X(SHORT_LIFE, "short-life", "every pool gets a max_age of 25 minutes")                         \
+    X(WHY_MEMORY, "why-memory", "skep why says that each full node lacks memory")                  \
+    X(WHY_GUESS, "why-guess", "skep why says that each awaited attempt has a second left")
 
 enum simulation_bug {
 #define SIMULATION_BUG_ENUM(upper, name, text) SIMULATION_BUG_##upper,

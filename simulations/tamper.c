@@ -41,8 +41,24 @@ static void kill_a_call(const struct scheduler *s, uint64_t peer, struct stop *m
     }
 }
 
+/* The rows are the core's own, and it sends them only once. */
+static void why_change(const struct scheduler *s, const struct record *row)
+{
+    for (struct pair *p = row->fields; p < row->fields + row->fields_count; p++) {
+        char *bound = is(s, SIMULATION_BUG_WHY_GUESS) ? strstr(p->value, "has at most ") : NULL;
+        if (bound != NULL) {
+            memcpy(bound + strlen("has at most "), "1 ", strlen("1 "));
+        } else if (is(s, SIMULATION_BUG_WHY_MEMORY) && strcmp(p->key, "checks") == 0) {
+            p->value = "memory";
+        }
+    }
+}
+
 bool tamper_send(struct scheduler *s, uint64_t peer, struct message *m)
 {
+    for (size_t i = 0; m->type == MESSAGE_RECORDS && i < m->records.rows_count; i++) {
+        why_change(s, &m->records.rows[i]);
+    }
     if (m->type == MESSAGE_STOP && is(s, SIMULATION_BUG_KILL_CALLS)) {
         kill_a_call(s, peer, &m->stop);
     }

@@ -95,6 +95,7 @@ struct world {
     struct pools *pools;
     struct contention *contention;
     struct fairness *fairness;
+    struct why *why;
     uint64_t bug_count;
 };
 

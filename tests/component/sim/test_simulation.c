@@ -276,6 +276,8 @@ static const struct {
     {SIMULATION_BUG_NO_DRAIN, "pools", "removed with work on it"},
     {SIMULATION_BUG_HIGH_MAX, "pools", "above max"},
     {SIMULATION_BUG_SHORT_LIFE, "pools", "changed under a steady load"},
+    {SIMULATION_BUG_WHY_MEMORY, "contention", "does not confirm \"not now"},
+    {SIMULATION_BUG_WHY_GUESS, "servers", "has at most 1"},
 };
 
 enum { BUGS = sizeof bugs / sizeof bugs[0] };
