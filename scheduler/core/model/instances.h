@@ -54,6 +54,7 @@ struct instance {
     bool candidate, needed; /* balance.c */
     bool forced;            /* ended before its work was: by a drain or a preemption */
     bool cpu_released;      /* it is idle or waits, and reserves no CPU: idle_cpu.h */
+    uint64_t unlent_us;     /* when it last took back CPU that it had lent; 0: never */
     bool cpu_lent;          /* it has released its CPU because it waits */
     bool pause_renewed;     /* set while preemption.c updates the pauses of a claim */
     bool reported;          /* the registration being taken names it */

@@ -23,6 +23,7 @@ enum {
     SLICE_STEPS_MAX = 4096,
     SPREAD_NODES_MIN = 2,
     BRIEF_RUNS_MIN = 4, /* within a boot time */
+    BETWEEN_WAITS_US = 2000000,
     RUN_US_ASSUMED = 1000000,
     ROLLOUT_PATIENCE_US = 15000000,
 };
@@ -118,6 +119,13 @@ static bool is_busy(const struct instance *i)
     return i->inflight + i->foreign > 0 || (i->state == INSTANCE_STARTING && !i->prewarmed);
 }
 
+/* A parent works for a moment between two waits. */
+static bool is_lending(const struct pool_census *s, const struct instance *i)
+{
+    return i->cpu_lent ||
+           (i->unlent_us != 0 && s->core->round_us < i->unlent_us + BETWEEN_WAITS_US);
+}
+
 /* It is between two attempts, which may both be too short for a census to see them. */
 static bool is_resting(const struct pool_census *s, const struct instance *i)
 {
@@ -129,7 +137,7 @@ static bool use_of(const struct pool_census *s, const struct instance *i, bool f
                    enum plan_use *use)
 {
     const struct function_spec *spec = &i->function->current->spec;
-    *use = fixed              ? (i->cpu_lent ? PLAN_WAITS : PLAN_WORKS)
+    *use = fixed              ? (is_lending(s, i) ? PLAN_WAITS : PLAN_WORKS)
            : is_resting(s, i) ? PLAN_RESTS
            : spec->idle_auto  ? PLAN_SURPLUS
                               : PLAN_WARM;
@@ -155,7 +163,7 @@ static struct tally tally_of(const struct pool_census *s, struct core_time now,
             t.busy++;
             t.starting += i->state == INSTANCE_STARTING;
             t.staying_busy += i->holding == HOLDING_STAYING;
-            t.lending += i->holding == HOLDING_STAYING && i->cpu_lent;
+            t.lending += i->holding == HOLDING_STAYING && is_lending(s, i);
         }
     }
     return t;

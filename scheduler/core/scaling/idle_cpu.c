@@ -78,6 +78,7 @@ void idle_cpu_lend(struct core *c, struct instance *i)
 
 void idle_cpu_take_back(struct core *c, struct instance *i)
 {
+    i->unlent_us = i->cpu_lent ? c->round_us : i->unlent_us;
     released_set(c, i, false);
     quota_watch(c, i->function->space);
     if (is_overbooked(i->node)) {

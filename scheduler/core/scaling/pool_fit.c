@@ -174,6 +174,7 @@ struct pool_prospect pool_prospect_in(const struct core *c, const struct catalog
 {
     struct pool_prospect out = {.some = true, .fits = taking};
     const struct pool_counts counts = pool_count(c, p);
+    const uint32_t staying = counts.serving + counts.held + counts.lost;
     const uint32_t failing = pool_failing(c, p, f);
     char why[REASON_BYTES_MAX], usually[48] = "";
     if (p->boot_ms != 0) {
@@ -196,7 +197,9 @@ struct pool_prospect pool_prospect_in(const struct core *c, const struct catalog
         }
         (void)snprintf(out.text, sizeof out.text, "pool %s cannot add a machine: %.150s", p->name,
                        why);
-    } else if (counts.booting == 0 && counts.serving + counts.held + counts.lost >= p->spec.max) {
+    } else if (counts.booting == 0 &&
+               (staying >= p->spec.max ||
+                staying + counts.leaving_outdated >= pool_surge_max(&c->catalog, p))) {
         (void)snprintf(out.text, sizeof out.text, "pool %s is at its max of %u", p->name,
                        p->spec.max);
     } else {

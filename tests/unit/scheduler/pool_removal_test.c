@@ -279,6 +279,21 @@ static void a_machine_that_recovers_is_not_outdated(void **state)
     assert_int_equal(provider.added, 1);
 }
 
+static void an_outdated_machine_that_leaves_at_max_gets_a_successor(void **state)
+{
+    (void)state;
+    const struct load *api = only_machine_serves();
+    const struct command drain = {
+        .type = COMMAND_MACHINE_MOVE,
+        .by = "scheduler",
+        .command_machine_move = {provider.machines[0].name, "cpu", MACHINE_LEAVING,
+                                 catalog()->machines->moves, "", "its node is lost"}};
+    assert_int_equal(world_apply(provider.world, &drain).code, STATUS_OK);
+    pool_set("cpu", "option", "type=other");
+    run(10000);
+    assert_true(api->starts == 2 && provider.added == 2);
+}
+
 static void a_setting_replaces_each_machine_once(void **state)
 {
     (void)state;
@@ -345,6 +360,7 @@ int main(void)
         TEST(a_typo_that_is_corrected_during_the_boot_costs_no_machine),
         TEST(a_successor_is_judged_after_its_gvisor_probe),
         TEST(a_machine_that_recovers_is_not_outdated),
+        TEST(an_outdated_machine_that_leaves_at_max_gets_a_successor),
         TEST(a_setting_replaces_each_machine_once),
         TEST(a_late_refusal_does_not_block_corrected_options),
         TEST(denied_is_retried_every_ten_minutes),

@@ -156,6 +156,12 @@ static void parents_that_lend_their_cpu_bring_no_machine(void **state)
     parent->backlog = 8;
     pool_set("cpu", "max", "10");
     expect_steady("cpu", 1);
+    const struct function_state *f = function_state_find(provider.world->core, "parent");
+    for (struct instance *i = f->instances; i != NULL; i = i->next) {
+        idle_cpu_take_back(provider.world->core, i);
+    }
+    world_run(provider.world, 1000);
+    assert_int_equal(counts("cpu").all, 1);
     assert_int_equal(workload_held(provider.load, parent), 8);
 }
 
