@@ -4,6 +4,7 @@
 #include "scheduler/core/invocations/work_bounds.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/query/query_internal.h"
+#include "scheduler/core/scaling/demand.h"
 #include "scheduler/state/function_spec.h"
 
 #include <stdarg.h>
@@ -96,6 +97,9 @@ static void say_durable(const struct limit_rows *r, const struct function_state 
     if (n->running_max > 0 && n->running >= n->running_max) {
         say(r, "namespace.%s.running (%u) holds back the invocations of namespace %s", n->name.text,
             n->running_max, n->name.text);
+    } else if (f->jobs->waiting > 0 && durable_parent_allowance(r->core, f) == 0) {
+        say(r, "namespace.%s.running (%u) holds back %s: the rest is left for children",
+            n->name.text, n->running_max, f->name);
     }
     say_turn(r, f, &n->turn, "namespace", n->name.text);
     if (rate_holds(f->jobs->bucket, spec_rate_nano(spec), spec->rate_burst, r->table->now)) {
