@@ -220,8 +220,11 @@ static void check_rest(struct shares *l, const struct shares_function *f)
             continue;
         }
         const bool lacks_gpus = !shares_fits_gpus(l, f, i->node);
+        const bool keeps_gpus = i->gpus != 0 && f->request[AMOUNT_GPU] == 0 &&
+                                i->function->space == f->space &&
+                                i->function->of->priority == f->of->priority;
         i->gone = true;
-        if (shares_precedes(l, f, i->function) &&
+        if (!keeps_gpus && shares_precedes(l, f, i->function) &&
             (lacks_gpus || shares_precedes_by(l, f, i->function, false)) &&
             fits_somewhere(l, f, true)) {
             shares_fail(l, FAIRNESS_REST, "at rest, %s comes before an instance of %s on n%zu",
