@@ -144,6 +144,12 @@ void fairness_applies(const struct scheduler *s, uint64_t index, const struct co
     }
 }
 
+bool fairness_quota_is_full(const struct world *w, const struct function *f)
+{
+    const struct shares *l = &w->fairness->shares;
+    return !shares_fits_quota(l, &l->functions[f - w->functions], true);
+}
+
 static void sample(struct world *w, void *data, uint64_t arg)
 {
     struct fairness *c = fairness_of(w);

@@ -7,6 +7,7 @@
 #ifndef SIMULATIONS_FAIRNESS_H
 #define SIMULATIONS_FAIRNESS_H
 
+#include "simulations/functions.h"
 #include "simulations/schedulers.h"
 
 /* NULL without the feature. */
@@ -18,4 +19,7 @@ void fairness_leads(const struct scheduler *s);
 void fairness_sends(const struct scheduler *s, uint64_t peer, const struct message *m);
 void fairness_receives(const struct scheduler *s, uint64_t peer, const struct message *m);
 void fairness_applies(const struct scheduler *s, uint64_t index, const struct command *cmd);
+/* Whether its namespace's quota has no space for another instance. Needs the feature. */
+bool fairness_quota_is_full(const struct world *w, const struct function *f);
+
 #endif

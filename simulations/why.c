@@ -2,6 +2,7 @@
 
 #include "simulations/console.h"
 #include "simulations/errands.h"
+#include "simulations/fairness.h"
 #include "simulations/instances.h"
 #include "simulations/invariants.h"
 #include "simulations/ledger.h"
@@ -143,8 +144,10 @@ static bool pool_confirms(struct reading *r)
 
 static bool quota_confirms(struct reading *r)
 {
+    const struct function *f = r->record->function;
     const struct tree_place *quota = &r->world->functions[1].tree; /* f2 is always a member. */
-    return r->world->contention != NULL || quota->quota_cpu_millis + quota->quota_memory_mib > 0;
+    return r->world->contention != NULL ? fairness_quota_is_full(r->world, f)
+                                        : quota->quota_cpu_millis + quota->quota_memory_mib > 0;
 }
 
 static bool max_confirms(struct reading *r)
@@ -273,9 +276,6 @@ static void inquire(struct scheduler *leader, const struct function_record *reco
     const struct message m = {.type = MESSAGE_QUERY, .request = 1, .query = {"why", name}};
     struct reading r = {.world = w, .record = record, .inquiry = inquiry};
     console_send(leader, 0, &m, (struct console_listener){answer_read, &r});
-    /* The leader does not say that a parent leaves the last running attempts to children. */
-    const struct tree_place *t = &record->function->tree;
-    r.causes += t->callees_count > 0 && t->running_max > 0;
     if (r.causes == 0 && record->starting == 0) {
         (void)snprintf(r.doubt, sizeof r.doubt, "no cause is named");
     }
