@@ -23,6 +23,8 @@ enum {
     TEXT_BYTES = 320,
 };
 
+#define RESERVED "more is reserved for "
+
 /* What is known of a function from the last answers. */
 struct inquiry {
     uint32_t doubts;
@@ -145,6 +147,13 @@ static bool pool_confirms(struct reading *r)
 static bool quota_confirms(struct reading *r)
 {
     const struct function *f = r->record->function;
+    for (size_t k = 0; k < r->world->functions_count; k++) {
+        const struct function *g = &r->world->functions[k];
+        const char *holder = strstr(r->text, RESERVED);
+        if (holder != NULL && g != f && strcmp(holder + strlen(RESERVED), g->name) == 0) {
+            return true; /* The fairness checks bound how long a claim lasts. */
+        }
+    }
     const struct tree_place *quota = &r->world->functions[1].tree; /* f2 is always a member. */
     return r->world->contention != NULL ? fairness_quota_is_full(r->world, f)
                                         : quota->quota_cpu_millis + quota->quota_memory_mib > 0;

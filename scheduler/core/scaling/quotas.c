@@ -215,13 +215,15 @@ bool quota_explain(const struct core *c, const struct function_state *f, char ou
                        n->name.text, named ? k.lacking->name : "a function");
         return false;
     }
-    const struct resources held =
-        resources_add(holdings_total(n->share.held), reserved_against(f), 1);
+    const struct resources held = holdings_total(n->share.held);
+    const bool reserved = quota_amount(reserved_against(f), r) > 0;
     char limit[UNIT_STRING_BYTES], used[UNIT_STRING_BYTES];
     amount_format(r, n->quota.limits[r], limit);
     amount_format(r, quota_amount(held, r), used);
-    (void)snprintf(out, REASON_BYTES_MAX, "the quota namespace.%s.%s is %s, and %s is in use",
-                   n->name.text, quotas[r].key, limit, used);
+    (void)snprintf(out, REASON_BYTES_MAX, "the quota namespace.%s.%s is %s, and %s is in use%s%s",
+                   n->name.text, quotas[r].key, limit, used,
+                   reserved ? "; more is reserved for " : "",
+                   reserved ? n->scope.holder->name : "");
     return false;
 }
 
