@@ -100,10 +100,10 @@ static bool node_fails(const struct agent *a, const struct function *f, const ch
            : strcmp(check, "gpu") == 0       ? u.gpus > a->inventory.gpus_count
            : strcmp(check, "gpu_dirty") == 0 ? released
            : strcmp(check, "directory") == 0 ? f->directory > a->volumes.directories_count
-           : strcmp(check, "mode") == 0      ? node_is_closed(a)
-                                             : a->retired;
+                                             : strcmp(check, "mode") == 0 && node_is_closed(a);
 }
 
+/* The leader shows a removed node until its connection has closed. */
 static bool nodes_fail(const struct reading *r, const char *key, bool empty)
 {
     char nodes[TEXT_BYTES], checks[TEXT_BYTES], *more_nodes = NULL, *more_checks = NULL;
@@ -115,7 +115,7 @@ static bool nodes_fail(const struct reading *r, const char *key, bool empty)
         (void)snprintf(checks, sizeof checks, "%s", console_field(r->row, key));
         for (char *check = strtok_r(checks, ",", &more_checks); check != NULL;
              check = strtok_r(NULL, ",", &more_checks)) {
-            all = all && node_fails(a, r->record->function, check, empty);
+            all = all && (a->retired || node_fails(a, r->record->function, check, empty));
         }
     }
     return all;
