@@ -217,10 +217,14 @@ class ReplayTest(unittest.TestCase):
         self.assertIn("Machines of pools", (self.dir / "out/report.html").read_text())
 
     def test_a_burst_waits_for_the_boot_and_the_pool_returns_to_zero(self):
-        self.replay("seconds 480\npool cpu cpu=4000 boot=30\nfn api burst=100 from=20 ms=500 sigma=0 idle=1h timeout=100000 want=100\n")
+        self.replay("seconds 480\npool cpu cpu=4000 boot=30\nfn api burst=100 from=20 ms=500 sigma=0 idle=1m timeout=100000 want=100\n")
         self.assertEqual(self.summary("calls_waited_for_machine"), [100])
         self.assertLessEqual(self.summary("machines_added")[0], 2)  # An instance for each call would fill 25.
         self.assertEqual([self.machines()[second] for second in (18, 40, 300, 480)], [0, 1, 0, 0])
+
+    def test_a_fixed_idle_keeps_the_machine(self):
+        self.replay("seconds 480\npool cpu cpu=4000 boot=30\nfn api burst=100 from=20 ms=500 sigma=0 idle=1h timeout=100000 want=100\n")
+        self.assertEqual([self.machines()[second] for second in (18, 40, 300, 480)], [0, 1, 1, 1])
 
     def test_gpu_machines_come_only_for_gpu_work(self):
         pools = "seconds 600\npool gpu cpu=8000 gpus=2 boot=20\npool cpu cpu=4000 max=2 boot=20\nfn batch backlog=30 ms=600000 sigma=0\n"
