@@ -1,6 +1,7 @@
 #include "simulations/fairness_evictions.h"
 
 enum { SPARE_IDLE_US = 5000000, STARVATION_US = 60000000, FORFEIT_IDLE_US = 1000000 };
+enum { DRIFT_US = 2000 }; /* by which the leader's clock may run ahead within those idle times */
 
 static bool taker_fits(const struct shares *l, const struct eviction *e, bool with_leaving)
 {
@@ -37,7 +38,7 @@ static bool has_startable_work(const struct shares *l, const struct shares_funct
 
 static bool is_idle(const struct shares *l, const struct shares_instance *i, int64_t for_us)
 {
-    return i->calls + i->jobs == 0 && l->now_us - i->used_us >= for_us &&
+    return i->calls + i->jobs == 0 && l->now_us - i->used_us + DRIFT_US >= for_us &&
            !has_startable_work(l, i->function);
 }
 
