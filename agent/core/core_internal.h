@@ -289,6 +289,8 @@ void core_held_put(struct agent_core *c, uint64_t now_us, const struct result *r
                    const char *function, uint64_t origin);
 /* Whether the function's namespace may start another call, given the held results. */
 bool core_held_admits(const struct agent_core *c, const char *function);
+/* Whether a successful result of the instance is held. */
+bool core_held_of(const struct agent_core *c, struct id128 instance);
 /* Delivers held results while a leader takes them. */
 void core_held_flush(struct agent_core *c, uint64_t now_us);
 void core_held_drop(struct agent_core *c, struct core_held *h);

@@ -202,6 +202,15 @@ void core_held_put_behind(struct agent_core *c, uint64_t now_us, const struct re
     }
 }
 
+bool core_held_of(const struct agent_core *c, struct id128 instance)
+{
+    const struct core_held *h = c->held;
+    while (h != NULL && (h->r.code != STATUS_OK || id_compare(h->r.instance, instance) != 0)) {
+        h = h->next;
+    }
+    return h != NULL;
+}
+
 /* A small result does not wait for the large ones that a slow connection holds up. */
 static bool held_passes(const struct agent_core *c, const struct result *r)
 {

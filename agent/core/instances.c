@@ -307,14 +307,21 @@ void core_instance_tell(struct agent_core *c, const struct core_instance *i)
     instance_event(c, i, STATUS_OK);
 }
 
-void core_instance_overrun(struct agent_core *c, uint64_t now_us, struct core_instance *i)
+static void overrun_announce(struct agent_core *c, struct core_instance *i)
 {
-    i->overrun = true;
-    if (i->state != INSTANCE_STOPPING && core_attempts_go_on(i)) {
+    if (i->state != INSTANCE_STOPPING) {
         (void)snprintf(i->message, sizeof i->message, "%s",
                        "its handler did not stop after a timeout or cancellation");
         i->state = INSTANCE_STOPPING;
         instance_event(c, i, STATUS_OK);
+    }
+}
+
+void core_instance_overrun(struct agent_core *c, uint64_t now_us, struct core_instance *i)
+{
+    i->overrun = true;
+    if (core_attempts_go_on(i)) {
+        overrun_announce(c, i);
     }
     core_instance_idle(c, now_us, i);
 }
@@ -329,12 +336,24 @@ void core_instance_shut(struct agent_core *c, struct core_instance *i)
     }
 }
 
+static void overrun_kill(struct agent_core *c, struct core_instance *i)
+{
+    c->stats.kills++;
+    core_instance_kill(c, i, STATUS_TIMEOUT,
+                       "killed: its handler did not stop after a timeout or cancellation");
+}
+
 void core_instance_idle(struct agent_core *c, uint64_t now_us, struct core_instance *i)
 {
     if (i->overrun && !i->killed && !core_attempts_go_on(i)) {
-        c->stats.kills++;
-        core_instance_kill(c, i, STATUS_TIMEOUT,
-                           "killed: its handler did not stop after a timeout or cancellation");
+        /* The instance's end must not overtake a result, or the leader would fail that call. */
+        if (!core_held_of(c, i->id)) {
+            overrun_kill(c, i);
+        } else if (i->due_us == NEVER_US) {
+            i->due_us = after_ms(now_us, ATTEMPT_GRACE_MS);
+            core_due(c, i->due_us);
+            overrun_announce(c, i);
+        }
         return;
     }
     if (i->state != INSTANCE_STOPPING || i->stop_passed || i->killed || i->inflight > 0) {
@@ -477,6 +496,8 @@ uint64_t core_instances_tick(struct agent_core *c, uint64_t now_us)
                                "too many other instances are starting on the node");
         } else if (i->state == INSTANCE_STARTING) {
             core_instance_kill(c, i, STATUS_TIMEOUT, "not ready within the startup timeout");
+        } else if (i->overrun && !core_attempts_go_on(i)) {
+            overrun_kill(c, i);
         } else {
             core_instance_kill(c, i, STATUS_OK, "");
         }

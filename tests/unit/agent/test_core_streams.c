@@ -131,6 +131,24 @@ static void a_result_waits_behind_its_own_items_only(void **state)
     assert_int_equal(agent_core_stats(r->core).results_held_bytes, 0);
 }
 
+static void the_kill_after_an_overrun_waits_for_a_held_result(void **state)
+{
+    struct recording *r = *state;
+    tick_at(r, r->now_us + 59000000);
+    receive_lead(r, 1, 5, 10000);
+    invoke(r, 2);
+    tick_at(r, r->now_us + 1000000);
+    tick_at(r, r->now_us + 2000000);
+    r->items_fail = true;
+    item(r, 2, 0, 2);
+    result_of(r, 2, STATUS_OK, "");
+    assert_int_equal(agent_core_stats(r->core).overruns, 1);
+    assert_int_equal(agent_core_stats(r->core).kills, 0);
+    tick_at(r, r->now_us + 2000000);
+    assert_int_equal(agent_core_stats(r->core).kills, 1);
+    recording_clear(r);
+}
+
 static void a_stream_stays_with_the_former_leader(void **state)
 {
     struct recording *r = *state;
@@ -370,6 +388,7 @@ int main(void)
         TEST(an_item_that_is_too_long_breaks_the_stream),
         TEST(a_plain_call_takes_no_item),
         TEST(a_result_waits_behind_its_own_items_only),
+        TEST(the_kill_after_an_overrun_waits_for_a_held_result),
         TEST(large_results_take_turns_with_items),
         TEST(a_flood_of_items_shares_messages_and_delays_no_other_stream),
         TEST(items_at_a_steady_rate_never_wait),
