@@ -50,7 +50,9 @@ static bool say_attempt(struct line *l, const struct claimant *k, const struct p
     int64_t last_us = 0;
     for (const struct victim *v = p->victims; v < p->victims + p->count; v++) {
         for (const struct attempt *a = v->instance->attempts; a != NULL; a = a->next) {
-            const int64_t left_us = victim_attempt_limit_us(k, v, a);
+            /* The time of a stream begins to run only when its instance closes. */
+            const bool open = stream_has_begun(&a->stream) && v->instance->leaving.closed_us == 0;
+            const int64_t left_us = open ? 0 : victim_attempt_limit_us(k, v, a);
             last = left_us > last_us ? a : last;
             last_us = left_us > last_us ? left_us : last_us;
         }
