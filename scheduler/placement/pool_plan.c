@@ -234,7 +234,11 @@ static bool item_move(struct pool_plan *p, struct plan_item *i, bool gpus_idle, 
         *why = i->use == PLAN_WARM ? STAY_IDLE : STAY_CAPACITY;
         return misplaced;
     }
-    const bool allowed = !spreads || fleet_group_crowd(g, to->placed) <= i->crowd_max;
+    /* Placement takes a worse spread before it evicts an idle instance. */
+    const bool allowed = !spreads || i->use == PLAN_FUTURE ||
+                         (fleet_group_crowd(g, to->placed) <= i->crowd_max &&
+                          resources_times(to->vacant, n->size) > 0);
+    to->vacant = resources_add(to->vacant, n->size, -(spreads && i->use != PLAN_FUTURE));
     take(p, i, to, devices);
     return allowed;
 }
@@ -430,6 +434,12 @@ struct plan_node *plan_node_add(struct pool_plan *p, const char *name,
     *node = (struct plan_node){.name = name, .pool = PLAN_NO_POOL};
     node->placed = fleet_node_add(p->fleet, name != NULL ? name : "", node);
     fleet_node_copy(p->fleet, node->placed, real, repaired, &p->arena);
+    node->vacant.cpu_millis = (int64_t)real->cpu_millis - (int64_t)real->use.cpu_millis;
+    node->vacant.memory_bytes =
+        resources_bytes(real->memory_bytes) - resources_bytes(real->use.memory_bytes);
+    for (uint32_t k = 0; k < real->devices.count; k++) {
+        node->vacant.gpu_millis += device_rest(&real->devices.all[k]);
+    }
     for (size_t k = 0; k < real->volumes.count; k++) {
         node->caches = node->caches || real->volumes.all[k].directory == NULL;
     }

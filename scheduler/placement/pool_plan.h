@@ -55,6 +55,7 @@ struct plan_node {
     const char *name; /* NULL: a booting or new machine */
     uint32_t pool;    /* or PLAN_NO_POOL */
     struct fleet_node *placed;
+    struct resources vacant; /* on the real node, whose idle instances the copy lacks */
     bool used, caches;
     uint64_t load; /* in thousandths, when it was offered */
     struct plan_node *next;

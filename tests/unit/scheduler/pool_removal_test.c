@@ -57,6 +57,25 @@ static void spread_instances_move_to_nodes_without_their_kind(void **state)
     assert_int_equal(nodes_of("a") + nodes_of("b"), 4);
 }
 
+static void a_node_that_idle_instances_fill_takes_no_spread_instance(void **state)
+{
+    (void)state;
+    pool_begin("3", "3");
+    provider.world->spec.spread = "node";
+    add((struct load){.name = "api", .cpu = 100, .memory = 200, .min = 2});
+    run(1000);
+    provider.world->spec.spread = "";
+    add((struct load){.name = "large", .cpu = 500, .memory = 500, .min = 1});
+    run(1000);
+    struct load *idle = add((struct load){
+        .name = "idle", .cpu = 10, .memory = 400, .idle_ms = LONG_MS, .ms = 3000, .backlog = 5});
+    run(1000);
+    idle->backlog = 0;
+    run(SETTLED_MS);
+    pool_set("cpu", "min", "0");
+    expect_steady("cpu", 3);
+}
+
 static void load_that_is_spread_holds_two_machines(void **state)
 {
     (void)state;
@@ -346,6 +365,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(a_minimum_keeps_its_spread),
         TEST(spread_instances_move_to_nodes_without_their_kind),
+        TEST(a_node_that_idle_instances_fill_takes_no_spread_instance),
         TEST(load_that_is_spread_holds_two_machines),
         TEST(spread_over_a_label_keeps_a_machine_in_each_zone),
         TEST(an_explicit_idle_holds_its_machine),
