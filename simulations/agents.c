@@ -170,6 +170,12 @@ static bool env_send(void *data, uint64_t peer, const struct message *m)
     if (m->type == MESSAGE_ITEMS && world_chance(w, 50)) {
         return false; /* The connection is full. */
     }
+    if (m->type == MESSAGE_INSTANCE_EVENT && m->instance_event.report->state == INSTANCE_STOPPING) {
+        struct instance_run *i = instance_run_find(a, m->instance_event.report->instance);
+        if (i != NULL) {
+            i->ending = true;
+        }
+    }
     if (streamers_lose(w, m)) {
         return true;
     }

@@ -58,6 +58,7 @@ struct instance_run {
     uint32_t failures_most;           /* the highest that this count has been */
     uint32_t gpus;                    /* which of its machine, as bits */
     bool ready, gone, stopping;
+    bool ending;      /* its agent has said that it takes no more work */
     bool excluded;    /* it is from before a finished restart */
     uint32_t running; /* not finished */
     struct run *runs; /* whose results the agent has not had */

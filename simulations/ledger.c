@@ -187,6 +187,7 @@ static uint32_t instances_count(const struct world *w, struct function_record *r
             r->starting += !i->ready;
             r->ready += i->ready;
             r->busy += i->running > 0;
+            r->changing_us = i->ending ? now_us : r->changing_us;
             r->outdated += outdated;
             r->current += i->ready && !outdated;
             r->full_us = i->running >= i->concurrency ? now_us : r->full_us;
