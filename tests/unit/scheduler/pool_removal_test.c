@@ -65,7 +65,10 @@ static void a_node_that_idle_instances_fill_takes_no_spread_instance(void **stat
     add((struct load){.name = "api", .cpu = 100, .memory = 200, .min = 2});
     run(1000);
     provider.world->spec.spread = "";
+    provider.world->spec.anti_affinity = &(struct text){"api"};
+    provider.world->spec.anti_affinity_count = 1;
     add((struct load){.name = "large", .cpu = 500, .memory = 500, .min = 1});
+    provider.world->spec.anti_affinity_count = 0;
     run(1000);
     struct load *idle = add((struct load){
         .name = "idle", .cpu = 10, .memory = 400, .idle_ms = LONG_MS, .ms = 3000, .backlog = 5});
