@@ -194,6 +194,7 @@ struct way_back {
     struct core *core;
     char function[NAME_BYTES_MAX + 1];
     struct digest from, to;
+    bool served;
 };
 
 static void on_back(void *data, struct status s, const char *message, uint64_t index)
@@ -208,8 +209,9 @@ static void on_back(void *data, struct status s, const char *message, uint64_t i
     if (f != NULL && status_is_ok(s)) {
         decisions_of(c, c->applying,
                      ABOUT(.function = w->function, .quotes = true, .quoted_ms = f->trial.words_ms),
-                     "back to revision %.*s, which served before: %.*s did not start: %s", SHOWN,
-                     to, SHOWN, from, f->trial.words);
+                     "back to revision %.*s, %s: %.*s did not start: %s", SHOWN, to,
+                     w->served ? "which served before" : "with its application", SHOWN, from,
+                     f->trial.words);
     } else if (f != NULL) {
         /* NOT_LEADER: a transfer of leadership is under way, and may fail. */
         bool again =
@@ -237,9 +239,10 @@ static bool may_return(const struct core *c, const struct rollback_item *r)
 }
 
 /* A staged deploy could not try the revision, for lack of capacity. Its other functions go back
- * with it, unless they have served for a while. Returns how many those are. */
+ * with it, unless they have served for a while. Returns how many those are. The function then
+ * returns to the same deploy as they do, in *to, even if its revision there has never served. */
 static size_t others_choose(const struct core *c, struct core_time now,
-                            const struct function_state *f,
+                            const struct function_state *f, struct digest *to,
                             struct rollback_target out[RELEASE_MEMBERS_MAX])
 {
     const struct catalog_function *k = catalog_function_find(&c->catalog, f->name);
@@ -256,6 +259,11 @@ static size_t others_choose(const struct core *c, struct core_time now,
         if (g != f && g->canary == NULL && g->current->application == f->current->application &&
             objection(c, g, r->to) == NULL && may_return(c, r)) {
             out[count++] = (struct rollback_target){r->function->name, r->to->id};
+        }
+    }
+    for (const struct rollback_item *r = all.items; count > 0 && r < all.items + all.count; r++) {
+        if (r->function == k && objection(c, f, r->to) == NULL && may_return(c, r)) {
+            *to = r->to->id;
         }
     }
     return count;
@@ -275,13 +283,14 @@ void trial_tick(struct core *c, struct core_time now, struct function_state *f)
     memcpy(w->function, f->name, sizeof w->function);
     t->undoing = true;
     struct rollback_target others[RELEASE_MEMBERS_MAX];
-    const struct command cmd = {
-        .type = COMMAND_FUNCTION_ROLLBACK,
-        .by = "scheduler",
-        .command_function_rollback = {.name = w->function,
-                                      .revision = w->to,
-                                      .others = others,
-                                      .others_count = others_choose(c, now, f, others)}};
+    const size_t others_count = others_choose(c, now, f, &w->to, others);
+    w->served = digest_compare(&w->to, &to->id) == 0;
+    const struct command cmd = {.type = COMMAND_FUNCTION_ROLLBACK,
+                                .by = "scheduler",
+                                .command_function_rollback = {.name = w->function,
+                                                              .revision = w->to,
+                                                              .others = others,
+                                                              .others_count = others_count}};
     core_submit(c, now, &cmd, on_back, w);
 }
 

@@ -542,6 +542,23 @@ static void a_lack_of_capacity_does_not_stop_a_plain_deploy(void **state)
     expect_version(a, 2);
 }
 
+static void functions_go_back_to_one_deploy_although_it_never_served(void **state)
+{
+    struct app *a = *state;
+    a->callers = 0;
+    run(a, 130000);
+    admin(a, "node.cordon", "n1", NULL);
+    for (unsigned version = 2; version <= 3; version++) {
+        deploy(a, version, 0, false);
+        run_to_end(a, RELEASE_DONE);
+    }
+    a->broken[0] = 3;
+    a->callers = 1;
+    admin(a, "node.uncordon", "n1", NULL);
+    run(a, 20000);
+    expect_version(a, 2);
+}
+
 static void an_interrupted_deploy_switches_nothing(void **state)
 {
     struct app *a = *state;
@@ -675,6 +692,7 @@ int main(void)
         TEST(a_canary_may_exceed_a_full_quota_by_one_instance),
         TEST(no_function_switches_if_another_cannot_start),
         TEST(a_lack_of_capacity_does_not_stop_a_plain_deploy),
+        TEST(functions_go_back_to_one_deploy_although_it_never_served),
         TEST(an_interrupted_deploy_switches_nothing),
         TEST(each_rollback_undoes_one_deploy_of_the_application),
         TEST(a_rollback_leaves_what_the_last_deploy_has_not_changed),
