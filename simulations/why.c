@@ -229,9 +229,10 @@ static bool preemption_confirms(struct reading *r)
     r->next.awaited_us = run == r->inquiry->awaited && r->inquiry->awaited_us < end_us
                              ? r->inquiry->awaited_us
                              : end_us;
-    const uint64_t said_s = number_after(r->text, "has run for ");
+    const bool over = strstr(r->text, "has run for over ") != NULL;
+    const uint64_t said_s = number_after(r->text, over ? "has run for over " : "has run for ");
     const uint64_t ran_s = run == NULL ? 0 : (now_us - run->began_us) / SECOND_US;
-    return run != NULL && said_s <= ran_s + SLACK_S && ran_s <= said_s + SLACK_S &&
+    return run != NULL && said_s <= ran_s + SLACK_S && (over || ran_s <= said_s + SLACK_S) &&
            now_us <= r->next.awaited_us;
 }
 
