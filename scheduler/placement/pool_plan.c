@@ -19,6 +19,7 @@ struct plan_item {
     struct plan_node *home; /* and its GPUs there, while it is not placed or tries to move */
     uint64_t devices;
     uint32_t crowd_max;
+    bool charged; /* to `vacant` of the node that it tries to move to */
     struct plan_item *next, *next_resting;
 };
 
@@ -36,7 +37,9 @@ static void take(struct pool_plan *p, struct plan_item *i, struct plan_node *to,
     const struct devices *all = &to->placed->devices;
     const bool counts = i->use != PLAN_FUTURE || fleet_groups_clash(g, g);
     const bool weighs = i->use != PLAN_SURPLUS;
-    const bool works = i->use == PLAN_WORKS || i->use == PLAN_FUTURE;
+    /* The replacement of a waiting parent lends nothing yet. */
+    const bool works =
+        i->use == PLAN_WORKS || i->use == PLAN_FUTURE || (i->use == PLAN_WAITS && to != i->home);
     struct text uuids[GPUS_MAX];
     struct fleet_claim claim = {.revision = counts ? &g->ask.revision : &(struct digest){{0}},
                                 .cpu_millis = works ? g->ask.shape.cpu_millis : 0,
@@ -238,7 +241,8 @@ static bool item_move(struct pool_plan *p, struct plan_item *i, bool gpus_idle, 
     const bool allowed = !spreads || i->use == PLAN_FUTURE ||
                          (fleet_group_crowd(g, to->placed) <= i->crowd_max &&
                           resources_times(to->vacant, n->size) > 0);
-    to->vacant = resources_add(to->vacant, n->size, -(spreads && i->use != PLAN_FUTURE));
+    i->charged = spreads && i->use != PLAN_FUTURE;
+    to->vacant = resources_add(to->vacant, n->size, -i->charged);
     take(p, i, to, devices);
     return allowed;
 }
@@ -268,6 +272,8 @@ static const struct plan_need *node_empty(struct pool_plan *p, struct plan_node 
     }
     for (struct plan_item *i = all; i != NULL; i = i->next) {
         if (i->hold != NULL) {
+            struct plan_node *to = fleet_node_owner(i->hold->node);
+            to->vacant = resources_add(to->vacant, i->need->size, i->charged);
             fleet_give(p->fleet, i->hold);
         }
         take(p, i, node, i->devices);

@@ -50,14 +50,14 @@ struct instance {
     bool in_free;
     bool ending; /* its agent stops it, and would refuse what comes */
     bool batches;
-    bool packed;            /* it gets calls as if it had one slot: balance.h */
-    bool candidate, needed; /* balance.c */
-    bool forced;            /* ended before its work was: by a drain or a preemption */
-    bool cpu_released;      /* it is idle or waits, and reserves no CPU: idle_cpu.h */
-    uint64_t unlent_us;     /* when it last took back CPU that it had lent; 0: never */
-    bool cpu_lent;          /* it has released its CPU because it waits */
-    bool pause_renewed;     /* set while preemption.c updates the pauses of a claim */
-    bool reported;          /* the registration being taken names it */
+    bool packed;                 /* it gets calls as if it had one slot: balance.h */
+    bool candidate, needed;      /* balance.c */
+    bool forced;                 /* ended before its work was: by a drain or a preemption */
+    bool cpu_released;           /* it is idle or waits, and reserves no CPU: idle_cpu.h */
+    uint64_t lent_us, unlent_us; /* when it last lent its CPU, and took it back; 0: never */
+    bool cpu_lent;               /* it has released its CPU because it waits */
+    bool pause_renewed;          /* set while preemption.c updates the pauses of a claim */
+    bool reported;               /* the registration being taken names it */
     /* set while its READY event is handled: calls that it gets meanwhile have waited for it */
     bool just_ready;
     uint64_t misplaced_us; /* since when it must leave its node (label_updates.h); 0: it may stay */

@@ -119,11 +119,11 @@ static bool is_busy(const struct instance *i)
     return i->inflight + i->foreign > 0 || (i->state == INSTANCE_STARTING && !i->prewarmed);
 }
 
-/* A parent works for a moment between two waits. */
+/* A parent works for a moment between two much longer waits. */
 static bool is_lending(const struct pool_census *s, const struct instance *i)
 {
-    return i->cpu_lent ||
-           (i->unlent_us != 0 && s->core->round_us < i->unlent_us + BETWEEN_WAITS_US);
+    const uint64_t moment_us = smaller(BETWEEN_WAITS_US, less(i->unlent_us, i->lent_us) / 4);
+    return i->cpu_lent || s->core->round_us < i->unlent_us + moment_us;
 }
 
 /* It is between two attempts, which may both be too short for a census to see them. */

@@ -219,10 +219,11 @@ static void stall_note(const struct pool_look *k)
                 machine_serves(k->core, m) && machine_outdated(k->core, m) != NULL;
             const struct function_state *f = outdated ? stranded_on(k, m) : NULL;
             if (f != NULL) {
-                (void)snprintf(text, REASON_BYTES_MAX,
-                               "%.50s stays, because no new machine would run %.64s: correct the "
-                               "pool's options, or run skep node drain",
-                               m->name, f->name);
+                (void)snprintf(
+                    text, REASON_BYTES_MAX,
+                    "%.50s stays, because its successor would not run %.64s: correct the "
+                    "pool's options, or run skep node drain",
+                    m->name, f->name);
             }
         }
     } else if (k->counts.serving >= pool_surge_max(&k->core->catalog, p) &&

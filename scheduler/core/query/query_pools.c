@@ -141,9 +141,9 @@ static void machine_row(const struct core *c, struct table *t, const struct cata
     put_number(t, "age_ms", now_ms > m->created_ms ? now_ms - m->created_ms : 0);
     put_number(t, "instances", n == NULL ? 0 : n->instances_count);
     put_bool(t, "outdated", outdated != NULL);
-    put_bool(t, "external", m->external);
     put(t, "id", VALUE_TEXT, m->id);
     put(t, "reason", VALUE_TEXT, m->why[0] == '\0' && outdated != NULL ? outdated : m->why);
+    put_bool(t, "external", m->external);
 }
 
 struct status ask_machines(const struct core *c, const struct query *q, struct table *t,

@@ -25,7 +25,11 @@ static bool is_overbooked(const struct node *n)
 
 static void released_set(struct core *c, struct instance *i, bool released)
 {
+    const bool was_lent = i->cpu_lent;
     fair_share_release_cpu(c, i, released);
+    if (i->cpu_lent != was_lent) {
+        *(was_lent ? &i->unlent_us : &i->lent_us) = c->round_us;
+    }
     usage_levels_instance(c, i);
     fleet_hold_cpu(c->fleet, i->hold, released ? 0 : i->cpu_millis);
     c->fleet_changes++;
@@ -78,7 +82,6 @@ void idle_cpu_lend(struct core *c, struct instance *i)
 
 void idle_cpu_take_back(struct core *c, struct instance *i)
 {
-    i->unlent_us = i->cpu_lent ? c->round_us : i->unlent_us;
     released_set(c, i, false);
     quota_watch(c, i->function->space);
     if (is_overbooked(i->node)) {

@@ -251,7 +251,7 @@ static void a_machine_stays_if_its_successor_cannot_run_its_work(void **state)
     assert_true(provider.added == 2 && provider.machines[1].ended && api->starts == 1);
     ask("alerts", "");
     expect_records(provider.world, "pool_outdated/pool/cpu");
-    expect_records(provider.world, "because no new machine would run api");
+    expect_records(provider.world, "because its successor would not run api");
 }
 
 static void a_typo_that_is_corrected_during_the_boot_costs_no_machine(void **state)
