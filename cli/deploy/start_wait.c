@@ -113,8 +113,8 @@ static int did_not_start(const struct waited *w, const struct record *f)
     unsigned long count = strtoul(record_value(f, "serving"), NULL, 10);
     char then[128] = "no revision is serving";
     if (strcmp(record_value(f, "revision"), w->revision) != 0) {
-        (void)snprintf(then, sizeof then, "back to revision %.*s, which served before",
-                       REVISION_SHOWN, record_value(f, "revision"));
+        (void)snprintf(then, sizeof then, "back to revision %.*s", REVISION_SHOWN,
+                       record_value(f, "revision"));
     } else if (count > 0) {
         (void)snprintf(then, sizeof then, "revision %.*s still serves (%lu instance%s)",
                        REVISION_SHOWN, serves, count, count == 1 ? "" : "s");

@@ -1,7 +1,8 @@
 /* A revision is on trial until one of its instances is ready. Where its first starts fail by its
  * own fault and nothing serves its function any more, the leader goes back to the revision that
  * served before, by the command that `skep function rollback` gives. That happens once: nothing
- * automatic follows a revision that has served.
+ * automatic follows a revision that has served. Functions that go back together return to their
+ * previous deploy instead, which may be on trial too.
  *
  *     deployed -> ready: it has served
  *         |
@@ -262,7 +263,8 @@ static size_t others_choose(const struct core *c, struct core_time now,
         }
     }
     for (const struct rollback_item *r = all.items; count > 0 && r < all.items + all.count; r++) {
-        if (r->function == k && objection(c, f, r->to) == NULL && may_return(c, r)) {
+        if (r->function == k && revision_proof(f, r->to) != PROOF_FAILED &&
+            objection(c, f, r->to) == NULL && may_return(c, r)) {
             *to = r->to->id;
         }
     }
