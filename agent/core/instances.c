@@ -346,7 +346,7 @@ static void overrun_kill(struct agent_core *c, struct core_instance *i)
 void core_instance_idle(struct agent_core *c, uint64_t now_us, struct core_instance *i)
 {
     if (i->overrun && !i->killed && !core_attempts_go_on(i)) {
-        /* The instance's end must not overtake a result, or the leader would fail that call. */
+        /* The leader fails a call whose result the instance's end overtakes, so wait a moment. */
         if (!core_held_of(c, i->id)) {
             overrun_kill(c, i);
         } else if (i->due_us == NEVER_US) {

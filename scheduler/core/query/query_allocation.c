@@ -61,14 +61,14 @@ static bool say_attempt(struct line *l, const struct claimant *k, const struct p
         return false;
     }
     const struct function_state *g = last->function;
+    const bool adopted = last->job != NULL && last->attempt_term < k->core->term;
     char id[ID_STRING_BYTES] = "an attempt";
     if (g->space == k->function->space && gate_sees(k->core, g->name)) {
         id_format(last->id, INVOCATION_PREFIX, id);
     }
     line_say(l,
              "for %s of %s, which has run for %s%" PRIu64 " s and has at most %" PRId64 " s left",
-             id, decisions_other(k->function->name, g->name),
-             last->attempt_term < k->core->term ? "over " : "", /* A former leader began it. */
+             id, decisions_other(k->function->name, g->name), adopted ? "over " : "",
              (k->now.mono_us - last->sent_us) / 1000000, seconds(last_us));
     if (last->instance->paused_for == NULL && victim_takes_work(last->instance)) {
         line_say(l, "; its instance still takes new work, which can extend the wait");

@@ -98,7 +98,9 @@ static void say_durable(const struct limit_rows *r, const struct function_state 
         say(r, "namespace.%s.running (%u) holds back the invocations of namespace %s", n->name.text,
             n->running_max, n->name.text);
     } else if (f->jobs->waiting > 0 && durable_parent_allowance(r->core, f) == 0) {
-        say(r, "namespace.%s.running (%u) holds back %s: the rest is left for children",
+        say(r,
+            "namespace.%s.running (%u) holds back %s: the rest is left for children, or for a "
+            "parent that has waited longer",
             n->name.text, n->running_max, f->name);
     }
     say_turn(r, f, &n->turn, "namespace", n->name.text);
