@@ -354,8 +354,8 @@ static bool is_deleted(struct world *w, struct scheduler *leader)
 }
 
 static const struct stage {
-    void (*begin)(struct world *w, struct scheduler *leader); /* may be NULL, like the next */
-    bool (*is_done)(struct world *w, struct scheduler *leader);
+    void (*begin)(struct world *w, struct scheduler *leader);
+    bool (*is_done)(struct world *w, struct scheduler *leader); /* may be NULL */
     uint64_t limit_s;
     const char *failure;
 } stages[] = {

@@ -150,7 +150,8 @@ static bool quota_confirms(struct reading *r)
     for (size_t k = 0; k < r->world->functions_count; k++) {
         const struct function *g = &r->world->functions[k];
         const char *holder = strstr(r->text, RESERVED);
-        if (holder != NULL && g != f && strcmp(holder + strlen(RESERVED), g->name) == 0) {
+        if (holder != NULL && g != f && g->tree.space == f->tree.space &&
+            r->world->contention != NULL && strcmp(holder + strlen(RESERVED), g->name) == 0) {
             return true; /* The fairness checks bound how long a claim lasts. */
         }
     }

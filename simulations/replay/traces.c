@@ -43,8 +43,9 @@ static char *cell_take(struct trace *t, char **rest)
 {
     const char separator = t->separator;
     char *cell = *rest + strspn(*rest, separator == '\t' ? " " : " \t"), *in = cell, *out = cell;
+    const bool may_quote = *in == '"';
     for (t->quoted = false; *in != '\0' && (t->quoted || *in != separator); in++) {
-        if (*in == '"') {
+        if (*in == '"' && may_quote) {
             t->quoted = !t->quoted;
         } else {
             /* Where a semicolon separates cells, a comma is the decimal mark. */
@@ -425,7 +426,7 @@ struct status traces_read(struct workload *w, struct workload_lines *lines, stru
     }
     while (lines->text != NULL) {
         TRY(cells_split(&t, msg));
-        if (t.cells_count != t.columns_count) {
+        if (t.cells_count != t.columns_count || t.quoted) {
             return status_fail(msg, STATUS_INVALID, "the row has %zu columns, and the header %zu%s",
                                t.cells_count, t.columns_count,
                                t.quoted ? "; a quoted cell must end on its line" : "");

@@ -30,6 +30,7 @@ sim_seeds(sim_new_seeds mix new 100)
 sim_seeds(sim_more_new_seeds mix new 1000)
 sim_seeds(sim_replace_new_seeds replace new 1000)
 sim_seeds(sim_contention_new_seeds contention new 500)
+sim_seeds(sim_pools_new_seeds pools new 300)
 
 foreach(arguments "--scenario no-such" "--scenario no-such --seeds 1..2 --jobs 2" "--scenario raft --bug zombie"
     "--with no-such" "--with upgrade,canaries" "--scenario raft --without faults" "--seeds 1..2 --shrink")

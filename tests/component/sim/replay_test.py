@@ -299,6 +299,7 @@ class ReplayTest(unittest.TestCase):
             ("function,time,duration\nf,1,1\nTotal,1,1\n", "input:3: delete the row of totals"),
             ('function,time,duration\n"f\ng",1,1\n', "input:2: the row has 1 columns, and the header 3; a quoted cell must end"),
             ("function,time,duration\n図,1,1\n".encode("utf-16"), "input:2: function: for this name, save the file as UTF-8"),
+            ('function,time,duration\nf,1,"1\n"\n', "input:2: the row has 3 columns, and the header 3; a quoted cell must end"),
             ("sep=;\n", "input:1: the trace has no header"),
             (b"\x1f\x8b\x08\0", "input:1: not a text file"),
             ("", "input: no function"),
