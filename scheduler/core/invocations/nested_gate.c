@@ -62,6 +62,18 @@ static uint32_t depth_of(const struct core *c, const struct caller *caller)
     return a != NULL ? a->depth : caller->depth;
 }
 
+/* After a leader change and a restart of its agent, only an attempt's children know its side. */
+static struct release_tag tag_of(const struct core *c, const struct attempt *a)
+{
+    const bool lost = a->release.tag.release == 0 && a->job != NULL && a->attempt_term < c->term;
+    const struct job_family *family = lost ? job_family_find(&c->catalog.jobs, a->id) : NULL;
+    const struct job_child *first = family == NULL             ? NULL
+                                    : family->attached != NULL ? family->attached
+                                                               : family->others;
+    return first != NULL && release_tag_decides(a->function, first->prev->tag) ? first->prev->tag
+                                                                               : a->release.tag;
+}
+
 static struct status asker_find(const struct core *c, uint64_t peer, const struct caller *caller,
                                 struct asker *out, struct errmsg *msg)
 {
@@ -87,7 +99,7 @@ static struct status asker_find(const struct core *c, uint64_t peer, const struc
     }
     const struct attempt *a = attempt_find(c, caller->invocation);
     const struct release_tag echoed = release_origin_read(caller->origin);
-    const struct release_tag own = echoed.release != 0 || a == NULL ? echoed : a->release.tag;
+    const struct release_tag own = echoed.release != 0 || a == NULL ? echoed : tag_of(c, a);
     /* The instance's requests are on both sides, or there are none. If such calls all went to the
      * old side, the callees of a busy server would never be tried. */
     const bool undecided =
