@@ -296,6 +296,9 @@ static void on_message(void *data, uint64_t handle, struct endpoint *peer, struc
         if (a->world->ledger != NULL) {
             ledger_sample(a->world); /* The wait that caused it may end before the next sample. */
             const struct instance_run *i = instance_run_find(a, m.stop.instance);
+            if (i != NULL) {
+                ledger_record(a->world, i->function)->stopped_us = world_now(a->world);
+            }
             if (i != NULL && strstr(m.stop.reason, "evicted for a function of") != NULL) {
                 ledger_record(a->world, i->function)->evicted_us = world_now(a->world);
             }

@@ -186,6 +186,11 @@ static bool closed_confirms(struct reading *r)
     return r->record->ready > 0;
 }
 
+static bool evicted_confirms(struct reading *r)
+{
+    return ledger_is_recent(r->world, r->record->stopped_us);
+}
+
 static bool broken_confirms(struct reading *r)
 {
     const struct agents *all = r->world->agents;
@@ -253,6 +258,7 @@ static const struct cause {
     {"", "are held (", hold_confirms},
     {"", "takes no new work: ", closed_confirms},
     {"", "does not start", broken_confirms},
+    {"", "evicted while it started", evicted_confirms},
 };
 
 /* Rows with `times` are past decisions. */

@@ -37,6 +37,7 @@ struct revision_state {
     uint32_t leaving;         /* of the ready ones: instance_is_leaving */
     uint32_t failures;        /* starts that failed in a row */
     uint64_t backoff_until_us;
+    uint64_t evicted_until_us; /* the same, if the eviction of a start is the cause */
     /* starts that agents refused since one began, since when, and what the last one said */
     uint32_t refused;
     uint64_t refused_us;

@@ -130,6 +130,9 @@ void why_limits(const struct core *c, const struct function_state *f, const char
     }
     const struct limit_rows r = {c, t, subject};
     const struct function_spec *spec = &f->current->spec;
+    if (t->now.mono_us < f->next->evicted_until_us) {
+        say(&r, "an instance was evicted while it started, so the next start waits up to 1 s");
+    }
     struct id128 id;
     const struct job *j = status_is_ok(id_parse(subject, INVOCATION_PREFIX, &id, NULL))
                               ? jobs_find(&c->catalog.jobs, id)

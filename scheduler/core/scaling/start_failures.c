@@ -75,7 +75,7 @@ void start_evicted(struct core_time now, struct revision_state *s)
 {
     enum { PAUSE_US = 1000000 };
     if (s->backoff_until_us < now.mono_us + PAUSE_US) {
-        s->backoff_until_us = now.mono_us + PAUSE_US;
+        s->backoff_until_us = s->evicted_until_us = now.mono_us + PAUSE_US;
     }
 }
 
