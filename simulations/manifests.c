@@ -180,6 +180,9 @@ void manifests_applied(const struct scheduler *s, const struct command *cmd)
     m->changed_us = world_now(w);
     /* The leader itself rolls back a plain deploy that does not start. */
     m->rolling = m->rolling || cmd->type == COMMAND_FUNCTION_ROLLBACK;
+    if (m->ending && cmd->type == COMMAND_RELEASE_MOVE && strcmp(cmd->by, "scheduler") != 0) {
+        m->rolling = true; /* An operator who repeats the command ends the wait. */
+    }
     uint32_t current = ALL_VERSIONS, canary = 0, canaries[SERVICES_MAX] = {0};
     for (size_t k = 0; k < w->functions_count; k++) {
         const struct function *f = &w->functions[k];
