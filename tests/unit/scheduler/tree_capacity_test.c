@@ -570,6 +570,27 @@ static void a_rollback_includes_a_function_whose_starts_had_failed(void **state)
     assert_int_equal(function_of("leaf")->current.v[0], 11);
 }
 
+/* A restarted agent reports a former leader's attempt without its side. */
+static void an_adopted_root_keeps_the_side_of_its_children(void **state)
+{
+    (void)state;
+    application_deploy(1, 1, 100, false);
+    DEPLOY("leaf", 2, .memory = 100, .application = 2, .canary = true);
+    DEPLOY("front", 1, .memory = 100, .calls = {{"leaf"}}, .application = 2, .functions = 2,
+           .canary = true);
+    user_spawns("front");
+    struct attempt *root = attempt_find(w->core, running("front")->id);
+    assert_int_not_equal(root->release.tag.release, 0);
+    root->release.tag.canary = true;
+    (void)awaits(root, "leaf", 0);
+    assert_non_null(attempt_on("leaf", 2));
+    finish(attempt_on("leaf", 2));
+    root->release.tag = (struct release_tag){0};
+    root->attempt_term--;
+    calls(root, "leaf");
+    assert_non_null(attempt_on("leaf", 2));
+}
+
 /* ---- Explanations ---- */
 
 static void why_names_a_caller_without_a_parent_as_an_instance(void **state)
@@ -625,6 +646,7 @@ int main(void)
         TEST(a_child_of_the_old_side_evicts_by_its_inherited_priority_beside_a_canary),
         TEST(a_release_ends_beside_an_instance_of_an_unchanged_member),
         TEST(a_rollback_includes_a_function_whose_starts_had_failed),
+        TEST(an_adopted_root_keeps_the_side_of_its_children),
         TEST(why_names_a_caller_without_a_parent_as_an_instance),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
