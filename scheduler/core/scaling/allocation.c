@@ -247,7 +247,8 @@ void allocation_holdings_changed(struct core *c, const struct instance *i)
         return;
     }
     c->allocation.released = true;
-    if (f->claim.since_us != 0 && holdings_total(f->share.held).instances == 0) {
+    if (f->claim.since_us != 0 && f->claim.since_us < c->round_us &&
+        holdings_total(f->share.held).instances == 0) {
         f->claim.since_us = c->round_us; /* It has had its time slice, and goes to the back. */
     }
 }
