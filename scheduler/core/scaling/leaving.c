@@ -115,6 +115,12 @@ static bool has_calmed(struct core_time now, struct instance *i)
            f->claim.granted == 0 && !f->obstacles.booting;
 }
 
+/* It was closed together with its siblings, and the end of one of those has relieved the node. */
+static bool may_reopen(const struct instance *i)
+{
+    return i->leaving.closed && may_stay(i) && i->side->ready == i->side->leaving;
+}
+
 static bool waits_in_vain(struct core_time now, struct instance *i)
 {
     const struct function_state *f = i->function;
@@ -181,7 +187,7 @@ bool leaving_look(struct core *c, struct core_time now, struct instance *i)
     awaited_update(c, i);
     if (!must_vacate(i)) {
         l->since_us = l->booted_us = 0;
-    } else if (l->replaced && has_calmed(now, i)) {
+    } else if (l->replaced && (has_calmed(now, i) || may_reopen(i))) {
         l->closed = false;
         leaving_revoke(c, i);
     } else if (!l->closed && waits_in_vain(now, i)) {

@@ -128,6 +128,22 @@ static void an_overbooking_that_has_passed_claims_no_capacity(void **state)
     forget_lines(w);
 }
 
+static void a_closed_last_instance_serves_again_when_the_overbooking_ends(void **state)
+{
+    struct world *w = *state;
+    low_works(w);
+    user_admin(w, 9, "function.scale", "low", "min", "1");
+    user_call(w, 1, 3, "f", "", 0);
+    world_run(w, 40000);
+    agent_result(w, 1, 3, 1, 1, STATUS_OK, "");
+    world_run(w, 1500);
+    forget_lines(w);
+    agent_result(w, 1, 2, 1, 2, STATUS_OK, "");
+    user_call(w, 1, 4, "low", "", 0);
+    world_run(w, 100);
+    expect(w, "u1 call_reply 2 OK \na1 invoke v4.1 i2 \n");
+}
+
 static void a_quota_counts_the_cpu_of_idle_instances(void **state)
 {
     struct world *w = *state;
@@ -172,6 +188,7 @@ int main(void)
         TEST(a_short_overbooking_evicts_nothing),
         TEST(a_lasting_overbooking_stops_the_last_instance_when_it_is_idle),
         TEST(an_overbooking_that_has_passed_claims_no_capacity),
+        TEST(a_closed_last_instance_serves_again_when_the_overbooking_ends),
         TEST(a_quota_counts_the_cpu_of_idle_instances),
         TEST(on_an_older_agent_idle_instances_reserve_their_cpu),
         TEST(idle_instances_beyond_the_cpu_are_adopted),
