@@ -175,6 +175,30 @@ static void take_refusal(struct core *c, struct core_time now, struct attempt *a
     }
 }
 
+void dispatch_count_result(struct core *c, struct core_time now, struct attempt *a,
+                           const struct result *r)
+{
+    struct function_state *f = a->function;
+    struct instance *i = a->instance;
+    const enum status_code code = status_from_wire(r->code);
+    rollout_slots(now, f); /* A function whose work is long rests meanwhile. */
+    if (!attempt_refused(code)) {
+        if (!a->connection && !a->stream.lasts) {
+            run_times_note_attempt(&f->times, (int64_t)(now.mono_us - a->sent_us));
+        }
+        if (a->stream.kind == ITEM_KIND_HTTP && code == STATUS_OK &&
+            !stream_has_begun(&a->stream)) {
+            a->stream.http_status = streams_http_status(r->output);
+        }
+        release_count(c, now, a,
+                      i->forced && code != STATUS_OK ? STATUS_UNKNOWN
+                                                     : output_queue_verdict(a->output, code),
+                      r->message);
+        failing_calls_note(now, a, i, code);
+        health_count(c, now, a, code, r->final);
+    }
+}
+
 void dispatch_result(struct core *c, struct core_time now, uint64_t peer, const struct result *r)
 {
     struct instance *i = instance_find(c, r->instance);
@@ -194,26 +218,10 @@ void dispatch_result(struct core *c, struct core_time now, uint64_t peer, const 
         }
         return;
     }
-    struct function_state *f = a->function;
     enum status_code code = status_from_wire(r->code);
     struct start_phase phases[STARTS_PHASES_MAX];
     size_t phases_count = a->waited && !attempt_refused(code) ? start_waited(c, now, a, phases) : 0;
-    rollout_slots(now, f); /* A function whose work is long rests meanwhile. */
-    if (!attempt_refused(code)) {
-        if (!a->connection && !a->stream.lasts) {
-            run_times_note_attempt(&f->times, (int64_t)(now.mono_us - a->sent_us));
-        }
-        if (a->stream.kind == ITEM_KIND_HTTP && code == STATUS_OK &&
-            !stream_has_begun(&a->stream)) {
-            a->stream.http_status = streams_http_status(r->output);
-        }
-        release_count(c, now, a,
-                      i->forced && code != STATUS_OK ? STATUS_UNKNOWN
-                                                     : output_queue_verdict(a->output, code),
-                      r->message);
-        failing_calls_note(now, a, i, code);
-        health_count(c, now, a, code, r->final);
-    }
+    dispatch_count_result(c, now, a, r);
     attempt_leave(a);
     i->used_us = now.mono_us;
     if (attempt_refused(code)) {

@@ -17,6 +17,9 @@ enum { DISPATCH_TIMEOUT_GRACE_US = 1500000 };
 void dispatch(struct core *c, struct core_time now, struct function_state *f);
 /* The invocation waits in its lane: it gets a free slot, or a first instance is started. */
 void dispatch_job(struct core *c, struct core_time now, const struct job *j);
+/* Adds a running attempt's result to the run times, the evidence of a release, and health. */
+void dispatch_count_result(struct core *c, struct core_time now, struct attempt *a,
+                           const struct result *r);
 /* An agent's result. One that comes from another agent than its instance's is refused. */
 void dispatch_result(struct core *c, struct core_time now, uint64_t peer, const struct result *r);
 /* Ends what is past its deadline. */

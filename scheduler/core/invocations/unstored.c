@@ -24,6 +24,7 @@
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
+#include "scheduler/core/model/usage.h"
 #include "scheduler/core/scaling/instance_states.h"
 
 #include <stdio.h>
@@ -183,7 +184,7 @@ void unstored_alert(struct core *c, struct core_time now)
 /* ---- Events ---- */
 
 /* The attempt is over, and its invocation waits for the result. Returns the instance whose slot
- * that has freed, or NULL. */
+ * that has freed, or NULL. why is NULL if r only announces a result. */
 static struct instance *attempt_over(struct core *c, struct core_time now, const struct result *r,
                                      const char *why)
 {
@@ -192,7 +193,16 @@ static struct instance *attempt_over(struct core *c, struct core_time now, const
     bool runs = a != NULL && a->job != NULL && a->instance == i && a->attempt == r->attempt &&
                 a->attempt_term == r->attempt_term;
     if (runs) {
-        if (why[0] != '\0') {
+        /* No attempt is left when the result returns from the store. */
+        if (why != NULL && i != NULL) {
+            dispatch_count_result(c, now, a, r);
+            usage_ended(c, now, a->function,
+                        &(struct usage_end){.code = status_from_wire(r->code),
+                                            .since_us = a->sent_us,
+                                            .durable = true,
+                                            .attempt = a});
+        }
+        if (why != NULL && why[0] != '\0') {
             char id[ID_STRING_BYTES];
             id_format(a->id, INVOCATION_PREFIX, id);
             decisions_of(c, now, ABOUT(.function = a->function->name, .subject = id),
@@ -241,7 +251,7 @@ void unstored_reported(struct core *c, struct core_time now, uint64_t peer,
                                        .attempt_term = f->attempt_term,
                                        .instance = f->instance};
         if (may_report(c, peer, f->instance)) {
-            (void)attempt_over(c, now, &follows, "");
+            (void)attempt_over(c, now, &follows, NULL);
         }
     }
 }

@@ -7,6 +7,7 @@
 
 #include <cmocka.h>
 
+#include "scheduler/core/model/functions.h"
 #include "tests/unit/scheduler/world.h"
 
 #include <string.h>
@@ -112,6 +113,20 @@ static void output_waits(struct world *w, unsigned invocation, uint32_t attempt)
     core_output_waits(w->core, w->now, 101, &r, "the store is full");
 }
 
+static void an_attempt_whose_output_goes_to_the_store_counts_once(void **state)
+{
+    struct world *w = warm(state);
+    const struct run_times before = function_state_find(w->core, "f")->times;
+    spawn(w, 7, "x");
+    world_run(w, 500);
+    output_waits(w, 2, 1);
+    output_waits(w, 2, 1);
+    agent_durable_result(w, 1, 2, 1, 1, STATUS_OK, "stored");
+    forget_lines(w);
+    const struct run_times after = function_state_find(w->core, "f")->times;
+    assert_in_range(after.sum - before.sum, 490000, 510000);
+}
+
 static void done_work_waits_for_its_output_and_frees_its_slot(void **state)
 {
     struct world *w = *state;
@@ -175,6 +190,7 @@ int main(void)
         LED(refusals_do_not_use_up_the_attempts),
         LED(durable_work_waits_for_room_towards_the_node),
         LED(an_invocation_whose_input_is_lost_is_dead_at_once),
+        LED(an_attempt_whose_output_goes_to_the_store_counts_once),
         LED(done_work_waits_for_its_output_and_frees_its_slot),
         LED(done_work_whose_output_never_comes_is_done_again),
         LED(a_new_leader_does_not_do_over_what_waits_for_its_output),
