@@ -193,6 +193,7 @@ static uint32_t instances_count(const struct world *w, struct function_record *r
             r->full_us = i->running >= i->concurrency ? now_us : r->full_us;
             attempts += i->runs != NULL && i->runs->errand != NULL ? i->running : 0;
             r->invoked_us = i->invoked_us > r->invoked_us ? i->invoked_us : r->invoked_us;
+            r->began_us = i->began_us > r->began_us ? i->began_us : r->began_us;
             /* A function scales out before its slots are full. */
             const bool nearly_full = i->concurrency > 1 && 4 * i->running >= 3 * i->concurrency;
             r->wanting_us = nearly_full || may_be_overbooked(a) ? now_us : r->wanting_us;

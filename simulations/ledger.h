@@ -30,6 +30,7 @@ struct function_record {
     const struct run *parent; /* of such a child */
     /* The last time at which this was so. */
     uint64_t invoked_us;    /* an instance got work */
+    uint64_t began_us;      /* an instance began to start */
     uint64_t full_us;       /* an instance had no free slot */
     uint64_t wanting_us;    /* work waited, or it lacked an instance for scaling.min or a change */
     uint64_t changing_us;   /* it was replacing instances, or had one that drains or fails */

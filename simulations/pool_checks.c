@@ -80,6 +80,18 @@ uint32_t pool_checks_nodes_lost(const struct world *w, const struct catalog *c)
     return lost;
 }
 
+/* A removal ends all machines of a name, so a duplicate waits for the drain of its namesake. */
+static bool namesake_finishes_work(const struct cloud *cloud, const struct host *h)
+{
+    const struct host *other = cloud->hosts;
+    while (other != NULL &&
+           !(strcmp(other->name, h->name) == 0 && other->leaving && host_is_connected(other) &&
+             agent_core_stats(other->agent->core).attempts > 0)) {
+        other = other->next;
+    }
+    return other != NULL;
+}
+
 /* A machine that is no connected node is of no use. Time does not count while nobody can remove it:
  * without a runner, or while a list or a removal fails. Nor does it count for a lost node while
  * another is lost, since the brake may hold. */
@@ -91,7 +103,8 @@ static void surplus_check(struct world *w, const struct catalog *c)
     for (struct host *h = cloud->hosts; h != NULL && possible; h = h->next) {
         if (host_is_connected(h)) {
             h->useless_s = 0;
-        } else if (catalog_node_find(c, h->name) == NULL || pool_checks_nodes_lost(w, c) < 2) {
+        } else if (!namesake_finishes_work(cloud, h) &&
+                   (catalog_node_find(c, h->name) == NULL || pool_checks_nodes_lost(w, c) < 2)) {
             h->useless_s++;
         }
         if (h->useless_s > POOL_SURPLUS_S) {
@@ -133,8 +146,10 @@ static void growth_check(struct world *w, const struct function_record *r)
     if (waits || (!f->directory && r->busy > 0)) {
         k->worked_us = world_now(w);
     }
+    /* A start can be quicker than the next sample. */
+    const bool starts = r->starting > 0 || is_within(w, r->began_us, 1);
     const bool unserved =
-        is_healthy(w) && waits && r->starting == 0 && r->ready < f->scale_max && pools_can_grow(w);
+        is_healthy(w) && waits && !starts && r->ready < f->scale_max && pools_can_grow(w);
     *unserved_s = unserved ? *unserved_s + 1 : 0;
     if (*unserved_s > GROW_S) {
         VIOLATE(w, "%s has waited for %d s, and the pool stays at %u of %u machines", f->name,
