@@ -190,6 +190,10 @@ static void fail_unended(struct world *w, const struct errand *e)
         world_fail(w, "errand %" PRIu64 " has not ended", e->number);
         return;
     }
+    /* The first cluster's clock may have been ahead when it began the delay. */
+    if (w->restored && j->delayed && j->attempt == 0 && j->not_before_ms > world_unix_ms(w)) {
+        return;
+    }
     world_fail(w,
                "errand %" PRIu64 " of %s has not ended: after attempt %u (%u sent) it is%s%s%s%s, "
                "not before %" PRIu64 ", committed time %" PRIu64,
