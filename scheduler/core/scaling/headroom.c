@@ -32,6 +32,7 @@ struct search {
     struct headroom_check *check;
     uint32_t holders;
     bool in_quota;
+    bool ignores_cpu;
     bool root_runs;                                  /* it needs no further instance */
     const struct node *start;                        /* of the root's instance; NULL: any */
     const struct function_state *family[FAMILY_MAX]; /* the root, and then its descendants */
@@ -270,7 +271,7 @@ static struct resources path_request(const struct search *s, const struct node *
 static bool is_within(const struct search *s, struct resources r, struct resources limit)
 {
     const struct resources last = s->path[s->depth - 1].request;
-    return (last.cpu_millis == 0 || r.cpu_millis <= limit.cpu_millis) &&
+    return (last.cpu_millis == 0 || s->ignores_cpu || r.cpu_millis <= limit.cpu_millis) &&
            (last.memory_bytes == 0 || r.memory_bytes <= limit.memory_bytes) &&
            (last.gpu_millis == 0 || function_request(s->check->function).gpu_millis == 0 ||
             r.gpu_millis <= limit.gpu_millis);
@@ -443,6 +444,12 @@ static bool tree_fits(struct headroom_check *k, uint32_t holders, bool in_quota,
         (struct search){.check = k, .holders = holders, .in_quota = in_quota, .start = start});
 }
 
+static bool fits_quota_without_cpu(struct headroom_check *k, uint32_t holders)
+{
+    return search_fits(
+        (struct search){.check = k, .holders = holders, .in_quota = true, .ignores_cpu = true});
+}
+
 /* The rule is waived where waiting would be in vain. A child's first instance cannot wait for its
  * ancestors to leave, nor can any instance in a recursion. A higher priority may stay for good, so
  * a first instance needs only the capacity that would be left without it. */
@@ -463,8 +470,11 @@ static bool is_allowed(struct headroom_check *k, bool in_quota, const struct nod
                         ((recursive || revision_state_staying(f->next) == 0) &&
                          !tree_fits(&other, lasting | HOLDERS_HIGHER, in_quota, NULL) &&
                          tree_fits(k, parents, in_quota, n));
+    /* A tree can run on lent CPU, so a small CPU quota waives nothing for memory and GPUs. */
+    const bool allowed = waived && (!in_quota || !fits_quota_without_cpu(&other, lasting) ||
+                                    fits_quota_without_cpu(k, parents));
     k->steps += other.steps;
-    return waived;
+    return allowed;
 }
 
 bool headroom_on_node(struct headroom_check *k, const struct node *n)

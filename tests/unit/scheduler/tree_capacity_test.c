@@ -151,6 +151,24 @@ static void old_instances_do_not_keep_the_capacity_of_the_callee_for_an_unmet_mi
     assert_non_null(running("child"));
 }
 
+/* front's minimum has the whole CPU quota, and the tree runs on what its parents lend. */
+static void a_small_cpu_quota_does_not_give_the_memory_of_a_leaf_to_a_middle(void **state)
+{
+    (void)state;
+    set("namespace.default.cpu", "500m");
+    set("namespace.default.memory", "260");
+    DEPLOY("leaf", .cpu = 500, .memory = 60);
+    DEPLOY("middle", .cpu = 500, .memory = 100, .calls = {{"leaf"}});
+    DEPLOY("front", .cpu = 500, .memory = 50, .min = 1, .calls = {{"middle"}});
+    user_calls("front", NULL);
+    calls(running("front"), "middle");
+    assert_non_null(running("middle"));
+    assert_false(headroom_in_quota(&(struct headroom_check){
+        .core = w->core, .function = function_state_find(w->core, "middle")}));
+    calls(running("middle"), "leaf");
+    assert_non_null(running("leaf"));
+}
+
 static void a_parent_is_replaced_although_its_callee_runs_on_the_quota_that_it_lends(void **state)
 {
     (void)state;
@@ -620,6 +638,7 @@ int main(void)
         TEST(a_middle_takes_the_last_running_attempt_to_end_a_deadlock),
         TEST(a_middle_leaves_the_last_running_attempt_to_its_own_waiting_leaf),
         TEST(a_first_parent_does_not_take_the_only_place_of_its_child),
+        TEST(a_small_cpu_quota_does_not_give_the_memory_of_a_leaf_to_a_middle),
         TEST(an_idle_minimum_of_an_ancestor_yields_to_the_first_child),
         TEST(a_child_does_not_wait_for_the_capacity_of_its_own_parent),
         TEST(old_instances_do_not_keep_the_capacity_of_the_callee_for_an_unmet_minimum),
