@@ -611,6 +611,20 @@ static void an_adopted_root_keeps_the_side_of_its_children(void **state)
 
 /* ---- Explanations ---- */
 
+static void why_names_scaling_max_for_children_of_the_old_side(void **state)
+{
+    (void)state;
+    DEPLOY("leaf", .max = 1, .application = 1);
+    DEPLOY("front", .calls = {{"leaf"}}, .application = 1, .functions = 2);
+    user_calls("front", NULL);
+    DEPLOY("leaf", 2, .max = 1, .application = 2, .canary = true);
+    DEPLOY("front", 2, .calls = {{"leaf"}}, .application = 2, .functions = 2, .canary = true);
+    calls(attempt_on("front", 1), "leaf");
+    calls(attempt_on("front", 1), "leaf");
+    user_query(w, 9, "why", "leaf");
+    expect_records(w, "scaling.max (1) holds back the work of leaf");
+}
+
 static void why_names_a_caller_without_a_parent_as_an_instance(void **state)
 {
     (void)state;
@@ -667,6 +681,7 @@ int main(void)
         TEST(a_rollback_includes_a_function_whose_starts_had_failed),
         TEST(an_adopted_root_keeps_the_side_of_its_children),
         TEST(why_names_a_caller_without_a_parent_as_an_instance),
+        TEST(why_names_scaling_max_for_children_of_the_old_side),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
