@@ -182,8 +182,11 @@ static int64_t interrupt_in_us(const struct claimant *k, const struct victim *v)
 {
     const struct function_state *f = k->function, *g = v->instance->function;
     const int64_t reclaim_us = k->core->allocation.reclaim_after_us;
+    /* A function that the victim has called may have spawned f's job, and not wait for it yet. */
+    const bool spawned_below = v->instance->waiting > 0 && f->jobs->waiting > 0;
     if (does_not_start(f) ||
-        (headroom_applies(g) && (f->awaited.waits > 0 || has_children(k->core, v->instance)) &&
+        (headroom_applies(g) &&
+         (f->awaited.waits > 0 || spawned_below || has_children(k->core, v->instance)) &&
          headroom_descends(k->core, f, g))) {
         return PREEMPTION_NEVER;
     }

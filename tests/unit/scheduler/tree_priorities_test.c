@@ -317,6 +317,27 @@ static void a_parent_does_not_restart_into_the_headroom_that_it_was_evicted_for(
     assert_non_null(running("urgent"));
 }
 
+/* The root would only run again, and ask for the same leaf. */
+static void a_leaf_that_is_not_awaited_yet_spares_the_caller_of_its_parent(void **state)
+{
+    (void)state;
+    DEPLOY("leaf", .memory = 400, .priority = HIGH);
+    DEPLOY("middle", .memory = 400, .calls = {{"leaf"}});
+    DEPLOY("root", .memory = 400, .calls = {{"middle"}});
+    user_spawns("root");
+    calls(running("root"), "middle");
+    const struct attempt *middle = running("middle");
+    struct caller from = {.invocation = middle->id, .instance = middle->instance->id};
+    receive(middle->instance->node->peer,
+            (struct message){
+                .type = MESSAGE_SPAWN,
+                .request = NESTED_REQUEST | ++requests,
+                .spawn = {.function = "leaf", .key = "", .caller = &from, .caller_count = 1}});
+    settle();
+    assert_int_equal(function_state_find(w->core, "leaf")->jobs->waiting, 1);
+    assert_false(said("preempted"));
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
@@ -340,6 +361,7 @@ int main(void)
         TEST(the_child_of_a_paused_parent_evicts_despite_a_grant_of_the_quota),
         TEST(a_minimum_counts_against_a_parent_whose_child_is_in_another_namespace),
         TEST(a_parent_does_not_restart_into_the_headroom_that_it_was_evicted_for),
+        TEST(a_leaf_that_is_not_awaited_yet_spares_the_caller_of_its_parent),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
