@@ -184,13 +184,22 @@ static bool is_old(const struct search *s, const struct instance *i)
     return i->function == s->check->function && i->holding == HOLDING_LEAVING;
 }
 
-/* The search finds a place for each descendant, so a descendant's instance counts only if its work
- * keeps it. The root's instance does not count beside its own replacement, unless the function has
- * work. */
+static bool is_first_idle(const struct instance *i)
+{
+    const struct instance *first = i->function->instances;
+    while (first != i && first->shelf == SHELF_NONE) {
+        first = first->next;
+    }
+    return first == i;
+}
+
+/* The search finds a place for each descendant, which stands for one of its idle instances. The
+ * others count, since the root's children would keep them too. The root's instance does not count
+ * beside its own replacement, unless the function has work. */
 static bool is_parent(const struct search *s, const struct instance *i)
 {
     const struct function_state *g = i->function;
-    const bool moves = in_family(s, g, 1) && i->shelf != SHELF_NONE;
+    const bool moves = in_family(s, g, 1) && i->shelf != SHELF_NONE && is_first_idle(i);
     const bool replaced = is_old(s, i) && (s->root_runs || (s->in_quota && !i->leaving.closed) ||
                                            g->slots + g->queued + g->jobs->waiting == 0);
     return headroom_applies(g) && !moves && !replaced;
