@@ -220,6 +220,8 @@ void nested_lend_for(struct core *c, struct core_time now, const struct nested_p
         idle_cpu_lend(c, i);
         callee_note(c, now, p, ancestors_inheritance(c, now, i, p->key.invocation), callee);
         awaited_follow(c, now, callee);
+    } else if (i != NULL && quota_has_excess(i->function->space)) {
+        idle_cpu_lend(c, i); /* The callee's instance has started on this CPU. */
     }
 }
 

@@ -68,7 +68,8 @@ void nested_wait_keep(struct core *c, struct nested_wait *w, uint64_t peer, uint
 /* request 0: all of the peer's; peer 0: those of all peers. */
 void nested_waits_forget(struct core *c, uint64_t peer, uint64_t request);
 /* Lends the parent's CPU and passes its rank on at once if the callee, which may be NULL, needs an
- * instance. Otherwise the tick does so, since that is too dear for each warm call. */
+ * instance or runs on lent quota. Otherwise the tick does so, since that is too expensive for each
+ * warm call. */
 void nested_lend_for(struct core *c, struct core_time now, const struct nested_parent *p,
                      struct function_state *callee);
 

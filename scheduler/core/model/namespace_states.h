@@ -45,6 +45,7 @@ struct namespace_state {
     struct resources surge;      /* the sum of its functions' */
     struct meter *meter;         /* usage_levels.h; may be NULL */
     struct capacity_scope scope; /* of its quota */
+    uint64_t repaid_us; /* when its brief excesses of the CPU quota are forgotten (quotas.c) */
     uint64_t starvation_next_us; /* no eviction by PREEMPT_STARVATION for it before */
     /* Since when the function that is first in line for that rule has waited, and when this
      * expires unless the function's next search renews it. */

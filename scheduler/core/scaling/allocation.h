@@ -12,6 +12,7 @@ struct allocation {
     uint64_t fleet_gains;
     bool released;
     bool over_quota;          /* a namespace may hold more than its quota */
+    uint64_t enforced_us;     /* the last round of quotas_enforce */
     int64_t reclaim_after_us; /* placement.reclaim_after; 0: never */
     struct node *cursor;      /* where a new claim's first search begins */
 };

@@ -14,7 +14,13 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { EVICTIONS_A_ROUND_MAX = 64 };
+enum {
+    EVICTIONS_A_ROUND_MAX = 64,
+    /* Parents may compute on the CPU that their children have borrowed for this long, and for this
+     * part of the time. */
+    TAKEN_BACK_MS_MAX = 1000,
+    TAKEN_BACK_ONE_IN = 5,
+};
 
 /* scale: how many units of struct resources the setting's unit has. */
 static const struct {
@@ -248,14 +254,14 @@ static enum quota_resource excess_of(const struct namespace_state *n, struct res
     return first_exceeded(&n->quota, less_lent(used), held);
 }
 
-static bool has_excess(const struct namespace_state *n)
+bool quota_has_excess(const struct namespace_state *n)
 {
     return excess_of(n, n->share.held[HOLDING_STAYING]) != QUOTA_RESOURCES;
 }
 
 void quota_watch(struct core *c, const struct namespace_state *n)
 {
-    c->allocation.over_quota = c->allocation.over_quota || has_excess(n);
+    c->allocation.over_quota = c->allocation.over_quota || quota_has_excess(n);
 }
 
 /* If parents have taken back the CPU that they lent, their own tree gives it up: a parent that has
@@ -317,16 +323,47 @@ static void evict_least_busy(struct core *c, struct core_time now, struct functi
     leaving_order(c, least, LEAVE_QUOTA, false);
 }
 
+/* Whether the namespace would be within its quota if all its parents were waiting. */
+static bool is_taken_back(const struct namespace_state *n)
+{
+    struct resources used = less_lent(resources_add(n->share.held[HOLDING_STAYING], n->surge, -1));
+    for (const struct function_state *f = n->functions; f != NULL; f = f->space_next) {
+        used.cpu_millis -=
+            headroom_applies(f) ? less_lent(f->share.held[HOLDING_STAYING]).cpu_millis : 0;
+    }
+    return first_exceeded(&n->quota, used, n->share.held[HOLDING_STAYING]) == QUOTA_RESOURCES;
+}
+
+/* A parent runs for a moment between two waits. An eviction then would make each wait begin with a
+ * cold start of the child. */
+static bool excess_is_brief(struct namespace_state *n, struct core_time now, uint64_t round_us)
+{
+    const uint64_t limit_us = now.mono_us + UINT64_C(1000) * TAKEN_BACK_MS_MAX * TAKEN_BACK_ONE_IN;
+    const uint64_t from_us = n->repaid_us > now.mono_us ? n->repaid_us : now.mono_us;
+    if (from_us >= limit_us || !is_taken_back(n)) {
+        return false;
+    }
+    n->repaid_us = from_us + round_us * TAKEN_BACK_ONE_IN;
+    return true;
+}
+
 void quotas_enforce(struct core *c, struct core_time now)
 {
+    const uint64_t round_us = now.mono_us - c->allocation.enforced_us;
+    c->allocation.enforced_us = now.mono_us;
     if (!c->allocation.over_quota || !core_settled(c, now)) {
         return;
     }
     uint32_t left = EVICTIONS_A_ROUND_MAX;
-    for (const struct namespace_state *n = c->namespaces; n != NULL; n = n->hh.next) {
-        for (; left > 0 && has_excess(n); left--) {
+    bool puts_off = false;
+    for (struct namespace_state *n = c->namespaces; n != NULL; n = n->hh.next) {
+        if (quota_has_excess(n) && excess_is_brief(n, now, round_us)) {
+            puts_off = true;
+            continue;
+        }
+        for (; left > 0 && quota_has_excess(n); left--) {
             evict_least_busy(c, now, last_function(c, n));
         }
     }
-    c->allocation.over_quota = left == 0;
+    c->allocation.over_quota = left == 0 || puts_off;
 }

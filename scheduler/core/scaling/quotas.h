@@ -45,5 +45,7 @@ void quota_watch(struct core *c, const struct namespace_state *n);
 /* Where a namespace holds more than its quota, the instances that rank last take no new work, and
  * stop when they are idle. */
 void quotas_enforce(struct core *c, struct core_time now);
+/* Whether the instances that stay hold more than the quota. CPU that is lent does not count. */
+bool quota_has_excess(const struct namespace_state *n);
 
 #endif

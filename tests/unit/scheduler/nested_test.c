@@ -184,8 +184,10 @@ static void lent_cpu_is_lent_within_the_quota_to_children_alone(void **state)
     not_said(w, "start");
     not_said(w, "stop");
     agent_result(w, 1, 2, 1, 2, STATUS_OK, "out");
-    world_run(w, 100);
-    said(w, "a1 stop i2"); /* The namespace is above its quota again. */
+    world_run(w, 500);
+    not_said(w, "stop"); /* The parent may soon wait again. */
+    world_run(w, 1000);
+    said(w, "a1 stop i2"); /* The namespace stays above its quota. */
 }
 
 static void parents_leave_running_attempts_for_their_child(void **state)

@@ -310,6 +310,44 @@ static void busy_descendants_count_against_a_new_parent(void **state)
     assert_non_null(running("leaf"));
 }
 
+static void a_child_on_lent_cpu_stays_between_the_waits_of_its_parent(void **state)
+{
+    (void)state;
+    set("namespace.default.cpu", "100m");
+    DEPLOY("child", .cpu = 100, .idle_ms = LONG_MS);
+    DEPLOY("parent", .cpu = 100, .calls = {{"child"}});
+    user_calls("parent", NULL);
+    calls(running("parent"), "child");
+    const struct id128 first = running("child")->instance->id;
+    result_send(running("child"));
+    for (int n = 0; n < 40; n++) {
+        world_run(w, STEP_MS);
+        call_send(running("parent"), "child");
+        world_run(w, 8 * STEP_MS);
+        assert_int_equal(id_compare(running("child")->instance->id, first), 0);
+        assert_false(instance_is_leaving(running("child")->instance));
+        result_send(running("child"));
+    }
+}
+
+/* The root's children would keep both instances of "middle". */
+static void further_idle_descendants_count_against_a_new_parent(void **state)
+{
+    (void)state;
+    DEPLOY("leaf", .memory = 500);
+    DEPLOY("middle", .memory = 200, .idle_ms = LONG_MS, .calls = {{"leaf"}});
+    DEPLOY("front", .memory = 300, .calls = {{"middle"}});
+    user_calls("middle", NULL);
+    user_calls("middle", NULL);
+    finish(running("middle"));
+    finish(running("middle"));
+    assert_int_equal(instances("middle"), 2);
+    user_calls("front", NULL);
+    settle();
+    assert_non_null(running("front"));
+    assert_int_equal(instances("middle"), 1);
+}
+
 /* The child fits beside one parent, but neither beside two nor beside "other". */
 static void first_parent_runs(void)
 {
@@ -664,6 +702,8 @@ int main(void)
         TEST(a_parent_without_retries_gets_the_error_instead),
         TEST(interruptions_that_do_not_help_do_not_put_off_the_error),
         TEST(busy_descendants_count_against_a_new_parent),
+        TEST(a_child_on_lent_cpu_stays_between_the_waits_of_its_parent),
+        TEST(further_idle_descendants_count_against_a_new_parent),
         TEST(a_higher_priority_in_the_way_does_not_waive_headroom),
         TEST(a_canary_in_the_way_does_not_waive_headroom),
         TEST(a_minimum_that_lends_its_cpu_counts_against_the_quota),

@@ -184,7 +184,7 @@ struct id128 awaits(const struct attempt *parent, const char *name, uint32_t pri
     return invocation_n(w, n);
 }
 
-void finish(const struct attempt *a)
+void result_send(const struct attempt *a)
 {
     receive(a->instance->node->peer, (struct message){.type = MESSAGE_RESULT,
                                                       .term = WORLD_TERM,
@@ -194,5 +194,10 @@ void finish(const struct attempt *a)
                                                                  .durable = a->job != NULL,
                                                                  .instance = a->instance->id,
                                                                  .message = ""}});
+}
+
+void finish(const struct attempt *a)
+{
+    result_send(a);
     settle();
 }

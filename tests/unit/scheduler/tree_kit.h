@@ -63,6 +63,7 @@ void call_send(const struct attempt *parent, const char *name);
 void calls(const struct attempt *parent, const char *name);
 /* The parent spawns a child and waits for it. Returns the child. */
 struct id128 awaits(const struct attempt *parent, const char *name, uint32_t priority);
+void result_send(const struct attempt *a);
 void finish(const struct attempt *a);
 
 #endif

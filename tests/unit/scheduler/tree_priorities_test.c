@@ -44,6 +44,7 @@ static void a_minimum_stays_when_lent_quota_is_taken_back(void **state)
     calls(running("parent"), "child");
     user_calls("child", NULL);
     finish(running("child"));
+    world_run(w, 1500);
     assert_false(instance_is_leaving(running("parent")->instance));
     assert_int_equal(function_state_find(w->core, "other")->side->leaving, 1);
 }
