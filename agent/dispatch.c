@@ -433,6 +433,13 @@ static void retention_check_take(struct agent *a, uint64_t peer, const struct me
     }
 }
 
+static void logs_delete_take(struct agent *a, uint64_t peer, const struct message *m)
+{
+    if (is_leaders(a, peer, m)) {
+        sweeper_delete_logs(a->sweeper, &m->logs_delete);
+    }
+}
+
 /* The secrets come before the leader's first start, so that none fails for the lack of what seals
  * its log, and none is a cold one for the lack of a snapshot that lies on the disk. The snapshots
  * wipe them. */
@@ -579,6 +586,7 @@ static const struct route {
     void (*take)(struct agent *a, uint64_t peer, const struct message *m);
 } routes[] = {
     {MESSAGE_LOGS, logs_take},
+    {MESSAGE_LOGS_DELETE, logs_delete_take},
     {MESSAGE_ISOLATION_CHECK, isolation_check_take},
     {MESSAGE_AGENT_SECRETS, secrets_take},
     {MESSAGE_SECRETS_UPDATE, secrets_update_take},

@@ -7,6 +7,7 @@
 #include "common/mem.h"
 
 #include <stdio.h>
+#include <string.h>
 
 enum { OF_RESULTS, OF_LOGS, OF_FILES, KINDS };
 
@@ -24,6 +25,9 @@ struct sweeper {
     uint64_t retention_ms;
     uint64_t trimmed_us; /* 0: never, or under another limit */
     struct chores next;
+    /* The latest, applied at every trim: an instance may still be stopping at the first. */
+    struct log_deletion deletions[LOG_DELETIONS_MAX];
+    size_t deletions_count; /* ever */
     bool working;
     atomic_bool closing;
     void (*closed)(void *data);
@@ -134,6 +138,7 @@ void sweeper_tick(struct sweeper *s)
     s->ages = (struct log_ages){.data = s->config.folder,
                                 .keep_ms = s->config.logs_keep_ms,
                                 .retention_ms = s->retention_ms};
+    memcpy(s->ages.deletions, s->deletions, sizeof s->deletions);
     s->findings[OF_RESULTS] = (struct finding){.kind = "results"};
     s->findings[OF_LOGS] = (struct finding){.kind = "logs"};
     s->findings[OF_FILES] = (struct finding){.kind = "files"};
@@ -146,6 +151,15 @@ void sweeper_limit(struct sweeper *s, uint64_t retention_ms)
 {
     s->trimmed_us = retention_ms == s->retention_ms ? s->trimmed_us : 0;
     s->retention_ms = retention_ms;
+}
+
+void sweeper_delete_logs(struct sweeper *s, const struct logs_delete *order)
+{
+    struct log_deletion *d = &s->deletions[s->deletions_count++ % LOG_DELETIONS_MAX];
+    (void)snprintf(d->space.text, sizeof d->space.text, "%s", order->space);
+    d->before_ms = order->before_ms;
+    s->trimmed_us = 0;
+    sweeper_tick(s);
 }
 
 void sweeper_check(struct sweeper *s, uint64_t peer, const struct retention_check *check)

@@ -32,6 +32,8 @@ NODISCARD struct status sweeper_open(struct sweeper **out, const struct sweeper_
 void sweeper_close(struct sweeper *s, void (*closed)(void *data), void *data);
 /* Takes retention_ms of the leader's `lead`. */
 void sweeper_limit(struct sweeper *s, uint64_t retention_ms);
+/* Deletes the logs of a deleted namespace. */
+void sweeper_delete_logs(struct sweeper *s, const struct logs_delete *order);
 /* Takes a retention_check of the leader. */
 void sweeper_check(struct sweeper *s, uint64_t peer, const struct retention_check *check);
 /* Call it about once a second. */

@@ -15,7 +15,7 @@
 #include <assert.h>
 #include <string.h>
 
-enum { NAMESPACES_SINCE = 5, INTERNET_SINCE = 9 };
+enum { NAMESPACES_SINCE = 5, INTERNET_SINCE = 9, LOGIN_URL_SINCE = 15 };
 
 /* The versions of the settings that do harm if a leader of an earlier build ignores them. */
 /* clang-format off */
@@ -139,6 +139,15 @@ static void need_setting(const struct command_setting *m, struct need *n)
     }
 }
 
+static void need_sso_options(const struct command_sso_set *m, struct need *n)
+{
+    for (size_t i = 0; i < m->options_count; i++) {
+        if (IS_SET_STR(m->options[i].key) && strcmp(m->options[i].key, "url") == 0) {
+            note(n, LOGIN_URL_SINCE, "a login through skep-web");
+        }
+    }
+}
+
 struct need command_need(const struct command *c)
 {
     struct need n = {.version = 1, .what = ""};
@@ -157,6 +166,8 @@ struct need command_need(const struct command *c)
         note(&n, c->command_cluster_version.version, "a change of the cluster's version");
     } else if (c->type == COMMAND_SETTING) {
         need_setting(&c->command_setting, &n);
+    } else if (c->type == COMMAND_SSO_SET) {
+        need_sso_options(&c->command_sso_set, &n);
     }
     return n;
 }

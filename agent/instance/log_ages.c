@@ -86,12 +86,32 @@ static void logs_walk(struct log_file *l, void (*fn)(struct log_file *l))
     folder_walk(l, "ended", fn);
 }
 
+static bool is_of_deleted_namespace(const struct log_file *l)
+{
+    const struct log_deletion *all = l->ages->deletions;
+    if (all[0].space.text[0] == '\0') {
+        return false;
+    }
+    const struct name function = ended_log_function(l->path);
+    struct name space;
+    qname_namespace(function.text, &space);
+    for (size_t i = 0; function.text[0] != '\0' && i < LOG_DELETIONS_MAX; i++) {
+        if (l->born_ms <= all[i].before_ms && strcmp(all[i].space.text, space.text) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* An ended log keeps its time of change: that is when the instance ended. */
 static void trim(struct log_file *l)
 {
     uint64_t stay_ms = l->limit_ms - EARLY_STEPS * retention_of(l->limit_ms).step_ms;
     struct errmsg msg = {.text = ""};
     struct stat st;
+    if (l->ended && is_of_deleted_namespace(l) && ended_log_remove(l->path)) {
+        return;
+    }
     if (l->born_ms + stay_ms >= l->ages->now_ms || fstat(l->ring.fd, &st) != 0) {
         return;
     }

@@ -274,6 +274,7 @@ struct status directory_watch_open(struct directory_watch **out, uv_loop_t *loop
                                                          .namespaces = d->namespaces,
                                                          .namespaces_count = c->namespaces_count,
                                                          .write = c->write,
+                                                         .encrypted = c->encrypted,
                                                          .problem = d->problem};
     }
     *out = w;

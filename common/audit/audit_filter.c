@@ -29,11 +29,13 @@ static const char *detail_find(const char *detail, const char *key)
     return NULL;
 }
 
+/* The gate gives its records a scope with in=. This is for the records of commands, and for records
+ * that older builds have written. */
 static bool names_function_or_secret(const struct audit_line *r)
 {
     static const char *const actions[] = {"function", "secret",  "snapshot", "invocation",
                                           "dead",     "call",    "spawn",    "deploy",
-                                          "logs",     "outcome", "release"};
+                                          "logs",     "outcome", "release",  "cache"};
     for (size_t i = 0; i < sizeof actions / sizeof actions[0]; i++) {
         if (starts_word(r->action, actions[i], "._")) {
             return true;

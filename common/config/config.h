@@ -236,7 +236,7 @@ struct config_directory {
     char *path;
     struct name namespaces[CONFIG_DIRECTORY_NAMESPACES_MAX]; /* "*": all */
     size_t namespaces_count;
-    bool write;
+    bool write, encrypted;
     enum config_mount mount;
 };
 

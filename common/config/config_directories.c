@@ -29,6 +29,9 @@ const struct config_key config_directory_keys[] = {
      .help = "Namespaces whose functions may mount it, or `[\"*\"]` for all"},
     {KEY("write", write), SWITCH("no"), .needs_value = true,
      .help = "`yes` lets functions mount it for writing"},
+    {KEY("encrypted", encrypted), SWITCH("no"), .needs_value = true,
+     .help = "`yes` declares that its storage is encrypted. With `seal.required`, `phi` functions "
+             "write only to such directories"},
     {KEY("mount", mount), WORD(mount_words, "auto"), .needs_value = true,
      .help = "Whether the path must be [on a mount](../guides/volumes.md#lost-mounts)"},
     {0},

@@ -105,6 +105,7 @@ void http_body_drop(struct http_request *r)
 
 static void release(struct http_exchange *x)
 {
+    x->session->holder = x->request.body_holder;
     struct http_stats *stats = &x->session->shared->stats;
     CHECK(x->owned);
     x->owned = false;
@@ -188,7 +189,8 @@ static void head_fill(struct http_head *head, const struct http_exchange *x,
     struct http_shared *shared = x->session->shared;
     const struct http_config *config = &shared->config;
     CHECK((answer->status >= 200 && answer->status <= 599) || x->tunnel);
-    CHECK(answer->headers_count + config->headers_count <= HTTP_ANSWER_HEADERS_MAX);
+    CHECK(answer->headers_count + config->headers_count + x->request.strict_transport <=
+          HTTP_ANSWER_HEADERS_MAX);
     struct http_header *field = head->fields;
     *field++ = (struct http_header){"date", date_now(shared)};
     if (answer->type != NULL && !has_control(answer->type)) {
@@ -204,6 +206,9 @@ static void head_fill(struct http_head *head, const struct http_exchange *x,
         if (!answer_has(answer, config->headers[i].name)) {
             *field++ = config->headers[i];
         }
+    }
+    if (x->request.strict_transport) {
+        *field++ = (struct http_header){"strict-transport-security", "max-age=31536000"};
     }
     for (size_t i = 0; i < answer->headers_count; i++) {
         if (!has_control(answer->headers[i].value)) {

@@ -47,14 +47,16 @@ struct http_limits {
     /* 256 MiB: wait for clients; more: who has the most is let go, but paced streams first while
      * they have over half */
     size_t answers_bytes_max;
-    size_t heads_bytes_max;   /* 128 MiB: the heads of all open requests; more: the same */
-    unsigned connections_max; /* 10,000; one more takes the place of the longest idle one */
-    unsigned half_open_max;   /* 1,024 without a first whole head; one more ends the oldest */
-    unsigned head_ms;         /* 10 s for the handshake, and as long for a head; then 408 */
-    unsigned idle_ms;         /* 75 s between requests */
-    unsigned rate_ms;         /* 10 s, in each of which a connection's bodies must move ... */
-    unsigned rate_bytes;      /* ... 10 KiB, else 408; so must its answers, else it is closed */
-    unsigned stop_ms;         /* 20 s that http_server_stop waits for requests */
+    size_t heads_bytes_max; /* 128 MiB: the heads of all open requests; more: the same */
+    /* 10,000; one more takes the place of the longest idle one, or else of one that only sends the
+     * rest of an answer, from the body_holder with the most of those */
+    unsigned connections_max;
+    unsigned half_open_max; /* 1,024 without a first whole head; one more ends the oldest */
+    unsigned head_ms;       /* 10 s for the handshake, and as long for a head; then 408 */
+    unsigned idle_ms;       /* 75 s between requests */
+    unsigned rate_ms;       /* 10 s, in each of which a connection's bodies must move ... */
+    unsigned rate_bytes;    /* ... 10 KiB, else 408; so must its answers, else it is closed */
+    unsigned stop_ms;       /* 20 s that http_server_stop waits for requests */
 };
 
 struct http_refusal;
@@ -89,6 +91,7 @@ struct http_request {
     struct bytes body;     /* whole, from on_request until the answer or http_body_drop */
     size_t body_bytes_max; /* on_head may lower it for this request */
     uint64_t body_holder;  /* on_head may set it: a hash of whom the body's memory counts for */
+    bool strict_transport; /* on_head may set it: the answer tells browsers to use only HTTPS */
     void *data;            /* the owner's; NULL at first */
     const struct http_handler *handler; /* the owner's; NULL at first */
     const struct http_refusal *refusal; /* only in on_gone: the library refuses the body */

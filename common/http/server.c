@@ -82,18 +82,60 @@ static bool half_open_make_room(struct http_server *s)
     return false;
 }
 
+static bool is_idle(const struct http_conn *c)
+{
+    return c->session.exchanges == NULL && c->session.out.size == 0 && c->held == 0;
+}
+
 /* The newcomer is one of them, so there is one. */
 static struct http_conn *longest_idle(struct http_server *s, struct http_conn *newcomer)
 {
     struct http_conn *found = newcomer;
     for (struct http_conn *c = s->queues[HTTP_QUEUE_ALL]; c != newcomer;
          c = c->queues[HTTP_QUEUE_ALL].next) {
-        bool idle = c->session.exchanges == NULL && c->session.out.size == 0 && c->held == 0;
-        if (idle && (found == newcomer || c->active_ms < found->active_ms)) {
+        if (is_idle(c) && (found == newcomer || c->active_ms < found->active_ms)) {
             found = c;
         }
     }
     return found;
+}
+
+/* The owner no longer counts such a connection, but a slow reader can keep it for long. */
+static bool only_drains(const struct http_conn *c)
+{
+    const struct http_exchange *x = c->session.exchanges;
+    while (x != NULL && !x->owned) {
+        x = x->next;
+    }
+    return x == NULL && !is_idle(c) && c->session.served;
+}
+
+/* NULL: no connection only drains. */
+static struct http_conn *slowest_draining(struct http_server *s)
+{
+    enum { BUCKETS = 251 };
+    struct drainers {
+        unsigned count;
+        struct http_conn *slowest;
+    } holders[BUCKETS] = {{0}}, *most = holders;
+    for (struct http_conn *c = s->queues[HTTP_QUEUE_ALL]; c != NULL;
+         c = c->queues[HTTP_QUEUE_ALL].next) {
+        if (only_drains(c)) {
+            struct drainers *h = &holders[c->session.holder % BUCKETS];
+            h->slowest = h->count++ == 0 || c->active_ms < h->slowest->active_ms ? c : h->slowest;
+            most = h->count > most->count ? h : most;
+        }
+    }
+    return most->slowest;
+}
+
+/* A connection that has just been idle for a moment is probably about to send a request. */
+static struct http_conn *displaced_by(struct http_server *s, struct http_conn *newcomer)
+{
+    struct http_conn *idle = longest_idle(s, newcomer);
+    const bool young = idle == newcomer || s->shared.now_ms - idle->active_ms <= HALF_OPEN_SAFE_MS;
+    struct http_conn *draining = young ? slowest_draining(s) : NULL;
+    return draining != NULL ? draining : idle;
 }
 
 static void on_tick(uv_timer_t *timer);
@@ -115,7 +157,7 @@ static void admit(struct http_listener *li)
     ticker_start(s);
     struct http_conn *c = half_open_make_room(s) ? http_conn_accept(li) : NULL;
     if (c != NULL && s->shared.stats.connections > s->shared.config.limits.connections_max) {
-        http_conn_refuse(longest_idle(s, c), HTTP_CAUSE_CROWD, "too many connections");
+        http_conn_refuse(displaced_by(s, c), HTTP_CAUSE_CROWD, "too many connections");
     }
 }
 

@@ -144,6 +144,7 @@ struct http_session {
     int64_t received_ms;  /* when that last grew */
     uint64_t put_bytes;   /* by http_session_put, in all */
     uint64_t turn;        /* counts pumps */
+    uint64_t holder;      /* the body_holder of the last request that was answered */
     unsigned paced;       /* streams that the owner has */
     bool patient;         /* it has had a paced stream, whose client may read slowly */
     bool unframed;        /* an answer is incomplete that only the connection's end delimits */

@@ -4,6 +4,7 @@ skep_library(skep_pki
   SOURCES
     browser_key.c
     file.c
+    login_request.c
     pair.c
     pki.c
     sign.c

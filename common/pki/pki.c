@@ -297,9 +297,13 @@ struct status pki_check(const char *ca_pem, const char *cert_pem, const char *ke
                            "the two files must come from the same join",
                            subject);
     }
-    const char *cure = id.role == ROLE_JOIN
-                           ? "create a new token with 'skep ca token'"
-                           : "renew it: join again with a token from 'skep ca token'";
+    const char *cure =
+        id.role == ROLE_JOIN ? "create a new token with 'skep ca token'"
+        : id.role == ROLE_USER
+            ? "renew it: skep login, or join again with a token from 'skep ca token'. "
+              "If no administrator has access, use the recovery file: "
+              "skep ca unpack NAME.recovery --dir keys"
+            : "renew it: join again with a token from 'skep ca token'";
     TRY(check_cas(cas, now_s, msg));
     TRY(check_times(cert, subject, cure, now_s, msg));
     return check_chain(cert, cas, chain, subject, now_s, msg);

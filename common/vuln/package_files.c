@@ -21,6 +21,7 @@ static const struct {
     {"/var/lib/rpm/rpmdb.sqlite", PACKAGE_FILE_RPM},
     {"/var/lib/rpm/Packages", PACKAGE_FILE_RPM},
     {"/usr/lib/sysimage/rpm/*", PACKAGE_FILE_RPM},
+    {"*.[jwe]ar", PACKAGE_FILE_JAVA},
     {"*.dist-info/METADATA", PACKAGE_FILE_PYTHON},
     {"*.egg-info/PKG-INFO", PACKAGE_FILE_PYTHON},
     {"*.egg-info", PACKAGE_FILE_PYTHON},
@@ -269,6 +270,8 @@ void package_file_read(enum package_file kind, struct bytes content, struct pack
     };
     if (readers[kind] != NULL) {
         readers[kind](content, to);
+    } else if (kind == PACKAGE_FILE_JAVA) {
+        package_inventory_add(to, &(struct package_line){.name = PACKAGE_GAP_JAVA});
     } else if (kind == PACKAGE_FILE_RPM) {
         package_inventory_add(to, &(struct package_line){.name = PACKAGE_GAP_RPM});
     } else if (kind != PACKAGE_FILE_NONE) {

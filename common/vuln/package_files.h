@@ -12,7 +12,8 @@ enum package_file {
     PACKAGE_FILE_OS_RELEASE,
     PACKAGE_FILE_DPKG,
     PACKAGE_FILE_APK,
-    PACKAGE_FILE_RPM, /* only noted as a gap */
+    PACKAGE_FILE_RPM,  /* only noted as a gap */
+    PACKAGE_FILE_JAVA, /* likewise */
     PACKAGE_FILE_PYTHON,
     PACKAGE_FILE_NPM,
     PACKAGE_FILE_CONDA,

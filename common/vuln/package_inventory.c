@@ -191,6 +191,7 @@ struct status package_inventory_check(struct bytes text, struct package_summary 
             return status_fail(msg, STATUS_INVALID, "inventory: line %zu is malformed", number);
         }
         all.packages += l.kind > PACKAGE_OS;
+        all.has_conda = all.has_conda || l.kind == PACKAGE_CONDA;
         if (l.kind == PACKAGE_GAP) {
             const size_t used = strlen(all.gaps);
             (void)snprintf(all.gaps + used, sizeof all.gaps - used, "%s%.24s", used == 0 ? "" : " ",

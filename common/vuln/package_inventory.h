@@ -37,6 +37,7 @@ enum package_kind {
 #define PACKAGE_GAP_TOO_MANY "too-many-packages"
 #define PACKAGE_GAP_UNREADABLE "unreadable-files"
 #define PACKAGE_GAP_RPM "rpm-not-read"
+#define PACKAGE_GAP_JAVA "java-not-read"
 #define PACKAGE_GAP_NO_RELEASE "unknown-release"
 
 /* A word that is not known is empty. */
@@ -63,7 +64,8 @@ NODISCARD struct status package_inventory_finish(struct package_inventory *p, st
 struct package_summary {
     uint32_t packages;
     bool incomplete; /* packages were left out */
-    char gaps[96];   /* their names, separated by spaces */
+    bool has_conda;
+    char gaps[96]; /* their names, separated by spaces */
 };
 
 /* Checks a text from outside. INVALID with the line's number, LIMIT. */

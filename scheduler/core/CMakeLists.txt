@@ -13,6 +13,7 @@ skep_library(scheduler_core
     access/audit.c
     access/audit_counts.c
     access/demands.c
+    access/expiry_alerts.c
     access/function_names.c
     access/gate.c
     access/gateways.c
@@ -76,6 +77,7 @@ skep_library(scheduler_core
     invocations/pinned_calls.c
     invocations/schedules.c
     invocations/spawns.c
+    invocations/stream_rights.c
     invocations/streams.c
     invocations/tenants.c
     invocations/unstored.c

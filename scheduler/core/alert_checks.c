@@ -2,6 +2,7 @@
 
 #include "proto/node_checks.h"
 #include "scheduler/core/access/access_alerts.h"
+#include "scheduler/core/access/expiry_alerts.h"
 #include "scheduler/core/access/gateways.h"
 #include "scheduler/core/actions/domain_requests.h"
 #include "scheduler/core/actions/vuln_requests.h"
@@ -127,6 +128,7 @@ void alert_check_cluster(struct core *c, struct core_time now)
     gateways_alert(c, now);
     check_access(c, now);
     access_alerts_raise(c, now);
+    expiry_alerts_raise(c, now);
     encryption_alert(c, now);
     audit_alert(c, now);
     namespace_usage_alert(c, now);

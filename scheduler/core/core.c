@@ -28,6 +28,7 @@
 #include "scheduler/core/invocations/payload_parts.h"
 #include "scheduler/core/invocations/schedules.h"
 #include "scheduler/core/invocations/spawns.h"
+#include "scheduler/core/invocations/stream_rights.h"
 #include "scheduler/core/invocations/tenants.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
@@ -47,6 +48,7 @@
 #include "scheduler/core/stats/activity.h"
 #include "scheduler/core/stats/activity_copies.h"
 #include "scheduler/state/audit_rows.h"
+#include "scheduler/state/principals/personal_tokens.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -147,7 +149,10 @@ void core_token_open(struct core *c, uint64_t peer, const struct identity *who,
     CHECK(who->role == ROLE_USER);
     core_peer_open(c, c->gate.now, peer, who);
     struct peer *p = peer_find(c, peer);
-    p->by_token = true;
+    const struct personal_token *own = personal_token_shown(&c->catalog.access, hash, 0);
+    p->by_token = own == NULL;
+    p->personal = own != NULL;
+    p->of_page = own != NULL && own->host[0] != '\0';
     p->token = *hash;
 }
 
@@ -302,6 +307,7 @@ void core_receive(struct core *c, struct core_time now, uint64_t peer, const str
     const struct peer *p = peer_find(c, peer);
     c->gate.now = now;
     c->gate.asker = p != NULL && p->who.role == ROLE_USER ? p : NULL;
+    c->gate.recorder = c;
     if (m->type != MESSAGE_SPAWN && m->type != MESSAGE_PART_PUT && message_caller(m) != NULL &&
         p != NULL && p->who.role == ROLE_AGENT) {
         nested_receive(c, now, peer, m);
@@ -476,6 +482,7 @@ void core_tick(struct core *c, struct core_time now)
     quotes_tick(c, now);
     activities_tick(c, now);
     former_calls_tick(c, now);
+    stream_rights_tick(c, now);
     exercise_runs_tick(c, now);
     if (!c->leader) {
         return;

@@ -171,7 +171,8 @@ struct core_upgrade {
 };
 void core_upgrade(const struct core *c, struct core_time now, struct core_upgrade *out);
 
-/* Opens a peer for whoever has shown that token; core_peer_close closes it. */
+/* Opens a peer for whoever has shown that API token or personal token; core_peer_close closes
+ * it. */
 void core_token_open(struct core *c, uint64_t peer, const struct identity *who,
                      const struct digest *hash);
 /* What a user has said in his hello: without it, he gets no notices. */

@@ -37,11 +37,12 @@ struct fleet_facts {
     bool ready;    /* connected and registered, within its lease */
     uint32_t mode; /* enum node_mode */
     uint64_t cpu_millis, memory_bytes;
-    uint32_t reads; /* the highest version that its agent speaks; 0: not known */
-    bool gvisor;    /* runsc works there */
-    bool no_images; /* it cannot mount images */
-    bool egress;    /* it can give an instance a network */
-    bool no_phi;    /* functions with data_class phi must stay off it */
+    uint32_t reads;      /* the highest version that its agent speaks; 0: not known */
+    bool gvisor;         /* runsc works there */
+    bool no_images;      /* it cannot mount images */
+    bool egress;         /* it can give an instance a network */
+    bool no_phi;         /* functions with data_class phi must stay off it */
+    bool encrypted_only; /* and they may write only to directories that are declared encrypted */
     const struct pair *labels;
     size_t labels_count;
     const struct gpu_inventory *gpus; /* NULL: none were reported */

@@ -57,6 +57,7 @@ struct node_volumes {
 struct volume_needs {
     struct tag *space;
     uint64_t scratch_bytes;
+    bool phi;
     size_t count;
     struct volume_need {
         struct tag *tag;
@@ -71,7 +72,7 @@ struct fleet_node {
     struct fleet_use use;
     uint64_t able;
     uint32_t reads; /* UINT32_MAX: not known */
-    bool ready, normal;
+    bool ready, normal, encrypted_only;
     struct devices devices;
     struct node_volumes volumes;
     uint64_t id;                /* never given twice */

@@ -115,8 +115,8 @@ void fleet_node_describe(struct fleet *f, struct fleet_node *n, const struct fle
     const bool same_labels = labels_match(n, facts);
     const bool same_devices = devices_match(&n->devices, facts->gpus);
     if (same_labels && same_devices && n->ready == facts->ready && n->normal == normal &&
-        n->able == able && n->reads == reads && n->cpu_millis == facts->cpu_millis &&
-        n->memory_bytes == facts->memory_bytes) {
+        n->able == able && n->encrypted_only == facts->encrypted_only && n->reads == reads &&
+        n->cpu_millis == facts->cpu_millis && n->memory_bytes == facts->memory_bytes) {
         return;
     }
     totals_count(&f->totals, n, false);
@@ -129,6 +129,7 @@ void fleet_node_describe(struct fleet *f, struct fleet_node *n, const struct fle
     n->ready = facts->ready;
     n->normal = normal;
     n->able = able;
+    n->encrypted_only = facts->encrypted_only;
     n->reads = reads;
     n->cpu_millis = facts->cpu_millis;
     n->memory_bytes = facts->memory_bytes;
@@ -183,6 +184,7 @@ void fleet_node_copy(struct fleet *f, struct fleet_node *n, const struct fleet_n
                                               .labels_count = from->labels_count,
                                               .gpus = &inventory});
     n->able = from->able;
+    n->encrypted_only = from->encrypted_only;
     volumes_copy(f, n, &from->volumes, repaired, a);
 }
 

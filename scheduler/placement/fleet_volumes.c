@@ -7,6 +7,7 @@
 
 #include "common/share.h"
 #include "scheduler/placement/resources.h"
+#include "scheduler/state/function_spec.h"
 
 #include <string.h>
 
@@ -28,6 +29,7 @@ struct volume_needs *volume_needs_new(struct tags *t, const char *function,
     qname_namespace(function, &space);
     needs->space = tags_hold_text(t, TAG_NAMESPACE, space.text);
     needs->scratch_bytes = bounded(spec->disk_bytes);
+    needs->phi = spec_is_sensitive(spec);
     for (size_t i = 0; i < spec->volumes_count && i < VOLUMES_MAX; i++) {
         const struct volume_use *v = &spec->volumes[i];
         if (!volume_is_cache(v)) {
@@ -223,7 +225,9 @@ uint32_t fleet_volumes_failing(const struct volume_needs *needs, const struct fl
             continue;
         }
         const struct node_volume *v = volume_find(n, need->tag);
-        if (v == NULL || !directory_admits(v->directory, tag_text(needs->space), need->write)) {
+        const bool must_encrypt = needs->phi && need->write && n->encrypted_only;
+        if (v == NULL || !directory_admits(v->directory, tag_text(needs->space), need->write) ||
+            (must_encrypt && !v->directory->encrypted)) {
             failing |= 1u << FLEET_CHECK_DIRECTORY;
         } else if (v->directory->problem[0] != '\0' && (gone == NULL || !gone->all)) {
             failing |= 1u << FLEET_CHECK_DIRECTORY_DOWN;

@@ -7,6 +7,7 @@
  * link carries other people. */
 #include "common/mem.h"
 #include "common/store/digest.h"
+#include "proto/login_forward.h"
 #include "proto/public_caller.h"
 #include "proto/token_refusal.h"
 #include "scheduler/core/access/audit.h"
@@ -14,16 +15,20 @@
 #include "scheduler/server/base/answers.h"
 #include "scheduler/server/base/roles.h"
 #include "scheduler/server/base/server_internal.h"
+#include "scheduler/server/members/logins.h"
+#include "scheduler/state/principals/personal_tokens.h"
 
 #include <stdio.h>
 #include <string.h>
 
 static struct session *carried_open(struct server *s, struct session *carrier,
-                                    const struct digest *hash, const char *user)
+                                    const struct digest *hash, const struct identity *who)
 {
     struct session *p;
     HASH_FIND(by_token, carrier->carried, hash, sizeof *hash, p);
-    if (p != NULL && strcmp(p->who.name.text, user) != 0) { /* Its text was given another name. */
+    /* Its text may have been given to another token. */
+    if (p != NULL &&
+        (strcmp(p->who.name.text, who->name.text) != 0 || p->who.not_after_s != who->not_after_s)) {
         session_free(s, p);
         p = NULL;
     }
@@ -32,16 +37,31 @@ static struct session *carried_open(struct server *s, struct session *carrier,
     }
     *p = (struct session){.handle = ++s->handle_last,
                           .link = carrier->link,
-                          .who = {.cluster = carrier->who.cluster, .role = ROLE_USER},
+                          .who = *who,
                           .carrier = carrier,
                           .token = *hash,
                           .hello = true,
                           .speaks = carrier->speaks};
-    (void)snprintf(p->who.name.text, sizeof p->who.name.text, "%s", user);
+    p->who.cluster = carrier->who.cluster;
     HASH_ADD(hh, s->sessions, handle, sizeof p->handle, p);
     HASH_ADD(by_token, carrier->carried, token, sizeof p->token, p);
     core_token_open(s->core, p->handle, &p->who, &p->token);
     return p;
+}
+
+/* False: no API token and no personal token has that hash now. */
+static bool holder_find(const struct server *s, struct core_time now, const struct digest *hash,
+                        struct identity *out)
+{
+    const struct access *a = &core_catalog(s->core)->access;
+    const uint64_t now_ms = core_wall_ms(s->core, now);
+    const struct access_token *k = access_token_shown(a, hash, now_ms);
+    const struct personal_token *own = k == NULL ? personal_token_shown(a, hash, now_ms) : NULL;
+    *out = own != NULL ? personal_token_identity(own) : (struct identity){.role = ROLE_USER};
+    if (k != NULL) {
+        memcpy(out->name.text, k->user, sizeof out->name.text);
+    }
+    return k != NULL || own != NULL;
 }
 
 /* An expired token is still in the state. A revoked token is not, and has a name only while its
@@ -91,16 +111,20 @@ void forwards_receive(struct server *s, struct session *from, const struct messa
         session_reply(s, from, m->request, STATUS_NOT_LEADER, "this scheduler is not the leader");
         return;
     }
+    if (strcmp(m->forward.credential, LOGIN_CREDENTIAL) == 0) {
+        logins_receive_forward(s, from, m);
+        return;
+    }
+    struct identity who = {.role = ROLE_USER};
     struct status status = digest_of(&shown, 1, &hash);
-    const struct access_token *k = !status_is_ok(status)
-                                       ? NULL
-                                       : access_token_shown(&core_catalog(s->core)->access, &hash,
-                                                            core_wall_ms(s->core, server_now(s)));
+    const bool known = status_is_ok(status) && holder_find(s, server_now(s), &hash, &who);
     const size_t mark = strlen(PUBLIC_CREDENTIAL);
     const bool anonymous =
         strncmp(m->forward.credential, PUBLIC_CREDENTIAL, mark) == 0 &&
         access_has_namespace(&core_catalog(s->core)->access, m->forward.credential + mark);
-    if (status_is_ok(status) && k == NULL && !anonymous) {
+    if (anonymous) {
+        who = (struct identity){.role = ROLE_USER, .name = {PUBLIC_USER}};
+    } else if (status_is_ok(status) && !known) {
         if (late_cancel(s, from, &m->forward)) {
             return;
         }
@@ -117,9 +141,7 @@ void forwards_receive(struct server *s, struct session *from, const struct messa
         status = status_fail(&msg, STATUS_DENIED, "%s cannot be forwarded",
                              message_type_name(inner.type));
     }
-    struct session *p = status_is_ok(status)
-                            ? carried_open(s, from, &hash, anonymous ? PUBLIC_USER : k->user)
-                            : NULL;
+    struct session *p = status_is_ok(status) ? carried_open(s, from, &hash, &who) : NULL;
     if (p == NULL) {
         session_reply(s, from, m->request, status_is_ok(status) ? STATUS_NOMEM : status.code,
                       msg.text);
@@ -136,9 +158,9 @@ void forwards_check_token(struct server *s, struct session *from, const struct m
 {
     const struct bytes shown = bytes_of(m->forward.credential, strlen(m->forward.credential));
     struct digest hash = {{0}};
-    const bool known = status_is_ok(digest_of(&shown, 1, &hash)) &&
-                       access_token_shown(&core_catalog(s->core)->access, &hash,
-                                          core_wall_ms(s->core, server_now(s))) != NULL;
+    struct identity who;
+    const bool known =
+        status_is_ok(digest_of(&shown, 1, &hash)) && holder_find(s, server_now(s), &hash, &who);
     if (!known) {
         refusal_count(s, from, &hash);
     }
@@ -157,16 +179,15 @@ void forwards_close(struct server *s, struct session *carrier)
 /* A session stays while somebody waits for an answer in it: its call was let in. */
 void forwards_prune(struct server *s)
 {
-    const struct access *a = &core_catalog(s->core)->access;
     const struct core_time now = server_now(s);
+    struct identity who;
     if (now.mono_us < s->prune_us) {
         return;
     }
     s->prune_us = now.mono_us + FORWARDS_PRUNE_MS * UINT64_C(1000);
     struct session *p, *next;
     HASH_ITER(hh, s->sessions, p, next) {
-        if (p->carrier == NULL ||
-            access_token_shown(a, &p->token, core_wall_ms(s->core, now)) != NULL) {
+        if (p->carrier == NULL || holder_find(s, now, &p->token, &who)) {
             continue;
         }
         if (p->ended && !core_peer_waits(s->core, p->handle) && !answers_wait(s, p)) {

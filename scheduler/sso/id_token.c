@@ -267,27 +267,87 @@ static struct status times_check(const json_t *claims, const struct id_token_rul
                         age_s, sso_option_get(r->options, SSO_MAX_AGE));
 }
 
-/* User names have neither capitals nor '@'. */
-static struct status user_take(const json_t *claims, const char *claim, struct name *out,
-                               struct errmsg *msg)
+static bool is_word(const json_t *claim, const char *word)
 {
+    return has_value(claim, word, strlen(word));
+}
+
+/* Microsoft Entra ID has the claim xms_edov instead of email_verified. */
+static void email_take(const json_t *claims, char out[SSO_TEXT_BYTES])
+{
+    const char *email = text_of(claims, "email");
+    const json_t *verified = json_object_get(claims, "email_verified");
+    verified = verified != NULL ? verified : json_object_get(claims, "xms_edov");
+    size_t size = 0;
+    while (email[size] > ' ' && email[size] <= '~') {
+        size++;
+    }
+    if ((json_is_true(verified) || is_word(verified, "true")) && email[size] == '\0' &&
+        size < SSO_TEXT_BYTES && strchr(email, '@') != NULL) {
+        memcpy(out, email, size + 1);
+    }
+}
+
+/* The claims of the ID token, and those of UserInfo; NULL if it was not needed or not available. */
+struct sources {
+    const json_t *token, *userinfo;
+};
+
+static const json_t *source_of(const struct sources *s, const char *claim)
+{
+    return claim_find(s->token, claim) != NULL || claim_find(s->userinfo, claim) == NULL
+               ? s->token
+               : s->userinfo;
+}
+
+/* Google has no preferred_username, so the address serves by default. */
+static struct status user_take(const struct sources *s, const struct sso_options *o,
+                               struct name *out, struct errmsg *msg)
+{
+    const char *wanted = sso_option_get(o, SSO_NAME_CLAIM);
+    const bool falls_back =
+        o->values[SSO_NAME_CLAIM] == NULL && claim_find(source_of(s, wanted), wanted) == NULL;
+    const char *claim = falls_back ? "email" : wanted;
+    const json_t *claims = source_of(s, claim);
     const char *text = json_string_value(claim_find(claims, claim));
     const json_t *verified = json_object_get(claims, "email_verified");
-    if (text == NULL) {
-        return REFUSE("has no claim %s to name the user; see skep sso set --name-claim", claim);
+    if (text == NULL || text[0] == '\0') {
+        return REFUSE("has no claim %s to name the user; see skep sso set --name-claim", wanted);
     }
-    if (strcmp(claim, "email") == 0 &&
-        (json_is_false(verified) || has_value(verified, "false", strlen("false")))) {
+    if (strcmp(claim, "email") == 0 && (json_is_false(verified) || is_word(verified, "false"))) {
         return REFUSE("says that the email address is not verified");
     }
-    char plain[SSO_TEXT_BYTES];
-    (void)snprintf(plain, sizeof plain, "%s", text);
-    for (char *c = plain; *c != '\0'; c++) {
-        *c = (char)(*c == '@' ? '_' : *c >= 'A' && *c <= 'Z' ? *c - 'A' + 'a' : *c);
+    *out = sso_user_name(text);
+    return status_ok();
+}
+
+/* OpenID Connect Core 5.4 lets a provider return a scope's claims only from UserInfo. A token that
+ * names the user is enough if UserInfo cannot be read. */
+static struct status userinfo_load(const json_t *claims, const struct id_token_rules *r,
+                                   json_t **out, struct errmsg *msg)
+{
+    struct bytes text = {0};
+    const bool has_name = claim_find(claims, sso_option_get(r->options, SSO_NAME_CLAIM)) != NULL;
+    if (r->userinfo == NULL ||
+        (has_name && claim_find(claims, sso_option_get(r->options, SSO_GROUPS_CLAIM)) != NULL)) {
+        return status_ok();
     }
-    return status_is_ok(name_parse("user name", plain, strlen(plain), out, msg))
-               ? status_ok()
-               : status_prefix(msg, status_of(STATUS_DENIED), "the ID token's claim %s", claim);
+    const struct status s = r->userinfo(r->data, &text, msg);
+    if (!status_is_ok(s)) {
+        return s.code == STATUS_UNAVAILABLE && !has_name ? s : status_ok();
+    }
+    json_auto_t *loaded =
+        text.size == 0 || text.size > ID_TOKEN_KEYS_BYTES_MAX
+            ? NULL
+            : json_loadb((const char *)text.data, text.size, JSON_REJECT_DUPLICATES, NULL);
+    if (!json_is_object(loaded)) {
+        return status_ok();
+    }
+    if (strcmp(text_of(loaded, "sub"), text_of(claims, "sub")) != 0) {
+        return REFUSE("is for another account than UserInfo (sub)");
+    }
+    *out = json_incref(loaded);
+    return status_ok();
 }
 
 static struct status subject_take(const json_t *claims, char out[SSO_TEXT_BYTES],
@@ -397,13 +457,18 @@ struct status id_token_verify(struct bytes text, const struct id_token_rules *ru
     TRY(signature_check(text, parts, rules->keys, msg));
     TRY(parties_check(claims, o, msg));
     TRY(subject_take(claims, out->subject, msg));
-    TRY(user_take(claims, sso_option_get(o, SSO_NAME_CLAIM), &out->user, msg));
+    json_auto_t *userinfo = NULL;
+    TRY(userinfo_load(claims, rules, &userinfo, msg));
+    const struct sources sources = {.token = claims, .userinfo = userinfo};
+    const char *groups = sso_option_get(o, SSO_GROUPS_CLAIM);
+    TRY(user_take(&sources, o, &out->user, msg));
+    email_take(source_of(&sources, "email"), out->email);
     TRY(times_check(claims, rules, msg));
     if (strcmp(text_of(claims, "nonce"), rules->nonce) != 0) {
         return REFUSE("has a wrong nonce: it was issued for another login, or replayed");
     }
     TRY(strength_take(claims, o, out->strength, msg));
-    return groups_take(claims, sso_option_get(o, SSO_GROUPS_CLAIM), out, msg);
+    return groups_take(source_of(&sources, groups), groups, out, msg);
 }
 
 void id_token_close(struct id_token *t)

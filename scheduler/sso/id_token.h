@@ -1,5 +1,5 @@
-/* The bounded decoder of OpenID Connect ID tokens. cjose verifies the signature; this module
- * chooses the key and checks the claims.
+/* The bounded decoder of OpenID Connect ID tokens and UserInfo. cjose verifies the signature; this
+ * module chooses the key and checks the claims.
  *
  * Thread: any; no shared state. */
 #ifndef SCHEDULER_SSO_ID_TOKEN_H
@@ -21,11 +21,16 @@ struct id_token_rules {
     struct bytes keys; /* the provider's JSON Web Key Set */
     const char *nonce;
     int64_t now_s;
+    /* Fetches the provider's UserInfo, which stays valid until the verification ends. It is called
+     * only if the token lacks the name or the groups. May be NULL. */
+    struct status (*userinfo)(void *data, struct bytes *out, struct errmsg *msg);
+    void *data;
 };
 
 struct id_token {
     struct name user; /* the name claim as a user name */
     char subject[SSO_TEXT_BYTES];
+    char email[SSO_TEXT_BYTES];        /* empty unless the provider has verified it */
     char strength[SSO_STRENGTH_BYTES]; /* such as "acr:phr;amr:hwk,user"; "none" without claims */
     struct name *groups;               /* as sso_group_name gives them */
     size_t groups_count;

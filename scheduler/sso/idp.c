@@ -21,6 +21,7 @@ struct request {
     const char *url;
     const char *form;        /* NULL: GET */
     const char *credentials; /* USER:PASSWORD for basic authentication; may be NULL */
+    const char *bearer;      /* an access token; may be NULL */
     long status;
     struct buffer answer;
 };
@@ -71,6 +72,10 @@ static void request_configure(const struct idp *p, struct request *r, CURL *c)
     }
     if (r->credentials != NULL) {
         (void)curl_lib.easy_setopt(c, CURLOPT_USERPWD, r->credentials);
+    }
+    if (r->bearer != NULL) {
+        (void)curl_lib.easy_setopt(c, CURLOPT_HTTPAUTH, CURLAUTH_BEARER);
+        (void)curl_lib.easy_setopt(c, CURLOPT_XOAUTH2_BEARER, r->bearer);
     }
     char *ca = p->options->values[SSO_CA];
     if (ca != NULL) {
@@ -168,13 +173,17 @@ static bool lists(const json_t *document, const char *key, const char *value)
 }
 
 /* A remote provider must not direct the leader to a plain HTTP service of the leader's machine. */
+static bool is_usable(const char *url, const char *issuer)
+{
+    return sso_url_is_safe(url) && strlen(url) <= IDP_URL_BYTES_MAX &&
+           (!sso_url_is_loopback(url) || sso_url_is_loopback(issuer));
+}
+
 static struct status endpoints_check(const json_t *document, const char *issuer, struct errmsg *msg)
 {
     static const char *const keys[] = {"authorization_endpoint", "token_endpoint", "jwks_uri"};
     for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++) {
-        const char *url = text_of(document, keys[i]);
-        if (!sso_url_is_safe(url) || strlen(url) > IDP_URL_BYTES_MAX ||
-            (sso_url_is_loopback(url) && !sso_url_is_loopback(issuer))) {
+        if (!is_usable(text_of(document, keys[i]), issuer)) {
             return status_fail(msg, STATUS_UNAVAILABLE,
                                "the identity provider's %s is missing or not an https URL",
                                keys[i]);
@@ -213,8 +222,8 @@ static struct status discover(const struct idp *p, json_t **out, struct errmsg *
 
 static struct status client_put(const struct idp *p, struct buffer *to)
 {
-    char redirect[64];
-    (void)snprintf(redirect, sizeof redirect, "http://127.0.0.1:%s/login", option(p, SSO_PORT));
+    char redirect[SSO_REDIRECT_BYTES];
+    sso_redirect_uri(p->options, p->to_dashboard, redirect);
     TRY(escaped_put(to, "&client_id=", option(p, SSO_CLIENT)));
     return escaped_put(to, "&redirect_uri=", redirect);
 }
@@ -236,22 +245,38 @@ static struct status scopes_put(const struct idp *p, const json_t *document, str
     return status_ok();
 }
 
-/* Asks for the demanded strength where a request for it exists; only the token counts. */
-static struct status strength_put(const struct idp *p, struct buffer *to)
+static bool claim_want(json_t *wanted, const char *claim, const char *value, size_t size)
+{
+    json_t *request = value == NULL ? json_pack("{sb}", "essential", true)
+                                    : json_pack("{sbss%}", "essential", true, "value", value, size);
+    return json_object_set_new(wanted, claim, request) == 0;
+}
+
+/* Some providers send a claim only on request. The request is a wish: only the token counts. */
+static struct status demands_put(const struct idp *p, struct buffer *to)
 {
     const char *claim = option(p, SSO_STRENGTH_CLAIM), *strong = option(p, SSO_STRONG);
-    if (strcmp(claim, "acr") == 0) {
-        return list_put(to, "&acr_values=", strong);
+    const bool by_acr = strcmp(claim, "acr") == 0;
+    json_auto_t *wanted = json_object();
+    bool made = wanted != NULL;
+    strong += strspn(strong, ", ");
+    TRY(by_acr ? list_put(to, "&acr_values=", strong) : status_ok());
+    /* The value of acrs selects a policy of Microsoft Entra ID. */
+    if (!by_acr && strong[0] != '\0') {
+        made = claim_want(wanted, claim, strcmp(claim, "acrs") == 0 ? strong : NULL,
+                          strcspn(strong, ", "));
     }
-    if (strcmp(claim, "acrs") != 0 || strong[0] == '\0') {
+    if (option(p, SSO_MAX_AGE)[0] != '\0') {
+        made = made && claim_want(wanted, "auth_time", NULL, 0);
+    }
+    if (made && json_object_size(wanted) == 0) {
         return status_ok();
     }
-    char claims[2 * SSO_TEXT_BYTES];
-    strong += strspn(strong, ", ");
-    (void)snprintf(claims, sizeof claims,
-                   "{\"id_token\":{\"acrs\":{\"essential\":true,\"value\":\"%.*s\"}}}",
-                   (int)strcspn(strong, ", \"\\"), strong);
-    return escaped_put(to, "&claims=", claims);
+    char claims[8 * SSO_TEXT_BYTES] = "";
+    json_auto_t *all = made ? json_pack("{sO}", "id_token", wanted) : NULL;
+    const size_t size = all == NULL ? 0 : json_dumpb(all, claims, sizeof claims - 1, JSON_COMPACT);
+    return size == 0 || size >= sizeof claims ? status_of(STATUS_NOMEM)
+                                              : escaped_put(to, "&claims=", claims);
 }
 
 struct status idp_authorization_url(const struct idp *p, struct buffer *out, struct errmsg *msg)
@@ -263,7 +288,7 @@ struct status idp_authorization_url(const struct idp *p, struct buffer *out, str
                       strchr(endpoint, '?') == NULL ? '?' : '&'));
     TRY(client_put(p, out));
     TRY(scopes_put(p, document, out));
-    TRY(strength_put(p, out));
+    TRY(demands_put(p, out));
     const unsigned long long max_age_s = sso_option_ms(p->options, SSO_MAX_AGE) / 1000;
     TRY(max_age_s == 0 ? status_ok() : buffer_printf(out, "&max_age=%llu", max_age_s));
     return buffer_append(out, "", 1);
@@ -319,6 +344,35 @@ static struct status exchange(const struct idp *p, const json_t *document,
     return status_ok();
 }
 
+struct userinfo {
+    const struct idp *idp;
+    struct request request;
+};
+
+static bool is_header_safe(const char *text)
+{
+    while (*text > ' ' && *text <= '~') {
+        text++;
+    }
+    return *text == '\0';
+}
+
+static struct status userinfo_fetch(void *data, struct bytes *out, struct errmsg *msg)
+{
+    struct userinfo *u = data;
+    struct request *r = &u->request;
+    if (!is_usable(r->url, option(u->idp, SSO_ISSUER)) || r->bearer[0] == '\0' ||
+        !is_header_safe(r->bearer)) {
+        return status_fail(msg, STATUS_NOT_FOUND, "the provider offers no UserInfo");
+    }
+    TRY(request_run(u->idp, r, msg));
+    *out = bytes_of(r->answer.data, r->answer.size);
+    return r->status == 200
+               ? status_ok()
+               : status_fail(msg, r->status >= 500 ? STATUS_UNAVAILABLE : STATUS_DENIED,
+                             "UserInfo answered HTTP %ld", r->status);
+}
+
 struct status idp_redeem(const struct idp *p, const struct idp_code *code, struct id_token *out,
                          struct errmsg *msg)
 {
@@ -332,9 +386,16 @@ struct status idp_redeem(const struct idp *p, const struct idp_code *code, struc
         return answer_fail(&keys, "its keys", msg);
     }
     const char *token = text_of(answer, "id_token");
+    struct userinfo userinfo = {.idp = p,
+                                .request = {.url = text_of(document, "userinfo_endpoint"),
+                                            .bearer = text_of(answer, "access_token")}};
     const struct id_token_rules rules = {.options = p->options,
                                          .keys = bytes_of(keys.answer.data, keys.answer.size),
                                          .nonce = code->nonce,
-                                         .now_s = (int64_t)time(NULL)};
-    return id_token_verify(bytes_of(token, strlen(token)), &rules, out, msg);
+                                         .now_s = (int64_t)time(NULL),
+                                         .userinfo = userinfo_fetch,
+                                         .data = &userinfo};
+    const struct status s = id_token_verify(bytes_of(token, strlen(token)), &rules, out, msg);
+    request_close(&userinfo.request);
+    return s;
 }

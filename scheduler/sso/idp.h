@@ -1,5 +1,5 @@
-/* Requests to the identity provider: discovery, the code exchange and its keys. Nothing is cached,
- * so a rotated or withdrawn key counts at the next login.
+/* Requests to the identity provider: discovery, the code exchange, its keys and UserInfo. Nothing
+ * is cached, so a rotated or withdrawn key counts at the next login.
  *
  * Thread: any but a daemon's loop; each function blocks for up to IDP_REQUEST_S per request. */
 #ifndef SCHEDULER_SSO_IDP_H
@@ -18,6 +18,7 @@ enum {
 struct idp {
     const struct sso_options *options;
     const atomic_bool *cancelled; /* aborts a request when it is set */
+    bool to_dashboard;            /* the redirect URI is that of the option url */
 };
 
 /* What the CLI got from the browser, and what proves that it began this login. */

@@ -3,6 +3,7 @@ skep_library(scheduler_state
   SOURCES
     access.c
     access_apply.c
+    principals/access_callers.c
     access_effects.c
     access_gifts.c
     access_holders.c
@@ -44,6 +45,7 @@ skep_library(scheduler_state
     keys.c
     machines.c
     namespace_limits.c
+    principals/personal_tokens.c
     pools.c
     pools_snapshot.c
     node_labels.c
@@ -60,5 +62,6 @@ skep_library(scheduler_state
     sso_apply.c
     sso_options.c
     sso_snapshot.c
+    principals/user_certificates.c
     vulns.c
   LINK skep_audit_line skep_vuln skep_digest skep_function skep_identity skep_manifest skep_proto skep_message skep_common)

@@ -1,6 +1,8 @@
 /* The tables of access, and the rights that follow from them. */
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/access_private.h"
+#include "scheduler/state/principals/personal_tokens.h"
+#include "scheduler/state/principals/user_certificates.h"
 #include "scheduler/state/sso.h"
 
 #include <stdio.h>
@@ -247,6 +249,8 @@ void access_use_put(struct access *a, const struct access_use_key *key, uint64_t
 void access_close(struct access *a)
 {
     sso_close(a);
+    personal_tokens_close(a);
+    user_certificates_close(a);
     for (struct access_user *u = a->users; u != NULL; u = u->hh.next) {
         TABLE_FREE(struct access_holding, u->holdings);
     }

@@ -74,6 +74,9 @@ enum {
     ACCESS_VERSION_HOLDERS = 6,
     /* The cluster version of access reviews, private namespaces and the reader roles. */
     ACCESS_VERSION_REVIEWS = 8,
+    /* The cluster version of functions' bindings, personal tokens, verified email addresses and the
+     * list of users' certificates. */
+    ACCESS_VERSION_PRINCIPALS = 15,
     ACCESS_NAMESPACES_MAX = 10000,
     ACCESS_ROLES_MAX = 256,
     ACCESS_BINDINGS_MAX = 50000,
@@ -120,7 +123,8 @@ struct access_namespace {
     uint64_t time_ms;
     bool is_private; /* see access_private.h */
     bool gvisor;     /* every current revision in it asks for gVisor */
-    /* When it last became private; 0: it is not, or did before ACCESS_VERSION_PRIVATE_TIME. */
+    /* When it last became private; 0: it is not, or did before ACCESS_VERSION_PRIVATE_TIME. It
+     * matters only for functions of before ACCESS_VERSION_PRINCIPALS. */
     uint64_t private_ms;
     /* The last time that an outsider gave access to the private namespace; 0: never. */
     uint64_t opened_ms;
@@ -146,6 +150,8 @@ struct access_binding {
     char reason[ACCESS_REASON_BYTES];
     uint64_t used_ms; /* when it last allowed a request, to the day; 0: never */
     struct access_review review;
+    char caller[NAME_BYTES_MAX + 1]; /* access_callers.h explains these two */
+    bool delegated;
     struct access_binding *prev, *next;                 /* of its holding */
     struct access_binding *cluster_prev, *cluster_next; /* of access.of_cluster */
     UT_hash_handle hh;
@@ -231,6 +237,8 @@ struct access {
     struct access_token_user *token_users; /* the oldest first */
     struct sso *sso;                       /* sso.h; NULL: single sign-on was never set up */
     struct access_use *uses;
+    struct personal_token *personal_tokens; /* the oldest first */
+    struct user_certificate *certificates;
 };
 
 /* ---- Words ---- */

@@ -7,6 +7,9 @@
 #include "scheduler/state/access_reviews.h"
 #include "scheduler/state/catalog_internal.h"
 #include "scheduler/state/namespace_limits.h"
+#include "scheduler/state/principals/access_callers.h"
+#include "scheduler/state/principals/personal_tokens.h"
+#include "scheduler/state/principals/user_certificates.h"
 #include "scheduler/state/sso.h"
 
 #include <inttypes.h>
@@ -53,6 +56,7 @@ static struct status apply_binding_put(struct catalog *c, const struct command *
     TRY(namespace_fits(c, STORED_BINDINGS, access_scope_namespace(&g.scope).text, 1, msg));
     TRY(access_bindings_make_room(c, 1, msg));
     access_binding_make(c, put->user, &g, access_actor(cmd), put->reason);
+    sso_account_tell(access_user_find(&c->access, put->user), msg);
     return status_ok();
 }
 
@@ -146,6 +150,7 @@ static struct status apply_namespace_put(struct catalog *c, const struct command
     }
     const char *owner = put->owner[0] != '\0' ? put->owner : actor;
     TRY(access_person_check(owner, msg));
+    TRY(access_caller_name_check(c, owner, msg));
     TRY(access_may_give(c, actor, access_role_rights(g.role, &g.scope), &g.scope, 0, msg));
     TRY(access_bindings_make_room(c, 1, msg));
     struct access_namespace *n = access_namespace_put(&c->access, name.text, c->time_ms);
@@ -561,6 +566,12 @@ static struct status apply_used(struct catalog *c, const struct command *cmd, st
             }
             continue;
         }
+        if (use->until_ms != 0) {
+            user_certificate_put(c, &(struct state_certificate){use->user, use->serial,
+                                                                use->address, use->time_ms,
+                                                                use->time_ms, use->until_ms});
+            continue;
+        }
         if (!status_is_ok(access_use_parse(use, &key, NULL)) ||
             (key.permission == PERMISSION_EXERCISE_RUN &&
              catalog_cluster_version(c) < EXERCISE_VERSION) ||
@@ -610,6 +621,7 @@ struct status access_apply(struct catalog *c, const struct command *cmd, struct 
         [COMMAND_SSO_SET] = sso_apply_set,
         [COMMAND_SSO_USER] = sso_apply_user,
         [COMMAND_SSO_LOGIN] = sso_apply_login,
+        [COMMAND_PERSONAL_TOKEN] = personal_tokens_apply,
     };
     CHECK(appliers[cmd->type] != NULL);
     TRY(appliers[cmd->type](c, cmd, msg));

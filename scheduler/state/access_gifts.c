@@ -143,8 +143,7 @@ struct status access_bindings_make_room(struct catalog *c, size_t count, struct 
     return status_ok();
 }
 
-/* An id is the index of its command, or the next free number: one command may make several. */
-static uint64_t binding_id(const struct catalog *c)
+uint64_t access_binding_id(const struct catalog *c)
 {
     for (uint64_t id = c->index;; id += UINT64_C(1000000000000)) {
         if (access_binding_find(&c->access, id) == NULL) {
@@ -158,7 +157,7 @@ void access_binding_make(struct catalog *c, const char *user, const struct acces
 {
     access_joins_sweep(c);
     access_private_given(c, actor, user, g->role, &g->scope, g->until_ms);
-    struct access_binding like = {.id = binding_id(c),
+    struct access_binding like = {.id = access_binding_id(c),
                                   .user = access_user_put(&c->access, user),
                                   .role = g->role,
                                   .scope = g->scope,

@@ -4,6 +4,7 @@
 
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/namespace_limits.h"
+#include "scheduler/state/principals/user_certificates.h"
 #include "scheduler/state/sso.h"
 
 #include <stdio.h>
@@ -147,6 +148,17 @@ void access_holder_join(struct catalog *c, const struct catalog_token *t,
     u->holder_ms = newcomer || u->holder_ms == 0 ? c->time_ms : u->holder_ms;
     if (strcmp(t->by, u->name) != 0) {
         memcpy(u->invited_by, t->by, sizeof u->invited_by);
+    }
+    if (catalog_cluster_version(c) >= ACCESS_VERSION_PRINCIPALS && use->family != NULL) {
+        char serial[SERIAL_STRING_BYTES];
+        (void)snprintf(serial, sizeof serial, "%.*s%0*d", SERIAL_FAMILY_DIGITS, use->family,
+                       SERIAL_FAMILY_DIGITS, 0);
+        user_certificate_put(c, &(struct state_certificate){
+                                    .user = u->name,
+                                    .serial = serial,
+                                    .address = "",
+                                    .time_ms = c->time_ms,
+                                    .until_ms = c->time_ms + USER_CERTIFICATE_S * UINT64_C(1000)});
     }
 }
 

@@ -69,6 +69,8 @@ struct status access_person_check(const char *name, struct errmsg *msg);
 /* Fills g, whose for_ms is set, if the actor may give it. */
 struct status access_gift_judge(const struct catalog *c, const char *actor, const char *role,
                                 const char *scope, struct access_gift *g, struct errmsg *msg);
+/* An id is the index of its command, or the next free number: one command may make several. */
+uint64_t access_binding_id(const struct catalog *c);
 void access_binding_end(struct access *a, struct access_binding *b);
 /* Bindings whose time is over go when their place is needed. */
 struct status access_bindings_make_room(struct catalog *c, size_t count, struct errmsg *msg);

@@ -1,6 +1,7 @@
 /* Access where certificates are made and revoked: who makes a certificate can be that person. */
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/access_private.h"
+#include "scheduler/state/principals/access_callers.h"
 #include "scheduler/state/sso.h"
 
 #include <stdio.h>
@@ -70,6 +71,7 @@ struct status access_invite_check(const struct catalog *c, const struct command 
                       create->name));
     TRY(suspension_check(c, create->name, msg));
     TRY(sso_unlinked_check(&c->access, create->name, msg));
+    TRY(access_caller_name_check(c, create->name, msg));
     return grants ? grant_judge(c, actor, create->grant, &g, msg) : status_ok();
 }
 
@@ -100,6 +102,7 @@ struct status access_welcome_check(struct catalog *c, const struct catalog_token
         }
         TRY(suspension_check(c, name, msg));
         TRY(sso_unlinked_check(&c->access, name, msg));
+        TRY(access_caller_name_check(c, name, msg));
         TRY(access_user_find(&c->access, name) == NULL ? access_bindings_make_room(c, 0, msg)
                                                        : status_ok());
     }

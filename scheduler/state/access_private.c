@@ -2,6 +2,7 @@
 
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/isolation_policy.h"
+#include "scheduler/state/principals/access_callers.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -151,12 +152,30 @@ void access_private_provider_changed(struct catalog *c, const char *actor)
 {
     for (const struct access_binding *b = c->access.bindings; b != NULL; b = b->hh.next) {
         struct access_namespace *n =
-            b->user->link != NULL || b->user->holder_ms == 0
+            b->user->link != NULL || (b->user->holder_ms == 0 &&
+                                      (!access_is_caller(b->user) ||
+                                       catalog_cluster_version(c) < ACCESS_VERSION_PRINCIPALS))
                 ? opened_by(c, actor, b->role->rights, &b->scope, b->until_ms)
                 : NULL;
         if (n != NULL) {
             opening_record(c, n, actor, "changed the identity provider");
         }
+    }
+}
+
+void access_private_host_changed(struct catalog *c, const char *actor, const char *space,
+                                 const char *did, const char *host)
+{
+    struct access_scope scope;
+    (void)snprintf(scope.text, sizeof scope.text, "%s", space);
+    const uint32_t own =
+        access_rights_within(access_user_find(&c->access, actor), &scope, c->time_ms);
+    const struct access_token *k = access_token_find(&c->access, actor);
+    struct access_namespace *n = namespace_of(&c->access, &scope);
+    if (catalog_cluster_version(c) >= ACCESS_VERSION_PRINCIPALS && n != NULL && n->is_private &&
+        (own & MAY(FUNCTION_PUBLISH)) == 0 &&
+        (k == NULL || !access_scope_holds(&scope, &k->scope))) {
+        opening_record(c, n, actor, "%s %.120s", did, host);
     }
 }
 
@@ -189,12 +208,13 @@ void access_private_role_widened(struct catalog *c, const char *actor,
 struct status access_private_end_check(const struct catalog *c, const char *actor,
                                        const struct access_scope *space, struct errmsg *msg)
 {
-    return opened_by(c, actor, RIGHTS_PRIVATE, space, 0) == NULL
+    return catalog_cluster_version(c) >= ACCESS_VERSION_PRINCIPALS ||
+                   opened_by(c, actor, RIGHTS_PRIVATE, space, 0) == NULL
                ? status_ok()
                : status_fail(msg, STATUS_DENIED,
-                             "namespace %s is private, and its logs outlive it; first its owner "
-                             "runs skep namespace set %s --private no",
-                             space->text, space->text);
+                             "namespace %s is private, and only cluster version %d deletes its "
+                             "logs; see skep cluster finalize",
+                             space->text, ACCESS_VERSION_PRINCIPALS);
 }
 
 /* ---- Setting the switches ---- */
@@ -258,6 +278,10 @@ struct status access_namespace_apply_set(struct catalog *c, const struct command
     if (is_private != n->is_private && catalog_cluster_version(c) >= ACCESS_VERSION_PRIVATE_TIME) {
         n->private_ms = is_private ? c->time_ms : 0;
     }
+    if (is_private && !n->is_private) {
+        access_callers_confine(c, &space);
+    }
+    c->routes_index = is_private != n->is_private ? c->index : c->routes_index;
     n->is_private = is_private;
     n->gvisor = gvisor;
     return status_ok();

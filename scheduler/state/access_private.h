@@ -39,7 +39,8 @@ NODISCARD struct status access_gvisor_check(const struct access *a,
 
 NODISCARD struct status access_namespace_apply_set(struct catalog *c, const struct command *cmd,
                                                    struct errmsg *msg);
-/* DENIED if the namespace is private and the actor is an outsider: its logs outlive it. */
+/* DENIED before ACCESS_VERSION_PRINCIPALS if the namespace is private and the actor is an outsider:
+ * older agents keep its logs. */
 NODISCARD struct status access_private_end_check(const struct catalog *c, const char *actor,
                                                  const struct access_scope *space,
                                                  struct errmsg *msg);
@@ -52,6 +53,10 @@ void access_private_user_opened(struct catalog *c, const char *actor, const char
                                 const char *did);
 /* Call when the actor changes which identity provider or claims decide who a user is. */
 void access_private_provider_changed(struct catalog *c, const char *actor);
+/* Call when the actor becomes able to receive the requests for a host of the namespace. did:
+ * "removed the domain". */
+void access_private_host_changed(struct catalog *c, const char *actor, const char *space,
+                                 const char *did, const char *host);
 /* Call before the actor adds those rights to a custom role. */
 void access_private_role_widened(struct catalog *c, const char *actor,
                                  const struct access_role *role, uint32_t added);

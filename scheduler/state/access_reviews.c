@@ -21,13 +21,17 @@ static void due_set(struct review_item *item, const struct schedule *s, uint64_t
     item->overdue = item->due_ms != 0 && s->at_ms >= item->due_ms;
 }
 
+uint64_t access_review_every_ms(const struct catalog *c)
+{
+    const uint64_t set_ms = setting_duration_ms(catalog_setting_find(c, REVIEW_SETTING, ""));
+    return set_ms != 0 ? set_ms : REVIEW_EVERY_MS;
+}
+
 void access_reviews_each(const struct catalog *c, uint64_t at_ms,
                          void (*visit)(void *data, const struct review_item *item), void *data)
 {
-    const uint64_t set_ms = setting_duration_ms(catalog_setting_find(c, REVIEW_SETTING, ""));
-    const struct schedule s = {.begin_ms = c->access.reviews_ms,
-                               .every_ms = set_ms != 0 ? set_ms : REVIEW_EVERY_MS,
-                               .at_ms = at_ms};
+    const struct schedule s = {
+        .begin_ms = c->access.reviews_ms, .every_ms = access_review_every_ms(c), .at_ms = at_ms};
     for (const struct access_binding *b = c->access.bindings; b != NULL; b = b->hh.next) {
         if (access_binding_live(b, at_ms)) {
             struct review_item item = {.binding = b, .scope = &b->scope, .review = &b->review};
@@ -157,6 +161,15 @@ static bool could_grant(const struct access *checked, const char *creator,
     return (needed & ~access_rights(access_user_find(checked, creator), scope, at_ms)) == 0;
 }
 
+/* A deploy needs only the right to call, and the deployer's own binding is checked by itself. */
+static bool could_call(const struct access *a, const struct access_binding *b)
+{
+    const uint32_t rights =
+        access_rights(access_user_find(a, b->by), &b->scope, b->time_ms) |
+        access_token_rights(a, access_token_find(a, b->by), &b->scope, b->time_ms);
+    return b->caller[0] != '\0' && (rights & MAY(FUNCTION_CALL)) != 0;
+}
+
 void access_unchecked_each(const struct access *a, uint64_t at_ms,
                            void (*visit)(void *data, const struct access_unchecked *found),
                            void *data)
@@ -168,7 +181,7 @@ void access_unchecked_each(const struct access *a, uint64_t at_ms,
     /* The table is in the order of creation, so a grantor's binding precedes what it granted. */
     for (const struct access_binding *b = a->bindings; b != NULL; b = b->hh.next) {
         if (b->time_ms < a->lowered_ms || b->by[0] == '\0' ||
-            could_grant(&checked, b->by, b->role, &b->scope, b->time_ms)) {
+            could_grant(&checked, b->by, b->role, &b->scope, b->time_ms) || could_call(a, b)) {
             struct access_binding copy = *b;
             copy.user = access_user_put(&checked, b->user->name);
             access_binding_put(&checked, &copy);

@@ -21,6 +21,7 @@ struct review_item {
     bool overdue;
 };
 
+uint64_t access_review_every_ms(const struct catalog *c);
 /* Visits the bindings and tokens that are valid at that time. */
 void access_reviews_each(const struct catalog *c, uint64_t at_ms,
                          void (*visit)(void *data, const struct review_item *item), void *data);

@@ -1,6 +1,8 @@
 /* Access in the state's snapshot, and in its digest. */
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/catalog_internal.h"
+#include "scheduler/state/principals/personal_tokens.h"
+#include "scheduler/state/principals/user_certificates.h"
 #include "scheduler/state/sso.h"
 #include "scheduler/state/state_hash.h"
 
@@ -102,7 +104,9 @@ struct status access_export(const struct access *a, struct arena *arena, struct 
                                    .time_ms = b->time_ms,
                                    .used_ms = b->used_ms,
                                    .reviewed_ms = b->review.time_ms,
-                                   .reviewed_by = b->review.by};
+                                   .reviewed_by = b->review.by,
+                                   .caller = b->caller,
+                                   .delegated = b->delegated};
     }
     TRY(export_tokens(a, arena, out));
     EXPORT_BEGIN(token_users, token_users)
@@ -118,6 +122,8 @@ struct status access_export(const struct access *a, struct arena *arena, struct 
                                .permission = permission_name((enum permission)u->key.permission),
                                .time_ms = u->time_ms};
     }
+    TRY(personal_tokens_export(a, arena, out));
+    TRY(user_certificates_export(a, arena, out));
     return sso_export(a, arena, out);
 }
 
@@ -140,7 +146,8 @@ static struct status import_binding(struct access *a, const struct state_binding
                                .until_ms = from->until_ms,
                                .time_ms = from->time_ms,
                                .used_ms = from->used_ms,
-                               .review = {.time_ms = from->reviewed_ms}};
+                               .review = {.time_ms = from->reviewed_ms},
+                               .delegated = from->delegated};
     const struct access_binding *twin;
     HASH_FIND(hh, a->bindings, &b.id, sizeof b.id, twin);
     if (b.user == NULL || b.role == NULL || twin != NULL) {
@@ -153,6 +160,8 @@ static struct status import_binding(struct access *a, const struct state_binding
     TRY(catalog_take_text("binding's reason", from->reason, b.reason, sizeof b.reason, msg));
     TRY(catalog_take_text("binding's reviewer", from->reviewed_by, b.review.by, sizeof b.review.by,
                           msg));
+    TRY(catalog_take_text("binding's function", from->caller == NULL ? "" : from->caller, b.caller,
+                          sizeof b.caller, msg));
     access_binding_put(a, &b);
     return status_ok();
 }
@@ -286,6 +295,8 @@ struct status access_import(struct access *a, const struct state *s, struct errm
         }
         access_use_put(a, &key, s->uses[i].time_ms);
     }
+    TRY(personal_tokens_import(a, s, msg));
+    user_certificates_import(a, s);
     return sso_import(a, s, msg);
 }
 
@@ -331,8 +342,10 @@ uint64_t access_digest(uint64_t h, const struct access *a)
         h = numbers(h, u->holder_ms, u->since_ms, u->emergency_ms);
     }
     for (const struct access_binding *b = a->bindings; b != NULL; b = b->hh.next) {
-        h = texts(texts(h, b->user->name, b->role->name, b->scope.text), b->by, b->reason, "");
+        h = texts(texts(h, b->user->name, b->role->name, b->scope.text), b->by, b->reason,
+                  b->caller);
         h = numbers(h, b->id, b->until_ms, b->time_ms);
+        h = b->delegated ? state_hash_word(h, 1) : h;
         h = review_digest(h, a, &b->review, b->used_ms);
     }
     for (const struct access_token *k = a->tokens; k != NULL; k = k->hh.next) {
@@ -351,5 +364,5 @@ uint64_t access_digest(uint64_t h, const struct access *a)
     for (const struct access_use *u = a->uses; u != NULL; u = u->hh.next) {
         h = numbers(state_hash(h, &u->key, sizeof u->key), u->time_ms, 0, 0);
     }
-    return sso_digest(h, a);
+    return user_certificates_digest(personal_tokens_digest(sso_digest(h, a), a), a);
 }

@@ -7,12 +7,14 @@
  * A rotation gives the token a new value. Each value depends on the user who created it, because
  * that user knows it: a rotation neither lifts a restriction of an older value, nor leaves the new
  * value tied to somebody else. */
+#include "common/units.h"
 #include "scheduler/state/access_holders.h"
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/access_private.h"
 #include "scheduler/state/access_reviews.h"
 #include "scheduler/state/catalog_internal.h"
 #include "scheduler/state/namespace_limits.h"
+#include "scheduler/state/principals/personal_tokens.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -229,6 +231,35 @@ static bool begins_delegated(const struct catalog *c, const struct access_token 
            (c->access.mode != ACCESS_ENFORCE || access_token_backed(&c->access, k));
 }
 
+/* Skep does not learn that the provider has disabled an account, or changed its groups. */
+static uint64_t lifetime_max_ms(const struct catalog *c, const char *actor)
+{
+    const struct access_user *u = access_user_find(&c->access, actor);
+    return u != NULL && u->link != NULL && catalog_cluster_version(c) >= ACCESS_VERSION_PRINCIPALS
+               ? access_review_every_ms(c)
+               : UINT64_MAX;
+}
+
+static struct status lifetime_check(const struct catalog *c, const char *actor, uint64_t for_ms,
+                                    struct errmsg *msg)
+{
+    char max[UNIT_STRING_BYTES];
+    if (for_ms <= lifetime_max_ms(c, actor)) {
+        return status_ok();
+    }
+    unit_format(UNIT_DURATION, lifetime_max_ms(c, actor), max);
+    return status_fail(
+        msg, STATUS_DENIED,
+        "the token of a user who logs in by single sign-on lasts at most " REVIEW_SETTING
+        "; give --for %s, and rotate the token in time",
+        max);
+}
+
+static bool hash_is_taken(const struct access *a, const struct digest *hash)
+{
+    return access_token_shown(a, hash, 0) != NULL || personal_token_shown(a, hash, 0) != NULL;
+}
+
 struct status access_token_apply_put(struct catalog *c, const struct command *cmd,
                                      struct errmsg *msg)
 {
@@ -240,6 +271,7 @@ struct status access_token_apply_put(struct catalog *c, const struct command *cm
         return status_fail(msg, STATUS_INVALID, "a token needs a hash and an expiry: --for 720h");
     }
     TRY(access_gift_judge(c, access_actor(cmd), put->role, put->scope, &g, msg));
+    TRY(lifetime_check(c, access_actor(cmd), put->for_ms, msg));
     struct access_token *known = access_token_in(c, put->name, &g.scope);
     if (known != NULL && known->until_ms > c->time_ms) {
         return status_fail(
@@ -247,7 +279,7 @@ struct status access_token_apply_put(struct catalog *c, const struct command *cm
             "token %s already exists: choose another name, or first skep token revoke %s",
             put->name, put->name);
     }
-    if (access_token_shown(&c->access, &put->hash, 0) != NULL) {
+    if (hash_is_taken(&c->access, &put->hash)) {
         return status_fail(msg, STATUS_EXISTS, "another token has that hash");
     }
     TRY(namespace_fits(c, STORED_API_TOKENS, access_scope_namespace(&g.scope).text, 1, msg));
@@ -337,10 +369,15 @@ struct status access_token_apply_rotate(struct catalog *c, const struct command 
         return status_fail(msg, STATUS_INVALID, "a token needs a hash");
     }
     TRY(access_token_named(c, &named, &k, msg));
-    struct access_gift g = {.for_ms = r->for_ms != 0 ? r->for_ms : k->until_ms - k->time_ms};
+    const uint64_t had_ms = k->until_ms - k->time_ms,
+                   max_ms = lifetime_max_ms(c, access_actor(cmd));
+    struct access_gift g = {.for_ms = r->for_ms != 0    ? r->for_ms
+                                      : had_ms < max_ms ? had_ms
+                                                        : max_ms};
+    TRY(lifetime_check(c, access_actor(cmd), g.for_ms, msg));
     TRY(rotation_judge(c, access_actor(cmd), k, &g, msg));
     TRY(overlap_check(c, k, r->overlap_ms, msg));
-    if (access_token_shown(&c->access, &r->hash, 0) != NULL) {
+    if (hash_is_taken(&c->access, &r->hash)) {
         return status_fail(msg, STATUS_EXISTS, "another token has that hash");
     }
     access_private_given(c, access_actor(cmd), k->user, k->role, &k->scope, g.until_ms);

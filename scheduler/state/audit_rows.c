@@ -469,8 +469,10 @@ ROW(command_access_emergency, tell(t, "access.emergency", ""), with(t, "reason",
 ROW(command_sso_set, tell_sso_set(t, m))
 ROW(command_sso_user, tell(t, sso_user_action(m->change), m->name), with(t, "subject", m->subject))
 ROW(command_sso_login, tell(t, "login", m->name), with(t, "strength", m->strength),
-    with(t, "from", m->address), with(t, "subject", m->subject),
+    with(t, "from", m->address), with(t, "host", m->host), with(t, "subject", m->subject),
     with_all(t, "groups", m->groups, m->groups_count))
+ROW(command_personal_token, tell(t, m->until_ms != 0 ? "personal_token.create" : "logout", ""),
+    with_number(t, "until_ms", m->until_ms))
 ROW(command_api_token_put, tell(t, "api_token.create", m->name), with(t, "role", m->role),
     with(t, "in", m->scope), with_number(t, "for_ms", m->for_ms))
 ROW(command_api_token_end, tell(t, "api_token.end", m->name),

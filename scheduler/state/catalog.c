@@ -12,6 +12,7 @@
 #include "scheduler/state/node_labels.h"
 #include "scheduler/state/pool_certificates.h"
 #include "scheduler/state/pools_internal.h"
+#include "scheduler/state/principals/access_callers.h"
 #include "scheduler/state/releases.h"
 #include "scheduler/state/revision_history.h"
 #include "scheduler/state/settings.h"
@@ -277,7 +278,16 @@ struct status catalog_setting_put(struct catalog *c, const char *key, const char
 
 static struct status apply_setting(struct catalog *c, const struct command *cmd, struct errmsg *msg)
 {
-    TRY(catalog_setting_put(c, cmd->command_setting.key, cmd->command_setting.value, msg));
+    const char *key = cmd->command_setting.key;
+    char before[CATALOG_TEXT_BYTES_MAX];
+    (void)snprintf(before, sizeof before, "%s", catalog_setting_find(c, key, ""));
+    if (strncmp(key, VULN_SETTINGS, strlen(VULN_SETTINGS)) == 0) {
+        vulns_lateness_keep(c);
+    }
+    TRY(catalog_setting_put(c, key, cmd->command_setting.value, msg));
+    if (strcmp(key, FUNCTIONS_DOMAIN_SETTING) == 0) {
+        domains_follow_setting(c, cmd, before);
+    }
     exercises_follow_setting(c, cmd->by);
     return status_ok();
 }
@@ -341,9 +351,13 @@ static struct status apply_cluster_version(struct catalog *c, const struct comma
         return status_fail(msg, STATUS_EXISTS, "the cluster has version %u already",
                            catalog_cluster_version(c));
     }
+    const bool had_callers = catalog_cluster_version(c) >= ACCESS_VERSION_PRINCIPALS;
     catalog_version_put(c, version);
     revision_history_begin(c);
     access_reviews_begin(c);
+    if (!had_callers) {
+        access_callers_adopt(c, c);
+    }
     return status_ok();
 }
 
@@ -500,6 +514,7 @@ struct status catalog_apply(struct catalog *c, uint64_t index, const struct comm
         [COMMAND_SSO_SET] = access_apply,
         [COMMAND_SSO_USER] = access_apply,
         [COMMAND_SSO_LOGIN] = access_apply,
+        [COMMAND_PERSONAL_TOKEN] = access_apply,
     };
     CHECK(index > c->index);
     CHECK(cmd->type > COMMAND_NONE);
@@ -513,6 +528,7 @@ struct status catalog_apply(struct catalog *c, uint64_t index, const struct comm
                            command_type_name(cmd->type));
     }
     TRY(appliers[cmd->type](c, cmd, msg));
+    access_callers_follow(c, cmd, msg);
     vulns_follow(c, cmd);
     function_changes_follow(c, cmd);
     return status_ok();

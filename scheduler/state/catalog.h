@@ -47,6 +47,8 @@ enum {
     CATALOG_VERSION_CREATED = 7,
 };
 
+#define CATALOG_REVOKED_USER_MS_MIN (UINT64_C(46) * 24 * 3600 * 1000)
+
 struct catalog_revision {
     struct digest id;
     struct function_spec spec; /* in arena */

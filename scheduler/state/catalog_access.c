@@ -6,6 +6,8 @@
 #include "scheduler/state/node_labels.h"
 #include "scheduler/state/pool_joins.h"
 #include "scheduler/state/pools_internal.h"
+#include "scheduler/state/principals/personal_tokens.h"
+#include "scheduler/state/principals/user_certificates.h"
 #include "scheduler/state/revoked_list.h"
 
 #include <inttypes.h>
@@ -50,6 +52,16 @@ const char *catalog_family_of(const struct catalog *c, const char *user)
     return name == NULL ? "" : name->kept;
 }
 
+/* A serial may be a user's. */
+static uint64_t needed_until_ms(const struct catalog *c, const struct catalog_revoked *r)
+{
+    const bool of_user =
+        strchr(r->what, '/') == NULL || access_actor(&(struct command){.by = r->what})[0] != '\0';
+    return r->time_ms + (of_user && catalog_cluster_version(c) >= ACCESS_VERSION_PRINCIPALS
+                             ? CATALOG_REVOKED_USER_MS_MIN
+                             : CATALOG_REVOKED_MS_MIN);
+}
+
 /* The oldest goes, once no certificate can live that schedulers signed before. Certificates that
  * people issue may live longer: nothing goes before its place is needed. */
 static struct status revoked_make_room(struct catalog *c, struct errmsg *msg)
@@ -59,7 +71,7 @@ static struct status revoked_make_room(struct catalog *c, struct errmsg *msg)
     }
     struct catalog_revoked *oldest = c->revoked;
     for (struct catalog_revoked *r = c->revoked; r != NULL; r = r->hh.next) {
-        oldest = r->time_ms < oldest->time_ms ? r : oldest;
+        oldest = needed_until_ms(c, r) < needed_until_ms(c, oldest) ? r : oldest;
     }
     if (catalog_cluster_version(c) < CATALOG_VERSION_NAMES) {
         return status_fail(msg, STATUS_LIMIT,
@@ -67,7 +79,7 @@ static struct status revoked_make_room(struct catalog *c, struct errmsg *msg)
                            "needs cluster version %d: see skep cluster status",
                            CATALOG_REVOKED_MAX, CATALOG_VERSION_NAMES);
     }
-    uint64_t ends_ms = oldest->time_ms + CATALOG_REVOKED_MS_MIN;
+    uint64_t ends_ms = needed_until_ms(c, oldest);
     if (ends_ms > c->time_ms) {
         return status_fail(msg, STATUS_LIMIT,
                            "%d revocations are stored, which is the limit, and the oldest is still "
@@ -89,8 +101,10 @@ static struct status revoked_put(struct catalog *c, const char *what, const char
     TRY(catalog_take_text("reason", reason, r.reason, sizeof r.reason, msg));
     TRY(catalog_take_text("family", kept, r.kept, sizeof r.kept, msg));
     HASH_FIND_STR(c->revoked, what, known);
+    TRY(known == NULL ? revoked_make_room(c, msg) : status_ok());
+    personal_tokens_revoke(&c->access, &r);
+    user_certificates_revoke(&c->access, what);
     if (known == NULL) {
-        TRY(revoked_make_room(c, msg));
         known = mem_must(mem_dup(&r, sizeof r));
         HASH_ADD_STR(c->revoked, what, known);
         revoked_list_entry_put(c, known);

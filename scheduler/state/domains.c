@@ -2,6 +2,9 @@
 
 #include "common/manifest/web.h"
 #include "common/mem.h"
+#include "scheduler/state/access_internal.h"
+#include "scheduler/state/access_private.h"
+#include "scheduler/state/settings.h"
 #include "scheduler/state/state_hash.h"
 
 #include <string.h>
@@ -205,6 +208,10 @@ struct status domains_apply_put(struct catalog *c, const struct command *cmd, st
                                    .time_ms = c->time_ms};
     TRY(record_check(&r, msg));
     TRY(place_check(c, &r, msg));
+    if (before != NULL && r.certificate[0] != '\0') {
+        access_private_host_changed(c, access_actor(cmd), r.space, "replaced the certificate of",
+                                    r.host);
+    }
     if (before == NULL || r.certificate[0] != '\0') {
         put(c, &r);
     }
@@ -217,8 +224,34 @@ struct status domains_apply_delete(struct catalog *c, const struct command *cmd,
     if (d == NULL) {
         return unknown(cmd->command_domain_delete.host, msg);
     }
+    access_private_host_changed(c, access_actor(cmd), d->record.space, "removed the domain",
+                                d->record.host);
     drop(c, d);
     return status_ok();
+}
+
+/* A name below functions.domain is a default host, whichever namespace has it as a domain. */
+void domains_follow_setting(struct catalog *c, const struct command *cmd, const char *before)
+{
+    const char *now = cmd->command_setting.value;
+    if (strcmp(before, now) == 0) {
+        return;
+    }
+    for (const struct domain *d = c->domains; d != NULL && now[0] != '\0'; d = d->hh.next) {
+        if (web_host_is_within(d->record.host, now) && strcmp(d->record.host, now) != 0) {
+            access_private_host_changed(c, access_actor(cmd), d->record.space,
+                                        "set " FUNCTIONS_DOMAIN_SETTING " to", now);
+        }
+    }
+    for (const struct catalog_function *f = c->functions; f != NULL && before[0] != '\0';
+         f = f->hh.next) {
+        struct name space;
+        qname_namespace(f->name, &space);
+        if (catalog_current(f)->spec.web) {
+            access_private_host_changed(c, access_actor(cmd), space.text,
+                                        "moved the default hosts from", before);
+        }
+    }
 }
 
 void domains_namespace_end(struct catalog *c, const char *space)

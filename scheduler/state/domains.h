@@ -46,6 +46,8 @@ struct status domains_apply_delete(struct catalog *c, const struct command *cmd,
                                    struct errmsg *msg);
 /* Removes the domains of a namespace that was deleted. */
 void domains_namespace_end(struct catalog *c, const char *space);
+/* Follows a change of the setting functions.domain, which had the value `before`. */
+void domains_follow_setting(struct catalog *c, const struct command *cmd, const char *before);
 
 /* As catalog_export and catalog_import. */
 NODISCARD struct status domains_export(const struct catalog *c, struct arena *a, struct state *out);

@@ -53,6 +53,27 @@ enum finding_state finding_state_of(const struct state_finding *f, const struct 
                                                                : FINDING_OPEN;
 }
 
+void finding_lateness_keep(const struct catalog *c, struct state_finding *f,
+                           const struct vuln_deadlines *d)
+{
+    if (catalog_cluster_version(c) >= ACCESS_VERSION_PRINCIPALS && f->missed_ms == 0 &&
+        finding_state_of(f, d, c->time_ms) == FINDING_OVERDUE) {
+        const uint64_t due_ms = finding_due_ms(f, d);
+        f->missed_ms = due_ms > f->exception_until_ms ? due_ms : f->exception_until_ms;
+    }
+}
+
+void vulns_lateness_keep(struct catalog *c)
+{
+    const struct vuln_deadlines d = vuln_deadlines_of(c);
+    for (struct finding_space *s = c->vulns == NULL ? NULL : c->vulns->spaces; s != NULL;
+         s = s->hh.next) {
+        for (struct catalog_finding *f = s->open; f != NULL; f = f->next) {
+            finding_lateness_keep(c, &f->record, &d);
+        }
+    }
+}
+
 const char *finding_state_name(enum finding_state state)
 {
     static const char *const names[FINDING_STATES] = {"open",     "due_soon", "overdue",
@@ -122,7 +143,9 @@ size_t finding_affected(const struct state_finding *f, const struct scan_targets
 #define MIX_STR(name) h = state_hash(h, r->name, strlen(r->name) + 1);
 #define MIX_BYTES(name) h = state_hash(h, r->name.data, r->name.size);
 #define MIX_U32(name) h = state_hash_word(h, r->name);
-#define MIX_U64(name) MIX_U32(name)
+/* Replicas of older builds compare their digests, and lack missed_ms. */
+#define MIX_U64(name)                                                                              \
+    h = &r->name == &r->missed_ms && r->name == 0 ? h : state_hash_word(h, r->name);
 #define MIX_BOOL(name) MIX_U32(name)
 
 void finding_text_set(const char **field, const char *text)

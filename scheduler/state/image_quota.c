@@ -7,12 +7,22 @@
 #include <stdio.h>
 #include <string.h>
 
+/* The host's kernel parses an image, also one that runs under gVisor. A namespace that requires
+ * gVisor does not trust its developers with that, unless an operator gives it a quota. */
+static bool is_closed_by_default(const struct catalog *c, const char *space)
+{
+    const struct access_namespace *n = access_namespace_find(&c->access, space);
+    return n != NULL && n->gvisor && catalog_cluster_version(c) >= ACCESS_VERSION_PRINCIPALS;
+}
+
 static uint64_t quota_bytes(const struct catalog *c, const char *space)
 {
     char key[2 * NAME_BYTES_MAX];
     (void)snprintf(key, sizeof key, NAMESPACE_SETTINGS "%s.images", space);
-    const char *value =
-        catalog_setting_find(c, key, catalog_setting_find(c, NAMESPACES_SETTINGS "images", ""));
+    const char *value = catalog_setting_find(
+        c, key,
+        is_closed_by_default(c, space) ? "0B"
+                                       : catalog_setting_find(c, NAMESPACES_SETTINGS "images", ""));
     uint64_t bytes;
     if (status_is_ok(unit_parse(UNIT_BYTES, value, strlen(value), &bytes, NULL))) {
         return bytes;
@@ -82,6 +92,14 @@ struct status image_quota_check(const struct catalog *c, const struct image_spec
         return status_ok();
     }
     const struct stored_use use = image_quota_use(c, spec->space);
+    if (use.bound == 0 && is_closed_by_default(c, spec->space)) {
+        return status_fail(msg, STATUS_LIMIT,
+                           "namespace %s requires gVisor, so its quota for images and package "
+                           "layers is 0: the host's kernel would parse them. Use an image of the "
+                           "cluster, or ask an operator to raise the setting " NAMESPACE_SETTINGS
+                           "%s.images",
+                           spec->space, spec->space);
+    }
     if (use.used + spec->bytes > use.bound) {
         char quota[UNIT_STRING_BYTES];
         unit_format(UNIT_BYTES, use.bound, quota);

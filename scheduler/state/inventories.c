@@ -2,6 +2,7 @@
 
 #include "common/share.h"
 #include "common/store/digest.h"
+#include "scheduler/state/revision_history.h"
 #include "scheduler/state/state_hash.h"
 #include "scheduler/state/vulns.h"
 
@@ -327,6 +328,15 @@ static void target_add(const struct catalog *c, struct scan_targets *t, struct s
     }
 }
 
+/* An earlier revision serves while its successor cannot start. */
+static bool is_target(const struct catalog *c, const struct catalog_function *f,
+                      const struct catalog_revision *r)
+{
+    return catalog_cluster_version(c) >= ACCESS_VERSION_PRINCIPALS
+               ? revision_history_may_serve(f, r)
+               : r == catalog_current(f) || r == catalog_canary(f);
+}
+
 struct image_mark {
     struct subject_key key;
     const struct catalog_image *image;
@@ -359,9 +369,10 @@ static void images_add(const struct catalog *c, struct scan_targets *out)
         HASH_REPLACE(by_name, newest, key, sizeof m->key, m, found);
     }
     for (const struct catalog_function *f = c->functions; f != NULL; f = f->hh.next) {
-        images_mark_used(c, marks, &catalog_current(f)->spec);
-        if (catalog_canary(f) != NULL) {
-            images_mark_used(c, marks, &catalog_canary(f)->spec);
+        for (const struct catalog_revision *r = f->revisions; r != NULL; r = r->next) {
+            if (is_target(c, f, r)) {
+                images_mark_used(c, marks, &r->spec);
+            }
         }
     }
     for (m = all; m < all + count; m++) {
@@ -403,9 +414,10 @@ static void targets_sort(struct scan_targets *out)
 static void function_add(const struct catalog *c, struct scan_targets *out,
                          const struct catalog_function *f)
 {
-    target_add(c, out, key_of_function(f->name), f->name, &f->current);
-    if (catalog_canary(f) != NULL) {
-        target_add(c, out, key_of_function(f->name), f->name, &catalog_canary(f)->id);
+    for (const struct catalog_revision *r = f->revisions; r != NULL; r = r->next) {
+        if (is_target(c, f, r)) {
+            target_add(c, out, key_of_function(f->name), f->name, &r->id);
+        }
     }
 }
 

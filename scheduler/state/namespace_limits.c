@@ -97,7 +97,9 @@ static void tally_access(const struct catalog *c, enum stored kind, struct tally
         }
     } else if (kind == STORED_BINDINGS) {
         for (const struct access_binding *b = c->access.bindings; b != NULL; b = b->hh.next) {
-            tally_add(t, b->scope, access_binding_live(b, c->time_ms));
+            /* What a deploy creates counts for the deployer's namespace. */
+            tally_add(t, b->caller[0] != '\0' ? access_scope_of(b->caller) : b->scope,
+                      access_binding_live(b, c->time_ms));
         }
     } else {
         for (const struct catalog_token *k = c->tokens; k != NULL; k = k->hh.next) {

@@ -4,6 +4,8 @@
 #include "scheduler/state/catalog_internal.h"
 #include "scheduler/state/pool_certificates.h"
 #include "scheduler/state/pools.h"
+#include "scheduler/state/principals/access_callers.h"
+#include "scheduler/state/principals/user_certificates.h"
 #include "scheduler/state/restore_merge.h"
 #include "scheduler/state/sso.h"
 
@@ -27,6 +29,10 @@ static struct catalog_revoked *revocation_find(const struct catalog *c, const ch
 static void certificates_edit(struct merge *m)
 {
     const bool same_ca = m->kind == RESTORE_SAME_CA;
+    m->out.personal_tokens_count = 0; /* Their users may be other people now. */
+    LIST_BEGIN(certificates);
+    LIST_ADD_IF(certificates, own, true)
+    LIST_ADD_IF(certificates, backup, same_ca)
     LIST_BEGIN(tokens);
     LIST_ADD_IF(tokens, backup,
                 same_ca && catalog_token_find(m->cluster, row->id) == NULL &&
@@ -528,7 +534,11 @@ struct status restore_access_add(struct merge *m, struct errmsg *msg)
     if (m->kind != RESTORE_DATA) {
         private_rights_end(m);
     }
+    for (const struct catalog_revoked *r = m->next.revoked; r != NULL; r = r->hh.next) {
+        user_certificates_revoke(&m->next.access, r->what);
+    }
     warning_write(m, msg);
+    access_callers_adopt(&m->next, &m->saved);
     return status_ok();
 }
 

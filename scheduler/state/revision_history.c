@@ -88,6 +88,12 @@ const struct catalog_revision *revision_history_replaced(const struct catalog_fu
 }
 
 /* The function's index stays: it is what users pass to --check-index. */
+bool revision_history_may_serve(const struct catalog_function *f, const struct catalog_revision *r)
+{
+    return r == catalog_current(f) || r == catalog_canary(f) ||
+           (r->order != 0 && r->order >= f->finished_order && proof_may_have_served(r->proof));
+}
+
 struct status revision_history_apply(struct catalog *c, const struct command *cmd,
                                      struct errmsg *msg)
 {

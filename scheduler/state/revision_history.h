@@ -42,6 +42,9 @@ struct catalog_revision *revision_history_expendable(const struct catalog *c,
 struct catalog_revision *revision_history_expendable_beside(const struct catalog_function *f);
 /* The revision that was current before the current one; NULL: it is not recorded. */
 const struct catalog_revision *revision_history_replaced(const struct catalog_function *f);
+/* Whether r may still get invocations: it is current, a canary, or in a rollout that has not
+ * finished. */
+bool revision_history_may_serve(const struct catalog_function *f, const struct catalog_revision *r);
 /* Applies a command_revision_record. NOT_FOUND, INVALID. */
 struct status revision_history_apply(struct catalog *c, const struct command *cmd,
                                      struct errmsg *msg);

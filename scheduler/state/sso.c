@@ -7,6 +7,7 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <strings.h>
 
 enum { GROUP_DIGEST_BYTES = 10, GROUP_READABLE_BYTES = 32 };
 
@@ -27,18 +28,31 @@ struct access_user *sso_user_find(const struct access *a, const char *subject)
     return NULL;
 }
 
-/* ---- Groups ---- */
-
-/* Only names with a digest contain "--", so no text can imitate the name of another text. */
-struct name sso_group_name(const char *text)
+struct access_user *sso_email_find(const struct access *a, const char *email)
 {
-    struct name name;
-    char whole[2 * NAME_BYTES_MAX];
-    (void)snprintf(whole, sizeof whole, SSO_GROUP_PREFIX "%s", text);
-    if (strstr(text, "--") == NULL &&
-        status_is_ok(name_parse("group", whole, strlen(whole), &name, NULL))) {
-        return name;
+    const struct sso_options *o = sso_options_find(a);
+    for (struct access_user *u = a->users; u != NULL && o != NULL; u = u->hh.next) {
+        if (u->link != NULL && u->link->subject[0] != '\0' &&
+            strcasecmp(u->link->email, email) == 0 &&
+            strcmp(u->link->issuer, sso_option_get(o, SSO_ISSUER)) == 0) {
+            return u;
+        }
     }
+    return NULL;
+}
+
+/* People may choose their names at the provider, so a name alone does not tell who that is. */
+void sso_account_tell(const struct access_user *u, struct errmsg *msg)
+{
+    if (u != NULL && u->link != NULL && u->link->email[0] != '\0') {
+        (void)status_fail(msg, STATUS_OK, "%s is the account of %s", u->name, u->link->email);
+    }
+}
+
+/* ---- Names ---- */
+
+static struct name name_with_digest(const char *prefix, const char *text)
+{
     char readable[GROUP_READABLE_BYTES + 1] = "", hex[2 * GROUP_DIGEST_BYTES + 1];
     for (size_t i = 0; i < GROUP_READABLE_BYTES && text[i] != '\0'; i++) {
         const int c = text[i] >= 'A' && text[i] <= 'Z' ? text[i] - 'A' + 'a' : text[i];
@@ -48,10 +62,38 @@ struct name sso_group_name(const char *text)
     const struct bytes part = bytes_of(text, strlen(text));
     (void)mem_must(status_is_ok(digest_of(&part, 1, &digest)) ? &digest : NULL);
     hex_format(bytes_of(digest.v, GROUP_DIGEST_BYTES), hex);
-    name = (struct name){{0}};
-    (void)snprintf(name.text, sizeof name.text, SSO_GROUP_PREFIX "%s--%s", readable, hex);
+    struct name name = {{0}};
+    (void)snprintf(name.text, sizeof name.text, "%.6s%s--%s", prefix, readable, hex);
     return name;
 }
+
+/* Only names with a digest contain "--", so no text can imitate the name of another text. */
+struct name sso_group_name(const char *text)
+{
+    struct name name;
+    char whole[2 * NAME_BYTES_MAX];
+    (void)snprintf(whole, sizeof whole, SSO_GROUP_PREFIX "%s", text);
+    return strstr(text, "--") == NULL &&
+                   status_is_ok(name_parse("group", whole, strlen(whole), &name, NULL))
+               ? name
+               : name_with_digest(SSO_GROUP_PREFIX, text);
+}
+
+struct name sso_user_name(const char *text)
+{
+    struct name name;
+    char plain[SSO_TEXT_BYTES];
+    (void)snprintf(plain, sizeof plain, "%s", text);
+    for (char *c = plain; *c != '\0'; c++) {
+        *c = (char)(*c == '@' ? '_' : *c >= 'A' && *c <= 'Z' ? *c - 'A' + 'a' : *c);
+    }
+    if (status_is_ok(name_parse("user name", plain, strlen(plain), &name, NULL))) {
+        return name;
+    }
+    return name_with_digest(plain[0] >= 'a' && plain[0] <= 'z' ? "" : "user-", plain);
+}
+
+/* ---- Groups ---- */
 
 static bool has_group_prefix(const char *name)
 {

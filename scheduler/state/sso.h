@@ -26,6 +26,7 @@ enum {
 struct sso_link {
     char issuer[SSO_TEXT_BYTES];
     char subject[SSO_TEXT_BYTES];          /* empty: the first login with the user's name sets it */
+    char email[SSO_TEXT_BYTES];            /* of the last login, if the provider has verified it */
     char strength[SSO_STRENGTH_BYTES];     /* of the last login, such as "acr:phr" */
     char family[SERIAL_FAMILY_DIGITS + 1]; /* of the valid certificates; empty: there are none */
     uint64_t login_ms;
@@ -55,6 +56,13 @@ struct access_user *sso_user_find(const struct access *a, const char *subject);
 /* Returns the user name of a provider's group. A text that is not a valid name is shortened and
  * gets a digest of itself, so different texts give different names. */
 struct name sso_group_name(const char *text);
+/* Returns the user name for a claim or an email address: in lower case, and with '_' for '@'. A
+ * text that is still no valid name is treated like a group's. */
+struct name sso_user_name(const char *text);
+/* Returns the user whose last login had that verified email address, or NULL. */
+struct access_user *sso_email_find(const struct access *a, const char *email);
+/* For a linked user, writes into msg which account that is. u may be NULL. */
+void sso_account_tell(const struct access_user *u, struct errmsg *msg);
 /* A certificate holder whose name begins with the prefix is not a group. */
 bool sso_is_group(const struct access *a, const struct access_user *u);
 /* Returns the records whose bindings apply to a user: the user for i = 0, then the user's groups,

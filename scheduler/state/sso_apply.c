@@ -5,6 +5,8 @@
 #include "scheduler/state/access_private.h"
 #include "scheduler/state/catalog_internal.h"
 #include "scheduler/state/namespace_limits.h"
+#include "scheduler/state/principals/access_callers.h"
+#include "scheduler/state/principals/personal_tokens.h"
 #include "scheduler/state/sso.h"
 
 #include <stdio.h>
@@ -193,6 +195,7 @@ struct status sso_apply_set(struct catalog *c, const struct command *cmd, struct
     }
     sso_options_close(&s->options);
     s->options = options;
+    c->routes_index = c->index;
     set_tell(c, ended, msg);
     return status_ok();
 }
@@ -206,6 +209,7 @@ static struct status linkable_check(struct catalog *c, const char *name, struct 
     if (strncmp(name, SSO_GROUP_PREFIX, strlen(SSO_GROUP_PREFIX)) == 0) {
         return status_fail(msg, STATUS_DENIED, "%s is the name of a group, not of a user", name);
     }
+    TRY(access_caller_name_check(c, name, msg));
     if (u != NULL && u->emergency) {
         return status_fail(msg, STATUS_DENIED,
                            "%s is a break-glass user, who must not depend on the identity provider",
@@ -244,9 +248,12 @@ static struct status link_apply(struct catalog *c, const char *actor,
     }
     access_tokens_delegate(c);
     access_private_user_opened(c, actor, m->name, "linked an account to");
-    (void)link_make(c, m->name, subject);
+    link_make(c, m->name, subject)->email[0] = '\0';
     sso_link_reset(&c->access, access_user_find(&c->access, m->name));
-    return status_ok();
+    return subject[0] != '\0' ? status_ok()
+                              : status_fail(msg, STATUS_OK,
+                                            "the first account that logs in under this name gets "
+                                            "it; if people can choose their names, give --subject");
 }
 
 struct status sso_apply_user(struct catalog *c, const struct command *cmd, struct errmsg *msg)
@@ -306,6 +313,17 @@ static void nonce_spend(struct catalog *c, const struct digest *nonce)
     sso_nonce_put(s, nonce, c->time_ms + SSO_NONCE_MS);
 }
 
+/* An account may have chosen its name claim, so only a verified address proves that bindings were
+ * meant for it. */
+static bool takes_bindings(const struct catalog *c, const struct command_sso_login *m,
+                           const struct access_user *u)
+{
+    const bool proven = m->email != NULL && m->email[0] != '\0' &&
+                        strcmp(sso_user_name(m->email).text, u->name) == 0;
+    return catalog_cluster_version(c) >= ACCESS_VERSION_PRINCIPALS && !proven &&
+           access_somewhere(u, RIGHTS_ALL, c->time_ms);
+}
+
 /* An account never takes over the name of a certificate holder or of an administrator by itself. */
 static struct status account_check(const struct catalog *c, const struct command_sso_login *m,
                                    struct errmsg *msg)
@@ -330,7 +348,7 @@ static struct status account_check(const struct catalog *c, const struct command
                 (u->link->subject[0] != '\0' ||
                  strcmp(u->link->issuer, sso_option_get(&c->access.sso->options, SSO_ISSUER)) != 0);
     } else if (u != NULL) {
-        taken = taken || u->holder_ms != 0 || u->seen_ms != 0 ||
+        taken = taken || u->holder_ms != 0 || u->seen_ms != 0 || takes_bindings(c, m, u) ||
                 (access_rights(u, &access_cluster, c->time_ms) & MAY(ACCESS_CHANGE)) != 0;
     }
     return !taken ? status_ok()
@@ -367,6 +385,18 @@ static struct status role_check(const struct catalog *c, const struct command_ss
                              m->name, sso_option_get(&c->access.sso->options, SSO_GROUPS_CLAIM));
 }
 
+static struct state_personal_token token_of(const struct catalog *c,
+                                            const struct command_sso_login *m, const char *family)
+{
+    return (struct state_personal_token){
+        .hash = m->token,
+        .user = m->name,
+        .family = family,
+        .host = m->host,
+        .time_ms = c->time_ms,
+        .until_ms = c->time_ms + sso_option_ms(&c->access.sso->options, SSO_VALID)};
+}
+
 static struct status login_check(struct catalog *c, const struct command_sso_login *m,
                                  struct errmsg *msg)
 {
@@ -376,9 +406,12 @@ static struct status login_check(struct catalog *c, const struct command_sso_log
     }
     if (m->subject[0] == '\0' || strlen(m->subject) >= SSO_TEXT_BYTES ||
         strlen(m->strength) >= SSO_STRENGTH_BYTES || strlen(m->family) != SERIAL_FAMILY_DIGITS ||
-        m->groups_count > SSO_GROUPS_MAX) {
+        m->groups_count > SSO_GROUPS_MAX ||
+        (m->email != NULL && strlen(m->email) >= SSO_TEXT_BYTES)) {
         return status_fail(msg, STATUS_INVALID, "a field of the login is empty or too long");
     }
+    const struct state_personal_token token = token_of(c, m, m->family);
+    TRY(digest_is_zero(&m->token) ? status_ok() : personal_token_check(&c->access, &token, msg));
     TRY(nonce_check(c, &m->nonce, msg));
     TRY(account_check(c, m, msg));
     TRY(linkable_check(c, m->name, msg));
@@ -424,9 +457,13 @@ struct status sso_apply_login(struct catalog *c, const struct command *cmd, stru
     }
     memcpy(l->family, family, sizeof l->family);
     (void)snprintf(l->strength, sizeof l->strength, "%s", m->strength);
-    const uint64_t until_ms = c->time_ms + sso_option_ms(&c->access.sso->options, SSO_VALID);
-    l->until_ms = until_ms > l->until_ms ? until_ms : l->until_ms;
+    (void)snprintf(l->email, sizeof l->email, "%s", m->email == NULL ? "" : m->email);
+    const struct state_personal_token token = token_of(c, m, family);
+    l->until_ms = token.until_ms > l->until_ms ? token.until_ms : l->until_ms;
     l->login_ms = c->time_ms;
+    if (!digest_is_zero(&m->token)) {
+        personal_token_put(c, &token);
+    }
     access_holder_seen(c, m->name, c->time_ms);
     return status_ok();
 }

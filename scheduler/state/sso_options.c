@@ -3,6 +3,7 @@
 #include "common/mem.h"
 #include "common/units.h"
 
+#include <stdio.h>
 #include <string.h>
 
 static bool is_printable(const char *text, char first)
@@ -52,6 +53,16 @@ static struct status issuer_check(const char *value, struct errmsg *msg)
                : status_fail(msg, STATUS_INVALID,
                              "must be an https URL without a user or a query; http works only on "
                              "loopback");
+}
+
+static struct status url_check(const char *value, struct errmsg *msg)
+{
+    return sso_url_is_safe(value) && !sso_url_is_loopback(value) &&
+                   strpbrk(value, "?@\\") == NULL && value[strlen(value) - 1] != '/'
+               ? status_ok()
+               : status_fail(msg, STATUS_INVALID,
+                             "must be the dashboard's address without a final slash, such as "
+                             "https://skep.example.com");
 }
 
 static struct status ca_check(const char *value, struct errmsg *msg)
@@ -118,6 +129,7 @@ static const struct option_row {
     [SSO_STRONG] = {"strong", "", list_check, true},
     [SSO_MAX_AGE] = {"max_age", "", max_age_check, true},
     [SSO_VALID] = {"valid", "8h", valid_check, false},
+    [SSO_URL] = {"url", "", url_check, false},
 };
 
 const char *sso_option_key(enum sso_option option)
@@ -135,6 +147,12 @@ uint64_t sso_option_ms(const struct sso_options *o, enum sso_option option)
     const char *value = sso_option_get(o, option);
     uint64_t ms = 0;
     return status_is_ok(unit_parse(UNIT_DURATION, value, strlen(value), &ms, NULL)) ? ms : 0;
+}
+
+void sso_redirect_uri(const struct sso_options *o, bool dashboard, char out[SSO_REDIRECT_BYTES])
+{
+    (void)snprintf(out, SSO_REDIRECT_BYTES, "%s%s/login", dashboard ? "" : "http://127.0.0.1:",
+                   sso_option_get(o, dashboard ? SSO_URL : SSO_PORT));
 }
 
 struct status sso_options_put(struct sso_options *o, const char *key, const char *value,

@@ -11,6 +11,7 @@
 
 enum {
     SSO_TEXT_BYTES = 256,
+    SSO_REDIRECT_BYTES = SSO_TEXT_BYTES + 32,
     SSO_CA_BYTES_MAX = 32 << 10,
     SSO_VALID_MS_MAX = 24 * 3600 * 1000,
 };
@@ -28,6 +29,7 @@ enum sso_option {
     SSO_STRONG,
     SSO_MAX_AGE,
     SSO_VALID,
+    SSO_URL,
     SSO_OPTION_COUNT_
 };
 
@@ -49,6 +51,8 @@ bool sso_options_same_policy(const struct sso_options *a, const struct sso_optio
 struct sso_options sso_options_copy(const struct sso_options *from);
 void sso_options_close(struct sso_options *o);
 
+/* Where the provider sends the browser after a login: to the dashboard, or to the CLI. */
+void sso_redirect_uri(const struct sso_options *o, bool dashboard, char out[SSO_REDIRECT_BYTES]);
 /* Returns whether the URL is http://127.0.0.1, http://[::1] or http://localhost, at any port. */
 bool sso_url_is_loopback(const char *url);
 /* Returns whether the URL is printable, and uses HTTPS or loopback. */

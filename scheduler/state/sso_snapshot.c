@@ -17,6 +17,7 @@ static struct status export_user(const struct access_user *u, struct arena *aren
                                 .groups = arena_zalloc(arena, l->groups_count, sizeof(struct text)),
                                 .groups_count = l->groups_count,
                                 .strength = l->strength,
+                                .email = l->email,
                                 .family = l->family,
                                 .login_ms = l->login_ms,
                                 .until_ms = l->until_ms};
@@ -79,6 +80,8 @@ static struct status import_user(struct access *a, const struct state_sso_user *
     TRY(catalog_take_text("link's issuer", from->issuer, l->issuer, sizeof l->issuer, msg));
     TRY(catalog_take_text("link's subject", from->subject, l->subject, sizeof l->subject, msg));
     TRY(catalog_take_text("link's family", from->family, l->family, sizeof l->family, msg));
+    TRY(catalog_take_text("link's email address", from->email == NULL ? "" : from->email, l->email,
+                          sizeof l->email, msg));
     return catalog_take_text("link's strength", from->strength, l->strength, sizeof l->strength,
                              msg);
 }
@@ -115,7 +118,10 @@ uint64_t sso_digest(uint64_t h, const struct access *a)
     }
     h = state_hash(h, &a->sso->index, sizeof a->sso->index);
     for (enum sso_option i = 0; i < SSO_OPTION_COUNT_; i++) {
-        h = text_hash(h, sso_option_get(&a->sso->options, i));
+        /* Replicas of older builds compare their digests, and lack this option. */
+        if (i != SSO_URL || a->sso->options.values[i] != NULL) {
+            h = text_hash(h, sso_option_get(&a->sso->options, i));
+        }
     }
     for (const struct access_user *u = a->users; u != NULL; u = u->hh.next) {
         const struct sso_link *l = u->link;
@@ -125,6 +131,7 @@ uint64_t sso_digest(uint64_t h, const struct access *a)
         const uint64_t numbers[] = {l->login_ms, l->until_ms, l->groups_count};
         h = text_hash(text_hash(text_hash(h, u->name), l->issuer), l->subject);
         h = state_hash(text_hash(text_hash(h, l->strength), l->family), numbers, sizeof numbers);
+        h = l->email[0] != '\0' ? text_hash(h, l->email) : h;
         for (size_t i = 0; i < l->groups_count; i++) {
             h = text_hash(h, l->groups[i]->name);
         }

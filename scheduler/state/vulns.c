@@ -380,6 +380,8 @@ static void decision_take(const struct catalog *c, const struct command *cmd,
                           struct state_finding *r)
 {
     const struct command_vuln_decision *d = &cmd->command_vuln_decision;
+    const struct vuln_deadlines deadlines = vuln_deadlines_of(c);
+    finding_lateness_keep(c, r, &deadlines);
     if (d->exception) {
         r->exception_until_ms = c->time_ms + d->for_ms;
         finding_text_set(&r->exception_by, cmd->by);

@@ -93,6 +93,11 @@ enum vuln_severity finding_severity(const struct state_finding *f);
 uint64_t finding_due_ms(const struct state_finding *f, const struct vuln_deadlines *d);
 enum finding_state finding_state_of(const struct state_finding *f, const struct vuln_deadlines *d,
                                     uint64_t now_ms);
+/* Call before anything moves a deadline: each records the deadline that has been missed, of one
+ * finding or of all. */
+void finding_lateness_keep(const struct catalog *c, struct state_finding *f,
+                           const struct vuln_deadlines *d);
+void vulns_lateness_keep(struct catalog *c);
 const char *finding_state_name(enum finding_state state);
 /* Whether the text is the finding's ID or an alias, in any case. */
 bool finding_is_named(const struct state_finding *f, const char *id);

@@ -12,8 +12,8 @@ skep_library(scheduler_web_upstream
   LINK scheduler_answer_queue skep_net skep_proto skep_config skep_common PkgConfig::libuv)
 
 skep_library(scheduler_web_routing
-  SOURCES function_login.c route_table.c
-  LINK skep_http skep_function skep_message skep_common PkgConfig::openssl)
+  SOURCES function_login.c page_login.c route_table.c
+  LINK skep_pki skep_http skep_function skep_message skep_common PkgConfig::openssl)
 
 file(GLOB_RECURSE page CONFIGURE_DEPENDS page/*)
 add_custom_command(OUTPUT page_files.c
@@ -39,6 +39,7 @@ skep_program(skep-web
     serve_domains.c
     serve_events.c
     serve_frames.c
+    serve_logins.c
     serve_logs.c
     serve_outcomes.c
     serve_own.c

@@ -9,7 +9,7 @@ uint64_t body_holder_of_token(const char *token)
     return hash_fnv1a(HASH_FNV1A, token, strlen(token));
 }
 
-/* A token's `roles` is one ROLE@SCOPE. */
+/* An API token's `roles` is one ROLE@SCOPE. A person counts by the first role. */
 static const char *scope_of(const struct records *whoami)
 {
     for (size_t i = 0; whoami->rows_count > 0 && i < whoami->rows->fields_count; i++) {
@@ -25,8 +25,10 @@ struct status body_charge(struct http_request *r, const struct records *whoami, 
                           struct errmsg *msg)
 {
     const char *scope = scope_of(whoami);
-    const char *space = strcmp(scope, "cluster") == 0 && named[0] != '\0' ? named : scope;
-    const struct bytes name = bytes_of(space, strcspn(space, "/"));
+    const bool everywhere =
+        bytes_equal(bytes_of(scope, strcspn(scope, ",")), bytes_of("cluster", strlen("cluster")));
+    const char *space = everywhere && named[0] != '\0' ? named : scope;
+    const struct bytes name = bytes_of(space, strcspn(space, "/,"));
     /* As function_namespace_hash, for which `default` is empty. */
     const bool plain = bytes_equal(name, bytes_of(NAMESPACE_DEFAULT, strlen(NAMESPACE_DEFAULT)));
     return http_body_move(r, hash_fnv1a(HASH_FNV1A, name.data, plain ? 0 : name.size))

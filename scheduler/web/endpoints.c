@@ -4,6 +4,7 @@
 #include "common/mem.h"
 #include "scheduler/web/exchange.h"
 #include "scheduler/web/function_login.h"
+#include "scheduler/web/page_login.h"
 
 #include <arpa/inet.h>
 #include <stdio.h>
@@ -146,31 +147,44 @@ void endpoints_caller(const struct endpoints *e, const struct http_request *r,
     }
 }
 
+bool endpoints_serves_host(const struct endpoints *e, const char *host)
+{
+    char plain[WEB_HOST_BYTES_MAX + 1], label[WEB_LABEL_BYTES_MAX + 1];
+    return host[strspn(host, "abcdefghijklmnopqrstuvwxyz0123456789.-")] == '\0' &&
+           web_host_of(host, plain) && strcmp(host, plain) == 0 && !is_api_name(e, host) &&
+           (is_default_host(e, host) ? label_take(e, host, label)
+                                     : route_follower_knows(&e->follower, host));
+}
+
+/* A path is input. That of an unknown host may be meant for a confidential function that is
+ * gone. */
+static bool logs_paths(const struct endpoints *e, const struct http_request *r)
+{
+    char host[WEB_HOST_BYTES_MAX + 1], label[WEB_LABEL_BYTES_MAX + 1];
+    return web_host_of(r->host, host) &&
+           route_table_logs_paths(&e->follower.routes, label_take(e, host, label) ? label : host);
+}
+
+static void request_note(void *endpoints, const struct function_report *report)
+{
+    struct endpoints *e = endpoints;
+    request_records_add(&e->records, report);
+    if (e->config->functions_access_log) {
+        request_records_log(report, logs_paths(e, report->http));
+    }
+}
+
 /* ---- Answers of skep-web itself ---- */
 
 static void refuse(struct endpoints *e, struct http_request *r, const char *function,
                    const struct problem *p)
 {
-    /* A browser asks for a password, which is the token. */
-    static const struct http_header challenges[] = {{"www-authenticate", "Bearer realm=\"skep\""},
-                                                    {"www-authenticate", "Basic realm=\"skep\""}};
-    request_records_add(&e->records, &(struct function_report){.function = function,
-                                                               .http = r,
-                                                               .status = p->status,
-                                                               .code = p->verdict.code});
-    if (p->status != 401) {
-        problem_respond(r, p);
-        return;
-    }
-    struct json_out o = {0};
-    problem_write(&o, p);
-    http_respond(r,
-                 &(struct http_answer){.status = p->status,
-                                       .type = PROBLEM_TYPE,
-                                       .headers = challenges,
-                                       .headers_count = sizeof challenges / sizeof challenges[0],
-                                       .body = bytes_of(o.text.data, o.failed ? 0 : o.text.size)});
-    json_out_close(&o);
+    struct problem own = *p;
+    own.of_function = true;
+    request_note(
+        e, &(struct function_report){
+               .function = function, .http = r, .status = p->status, .code = p->verdict.code});
+    problem_respond(r, &own);
 }
 
 #define PROBLEM(status_, code_, text_)                                                             \
@@ -195,6 +209,30 @@ static void key_keep(struct endpoints *e, struct http_request *r, const char *fu
     buffer_close(&to);
 }
 
+static bool has_logins(const struct endpoints *e, const struct http_request *r)
+{
+    return r->secure && e->follower.login_url[0] != '\0';
+}
+
+/* finishes: the browser has come back from the dashboard. */
+static void login_redirect(struct endpoints *e, struct http_request *r, const char *host,
+                           bool finishes)
+{
+    struct errmsg msg;
+    struct page_redirect to;
+    const struct status s = finishes ? page_login_finish(r, &to, &msg)
+                                     : page_login_begin(r, host, e->follower.login_url, &to, &msg);
+    if (!status_is_ok(s)) {
+        problem_respond(r, &(struct problem){.verdict = {.code = s.code, .text = msg.text}});
+        return;
+    }
+    const struct http_header headers[] = {
+        {"set-cookie", to.cookie}, {"location", to.location}, {"referrer-policy", "no-referrer"}};
+    http_respond(r, &(struct http_answer){.status = 303,
+                                          .headers = headers,
+                                          .headers_count = sizeof headers / sizeof headers[0]});
+}
+
 /* ---- Requests ---- */
 
 static struct function_target target_of(struct endpoints *e, const struct http_request *r,
@@ -207,8 +245,8 @@ static struct function_target target_of(struct endpoints *e, const struct http_r
                         e->config->functions_token_file != NULL ? BROWSER_KEY_NAME : NULL},
         .idle_ms = route->idle_ms,
         .affinity = route->affinity,
-        .done = request_records_add,
-        .data = &e->records};
+        .done = request_note,
+        .data = e};
 }
 
 static void serve(struct endpoints *e, struct http_request *r, const char *host,
@@ -223,19 +261,29 @@ static void serve(struct endpoints *e, struct http_request *r, const char *host,
                        status_is_ok(browser_key_read(token_file, host, &own, NULL));
     const bool in_query = keyed && login_key_in_query(r, own.key, &rest);
     const bool in_cookie = keyed && !in_query && login_key_in_cookie(r, own.key);
+    char of_page[PAGE_CREDENTIAL_BYTES];
+    target.by_cookie = way == LOGIN_NONE && route->public_credential == NULL && r->secure &&
+                       page_credential_find(r, host, of_page);
     target.headers.drop_authorization = way == LOGIN_BEARER || way == LOGIN_BASIC;
     target.anonymous = route->public_credential != NULL;
     target.concealed =
         !target.anonymous && (route->function[0] == '\0' || strchr(route->function, '/') != NULL);
-    target.credential = target.anonymous ? route->public_credential : own.token;
-    if (!target.anonymous && way == LOGIN_NONE && !in_query && !in_cookie) {
+    target.credential = target.anonymous   ? route->public_credential
+                        : target.by_cookie ? of_page
+                                           : own.token;
+    const bool unknown =
+        !target.anonymous && way == LOGIN_NONE && !in_query && !in_cookie && !target.by_cookie;
+    if (unknown && has_logins(e, r) && login_is_navigation(r)) {
+        login_redirect(e, r, host, false);
+    } else if (unknown) {
         refuse(e, r, route->function,
                PROBLEM(401, DENIED,
                        keyed ? "this function needs a token: open the URL that skep function show "
                                "prints, or send Authorization: Bearer TOKEN"
                              : "this function needs a token: send Authorization: Bearer TOKEN, or "
                                "give the token as the password"));
-    } else if (!target.anonymous && (way == LOGIN_BASIC || in_cookie) && login_is_cross_origin(r)) {
+    } else if (!target.anonymous && (way == LOGIN_BASIC || in_cookie || target.by_cookie) &&
+               login_is_cross_origin(r)) {
         refuse(e, r, route->function,
                PROBLEM(403, DENIED, "a page of another origin must send the token itself"));
     } else if (in_query && login_is_navigation(r)) {
@@ -302,7 +350,9 @@ bool endpoints_take(struct endpoints *e, struct http_request *r)
     }
     const struct function_route *route = ours ? route_find(e, host, r->path) : NULL;
     const bool climbs = route != NULL && route->confined && web_path_climbs(r->path);
-    if (ours && (route == NULL || climbs) && is_concealed(e, host)) {
+    if (ours && has_logins(e, r) && strcmp(r->path, PAGE_LOGIN_PATH) == 0) {
+        login_redirect(e, r, host, true);
+    } else if (ours && (route == NULL || climbs) && is_concealed(e, host)) {
         serve(e, r, host, &(struct function_route){.function = ""});
     } else if (climbs) {
         refuse(e, r, route->function, PROBLEM(400, INVALID, "the path has a \"..\" segment"));
@@ -383,7 +433,6 @@ struct status endpoints_start(struct endpoints *e, uint16_t port, struct errmsg 
                              .follows_setting = true,
                              .hosts = e->api_hosts};
     api_hosts_fill(e);
-    e->records.access_log = c->functions_access_log;
     e->files.config = c;
     (void)expiry_note(e);
     (void)disk_note(e);

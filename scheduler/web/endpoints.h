@@ -51,6 +51,9 @@ bool endpoints_take(struct endpoints *e, struct http_request *r);
  * such a proxy. e may be NULL. */
 void endpoints_caller(const struct endpoints *e, const struct http_request *r,
                       char out[HTTP_ADDRESS_BYTES]);
+/* Whether the text is a host that only functions are served on. It does not tell whether a function
+ * exists. */
+bool endpoints_serves_host(const struct endpoints *e, const char *host);
 /* For http_config.certificate_find. */
 const struct http_certificate *endpoints_certificate(const struct endpoints *e, const char *name);
 /* False while the routes that the leader has are still to come. */

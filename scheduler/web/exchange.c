@@ -3,6 +3,7 @@
 #include "common/check.h"
 #include "common/mem.h"
 #include "common/units.h"
+#include "scheduler/web/page_login.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -236,25 +237,29 @@ void problem_write(struct json_out *o, const struct problem *p)
 void problem_respond(struct http_request *r, const struct problem *p)
 {
     struct json_out o = {0};
-    struct http_header header = {0};
+    struct http_header header = {0}, second = {0};
     char seconds[16];
     if (problem_retry_ms(p) != 0) {
         (void)snprintf(seconds, sizeof seconds, "%u", (problem_retry_ms(p) - 1) / 1000 + 1);
         header = (struct http_header){"retry-after", seconds};
-    } else if (p->verdict.stranger) {
+    } else if (problem_status(p) == 401) {
         header = (struct http_header){"www-authenticate", "Bearer realm=\"skep\""};
+        second = p->of_cookie     ? (struct http_header){"set-cookie", PAGE_COOKIE_CLEARED}
+                 : p->of_function ? (struct http_header){"www-authenticate", "Basic realm=\"skep\""}
+                                  : second;
     } else if (p->allow != NULL) {
         header = (struct http_header){"allow", p->allow};
     } else if (p->status == 415) {
         header = (struct http_header){"accept-encoding", "identity"};
     }
+    const struct http_header headers[] = {header, second};
     problem_write(&o, p);
-    http_respond(r,
-                 &(struct http_answer){.status = problem_status(p),
-                                       .type = PROBLEM_TYPE,
-                                       .headers = &header,
-                                       .headers_count = header.name != NULL,
-                                       .body = bytes_of(o.text.data, o.failed ? 0 : o.text.size)});
+    http_respond(r, &(struct http_answer){
+                        .status = problem_status(p),
+                        .type = PROBLEM_TYPE,
+                        .headers = headers,
+                        .headers_count = (size_t)(header.name != NULL) + (second.name != NULL),
+                        .body = bytes_of(o.text.data, o.failed ? 0 : o.text.size)});
     json_out_close(&o);
 }
 

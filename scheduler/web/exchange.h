@@ -114,6 +114,8 @@ struct problem {
     struct id128 invocation; /* zero: none */
     const char *key;         /* of a spawn; may be NULL */
     const char *allow;       /* the methods of the path, with 405 */
+    bool of_function;        /* with 401, a browser is to ask for the token as a password */
+    bool of_cookie;          /* with 401, the browser is to forget its login instead */
 };
 #define PROBLEM_TYPE "application/problem+json"
 unsigned problem_status(const struct problem *p);

@@ -1,6 +1,7 @@
 #include "scheduler/web/function_headers.h"
 #include "common/pki/token_form.h"
 #include "common/runner/upload.h"
+#include "scheduler/web/page_login.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -66,6 +67,14 @@ static bool pair_is_named(const char *pair, const char *name)
     return strncasecmp(pair, name, size) == 0 && pair[size + strspn(pair + size, BLANKS)] == '=';
 }
 
+/* name: function_header_rules.own_cookie. */
+static bool cookie_is_own(const char *pair, const char *name)
+{
+    return strncasecmp(pair + strspn(pair, BLANKS), PAGE_COOKIE_PREFIX,
+                       strlen(PAGE_COOKIE_PREFIX)) == 0 ||
+           (name != NULL && pair_is_named(pair, name));
+}
+
 /* ---- The request ---- */
 
 /* The caller has reserved the room. */
@@ -95,7 +104,7 @@ static void cookies_put(struct buffer *out, const char *list, const char *except
     bool any = false;
     while (*list != '\0') {
         size_t size = strcspn(list, ";");
-        if (!pair_is_named(list, except)) {
+        if (!cookie_is_own(list, except)) {
             size_t blanks = any ? 0 : strspn(list, BLANKS);
             text_put(out, any ? ";" : "cookie: ");
             put(out, list + blanks, size - blanks);
@@ -186,7 +195,7 @@ struct status function_request_write(const struct http_request *r,
         if (!request_header_passes(h, rules) || http_list_has(options, h->name)) {
             continue;
         }
-        if (rules->own_cookie != NULL && strcmp(h->name, "cookie") == 0) {
+        if (strcmp(h->name, "cookie") == 0) {
             cookies_put(out, h->value, rules->own_cookie);
         } else {
             header_put(out, h->name, h->value);
@@ -228,7 +237,7 @@ static const char *cookie_confine(struct buffer *text, const char *value)
 /* Browsers store "=NAME=VALUE" as a cookie without a name, and send it back as "NAME=VALUE". */
 static bool sets_cookie(const char *value, const char *name)
 {
-    return name != NULL && pair_is_named(value + strspn(value, "=" BLANKS), name);
+    return cookie_is_own(value + strspn(value, "=" BLANKS), name);
 }
 
 struct status function_response_headers(const struct http_response *response,

@@ -11,7 +11,8 @@
 struct function_header_rules {
     bool behind_proxy;       /* the client is a configured proxy: its forwarded headers are kept */
     bool drop_authorization; /* the header is meant for Skep; one with a Skep token never passes */
-    const char *own_cookie;  /* a cookie of Skep that the function neither gets nor sets, or NULL */
+    /* A cookie that the function neither gets nor sets, besides those of page_login.h; or NULL. */
+    const char *own_cookie;
 };
 
 /* Is it the handshake of a WebSocket? */

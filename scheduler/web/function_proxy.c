@@ -112,6 +112,11 @@ static bool restart_tell(struct proxied *p, enum status_code code)
 static void fail(struct proxied *p, struct problem problem, const char *error)
 {
     problem.invocation = p->stream.invocation;
+    problem.of_function = true;
+    problem.of_cookie = p->target.by_cookie;
+    if (problem.of_cookie && problem.verdict.stranger) {
+        problem.verdict.text = "your login has ended; reload the page to log in again";
+    }
     if (p->http != NULL && p->report.status == 0) {
         p->report.status = problem_status(&problem);
         problem_respond(request_take(p, problem.verdict.code, error), &problem);
@@ -161,7 +166,9 @@ static void call_fail(struct proxied *p, const struct message *m, struct verdict
     v.text = plain != NULL ? plain : v.text;
     if (p->target.concealed && v.code == STATUS_DENIED && !v.stranger) {
         v.code = STATUS_NOT_FOUND;
-        v.text = "no function that this token may call serves this host and path";
+        v.text = p->target.by_cookie
+                     ? "no function that you may call serves this host and path"
+                     : "no function that this token may call serves this host and path";
     }
     if (function_upload_is_refused(&p->upload, p->front->upstream, &v)) {
         fail(p, (struct problem){.verdict = v, .status = 413}, v.text);

@@ -90,13 +90,12 @@ static void text_mask(const char *text, char *out, size_t size)
     }
 }
 
-/* Without the query, the headers and the function's error text, all of which may hold secrets. */
-static void line_write(const struct function_report *report)
+void request_records_log(const struct function_report *report, bool with_path)
 {
     const struct http_request *r = report->http;
     char host[WEB_HOST_BYTES_MAX + 8], path[LOGGED_PATH_BYTES], invocation[ID_STRING_BYTES] = "";
     text_mask(r->host, host, sizeof host);
-    text_mask(r->path, path, sizeof path);
+    text_mask(with_path ? r->path : "", path, sizeof path);
     if (id_compare(report->invocation, (struct id128){0}) != 0) {
         id_format(report->invocation, INVOCATION_PREFIX, invocation);
     }
@@ -119,14 +118,10 @@ static void line_write(const struct function_report *report)
     log_write(LOG_LEVEL_INFO, "request", fields, sizeof fields / sizeof fields[0]);
 }
 
-void request_records_add(void *records, const struct function_report *report)
+void request_records_add(struct request_records *r, const struct function_report *report)
 {
-    struct request_records *r = records;
     if (report->function[0] != '\0') {
         count_add(r, report);
-    }
-    if (r->access_log) {
-        line_write(report);
     }
 }
 

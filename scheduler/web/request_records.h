@@ -12,16 +12,18 @@
  * not counted. */
 enum { REQUEST_COUNTS_MAX = 20000 };
 
-/* All zeros counts, without an access log. */
+/* All zeros is empty. */
 struct request_records {
-    bool access_log;
     struct request_count *counts;
     struct request_share *shares;
     struct upstream_request report;
 };
 
-/* Fits function_target.done. report->function is "" for a request without a route. */
-void request_records_add(void *records, const struct function_report *report);
+/* report->function is "" for a request without a route. */
+void request_records_add(struct request_records *r, const struct function_report *report);
+/* Writes a line of the access log. It has no query, header or error text, which may hold
+ * secrets. */
+void request_records_log(const struct function_report *report, bool with_path);
 /* Sends the counts, unless the last report is still unanswered. */
 void request_records_send(struct request_records *r, struct upstream *u);
 void request_records_close(struct request_records *r);

@@ -76,10 +76,11 @@ static const struct pair arguments[] = {
     {.key = "cluster.remove", .value = "force=yes"},
     {.key = "cluster.transfer", .value = ""},
     {.key = "cluster.finalize", .value = ""},
+    {.key = "personal_token.end", .value = ""},
 };
 
 /* Their rows ask for no permission, but they are about a person's own account. */
-static const char *const of_users[] = {"access.emergency", "sso.logout"};
+static const char *const of_users[] = {"access.emergency", "sso.logout", "personal_token.create"};
 
 const struct request_row *request_rows(enum request_kind kind)
 {

@@ -184,6 +184,7 @@ static void on_page(struct upstream_request *r, const struct message *m)
         f->arriving = (struct route_table){.hosts = NULL};
         (void)snprintf(f->functions_domain, sizeof f->functions_domain, "%s",
                        m->web_list.functions_domain);
+        (void)snprintf(f->login_url, sizeof f->login_url, "%s", m->web_list.login_url);
     }
     l->index = l->pass_index;
     page_ask(f, l, "");

@@ -10,6 +10,7 @@
 
 #include "common/function/web_address.h"
 #include "common/http/certificate.h"
+#include "scheduler/state/sso_options.h"
 #include "scheduler/web/route_table.h"
 #include "scheduler/web/upstream.h"
 
@@ -28,6 +29,7 @@ struct route_follower {
     struct followed_domain *domains;
     uint64_t domain_pass;
     char functions_domain[WEB_HOST_BYTES_MAX + 1]; /* the cluster's setting; may be empty */
+    char login_url[SSO_TEXT_BYTES]; /* the dashboard's address; empty: browsers cannot log in */
 };
 
 /* Starts the requests that are not under way: at first, and once a second after a failure. */

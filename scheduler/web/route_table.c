@@ -17,7 +17,7 @@ struct route_path {
 struct route_host {
     struct route_path *paths;
     size_t longest; /* of its prefixes */
-    bool has_public;
+    bool has_public, has_confidential;
     UT_hash_handle hh;
 };
 
@@ -56,6 +56,7 @@ static struct status host_add(struct route_table *t, const char *name, const str
         const size_t size = web_path_size(prefix);
         p->route = route;
         h->has_public = h->has_public || r->is_public;
+        h->has_confidential = h->has_confidential || r->is_confidential;
         HASH_ADD_KEYPTR(hh, h->paths, prefix, size, p);
         h->longest = size > h->longest ? size : h->longest;
     }
@@ -116,6 +117,12 @@ bool route_table_has_public(const struct route_table *t, const char *host)
 {
     const struct route_host *h = host_find(t, host);
     return h != NULL && h->has_public;
+}
+
+bool route_table_logs_paths(const struct route_table *t, const char *host)
+{
+    const struct route_host *h = host_find(t, host);
+    return h != NULL && !h->has_confidential;
 }
 
 bool route_table_has_host(const struct route_table *t, const char *host)

@@ -32,6 +32,8 @@ const struct function_route *route_table_find(const struct route_table *t, const
                                               const char *path);
 /* Whether a public function serves any path of the host. */
 bool route_table_has_public(const struct route_table *t, const char *host);
+/* Whether the host has functions, and none is confidential. */
+bool route_table_logs_paths(const struct route_table *t, const char *host);
 bool route_table_has_host(const struct route_table *t, const char *host);
 
 #endif

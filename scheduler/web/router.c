@@ -316,7 +316,7 @@ static void token_doubt(struct exchange *x)
     bool costly =
         x->route->body == ROUTE_OBJECT || x->route->body == ROUTE_MESSAGE ||
         (x->route->body == ROUTE_BYTES && (length < 0 || length > UNJUDGED_BODY_BYTES_MAX));
-    if (!costly || exchange_credential(x) == NULL) {
+    if (!costly || exchange_credential(x) == NULL || x->route->open) {
         return;
     }
     struct errmsg msg;
@@ -336,6 +336,8 @@ static void on_head(void *data, struct http_request *r)
     if (f->endpoints != NULL && endpoints_take(f->endpoints, r)) {
         return;
     }
+    /* A browser would also upgrade the plain HTTP of skep dashboard on localhost. */
+    r->strict_transport = r->secure && !begins(r->host, "localhost");
     if (f->own_token != NULL && !host_is_loopback(r->host)) {
         problem_respond(r, &(struct problem){.verdict = {.code = STATUS_DENIED,
                                                          .text = "Host: not a loopback name"}});
@@ -371,6 +373,7 @@ static void on_head(void *data, struct http_request *r)
         return;
     }
     r->body_bytes_max = p.route->body == ROUTE_NOTHING ? STRAY_BODY_BYTES_MAX
+                        : p.route->open                ? UNJUDGED_BODY_BYTES_MAX
                         : p.route->body == ROUTE_BYTES ? PAYLOAD_BYTES_MAX
                                                        : EXCHANGE_JSON_BYTES_MAX;
     r->body_holder = body_holder_of_token(x->token);

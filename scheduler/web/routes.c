@@ -219,6 +219,11 @@ const struct route routes[] = {
           serve_sorted, .what = "access_review", .params = PAGED, LIST(REVIEW)),
     ROUTE("GET", ROUTE_ROOT "/whoami", "whoami", "Show the caller's identity and roles",
           serve_list, .what = "whoami", LIST(WHOAMI)),
+    ROUTE("POST", ROUTE_ROOT "/logins", "beginLogin", "Begin a login by single sign-on",
+          serve_login_begin, BODY(LOGIN_WISH), ONE(LOGIN), .open = true),
+    ROUTE("POST", ROUTE_ROOT "/logins/token", "finishLogin",
+          "Exchange the provider's code for a personal token",
+          serve_login_finish, BODY(LOGIN_CODE), ONE(LOGIN_TOKEN), .open = true),
     ROUTE("GET", ROUTE_ROOT "/events", "getEvents", "Stream changes as server-sent events",
           serve_events, .params = PARAM_BIT(TOPICS), EVENTS(EVENT)),
 

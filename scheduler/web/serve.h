@@ -70,6 +70,10 @@ void serve_output(struct exchange *x);
 void serve_logs(struct exchange *x);
 void serve_events(struct exchange *x);
 
+/* serve_logins.c */
+void serve_login_begin(struct exchange *x);
+void serve_login_finish(struct exchange *x);
+
 /* serve_status.c */
 void serve_status(struct exchange *x);
 

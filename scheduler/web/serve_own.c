@@ -70,7 +70,8 @@ bool serve_page(struct http_request *r)
          "connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"},
         {"cross-origin-opener-policy", "same-origin"},
         {"referrer-policy", "no-referrer"}};
-    const char *name = r->path[1] == '\0' ? "index.html" : r->path + 1;
+    const char *name =
+        r->path[1] == '\0' || strcmp(r->path, "/login") == 0 ? "index.html" : r->path + 1;
     for (const struct page_file *f = page_files; f->name != NULL; f++) {
         if (strcmp(f->name, name) == 0) {
             http_respond(r,

@@ -5,6 +5,8 @@
  * schedulers' names and addresses need a token, which any scheduler can confirm. */
 #include "scheduler/web/serve.h"
 
+#include "scheduler/web/endpoints.h"
+
 enum { TOKEN_CHECK_MS = 500 };
 
 static void schedulers_write(struct json_out *o, const struct upstream_view *all, size_t count)
@@ -35,6 +37,9 @@ static void status_answer(struct exchange *x, bool trusted)
     json_out_begin(&x->json, NULL, '{');
     json_out_text(&x->json, "cluster", x->front->identity->cluster.text);
     json_out_text(&x->json, "state", leader != NULL ? "ok" : answers ? "no_leader" : "unreachable");
+    if (x->front->endpoints != NULL && x->front->endpoints->follower.login_url[0] != '\0') {
+        json_out_text(&x->json, "login_url", x->front->endpoints->follower.login_url);
+    }
     if (trusted && x->front->context != NULL) {
         json_out_text(&x->json, "context", x->front->context);
     }

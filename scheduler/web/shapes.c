@@ -130,7 +130,7 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
         TEXTS = "finding id advisory package namespace severity state installed fixed affects "
                 "summary aliases scanner_severity rated_by rating_reason exception_by "
                 "exception_reason",
-        NUMBERS = "found_ms due_ms closed_ms rated_ms exception_until_ms",
+        NUMBERS = "found_ms due_ms closed_ms rated_ms exception_until_ms missed_ms?",
         BOOLS = "late exploited"},
     [SHAPE_INVENTORY] = {.name = "Inventory",
         .states = "scanned partial not_scanned no_packages no_inventory",
@@ -138,10 +138,11 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
         NUMBERS = "packages without_fix scanned_ms"},
     [SHAPE_VULN_STATUS] = {.name = "VulnStatus", TEXTS = "scanner scanned_by",
         NUMBERS = "scanned_ms open due_soon overdue excepted without_fix without_inventory "
-                  "not_scanned forgotten critical_ms high_ms medium_ms low_ms"},
+                  "not_scanned partial? forgotten critical_ms high_ms medium_ms low_ms"},
     [SHAPE_ISOLATION] = {.name = "Isolation",
         TEXTS = "node isolation checks failed why node_state",
-        NUMBERS = "held breached not_applicable not_run off time_ms round interval_ms"},
+        NUMBERS = "held breached not_applicable not_run off time_ms round interval_ms",
+        BOOLS = "passed_recently?"},
     [SHAPE_SCHEDULER] = {.name = "Scheduler",
         TEXTS = "name address role skep build? web_builds? protocol cluster_version_why "
                 "work_hold access_mode? cluster_id? log? storage? storage_why?",
@@ -187,7 +188,8 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
     [SHAPE_SCHEDULE] = {.name = "Schedule",
         TEXTS = "function schedule cron timezone overlap", NUMBERS = "last_ms next_ms catch_up"},
     [SHAPE_STATUS] = {.name = "Status", .states = "ok no_leader unreachable",
-        TEXTS = "cluster state leader? context?", .fields[SHAPE_IS_OBJECTS] = "schedulers?"},
+        TEXTS = "cluster state leader? context? login_url?",
+        .fields[SHAPE_IS_OBJECTS] = "schedulers?"},
     [SHAPE_RECENT_FUNCTION] = {.name = "RecentFunction",
         TEXTS = "name trend failed_code start_why " CALLS_FAIL_TEXTS,
         NUMBERS = "calls failures cold_starts p50_us p99_us lately_ms lately_calls lately_failures "
@@ -208,7 +210,12 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
     [SHAPE_USAGE] = {.name = "Usage", TEXTS = "resource", NUMBERS = "used limit"},
     [SHAPE_WHOAMI] = {.name = "Whoami", .states = "active suspended revoked",
         TEXTS = "user kind state roles mode login_strength?", NUMBERS = "seen_ms login_until_ms?",
-        BOOLS = "audit_by_namespace?"},
+        BOOLS = "audit_by_namespace? personal_token?"},
+    [SHAPE_LOGIN_WISH] = {.name = "LoginWish", TEXTS = "redirect? host?"},
+    [SHAPE_LOGIN] = {.name = "Login", TEXTS = "url state verifier", NUMBERS = "port"},
+    [SHAPE_LOGIN_CODE] = {.name = "LoginCode", TEXTS = "code verifier redirect? host? proof?"},
+    [SHAPE_LOGIN_TOKEN] = {.name = "LoginToken", TEXTS = "user cluster token? url?",
+        NUMBERS = "until_ms"},
 
     [SHAPE_LINE] = {.name = "Line",
         TEXTS = "instance node text", NUMBERS = "attempt?",

@@ -4,6 +4,17 @@
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/model/upgrade.h"
 #include "scheduler/state/access_holders.h"
+#include "scheduler/state/principals/user_certificates.h"
+
+#include <stdio.h>
+#include <string.h>
+
+struct certificate_note {
+    struct identity who;
+    char address[USER_CERTIFICATE_ADDRESS_BYTES];
+    uint64_t time_ms;
+    UT_hash_handle hh;
+};
 
 struct binding_note {
     uint64_t id, time_ms;
@@ -74,8 +85,36 @@ void access_note_binding(struct core *c, const struct access_binding *b, uint64_
     }
 }
 
+void access_note_certificate(struct core *c, const struct peer *p, uint64_t now_ms)
+{
+    struct access_notes *n = &c->access_notes;
+    const uint64_t until_ms = (uint64_t)p->who.not_after_s * 1000;
+    if (!c->leader || core_cluster_version(c) < ACCESS_VERSION_PRINCIPALS || until_ms <= now_ms) {
+        return;
+    }
+    const struct user_certificate *k = user_certificate_find(&c->catalog.access, p->who.serial);
+    if (k == NULL ? !serial_has_family(p->who.serial)
+                  : until_ms <= k->until_ms && now_ms < k->seen_ms + ACCESS_USED_MS) {
+        return;
+    }
+    struct certificate_note *note;
+    HASH_FIND_STR(n->certificates, p->who.serial, note);
+    if (note == NULL && HASH_COUNT(n->certificates) < ACCESS_NOTES_MAX &&
+        (note = mem_alloc(sizeof *note)) != NULL) {
+        *note = (struct certificate_note){.who = p->who, .time_ms = now_ms};
+        (void)snprintf(note->address, sizeof note->address, "%s",
+                       c->env.address == NULL ? "" : c->env.address(c->env.data, p->handle));
+        HASH_ADD_STR(n->certificates, who.serial, note);
+    }
+}
+
 void access_notes_close(struct access_notes *n)
 {
+    struct certificate_note *certificate, *next_certificate;
+    HASH_ITER(hh, n->certificates, certificate, next_certificate) {
+        HASH_DEL(n->certificates, certificate);
+        mem_free(certificate);
+    }
     struct binding_note *note, *next_note;
     HASH_ITER(hh, n->bindings, note, next_note) {
         HASH_DEL(n->bindings, note);
@@ -125,7 +164,18 @@ static void send_notes(struct core *c, struct core_time now)
     struct command cmd = {.type = COMMAND_ACCESS_USED, .by = "scheduler"};
     struct command_access_used *used = &cmd.command_access_used;
     used->uses = mem_must(
-        mem_zalloc(HASH_COUNT(n->waiting) + HASH_COUNT(n->bindings), sizeof used->uses[0]));
+        mem_zalloc(HASH_COUNT(n->waiting) + HASH_COUNT(n->bindings) + HASH_COUNT(n->certificates),
+                   sizeof used->uses[0]));
+    for (const struct certificate_note *k = n->certificates; k != NULL; k = k->hh.next) {
+        used->uses[used->uses_count++] =
+            (struct state_use){.user = k->who.name.text,
+                               .scope = "",
+                               .permission = "",
+                               .time_ms = k->time_ms,
+                               .serial = k->who.serial,
+                               .until_ms = (uint64_t)k->who.not_after_s * 1000,
+                               .address = k->address};
+    }
     for (const struct binding_note *b = n->bindings; b != NULL; b = b->hh.next) {
         used->uses[used->uses_count++] = (struct state_use){
             .user = "", .scope = "", .permission = "", .time_ms = b->time_ms, .binding = b->id};
@@ -149,7 +199,7 @@ void access_notes_tick(struct core *c, struct core_time now)
         return;
     }
     if (!access_founding(c)) {
-        if (n->waiting != NULL || n->bindings != NULL) {
+        if (n->waiting != NULL || n->bindings != NULL || n->certificates != NULL) {
             send_notes(c, now);
         }
     } else if (core_cluster_version(c) >= ACCESS_VERSION) {

@@ -7,6 +7,8 @@
 
 #include "scheduler/core/base/parts.h"
 
+struct peer;
+
 enum {
     ACCESS_NOTES_MAX = 1024,
     ACCESS_NOTES_US = 1000 * 1000,
@@ -19,6 +21,7 @@ enum {
 struct access_notes {
     struct access_use *waiting;
     struct binding_note *bindings;
+    struct certificate_note *certificates;
     uint64_t next_us;
     bool sending;
 };
@@ -32,6 +35,8 @@ void access_note_seen(struct core *c, const struct access_token *k, const struct
                       const char *name, uint64_t now_ms);
 /* Notes that the binding has allowed a request, unless it has a use of the last day. */
 void access_note_binding(struct core *c, const struct access_binding *b, uint64_t now_ms);
+/* Notes the certificate that the user has shown, unless it has a use of the last day. */
+void access_note_certificate(struct core *c, const struct peer *p, uint64_t now_ms);
 /* On the leader. */
 void access_notes_tick(struct core *c, struct core_time now);
 void access_notes_close(struct access_notes *n);

@@ -132,6 +132,7 @@
     A("backup_schedule", CLUSTER_READ, CLUSTER, NONE, SERVER(backup_settings_query))               \
     A("tokens", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_tokens))                                    \
     A("revoked", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_revoked))                                  \
+    A("certificates", ACCESS_READ, CLUSTER, NONE, QUERY(ask_certificates))                         \
     A("whoami", ANYBODY, CLUSTER, NONE, QUERY(ask_whoami))                                         \
     A("permissions", SOME, SOMEWHERE, NONE, QUERY(ask_permissions))                                \
     A("namespaces", SOME, SOMEWHERE, NONE, QUERY(ask_namespaces))                                  \
@@ -229,6 +230,8 @@
     A("sso.link", ACCESS_CHANGE, CLUSTER, APPLIED, COMMAND(make_sso_link))                         \
     A("sso.unlink", ACCESS_CHANGE, CLUSTER, APPLIED, COMMAND(make_sso_unlink))                     \
     A("sso.logout", ANYBODY, CLUSTER, APPLIED, COMMAND(make_sso_logout))                           \
+    A("personal_token.create", SOME, SOMEWHERE, APPLIED, COMMAND(make_personal_token_create))      \
+    A("personal_token.end", ANYBODY, CLUSTER, APPLIED, COMMAND(make_personal_token_end))           \
     A("user.resume", ACCESS_CHANGE, CLUSTER, APPLIED, COMMAND(make_user_resume))                   \
     A("api_token.create", ACCESS_GRANT, SOMEWHERE, APPLIED, COMMAND(make_api_token_create))        \
     A("api_token.rotate", ACCESS_GRANT, SOMEWHERE, APPLIED, COMMAND(make_api_token_rotate))        \

@@ -39,14 +39,42 @@ static bool recorded(const struct core *c)
 
 /* ---- Counts ---- */
 
+void audit_scope_format(const struct access_scope *scope, char out[AUDIT_SCOPE_BYTES])
+{
+    _Static_assert(sizeof "in=" + ACCESS_SCOPE_BYTES <= AUDIT_SCOPE_BYTES, "a scope fits");
+    out[0] = '\0';
+    if (scope != NULL) {
+        memcpy(stpcpy(out, "in="), scope->text, strlen(scope->text) + 1);
+    }
+}
+
+static struct audit_entry entry_in(const struct access_scope *scope, const struct audit_entry *e,
+                                   char detail[AUDIT_SCOPE_BYTES])
+{
+    audit_scope_format(scope, detail);
+    return (struct audit_entry){.who = e->who,
+                                .action = e->action,
+                                .object = e->object,
+                                .detail = detail,
+                                .code = e->code,
+                                .count = 1};
+}
+
+void audit_count_in(struct core *c, const struct access_scope *scope, const struct audit_entry *e)
+{
+    char detail[AUDIT_SCOPE_BYTES];
+    if (recorded(c)) {
+        const struct audit_entry whole = entry_in(scope, e, detail);
+        audit_sum_add(c, &whole);
+    }
+}
+
 void audit_count(struct core *c, const char *who, const char *action, const char *object,
                  enum status_code code)
 {
-    if (recorded(c)) {
-        const struct audit_entry e = {
-            .who = who, .action = action, .object = object, .code = code, .count = 1};
-        audit_sum_add(c, &e);
-    }
+    audit_count_in(
+        c, NULL,
+        &(struct audit_entry){.who = who, .action = action, .object = object, .code = code});
 }
 
 /* These refusals take no permission, so they are counted like the gate's. A refused joiner is not
@@ -406,15 +434,22 @@ bool audit_read(struct core *c, struct core_time now, uint64_t peer, const struc
     return !refused;
 }
 
+void audit_note_in(struct core *c, const struct access_scope *scope, const struct audit_entry *e)
+{
+    char detail[AUDIT_SCOPE_BYTES];
+    if (recorded(c)) {
+        const struct audit_entry whole = entry_in(scope, e, detail);
+        queue(c, &whole, e->who[0] == '\0' ? ITEM_RECORD : ITEM_NOTE);
+    }
+}
+
 void audit_note(struct core *c, struct core_time now, const char *who, const char *action,
                 const char *object, enum status_code code)
 {
     (void)now; /* The record has the time of its command, which the next tick proposes. */
-    if (recorded(c)) {
-        const struct audit_entry e = {
-            .who = who, .action = action, .object = object, .code = code, .count = 1};
-        queue(c, &e, who[0] == '\0' ? ITEM_RECORD : ITEM_NOTE);
-    }
+    audit_note_in(
+        c, NULL,
+        &(struct audit_entry){.who = who, .action = action, .object = object, .code = code});
 }
 
 void audit_forget(struct core *c, uint64_t peer, uint64_t request)

@@ -13,6 +13,7 @@
 #include "common/arena.h"
 #include "scheduler/core/core.h"
 
+struct access_scope;
 struct audit_record;
 
 enum {
@@ -22,6 +23,7 @@ enum {
     AUDIT_COUNTS_MAX = 16384, /* beyond it, objects and then users are counted together as "*" */
     AUDIT_REFUSED_OBJECTS_MAX = 8, /* of one user, action and code a minute; others count as "*" */
     AUDIT_REPEATS_MAX = 8, /* records of the same read or note a minute; the rest is counted */
+    AUDIT_SCOPE_BYTES = 80,
     AUDIT_COUNT_MS = 60 * 1000,
     /* Of records that no majority has in files: from here on the log counts as not written. */
     AUDIT_UNSTORED_BYTES_MAX = 8 << 20,
@@ -67,6 +69,12 @@ void audit_count(struct core *c, const char *who, const char *action, const char
 /* One record for what has no command of its own. who is "user/alice" or "". */
 void audit_note(struct core *c, struct core_time now, const char *who, const char *action,
                 const char *object, enum status_code code);
+/* The same two, with the namespace or function whose owner sees the record; NULL: none. They read
+ * who, action, object and code. */
+void audit_count_in(struct core *c, const struct access_scope *scope, const struct audit_entry *e);
+void audit_note_in(struct core *c, const struct access_scope *scope, const struct audit_entry *e);
+/* Writes the part of a record's detail that names the scope; nothing for NULL. */
+void audit_scope_format(const struct access_scope *scope, char out[AUDIT_SCOPE_BYTES]);
 /* Drops a held request of the peer without an answer; request 0: all. Its record stays. */
 void audit_forget(struct core *c, uint64_t peer, uint64_t request);
 

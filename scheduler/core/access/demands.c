@@ -9,6 +9,7 @@
 #include "scheduler/state/access_holders.h"
 #include "scheduler/state/domains.h"
 #include "scheduler/state/exercises.h"
+#include "scheduler/state/principals/access_callers.h"
 #include "scheduler/state/settings.h"
 
 #include <stdio.h>
@@ -103,7 +104,8 @@ static void demand_callees(const struct asker *k, const struct function_spec *to
             continue; /* No call can name it either. */
         }
         const struct access_scope scope = access_scope_of(callee.text);
-        if ((rights_in(k, &scope) & MAY(FUNCTION_CALL)) != 0) {
+        if ((rights_in(k, &scope) & MAY(FUNCTION_CALL)) != 0 ||
+            access_caller_is_granted(k->access, to->name, &scope, k->now_ms)) {
             continue;
         }
         if (access_is_private(k->access, &scope)) {
@@ -253,8 +255,9 @@ static void demand_redrive(const struct core *c, const struct peer *p, const str
     }
 }
 
-/* A log whose function nobody knows needs the permission in the cluster, as does a log of a deleted
- * namespace. The log of an instance in another namespace must look the same. */
+/* A log whose function nobody knows needs the permission in the cluster. A log of a deleted
+ * namespace is gone, even if a node still has it. The log of an instance in another namespace must
+ * look the same. */
 static void demand_logs(const struct core *c, const struct asker *k, const struct logs *m,
                         struct request *r)
 {
@@ -262,8 +265,10 @@ static void demand_logs(const struct core *c, const struct asker *k, const struc
     const struct access_scope scope = access_scope_of(s.function.text);
     bool by_instance = !id_is_zero(s.instance), by_id = by_instance || !id_is_zero(s.invocation);
     bool former =
-        (by_instance || s.unconfirmed) &&
-        log_predates_namespace(c, s.function.text, by_instance ? s.instance : s.invocation);
+        !access_has_namespace(k->access, access_scope_namespace(&scope).text) ||
+        ((by_instance || s.unconfirmed) &&
+         log_predates_namespace(c, s.function.text, by_instance ? s.instance : s.invocation));
+    r->deleted = former;
     bool hidden =
         s.function.text[0] == '\0' || former || (by_id && k->held && rights_in(k, &scope) == 0);
     r->named = s.function;
@@ -272,7 +277,7 @@ static void demand_logs(const struct core *c, const struct asker *k, const struc
     r->absent = !by_id && catalog_function_find(&c->catalog, m->selector) == NULL;
     r->unowned = s.function.text[0] == '\0' && access_any_private(k->access);
     demand(r, r->row->rights, hidden ? &access_cluster : &scope);
-    if (hidden && access_is_private(k->access, &scope)) {
+    if (hidden && !former && access_is_private(k->access, &scope)) {
         demand(r, r->row->rights, &scope);
     }
 }
@@ -421,7 +426,9 @@ void demands_fill(const struct core *c, const struct peer *p, const struct asker
         }
         break;
     case OBJECT_JOINER: /* A certificate would outlive a token: no token has member.join. */
-        demand(r, p->by_token ? rights : access_joiner_rights(arg_find(&m->admin, "role")),
+        demand(r,
+               p->by_token || p->personal ? rights
+                                          : access_joiner_rights(arg_find(&m->admin, "role")),
                &access_cluster);
         break;
     }

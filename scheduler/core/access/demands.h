@@ -12,16 +12,18 @@ struct asker {
     const struct access *access;
     const struct access_user *user;
     const struct access_token *token;
-    bool founder; /* a root of the configuration, before the state has them */
-    bool held;    /* to its rights */
+    bool founder;      /* a root of the configuration, before the state has them */
+    uint32_t withheld; /* the rights that its kind of credential cannot use */
+    bool held;         /* to its rights */
     uint64_t now_ms;
 };
 
 static inline uint32_t rights_in(const struct asker *k, const struct access_scope *scope)
 {
-    return k->founder         ? RIGHTS_ALL
-           : k->token != NULL ? access_token_rights(k->access, k->token, scope, k->now_ms)
-                              : access_rights_usable(k->access, k->user, scope, k->now_ms);
+    return k->founder ? RIGHTS_ALL
+           : k->token != NULL
+               ? access_token_rights(k->access, k->token, scope, k->now_ms)
+               : access_rights_usable(k->access, k->user, scope, k->now_ms) & ~k->withheld;
 }
 
 enum { DEMANDS_MAX = 9 };
@@ -43,6 +45,7 @@ struct request {
     bool own;
     bool lookup;  /* it reads nothing yet, and is authorized again before it does */
     bool absent;  /* what it would read does not exist */
+    bool deleted; /* a log of a namespace that does not exist any more */
     bool unowned; /* a log that may be of a private namespace */
 };
 

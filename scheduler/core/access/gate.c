@@ -1,6 +1,8 @@
 #include "scheduler/core/access/gate.h"
 
+#include "common/manifest/web.h"
 #include "common/retention.h"
+#include "common/runner/item_kind.h"
 #include "proto/token_refusal.h"
 #include "scheduler/core/access/access_alerts.h"
 #include "scheduler/core/access/access_notes.h"
@@ -10,6 +12,7 @@
 #include "scheduler/core/access/public_calls.h"
 #include "scheduler/core/model/upgrade.h"
 #include "scheduler/state/access_holders.h"
+#include "scheduler/state/principals/personal_tokens.h"
 #include "scheduler/state/sso.h"
 
 #include <inttypes.h>
@@ -36,6 +39,10 @@ static struct asker asker_of(const struct core *c, const struct peer *p)
         k.token = access_token_shown(&c->catalog.access, &p->token, k.now_ms);
         return k;
     }
+    if (p->personal && personal_token_shown(k.access, &p->token, k.now_ms) == NULL) {
+        return k;
+    }
+    k.withheld = p->personal ? ~RIGHTS_OF_PERSONAL_TOKENS : 0;
     k.user = access_user_find(&c->catalog.access, p->who.name.text);
     k.held = gate_enforces(c) || (k.user != NULL && k.user->suspended);
     for (size_t i = 0; i < c->config.access.roots_count && access_founding(c); i++) {
@@ -47,10 +54,18 @@ static struct asker asker_of(const struct core *c, const struct peer *p)
 /* Outside of mode enforce, a user lacks only what a private namespace keeps to its members. */
 static uint32_t allowed_in(const struct asker *k, const struct access_scope *scope)
 {
-    return k->held ? rights_in(k, scope)
-           : access_is_private(k->access, scope)
-               ? rights_in(k, scope) | (RIGHTS_ALL & ~RIGHTS_PRIVATE)
-               : RIGHTS_ALL;
+    const uint32_t all = RIGHTS_ALL & ~k->withheld;
+    return k->held                               ? rights_in(k, scope)
+           : access_is_private(k->access, scope) ? rights_in(k, scope) | (all & ~RIGHTS_PRIVATE)
+                                                 : all;
+}
+
+static bool token_has_ended(const struct core *c, const struct peer *p)
+{
+    const struct access *a = &c->catalog.access;
+    const uint64_t now_ms = core_wall_ms(c, c->gate.now);
+    return p->by_token ? access_token_shown(a, &p->token, now_ms) == NULL
+                       : p->personal && personal_token_shown(a, &p->token, now_ms) == NULL;
 }
 
 bool gate_may(const struct core *c, uint32_t rights, const struct access_scope *scope)
@@ -122,11 +137,27 @@ bool gate_reads_words(const struct core *c, const char *function)
     return gate_may(c, MAY(PAYLOAD_READ) | MAY(LOG_READ), &scope);
 }
 
+const char *gate_error_shown(const struct core *c, const char *function, const char *text)
+{
+    if (c->gate.asker != NULL && text != NULL && text[0] != '\0') {
+        const struct access_scope scope = access_scope_of(function);
+        audit_count_in(c->gate.recorder, &scope,
+                       &(struct audit_entry){
+                           .who = c->gate.asker->by, .action = "errors", .object = function});
+    }
+    return text;
+}
+
+/* Such words are about an instance's start, and hold no input. Only the owner of a private
+ * namespace is promised a record of them. */
 void gate_cut_words(const struct core *c, const char *function, char *text)
 {
     char *quote = strstr(text, ": ");
+    const struct access_scope scope = access_scope_of(function);
     if (quote != NULL && !gate_reads_words(c, function)) {
         *quote = '\0';
+    } else if (quote != NULL && access_is_private(&c->catalog.access, &scope)) {
+        (void)gate_error_shown(c, function, quote);
     }
 }
 
@@ -195,7 +226,7 @@ void gate_refuse(struct core *c, uint64_t peer, const struct message *m, enum st
 bool gate_refuse_ended_token(struct core *c, uint64_t peer, uint64_t request)
 {
     const struct peer *p = peer_find(c, peer);
-    if (p == NULL || !p->by_token || asker_of(c, p).token != NULL) {
+    if (p == NULL || !token_has_ended(c, p)) {
         return false;
     }
     const struct message refusal = token_refusal(request);
@@ -217,6 +248,31 @@ void gate_refuse_unknown(struct core *c, uint64_t peer, const struct message *m)
 }
 
 /* ---- Judging ---- */
+
+/* The first namespace or function that the request concerns. Its owner sees the audit record. */
+static const struct access_scope *scope_of(const struct request *r)
+{
+    for (size_t i = 0; i < r->count; i++) {
+        if (!r->demands[i].somewhere && !access_scope_is_cluster(&r->demands[i].scope)) {
+            return &r->demands[i].scope;
+        }
+    }
+    return NULL;
+}
+
+static struct audit_entry entry_of(const struct peer *p, const struct request *r,
+                                   enum status_code code)
+{
+    return (struct audit_entry){
+        .who = p->by, .action = r->row->name, .object = r->object, .code = code};
+}
+
+static void request_count(struct core *c, const struct peer *p, const struct request *r,
+                          enum status_code code)
+{
+    const struct audit_entry e = entry_of(p, r, code);
+    audit_count_in(c, scope_of(r), &e);
+}
 
 /* The one that a refusal names: of an invocation, the permission for everybody's. */
 static uint32_t right_named(const struct request *r, const struct demand *d)
@@ -283,7 +339,7 @@ static bool refuse(struct core *c, const struct peer *p, const struct asker *k,
     bool hidden = r->job != NULL && !r->own && !d->somewhere && rights_in(k, &d->scope) == 0;
     struct errmsg msg = {.text = ""};
     c->stats.access_denied[__builtin_ctz(right_named(r, d))]++;
-    audit_count(c, p->by, r->row->name, r->object, STATUS_DENIED);
+    request_count(c, p, r, STATUS_DENIED);
     if (hidden && m->type == MESSAGE_OUTCOME_QUERY) {
         return true;
     }
@@ -338,21 +394,23 @@ static bool audited(struct core *c, const struct peer *p, const struct message *
     bool again = m->type == MESSAGE_BACKUP_GET &&
                  m->backup_get.offset != 0; /* It goes on with what offset 0 has begun. */
     if (r->absent) {
-        audit_count(c, p->by, r->row->name, r->object, STATUS_NOT_FOUND);
+        request_count(c, p, r, STATUS_NOT_FOUND);
     } else if (r->row->audit == AUDITED_COUNTED || (r->row->audit == AUDITED_READ && r->own)) {
-        audit_count(c, p->by, r->row->name, r->object, STATUS_OK);
+        request_count(c, p, r, STATUS_OK);
     } else if (r->row->audit == AUDITED_NOTED) {
-        audit_note(c, c->gate.now, p->by, r->row->name, r->object, STATUS_OK);
+        const struct audit_entry e = entry_of(p, r, STATUS_OK);
+        audit_note_in(c, scope_of(r), &e);
     } else if (r->row->audit == AUDITED_READ && !unknown && !again) {
         char id[ID_STRING_BYTES], object[NAME_BYTES_MAX + 1 + ID_STRING_BYTES];
         if (r->job != NULL) {
             id_format(r->job->id, INVOCATION_PREFIX, id);
             (void)snprintf(object, sizeof object, "%s %s", r->job->function->name, id);
         }
-        char detail[sizeof "binding=" + 20] = "";
-        if (b != NULL) {
-            (void)snprintf(detail, sizeof detail, "binding=%" PRIu64, b->id);
-        }
+        char detail[sizeof "binding= " + 20 + AUDIT_SCOPE_BYTES] = "";
+        const int used = b == NULL ? 0
+                                   : snprintf(detail, sizeof detail, "binding=%" PRIu64 "%s", b->id,
+                                              scope_of(r) != NULL ? " " : "");
+        audit_scope_format(scope_of(r), detail + used);
         const struct audit_entry what = {.action = r->row->name,
                                          .detail = detail,
                                          .object = r->job != NULL ? object : r->object};
@@ -378,8 +436,8 @@ static bool waits_for_founding(const struct core *c, const struct request *r)
     return access_founding(c) && r->row->rights != 0 && (r->demands[0].rights & early) == 0;
 }
 
-/* These act only on a request of the same peer that was admitted. Like a plain call, a stream runs
- * to its end when its caller's login lapses. */
+/* These act only on a request of the same peer that was admitted. stream_rights.h ends a stream
+ * whose caller has lost the right. */
 static bool continues_call(const struct message *m)
 {
     return m->type == MESSAGE_CREDIT || m->type == MESSAGE_ITEMS || m->type == MESSAGE_CALL_CANCEL;
@@ -388,6 +446,29 @@ static bool continues_call(const struct message *m)
 void send_not_leader(struct core *c, uint64_t peer, const struct message *m)
 {
     gate_refuse(c, peer, m, STATUS_NOT_LEADER, "this scheduler is not the leader");
+}
+
+/* In every mode. A page's token asks `whoami` only for skep-web, ahead of a large body. */
+static struct status credential_check(const struct peer *p, const struct asker *k,
+                                      const struct message *m, const struct request *r,
+                                      struct errmsg *msg)
+{
+    const bool for_page = m->type == MESSAGE_CALL
+                              ? m->call.kind == ITEM_KIND_HTTP
+                              : m->type == MESSAGE_QUERY && strcmp(m->query.what, "whoami") == 0;
+    if (p->of_page && !for_page) {
+        return status_fail(msg, STATUS_DENIED, "this token only opens a function's pages");
+    }
+    for (size_t i = 0; i < r->count; i++) {
+        const uint32_t rights = r->demands[i].rights;
+        if (rights != 0 && (rights & ~k->withheld) == 0) {
+            return status_fail(msg, STATUS_DENIED,
+                               "a personal token cannot have %s; it requires a certificate: skep "
+                               "login --address HOST:PORT --ca FILE",
+                               permission_name((enum permission)__builtin_ctz(rights)));
+        }
+    }
+    return access_certificate_check(k->user, &p->who, msg);
 }
 
 static bool judge(struct core *c, uint64_t peer, const struct message *m, bool recorded)
@@ -428,13 +509,16 @@ static bool judge(struct core *c, uint64_t peer, const struct message *m, bool r
         send_not_leader(c, peer, m);
         return false;
     }
-    if (!logged_in || !status_is_ok(access_certificate_check(k.user, &p->who, &former))) {
-        audit_count(c, p->by, r.row->name, r.object, STATUS_DENIED);
+    if (!logged_in || !status_is_ok(credential_check(p, &k, m, &r, &former))) {
+        request_count(c, p, &r, STATUS_DENIED);
         gate_refuse(c, peer, m, STATUS_DENIED, former.text);
         return false;
     }
     if (k.token != NULL || !p->by_token) {
         access_note_seen(c, k.token, k.user, p->who.name.text, k.now_ms);
+    }
+    if (!p->by_token && !p->personal && (k.user == NULL || k.user->link == NULL)) {
+        access_note_certificate(c, p, k.now_ms);
     }
     access_alerts_tell(c, p, k.user, k.now_ms);
     if (r.lookup) {
@@ -443,8 +527,14 @@ static bool judge(struct core *c, uint64_t peer, const struct message *m, bool r
     if (lacks && k.held) {
         return refuse(c, p, &k, m, &r);
     }
+    if (r.deleted) {
+        request_count(c, p, &r, STATUS_NOT_FOUND);
+        gate_refuse(c, peer, m, STATUS_NOT_FOUND,
+                    "no such log: its namespace does not exist, or was deleted");
+        return false;
+    }
     if (r.unowned) {
-        audit_count(c, p->by, r.row->name, r.object, STATUS_DENIED);
+        request_count(c, p, &r, STATUS_DENIED);
         gate_refuse(c, peer, m, STATUS_DENIED,
                     "the function of this log is unknown, and may be of a private namespace; name "
                     "the function");
@@ -471,6 +561,31 @@ void gate_resume(struct core *c, struct core_time now, uint64_t peer, const stru
     }
 }
 
+static struct status right_check(const struct core *c, const struct peer *p, uint32_t right,
+                                 const struct access_scope *scope, struct errmsg *msg)
+{
+    const struct asker k = asker_of(c, p);
+    if (token_has_ended(c, p)) {
+        return status_fail(msg, STATUS_DENIED, "the token has expired or was revoked");
+    }
+    return (allowed_in(&k, scope) & right) != 0
+               ? status_ok()
+               : access_refusal(&c->catalog.access, p->who.name.text, right, scope, k.now_ms, msg);
+}
+
+struct status gate_check_stream(const struct core *c, const struct peer *p, const char *function,
+                                struct errmsg *msg)
+{
+    const struct access_scope scope = access_scope_of(function);
+    if (!peer_is_public(p)) {
+        return right_check(c, p, MAY(FUNCTION_CALL), &scope, msg);
+    }
+    const struct catalog_function *f = catalog_function_find(&c->catalog, function);
+    return f == NULL || spec_is_public(&catalog_current(f)->spec)
+               ? status_ok()
+               : status_fail(msg, STATUS_DENIED, "the function is no longer public");
+}
+
 struct status core_may_follow(struct core *c, struct core_time now, uint64_t peer,
                               const char *function, struct errmsg *msg)
 {
@@ -478,15 +593,6 @@ struct status core_may_follow(struct core *c, struct core_time now, uint64_t pee
     const struct access_scope scope =
         function[0] == '\0' ? access_cluster : access_scope_of(function);
     c->gate.now = now;
-    if (p == NULL) {
-        return status_fail(msg, STATUS_DENIED, "the reader disconnected");
-    }
-    const struct asker k = asker_of(c, p);
-    if (p->by_token && k.token == NULL) {
-        return status_fail(msg, STATUS_DENIED, "the token has expired or was revoked");
-    }
-    return (allowed_in(&k, &scope) & MAY(LOG_READ)) != 0
-               ? status_ok()
-               : access_refusal(&c->catalog.access, p->who.name.text, MAY(LOG_READ), &scope,
-                                k.now_ms, msg);
+    return p == NULL ? status_fail(msg, STATUS_DENIED, "the reader disconnected")
+                     : right_check(c, p, MAY(LOG_READ), &scope, msg);
 }

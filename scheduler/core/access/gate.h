@@ -18,6 +18,8 @@ struct peer;
 struct gate {
     struct core_time now;     /* of the event that is being handled */
     const struct peer *asker; /* the user whose message is; NULL: none is */
+    struct core *recorder;    /* records what a query, which cannot change the core, has shown */
+    uint64_t streams_due_us;  /* stream_rights.h */
 };
 
 /* Whether people are refused what no binding allows. */
@@ -42,10 +44,17 @@ bool gate_reads_outcome(const struct core *c, uint64_t peer, const struct job *j
 bool gate_reads_error(const struct core *c, const struct job *j);
 /* The same of a function's own words: errors and lines of its log that other texts quote. */
 bool gate_reads_words(const struct core *c, const char *function);
+/* Records that the user whose message is being handled gets an error text of the function. Returns
+ * the text. */
+const char *gate_error_shown(const struct core *c, const char *function, const char *text);
 /* For who may not read those, ends the text at its first ": ", behind which they may stand. */
 void gate_cut_words(const struct core *c, const char *function, char *text);
 /* Whether the peer may give that dead letter's input to the function's current revision. */
 bool gate_may_redrive(const struct core *c, const struct peer *p, const struct job *j);
+
+/* DENIED if the peer could not begin a call of the function now. */
+NODISCARD struct status gate_check_stream(const struct core *c, const struct peer *p,
+                                          const char *function, struct errmsg *msg);
 
 /* Goes on with a request that was held: judges it again, then hands it to core_env.admitted. */
 void gate_resume(struct core *c, struct core_time now, uint64_t peer, const struct message *m);

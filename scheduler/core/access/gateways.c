@@ -6,9 +6,12 @@
 #include "scheduler/core/access/public_calls.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/model/functions.h"
+#include "scheduler/state/access_private.h"
 #include "scheduler/state/catalog_restore.h"
 #include "scheduler/state/domains.h"
+#include "scheduler/state/function_spec.h"
 #include "scheduler/state/settings.h"
+#include "scheduler/state/sso.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -52,6 +55,17 @@ static struct entry *entries_list(const struct catalog *k, bool domains, const c
     return all;
 }
 
+/* Any stored revision counts, since an earlier revision or a canary may serve. */
+static bool is_confidential(const struct catalog *k, const struct catalog_function *f)
+{
+    const struct access_scope scope = access_scope_of(f->name);
+    const struct catalog_revision *r = f->revisions;
+    while (r != NULL && !spec_is_sensitive(&r->spec)) {
+        r = r->next;
+    }
+    return r != NULL || access_is_private(&k->access, &scope);
+}
+
 static struct status route_fill(const struct core *c, const struct catalog_function *f,
                                 struct arena *a, struct web_route *out, size_t *bytes)
 {
@@ -66,7 +80,8 @@ static struct status route_fill(const struct core *c, const struct catalog_funct
                               .paths_count = spec->web_paths_count,
                               .is_public = spec_is_public(spec) && !public_calls_withheld(c, f),
                               .idle_ms = spec_web_idle_ms(spec),
-                              .affinity = spec->web_affinity};
+                              .affinity = spec->web_affinity,
+                              .is_confidential = is_confidential(&c->catalog, f)};
     if (out->label == NULL || out->hosts == NULL) {
         return status_of(STATUS_NOMEM);
     }
@@ -104,6 +119,8 @@ static struct status page_fill(const struct core *c, bool domains, const char *a
     }
     out->more = at < count;
     out->functions_domain = catalog_setting_find(&c->catalog, FUNCTIONS_DOMAIN_SETTING, "");
+    const struct sso_options *sso = sso_options_find(&c->catalog.access);
+    out->login_url = sso != NULL ? sso_option_get(sso, SSO_URL) : "";
     return status_ok();
 }
 

@@ -7,6 +7,8 @@
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/state/isolation_policy.h"
+#include "scheduler/state/principals/personal_tokens.h"
+#include "scheduler/state/sso.h"
 
 #include <string.h>
 
@@ -112,10 +114,36 @@ struct status make_role_delete(const struct action *a, struct command *out)
     return begin(a, COMMAND_ROLE_END, out);
 }
 
+/* An email address stands for the account that has it as its verified address, also before that
+ * account's first login. */
+static struct status grantee_find(const struct action *a, const char **out)
+{
+    const struct access *access = &a->core->catalog.access;
+    const char *given = a->admin->name;
+    *out = given;
+    if (strchr(given, '@') == NULL || sso_options_find(access) == NULL) {
+        return status_ok();
+    }
+    const struct access_user *linked = sso_email_find(access, given);
+    struct name name = sso_user_name(given);
+    const struct access_user *u = access_user_find(access, name.text);
+    if (linked == NULL && u != NULL && (u->holder_ms != 0 || u->link != NULL)) {
+        return status_fail(a->msg, STATUS_CONFLICT,
+                           "user %s exists, but has not logged in with that verified address; if "
+                           "this is the same person, grant the role to %s",
+                           u->name, u->name);
+    }
+    const char *text = linked != NULL ? linked->name : name.text;
+    *out = mem_must(arena_text(a->arena, text, strlen(text)));
+    return status_ok();
+}
+
 struct status make_access_grant(const struct action *a, struct command *out)
 {
+    const char *user;
     TRY(begin(a, COMMAND_BINDING_PUT, out));
-    out->command_binding_put = (struct command_binding_put){.user = a->admin->name,
+    TRY(grantee_find(a, &user));
+    out->command_binding_put = (struct command_binding_put){.user = user,
                                                             .role = arg_find(a->admin, "role"),
                                                             .scope = arg_find(a->admin, "in"),
                                                             .reason = arg_find(a->admin, "reason")};
@@ -230,6 +258,39 @@ struct status make_api_token_rotate(const struct action *a, struct command *out)
     TRY(hash_take(a, &r->hash));
     TRY(number_take("for_ms", arg_find(a->admin, "for_ms"), &r->for_ms, a->msg));
     return number_take("overlap_ms", arg_find(a->admin, "overlap_ms"), &r->overlap_ms, a->msg);
+}
+
+/* The token lasts no longer than the certificate or login that asks for it. */
+struct status make_personal_token_create(const struct action *a, struct command *out)
+{
+    const struct peer *p = a->core->gate.asker;
+    struct command_personal_token *k = &out->command_personal_token;
+    uint64_t for_ms;
+    TRY(begin(a, COMMAND_PERSONAL_TOKEN, out));
+    if (p == NULL || p->by_token || p->personal || !serial_has_family(p->who.serial)) {
+        return status_fail(a->msg, STATUS_DENIED,
+                           "creating a personal token requires a certificate");
+    }
+    TRY(hash_take(a, &k->hash));
+    TRY(number_take("for_ms", arg_find(a->admin, "for_ms"), &for_ms, a->msg));
+    if (for_ms == 0 || for_ms > PERSONAL_TOKEN_MS_MAX) {
+        return status_fail(a->msg, STATUS_INVALID, "--for: a personal token lasts at most 24h");
+    }
+    const uint64_t until_ms = core_wall_ms(a->core, a->now) + for_ms;
+    const uint64_t end_ms = (uint64_t)p->who.not_after_s * 1000;
+    k->until_ms = end_ms != 0 && end_ms < until_ms ? end_ms : until_ms;
+    k->family = mem_must(arena_text(a->arena, p->who.serial, SERIAL_FAMILY_DIGITS));
+    return status_ok();
+}
+
+struct status make_personal_token_end(const struct action *a, struct command *out)
+{
+    const struct peer *p = a->core->gate.asker;
+    if (p == NULL || !p->personal) {
+        return status_fail(a->msg, STATUS_INVALID, "this request has no personal token");
+    }
+    out->command_personal_token = (struct command_personal_token){.hash = p->token, .family = ""};
+    return begin(a, COMMAND_PERSONAL_TOKEN, out);
 }
 
 struct status make_api_token_end(const struct action *a, struct command *out)

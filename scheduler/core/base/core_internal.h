@@ -34,6 +34,8 @@ struct peer {
     struct former_call *former;      /* that the peer has made, or that it runs as an agent */
     struct former_call *former_made; /* that an agent has made for its functions */
     bool by_token;                   /* he has shown the one of this hash, and no certificate */
+    bool personal; /* it is a personal token instead, which stands for a certificate */
+    bool of_page;  /* that personal token is a browser's cookie at a web function */
     struct digest token;
     bool notices;  /* he reads them */
     uint32_t told; /* the rights that notices have named */

@@ -94,6 +94,28 @@ static struct status snapshots_deleted(struct core *c, const struct name *space,
     return all;
 }
 
+/* The next namespace of the name would get the directory. A lost node counts with its last
+ * report. */
+static struct status directories_withdrawn(const struct core *c, const struct name *space,
+                                           struct errmsg *msg)
+{
+    for (const struct node *n = c->nodes; n != NULL; n = n->hh.next) {
+        for (size_t k = 0; k < n->volumes.directories_count; k++) {
+            const struct directory_report *d = &n->volumes.directories[k];
+            for (size_t i = 0; i < d->namespaces_count; i++) {
+                if (strcmp(d->namespaces[i].text, space->text) == 0) {
+                    return status_fail(msg, STATUS_CONFLICT,
+                                       "node %s offers its directory %.63s to namespace %s; first "
+                                       "take the namespace out of directories in that node's "
+                                       "agent.yaml, and restart the agent",
+                                       n->name, d->name, space->text);
+                }
+            }
+        }
+    }
+    return status_ok();
+}
+
 static bool has_functions(const struct core *c, const struct name *space)
 {
     const struct catalog_function *f = c->catalog.functions;
@@ -122,6 +144,7 @@ static struct status may_propose(struct core *c, struct core_time now, const str
     }
     TRY(instances_ended(c, space, msg));
     TRY(nodes_reported(c, now, space, msg));
+    TRY(directories_withdrawn(c, space, msg));
     return snapshots_deleted(c, space, msg);
 }
 
@@ -230,6 +253,14 @@ void namespace_deleted(struct core *c, const char *space)
     for (struct node *n = c->nodes; n != NULL; n = n->hh.next) {
         node_snapshots_sweep(c, n);
         node_volumes_sweep(c, n);
+        if (c->leader && n->peer != 0 && n->reads >= ACCESS_VERSION_PRINCIPALS) {
+            c->env.send(
+                c->env.data, n->peer,
+                &(struct message){
+                    .type = MESSAGE_LOGS_DELETE,
+                    .term = c->term,
+                    .logs_delete = {.space = space, .before_ms = core_wall_ms(c, c->applying)}});
+        }
     }
     uploads_forget(c, space);
 }

@@ -147,6 +147,21 @@ void former_calls_abort(struct core *c, struct id128 invocation, const char *mes
     call_fail(c, k, STATUS_UNKNOWN, message);
 }
 
+void former_calls_deny(struct core *c, const struct peer *user,
+                       bool (*must_end)(struct core *c, const struct peer *user,
+                                        const char *function, struct stream_state *s,
+                                        struct errmsg *why))
+{
+    struct errmsg why;
+    for (struct former_call *k = user->former, *next; k != NULL; k = next) {
+        next = k->caller_next;
+        if (must_end(c, user, k->function, &k->stream, &why)) {
+            cancel_send(c, k, "the caller may no longer call");
+            call_fail(c, k, STATUS_DENIED, why.text);
+        }
+    }
+}
+
 void former_calls_result(struct core *c, uint64_t peer, const struct result *r)
 {
     struct former_call *k = call_find(c, r->invocation);

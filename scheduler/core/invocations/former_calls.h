@@ -12,6 +12,8 @@
 #include "scheduler/core/base/parts.h"
 #include "scheduler/core/invocations/streams.h"
 
+struct peer;
+
 /* An agent without a leader holds its results back, so callers do not wait longer than this for an
  * election. */
 enum { FORMER_CALLS_LEADERLESS_MS = 10 * 1000 };
@@ -25,6 +27,11 @@ void former_calls_result(struct core *c, uint64_t peer, const struct result *r);
 bool former_calls_route(const struct core *c, struct id128 invocation, struct stream_route *out);
 /* Cancels a call that is kept here, and answers it with UNKNOWN. */
 void former_calls_abort(struct core *c, struct id128 invocation, const char *message);
+/* Cancels the user's calls for which `must_end` returns true, and answers them with DENIED. */
+void former_calls_deny(struct core *c, const struct peer *user,
+                       bool (*must_end)(struct core *c, const struct peer *user,
+                                        const char *function, struct stream_state *s,
+                                        struct errmsg *why));
 void former_calls_tick(struct core *c, struct core_time now);
 /* Cancels the caller's call of that request, without an answer. */
 void former_calls_cancel(struct core *c, uint64_t peer, uint64_t request);

@@ -1,7 +1,6 @@
 #include "scheduler/core/invocations/nested_gate.h"
 
 #include "common/share.h"
-#include "common/store/digest.h"
 #include "proto/nested.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/invocations/ancestors.h"
@@ -19,13 +18,12 @@
 #include "scheduler/core/scaling/release_sides.h"
 #include "scheduler/state/function_spec.h"
 #include "scheduler/state/jobs_family.h"
+#include "scheduler/state/principals/access_callers.h"
 #include "scheduler/state/releases.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
-
-#define TENANT_PREFIX "function."
 
 enum { KEEPS_CPU_US = 600000000 };
 enum { BY_BYTES = sizeof "function/" + NAME_BYTES_MAX, RESPAWNS_MAX = 100 };
@@ -38,7 +36,8 @@ struct asker {
     const char *function;
     const struct catalog_revision *revision;
     uint32_t depth;
-    struct release_tag tag; /* of its children */
+    struct release_tag tag;               /* of its children */
+    const struct access_binding *binding; /* that has allowed the request; may be NULL */
 };
 
 static bool runs_on(const struct core *c, struct id128 invocation, const struct instance *i)
@@ -118,26 +117,6 @@ static void by_of(const struct asker *k, char out[BY_BYTES])
     (void)snprintf(out, BY_BYTES, "function/%s", k->function);
 }
 
-/* Keys are per tenant, so no two functions may have the same. Only a name with a digest has two
- * dots in a row. */
-static void tenant_of(const char *function, struct name *out)
-{
-    const struct bytes name = bytes_of(function, strlen(function));
-    if (strchr(function, '.') == NULL && name.size + strlen(TENANT_PREFIX) <= NAME_BYTES_MAX) {
-        (void)snprintf(out->text, sizeof out->text, TENANT_PREFIX "%.54s", function);
-    } else {
-        struct digest d;
-        char hex[DIGEST_STRING_BYTES];
-        (void)mem_must(status_is_ok(digest_of(&name, 1, &d)) ? out : NULL);
-        digest_format(&d, hex);
-        (void)snprintf(out->text, sizeof out->text, TENANT_PREFIX "%.28s..%.24s", function, hex);
-    }
-    char *slash = strchr(out->text, '/');
-    if (slash != NULL) {
-        *slash = '.';
-    }
-}
-
 /* ---- What it may do ---- */
 
 static bool same_namespace(const char *a, const char *b)
@@ -167,35 +146,26 @@ static struct status unnamed(const struct asker *k, const char *callee, struct e
 }
 
 /* The same for a callee that does not exist, so that the answer reveals no name. */
-static struct status callee_check(const struct core *c, const struct asker *k, const char *callee,
-                                  struct errmsg *msg)
+static struct status callee_check(const struct core *c, struct asker *k, const char *callee,
+                                  uint32_t rights, struct errmsg *msg)
 {
+    const struct nested_request r = {.from = k->revision,
+                                     .callee = callee,
+                                     .rights = rights,
+                                     .enforced = gate_enforces(c),
+                                     .at_ms = core_wall_ms(c, c->gate.now)};
     if (!nested_names(&k->revision->spec, callee)) {
         return unnamed(k, callee, msg);
     }
-    struct name space;
-    qname_namespace(callee, &space);
-    const struct access_namespace *n;
-    HASH_FIND_STR(c->catalog.access.namespaces, space.text, n);
-    if (n == NULL || same_namespace(k->function, callee)) {
-        return status_ok();
-    }
-    /* The deploy was authorized for the namespace as it was then. */
-    const bool created = (gate_enforces(c) || n->is_private) && n->time_ms > k->revision->time_ms;
-    if (created || n->private_ms > k->revision->time_ms) {
-        return status_fail(msg, STATUS_DENIED,
-                           "namespace %s %s after this revision of %s; deploy a new revision to "
-                           "call %s",
-                           space.text, created ? "was created" : "became private", k->function,
-                           callee);
-    }
-    return status_ok();
+    return same_namespace(k->function, callee)
+               ? status_ok()
+               : access_caller_check(&c->catalog, &r, &k->binding, msg);
 }
 
-static struct status child_check(const struct core *c, const struct asker *k, const char *callee,
-                                 struct errmsg *msg)
+static struct status child_check(const struct core *c, struct asker *k, const char *callee,
+                                 uint32_t rights, struct errmsg *msg)
 {
-    TRY(callee_check(c, k, callee, msg));
+    TRY(callee_check(c, k, callee, rights, msg));
     const struct catalog_function *f = catalog_function_find(&c->catalog, callee);
     if (f == NULL) {
         return status_fail(msg, STATUS_NOT_FOUND, "no function is named %s; deploy it", callee);
@@ -220,13 +190,14 @@ static struct status child_check(const struct core *c, const struct asker *k, co
     return status_ok();
 }
 
-static struct status own_check(const struct core *c, const struct asker *k, struct id128 id,
+static struct status own_check(const struct core *c, struct asker *k, struct id128 id,
                                struct errmsg *msg)
 {
     const struct job *j = jobs_find(&c->catalog.jobs, id);
-    const bool own = j != NULL && j->child != NULL &&
-                     strcmp(j->child->family->function.text, k->function) == 0 &&
-                     status_is_ok(callee_check(c, k, j->function->name, NULL));
+    const bool own =
+        j != NULL && j->child != NULL &&
+        strcmp(j->child->family->function.text, k->function) == 0 &&
+        status_is_ok(callee_check(c, k, j->function->name, MAY(INVOCATION_SPAWN), NULL));
     return own ? status_ok() : jobs_unknown(id, msg);
 }
 
@@ -320,7 +291,7 @@ static void spawn_fill(const struct core *c, const struct asker *k, const struct
                                   .depth = k->depth + 1,
                                   .detached = m->caller->detach || !has_parent};
     inherit(c, k, m, &n->lineage, s);
-    tenant_of(k->function, &n->tenant);
+    n->tenant = access_caller_name(k->function);
     s->tenant = n->tenant.text;
     s->lineage = &n->lineage;
     s->lineage_count = 1;
@@ -341,18 +312,18 @@ struct status nested_tenant(const struct core *c, uint64_t peer, const struct ca
 {
     struct asker k;
     TRY(asker_find(c, peer, caller, &k, msg));
-    tenant_of(k.function, out);
+    *out = access_caller_name(k.function);
     return status_ok();
 }
 
 /* Spawns that are not committed yet do not count: NESTED_PARENT_REQUESTS_MAX bounds those. */
-static struct status spawn_check(const struct core *c, const struct asker *k, const struct spawn *m,
+static struct status spawn_check(const struct core *c, struct asker *k, const struct spawn *m,
                                  struct errmsg *msg)
 {
     const struct job_table *t = &c->catalog.jobs;
     struct nested_spawn n;
     struct command_spawn s = {.function = m->function, .key = m->key};
-    TRY(child_check(c, k, m->function, msg));
+    TRY(child_check(c, k, m->function, MAY(INVOCATION_SPAWN), msg));
     spawn_fill(c, k, m, &n, &s);
     if (t->families == NULL || jobs_spawned_before(t, &s) != NULL) {
         return status_ok();
@@ -376,18 +347,19 @@ static struct status spawn_check(const struct core *c, const struct asker *k, co
 
 /* ---- Requests ---- */
 
-static struct status request_check(const struct core *c, const struct asker *k,
-                                   const struct message *m, struct errmsg *msg)
+static struct status request_check(const struct core *c, struct asker *k, const struct message *m,
+                                   struct errmsg *msg)
 {
     switch (m->type) {
     case MESSAGE_SPAWN:
         return spawn_check(c, k, &m->spawn, msg);
     case MESSAGE_CALL:
-        TRY(child_check(c, k, m->call.function, msg));
+        TRY(child_check(c, k, m->call.function, MAY(FUNCTION_CALL), msg));
         return nested_waits_check(c, k->instance, msg);
     case MESSAGE_PART_PUT: /* Without a function, it is of the caller's own output. */
-        return m->part_put.function[0] == '\0' ? status_ok()
-                                               : child_check(c, k, m->part_put.function, msg);
+        return m->part_put.function[0] == '\0'
+                   ? status_ok()
+                   : child_check(c, k, m->part_put.function, MAY(INVOCATION_SPAWN), msg);
     case MESSAGE_OUTCOME_QUERY:
         if (m->outcome_query.input) {
             return id_compare(m->outcome_query.invocation, k->invocation) == 0 &&
@@ -445,6 +417,9 @@ bool core_admit_nested(struct core *c, struct core_time now, uint64_t peer, cons
         s = request_check(c, &k, m, &msg);
         request_count(c, &k, m, s.code);
         asker_note(c, now, &k);
+        if (k.binding != NULL) {
+            access_note_binding(c, k.binding, core_wall_ms(c, now));
+        }
     }
     const bool silent = m->type == MESSAGE_CHILD_CHANGE && m->child_change.change == CHILD_AWAITED;
     if (!status_is_ok(s) && !silent) {
@@ -522,9 +497,8 @@ static void change_take(struct core *c, struct core_time now, uint64_t peer, con
 {
     const struct child_change *x = &m->child_change;
     char by[BY_BYTES];
-    struct name tenant;
+    const struct name tenant = access_caller_name(k->function);
     by_of(k, by);
-    tenant_of(k->function, &tenant);
     struct command cmd = {.type = COMMAND_RELEASE, .by = by, .command_release = {x->invocation}};
     if (x->change == CHILD_CANCEL) {
         /* A function's text may quote its input, which must not reach the log. */

@@ -38,6 +38,7 @@ static const struct {
     [ALERT_BACKUP_VERSIONS_KEPT] = {"backup_versions_kept", 0},
     [ALERT_NO_REDUNDANCY] = {"no_redundancy", 10},
     [ALERT_CERTIFICATE_EXPIRES] = {"certificate_expires", 0},
+    [ALERT_CREDENTIAL_EXPIRES] = {"credential_expires", 0},
     [ALERT_CLOCK_APART] = {"clock_apart", 0},
     [ALERT_NODE_LOST] = {"node_lost", 0},
     [ALERT_NODE_UNUSABLE] = {"node_unusable", 0},

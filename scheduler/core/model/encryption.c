@@ -1,9 +1,11 @@
 #include "scheduler/core/model/encryption.h"
 
+#include "proto/volumes.h"
 #include "scheduler/core/access/access_rows.h"
 #include "scheduler/core/base/answer_table.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/model/nodes.h"
+#include "scheduler/state/function_spec.h"
 #include "scheduler/state/settings.h"
 
 #include <inttypes.h>
@@ -89,6 +91,25 @@ struct status encryption_admit_code(const struct core *c, struct errmsg *msg)
 bool encryption_excludes(const struct core *c, const struct node *n)
 {
     return (cluster_gap(c) != NULL || !node_encrypts(n)) && is_required(c);
+}
+
+bool encryption_guards_directories(const struct core *c)
+{
+    return is_required(c) && catalog_cluster_version(&c->catalog) >= ACCESS_VERSION_PRINCIPALS;
+}
+
+bool encryption_refuses_directory(const struct core *c, const struct node *n,
+                                  const struct function_spec *spec, const struct volume_use *use)
+{
+    if (volume_is_cache(use) || !use->write || !spec_is_sensitive(spec)) {
+        return false;
+    }
+    for (size_t k = 0; k < n->volumes.directories_count; k++) {
+        if (strcmp(n->volumes.directories[k].name, use->directory) == 0) {
+            return !n->volumes.directories[k].encrypted && encryption_guards_directories(c);
+        }
+    }
+    return false;
 }
 
 void encryption_applied(struct core *c, const struct command *cmd)

@@ -41,6 +41,11 @@ NODISCARD struct status encryption_admit_input(const struct core *c, struct errm
 NODISCARD struct status encryption_admit_code(const struct core *c, struct errmsg *msg);
 /* Whether instances of such a function must stay off the node. */
 bool encryption_excludes(const struct core *c, const struct node *n);
+/* Whether phi functions may write only to directories that are declared encrypted. */
+bool encryption_guards_directories(const struct core *c);
+/* Whether that rule keeps the function from one of its volumes on the node. */
+bool encryption_refuses_directory(const struct core *c, const struct node *n,
+                                  const struct function_spec *spec, const struct volume_use *use);
 /* Lets placement follow a committed command. */
 void encryption_applied(struct core *c, const struct command *cmd);
 

@@ -63,6 +63,7 @@ struct fleet_facts node_facts(const struct core *c, const struct node *n)
                                 .no_images = n->no_images[0] != '\0',
                                 .egress = n->egress,
                                 .no_phi = encryption_excludes(c, n),
+                                .encrypted_only = encryption_guards_directories(c),
                                 .labels = n->labels,
                                 .labels_count = n->labels_count,
                                 .gpus = n->gpu_said ? &n->gpu : NULL};

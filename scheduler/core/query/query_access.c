@@ -6,6 +6,8 @@
 #include "scheduler/core/scaling/namespace_capacity.h"
 #include "scheduler/state/access_holders.h"
 #include "scheduler/state/access_private.h"
+#include "scheduler/state/principals/access_callers.h"
+#include "scheduler/state/principals/user_certificates.h"
 #include "scheduler/state/sso.h"
 
 #include <stdio.h>
@@ -110,6 +112,7 @@ static void user_row(const struct core *c, struct table *t, const char *name,
         k != NULL                             ? "token"
         : u != NULL && u->emergency           ? "emergency"
         : sso_is_group(&c->catalog.access, u) ? "group"
+        : access_is_caller(u)                 ? "function"
                                               : "person");
     put(t, "state", VALUE_TEXT,
         access_user_revoked(&c->catalog, name) ? "revoked"
@@ -133,6 +136,7 @@ struct status ask_whoami(const struct core *c, const struct query *q, struct tab
                  access_somewhere(access_user_find(&c->catalog.access, asker_name(c)),
                                   MAY(ACCESS_READ), core_wall_ms(c, t->now)));
     const struct access_user *u = access_user_find(&c->catalog.access, asker_name(c));
+    put_bool(t, "personal_token", c->gate.asker != NULL && c->gate.asker->personal);
     if (u != NULL && u->link != NULL) {
         put(t, "login_strength", VALUE_TEXT, u->link->strength);
         put_number(t, "login_until_ms", (uint64_t)c->gate.asker->who.not_after_s * 1000);
@@ -140,11 +144,46 @@ struct status ask_whoami(const struct core *c, const struct query *q, struct tab
     return status_ok();
 }
 
+static bool is_current(const struct core *c, const struct table *t,
+                       const struct user_certificate *k)
+{
+    return core_wall_ms(c, t->now) < k->until_ms && !user_certificate_has_ended(&c->catalog, k);
+}
+
+/* The serials of a user's certificates, separated by spaces. */
+struct serials {
+    char text[USER_CERTIFICATES_USER_MAX * SERIAL_STRING_BYTES];
+    UT_hash_handle hh;
+};
+
+static struct serials *serials_by_user(const struct core *c, const struct table *t, struct arena *a)
+{
+    struct serials *all = NULL, *s;
+    for (const struct user_certificate *k = c->catalog.access.certificates; k != NULL;
+         k = k->hh.next) {
+        if (!is_current(c, t, k)) {
+            continue;
+        }
+        HASH_FIND_STR(all, k->user, s);
+        if (s == NULL) {
+            s = mem_must(arena_zalloc(a, 1, sizeof *s));
+            HASH_ADD_KEYPTR(hh, all, k->user, strlen(k->user), s);
+        }
+        const size_t used = strlen(s->text);
+        (void)snprintf(s->text + used, sizeof s->text - used, "%s%s", used == 0 ? "" : " ",
+                       k->serial);
+    }
+    return all;
+}
+
 /* u may be NULL. */
 static void holder_user_row(const struct core *c, struct table *t, const char *name,
-                            const struct access_user *u)
+                            const struct access_user *u, const struct serials *all)
 {
+    const struct serials *own;
+    HASH_FIND_STR(all, name, own);
     user_row(c, t, name, NULL);
+    put(t, "certificates", VALUE_TEXT, own == NULL ? "" : own->text);
     put_number(t, "certificate_ms", u == NULL ? 0 : u->holder_ms);
     put(t, "invited_by", VALUE_TEXT, u == NULL ? "" : u->invited_by);
 }
@@ -154,15 +193,39 @@ struct status ask_users(const struct core *c, const struct query *q, struct tabl
 {
     (void)q;
     (void)msg;
+    struct arena a = {0};
+    struct serials *serials = serials_by_user(c, t, &a);
     for (const struct access_user *u = c->catalog.access.users; u != NULL; u = u->hh.next) {
-        holder_user_row(c, t, u->name, u);
+        holder_user_row(c, t, u->name, u, serials);
     }
     static const char prefix[] = "user/";
     for (const struct catalog_revoked *r = c->catalog.revoked; r != NULL; r = r->hh.next) {
         const char *name = r->what + strlen(prefix);
         if (strncmp(r->what, prefix, strlen(prefix)) == 0 &&
             access_user_find(&c->catalog.access, name) == NULL) {
-            holder_user_row(c, t, name, NULL);
+            holder_user_row(c, t, name, NULL, serials);
+        }
+    }
+    HASH_CLEAR(hh, serials);
+    arena_close(&a);
+    return status_ok();
+}
+
+struct status ask_certificates(const struct core *c, const struct query *q, struct table *t,
+                               struct errmsg *msg)
+{
+    (void)q;
+    (void)msg;
+    for (const struct user_certificate *k = c->catalog.access.certificates; k != NULL;
+         k = k->hh.next) {
+        if (is_current(c, t, k)) {
+            row_begin(t);
+            put(t, "serial", VALUE_TEXT, k->serial);
+            put(t, "user", VALUE_TEXT, k->user);
+            put(t, "address", VALUE_TEXT, k->address);
+            put_number(t, "created_ms", k->time_ms);
+            put_number(t, "seen_ms", k->seen_ms);
+            put_number(t, "until_ms", k->until_ms);
         }
     }
     return status_ok();

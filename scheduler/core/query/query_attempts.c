@@ -22,10 +22,10 @@ static void attempt_row(struct table *t, const char *state, const char *code,
     put_number(t, "ended_ms", r->ended_ms);
 }
 
-static void recorded_row(struct table *t, struct attempt_record r, bool reads_error)
+static void recorded_row(struct table *t, struct attempt_record r, const char *message)
 {
     const enum status_code code = status_from_wire(r.code);
-    r.message = reads_error ? r.message : "";
+    r.message = message;
     attempt_row(t,
                 code == STATUS_OK        ? "done"
                 : code == STATUS_UNKNOWN ? "lost"
@@ -59,7 +59,9 @@ struct status ask_attempts(const struct core *c, const struct query *q, struct t
         /* A cancel, the deadline or an earlier attempt has ended the invocation while it ran. */
         const bool cut = number > s.attempts && j->state != INVOCATION_QUEUED;
         if (r != NULL) {
-            recorded_row(t, *r, gate_reads_error(c, j));
+            recorded_row(t, *r,
+                         gate_reads_error(c, j) ? gate_error_shown(c, j->function->name, r->message)
+                                                : "");
         } else if (j->running != NULL && j->running->attempt == number) {
             running_row(c, t, j->running);
         } else {

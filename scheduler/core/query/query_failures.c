@@ -54,7 +54,8 @@ static void failure_row(const struct core *c, struct table *t, const struct foun
     put_bool(t, "durable", f->durable);
     put(t, "code", VALUE_TEXT, status_name(status_from_wire(f->code)));
     put_number(t, "http_status", f->http_status);
-    put(t, "message", VALUE_TEXT, reads ? message_of(c, found, &a) : "");
+    put(t, "message", VALUE_TEXT,
+        reads ? gate_error_shown(c, found->function, message_of(c, found, &a)) : "");
     put_digest_or_none(t, "revision", &f->revision);
     put_id_or_none(t, "instance", f->instance, INSTANCE_PREFIX);
     put(t, "node", VALUE_TEXT, f->node);

@@ -78,8 +78,8 @@ void why_no_snapshot(const struct core *c, const char *function, struct table *t
 /* query_volumes.c: the fields of `skep node show`, and the change that would let a node pass the
  * check of directories or of its disk. */
 void put_node_volumes(struct table *t, const struct node *n);
-void why_directories(struct line *l, const struct node *n, const struct function_spec *spec,
-                     bool down);
+void why_directories(const struct core *c, struct line *l, const struct node *n,
+                     const struct function_spec *spec, bool down);
 void why_disk(struct line *l, const struct node *n, bool share);
 
 /* query_web.c: the field url of a web function, which is empty without a URL; and rows of `why` for

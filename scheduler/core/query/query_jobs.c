@@ -40,7 +40,7 @@ static void job_row(const struct core *c, struct table *t, const struct job *j)
     put_number(t, "crashes", s.crashes);
     put(t, "code", VALUE_TEXT, status_name(status_from_wire(s.code)));
     bool reads = gate_reads_error(c, j);
-    put(t, "message", VALUE_TEXT, reads ? s.message : "");
+    put(t, "message", VALUE_TEXT, reads ? gate_error_shown(c, j->function->name, s.message) : "");
     put(t, "key", VALUE_TEXT, reads ? s.key : "");
     put(t, "node", VALUE_TEXT, j->running != NULL ? j->running->instance->node->name : s.node);
     put_number(t, "payload_bytes", s.payload_bytes);

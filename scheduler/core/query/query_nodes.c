@@ -235,6 +235,14 @@ static uint64_t verdicts_of(const struct node *n, enum isolation_verdict verdict
     return count;
 }
 
+/* Within two intervals: a round may be under way, or wait for its turn. */
+static bool passed_recently(const struct core *c, const struct node *n, uint64_t unix_ms)
+{
+    const struct node_isolation *i = &n->isolation;
+    return i->report_ms != 0 && i->failed[0] == '\0' && i->code == STATUS_OK &&
+           unix_ms < i->report_ms + 2 * isolation_interval_ms(c);
+}
+
 /* The last round of one node, or of all. */
 struct status ask_isolation(const struct core *c, const struct query *q, struct table *t,
                             struct errmsg *msg)
@@ -263,6 +271,7 @@ struct status ask_isolation(const struct core *c, const struct query *q, struct 
         put(t, "why", VALUE_TEXT, n->isolation.message);
         put(t, "node_state", VALUE_TEXT, k == NULL ? "joining" : node_state(c, k));
         put_number(t, "interval_ms", isolation_interval_ms(c));
+        put_bool(t, "passed_recently", passed_recently(c, n, t->now.unix_ms));
     }
     return status_ok();
 }

@@ -263,7 +263,7 @@ static void say_labels(struct line *l, const struct node *n, const struct functi
     line_say(l, " or remove that from placement.require");
 }
 
-static void say_cure(struct line *l, enum fleet_check k, const struct node *n,
+static void say_cure(const struct core *c, struct line *l, enum fleet_check k, const struct node *n,
                      const struct function_state *f)
 {
     static const char *const cures[FLEET_CHECKS] = {
@@ -297,7 +297,7 @@ static void say_cure(struct line *l, enum fleet_check k, const struct node *n,
     } else if (k == FLEET_CHECK_MEMORY) {
         say_size(l, k, spec->memory_bytes, n->memory_bytes, use.memory_bytes);
     } else if (k == FLEET_CHECK_DIRECTORY || k == FLEET_CHECK_DIRECTORY_DOWN) {
-        why_directories(l, n, spec, k == FLEET_CHECK_DIRECTORY_DOWN);
+        why_directories(c, l, n, spec, k == FLEET_CHECK_DIRECTORY_DOWN);
     } else if (k == FLEET_CHECK_DISK || k == FLEET_CHECK_DISK_SHARE) {
         why_disk(l, n, k == FLEET_CHECK_DISK_SHARE);
     } else if (k == FLEET_CHECK_GPU && has(obstacles_lasting(n, f), k)) {
@@ -307,8 +307,8 @@ static void say_cure(struct line *l, enum fleet_check k, const struct node *n,
     }
 }
 
-static void change_row(struct table *t, const char *subject, const struct node *n,
-                       const struct function_state *f)
+static void change_row(const struct core *c, struct table *t, const char *subject,
+                       const struct node *n, const struct function_state *f)
 {
     struct line l = {.text = ""};
     uint32_t failing = n == NULL            ? 0
@@ -325,7 +325,7 @@ static void change_row(struct table *t, const char *subject, const struct node *
     for (enum fleet_check k = 0; k < FLEET_CHECKS; k++) {
         if (has(failing, k)) {
             line_say(&l, "%s", separator);
-            say_cure(&l, k, n, f);
+            say_cure(c, &l, k, n, f);
             separator = "; and ";
         }
     }
@@ -387,7 +387,7 @@ void why_no_place(const struct core *c, const struct function_state *f, const ch
     }
     why_pools_for(c, f, subject, t);
     if (pools.wait_ms == 0 && (m->nodes > 0 || !pools.some)) {
-        change_row(t, subject, m->cheapest, f);
+        change_row(c, t, subject, m->cheapest, f);
     }
     mem_free(m);
 }

@@ -117,7 +117,7 @@ static void release_row(const struct core *c, struct table *t, const struct cata
     put(t, "cause", VALUE_TEXT, release_cause_name(decided ? r->cause : RELEASE_CAUSE_NONE));
     put(t, "reason", VALUE_TEXT, decided ? r->reason : "");
     const bool has_error = f != NULL && f->release != NULL && gate_reads_words(c, k->name);
-    put(t, "error", VALUE_TEXT, has_error ? f->release->error : "");
+    put(t, "error", VALUE_TEXT, has_error ? gate_error_shown(c, k->name, f->release->error) : "");
     put(t, "waits_for", VALUE_TEXT, waits_for);
     put_figures(t, f, r);
     put_others(c, t, f);
@@ -200,7 +200,7 @@ void why_release(const struct core *c, const char *function, struct table *t)
         line_say(&l, "; it gets all of them while the old revision cannot start");
     }
     if (f->release != NULL && f->release->error[0] != '\0' && gate_reads_words(c, function)) {
-        line_say(&l, "; its last error was %s", f->release->error);
+        line_say(&l, "; its last error was %s", gate_error_shown(c, function, f->release->error));
     }
     line_row(t, function, "release", &l);
 }

@@ -1,9 +1,45 @@
 /* What administrators ask about single sign-on. */
 #include "scheduler/core/query/query_internal.h"
+#include "scheduler/state/access_holders.h"
 #include "scheduler/state/sso.h"
 
 #include <stdio.h>
 #include <string.h>
+
+/* Values that RFC 8176 and the providers define for methods that can be phished. Whether any other
+ * value means a security key is the provider's policy. */
+static bool is_phishable(const char *value, size_t size)
+{
+    static const char *const weak[] = {"pwd", "otp", "sms", "tel",  "kba", "mfa", "mca",
+                                       "pin", "rba", "geo", "user", "wia", "0",   "1"};
+    static const char okta[] = "urn:okta:loa:";
+    bool found = size > strlen(okta) && strncmp(value, okta, strlen(okta)) == 0;
+    for (size_t i = 0; i < sizeof weak / sizeof weak[0]; i++) {
+        found = found || (strlen(weak[i]) == size && strncmp(weak[i], value, size) == 0);
+    }
+    return found;
+}
+
+static bool resists_phishing(const char *strong)
+{
+    bool resists = strong[0] != '\0';
+    for (const char *at = strong + strspn(strong, ", "); *at != '\0'; at += strspn(at, ", ")) {
+        resists = resists && !is_phishable(at, strcspn(at, ", "));
+        at += strcspn(at, ", ");
+    }
+    return resists;
+}
+
+/* The people who can grant access with a certificate alone. Break-glass users are meant to. */
+static uint64_t bypassing_count(const struct catalog *k, uint64_t now_ms)
+{
+    uint64_t count = 0;
+    for (const struct access_user *u = k->access.users; u != NULL; u = u->hh.next) {
+        count += u->link == NULL && !u->emergency && u->holder_ms != 0 &&
+                 access_somewhere(u, MAY(ACCESS_GRANT), now_ms) && !access_user_revoked(k, u->name);
+    }
+    return count;
+}
 
 struct status ask_sso(const struct core *c, const struct query *q, struct table *t,
                       struct errmsg *msg)
@@ -14,16 +50,25 @@ struct status ask_sso(const struct core *c, const struct query *q, struct table 
     row_begin(t);
     put_bool(t, "enabled", o != NULL);
     for (enum sso_option i = 0; i < SSO_OPTION_COUNT_ && o != NULL; i++) {
-        char redirect[64];
+        char redirect[SSO_REDIRECT_BYTES];
         if (i == SSO_CLIENT_SECRET || i == SSO_CA) {
             put_bool(t, sso_option_key(i), o->values[i] != NULL);
         } else if (i == SSO_PORT) {
-            (void)snprintf(redirect, sizeof redirect, "http://127.0.0.1:%s/login",
-                           sso_option_get(o, i));
+            sso_redirect_uri(o, false, redirect);
             put(t, "redirect_uri", VALUE_TEXT, redirect);
         } else {
             put(t, sso_option_key(i), VALUE_TEXT, sso_option_get(o, i));
         }
+    }
+    if (o != NULL) {
+        put_bool(t, "phishing_resistant", resists_phishing(sso_option_get(o, SSO_STRONG)));
+        put_number(t, "unlinked_administrators",
+                   bypassing_count(&c->catalog, core_wall_ms(c, t->now)));
+    }
+    if (o != NULL && o->values[SSO_URL] != NULL) {
+        char redirect[SSO_REDIRECT_BYTES];
+        sso_redirect_uri(o, true, redirect);
+        put(t, "web_redirect_uri", VALUE_TEXT, redirect);
     }
     return status_ok();
 }
@@ -67,6 +112,7 @@ struct status ask_sso_users(const struct core *c, const struct query *q, struct 
         put(t, "user", VALUE_TEXT, u->name);
         put(t, "issuer", VALUE_TEXT, l->issuer);
         put(t, "subject", VALUE_TEXT, l->subject);
+        put(t, "email", VALUE_TEXT, l->email);
         put(t, "groups", VALUE_TEXT, groups);
         put(t, "strength", VALUE_TEXT, l->strength);
         put_number(t, "login_ms", l->login_ms);

@@ -46,9 +46,9 @@ void put_node_volumes(struct table *t, const struct node *n)
     }
     for (size_t k = 0; k < v->directories_count; k++) {
         const struct directory_report *d = &v->directories[k];
-        line_say(&l, "%s%s (%s%s%s)", k == 0 ? "" : ", ", d->name,
-                 d->write ? "writable" : "read-only", d->problem[0] == '\0' ? "" : "; ",
-                 d->problem);
+        line_say(&l, "%s%s (%s%s%s%s)", k == 0 ? "" : ", ", d->name,
+                 d->write ? "writable" : "read-only", d->encrypted ? ", encrypted" : "",
+                 d->problem[0] == '\0' ? "" : "; ", d->problem);
     }
     put_number(t, "disk_bytes", v->disk_bytes);
     put_number(t, "disk_reserved_bytes", fleet_node_disk(n->placed));
@@ -67,8 +67,8 @@ static const struct directory_report *directory_find(const struct node *n, const
 }
 
 /* A directory of other namespaces reads the same as one that does not exist. */
-void why_directories(struct line *l, const struct node *n, const struct function_spec *spec,
-                     bool down)
+void why_directories(const struct core *c, struct line *l, const struct node *n,
+                     const struct function_spec *spec, bool down)
 {
     struct name space;
     const char *separator = "";
@@ -77,6 +77,11 @@ void why_directories(struct line *l, const struct node *n, const struct function
         const struct volume_use *v = &spec->volumes[k];
         const struct directory_report *d = directory_find(n, v->directory);
         const bool offered = d != NULL && directory_admits(d, space.text, v->write);
+        if (offered && !down && encryption_refuses_directory(c, n, spec, v)) {
+            line_say(l, "%sencrypt its directory %s and declare encrypted: yes in its agent.yaml",
+                     separator, d->name);
+            separator = ", ";
+        }
         if (volume_is_cache(v) || offered != down || (down && d->problem[0] == '\0')) {
             continue;
         }

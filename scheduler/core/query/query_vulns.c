@@ -89,7 +89,9 @@ static void put_finding(const struct view *v, const struct state_finding *f, str
     put_number(t, "found_ms", f->found_ms);
     put_number(t, "due_ms", due_ms);
     put_number(t, "closed_ms", f->closed_ms);
-    put_bool(t, "late", until_ms >= due_ms && until_ms >= f->exception_until_ms);
+    put_bool(t, "late",
+             f->missed_ms != 0 || (until_ms >= due_ms && until_ms >= f->exception_until_ms));
+    put_number(t, "missed_ms", f->missed_ms);
     put_bool(t, "exploited", f->exploited);
     put(t, "affects", VALUE_TEXT,
         finding_affected(f, &v->targets, v->all, affected) > 0 ? affected
@@ -157,6 +159,14 @@ static const char *missing_note(const struct core *c, enum subject_kind kind)
                                                    : "deploy it again";
 }
 
+/* Why the scanned inventory may have further vulnerabilities; empty: it was read whole. */
+static const char *gaps_of(const struct core *c, const struct catalog_inventory *i)
+{
+    const bool skipped = i->summary.has_conda && i->scanned_ms != 0 &&
+                         strcmp(c->catalog.vulns->scanner.text, "grype") != 0;
+    return i->summary.gaps[0] != '\0' ? i->summary.gaps : skipped ? "conda-not-read" : "";
+}
+
 static void put_target(const struct core *c, const struct scan_target *target, struct table *t)
 {
     static const struct catalog_inventory none;
@@ -183,14 +193,14 @@ static void put_target(const struct core *c, const struct scan_target *target, s
     put(t, "state", VALUE_TEXT,
         i == &none                        ? "no_inventory"
         : !scan_target_is_scanned(target) ? "not_scanned"
-        : i->summary.gaps[0] != '\0'      ? "partial"
+        : gaps_of(c, i)[0] != '\0'        ? "partial"
         : i->summary.packages == 0        ? "no_packages"
                                           : "scanned");
     put(t, "inventory", VALUE_TEXT, digest);
     put_number(t, "packages", i->summary.packages);
     put_number(t, "without_fix", i->unfixed);
     put_number(t, "scanned_ms", scan_target_is_scanned(target) ? i->scanned_ms : 0);
-    put(t, "note", VALUE_TEXT, i == &none ? missing_note(c, target->kind) : i->summary.gaps);
+    put(t, "note", VALUE_TEXT, i == &none ? missing_note(c, target->kind) : gaps_of(c, i));
 }
 
 struct status ask_inventories(const struct core *c, const struct query *q, struct table *t,
@@ -230,13 +240,14 @@ struct status ask_inventory(const struct core *c, const struct query *q, struct 
 
 static void put_coverage(const struct view *v, struct table *t)
 {
-    uint64_t without = 0, unscanned = 0, unfixed = 0;
+    uint64_t without = 0, unscanned = 0, partial = 0, unfixed = 0;
     const struct catalog_inventory *last = NULL;
     for (size_t i = 0; i < v->targets.count; i++) {
         const struct scan_target *target = &v->targets.items[i];
         if (sees_target(v, target)) {
             without += target->inventory == NULL;
             unscanned += target->inventory != NULL && !scan_target_is_scanned(target);
+            partial += target->inventory != NULL && gaps_of(v->core, target->inventory)[0] != '\0';
             unfixed += target->inventory != NULL && target->inventory != last
                            ? target->inventory->unfixed
                            : 0;
@@ -246,6 +257,7 @@ static void put_coverage(const struct view *v, struct table *t)
     put_number(t, "without_fix", unfixed);
     put_number(t, "without_inventory", without);
     put_number(t, "not_scanned", unscanned);
+    put_number(t, "partial", partial);
 }
 
 struct status ask_vuln_status(const struct core *c, const struct query *q, struct table *t,

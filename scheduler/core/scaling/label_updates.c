@@ -49,7 +49,15 @@ static const struct pair *label_missing(const struct core *c, const struct insta
 static bool lacks_encryption(const struct core *c, const struct instance *i)
 {
     const struct function_spec *spec = secret_updates_spec(c, i);
-    return spec != NULL && spec_is_sensitive(spec) && encryption_excludes(c, i->node);
+    if (spec == NULL || !spec_is_sensitive(spec)) {
+        return false;
+    }
+    for (size_t k = 0; k < spec->volumes_count; k++) {
+        if (encryption_refuses_directory(c, i->node, spec, &spec->volumes[k])) {
+            return true;
+        }
+    }
+    return encryption_excludes(c, i->node);
 }
 
 const char *label_updates_reason(const struct core *c, const struct instance *i)

@@ -13,6 +13,7 @@
 #include "scheduler/state/pool_certificates.h"
 #include "scheduler/state/pool_joins.h"
 #include "scheduler/state/pools.h"
+#include "scheduler/state/principals/user_certificates.h"
 #include "scheduler/state/sso.h"
 
 #include <stdio.h>
@@ -27,6 +28,8 @@ enum {
 };
 _Static_assert((CERTIFICATE_VALID_S + PKI_BACKDATE_S) * 1000LL < CATALOG_REVOKED_MS_MIN,
                "a revocation stays as long as what it revokes");
+_Static_assert((USER_CERTIFICATE_S + PKI_BACKDATE_S) * UINT64_C(1000) < CATALOG_REVOKED_USER_MS_MIN,
+               "so does the revocation of a user");
 _Static_assert((int)ACCESS_BACKDATE_S == (int)PKI_BACKDATE_S,
                "the state can tell when a certificate was signed");
 
@@ -37,6 +40,14 @@ struct join_job {
     char key[JOIN_KEY_DIGITS + 1]; /* see command_token_use; empty unless it is a pool's machine */
     char *csr;
 };
+
+/* A daemon renews by itself, but a person may be on holiday. */
+static int64_t valid_s_of(const struct server *s, const struct identity *id)
+{
+    return id->role == ROLE_USER && core_cluster_version(s->core) >= ACCESS_VERSION_PRINCIPALS
+               ? USER_CERTIFICATE_S
+               : CERTIFICATE_VALID_S;
+}
 
 static void join_answer(struct server *s, uint64_t client, uint64_t request,
                         const struct join_reply *reply)
@@ -105,7 +116,7 @@ static void on_token_used(void *data, struct status status, const char *message,
         const struct catalog_pool *pool =
             job->key[0] == '\0' ? NULL : catalog_pool_of(core_catalog(s->core), job->id.name.text);
         status = pki_renew(s->ca_pem, s->ca_key_pem, job->csr, &job->id, (int64_t)time(NULL),
-                           CERTIFICATE_VALID_S, &cert, &msg);
+                           valid_s_of(s, &job->id), &cert, &msg);
         struct pair schedulers[CATALOG_SCHEDULERS_MAX];
         struct buffer keys = {0};
         if (status_is_ok(status) && job->id.role == ROLE_SCHEDULER) {
@@ -346,9 +357,12 @@ void renew_receive(struct server *s, struct session *from, const struct message 
         return;
     }
     char *cert = NULL;
-    struct identity fresh;
-    struct status status = pki_renew(s->ca_pem, s->ca_key_pem, m->renew.csr, link_peer(from->link),
-                                     now_s, CERTIFICATE_VALID_S, &cert, &msg);
+    struct identity fresh, old = *link_peer(from->link);
+    if (old.not_after_s - old.not_before_s >= CERTIFICATE_VALID_S) {
+        old.not_after_s = 0; /* Only a certificate that was made short keeps its lifetime. */
+    }
+    struct status status = pki_renew(s->ca_pem, s->ca_key_pem, m->renew.csr, &old, now_s,
+                                     valid_s_of(s, &old), &cert, &msg);
     if (status_is_ok(status) && status_is_ok(pki_identity_of(cert, &fresh, NULL))) {
         from->renewed_until_s = fresh.not_after_s;
     }

@@ -5,10 +5,14 @@
 #include "common/mem.h"
 #include "common/pki/pki.h"
 #include "common/store/digest.h"
+#include "proto/codec.h"
+#include "proto/login_forward.h"
 #include "scheduler/core/access/audit.h"
 #include "scheduler/server/base/offload.h"
 #include "scheduler/sso/idp.h"
+#include "scheduler/state/principals/personal_tokens.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 #include <time.h>
@@ -25,7 +29,11 @@ struct login_job {
     atomic_bool cancelled;
     struct sso_options options;
     uint64_t options_index;
-    char *code, *verifier, *csr; /* NULL in a request for the URL */
+    bool to_dashboard;
+    char *code, *verifier; /* NULL in a request for the URL */
+    char *csr;             /* NULL: the login creates the personal token of this hash and host */
+    struct digest hash;
+    char host[WEB_HOST_BYTES_MAX + 1];
     struct digest nonce;
     struct status status;
     struct errmsg msg;
@@ -69,6 +77,17 @@ static void job_fail(struct login_job *job, struct status status, const char *wh
     job_free(job);
 }
 
+static void row_send(const struct login_job *job, struct record *row)
+{
+    struct session *to = session_find(job->server, job->client);
+    if (to != NULL) {
+        session_send(job->server, to,
+                     &(struct message){.type = MESSAGE_RECORDS,
+                                       .request = job->request,
+                                       .records = {.rows = row, .rows_count = 1}});
+    }
+}
+
 /* ---- The authorization URL ---- */
 
 static void url_answer(struct login_job *job)
@@ -82,13 +101,7 @@ static void url_answer(struct login_job *job)
          k != NULL && row.fields_count < sizeof fields / sizeof fields[0]; k = k->hh.next) {
         fields[row.fields_count++] = (struct pair){.key = "scheduler", .value = k->value};
     }
-    struct session *to = session_find(s, job->client);
-    if (to != NULL) {
-        session_send(s, to,
-                     &(struct message){.type = MESSAGE_RECORDS,
-                                       .request = job->request,
-                                       .records = {.rows = &row, .rows_count = 1}});
-    }
+    row_send(job, &row);
     job_free(job);
 }
 
@@ -115,11 +128,22 @@ static struct status certificate_sign(const struct login_job *job, char **cert, 
                      left_s < valid_s ? left_s : valid_s, cert, msg);
 }
 
+static void token_answer(struct login_job *job)
+{
+    struct server *s = job->server;
+    const struct personal_token *k = personal_token_shown(access_of(s), &job->hash, 0);
+    char until_ms[24];
+    (void)snprintf(until_ms, sizeof until_ms, "%" PRIu64, k == NULL ? 0 : k->until_ms);
+    struct pair fields[] = {{"user", job->token.user.text, 0}, {"until_ms", until_ms, 1}};
+    struct record row = {.fields = fields, .fields_count = sizeof fields / sizeof fields[0]};
+    row_send(job, &row);
+}
+
 static void on_committed(void *data, struct status status, const char *message, uint64_t index)
 {
     struct login_job *job = data;
     char *cert = NULL;
-    if (status_is_ok(status)) {
+    if (status_is_ok(status) && job->csr != NULL) {
         status = certificate_sign(job, &cert, &job->msg);
         message = job->msg.text;
     }
@@ -129,8 +153,12 @@ static void on_committed(void *data, struct status status, const char *message, 
     }
     LOG_INFO("logged in", LOG_STR("name", job->token.user.text), LOG_STR("peer", job->address),
              LOG_STR("strength", job->token.strength));
-    session_reply_detail(job->server, job->client, job->request, status, "", index,
-                         bytes_of(cert, strlen(cert)));
+    if (cert != NULL) {
+        session_reply_detail(job->server, job->client, job->request, status, "", index,
+                             bytes_of(cert, strlen(cert)));
+    } else {
+        token_answer(job);
+    }
     mem_free(cert);
     job_free(job);
 }
@@ -153,14 +181,25 @@ static struct status groups_keep_mapped(const struct login_job *job, struct comm
     return status_ok();
 }
 
-/* The subject identifies the user: a changed name claim does not make another user. */
+/* The subject identifies the user: a changed name claim does not make another user. At the first
+ * login, roles that were granted to the account's verified address decide the name. */
+static void user_choose(const struct access *a, struct id_token *token)
+{
+    const struct access_user *u = sso_user_find(a, token->subject);
+    if (u == NULL && token->email[0] != '\0') {
+        u = access_user_find(a, sso_user_name(token->email).text);
+        u = u != NULL && u->holdings != NULL && u->holder_ms == 0 ? u : NULL;
+    }
+    if (u != NULL) {
+        memcpy(token->user.text, u->name, sizeof token->user.text);
+    }
+}
+
 static void login_submit(struct login_job *job)
 {
     struct server *s = job->server;
-    const struct access_user *linked = sso_user_find(access_of(s), job->token.subject);
-    if (linked != NULL) {
-        memcpy(job->token.user.text, linked->name, sizeof job->token.user.text);
-    }
+    user_choose(access_of(s), &job->token);
+    const bool has_email = core_cluster_version(s->core) >= ACCESS_VERSION_PRINCIPALS;
     struct text groups[SSO_GROUPS_MAX];
     char by[2 * NAME_BYTES_MAX], family[SERIAL_STRING_BYTES];
     (void)snprintf(by, sizeof by, "%s/%s", role_name(ROLE_USER), job->token.user.text);
@@ -173,7 +212,10 @@ static void login_submit(struct login_job *job)
                                                 .nonce = job->nonce,
                                                 .family = family,
                                                 .options_index = job->options_index,
-                                                .address = job->address}};
+                                                .address = job->address,
+                                                .email = has_email ? job->token.email : "",
+                                                .token = job->hash,
+                                                .host = job->host}};
     struct status status = groups_keep_mapped(job, &cmd.command_sso_login, &job->msg);
     status = status_is_ok(status) ? pki_serial_draw(family, &job->msg) : status;
     if (!status_is_ok(status)) {
@@ -201,7 +243,8 @@ static void refusal_audit(const struct login_job *job)
 static void on_work(void *data)
 {
     struct login_job *job = data;
-    const struct idp idp = {.options = &job->options, .cancelled = &job->cancelled};
+    const struct idp idp = {
+        .options = &job->options, .cancelled = &job->cancelled, .to_dashboard = job->to_dashboard};
     char nonce[2 * DIGEST_BYTES + 1];
     hex_format(bytes_of(job->nonce.v, DIGEST_BYTES), nonce);
     const struct idp_code code = {.code = job->code, .verifier = job->verifier, .nonce = nonce};
@@ -250,14 +293,37 @@ void logins_stop(struct server *s, void (*next)(struct server *s))
 
 /* ---- Requests ---- */
 
-/* Both addresses are HOST:PORT. */
-static bool same_host(const char *a, const char *b)
+struct login_ask {
+    const struct session *from;
+    const struct message *message;
+    uint64_t number;
+    const char *address; /* of the person */
+};
+
+/* An address is HOST or HOST:PORT, and an IPv6 host has brackets. */
+static size_t host_size(const char *address)
 {
-    const char *port = strrchr(a, ':');
-    return port != NULL && strncmp(a, b, (size_t)(port - a) + 1) == 0;
+    return address[0] == '[' ? strcspn(address, "]") : strcspn(address, ":");
 }
 
-static struct status request_check(struct server *s, const struct session *from, struct errmsg *msg)
+static bool same_host(const char *a, const char *b)
+{
+    return host_size(a) == host_size(b) && strncmp(a, b, host_size(a)) == 0;
+}
+
+static bool is_forwarded(const struct login_ask *r)
+{
+    return r->from->who.role == ROLE_WEB;
+}
+
+static bool returns_to_dashboard(const struct login_ask *r)
+{
+    const struct message *m = r->message;
+    return is_forwarded(r) && strcmp(m->type == MESSAGE_QUERY ? m->query.name : m->admin.name,
+                                     LOGIN_TO_DASHBOARD) == 0;
+}
+
+static struct status request_check(struct server *s, const struct login_ask *r, struct errmsg *msg)
 {
     if (!core_is_leader(s->core)) {
         return status_fail(msg, STATUS_NOT_LEADER, "this scheduler is not the leader");
@@ -265,54 +331,78 @@ static struct status request_check(struct server *s, const struct session *from,
     if (!logins_allow_guests(s)) {
         return status_fail(msg, STATUS_DENIED, "single sign-on is not set up; see skep sso set");
     }
+    if (is_forwarded(r) && core_cluster_version(s->core) < LOGIN_FORWARD_VERSION) {
+        return status_fail(
+            msg, STATUS_UNSUPPORTED,
+            "a login through skep-web needs cluster version %d; see skep cluster finalize",
+            LOGIN_FORWARD_VERSION);
+    }
+    if (returns_to_dashboard(r) && access_of(s)->sso->options.values[SSO_URL] == NULL) {
+        return status_fail(msg, STATUS_DENIED,
+                           "single sign-on is not set up for browsers; see skep sso set --url");
+    }
     size_t running = 0, from_host = 0;
     bool again = false;
     for (const struct login_job *job = s->logins.jobs; job != NULL; job = job->next) {
         running++;
-        from_host += same_host(job->address, link_address(from->link));
-        again = again || job->client == from->handle;
+        from_host += same_host(job->address, r->address);
+        again = again || (job->client == r->from->handle && !is_forwarded(r));
     }
     if (again || running >= LOGINS_RUNNING_MAX || from_host >= LOGINS_HOST_RUNNING_MAX) {
         return status_fail(msg, STATUS_LIMIT, "too many logins are in progress; try again");
     }
-    return ca_key_check(s, msg);
+    return is_forwarded(r) ? status_ok() : ca_key_check(s, msg);
 }
 
-/* The nonce is the digest of the certificate request, so a token is useless for any other key. */
-static struct status code_take(const struct admin *a, struct login_job *job, struct errmsg *msg)
+static struct status token_take(const struct admin *a, struct login_job *job, struct errmsg *msg)
 {
+    const char *host = arg_find(a, "host");
+    (void)snprintf(job->host, sizeof job->host, "%s", host);
+    return strlen(host) < sizeof job->host &&
+                   status_is_ok(digest_parse(arg_find(a, "hash"), &job->hash, NULL)) &&
+                   !digest_is_zero(&job->hash)
+               ? status_ok()
+               : status_fail(msg, STATUS_INVALID, "a forwarded login needs the hash of its token");
+}
+
+/* The nonce is the digest of the certificate request, so an ID token is useless for any other key.
+ * Without a request, it is the digest of the verifier. */
+static struct status code_take(const struct login_ask *r, struct login_job *job, struct errmsg *msg)
+{
+    const struct admin *a = &r->message->admin;
     const char *code = arg_find(a, "code"), *verifier = arg_find(a, "verifier");
-    const char *csr = arg_find(a, "csr");
-    if (code[0] == '\0' || verifier[0] == '\0' || csr[0] == '\0') {
+    const char *secret = is_forwarded(r) ? verifier : arg_find(a, "csr");
+    if (code[0] == '\0' || verifier[0] == '\0' || secret[0] == '\0') {
         return status_fail(msg, STATUS_INVALID, "a login needs code, verifier and csr");
     }
+    TRY(is_forwarded(r) ? token_take(a, job, msg) : status_ok());
     job->code = mem_strdup(code);
     job->verifier = mem_strdup(verifier);
-    job->csr = mem_strdup(csr);
-    const struct bytes part = bytes_of(csr, strlen(csr));
-    return job->code == NULL || job->verifier == NULL || job->csr == NULL
+    job->csr = is_forwarded(r) ? NULL : mem_strdup(secret);
+    const struct bytes part = bytes_of(secret, strlen(secret));
+    return job->code == NULL || job->verifier == NULL || (job->csr == NULL && !is_forwarded(r))
                ? status_of(STATUS_NOMEM)
                : digest_of(&part, 1, &job->nonce);
 }
 
-static struct status job_start(struct server *s, const struct session *from,
-                               const struct message *m, struct errmsg *msg)
+static struct status job_start(struct server *s, const struct login_ask *r, struct errmsg *msg)
 {
     struct login_job *job = mem_zalloc(1, sizeof *job);
     if (job == NULL) {
         return status_of(STATUS_NOMEM);
     }
     *job = (struct login_job){.server = s,
-                              .client = from->handle,
-                              .request = m->request,
+                              .client = r->from->handle,
+                              .request = r->number,
                               .offload = {.work = on_work, .done = on_worked, .data = job},
                               .working = true,
                               .options = sso_options_copy(&access_of(s)->sso->options),
-                              .options_index = access_of(s)->sso->index};
+                              .options_index = access_of(s)->sso->index,
+                              .to_dashboard = returns_to_dashboard(r)};
     job->status = status_fail(&job->msg, STATUS_UNAVAILABLE, "the leader cannot start a thread");
-    (void)snprintf(job->address, sizeof job->address, "%s", link_address(from->link));
+    (void)snprintf(job->address, sizeof job->address, "%s", r->address);
     DL_APPEND(s->logins.jobs, job);
-    struct status status = m->type == MESSAGE_ADMIN ? code_take(&m->admin, job, msg) : status_ok();
+    struct status status = r->message->type == MESSAGE_ADMIN ? code_take(r, job, msg) : status_ok();
     status = status_is_ok(status) ? offload_start(&job->offload, s->loop, msg) : status;
     if (!status_is_ok(status)) {
         job_free(job);
@@ -320,27 +410,47 @@ static struct status job_start(struct server *s, const struct session *from,
     return status;
 }
 
+static bool is_login(const struct message *m)
+{
+    return (m->type == MESSAGE_QUERY || m->type == MESSAGE_ADMIN) &&
+           strcmp(m->type == MESSAGE_QUERY ? m->query.what : m->admin.action, "login") == 0;
+}
+
+static void request_take(struct server *s, struct session *from, const struct login_ask *r)
+{
+    struct errmsg msg = {.text = ""};
+    struct status status = request_check(s, r, &msg);
+    status = status_is_ok(status) ? job_start(s, r, &msg) : status;
+    if (!status_is_ok(status)) {
+        session_reply(s, from, r->number, status.code, msg.text);
+    }
+}
+
 void logins_receive(struct server *s, struct session *from, const struct message *m)
 {
-    const char *name = m->type == MESSAGE_QUERY   ? m->query.what
-                       : m->type == MESSAGE_ADMIN ? m->admin.action
-                                                  : "";
     if (link_queued_bytes(from->link) > LOGINS_GUEST_QUEUE_BYTES_MAX) {
         link_close(from->link, false, "the peer reads too slowly");
         return;
     }
-    if (strcmp(name, "login") != 0) {
+    if (!is_login(m)) {
         s->refused_role++;
         session_refuse(s, from, m->request, STATUS_DENIED,
                        "a peer without a certificate may only log in");
         return;
     }
-    struct errmsg msg = {.text = ""};
-    struct status status = request_check(s, from, &msg);
-    status = status_is_ok(status) ? job_start(s, from, m, &msg) : status;
-    if (!status_is_ok(status)) {
-        session_reply(s, from, m->request, status.code, msg.text);
+    request_take(s, from, &(struct login_ask){from, m, m->request, link_address(from->link)});
+}
+
+void logins_receive_forward(struct server *s, struct session *from, const struct message *m)
+{
+    struct message inner;
+    if (!status_is_ok(message_decode(m->forward.message, &s->decode, &inner, NULL)) ||
+        !is_login(&inner)) {
+        session_reply(s, from, m->request, STATUS_DENIED,
+                      "a request without a token may only log in");
+        return;
     }
+    request_take(s, from, &(struct login_ask){from, &inner, m->request, m->forward.address});
 }
 
 /* ---- Open connections ---- */

@@ -5,6 +5,9 @@
  *     action "login": code exchange and verification on a thread -> command_sso_login is committed
  *                     -> the certificate is signed
  *
+ * skep-web forwards the same requests (proto/login_forward.h). Its action names the hash of a
+ * personal token instead of a certificate request.
+ *
  * The leader redeems the code, so the client secret stays in the cluster, and only tokens from the
  * provider reach the decoder.
  *
@@ -25,6 +28,8 @@ enum {
 bool logins_allow_guests(void *server);
 /* Takes any message of a guest. */
 void logins_receive(struct server *s, struct session *from, const struct message *m);
+/* Takes a forward with LOGIN_CREDENTIAL. */
+void logins_receive_forward(struct server *s, struct session *from, const struct message *m);
 /* Closes the connections of old guests, and of logins that have expired or ended. */
 void logins_tick(struct server *s, struct core_time now);
 /* Aborts the requests to the provider. Calls next when their threads have ended. */

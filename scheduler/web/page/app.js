@@ -8,6 +8,7 @@ import { closeDialog } from "./dialog.js";
 import { h, patch, say } from "./dom.js";
 import { frame, logo, THEME } from "./frame.js";
 import * as live from "./live.js";
+import * as login from "./login.js";
 import { isShown, needs as findNeeds } from "./needs.js";
 import { accessList } from "./page_access.js";
 import { auditList } from "./page_audit.js";
@@ -63,6 +64,7 @@ const PAGES = [
 // ---- Signing in ----
 
 function signIn(token) {
+  login.dismiss();
   live.signOut();
   if (!api.signIn(token)) live.state.refusal = "malformed token";
 }
@@ -75,18 +77,30 @@ function takeToken() {
   signIn(token);
 }
 
+// The provider returns only to the registered address, and a tab's storage belongs to one origin.
+function singleSignOn() {
+  const registered = new URL(`${status.login_url}/`);
+  if (registered.origin === location.origin) login.begin();
+  else location.assign(`${registered}#login`);
+}
+
+const showsCluster = () => api.signedIn() && !login.state.busy && !login.state.refusal;
+
 function signInPage() {
   function onsubmit(event) {
     event.preventDefault();
     signIn(event.target.elements.token.value.trim());
   }
   document.title = titled();
-  return h("main.sign-in", { key: "sign-in" }, h("form.card", { onsubmit },
-    h("h1.logo", logo(), h("span.quiet", status.cluster)),
+  const title = h("h1.logo", logo(), h("span.quiet", status.cluster));
+  if (login.state.busy) return h("main.sign-in", { key: "logging-in" }, h("form.card", title, quiet("Logging in…")));
+  const refusal = login.state.refusal || live.state.refusal;
+  return h("main.sign-in", { key: "sign-in" }, h("form.card", { onsubmit }, title,
+    status.login_url && h("button.primary", { id: "sso", type: "button", onclick: singleSignOn }, "Log in with single sign-on"),
     h("label", { for: "token" }, "Token"),
     h("input.field", { id: "token", type: "password", placeholder: "skep_…", autocomplete: "off", required: true, autofocus: true }),
-    live.state.refusal && h("p.bad.toned", { role: "alert" }, `Refused: ${live.state.refusal}`),
-    h("button.primary", "Open the dashboard"),
+    refusal && h("p.bad.toned", { role: "alert" }, `Refused: ${refusal}`),
+    h("button", { class: !status.login_url && "primary" }, "Open the dashboard"),
     quiet("The token stays in this tab. To sign in with your certificate instead, run:"),
     command("skep dashboard")));
 }
@@ -136,7 +150,7 @@ function draw() {
     clearToast();
   }
   const focused = document.activeElement;
-  live.drawn(() => patch(document.getElementById("app"), api.signedIn() ? signedInPage() : signInPage()));
+  live.drawn(() => patch(document.getElementById("app"), showsCluster() ? signedInPage() : signInPage()));
   // An element that moves with its row loses the focus.
   if (focused !== document.activeElement && focused.isConnected) focused.focus({ preventScroll: true });
 }
@@ -151,6 +165,7 @@ function drawSoon() {
 
 function navigated() {
   takeToken();
+  login.take(signIn);
   const { page, name } = route.current();
   const moved = shown && shown !== `${page}/${name}`;
   shown = `${page}/${name}`;

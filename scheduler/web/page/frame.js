@@ -1,13 +1,14 @@
 // What surrounds every page: the navigation, the bar with the cluster's name, the namespace filter,
 // the search, and the banners.
 
+import * as api from "./api.js";
 import { h } from "./dom.js";
 import { exerciseBanner } from "./exercises.js";
 import * as format from "./format.js";
 import * as live from "./live.js";
 import { matching } from "./page_functions.js";
 import { command } from "./parts.js";
-import { lacksEverywhere, user } from "./permissions.js";
+import { lacksEverywhere, user, whoami } from "./permissions.js";
 import * as route from "./route.js";
 import { status } from "./status.js";
 import * as usage from "./usage.js";
@@ -88,6 +89,11 @@ function turnTheme() {
   localStorage.setItem(THEME, root.dataset.theme);
 }
 
+function signOut() {
+  if (whoami().data?.items[0]?.personal_token) api.post(route.api("actions/personal_token.end"), {}).catch(() => {});
+  live.signOut();
+}
+
 function topBar(address, functions) {
   const { paused, connected } = live.state;
   const [tone, text] = paused ? ["idle", "Paused"] : connected && !status.lost ? ["good", "Live"] : ["warn", "Connecting"];
@@ -96,7 +102,7 @@ function topBar(address, functions) {
       h("i.dot", { class: tone }), text, h("span.unseen", paused ? ": resume" : ": pause")),
     h("button.plain", { id: "theme", type: "button", title: "Dark or light", "aria-label": "Dark or light", onclick: turnTheme },
       icon("M10 2.5a7.5 7.5 0 1 0 .01 0zM10 3v14M12 4v12M14 5v10M16 7v6")),
-    h("button.plain", { id: "sign-out", type: "button", title: "Forget the token", "aria-label": "Sign out", onclick: () => live.signOut() },
+    h("button.plain", { id: "sign-out", type: "button", title: "Forget the token", "aria-label": "Sign out", onclick: signOut },
       user() && h("span.wide", user()), icon("M8 3H3v14h5M8 10h10M14 6l4 4-4 4")));
 }
 

@@ -41,6 +41,7 @@ const KINDS = new Map(Object.entries({
   scheduler_incomplete: ["bad", "scheduler", "lacks stored data"],
   audit_fills_disk: ["bad", "cluster", "The audit log is filling the disk"],
   certificate_expires: ["warn", "cluster", "A certificate expires"],
+  credential_expires: ["warn", "cluster", "A credential expires"],
   clock_apart: ["bad", "cluster", "The clocks disagree"],
   node_lost: ["bad", "node", "is lost"],
   node_unusable: ["bad", "node", "cannot start cells"],

@@ -458,6 +458,14 @@ class Limits(Case):
         third.send(head("GET", "/events"))
         self.assertEqual((third.head().status, idle.rest(), self.h1().rest()), (200, b"", b""))
 
+    def test_a_client_that_does_not_read_its_answer_makes_room(self) -> None:
+        self.serve(connections_max=2)
+        busy, slow = self.h1(), self.h1()
+        busy.send(head("GET", "/events"))
+        slow.send(head("GET", f"/zeros?{16 * MIB}"))
+        self.assertEqual((busy.head().status, slow.head().status), (200, 200))
+        self.assertEqual(self.h1().ask("/hello").status, 200)
+
     def test_1000_event_streams_and_300_stalled_clients_disturb_nobody(self) -> None:
         self.serve()
         ones, twos = [self.h1() for _ in range(500)], [self.h2() for _ in range(5)]

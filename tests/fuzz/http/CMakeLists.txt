@@ -20,3 +20,8 @@ skep_fuzz(http_affinity_fuzz
   SOURCES affinity_fuzz.c
   LINK scheduler_web_formats
   CORPUS ${CMAKE_SOURCE_DIR}/tests/fuzz/corpus/http_affinity_fuzz)
+
+skep_fuzz(page_login_fuzz
+  SOURCES page_login_fuzz.c
+  LINK scheduler_web_routing
+  CORPUS ${CMAKE_SOURCE_DIR}/tests/fuzz/corpus/page_login_fuzz)

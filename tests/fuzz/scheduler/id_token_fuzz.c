@@ -1,14 +1,28 @@
 /* An identity provider's answers. The input is tried as TOKEN, a line end and KEYS; and as claims
- * with a good signature, which a fuzzer cannot find by itself. */
+ * with a good signature, which a fuzzer cannot find by itself. It is also the answer of
+ * UserInfo. */
 #include "scheduler/sso/id_token.h"
 #include "tests/lib/id_token_signer.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
+static struct bytes input;
+
+static struct status userinfo_fetch(void *data, struct bytes *out, struct errmsg *msg)
+{
+    (void)data;
+    (void)msg;
+    *out = input;
+    return status_ok();
+}
+
 static void verify(const struct sso_options *options, struct bytes text, struct bytes keys)
 {
-    const struct id_token_rules rules = {
-        .options = options, .keys = keys, .nonce = "n", .now_s = 1700000000};
+    const struct id_token_rules rules = {.options = options,
+                                         .keys = keys,
+                                         .nonce = "n",
+                                         .now_s = 1700000000,
+                                         .userinfo = userinfo_fetch};
     struct id_token token = {0};
     struct errmsg msg = {.text = ""};
     struct name name;
@@ -41,6 +55,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (size == 0) {
         return 0;
     }
+    input = bytes_of(data, size);
     const uint8_t *end = memchr(data, '\n', size);
     const size_t line = end == NULL ? size : (size_t)(end - data);
     verify(&options, bytes_of(data, line), bytes_of(data + line, size - line));

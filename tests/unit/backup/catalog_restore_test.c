@@ -226,6 +226,7 @@ static const struct {
     {"keys", true},
     {"uploads", true},           /* Backups leave out the parts of unfinished uploads. */
     {"jobs_count", true},        /* The core loads invocations, which restore_test.c compares. */
+    {"personal_tokens", true},   /* Their users may be other people now. */
     {"audit", false},            /* The new log names the head of the old log. */
     {"pool_family_next", false}, /* It skips the machines that joined after the backup. */
     {"machines", false},         /* A machine has joined only when its node returns. */
@@ -272,6 +273,12 @@ static void every_kind_of_state_comes_back_or_is_an_exception(void **state)
     (void)state;
     enum { EXCEPTIONS = sizeof exceptions / sizeof exceptions[0] };
     struct state after;
+    /* Newer than the version of lost_cluster, whose replay has a fixed result. */
+    backup.personal_tokens =
+        &(struct state_personal_token){{{2}}, "olga", NEW_FAMILY, "", 1, 2 * NOW_MS};
+    backup.certificates =
+        &(struct state_certificate){"sam", SERIAL("4ddddddddddddddd"), "", 1, 1, 2 * NOW_MS};
+    backup.personal_tokens_count = backup.certificates_count = 1;
     OK(restore_as(RESTORE_SAME_CA));
     assert_string_equal(said.text, "");
     OK(catalog_export(&cluster, &arena, &after));

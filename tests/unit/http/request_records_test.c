@@ -31,7 +31,7 @@ void upstream_request_cancel(struct upstream_request *r)
 
 static void a_namespace_at_its_limit_leaves_counts_to_the_others(void **state)
 {
-    struct request_records r = {.access_log = false};
+    struct request_records r = {.counts = NULL};
     (void)state;
     for (unsigned report = 0; report < 2; report++) {
         for (unsigned i = 0; i < 2 * REQUEST_COUNTS_MAX; i++) {

@@ -605,13 +605,14 @@ static void a_state_of_version_8_keeps_its_bytes(void **state)
     struct state_binding binding = {.used_ms = 3, .reviewed_ms = 4, .reviewed_by = "b"};
     struct state_api_token token = {.reviewed_ms = 5, .reviewed_by = "c"};
     struct state_use use = {.binding = 6};
-    struct state_sso_user user = {"a", "b", "c", &text, 1, "d", "e", 2, 3};
+    struct state_sso_user user = {"a", "b", "c", &text, 1, "d", "e", 2, 3, NULL};
     struct state_sso_nonce nonce = {digest, 4};
     struct state_sso sso = {&pair, 1, 7, &user, 1, &nonce, 1};
     struct state_inventory inventory = {bytes, "a", 2, true, 3, 4};
     struct state_inventory_use subject = {2, "a", digest, "b", digest, 3};
-    struct state_finding finding = {"a",  "b", "c", "d", "e",  "f", "g", "h", bytes, 2,  3,   4,
-                                    true, 5,   6,   7,   true, 8,   "j", 9,   "k",   10, "l", "m"};
+    struct state_finding finding = {"a", "b", "c", "d",  "e", "f", "g", "h",  bytes,
+                                    2,   3,   4,   true, 5,   6,   7,   true, 8,
+                                    "j", 9,   "k", 10,   "l", "m", 0};
     struct state_vulns vulns = {&inventory, 1, &subject, 1, &finding, 1, 2, "a", "b", 3};
     const struct state s = {.cluster_version = 8,
                             .access_reviews_ms = 9,

@@ -114,8 +114,9 @@ static void a_directory_is_required_for_the_namespace_and_the_access(void **stat
 {
     (void)state;
     static struct text namespaces[] = {{"team"}};
-    static struct directory_report up = {"data", namespaces, 1, false, ""};
-    static struct directory_report down = {"data", namespaces, 1, true, "it does not answer"};
+    static struct directory_report up = {"data", namespaces, 1, false, "", false};
+    static struct directory_report down = {"data", namespaces,           1,
+                                           true,   "it does not answer", false};
     static struct volume_inventory offers = {.directories = &up, .directories_count = 1};
     static struct volume_inventory hangs = {.directories = &down, .directories_count = 1};
     static struct volume_use reads = {.directory = "data"};
@@ -132,6 +133,33 @@ static void a_directory_is_required_for_the_namespace_and_the_access(void **stat
     assert_int_equal(yard_failing(function_with("other/f", 0, &reads), b), FAILS(DIRECTORY));
 }
 
+static void phi_writes_only_to_a_directory_that_is_declared_encrypted(void **state)
+{
+    (void)state;
+    static struct text all[] = {{"*"}};
+    static struct directory_report directories[] = {{"plain", all, 1, true, "", false},
+                                                    {"safe", all, 1, true, "", true}};
+    static struct volume_inventory offers = {.directories = directories, .directories_count = 2};
+    static struct volume_use uses[] = {{.directory = "plain", .write = true},
+                                       {.directory = "plain"},
+                                       {.directory = "safe", .write = true}};
+    static const char *const names[] = {"f", "g", "h"};
+    struct yard_node *n = node_with("n", &offers);
+    for (size_t i = 0; i < 3; i++) {
+        struct yard_function *f = yard_function(names[i], 10, 10);
+        f->spec.data_class = "phi";
+        f->spec.volumes = &uses[i];
+        f->spec.volumes_count = 1;
+        yard_ask(f);
+        n->facts.encrypted_only = false;
+        yard_describe(n);
+        assert_int_equal(yard_failing(f, n), 0);
+        n->facts.encrypted_only = true;
+        yard_describe(n);
+        assert_int_equal(yard_failing(f, n), i == 0 ? FAILS(DIRECTORY) : 0);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -141,6 +169,7 @@ int main(void)
         YARD_TEST(a_node_with_the_cache_comes_first_however_busy),
         YARD_TEST(spreading_comes_before_the_cache),
         YARD_TEST(a_directory_is_required_for_the_namespace_and_the_access),
+        YARD_TEST(phi_writes_only_to_a_directory_that_is_declared_encrypted),
     };
     return cmocka_run_group_tests_name("fleet volumes", tests, NULL, NULL);
 }

@@ -9,14 +9,15 @@ static void a_person_without_a_binding_is_refused_everywhere(void **state)
         struct any r;
         const struct access_row *row = any_fill(&r, n / 2, n % 2 == 0 ? "" : "a/f", "");
         if (pass(w, NOBODY, &r.m)) {
-            assert_non_null(strstr("whoami renew call_cancel credit items sso.logout", row->name));
+            assert_non_null(strstr(
+                "whoami renew call_cancel credit items sso.logout personal_token.end", row->name));
             open++;
         } else if (r.m.type == MESSAGE_QUERY || r.m.type == MESSAGE_ADMIN) {
             assert_non_null(strstr(w->text, "DENIED"));
             assert_non_null(strstr(w->text, "alice"));
         }
     }
-    assert_int_equal(open, 12);
+    assert_int_equal(open, 14);
     assert_false(call(w, NOBODY, 7, "a/f"));
     expect(w, "u3 call_reply 7 DENIED nobody lacks function.call in a; an owner of the namespace "
               "or alice can grant it: skep access grant nobody invoker --in a\n");
@@ -679,7 +680,7 @@ static void a_log_of_a_deleted_namespace_is_not_its_successors(void **state)
     ALICE_DOES(w, NAMESPACE_END, namespace_end, .name = "a");
     ALICE_DOES(w, NAMESPACE_PUT, namespace_put, .name = "a", .owner = "nobody");
     assert_false(read_log(w, NOBODY, "a/f", old));
-    assert_true(read_log(w, ALICE, "a/f", old));
+    assert_false(read_log(w, ALICE, "a/f", old));
     assert_true(read_log(w, NOBODY, "a/f", id_make(w->now.unix_ms, 2, 3)));
 }
 

@@ -24,6 +24,7 @@ static struct sso_options options;
 static struct buffer text, keys;
 static struct id_token token;
 static struct errmsg said;
+static const char *userinfo;
 
 static void option(const char *key, const char *value)
 {
@@ -60,10 +61,21 @@ static void sign_with(const cjose_jwk_t *key, const char *alg, json_t *changes)
     json_decref(changes);
 }
 
+static struct status userinfo_fetch(void *data, struct bytes *out, struct errmsg *msg)
+{
+    (void)data;
+    (void)msg;
+    *out = bytes_of(userinfo, strlen(userinfo));
+    return status_ok();
+}
+
 static enum status_code verify(void)
 {
-    const struct id_token_rules rules = {
-        .options = &options, .keys = bytes_of(keys.data, keys.size), .nonce = "n", .now_s = NOW_S};
+    const struct id_token_rules rules = {.options = &options,
+                                         .keys = bytes_of(keys.data, keys.size),
+                                         .nonce = "n",
+                                         .now_s = NOW_S,
+                                         .userinfo = userinfo != NULL ? userinfo_fetch : NULL};
     id_token_close(&token);
     return id_token_verify(bytes_of(text.data, text.size), &rules, &token, &said).code;
 }
@@ -134,7 +146,7 @@ static void each_bad_claim_is_named(void **state)
         {"{'sub':''}", "sub"},
         {"{'sub':7}", "sub"},
         {"{'preferred_username':null}", "--name-claim"},
-        {"{'preferred_username':'a/b'}", "may hold only"},
+        {"{'preferred_username':'a/b'}", NULL},
         {"{'groups':'sre'}", NULL},
         {"{'groups':null}", NULL},
         {"{'groups':{}}", "neither a string nor an array"},
@@ -157,6 +169,29 @@ static void other_claims_can_be_chosen(void **state)
     expect_of("{'email':'a@b.c','acrs':['c1'],'realm':{'roles':['x','y']}}", NULL);
     assert_string_equal(token.user.text, "a_b.c");
     assert_int_equal(token.groups_count, 2);
+}
+
+static void userinfo_adds_the_claims_of_the_same_account(void **state)
+{
+    (void)state;
+    userinfo =
+        "{\"sub\":\"s\",\"preferred_username\":\"Ida\",\"groups\":[\"x\",\"y\"],\"acr\":\"phr\"}";
+    expect_of("{'sub':'s','preferred_username':null,'groups':null}", NULL);
+    assert_string_equal(token.user.text, "ida");
+    assert_int_equal(token.groups_count, 2);
+    expect_of("{'sub':'t','preferred_username':null}", "another account");
+    expect_of("{'sub':'s','groups':null,'acr':null}", "weaker than demanded");
+    userinfo = NULL;
+}
+
+static void only_a_verified_address_is_kept(void **state)
+{
+    (void)state;
+    expect_of("{'email':'a@b.c'}", NULL);
+    assert_string_equal(token.email, "");
+    expect_of("{'email':'a+x@b.c','email_verified':true,'preferred_username':null}", NULL);
+    assert_string_equal(token.email, "a+x@b.c");
+    assert_null(strchr(token.user.text, '+'));
 }
 
 static void unsigned_and_symmetric_tokens_are_refused(void **state)
@@ -243,6 +278,8 @@ int main(void)
         TEST(rsa_and_ec_signatures_are_accepted),
         TEST(each_bad_claim_is_named),
         TEST(other_claims_can_be_chosen),
+        TEST(userinfo_adds_the_claims_of_the_same_account),
+        TEST(only_a_verified_address_is_kept),
         TEST(unsigned_and_symmetric_tokens_are_refused),
         TEST(only_a_published_and_strong_key_counts),
         TEST(groups_and_bytes_are_bounded),

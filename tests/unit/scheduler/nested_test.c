@@ -536,9 +536,9 @@ static void calls_end_when_the_namespace_of_the_callee_becomes_private(void **st
     apply(w, (struct command){.type = COMMAND_NAMESPACE_SET,
                               .command_namespace_set = {"shop", "yes", ""}});
     CALL(1, "shop/child");
-    said(w, "DENIED namespace shop became private after this revision of parent");
+    said(w, "DENIED parent has no valid binding to call shop/child");
     SPAWN(1, "shop/child", "k");
-    said(w, "DENIED namespace shop became private after this revision of parent");
+    said(w, "DENIED parent has no valid binding to call shop/child");
     CALL(1, "child");
     said(w, "start i3 child");
     apply(w, (struct command){.type = COMMAND_NAMESPACE_SET,

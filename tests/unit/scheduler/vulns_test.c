@@ -8,6 +8,7 @@
 #include "common/store/digest.h"
 #include "proto/codec.h"
 #include "scheduler/state/catalog_restore.h"
+#include "scheduler/state/revision_history.h"
 #include "scheduler/state/vulns.h"
 
 #include <stdio.h>
@@ -353,10 +354,44 @@ static void a_report_reaches_a_canary(void **state)
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
+static void a_finding_stays_while_an_earlier_revision_may_serve(void **state)
+{
+    (void)state;
+    catalog.cluster_version = ACCESS_VERSION_PRINCIPALS;
+    deploy(1, "", STILL_OLD);
+    report(STILL_OLD, "CVE-1", VULN_HIGH);
+    scan_end();
+    struct command record = {
+        .type = COMMAND_REVISION_RECORD,
+        .command_revision_record = {.name = "f", .revision = {{1}}, .proof = PROOF_SERVED}};
+    assert_int_equal(apply(record), STATUS_OK);
+    deploy(2, "", CURED);
+    report(CURED, NULL, 0);
+    scan_end();
+    assert_int_equal(state_of("default"), FINDING_OPEN);
+    record.command_revision_record.finished_order =
+        catalog_current(catalog_function_find(&catalog, "f"))->order;
+    assert_int_equal(apply(record), STATUS_OK);
+    scan_end();
+    assert_int_equal(state_of("default"), FINDING_FIXED);
+}
+
+static void an_exception_keeps_the_record_of_a_missed_deadline(void **state)
+{
+    (void)state;
+    catalog.cluster_version = ACCESS_VERSION_PRINCIPALS;
+    const uint64_t due_ms = finding("", "CVE-1")->found_ms + time_to_fix("CVE-1");
+    now_ms = due_ms + DAY;
+    assert_int_equal(decide(true, 0, DAY, "later"), STATUS_OK);
+    assert_int_equal(finding("", "CVE-1")->missed_ms, due_ms);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(deadlines_follow_severity_and_settings),
+        TEST(a_finding_stays_while_an_earlier_revision_may_serve),
+        TEST(an_exception_keeps_the_record_of_a_missed_deadline),
         TEST(a_raised_severity_counts_from_the_scan_that_raised_it),
         TEST(a_new_image_keeps_the_clock_until_the_package_is_gone),
         TEST(an_old_image_counts_while_a_function_uses_it),

@@ -1,0 +1,484 @@
+#include "scheduler/state/principals/access_callers.h"
+
+#include "common/dates.h"
+#include "common/store/digest.h"
+#include "proto/nested.h"
+#include "scheduler/state/access_internal.h"
+#include "scheduler/state/access_private.h"
+#include "scheduler/state/namespace_limits.h"
+#include "scheduler/state/revision_history.h"
+
+#include <stdio.h>
+#include <string.h>
+
+enum { READABLE_BYTES = 28 }; /* of a function's name, in a user name that has a digest */
+
+#define CALLER_ROLE "invoker"
+
+/* ---- Names ---- */
+
+/* Only a name with a digest has two dots in a row. */
+struct name access_caller_name(const char *function)
+{
+    struct name out = {.text = ""};
+    const struct bytes name = bytes_of(function, strlen(function));
+    if (strchr(function, '.') == NULL &&
+        name.size + strlen(ACCESS_CALLER_PREFIX) <= NAME_BYTES_MAX) {
+        (void)snprintf(out.text, sizeof out.text, ACCESS_CALLER_PREFIX "%.54s", function);
+    } else {
+        struct digest d;
+        char hex[DIGEST_STRING_BYTES];
+        (void)mem_must(status_is_ok(digest_of(&name, 1, &d)) ? &d : NULL);
+        digest_format(&d, hex);
+        (void)snprintf(out.text, sizeof out.text, ACCESS_CALLER_PREFIX "%.*s..%.24s",
+                       READABLE_BYTES, function, hex);
+    }
+    char *slash = strchr(out.text, '/');
+    if (slash != NULL) {
+        *slash = '.';
+    }
+    return out;
+}
+
+static bool has_prefix(const char *name)
+{
+    return strncmp(name, ACCESS_CALLER_PREFIX, strlen(ACCESS_CALLER_PREFIX)) == 0;
+}
+
+bool access_is_caller(const struct access_user *u)
+{
+    return u != NULL && has_prefix(u->name) && u->holder_ms == 0 && u->link == NULL &&
+           !u->emergency;
+}
+
+static bool has_callers(const struct catalog *c)
+{
+    return catalog_cluster_version(c) >= ACCESS_VERSION_PRINCIPALS;
+}
+
+struct status access_caller_name_check(const struct catalog *c, const char *name,
+                                       struct errmsg *msg)
+{
+    const struct access_user *u = access_user_find(&c->access, name);
+    return has_callers(c) && has_prefix(name) && (u == NULL || access_is_caller(u))
+               ? status_fail(msg, STATUS_DENIED,
+                             "%s: names that begin with " ACCESS_CALLER_PREFIX
+                             " are reserved for functions",
+                             name)
+               : status_ok();
+}
+
+static struct access_user *caller_find(const struct access *a, const char *function)
+{
+    struct access_user *u = access_user_find(a, access_caller_name(function).text);
+    return access_is_caller(u) ? u : NULL;
+}
+
+/* ---- Calls ---- */
+
+static bool is_foreign(const char *function, const struct access_scope *callee)
+{
+    const struct access_scope own = access_scope_of(function);
+    const struct access_scope space = access_scope_namespace(&own);
+    return !access_scope_holds(&space, callee);
+}
+
+bool access_caller_is_granted(const struct access *a, const char *function,
+                              const struct access_scope *callee, uint64_t at_ms)
+{
+    const struct access_user *u = is_foreign(function, callee) ? caller_find(a, function) : NULL;
+    for (const struct access_holding *h = u == NULL ? NULL : u->holdings; h != NULL;
+         h = h->hh.next) {
+        for (const struct access_binding *b = h->bindings; b != NULL; b = b->next) {
+            if (b->caller[0] == '\0' && access_binding_live(b, at_ms) &&
+                access_scope_holds(&b->scope, callee) &&
+                (access_role_usable(a, b->role, &b->scope, callee) & MAY(FUNCTION_CALL)) != 0) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+/* Before functions had bindings, a deploy was authorized for the namespace as it was then. Returns
+ * what has happened to the namespace since; NULL: nothing. */
+static const char *change_since(const struct access *a, const struct catalog_revision *r,
+                                const struct access_scope *callee, bool enforced)
+{
+    const struct access_namespace *n =
+        access_namespace_find(a, access_scope_namespace(callee).text);
+    return n == NULL                                                ? NULL
+           : (enforced || n->is_private) && n->time_ms > r->time_ms ? "was created"
+           : n->private_ms > r->time_ms                             ? "became private"
+                                                                    : NULL;
+}
+
+struct status access_caller_check(const struct catalog *c, const struct nested_request *r,
+                                  const struct access_binding **used, struct errmsg *msg)
+{
+    const char *function = r->from->spec.name;
+    const struct access_scope scope = access_scope_of(r->callee);
+    *used = NULL;
+    if (!has_callers(c)) {
+        const char *change = change_since(&c->access, r->from, &scope, r->enforced);
+        return change == NULL
+                   ? status_ok()
+                   : status_fail(msg, STATUS_DENIED,
+                                 "namespace %s %s after this revision of %s; deploy a "
+                                 "new revision to call %s",
+                                 access_scope_namespace(&scope).text, change, function, r->callee);
+    }
+    const struct access_user *u = caller_find(&c->access, function);
+    *used = access_binding_giving(&c->access, u, r->rights, &scope, r->at_ms);
+    if (u != NULL && u->suspended) {
+        return access_refusal(&c->access, u->name, r->rights, &scope, r->at_ms, msg);
+    }
+    return *used != NULL || (!r->enforced && !access_is_private(&c->access, &scope))
+               ? status_ok()
+               : status_fail(msg, STATUS_DENIED,
+                             "%s has no valid binding to call %s; an owner there can run: skep "
+                             "access grant %s " CALLER_ROLE " --in %s",
+                             function, r->callee, access_caller_name(function).text, scope.text);
+}
+
+/* ---- Deployed bindings ---- */
+
+/* Until when the user may call there: 0 for no end, and `at_ms` if the user may not. */
+static uint64_t right_end_ms(const struct access *a, const char *user,
+                             const struct access_scope *scope, uint64_t at_ms)
+{
+    const struct access_user *u = access_user_find(a, user);
+    const struct access_binding *b;
+    while (at_ms != 0 &&
+           (b = access_binding_giving(a, u, MAY(FUNCTION_CALL), scope, at_ms)) != NULL) {
+        at_ms = b->until_ms;
+    }
+    return at_ms;
+}
+
+/* The calls must not end when an administrator leaves, or when the API token of a deploy expires.
+ * Outside of mode enforce, a deployer may have no right that could end. */
+static bool depends_on(const struct catalog *c, const char *actor, const struct access_scope *scope)
+{
+    const struct access_user *u = access_user_find(&c->access, actor);
+    return access_is_private(&c->access, scope) ||
+           (right_end_ms(&c->access, actor, scope, c->time_ms) != c->time_ms &&
+            !access_in_emergency(u, c->time_ms) &&
+            (access_rights(u, &access_cluster, UINT64_MAX) & MAY(FUNCTION_CALL)) == 0);
+}
+
+static struct access_binding *deployed_find(const struct access *a, const char *function,
+                                            const struct access_scope *scope)
+{
+    const struct access_user *u = caller_find(a, function);
+    const struct access_holding *h = NULL;
+    if (u != NULL) {
+        HASH_FIND_STR(u->holdings, scope->text, h);
+    }
+    struct access_binding *b = h == NULL ? NULL : h->bindings;
+    while (b != NULL && b->caller[0] == '\0') {
+        b = b->next;
+    }
+    return b;
+}
+
+/* Adds a permanent binding without a creator. NULL: a person has the function's user name, or the
+ * table is full. */
+static struct access_binding *deployed_add(struct catalog *c, const char *function,
+                                           const struct access_scope *scope)
+{
+    const struct name name = access_caller_name(function);
+    const struct access_user *u = access_user_find(&c->access, name.text);
+    if ((u != NULL && !access_is_caller(u)) ||
+        !status_is_ok(access_bindings_make_room(c, 1, NULL))) {
+        return NULL;
+    }
+    struct access_binding like = {.id = access_binding_id(c),
+                                  .user = access_user_put(&c->access, name.text),
+                                  .role = access_role_find(&c->access, CALLER_ROLE),
+                                  .scope = *scope,
+                                  .time_ms = c->time_ms};
+    (void)snprintf(like.caller, sizeof like.caller, "%s", function);
+    (void)snprintf(like.reason, sizeof like.reason, "calls of %s", function);
+    access_binding_put(&c->access, &like);
+    return access_binding_find(&c->access, like.id);
+}
+
+/* False: the callee needs no binding, or its namespace does not exist. */
+static bool callee_take(const struct catalog *c, const struct function_spec *spec, size_t at,
+                        struct access_scope *out)
+{
+    struct name callee;
+    if (!status_is_ok(nested_callee(spec->name, spec->calls[at].text, &callee, NULL))) {
+        return false;
+    }
+    *out = access_scope_of(callee.text);
+    return is_foreign(spec->name, out) &&
+           access_has_namespace(&c->access, access_scope_namespace(out).text);
+}
+
+static void binding_record(struct catalog *c, const struct command *cmd,
+                           const struct access_binding *b)
+{
+    char detail[sizeof "role=" CALLER_ROLE " in= reason=" + ACCESS_SCOPE_BYTES +
+                ACCESS_REASON_BYTES];
+    (void)snprintf(detail, sizeof detail, "role=" CALLER_ROLE " in=%s reason=%s", b->scope.text,
+                   b->reason);
+    audit_chain_add(c, &(struct audit_entry){.who = cmd->by,
+                                             .action = "access.grant",
+                                             .object = b->user->name,
+                                             .detail = detail,
+                                             .count = 1});
+}
+
+static void end_tell(const struct access_binding *b, struct errmsg *msg)
+{
+    char date[DATE_STRING_BYTES];
+    date_format(b->until_ms, date);
+    if (b->until_ms != 0 && msg != NULL && msg->text[0] == '\0') {
+        (void)status_fail(msg, STATUS_OK, "%s can call %s only until %s, when your own right ends",
+                          b->caller, b->scope.text, date);
+    }
+}
+
+/* New code has the right of its deployer, even if the earlier code's right lasted longer. */
+static void callee_bind(struct catalog *c, const struct command *cmd,
+                        const struct catalog_revision *r, const struct access_scope *scope,
+                        struct errmsg *msg)
+{
+    const char *actor = access_actor(cmd), *function = r->spec.name;
+    const struct access_scope own = access_scope_of(function);
+    const bool delegated = depends_on(c, actor, scope);
+    const uint64_t until_ms = delegated ? right_end_ms(&c->access, actor, scope, c->time_ms) : 0;
+    struct access_binding *b = deployed_find(&c->access, function, scope);
+    if (b != NULL && r->index != c->index && b->until_ms - 1 >= until_ms - 1) {
+        return;
+    }
+    const bool known = b != NULL && strcmp(b->by, actor) == 0 && access_binding_live(b, c->time_ms);
+    if (b == NULL && status_is_ok(namespace_fits(c, STORED_BINDINGS,
+                                                 access_scope_namespace(&own).text, 1, msg))) {
+        b = deployed_add(c, function, scope);
+    }
+    if (b == NULL) {
+        return;
+    }
+    b->delegated = delegated;
+    b->until_ms = until_ms;
+    (void)snprintf(b->by, sizeof b->by, "%s", actor);
+    end_tell(b, msg);
+    if (!known) {
+        binding_record(c, cmd, b);
+    }
+}
+
+static bool is_named(const struct catalog_function *f, const struct access_scope *scope)
+{
+    const struct catalog_revision *r = f->revisions;
+    while (r != NULL && !nested_names(&r->spec, qname_strip_default(scope->text))) {
+        r = r->next;
+    }
+    return r != NULL;
+}
+
+/* Ends the function's deployed bindings that no stored revision needs, or all its bindings if the
+ * function is gone. An instance of an earlier revision may still be running. */
+static void unneeded_end(struct catalog *c, const char *function)
+{
+    const struct catalog_function *f = catalog_function_find(c, function);
+    struct access_user *u = caller_find(&c->access, function);
+    if (u == NULL) {
+        return;
+    }
+    struct access_holding *h, *next_holding;
+    HASH_ITER(hh, u->holdings, h, next_holding) {
+        for (struct access_binding *b = h->bindings, *next; b != NULL; b = next) {
+            next = b->next;
+            if (f == NULL || (b->caller[0] != '\0' && !is_named(f, &b->scope))) {
+                access_binding_free(&c->access, b);
+            }
+        }
+    }
+    access_user_tidy(&c->access, u);
+}
+
+static void revision_bind(struct catalog *c, const struct command *cmd, const char *function,
+                          const struct digest *revision, struct errmsg *msg)
+{
+    const struct catalog_revision *r =
+        catalog_revision_find(catalog_function_find(c, function), revision);
+    struct access_scope scope;
+    for (size_t at = 0; r != NULL && at < r->spec.calls_count; at++) {
+        if (callee_take(c, &r->spec, at, &scope) &&
+            !access_caller_is_granted(&c->access, function, &scope, c->time_ms)) {
+            callee_bind(c, cmd, r, &scope, msg);
+        }
+    }
+    unneeded_end(c, function);
+}
+
+/* The leader's own rollbacks add no callee. */
+static void rollback_bind(struct catalog *c, const struct command *cmd, struct errmsg *msg)
+{
+    const struct command_function_rollback *m = &cmd->command_function_rollback;
+    if (access_actor(cmd)[0] == '\0') {
+        return;
+    }
+    revision_bind(c, cmd, m->name, &m->revision, msg);
+    for (size_t k = 0; k < m->others_count; k++) {
+        revision_bind(c, cmd, m->others[k].name, &m->others[k].revision, msg);
+    }
+}
+
+/* ---- Rights that change ---- */
+
+/* A binding that has expired stays, so that the calls resume if the deployer's right returns. */
+static void delegated_update(struct catalog *c, struct errmsg *msg)
+{
+    const struct access_binding *first = NULL;
+    unsigned ended = 0;
+    for (struct access_binding *b = c->access.bindings; b != NULL; b = b->hh.next) {
+        if (!b->delegated) {
+            continue;
+        }
+        const bool was_live = access_binding_live(b, c->time_ms);
+        const uint64_t until_ms = right_end_ms(&c->access, b->by, &b->scope, c->time_ms);
+        b->until_ms = was_live || until_ms != c->time_ms ? until_ms : b->until_ms;
+        if (was_live && !access_binding_live(b, c->time_ms) && ended++ == 0) {
+            first = b;
+        }
+    }
+    if (first != NULL && msg != NULL) {
+        const size_t used = strlen(msg->text);
+        (void)snprintf(msg->text + used, sizeof msg->text - used, "%s%s can no longer call %s%s",
+                       used == 0 ? "" : "; ", first->caller, first->scope.text,
+                       ended > 1 ? ", and other calls end too" : "");
+    }
+}
+
+void access_callers_confine(struct catalog *c, const struct access_scope *space)
+{
+    for (struct access_binding *b = c->access.bindings; b != NULL; b = b->hh.next) {
+        b->delegated =
+            b->delegated || (b->caller[0] != '\0' && access_scope_holds(space, &b->scope));
+    }
+}
+
+/* The name may go to another person. */
+static void deployer_end(struct catalog *c, const char *name)
+{
+    struct access_binding *b, *next;
+    HASH_ITER(hh, c->access.bindings, b, next) {
+        if (b->delegated && strcmp(b->by, name) == 0) {
+            access_binding_end(&c->access, b);
+        }
+    }
+}
+
+static bool is_deployed(const struct catalog *c, const struct access_user *u)
+{
+    const struct catalog_function *f = c->functions;
+    while (f != NULL && strcmp(access_caller_name(f->name).text, u->name) != 0) {
+        f = f->hh.next;
+    }
+    return f != NULL;
+}
+
+/* A role can be granted before the function's first deploy. Another team's namespace of the same
+ * name must not get it. */
+static void undeployed_end(struct catalog *c, const char *space)
+{
+    char prefix[sizeof ACCESS_CALLER_PREFIX + NAME_BYTES_MAX + 1];
+    const size_t size = strlen(space);
+    (void)snprintf(prefix, sizeof prefix, ACCESS_CALLER_PREFIX "%.*s%s",
+                   size < READABLE_BYTES ? (int)size : READABLE_BYTES, space,
+                   size < READABLE_BYTES ? "." : "");
+    struct access_binding *b, *next;
+    HASH_ITER(hh, c->access.bindings, b, next) {
+        if (access_is_caller(b->user) && strncmp(b->user->name, prefix, strlen(prefix)) == 0 &&
+            !is_deployed(c, b->user)) {
+            access_binding_end(&c->access, b);
+        }
+    }
+}
+
+void access_callers_follow(struct catalog *c, const struct command *cmd, struct errmsg *msg)
+{
+    switch (has_callers(c) ? cmd->type : COMMAND_NONE) {
+    case COMMAND_DEPLOY:
+        revision_bind(c, cmd, cmd->command_deploy.spec->name, &cmd->command_deploy.revision, msg);
+        break;
+    case COMMAND_FUNCTION_ROLLBACK:
+        rollback_bind(c, cmd, msg);
+        break;
+    case COMMAND_FUNCTION_DELETE:
+        unneeded_end(c, cmd->command_function_delete.name);
+        break;
+    case COMMAND_NAMESPACE_PUT:
+        undeployed_end(c, cmd->command_namespace_put.name);
+        break;
+    case COMMAND_NAMESPACE_END:
+        undeployed_end(c, cmd->command_namespace_end.name);
+        break;
+    case COMMAND_USER_PUT:
+        delegated_update(c, msg);
+        if (cmd->command_user_put.change == USER_REMOVE) {
+            deployer_end(c, cmd->command_user_put.name);
+        }
+        break;
+    case COMMAND_NAMESPACE_SET:
+    case COMMAND_ROLE_PUT:
+    case COMMAND_BINDING_PUT:
+    case COMMAND_BINDING_END:
+    case COMMAND_SSO_SET:
+    case COMMAND_SSO_USER:
+    case COMMAND_SSO_LOGIN:
+    case COMMAND_TOKEN_USE:
+        delegated_update(c, msg);
+        break;
+    default:
+        break;
+    }
+}
+
+/* ---- Upgrades and restores ---- */
+
+static void revision_adopt(struct catalog *c, const struct catalog *from,
+                           const struct catalog_revision *r)
+{
+    const char *function = r->spec.name;
+    struct access_scope scope;
+    for (size_t at = 0; at < r->spec.calls_count; at++) {
+        if (!callee_take(from, &r->spec, at, &scope) ||
+            access_binding_giving(&c->access, caller_find(&c->access, function), MAY(FUNCTION_CALL),
+                                  &scope, c->time_ms) != NULL ||
+            deployed_find(&c->access, function, &scope) != NULL) {
+            continue;
+        }
+        const struct access_binding *had =
+            access_binding_giving(&from->access, caller_find(&from->access, function),
+                                  MAY(FUNCTION_CALL), &scope, c->time_ms);
+        const bool could = has_callers(from) && from != c
+                               ? had != NULL
+                               : change_since(&from->access, r, &scope, true) == NULL;
+        /* A restore must not open a namespace that is private only in this cluster. */
+        const bool opens =
+            access_is_private(&c->access, &scope) && !access_is_private(&from->access, &scope);
+        struct access_binding *b = could && !opens ? deployed_add(c, function, &scope) : NULL;
+        if (b != NULL && had != NULL) {
+            b->until_ms = had->until_ms;
+        }
+    }
+}
+
+void access_callers_adopt(struct catalog *c, const struct catalog *from)
+{
+    for (const struct catalog_function *f = from->functions; f != NULL && has_callers(c);
+         f = f->hh.next) {
+        const struct catalog_revision *last = revision_history_replaced(f);
+        for (const struct catalog_revision *r = f->revisions; r != NULL; r = r->next) {
+            if (r == last || revision_history_may_serve(f, r)) {
+                revision_adopt(c, from, r);
+            }
+        }
+    }
+}

@@ -1,0 +1,50 @@
+/* Functions as principals. A call into another namespace needs a binding of the user
+ * function.NAMESPACE.NAME, which is checked at each call, and listed, reviewed and revoked like any
+ * other binding. There are three kinds:
+ *
+ *     granted     by skep access grant. Any deployer of the function may then name the callee.
+ *     deployed    by a deploy or a rollback, for each such callee in `calls`. It has `caller`.
+ *     delegated   the same, if the deployer's right is temporary or is not cluster-wide. It expires
+ *                 when the deployer can no longer call the callee.
+ *
+ * Thread: the core's. */
+#ifndef SCHEDULER_STATE_PRINCIPALS_ACCESS_CALLERS_H
+#define SCHEDULER_STATE_PRINCIPALS_ACCESS_CALLERS_H
+
+#include "scheduler/state/catalog.h"
+
+#define ACCESS_CALLER_PREFIX "function."
+
+/* The function's name as a user and as a tenant. No two functions have the same. */
+struct name access_caller_name(const char *function);
+/* u may be NULL. A certificate holder whose name begins with the prefix is not a function. */
+bool access_is_caller(const struct access_user *u);
+/* DENIED if the name is reserved for functions, and no person has it yet. */
+NODISCARD struct status access_caller_name_check(const struct catalog *c, const char *name,
+                                                 struct errmsg *msg);
+/* Whether the function has a granted binding that lets it call the callee. */
+bool access_caller_is_granted(const struct access *a, const char *function,
+                              const struct access_scope *callee, uint64_t at_ms);
+
+struct nested_request {
+    const struct catalog_revision *from;
+    const char *callee;
+    uint32_t rights; /* one of them is needed */
+    bool enforced;   /* the access mode */
+    uint64_t at_ms;
+};
+/* DENIED unless the revision may reach the callee in another namespace. *used is the binding that
+ * allows it, or NULL. */
+NODISCARD struct status access_caller_check(const struct catalog *c, const struct nested_request *r,
+                                            const struct access_binding **used, struct errmsg *msg);
+
+/* ---- While a command is applied ---- */
+
+/* Follows any command that has succeeded, and appends to msg which calls end. */
+void access_callers_follow(struct catalog *c, const struct command *cmd, struct errmsg *msg);
+/* Gives the functions of `from`, which may be c itself, the calls that they could make there. */
+void access_callers_adopt(struct catalog *c, const struct catalog *from);
+/* Ties the deployed bindings in a namespace that has become private to their deployers. */
+void access_callers_confine(struct catalog *c, const struct access_scope *space);
+
+#endif
