@@ -25,6 +25,7 @@ skep_library(skep_cli
     parse.c
     syntax.c
     syntax_rows.c
+    commands/login_gateway.c
     commands/restore_advice.c
     commands/verb_access.c
     commands/verb_audit.c

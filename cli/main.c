@@ -60,7 +60,8 @@ static bool url_settle(const struct verb_row *verb, const struct cli *cli, int *
     if (!gateway_is_chosen(cli)) {
         return true;
     }
-    if ((verb->flags & NEEDS_CERTIFICATE) != 0) {
+    if ((verb->flags & NEEDS_CERTIFICATE) != 0 &&
+        ((verb->flags & TAKES_LOGIN) == 0 || !gateway_has_login())) {
         char name[VERB_NAME_BYTES], text[ERRMSG_BYTES_MAX];
         syntax_name(verb, name);
         (void)snprintf(text, sizeof text,
@@ -71,11 +72,11 @@ static bool url_settle(const struct verb_row *verb, const struct cli *cli, int *
         *code = cli_fail(status_of(STATUS_DENIED), text);
         return false;
     }
-    if (strcmp(verb->noun, "context") == 0) {
+    if (strcmp(verb->noun, "context") == 0 && getenv(GATEWAY_URL_VARIABLE) != NULL) {
         (void)fputs("skep: SKEP_URL is set, so commands use it instead of the current context\n",
                     stderr);
     }
-    if ((verb->flags & (TAKES_CONTEXT | IGNORES_URL)) != TAKES_CONTEXT) {
+    if ((verb->flags & TAKES_CONTEXT) == 0) {
         (void)unsetenv(GATEWAY_URL_VARIABLE); /* also for the commands that it starts */
     }
     return true;

@@ -34,9 +34,9 @@ enum verb_flag {
     TAKES_SORT = 1 << 3,
     TAKES_YES = 1 << 4,
     QUALIFIED = 1 << 5, /* the first argument may be written default/NAME */
-    /* With SKEP_URL: it is refused; it ignores that, as do all without TAKES_CONTEXT. */
+    /* It is refused with SKEP_URL, which all commands without TAKES_CONTEXT ignore. */
     NEEDS_CERTIFICATE = 1 << 6,
-    IGNORES_URL = 1 << 7,
+    TAKES_LOGIN = 1 << 7, /* except with the personal token of skep login */
 };
 
 struct verb_row {

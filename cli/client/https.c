@@ -175,8 +175,10 @@ void https_post_start(struct https *h, struct https_post *p, const char *path)
     (void)curl_lib.easy_setopt(c, CURLOPT_URL, (const char *)url.data);
     (void)curl_lib.easy_setopt(c, CURLOPT_USERAGENT, "skep");
     (void)curl_lib.easy_setopt(c, CURLOPT_HTTPHEADER, h->headers);
-    (void)curl_lib.easy_setopt(c, CURLOPT_HTTPAUTH, CURLAUTH_BEARER);
-    (void)curl_lib.easy_setopt(c, CURLOPT_XOAUTH2_BEARER, h->token);
+    if (h->token[0] != '\0') {
+        (void)curl_lib.easy_setopt(c, CURLOPT_HTTPAUTH, CURLAUTH_BEARER);
+        (void)curl_lib.easy_setopt(c, CURLOPT_XOAUTH2_BEARER, h->token);
+    }
     (void)curl_lib.easy_setopt(c, CURLOPT_POSTFIELDSIZE_LARGE, (curl_off_t)p->body.size);
     (void)curl_lib.easy_setopt(c, CURLOPT_POSTFIELDS, (const char *)p->body.data);
     (void)curl_lib.easy_setopt(c, CURLOPT_PRIVATE, (void *)p);

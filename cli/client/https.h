@@ -15,9 +15,9 @@
 enum { HTTPS_CONNECTIONS_MAX = 64, HTTPS_ERROR_BYTES = 256 };
 
 struct https_target {
-    const char *url; /* https://HOST[:PORT][/PREFIX] */
-    const char *token;
-    const char *ca; /* a file; "": the system's CAs */
+    const char *url;   /* https://HOST[:PORT][/PREFIX] */
+    const char *token; /* "": none */
+    const char *ca;    /* a file; "": the system's CAs */
 };
 
 enum https_failure {

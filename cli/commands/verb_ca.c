@@ -177,12 +177,18 @@ int verb_ca_list(struct cli *cli)
                                           NULL};
     const struct cli_listing joins = {.none = "no join tokens", .columns = tokens};
     const struct cli_listing revocations = {.none = "no revocations", .columns = revoked};
+    static const char *const held[] = {
+        "serial", "user", "address", "created=created_ms", "seen=seen_ms", "until=until_ms", NULL};
     const char *only = cli_first_arg(cli);
+    if (strcmp(only, "certificates") == 0) {
+        return cli_query(cli, only, "",
+                         &(struct cli_listing){.none = "no certificates", .columns = held});
+    }
     if (strcmp(only, "tokens") == 0 || strcmp(only, "revoked") == 0) {
         return cli_query(cli, only, "", strcmp(only, "tokens") == 0 ? &joins : &revocations);
     }
     if (cli->argc > 0) {
-        return cli_usage("ca list takes tokens, revoked or no argument");
+        return cli_usage("ca list takes tokens, revoked, certificates or no argument");
     }
     int code = cli_query(cli, "tokens", "", &joins);
     return code == CLI_DONE ? cli_query(cli, "revoked", "", &revocations) : code;

@@ -1,34 +1,30 @@
 /* skep login and skep logout. The CLI makes a key, sends the user to the identity provider, and
- * gives the code to the leader, which redeems it (scheduler/server/members/logins.h). */
+ * gives the code to the leader, which redeems it (scheduler/server/members/logins.h). A login
+ * through skep-web is in login_gateway.c. */
+#include "cli/commands/login_gateway.h"
 #include "cli/common/cli.h"
+#include "cli/common/gateway_settings.h"
 #include "cli/common/login_wait.h"
-#include "common/child_spawn.h"
-#include "common/hex.h"
 #include "common/mem.h"
 #include "common/net/refusals.h"
+#include "common/pki/login_request.h"
 #include "common/pki/pki.h"
-#include "common/store/digest.h"
 #include "common/units.h"
 #include "scheduler/state/sso_options.h"
 
 #include <errno.h>
 #include <inttypes.h>
-#include <openssl/evp.h>
-#include <openssl/rand.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
 #include <unistd.h>
-
-enum { WAIT_MS = 10 * 60 * 1000, HEX_BYTES = 2 * DIGEST_BYTES + 1, URL_BYTES = 8 << 10 };
 
 struct login {
     struct arena arena;     /* of the texts of context */
     struct context context; /* name NULL: named after the cluster; cert NULL: no files yet */
     char *schedulers[CONFIG_SCHEDULERS_MAX];
     char *ca, *csr, *key;
-    char state[HEX_BYTES], verifier[HEX_BYTES];
-    char url[URL_BYTES];
+    struct login_request request;
     uint16_t port;
     char code[LOGIN_CODE_BYTES];
 };
@@ -67,8 +63,8 @@ static struct status cluster_of_options(const struct options *o, struct login *l
     struct name name;
     if (o->address == NULL || o->ca == NULL) {
         return status_fail(msg, STATUS_INVALID,
-                           "the first login needs --address HOST:PORT and --ca FILE; ask your "
-                           "administrator for both");
+                           "the first login needs the URL of skep-web, or --address HOST:PORT and "
+                           "--ca FILE; ask your administrator");
     }
     if (o->context != NULL) {
         TRY(name_parse("--context", o->context, strlen(o->context), &name, msg));
@@ -132,35 +128,11 @@ static struct status ask(const struct login *l, const struct message *m, struct 
     return status_is_ok(s) ? s : status_fail(msg, s.code, "%s", text);
 }
 
-static struct status random_hex(char out[HEX_BYTES], struct errmsg *msg)
-{
-    uint8_t bytes[DIGEST_BYTES];
-    if (RAND_bytes(bytes, sizeof bytes) != 1) {
-        return status_fail(msg, STATUS_IO, "cannot get random numbers");
-    }
-    hex_format(bytes_of(bytes, sizeof bytes), out);
-    return status_ok();
-}
-
 static struct status url_complete(struct login *l, const char *base, struct errmsg *msg)
 {
-    struct digest of_csr, of_verifier;
-    char nonce[HEX_BYTES], challenge[HEX_BYTES];
     TRY(pki_request_create(&l->csr, &l->key, msg));
-    TRY(random_hex(l->state, msg));
-    TRY(random_hex(l->verifier, msg));
-    const struct bytes csr = bytes_of(l->csr, strlen(l->csr));
-    const struct bytes verifier = bytes_of(l->verifier, strlen(l->verifier));
-    TRY(digest_of(&csr, 1, &of_csr));
-    TRY(digest_of(&verifier, 1, &of_verifier));
-    hex_format(bytes_of(of_csr.v, DIGEST_BYTES), nonce);
-    (void)EVP_EncodeBlock((unsigned char *)challenge, of_verifier.v, DIGEST_BYTES);
-    for (char *c = challenge; *c != '\0'; c++) {
-        *c = (char)(*c == '+' ? '-' : *c == '/' ? '_' : *c);
-    }
-    const int size = snprintf(l->url, sizeof l->url, "%s&state=%s&nonce=%s&code_challenge=%.*s",
-                              base, l->state, nonce, (int)strcspn(challenge, "="), challenge);
-    return size > 0 && size < URL_BYTES && sso_url_is_safe(l->url)
+    TRY(login_request_make(base, l->csr, &l->request, msg));
+    return sso_url_is_safe(l->request.url)
                ? status_ok()
                : status_fail(msg, STATUS_INTERNAL, "the leader sent an unusable login address");
 }
@@ -228,7 +200,8 @@ static struct status login_finish(struct cli *cli, struct login *l, struct arena
                                   struct identity *who, struct errmsg *msg)
 {
     struct message answer;
-    struct pair args[] = {{"code", l->code, 0}, {"verifier", l->verifier, 0}, {"csr", l->csr, 0}};
+    struct pair args[] = {
+        {"code", l->code, 0}, {"verifier", l->request.verifier, 0}, {"csr", l->csr, 0}};
     const struct message m = {
         .type = MESSAGE_ADMIN,
         .admin = {.action = "login", .name = "", .args = args, .args_count = 3}};
@@ -252,50 +225,17 @@ static struct status login_finish(struct cli *cli, struct login *l, struct arena
 
 /* ---- The user ---- */
 
-static const char *variable(const char *name)
-{
-    const char *value = getenv(name);
-    return value != NULL && value[0] != '\0' ? value : NULL;
-}
-
-/* The URL holds no secret: the code is useless without the verifier and the key. */
-static void browser_open(const char *url)
-{
-    const bool display = variable("DISPLAY") != NULL || variable("WAYLAND_DISPLAY") != NULL;
-    const char *program = variable("BROWSER") != NULL ? variable("BROWSER") : "xdg-open";
-    const struct child_options files = {
-        .fds = {-1, -1, -1}, .count = 3, .only = true, .detached = true};
-    pid_t pid;
-    if (display || variable("BROWSER") != NULL) {
-        (void)status_is_ok(
-            child_spawn(program, (const char *const[]){program, url, NULL}, &files, &pid, NULL));
-    }
-}
-
 static struct status user_wait(struct cli *cli, struct login *l, struct arena *a,
                                struct identity *who, struct errmsg *msg)
 {
     uint64_t wait_ms;
     struct login_wait w;
-    TRY(duration_of("--timeout", cli->options.timeout, WAIT_MS, &wait_ms, msg));
+    TRY(duration_of("--timeout", cli->options.timeout, LOGIN_WAIT_MS, &wait_ms, msg));
     TRY(login_begin(l, a, msg));
-    const int error = login_wait_open(&w, l->port);
-    if (error != 0) {
-        (void)fprintf(stderr, "skep: cannot listen on 127.0.0.1:%u: %s\n", l->port,
-                      strerror(error));
-    }
-    (void)fprintf(
-        stderr,
-        "Sign in at this address:\n\n%s\n\nIf the browser cannot load the last page, paste "
-        "that page's address here.\n",
-        l->url);
-    if (cli->options.no_browser == 0) {
-        browser_open(l->url);
-    }
-    struct status s = login_wait_run(&w, l->state, wait_ms, l->code, msg);
+    login_wait_begin(&w, l->port, l->request.url, cli->options.no_browser == 0);
+    struct status s = login_wait_run(&w, l->request.state, wait_ms, l->code, msg);
     s = status_is_ok(s) ? login_finish(cli, l, a, who, msg) : s;
-    login_wait_close(&w, status_is_ok(s) ? "You are logged in to Skep. You can close this tab."
-                                         : msg->text);
+    login_wait_close(&w, status_is_ok(s) ? LOGIN_DONE_TEXT : msg->text);
     return s;
 }
 
@@ -317,6 +257,12 @@ static int login_print(const struct cli *cli, const struct login *l, const struc
 
 int verb_login(struct cli *cli)
 {
+    if (cli->argc > 0 && cli->options.address != NULL) {
+        return cli_usage("give a URL or --address, not both");
+    }
+    if (cli->argc > 0 || (cli->options.address == NULL && gateway_takes_logins(cli))) {
+        return login_gateway(cli, cli->argc > 0 ? cli->args[0] : NULL);
+    }
     struct login *l = mem_must(mem_zalloc(1, sizeof *l));
     struct errmsg msg = {.text = ""};
     struct arena a = {0};
@@ -335,6 +281,10 @@ int verb_login(struct cli *cli)
 
 int verb_logout(struct cli *cli)
 {
+    if (gateway_takes_logins(cli)) {
+        return logout_gateway(cli);
+    }
+    (void)unsetenv(GATEWAY_URL_VARIABLE);
     struct errmsg msg = {.text = ""};
     const struct context *k = NULL;
     struct status s = contexts_load(&cli->contexts, &msg);

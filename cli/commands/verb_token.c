@@ -2,6 +2,7 @@
 #include "cli/common/api_token.h"
 #include "cli/common/cli.h"
 
+#include "cli/common/gateway_settings.h"
 #include "common/mem.h"
 
 #include <errno.h>
@@ -9,6 +10,7 @@
 #include <string.h>
 
 #define TOKEN_FOR_MS_DEFAULT (UINT64_C(720) * 3600 * 1000)
+#define PERSONAL_FOR_MS_DEFAULT (UINT64_C(8) * 3600 * 1000)
 #define TOKEN_OVERLAP_MS_DEFAULT (UINT64_C(3600) * 1000)
 
 /* Clients run in any folder, so the file holds a whole path. */
@@ -27,6 +29,9 @@ static struct status ca_take(const char *given, struct web_file *f, struct errms
 static struct status web_file_plan(const struct cli *cli, struct web_file *f, struct errmsg *msg)
 {
     const struct options *o = &cli->options;
+    if (gateway_is_chosen(cli)) {
+        return status_fail(msg, STATUS_INVALID, "--save would replace your login in " WEB_FILE);
+    }
     if (o->url != NULL) {
         const struct context *k = NULL;
         TRY(status_prefix(msg, web_url_check(o->url, msg), "--url"));
@@ -37,12 +42,13 @@ static struct status web_file_plan(const struct cli *cli, struct web_file *f, st
         return status_prefix(msg, status_of(STATUS_INVALID),
                              "--save needs --url https://HOST:PORT");
     }
+    f->personal = false;
     return o->ca == NULL ? status_ok() : ca_take(o->ca, f, msg);
 }
 
 static int token_print(const struct cli *cli, const char *token)
 {
-    struct pair fields[] = {{.key = "name", .value = cli->args[0]},
+    struct pair fields[] = {{.key = "name", .value = cli_first_arg(cli)},
                             {.key = "token", .value = token}};
     output_keep_private();
     return output_done(cli, fields, 2, "%s", token);
@@ -104,6 +110,12 @@ int verb_token_create(struct cli *cli)
                                   .role = o->role == NULL ? "invoker" : o->role,
                                   .scope = o->in == NULL ? NAMESPACE_DEFAULT : o->in};
     return token_issue(cli, &wish, TOKEN_FOR_MS_DEFAULT);
+}
+
+int verb_token_personal(struct cli *cli)
+{
+    struct api_token_wish wish = {.name = "", .role = "", .scope = "", .personal = true};
+    return token_issue(cli, &wish, PERSONAL_FOR_MS_DEFAULT);
 }
 
 int verb_token_rotate(struct cli *cli)

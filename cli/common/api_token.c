@@ -43,12 +43,13 @@ static struct status token_commit(struct client *c, const struct api_token_wish 
                           {.key = "in", .value = wish->scope},
                           {.key = "for_ms", .value = for_ms},
                           {.key = "hash", .value = hash}};
-    const struct message m = {
-        .type = MESSAGE_ADMIN,
-        .admin = {.action = wish->rotate ? "api_token.rotate" : "api_token.create",
-                  .name = wish->name,
-                  .args = args,
-                  .args_count = sizeof args / sizeof args[0]}};
+    const struct message m = {.type = MESSAGE_ADMIN,
+                              .admin = {.action = wish->personal ? "personal_token.create"
+                                                  : wish->rotate ? "api_token.rotate"
+                                                                 : "api_token.create",
+                                        .name = wish->name,
+                                        .args = args,
+                                        .args_count = sizeof args / sizeof args[0]}};
     struct arena a = {0};
     struct message answer;
     struct status s = client_ask(c, &m, CLIENT_REQUEST_MS, &a, &answer, msg);
@@ -114,6 +115,9 @@ struct status web_file_write(const char *path, const struct web_file *f, struct 
     if (all == NULL || (f->ca[0] != '\0' && json_object_get(all, "ca") == NULL)) {
         json_decref(all);
         return status_fail(msg, STATUS_INVALID, "%s: url or ca is not UTF-8", path);
+    }
+    if (f->personal) {
+        (void)json_object_set_new(all, "personal", json_true());
     }
     struct buffer text = {0};
     struct status s = buffer_append_json(&text, all, JSON_INDENT(2) | JSON_PRESERVE_ORDER);

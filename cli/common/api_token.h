@@ -21,6 +21,7 @@ struct api_token_wish {
      * may be 0 for the lifetime that it had. */
     bool rotate;
     uint64_t overlap_ms;
+    bool personal; /* it stands for the user; only for_ms is used */
 };
 
 /* Makes a token and has the leader commit it. The status is that of the exchange (client_ask) or of
@@ -32,6 +33,7 @@ struct web_file {
     char url[WEB_URL_BYTES_MAX + 1];    /* where skep-web listens, as https://HOST:PORT */
     char token[API_TOKEN_STRING_BYTES]; /* may be empty when it is read */
     char ca[CONFIG_PATH_BYTES_MAX + 1]; /* the file of whom to trust there; "": the system's list */
+    bool personal;                      /* skep login has written it */
 };
 
 /* INVALID unless the text is http://HOST... or https://HOST..., without blanks. */

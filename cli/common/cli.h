@@ -309,6 +309,7 @@ int verb_spawn(struct cli *cli);
 int verb_sso_set(struct cli *cli);
 int verb_stats(struct cli *cli);
 int verb_token_create(struct cli *cli);
+int verb_token_personal(struct cli *cli);
 int verb_token_rotate(struct cli *cli);
 int verb_user_emergency(struct cli *cli);
 int verb_version(struct cli *cli);

@@ -19,9 +19,28 @@ static const char *variable(const char *name)
     return value != NULL ? value : "";
 }
 
+static bool has_contexts(void)
+{
+    struct context_config *all = NULL;
+    const bool has = !status_is_ok(contexts_load(&all, NULL)) || all->contexts_count > 0;
+    context_config_close(all);
+    return has;
+}
+
+/* A login that has ended counts too, so that `skep login` alone repeats it. */
+static bool file_is_chosen(void)
+{
+    struct web_file saved = {.url = ""};
+    const bool usable = status_is_ok(web_file_load(&saved, NULL)) &&
+                        strncmp(saved.url, SCHEME, strlen(SCHEME)) == 0 && saved.personal;
+    mem_wipe(saved.token, sizeof saved.token);
+    return usable && !has_contexts();
+}
+
 bool gateway_is_chosen(const struct cli *cli)
 {
-    return cli->options.context == NULL && variable(GATEWAY_URL_VARIABLE)[0] != '\0';
+    return cli->options.context == NULL &&
+           (variable(GATEWAY_URL_VARIABLE)[0] != '\0' || file_is_chosen());
 }
 
 static struct bytes trimmed(const void *data, size_t size, const char *ends)
@@ -41,19 +60,25 @@ static struct bytes url_trimmed(const char *text)
     return trimmed(text, strlen(text), WHITE_SPACE "/");
 }
 
-static struct status url_take(struct web_file *out, struct errmsg *msg)
+/* given: from the command line; may be NULL. */
+static struct status url_take(const char *given, const struct web_file *saved, struct web_file *out,
+                              struct errmsg *msg)
 {
-    const struct bytes url = url_trimmed(variable(GATEWAY_URL_VARIABLE));
+    const char *set = variable(GATEWAY_URL_VARIABLE),
+               *source = given != NULL ? "URL" : GATEWAY_URL_VARIABLE;
+    const struct bytes url = url_trimmed(given != NULL ? given : set[0] != '\0' ? set : saved->url);
     (void)snprintf(out->url, sizeof out->url, "%.*s", (int)url.size, (const char *)url.data);
     if (strncmp(out->url, "http://", strlen("http://")) == 0) {
         return status_fail(msg, STATUS_INVALID,
-                           "SKEP_URL: skep sends a token only over " SCHEME ", never over http://");
+                           "%s: skep sends a token only over " SCHEME ", never over http://",
+                           source);
     }
     if (url.size >= sizeof out->url || !status_is_ok(web_url_check(out->url, NULL)) ||
         strpbrk(out->url, "@?#") != NULL) {
         return status_fail(msg, STATUS_INVALID,
-                           "SKEP_URL: " SCHEME "HOST[:PORT][/PREFIX] is expected, without a user, "
-                           "a query or a fragment");
+                           "%s: " SCHEME "HOST[:PORT][/PREFIX] is expected, without a user, "
+                           "a query or a fragment",
+                           source);
     }
     return status_ok();
 }
@@ -103,34 +128,48 @@ static void saved_ca_take(const char *ca, struct web_file *out)
     }
 }
 
-static struct status settings_take(const struct web_file *saved, struct web_file *out,
-                                   struct errmsg *msg)
+static bool is_own(const struct web_file *saved, const struct web_file *f)
 {
-    const char *token = variable(GATEWAY_TOKEN_VARIABLE), *file = variable("SKEP_TOKEN_FILE");
-    const char *ca = variable("SKEP_CA");
-    TRY(url_take(out, msg));
-    const bool own = bytes_equal(url_trimmed(saved->url), url_trimmed(out->url));
-    if (token[0] != '\0') {
-        TRY(token_take(GATEWAY_TOKEN_VARIABLE, bytes_of(token, strlen(token)), out, msg));
-    } else if (file[0] != '\0') {
-        TRY(token_file_take(file, out, msg));
-    } else if (own && saved->token[0] != '\0') {
-        TRY(token_take(WEB_FILE, bytes_of(saved->token, strlen(saved->token)), out, msg));
-    } else {
-        return status_fail(msg, STATUS_INVALID,
-                           "SKEP_URL is set, but neither SKEP_TOKEN nor SKEP_TOKEN_FILE; to use a "
-                           "context instead, unset SKEP_URL or give --context");
-    }
+    return bytes_equal(url_trimmed(saved->url), url_trimmed(f->url));
+}
+
+static struct status ca_take(const char *given, const struct web_file *saved, struct web_file *out,
+                             struct errmsg *msg)
+{
+    const char *ca = given != NULL ? given : variable("SKEP_CA");
     if (ca[0] == '\0') {
-        saved_ca_take(own ? saved->ca : "", out);
+        saved_ca_take(given == NULL && is_own(saved, out) ? saved->ca : "", out);
         return status_ok();
     }
     (void)snprintf(out->ca, sizeof out->ca, "%s", ca);
     return access(ca, R_OK) == 0
                ? status_ok()
                : status_fail(msg, STATUS_INVALID,
-                             "SKEP_CA must name a file with CA certificates in PEM: %s",
-                             strerror(errno));
+                             "%s must name a file with CA certificates in PEM: %s",
+                             given != NULL ? "--ca" : "SKEP_CA", strerror(errno));
+}
+
+static struct status settings_take(const struct web_file *saved, struct web_file *out,
+                                   struct errmsg *msg)
+{
+    const char *token = variable(GATEWAY_TOKEN_VARIABLE), *file = variable("SKEP_TOKEN_FILE");
+    TRY(url_take(NULL, saved, out, msg));
+    if (token[0] != '\0') {
+        TRY(token_take(GATEWAY_TOKEN_VARIABLE, bytes_of(token, strlen(token)), out, msg));
+    } else if (file[0] != '\0') {
+        TRY(token_file_take(file, out, msg));
+    } else if (is_own(saved, out) && saved->token[0] != '\0') {
+        TRY(token_take(WEB_FILE, bytes_of(saved->token, strlen(saved->token)), out, msg));
+        out->personal = saved->personal;
+    } else if (is_own(saved, out) && saved->personal) {
+        return status_fail(msg, STATUS_DENIED, "you are logged out; run skep login");
+    } else {
+        return status_fail(msg, STATUS_INVALID,
+                           "SKEP_URL is set, but neither SKEP_TOKEN nor SKEP_TOKEN_FILE; run skep "
+                           "login, or to use a "
+                           "context instead, unset SKEP_URL or give --context");
+    }
+    return ca_take(NULL, saved, out, msg);
 }
 
 struct status gateway_settings_read(struct web_file *out, struct errmsg *msg)
@@ -141,4 +180,50 @@ struct status gateway_settings_read(struct web_file *out, struct errmsg *msg)
     const struct status s = settings_take(&saved, out, msg);
     mem_wipe(saved.token, sizeof saved.token);
     return s;
+}
+
+struct status gateway_target_read(const char *url, const char *ca, struct web_file *out,
+                                  struct errmsg *msg)
+{
+    struct web_file saved = {.url = ""};
+    (void)!status_is_ok(web_file_load(&saved, NULL));
+    mem_wipe(saved.token, sizeof saved.token);
+    *out = (struct web_file){.personal = true};
+    TRY(url_take(url, &saved, out, msg));
+    TRY(ca_take(ca, &saved, out, msg));
+    char *whole = out->ca[0] == '\0' ? NULL : realpath(out->ca, NULL); /* Clients run anywhere. */
+    if (whole != NULL) {
+        (void)snprintf(out->ca, sizeof out->ca, "%s", whole);
+    }
+    free(whole);
+    return status_ok();
+}
+
+bool gateway_has_login(void)
+{
+    struct web_file f;
+    const bool personal = status_is_ok(gateway_settings_read(&f, NULL)) && f.personal;
+    mem_wipe(f.token, sizeof f.token);
+    return personal;
+}
+
+bool gateway_takes_logins(const struct cli *cli)
+{
+    struct web_file saved = {.url = ""}, chosen = {.url = ""};
+    const bool has_login = status_is_ok(web_file_load(&saved, NULL)) && saved.personal &&
+                           status_is_ok(url_take(NULL, &saved, &chosen, NULL)) &&
+                           is_own(&saved, &chosen);
+    mem_wipe(saved.token, sizeof saved.token);
+    return gateway_is_chosen(cli) && (has_login || !has_contexts());
+}
+
+const char *gateway_advice(const char *url)
+{
+    const char *set = variable(GATEWAY_URL_VARIABLE);
+    if (variable(GATEWAY_TOKEN_VARIABLE)[0] != '\0' || variable("SKEP_TOKEN_FILE")[0] != '\0') {
+        return "to use this login, unset SKEP_TOKEN and SKEP_TOKEN_FILE, and";
+    }
+    return (set[0] == '\0' ? has_contexts() : !bytes_equal(url_trimmed(set), url_trimmed(url)))
+               ? "to use this login instead of your current cluster,"
+               : NULL;
 }

@@ -4,7 +4,7 @@
  *     --context            that context, whatever the environment says
  *     SKEP_URL             skep-web, with SKEP_TOKEN, else SKEP_TOKEN_FILE, and SKEP_CA;
  *                          web.json gives what is missing, but only for its own URL
- *     neither              the current context
+ *     neither              the current context; without any context, the login in web.json
  *
  * Thread: one. */
 #ifndef CLI_COMMON_GATEWAY_SETTINGS_H
@@ -20,5 +20,17 @@ bool gateway_is_chosen(const struct cli *cli);
 /* INVALID names the variable, and never quotes the URL or the token: either may hold a secret. The
  * caller wipes out->token. */
 NODISCARD struct status gateway_settings_read(struct web_file *out, struct errmsg *msg);
+/* The same without a token, for a login. url and ca may be NULL; the environment and web.json then
+ * give them. */
+NODISCARD struct status gateway_target_read(const char *url, const char *ca, struct web_file *out,
+                                            struct errmsg *msg);
+/* Whether the token that commands use is that of a login. */
+bool gateway_has_login(void);
+/* Whether skep login and skep logout are about skep-web. Otherwise they are about a context, also
+ * while SKEP_URL selects an API token. */
+bool gateway_takes_logins(const struct cli *cli);
+/* Returns the words before "export SKEP_URL", if commands would not use a login at that URL; NULL:
+ * they would. */
+const char *gateway_advice(const char *url);
 
 #endif

@@ -1,9 +1,12 @@
 #include "cli/common/login_wait.h"
 
+#include "common/child_spawn.h"
+
 #include <arpa/inet.h>
 #include <errno.h>
 #include <poll.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -11,7 +14,8 @@
 
 enum { READ_BYTES = 4096, POLL_MS = 1000 };
 
-int login_wait_open(struct login_wait *w, uint16_t port)
+/* Returns the errno of a port that is not available, or 0. */
+static int listener_open(struct login_wait *w, uint16_t port)
 {
     *w = (struct login_wait){.browser = -1};
     for (size_t i = 0; i < LOGIN_READERS_MAX; i++) {
@@ -33,6 +37,42 @@ int login_wait_open(struct login_wait *w, uint16_t port)
     }
     w->listener = -1;
     return error;
+}
+
+static const char *variable(const char *name)
+{
+    const char *value = getenv(name);
+    return value != NULL && value[0] != '\0' ? value : NULL;
+}
+
+/* The URL holds no secret: the code is useless without the verifier. */
+static void browser_open(const char *url)
+{
+    const bool display = variable("DISPLAY") != NULL || variable("WAYLAND_DISPLAY") != NULL;
+    const char *program = variable("BROWSER") != NULL ? variable("BROWSER") : "xdg-open";
+    const struct child_options files = {
+        .fds = {-1, -1, -1}, .count = 3, .only = true, .detached = true};
+    pid_t pid;
+    if (display || variable("BROWSER") != NULL) {
+        (void)status_is_ok(
+            child_spawn(program, (const char *const[]){program, url, NULL}, &files, &pid, NULL));
+    }
+}
+
+void login_wait_begin(struct login_wait *w, uint16_t port, const char *url, bool browser)
+{
+    const int error = listener_open(w, port);
+    if (error != 0) {
+        (void)fprintf(stderr, "skep: cannot listen on 127.0.0.1:%u: %s\n", port, strerror(error));
+    }
+    (void)fprintf(
+        stderr,
+        "Sign in at this address:\n\n%s\n\nIf the browser cannot load the last page, paste "
+        "that page's address here.\n",
+        url);
+    if (browser) {
+        browser_open(url);
+    }
 }
 
 static void reader_close(struct login_reader *r)

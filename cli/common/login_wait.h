@@ -10,6 +10,9 @@
 
 enum { LOGIN_READERS_MAX = 9 }; /* standard input, and connections that browsers open in advance */
 
+enum { LOGIN_WAIT_MS = 10 * 60 * 1000 };
+#define LOGIN_DONE_TEXT "You are logged in to Skep. You can close this tab."
+
 struct login_reader {
     int fd; /* -1: none */
     struct buffer text;
@@ -22,8 +25,9 @@ struct login_wait {
     struct login_reader readers[LOGIN_READERS_MAX];
 };
 
-/* Returns the errno of a port that is not available, or 0. Standard input works in both cases. */
-int login_wait_open(struct login_wait *w, uint16_t port);
+/* Listens on the port, prints the provider's URL, and opens it in a browser if that is wanted.
+ * Standard input works also if the port is not available. */
+void login_wait_begin(struct login_wait *w, uint16_t port, const char *url, bool browser);
 /* DENIED as login_redirect_parse. TIMEOUT; INVALID when no source is left. */
 NODISCARD struct status login_wait_run(struct login_wait *w, const char *state, uint64_t timeout_ms,
                                        char code[LOGIN_CODE_BYTES], struct errmsg *msg);

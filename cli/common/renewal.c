@@ -3,6 +3,7 @@
 #include "common/cleanup.h"
 #include "common/mem.h"
 #include "common/pki/pki.h"
+#include "scheduler/state/principals/user_certificates.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -13,7 +14,7 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { BEHIND_MS = 5000, HOUR_S = 3600, RENEWED_S = 7 * 24 * HOUR_S };
+enum { BEHIND_MS = 5000, SHOW_MS = 1000, HOUR_S = 3600, DAY_S = 24 * HOUR_S, WEEK_S = 7 * DAY_S };
 
 /* Two that write at once would leave a key without its certificate. The folder stays, the files are
  * replaced. */
@@ -69,6 +70,21 @@ static struct status ask_those_of(const struct context *k, uint32_t timeout_ms,
     return s;
 }
 
+/* The leader warns of an expiry by the newest certificate that it has seen. */
+static void leader_show(const struct context *k)
+{
+    struct arena a = {0};
+    struct message answer;
+    struct client *c = NULL;
+    struct errmsg ignored;
+    const struct message m = {.type = MESSAGE_QUERY, .query = {.what = "whoami", .name = ""}};
+    if (status_is_ok(client_open(&c, k, &ignored))) {
+        (void)status_is_ok(client_ask(c, &m, SHOW_MS, &a, &answer, &ignored));
+        client_close(c);
+    }
+    arena_close(&a);
+}
+
 static struct status renew(const struct context *k, uint32_t timeout_ms, struct errmsg *msg)
 {
     struct pki_pair request = {.cert_pem = NULL}; /* its request in the certificate's place */
@@ -82,6 +98,9 @@ static struct status renew(const struct context *k, uint32_t timeout_ms, struct 
         s = ask_those_of(&one, timeout_ms, &request, msg);
     }
     pki_pair_close(&request);
+    if (status_is_ok(s)) {
+        leader_show(k);
+    }
     return s;
 }
 
@@ -112,8 +131,15 @@ static bool is_due(const struct context *k, int64_t *end_s)
     mem_free(cert);
     int64_t now_s = (int64_t)time(NULL);
     *end_s = known ? who.not_after_s : 0;
-    return known && who.not_after_s - now_s < RENEWED_S &&
-           pki_due(who.not_before_s, who.not_after_s, now_s);
+    if (!known) {
+        return false;
+    }
+    const int64_t life_s = who.not_after_s - who.not_before_s;
+    if (life_s > USER_CERTIFICATE_S + DAY_S) {
+        return who.not_after_s - now_s < WEEK_S;
+    }
+    return pki_due(who.not_before_s, who.not_after_s, now_s) ||
+           (life_s >= WEEK_S && now_s - who.not_before_s >= DAY_S / 2);
 }
 
 void renewal_after(struct cli *cli)
@@ -130,8 +156,8 @@ void renewal_after(struct cli *cli)
         return; /* Another skep is at it, or has done it. */
     }
     struct errmsg msg = {.text = ""};
-    if (!status_is_ok(renew(k, BEHIND_MS, &msg))) {
-        int64_t left_s = end_s - (int64_t)time(NULL);
+    const int64_t left_s = end_s - (int64_t)time(NULL);
+    if (!status_is_ok(renew(k, left_s < WEEK_S ? BEHIND_MS : SHOW_MS, &msg)) && left_s < WEEK_S) {
         (void)fprintf(stderr,
                       "skep: your certificate for %s expires in %" PRId64
                       " hours and could not be renewed: %s\n",

@@ -1,5 +1,6 @@
 /* Renewing the certificate by which a person connects: by hand (skep ca renew), or by itself behind
- * a command, once two thirds of its life are over.
+ * a command. That happens once a day, so that a holiday locks nobody out; for a certificate of less
+ * than a week, after two thirds of its life.
  *
  * Thread: one, blocking. */
 #ifndef CLI_COMMON_RENEWAL_H

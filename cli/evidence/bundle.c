@@ -116,16 +116,40 @@ static void rows_limit(const struct bundle *b, const struct source *s, struct re
     answer->rows_count = kept;
 }
 
+/* An older leader may lack the field, and then proves nothing. */
 static bool is_met(const struct source_expectation *e, const struct records *answer)
 {
+    bool shown = answer->rows_count == 0;
     for (size_t i = 0; i < answer->rows_count; i++) {
         const char *value = record_value(&answer->rows[i], e->key);
-        if (value[0] == '\0' ? e->value == NULL
-                             : e->value != NULL && strcmp(value, e->value) != 0) {
+        if (value[0] != '\0' && strcmp(value, e->value) != 0) {
             return false;
         }
+        shown = shown || strcmp(value, e->value) == 0;
     }
-    return true;
+    return shown;
+}
+
+static bool fires(const struct records *alerts, const char *kind)
+{
+    size_t i = 0;
+    while (i < alerts->rows_count && strcmp(record_value(&alerts->rows[i], "kind"), kind) != 0) {
+        i++;
+    }
+    return i < alerts->rows_count;
+}
+
+/* The leader knows best when a control is failing or overdue. */
+static void alert_gaps_add(struct bundle *b, const struct records *alerts)
+{
+    for (size_t i = 0; i < evidence_sources_count; i++) {
+        const char *const *kinds = evidence_sources[i].alerts;
+        for (size_t k = 0; k < SOURCE_ALERTS_MAX && kinds[k] != NULL; k++) {
+            if (fires(alerts, kinds[k])) {
+                gap_add(&b->files[i], "the alert %s is firing", kinds[k]);
+            }
+        }
+    }
 }
 
 struct status bundle_put_answer(struct bundle *b, size_t source, struct records *answer,
@@ -144,6 +168,9 @@ struct status bundle_put_answer(struct bundle *b, size_t source, struct records 
         if (!is_met(&s->expect[i], answer)) {
             gap_add(&b->files[source], "%s", s->expect[i].gap);
         }
+    }
+    if (strcmp(s->query, "alerts") == 0) {
+        alert_gaps_add(b, answer);
     }
     TRY(bundle_file_open(b, s->file, &file, msg));
     bool printed = output_records(file, true, answer, NULL) == CLI_DONE;

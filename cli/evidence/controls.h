@@ -8,9 +8,14 @@
 #define EVIDENCE_AUDIT_DIRECTORY "audit"
 #define EVIDENCE_AUDIT_FILE EVIDENCE_AUDIT_DIRECTORY "/records.jsonl"
 
-enum { SOURCE_EXPECTATIONS_MAX = 4, SOURCE_ACTIONS_MAX = 12, CONTROL_FILES_MAX = 10 };
+enum {
+    SOURCE_EXPECTATIONS_MAX = 4,
+    SOURCE_ALERTS_MAX = 4,
+    SOURCE_ACTIONS_MAX = 12,
+    CONTROL_FILES_MAX = 10
+};
 
-/* A row whose field `key` has another value is a gap. value NULL: any but the empty text. */
+/* It is a gap if a row's field `key` has another value, or if no row has that field. */
 struct source_expectation {
     const char *key, *value, *gap;
 };
@@ -23,6 +28,7 @@ struct source {
     const char *omit;         /* a field that may quote a function's output */
     const char *begin, *end;  /* fields with a row's times: rows outside the period are left out */
     struct source_expectation expect[SOURCE_EXPECTATIONS_MAX];
+    const char *alerts[SOURCE_ALERTS_MAX];   /* kinds that are a gap while they fire */
     const char *actions[SOURCE_ACTIONS_MAX]; /* an action, or its group, as in skep audit list */
     const char *daily;                       /* an action that has a record every day */
     const char *empty;                       /* the gap if there is no row; NULL: that is none */

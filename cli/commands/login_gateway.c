@@ -1,0 +1,206 @@
+#include "cli/commands/login_gateway.h"
+
+#include "cli/client/gateway_failure.h"
+#include "cli/client/https.h"
+#include "cli/common/gateway_settings.h"
+#include "cli/common/login_wait.h"
+#include "common/dates.h"
+#include "common/mem.h"
+#include "common/pki/login_request.h"
+#include "common/pki/token_form.h"
+#include "scheduler/state/sso_options.h"
+
+#include <inttypes.h>
+#include <jansson.h>
+#include <stdlib.h>
+#include <string.h>
+
+enum { ANSWER_BYTES_MAX = 64 << 10, ANSWER_MS = 60 * 1000 };
+
+/* ---- Requests ---- */
+
+static void on_moved(void *data)
+{
+    (void)data;
+}
+
+static void on_deadline(uv_timer_t *timer)
+{
+    *(bool *)timer->data = true;
+}
+
+static struct status answer_take(struct https_post *p, json_t **out, struct errmsg *msg)
+{
+    char type[HTTPS_ERROR_BYTES];
+    json_auto_t *answer = p->received.size == 0 ? NULL
+                                                : json_loadb((const char *)p->received.data,
+                                                             p->received.size, 0, NULL);
+    if (p->ended && p->status == 200 && json_is_object(answer)) {
+        *out = json_incref(answer);
+        return status_ok();
+    }
+    if (!p->ended) {
+        return status_fail(msg, STATUS_UNAVAILABLE, "skep-web gave no usable answer; log in again");
+    }
+    if (p->status == 404) {
+        return status_fail(msg, STATUS_UNSUPPORTED,
+                           "that address offers no login; check it, or upgrade skep-web");
+    }
+    (void)snprintf(type, sizeof type, "%s", https_post_header(p, "content-type"));
+    const struct gateway_failure f = gateway_failure_of(p, type, https_post_header(p, "location"));
+    return status_fail(msg, f.code, "%s", f.why.text);
+}
+
+static struct status post_run(uv_loop_t *loop, struct https *h, const char *path, const char *body,
+                              json_t **out, struct errmsg *msg)
+{
+    struct https_post p = {.once = true};
+    bool late = false;
+    uv_timer_t timer = {.data = &late};
+    TRY(buffer_append(&p.body, body, strlen(body)));
+    CHECK(uv_timer_init(loop, &timer) == 0 &&
+          uv_timer_start(&timer, on_deadline, ANSWER_MS, 0) == 0);
+    https_on_moved(h, on_moved, NULL);
+    https_post_start(h, &p, path);
+    while (!p.ended && !late && p.received.size <= ANSWER_BYTES_MAX) {
+        (void)uv_run(loop, UV_RUN_ONCE);
+    }
+    const struct status s = answer_take(&p, out, msg);
+    https_post_close(h, &p);
+    uv_close((uv_handle_t *)&timer, NULL);
+    (void)uv_run(loop, UV_RUN_NOWAIT);
+    return s;
+}
+
+/* Each request has its own connection: the user may take minutes to sign in. */
+static struct status post(const struct web_file *to, const char *path, const json_t *body,
+                          json_t **out, struct errmsg *msg)
+{
+    uv_loop_t loop;
+    struct https *h = NULL;
+    char *text = mem_must(json_dumps(body, JSON_COMPACT));
+    CHECK(uv_loop_init(&loop) == 0);
+    struct status s =
+        https_open(&h, &loop, &(struct https_target){to->url, "", to->ca}, "application/json", msg);
+    if (status_is_ok(s)) {
+        s = post_run(&loop, h, path, text, out, msg);
+        https_close(h);
+    }
+    (void)uv_run(&loop, UV_RUN_DEFAULT);
+    (void)uv_loop_close(&loop);
+    free(text);
+    return s;
+}
+
+static const char *text_of(const json_t *object, const char *key)
+{
+    const char *text = json_string_value(json_object_get(object, key));
+    return text == NULL ? "" : text;
+}
+
+/* ---- The login ---- */
+
+static struct status token_fetch(struct web_file *f, const json_t *begun, const char *code,
+                                 json_t **out, struct errmsg *msg)
+{
+    json_auto_t *body = json_pack("{ssss}", "code", code, "verifier", text_of(begun, "verifier"));
+    if (body == NULL) {
+        return status_fail(msg, STATUS_INVALID, "the provider's code is not text");
+    }
+    TRY(post(f, "/api/v1/logins/token", body, out, msg));
+    if (!token_form_matches(text_of(*out, "token"))) {
+        return status_fail(msg, STATUS_INTERNAL, "skep-web sent no token");
+    }
+    memcpy(f->token, text_of(*out, "token"), sizeof f->token);
+    return web_file_save(f, msg);
+}
+
+static struct status login_run(const struct cli *cli, struct web_file *f, json_t **out,
+                               struct errmsg *msg)
+{
+    char code[LOGIN_CODE_BYTES];
+    uint64_t wait_ms;
+    struct login_wait w;
+    json_auto_t *empty = mem_must(json_object());
+    json_auto_t *begun = NULL;
+    TRY(duration_of("--timeout", cli->options.timeout, LOGIN_WAIT_MS, &wait_ms, msg));
+    TRY(post(f, "/api/v1/logins", empty, &begun, msg));
+    const json_int_t port = json_integer_value(json_object_get(begun, "port"));
+    const char *url = text_of(begun, "url"), *state = text_of(begun, "state");
+    if (!sso_url_is_safe(url) || !login_is_hex(state) || port < 1 || port > UINT16_MAX) {
+        return status_fail(msg, STATUS_INTERNAL, "skep-web sent an unusable login address");
+    }
+    login_wait_begin(&w, (uint16_t)port, url, cli->options.no_browser == 0);
+    struct status s = login_wait_run(&w, state, wait_ms, code, msg);
+    s = status_is_ok(s) ? token_fetch(f, begun, code, out, msg) : s;
+    login_wait_close(&w, status_is_ok(s) ? LOGIN_DONE_TEXT : msg->text);
+    return s;
+}
+
+static int login_print(const struct cli *cli, const struct web_file *f, const json_t *made)
+{
+    char until_ms[24], until[DATE_STRING_BYTES];
+    const uint64_t ms = (uint64_t)json_integer_value(json_object_get(made, "until_ms"));
+    (void)snprintf(until_ms, sizeof until_ms, "%" PRIu64, ms);
+    date_format(ms, until);
+    struct pair fields[] = {{"user", text_of(made, "user"), 0},
+                            {"cluster", text_of(made, "cluster"), 0},
+                            {"url", f->url, 0},
+                            {"until_ms", until_ms, 1}};
+    const char *advice = gateway_advice(f->url);
+    if (advice != NULL) {
+        (void)fprintf(stderr, "skep: %s export SKEP_URL=%s\n", advice, f->url);
+    }
+    return output_done(cli, fields, sizeof fields / sizeof fields[0],
+                       "logged in as %s until %s, at %s", text_of(made, "user"), until, f->url);
+}
+
+int login_gateway(struct cli *cli, const char *url)
+{
+    struct errmsg msg = {.text = ""};
+    struct web_file f;
+    json_auto_t *made = NULL;
+    struct status s = gateway_target_read(url, cli->options.ca, &f, &msg);
+    s = status_is_ok(s) ? login_run(cli, &f, &made, &msg) : s;
+    mem_wipe(f.token, sizeof f.token);
+    return status_is_ok(s) ? login_print(cli, &f, made) : cli_fail(s, msg.text);
+}
+
+/* ---- The logout ---- */
+
+/* A token that the cluster refuses has ended already. */
+int logout_gateway(struct cli *cli)
+{
+    struct errmsg msg = {.text = ""};
+    struct web_file used, saved;
+    struct arena a = {0};
+    struct message answer;
+    int code = CLI_DONE;
+    struct client *c = cli_connect(cli, &code);
+    if (c == NULL) {
+        return code;
+    }
+    const char *text = msg.text, *leader;
+    const struct message m = {
+        .type = MESSAGE_ADMIN,
+        .admin = {.action = cli->options.all != 0 ? "sso.logout" : "personal_token.end",
+                  .name = ""}};
+    struct status s = client_ask(c, &m, CLIENT_REQUEST_MS, &a, &answer, &msg);
+    s = status_is_ok(s) ? client_answer_status(&answer, &text, &leader) : s;
+    s = s.code == STATUS_DENIED && cli->options.all == 0 ? status_ok() : s;
+    if (status_is_ok(s)) {
+        text = msg.text;
+        s = gateway_settings_read(&used, &msg);
+    }
+    if (status_is_ok(s) && status_is_ok(web_file_load(&saved, NULL)) &&
+        strcmp(saved.token, used.token) == 0) {
+        saved.token[0] = '\0';
+        s = web_file_save(&saved, &msg);
+    }
+    code = status_is_ok(s) ? output_done(cli, &(struct pair){"url", used.url, 0}, 1,
+                                         "logged out of %s", used.url)
+                           : cli_fail(s, text);
+    arena_close(&a);
+    client_close(c);
+    return code;
+}
