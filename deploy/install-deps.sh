@@ -337,7 +337,7 @@ from_npm() {
     [ "$status" -eq 0 ] || fail "could not install $1; --dev installs npm"
 }
 if $with_trust; then
-    unpack "$cache/skep-glewlwyd" finish_glewlwyd glewlwyd
+    unpack "$cache/skep-glewlwyd" finish_glewlwyd glewlwyd glewlwyd-common libjs-jquery libjs-bootstrap4 libjs-popper.js
     from_npm oidc-provider 9
 fi
 ! $with_web || from_npm express 4

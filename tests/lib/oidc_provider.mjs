@@ -1,4 +1,4 @@
-// An OpenID provider for tests, on loopback: node oidc_provider.mjs MODULES PORT CERT KEY. MODULES has the npm package oidc-provider.
+// An OpenID provider for tests, on loopback: node oidc_provider.mjs MODULES PORT CERT KEY [REDIRECT_URI...]. MODULES has the npm package oidc-provider.
 // Its sign-in form asks who the user is, the user's groups, and the strength. Each start has new signing keys.
 // POST /spoil with {claims, alg, replay} changes the next ID token.
 import { createHmac, generateKeyPairSync, sign } from "node:crypto";
@@ -7,11 +7,11 @@ import { createServer } from "node:https";
 import { createRequire } from "node:module";
 import { json } from "node:stream/consumers";
 
-const [modules, port, cert, key] = process.argv.slice(2);
+const [modules, port, cert, key, ...redirects] = process.argv.slice(2);
 const { default: Provider } = await import(createRequire(`${modules}/`).resolve("oidc-provider"));
 const rsa = generateKeyPairSync("rsa", { modulusLength: 2048 }), ec = generateKeyPairSync("ec", { namedCurve: "P-256" });
 const jwk = (pair, kid) => ({ ...pair.privateKey.export({ format: "jwk" }), kid: `${kid}-${process.pid}` });
-const client = { application_type: "native", redirect_uris: ["http://127.0.0.1/login"] };
+const client = redirects.length > 0 ? { redirect_uris: redirects } : { application_type: "native", redirect_uris: ["http://127.0.0.1/login"] };
 const accounts = new Map();
 const provider = new Provider(`https://127.0.0.1:${port}`, {
   clients: [

@@ -241,6 +241,8 @@ class GlewlwydTest(LoginCase):
         self.addCleanup(provider.stop)
         provider.start(f"http://127.0.0.1:{self.port}/login")
         self.cluster.skep("sso", "set", "--issuer", provider.issuer, "--client", "skep", "--port", self.port, "--map", "devs=developer@default")
+        self.refused(provider.sign_in, "test_example.com has no role")
+        self.cluster.skep("sso", "set", "--name-claim", "preferred_username")
         self.refused(provider.sign_in, "no claim preferred_username")
         self.cluster.skep("sso", "set", "--name-claim", "email", "--groups-claim", "teams", "--strong", "phr")
         self.refused(provider.sign_in, "weaker than demanded")

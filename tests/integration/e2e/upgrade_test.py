@@ -748,6 +748,18 @@ class FilesOfVersionFourteen(FilesOfVersionThirteen):
         self.assertEqual((group["cpu_millis"], group["disk_bytes"]), (3000, 100 << 20))
 
 
+class FilesOfVersionFifteen(FilesOfVersionFourteen):
+    """They also have a function's binding, a personal token, and the list of users' certificates."""
+
+    VERSION = 15
+    FUNCTIONS = (*FilesOfVersionFourteen.FUNCTIONS, "zebra")
+
+    def is_whole(self, interval):
+        super().is_whole(interval)
+        self.assertIn("function.zebra", [row["user"] for row in self.rows("access", "who", "function.call", "team/later")])
+        self.assertIn("dev", [row["user"] for row in self.rows("ca", "list", "certificates")])
+
+
 class FromVersionTwelve(Files):
     VERSION, CLUSTER, SEAL = FilesOfVersionTwelve.VERSION, FilesOfVersionTwelve.CLUSTER, FilesOfVersionTwelve.SEAL
 

@@ -147,6 +147,11 @@ def fill_version_14(cluster: Cluster) -> None:
             agent.terminate()
 
 
+def fill_version_15(cluster: Cluster) -> None:
+    cluster.deploy_python("zebra", GREET, calls="[team/later]", resources="{cpu: 100m}")
+    cluster.skep("token", "personal", "--for", "24h")
+
+
 def fill(cluster: Cluster) -> None:
     cluster.deploy_python("greet", GREET, schedules='[{name: yearly, cron: "0 0 1 1 *"}]')
     cluster.skep("setting", "set", "tenant.dev.weight", "3")
@@ -172,6 +177,7 @@ def fill(cluster: Cluster) -> None:
     fill_version_12(cluster)
     fill_version_13(cluster)
     fill_version_14(cluster)
+    fill_version_15(cluster)
 
     def has_snapshot() -> bool:
         """Whether a snapshot-TERM-INDEX-TIME holds all of the above. The commands repeat a value, so the audit log only counts them."""

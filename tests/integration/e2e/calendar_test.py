@@ -1,0 +1,78 @@
+"""400 days of ordinary use, with a holiday of three weeks. Whatever stops has had an alert before."""
+
+import json
+import os
+import signal
+import unittest
+from pathlib import Path
+from unittest import mock
+
+from cluster import DONE, ClusterCase, run, wait_for
+from seal_test import FAKETIME
+
+DAYS, STEP, HOLIDAY, AWAY = 400, 2, range(190, 212), 100
+# A scheduler checks its own certificate each minute of real time, and when it starts.
+RESTART_EVERY = 6
+
+
+@unittest.skipUnless(FAKETIME, "needs faketime's library")
+class Calendar(ClusterCase):
+    AGENTS = 1
+
+    def set_day(self, day):
+        self.clock.with_suffix(".new").write_text(f"+{day}d\n")
+        self.clock.with_suffix(".new").replace(self.clock)
+
+    def person(self, name, grant):
+        env = {**self.cluster.environ, "SKEP_CONTEXTS": os.path.join(self.cluster.folder, name, "contexts.yaml")}
+        token = self.cluster.skep("ca", "token", "--role", "user", "--name", name, "--grant", grant).stdout
+        self.cluster.skep("join", "--token-file", "-", "--name", name, env=env, input=token)
+        return env
+
+    def program(self, *command):
+        """The environment of a program that has the token which the command prints."""
+        url = json.loads(Path(self.cluster.contexts).with_name("web.json").read_text())["url"]
+        return {**self.cluster.environ, "SKEP_URL": url, "SKEP_CA": f"{self.cluster.data}/ca/ca.crt",
+                "SKEP_TOKEN": self.cluster.skep("token", *command).stdout.decode().strip()}
+
+    def works(self, env):
+        return self.cluster.skep("whoami", env=env, check=False).returncode == DONE
+
+    def renewed(self, name):
+        """Whether the daemon's certificate lasts beyond the next step."""
+        command = ["openssl", "x509", "-checkend", STEP * 86400 + 3600, "-in", f"{self.cluster.data}/{name}/cert.pem"]
+        return run(command, env=self.cluster.environ).returncode == 0
+
+    def test_nothing_stops_without_an_alert(self):
+        cluster, self.clock = self.cluster, Path(self.cluster.folder, "clock")
+        self.set_day(0)
+        self.enterContext(mock.patch.dict(cluster.environ, LD_PRELOAD=FAKETIME, FAKETIME_TIMESTAMP_FILE=str(self.clock), FAKETIME_NO_CACHE="1",
+                                          DONT_FAKE_MONOTONIC="1", NO_FAKE_STAT="1"))
+        for name in ("n1", "w1", "s1"):
+            cluster.kill(name, signal.SIGTERM)
+            cluster.restart(name)
+        wait_for(lambda: self.works(cluster.environ), "the cluster answers")
+        cluster.deploy_python("echo", "def handle(p):\n    return p\n")
+        users = {"admin": cluster.environ, "worker": self.person("worker", "developer@default"), "away": self.person("away", "viewer@default")}
+        tokens = {name: self.program("create", name, "--role", role, "--in", "cluster", "--for", f"{days * 24}h")
+                  for name, role, days in (("monitor", "viewer", 500), ("service", "invoker", 90), ("forgotten", "invoker", 30))}
+        warned, stopped = set(), set()
+        for day in range(STEP, DAYS + 1, STEP):
+            self.set_day(day)
+            if day % RESTART_EVERY == 0:
+                cluster.kill("s1", signal.SIGTERM)
+                cluster.restart("s1")
+            wait_for(lambda: self.renewed("n1") and self.renewed("w1") and self.works(tokens["monitor"]), f"day {day}: the daemons work")
+            alerts = {row["object"] for row in cluster.rows("alerts", env=tokens["monitor"]) if row["kind"] == "credential_expires"}
+            working = day not in HOLIDAY and day % 7 < 5
+            active = {f"token.{name}": env for name, env in tokens.items()}
+            active |= {name: env for name, env in users.items() if working and (name != "away" or not AWAY < day < DAYS - 7)}
+            stopped |= {name for name, env in active.items() if name not in stopped and not self.works(env)}
+            self.assertLessEqual(stopped, warned, f"day {day}")
+            warned |= alerts
+            if working and "token.service" in alerts:
+                tokens["service"] = self.program("rotate", "service")
+        self.assertEqual(stopped, {"token.forgotten", "away"})
+        self.assertEqual(warned, {"token.forgotten", "away", "token.service"})
+        self.assertIn(b"7", cluster.call("echo", "7", env=tokens["service"]))
+        self.assertIn(b".recovery", cluster.skep("whoami", env=users["away"], check=False).stderr)
