@@ -91,7 +91,7 @@ static const char *value_of(const char *line, const char *key, int *size)
     return at;
 }
 
-/* The record of an allowed read has no detail but the binding that allowed it. */
+/* The record of an allowed read has no detail but the binding that allowed it, and its scope. */
 static bool is_allowed_read(const char *line)
 {
     static const char binding[] = "binding=", ok[] = "\",\"code\":\"OK\"";
@@ -99,7 +99,10 @@ static bool is_allowed_read(const char *line)
     const char *at = value_of(line, "\"detail\":\"", &size);
     if (strncmp(at, binding, strlen(binding)) == 0) {
         at += strlen(binding);
-        at += strspn(at, "0123456789");
+        at += strspn(at, "0123456789 ");
+    }
+    if (strncmp(at, "in=", strlen("in=")) == 0) {
+        at += strcspn(at, " \"");
     }
     return strncmp(at, ok, strlen(ok)) == 0;
 }
