@@ -686,8 +686,8 @@ static const struct verb_row verbs[] = {
 {"login", NULL, "[URL]", ASKS, "Log in through the cluster's identity provider",
  "https://skep.example.com",
  .details = "With the URL of skep-web, gets a short-lived personal token. With --address, gets a "
-            "short-lived certificate and creates a context. Later logins need no options. Without a "
-            "browser, open the printed address on any machine, and paste the address of the last "
+            "short-lived certificate and creates a context. Later logins need no options. Without "
+            "a browser, open the printed address on any machine, and paste the address of the last "
             "page.", .run = verb_login,
  OPTIONS(OPT("address", "HOST:PORT", "A scheduler of a cluster that has no context yet"),
          OPT("ca", "FILE", "The CA certificate of that cluster, or of the URL"),
@@ -829,8 +829,8 @@ static const struct verb_row verbs[] = {
          OPT("ca", "FILE", "With --save: CA certificate of skep-web"))},
 {"token", "personal", "", ASKS | NEEDS_CERTIFICATE,
  "Print a short-lived token with your own roles", "--for 1h", .run = verb_token_personal,
- .details = "Use it for the dashboard of skep-web, for the client libraries, or as the password of a "
-            "web function. It ends with your certificate.",
+ .details = "Use it for the dashboard of skep-web, for the client libraries, or as the password of "
+            "a web function. It ends with your certificate.",
  OPTIONS(OPT("for", "TIME", "Lifetime of the token (default 8h, maximum 24h)"))},
 {"token", "list", "", LISTS, "List API tokens and their last use", "--sort until",
  LIST("api_tokens", "no tokens", "token", "role", "scope", "state", "by", "until=until_ms",

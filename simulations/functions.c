@@ -2,7 +2,7 @@
 
 #include "common/function/manifest_limits.h"
 #include "common/manifest/load.h"
-#include "scheduler/state/function_spec.h"
+#include "scheduler/state/values/function_spec.h"
 
 #include <stdarg.h>
 #include <string.h>

@@ -2,7 +2,7 @@
 
 #include "scheduler/core/invocations/payload_parts.h"
 #include "scheduler/payloads/payloads.h"
-#include "scheduler/state/function_spec.h"
+#include "scheduler/state/values/function_spec.h"
 #include "simulations/backups.h"
 #include "simulations/errands.h"
 #include "simulations/payload_disk.h"

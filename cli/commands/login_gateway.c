@@ -8,12 +8,14 @@
 #include "common/mem.h"
 #include "common/pki/login_request.h"
 #include "common/pki/token_form.h"
-#include "scheduler/state/sso_options.h"
+#include "scheduler/state/values/sso_options.h"
 
+#include <errno.h>
 #include <inttypes.h>
 #include <jansson.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 
 enum { ANSWER_BYTES_MAX = 64 << 10, ANSWER_MS = 60 * 1000 };
 
@@ -100,6 +102,28 @@ static const char *text_of(const json_t *object, const char *key)
 
 /* ---- The login ---- */
 
+/* The file may hold the only copy of an API token. */
+static struct status api_token_keep(struct errmsg *msg)
+{
+    char path[CONFIG_PATH_BYTES_MAX + 1], copy[CONFIG_PATH_BYTES_MAX + 32];
+    struct web_file saved = {.url = ""};
+    if (!status_is_ok(web_file_load(&saved, NULL)) || saved.personal || saved.token[0] == '\0') {
+        return status_ok();
+    }
+    mem_wipe(saved.token, sizeof saved.token);
+    TRY(web_file_path(path, msg));
+    (void)snprintf(copy, sizeof copy, "%s.%lld", path, (long long)time(NULL));
+    if (rename(path, copy) != 0) {
+        return status_fail(msg, STATUS_IO, "cannot keep the API token of %s: %s", path,
+                           strerror(errno));
+    }
+    (void)fprintf(stderr,
+                  "skep: programs on this machine now use your login; the API token that was saved "
+                  "is in %s\n",
+                  copy);
+    return status_ok();
+}
+
 static struct status token_fetch(struct web_file *f, const json_t *begun, const char *code,
                                  json_t **out, struct errmsg *msg)
 {
@@ -112,6 +136,7 @@ static struct status token_fetch(struct web_file *f, const json_t *begun, const 
         return status_fail(msg, STATUS_INTERNAL, "skep-web sent no token");
     }
     memcpy(f->token, text_of(*out, "token"), sizeof f->token);
+    TRY(api_token_keep(msg));
     return web_file_save(f, msg);
 }
 
@@ -176,6 +201,10 @@ int logout_gateway(struct cli *cli)
     struct arena a = {0};
     struct message answer;
     int code = CLI_DONE;
+    if (status_is_ok(web_file_load(&saved, NULL)) && saved.personal && saved.token[0] != '\0') {
+        (void)unsetenv(GATEWAY_TOKEN_VARIABLE); /* The saved login must end, not that token. */
+        (void)unsetenv("SKEP_TOKEN_FILE");
+    }
     struct client *c = cli_connect(cli, &code);
     if (c == NULL) {
         return code;

@@ -10,7 +10,7 @@
 #include "common/pki/login_request.h"
 #include "common/pki/pki.h"
 #include "common/units.h"
-#include "scheduler/state/sso_options.h"
+#include "scheduler/state/values/sso_options.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -115,8 +115,8 @@ static struct status ask(const struct login *l, const struct message *m, struct 
     TRY(client_open_guest(&c, l->ca, &l->context, msg));
     struct status s = client_ask(c, m, CLIENT_REQUEST_MS, a, answer, msg);
     client_close(c);
-    if (s.code == STATUS_DENIED && strstr(msg->text, REFUSED_AS_GUEST) != NULL) {
-        return status_fail(msg, s.code,
+    if (!status_is_ok(s) && strstr(msg->text, REFUSED_AS_GUEST) != NULL) {
+        return status_fail(msg, STATUS_DENIED,
                            "this cluster has no single sign-on; a root can set it up with skep sso "
                            "set, or invite you with skep ca token");
     }

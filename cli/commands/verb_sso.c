@@ -1,7 +1,7 @@
 /* skep sso set: sends the options that were given, with the content of the files that they name. */
 #include "cli/common/cli.h"
 #include "common/mem.h"
-#include "scheduler/state/sso_options.h"
+#include "scheduler/state/values/sso_options.h"
 
 #include <string.h>
 

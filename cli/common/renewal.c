@@ -3,7 +3,7 @@
 #include "common/cleanup.h"
 #include "common/mem.h"
 #include "common/pki/pki.h"
-#include "scheduler/state/principals/user_certificates.h"
+#include "scheduler/state/user_certificates.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -139,7 +139,7 @@ static bool is_due(const struct context *k, int64_t *end_s)
         return who.not_after_s - now_s < WEEK_S;
     }
     return pki_due(who.not_before_s, who.not_after_s, now_s) ||
-           (life_s >= WEEK_S && now_s - who.not_before_s >= DAY_S / 2);
+           (life_s >= WEEK_S && now_s - who.not_before_s >= DAY_S / 2 && access(k->key, W_OK) == 0);
 }
 
 void renewal_after(struct cli *cli)

@@ -14,7 +14,7 @@
 #include "common/vuln/package_search.h"
 #include "proto/need.h"
 #include "proto/nested.h"
-#include "scheduler/state/function_spec.h"
+#include "scheduler/state/values/function_spec.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -178,4 +178,9 @@ void dev_web_forget(const struct dev *d, const struct context_config *c)
                rename(former, path) != 0) {
         (void)unlink(path);
     }
+    if (status_is_ok(web_file_load(&f, NULL)) && f.personal) {
+        (void)fprintf(stderr, "skep: without a context, commands use your login at %s again\n",
+                      f.url);
+    }
+    mem_wipe(f.token, sizeof f.token);
 }

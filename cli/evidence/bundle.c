@@ -183,6 +183,13 @@ void bundle_put_failure(struct bundle *b, size_t source, struct status s, const 
     struct bundle_file *f = &b->files[source];
     f->state = s.code == STATUS_NOT_FOUND ? BUNDLE_MISSING : BUNDLE_UNREADABLE;
     gap_add(f, "%s%s", f->state == BUNDLE_MISSING ? "" : "could not be read: ", why);
+    const char *query = evidence_sources[source].query;
+    for (size_t i = 0; query != NULL && strcmp(query, "alerts") == 0 && i < evidence_sources_count;
+         i++) {
+        if (evidence_sources[i].alerts[0] != NULL) {
+            gap_add(&b->files[i], "its alerts could not be read");
+        }
+    }
 }
 
 /* ---- Audit records ---- */

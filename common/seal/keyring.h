@@ -3,8 +3,8 @@
  *
  * Ids grow: the highest is the one that seals. A full keyring gives up the oldest key but key 1,
  * which always stays. By then its data is long gone: it is of four times as many rotations as the
- * cluster's state keeps, which gives up none within days (scheduler/state/keys.h). Whoever reads a
- * log from its beginning finds each key in it again.
+ * cluster's state keeps, which gives up none within days (scheduler/state/values/keys.h). Whoever
+ * reads a log from its beginning finds each key in it again.
  *
  * Thread: any; a lock inside. */
 #ifndef COMMON_SEAL_KEYRING_H

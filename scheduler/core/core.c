@@ -48,7 +48,7 @@
 #include "scheduler/core/stats/activity.h"
 #include "scheduler/core/stats/activity_copies.h"
 #include "scheduler/state/audit_rows.h"
-#include "scheduler/state/principals/personal_tokens.h"
+#include "scheduler/state/personal_tokens.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -150,6 +150,8 @@ void core_token_open(struct core *c, uint64_t peer, const struct identity *who,
     core_peer_open(c, c->gate.now, peer, who);
     struct peer *p = peer_find(c, peer);
     const struct personal_token *own = personal_token_shown(&c->catalog.access, hash, 0);
+    /* A user chooses the hash, which may be that of a public function's credential. */
+    own = own != NULL && strcmp(own->user, who->name.text) == 0 ? own : NULL;
     p->by_token = own == NULL;
     p->personal = own != NULL;
     p->of_page = own != NULL && own->host[0] != '\0';

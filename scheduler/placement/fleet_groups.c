@@ -1,8 +1,8 @@
 /* What a function asks for, which nodes it avoids, and how its instances are spread. */
 #include "proto/need.h"
 #include "scheduler/placement/fleet_rank.h"
-#include "scheduler/state/function_spec.h"
 #include "scheduler/state/isolation_policy.h"
+#include "scheduler/state/values/function_spec.h"
 
 #include <string.h>
 

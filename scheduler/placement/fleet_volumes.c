@@ -7,7 +7,7 @@
 
 #include "common/share.h"
 #include "scheduler/placement/resources.h"
-#include "scheduler/state/function_spec.h"
+#include "scheduler/state/values/function_spec.h"
 
 #include <string.h>
 

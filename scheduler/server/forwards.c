@@ -16,7 +16,7 @@
 #include "scheduler/server/base/roles.h"
 #include "scheduler/server/base/server_internal.h"
 #include "scheduler/server/members/logins.h"
-#include "scheduler/state/principals/personal_tokens.h"
+#include "scheduler/state/personal_tokens.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -8,7 +8,7 @@
 #include "scheduler/server/base/answers.h"
 #include "scheduler/server/base/server_internal.h"
 #include "scheduler/server/members/seals.h"
-#include "scheduler/state/function_spec.h"
+#include "scheduler/state/values/function_spec.h"
 
 #include <stdio.h>
 #include <string.h>

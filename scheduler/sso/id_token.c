@@ -324,16 +324,18 @@ static struct status user_take(const struct sources *s, const struct sso_options
 /* OpenID Connect Core 5.4 lets a provider return a scope's claims only from UserInfo. A token that
  * names the user is enough if UserInfo cannot be read. */
 static struct status userinfo_load(const json_t *claims, const struct id_token_rules *r,
-                                   json_t **out, struct errmsg *msg)
+                                   json_t **out, bool *groups_unknown, struct errmsg *msg)
 {
     struct bytes text = {0};
+    const bool has_groups =
+        claim_find(claims, sso_option_get(r->options, SSO_GROUPS_CLAIM)) != NULL;
     const bool has_name = claim_find(claims, sso_option_get(r->options, SSO_NAME_CLAIM)) != NULL;
-    if (r->userinfo == NULL ||
-        (has_name && claim_find(claims, sso_option_get(r->options, SSO_GROUPS_CLAIM)) != NULL)) {
+    if (r->userinfo == NULL || (has_name && has_groups && claim_find(claims, "email") != NULL)) {
         return status_ok();
     }
     const struct status s = r->userinfo(r->data, &text, msg);
     if (!status_is_ok(s)) {
+        *groups_unknown = s.code == STATUS_UNAVAILABLE && !has_groups;
         return s.code == STATUS_UNAVAILABLE && !has_name ? s : status_ok();
     }
     json_auto_t *loaded =
@@ -458,7 +460,7 @@ struct status id_token_verify(struct bytes text, const struct id_token_rules *ru
     TRY(parties_check(claims, o, msg));
     TRY(subject_take(claims, out->subject, msg));
     json_auto_t *userinfo = NULL;
-    TRY(userinfo_load(claims, rules, &userinfo, msg));
+    TRY(userinfo_load(claims, rules, &userinfo, &out->groups_unknown, msg));
     const struct sources sources = {.token = claims, .userinfo = userinfo};
     const char *groups = sso_option_get(o, SSO_GROUPS_CLAIM);
     TRY(user_take(&sources, o, &out->user, msg));

@@ -22,7 +22,7 @@ struct id_token_rules {
     const char *nonce;
     int64_t now_s;
     /* Fetches the provider's UserInfo, which stays valid until the verification ends. It is called
-     * only if the token lacks the name or the groups. May be NULL. */
+     * only if the token lacks the name, the groups or the address. May be NULL. */
     struct status (*userinfo)(void *data, struct bytes *out, struct errmsg *msg);
     void *data;
 };
@@ -34,6 +34,7 @@ struct id_token {
     char strength[SSO_STRENGTH_BYTES]; /* such as "acr:phr;amr:hwk,user"; "none" without claims */
     struct name *groups;               /* as sso_group_name gives them */
     size_t groups_count;
+    bool groups_unknown; /* the token has no groups, and UserInfo has failed */
 };
 
 /* DENIED with the cause. out must be zeros, and be closed in any case. After a refusal, out->user

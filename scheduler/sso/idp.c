@@ -369,8 +369,9 @@ static struct status userinfo_fetch(void *data, struct bytes *out, struct errmsg
     *out = bytes_of(r->answer.data, r->answer.size);
     return r->status == 200
                ? status_ok()
-               : status_fail(msg, r->status >= 500 ? STATUS_UNAVAILABLE : STATUS_DENIED,
-                             "UserInfo answered HTTP %ld", r->status);
+               : status_fail(
+                     msg, r->status >= 500 || r->status == 429 ? STATUS_UNAVAILABLE : STATUS_DENIED,
+                     "UserInfo answered HTTP %ld", r->status);
 }
 
 struct status idp_redeem(const struct idp *p, const struct idp_code *code, struct id_token *out,

@@ -3,7 +3,7 @@ skep_library(scheduler_state
   SOURCES
     access.c
     access_apply.c
-    principals/access_callers.c
+    access_callers.c
     access_effects.c
     access_gifts.c
     access_holders.c
@@ -27,7 +27,7 @@ skep_library(scheduler_state
     exercises.c
     findings.c
     function_changes.c
-    function_spec.c
+    values/function_spec.c
     image_quota.c
     images.c
     inventories.c
@@ -42,10 +42,10 @@ skep_library(scheduler_state
     jobs_tag.c
     jobs_uploads.c
     jobs_usage.c
-    keys.c
+    values/keys.c
     machines.c
     namespace_limits.c
-    principals/personal_tokens.c
+    personal_tokens.c
     pools.c
     pools_snapshot.c
     node_labels.c
@@ -60,8 +60,8 @@ skep_library(scheduler_state
     settings.c
     sso.c
     sso_apply.c
-    sso_options.c
+    values/sso_options.c
     sso_snapshot.c
-    principals/user_certificates.c
+    user_certificates.c
     vulns.c
   LINK skep_audit_line skep_vuln skep_digest skep_function skep_identity skep_manifest skep_proto skep_message skep_common)

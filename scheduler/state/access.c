@@ -1,9 +1,9 @@
 /* The tables of access, and the rights that follow from them. */
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/access_private.h"
-#include "scheduler/state/principals/personal_tokens.h"
-#include "scheduler/state/principals/user_certificates.h"
+#include "scheduler/state/personal_tokens.h"
 #include "scheduler/state/sso.h"
+#include "scheduler/state/user_certificates.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -2,15 +2,15 @@
  * right that ended while the command was on its way gives nothing. */
 #include "common/manifest/web.h"
 #include "proto/drill.h"
+#include "scheduler/state/access_callers.h"
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/access_private.h"
 #include "scheduler/state/access_reviews.h"
 #include "scheduler/state/catalog_internal.h"
 #include "scheduler/state/namespace_limits.h"
-#include "scheduler/state/principals/access_callers.h"
-#include "scheduler/state/principals/personal_tokens.h"
-#include "scheduler/state/principals/user_certificates.h"
+#include "scheduler/state/personal_tokens.h"
 #include "scheduler/state/sso.h"
+#include "scheduler/state/user_certificates.h"
 
 #include <inttypes.h>
 #include <stdio.h>

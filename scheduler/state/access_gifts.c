@@ -145,11 +145,17 @@ struct status access_bindings_make_room(struct catalog *c, size_t count, struct 
 
 uint64_t access_binding_id(const struct catalog *c)
 {
-    for (uint64_t id = c->index;; id += UINT64_C(1000000000000)) {
-        if (access_binding_find(&c->access, id) == NULL) {
-            return id;
-        }
+    /* An upgrade adds many bindings in one command. Beyond the first few, the table's size spreads
+     * their IDs, which then stay exact in a double. */
+    enum { STEPS = 64 };
+    const uint64_t step = UINT64_C(1000000000000);
+    uint64_t id = c->index;
+    for (unsigned k = 0; access_binding_find(&c->access, id) != NULL; k++) {
+        id += k < STEPS || catalog_cluster_version(c) < ACCESS_VERSION_PRINCIPALS ? step
+              : k == STEPS ? HASH_COUNT(c->access.bindings) * UINT64_C(1000003) + 1
+                           : 1;
     }
+    return id;
 }
 
 void access_binding_make(struct catalog *c, const char *user, const struct access_gift *g,

@@ -2,10 +2,11 @@
  * user's name goes to a newcomer. */
 #include "scheduler/state/access_holders.h"
 
+#include "scheduler/state/access_callers.h"
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/namespace_limits.h"
-#include "scheduler/state/principals/user_certificates.h"
 #include "scheduler/state/sso.h"
+#include "scheduler/state/user_certificates.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -142,6 +143,7 @@ void access_holder_join(struct catalog *c, const struct catalog_token *t,
         name_reset(c, u);
         /* An independent token gains nothing from the newcomer, and a program may still need it. */
         tokens_end(c, u->name, false);
+        access_callers_end_deployer(c, u->name);
         (void)snprintf(u->family, sizeof u->family, "%s", use->family == NULL ? "" : use->family);
         u->seen_ms = 0;
     }

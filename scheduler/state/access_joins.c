@@ -1,7 +1,7 @@
 /* Access where certificates are made and revoked: who makes a certificate can be that person. */
+#include "scheduler/state/access_callers.h"
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/access_private.h"
-#include "scheduler/state/principals/access_callers.h"
 #include "scheduler/state/sso.h"
 
 #include <stdio.h>

@@ -1,8 +1,8 @@
 #include "scheduler/state/access_private.h"
 
+#include "scheduler/state/access_callers.h"
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/isolation_policy.h"
-#include "scheduler/state/principals/access_callers.h"
 
 #include <stdarg.h>
 #include <stdio.h>

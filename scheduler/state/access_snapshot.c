@@ -1,10 +1,10 @@
 /* Access in the state's snapshot, and in its digest. */
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/catalog_internal.h"
-#include "scheduler/state/principals/personal_tokens.h"
-#include "scheduler/state/principals/user_certificates.h"
+#include "scheduler/state/personal_tokens.h"
 #include "scheduler/state/sso.h"
 #include "scheduler/state/state_hash.h"
+#include "scheduler/state/user_certificates.h"
 
 #include <string.h>
 

@@ -14,7 +14,7 @@
 #include "scheduler/state/access_reviews.h"
 #include "scheduler/state/catalog_internal.h"
 #include "scheduler/state/namespace_limits.h"
-#include "scheduler/state/principals/personal_tokens.h"
+#include "scheduler/state/personal_tokens.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -257,7 +257,7 @@ static struct status lifetime_check(const struct catalog *c, const char *actor, 
 
 static bool hash_is_taken(const struct access *a, const struct digest *hash)
 {
-    return access_token_shown(a, hash, 0) != NULL || personal_token_shown(a, hash, 0) != NULL;
+    return access_token_shown(a, hash, 0) != NULL || personal_token_is_stored(a, hash);
 }
 
 struct status access_token_apply_put(struct catalog *c, const struct command *cmd,

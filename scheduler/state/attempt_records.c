@@ -1,7 +1,7 @@
 #include "scheduler/state/attempt_records.h"
 
 #include "common/mem.h"
-#include "scheduler/state/function_spec.h"
+#include "scheduler/state/values/function_spec.h"
 
 #include <string.h>
 

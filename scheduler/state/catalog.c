@@ -1,6 +1,7 @@
 #include "scheduler/state/catalog_internal.h"
 
 #include "proto/codec.h"
+#include "scheduler/state/access_callers.h"
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/access_reviews.h"
 #include "scheduler/state/backup_spec.h"
@@ -12,7 +13,6 @@
 #include "scheduler/state/node_labels.h"
 #include "scheduler/state/pool_certificates.h"
 #include "scheduler/state/pools_internal.h"
-#include "scheduler/state/principals/access_callers.h"
 #include "scheduler/state/releases.h"
 #include "scheduler/state/revision_history.h"
 #include "scheduler/state/settings.h"

@@ -4,11 +4,11 @@
 #include "scheduler/state/catalog_restore.h"
 #include "scheduler/state/namespace_limits.h"
 #include "scheduler/state/node_labels.h"
+#include "scheduler/state/personal_tokens.h"
 #include "scheduler/state/pool_joins.h"
 #include "scheduler/state/pools_internal.h"
-#include "scheduler/state/principals/personal_tokens.h"
-#include "scheduler/state/principals/user_certificates.h"
 #include "scheduler/state/revoked_list.h"
+#include "scheduler/state/user_certificates.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -5,11 +5,11 @@
 #include "scheduler/state/access_private.h"
 #include "scheduler/state/domains.h"
 #include "scheduler/state/exercises.h"
-#include "scheduler/state/function_spec.h"
 #include "scheduler/state/jobs_uploads.h"
 #include "scheduler/state/namespace_limits.h"
 #include "scheduler/state/releases.h"
 #include "scheduler/state/revision_history.h"
+#include "scheduler/state/values/function_spec.h"
 
 #include <inttypes.h>
 #include <string.h>

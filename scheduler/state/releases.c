@@ -2,9 +2,9 @@
 
 #include "common/manifest/web.h"
 #include "scheduler/state/catalog_internal.h"
-#include "scheduler/state/function_spec.h"
 #include "scheduler/state/isolation_policy.h"
 #include "scheduler/state/revision_history.h"
+#include "scheduler/state/values/function_spec.h"
 
 #include <endian.h>
 #include <stdio.h>

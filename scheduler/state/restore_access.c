@@ -1,13 +1,13 @@
 /* Which certificates, users and rights a restore brings back, keeps and ends. */
+#include "scheduler/state/access_callers.h"
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/access_private.h"
 #include "scheduler/state/catalog_internal.h"
 #include "scheduler/state/pool_certificates.h"
 #include "scheduler/state/pools.h"
-#include "scheduler/state/principals/access_callers.h"
-#include "scheduler/state/principals/user_certificates.h"
 #include "scheduler/state/restore_merge.h"
 #include "scheduler/state/sso.h"
+#include "scheduler/state/user_certificates.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -10,7 +10,7 @@
 #define SCHEDULER_STATE_SSO_H
 
 #include "scheduler/state/catalog.h"
-#include "scheduler/state/sso_options.h"
+#include "scheduler/state/values/sso_options.h"
 
 #define SSO_GROUP_PREFIX "group."
 

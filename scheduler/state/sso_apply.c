@@ -1,12 +1,12 @@
 /* Applies the commands of single sign-on. Only a permanent root changes the provider or a link,
  * because the provider decides who is which user. */
 #include "common/units.h"
+#include "scheduler/state/access_callers.h"
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/access_private.h"
 #include "scheduler/state/catalog_internal.h"
 #include "scheduler/state/namespace_limits.h"
-#include "scheduler/state/principals/access_callers.h"
-#include "scheduler/state/principals/personal_tokens.h"
+#include "scheduler/state/personal_tokens.h"
 #include "scheduler/state/sso.h"
 
 #include <stdio.h>

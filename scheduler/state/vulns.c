@@ -171,6 +171,10 @@ static void match_take(struct intake *in, const struct vuln_match *m)
         return;
     }
     struct state_finding *r = &f->record;
+    if (m->exploited && !r->exploited) {
+        const struct vuln_deadlines d = vuln_deadlines_of(in->catalog);
+        finding_lateness_keep(in->catalog, r, &d);
+    }
     if (m->exploited && !r->exploited && r->rating != VULN_CRITICAL) {
         r->rating = VULN_UNRATED; /* The rating did not know of the attacks. */
     }

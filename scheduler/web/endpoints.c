@@ -15,10 +15,19 @@ enum { DISK_LOW_BYTES = 16 << 20, DISK_LOW_FRACTION = 16 };
 
 /* ---- Hosts ---- */
 
+/* The provider sends each login's code there. */
+static bool is_login_host(const struct endpoints *e, const char *host)
+{
+    const char *url = e->follower.login_url, *at = strstr(url, "://");
+    const size_t size = strlen(host);
+    return at != NULL && strncasecmp(at + strlen("://"), host, size) == 0 &&
+           strchr(":/", at[strlen("://") + size]) != NULL;
+}
+
 static bool is_api_name(const struct endpoints *e, const char *host)
 {
     bool named = host[0] == '[' || host[strspn(host, "0123456789.")] == '\0' ||
-                 strcmp(host, "localhost") == 0;
+                 strcmp(host, "localhost") == 0 || is_login_host(e, host);
     for (size_t i = 0; i < e->gateway.hosts_count && !named; i++) {
         named = strcmp(e->gateway.hosts[i].text, host) == 0;
     }
@@ -273,7 +282,8 @@ static void serve(struct endpoints *e, struct http_request *r, const char *host,
                                            : own.token;
     const bool unknown =
         !target.anonymous && way == LOGIN_NONE && !in_query && !in_cookie && !target.by_cookie;
-    if (unknown && has_logins(e, r) && login_is_navigation(r)) {
+    if (unknown && has_logins(e, r) && login_is_navigation(r) &&
+        strcmp(r->query, PAGE_PASSWORD_QUERY) != 0) {
         login_redirect(e, r, host, false);
     } else if (unknown) {
         refuse(e, r, route->function,

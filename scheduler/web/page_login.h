@@ -6,7 +6,8 @@
  *     function's host: a cookie with the secret and the ticket; -> the page
  *
  * The leader knows the hash of PROOF.TICKET@HOST. So the URLs are useless without the secret, the
- * secret is useless without the ticket, and the cookie is useless at any other host.
+ * secret is useless without the ticket, and the cookie is useless at any other host. At its own
+ * host, a page can act as its visitor anyway, and a service worker can learn a cookie's value.
  *
  * Thread: any; no shared state. */
 #ifndef SCHEDULER_WEB_PAGE_LOGIN_H
@@ -17,6 +18,8 @@
 #include "common/pki/login_request.h"
 
 #define PAGE_LOGIN_PATH "/.skep/login"
+/* Asks for a token as the password instead. */
+#define PAGE_PASSWORD_QUERY "skep-password"
 /* Browsers accept the prefix __Host- only from that very host, over HTTPS. */
 #define PAGE_COOKIE_PREFIX "__Host-skep-login"
 #define PAGE_COOKIE_ATTRIBUTES "; Path=/; Secure; HttpOnly; SameSite=Lax; Max-Age="

@@ -10,7 +10,7 @@
 
 #include "common/function/web_address.h"
 #include "common/http/certificate.h"
-#include "scheduler/state/sso_options.h"
+#include "scheduler/state/values/sso_options.h"
 #include "scheduler/web/route_table.h"
 #include "scheduler/web/upstream.h"
 

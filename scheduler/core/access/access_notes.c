@@ -4,7 +4,7 @@
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/model/upgrade.h"
 #include "scheduler/state/access_holders.h"
-#include "scheduler/state/principals/user_certificates.h"
+#include "scheduler/state/user_certificates.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -44,7 +44,7 @@ void audit_scope_format(const struct access_scope *scope, char out[AUDIT_SCOPE_B
     _Static_assert(sizeof "in=" + ACCESS_SCOPE_BYTES <= AUDIT_SCOPE_BYTES, "a scope fits");
     out[0] = '\0';
     if (scope != NULL) {
-        memcpy(stpcpy(out, "in="), scope->text, strlen(scope->text) + 1);
+        (void)snprintf(out, AUDIT_SCOPE_BYTES, "in=%s", scope->text);
     }
 }
 

@@ -6,10 +6,10 @@
 #include "scheduler/core/access/revision_rights.h"
 #include "scheduler/core/actions/bulk.h"
 #include "scheduler/core/model/log_owners.h"
+#include "scheduler/state/access_callers.h"
 #include "scheduler/state/access_holders.h"
 #include "scheduler/state/domains.h"
 #include "scheduler/state/exercises.h"
-#include "scheduler/state/principals/access_callers.h"
 #include "scheduler/state/settings.h"
 
 #include <stdio.h>

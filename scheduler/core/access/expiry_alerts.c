@@ -2,16 +2,17 @@
 
 #include "common/dates.h"
 #include "scheduler/core/base/core_internal.h"
+#include "scheduler/state/access_callers.h"
 #include "scheduler/state/access_holders.h"
 #include "scheduler/state/pool_joins.h"
-#include "scheduler/state/principals/access_callers.h"
-#include "scheduler/state/principals/user_certificates.h"
+#include "scheduler/state/user_certificates.h"
 
 #include <stdio.h>
 #include <string.h>
 
 struct expiry {
     const char *object, *command;
+    const char *scope; /* NULL: the cluster */
     uint64_t until_ms;
     char what[3 * ACCESS_SCOPE_BYTES], remedy[3 * ACCESS_SCOPE_BYTES];
 };
@@ -27,8 +28,10 @@ static bool is_due(uint64_t from_ms, uint64_t until_ms, uint64_t now_ms)
 static void expiry_raise(struct core *c, struct core_time now, const struct expiry *e)
 {
     char date[DATE_STRING_BYTES];
-    const struct alert_found found = {
-        .kind = ALERT_CREDENTIAL_EXPIRES, .object = e->object, .command = e->command};
+    const struct alert_found found = {.kind = ALERT_CREDENTIAL_EXPIRES,
+                                      .object = e->object,
+                                      .command = e->command,
+                                      .scope = e->scope != NULL ? e->scope : access_cluster.text};
     date_format(e->until_ms, date);
     alert_raise(c, now, &found, "%s %s %s; %s", e->what,
                 core_wall_ms(c, now) < e->until_ms ? "expires at" : "expired at", date, e->remedy);
@@ -39,8 +42,10 @@ static void api_tokens_check(struct core *c, struct core_time now)
 {
     for (const struct access_token *k = c->catalog.access.tokens; k != NULL; k = k->hh.next) {
         if (k->used_ms != 0 && is_due(k->time_ms, k->until_ms, core_wall_ms(c, now))) {
-            struct expiry e = {
-                .object = k->user, .command = "skep token list", .until_ms = k->until_ms};
+            struct expiry e = {.object = k->user,
+                               .command = "skep token list",
+                               .scope = k->scope.text,
+                               .until_ms = k->until_ms};
             (void)snprintf(e.what, sizeof e.what, "the API token %s, which is in use,", k->name);
             (void)snprintf(e.remedy, sizeof e.remedy, "run skep token rotate %s --in %s", k->name,
                            access_scope_namespace(&k->scope).text);
@@ -109,8 +114,10 @@ static void callers_check(struct core *c, struct core_time now)
             is_due(b->time_ms, b->until_ms, core_wall_ms(c, now)) &&
             access_binding_giving(&c->catalog.access, b->user, MAY(FUNCTION_CALL), &b->scope,
                                   b->until_ms) == NULL) {
-            struct expiry e = {
-                .object = b->user->name, .command = "skep access list", .until_ms = b->until_ms};
+            struct expiry e = {.object = b->user->name,
+                               .command = "skep access list",
+                               .scope = b->scope.text,
+                               .until_ms = b->until_ms};
             (void)snprintf(e.what, sizeof e.what, "the binding of %s in %s", b->user->name,
                            b->scope.text);
             (void)snprintf(e.remedy, sizeof e.remedy, "its calls need a new grant from an owner");
@@ -152,9 +159,9 @@ static void certificates_check(struct core *c, struct core_time now, struct aren
 void expiry_alerts_raise(struct core *c, struct core_time now)
 {
     struct arena a = {0};
-    api_tokens_check(c, now);
     join_tokens_check(c, now, &a);
-    callers_check(c, now);
     certificates_check(c, now, &a);
+    api_tokens_check(c, now);
+    callers_check(c, now);
     arena_close(&a);
 }

@@ -12,7 +12,7 @@
 #include "scheduler/core/access/public_calls.h"
 #include "scheduler/core/model/upgrade.h"
 #include "scheduler/state/access_holders.h"
-#include "scheduler/state/principals/personal_tokens.h"
+#include "scheduler/state/personal_tokens.h"
 #include "scheduler/state/sso.h"
 
 #include <inttypes.h>

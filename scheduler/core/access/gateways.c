@@ -9,9 +9,9 @@
 #include "scheduler/state/access_private.h"
 #include "scheduler/state/catalog_restore.h"
 #include "scheduler/state/domains.h"
-#include "scheduler/state/function_spec.h"
 #include "scheduler/state/settings.h"
 #include "scheduler/state/sso.h"
+#include "scheduler/state/values/function_spec.h"
 
 #include <stdio.h>
 #include <stdlib.h>

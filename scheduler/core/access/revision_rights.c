@@ -5,8 +5,8 @@
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/revision_notes.h"
-#include "scheduler/state/function_spec.h"
 #include "scheduler/state/isolation_policy.h"
+#include "scheduler/state/values/function_spec.h"
 
 #include <string.h>
 

@@ -13,10 +13,10 @@
 #include "scheduler/core/model/submit.h"
 #include "scheduler/core/nodes/isolation.h"
 #include "scheduler/core/scaling/drain.h"
-#include "scheduler/state/function_spec.h"
 #include "scheduler/state/isolation_policy.h"
 #include "scheduler/state/releases.h"
 #include "scheduler/state/settings.h"
+#include "scheduler/state/values/function_spec.h"
 
 #include <stdio.h>
 #include <string.h>

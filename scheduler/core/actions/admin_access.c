@@ -7,7 +7,7 @@
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/state/isolation_policy.h"
-#include "scheduler/state/principals/personal_tokens.h"
+#include "scheduler/state/personal_tokens.h"
 #include "scheduler/state/sso.h"
 
 #include <string.h>
@@ -138,10 +138,29 @@ static struct status grantee_find(const struct action *a, const char **out)
     return status_ok();
 }
 
+/* Otherwise a leaked personal token could give an accomplice what it lacks itself. */
+static struct status personal_grant_check(const struct action *a)
+{
+    const struct peer *p = a->core->gate.asker;
+    const struct access_role *role =
+        access_role_find(&a->core->catalog.access, arg_find(a->admin, "role"));
+    struct access_scope scope;
+    if (p == NULL || !p->personal || role == NULL ||
+        !status_is_ok(access_scope_parse(arg_find(a->admin, "in"), &scope, NULL)) ||
+        (access_role_rights(role, &scope) & ~RIGHTS_OF_PERSONAL_TOKENS) == 0) {
+        return status_ok();
+    }
+    return status_fail(a->msg, STATUS_DENIED,
+                       "a personal token cannot grant the role %s; it requires a certificate: skep "
+                       "login --address HOST:PORT --ca FILE",
+                       role->name);
+}
+
 struct status make_access_grant(const struct action *a, struct command *out)
 {
     const char *user;
     TRY(begin(a, COMMAND_BINDING_PUT, out));
+    TRY(personal_grant_check(a));
     TRY(grantee_find(a, &user));
     out->command_binding_put = (struct command_binding_put){.user = user,
                                                             .role = arg_find(a->admin, "role"),

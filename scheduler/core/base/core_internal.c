@@ -1,7 +1,7 @@
 /* Small functions on the core's state that every layer uses: peers, replies, IDs and settling. */
 #include "scheduler/core/base/core_internal.h"
 
-#include "scheduler/state/function_spec.h"
+#include "scheduler/state/values/function_spec.h"
 
 struct peer *peer_find(const struct core *c, uint64_t handle)
 {

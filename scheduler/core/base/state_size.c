@@ -2,7 +2,7 @@
 
 #include "common/backup/backup.h"
 #include "scheduler/core/base/core_internal.h"
-#include "scheduler/state/function_spec.h"
+#include "scheduler/state/values/function_spec.h"
 #include "scheduler/state/vulns.h"
 
 #include <inttypes.h>

@@ -11,8 +11,8 @@
 #include "scheduler/core/scaling/release_runs.h"
 #include "scheduler/core/scaling/trials.h"
 #include "scheduler/state/catalog_restore.h"
-#include "scheduler/state/function_spec.h"
 #include "scheduler/state/settings.h"
+#include "scheduler/state/values/function_spec.h"
 
 #include <endian.h>
 #include <inttypes.h>

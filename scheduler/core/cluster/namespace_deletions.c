@@ -95,10 +95,19 @@ static struct status snapshots_deleted(struct core *c, const struct name *space,
 }
 
 /* The next namespace of the name would get the directory. A lost node counts with its last
- * report. */
+ * report, which only the leader of that time has. */
 static struct status directories_withdrawn(const struct core *c, const struct name *space,
                                            struct errmsg *msg)
 {
+    for (const struct catalog_node *k = c->catalog.nodes; k != NULL; k = k->hh.next) {
+        const struct node *n = node_find(c, k->name);
+        if (n == NULL || n->cpu_millis == 0) {
+            return status_fail(msg, STATUS_CONFLICT,
+                               "node %s has not reported to this leader, and may offer a directory "
+                               "to namespace %s; start its agent, or run skep node remove %s",
+                               k->name, space->text, k->name);
+        }
+    }
     for (const struct node *n = c->nodes; n != NULL; n = n->hh.next) {
         for (size_t k = 0; k < n->volumes.directories_count; k++) {
             const struct directory_report *d = &n->volumes.directories[k];

@@ -27,7 +27,7 @@
 #include "scheduler/core/scaling/release_split.h"
 #include "scheduler/core/scaling/release_tokens.h"
 #include "scheduler/core/scaling/trials.h"
-#include "scheduler/state/function_spec.h"
+#include "scheduler/state/values/function_spec.h"
 
 #include <stdio.h>
 #include <string.h>

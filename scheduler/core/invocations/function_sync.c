@@ -18,7 +18,7 @@
 #include "scheduler/core/scaling/trial_starts.h"
 #include "scheduler/core/scaling/trials.h"
 #include "scheduler/core/stats/meter.h"
-#include "scheduler/state/function_spec.h"
+#include "scheduler/state/values/function_spec.h"
 
 #include <string.h>
 

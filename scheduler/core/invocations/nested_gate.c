@@ -16,10 +16,10 @@
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/scaling/release_groups.h"
 #include "scheduler/core/scaling/release_sides.h"
-#include "scheduler/state/function_spec.h"
+#include "scheduler/state/access_callers.h"
 #include "scheduler/state/jobs_family.h"
-#include "scheduler/state/principals/access_callers.h"
 #include "scheduler/state/releases.h"
+#include "scheduler/state/values/function_spec.h"
 
 #include <inttypes.h>
 #include <stdio.h>

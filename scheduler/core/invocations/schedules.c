@@ -15,7 +15,7 @@
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/schedule_times.h"
 #include "scheduler/core/scaling/demand.h"
-#include "scheduler/state/function_spec.h"
+#include "scheduler/state/values/function_spec.h"
 
 #include <stdio.h>
 #include <string.h>

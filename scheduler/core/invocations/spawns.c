@@ -13,7 +13,7 @@
 #include "scheduler/core/invocations/nested_gate.h"
 #include "scheduler/core/invocations/work_bounds.h"
 #include "scheduler/core/model/functions.h"
-#include "scheduler/state/function_spec.h"
+#include "scheduler/state/values/function_spec.h"
 
 #include <string.h>
 

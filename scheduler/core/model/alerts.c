@@ -98,6 +98,10 @@ static struct alert_share *share_take(struct alerts *s, const struct alert_found
     struct name space;
     struct alert_share *share;
     qname_namespace(found->object, &space);
+    if (found->scope != NULL) {
+        (void)snprintf(space.text, sizeof space.text, "%.*s", (int)strcspn(found->scope, "/"),
+                       found->scope);
+    }
     HASH_FIND_STR(s->shares[found->kind], space.text, share);
     if (share == NULL) {
         share = mem_must(mem_zalloc(1, sizeof *share));

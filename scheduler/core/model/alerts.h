@@ -108,6 +108,8 @@ struct alert_found {
     /* The command that ends it, or that shows what would: command, the object, then options, or
      * command alone where options is NULL. */
     const char *command, *options;
+    /* whose share of the alerts it takes; NULL: that of the object's namespace */
+    const char *scope;
 };
 
 struct alert {

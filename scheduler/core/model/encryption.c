@@ -5,8 +5,8 @@
 #include "scheduler/core/base/answer_table.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/model/nodes.h"
-#include "scheduler/state/function_spec.h"
 #include "scheduler/state/settings.h"
+#include "scheduler/state/values/function_spec.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -96,6 +96,43 @@ bool encryption_excludes(const struct core *c, const struct node *n)
 bool encryption_guards_directories(const struct core *c)
 {
     return is_required(c) && catalog_cluster_version(&c->catalog) >= ACCESS_VERSION_PRINCIPALS;
+}
+
+/* Whether nodes offer the directory, and none has declared it encrypted. */
+static bool is_only_plain(const struct core *c, const char *directory)
+{
+    bool offered = false;
+    for (const struct node *n = c->nodes; n != NULL; n = n->hh.next) {
+        for (size_t k = 0; k < n->volumes.directories_count; k++) {
+            const struct directory_report *d = &n->volumes.directories[k];
+            if (strcmp(d->name, directory) == 0 && d->encrypted) {
+                return false;
+            }
+            offered = offered || strcmp(d->name, directory) == 0;
+        }
+    }
+    return offered;
+}
+
+struct status encryption_upgrade_check(const struct core *c, uint32_t version, struct errmsg *msg)
+{
+    if (version < ACCESS_VERSION_PRINCIPALS || !is_required(c) ||
+        encryption_guards_directories(c)) {
+        return status_ok();
+    }
+    for (const struct catalog_function *f = c->catalog.functions; f != NULL; f = f->hh.next) {
+        const struct function_spec *spec = &catalog_current(f)->spec;
+        for (size_t k = 0; spec_is_sensitive(spec) && k < spec->volumes_count; k++) {
+            const struct volume_use *v = &spec->volumes[k];
+            if (!volume_is_cache(v) && v->write && is_only_plain(c, v->directory)) {
+                return status_fail(msg, STATUS_CONFLICT,
+                                   "version %d would stop %s, which writes phi to the directory "
+                                   "%s; first encrypt it, and declare encrypted: yes in agent.yaml",
+                                   ACCESS_VERSION_PRINCIPALS, f->name, v->directory);
+            }
+        }
+    }
+    return status_ok();
 }
 
 bool encryption_refuses_directory(const struct core *c, const struct node *n,

@@ -5,6 +5,7 @@
 #include "proto/version.h"
 #include "scheduler/core/access/access_rows.h"
 #include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/model/encryption.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -172,7 +173,7 @@ void upgrade_finalize(struct core *c, struct core_time now, uint64_t peer, const
             has);
         answer(c, &r, STATUS_OK, msg.text, 0);
         return;
-    } else {
+    } else if (status_is_ok(encryption_upgrade_check(c, reads, &msg))) {
         const struct peer *p = peer_find(c, peer);
         char by[2 * NAME_BYTES_MAX];
         (void)snprintf(by, sizeof by, "%s/%s", p == NULL ? "" : role_name(p->who.role),
@@ -223,7 +224,8 @@ void core_members(struct core *c, struct core_time now, const struct core_member
         u->ready_us = now.mono_us;
     }
     bool due = u->founding || now.mono_us - u->ready_us >= after_us(c);
-    if (c->leader && due && u->raising == 0 && all_connected(u)) {
+    if (c->leader && due && u->raising == 0 && all_connected(u) &&
+        status_is_ok(encryption_upgrade_check(c, reads, NULL))) {
         raise_to(c, now, reads, 0, 0, "scheduler");
     }
 }
@@ -253,6 +255,11 @@ void core_upgrade(const struct core *c, struct core_time now, struct core_upgrad
     out->bootstrapping = access_founding(c) || (u->founding && out->possible > out->version);
     struct line t = {.out = out->why, .size = sizeof out->why};
     if (out->possible == out->version) {
+        return;
+    }
+    struct errmsg held;
+    if (!status_is_ok(encryption_upgrade_check(c, out->possible, &held))) {
+        say(&t, "%s", held.text);
         return;
     }
     say_way(&t, u, out->possible);

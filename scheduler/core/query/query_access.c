@@ -4,11 +4,11 @@
 #include "scheduler/core/access/gate.h"
 #include "scheduler/core/query/query_internal.h"
 #include "scheduler/core/scaling/namespace_capacity.h"
+#include "scheduler/state/access_callers.h"
 #include "scheduler/state/access_holders.h"
 #include "scheduler/state/access_private.h"
-#include "scheduler/state/principals/access_callers.h"
-#include "scheduler/state/principals/user_certificates.h"
 #include "scheduler/state/sso.h"
+#include "scheduler/state/user_certificates.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -4,7 +4,7 @@
 #include "scheduler/core/query/query_internal.h"
 #include "scheduler/core/stats/activity.h"
 #include "scheduler/state/attempt_records.h"
-#include "scheduler/state/function_spec.h"
+#include "scheduler/state/values/function_spec.h"
 
 #include <stdlib.h>
 

@@ -5,7 +5,7 @@
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/query/query_internal.h"
 #include "scheduler/core/scaling/demand.h"
-#include "scheduler/state/function_spec.h"
+#include "scheduler/state/values/function_spec.h"
 
 #include <stdarg.h>
 #include <stdio.h>

@@ -8,7 +8,7 @@
 #include "scheduler/core/scaling/release_runs.h"
 #include "scheduler/core/scaling/release_sides.h"
 #include "scheduler/core/scaling/release_tokens.h"
-#include "scheduler/state/function_spec.h"
+#include "scheduler/state/values/function_spec.h"
 
 #include <stdio.h>
 

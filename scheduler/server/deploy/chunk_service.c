@@ -9,7 +9,7 @@
 #include "scheduler/server/deploy/chunk_queue.h"
 #include "scheduler/server/deploy/chunk_reads.h"
 #include "scheduler/server/deploy/open_uploads.h"
-#include "scheduler/state/function_spec.h"
+#include "scheduler/state/values/function_spec.h"
 
 static void answer_user(struct server *s, struct session *from, const struct message *m)
 {

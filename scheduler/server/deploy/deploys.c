@@ -22,10 +22,10 @@
 #include "scheduler/server/deploy/image_chunks.h"
 #include "scheduler/server/deploy/image_proof.h"
 #include "scheduler/server/deploy/open_uploads.h"
-#include "scheduler/state/function_spec.h"
 #include "scheduler/state/image_quota.h"
 #include "scheduler/state/isolation_policy.h"
 #include "scheduler/state/releases.h"
+#include "scheduler/state/values/function_spec.h"
 
 #include <endian.h>
 #include <stdio.h>

@@ -3,7 +3,7 @@
 
 #include "common/function/image_ref.h"
 #include "scheduler/server/deploy/chunk_service.h"
-#include "scheduler/state/function_spec.h"
+#include "scheduler/state/values/function_spec.h"
 
 #include <string.h>
 

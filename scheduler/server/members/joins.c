@@ -13,8 +13,8 @@
 #include "scheduler/state/pool_certificates.h"
 #include "scheduler/state/pool_joins.h"
 #include "scheduler/state/pools.h"
-#include "scheduler/state/principals/user_certificates.h"
 #include "scheduler/state/sso.h"
+#include "scheduler/state/user_certificates.h"
 
 #include <stdio.h>
 #include <stdlib.h>

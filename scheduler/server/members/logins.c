@@ -10,7 +10,7 @@
 #include "scheduler/core/access/audit.h"
 #include "scheduler/server/base/offload.h"
 #include "scheduler/sso/idp.h"
-#include "scheduler/state/principals/personal_tokens.h"
+#include "scheduler/state/personal_tokens.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -166,6 +166,13 @@ static void on_committed(void *data, struct status status, const char *message, 
 static struct status groups_keep_mapped(const struct login_job *job, struct command_sso_login *out,
                                         struct errmsg *msg)
 {
+    /* The login would take the groups from the user's other logins, tokens and functions. */
+    const struct access_user *u = sso_user_find(access_of(job->server), job->token.subject);
+    if (job->token.groups_unknown && u != NULL && u->link->groups_count > 0) {
+        return status_fail(
+            msg, STATUS_UNAVAILABLE,
+            "the identity provider's UserInfo has not told your groups; log in again");
+    }
     for (size_t i = 0; i < job->token.groups_count; i++) {
         const struct access_user *g =
             access_user_find(access_of(job->server), job->token.groups[i].text);

@@ -10,8 +10,8 @@
 #include "scheduler/server/base/roles.h"
 #include "scheduler/state/catalog.h"
 #include "scheduler/state/catalog_restore.h"
-#include "scheduler/state/function_spec.h"
 #include "scheduler/state/isolation_policy.h"
+#include "scheduler/state/values/function_spec.h"
 
 #include <stdio.h>
 #include <string.h>

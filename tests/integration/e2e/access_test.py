@@ -165,7 +165,7 @@ class Team(ClusterCase):
         self.cluster.deploy_python("yard/gone", TELLS)
         self.denied("yuri", "logs", instance)
         self.assertNotIn(b"last words", self.cluster.skep("logs", "yard/gone", "--context", "yuri", check=False).stdout)
-        self.assertIn("last words", self.by("dev", "logs", instance))
+        self.assertNotIn(b"last words", self.cluster.skep("logs", instance, "--context", "dev", check=False).stdout)
 
     def test_a_reader_can_plan_a_manifest_with_env(self) -> None:
         right, wrong = (self.folder("shop/pin", f"env: {{PIN: '{pin}'}}\n") for pin in (1234, 4321))

@@ -49,7 +49,7 @@ class Owners(ClusterCase):
         wait_for(lambda: MARKER.encode() in self.cluster.skep("logs", "clinic/f", "--context", "otto").stdout, "the log")
         self.cluster.skep("secret", "set", "bank/key", "--file", "-", input=b"x")
         records = self.rows("dana", "audit", "list")
-        self.assertIn(("user/otto", "logs", f"binding={binding}"), [(r["who"], r["action"], r["detail"]) for r in records])
+        self.assertIn(("user/otto", "logs", f"binding={binding}"), [(r["who"], r["action"], r["detail"].partition(" in=clinic")[0]) for r in records])
         self.assertIn(("user/dev", "logs", "DENIED"), [(r["who"], r["action"], r["code"]) for r in records])
         self.assertNotIn("bank", str(records))
         self.fails(DENIED, "audit", "list", "--in", "bank", "--context", "dana")

@@ -146,6 +146,7 @@ class Credentials(GatewayCase):
 
     def test_a_pages_cookie_works_only_at_its_host_and_ends_with_the_right(self):
         cookie = self.page_cookie("bea")
+        self.assertEqual(self.get(APP, "/?skep-password", Sec_Fetch_Dest="document").status, 401)
         self.assertNotIn(COOKIE, json.dumps(self.get(APP, Cookie=cookie).json["headers"]))
         self.assertEqual(self.get(OTHER, Cookie=cookie).status, 401)
         self.assertEqual(self.get(APP, Cookie=cookie, method="POST", Origin="https://foreign.example").status, 403)
@@ -172,12 +173,16 @@ class Credentials(GatewayCase):
         self.assertEqual(code, DONE, said)
         (self.folder / "code/shop/other/more.py").write_text("")
         self.cluster.skep("deploy", self.folder / "code/shop/other", env=env)
-        wait_for(lambda: "user/dan" in [row["who"] for row in self.cluster.rows("audit", "list", "--action", "deploy")], "dan's record")
+        wait_for(lambda: "user/dan" in [row["who"] for row in self.cluster.rows("audit", "list", "--action", "function.deploy")], "dan's record")
         self.fails(DENIED, "node", "list", env=env, says="dan lacks")
         with open(os.path.join(os.path.dirname(env["SKEP_CONTEXTS"]), "web.json"), encoding="utf-8") as f:
             token = json.load(f)["token"]
         self.cluster.skep("logout", env=env)
         self.assertEqual(self.api.ask("GET", "/api/v1/functions", token=token).status, 401)
+
+    def test_no_function_gets_the_host_of_the_logins(self):
+        self.cluster.skep("sso", "set", "--url", f"https://{OTHER}:{self.port}")
+        wait_for(lambda: b"<!doctype html>" in self.get(OTHER, "/login").body.lower(), "the dashboard has that host")
 
     def test_a_developer_with_a_certificate_opens_their_own_app(self):
         token = self.cluster.skep("token", "personal", *self.user("eve", "developer@shop")).stdout.decode().strip()

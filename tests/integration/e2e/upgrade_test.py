@@ -753,6 +753,7 @@ class FilesOfVersionFifteen(FilesOfVersionFourteen):
 
     VERSION = 15
     FUNCTIONS = (*FilesOfVersionFourteen.FUNCTIONS, "zebra")
+    USERS = (*FilesOfVersionFourteen.USERS, ("function.zebra", "function", "active", "invoker@team/later"))
 
     def is_whole(self, interval):
         super().is_whole(interval)

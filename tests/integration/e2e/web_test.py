@@ -241,7 +241,8 @@ class WebTest(WebCase):
         api.ok("PUT", "/domains/a.test", {})
         api.ok("DELETE", "/domains/a.test")
         self.each_query_and_any_action_or_message_has_a_route()
-        self.assertEqual({operation["operationId"] for _, _, operation in api.operations()} - api.served, {"listBackups", "getBackupSchedule"})
+        self.assertEqual({operation["operationId"] for _, _, operation in api.operations()} - api.served,
+                         {"listBackups", "getBackupSchedule", "beginLogin", "finishLogin"})  # sso_gateway_test.py checks the logins.
 
     def each_query_and_any_action_or_message_has_a_route(self):
         api = self.api
@@ -562,7 +563,8 @@ class WebTest(WebCase):
                 path += "?upload=u&number=1" if method == "PUT" else "?upload=u"
             for token in ("", "skep_x", NOBODY):
                 answer = self.api.ask(method, path, bodies.get(path.rpartition("/")[2]) if method in ("POST", "PUT") else None, token)
-                self.assertEqual(answer.status, 200 if operation.get("security") == [] else 401, path)
+                opened = 400 if "/logins" in path else 200  # A login needs a body.
+                self.assertEqual(answer.status, opened if operation.get("security") == [] else 401, path)
                 self.assertEqual(answer.status == 401, "WWW-Authenticate" in answer.headers)
 
     def test_a_token_does_what_its_role_allows_until_it_ends(self):

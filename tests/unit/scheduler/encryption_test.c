@@ -191,6 +191,40 @@ static void the_setting_moves_a_running_instance(void **state)
 
 #define TEST(fn) cmocka_unit_test_setup_teardown(fn, setup, world_teardown)
 
+static void the_version_waits_for_a_directory_of_phi_to_be_declared(void **state)
+{
+    struct world *w = *state;
+    struct directory_report d = {"data", &(struct text){"*"}, 1, true, "", false};
+    struct volume_inventory offers = {.why = "", .directories = &d, .directories_count = 1};
+    const struct node_register node = {.encryption = "ephemeral",
+                                       .encryption_why = "",
+                                       .plaintext = "",
+                                       .volumes = &offers,
+                                       .volumes_count = 1};
+    version_set(w, ACCESS_VERSION_PRINCIPALS - 1);
+    key_add(w);
+    require(w, "yes");
+    w->spec.volumes = &(struct volume_use){.path = "/data", .directory = "data", .write = true};
+    w->spec.volumes_count = 1;
+    world_deploy(w, "q", 3);
+    agent_open(w, 2);
+    agent_register(w, 2, &node);
+    w->alive[2] = false;
+    assert_int_equal(encryption_upgrade_check(w->core, ACCESS_VERSION_PRINCIPALS, NULL).code,
+                     STATUS_CONFLICT);
+    version_set(w, ACCESS_VERSION_PRINCIPALS);
+    user_call(w, 1, 7, "q", "x", 5000);
+    world_run(w, 200);
+    user_query(w, 70, "why", "q");
+    expect_records(w, "encrypt its directory data and declare encrypted: yes");
+    d.encrypted = true;
+    agent_open(w, 3);
+    agent_register(w, 3, &node);
+    w->alive[3] = false;
+    world_run(w, 200);
+    expect_line(w, "a3 start i1 q");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -201,6 +235,7 @@ int main(void)
         TEST(phi_code_waits_until_all_chunks_are_converted),
         TEST(phi_is_placed_only_on_a_node_that_encrypts),
         TEST(the_setting_moves_a_running_instance),
+        TEST(the_version_waits_for_a_directory_of_phi_to_be_declared),
     };
     return cmocka_run_group_tests_name("encryption", tests, NULL, NULL);
 }

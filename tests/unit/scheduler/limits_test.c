@@ -15,10 +15,10 @@
 #include "scheduler/core/cluster/backup_restore.h"
 #include "scheduler/state/backup_spec.h"
 #include "scheduler/state/catalog.h"
-#include "scheduler/state/function_spec.h"
 #include "scheduler/state/image_quota.h"
 #include "scheduler/state/namespace_limits.h"
 #include "scheduler/state/sso.h"
+#include "scheduler/state/values/function_spec.h"
 #include "scheduler/state/vulns.h"
 
 static void limits_of_version_1_stay(void **state)

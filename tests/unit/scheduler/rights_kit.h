@@ -10,7 +10,7 @@
 #include "proto/version.h"
 #include "scheduler/core/cluster/namespace_deletions.h"
 #include "scheduler/core/invocations/streams.h"
-#include "scheduler/state/principals/personal_tokens.h"
+#include "scheduler/state/personal_tokens.h"
 #include "scheduler/state/sso.h"
 
 #define CALLER "function.a.caller"

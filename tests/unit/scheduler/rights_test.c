@@ -115,11 +115,79 @@ static void a_personal_token_creates_no_certificate_and_a_pages_token_only_brows
     assert_true(stream_open(w, TOKEN + 1));
 }
 
+static void a_personal_token_grants_nothing_that_it_lacks(void **state)
+{
+    struct world *w = *state;
+    struct pair args[] = {
+        {"role", "root", 0}, {"in", "cluster", 0}, {"for_ms", "0", 0}, {"reason", "", 0}};
+    const struct message m = {
+        .type = MESSAGE_ADMIN, .request = 7, .admin = {"access.grant", "olga", args, COUNT(args)}};
+    OK(AS(w, "alice", PERSONAL_TOKEN, personal_token, .hash = {{3}}, .family = FAMILY,
+          .until_ms = w->now.unix_ms + 5000));
+    token_open(w, TOKEN, "alice", (struct digest){{3}});
+    (void)pass(w, TOKEN, &m);
+    assert_non_null(strstr(w->text, "DENIED a personal token cannot grant the role root"));
+    args[0].value = "viewer";
+    (void)pass(w, TOKEN, &m);
+    assert_non_null(strstr(w->text, "reply 7 OK"));
+}
+
+static void a_chosen_hash_takes_no_other_credential(void **state)
+{
+    struct world *w = *state;
+    const struct digest hash = {{2}};
+    OK(login(w, "sue", "", "vault-team", hash));
+    core_token_open(w->core, TOKEN, &(struct identity){.role = ROLE_USER, .name = {"olga"}}, &hash);
+    assert_false(ask(w, TOKEN, "functions", ""));
+    OK(AS(w, "sue", SSO_USER, sso_user, .name = "sue", .change = SSO_LOGOUT, .subject = ""));
+    assert_int_equal(AS(w, "vera", API_TOKEN_PUT, api_token_put, .name = "ci", .hash = hash,
+                        .role = "invoker", .scope = "vault", .for_ms = DAY_MS),
+                     STATUS_EXISTS);
+}
+
+static void calls_end_when_their_deployer_is_revoked(void **state)
+{
+    struct world *w = *state;
+    OK(grant_for(w, "olga", "invoker", 0));
+    assert_true(nested_call(w));
+    ALICE_DOES(w, REVOKE, revoke, .what = "user/olga", .reason = "");
+    assert_false(nested_call(w));
+}
+
+static void a_right_that_ends_before_the_deploy_is_applied_gives_no_binding(void **state)
+{
+    struct world *w = *state;
+    OK(AS(w, "vera", NAMESPACE_SET, namespace_set, "vault", "no", ""));
+    OK(caller_deploy(w, "olga"));
+    assert_false(is_listed(w, CALLER));
+}
+
+static void a_node_that_the_leader_has_not_seen_may_offer_a_directory(void **state)
+{
+    struct buffer snapshot = {0};
+    world_snapshot(*state, &snapshot);
+    (void)world_teardown(state);
+    struct world *w = *state = world_new(&(struct core_config){0});
+    OK(core_restore(w->core, w->now, bytes_of(snapshot.data, snapshot.size), NULL).code);
+    w->index = core_catalog(w->core)->index;
+    buffer_close(&snapshot);
+    person_open(w, ALICE, "alice");
+    world_lead(w, WORLD_TERM + 1);
+    world_run(w, 60000);
+    assert_false(spare_delete(w, NULL));
+    assert_non_null(strstr(w->text, "node n1 has not reported to this leader"));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         WITH(setup_rights, a_function_calls_only_while_its_deployer_may),
         WITH(setup_rights, a_stream_ends_with_its_token),
+        WITH(setup_rights, a_personal_token_grants_nothing_that_it_lacks),
+        WITH(setup_rights, a_chosen_hash_takes_no_other_credential),
+        WITH(setup_rights, calls_end_when_their_deployer_is_revoked),
+        WITH(setup_rights, a_right_that_ends_before_the_deploy_is_applied_gives_no_binding),
+        WITH(setup_rights, a_node_that_the_leader_has_not_seen_may_offer_a_directory),
         WITH(setup_rights, the_token_of_a_login_ends_by_the_next_review),
         WITH(setup_rights, only_a_verified_address_takes_a_waiting_binding),
         WITH(setup_rights, a_namespace_stays_while_a_node_offers_it_a_directory),

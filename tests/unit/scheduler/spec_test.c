@@ -7,8 +7,8 @@
 #include <cmocka.h>
 
 #include "common/function/manifest_limits.h"
-#include "scheduler/state/function_spec.h"
 #include "scheduler/state/jobs.h"
+#include "scheduler/state/values/function_spec.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -1,4 +1,4 @@
-#include "scheduler/state/keys.h"
+#include "scheduler/state/values/keys.h"
 
 #include "common/mem.h"
 

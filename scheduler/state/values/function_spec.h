@@ -1,8 +1,8 @@
 /* What the schedulers need to know of a revision's spec beyond its fields.
  *
  * Thread: any; no shared state. */
-#ifndef SCHEDULER_STATE_FUNCTION_SPEC_H
-#define SCHEDULER_STATE_FUNCTION_SPEC_H
+#ifndef SCHEDULER_STATE_VALUES_FUNCTION_SPEC_H
+#define SCHEDULER_STATE_VALUES_FUNCTION_SPEC_H
 
 #include "common/manifest/check.h"
 

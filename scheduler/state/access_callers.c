@@ -1,8 +1,9 @@
-#include "scheduler/state/principals/access_callers.h"
+#include "scheduler/state/access_callers.h"
 
 #include "common/dates.h"
 #include "common/store/digest.h"
 #include "proto/nested.h"
+#include "scheduler/state/access_holders.h"
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/access_private.h"
 #include "scheduler/state/namespace_limits.h"
@@ -144,10 +145,11 @@ struct status access_caller_check(const struct catalog *c, const struct nested_r
 /* ---- Deployed bindings ---- */
 
 /* Until when the user may call there: 0 for no end, and `at_ms` if the user may not. */
-static uint64_t right_end_ms(const struct access *a, const char *user,
+static uint64_t right_end_ms(const struct catalog *c, const char *user,
                              const struct access_scope *scope, uint64_t at_ms)
 {
-    const struct access_user *u = access_user_find(a, user);
+    const struct access *a = &c->access;
+    const struct access_user *u = access_user_revoked(c, user) ? NULL : access_user_find(a, user);
     const struct access_binding *b;
     while (at_ms != 0 &&
            (b = access_binding_giving(a, u, MAY(FUNCTION_CALL), scope, at_ms)) != NULL) {
@@ -161,10 +163,17 @@ static uint64_t right_end_ms(const struct access *a, const char *user,
 static bool depends_on(const struct catalog *c, const char *actor, const struct access_scope *scope)
 {
     const struct access_user *u = access_user_find(&c->access, actor);
-    return access_is_private(&c->access, scope) ||
-           (right_end_ms(&c->access, actor, scope, c->time_ms) != c->time_ms &&
-            !access_in_emergency(u, c->time_ms) &&
-            (access_rights(u, &access_cluster, UINT64_MAX) & MAY(FUNCTION_CALL)) == 0);
+    if (access_is_private(&c->access, scope)) {
+        return true;
+    }
+    if (right_end_ms(c, actor, scope, c->time_ms) == c->time_ms) {
+        /* A user's right may have ended since the gate admitted the deploy. */
+        const struct access_token *k = access_token_find(&c->access, actor);
+        return c->access.mode == ACCESS_ENFORCE && actor[0] != '\0' &&
+               (access_token_rights(&c->access, k, scope, c->time_ms) & MAY(FUNCTION_CALL)) == 0;
+    }
+    return !access_in_emergency(u, c->time_ms) &&
+           (access_rights(u, &access_cluster, UINT64_MAX) & MAY(FUNCTION_CALL)) == 0;
 }
 
 static struct access_binding *deployed_find(const struct access *a, const char *function,
@@ -249,7 +258,7 @@ static void callee_bind(struct catalog *c, const struct command *cmd,
     const char *actor = access_actor(cmd), *function = r->spec.name;
     const struct access_scope own = access_scope_of(function);
     const bool delegated = depends_on(c, actor, scope);
-    const uint64_t until_ms = delegated ? right_end_ms(&c->access, actor, scope, c->time_ms) : 0;
+    const uint64_t until_ms = delegated ? right_end_ms(c, actor, scope, c->time_ms) : 0;
     struct access_binding *b = deployed_find(&c->access, function, scope);
     if (b != NULL && r->index != c->index && b->until_ms - 1 >= until_ms - 1) {
         return;
@@ -258,6 +267,12 @@ static void callee_bind(struct catalog *c, const struct command *cmd,
     if (b == NULL && status_is_ok(namespace_fits(c, STORED_BINDINGS,
                                                  access_scope_namespace(&own).text, 1, msg))) {
         b = deployed_add(c, function, scope);
+        if (b == NULL) {
+            (void)status_fail(msg, STATUS_OK,
+                              "%s got no binding to call %s: the table of bindings is full, or a "
+                              "person has its user name",
+                              function, scope->text);
+        }
     }
     if (b == NULL) {
         return;
@@ -341,7 +356,7 @@ static void delegated_update(struct catalog *c, struct errmsg *msg)
             continue;
         }
         const bool was_live = access_binding_live(b, c->time_ms);
-        const uint64_t until_ms = right_end_ms(&c->access, b->by, &b->scope, c->time_ms);
+        const uint64_t until_ms = right_end_ms(c, b->by, &b->scope, c->time_ms);
         b->until_ms = was_live || until_ms != c->time_ms ? until_ms : b->until_ms;
         if (was_live && !access_binding_live(b, c->time_ms) && ended++ == 0) {
             first = b;
@@ -363,8 +378,7 @@ void access_callers_confine(struct catalog *c, const struct access_scope *space)
     }
 }
 
-/* The name may go to another person. */
-static void deployer_end(struct catalog *c, const char *name)
+void access_callers_end_deployer(struct catalog *c, const char *name)
 {
     struct access_binding *b, *next;
     HASH_ITER(hh, c->access.bindings, b, next) {
@@ -374,10 +388,13 @@ static void deployer_end(struct catalog *c, const char *name)
     }
 }
 
-static bool is_deployed(const struct catalog *c, const struct access_user *u)
+/* The function's name begins with the namespace, as far as its user name shows that. */
+static bool is_deployed(const struct catalog *c, const struct access_user *u, const char *space)
 {
     const struct catalog_function *f = c->functions;
-    while (f != NULL && strcmp(access_caller_name(f->name).text, u->name) != 0) {
+    const size_t size = strnlen(space, READABLE_BYTES);
+    while (f != NULL && (strncmp(f->name, space, size) != 0 ||
+                         strcmp(access_caller_name(f->name).text, u->name) != 0)) {
         f = f->hh.next;
     }
     return f != NULL;
@@ -395,7 +412,7 @@ static void undeployed_end(struct catalog *c, const char *space)
     struct access_binding *b, *next;
     HASH_ITER(hh, c->access.bindings, b, next) {
         if (access_is_caller(b->user) && strncmp(b->user->name, prefix, strlen(prefix)) == 0 &&
-            !is_deployed(c, b->user)) {
+            !is_deployed(c, b->user, space)) {
             access_binding_end(&c->access, b);
         }
     }
@@ -422,7 +439,7 @@ void access_callers_follow(struct catalog *c, const struct command *cmd, struct 
     case COMMAND_USER_PUT:
         delegated_update(c, msg);
         if (cmd->command_user_put.change == USER_REMOVE) {
-            deployer_end(c, cmd->command_user_put.name);
+            access_callers_end_deployer(c, cmd->command_user_put.name);
         }
         break;
     case COMMAND_NAMESPACE_SET:
@@ -433,6 +450,7 @@ void access_callers_follow(struct catalog *c, const struct command *cmd, struct 
     case COMMAND_SSO_USER:
     case COMMAND_SSO_LOGIN:
     case COMMAND_TOKEN_USE:
+    case COMMAND_REVOKE:
         delegated_update(c, msg);
         break;
     default:

@@ -1,4 +1,4 @@
-#include "scheduler/state/sso_options.h"
+#include "scheduler/state/values/sso_options.h"
 
 #include "common/mem.h"
 #include "common/units.h"

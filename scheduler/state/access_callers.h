@@ -8,8 +8,8 @@
  *                 when the deployer can no longer call the callee.
  *
  * Thread: the core's. */
-#ifndef SCHEDULER_STATE_PRINCIPALS_ACCESS_CALLERS_H
-#define SCHEDULER_STATE_PRINCIPALS_ACCESS_CALLERS_H
+#ifndef SCHEDULER_STATE_ACCESS_CALLERS_H
+#define SCHEDULER_STATE_ACCESS_CALLERS_H
 
 #include "scheduler/state/catalog.h"
 
@@ -44,6 +44,8 @@ NODISCARD struct status access_caller_check(const struct catalog *c, const struc
 void access_callers_follow(struct catalog *c, const struct command *cmd, struct errmsg *msg);
 /* Gives the functions of `from`, which may be c itself, the calls that they could make there. */
 void access_callers_adopt(struct catalog *c, const struct catalog *from);
+/* Ends the bindings that depend on a user whose name may go to another person. */
+void access_callers_end_deployer(struct catalog *c, const char *name);
 /* Ties the deployed bindings in a namespace that has become private to their deployers. */
 void access_callers_confine(struct catalog *c, const struct access_scope *space);
 

@@ -3,8 +3,8 @@
  * before a user's last certificate expires. Logins by single sign-on are not listed.
  *
  * Thread: the core's. */
-#ifndef SCHEDULER_STATE_PRINCIPALS_USER_CERTIFICATES_H
-#define SCHEDULER_STATE_PRINCIPALS_USER_CERTIFICATES_H
+#ifndef SCHEDULER_STATE_USER_CERTIFICATES_H
+#define SCHEDULER_STATE_USER_CERTIFICATES_H
 
 #include "scheduler/state/catalog.h"
 

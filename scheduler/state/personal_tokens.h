@@ -6,8 +6,8 @@
  * at a web function; it allows only HTTP requests, and skep-web binds its hash to the host.
  *
  * Thread: the core's. */
-#ifndef SCHEDULER_STATE_PRINCIPALS_PERSONAL_TOKENS_H
-#define SCHEDULER_STATE_PRINCIPALS_PERSONAL_TOKENS_H
+#ifndef SCHEDULER_STATE_PERSONAL_TOKENS_H
+#define SCHEDULER_STATE_PERSONAL_TOKENS_H
 
 #include "common/function/web_address.h"
 #include "scheduler/state/catalog.h"
@@ -39,6 +39,8 @@ struct identity personal_token_identity(const struct personal_token *k);
 
 /* ---- For scheduler/state ---- */
 
+/* Also if it has ended: a snapshot must not have two tokens with one hash. */
+bool personal_token_is_stored(const struct access *a, const struct digest *hash);
 /* EXISTS, INVALID. After OK, personal_token_put cannot fail. */
 NODISCARD struct status personal_token_check(const struct access *a,
                                              const struct state_personal_token *k,

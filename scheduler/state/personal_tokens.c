@@ -1,4 +1,4 @@
-#include "scheduler/state/principals/personal_tokens.h"
+#include "scheduler/state/personal_tokens.h"
 
 #include "common/hex.h"
 #include "scheduler/state/access_internal.h"
@@ -24,6 +24,11 @@ const struct personal_token *personal_token_shown(const struct access *a, const 
     }
     const struct access_user *u = access_user_find(a, k->user);
     return u == NULL || u->link == NULL || strcmp(u->link->family, k->family) == 0 ? k : NULL;
+}
+
+bool personal_token_is_stored(const struct access *a, const struct digest *hash)
+{
+    return find(a, hash) != NULL;
 }
 
 /* The serial tells a user's tokens apart in the audit log. */

@@ -1,4 +1,4 @@
-#include "scheduler/state/principals/user_certificates.h"
+#include "scheduler/state/user_certificates.h"
 
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/state_hash.h"

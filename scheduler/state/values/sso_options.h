@@ -1,8 +1,8 @@
 /* The options of single sign-on: their keys, defaults and checks.
  *
  * Thread: any; no shared state. */
-#ifndef SCHEDULER_STATE_SSO_OPTIONS_H
-#define SCHEDULER_STATE_SSO_OPTIONS_H
+#ifndef SCHEDULER_STATE_VALUES_SSO_OPTIONS_H
+#define SCHEDULER_STATE_VALUES_SSO_OPTIONS_H
 
 #include "common/status.h"
 

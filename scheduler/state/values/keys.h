@@ -7,8 +7,8 @@
  * oldest but the first, which always stays; one that may still be needed is not given up for it.
  *
  * Thread: the core's. */
-#ifndef SCHEDULER_STATE_KEYS_H
-#define SCHEDULER_STATE_KEYS_H
+#ifndef SCHEDULER_STATE_VALUES_KEYS_H
+#define SCHEDULER_STATE_VALUES_KEYS_H
 
 #include "common/arena.h"
 #include "common/status.h"

@@ -1,4 +1,4 @@
-#include "scheduler/state/function_spec.h"
+#include "scheduler/state/values/function_spec.h"
 
 #include <inttypes.h>
 #include <string.h>
