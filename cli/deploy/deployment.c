@@ -572,6 +572,9 @@ static bool spec_send(struct deployment *d, uint64_t check_index, bool dry_run, 
         memcpy(revision.v, answer.reply.detail.data, DIGEST_BYTES);
         digest_format(&revision, d->revision);
         d->index = answer.reply.index;
+        if (!dry_run && answer.reply.message[0] != '\0') {
+            (void)fprintf(stderr, "skep: warning: %s\n", answer.reply.message);
+        }
     }
     if (!sent || !dry_run) { /* The deploy that follows a dry run needs the same chunks. */
         reservation_end(&sending.reservation);

@@ -3,6 +3,7 @@
 #include "common/share.h"
 #include "proto/nested.h"
 #include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/base/decisions.h"
 #include "scheduler/core/invocations/ancestors.h"
 #include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/invocations/calls.h"
@@ -38,6 +39,7 @@ struct asker {
     uint32_t depth;
     struct release_tag tag;               /* of its children */
     const struct access_binding *binding; /* that has allowed the request; may be NULL */
+    bool unbound;                         /* the request was refused for the lack of a binding */
 };
 
 static bool runs_on(const struct core *c, struct id128 invocation, const struct instance *i)
@@ -157,9 +159,11 @@ static struct status callee_check(const struct core *c, struct asker *k, const c
     if (!nested_names(&k->revision->spec, callee)) {
         return unnamed(k, callee, msg);
     }
-    return same_namespace(k->function, callee)
-               ? status_ok()
-               : access_caller_check(&c->catalog, &r, &k->binding, msg);
+    const struct status s = same_namespace(k->function, callee)
+                                ? status_ok()
+                                : access_caller_check(&c->catalog, &r, &k->binding, msg);
+    k->unbound = !status_is_ok(s);
+    return s;
 }
 
 static struct status child_check(const struct core *c, struct asker *k, const char *callee,
@@ -417,6 +421,12 @@ bool core_admit_nested(struct core *c, struct core_time now, uint64_t peer, cons
         s = request_check(c, &k, m, &msg);
         request_count(c, &k, m, s.code);
         asker_note(c, now, &k);
+        if (k.unbound) {
+            decisions_of(
+                c, now, ABOUT(.function = k.function),
+                "a call into another namespace was denied; an owner there must grant %s a role",
+                access_caller_name(k.function).text);
+        }
         if (k.binding != NULL) {
             access_note_binding(c, k.binding, core_wall_ms(c, now));
         }

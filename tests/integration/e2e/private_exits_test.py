@@ -2,7 +2,8 @@
 
 import os
 
-from cluster import DENIED, run, wait_for
+from cluster import DENIED, FAILED, run, wait_for
+from projects import write_files
 from routes_test import RoutesCase
 
 
@@ -29,6 +30,18 @@ class Exits(RoutesCase):
         self.cluster.skep("namespace", "delete", "vault", "--yes")
         wait_for(lambda: not labels(), "the node has deleted the log")
         self.assertNotIn(b"secret", self.cluster.skep("logs", "vault/f", check=False).stdout)
+
+    def test_a_guests_function_calls_only_while_the_guest_may(self):
+        self.cluster.skep("namespace", "create", "clinic", "--private")
+        self.cluster.deploy_python("clinic/read", "def handle(p):\n    return 'record'\n")
+        guest = self.user("guest", "developer@shop")
+        self.cluster.skep("access", "grant", "guest", "invoker", "--in", "clinic", "--for", "1h")
+        write_files(folder := self.folder / "relay", {"skep.yaml": "name: shop/relay\nruntime: python\nhandler: main.py:handle\ncalls: [clinic/read]\n",
+                                                      "main.py": "import skep\ndef handle(p):\n    return skep.function('clinic/read').call(1)\n"})
+        self.assertIn(b"can call clinic/read only until", self.cluster.skep("deploy", folder, *guest).stderr)
+        self.assertIn(b"record", self.cluster.call("shop/relay", "1"))
+        self.cluster.skep("access", "revoke", *[row["id"] for row in self.cluster.rows("access", "list") if (row["user"], row["scope"]) == ("guest", "clinic")])
+        self.fails(FAILED, "call", "shop/relay", says="no valid binding")
 
     def test_a_lost_laptop_is_revoked_alone(self):
         machines = [{**self.cluster.environ, "SKEP_CONTEXTS": os.path.join(self.folder, name, "contexts.yaml")} for name in ("lost", "desk")]

@@ -13,6 +13,8 @@ static void a_function_calls_only_while_its_deployer_may(void **state)
     assert_false(is_listed(w, CALLER));
     assert_false(nested_call(w));
     assert_non_null(strstr(w->text, "skep access grant " CALLER " invoker"));
+    assert_true(ask(w, OLGA, "why", "a/caller"));
+    expect_records(w, "an owner there must grant " CALLER " a role");
     OK(grant_for(w, CALLER, "invoker", 0));
     assert_true(nested_call(w));
     OK(revoke(w, CALLER));
