@@ -382,6 +382,15 @@ static bool has_instance(const struct search *s, const struct function_state *f)
     return left > 0;
 }
 
+static bool is_for_only_instance(const struct headroom_check *k)
+{
+    const struct instance *i = k->function->instances;
+    while (i != NULL && is_gone(k, i)) {
+        i = i->next;
+    }
+    return i == NULL;
+}
+
 /* Whether the quota that is held includes an instance that can run the callee. */
 static bool is_in_held_quota(const struct search *s, const struct function_state *f)
 {
@@ -390,6 +399,20 @@ static bool is_in_held_quota(const struct search *s, const struct function_state
         i = i->next;
     }
     return i != NULL;
+}
+
+/* Whether all instances of the callee are busy and count as held. The root's only instance may rely
+ * on those, since it could otherwise not start or be replaced until the callee is idle. */
+static bool is_held_on_nodes(const struct search *s, const struct function_state *f)
+{
+    bool serves = false;
+    for (const struct instance *i = s->in_quota ? NULL : f->instances; i != NULL; i = i->next) {
+        if (i->shelf != SHELF_NONE) {
+            return false;
+        }
+        serves = serves || (i->side == f->next && i->holding == HOLDING_STAYING && is_held(s, i));
+    }
+    return serves && is_for_only_instance(s->check);
 }
 
 /* A callee needs no place if it keeps an instance, or cannot meet the root's instance. */
@@ -402,7 +425,7 @@ static bool function_fits(struct search *s, const struct function_state *f)
         return place_try(s, f, NULL, false, &tries);
     }
     const bool is_kept =
-        f != root && (is_in_held_quota(s, f) ||
+        f != root && (is_in_held_quota(s, f) || is_held_on_nodes(s, f) ||
                       (f->priority >= s->priority && f->bounds.min > 0 && has_instance(s, f)));
     const bool is_apart =
         s->in_quota ? f->space != root->space : s->start != NULL && !may_run(s, f, s->start);

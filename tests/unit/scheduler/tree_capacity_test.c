@@ -207,6 +207,21 @@ static void a_parent_is_replaced_although_the_callee_of_another_borrows_its_quot
     assert_non_null(function_state_find(w->core, "parent")->claim.target);
 }
 
+static void a_parent_is_replaced_in_place_while_its_callee_is_busy(void **state)
+{
+    (void)state;
+    DEPLOY("leaf", .memory = 300, .min = 1);
+    DEPLOY("middle", .memory = 300, .calls = {{"leaf"}});
+    DEPLOY("front", .memory = 300, .min = 1, .calls = {{"middle"}});
+    user_calls("middle", NULL);
+    assert_non_null(running("middle"));
+    DEPLOY("front", 2, .memory = 300, .min = 1, .calls = {{"middle"}});
+    for (int k = 0; k < 4; k++) {
+        settle();
+    }
+    assert_int_equal(function_state_find(w->core, "front")->side->ready, 1);
+}
+
 static void the_replacement_of_a_parent_does_not_evict_a_callee_that_starts(void **state)
 {
     (void)state;
@@ -696,6 +711,7 @@ int main(void)
         TEST(old_instances_do_not_keep_the_capacity_of_the_callee_for_an_unmet_minimum),
         TEST(a_parent_is_replaced_although_its_callee_runs_on_the_quota_that_it_lends),
         TEST(a_parent_is_replaced_although_the_callee_of_another_borrows_its_quota),
+        TEST(a_parent_is_replaced_in_place_while_its_callee_is_busy),
         TEST(the_replacement_of_a_parent_does_not_evict_a_callee_that_starts),
         TEST(busy_parents_at_their_quota_are_replaced_one_by_one),
         TEST(a_durable_parent_is_interrupted_for_a_child_that_has_lost_its_headroom),
