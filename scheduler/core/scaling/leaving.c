@@ -97,10 +97,12 @@ static bool must_vacate(const struct instance *i)
     return i->node->drain.on || i->misplaced_us != 0 || i->leaving.ordered == LEAVE_CPU;
 }
 
-/* Its node is no longer overbooked, so it would only be replaced in place. */
+/* Its node is no longer overbooked, so it would only be replaced in place. On a node that it must
+ * leave anyway, staying would only begin its wait again. */
 static bool may_stay(const struct instance *i)
 {
-    return i->leaving.ordered == LEAVE_CPU && i->state == INSTANCE_READY &&
+    return i->leaving.ordered == LEAVE_CPU && !i->node->drain.on && i->misplaced_us == 0 &&
+           i->state == INSTANCE_READY &&
            fleet_node_use(i->node->placed).cpu_millis <= i->node->cpu_millis;
 }
 

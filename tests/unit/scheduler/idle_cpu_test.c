@@ -7,6 +7,7 @@
 #include <cmocka.h>
 
 #include "proto/version.h"
+#include "scheduler/core/base/parts.h"
 #include "tests/unit/scheduler/world.h"
 
 #include <string.h>
@@ -128,6 +129,25 @@ static void an_overbooking_that_has_passed_claims_no_capacity(void **state)
     forget_lines(w);
 }
 
+static void the_end_of_an_overbooking_does_not_prolong_a_drain(void **state)
+{
+    struct world *w = *state;
+    low_works(w);
+    user_admin(w, 9, "function.scale", "low", "min", "1");
+    user_call(w, 1, 3, "f", "", 0);
+    world_run(w, 8000);
+    agent_up(w, 2); /* Both replacements start there, and never become ready. */
+    agent_up(w, 3);
+    world_run(w, 1000);
+    user_admin(w, 9, "node.drain", "n1", NULL, NULL);
+    agent_result(w, 1, 3, 1, 1, STATUS_OK, "");
+    agent_ended(w, 1, 1, STATUS_OK, "");
+    world_run(w, w->spec.startup_timeout_ms + START_GUARD_MS - 5000);
+    user_query(w, 9, "why", "low");
+    expect_records(w, "an instance on n1 finishes 1 invocation and takes no new work");
+    forget_lines(w);
+}
+
 static void a_closed_last_instance_serves_again_when_the_overbooking_ends(void **state)
 {
     struct world *w = *state;
@@ -188,6 +208,7 @@ int main(void)
         TEST(a_short_overbooking_evicts_nothing),
         TEST(a_lasting_overbooking_stops_the_last_instance_when_it_is_idle),
         TEST(an_overbooking_that_has_passed_claims_no_capacity),
+        TEST(the_end_of_an_overbooking_does_not_prolong_a_drain),
         TEST(a_closed_last_instance_serves_again_when_the_overbooking_ends),
         TEST(a_quota_counts_the_cpu_of_idle_instances),
         TEST(on_an_older_agent_idle_instances_reserve_their_cpu),
