@@ -12,7 +12,7 @@ import re
 import shutil
 from typing import Any
 
-from cluster import COMMAND_SECONDS, spawn, wait_for
+from cluster import COMMAND_SECONDS, reserve_port, spawn, wait_for
 
 ELEMENT = "element-6066-11e4-a52e-4f735466cecf"
 ENTER, ESCAPE, TAB, LEFT = "\ue007", "\ue00c", "\ue004", "\ue012"
@@ -36,7 +36,8 @@ class Browser:
         os.makedirs(self.downloads)
         said = os.path.join(folder, "driver.log")
         with open(said, "wb") as log:
-            self.driver = spawn(["chromedriver", "--port=0"], stdout=log, stderr=log, env={**os.environ, "HOME": folder, "TMPDIR": folder})
+            # With port 0, chromedriver draws a port for IPv6, and then takes it for IPv4 too, although another server has reserved it.
+            self.driver = spawn(["chromedriver", f"--port={reserve_port()}"], stdout=log, stderr=log, env={**os.environ, "HOME": folder, "TMPDIR": folder})
 
         def port() -> list[str]:
             with open(said, encoding="utf-8") as f:
