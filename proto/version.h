@@ -50,8 +50,9 @@
  * web.ready, web.affinity, web.connections, stream_grace, request bodies as items. 13: one release
  * for the functions of a manifest, and what children inherit from their root invocation. 14: the
  * templates of node pools, and a machine beyond a pool's max. 15: bindings of functions, personal
- * tokens, verified email addresses, the list of users' certificates, missed patch deadlines. */
-enum { VERSION_LATEST = 15 };
+ * tokens, verified email addresses, the list of users' certificates, missed patch deadlines. 16:
+ * a function's binding names its revisions. */
+enum { VERSION_LATEST = 16 };
 
 struct version_range {
     uint32_t min, max;

@@ -25,6 +25,16 @@ struct status cache_qualify(const char *function, const char *cache, struct name
     return qname_parse("the cache's name with its namespace", text, strlen(text), out, msg);
 }
 
+const struct directory_report *directory_find(const struct volume_inventory *v, const char *name)
+{
+    for (size_t k = 0; k < v->directories_count; k++) {
+        if (strcmp(v->directories[k].name, name) == 0) {
+            return &v->directories[k];
+        }
+    }
+    return NULL;
+}
+
 bool directory_admits(const struct directory_report *d, const char *space, bool write)
 {
     for (size_t i = 0; i < d->namespaces_count && (d->write || !write); i++) {

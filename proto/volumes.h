@@ -36,6 +36,8 @@ bool spec_has_caches(const struct function_spec *spec);
 NODISCARD struct status cache_qualify(const char *function, const char *cache, struct name *out,
                                       struct errmsg *msg);
 
+/* NULL: the node does not offer it. */
+const struct directory_report *directory_find(const struct volume_inventory *v, const char *name);
 /* Whether a function of that namespace may mount the directory. */
 bool directory_admits(const struct directory_report *d, const char *space, bool write);
 

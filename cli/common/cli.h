@@ -7,6 +7,7 @@
 #include "cli/client/client.h"
 #include "common/config/config.h"
 #include "proto/message.h"
+#include "proto/record.h"
 
 #include <stdio.h>
 
@@ -174,8 +175,6 @@ NODISCARD struct status records_sort(struct records *r, const char *const *colum
                                      struct errmsg *msg);
 /* By the first field. */
 void records_sort_first(struct records *r);
-/* "" without the key. */
-const char *record_value(const struct record *r, const char *key);
 bool record_is(const struct record *r, const char *key, const char *value);
 /* NULL: no row has this value. */
 const struct record *records_find(const struct records *r, const char *key, const char *value);

@@ -22,16 +22,6 @@ enum {
     KEY_WIDTH = 22
 };
 
-static const struct pair *field_of(const struct record *r, const char *key)
-{
-    for (size_t i = 0; i < r->fields_count; i++) {
-        if (strcmp(r->fields[i].key, key) == 0) {
-            return &r->fields[i];
-        }
-    }
-    return NULL;
-}
-
 static json_t *json_of(const struct records *r)
 {
     json_t *list = json_array();
@@ -192,7 +182,7 @@ static struct column column_of(const char *name, const struct records *r, uint64
     k.width = (int)strlen(k.heading);
     for (size_t i = 0; i < r->rows_count; i++) {
         struct cell c;
-        cell_fill(&c, field_of(&r->rows[i], k.key), now, true);
+        cell_fill(&c, record_field(&r->rows[i], k.key), now, true);
         k.width = c.size > k.width && c.size <= CELL_SHOWN_MAX ? c.size : k.width;
         k.shown = k.shown || (c.size > 0 && strcmp(c.text, "0") != 0 && strcmp(c.text, "0B") != 0);
     }
@@ -217,7 +207,7 @@ static void output_table(FILE *to, const struct records *r, const char *const *n
     for (size_t i = 0; i < r->rows_count; i++) {
         for (size_t k = 0; k < count; k++) {
             struct cell c;
-            cell_fill(&c, field_of(&r->rows[i], columns[k].key), now, true);
+            cell_fill(&c, record_field(&r->rows[i], columns[k].key), now, true);
             put_cell(to, columns[k].key, &c, colours);
             int rest = k + 1 < count && columns[k].width > c.size ? columns[k].width - c.size : 0;
             (void)fprintf(to, "%*s%s", rest, "", k + 1 < count ? "  " : "\n");
@@ -235,7 +225,7 @@ struct order {
 static int compare(const void *a, const void *b, void *arg)
 {
     const struct order *o = arg;
-    const struct pair *x = field_of(a, o->key), *y = field_of(b, o->key);
+    const struct pair *x = record_field(a, o->key), *y = record_field(b, o->key);
     int result;
     if (x == NULL || y == NULL) {
         result = (x != NULL) - (y != NULL);
@@ -331,12 +321,6 @@ int output_whole(FILE *to, bool json, const struct records *whole, const char *k
         output_table(to, parts, columns);
     }
     return CLI_DONE;
-}
-
-const char *record_value(const struct record *r, const char *key)
-{
-    const struct pair *p = field_of(r, key);
-    return p == NULL ? "" : p->value;
 }
 
 bool record_is(const struct record *r, const char *key, const char *value)

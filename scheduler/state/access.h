@@ -77,6 +77,9 @@ enum {
     /* The cluster version of functions' bindings, personal tokens, verified email addresses and the
      * list of users' certificates. */
     ACCESS_VERSION_PRINCIPALS = 15,
+    /* The cluster version from which on each deployer of a function has a separate binding. */
+    ACCESS_VERSION_DEPLOYERS = 16,
+    ACCESS_REVISIONS_MAX = 10, /* of one binding */
     ACCESS_NAMESPACES_MAX = 10000,
     ACCESS_ROLES_MAX = 256,
     ACCESS_BINDINGS_MAX = 50000,
@@ -150,8 +153,10 @@ struct access_binding {
     char reason[ACCESS_REASON_BYTES];
     uint64_t used_ms; /* when it last allowed a request, to the day; 0: never */
     struct access_review review;
-    char caller[NAME_BYTES_MAX + 1]; /* access_callers.h explains these two */
+    char caller[NAME_BYTES_MAX + 1]; /* access_callers.h explains these four */
     bool delegated;
+    struct digest revisions[ACCESS_REVISIONS_MAX];
+    size_t revisions_count;
     struct access_binding *prev, *next;                 /* of its holding */
     struct access_binding *cluster_prev, *cluster_next; /* of access.of_cluster */
     UT_hash_handle hh;

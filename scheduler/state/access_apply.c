@@ -92,6 +92,7 @@ static struct status apply_binding_end(struct catalog *c, const struct command *
     access_tokens_delegate(c);
     struct access_user *u = b->user;
     const struct access_scope scope = b->scope;
+    access_caller_revoke(&c->access, b);
     access_binding_free(&c->access, b);
     access_tell_restricted(c, u->name, &scope, msg);
     access_user_tidy(&c->access, u);

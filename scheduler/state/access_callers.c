@@ -16,6 +16,9 @@ enum { READABLE_BYTES = 28 }; /* of a function's name, in a user name that has a
 
 #define CALLER_ROLE "invoker"
 
+_Static_assert((int)ACCESS_REVISIONS_MAX >= (int)CATALOG_REVISIONS_MAX,
+               "a binding holds a whole history");
+
 /* ---- Names ---- */
 
 /* Only a name with a digest has two dots in a row. */
@@ -57,6 +60,11 @@ static bool has_callers(const struct catalog *c)
     return catalog_cluster_version(c) >= ACCESS_VERSION_PRINCIPALS;
 }
 
+static bool has_deployers(const struct catalog *c)
+{
+    return catalog_cluster_version(c) >= ACCESS_VERSION_DEPLOYERS;
+}
+
 struct status access_caller_name_check(const struct catalog *c, const char *name,
                                        struct errmsg *msg)
 {
@@ -84,21 +92,40 @@ static bool is_foreign(const char *function, const struct access_scope *callee)
     return !access_scope_holds(&space, callee);
 }
 
-bool access_caller_is_granted(const struct access *a, const char *function,
-                              const struct access_scope *callee, uint64_t at_ms)
+static bool applies_to(const struct access_binding *b, const struct catalog_revision *r)
 {
-    const struct access_user *u = is_foreign(function, callee) ? caller_find(a, function) : NULL;
+    size_t at = 0;
+    while (at < b->revisions_count && digest_compare(&b->revisions[at], &r->id) != 0) {
+        at++;
+    }
+    return b->revisions_count == 0 || at < b->revisions_count;
+}
+
+/* A binding that gives the revision one of the rights. Without a revision: a granted binding. */
+static const struct access_binding *binding_giving(const struct access *a,
+                                                   const struct access_user *u,
+                                                   const struct nested_request *r,
+                                                   const struct access_scope *callee)
+{
     for (const struct access_holding *h = u == NULL ? NULL : u->holdings; h != NULL;
          h = h->hh.next) {
         for (const struct access_binding *b = h->bindings; b != NULL; b = b->next) {
-            if (b->caller[0] == '\0' && access_binding_live(b, at_ms) &&
-                access_scope_holds(&b->scope, callee) &&
-                (access_role_usable(a, b->role, &b->scope, callee) & MAY(FUNCTION_CALL)) != 0) {
-                return true;
+            if ((b->caller[0] == '\0' || (r->from != NULL && applies_to(b, r->from))) &&
+                access_binding_live(b, r->at_ms) && access_scope_holds(&b->scope, callee) &&
+                (access_role_usable(a, b->role, &b->scope, callee) & r->rights) != 0) {
+                return b;
             }
         }
     }
-    return false;
+    return NULL;
+}
+
+bool access_caller_is_granted(const struct access *a, const char *function,
+                              const struct access_scope *callee, uint64_t at_ms)
+{
+    const struct nested_request r = {.rights = MAY(FUNCTION_CALL), .at_ms = at_ms};
+    return is_foreign(function, callee) &&
+           binding_giving(a, caller_find(a, function), &r, callee) != NULL;
 }
 
 /* Before functions had bindings, a deploy was authorized for the namespace as it was then. Returns
@@ -130,10 +157,10 @@ struct status access_caller_check(const struct catalog *c, const struct nested_r
                                  access_scope_namespace(&scope).text, change, function, r->callee);
     }
     const struct access_user *u = caller_find(&c->access, function);
-    *used = access_binding_giving(&c->access, u, r->rights, &scope, r->at_ms);
     if (u != NULL && u->suspended) {
         return access_refusal(&c->access, u->name, r->rights, &scope, r->at_ms, msg);
     }
+    *used = binding_giving(&c->access, u, r, &scope);
     return *used != NULL || (!r->enforced && !access_is_private(&c->access, &scope))
                ? status_ok()
                : status_fail(msg, STATUS_DENIED,
@@ -176,19 +203,87 @@ static bool depends_on(const struct catalog *c, const char *actor, const struct 
            (access_rights(u, &access_cluster, UINT64_MAX) & MAY(FUNCTION_CALL)) == 0;
 }
 
-static struct access_binding *deployed_find(const struct access *a, const char *function,
-                                            const struct access_scope *scope)
+/* The first of the function's bindings in the scope, granted or deployed. */
+static struct access_binding *bindings_in(const struct access *a, const char *function,
+                                          const struct access_scope *scope)
 {
     const struct access_user *u = caller_find(a, function);
     const struct access_holding *h = NULL;
     if (u != NULL) {
         HASH_FIND_STR(u->holdings, scope->text, h);
     }
-    struct access_binding *b = h == NULL ? NULL : h->bindings;
-    while (b != NULL && b->caller[0] == '\0') {
+    return h == NULL ? NULL : h->bindings;
+}
+
+static struct access_binding *deployed_find(const struct access *a,
+                                            const struct catalog_revision *r,
+                                            const struct access_scope *scope)
+{
+    struct access_binding *b = bindings_in(a, r->spec.name, scope);
+    while (b != NULL && (b->caller[0] == '\0' || !applies_to(b, r))) {
         b = b->next;
     }
     return b;
+}
+
+/* What a deployer's right gives to a revision. */
+struct terms {
+    const char *by;
+    bool delegated;
+    uint64_t until_ms;
+};
+
+static struct terms terms_of(const struct catalog *c, const char *actor,
+                             const struct access_scope *scope)
+{
+    const bool delegated = depends_on(c, actor, scope);
+    return (struct terms){actor, delegated,
+                          delegated ? right_end_ms(c, actor, scope, c->time_ms) : 0};
+}
+
+static void terms_set(struct access_binding *b, const struct terms *t)
+{
+    b->delegated = t->delegated;
+    b->until_ms = t->until_ms;
+    (void)snprintf(b->by, sizeof b->by, "%s", t->by);
+}
+
+/* The binding that a further revision with these terms joins. */
+static struct access_binding *shared_find(const struct access *a, const char *function,
+                                          const struct access_scope *scope, const struct terms *t)
+{
+    struct access_binding *b = bindings_in(a, function, scope);
+    while (b != NULL &&
+           (b->caller[0] == '\0' || strcmp(b->by, t->by) != 0 || b->delegated != t->delegated ||
+            (!t->delegated && b->until_ms != t->until_ms))) {
+        b = b->next;
+    }
+    return b;
+}
+
+/* Removes `leaving`, which may be NULL, and the revisions that f no longer stores. Returns false if
+ * none is left. */
+static bool revisions_trim(struct access_binding *b, const struct catalog_function *f,
+                           const struct catalog_revision *leaving)
+{
+    size_t kept = 0;
+    for (size_t at = 0; at < b->revisions_count; at++) {
+        const struct catalog_revision *r = catalog_revision_find(f, &b->revisions[at]);
+        if (r != NULL && r != leaving) {
+            b->revisions[kept++] = r->id;
+        }
+    }
+    b->revisions_count = kept;
+    return kept > 0;
+}
+
+static void revision_add(const struct catalog *c, struct access_binding *b,
+                         const struct catalog_revision *r)
+{
+    (void)revisions_trim(b, catalog_function_find(c, b->caller), r);
+    if (has_deployers(c) && b->revisions_count < ACCESS_REVISIONS_MAX) {
+        b->revisions[b->revisions_count++] = r->id;
+    }
 }
 
 /* Adds a permanent binding without a creator. NULL: a person has the function's user name, or the
@@ -250,20 +345,22 @@ static void end_tell(const struct access_binding *b, struct errmsg *msg)
     }
 }
 
-/* New code has the right of its deployer, even if the earlier code's right lasted longer. */
+/* New code has the right of its deployer. Stored code keeps its right, unless the deployer's lasts
+ * longer. */
 static void callee_bind(struct catalog *c, const struct command *cmd,
                         const struct catalog_revision *r, const struct access_scope *scope,
                         struct errmsg *msg)
 {
-    const char *actor = access_actor(cmd), *function = r->spec.name;
+    const char *function = r->spec.name;
     const struct access_scope own = access_scope_of(function);
-    const bool delegated = depends_on(c, actor, scope);
-    const uint64_t until_ms = delegated ? right_end_ms(c, actor, scope, c->time_ms) : 0;
-    struct access_binding *b = deployed_find(&c->access, function, scope);
-    if (b != NULL && r->index != c->index && b->until_ms - 1 >= until_ms - 1) {
+    const struct terms t = terms_of(c, access_actor(cmd), scope);
+    struct access_binding *had = deployed_find(&c->access, r, scope);
+    if (had != NULL && r->index != c->index && had->until_ms - 1 >= t.until_ms - 1) {
         return;
     }
-    const bool known = b != NULL && strcmp(b->by, actor) == 0 && access_binding_live(b, c->time_ms);
+    struct access_binding *b =
+        has_deployers(c) ? shared_find(&c->access, function, scope, &t) : had;
+    const bool known = b != NULL && strcmp(b->by, t.by) == 0 && access_binding_live(b, c->time_ms);
     if (b == NULL && status_is_ok(namespace_fits(c, STORED_BINDINGS,
                                                  access_scope_namespace(&own).text, 1, msg))) {
         b = deployed_add(c, function, scope);
@@ -277,22 +374,26 @@ static void callee_bind(struct catalog *c, const struct command *cmd,
     if (b == NULL) {
         return;
     }
-    b->delegated = delegated;
-    b->until_ms = until_ms;
-    (void)snprintf(b->by, sizeof b->by, "%s", actor);
+    had = deployed_find(&c->access, r, scope); /* A full table has dropped expired bindings. */
+    if (had != NULL && had != b && !revisions_trim(had, catalog_function_find(c, function), r)) {
+        access_binding_free(&c->access, had);
+    }
+    revision_add(c, b, r);
+    terms_set(b, &t);
     end_tell(b, msg);
     if (!known) {
         binding_record(c, cmd, b);
     }
 }
 
-static bool is_named(const struct catalog_function *f, const struct access_scope *scope)
+static bool is_needed(const struct catalog *c, const struct catalog_function *f,
+                      struct access_binding *b)
 {
     const struct catalog_revision *r = f->revisions;
-    while (r != NULL && !nested_names(&r->spec, qname_strip_default(scope->text))) {
+    while (r != NULL && !nested_names(&r->spec, qname_strip_default(b->scope.text))) {
         r = r->next;
     }
-    return r != NULL;
+    return has_deployers(c) ? revisions_trim(b, f, NULL) : r != NULL;
 }
 
 /* Ends the function's deployed bindings that no stored revision needs, or all its bindings if the
@@ -308,7 +409,7 @@ static void unneeded_end(struct catalog *c, const char *function)
     HASH_ITER(hh, u->holdings, h, next_holding) {
         for (struct access_binding *b = h->bindings, *next; b != NULL; b = next) {
             next = b->next;
-            if (f == NULL || (b->caller[0] != '\0' && !is_named(f, &b->scope))) {
+            if (f == NULL || (b->caller[0] != '\0' && !is_needed(c, f, b))) {
                 access_binding_free(&c->access, b);
             }
         }
@@ -375,6 +476,18 @@ void access_callers_confine(struct catalog *c, const struct access_scope *space)
     for (struct access_binding *b = c->access.bindings; b != NULL; b = b->hh.next) {
         b->delegated =
             b->delegated || (b->caller[0] != '\0' && access_scope_holds(space, &b->scope));
+    }
+}
+
+void access_caller_revoke(struct access *a, const struct access_binding *b)
+{
+    struct access_binding *other =
+        b->caller[0] == '\0' ? NULL : bindings_in(a, b->caller, &b->scope);
+    for (struct access_binding *next; other != NULL; other = next) {
+        next = other->next;
+        if (other != b && other->caller[0] != '\0') {
+            access_binding_free(a, other);
+        }
     }
 }
 
@@ -460,43 +573,106 @@ void access_callers_follow(struct catalog *c, const struct command *cmd, struct 
 
 /* ---- Upgrades and restores ---- */
 
-static void revision_adopt(struct catalog *c, const struct catalog *from,
-                           const struct catalog_revision *r)
+/* The terms of a revision that was deployed before functions had bindings. A token's right may have
+ * expired since, and older versions did not record the deployer. */
+static struct terms earlier_terms(const struct catalog *from, const struct catalog_revision *r,
+                                  const struct access_scope *scope)
+{
+    const char *actor = access_actor(&(struct command){.by = r->by});
+    return actor[0] == '\0' || strncmp(actor, ACCESS_TOKEN_PREFIX, strlen(ACCESS_TOKEN_PREFIX)) == 0
+               ? (struct terms){.by = actor}
+               : terms_of(from, actor, scope);
+}
+
+static void callee_adopt(struct catalog *c, const struct catalog *from,
+                         const struct catalog_revision *r, const struct access_scope *scope)
 {
     const char *function = r->spec.name;
-    struct access_scope scope;
-    for (size_t at = 0; at < r->spec.calls_count; at++) {
-        if (!callee_take(from, &r->spec, at, &scope) ||
-            access_binding_giving(&c->access, caller_find(&c->access, function), MAY(FUNCTION_CALL),
-                                  &scope, c->time_ms) != NULL ||
-            deployed_find(&c->access, function, &scope) != NULL) {
+    const struct nested_request call = {
+        .from = r, .rights = MAY(FUNCTION_CALL), .at_ms = c->time_ms};
+    const struct access_user *here = caller_find(&c->access, function),
+                             *there = caller_find(&from->access, function);
+    if ((here != NULL && !here->suspended &&
+         binding_giving(&c->access, here, &call, scope) != NULL) ||
+        deployed_find(&c->access, r, scope) != NULL) {
+        return;
+    }
+    const struct access_binding *had = there == NULL || there->suspended
+                                           ? NULL
+                                           : binding_giving(&from->access, there, &call, scope);
+    const bool could = has_callers(from) && from != c
+                           ? had != NULL
+                           : change_since(&from->access, r, scope, true) == NULL;
+    /* A restore must not open a namespace that is private only in this cluster. */
+    const bool is_private = access_is_private(&c->access, scope);
+    if (!could || (is_private && !access_is_private(&from->access, scope))) {
+        return;
+    }
+    struct terms t = !has_deployers(c) ? (struct terms){"", false, had == NULL ? 0 : had->until_ms}
+                     : had != NULL     ? (struct terms){had->by, had->delegated, had->until_ms}
+                                       : earlier_terms(from, r, scope);
+    if (from == c) {
+        t.until_ms = 0; /* delegated_update sets the end, and reports it. */
+    } else if (!is_private && right_end_ms(c, t.by, scope, c->time_ms) == c->time_ms) {
+        t.delegated = false; /* The restore has not brought the deployer's right. */
+    }
+    struct access_binding *b =
+        has_deployers(c) ? shared_find(&c->access, function, scope, &t) : NULL;
+    if (b == NULL && (b = deployed_add(c, function, scope)) != NULL) {
+        terms_set(b, &t);
+    }
+    if (b != NULL) {
+        revision_add(c, b, r);
+    }
+}
+
+/* A binding from before ACCESS_VERSION_DEPLOYERS keeps the revisions that it applied to. */
+static void revisions_list(struct catalog *c)
+{
+    struct access_binding *b, *next;
+    HASH_ITER(hh, c->access.bindings, b, next) {
+        if (!has_deployers(c) || b->caller[0] == '\0' || b->revisions_count > 0) {
             continue;
         }
-        const struct access_binding *had =
-            access_binding_giving(&from->access, caller_find(&from->access, function),
-                                  MAY(FUNCTION_CALL), &scope, c->time_ms);
-        const bool could = has_callers(from) && from != c
-                               ? had != NULL
-                               : change_since(&from->access, r, &scope, true) == NULL;
-        /* A restore must not open a namespace that is private only in this cluster. */
-        const bool opens =
-            access_is_private(&c->access, &scope) && !access_is_private(&from->access, &scope);
-        struct access_binding *b = could && !opens ? deployed_add(c, function, &scope) : NULL;
-        if (b != NULL && had != NULL) {
-            b->until_ms = had->until_ms;
+        const struct catalog_function *f = catalog_function_find(c, b->caller);
+        for (const struct catalog_revision *r = f == NULL ? NULL : f->revisions; r != NULL;
+             r = r->next) {
+            if (nested_names(&r->spec, qname_strip_default(b->scope.text))) {
+                revision_add(c, b, r);
+            }
+        }
+        if (b->revisions_count == 0) {
+            access_binding_end(&c->access, b);
         }
     }
 }
 
-void access_callers_adopt(struct catalog *c, const struct catalog *from)
+void access_callers_adopt(struct catalog *c, const struct catalog *from, struct errmsg *msg)
 {
+    struct access_scope scope;
+    revisions_list(c);
     for (const struct catalog_function *f = from->functions; f != NULL && has_callers(c);
          f = f->hh.next) {
         const struct catalog_revision *last = revision_history_replaced(f);
         for (const struct catalog_revision *r = f->revisions; r != NULL; r = r->next) {
-            if (r == last || revision_history_may_serve(f, r)) {
-                revision_adopt(c, from, r);
+            for (size_t at = 0; at < r->spec.calls_count; at++) {
+                if ((r == last || revision_history_may_serve(f, r)) &&
+                    callee_take(from, &r->spec, at, &scope)) {
+                    callee_adopt(c, from, r, &scope);
+                }
             }
         }
+    }
+    if (has_deployers(c)) {
+        delegated_update(c, msg);
+    }
+}
+
+void access_callers_upgrade(struct catalog *c, uint32_t earlier, struct errmsg *msg)
+{
+    if (earlier < ACCESS_VERSION_PRINCIPALS) {
+        access_callers_adopt(c, c, msg);
+    } else {
+        revisions_list(c);
     }
 }

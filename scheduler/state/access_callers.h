@@ -7,6 +7,10 @@
  *     delegated   the same, if the deployer's right is temporary or is not cluster-wide. It expires
  *                 when the deployer can no longer call the callee.
  *
+ * A deployed binding applies only to its `revisions`, so that a canary or a failed deploy does not
+ * change the rights of the code that serves. A revision is in at most one binding for each callee.
+ * Before ACCESS_VERSION_DEPLOYERS, the list is empty, and the binding applies to all revisions.
+ *
  * Thread: the core's. */
 #ifndef SCHEDULER_STATE_ACCESS_CALLERS_H
 #define SCHEDULER_STATE_ACCESS_CALLERS_H
@@ -42,8 +46,12 @@ NODISCARD struct status access_caller_check(const struct catalog *c, const struc
 
 /* Follows any command that has succeeded, and appends to msg which calls end. */
 void access_callers_follow(struct catalog *c, const struct command *cmd, struct errmsg *msg);
-/* Gives the functions of `from`, which may be c itself, the calls that they could make there. */
-void access_callers_adopt(struct catalog *c, const struct catalog *from);
+/* Gives the functions of `from`, a restored state, the calls that they could make there. */
+void access_callers_adopt(struct catalog *c, const struct catalog *from, struct errmsg *msg);
+/* Follows a change of the cluster's version, and appends to msg which calls end. */
+void access_callers_upgrade(struct catalog *c, uint32_t earlier, struct errmsg *msg);
+/* If b is a deployed binding, ends those that the function's other deployers made in its scope. */
+void access_caller_revoke(struct access *a, const struct access_binding *b);
 /* Ends the bindings that depend on a user whose name may go to another person. */
 void access_callers_end_deployer(struct catalog *c, const char *name);
 /* Ties the deployed bindings in a namespace that has become private to their deployers. */

@@ -8,6 +8,11 @@
 
 #include <string.h>
 
+static struct bytes revisions_of(const struct access_binding *b)
+{
+    return bytes_of(b->revisions, b->revisions_count * sizeof b->revisions[0]);
+}
+
 #define EXPORT_BEGIN(field, table)                                                                 \
     out->field = arena_zalloc(arena, HASH_COUNT(a->table), sizeof out->field[0]);                  \
     if (out->field == NULL) {                                                                      \
@@ -106,7 +111,8 @@ struct status access_export(const struct access *a, struct arena *arena, struct 
                                    .reviewed_ms = b->review.time_ms,
                                    .reviewed_by = b->review.by,
                                    .caller = b->caller,
-                                   .delegated = b->delegated};
+                                   .delegated = b->delegated,
+                                   .revisions = revisions_of(b)};
     }
     TRY(export_tokens(a, arena, out));
     EXPORT_BEGIN(token_users, token_users)
@@ -162,6 +168,14 @@ static struct status import_binding(struct access *a, const struct state_binding
                           msg));
     TRY(catalog_take_text("binding's function", from->caller == NULL ? "" : from->caller, b.caller,
                           sizeof b.caller, msg));
+    if (from->revisions.size > sizeof b.revisions || from->revisions.size % DIGEST_BYTES != 0) {
+        return status_fail(msg, STATUS_CORRUPT, "a binding of %.80s has %zu bytes of revisions",
+                           from->user, from->revisions.size);
+    }
+    b.revisions_count = from->revisions.size / DIGEST_BYTES;
+    if (b.revisions_count > 0) {
+        memcpy(b.revisions, from->revisions.data, from->revisions.size);
+    }
     access_binding_put(a, &b);
     return status_ok();
 }
@@ -346,6 +360,7 @@ uint64_t access_digest(uint64_t h, const struct access *a)
                   b->caller);
         h = numbers(h, b->id, b->until_ms, b->time_ms);
         h = b->delegated ? state_hash_word(h, 1) : h;
+        h = b->revisions_count > 0 ? state_hash(h, b->revisions, revisions_of(b).size) : h;
         h = review_digest(h, a, &b->review, b->used_ms);
     }
     for (const struct access_token *k = a->tokens; k != NULL; k = k->hh.next) {

@@ -351,13 +351,11 @@ static struct status apply_cluster_version(struct catalog *c, const struct comma
         return status_fail(msg, STATUS_EXISTS, "the cluster has version %u already",
                            catalog_cluster_version(c));
     }
-    const bool had_callers = catalog_cluster_version(c) >= ACCESS_VERSION_PRINCIPALS;
+    const uint32_t earlier = catalog_cluster_version(c);
     catalog_version_put(c, version);
     revision_history_begin(c);
     access_reviews_begin(c);
-    if (!had_callers) {
-        access_callers_adopt(c, c);
-    }
+    access_callers_upgrade(c, earlier, msg);
     return status_ok();
 }
 

@@ -8,6 +8,7 @@
  * (page_login.h). The leader gets only the hash of a token. */
 #include "common/mem.h"
 #include "proto/login_forward.h"
+#include "proto/record.h"
 #include "scheduler/web/endpoints.h"
 #include "scheduler/web/function_login.h"
 #include "scheduler/web/page_login.h"
@@ -123,16 +124,6 @@ static const struct record *row_expect(struct exchange *x, const struct message 
     return m->records.rows;
 }
 
-static const char *row_text(const struct record *row, const char *key)
-{
-    for (size_t i = 0; i < row->fields_count; i++) {
-        if (strcmp(row->fields[i].key, key) == 0) {
-            return row->fields[i].value;
-        }
-    }
-    return "";
-}
-
 /* ---- The provider's URL ---- */
 
 static void on_url(struct upstream_request *e, const struct message *m)
@@ -144,7 +135,7 @@ static void on_url(struct upstream_request *e, const struct message *m)
     if (row == NULL) {
         return;
     }
-    const struct status s = login_request_make(row_text(row, "url"), NULL, &request, &msg);
+    const struct status s = login_request_make(record_value(row, "url"), NULL, &request, &msg);
     if (!status_is_ok(s)) {
         exchange_fail(x, s, msg.text);
         return;
@@ -153,7 +144,7 @@ static void on_url(struct upstream_request *e, const struct message *m)
     json_out_text(&x->json, "url", request.url);
     json_out_text(&x->json, "state", request.state);
     json_out_text(&x->json, "verifier", request.verifier);
-    json_out_number(&x->json, "port", strtoull(row_text(row, "port"), NULL, 10));
+    json_out_number(&x->json, "port", strtoull(record_value(row, "port"), NULL, 10));
     json_out_end(&x->json, '}');
     exchange_json(x, NULL, 0);
 }
@@ -198,9 +189,9 @@ static void on_token(struct upstream_request *e, const struct message *m)
     if (row == NULL) {
         return;
     }
-    const uint64_t until_ms = strtoull(row_text(row, "until_ms"), NULL, 10);
+    const uint64_t until_ms = strtoull(record_value(row, "until_ms"), NULL, 10);
     json_out_begin(&x->json, NULL, '{');
-    json_out_text(&x->json, "user", row_text(row, "user"));
+    json_out_text(&x->json, "user", record_value(row, "user"));
     json_out_text(&x->json, "cluster", x->front->identity->cluster.text);
     json_out_number(&x->json, "until_ms", until_ms);
     if (l->members[HOST][0] != '\0') {

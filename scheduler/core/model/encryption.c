@@ -103,13 +103,11 @@ static bool is_only_plain(const struct core *c, const char *directory)
 {
     bool offered = false;
     for (const struct node *n = c->nodes; n != NULL; n = n->hh.next) {
-        for (size_t k = 0; k < n->volumes.directories_count; k++) {
-            const struct directory_report *d = &n->volumes.directories[k];
-            if (strcmp(d->name, directory) == 0 && d->encrypted) {
-                return false;
-            }
-            offered = offered || strcmp(d->name, directory) == 0;
+        const struct directory_report *d = directory_find(&n->volumes, directory);
+        if (d != NULL && d->encrypted) {
+            return false;
         }
+        offered = offered || d != NULL;
     }
     return offered;
 }
@@ -141,12 +139,8 @@ bool encryption_refuses_directory(const struct core *c, const struct node *n,
     if (volume_is_cache(use) || !use->write || !spec_is_sensitive(spec)) {
         return false;
     }
-    for (size_t k = 0; k < n->volumes.directories_count; k++) {
-        if (strcmp(n->volumes.directories[k].name, use->directory) == 0) {
-            return !n->volumes.directories[k].encrypted && encryption_guards_directories(c);
-        }
-    }
-    return false;
+    const struct directory_report *d = directory_find(&n->volumes, use->directory);
+    return d != NULL && !d->encrypted && encryption_guards_directories(c);
 }
 
 void encryption_applied(struct core *c, const struct command *cmd)

@@ -56,16 +56,6 @@ void put_node_volumes(struct table *t, const struct node *n)
     put(t, "directories", VALUE_TEXT, l.text);
 }
 
-static const struct directory_report *directory_find(const struct node *n, const char *name)
-{
-    for (size_t k = 0; k < n->volumes.directories_count; k++) {
-        if (strcmp(n->volumes.directories[k].name, name) == 0) {
-            return &n->volumes.directories[k];
-        }
-    }
-    return NULL;
-}
-
 /* A directory of other namespaces reads the same as one that does not exist. */
 void why_directories(const struct core *c, struct line *l, const struct node *n,
                      const struct function_spec *spec, bool down)
@@ -75,7 +65,7 @@ void why_directories(const struct core *c, struct line *l, const struct node *n,
     qname_namespace(spec->name, &space);
     for (size_t k = 0; k < spec->volumes_count; k++) {
         const struct volume_use *v = &spec->volumes[k];
-        const struct directory_report *d = directory_find(n, v->directory);
+        const struct directory_report *d = directory_find(&n->volumes, v->directory);
         const bool offered = d != NULL && directory_admits(d, space.text, v->write);
         if (offered && !down && encryption_refuses_directory(c, n, spec, v)) {
             line_say(l, "%sencrypt its directory %s and declare encrypted: yes in its agent.yaml",

@@ -74,6 +74,18 @@ class Evidence(ClusterCase):
         self.assertIn(("function.deploy", "greet"), [(r["action"], r["object"]) for r in self.records(self.export / "changes.jsonl")])
         self.assertEqual(self.records(self.export / "isolation.jsonl")[-1]["action"], "isolation.summary")
 
+    def test_a_check_that_is_not_recent_and_an_alert_are_gaps(self):
+        c = self.cluster
+        c.skep("vuln", "scan", "--", "sh", "-c", """echo '{"results": []}'""")
+        for key, value in ("vuln.scan_every", "1ms"), ("isolation.interval", "0s"):
+            c.skep("setting", "set", key, value)
+            self.addCleanup(c.skep, "setting", "unset", key)
+        wait_for(lambda: "vuln_scan_old" in [row["kind"] for row in c.rows("alerts")], "the alert")
+        c.skep("evidence", "export", "--to", self.home / "late")
+        gaps = json.dumps(json.loads((self.home / "late/index.json").read_text())["gaps"])
+        self.assertRegex(gaps, "isolation checks recently")
+        self.assertRegex(gaps, "vuln_scan_old")
+
     def test_it_lists_public_functions_and_domains(self):
         functions, domains = (json.loads((self.export / name).read_text()) for name in ("functions.json", "domains.json"))
         self.assertEqual({row["name"]: row.get("public") for row in functions}, {"greet": None, "open": True, "closed": False})

@@ -2,10 +2,12 @@
 
 import json
 import os
+import re
 import subprocess
 import tempfile
 import unittest
 import urllib.parse
+from pathlib import Path
 
 import browser
 import identity_providers
@@ -169,20 +171,23 @@ class Credentials(GatewayCase):
 
     def test_a_person_deploys_by_url_and_the_audit_log_names_the_person(self):
         env = self.laptop()
+        saved = Path(env["SKEP_CONTEXTS"]).with_name("web.json")
+        saved.write_text(json.dumps({"url": self.url, "token": "skep_of_a_program"}))
         code, said = self.log_in(env, lambda url: Session().send(self.provider.sign_in(url, "dan", "devs")))
         self.assertEqual(code, DONE, said)
+        self.assertIn("skep_of_a_program", Path(re.search(r"was saved is in (.*)", said)[1]).read_text())
         (self.folder / "code/shop/other/more.py").write_text("")
         self.cluster.skep("deploy", self.folder / "code/shop/other", env=env)
         wait_for(lambda: "user/dan" in [row["who"] for row in self.cluster.rows("audit", "list", "--action", "function.deploy")], "dan's record")
         self.fails(DENIED, "node", "list", env=env, says="dan lacks")
-        with open(os.path.join(os.path.dirname(env["SKEP_CONTEXTS"]), "web.json"), encoding="utf-8") as f:
-            token = json.load(f)["token"]
+        token = json.loads(saved.read_text())["token"]
         self.cluster.skep("logout", env=env)
         self.assertEqual(self.api.ask("GET", "/api/v1/functions", token=token).status, 401)
 
     def test_no_function_gets_the_host_of_the_logins(self):
         self.cluster.skep("sso", "set", "--url", f"https://{OTHER}:{self.port}")
         wait_for(lambda: b"<!doctype html>" in self.get(OTHER, "/login").body.lower(), "the dashboard has that host")
+        self.assertEqual(self.get(OTHER, "/login").headers["Strict-Transport-Security"], "max-age=31536000")
 
     def test_a_developer_with_a_certificate_opens_their_own_app(self):
         token = self.cluster.skep("token", "personal", *self.user("eve", "developer@shop")).stdout.decode().strip()

@@ -54,6 +54,18 @@ class Vulns(ClusterCase):
         c.skep("join", "--token-file", "-", "--name", name, input=c.skep("ca", "token", "--role", "user", "--name", name, "--grant", grant).stdout, env=env)
         return env
 
+    def test_conda_and_java_packages_make_a_scan_partial(self):
+        c = self.cluster
+        for name, path in ("science", "opt/conda/conda-meta/openssl-1.0.1.json"), ("java", "app/log4j-core-2.14.jar"):
+            file = Path(c.folder, name, path)
+            file.parent.mkdir(parents=True)
+            file.write_text('{"name": "openssl", "version": "1.0.1"}')
+            c.skep("image", "import", name, Path(c.folder, name))
+            self.addCleanup(c.skep, "image", "delete", name, "--yes")
+        c.skep("vuln", "scan", "--", "sh", "-c", """echo '{"results": []}'""")
+        self.assertEqual({row["name"]: row["state"] for row in c.rows("vuln", "inventory") if row["kind"] == "image"},
+                         {"science": "partial", "java": "partial"})
+
     def test_a_finding_is_followed_from_the_first_scan_to_its_fix(self):
         c = self.cluster
 

@@ -23,6 +23,7 @@ static struct {
     uint64_t until_ms[WAYS]; /* of the own binding, or of the API token */
     bool in_group;           /* sue, at her last login */
     bool follows_olga;       /* the function has the binding of olga's deploy */
+    bool first_revoked;      /* a later deploy does not bring back the running revision's binding */
     bool streams[WAYS];
     uint64_t listed_ms[WAYS]; /* when it was last seen in the list */
     bool offered, has_domain;
@@ -63,7 +64,7 @@ static void check(void)
         const bool listed = is_listed(w, names[way]);
         HOLDS(listed == may(way));
         if (way == BY_FUNCTION) {
-            HOLDS(nested_call(w) == listed);
+            HOLDS(nested_call(w) == (m.first_revoked ? has_own(way) : listed));
         }
         const bool open = core_peer_waits(w->core, FIRST_PEER + way);
         HOLDS(!open || listed || w->now.unix_ms < m.listed_ms[way] + RIGHTS_END_MS);
@@ -98,6 +99,7 @@ static bool step_revoke(void)
     const unsigned way = draw_grantee();
     m.until_ms[way] = 0;
     m.follows_olga = m.follows_olga && way != BY_FUNCTION;
+    m.first_revoked = m.first_revoked || way == BY_FUNCTION;
     return revoke(w, names[way]) == STATUS_OK;
 }
 

@@ -225,6 +225,32 @@ static void the_version_waits_for_a_directory_of_phi_to_be_declared(void **state
     expect_line(w, "a3 start i1 q");
 }
 
+static void the_setting_stops_an_instance_that_writes_phi_to_a_plain_directory(void **state)
+{
+    struct world *w = *state;
+    struct directory_report d = {"data", &(struct text){"*"}, 1, true, "", false};
+    struct volume_inventory offers = {.why = "", .directories = &d, .directories_count = 1};
+    version_set(w, ACCESS_VERSION_PRINCIPALS);
+    key_add(w);
+    w->spec.volumes = &(struct volume_use){.path = "/data", .directory = "data", .write = true};
+    w->spec.volumes_count = w->spec.scale_min = 1;
+    world_deploy(w, "q", 3);
+    agent_open(w, 2);
+    agent_register(w, 2,
+                   &(struct node_register){.encryption = "ephemeral",
+                                           .encryption_why = "",
+                                           .plaintext = "",
+                                           .volumes = &offers,
+                                           .volumes_count = 1});
+    w->alive[2] = false;
+    world_run(w, 200);
+    agent_ready(w, 2, 1);
+    assert_null(strstr(w->text, "a2 stop"));
+    require(w, "yes");
+    world_run(w, 300);
+    expect_line(w, "a2 stop i1 its node lacks the encryption that data_class phi needs");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -236,6 +262,7 @@ int main(void)
         TEST(phi_is_placed_only_on_a_node_that_encrypts),
         TEST(the_setting_moves_a_running_instance),
         TEST(the_version_waits_for_a_directory_of_phi_to_be_declared),
+        TEST(the_setting_stops_an_instance_that_writes_phi_to_a_plain_directory),
     };
     return cmocka_run_group_tests_name("encryption", tests, NULL, NULL);
 }

@@ -64,9 +64,8 @@ static void sign_with(const cjose_jwk_t *key, const char *alg, json_t *changes)
 static struct status userinfo_fetch(void *data, struct bytes *out, struct errmsg *msg)
 {
     (void)data;
-    (void)msg;
     *out = bytes_of(userinfo, strlen(userinfo));
-    return status_ok();
+    return out->size > 0 ? status_ok() : status_fail(msg, STATUS_UNAVAILABLE, "no answer");
 }
 
 static enum status_code verify(void)
@@ -181,6 +180,11 @@ static void userinfo_adds_the_claims_of_the_same_account(void **state)
     assert_int_equal(token.groups_count, 2);
     expect_of("{'sub':'t','preferred_username':null}", "another account");
     expect_of("{'sub':'s','groups':null,'acr':null}", "weaker than demanded");
+    userinfo = "";
+    expect_of("{'sub':'s','groups':null}", NULL);
+    assert_true(token.groups_unknown);
+    expect_of("{'sub':'s'}", NULL);
+    assert_false(token.groups_unknown);
     userinfo = NULL;
 }
 

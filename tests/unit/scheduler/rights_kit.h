@@ -161,7 +161,7 @@ static inline bool spare_delete(struct world *w, void (*meanwhile)(void))
     return !access_has_namespace(access_of(w), "spare");
 }
 
-static inline int setup_rights(void **state)
+static inline int setup_rights_at(void **state, uint32_t version)
 {
     static struct text callees[] = {{"vault/f"}};
     struct pair options[] = {{"issuer", "https://id.invalid", 0}, {"client", "skep", 0}};
@@ -170,7 +170,7 @@ static inline int setup_rights(void **state)
     next_request = 100;
     next_revision = 1;
     world_tick(w, 10);
-    ALICE_DOES(w, CLUSTER_VERSION, cluster_version, .version = VERSION_LATEST);
+    ALICE_DOES(w, CLUSTER_VERSION, cluster_version, .version = version);
     ALICE_DOES(w, NAMESPACE_PUT, namespace_put, .name = "a", .owner = "olga");
     ALICE_DOES(w, NAMESPACE_PUT, namespace_put, .name = "spare", .owner = "olga");
     ALICE_DOES(w, NAMESPACE_PUT, namespace_put, .name = "vault", .owner = "vera");
@@ -195,6 +195,11 @@ static inline int setup_rights(void **state)
     assert_non_null(strstr(w->text, "invoke v1.1 i1"));
     forget_lines(w);
     return 0;
+}
+
+static inline int setup_rights(void **state)
+{
+    return setup_rights_at(state, VERSION_LATEST);
 }
 
 #endif

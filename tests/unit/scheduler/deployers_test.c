@@ -1,0 +1,151 @@
+/* Each revision calls into another namespace with the right of its own deployer, also after an
+ * upgrade or a restore. */
+#include "tests/unit/scheduler/rights_kit.h"
+
+#include "scheduler/state/access_callers.h"
+#include "scheduler/state/access_internal.h"
+
+static bool may_call(const struct world *w, unsigned revision)
+{
+    const struct catalog *c = core_catalog(w->core);
+    const struct digest id = world_revision(revision);
+    const struct access_binding *used;
+    const struct nested_request r = {
+        .from = catalog_revision_find(catalog_function_find(c, "a/caller"), &id),
+        .callee = "vault/f",
+        .rights = MAY(FUNCTION_CALL),
+        .enforced = true,
+        .at_ms = w->now.unix_ms};
+    assert_non_null(r.from);
+    return status_is_ok(access_caller_check(c, &r, &used, NULL));
+}
+
+static unsigned deploy_as(struct world *w, const char *user, uint64_t right_ms)
+{
+    OK(grant_for(w, user, "invoker", right_ms));
+    OK(caller_deploy(w, user));
+    return next_revision;
+}
+
+static unsigned bindings_count(const struct world *w)
+{
+    unsigned count = 0;
+    for (const struct access_binding *b = access_of(w)->bindings; b != NULL; b = b->hh.next) {
+        count += b->caller[0] != '\0';
+    }
+    return count;
+}
+
+static void a_guests_deploy_does_not_end_the_calls_of_another_revision(void **state)
+{
+    struct world *w = *state;
+    const unsigned serving = deploy_as(w, "olga", 0), tried = deploy_as(w, "guest", 15000);
+    assert_true(may_call(w, tried));
+    world_run(w, 15000);
+    assert_true(may_call(w, serving));
+    assert_false(may_call(w, tried));
+}
+
+static void a_lasting_right_prolongs_only_the_code_that_its_holder_deploys(void **state)
+{
+    struct world *w = *state;
+    const unsigned serving = deploy_as(w, "guest", 15000), tried = deploy_as(w, "olga", 0);
+    world_run(w, 15000);
+    assert_false(may_call(w, serving));
+    assert_true(may_call(w, tried));
+    OK(AS(w, "olga", DEPLOY, deploy, .spec = &w->spec, .revision = world_revision(serving)));
+    assert_true(may_call(w, serving));
+    assert_int_equal(bindings_count(w), 1);
+}
+
+static void one_revocation_ends_the_bindings_of_all_deployers(void **state)
+{
+    struct world *w = *state;
+    const unsigned first = deploy_as(w, "olga", 0), second = deploy_as(w, "guest", 0);
+    assert_int_equal(bindings_count(w), 2);
+    OK(AS(w, "vera", BINDING_END, binding_end,
+          .id = access_user_find(access_of(w), CALLER)->holdings->bindings->id));
+    assert_false(may_call(w, first) || may_call(w, second));
+}
+
+static void a_binding_ends_with_its_last_stored_revision(void **state)
+{
+    struct world *w = *state;
+    (void)deploy_as(w, "guest", 0);
+    OK(grant_for(w, "olga", "invoker", 0));
+    for (unsigned k = 0; k < 3 * CATALOG_REVISIONS_MAX; k++) {
+        OK(caller_deploy(w, "olga"));
+        assert_true(may_call(w, next_revision));
+    }
+    assert_int_equal(bindings_count(w), 1);
+}
+
+static int setup_14(void **state)
+{
+    return setup_rights_at(state, ACCESS_VERSION_PRINCIPALS - 1);
+}
+
+static int setup_15(void **state)
+{
+    return setup_rights_at(state, ACCESS_VERSION_PRINCIPALS);
+}
+
+static void an_upgrade_ties_the_calls_to_their_deployer(void **state)
+{
+    struct world *w = *state;
+    const unsigned expired = deploy_as(w, "guest", 1000), temporary = deploy_as(w, "olga", 15000);
+    world_run(w, 2000);
+    assert_true(may_call(w, expired));
+    ALICE_DOES(w, CLUSTER_VERSION, cluster_version, .version = VERSION_LATEST);
+    assert_false(may_call(w, expired));
+    assert_true(may_call(w, temporary));
+    world_run(w, 13000);
+    assert_false(may_call(w, temporary));
+}
+
+static void a_binding_of_version_15_keeps_only_the_revisions_that_it_had(void **state)
+{
+    struct world *w = *state;
+    const unsigned old = deploy_as(w, "olga", 0);
+    ALICE_DOES(w, CLUSTER_VERSION, cluster_version, .version = VERSION_LATEST);
+    const unsigned tried = deploy_as(w, "guest", 1000);
+    world_run(w, 1000);
+    assert_true(may_call(w, old));
+    assert_false(may_call(w, tried));
+}
+
+/* The backup has olga's calls, and the cluster that restores it has none of its bindings. */
+static void a_restore_of_data_opens_no_private_namespace(void **state)
+{
+    struct world *w = *state;
+    struct arena a = {0};
+    struct state saved;
+    struct catalog next = {0};
+    struct access_binding *b, *after;
+    (void)deploy_as(w, "olga", 0);
+    OK(catalog_export(core_catalog(w->core), &a, &saved).code);
+    OK(catalog_import(&next, &saved, NULL).code);
+    HASH_ITER(hh, next.access.bindings, b, after) {
+        access_binding_end(&next.access, b);
+    }
+    access_callers_adopt(&next, core_catalog(w->core), NULL);
+    assert_int_equal(HASH_COUNT(next.access.bindings), 1);
+    assert_string_equal(next.access.bindings->by, "olga");
+    assert_false(access_binding_live(next.access.bindings, next.time_ms));
+    catalog_close(&next);
+    arena_close(&a);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        WITH(setup_rights, a_guests_deploy_does_not_end_the_calls_of_another_revision),
+        WITH(setup_rights, a_lasting_right_prolongs_only_the_code_that_its_holder_deploys),
+        WITH(setup_rights, one_revocation_ends_the_bindings_of_all_deployers),
+        WITH(setup_rights, a_binding_ends_with_its_last_stored_revision),
+        WITH(setup_14, an_upgrade_ties_the_calls_to_their_deployer),
+        WITH(setup_15, a_binding_of_version_15_keeps_only_the_revisions_that_it_had),
+        WITH(setup_rights, a_restore_of_data_opens_no_private_namespace),
+    };
+    return cmocka_run_group_tests_name("deployers", tests, NULL, NULL);
+}
