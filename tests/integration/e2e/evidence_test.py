@@ -79,7 +79,7 @@ class Evidence(ClusterCase):
         c.skep("vuln", "scan", "--", "sh", "-c", """echo '{"results": []}'""")
         for key, value in ("vuln.scan_every", "1ms"), ("isolation.interval", "0s"):
             c.skep("setting", "set", key, value)
-            self.addCleanup(c.skep, "setting", "unset", key)
+            self.addCleanup(c.skep, "setting", "set", key, "")
         wait_for(lambda: "vuln_scan_old" in [row["kind"] for row in c.rows("alerts")], "the alert")
         c.skep("evidence", "export", "--to", self.home / "late")
         gaps = json.dumps(json.loads((self.home / "late/index.json").read_text())["gaps"])

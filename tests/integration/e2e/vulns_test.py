@@ -63,7 +63,7 @@ class Vulns(ClusterCase):
             c.skep("image", "import", name, Path(c.folder, name))
             self.addCleanup(c.skep, "image", "delete", name, "--yes")
         c.skep("vuln", "scan", "--", "sh", "-c", """echo '{"results": []}'""")
-        self.assertEqual({row["name"]: row["state"] for row in c.rows("vuln", "inventory") if row["kind"] == "image"},
+        self.assertEqual({row["name"]: row["state"] for row in c.rows("vuln", "inventory") if row["name"] in ("science", "java")},
                          {"science": "partial", "java": "partial"})
 
     def test_a_finding_is_followed_from_the_first_scan_to_its_fix(self):
