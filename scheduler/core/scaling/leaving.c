@@ -21,15 +21,19 @@ enum {
 
 /* ---- Reasons ---- */
 
+static enum leave_reason reason_of_state(const struct instance *i)
+{
+    return restart_replaces(i)    ? LEAVE_RESTART
+           : !instance_is_live(i) ? LEAVE_REVISION
+           : i->rotation.outdated ? LEAVE_SECRET
+           : i->misplaced_us != 0 ? LEAVE_LABEL
+           : i->node->drain.on    ? LEAVE_DRAIN
+                                  : LEAVE_NONE;
+}
+
 enum leave_reason leaving_reason(const struct instance *i)
 {
-    return i->leaving.ordered != LEAVE_NONE ? i->leaving.ordered
-           : restart_replaces(i)            ? LEAVE_RESTART
-           : !instance_is_live(i)           ? LEAVE_REVISION
-           : i->rotation.outdated           ? LEAVE_SECRET
-           : i->misplaced_us != 0           ? LEAVE_LABEL
-           : i->node->drain.on              ? LEAVE_DRAIN
-                                            : LEAVE_NONE;
+    return i->leaving.ordered != LEAVE_NONE ? i->leaving.ordered : reason_of_state(i);
 }
 
 bool instance_is_leaving(const struct instance *i)
@@ -73,6 +77,20 @@ void leaving_revoke(struct core *c, struct instance *i)
         i->function->outdated--;
         instance_changed(c, i);
     }
+}
+
+bool leaving_reopen_for_quota(struct core *c, struct function_state *f)
+{
+    for (struct instance *i = f->instances; i != NULL; i = i->next) {
+        if (i->leaving.ordered == LEAVE_QUOTA && i->state == INSTANCE_READY && !i->ending &&
+            i->side == f->next && i->paused_for == NULL && reason_of_state(i) == LEAVE_NONE &&
+            node_ready(i->node)) {
+            i->leaving = (struct leaving){0};
+            instance_changed(c, i);
+            return true;
+        }
+    }
+    return false;
 }
 
 void leaving_close(struct core *c, struct instance *i)

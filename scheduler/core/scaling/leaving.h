@@ -51,6 +51,8 @@ const char *leaving_reason_text(const struct core *c, const struct instance *i);
 void leaving_order(struct core *c, struct instance *i, enum leave_reason reason, bool replaced);
 /* Takes that order back, unless the instance has closed. */
 void leaving_revoke(struct core *c, struct instance *i);
+/* Makes an instance stay that was closed for the quota. False: the function has none. */
+bool leaving_reopen_for_quota(struct core *c, struct function_state *f);
 void leaving_close(struct core *c, struct instance *i);
 /* Notes that a claimant that may end the instance's streams waits for it. Lapses unless
  * repeated. */

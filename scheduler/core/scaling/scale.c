@@ -299,6 +299,11 @@ bool scale_fits(struct core *c, struct core_time now, struct function_state *f)
 enum scale_outcome scale_start(struct core *c, struct core_time now, struct function_state *f)
 {
     struct fleet_choice choice;
+    if (f->share.held[HOLDING_LEAVING].instances > 0 && f->claim.granted == 0 &&
+        quota_allows(c, f) && leaving_reopen_for_quota(c, f)) {
+        f->pending_us = 0;
+        return SCALE_STARTED;
+    }
     if (!place_find(c, now, f, &choice)) {
         return SCALE_NO_CAPACITY;
     }

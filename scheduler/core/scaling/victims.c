@@ -291,7 +291,8 @@ static bool keeps_out(const struct claimant *k, const struct instance *i,
 }
 
 /* That protection ends once the claimant has waited for the victim's timeout. All work that was
- * open at the beginning has had its time then, so the streams get only their grace period. */
+ * open at the beginning has had its time then, so the streams get only their grace period. For a
+ * claimant without an instance, that also holds for victims that are closed already. */
 static void wait_for_attempts(const struct claimant *k, struct victim *v,
                               const struct preemption_view *view)
 {
@@ -300,7 +301,8 @@ static void wait_for_attempts(const struct claimant *k, struct victim *v,
     const bool starts = !does_not_start(k->function), own = view->same_function;
     const bool is_last = interrupt_us == PREEMPTION_NEVER && !view->stopping &&
                          view->siblings <= 0 && i->concurrency + i->connections_max > 1;
-    const bool overdue = is_last && starts && k->waited_us >= (int64_t)i->timeout_us;
+    const bool overdue = (is_last || (k->starved && view->priority_order >= 0)) && starts &&
+                         k->waited_us >= (int64_t)i->timeout_us;
     const bool may_end =
         own ? starts : interrupt_us <= 0 || overdue || (starts && keeps_out(k, i, view));
     v->ends_streams = may_end;

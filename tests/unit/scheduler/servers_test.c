@@ -613,7 +613,35 @@ static void a_replaced_instance_ends_its_streams_for_a_function_that_has_none(vo
     stream_ends_after_the_grace(socket);
 }
 
-/* g has reserved the node, and waits for a job of h. */
+static void a_closed_instance_ends_its_streams_for_a_claim_that_has_waited_long(void **state)
+{
+    (void)state;
+    const struct id128 socket = node_fill();
+    user_admin(w, 9, "function.scale", "f", "min", "0");
+    w->spec.scale_min = 0;
+    world_deploy(w, "g", 3);
+    user_spawn(w, 2, 1, &(struct spawn){.function = "g"});
+    run_with_traffic(TIMEOUT_MS - 1000);
+    leaving_order(w->core, attempt_find(w->core, socket)->instance, LEAVE_CPU, false);
+    world_run(w, GRACE_MS + 3000);
+    assert_null(attempt_find(w->core, socket));
+}
+
+static void an_instance_that_was_closed_for_the_quota_serves_instead_of_a_new_one(void **state)
+{
+    (void)state;
+    serve(2, 1, 1);
+    (void)send_get();
+    user_admin(w, 9, "setting.set", "namespace.default.memory", "value", "0");
+    world_run(w, 5000);
+    const struct attempt *waiting = send_get();
+    assert_int_equal(place_of(waiting), 0);
+    user_admin(w, 10, "setting.set", "namespace.default.memory", "value", "1Gi");
+    world_run(w, 1500);
+    assert_int_equal(place_of(waiting), 1);
+    assert_false(said("start i2"));
+}
+
 /* g has reserved the node, and waits for a long job of h. */
 static void replace_beside_a_reservation(uint64_t job_bytes)
 {
@@ -906,6 +934,8 @@ int main(void)
         TEST(a_higher_priority_ends_streams),
         TEST(an_equal_priority_waits_for_the_timeout_of_a_last_instance_with_a_stream),
         TEST(a_replaced_instance_ends_its_streams_for_a_function_that_has_none),
+        TEST(a_closed_instance_ends_its_streams_for_a_claim_that_has_waited_long),
+        TEST(an_instance_that_was_closed_for_the_quota_serves_instead_of_a_new_one),
         TEST(a_replacement_in_place_passes_the_reservation_of_another_function),
         TEST(fair_sharing_does_not_pause_the_only_ready_instance_while_others_start),
         TEST(a_start_does_not_make_the_only_ready_instance_of_a_minimum_spare),
