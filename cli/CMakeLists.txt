@@ -126,8 +126,10 @@ skep_library(skep_cli
     evidence/bundle_index.c
     evidence/checksums.c
     evidence/controls.c
+    exercise/checks.c
     exercise/conductor.c
     exercise/evidence.c
+    exercise/exercise_checks.c
     exercise/exercise_file.c
     exercise/exercise_source.c
     exercise/exercise_steps.c
@@ -147,6 +149,7 @@ skep_library(skep_cli
     exercise/report_json.c
     exercise/report_tables.c
     exercise/report_text.c
+    exercise/retried.c
     exercise/samples.c
     exercise/shadow.c
     exercise/shadow_keeper.c
@@ -155,9 +158,12 @@ skep_library(skep_cli
     exercise/trial.c
     exercise/trial_plan.c
     exercise/trial_plan_print.c
+    exercise/user_functions.c
     exercise/user_traffic.c
     exercise/verdict.c
     exercise/view.c
+    exercise/web_load.c
+    exercise/workload.c
     host/asker.c
     host/host.c
     host/host_address.c
@@ -202,7 +208,7 @@ skep_library(skep_cli
   LINK skep_client skep_load skep_image skep_join skep_audit skep_backup scheduler_backup scheduler_core skep_net skep_proto skep_pki skep_seal skep_config skep_common PkgConfig::libuv PkgConfig::popt
     skep_manifest_load PkgConfig::jansson m)
 skep_program(skep SOURCES main.c LINK skep_cli skep_build_stamp)
-add_dependencies(skep skep_probe)
+add_dependencies(skep skep_probe skep_probe_web)
 
 # Man pages, and what shells complete its words by, come from the program's own tables of verbs and options.
 include(GNUInstallDirs)

@@ -153,8 +153,11 @@ static void text_take(const struct verb_option *o, char *text, char **slot)
 {
     const struct option_field *f = syntax_field(o);
     char *joined = NULL;
-    if (*slot != NULL && o->send == SEND_NEVER && f != NULL && f->kind == 'l') {
-        joined = mem_must(asprintf(&joined, "%s,%s", *slot, text) < 0 ? NULL : joined);
+    if (*slot != NULL && o->send == SEND_NEVER && f != NULL && (f->kind == 'l' || f->kind == 'c')) {
+        joined = mem_must(
+            asprintf(&joined, "%s%c%s", *slot, f->kind == 'l' ? ',' : OPTION_SEPARATOR, text) < 0
+                ? NULL
+                : joined);
         free(text);
     }
     free(*slot);

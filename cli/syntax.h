@@ -8,7 +8,7 @@
 #include "cli/common/cli.h"
 
 /* The field of struct options that an option sets. kind: s text, i number, f flag, l a text that
- * joins the values of a repeated option with commas. */
+ * joins the values of a repeated option with commas, c the same with OPTION_SEPARATOR. */
 struct option_field {
     const char *name;
     size_t offset;

@@ -10,6 +10,7 @@
 /* clang-format off */
 #define TEXT(name, letter, field) {name, offsetof(struct options, field), 0, 0, letter, 's'}
 #define TEXTS(name, field) {name, offsetof(struct options, field), 0, 0, 0, 'l'}
+#define COMMANDS_OF(name, field) {name, offsetof(struct options, field), 0, 0, 0, 'c'}
 #define FLAG(name, letter, field) {name, offsetof(struct options, field), 0, 0, letter, 'f'}
 #define NUMBER(name, letter, field, min, max)                                                      \
     {name, offsetof(struct options, field), min, max, letter, 'i'}
@@ -39,6 +40,7 @@ static const struct option_field fields[] = {
     FLAG("instance-role", 0, instance_role),
     FLAG("no-payloads", 0, no_payloads), FLAG("quick", 0, quick),
     TEXT("scale", 0, scale), TEXT("share", 0, share), TEXT("zone", 0, zone),
+    COMMANDS_OF("check", check), TEXTS("except", except),
     FLAG("all", 0, all), FLAG("apply", 0, apply), FLAG("at-once", 0, at_once),
     FLAG("no-trial", 0, no_trial),
     FLAG("locked", 0, locked), TEXTS("canary", canary), TEXT("call-revision", 0, revision),
@@ -121,6 +123,8 @@ static const struct verb_option common[] = {
 #define IDS "With - as the ID, the IDs are read from stdin."
 #define WHOLE_BACKLOG OPT("all", NULL, "With --function: do not stop after 1,000")
 #define EXERCISE_CHOICES OPT("function", "NAME", "Fail or slow this function, not the probe"),     \
+    OPT("check", "COMMAND", "Run this command each second; exit code 0 is success (repeatable)"), \
+    OPT("except", "FUNCTION", "Do not judge this function (repeatable)"),                          \
     OPT("node", "NAME", "Use this node instead of the nodes that the file selects"),               \
     OPT("zone", "VALUE", "Use this value for the label that the file selects"),                    \
     OPT("share", "PERCENT", "Share of the attempts or nodes that the faults hit"),                 \
@@ -559,7 +563,8 @@ static const struct verb_row verbs[] = {
  .details = "Put -- before the provider. Runs until SIGTERM, or until the pool has been deleted. "
             "Several runners may serve one pool.",
  OPTIONS(OPT("apt-url", "URL", "Repository to install Skep from, if the image lacks it"),
-         OPT("apt-key", "FILE", "Public key of that repository"))},
+         OPT("apt-key", "FILE", "Public key of that repository"),
+         OPT("allow-faults", "FAULTS", "Faults that exercises may inject on new machines"))},
 {"pool", "pause", "NAME", ASKS, "Stop adding and removing a pool's machines", "cpu",
  ACTION("pool.pause", "paused")},
 {"pool", "resume", "NAME", ASKS, "Resume a paused pool, and end its backoff", "cpu",

@@ -58,10 +58,11 @@ int verb_pool_run(struct cli *cli)
     }
     struct status s =
         o->apt_key != NULL ? cloud_init_key_read(o->apt_key, &key, &msg) : status_ok();
-    const struct pool_runner_config config = {
-        .pool = cli->args[0],
-        .provider = cli->args + 1,
-        .script = {.apt_url = o->apt_url, .apt_key = (const char *)key.data}};
+    const struct pool_runner_config config = {.pool = cli->args[0],
+                                              .provider = cli->args + 1,
+                                              .script = {.apt_url = o->apt_url,
+                                                         .apt_key = (const char *)key.data,
+                                                         .allow_faults = o->allow_faults}};
     s = status_is_ok(s) ? cloud_init_check(&config.script, &msg) : s;
     int code = status_is_ok(s) ? pool_runner_run(cli, &config) : cli_fail(s, msg.text);
     buffer_close(&key);

@@ -21,6 +21,9 @@ enum exit_code {
     CLI_REFUSED = 6, /* a guard refused an exercise */
 };
 
+/* Between the values of a repeated option that may contain commas. */
+#define OPTION_SEPARATOR '\x1f'
+
 /* The values of the options that commands read; each command's row says which it takes. */
 struct options {
     char *output, *context, *data, *file, *timeout, *cluster, *dir, *out, *role, *name, *reason;
@@ -46,7 +49,7 @@ struct options {
     int save, apply, days;
     char *every, *keep, *credentials, *endpoint, *endpoint_ca, *region;
     int no_payloads, instance_role;
-    char *zone, *share, *scale;
+    char *zone, *share, *scale, *check, *except;
     char *grep, *range;
     int attempt;
     int locked;

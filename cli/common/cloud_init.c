@@ -1,6 +1,7 @@
 #include "cli/common/cloud_init.h"
 
 #include "cli/common/cli.h"
+#include "common/fault_kind.h"
 
 #include <openssl/evp.h>
 #include <string.h>
@@ -91,6 +92,14 @@ static bool is_url(const char *text)
 
 struct status cloud_init_check(const struct cloud_init *c, struct errmsg *msg)
 {
+    uint32_t faults;
+    if (c->allow_faults != NULL) {
+        TRY(status_prefix(msg, fault_set_parse(c->allow_faults, &faults, msg), "--allow-faults"));
+        if (!consists_of(c->allow_faults, ALNUM ".,")) {
+            return status_fail(msg, STATUS_INVALID,
+                               "--allow-faults: give a comma list without spaces");
+        }
+    }
     if (is_given(c->apt_url) != is_given(c->apt_key)) {
         return status_fail(msg, STATUS_INVALID, "give both --apt-url and --apt-key, or neither");
     }
@@ -141,8 +150,12 @@ struct status cloud_init_format(const struct cloud_init *c, struct buffer *out, 
                            "set -eu\n"
                            "umask 022\n"));
     TRY(is_given(c->apt_url) ? install_format(c, out) : status_ok());
+    TRY(buffer_printf(out, "mkdir -p /etc/skep\n"));
+    if (c->allow_faults != NULL) {
+        TRY(buffer_printf(out, "echo 'OPTIONS=--allow-faults %s' > /etc/skep/join.env\n",
+                          c->allow_faults));
+    }
     TRY(buffer_printf(out,
-                      "mkdir -p /etc/skep\n"
                       "install -m 0600 /dev/null /etc/skep/join.token.new\n"
                       "echo '%s' > /etc/skep/join.token.new\n"
                       "mv /etc/skep/join.token.new /etc/skep/join.token\n"

@@ -10,9 +10,10 @@
 
 struct cloud_init {
     const char *token;
-    const char *apt_url; /* of a flat repository; NULL or empty: the image has the packages */
-    const char *apt_key; /* the repository's public key, from cloud_init_key_read */
-    const char *build;   /* the version of the packages; NULL or empty: the newest */
+    const char *apt_url;      /* of a flat repository; NULL or empty: the image has the packages */
+    const char *apt_key;      /* the repository's public key, from cloud_init_key_read */
+    const char *build;        /* the version of the packages; NULL or empty: the newest */
+    const char *allow_faults; /* as --allow-faults takes them; NULL: none */
 };
 
 /* Reads a public OpenPGP key, armored or binary, as armored text with a NUL behind out->size.

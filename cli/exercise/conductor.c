@@ -1,15 +1,18 @@
 #include "cli/exercise/conductor.h"
 
+#include "cli/exercise/checks.h"
 #include "cli/exercise/lease.h"
 #include "cli/exercise/measure.h"
 #include "cli/exercise/observer.h"
 #include "cli/exercise/orders.h"
 #include "cli/exercise/procedure.h"
 #include "cli/exercise/report.h"
+#include "cli/exercise/retried.h"
 #include "cli/exercise/targets.h"
 #include "cli/exercise/trial_plan.h"
 #include "cli/exercise/user_traffic.h"
 #include "cli/exercise/verdict.h"
+#include "cli/exercise/web_load.h"
 
 #include <signal.h>
 #include <string.h>
@@ -23,6 +26,9 @@ enum {
     READY_MS = 30000, /* how long a step waits for its targets and guards */
     ABORT_MS = 1000,
     END_MS = 30000,
+    RECOVERY_MS_MAX = 600000, /* that a run is extended for a subject that is still down */
+    RETRIES_MS = 60000,
+    RETRIES_POLL_MS = 1000,
 };
 
 struct conductor {
@@ -32,7 +38,9 @@ struct conductor {
     struct lease lease;
     struct observer observer;
     struct measure *measure; /* NULL: no load */
-    uint64_t load_us;        /* when the load began */
+    struct web_load *web;
+    struct checks *checks;
+    uint64_t load_us; /* when the load began */
     uint64_t fault_ended_us;
     bool fault_active;
     enum verdict recorded; /* when the faults were ended early; the cluster takes no other later */
@@ -159,7 +167,11 @@ static bool step_may_begin(struct conductor *c, size_t step)
     } while (obstacle != NULL && is_before(c, until_us));
     const bool was = step_has_target(s, TARGET_SCHEDULER, c->stage->view.leader.text),
                is = step_has_target(s, TARGET_SCHEDULER, v->leader.text);
-    if (obstacle != NULL) {
+    const char *failed = c->trial->during_us == 0 ? checks_failed(c->checks) : NULL;
+    if (failed != NULL) {
+        trial_decide(c->trial, VERDICT_ABORTED, "the check %s failed before the first fault",
+                     failed);
+    } else if (obstacle != NULL) {
         trial_decide(c->trial, v->leader.text[0] == '\0' ? VERDICT_NOT_MEASURED : VERDICT_ABORTED,
                      "step %zu was not ordered: %s", step + 1, obstacle);
     } else if ((on->leader || on->follower) && was != is) {
@@ -290,6 +302,17 @@ static void faults_end(struct conductor *c)
     trial_event(c->trial, "%s", stopped ? "stopped the faults" : msg.text);
 }
 
+/* What is still down gets the rest of its limit. The counters are read once more in any case. */
+static void recovery_await(struct conductor *c)
+{
+    const uint64_t until_us = deadline_in(c, RECOVERY_MS_MAX);
+    c->observer.counters_us = 0;
+    while (goes_on(c) && poll_after(c, POLL_FAST_MS) && is_before(c, until_us) &&
+           (checks_may_recover(c->checks) ||
+            user_functions_may_recover(&c->observer.functions, c->trial))) {
+    }
+}
+
 static void steps_run(struct conductor *c)
 {
     struct trial *t = c->trial;
@@ -309,6 +332,7 @@ static void steps_run(struct conductor *c)
     t->after_us = trial_now_us(t);
     t->during_us = t->during_us == 0 ? t->after_us : t->during_us;
     time_pass(c, e->load.after_ms);
+    recovery_await(c);
     if (!goes_on(c)) {
         trial_event(t, "%s: %s", verdict_name(t->verdict), t->why);
         faults_end(c);
@@ -328,6 +352,7 @@ static void load_start(struct conductor *c)
         trial_decide(t, VERDICT_NOT_MEASURED, "the load did not start: %s", msg.text);
         return;
     }
+    c->web = web_load_start(c->stage->cli, c->stage->client, t);
     c->load_us = trial_now_us(t);
 }
 
@@ -353,6 +378,37 @@ static void idle_targets_note(struct conductor *c)
     }
 }
 
+/* Waits for the invocations that calls.fail has hit in a user's function. Returns why their retries
+ * are not proven; NULL: they are, or there was no such fault. */
+static const char *retries_await(struct conductor *c)
+{
+    struct trial *t = c->trial;
+    struct retried r = {.from_ms = t->began_unix_ms + t->during_us / 1000};
+    struct errmsg msg = {.text = ""};
+    for (const struct trial_step *s = t->steps; s < t->steps + t->steps_count; s++) {
+        if (s->step->fault == STEP_CALLS_FAIL && s->step->on.function != NULL) {
+            r.function = s->step->on.function;
+            r.to_ms = t->began_unix_ms + s->ended_us / 1000;
+        }
+    }
+    if (r.function == NULL || !goes_on(c)) {
+        return NULL;
+    }
+    const uint64_t until_us = deadline_in(c, RETRIES_MS);
+    struct status s;
+    while (status_is_ok(s = retried_count(&r, c->link, &msg)) && r.unfinished > 0 &&
+           is_before(c, until_us) && poll_after(c, RETRIES_POLL_MS)) {
+    }
+    return !status_is_ok(s)
+               ? trial_text(t, "cannot list the invocations of %s: %s", r.function, msg.text)
+           : r.unfinished > 0
+               ? trial_text(t,
+                            "invocations of %s that the fault hit were unfinished after a minute",
+                            r.function)
+           : r.hit == 0 ? trial_text(t, "the fault hit no durable invocation of %s", r.function)
+                        : NULL;
+}
+
 static void live_run(struct conductor *c)
 {
     struct trial *t = c->trial;
@@ -361,14 +417,22 @@ static void live_run(struct conductor *c)
     const bool counted =
         t->exercise->criteria[CRITERION_DEAD].set &&
         status_is_ok(user_dead_read(c->link, trial_function(t), &dead_before, NULL));
+    c->checks = checks_start(t);
     steps_run(c);
+    const char *unproven = counted ? retries_await(c) : NULL;
     t->ended_us = trial_now_us(t);
+    checks_finish(c->checks, t);
+    user_functions_finish(&c->observer.functions, t);
+    web_load_finish(c->web, t);
     if (c->measure != NULL) {
         measure_finish(c->measure, t);
         idle_targets_note(c);
     }
     if (counted && status_is_ok(user_dead_read(c->link, trial_function(t), &dead, NULL))) {
         trial_measured(t, CRITERION_DEAD, dead > dead_before ? dead - dead_before : 0);
+    }
+    if (unproven != NULL && verdict_of_criterion(t, CRITERION_DEAD) != VERDICT_FAILED) {
+        trial_decide(t, VERDICT_NOT_MEASURED, "%s", unproven);
     }
 }
 
@@ -412,8 +476,14 @@ struct status conductor_run(struct stage *stage, const char *directory, struct e
     if (t->exercise->procedure == PROCEDURE_STEPS) {
         live_run(&c);
     } else {
+        c.checks = checks_start(t);
         procedure_run(stage->cli, stage->client, t, &interrupted);
         t->ended_us = trial_now_us(t);
+        if (c.checks != NULL && t->exercise->procedure != PROCEDURE_NODE_STOLEN) {
+            trial_note(
+                t, "The checks ran against the live cluster, which the rehearsal does not touch.");
+        }
+        checks_finish(c.checks, t);
     }
     s = conclude(&c, directory, msg);
     lease_stop(&c.lease);

@@ -8,6 +8,7 @@
 enum {
     RATE_PER_MILLI = 1000000, /* UNIT_RATE counts billionths */
     RATE_MAX = 5000,
+    WEB_RATE_MAX = 100,
     PAYLOAD_BYTES_MAX = 64 << 10,
     PHASE_MS_DEFAULT = 10000,
     PHASE_MS_MAX = 600000,
@@ -39,12 +40,31 @@ enum amount criterion_amount(enum criterion c)
 bool criterion_needs_load(enum criterion c)
 {
     return c == CRITERION_RTO || c == CRITERION_LOST || c == CRITERION_TWICE ||
-           c == CRITERION_ERRORS || c == CRITERION_CALL_ERRORS || c == CRITERION_P99;
+           c == CRITERION_ERRORS || c == CRITERION_CALL_ERRORS || c == CRITERION_P99 ||
+           c == CRITERION_CUT || c == CRITERION_LEAKED;
 }
 
 bool exercise_has_load(const struct exercise *e)
 {
     return e->load.spawns_milli + e->load.calls_milli > 0;
+}
+
+uint64_t exercise_length_ms(const struct exercise *e)
+{
+    uint64_t ms = e->load.before_ms + e->load.after_ms + e->criteria[CRITERION_HEALTHY].value;
+    for (size_t i = 0; i < e->steps_count; i++) {
+        ms += e->steps[i].hold_ms;
+    }
+    return ms;
+}
+
+bool exercise_excepts(const struct exercise *e, const char *function)
+{
+    size_t at = 0;
+    while (at < e->excepted_count && strcmp(e->excepted[at], function) != 0) {
+        at++;
+    }
+    return at < e->excepted_count;
 }
 
 static struct status rate_read(const struct exercise_reader *r, const struct yamlnode *n,
@@ -59,11 +79,18 @@ static struct status rate_read(const struct exercise_reader *r, const struct yam
 static struct status load_read(const struct exercise_reader *r, const struct yamlnode *n,
                                struct exercise_load *load)
 {
-    static const char *const keys[] = {"spawns", "calls", "payload", "before", "after", NULL};
+    static const char *const keys[] = {"spawns", "calls", "web", "payload",
+                                       "before", "after", NULL};
     load->before_ms = load->after_ms = PHASE_MS_DEFAULT;
     TRY(value_mapping(r, n, keys));
     TRY(rate_read(r, value_child(n, "spawns"), &load->spawns_milli));
     TRY(rate_read(r, value_child(n, "calls"), &load->calls_milli));
+    TRY(rate_read(r, value_child(n, "web"), &load->web_milli));
+    if (load->web_milli > 0 && (load->spawns_milli + load->calls_milli == 0 ||
+                                load->web_milli < 1000 || load->web_milli > WEB_RATE_MAX * 1000)) {
+        return VALUE_FAIL(r, value_child(n, "web"), "takes 1/s to %d/s, beside spawns or calls",
+                          WEB_RATE_MAX);
+    }
     TRY(value_number(r, value_child(n, "payload"), UNIT_BYTES, 0, PAYLOAD_BYTES_MAX,
                      &load->payload_bytes));
     TRY(value_number(r, value_child(n, "before"), UNIT_DURATION, 0, PHASE_MS_MAX,
@@ -122,6 +149,12 @@ static const char *criterion_lacks(const struct exercise *e, enum criterion c)
     }
     if (c == CRITERION_LOST || c == CRITERION_TWICE) {
         return e->load.spawns_milli > 0 ? NULL : "load.spawns";
+    }
+    if (c == CRITERION_CUT || c == CRITERION_LEAKED) {
+        return e->load.web_milli > 0 ? NULL : "load.web";
+    }
+    if (c == CRITERION_RTO && e->checks_count > 0) {
+        return NULL;
     }
     if (c == CRITERION_CALL_ERRORS) {
         return e->load.calls_milli > 0 ? NULL : "load.calls";
@@ -186,8 +219,9 @@ static struct status steps_read(const struct exercise_reader *r, const struct ya
 static struct status root_read(const struct exercise_reader *r, const struct yamlnode *root,
                                struct exercise *e)
 {
-    static const char *const keys[] = {"exercise", "why",   "every",    "procedure", "load",
-                                       "guards",   "steps", "criteria", "abort",     NULL};
+    static const char *const keys[] = {"exercise", "why",    "every", "procedure",
+                                       "load",     "guards", "steps", "criteria",
+                                       "abort",    "checks", NULL};
     TRY(value_mapping(r, root, keys));
     const struct yamlnode *name = value_child(root, "exercise");
     if (name == NULL) {
@@ -205,6 +239,7 @@ static struct status root_read(const struct exercise_reader *r, const struct yam
     TRY(guards_read(r, value_child(root, "guards"), e));
     TRY(value_child(root, "procedure") != NULL ? procedure_read(r, root, e)
                                                : steps_read(r, root, e));
+    TRY(exercise_checks_read(r, value_child(root, "checks"), e));
     return criteria_read(r, root, e);
 }
 

@@ -11,7 +11,8 @@
 enum {
     EXERCISE_STEPS_MAX = 32,
     EXERCISE_NAMES_MAX = 64, /* in one selector */
-    SHARE_WHOLE = 1000000,   /* shares are millionths */
+    EXERCISE_CHECKS_MAX = 16,
+    SHARE_WHOLE = 1000000, /* shares are millionths */
 };
 
 /* What an exercise does: its steps, or the built-in procedure that the key `procedure` names. */
@@ -41,6 +42,8 @@ enum amount { AMOUNT_COUNT, AMOUNT_MS, AMOUNT_SHARE };
     X(P99, "p99", AMOUNT_MS)                                                                       \
     X(HEALTHY, "healthy", AMOUNT_MS)                                                               \
     X(DEAD, "dead", AMOUNT_COUNT)                                                                  \
+    X(CUT, "cut", AMOUNT_COUNT)                                                                    \
+    X(LEAKED, "leaked", AMOUNT_COUNT)                                                              \
     X(REVOKED, "revoked", AMOUNT_MS)
 
 enum criterion {
@@ -89,8 +92,17 @@ struct exercise_step {
 
 struct exercise_load {
     uint64_t spawns_milli, calls_milli; /* thousandths a second; both 0: no load */
+    uint64_t web_milli;                 /* requests through a gateway, beside that load */
     uint64_t payload_bytes;
     uint64_t before_ms, after_ms;
+};
+
+struct exercise_check {
+    const char *name;
+    const char **argv; /* up to a NULL */
+    bool in_shell;     /* argv is sh -c COMMAND */
+    uint64_t every_ms, timeout_ms;
+    struct bound rto; /* not set: the exercise's */
 };
 
 struct exercise {
@@ -106,6 +118,10 @@ struct exercise {
     } guards;
     struct exercise_step steps[EXERCISE_STEPS_MAX];
     size_t steps_count;
+    struct exercise_check checks[EXERCISE_CHECKS_MAX];
+    size_t checks_count;
+    const char *excepted[EXERCISE_NAMES_MAX]; /* functions that are not judged */
+    size_t excepted_count;
     struct bound criteria[CRITERIA_COUNT];
     struct {
         struct bound user_errors, silent_ms, leaders, nodes_lost;
@@ -123,6 +139,12 @@ void exercise_close(struct exercise *e);
 bool step_removes(const struct exercise_step *s);
 bool step_hits_function(const struct exercise_step *s);
 bool exercise_has_load(const struct exercise *e);
+/* Of the phases and faults, with the longest waits. */
+uint64_t exercise_length_ms(const struct exercise *e);
+bool exercise_excepts(const struct exercise *e, const char *function);
+/* Adds a check that runs the command in a shell. The texts are borrowed. LIMIT, INVALID. */
+NODISCARD struct status exercise_check_add(struct exercise *e, const char *name,
+                                           const char *command, struct errmsg *msg);
 /* Whether only the load can measure the criterion. */
 bool criterion_needs_load(enum criterion c);
 

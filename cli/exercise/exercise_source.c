@@ -122,9 +122,13 @@ static struct status function_set(struct exercise *e, const char *given, struct 
         others += !step_hits_function(s) && s->fault != STEP_WAIT;
     }
     if (hits == 0 || others > 0) {
-        return hits == 0 ? unused(e, "--function", "a function as its target", msg) : status_ok();
+        return hits == 0 ? unused(e, "--function",
+                                  "a function as its target; every function with traffic is judged "
+                                  "without this option",
+                                  msg)
+                         : status_ok();
     }
-    e->load.spawns_milli = e->load.calls_milli = 0;
+    e->load.spawns_milli = e->load.calls_milli = e->load.web_milli = 0;
     e->abort.silent_ms.set = false;
     for (enum criterion c = 0; c < CRITERIA_COUNT; c++) {
         e->criteria[c].set = e->criteria[c].set && !criterion_needs_load(c);
@@ -201,8 +205,39 @@ static struct status scale_set(struct exercise *e, const char *text, struct errm
     return e->steps_count > 0 ? status_ok() : unused(e, "--scale", "a duration", msg);
 }
 
+static struct status checks_set(struct exercise *e, const char *commands, struct errmsg *msg)
+{
+    static const char separator[] = {OPTION_SEPARATOR, '\0'};
+    char *rest = mem_must(arena_text(&e->arena, commands, strlen(commands)));
+    while (rest != NULL) {
+        char name[32];
+        (void)snprintf(name, sizeof name, "check-%zu", e->checks_count + 1);
+        TRY(status_prefix(msg, exercise_check_add(e, name, strsep(&rest, separator), msg),
+                          "--check"));
+    }
+    return status_ok();
+}
+
+static struct status excepted_set(struct exercise *e, const char *list, struct errmsg *msg)
+{
+    struct name checked;
+    char *rest = mem_must(arena_text(&e->arena, list, strlen(list)));
+    while (rest != NULL) {
+        const char *name = qname_strip_default(strsep(&rest, ","));
+        TRY(qname_parse("--except", name, strlen(name), &checked, msg));
+        if (e->excepted_count == EXERCISE_NAMES_MAX) {
+            return status_fail(msg, STATUS_INVALID, "--except: at most %d functions",
+                               EXERCISE_NAMES_MAX);
+        }
+        e->excepted[e->excepted_count++] = name;
+    }
+    return e->steps_count > 0 ? status_ok() : unused(e, "--except", "a fault", msg);
+}
+
 struct status exercise_adjust(struct exercise *e, const struct options *o, struct errmsg *msg)
 {
+    TRY(o->check == NULL ? status_ok() : checks_set(e, o->check, msg));
+    TRY(o->except == NULL ? status_ok() : excepted_set(e, o->except, msg));
     TRY(o->function == NULL ? status_ok() : function_set(e, o->function, msg));
     TRY(o->node == NULL ? status_ok() : node_set(e, o->node, msg));
     TRY(o->zone == NULL ? status_ok() : zone_set(e, o->zone, msg));

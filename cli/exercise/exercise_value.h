@@ -39,5 +39,8 @@ NODISCARD struct status value_bound(const struct exercise_reader *r, const struc
 /* exercise_steps.c: the list under the key `steps`. */
 NODISCARD struct status exercise_steps_read(const struct exercise_reader *r,
                                             const struct yamlnode *list, struct exercise *e);
+/* exercise_checks.c: the mapping under the key `checks`, which may be NULL. */
+NODISCARD struct status exercise_checks_read(const struct exercise_reader *r,
+                                             const struct yamlnode *map, struct exercise *e);
 
 #endif

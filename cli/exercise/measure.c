@@ -164,11 +164,7 @@ static void streams_stop(struct measure *m)
 
 static uint64_t ttl_ms_of(const struct exercise *e)
 {
-    uint64_t ms =
-        TTL_SPARE_MS + e->load.before_ms + e->load.after_ms + e->criteria[CRITERION_HEALTHY].value;
-    for (size_t i = 0; i < e->steps_count; i++) {
-        ms += e->steps[i].hold_ms;
-    }
+    const uint64_t ms = TTL_SPARE_MS + exercise_length_ms(e);
     return ms < SPAWN_TTL_MS_MAX ? ms : SPAWN_TTL_MS_MAX;
 }
 

@@ -2,7 +2,6 @@
 
 #include "cli/common/cli.h"
 #include "cli/exercise/targets.h"
-#include "cli/exercise/user_traffic.h"
 #include "common/mem.h"
 
 #include <inttypes.h>
@@ -10,7 +9,7 @@
 
 enum {
     ASK_MS = 1000,
-    COUNTERS_US = 2000000,
+    COUNTERS_US = 1000000,
     /* Longer than an election, after which nodes and followers reconnect. */
     AWAY_US = 5000000,
     UNREACHABLE_US = 15000000,
@@ -136,15 +135,7 @@ static void alert_take(void *data, const struct record *row)
 
 static void counters_read(struct observer *o)
 {
-    const struct bound *limit = &o->trial->exercise->abort.user_errors;
-    uint64_t share = 0;
-    if (limit->set &&
-        status_is_ok(user_errors_read(o->link, trial_function(o->trial), ASK_MS, &share, NULL)) &&
-        share > limit->value) {
-        char text[AMOUNT_TEXT_BYTES];
-        amount_format(AMOUNT_SHARE, share, text);
-        trial_decide(o->trial, VERDICT_ABORTED, "abort.user_errors: %s of users' calls fail", text);
-    }
+    user_functions_read(&o->functions, o->trial, o->link, o->view.term, ASK_MS);
     if (o->plan->nodes_known &&
         status_is_ok(leader_link_rows(o->link, (struct query){.what = "alerts", .name = ""}, ASK_MS,
                                       alert_take, o, NULL))) {

@@ -6,6 +6,7 @@
 #define CLI_EXERCISE_OBSERVER_H
 
 #include "cli/exercise/trial.h"
+#include "cli/exercise/user_functions.h"
 #include "cli/exercise/view.h"
 
 /* Set the first three fields; the others begin as zeros. */
@@ -19,6 +20,7 @@ struct observer {
     /* Since when each condition has held; 0: it does not hold. */
     uint64_t unreachable_us, scheduler_away_us, nodes_lost_us;
     uint64_t counters_us; /* when user errors and alerts are read next */
+    struct user_functions functions;
     bool alerts_known;
     struct buffer alerts; /* the IDs of the serious alerts that were open before the run */
 };

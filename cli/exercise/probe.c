@@ -1,5 +1,6 @@
 #include "cli/exercise/probe.h"
 
+#include "cli/common/leader_link.h"
 #include "cli/deploy/deployment.h"
 
 #include <inttypes.h>
@@ -122,20 +123,23 @@ static void spec_fit(struct function_spec *spec, struct trial *t, uint32_t nodes
     spec->scale_max = 3 * nodes + 8;
 }
 
+/* nodes: that the probe of spawns and calls is fitted to; 0 for the web function. */
 static struct status deploy(struct cli *cli, struct trial *t, uint32_t nodes, struct errmsg *msg)
 {
     char program[PATH_MAX] = "";
     if (readlink("/proc/self/exe", program, sizeof program - 1) <= 0) {
         return status_fail(msg, STATUS_IO, "cannot read /proc/self/exe");
     }
-    const char *folder = trial_text(t, "%s/share/skep/probe", dirname(dirname(program)));
+    const char *folder =
+        trial_text(t, "%s/share/skep/probe%s", dirname(dirname(program)), nodes > 0 ? "" : "-web");
     struct deployment d;
     int code = CLI_DONE;
     if (!deployment_open(&d, cli, folder, (struct deployment_choice){0}, &code)) {
         return status_fail(msg, STATUS_IO, "cannot read the probe function in %s", folder);
     }
-    bool intact = d.spec.env_count == 1 && strcmp(d.spec.name, PROBE_FUNCTION) == 0;
-    if (intact) {
+    bool intact = nodes > 0 ? d.spec.env_count == 1 && strcmp(d.spec.name, PROBE_FUNCTION) == 0
+                            : strcmp(d.spec.name, PROBE_WEB) == 0;
+    if (intact && nodes > 0) {
         spec_fit(&d.spec, t, nodes);
     }
     bool sent = intact && deployment_connect(&d, &code) && deployment_send(&d, 0, &code);
@@ -145,6 +149,44 @@ static struct status deploy(struct cli *cli, struct trial *t, uint32_t nodes, st
                ? denied(msg)
                : status_fail(msg, code == CLI_UNREACHABLE ? STATUS_UNAVAILABLE : STATUS_FAILED,
                              "cannot deploy the probe function in %s", folder);
+}
+
+struct status probe_web_deploy(struct cli *cli, struct client *c, struct trial *t, const char **url,
+                               struct errmsg *msg)
+{
+    struct arena a = {0};
+    TRY(deploy(cli, t, 0, msg));
+    const struct records r = query(c, "function", PROBE_WEB, &a);
+    *url = trial_text(t, "%s", r.rows_count > 0 ? record_value(&r.rows[0], "url") : "");
+    arena_close(&a);
+    return strstr(*url, "://") != NULL ? status_ok()
+                                       : status_fail(msg, STATUS_NOT_FOUND,
+                                                     "functions have no URL, which needs a "
+                                                     "skep-web and the setting functions.domain");
+}
+
+bool probe_web_slots(struct client *c, uint32_t within_ms, uint64_t *slots)
+{
+    bool known = false;
+    for (uint32_t ms = 0; ms <= within_ms && (!known || *slots > 0); ms += PAUSE_MS) {
+        struct arena a = {0};
+        struct message answer;
+        struct errmsg msg;
+        client_pause(c, PAUSE_MS);
+        const struct message m = {.type = MESSAGE_QUERY,
+                                  .query = {.what = "instances", .name = PROBE_WEB}};
+        known = status_is_ok(ask(c, &m, &a, &answer, &msg)) && answer.type == MESSAGE_RECORDS;
+        *slots = 0;
+        for (size_t i = 0; known && i < answer.records.rows_count; i++) {
+            *slots += record_number(&answer.records.rows[i], "running") +
+                      record_number(&answer.records.rows[i], "connections");
+        }
+        arena_close(&a);
+        if (!known) {
+            break;
+        }
+    }
+    return known;
 }
 
 struct status probe_deploy(struct cli *cli, struct client *c, struct trial *t, struct errmsg *msg)
@@ -174,6 +216,7 @@ void probe_remove(struct client *c, const char *run)
     const struct admin cancel = {
         .action = "invocation.cancel", .name = "", .args = args, .args_count = 3};
     const struct admin delete = {.action = "function.delete", .name = PROBE_FUNCTION};
+    (void)act(c, (struct admin){.action = "function.delete", .name = PROBE_WEB}, &msg);
     struct status s = act(c, delete, &msg);
     for (int i = 0; i < REMOVE_TRIES && s.code == STATUS_CONFLICT; i++) {
         s = act(c, cancel, &msg);

@@ -1,6 +1,7 @@
 /* A report as one HTML page. The page has no script and loads nothing. */
 #include "cli/exercise/report_forms.h"
 
+#include "cli/exercise/workload.h"
 #include "common/utf8.h"
 
 #include <string.h>
@@ -106,7 +107,8 @@ static void verdict_write(FILE *to, const struct trial *t)
 {
     const char *style = style_of(t->verdict);
     (void)fprintf(to, "<div class=\"verdict %s\">", style != NULL ? style : "");
-    element(to, "b", NULL, verdict_name(t->verdict));
+    element(to, "b", NULL,
+            workload_is_platform_only(t) ? "passed (platform only)" : verdict_name(t->verdict));
     element(to, "p", NULL,
             t->verdict != VERDICT_PASSED || t->why[0] != '\0' ? t->why
             : t->steps_count > 0

@@ -2,6 +2,7 @@
 #include "cli/exercise/report_forms.h"
 
 #include "cli/exercise/verdict.h"
+#include "cli/exercise/workload.h"
 #include "common/build_version.h"
 #include "common/check.h"
 #include "common/json_buffer.h"
@@ -58,6 +59,25 @@ static void criteria_put(json_t *to, const struct trial *t)
             put(o, "verdict",
                 limit.set ? json_string(verdict_name(verdict_of_criterion(t, c))) : json_null());
         }
+    }
+}
+
+static void subjects_put(json_t *list, const struct trial *t)
+{
+    for (size_t i = 0; i < t->subjects_count; i++) {
+        const struct subject *s = &t->subjects[i];
+        const enum verdict v = subject_verdict(s);
+        json_t *o = item(list);
+        put(o, "kind", json_string(workload_kind_name(s->kind)));
+        put(o, "name", json_text(s->name));
+        put(o, "command", s->detail[0] != '\0' ? json_text(s->detail) : json_null());
+        put(o, "ok", number(s->ok));
+        put(o, "failed", number(s->failed));
+        put(o, "recovery_us", number(s->outage.us));
+        put(o, "recovered", json_boolean(s->outage.over));
+        put(o, "limit_ms", number_if(s->limit.set, s->limit.value));
+        put(o, "excused", s->excuse != NULL ? json_string(s->excuse) : json_null());
+        put(o, "verdict", v != VERDICT_NONE ? json_string(verdict_name(v)) : json_null());
     }
 }
 
@@ -174,6 +194,8 @@ void report_json(const struct report *r, FILE *to)
     put(root, "report", json_text(r->stem));
     put(root, "file_sha256", json_string(r->file_sha256));
     put(root, "file", json_text(r->file));
+    put(root, "platform_only", json_boolean(workload_is_platform_only(t)));
+    subjects_put(child(root, "workload", json_array()), t);
     criteria_put(child(root, "criteria", json_object()), t);
     steps_put(child(root, "steps", json_array()), t, r->findings);
     record_put(root, t);

@@ -2,6 +2,7 @@
 #include "cli/exercise/report_forms.h"
 
 #include "cli/exercise/verdict.h"
+#include "cli/exercise/workload.h"
 #include "common/build_version.h"
 #include "common/check.h"
 #include "common/dates.h"
@@ -13,7 +14,12 @@
 #include <stdarg.h>
 #include <string.h>
 
-enum { CELL_BYTES = 2048, NAMES_SHOWN_MAX = 12, INTERVAL_US_MIN = 500 * 1000 };
+enum {
+    CELL_BYTES = 2048,
+    NAMES_SHOWN_MAX = 12,
+    FUNCTIONS_SHOWN_MAX = 30,
+    INTERVAL_US_MIN = 500 * 1000
+};
 
 #define ROW(r, part, ...) row_add(r, part, (struct report_row){.cells = {__VA_ARGS__}})
 
@@ -107,6 +113,8 @@ static void criteria_rows(struct report *r)
         [CRITERION_P99] = "99th percentile of latency, from the first fault on",
         [CRITERION_HEALTHY] = "time until the cluster was healthy",
         [CRITERION_DEAD] = "new dead letters",
+        [CRITERION_CUT] = "event streams and WebSockets that were cut",
+        [CRITERION_LEAKED] = "slots in use after the load had stopped",
         [CRITERION_REVOKED] = "time until every scheduler refused the identity"};
     const struct trial *t = r->trial;
     for (enum criterion c = 0; c < CRITERIA_COUNT; c++) {
@@ -120,6 +128,36 @@ static void criteria_rows(struct report *r)
         if (v == VERDICT_NOT_MEASURED) {
             ROW(r, REPORT_LIMITS, text(r, "The criterion %s has no value.", criterion_name(c)));
         }
+    }
+}
+
+/* The functions come with the longest outage first. */
+static void subjects_rows(struct report *r)
+{
+    const struct trial *t = r->trial;
+    size_t functions = 0;
+    for (size_t i = 0; i < t->subjects_count; i++) {
+        const struct subject *s = &t->subjects[i];
+        const enum verdict v = subject_verdict(s);
+        if (s->kind == SUBJECT_FUNCTION && functions++ >= FUNCTIONS_SHOWN_MAX) {
+            continue;
+        }
+        ROW(r, s->kind == SUBJECT_GATEWAY ? REPORT_GATEWAY : REPORT_WORKLOAD,
+            workload_kind_name(s->kind), s->name, number(r, s->ok), number(r, s->failed),
+            text(r, "%s%s", s->outage.over ? "" : "over ", duration(r, s->outage.us)),
+            amount(r, CRITERION_RTO, s->limit),
+            s->excuse != NULL   ? s->excuse
+            : v == VERDICT_NONE ? "no limit"
+                                : verdict_name(v))
+            ->verdict = v;
+        if (s->detail[0] != '\0') {
+            ROW(r, REPORT_RUN, s->name, s->detail);
+        }
+    }
+    if (functions > FUNCTIONS_SHOWN_MAX) {
+        ROW(r, REPORT_LIMITS,
+            text(r, "The JSON report has %zu more functions, with shorter outages.",
+                 functions - FUNCTIONS_SHOWN_MAX));
     }
 }
 
@@ -200,19 +238,29 @@ static void record_rows(struct report *r)
 
 static const struct report_table empty_tables[REPORT_PARTS] = {
     [REPORT_RUN] = {.title = "Run"},
+    [REPORT_WORKLOAD] =
+        {.title = "Your workload",
+         .caption = "Counts begin at the first fault. A function's recovery is the longest time in "
+                    "which its work waited or failed, and nothing succeeded.",
+         .headings = {"kind", "name", "ok", "failed", "recovery", "limit", "verdict"}},
+    [REPORT_GATEWAY] = {.title = "Platform: through a gateway",
+                        .caption =
+                            "A stream fails when it is cut. Its recovery is its longest pause.",
+                        .headings = {"kind", "name", "ok", "failed", "recovery", "limit",
+                                     "verdict"}},
     [REPORT_CRITERIA] = {.title = "Criteria",
                          .headings = {"criterion", "meaning", "limit", "value", "verdict"}},
     [REPORT_STEPS] = {.title = "Steps",
                       .caption = "Recovery is the longest time from any moment of a fault to the "
                                  "first success that was sent after that moment.",
                       .headings = {"step", "action", "targets", "at", "for", "recovery", "effect"}},
-    [REPORT_REQUESTS] = {.title = "Requests",
+    [REPORT_REQUESTS] = {.title = "Platform: spawns and calls",
                          .caption = "Latency counts from the planned time of sending to a spawn's "
                                     "acknowledgement or a call's result. \"During\" lasts from the "
                                     "first fault until the cluster is healthy.",
                          .headings = {"kind", "phase", "sent", "failed", "limited", "p50", "p99",
                                       "max", "slowest result"}},
-    [REPORT_WORK] = {.title = "Acknowledged spawns",
+    [REPORT_WORK] = {.title = "Platform: acknowledged spawns",
                      .caption = "After the run, the client asked again for each result and key.",
                      .headings = {"acknowledged", "done", "dead", "lost", "twice", "unchecked"}},
     [REPORT_LIMITS] = {.title = "Notes, and what was not measured"},
@@ -233,6 +281,7 @@ void report_init(struct report *r, const struct trial *t, const struct findings 
     CHECK(status_is_ok(digest_of(&t->exercise->text, 1, &file)));
     digest_format(&file, r->file_sha256);
     run_rows(r);
+    subjects_rows(r);
     criteria_rows(r);
     steps_rows(r);
     record_rows(r);

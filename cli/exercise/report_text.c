@@ -2,6 +2,7 @@
 #include "cli/exercise/report_forms.h"
 
 #include "cli/common/cli.h"
+#include "cli/exercise/workload.h"
 
 #include <string.h>
 
@@ -57,7 +58,8 @@ static void table_print(FILE *to, const struct report_table *t)
 
 static void verdict_print(FILE *to, const struct trial *t)
 {
-    (void)fprintf(to, "%s: %s%s", t->exercise->name, verdict_name(t->verdict),
+    (void)fprintf(to, "%s: %s%s%s", t->exercise->name, verdict_name(t->verdict),
+                  workload_is_platform_only(t) ? " (platform only)" : "",
                   t->why[0] != '\0' ? ": " : "");
     output_text(to, t->why);
     (void)fputc('\n', to);
@@ -77,7 +79,7 @@ void report_text(const struct report *r, FILE *to)
 
 void report_summary(const struct report *r, FILE *to)
 {
-    for (size_t i = REPORT_CRITERIA; i <= REPORT_LIMITS; i++) {
+    for (size_t i = REPORT_WORKLOAD; i <= REPORT_LIMITS; i++) {
         if (r->tables[i].count > 0) {
             table_print(to, &r->tables[i]);
         }

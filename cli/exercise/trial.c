@@ -31,6 +31,7 @@ void trial_init(struct trial *t, const struct exercise *e)
 
 void trial_close(struct trial *t)
 {
+    mem_free(t->subjects);
     arena_close(&t->arena);
 }
 

@@ -59,6 +59,9 @@ struct trial {
     size_t events_count;
     const char *notes[TRIAL_NOTES_MAX]; /* further findings, and what the run does not prove */
     size_t notes_count;
+    struct subject *subjects; /* workload.h */
+    size_t subjects_count, subjects_capacity;
+    bool without_gateway; /* load.web could not be sent, so its criteria do not apply */
     struct bound values[CRITERIA_COUNT]; /* not set: not measured */
     enum verdict verdict;
     const char *why;    /* of the verdict; "" when it needs no reason */

@@ -140,6 +140,56 @@ static struct status faults_guard(struct trial *t, struct leader_link *link, str
     return status_ok();
 }
 
+struct stranded {
+    struct trial *trial;
+    const char **names;
+    size_t count;
+};
+
+static void stranded_take(void *data, const struct record *row)
+{
+    struct stranded *s = data;
+    const char *name = record_value(row, "name");
+    if (!probe_is(name) && !exercise_excepts(s->trial->exercise, name) &&
+        s->count < FUNCTIONS_MAX) {
+        s->names[s->count++] = trial_text(s->trial, "%s", name);
+    }
+}
+
+/* A function that no other node can run would be down for the whole fault. An older leader does not
+ * know the query. */
+static void stranded_guard(struct trial *t, struct leader_link *link)
+{
+    struct stranded s = {t, mem_must(arena_zalloc(&t->arena, FUNCTIONS_MAX, sizeof *s.names)), 0};
+    bool asked = false;
+    for (const struct trial_step *step = t->steps; step < t->steps + t->steps_count && s.count == 0;
+         step++) {
+        const enum step_fault fault = step->step->fault;
+        struct buffer nodes = {0};
+        if (fault != STEP_NODE_LOST && fault != STEP_ZONE_LOST && fault != STEP_NODE_DRAIN) {
+            continue;
+        }
+        for (size_t i = 0; i < step->targets_count; i++) {
+            const char *node = target_strip(step->targets[i], TARGET_AGENT);
+            (void)mem_must(status_is_ok(buffer_printf(&nodes, "%s%c", node != NULL ? node : "",
+                                                      i + 1 < step->targets_count ? ',' : '\0'))
+                               ? t
+                               : NULL);
+        }
+        const struct query q = {.what = "stranded", .name = "", .node = (const char *)nodes.data};
+        asked = status_is_ok(leader_link_rows(link, q, CLIENT_CONNECT_MS, stranded_take, &s, NULL));
+        buffer_close(&nodes);
+    }
+    if (asked) {
+        trial_guard(t, "stranded", "no function",
+                    s.count == 0
+                        ? "none"
+                        : trial_text(t, "no other node can run %s; add a node, or give --except",
+                                     targets_text(t, s.names, s.count)),
+                    s.count == 0);
+    }
+}
+
 static void setting_take(void *data, const struct record *row)
 {
     if (record_is(row, "key", "exercises.allowed") && record_is(row, "value", "no")) {
@@ -208,6 +258,9 @@ struct status trial_plan_make(struct trial *t, struct view *v, struct leader_lin
         return status_ok();
     }
     TRY(faults_guard(t, link, msg));
+    if (t->exercise->criteria[CRITERION_RTO].set) {
+        stranded_guard(t, link);
+    }
     return functions_read(t, v, link, msg);
 }
 

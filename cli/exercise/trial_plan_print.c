@@ -1,5 +1,6 @@
 /* A plan as text and as JSON. */
 #include "cli/common/cli.h"
+#include "cli/exercise/checks.h"
 #include "cli/exercise/targets.h"
 #include "cli/exercise/trial_plan.h"
 
@@ -61,6 +62,16 @@ static void text_print(FILE *to, struct trial *t)
                               amount_text(t, AMOUNT_MS, e->load.before_ms),
                               amount_text(t, AMOUNT_MS, e->load.after_ms)));
     }
+    if (e->load.web_milli > 0) {
+        line_print(to, "gateway",
+                   trial_text(t, "%g requests/s, an event stream and a WebSocket",
+                              (double)e->load.web_milli / 1000));
+    }
+    for (const struct exercise_check *k = e->checks; k < e->checks + e->checks_count; k++) {
+        line_print(to, "check",
+                   trial_text(t, "%s, every %s: %s", k->name,
+                              amount_text(t, AMOUNT_MS, k->every_ms), check_text(t, k)));
+    }
     for (size_t i = 0; i < t->steps_count; i++) {
         line_print(to, trial_text(t, "step %zu", i + 1), trial_plan_step_text(t, &t->steps[i]));
     }
@@ -98,9 +109,14 @@ static json_t *texts_json(const char *const *texts, size_t count)
     return list;
 }
 
-static json_t *plan_json(const struct trial *t)
+static json_t *plan_json(struct trial *t)
 {
-    json_t *steps = json_array(), *guards = json_array();
+    const struct exercise *e = t->exercise;
+    json_t *steps = json_array(), *guards = json_array(), *checks = json_array();
+    for (const struct exercise_check *k = e->checks; k < e->checks + e->checks_count; k++) {
+        (void)json_array_append_new(
+            checks, json_pack("{ss so}", "name", k->name, "command", text_json(check_text(t, k))));
+    }
     for (const struct trial_step *s = t->steps; s < t->steps + t->steps_count; s++) {
         (void)json_array_append_new(steps, json_pack("{ss so sI}", "fault",
                                                      step_fault_name(s->step->fault), "targets",
@@ -112,10 +128,11 @@ static json_t *plan_json(const struct trial *t)
                                     json_pack("{ss ss so sb}", "name", g->name, "limit", g->limit,
                                               "value", text_json(g->value), "ok", g->ok));
     }
-    return json_pack("{ss so ss so so so ss so}", "exercise", t->exercise->name, "file",
+    return json_pack("{ss so ss so so so ss so so}", "exercise", t->exercise->name, "file",
                      text_json(t->exercise->path), "cluster", t->cluster, "steps", steps,
                      "functions", texts_json(t->functions, t->functions_count), "guards", guards,
-                     "verdict", verdict_name(t->verdict), "why", text_json(t->why));
+                     "verdict", verdict_name(t->verdict), "why", text_json(t->why), "checks",
+                     checks);
 }
 
 void trial_plan_print(FILE *to, bool json, struct trial *t)

@@ -12,10 +12,15 @@ struct sum {
     uint64_t calls, failures;
 };
 
+uint64_t user_errors_share(uint64_t failures, uint64_t calls)
+{
+    return failures * SHARE_WHOLE / (calls > CALLS_MIN ? calls : CALLS_MIN);
+}
+
 static void errors_add(void *data, const struct record *row)
 {
     struct sum *sum = data;
-    if (!record_is(row, "name", PROBE_FUNCTION) &&
+    if (!probe_is(record_value(row, "name")) &&
         (sum->function == NULL || !record_is(row, "name", sum->function))) {
         sum->calls += record_number(row, "lately_calls");
         sum->failures += record_number(row, "lately_failures");
@@ -28,7 +33,7 @@ struct status user_errors_read(struct leader_link *link, const char *spared, uin
     struct sum sum = {.function = spared};
     TRY(leader_link_rows(link, (struct query){.what = "recent_functions", .name = ""}, timeout_ms,
                          errors_add, &sum, msg));
-    *share = sum.failures * SHARE_WHOLE / (sum.calls > CALLS_MIN ? sum.calls : CALLS_MIN);
+    *share = user_errors_share(sum.failures, sum.calls);
     return status_ok();
 }
 

@@ -1,5 +1,7 @@
 #include "cli/exercise/verdict.h"
 
+#include "cli/exercise/workload.h"
+
 static bool is_about_work(enum criterion c)
 {
     return c == CRITERION_LOST || c == CRITERION_TWICE;
@@ -8,6 +10,9 @@ static bool is_about_work(enum criterion c)
 struct bound verdict_limit(const struct trial *t, enum criterion c)
 {
     const struct exercise *e = t->exercise;
+    if (t->without_gateway && (c == CRITERION_CUT || c == CRITERION_LEAKED)) {
+        return (struct bound){.set = false};
+    }
     bool implied = is_about_work(c) && e->procedure == PROCEDURE_STEPS && t->values[c].set;
     return e->criteria[c].set ? e->criteria[c] : (struct bound){.set = implied};
 }
@@ -21,10 +26,10 @@ enum verdict verdict_of_criterion(const struct trial *t, enum criterion c)
                                        : VERDICT_PASSED;
 }
 
-/* Names all criteria with that verdict; "" if there is none. */
+/* Names the subjects and criteria with that verdict; "" if there is none. */
 static const char *criteria_with(struct trial *t, enum verdict v)
 {
-    const char *text = "";
+    const char *text = v == VERDICT_PASSED ? "" : workload_with(t, v);
     for (enum criterion c = 0; c < CRITERIA_COUNT; c++) {
         if (verdict_of_criterion(t, c) != v) {
             continue;
@@ -55,6 +60,7 @@ static void steps_judge(struct trial *t)
 
 void verdict_judge(struct trial *t)
 {
+    workload_apply(t);
     const char *failed = criteria_with(t, VERDICT_FAILED);
     const char *missing = criteria_with(t, VERDICT_NOT_MEASURED);
     if (verdict_of_criterion(t, CRITERION_LOST) != VERDICT_FAILED &&

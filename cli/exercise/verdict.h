@@ -17,7 +17,7 @@ enum verdict verdict_of_criterion(const struct trial *t, enum criterion c);
  *
  *     more was lost or finished twice than allowed        failed
  *     a step was not reached, or a fault had no effect    not measured
- *     a value is above its limit                          failed
+ *     a value or an outage is above its limit             failed
  *     a criterion has no value, or there is no criterion  not measured
  *     otherwise                                           passed */
 void verdict_judge(struct trial *t);

@@ -180,6 +180,7 @@ static struct status order_spawn(struct pool_runner *r, struct order *o, const s
                                                  .machine = o->machine,
                                                  .token = (const char *)token.data,
                                                  .user_data = (const char *)user_data.data,
+                                                 .allow_faults = r->config->script.allow_faults,
                                                  .order = row};
         s = provider_request_encode(&request, &text);
     }

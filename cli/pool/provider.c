@@ -59,7 +59,8 @@ struct status provider_request_encode(const struct provider_request *r, struct b
               prefixed_put(o, "labels", r->order, "label.") &&
               prefixed_put(o, "options", r->order, "option.") &&
               (r->action != PROVIDER_ADD ||
-               (text_put(o, "token", r->token) && text_put(o, "user_data", r->user_data)));
+               (text_put(o, "token", r->token) && text_put(o, "user_data", r->user_data) &&
+                (r->allow_faults == NULL || text_put(o, "allow_faults", r->allow_faults))));
     struct status s = buffer_append_json(out, ok ? o : NULL, JSON_COMPACT);
     json_decref(o);
     return status_is_ok(s) ? buffer_append(out, "\n", 1) : s;

@@ -28,6 +28,7 @@ struct provider_request {
     const char *cluster, *pool;
     const char *machine;           /* for add and remove */
     const char *token, *user_data; /* for add */
+    const char *allow_faults;      /* for add; may be NULL */
     const struct record *order;    /* the leader's row, whose label.KEY and option.KEY are passed */
 };
 

@@ -172,7 +172,7 @@ def write_file(path: str, text: str) -> None:
     os.rename(f.name, path)
 
 
-def agent_config(options: Options, slot: int, walls_not_needed: list[str]) -> str:
+def agent_config(options: Options, slot: int, walls_not_needed: list[str], faults: str) -> str:
     """`skep-agent join` adds the identity and the schedulers. JSON values are valid YAML."""
     config: Json = {
         "capacity": {key: value for key, value in (("cpu", options.cpu), ("memory", options.memory)) if value},
@@ -180,6 +180,8 @@ def agent_config(options: Options, slot: int, walls_not_needed: list[str]) -> st
         "cells": {"uids": {"first": UID_FIRST + slot * UID_COUNT}, "walls_not_needed": walls_not_needed},
         "gpu": {"discovery": "off"},
     }
+    if faults not in ("", "none"):
+        config["drill"] = {"allow": faults.split(",")}
     if options.gpus > 0:
         config["gpu"] = {"shared": "yes", "simulate": [{"model": options.gpu_model, "memory": "80Gi", "count": options.gpus}]}
     return "".join(f"{key}: {json.dumps(value)}\n" for key, value in config.items())
@@ -233,7 +235,7 @@ class Host:
         if slot >= MACHINES_MAX:
             raise Refusal("capacity", f"{self.directory} has {MACHINES_MAX} machines")
         machine = Machine(os.urandom(4).hex(), request["cluster"], request["pool"], request["machine"], slot)
-        config, token = agent_config(options, slot, self.walls_not_needed), request["token"]
+        config, token = agent_config(options, slot, self.walls_not_needed, request.get("allow_faults", "")), request["token"]
         joins = not happens(options.never_join)
         os.mkdir(self.path(machine), 0o700)
         write_file(self.path(machine, "config.yaml"), config)

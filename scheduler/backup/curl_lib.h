@@ -15,6 +15,7 @@
 /* clang-format off */
 #define CURL_LIB_FUNCTIONS(X) \
     X(easy_cleanup) X(easy_escape) X(easy_getinfo) X(easy_init) X(easy_perform) X(easy_reset) \
+    X(easy_recv) X(easy_send) \
     X(easy_setopt) X(easy_strerror) X(free) X(global_init) X(slist_append) X(slist_free_all) \
     X(multi_add_handle) X(multi_assign) X(multi_cleanup) X(multi_info_read) \
     X(multi_init) X(multi_remove_handle) X(multi_setopt) X(multi_socket_action)

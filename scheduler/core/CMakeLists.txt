@@ -101,6 +101,7 @@ skep_library(scheduler_core
     model/start_phases.c
     model/submit.c
     model/upgrade.c
+    model/outages.c
     model/usage.c
     model/usage_levels.c
     model/work_in_flight.c
@@ -142,6 +143,7 @@ skep_library(scheduler_core
     query/query_placement.c
     query/query_pool_why.c
     query/query_pools.c
+    query/query_outages.c
     query/query_recent.c
     query/query_releases.c
     query/query_reviews.c

@@ -17,6 +17,7 @@
 #include "scheduler/core/nodes/snapshot_orders.h"
 #include "scheduler/core/pools/pool_rounds.h"
 #include "scheduler/core/scaling/balance.h"
+#include "scheduler/core/scaling/demand.h"
 #include "scheduler/core/scaling/keep_warm.h"
 #include "scheduler/core/scaling/release_moves.h"
 #include "scheduler/core/scaling/rollout.h"
@@ -67,6 +68,7 @@ static void functions_serve(struct core *c, struct core_time now)
         scale_buffer_round(c, now, f);
         keep_warm_round(c, now, f);
         usage_look(c, now, f);
+        outages_look(now, f, f->jobs->waiting > 0 && durable_demand(c, f) > 0);
         work_bounds_round(c, f);
         if (rounds_may_rest(f)) {
             function_rest(c, f);

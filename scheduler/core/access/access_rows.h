@@ -89,6 +89,8 @@
     A("release", FUNCTION_READ, NAMED, NONE, QUERY(ask_release))                                   \
     A("recent", FUNCTION_READ, NAMED, NONE, QUERY(ask_recent))                                     \
     A("recent_functions", FUNCTION_READ, NAMED, NONE, QUERY(ask_recent_functions))                 \
+    A("outages", FUNCTION_READ, NAMED, NONE, QUERY(ask_outages))                                   \
+    A("stranded", FUNCTION_READ, NAMED, NONE, QUERY(ask_stranded))                                 \
     A("instances", FUNCTION_READ, NAMED, NONE, QUERY(ask_instances))                               \
     A("snapshots", FUNCTION_READ, NAMED, NONE, QUERY(ask_snapshots))                               \
     A("snapshot", FUNCTION_READ, NAMED, NONE, QUERY(ask_snapshot))                                 \

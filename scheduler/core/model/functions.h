@@ -7,6 +7,7 @@
 
 #include "scheduler/core/base/parts.h"
 #include "scheduler/core/model/namespace_states.h"
+#include "scheduler/core/model/outages.h"
 #include "scheduler/core/scaling/awaited.h"
 #include "scheduler/core/scaling/claims.h"
 #include "scheduler/core/scaling/crash_loops.h"
@@ -123,6 +124,7 @@ struct function_state {
     struct obstacles obstacles;
     struct queue_timeouts timeouts;
     struct failing_calls failing;
+    struct outages outages;
     struct usage *usage;   /* NULL: it was not used */
     uint64_t pending_us;   /* since when no node has room for an instance; 0: not so */
     uint64_t lacked_us;    /* function_waits.h */

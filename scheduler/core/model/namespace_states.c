@@ -72,8 +72,7 @@ static bool probe_namespace_is_idle(const struct core *c)
     const struct namespace_state *n = namespace_state_find(c, PROBE_FUNCTION);
     for (const struct function_state *f = n == NULL ? NULL : n->functions; f != NULL;
          f = f->space_next) {
-        if (f->current != NULL &&
-            (f->instances_count > 0 || strcmp(f->name, PROBE_FUNCTION) != 0)) {
+        if (f->current != NULL && (f->instances_count > 0 || !probe_is(f->name))) {
             return false;
         }
     }

@@ -227,6 +227,7 @@ void usage_ended(struct core *c, struct core_time now, struct function_state *f,
     const struct attempt *a = end->attempt;
     const struct instance *i = a == NULL || a->sent_us == 0 ? NULL : instance_find(c, a->ran_on);
     struct meter *meters[USAGE_METERS_MAX];
+    outages_note_end(now, f, end);
     c->usages.now_ms = now.unix_ms;
     const size_t count = c->leader ? usage_meters(c, f, i == NULL ? NULL : i->node, meters) : 0;
     if (count == 0) {

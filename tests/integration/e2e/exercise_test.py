@@ -41,7 +41,7 @@ class Exercises(ClusterCase):
 
     def test_a_killed_leader_loses_nothing(self):
         path = self.write("killed", "{fault: process.kill, on: leader}",
-                          "load: {spawns: 10/s, calls: 10/s, before: 1s, after: 1s}\ncriteria: {rto: 10m, lost: 0, twice: 0}")
+                          "load: {spawns: 10/s, calls: 10/s, web: 10/s, before: 1s, after: 1s}\ncriteria: {rto: 10m, lost: 0, twice: 0, leaked: 0}")
 
         def undisturbed():
             """A busy machine may stall the load or move the leader, and such a run measures nothing."""
@@ -53,6 +53,8 @@ class Exercises(ClusterCase):
         result, report = wait_for(undisturbed, "a run is undisturbed", RUN_SECONDS)
         self.assertEqual((result.returncode, report["verdict"]), (DONE, "passed"), result.stderr.decode() + report["why"])
         self.assertEqual(self.record("killed")["state"], "passed")
+        self.assertEqual([(s["name"], s["ok"] > 0) for s in report["workload"]], [("requests", True), ("event stream", True), ("WebSocket", True)])
+        self.assertTrue(report["platform_only"])
         self.assertRegex(self.record("killed")["report"], "^[0-9a-f]{64}$")
 
     def test_an_unknown_id_in_the_journal_fails_and_the_audit_log_vouches_for_the_report(self):
@@ -103,6 +105,29 @@ class Exercises(ClusterCase):
         self.assertEqual(report["why"], "step 1 (net.cut) showed no effect: agent/n1 stayed in service")
         self.assertEqual([report["criteria"][c]["verdict"] for c in ("lost", "twice")], ["passed", "passed"])
         self.assertEqual(self.record("idle")["state"], "not measured")
+
+    def test_a_check_and_a_function_that_break_with_the_fault_fail_the_run(self):
+        c = self.cluster
+        c.deploy_python("pay", "def handle(x): return 1", resources="{cpu: 100m}")
+        self.addCleanup(c.skep, "function", "delete", "pay", "--yes")
+        path = self.write("drained", "{fault: node.drain, on: 'node:n1', for: 3s}",
+                          "load: {before: 0s, after: 0s}\ncriteria: {rto: 10m}\nchecks: {pay: {run: [%s, call, pay, --data, '1'], every: 200ms, rto: 1s}}"
+                          % os.path.join(c.programs, "skep"))
+        self.fails(REFUSED, "exercise", "run", path, "--out", self.directory, "--check", "exit 3", says="check-2: exit code 3")
+        self.fails(REFUSED, "exercise", "run", path, says="no other node can run pay")
+        report = self.run_file(FAILED, path, "--except", "pay", "--check", "test a,b", "--check", "true")
+        self.assertRegex(report["why"], "^the check pay was down for")
+        self.assertEqual([(s["name"], s["verdict"], s["excused"]) for s in report["workload"]],
+                         [("pay", "failed", None), ("check-2", "passed", None), ("check-3", "passed", None), ("pay", None, "excused by --except")])
+
+    def test_retries_are_proven_only_by_invocations_that_have_ended(self):
+        c = self.cluster
+        c.deploy_python("mail", "def handle(x): raise RuntimeError()", retries="{max: 1, backoff: 4s}", resources="{cpu: 100m}")
+        self.addCleanup(c.skep, "function", "delete", "mail", "--yes")
+        self.addCleanup(c.skep, "cancel", "--function", "mail", "--yes", check=False)
+        path = self.write("mail", "{fault: calls.fail, on: 'function:mail', share: 100%, for: 1s}", "load: {before: 0s, after: 0s}\ncriteria: {dead: 0}")
+        report = self.run_file(FAILED, path, "--check", f"{os.path.join(c.programs, 'skep')} spawn mail --data 1")
+        self.assertRegex(report["why"], "^dead is")
 
     def test_a_bad_file_and_a_failing_guard_change_nothing(self):
         self.fails(USAGE, "exercise", "run", self.write("bad", "{fault: net.cut, on: {}, for: 1s}"), says=r"bad.yaml:2: .*empty selector")

@@ -70,7 +70,7 @@ skep_test(cli_restore_test SOURCES restore_test.c LINK skep_cli backup_kit)
 target_link_options(cli_restore_test PRIVATE LINKER:--wrap=clock_real,--wrap=backup_examine,--wrap=cli_connect,--wrap=cli_records,--wrap=cli_ask
   LINKER:--wrap=client_server,--wrap=client_address,--wrap=client_cluster,--wrap=client_close,--wrap=restore_advice_print)
 skep_test(cli_lock_names_test SOURCES lock_names_test.c LINK skep_cli)
-foreach(part file run)
+foreach(part file run workload)
   skep_test(cli_exercise_${part}_test SOURCES exercise_${part}_test.c LINK skep_cli)
 endforeach()
 target_compile_definitions(cli_exercise_file_test PRIVATE SHIPPED="${CMAKE_SOURCE_DIR}/deploy/exercises")

@@ -32,6 +32,9 @@ static bool script_has(const struct cloud_init *c, const char *text)
 static void the_script_installs_the_build_from_the_signed_repository(void **state)
 {
     (void)state;
+    assert_true(script_has(&(struct cloud_init){.token = "t", .allow_faults = "net.cut"},
+                           "--allow-faults net.cut' >"));
+    assert_false(script_has(&good, "--allow-faults"));
     assert_true(script_has(&good, "<<'SKEP_END'\n" KEY "SKEP_END\n"));
     assert_true(script_has(
         &good, "'deb [signed-by=/etc/apt/keyrings/skep.asc] https://apt.example.com/skep ./'"));

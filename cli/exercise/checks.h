@@ -1,0 +1,26 @@
+/* Runs an exercise's checks: commands for which exit code 0 is success.
+ *
+ *     checks_guard -> checks_start -> checks_finish
+ *
+ * Thread: the conductor's. The commands are started and reaped on a thread of their own. */
+#ifndef CLI_EXERCISE_CHECKS_H
+#define CLI_EXERCISE_CHECKS_H
+
+#include "cli/exercise/trial.h"
+
+struct checks;
+
+/* The command as a person would type it. */
+const char *check_text(struct trial *t, const struct exercise_check *k);
+/* Runs each check once, and adds the guard `checks`. */
+void checks_guard(struct trial *t);
+/* NULL: the exercise has no checks. The trial is borrowed until checks_finish. */
+struct checks *checks_start(struct trial *t);
+/* The name of a check that has failed since the start; NULL: none has. */
+const char *checks_failed(struct checks *c);
+/* Whether a check is failing, and may still recover within its limit. */
+bool checks_may_recover(struct checks *c);
+/* Waits for the running commands, adds a subject for each check, and frees c. NULL is fine. */
+void checks_finish(struct checks *c, struct trial *t);
+
+#endif

@@ -1,0 +1,258 @@
+#include "cli/exercise/web_load.h"
+
+#include "cli/common/api_token.h"
+#include "cli/exercise/probe.h"
+#include "cli/exercise/workload.h"
+#include "common/check.h"
+#include "common/mem.h"
+#include "scheduler/backup/curl_lib.h"
+
+#include <poll.h>
+#include <pthread.h>
+#include <stdatomic.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+enum {
+    ANSWER_MS = 2000, /* for a request, so that a hanging instance does not stop the next ones */
+    STREAM_US = 100000,
+    FIRST_MS = 15000,
+    TOKEN_SPARE_MS = 30 * 60 * 1000,
+    LEAK_MS = 5000,
+    HEAD_BYTES_MAX = 2048,
+    STATUS_AT = sizeof "HTTP/1.1",
+};
+
+enum lane_kind { LANE_REQUESTS, LANE_EVENTS, LANE_SOCKET, LANES };
+
+static const struct {
+    const char *name, *line, *headers;
+    long status;
+} kinds[LANES] = {{"requests", "POST /", "Content-Length: 0\r\nConnection: close\r\n", 204},
+                  {"event stream", "GET /events", "Connection: close\r\n", 200},
+                  {"WebSocket", "GET /socket",
+                   "Connection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\n"
+                   "Sec-WebSocket-Key: " PROBE_SOCKET_KEY "\r\n",
+                   101}};
+
+struct lane {
+    struct web_load *load;
+    enum lane_kind kind;
+    pthread_t thread;
+    uint64_t interval_us;
+    struct samples samples;
+    uint64_t cuts;
+};
+
+struct web_load {
+    const struct trial *trial;
+    struct client *client;
+    const char *url, *host;
+    const char *ca; /* NULL: the system's CAs */
+    char token[API_TOKEN_STRING_BYTES];
+    atomic_bool stopping;
+    struct lane lanes[LANES];
+};
+
+/* ---- Connections. libcurl resolves the name, and does TLS. ---- */
+
+static bool say(CURL *easy, const char *text)
+{
+    size_t sent = 0;
+    return curl_lib.easy_send(easy, text, strlen(text), &sent) == CURLE_OK && sent == strlen(text);
+}
+
+/* Returns the number of bytes, 0 if none came in time, and -1 at the end of the connection. */
+static long hear(CURL *easy, char *out, size_t size, int within_ms)
+{
+    curl_socket_t fd = CURL_SOCKET_BAD;
+    size_t got = 0;
+    CURLcode code = curl_lib.easy_recv(easy, out, size, &got);
+    (void)curl_lib.easy_getinfo(easy, CURLINFO_ACTIVESOCKET, &fd);
+    while (code == CURLE_AGAIN &&
+           poll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1, within_ms) > 0) {
+        code = curl_lib.easy_recv(easy, out, size, &got);
+    }
+    return code == CURLE_AGAIN ? 0 : code == CURLE_OK && got > 0 ? (long)got : -1;
+}
+
+static struct status head_exchange(const struct web_load *w, enum lane_kind kind, CURL *easy,
+                                   struct errmsg *msg)
+{
+    char head[HEAD_BYTES_MAX];
+    (void)snprintf(head, sizeof head, "%s HTTP/1.1\r\nHost: %s\r\nSkep-Token: %s\r\n%s\r\n",
+                   kinds[kind].line, w->host, w->token, kinds[kind].headers);
+    const long size = say(easy, head) ? hear(easy, head, sizeof head - 1, ANSWER_MS) : -1;
+    if (size <= (long)STATUS_AT) {
+        return status_fail(msg, STATUS_TIMEOUT, "no response");
+    }
+    head[size] = '\0';
+    const long status = strtol(head + STATUS_AT, NULL, 10);
+    return status == kinds[kind].status ? status_ok()
+                                        : status_fail(msg, STATUS_FAILED, "status %ld", status);
+}
+
+/* Sends the lane's request, and reads the head of the response. UNAVAILABLE: no connection. */
+static struct status request_open(const struct web_load *w, enum lane_kind kind, CURL **out,
+                                  struct errmsg *msg)
+{
+    CURL *easy = mem_must(curl_lib.easy_init());
+    (void)curl_lib.easy_setopt(easy, CURLOPT_URL, w->url);
+    (void)curl_lib.easy_setopt(easy, CURLOPT_CONNECT_ONLY, 1L);
+    (void)curl_lib.easy_setopt(easy, CURLOPT_NOSIGNAL, 1L);
+    (void)curl_lib.easy_setopt(easy, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
+    (void)curl_lib.easy_setopt(easy, CURLOPT_HTTPPROXYTUNNEL, 1L);
+    (void)curl_lib.easy_setopt(easy, CURLOPT_CONNECTTIMEOUT_MS, (long)ANSWER_MS);
+    if (strncmp(w->url, "http:", strlen("http:")) == 0) {
+        (void)curl_lib.easy_setopt(easy, CURLOPT_PROXY, ""); /* It is on this machine. */
+    } else if (w->ca != NULL) {
+        (void)curl_lib.easy_setopt(easy, CURLOPT_CAINFO, w->ca);
+    }
+    const CURLcode code = curl_lib.easy_perform(easy);
+    const struct status s =
+        code == CURLE_OK
+            ? head_exchange(w, kind, easy, msg)
+            : status_fail(
+                  msg, code == CURLE_PEER_FAILED_VERIFICATION ? STATUS_DENIED : STATUS_UNAVAILABLE,
+                  "%s", curl_lib.easy_strerror(code));
+    *out = status_is_ok(s) && kind != LANE_REQUESTS ? easy : NULL;
+    if (*out == NULL) {
+        curl_lib.easy_cleanup(easy);
+    }
+    return s;
+}
+
+/* ---- The lanes' threads ---- */
+
+/* Whether anything has arrived. Closes a stream that has ended. */
+static bool stream_step(struct lane *l, CURL **easy)
+{
+    char data[HEAD_BYTES_MAX];
+    const bool sent = l->kind != LANE_SOCKET || say(*easy, PROBE_FRAME);
+    const long size = sent ? hear(*easy, data, sizeof data, 2 * STREAM_US / 1000) : -1;
+    if (size < 0) {
+        l->cuts++;
+        curl_lib.easy_cleanup(*easy);
+        *easy = NULL;
+    }
+    return size > 0;
+}
+
+static void *lane_run(void *data)
+{
+    struct lane *l = data;
+    const struct trial *t = l->load->trial;
+    CURL *easy = NULL;
+    while (!atomic_load(&l->load->stopping) && samples_add(&l->samples, trial_now_us(t))) {
+        struct sample *s = &l->samples.items[l->samples.count - 1];
+        s->succeeded = easy != NULL ? stream_step(l, &easy)
+                                    : status_is_ok(request_open(l->load, l->kind, &easy, NULL));
+        s->failed = !s->succeeded;
+        s->sent_us = s->planned_us;
+        s->answered_us = trial_now_us(t);
+        if (s->answered_us < s->sent_us + l->interval_us) {
+            (void)usleep((useconds_t)(s->sent_us + l->interval_us - s->answered_us));
+        }
+    }
+    if (easy != NULL) {
+        curl_lib.easy_cleanup(easy);
+    }
+    return NULL;
+}
+
+/* ---- Starting and finishing ---- */
+
+/* The gateway learns of the function a moment after the deploy. Its certificate is from a public CA
+ * or from the cluster's. */
+static struct status first_request(struct web_load *w, struct cli *cli, struct errmsg *msg)
+{
+    const struct context *context = NULL;
+    const uint64_t until_us = trial_now_us(w->trial) + FIRST_MS * UINT64_C(1000);
+    CURL *none;
+    TRY(context_find(cli->contexts, cli->options.context, &context, msg));
+    struct status s = request_open(w, LANE_REQUESTS, &none, msg);
+    w->ca = s.code == STATUS_DENIED ? context->ca : NULL;
+    for (bool again = w->ca != NULL;
+         (again || s.code == STATUS_FAILED || s.code == STATUS_TIMEOUT) &&
+         trial_now_us(w->trial) < until_us;
+         again = false) {
+        client_pause(w->client, STREAM_US / 1000);
+        s = request_open(w, LANE_REQUESTS, &none, msg);
+    }
+    return status_prefix(msg, s, "%s", w->url);
+}
+
+static struct status web_prepare(struct web_load *w, struct cli *cli, struct trial *t,
+                                 struct errmsg *msg)
+{
+    const struct api_token_wish wish = {.name = "",
+                                        .role = "",
+                                        .scope = "",
+                                        .personal = true,
+                                        .for_ms = TOKEN_SPARE_MS + exercise_length_ms(t->exercise)};
+    TRY(curl_lib_load(msg));
+    TRY(probe_web_deploy(cli, w->client, t, &w->url, msg));
+    const char *host = strstr(w->url, "//") + 2;
+    w->host = trial_text(t, "%.*s", (int)strcspn(host, "/"), host);
+    TRY(api_token_create(w->client, &wish, w->token, msg));
+    return first_request(w, cli, msg);
+}
+
+static void web_free(struct web_load *w)
+{
+    mem_wipe(w->token, sizeof w->token);
+    mem_free(w);
+}
+
+struct web_load *web_load_start(struct cli *cli, struct client *c, struct trial *t)
+{
+    const uint64_t rate_milli = t->exercise->load.web_milli;
+    struct errmsg msg = {.text = ""};
+    if (rate_milli == 0) {
+        return NULL;
+    }
+    struct web_load *w = mem_must(mem_zalloc(1, sizeof *w));
+    w->trial = t;
+    w->client = c;
+    if (!status_is_ok(web_prepare(w, cli, t, &msg))) {
+        trial_note(t, "No load went through a gateway: %s.", msg.text);
+        t->without_gateway = true;
+        web_free(w);
+        return NULL;
+    }
+    for (enum lane_kind kind = 0; kind < LANES; kind++) {
+        struct lane *l = &w->lanes[kind];
+        *l = (struct lane){.load = w,
+                           .kind = kind,
+                           .interval_us =
+                               kind == LANE_REQUESTS ? 1000000000 / rate_milli : STREAM_US};
+        CHECK(pthread_create(&l->thread, NULL, lane_run, l) == 0);
+    }
+    return w;
+}
+
+void web_load_finish(struct web_load *w, struct trial *t)
+{
+    uint64_t cuts = 0, slots = 0;
+    if (w == NULL) {
+        return;
+    }
+    atomic_store(&w->stopping, true);
+    for (struct lane *l = w->lanes; l < w->lanes + LANES; l++) {
+        CHECK(pthread_join(l->thread, NULL) == 0);
+        struct subject *s = workload_add(t, SUBJECT_GATEWAY, kinds[l->kind].name);
+        subject_measure(s, t, &l->samples, l->interval_us);
+        if (l->kind == LANE_REQUESTS) {
+            s->limit = t->exercise->criteria[CRITERION_RTO];
+        } else {
+            s->failed = l->cuts; /* A pause is no failure of a stream. */
+        }
+        cuts += l->cuts;
+        samples_close(&l->samples);
+    }
+    trial_measured(t, CRITERION_CUT, cuts);
+    if (probe_web_slots(w->client, LEAK_MS, &slots)) {
+        trial_measured(t, CRITERION_LEAKED, slots);
+    }
+    web_free(w);
+}

@@ -1,0 +1,55 @@
+#include "scheduler/core/model/outages.h"
+
+#include "scheduler/core/invocations/attempts.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
+#include "scheduler/core/model/nodes.h"
+#include "scheduler/core/model/usage.h"
+
+enum { LATELY_US = 10000000 };
+
+struct outage_span outages_worst(struct core_time now, const struct outages *o)
+{
+    const bool is_longer = o->longest.to_us - o->longest.from_us > o->open.to_us - o->open.from_us;
+    return is_longer && now.mono_us - o->longest.to_us < LATELY_US ? o->longest : o->open;
+}
+
+static void span_extend(struct outages *o, uint64_t from_us, uint64_t now_us)
+{
+    from_us = from_us > o->success_us ? from_us : o->success_us;
+    o->open.from_us = o->open.to_us != 0 && o->open.from_us < from_us ? o->open.from_us : from_us;
+    o->open.to_us = now_us;
+}
+
+void outages_note_end(struct core_time now, struct function_state *f, const struct usage_end *end)
+{
+    struct outages *o = &f->outages;
+    const struct attempt *a = end->attempt;
+    if (end->code == STATUS_OK && (a == NULL || !attempt_has_failed(a, end->code))) {
+        o->successes++;
+        o->success_us = now.mono_us;
+        o->longest = o->open.to_us != 0 ? outages_worst(now, o) : o->longest;
+        o->open = (struct outage_span){0};
+    } else if (end->code != STATUS_CANCELED) {
+        /* A handler that fails has worked until then. */
+        const bool waited = end->code == STATUS_UNKNOWN || end->code == STATUS_TIMEOUT;
+        o->errors += !end->durable;
+        span_extend(o, waited && end->since_us != 0 ? end->since_us : now.mono_us, now.mono_us);
+    }
+}
+
+void outages_look(struct core_time now, struct function_state *f, bool jobs_wait)
+{
+    const bool may_start = f->side->starting > 0 || (f->pending_us == 0 && f->side->failures == 0);
+    const bool is_cold_start =
+        may_start && f->side->ready + f->bounds.min + f->outages.open.to_us == 0;
+    if ((f->queued + f->named + f->pinned == 0 && !jobs_wait) || is_cold_start) {
+        return;
+    }
+    for (const struct instance *i = f->instances; i != NULL; i = i->next) {
+        if (i->state == INSTANCE_READY && node_ready(i->node)) {
+            return;
+        }
+    }
+    span_extend(&f->outages, now.mono_us, now.mono_us);
+}

@@ -1,0 +1,81 @@
+/* What exercises ask about functions: `outages` has those that they have had, and `stranded` lists
+ * the functions with traffic that would have one without some nodes. */
+#include "scheduler/core/access/access_rows.h"
+#include "scheduler/core/access/gate.h"
+#include "scheduler/core/base/answer_table.h"
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
+#include "scheduler/core/model/nodes.h"
+#include "scheduler/core/scaling/pool_fit.h"
+
+#include <string.h>
+
+enum { TRAFFIC_US = 60000000 };
+
+struct status ask_outages(const struct core *c, const struct query *q, struct table *t,
+                          struct errmsg *msg)
+{
+    (void)q;
+    (void)msg;
+    for (const struct function_state *f = c->functions; f != NULL; f = f->hh.next) {
+        const struct outages *o = &f->outages;
+        if (f->current == NULL || o->successes + o->open.to_us == 0 || !gate_sees(c, f->name)) {
+            continue;
+        }
+        const struct outage_span worst = outages_worst(t->now, o);
+        row_begin(t);
+        put(t, "name", VALUE_TEXT, f->name);
+        put_number(t, "successes", o->successes);
+        put_number(t, "errors", o->errors);
+        put_number(t, "outage_ms", (worst.to_us - worst.from_us) / 1000);
+        put_number(t, "outage_ago_ms",
+                   worst.to_us == 0 ? 0 : (t->now.mono_us - worst.to_us) / 1000);
+        put_bool(t, "outage_open", o->open.to_us != 0 && worst.to_us == o->open.to_us);
+    }
+    return status_ok();
+}
+
+static bool is_listed(const char *list, const char *name)
+{
+    const size_t size = strlen(name);
+    for (const char *at = list; (at = strstr(at, name)) != NULL; at++) {
+        if ((at == list || at[-1] == ',') && (at[size] == '\0' || at[size] == ',')) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool is_stranded(const struct core *c, const struct function_state *f, const char *nodes)
+{
+    for (const struct instance *i = f->instances; i != NULL; i = i->next) {
+        if (!is_listed(nodes, i->node->name)) {
+            return false;
+        }
+    }
+    for (const struct node *n = c->nodes; n != NULL; n = n->hh.next) {
+        if (node_ready(n) && fleet_failing_empty(f->group, n->placed) == 0 &&
+            !is_listed(nodes, n->name)) {
+            return false;
+        }
+    }
+    return !pool_prospect_of(c, f).fits;
+}
+
+struct status ask_stranded(const struct core *c, const struct query *q, struct table *t,
+                           struct errmsg *msg)
+{
+    (void)msg;
+    for (const struct function_state *f = c->functions; f != NULL; f = f->hh.next) {
+        const uint64_t success_us = f->outages.success_us;
+        const bool has_traffic = f->slots + f->connections > 0 ||
+                                 (success_us != 0 && t->now.mono_us - success_us < TRAFFIC_US);
+        if (f->current != NULL && f->instances != NULL && has_traffic && gate_sees(c, f->name) &&
+            is_stranded(c, f, q->node == NULL ? "" : q->node)) {
+            row_begin(t);
+            put(t, "name", VALUE_TEXT, f->name);
+        }
+    }
+    return status_ok();
+}
