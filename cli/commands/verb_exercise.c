@@ -1,6 +1,5 @@
 /* skep exercise plan, run, stop and list. */
 #include "cli/dev/dev_folder.h"
-#include "cli/exercise/checks.h"
 #include "cli/exercise/conductor.h"
 #include "cli/exercise/exercise_source.h"
 #include "cli/exercise/orders.h"
@@ -136,9 +135,7 @@ static int plan_run(struct stage *stage)
     if (stage->cli->options.scale != NULL) {
         trial_note(t, "The file's durations were multiplied by %s.", stage->cli->options.scale);
     }
-    checks_guard(t); /* A plan runs no command. */
-    trial_plan_judge(t);
-    s = t->verdict == VERDICT_REFUSED ? s : conductor_run(stage, directory, &msg);
+    s = conductor_run(stage, directory, &msg);
     if (t->verdict == VERDICT_REFUSED) {
         return stage->cli->json ? plan_show(stage) : refusal_print(t);
     }

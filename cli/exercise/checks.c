@@ -36,6 +36,7 @@ struct checks {
     const struct trial *trial;
     pthread_t thread;
     atomic_bool stopping;
+    const atomic_bool *interrupted;
     pthread_mutex_t lock; /* of `each`, while the thread runs */
     struct checker each[EXERCISE_CHECKS_MAX];
     size_t count;
@@ -106,7 +107,8 @@ static void failure_describe(const struct command_run *r, int result, const char
 }
 
 /* Returns whether the command still runs. Its process group ends with it. */
-static bool command_look(struct checker *k, struct command_run *r, uint64_t now_us)
+static bool command_look(struct checker *k, struct command_run *r, uint64_t now_us,
+                         bool interrupted)
 {
     siginfo_t ended = {0};
     struct stat output = {0};
@@ -114,13 +116,14 @@ static bool command_look(struct checker *k, struct command_run *r, uint64_t now_
     (void)waitid(P_PID, (id_t)r->pid, &ended, WEXITED | WNOHANG | WNOWAIT);
     (void)fstat(r->errors, &output);
     const bool late = now_us - k->samples.items[r->sample].planned_us > k->spec->timeout_ms * 1000;
-    if (ended.si_pid == 0 && !late && output.st_size <= OUTPUT_BYTES_MAX) {
+    if (ended.si_pid == 0 && !late && !interrupted && output.st_size <= OUTPUT_BYTES_MAX) {
         return true;
     }
     (void)kill(-r->pid, SIGKILL);
     const int result = child_wait(r->pid);
     failure_describe(r, result,
                      ended.si_pid != 0 ? NULL
+                     : interrupted     ? "it was interrupted"
                      : late            ? "it timed out"
                                        : "it wrote over 1 MiB to stderr",
                      text);
@@ -144,7 +147,8 @@ static void *checks_run(void *data)
                 command_start(k, now_us);
             }
             for (struct command_run *r = k->runs; r < k->runs + RUNNING_MAX; r++) {
-                runs = (r->pid != 0 && command_look(k, r, now_us)) || runs;
+                runs = (r->pid != 0 && command_look(k, r, now_us, atomic_load(c->interrupted))) ||
+                       runs;
             }
         }
         pthread_mutex_unlock(&c->lock);
@@ -155,10 +159,11 @@ static void *checks_run(void *data)
 
 /* ---- The run ---- */
 
-static struct checks *checks_new(const struct trial *t)
+static struct checks *checks_new(const struct trial *t, const atomic_bool *interrupted)
 {
     struct checks *c = mem_must(mem_zalloc(1, sizeof *c));
     c->trial = t;
+    c->interrupted = interrupted;
     for (; c->count < t->exercise->checks_count; c->count++) {
         c->each[c->count].spec = &t->exercise->checks[c->count];
     }
@@ -175,12 +180,12 @@ static void checks_free(struct checks *c)
     mem_free(c);
 }
 
-void checks_guard(struct trial *t)
+void checks_guard(struct trial *t, const atomic_bool *interrupted)
 {
     if (t->exercise->checks_count == 0) {
         return;
     }
-    struct checks *c = checks_new(t);
+    struct checks *c = checks_new(t, interrupted);
     atomic_store(&c->stopping, true);
     (void)checks_run(c);
     const struct checker *k = c->each;
@@ -193,12 +198,12 @@ void checks_guard(struct trial *t)
     checks_free(c);
 }
 
-struct checks *checks_start(struct trial *t)
+struct checks *checks_start(struct trial *t, const atomic_bool *interrupted)
 {
     if (t->exercise->checks_count == 0) {
         return NULL;
     }
-    struct checks *c = checks_new(t);
+    struct checks *c = checks_new(t, interrupted);
     CHECK(pthread_create(&c->thread, NULL, checks_run, c) == 0);
     return c;
 }

@@ -8,14 +8,17 @@
 
 #include "cli/exercise/trial.h"
 
+#include <stdatomic.h>
+
+/* Once *interrupted is set, running commands are killed. */
 struct checks;
 
 /* The command as a person would type it. */
 const char *check_text(struct trial *t, const struct exercise_check *k);
 /* Runs each check once, and adds the guard `checks`. */
-void checks_guard(struct trial *t);
+void checks_guard(struct trial *t, const atomic_bool *interrupted);
 /* NULL: the exercise has no checks. The trial is borrowed until checks_finish. */
-struct checks *checks_start(struct trial *t);
+struct checks *checks_start(struct trial *t, const atomic_bool *interrupted);
 /* The name of a check that has failed since the start; NULL: none has. */
 const char *checks_failed(struct checks *c);
 /* Whether a check is failing, and may still recover within its limit. */

@@ -13,6 +13,7 @@
 #include "cli/exercise/user_traffic.h"
 #include "cli/exercise/verdict.h"
 #include "cli/exercise/web_load.h"
+#include "cli/exercise/workload.h"
 
 #include <signal.h>
 #include <string.h>
@@ -417,7 +418,7 @@ static void live_run(struct conductor *c)
     const bool counted =
         t->exercise->criteria[CRITERION_DEAD].set &&
         status_is_ok(user_dead_read(c->link, trial_function(t), &dead_before, NULL));
-    c->checks = checks_start(t);
+    c->checks = checks_start(t, &interrupted);
     steps_run(c);
     const char *unproven = counted ? retries_await(c) : NULL;
     t->ended_us = trial_now_us(t);
@@ -431,7 +432,8 @@ static void live_run(struct conductor *c)
     if (counted && status_is_ok(user_dead_read(c->link, trial_function(t), &dead, NULL))) {
         trial_measured(t, CRITERION_DEAD, dead > dead_before ? dead - dead_before : 0);
     }
-    if (unproven != NULL && verdict_of_criterion(t, CRITERION_DEAD) != VERDICT_FAILED) {
+    if (unproven != NULL && verdict_of_criterion(t, CRITERION_DEAD) != VERDICT_FAILED &&
+        workload_with(t, VERDICT_FAILED)[0] == '\0') {
         trial_decide(t, VERDICT_NOT_MEASURED, "%s", unproven);
     }
 }
@@ -465,6 +467,11 @@ struct status conductor_run(struct stage *stage, const char *directory, struct e
                           .link = &stage->link,
                           .observer = {.trial = t, .link = &stage->link, .plan = &stage->view}};
     signals_catch();
+    checks_guard(t, &interrupted); /* A plan runs no command. */
+    trial_plan_judge(t);
+    if (t->verdict == VERDICT_REFUSED) {
+        return status_ok();
+    }
     struct status s = orders_begin(c.link, t, msg);
     if (orders_is_refusal(s, msg)) {
         trial_decide(t, VERDICT_REFUSED, "%s", msg->text);
@@ -476,7 +483,7 @@ struct status conductor_run(struct stage *stage, const char *directory, struct e
     if (t->exercise->procedure == PROCEDURE_STEPS) {
         live_run(&c);
     } else {
-        c.checks = checks_start(t);
+        c.checks = checks_start(t, &interrupted);
         procedure_run(stage->cli, stage->client, t, &interrupted);
         t->ended_us = trial_now_us(t);
         if (c.checks != NULL && t->exercise->procedure != PROCEDURE_NODE_STOLEN) {

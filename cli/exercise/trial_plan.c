@@ -221,7 +221,7 @@ static struct status guards_make(struct trial *t, const struct view *v, struct l
     }
     if (e->guards.user_errors.set) {
         uint64_t share = 0;
-        TRY(user_errors_read(link, trial_function(t), CLIENT_CONNECT_MS, &share, msg));
+        TRY(user_errors_read(link, t, CLIENT_CONNECT_MS, &share, msg));
         amount_guard(t, "user_errors", AMOUNT_SHARE, e->guards.user_errors.value, share, false);
     }
     return status_ok();

@@ -22,7 +22,9 @@ struct user_function {
     uint64_t ok, failed;              /* from the first fault on */
     uint64_t ok_early, failed_early;  /* in the run, before that */
     uint64_t outage_us;
-    bool down, failed_before;
+    bool unproven; /* nothing has succeeded since its last failure */
+    bool down;     /* and that was a moment ago */
+    bool failed_before;
     UT_hash_handle hh;
 };
 
@@ -61,8 +63,8 @@ static void outage_take(struct user_function *f, const struct trial *t, const st
     uint64_t us = record_number(row, "outage_ms") * 1000;
     us = us < most_us ? us : most_us;
     f->outage_us = us > f->outage_us ? us : f->outage_us;
-    f->down =
-        record_is(row, "outage_open", "true") && us > 0 && ago_us < DOWN_MS_MAX * UINT64_C(1000);
+    f->unproven = record_is(row, "outage_open", "true") && most_us > 0;
+    f->down = f->unproven && ago_us < DOWN_MS_MAX * UINT64_C(1000);
 }
 
 static void share_judge(struct trial *t, uint64_t share, const char *whose)
@@ -104,8 +106,11 @@ void user_functions_take(struct user_functions *u, struct trial *t, const struct
     f->ok += ok;
     f->failed += failed;
     outage_take(f, t, row);
-    if (excuse_of(t, f) == NULL) {
-        share_judge(t, user_errors_share(f->failed, f->failed + f->ok), name);
+    /* The calls that were running when a fault began say nothing about the recovery. */
+    const bool may_recover =
+        trial_now_us(t) - t->during_us < t->exercise->criteria[CRITERION_RTO].value * 1000;
+    if (excuse_of(t, f) == NULL && !may_recover) {
+        share_judge(t, user_errors_share(f->failed, f->failed + f->ok + f->ok_early), name);
     }
 }
 
@@ -138,8 +143,7 @@ void user_functions_read(struct user_functions *u, struct trial *t, struct leade
         u->read_us = trial_now_us(t);
     } else if (!leader_link_may_pass(s)) {
         u->leader_is_old = true;
-        if (limit->set &&
-            status_is_ok(user_errors_read(link, trial_function(t), timeout_ms, &share, NULL))) {
+        if (limit->set && status_is_ok(user_errors_read(link, t, timeout_ms, &share, NULL))) {
             share_judge(t, share, "all functions");
         }
     }
@@ -178,7 +182,8 @@ void user_functions_finish(struct user_functions *u, struct trial *t)
             s->limit = t->exercise->criteria[CRITERION_RTO];
             s->ok = f->ok;
             s->failed = f->failed;
-            s->outage = (struct outage){.us = f->outage_us, .over = !f->down};
+            s->outage = (struct outage){.us = f->outage_us,
+                                        .over = !f->down && (!f->unproven || f->ok > 0)};
         }
         mem_free(f);
     }

@@ -1,6 +1,7 @@
 #include "cli/exercise/user_traffic.h"
 
 #include "cli/exercise/measure.h"
+#include "cli/exercise/targets.h"
 
 enum {
     CALLS_MIN = 20,
@@ -8,6 +9,7 @@ enum {
 };
 
 struct sum {
+    const struct trial *trial;
     const char *function;
     uint64_t calls, failures;
 };
@@ -20,17 +22,18 @@ uint64_t user_errors_share(uint64_t failures, uint64_t calls)
 static void errors_add(void *data, const struct record *row)
 {
     struct sum *sum = data;
-    if (!probe_is(record_value(row, "name")) &&
-        (sum->function == NULL || !record_is(row, "name", sum->function))) {
+    const char *name = record_value(row, "name");
+    if (!probe_is(name) && !exercise_excepts(sum->trial->exercise, name) &&
+        !trial_has_target(sum->trial, TARGET_FUNCTION, name)) {
         sum->calls += record_number(row, "lately_calls");
         sum->failures += record_number(row, "lately_failures");
     }
 }
 
-struct status user_errors_read(struct leader_link *link, const char *spared, uint32_t timeout_ms,
+struct status user_errors_read(struct leader_link *link, const struct trial *t, uint32_t timeout_ms,
                                uint64_t *share, struct errmsg *msg)
 {
-    struct sum sum = {.function = spared};
+    struct sum sum = {.trial = t};
     TRY(leader_link_rows(link, (struct query){.what = "recent_functions", .name = ""}, timeout_ms,
                          errors_add, &sum, msg));
     *share = user_errors_share(sum.failures, sum.calls);

@@ -90,9 +90,11 @@ void workload_apply(struct trial *t)
     for (size_t i = 0; i < t->subjects_count && t->steps_count > 0 && limit.set; i++) {
         const struct subject *s = &t->subjects[i];
         const uint64_t ms = (s->outage.us + 999) / 1000;
-        /* Without a load, the subjects alone give the value. */
-        if (s->excuse == NULL && s->limit.set && s->limit.value == limit.value &&
-            (value->set ? ms > value->value : !exercise_has_load(t->exercise))) {
+        if (s->excuse == NULL && !value->set && !exercise_has_load(t->exercise)) {
+            trial_measured(t, CRITERION_RTO, 0); /* The subjects alone give the value. */
+        }
+        if (s->excuse == NULL && s->limit.set && s->limit.value == limit.value && value->set &&
+            ms > value->value) {
             trial_measured(t, CRITERION_RTO, ms);
         }
     }

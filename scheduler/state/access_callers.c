@@ -101,23 +101,52 @@ static bool applies_to(const struct access_binding *b, const struct catalog_revi
     return b->revisions_count == 0 || at < b->revisions_count;
 }
 
-/* A binding that gives the revision one of the rights. Without a revision: a granted binding. */
+/* The longest binding that gives the revision one of the rights. Without a revision, only granted
+ * bindings count. */
 static const struct access_binding *binding_giving(const struct access *a,
                                                    const struct access_user *u,
                                                    const struct nested_request *r,
                                                    const struct access_scope *callee)
 {
+    const struct access_binding *best = NULL;
     for (const struct access_holding *h = u == NULL ? NULL : u->holdings; h != NULL;
          h = h->hh.next) {
         for (const struct access_binding *b = h->bindings; b != NULL; b = b->next) {
             if ((b->caller[0] == '\0' || (r->from != NULL && applies_to(b, r->from))) &&
                 access_binding_live(b, r->at_ms) && access_scope_holds(&b->scope, callee) &&
-                (access_role_usable(a, b->role, &b->scope, callee) & r->rights) != 0) {
-                return b;
+                (access_role_usable(a, b->role, &b->scope, callee) & r->rights) != 0 &&
+                (best == NULL || b->until_ms - 1 > best->until_ms - 1)) {
+                best = b;
             }
         }
     }
-    return NULL;
+    return best;
+}
+
+const struct access_binding *access_caller_binding(const struct catalog *c,
+                                                   const struct access_user *u, uint32_t rights,
+                                                   const struct access_scope *callee,
+                                                   uint64_t at_ms)
+{
+    const struct catalog_function *f = NULL;
+    for (const struct access_holding *h = u->holdings; h != NULL && f == NULL; h = h->hh.next) {
+        for (const struct access_binding *b = h->bindings; b != NULL && f == NULL; b = b->next) {
+            f = catalog_function_find(c, b->caller);
+        }
+    }
+    const struct nested_request r = {
+        .from = f == NULL ? NULL : catalog_current(f), .rights = rights, .at_ms = at_ms};
+    return u->suspended ? NULL : binding_giving(&c->access, u, &r, callee);
+}
+
+bool access_caller_binding_serves(const struct catalog *c, const struct access_binding *b)
+{
+    const struct catalog_function *f = catalog_function_find(c, b->caller);
+    const struct catalog_revision *r = f == NULL ? NULL : f->revisions;
+    while (r != NULL && !(applies_to(b, r) && revision_history_may_serve(f, r))) {
+        r = r->next;
+    }
+    return f == NULL || r != NULL;
 }
 
 bool access_caller_is_granted(const struct access *a, const char *function,
@@ -361,8 +390,11 @@ static void callee_bind(struct catalog *c, const struct command *cmd,
     struct access_binding *b =
         has_deployers(c) ? shared_find(&c->access, function, scope, &t) : had;
     const bool known = b != NULL && strcmp(b->by, t.by) == 0 && access_binding_live(b, c->time_ms);
-    if (b == NULL && status_is_ok(namespace_fits(c, STORED_BINDINGS,
-                                                 access_scope_namespace(&own).text, 1, msg))) {
+    /* The history bounds the further bindings of one callee. */
+    const bool is_further = has_deployers(c) && bindings_in(&c->access, function, scope) != NULL;
+    if (b == NULL &&
+        (is_further || status_is_ok(namespace_fits(c, STORED_BINDINGS,
+                                                   access_scope_namespace(&own).text, 1, msg)))) {
         b = deployed_add(c, function, scope);
         if (b == NULL) {
             (void)status_fail(msg, STATUS_OK,
@@ -459,7 +491,8 @@ static void delegated_update(struct catalog *c, struct errmsg *msg)
         const bool was_live = access_binding_live(b, c->time_ms);
         const uint64_t until_ms = right_end_ms(c, b->by, &b->scope, c->time_ms);
         b->until_ms = was_live || until_ms != c->time_ms ? until_ms : b->until_ms;
-        if (was_live && !access_binding_live(b, c->time_ms) && ended++ == 0) {
+        if (was_live && !access_binding_live(b, c->time_ms) && access_caller_binding_serves(c, b) &&
+            ended++ == 0) {
             first = b;
         }
     }
@@ -584,7 +617,7 @@ static struct terms earlier_terms(const struct catalog *from, const struct catal
                : terms_of(from, actor, scope);
 }
 
-static void callee_adopt(struct catalog *c, const struct catalog *from,
+static void callee_adopt(struct catalog *c, const struct catalog *from, bool same_users,
                          const struct catalog_revision *r, const struct access_scope *scope)
 {
     const char *function = r->spec.name;
@@ -597,9 +630,11 @@ static void callee_adopt(struct catalog *c, const struct catalog *from,
         deployed_find(&c->access, r, scope) != NULL) {
         return;
     }
-    const struct access_binding *had = there == NULL || there->suspended
-                                           ? NULL
-                                           : binding_giving(&from->access, there, &call, scope);
+    const struct access_binding *had =
+        there == NULL || there->suspended ? NULL
+        : has_deployers(c)
+            ? binding_giving(&from->access, there, &call, scope)
+            : access_binding_giving(&from->access, there, call.rights, scope, c->time_ms);
     const bool could = has_callers(from) && from != c
                            ? had != NULL
                            : change_since(&from->access, r, scope, true) == NULL;
@@ -611,10 +646,10 @@ static void callee_adopt(struct catalog *c, const struct catalog *from,
     struct terms t = !has_deployers(c) ? (struct terms){"", false, had == NULL ? 0 : had->until_ms}
                      : had != NULL     ? (struct terms){had->by, had->delegated, had->until_ms}
                                        : earlier_terms(from, r, scope);
-    if (from == c) {
+    if (same_users && had == NULL) {
         t.until_ms = 0; /* delegated_update sets the end, and reports it. */
-    } else if (!is_private && right_end_ms(c, t.by, scope, c->time_ms) == c->time_ms) {
-        t.delegated = false; /* The restore has not brought the deployer's right. */
+    } else if (!same_users && !is_private) {
+        t.delegated = false; /* The deployer's name may be another person's here. */
     }
     struct access_binding *b =
         has_deployers(c) ? shared_find(&c->access, function, scope, &t) : NULL;
@@ -647,7 +682,19 @@ static void revisions_list(struct catalog *c)
     }
 }
 
-void access_callers_adopt(struct catalog *c, const struct catalog *from, struct errmsg *msg)
+/* Whether the leader may roll back to r by itself: it is the newest revision that has served. */
+static bool is_fallback(const struct catalog_function *f, const struct catalog_revision *r)
+{
+    const struct catalog_revision *newest = NULL;
+    for (const struct catalog_revision *each = f->revisions; each != catalog_current(f);
+         each = each->next) {
+        newest = !each->rolled_back && proof_may_have_served(each->proof) ? each : newest;
+    }
+    return r == newest;
+}
+
+void access_callers_adopt(struct catalog *c, const struct catalog *from, bool same_users,
+                          struct errmsg *msg)
 {
     struct access_scope scope;
     revisions_list(c);
@@ -656,9 +703,10 @@ void access_callers_adopt(struct catalog *c, const struct catalog *from, struct 
         const struct catalog_revision *last = revision_history_replaced(f);
         for (const struct catalog_revision *r = f->revisions; r != NULL; r = r->next) {
             for (size_t at = 0; at < r->spec.calls_count; at++) {
-                if ((r == last || revision_history_may_serve(f, r)) &&
+                if ((r == last || revision_history_may_serve(f, r) ||
+                     (has_deployers(c) && is_fallback(f, r))) &&
                     callee_take(from, &r->spec, at, &scope)) {
-                    callee_adopt(c, from, r, &scope);
+                    callee_adopt(c, from, same_users, r, &scope);
                 }
             }
         }
@@ -671,7 +719,7 @@ void access_callers_adopt(struct catalog *c, const struct catalog *from, struct 
 void access_callers_upgrade(struct catalog *c, uint32_t earlier, struct errmsg *msg)
 {
     if (earlier < ACCESS_VERSION_PRINCIPALS) {
-        access_callers_adopt(c, c, msg);
+        access_callers_adopt(c, c, true, msg);
     } else {
         revisions_list(c);
     }

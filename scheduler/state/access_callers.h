@@ -29,6 +29,13 @@ NODISCARD struct status access_caller_name_check(const struct catalog *c, const 
 /* Whether the function has a granted binding that lets it call the callee. */
 bool access_caller_is_granted(const struct access *a, const char *function,
                               const struct access_scope *callee, uint64_t at_ms);
+/* The longest binding that gives the current revision of the function u one of the rights. */
+const struct access_binding *access_caller_binding(const struct catalog *c,
+                                                   const struct access_user *u, uint32_t rights,
+                                                   const struct access_scope *callee,
+                                                   uint64_t at_ms);
+/* False for a deployed binding whose revisions get no more invocations. */
+bool access_caller_binding_serves(const struct catalog *c, const struct access_binding *b);
 
 struct nested_request {
     const struct catalog_revision *from;
@@ -46,8 +53,10 @@ NODISCARD struct status access_caller_check(const struct catalog *c, const struc
 
 /* Follows any command that has succeeded, and appends to msg which calls end. */
 void access_callers_follow(struct catalog *c, const struct command *cmd, struct errmsg *msg);
-/* Gives the functions of `from`, a restored state, the calls that they could make there. */
-void access_callers_adopt(struct catalog *c, const struct catalog *from, struct errmsg *msg);
+/* Gives the functions of `from`, a restored state, the calls that they could make there.
+ * same_users: its users and their bindings were restored too. */
+void access_callers_adopt(struct catalog *c, const struct catalog *from, bool same_users,
+                          struct errmsg *msg);
 /* Follows a change of the cluster's version, and appends to msg which calls end. */
 void access_callers_upgrade(struct catalog *c, uint32_t earlier, struct errmsg *msg);
 /* If b is a deployed binding, ends those that the function's other deployers made in its scope. */

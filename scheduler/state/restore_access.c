@@ -538,7 +538,7 @@ struct status restore_access_add(struct merge *m, struct errmsg *msg)
         user_certificates_revoke(&m->next.access, r->what);
     }
     warning_write(m, msg);
-    access_callers_adopt(&m->next, &m->saved, msg);
+    access_callers_adopt(&m->next, &m->saved, m->with_access, msg);
     return status_ok();
 }
 

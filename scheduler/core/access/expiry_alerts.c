@@ -112,7 +112,8 @@ static void callers_check(struct core *c, struct core_time now)
     for (const struct access_binding *b = c->catalog.access.bindings; b != NULL; b = b->hh.next) {
         if (b->until_ms != 0 && b->used_ms != 0 && access_is_caller(b->user) &&
             is_due(b->time_ms, b->until_ms, core_wall_ms(c, now)) &&
-            access_binding_giving(&c->catalog.access, b->user, MAY(FUNCTION_CALL), &b->scope,
+            access_caller_binding_serves(&c->catalog, b) &&
+            access_caller_binding(&c->catalog, b->user, MAY(FUNCTION_CALL), &b->scope,
                                   b->until_ms) == NULL) {
             struct expiry e = {.object = b->user->name,
                                .command = "skep access list",

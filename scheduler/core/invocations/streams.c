@@ -88,6 +88,9 @@ static void head_note(struct core *c, struct core_time now, const struct stream_
     r->stream->http_status = streams_http_status(items->items[0].data);
     if (a != NULL) {
         instance_health_note(c, now, a, STATUS_OK, false);
+        if (a->stream.http_status < 500) {
+            outages_note_success(now, a->function);
+        }
         connection_head_note(c, now, a, items->items[0].data);
         items->instance = a->ran_on;
         items->release_token = release_token_next(a);

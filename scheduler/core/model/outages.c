@@ -6,7 +6,7 @@
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/model/usage.h"
 
-enum { LATELY_US = 10000000 };
+enum { LATELY_US = 10000000, GAP_US_MAX = 15000000 };
 
 struct outage_span outages_worst(struct core_time now, const struct outages *o)
 {
@@ -14,25 +14,41 @@ struct outage_span outages_worst(struct core_time now, const struct outages *o)
     return is_longer && now.mono_us - o->longest.to_us < LATELY_US ? o->longest : o->open;
 }
 
+static bool goes_on(const struct outages *o, uint64_t at_us)
+{
+    return o->open.to_us != 0 && at_us <= o->open.to_us + GAP_US_MAX;
+}
+
 static void span_extend(struct outages *o, uint64_t from_us, uint64_t now_us)
 {
     from_us = from_us > o->success_us ? from_us : o->success_us;
-    o->open.from_us = o->open.to_us != 0 && o->open.from_us < from_us ? o->open.from_us : from_us;
+    o->open.from_us = goes_on(o, from_us) && o->open.from_us < from_us ? o->open.from_us : from_us;
     o->open.to_us = now_us;
+}
+
+void outages_note_success(struct core_time now, struct function_state *f)
+{
+    struct outages *o = &f->outages;
+    o->successes++;
+    o->success_us = now.mono_us;
+    o->longest = o->open.to_us != 0 ? outages_worst(now, o) : o->longest;
+    o->open = (struct outage_span){0};
 }
 
 void outages_note_end(struct core_time now, struct function_state *f, const struct usage_end *end)
 {
     struct outages *o = &f->outages;
     const struct attempt *a = end->attempt;
+    if (a != NULL && a->stream.kind == ITEM_KIND_HTTP && stream_has_begun(&a->stream) &&
+        a->stream.http_status < 500) {
+        return; /* It has counted at its head. */
+    }
     if (end->code == STATUS_OK && (a == NULL || !attempt_has_failed(a, end->code))) {
-        o->successes++;
-        o->success_us = now.mono_us;
-        o->longest = o->open.to_us != 0 ? outages_worst(now, o) : o->longest;
-        o->open = (struct outage_span){0};
+        outages_note_success(now, f);
     } else if (end->code != STATUS_CANCELED) {
         /* A handler that fails has worked until then. */
-        const bool waited = end->code == STATUS_UNKNOWN || end->code == STATUS_TIMEOUT;
+        const bool waited = (end->code == STATUS_UNKNOWN || end->code == STATUS_TIMEOUT) &&
+                            (a == NULL || !stream_has_begun(&a->stream));
         o->errors += !end->durable;
         span_extend(o, waited && end->since_us != 0 ? end->since_us : now.mono_us, now.mono_us);
     }
@@ -42,7 +58,7 @@ void outages_look(struct core_time now, struct function_state *f, bool jobs_wait
 {
     const bool may_start = f->side->starting > 0 || (f->pending_us == 0 && f->side->failures == 0);
     const bool is_cold_start =
-        may_start && f->side->ready + f->bounds.min + f->outages.open.to_us == 0;
+        may_start && f->side->ready + f->bounds.min == 0 && !goes_on(&f->outages, now.mono_us);
     if ((f->queued + f->named + f->pinned == 0 && !jobs_wait) || is_cold_start) {
         return;
     }

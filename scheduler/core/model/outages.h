@@ -2,8 +2,8 @@
  * from the query `outages`. A new leader begins with none.
  *
  * A span reaches from its first to its last bad moment, so idle time before the next success does
- * not count. Work behind busy instances, or behind an ordinary cold start, does not begin a
- * span. */
+ * not count, and 15 s without one end it. Work behind busy instances, or behind an ordinary cold
+ * start, does not begin a span. */
 #ifndef SCHEDULER_CORE_MODEL_OUTAGES_H
 #define SCHEDULER_CORE_MODEL_OUTAGES_H
 
@@ -22,6 +22,8 @@ struct outages {
     struct outage_span longest; /* of those that have ended lately */
 };
 
+/* The head of a streamed HTTP response is a success, unless its status is 500 or more. */
+void outages_note_success(struct core_time now, struct function_state *f);
 void outages_note_end(struct core_time now, struct function_state *f, const struct usage_end *end);
 /* A round looks at the waiting work. jobs_wait: durable invocations could start now. */
 void outages_look(struct core_time now, struct function_state *f, bool jobs_wait);

@@ -506,7 +506,9 @@ struct status ask_access_can(const struct core *c, const struct query *q, struct
         return access_refusal(a, asker_name(c), MAY(ACCESS_READ), &i.scope, now_ms, msg);
     }
     const struct access_user *u = access_user_find(a, i.user);
-    const struct access_binding *b = access_binding_giving(a, u, i.right, &i.scope, now_ms);
+    const struct access_binding *b =
+        access_is_caller(u) ? access_caller_binding(&c->catalog, u, i.right, &i.scope, now_ms)
+                            : access_binding_giving(a, u, i.right, &i.scope, now_ms);
     const struct access_token *k = access_token_find(a, i.user);
     /* A refusal names a token's role and scope, which may be another namespace. */
     bool hidden = strncmp(i.user, ACCESS_TOKEN_PREFIX, strlen(ACCESS_TOKEN_PREFIX)) == 0 &&

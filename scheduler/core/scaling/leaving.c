@@ -79,18 +79,21 @@ void leaving_revoke(struct core *c, struct instance *i)
     }
 }
 
-bool leaving_reopen_for_quota(struct core *c, struct function_state *f)
+struct instance *leaving_closed_for_quota(const struct function_state *f)
 {
-    for (struct instance *i = f->instances; i != NULL; i = i->next) {
-        if (i->leaving.ordered == LEAVE_QUOTA && i->state == INSTANCE_READY && !i->ending &&
-            i->side == f->next && i->paused_for == NULL && reason_of_state(i) == LEAVE_NONE &&
-            node_ready(i->node)) {
-            i->leaving = (struct leaving){0};
-            instance_changed(c, i);
-            return true;
-        }
+    struct instance *i = f->share.held[HOLDING_LEAVING].instances > 0 ? f->instances : NULL;
+    while (i != NULL && !(i->leaving.ordered == LEAVE_QUOTA && i->state == INSTANCE_READY &&
+                          !i->ending && i->side == f->next && i->paused_for == NULL &&
+                          reason_of_state(i) == LEAVE_NONE && node_ready(i->node))) {
+        i = i->next;
     }
-    return false;
+    return i;
+}
+
+void leaving_reopen(struct core *c, struct instance *i)
+{
+    i->leaving = (struct leaving){0};
+    instance_changed(c, i);
 }
 
 void leaving_close(struct core *c, struct instance *i)

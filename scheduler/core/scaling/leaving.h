@@ -51,8 +51,9 @@ const char *leaving_reason_text(const struct core *c, const struct instance *i);
 void leaving_order(struct core *c, struct instance *i, enum leave_reason reason, bool replaced);
 /* Takes that order back, unless the instance has closed. */
 void leaving_revoke(struct core *c, struct instance *i);
-/* Makes an instance stay that was closed for the quota. False: the function has none. */
-bool leaving_reopen_for_quota(struct core *c, struct function_state *f);
+/* An instance that only the quota has closed; NULL: there is none. leaving_reopen makes it stay. */
+struct instance *leaving_closed_for_quota(const struct function_state *f);
+void leaving_reopen(struct core *c, struct instance *i);
 void leaving_close(struct core *c, struct instance *i);
 /* Notes that a claimant that may end the instance's streams waits for it. Lapses unless
  * repeated. */

@@ -290,17 +290,25 @@ uint32_t scale_wanted(const struct core *c, struct core_time now, const struct f
     return f->next == f->canary ? release_starts_lacking(c, f) : scale_current_wanted(c, now, f);
 }
 
+/* An instance that was closed for the quota serves sooner than a new one. */
+static struct instance *reopenable(const struct core *c, const struct function_state *f)
+{
+    struct instance *i = f->claim.granted == 0 ? leaving_closed_for_quota(f) : NULL;
+    return i != NULL && quota_allows(c, f) ? i : NULL;
+}
+
 bool scale_fits(struct core *c, struct core_time now, struct function_state *f)
 {
     struct fleet_choice choice;
-    return place_find(c, now, f, &choice);
+    return reopenable(c, f) != NULL || place_find(c, now, f, &choice);
 }
 
 enum scale_outcome scale_start(struct core *c, struct core_time now, struct function_state *f)
 {
     struct fleet_choice choice;
-    if (f->share.held[HOLDING_LEAVING].instances > 0 && f->claim.granted == 0 &&
-        quota_allows(c, f) && leaving_reopen_for_quota(c, f)) {
+    struct instance *closed = reopenable(c, f);
+    if (closed != NULL) {
+        leaving_reopen(c, closed);
         f->pending_us = 0;
         return SCALE_STARTED;
     }

@@ -124,7 +124,7 @@ class Exercises(ClusterCase):
         c = self.cluster
         c.deploy_python("mail", "def handle(x): raise RuntimeError()", retries="{max: 1, backoff: 4s}", resources="{cpu: 100m}")
         self.addCleanup(c.skep, "function", "delete", "mail", "--yes")
-        self.addCleanup(c.skep, "cancel", "--function", "mail", "--yes", check=False)
+        self.addCleanup(c.skep, "cancel", "--function", "mail", check=False)
         path = self.write("mail", "{fault: calls.fail, on: 'function:mail', share: 100%, for: 1s}", "load: {before: 0s, after: 0s}\ncriteria: {dead: 0}")
         report = self.run_file(FAILED, path, "--check", f"{os.path.join(c.programs, 'skep')} spawn mail --data 1")
         self.assertRegex(report["why"], "^dead is")

@@ -44,6 +44,8 @@ static void a_guests_deploy_does_not_end_the_calls_of_another_revision(void **st
     world_run(w, 15000);
     assert_true(may_call(w, serving));
     assert_false(may_call(w, tried));
+    assert_true(ask(w, VERA, "access_can", CALLER " function.call vault/f"));
+    expect_records(w, "allowed=false");
 }
 
 static void a_lasting_right_prolongs_only_the_code_that_its_holder_deploys(void **state)
@@ -128,7 +130,7 @@ static void a_restore_of_data_opens_no_private_namespace(void **state)
     HASH_ITER(hh, next.access.bindings, b, after) {
         access_binding_end(&next.access, b);
     }
-    access_callers_adopt(&next, core_catalog(w->core), NULL);
+    access_callers_adopt(&next, core_catalog(w->core), false, NULL);
     assert_int_equal(HASH_COUNT(next.access.bindings), 1);
     assert_string_equal(next.access.bindings->by, "olga");
     assert_false(access_binding_live(next.access.bindings, next.time_ms));

@@ -37,6 +37,10 @@ static void an_outage_lasts_from_its_first_to_its_last_failure(void **state)
     call_ends(w, 4, STATUS_OK);
     user_query(w, 9, "outages", "");
     expect_records(w, "successes=2 errors=2 outage_ms=3000 outage_ago_ms=2000 outage_open=false");
+    call_ends(w, 5, STATUS_FAILED);
+    world_run(w, 30000);
+    call_ends(w, 6, STATUS_FAILED);
+    assert_int_equal(outage_ms(w), 0);
 }
 
 static void waiting_counts_only_without_an_instance(void **state)

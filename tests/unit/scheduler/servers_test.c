@@ -630,6 +630,7 @@ static void a_closed_instance_ends_its_streams_for_a_claim_that_has_waited_long(
 static void an_instance_that_was_closed_for_the_quota_serves_instead_of_a_new_one(void **state)
 {
     (void)state;
+    w->spec.memory_bytes = WORLD_MEMORY;
     serve(2, 1, 1);
     (void)send_get();
     user_admin(w, 9, "setting.set", "namespace.default.memory", "value", "0");
