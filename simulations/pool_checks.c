@@ -142,7 +142,9 @@ static void growth_check(struct world *w, const struct function_record *r)
     const struct function *f = r->function;
     struct pool_checks *k = w->pools->checks;
     uint32_t *unserved_s = &k->unserved_s[f - w->functions];
-    const bool waits = !f->directory && (r->waiting_us != 0 || r->queued > 0 || r->ready < r->min);
+    /* A call that is sent just before each sample is on its way, and has not waited. */
+    const bool call_waits = r->waiting_us != 0 && world_ms_since(w, r->waiting_us) > 0;
+    const bool waits = !f->directory && (call_waits || r->queued > 0 || r->ready < r->min);
     if (waits || (!f->directory && r->busy > 0)) {
         k->worked_us = world_now(w);
     }
