@@ -663,6 +663,8 @@ static struct status open_uplink(struct agent *a, struct errmsg *msg)
     TRY(uplink_open(&a->uplink, a->loop, &own, &events, msg));
     uplink_introduce(a->uplink, a->boot, 0);
     a->chunks.uplink = a->uplink;
+    const struct gateway_links_events of_gateways = dispatch_gateways(a);
+    TRY(gateway_links_open(&a->gateways, a->loop, &own, a->uplink, a->boot, &of_gateways, msg));
     for (size_t i = 0; i < a->config->schedulers_count; i++) {
         TRY(uplink_dial(a->uplink, a->config->schedulers[i], true, msg));
     }
@@ -674,6 +676,11 @@ static struct status open_uplink(struct agent *a, struct errmsg *msg)
 
 static void close_uplink(struct agent *a)
 {
+    if (a->gateways != NULL) {
+        a->closing++;
+        gateway_links_close(a->gateways, part_closed, a);
+        a->gateways = NULL;
+    }
     if (a->uplink != NULL) {
         a->closing++;
         uplink_close(a->uplink, part_closed, a);
@@ -692,6 +699,7 @@ static struct status exchange_renewed(void *data, const struct tls_identity *own
 {
     const struct agent *a = data;
     TRY(snapshot_exchange_renew(a->exchange, own, msg));
+    TRY(a->gateways != NULL ? gateway_links_renew(a->gateways, own, msg) : status_ok());
     return a->chunks.fetcher != NULL ? image_fetcher_renew(a->chunks.fetcher, own, msg)
                                      : status_ok();
 }

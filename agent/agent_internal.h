@@ -23,6 +23,7 @@
 #include "agent/instance/log_server.h"
 #include "agent/isolation/isolation_round.h"
 #include "agent/learnt.h"
+#include "agent/link/gateway_links.h"
 #include "agent/link/renewal.h"
 #include "agent/link/uplink.h"
 #include "agent/machine.h"
@@ -73,7 +74,8 @@ struct agent {
     struct snapshot_exchange *exchange; /* NULL: none with other nodes */
     bool snapshots_due;                 /* a leader that may not know them */
     struct uplink *uplink;
-    struct injector *injector; /* NULL once the agent is stopping */
+    struct gateway_links *gateways; /* NULL once it is closing */
+    struct injector *injector;      /* NULL once the agent is stopping */
     struct learnt learnt;
     struct renewal renewal;
     struct chunk_sources chunks;
@@ -165,6 +167,7 @@ void dispatch_fetch(void *data, struct id128 instance, uint64_t done_bytes, uint
 void dispatch_secrets_held(void *data, const struct secrets_held *held);
 struct instance_table_adoption dispatch_adoption(struct agent *a);
 struct uplink_events dispatch_uplink(struct agent *a);
+struct gateway_links_events dispatch_gateways(struct agent *a);
 
 /* ---- heartbeat.c ---- */
 /* Sends heartbeats often enough for a lease of that length: several fit into one. */

@@ -10,10 +10,12 @@
 #include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/mem.h"
 #include "common/pki/pki.h"
 #include "proto/cluster_id.h"
 #include "proto/nested.h"
 
+#include <openssl/rand.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -53,13 +55,20 @@ bool dispatch_send(void *data, uint64_t peer, const struct message *m)
     enum { OUTPUTS_QUEUED_BYTES_MAX = 2 << 20 };
     struct agent *a = data;
     bool result = m->type == MESSAGE_RESULT;
+    const bool is_gateway = (peer & GATEWAY_HANDLE) != 0;
+    if (is_gateway && a->gateways == NULL) {
+        return false;
+    }
+    const uint64_t queued =
+        is_gateway ? gateway_links_queued(a->gateways, peer) : uplink_queued(a->uplink, peer);
     if ((m->type == MESSAGE_ITEMS || message_caller(m) != NULL) &&
-        uplink_queued(a->uplink, peer) > OUTPUTS_QUEUED_BYTES_MAX / 2) {
+        queued > OUTPUTS_QUEUED_BYTES_MAX / 2) {
         return false; /* Results go first, until the core holds them back for items. */
     }
     if ((result && m->result.output.size > RESULT_SMALL_BYTES &&
-         uplink_queued(a->uplink, peer) > OUTPUTS_QUEUED_BYTES_MAX) ||
-        !uplink_send(a->uplink, peer, m)) {
+         queued > OUTPUTS_QUEUED_BYTES_MAX) ||
+        !(is_gateway ? gateway_links_send(a->gateways, peer, m)
+                     : uplink_send(a->uplink, peer, m))) {
         return false;
     }
     if (result && m->result.run_us != 0) {
@@ -179,6 +188,9 @@ static void cluster_change_log(struct agent *a, const struct cluster_id *to)
 static void revoked_agents_close(struct agent *a)
 {
     snapshot_exchange_revoke(a->exchange);
+    if (a->gateways != NULL) {
+        gateway_links_revoke(a->gateways);
+    }
     if (a->chunks.fetcher != NULL) {
         image_fetcher_revoke(a->chunks.fetcher);
     }
@@ -562,8 +574,19 @@ static void start_take(struct agent *a, uint64_t peer, const struct message *m)
     if (is_leaders(a, peer, m)) {
         disk_budget_share(a->budget, m->start.disk_shared);
     }
+    if (a->gateways != NULL && m->start.spec->web && is_leaders(a, peer, m)) {
+        gateway_links_dial(a->gateways);
+    }
     if (a->maker != NULL) {
         snapshot_maker_yield(a->maker, &m->start);
+    }
+    core_take(a, peer, m);
+}
+
+static void gateway_list_take(struct agent *a, uint64_t peer, const struct message *m)
+{
+    if (a->gateways != NULL && is_leaders(a, peer, m)) {
+        gateway_links_learn(a->gateways, &m->gateway_list);
     }
     core_take(a, peer, m);
 }
@@ -597,6 +620,7 @@ static const struct route {
     {MESSAGE_RETENTION_CHECK, retention_check_take},
     {MESSAGE_METRICS_QUERY, metrics_answer},
     {MESSAGE_INVENTORY_HELD, inventory_held_take},
+    {MESSAGE_GATEWAY_LIST, gateway_list_take},
     {MESSAGE_DRILL, drill_take},
     {MESSAGE_LEAD, lead_take},
     {MESSAGE_REVOCATION, revocation_take},
@@ -664,6 +688,13 @@ static uint64_t env_unix_ms(void *data)
     return clock_unix_ms(clock_real());
 }
 
+static uint64_t env_random(void *data)
+{
+    uint64_t number = 0;
+    (void)data;
+    return RAND_bytes((unsigned char *)&number, sizeof number) == 1 ? number : 0;
+}
+
 struct agent_env dispatch_core(struct agent *a)
 {
     return (struct agent_env){
@@ -677,6 +708,7 @@ struct agent_env dispatch_core(struct agent *a)
         .stream = env_stream,
         .lead = env_lead,
         .unix_ms = env_unix_ms,
+        .random = env_random,
     };
 }
 
@@ -694,4 +726,29 @@ struct instance_table_adoption dispatch_adoption(struct agent *a)
 struct uplink_events dispatch_uplink(struct agent *a)
 {
     return (struct uplink_events){a, on_peer_open, on_peer_close, on_message};
+}
+
+static void on_gateway_open(void *data, uint64_t gateway)
+{
+    struct agent *a = data;
+    (void)mem_must(status_is_ok(agent_core_gateway_open(a->core, gateway)) ? a : NULL);
+}
+
+static void on_gateway_close(void *data, uint64_t gateway)
+{
+    struct agent *a = data;
+    agent_core_gateway_close(a->core, agent_now_us(), gateway);
+    dispatch_arm(a);
+}
+
+static void on_gateway_message(void *data, uint64_t gateway, const struct message *m)
+{
+    struct agent *a = data;
+    agent_core_gateway_receive(a->core, agent_now_us(), gateway, m);
+    dispatch_arm(a);
+}
+
+struct gateway_links_events dispatch_gateways(struct agent *a)
+{
+    return (struct gateway_links_events){a, on_gateway_open, on_gateway_close, on_gateway_message};
 }

@@ -58,6 +58,7 @@ static void beat(struct agent *a)
         .snapshots_count = snapshots != NULL ? 1 : 0,
         .volumes = volumes,
         .volumes_count = volumes_changed ? 1 : 0,
+        .gateways = a->gateways != NULL ? gateway_links_names(a->gateways) : "",
         .results_kept = (uint32_t)(1 + stats.results_kept + stats.results_held),
     };
     agent_core_gvisor(a->core, gvisor_platform(a->gvisor), gvisor_why(a->gvisor));

@@ -6,6 +6,7 @@ add_subdirectory(replica)
 add_subdirectory(backup)
 add_subdirectory(sso)
 add_subdirectory(server)
+add_subdirectory(router)
 add_subdirectory(web)
 
 skep_program(skep-scheduler

@@ -40,6 +40,7 @@ skep_library(simulation
     feature.c
     forgetting.c
     functions.c
+    gateways.c
     handlers.c
     handovers.c
     instances.c
@@ -76,7 +77,7 @@ skep_library(simulation
     versions.c
     why.c
     world.c
-  LINK sim_raft replay scheduler_core agent_core skep_store skep_proto skep_common PkgConfig::libuv)
+  LINK sim_raft replay scheduler_core scheduler_router agent_core skep_store skep_proto skep_common PkgConfig::libuv)
 # fairness.c learns from these two calls for whom instances are evicted.
 foreach(name claim_grant claim_withdraw)
   target_link_options(simulation INTERFACE LINKER:--wrap=${name},--undefined=__wrap_${name})

@@ -1,7 +1,9 @@
 #include "simulations/agents.h"
 
+#include "proto/version.h"
 #include "simulations/checks.h"
 #include "simulations/contention.h"
+#include "simulations/gateways.h"
 #include "simulations/handlers.h"
 #include "simulations/instances.h"
 #include "simulations/ledger.h"
@@ -243,6 +245,11 @@ static uint64_t env_unix_ms(void *data)
     return world_unix_ms(a->world);
 }
 
+static uint64_t env_random(void *data)
+{
+    return world_random(((struct agent *)data)->world);
+}
+
 static void env_lead(void *data, uint64_t peer, uint64_t term, const struct lead *l)
 {
     struct agent *a = data;
@@ -256,16 +263,21 @@ static void env_lead(void *data, uint64_t peer, uint64_t term, const struct lead
 
 static void on_opened(void *data, uint64_t handle, struct endpoint *peer)
 {
-    (void)peer;
     struct agent *a = data;
-    struct status opened = agent_core_peer_open(a->core, now_of(a), handle);
+    struct status opened = peer->role == ROLE_WEB
+                               ? agent_core_gateway_open(a->core, handle)
+                               : agent_core_peer_open(a->core, now_of(a), handle);
     CHECK(status_is_ok(opened));
+    if (a->world->gateways != NULL && peer->role != ROLE_WEB) {
+        agent_core_peer_version(a->core, handle, VERSION_LATEST);
+    }
     arm(a);
 }
 
 static void on_closed(void *data, uint64_t handle)
 {
     struct agent *a = data;
+    agent_core_gateway_close(a->core, now_of(a), handle);
     agent_core_peer_close(a->core, now_of(a), handle);
     arm(a);
 }
@@ -284,6 +296,17 @@ static void on_message(void *data, uint64_t handle, struct endpoint *peer, struc
     if (m.type != MESSAGE_REPLY) {
         world_trace(a->world, "%s < %s %s term %llu", a->name, peer->name,
                     message_type_name(m.type), (unsigned long long)m.term);
+    }
+    if (peer->role == ROLE_WEB) {
+        agent_core_gateway_receive(a->core, now_of(a), handle, &m);
+        arm(a);
+        return;
+    }
+    if (m.type == MESSAGE_GATEWAY_LIST && m.gateway_list.dials && !a->dials_gateways) {
+        a->dials_gateways = true;
+        for (uint32_t k = 0; k < GATEWAYS; k++) {
+            network_dial(a->world->network, a->endpoint, gateways_endpoint(a->world->gateways, k));
+        }
     }
     a->sender = peer->owner;
     a->sender_term = m.term;
@@ -388,7 +411,8 @@ static void adopt_runs(struct agent *a, struct instance_run *i)
                                               .attempt = r->attempt,
                                               .instance = i->id,
                                               .attempt_term = r->attempt_term,
-                                              .durable = r->errand != NULL};
+                                              .durable = r->errand != NULL,
+                                              .routed = r->routed};
         uint64_t now = world_now(a->world);
         uint64_t left_ms = r->deadline_us > now ? (r->deadline_us - now) / MS_US : 0;
         struct status adopted =
@@ -460,7 +484,7 @@ void agent_start(struct agent *a)
 {
     struct world *w = a->world;
     CHECK(a->core == NULL);
-    a->lost = false;
+    a->lost = a->dials_gateways = false;
     a->gpu_changes = 0;
     a->boot = world_random(w);
     a->armed_us = NEVER_US;
@@ -473,7 +497,8 @@ void agent_start(struct agent *a)
                                   .stream = env_stream,
                                   .answer = env_answer,
                                   .lead = env_lead,
-                                  .unix_ms = env_unix_ms};
+                                  .unix_ms = env_unix_ms,
+                                  .random = w->gateways != NULL ? env_random : NULL};
     const struct agent_core_config config = {.boot = a->boot,
                                              .term_heard = a->term_heard,
                                              .cpu_millis = a->cpu_millis,

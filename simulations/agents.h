@@ -30,6 +30,7 @@ struct run {
     uint64_t began_us, deadline_us;
     uint32_t items_sent;
     struct item_flow flow;
+    bool routed;
     bool hangs;    /* by a fault, until its timeout */
     bool finished; /* its result waits for an agent */
     enum status_code code;
@@ -73,6 +74,7 @@ struct agent {
     bool lost;               /* the machine is gone */
     bool retired;            /* and never comes back */
     uint64_t boot;
+    bool dials_gateways;
     uint64_t term_heard; /* outlives the process */
     uint64_t clock_offset_us;
     uint64_t armed_us; /* when the next tick is due */

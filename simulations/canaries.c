@@ -1,5 +1,6 @@
 #include "simulations/canaries.h"
 
+#include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/state/releases.h"
 #include "simulations/agents.h"
@@ -33,7 +34,11 @@ struct decided {
     UT_hash_handle hh;
 };
 
+enum { GRANTS_KEPT = 4096 };
+
 struct canaries {
+    struct id128 granted[GRANTS_KEPT];
+    size_t grants;
     struct ordered *ordered;
     struct decided *decided;
     struct tally tallies[SCHEDULERS_MAX][FUNCTIONS_COUNT];
@@ -166,17 +171,33 @@ static void invoke_check(const struct scheduler *s, const struct ordered *o, uin
     }
 }
 
+/* A call whose gateway claims its slot is counted once. */
+static bool grant_take(struct canaries *k, struct id128 invocation)
+{
+    for (size_t i = 0; i < GRANTS_KEPT && i < k->grants; i++) {
+        if (id_compare(k->granted[i], invocation) == 0) {
+            k->granted[i] = (struct id128){0};
+            return true;
+        }
+    }
+    return false;
+}
+
 void canaries_sent(const struct scheduler *s, const struct message *m)
 {
     struct canaries *k = s->world->canaries;
     const struct ordered *o = NULL;
     if (m->type == MESSAGE_START) {
         start_note(s->world, &m->start);
+    } else if (m->type == MESSAGE_SLOT_GRANT) {
+        k->granted[k->grants++ % GRANTS_KEPT] = m->slot_grant.invoke->invocation;
+        HASH_FIND(hh, k->ordered, &m->slot_grant.place->instance, sizeof(struct id128), o);
     } else if (m->type == MESSAGE_INVOKE) {
         HASH_FIND(hh, k->ordered, &m->invoke.instance, sizeof m->invoke.instance, o);
     }
-    if (o != NULL) {
-        invoke_check(s, o, m->term);
+    if (o != NULL && (m->type != MESSAGE_INVOKE || open_release(s, o->function->name) == NULL ||
+                      !grant_take(k, m->invoke.invocation))) {
+        invoke_check(s, o, s->core->term);
     }
 }
 

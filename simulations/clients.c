@@ -1,5 +1,6 @@
 #include "simulations/clients.h"
 
+#include "simulations/gateways.h"
 #include "simulations/manifests.h"
 #include "simulations/server_checks.h"
 #include "simulations/streamers.h"
@@ -176,10 +177,26 @@ static void on_reply(struct client *c, uint64_t handle, const struct message *m)
 
 /* ---- Calling ---- */
 
+static uint64_t patience_us(const struct request *call)
+{
+    const struct function *f = call->function;
+    /* The default allows for a start too, which PATIENCE_MS covers for the fixed functions. */
+    const uint64_t default_ms = f->timeout_ms + (f->drawn != NULL ? f->startup_timeout_ms : 0);
+    return ((call->timeout_ms != 0 ? call->timeout_ms : default_ms) + PATIENCE_MS) * MS_US;
+}
+
 static void late(struct world *w, void *data, uint64_t hop)
 {
     struct request *call = data;
-    if (!call->answered && call->hop == hop && call->handle != 0) {
+    if (call->answered || call->hop != hop || call->handle == 0) {
+        return;
+    }
+    /* A gateway asks again after a fault. */
+    const uint64_t again_us =
+        w->gateways == NULL ? 0 : (w->calm ? w->disturbed_us : world_now(w)) + patience_us(call);
+    if (again_us > world_now(w) && call->handle == call->client->gateway) {
+        world_at(w, again_us, late, call, hop);
+    } else {
         world_fail(w, "call %llu of %s was never answered", (unsigned long long)call->number,
                    call->function->name);
     }
@@ -196,7 +213,7 @@ static uint64_t pick_handle(struct client *c)
             return handle;
         }
     }
-    return 0;
+    return c->gateway;
 }
 
 static void call_send(struct world *w, void *data, uint64_t hop)
@@ -226,11 +243,7 @@ static void call_send(struct world *w, void *data, uint64_t hop)
     CHECK(status_is_ok(encoded));
     CHECK(network_send(w->network, handle, bytes_of(c->all->encode.data, c->all->encode.size)));
     call->handle = handle;
-    const struct function *f = call->function;
-    /* The default allows for a start too, which PATIENCE_MS covers for the fixed functions. */
-    const uint64_t default_ms = f->timeout_ms + (f->drawn != NULL ? f->startup_timeout_ms : 0);
-    uint64_t timeout_ms = call->timeout_ms != 0 ? call->timeout_ms : default_ms;
-    world_after(w, (timeout_ms + PATIENCE_MS) * MS_US, late, call, hop);
+    world_after(w, patience_us(call), late, call, hop);
 }
 
 static struct request *call_new(struct client *c, const struct function *f)
@@ -317,7 +330,7 @@ static void on_opened(void *data, uint64_t handle, struct endpoint *peer)
 {
     struct client *c = data;
     const struct scheduler *s = peer->owner;
-    c->handles[s->number] = handle;
+    *(peer->role == ROLE_WEB ? &c->gateway : &c->handles[s->number]) = handle;
 }
 
 /* Whatever waited on this connection has an unknown outcome: a caller cannot repeat it on its
@@ -325,6 +338,7 @@ static void on_opened(void *data, uint64_t handle, struct endpoint *peer)
 static void on_closed(void *data, uint64_t handle)
 {
     struct client *c = data;
+    c->gateway = c->gateway == handle ? 0 : c->gateway;
     for (uint32_t i = 0; i < SCHEDULERS_MAX; i++) {
         c->handles[i] = c->handles[i] == handle ? 0 : c->handles[i];
     }
@@ -394,8 +408,12 @@ void clients_start(struct clients *all)
     for (uint32_t i = 0; i < all->count; i++) {
         struct client *c = &all->each[i];
         network_up(w->network, c->endpoint);
-        for (uint32_t s = 0; s < w->schedulers->count; s++) {
+        const bool direct = w->gateways == NULL || i % (GATEWAYS + 1) == 0;
+        for (uint32_t s = 0; direct && s < w->schedulers->count; s++) {
             network_dial(w->network, c->endpoint, w->schedulers->each[s].endpoint);
+        }
+        if (!direct) {
+            network_dial(w->network, c->endpoint, gateways_endpoint(w->gateways, i % GATEWAYS));
         }
         if (w->ledger == NULL) {
             world_after(w, world_between(w, 1, SECOND_US), next_call, c, 0);

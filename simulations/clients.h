@@ -46,6 +46,7 @@ struct client {
     char name[16];
     struct endpoint *endpoint;
     uint64_t handles[SCHEDULERS_MAX]; /* 0: not connected */
+    uint64_t gateway;                 /* the connection to it; 0: none */
     uint32_t target;                  /* believed leader */
     struct arena decode;
 };

@@ -1,6 +1,7 @@
 #include "simulations/faults.h"
 
 #include "simulations/agents.h"
+#include "simulations/gateways.h"
 #include "simulations/schedulers.h"
 #include "simulations/spawners.h"
 #include "simulations/stores.h"
@@ -380,6 +381,18 @@ static void partition_set(struct world *w, enum partition_kind kind, uint64_t vi
     }
     for (uint32_t i = 0; i < w->clients->count && kind == PARTITION_CLIENTS; i++) {
         cut_pair(w, w->clients->each[i].endpoint, s->endpoint, cut);
+    }
+    for (uint32_t i = 0; w->gateways != NULL && i < GATEWAYS; i++) {
+        struct endpoint *gateway = gateways_endpoint(w->gateways, i);
+        for (uint32_t k = 0; k < all->count; k++) {
+            if ((kind == PARTITION_CLIENTS && &all->each[k] == s) ||
+                (kind == PARTITION_AGENTS && i == victim % (GATEWAYS + 1))) {
+                cut_pair(w, gateway, all->each[k].endpoint, cut);
+            }
+        }
+        if (kind == PARTITION_ONE_AGENT && i == victim % GATEWAYS) {
+            cut_pair(w, gateway, w->agents->each[victim % w->agents->count].endpoint, cut);
+        }
     }
     for (uint32_t i = 0; i < spawners_count(w->spawners) && kind == PARTITION_CLIENTS; i++) {
         cut_pair(w, spawners_endpoint(w->spawners, i), s->endpoint, cut);

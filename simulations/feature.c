@@ -48,13 +48,16 @@ static const struct row {
     struct shape shape; /* lower bounds */
     void (*plan)(struct world *w);
 } rows[FEATURE_COUNT_] = {
+    [FEATURE_GATEWAYS] = {"gateways",
+                          "most calls pass three gateways, which send them to the agents", HARMLESS,
+                          300, .shape = {.clients = 4}},
     [FEATURE_CONTENTION] = {"contention", "up to 24 functions compete for a full cluster", LOSSY,
-                            25, .excludes = OWN_NODES_EXCLUDE | F(POOLS) | F(STREAMS),
+                            25, .excludes = OWN_NODES_EXCLUDE | F(POOLS) | F(STREAMS) | F(GATEWAYS),
                             .excludes_faults = true, .shape = {.load_seconds = LOAD_SECONDS},
                             .plan = contention_plan},
     [FEATURE_POOLS] = {"pools", "a node pool follows the load, while leaders and options change",
-                       LOSSY, 25, .excludes = OWN_NODES_EXCLUDE, .shape = {.seconds = 900},
-                       .plan = pools_plan},
+                       LOSSY, 25, .excludes = OWN_NODES_EXCLUDE | F(GATEWAYS),
+                       .shape = {.seconds = 900}, .plan = pools_plan},
     [FEATURE_CLOUD_FAULTS] = {"cloud-faults", "a pool's provider, runners and machines fail", FAULT,
                               900, .needs = F(POOLS), .refines = true, .plan = pools_plan_faults},
     [FEATURE_RETENTION] = {"retention",
@@ -104,8 +107,8 @@ static const struct row {
                            .shape = {.load_seconds = 300}, .plan = manifests_plan},
     [FEATURE_UPGRADE] = {"upgrade", "schedulers of version 1 are upgraded and rolled back", FAULT,
                          100,
-                         .excludes = MEMBERSHIP | F(ACCESS) | F(AUDIT) | F(CANARIES) | F(ADMIN) |
-                                     F(PAYLOADS) | F(BROKEN_DEPLOYS),
+                         .excludes = F(GATEWAYS) | MEMBERSHIP | F(ACCESS) | F(AUDIT) | F(CANARIES) |
+                                     F(ADMIN) | F(PAYLOADS) | F(BROKEN_DEPLOYS),
                          .shape = {.seconds = 24}, .plan = versions_plan},
     [FEATURE_REPLACE] = {"replace", "every scheduler is replaced in turn, while disks fill", FAULT,
                          60, .needs = F(PAYLOADS),
@@ -156,7 +159,8 @@ static const struct row {
     [FEATURE_LOST_ITEMS] = {"lost-items", "items of streams are lost", FAULT, 100,
                             .needs = F(STREAMS)},
     [FEATURE_ACCESS] = {"access", "users grant, revoke and suspend access at random", LOSSY, 100,
-                        .excludes = F(AUDIT) | F(ADMIN) | F(BACKUP), .plan = keepers_plan},
+                        .excludes = F(AUDIT) | F(ADMIN) | F(BACKUP) | F(GATEWAYS),
+                        .plan = keepers_plan},
     [FEATURE_AUDIT] = {"audit", "users read each other's outcomes, and each read is audited",
                        HARMLESS, 120, .needs = F(MANY_SPAWNS), .excludes = F(ADMIN) | F(BACKUP)},
     [FEATURE_CANARIES] = {"canaries", "good, failing and broken revisions are released as canaries",
@@ -237,6 +241,8 @@ static const struct {
     {"replace", STORE_LOAD | F(REPLACE) | F(STORM) | F(LEADER_CRASH) | F(RESETS) | F(SLOW_STORES)},
     {"streams",
      F(BAD_INSTANCES) | LINK_FAULTS | CRASHES | AGENT_FAULTS | F(LOST_ITEMS) | F(MANY_CALLS)},
+    {"gateways",
+     F(GATEWAYS) | CRASHES | F(SCHEDULER_PAUSES) | F(STORM) | F(STREAMS) | F(MANY_CALLS)},
     {"canaries",
      STORE_LOAD | LINK_FAULTS | NEW_LEADERS | F(AGENT_CRASHES) | F(NODE_LOSSES) | F(CANARIES)},
 };
@@ -294,7 +300,8 @@ struct status feature_check(uint64_t set, struct errmsg *msg)
 uint64_t feature_resolve(uint64_t wished, uint64_t with, uint64_t without)
 {
     uint64_t set = with_needs(with);
-    for (size_t f = 0; f < FEATURE_COUNT_; f++) {
+    for (size_t n = 1; n <= FEATURE_COUNT_; n++) {
+        const size_t f = n % FEATURE_COUNT_; /* Gateways displace no other feature. */
         const uint64_t added = with_needs(wished & bit(f)) & ~set;
         if ((added & without) == 0 && status_is_ok(feature_check(set | added, NULL))) {
             set |= added;

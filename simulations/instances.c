@@ -393,6 +393,7 @@ static struct run *run_new(struct agent *a, struct instance_run *i, const struct
                       .invocation = m->invocation,
                       .attempt = m->attempt,
                       .attempt_term = a->sender_term,
+                      .routed = m->key != 0,
                       .versions = manifests_versions(w, i->function, &i->revision),
                       .began_us = world_now(w),
                       .deadline_us = world_now(w) + (uint64_t)m->timeout_ms * MS_US};
@@ -433,7 +434,7 @@ struct status instance_invoke(struct agent *a, const struct invoke *m, struct er
         return status_fail(msg, STATUS_INVALID, "unknown payload");
     }
     if (r->call != NULL) {
-        server_checks_dispatched(w, i);
+        server_checks_dispatched(w, i, r->routed && !m->assigned);
     }
     DL_APPEND(i->runs, r);
     i->running++;

@@ -7,6 +7,7 @@
 #include "simulations/contention.h"
 #include "simulations/fairness.h"
 #include "simulations/faults.h"
+#include "simulations/gateways.h"
 #include "simulations/keepers.h"
 #include "simulations/ledger.h"
 #include "simulations/manifests.h"
@@ -50,6 +51,7 @@ void population_open(struct world *w, uint64_t seed)
     w->agents = agents_new(w, s->agents);
     world_stream_use(w, STREAM_WORLD);
     w->clients = clients_new(w, s->clients);
+    w->gateways = gateways_new(w);
     w->spawners = spawners_new(w, s->spawners);
     w->racers = racers_new(w);
     w->operators = operators_new(w);
@@ -63,12 +65,16 @@ void population_start(struct world *w)
 {
     schedulers_start(w->schedulers);
     agents_start(w->agents);
+    if (w->gateways != NULL) {
+        gateways_start(w);
+    }
 }
 
 void population_close(struct world *w)
 {
     fairness_free(w->fairness);
     w->fairness = NULL;
+    gateways_free(w->gateways);
     schedulers_free(w->schedulers);
     agents_free(w->agents);
     clients_free(w->clients);

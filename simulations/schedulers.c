@@ -8,6 +8,7 @@
 #include "simulations/checks.h"
 #include "simulations/console.h"
 #include "simulations/fairness.h"
+#include "simulations/gateways.h"
 #include "simulations/handlers.h"
 #include "simulations/keepers.h"
 #include "simulations/manifests.h"
@@ -48,7 +49,8 @@ void scheduler_send(struct scheduler *s, uint64_t peer, const struct message *m)
     s->encode.size = 0;
     struct status encoded = message_encode(m, &s->encode);
     CHECK(status_is_ok(encoded));
-    (void)network_send(s->world->network, peer, bytes_of(s->encode.data, s->encode.size));
+    (void)network_send(s->world->network, peer & ~GATEWAY_SESSION,
+                       bytes_of(s->encode.data, s->encode.size));
 }
 
 static void env_send(void *data, uint64_t peer, const struct message *m)
@@ -329,6 +331,9 @@ static void on_opened(void *data, uint64_t handle, struct endpoint *peer)
     reads_opened(s->world->reads, handle, peer);
     core_peer_open(s->core, scheduler_time(s), handle, &who);
     core_agent_speaks(s->core, handle, VERSION_LATEST);
+    if (peer->role == ROLE_WEB) {
+        gateways_opened(s, handle);
+    }
 }
 
 static void on_closed(void *data, uint64_t handle)
@@ -344,6 +349,9 @@ static void on_closed(void *data, uint64_t handle)
             }
             return;
         }
+    }
+    if (s->world->gateways != NULL) {
+        core_peer_close(s->core, scheduler_time(s), handle | GATEWAY_SESSION);
     }
     core_peer_close(s->core, scheduler_time(s), handle);
 }
@@ -394,11 +402,15 @@ static void on_message(void *data, uint64_t handle, struct endpoint *peer, struc
         member_storage_put(&s->reports[from->number], &m.member_report, scheduler_time(s).mono_us);
         return;
     }
-    if (m.type != MESSAGE_HEARTBEAT) {
+    if (m.type != MESSAGE_HEARTBEAT && m.type != MESSAGE_WEB_LIST_GET) {
         world_trace(s->world, "%s < %s %s %llu", s->name, peer->name, message_type_name(m.type),
                     (unsigned long long)m.request);
     }
-    if (m.type == MESSAGE_RESULT && m.result.code == STATUS_LIMIT) {
+    if (peer->role == ROLE_WEB) {
+        gateways_forward(s, handle, &m);
+        return;
+    }
+    if (m.type == MESSAGE_RESULT && m.result.code == STATUS_LIMIT && s->world->gateways == NULL) {
         world_fail(s->world, "%s has sent %s a call for a slot that is taken", s->name, peer->name);
     }
     if (tamper_request(s, handle, &m)) {

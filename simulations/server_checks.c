@@ -452,9 +452,10 @@ void server_checks_start_stopped(struct world *w, const struct instance_run *i)
     }
 }
 
-void server_checks_dispatched(struct world *w, struct instance_run *i)
+void server_checks_dispatched(struct world *w, struct instance_run *i, bool tried)
 {
-    if (invariants_apply(w, world_now(w)) && i->running >= 2 &&
+    /* A gateway that sends a call without asking knows only its own calls. */
+    if (invariants_apply(w, world_now(w)) && i->running >= 2 && !tried &&
         ledger_record(w, i->function)->min >= 2) {
         world_after(w, NETWORK_MS * MS_US, balance_check, i, i->running);
     }

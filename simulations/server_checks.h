@@ -14,7 +14,7 @@ void server_checks_sample(struct world *w, bool applies);
 
 /* These do nothing without the feature `services`. */
 /* The instance is about to get a call. */
-void server_checks_dispatched(struct world *w, struct instance_run *i);
+void server_checks_dispatched(struct world *w, struct instance_run *i, bool tried);
 /* The instance is told to stop before it is ready. */
 void server_checks_start_stopped(struct world *w, const struct instance_run *i);
 void server_checks_call_failed(struct world *w, const struct request *call);

@@ -77,6 +77,7 @@ struct world {
     struct schedulers *schedulers;
     struct agents *agents;
     struct clients *clients;
+    struct gateways *gateways;
     struct errands *errands;
     struct spawners *spawners;
     struct racers *racers;

@@ -11,6 +11,8 @@ skep_library(agent_core
     start_line.c
     stopped_calls.c
     core_exit.c
+    core_gateways.c
+    core_records.c
     core_requests.c
     core_results.c
     core_streams.c

@@ -4,6 +4,7 @@
 #include "common/check.h"
 #include "common/wall.h"
 #include "proto/nested.h"
+#include "proto/routed.h"
 #include "proto/version.h"
 
 #include <stdio.h>
@@ -46,6 +47,8 @@ void agent_core_free(struct agent_core *c)
     core_attempts_free(c);
     core_kept_free(c);
     core_instances_free(c);
+    core_gateways_free(c);
+    core_records_free(c);
     struct core_peer *p;
     struct core_peer *tmp;
     HASH_ITER(hh, c->peers, p, tmp) {
@@ -78,11 +81,14 @@ static size_t register_attempts(const struct agent_core *c, struct attempt_repor
             .instance = a->instance->id,
             .stream = a->stream != NULL && a->verdict == STATUS_OK,
             .connection = a->stream != NULL && a->is_get,
+            .routed = a->routed,
         };
     }
     for (const struct core_held *h = c->held; h != NULL; h = h->next) {
-        out[count++] = (struct attempt_report){
-            .invocation = h->r.invocation, .attempt = h->r.attempt, .instance = h->r.instance};
+        if (!h->routed) {
+            out[count++] = (struct attempt_report){
+                .invocation = h->r.invocation, .attempt = h->r.attempt, .instance = h->r.instance};
+        }
     }
     return count;
 }
@@ -179,6 +185,7 @@ static struct core_peer *peer_find(const struct agent_core *c, uint64_t handle)
 void core_peer_await(struct agent_core *c, uint64_t peer)
 {
     struct core_peer *p = peer_find(c, peer);
+    p = p != NULL ? p : core_gateway_find(c, peer);
     if (p != NULL) {
         p->awaited = c->sequence + 1;
     }
@@ -186,7 +193,7 @@ void core_peer_await(struct agent_core *c, uint64_t peer)
 
 bool core_peer_is_open(const struct agent_core *c, uint64_t peer)
 {
-    return peer_find(c, peer) != NULL;
+    return peer_find(c, peer) != NULL || core_gateway_find(c, peer) != NULL;
 }
 
 bool core_is_former_leader(const struct agent_core *c, uint64_t origin, uint64_t term)
@@ -199,9 +206,14 @@ enum { REGISTER_RETRY_MS = 100 };
 
 static void peer_register(struct agent_core *c, uint64_t now_us, struct core_peer *p)
 {
+    if (p->handle == c->leader) {
+        core_records_suspend(c, now_us);
+    }
     p->register_due = !status_is_ok(node_register(c, p));
     if (p->register_due) {
         core_due(c, after_ms(now_us, REGISTER_RETRY_MS));
+    } else if (p->handle == c->leader && c->leader_version >= ROUTED_VERSION) {
+        core_records_resume(c, now_us);
     }
 }
 
@@ -375,7 +387,7 @@ static void lead_take(struct agent_core *c, uint64_t now_us, uint64_t peer, cons
     }
     /* Before the registration: what is done is not run again for want of its result. */
     core_kept_flush(c, now_us, other);
-    if (newer || m->request != 0) {
+    if (newer || m->request != 0 || (other && (c->records != NULL || c->gateways != NULL))) {
         /* With a request the leader asks: it had given this node up for lost. */
         peer_register(c, now_us, p);
     }
@@ -415,6 +427,9 @@ static void reply_take(struct agent_core *c, uint64_t now_us, uint64_t peer,
     }
     c->lease_seen_us = now_us;
     allegiance_confirm(&c->allegiance);
+    if (core_records_have_gap(c) && c->leader_version >= ROUTED_VERSION) {
+        peer_register(c, now_us, peer_find(c, peer));
+    }
     core_results_flush(c, now_us);
 }
 
@@ -444,6 +459,11 @@ void agent_core_receive(struct agent_core *c, uint64_t now_us, uint64_t peer,
     case MESSAGE_CREDIT:
         core_streams_receive(c, now_us, peer, m);
         return;
+    case MESSAGE_GATEWAY_LIST:
+        if (peer == c->leader && m->term == c->term) {
+            core_gateway_list_take(c, &m->gateway_list);
+        }
+        return;
     case MESSAGE_START:
     case MESSAGE_STOP:
     case MESSAGE_INVOKE:
@@ -459,7 +479,7 @@ void agent_core_receive(struct agent_core *c, uint64_t now_us, uint64_t peer,
         return;
     }
     if (m->type == MESSAGE_INVOKE) {
-        core_invoke(c, now_us, &m->invoke);
+        core_invoke(c, now_us, peer, &m->invoke);
     } else if (m->type == MESSAGE_START) {
         core_start(c, now_us, &m->start);
     } else if (m->type == MESSAGE_STOP) {
@@ -509,6 +529,7 @@ void agent_core_address(struct agent_core *c, const char *address)
 void agent_core_heartbeat(struct agent_core *c, uint64_t now_us, const struct heartbeat *h)
 {
     core_results_age(c, now_us);
+    core_records_flush(c, now_us);
     c->sequence++;
     struct message m = {
         .type = MESSAGE_HEARTBEAT,
@@ -531,15 +552,20 @@ void agent_core_heartbeat(struct agent_core *c, uint64_t now_us, const struct he
         m.heartbeat.refusal = p->refusal;
         (void)c->env.send(c->env.data, p->handle, &m);
     }
+    core_gateways_heartbeat(c, now_us);
 }
 
 void agent_core_tick(struct agent_core *c, uint64_t now_us)
 {
+    if (now_us >= core_records_due_us(c)) {
+        core_records_flush(c, now_us);
+    }
     if (now_us < c->next_us) {
         return;
     }
     c->next_us = NEVER_US;
     registers_tick(c, now_us);
+    core_gateways_tick(c, now_us);
     core_due(c, core_attempts_tick(c, now_us));
     core_due(c, core_instances_tick(c, now_us));
     core_results_flush(c, now_us);
@@ -547,7 +573,8 @@ void agent_core_tick(struct agent_core *c, uint64_t now_us)
 
 uint64_t agent_core_next_us(const struct agent_core *c)
 {
-    return c->next_us;
+    const uint64_t records_us = core_records_due_us(c);
+    return records_us < c->next_us ? records_us : c->next_us;
 }
 
 bool agent_core_has_lease(const struct agent_core *c, uint64_t now_us)

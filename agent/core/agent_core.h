@@ -89,6 +89,8 @@ struct agent_env {
     void (*lead)(void *data, uint64_t peer, uint64_t term, const struct lead *l);
     /* The node's wall clock, by which schedulers judge their own; NULL: not told. */
     uint64_t (*unix_ms)(void *data);
+    /* For the keys of instances; NULL: gateways cannot call them. */
+    uint64_t (*random)(void *data);
     /* Answers a request of agent_core_ask; called for nothing else. */
     void (*answer)(void *data, struct id128 instance, const struct runner_answer *a);
     /* Passes items or credit to the instance's runner. An error means that they are lost. Called
@@ -155,6 +157,12 @@ NODISCARD struct status agent_core_peer_open_in(struct agent_core *c, uint64_t n
 void agent_core_peer_version(struct agent_core *c, uint64_t peer, uint32_t version);
 /* A connection is gone. Unknown peers are ignored. */
 void agent_core_peer_close(struct agent_core *c, uint64_t now_us, uint64_t peer);
+
+/* The same for gateways (proto/routed.h), whose handles differ from those of schedulers. NOMEM. */
+NODISCARD struct status agent_core_gateway_open(struct agent_core *c, uint64_t gateway);
+void agent_core_gateway_close(struct agent_core *c, uint64_t now_us, uint64_t gateway);
+void agent_core_gateway_receive(struct agent_core *c, uint64_t now_us, uint64_t gateway,
+                                const struct message *m);
 
 /* Handles a message of a scheduler: lead, start, stop, invoke, cancel, result_ack, items, credit,
  * and reply to heartbeats. Other messages are counted and dropped. */

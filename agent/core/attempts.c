@@ -15,6 +15,7 @@
 
 #include "common/check.h"
 #include "common/runner/http_head.h"
+#include "proto/routed.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -115,6 +116,12 @@ void core_invoke_refuse(struct agent_core *c, uint64_t peer, uint64_t term, cons
         .final = code == STATUS_UNSUPPORTED,
     };
     (void)c->env.send(c->env.data, peer, &(struct message){.type = MESSAGE_RESULT, .result = r});
+    if (core_gateway_find(c, peer) != NULL) {
+        core_peer_await(c, peer);
+        if (i->assigned && !i->resumes) {
+            core_record_refusal(c, &r);
+        }
+    }
 }
 
 /* Is there a held result of this attempt? Then the invoke repeats one that is done. */
@@ -130,18 +137,18 @@ static bool held_repeats(const struct agent_core *c, const struct invoke *i)
 }
 
 /* Can the instance take it now? Refuses and answers false otherwise. */
-static bool invoke_admit(struct agent_core *c, uint64_t now_us, const struct invoke *i,
-                         const struct core_instance *to)
+static bool invoke_admit(struct agent_core *c, uint64_t now_us, uint64_t from,
+                         const struct invoke *i, const struct core_instance *to)
 {
-    if (!agent_core_has_lease(c, now_us)) {
+    if (from == c->leader && !agent_core_has_lease(c, now_us)) {
         c->stats.invokes_refused_lease++;
-        core_invoke_refuse(c, c->leader, c->term, i, STATUS_UNAVAILABLE,
+        core_invoke_refuse(c, from, c->term, i, STATUS_UNAVAILABLE,
                            "the agent's lease has expired");
         return false;
     }
     if (to == NULL) {
         c->stats.invokes_refused_gone++;
-        core_invoke_refuse(c, c->leader, c->term, i, STATUS_NOT_FOUND,
+        core_invoke_refuse(c, from, c->term, i, STATUS_NOT_FOUND,
                            "the instance is not on this node");
         return false;
     }
@@ -150,26 +157,26 @@ static bool invoke_admit(struct agent_core *c, uint64_t now_us, const struct inv
         if (to->state == INSTANCE_STOPPING) {
             core_instance_tell(c, to); /* The leader does not know: a full link loses events. */
         }
-        core_invoke_refuse(c, c->leader, c->term, i, STATUS_UNAVAILABLE,
+        core_invoke_refuse(c, from, c->term, i, STATUS_UNAVAILABLE,
                            to->state == INSTANCE_STARTING ? "the instance is starting"
                                                           : "the instance is stopping");
         return false;
     }
-    if (to->inflight >= to->concurrency) {
+    if (to->inflight >= to->concurrency || core_slots_are_full(to, now_us, i->slots)) {
         c->stats.invokes_refused_busy++;
-        core_invoke_refuse(c, c->leader, c->term, i, STATUS_LIMIT,
+        core_invoke_refuse(c, from, c->term, i, STATUS_LIMIT,
                            "the instance is at its concurrency limit");
         return false;
     }
     if (i->durable && !core_kept_admits(c, to->function.text)) {
         c->stats.invokes_refused_busy++;
-        core_invoke_refuse(c, c->leader, c->term, i, STATUS_LIMIT,
+        core_invoke_refuse(c, from, c->term, i, STATUS_LIMIT,
                            "the agent holds too many results that are not committed");
         return false;
     }
     if (!i->durable && !core_held_admits(c, to->function.text)) {
         c->stats.invokes_refused_busy++;
-        core_invoke_refuse(c, c->leader, c->term, i, STATUS_LIMIT,
+        core_invoke_refuse(c, from, c->term, i, STATUS_LIMIT,
                            "too many results wait for the agent's connection to the leader");
         return false;
     }
@@ -178,11 +185,12 @@ static bool invoke_admit(struct agent_core *c, uint64_t now_us, const struct inv
 
 /* True for an invoke that must not run: the agent has taken this attempt before, or another attempt
  * of the same durable invocation runs here, and the invoke is refused with CONFLICT. */
-static bool invoke_is_known(struct agent_core *c, const struct invoke *i)
+static bool invoke_is_known(struct agent_core *c, uint64_t from, const struct invoke *i)
 {
     const struct core_attempt *a = core_attempt_find(c, i->invocation, i->attempt);
     const struct core_attempt *other = i->durable ? durable_find(c, i->invocation) : NULL;
-    bool same = a != NULL && (!i->durable || (a->durable && a->attempt_term == c->term));
+    bool same = a != NULL && from == c->leader && !a->routed &&
+                (!i->durable || (a->durable && a->attempt_term == c->term));
     if (same || held_repeats(c, i) ||
         (i->durable && core_kept_has(c, i->invocation, i->attempt, c->term))) {
         c->stats.invokes_repeated++;
@@ -195,7 +203,7 @@ static bool invoke_is_known(struct agent_core *c, const struct invoke *i)
             text, sizeof text, "attempt %llu (term %llu) is already running on this node",
             (unsigned long long)runs->key.attempt, (unsigned long long)runs->attempt_term);
         c->stats.invokes_conflict++;
-        core_invoke_refuse(c, c->leader, c->term, i, STATUS_CONFLICT, text);
+        core_invoke_refuse(c, from, c->term, i, STATUS_CONFLICT, text);
         return true;
     }
     return false;
@@ -207,13 +215,16 @@ static uint32_t timeout_of(const struct core_instance *i, uint64_t asked_ms)
     return ms == 0 || ms > ATTEMPT_TIMEOUT_MS_MAX ? ATTEMPT_TIMEOUT_MS_MAX : (uint32_t)ms;
 }
 
-void core_invoke(struct agent_core *c, uint64_t now_us, const struct invoke *i)
+void core_invoke(struct agent_core *c, uint64_t now_us, uint64_t from, const struct invoke *i)
 {
-    if (invoke_is_known(c, i)) {
+    if (from == c->leader) {
+        core_records_flush(c, now_us); /* A refusal must come after the tries that cause it. */
+    }
+    if (invoke_is_known(c, from, i)) {
         return;
     }
     struct core_instance *to = core_instance_find(c, i->instance);
-    if (!invoke_admit(c, now_us, i, to)) {
+    if (!invoke_admit(c, now_us, from, i, to)) {
         return;
     }
     struct core_attempt *a;
@@ -224,12 +235,12 @@ void core_invoke(struct agent_core *c, uint64_t now_us, const struct invoke *i)
     struct status s = attempt_new(c, to, &report, &a);
     if (!status_is_ok(s)) {
         c->stats.invokes_refused_busy++;
-        core_invoke_refuse(c, c->leader, c->term, i, s.code,
-                           "the agent's table of attempts is full");
+        core_invoke_refuse(c, from, c->term, i, s.code, "the agent's table of attempts is full");
         return;
     }
     struct invoke filled = *i;
     filled.timeout_ms = timeout_of(to, i->timeout_ms);
+    filled.key = from != c->leader; /* The environment notes that the call is routed. */
     struct errmsg msg = {{0}};
     s = c->env.invoke(c->env.data, &filled, &msg);
     if (!status_is_ok(s)) {
@@ -238,7 +249,7 @@ void core_invoke(struct agent_core *c, uint64_t now_us, const struct invoke *i)
         if (s.code == STATUS_UNAVAILABLE) {
             core_instance_shut(c, to);
         }
-        core_invoke_refuse(c, c->leader, c->term, i, s.code, msg.text);
+        core_invoke_refuse(c, from, c->term, i, s.code, msg.text);
         if (s.code == STATUS_UNAVAILABLE) {
             core_instance_idle(c, now_us, to);
         }
@@ -250,13 +261,19 @@ void core_invoke(struct agent_core *c, uint64_t now_us, const struct invoke *i)
         memcpy(a->invoke_origin, i->origin.data, i->origin.size);
         a->invoke_origin_bytes = i->origin.size;
     }
-    a->origin = i->durable ? 0 : c->leader;
+    a->origin = i->durable ? 0 : from;
+    a->routed = from != c->leader;
+    a->assigned = !a->routed || i->assigned;
+    to->assigned_us = a->assigned ? now_us : to->assigned_us;
     a->takes_items = !i->durable && i->stream != STREAM_OFF;
     a->is_http = i->kind == ITEM_KIND_HTTP;
     a->is_get = a->is_http && http_head_is_get(i->payload);
     a->begun_us = now_us;
     a->due_us = after_ms(now_us, filled.timeout_ms);
     core_due(c, a->due_us);
+    if (a->routed) {
+        core_record_begin(c, now_us, a, i);
+    }
 }
 
 struct status agent_core_adopt_attempt(struct agent_core *c, uint64_t now_us,
@@ -275,6 +292,10 @@ struct status agent_core_adopt_attempt(struct agent_core *c, uint64_t now_us,
     TRY(attempt_new(c, i, r, &a));
     a->takes_items = !r->durable; /* The leader knows whether its caller does. */
     a->is_http = is_http;
+    a->routed = r->routed;
+    if (a->routed) {
+        core_routed_orphan(c, now_us, a);
+    }
     a->begun_us = now_us;
     a->due_us = after_ms(now_us, left_ms > ADOPTED_MS_MIN ? left_ms : ADOPTED_MS_MIN);
     core_due(c, a->due_us);
@@ -291,6 +312,14 @@ static void attempt_give_up(struct agent_core *c, struct core_attempt *a, enum s
     core_due(c, due_us);
     c->env.cancel(c->env.data, a->instance->id, a->key.invocation, (uint32_t)a->key.attempt);
     core_requests_end(c, a);
+    if (a->routed && a->origin != 0) { /* Its caller does not wait until the handler gives up. */
+        const struct invoke of = {.invocation = a->key.invocation,
+                                  .attempt = (uint32_t)a->key.attempt,
+                                  .instance = a->instance->id};
+        core_invoke_refuse(c, a->origin, 0, &of,
+                           verdict == STATUS_CANCELED ? STATUS_UNKNOWN : verdict, text);
+        a->origin = 0;
+    }
     if (a->spawned && !a->durable) {
         stopped_calls_add(&c->stopped, a->key.invocation, a->instance->function.text);
     }
@@ -322,9 +351,7 @@ void core_attempt_abort(struct agent_core *c, uint64_t now_us, struct core_attem
     attempt_give_up(c, a, verdict, text, due_us);
 }
 
-/* Frees the slot of a call whose caller was lost in a failure. Nobody has canceled the call, so the
- * children that it has spawned go on. */
-static void orphan_abort(struct agent_core *c, uint64_t now_us, struct core_attempt *a,
+void core_attempt_orphan(struct agent_core *c, uint64_t now_us, struct core_attempt *a,
                          const char *text)
 {
     a->spawned = false;
@@ -337,7 +364,7 @@ static void orphan_abort(struct agent_core *c, uint64_t now_us, struct core_atte
 void core_calls_follow_peers(struct agent_core *c, uint64_t now_us)
 {
     for (struct core_attempt *a = c->attempts; a != NULL; a = a->hh.next) {
-        if (a->durable) {
+        if (a->durable || a->routed) {
             continue;
         }
         if (a->attempt_term == 0) {
@@ -346,7 +373,7 @@ void core_calls_follow_peers(struct agent_core *c, uint64_t now_us)
         if (a->attempt_term == c->term) {
             a->origin = c->leader;
         } else if (!core_peer_is_open(c, a->origin)) {
-            orphan_abort(c, now_us, a, "the call's scheduler is gone");
+            core_attempt_orphan(c, now_us, a, "the call's scheduler is gone");
         }
     }
 }
@@ -365,7 +392,7 @@ void core_cancel(struct agent_core *c, uint64_t now_us, const struct cancel *x)
         return;
     }
     if (x->keeps_children) {
-        orphan_abort(c, now_us, a, x->reason);
+        core_attempt_orphan(c, now_us, a, x->reason);
     } else {
         core_attempt_abort(c, now_us, a, STATUS_CANCELED, x->reason);
     }
@@ -390,8 +417,20 @@ static void attempt_end(struct agent_core *c, uint64_t now_us, struct core_attem
     const char *function = a->instance->function.text;
     const uint64_t origin = a->origin;
     struct core_stream *unsent = a->stream == NULL ? NULL : core_stream_take_unsent(c, a);
+    const bool routed = a->routed, answered = a->verdict != STATUS_OK;
+    if (routed) {
+        core_record_end(c, now_us, a, r);
+    }
     attempt_free(c, a);
-    if (unsent == NULL) {
+    if (routed && answered) {
+        result_count(c, r);
+        if (unsent != NULL) {
+            core_stream_free(c, unsent);
+        }
+    } else if (routed) {
+        result_count(c, r);
+        core_held_put_routed(c, now_us, r, function, origin, unsent);
+    } else if (unsent == NULL) {
         result_deliver(c, now_us, r, function, origin);
     } else {
         result_count(c, r);
@@ -413,7 +452,7 @@ void agent_core_result(struct agent_core *c, uint64_t now_us, const struct resul
     if (i->killed && r->code != STATUS_OK) {
         /* It was told to end, and did: no failure of its own. */
         (void)snprintf(text, sizeof text, "instance ended: %s", i->message);
-        whole.code = a->durable ? STATUS_UNKNOWN : STATUS_CRASHED;
+        whole.code = a->durable || (a->routed && i->stop_asked) ? STATUS_UNKNOWN : STATUS_CRASHED;
         whole.message = text;
         whole.final = false;
     }
@@ -431,12 +470,14 @@ void core_attempts_crash(struct agent_core *c, uint64_t now_us, struct core_inst
         struct result r = {
             .invocation = a->key.invocation,
             .attempt = (uint32_t)a->key.attempt,
-            .code = ours && a->durable ? STATUS_UNKNOWN : STATUS_CRASHED,
+            .code = ours && (a->durable || (a->routed && i->stop_asked)) ? STATUS_UNKNOWN
+                                                                         : STATUS_CRASHED,
             .message = text,
             .run_us = now_us - a->begun_us,
         };
         attempt_end(c, now_us, a, &r);
     }
+    core_records_flush(c, now_us); /* They come before the instance's end. */
 }
 
 bool core_attempts_go_on(const struct core_instance *i)

@@ -8,7 +8,7 @@
 static bool owes_former_leader(const struct agent_core *c)
 {
     for (const struct core_attempt *a = c->attempts; a != NULL; a = a->hh.next) {
-        if (a->attempt_term != c->term && a->origin != 0 &&
+        if (!a->routed && a->attempt_term != c->term && a->origin != 0 &&
             (a->origin == c->leader || core_is_former_leader(c, a->origin, a->attempt_term))) {
             return true;
         }
@@ -16,14 +16,12 @@ static bool owes_former_leader(const struct agent_core *c)
     return false;
 }
 
-static bool is_settled(const struct agent_core *c)
+static bool have_answered(const struct core_peer *p)
 {
-    for (const struct core_peer *p = c->peers; p != NULL; p = p->hh.next) {
-        if (p->answered < p->awaited) {
-            return false;
-        }
+    while (p != NULL && p->answered >= p->awaited) {
+        p = p->hh.next;
     }
-    return c->held == NULL && c->kept == NULL;
+    return p == NULL;
 }
 
 enum agent_exit agent_core_exit(struct agent_core *c, uint64_t now_us)
@@ -38,6 +36,9 @@ enum agent_exit agent_core_exit(struct agent_core *c, uint64_t now_us)
     if (c->notice_us == 0) {
         c->notice_us = now_us;
         core_peer_await(c, c->leader);
+        for (const struct core_peer *p = c->gateways; p != NULL; p = p->hh.next) {
+            core_peer_await(c, p->handle);
+        }
     }
     /* An invocation whose result is dropped runs again. */
     const bool owes_results = c->kept != NULL && now_us < after_ms(c->stop_us, EXIT_RESULTS_MS);
@@ -45,8 +46,15 @@ enum agent_exit agent_core_exit(struct agent_core *c, uint64_t now_us)
     if (owes_results && !lease) {
         c->notice_us = now_us; /* The next leader gets the full notice. */
     }
+    if (!lease && !have_answered(c->gateways) && now_us < after_ms(c->stop_us, EXIT_NOTICE_MS)) {
+        return AGENT_EXIT_NOTIFY;
+    }
     if (!lease || now_us >= after_ms(c->notice_us, EXIT_NOTICE_MS)) {
         return owes_results ? AGENT_EXIT_SERVE : AGENT_EXIT_NOW;
     }
-    return is_settled(c) ? AGENT_EXIT_NOW : AGENT_EXIT_NOTIFY;
+    core_records_flush(c, now_us);
+    return have_answered(c->peers) && have_answered(c->gateways) && c->held == NULL &&
+                   c->kept == NULL
+               ? AGENT_EXIT_NOW
+               : AGENT_EXIT_NOTIFY;
 }

@@ -22,6 +22,12 @@
 #define HASH_IN(element) ((element)->hh.tbl != NULL)
 #define NEVER_US UINT64_MAX
 
+/* How items and large results share a connection. */
+struct core_backlog {
+    bool blocked;       /* it has refused items that still wait */
+    uint64_t overtaken; /* bytes of large results since then, less those of items */
+};
+
 struct core_peer {
     uint64_t handle;
     uint32_t version;            /* the latest that its hello names */
@@ -30,13 +36,18 @@ struct core_peer {
     bool register_due;           /* node_register could not be sent: tried again by the tick */
     bool foreign;                /* its scheduler is not known to count terms as this agent does */
     char refusal[REFUSAL_BYTES]; /* why it is not obeyed as another cluster's leader; "": none */
+    /* Of a gateway: the last change of rights that it has heard of, and one that it should have
+     * heard of since that time. */
+    uint64_t rights_index, rights_due, rights_due_us;
+    struct core_backlog backlog; /* of a gateway */
     UT_hash_handle hh;
 };
 
-enum { INSTANCE_MESSAGE_BYTES = 256, VERDICT_BYTES = 96 };
+enum { INSTANCE_MESSAGE_BYTES = 256, VERDICT_BYTES = 160, CORE_USER_BYTES = 2 * NAME_BYTES_MAX };
 
 struct core_attempt;
 struct core_kept;
+struct core_records;
 struct core_request;
 struct core_result_share;
 struct core_stream;
@@ -78,7 +89,10 @@ struct core_instance {
     char message[INSTANCE_MESSAGE_BYTES];
     struct core_attempt *attempts;
     struct core_requests requests; /* those without a parent */
-    uint32_t depth_last;           /* of the last invoke */
+    uint64_t key;                  /* as in instance_report */
+    uint64_t assigned_us; /* when an attempt that the leader had assigned last began or ended */
+    bool closed;          /* the leader gives it no work, so it takes no tries */
+    uint32_t depth_last;  /* of the last invoke */
     UT_hash_handle hh;
 };
 
@@ -93,10 +107,16 @@ struct core_attempt {
     bool durable; /* of a durable invocation: its result is kept until it is acknowledged */
     bool takes_items;
     bool is_http, is_get;
+    bool routed, assigned; /* a gateway has sent it; a leader has chosen its slot */
+    uint32_t http_status;
+    uint64_t head_us;      /* when its first item came; 0: not yet */
+    uint64_t orphaned_us;  /* when a routed call lost its gateway */
+    uint64_t record_batch; /* with record_at: its unsent record */
+    uint32_t record_at;
     uint32_t lifted_ms;         /* its timeout, once that no longer applies; 0 before */
     struct core_stream *stream; /* NULL before its first item */
     uint64_t attempt_term;      /* the term of the leader that sent it */
-    uint64_t origin;            /* the connection to a call's scheduler; 0: not known, or durable */
+    uint64_t origin;            /* to a call's scheduler or gateway; 0: not known, or durable */
     uint64_t begun_us;
     uint64_t due_us; /* running: its timeout; given up: the instance's death */
     /* Why it is given up, with verdict_text; OK before. */
@@ -119,6 +139,7 @@ struct core_held {
     struct core_result_share *share;
     struct core_stream *behind; /* whose unsent items go first; NULL: none */
     uint64_t origin;            /* as in core_attempt; 0 once that scheduler has the result */
+    bool routed;                /* it is for its gateway, and not for the leader */
     uint64_t put_us;
     size_t bytes;
     struct core_held *prev, *next;
@@ -133,7 +154,10 @@ struct agent_core {
     struct agent_encryption encryption;
     struct volume_inventory *volumes; /* borrowed; NULL: none */
     const char *address;              /* the same */
-    struct core_peer *peers;
+    struct core_peer *peers, *gateways;
+    struct core_records *records; /* NULL before the first routed call */
+    uint64_t rights_index;        /* as in the leader's last gateway_list */
+    uint64_t gateway_us;          /* when the gateway's message came that is being handled */
     struct core_instance *instances;
     struct core_attempt *attempts;
     struct core_attempt *durable; /* the durable ones of them */
@@ -142,9 +166,9 @@ struct agent_core {
     struct core_kept *kept_unsent, *kept_sent;
     struct core_stream *streams_waiting;                 /* with unsent items */
     struct core_result_share *held_shares, *kept_shares; /* by namespace */
-    bool streams_blocked;       /* the leader's connection has refused items that still wait */
-    uint64_t streams_overtaken; /* bytes of large results since then, less those of items */
-    bool kept_first;            /* whose turn it is when the connection takes results again */
+    struct core_backlog backlog;                         /* of the leader's connection */
+    bool holds_orphans; /* some held results may be for a gateway that is gone */
+    bool kept_first;    /* whose turn it is when the connection takes results again */
     struct allegiance allegiance;
     uint64_t term;           /* the highest announced in that cluster */
     uint64_t older_since_us; /* when a leader older than config.term_heard came first; 0: never */
@@ -230,11 +254,16 @@ void core_gpus_let_go(struct agent_core *c, struct core_instance *i);
 /* attempts.c */
 struct core_attempt *core_attempt_find(const struct agent_core *c, struct id128 invocation,
                                        uint32_t attempt);
-void core_invoke(struct agent_core *c, uint64_t now_us, const struct invoke *i);
+/* from: the leader, or a gateway. */
+void core_invoke(struct agent_core *c, uint64_t now_us, uint64_t from, const struct invoke *i);
 void core_cancel(struct agent_core *c, uint64_t now_us, const struct cancel *x);
 /* Gives the attempt up as a cancel does, with that verdict, unless it has one. */
 void core_attempt_abort(struct agent_core *c, uint64_t now_us, struct core_attempt *a,
                         enum status_code verdict, const char *text);
+/* The same for a call whose caller was lost in a failure. Nobody has canceled the call, so the
+ * children that it has spawned go on. */
+void core_attempt_orphan(struct agent_core *c, uint64_t now_us, struct core_attempt *a,
+                         const char *text);
 /* Follows a change of the leader or of the connections. Calls of the current term belong to the
  * leader's connection. Calls of an older term are canceled once their connection is closed. */
 void core_calls_follow_peers(struct agent_core *c, uint64_t now_us);
@@ -253,6 +282,40 @@ bool core_attempts_go_on(const struct core_instance *i);
 /* Enforces timeouts; returns when the next is due. */
 uint64_t core_attempts_tick(struct agent_core *c, uint64_t now_us);
 void core_attempts_free(struct agent_core *c);
+
+/* core_gateways.c */
+struct core_peer *core_gateway_find(const struct agent_core *c, uint64_t handle);
+/* NULL: the peer is neither the leader nor a gateway. */
+struct core_backlog *core_backlog_of(struct agent_core *c, uint64_t peer);
+/* Whether so many of its attempts take a slot, which connections do not. 0: never. */
+bool core_slots_are_full(const struct core_instance *i, uint64_t now_us, uint32_t slots);
+/* The routed call waits to be resumed. */
+void core_routed_orphan(struct agent_core *c, uint64_t now_us, struct core_attempt *a);
+void core_gateway_list_take(struct agent_core *c, const struct gateway_list *l);
+void core_gateways_heartbeat(struct agent_core *c, uint64_t now_us);
+void core_gateways_tick(struct agent_core *c, uint64_t now_us);
+void core_gateways_free(struct agent_core *c);
+
+/* core_records.c */
+/* Adds events (enum call_event) to the routed call's record, which is valid until the next call. */
+struct call_record *core_record(struct agent_core *c, uint64_t now_us, struct core_attempt *a,
+                                uint32_t events);
+void core_record_begin(struct agent_core *c, uint64_t now_us, struct core_attempt *a,
+                       const struct invoke *v);
+void core_record_end(struct agent_core *c, uint64_t now_us, struct core_attempt *a,
+                     const struct result *result);
+/* Frees a slot that the leader has assigned. */
+void core_record_refusal(struct agent_core *c, const struct result *refusal);
+/* Call it before any message that the leader must get after the records so far. */
+void core_records_flush(struct agent_core *c, uint64_t now_us);
+/* Before and after a registration with the leader. */
+void core_records_suspend(struct agent_core *c, uint64_t now_us);
+void core_records_resume(struct agent_core *c, uint64_t now_us);
+/* Whether the leader needs a registration, since it has missed records. */
+bool core_records_have_gap(const struct agent_core *c);
+/* When core_records_flush is due. That needs no full tick, which looks at every attempt. */
+uint64_t core_records_due_us(const struct agent_core *c);
+void core_records_free(struct agent_core *c);
 
 /* core_requests.c */
 #define CORE_PARENT_OVER_TEXT "the calling invocation was canceled, has timed out or has finished"
@@ -277,6 +340,8 @@ void core_streams_peer_close(struct agent_core *c, uint64_t now_us, uint64_t pee
 /* Sends the last items of an attempt that has a stream. If items stay unsent, takes the stream from
  * the attempt; else NULL. */
 struct core_stream *core_stream_take_unsent(struct agent_core *c, struct core_attempt *a);
+/* Gives a stream that has sent nothing its gateway. False: it has had one. */
+bool core_stream_bind(struct core_stream *s, uint64_t gateway);
 uint64_t core_stream_unsent_bytes(const struct core_stream *s);
 void core_stream_free(struct agent_core *c, struct core_stream *s);
 
@@ -287,8 +352,14 @@ void core_held_put_behind(struct agent_core *c, uint64_t now_us, const struct re
 /* Sends the result of a call, or holds it until a leader takes it. origin: as in core_attempt. */
 void core_held_put(struct agent_core *c, uint64_t now_us, const struct result *r,
                    const char *function, uint64_t origin);
+/* Sends the result of a routed call to its gateway, or holds it. behind may be NULL, and is
+ * taken. */
+void core_held_put_routed(struct agent_core *c, uint64_t now_us, const struct result *r,
+                          const char *function, uint64_t gateway, struct core_stream *behind);
+/* Gives a held result the new link of its gateway. False: there is none that it could get whole. */
+bool core_held_resume(struct agent_core *c, const struct invoke *v, uint64_t gateway);
 /* Whether the function's namespace may start another call, given the held results. */
-bool core_held_admits(const struct agent_core *c, const char *function);
+bool core_held_admits(struct agent_core *c, const char *function);
 /* Whether a successful result of the instance is held. */
 bool core_held_of(const struct agent_core *c, struct id128 instance);
 /* Delivers held results while a leader takes them. */

@@ -292,6 +292,7 @@ void agent_core_ask(struct agent_core *c, uint64_t now_us, const struct attempt_
                     const struct runner_ask *ask)
 {
     const bool has_parent = !id_is_zero(of->invocation);
+    core_records_flush(c, now_us); /* The leader must know the parent. */
     const struct asker k = {core_instance_find(c, of->instance),
                             has_parent ? core_attempt_find(c, of->invocation, of->attempt) : NULL};
     if (has_parent && (k.parent == NULL || k.parent->verdict != STATUS_OK)) {

@@ -15,6 +15,7 @@
 
 #include "common/check.h"
 #include "common/retention.h"
+#include "proto/routed.h"
 
 #include <string.h>
 
@@ -102,14 +103,15 @@ static bool is_below(uint64_t own, uint64_t total, uint64_t max)
 static bool result_send(struct agent_core *c, uint64_t peer, const struct result *r)
 {
     const struct message m = {.type = MESSAGE_RESULT, .result = *r};
-    const bool overtakes =
-        c->streams_blocked && peer == c->leader && r->output.size > RESULT_SMALL_BYTES;
+    struct core_backlog *b = r->output.size > RESULT_SMALL_BYTES ? core_backlog_of(c, peer) : NULL;
+    const bool overtakes = b != NULL && b->blocked;
     core_peer_await(c, peer);
-    if ((overtakes && c->streams_overtaken >= OVERTAKE_BYTES) ||
-        !c->env.send(c->env.data, peer, &m)) {
+    if ((overtakes && b->overtaken >= OVERTAKE_BYTES) || !c->env.send(c->env.data, peer, &m)) {
         return false;
     }
-    c->streams_overtaken += overtakes ? r->output.size : 0;
+    if (overtakes) {
+        b->overtaken += r->output.size;
+    }
     return true;
 }
 
@@ -129,7 +131,7 @@ static struct result result_copy(const struct result *r, uint8_t *tail)
 
 /* ---- Results of calls ---- */
 
-bool core_held_admits(const struct agent_core *c, const char *function)
+static bool held_admits(const struct agent_core *c, const char *function)
 {
     const struct core_result_share *s = share_find(c->held_shares, function);
     return s == NULL || (is_below(s->count, c->stats.results_held, RESULTS_HELD_BUSY) &&
@@ -146,6 +148,23 @@ void core_held_drop(struct agent_core *c, struct core_held *h)
     c->stats.results_held--;
     c->stats.results_held_bytes -= h->bytes;
     mem_free(h);
+}
+
+/* Results that wait for a lost gateway must not keep other callers out. */
+bool core_held_admits(struct agent_core *c, const char *function)
+{
+    struct core_held *h, *next;
+    if (!c->holds_orphans || held_admits(c, function)) {
+        return held_admits(c, function);
+    }
+    c->holds_orphans = false;
+    DL_FOREACH_SAFE(c->held, h, next) {
+        if (h->routed && !core_peer_is_open(c, h->origin)) {
+            core_held_drop(c, h);
+            c->stats.results_held_dropped++;
+        }
+    }
+    return held_admits(c, function);
 }
 
 /* The oldest result of the namespace that holds the most: its caller is the likeliest to have given
@@ -202,6 +221,55 @@ void core_held_put_behind(struct agent_core *c, uint64_t now_us, const struct re
     }
 }
 
+void core_held_put_routed(struct agent_core *c, uint64_t now_us, const struct result *r,
+                          const char *function, uint64_t gateway, struct core_stream *behind)
+{
+    const struct core_held *last = c->held != NULL ? c->held->prev : NULL;
+    const bool queues =
+        last != NULL && last->origin == gateway && r->output.size > RESULT_SMALL_BYTES;
+    if (behind == NULL && gateway != 0 && !queues && result_send(c, gateway, r)) {
+        return;
+    }
+    if (held_add(c, now_us, r, function, gateway, behind)) {
+        c->held->prev->routed = true;
+        core_due(c, after_ms(now_us, RETRY_MS));
+    } else if (behind != NULL) {
+        core_stream_free(c, behind);
+    }
+}
+
+bool core_held_resume(struct agent_core *c, const struct invoke *v, uint64_t gateway)
+{
+    struct core_held *h = c->held;
+    while (h != NULL && (!h->routed || h->r.attempt != v->attempt ||
+                         id_compare(h->r.invocation, v->invocation) != 0)) {
+        h = h->next;
+    }
+    if (h == NULL || (h->behind != NULL && !core_stream_bind(h->behind, gateway))) {
+        return false;
+    }
+    h->origin = gateway;
+    return true;
+}
+
+/* Returns whether the result waits for its connection to take more. */
+static bool routed_flush(struct agent_core *c, uint64_t now_us, struct core_held *h, uint64_t *full)
+{
+    const bool is_next = h->behind == NULL || core_stream_unsent_bytes(h->behind) == 0;
+    const bool is_open = core_peer_is_open(c, h->origin);
+    if (is_open ? is_next && h->origin != *full && result_send(c, h->origin, &h->r)
+                : now_us >= after_ms(h->put_us, ROUTED_RESUME_MS)) {
+        core_held_drop(c, h);
+        return false;
+    }
+    *full = is_open && is_next ? h->origin : *full;
+    if (!is_open) {
+        c->holds_orphans = true;
+        core_due(c, after_ms(h->put_us, ROUTED_RESUME_MS));
+    }
+    return is_open;
+}
+
 bool core_held_of(const struct agent_core *c, struct id128 instance)
 {
     const struct core_held *h = c->held;
@@ -214,7 +282,7 @@ bool core_held_of(const struct agent_core *c, struct id128 instance)
 /* A small result does not wait for the large ones that a slow connection holds up. */
 static bool held_passes(const struct agent_core *c, const struct result *r)
 {
-    return c->held == NULL ||
+    return c->held == NULL || c->held->routed ||
            (r->output.size <= RESULT_SMALL_BYTES &&
             (c->held->r.output.size > RESULT_SMALL_BYTES || c->held->behind != NULL));
 }
@@ -243,6 +311,10 @@ void core_held_flush(struct agent_core *c, uint64_t now_us)
     struct core_held *h, *next;
     core_streams_flush(c, now_us);
     DL_FOREACH_SAFE(c->held, h, next) {
+        if (h->routed) {
+            again = routed_flush(c, now_us, h, &full) || again;
+            continue;
+        }
         if (h->behind != NULL && core_stream_unsent_bytes(h->behind) > 0) {
             continue;
         }

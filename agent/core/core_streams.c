@@ -14,6 +14,7 @@
 #include "common/runner/http_head.h"
 #include "common/runner/upload.h"
 #include "proto/item_credit.h"
+#include "proto/routed.h"
 
 #include <string.h>
 
@@ -34,7 +35,8 @@ struct core_stream {
     struct core_attempt_key key;
     struct core_attempt *attempt; /* NULL once a held result owns the stream */
     uint64_t term;                /* of the call; 0: not known */
-    uint64_t peer;                /* 0: the next leader */
+    uint64_t peer;                /* 0: the next leader, or the gateway that resumes the call */
+    bool routed;
     struct item_flow output, input;
     bool body_asked;
     uint64_t sent; /* the offset of the first unsent item */
@@ -92,7 +94,10 @@ static bool items_send(struct agent_core *c, const struct core_stream *s, struct
         return false;
     }
     const bool sent = c->env.send(c->env.data, s->peer, &m);
-    c->streams_blocked |= !sent && s->peer == c->leader;
+    struct core_backlog *b = sent ? NULL : core_backlog_of(c, s->peer);
+    if (b != NULL) {
+        b->blocked = true;
+    }
     return sent;
 }
 
@@ -114,9 +119,18 @@ static bool unsent_send(struct agent_core *c, struct core_stream *s)
             unsent_drop_first(c, s);
         }
         const uint64_t bytes = s->sent - before;
-        c->streams_overtaken -= bytes < c->streams_overtaken ? bytes : c->streams_overtaken;
+        struct core_backlog *b = core_backlog_of(c, s->peer);
+        if (b != NULL) {
+            b->overtaken -= bytes < b->overtaken ? bytes : b->overtaken;
+        }
     }
     return true;
+}
+
+static bool is_blocked(struct agent_core *c, const struct core_stream *s)
+{
+    const struct core_backlog *b = s->routed ? core_backlog_of(c, s->peer) : &c->backlog;
+    return b != NULL && b->blocked;
 }
 
 static void stream_break(struct agent_core *c, uint64_t now_us, struct core_stream *s,
@@ -128,25 +142,34 @@ static void stream_break(struct agent_core *c, uint64_t now_us, struct core_stre
     }
 }
 
-#define DISCONNECTED_TEXT "the stream broke off: the node lost its connection to the scheduler"
+#define DISCONNECTED_TEXT                                                                          \
+    "the stream broke off: the node lost its connection to the scheduler or the gateway"
 
 void core_streams_flush(struct agent_core *c, uint64_t now_us)
 {
     uint64_t full = 0;
     struct core_stream *s, *next;
-    c->streams_blocked = false;
+    c->backlog.blocked = false;
+    for (struct core_peer *p = c->gateways; p != NULL; p = p->hh.next) {
+        p->backlog.blocked = false;
+    }
     DL_FOREACH_SAFE(c->streams_waiting, s, next) {
+        if (s->peer == 0 && s->routed) {
+            continue;
+        }
         if (s->peer == 0 && c->leader != 0 && s->term != 0 && s->term != c->term) {
             stream_break(c, now_us, s, DISCONNECTED_TEXT);
             continue;
         }
         s->peer = s->peer != 0 ? s->peer : c->leader;
-        if (s->peer != 0 && s->peer != full && !unsent_send(c, s)) {
+        if (s->peer != 0 && s->peer != full && !(s->routed && is_blocked(c, s)) &&
+            !unsent_send(c, s)) {
             full = s->peer;
         }
     }
-    if (!c->streams_blocked) {
-        c->streams_overtaken = 0;
+    c->backlog.overtaken = c->backlog.blocked ? c->backlog.overtaken : 0;
+    for (struct core_peer *p = c->gateways; p != NULL; p = p->hh.next) {
+        p->backlog.overtaken = p->backlog.blocked ? p->backlog.overtaken : 0;
     }
     if (full != 0) {
         core_due(c, after_ms(now_us, RETRY_MS));
@@ -159,6 +182,7 @@ static struct core_stream *stream_get(const struct agent_core *c, struct core_at
         *a->stream = (struct core_stream){.key = a->key,
                                           .attempt = a,
                                           .term = a->attempt_term,
+                                          .routed = a->routed,
                                           .peer = core_peer_is_open(c, a->origin) ? a->origin : 0};
     }
     return a->stream;
@@ -178,7 +202,7 @@ static bool burst_add(struct core_stream *s, uint64_t now_us)
 static bool item_pass(struct agent_core *c, uint64_t now_us, struct core_stream *s,
                       struct stream_item *item)
 {
-    const bool goes = burst_add(s, now_us) && !c->streams_blocked, alone = s->unsent == NULL;
+    const bool goes = burst_add(s, now_us) && !is_blocked(c, s), alone = s->unsent == NULL;
     if (goes && alone && items_send(c, s, item, 1)) {
         s->sent = s->output.offset;
         return true;
@@ -207,6 +231,13 @@ void agent_core_item(struct agent_core *c, uint64_t now_us, const struct items *
     if (a->stream == NULL && a->is_get && http_head_lasts(item->data)) {
         a->lifted_ms = (uint32_t)((a->due_us - a->begun_us) / 1000);
         a->due_us = after_ms(a->begun_us, ATTEMPT_TIMEOUT_MS_MAX);
+    }
+    if (a->head_us == 0) {
+        a->head_us = now_us;
+        a->http_status = a->is_http ? http_head_status(item->data) : 0;
+        if (a->routed) {
+            (void)core_record(c, now_us, a, CALL_STREAMS | (a->lifted_ms != 0 ? CALL_LASTS : 0));
+        }
     }
     struct core_stream *s = stream_get(c, a);
     if (s == NULL) {
@@ -242,6 +273,9 @@ static bool body_ask(struct agent_core *c, uint64_t now_us, const struct credit 
     }
     const bool asks = !s->body_asked && upload_is_asked(&s->input, k->until);
     s->body_asked |= asks;
+    if (asks && a->routed) {
+        (void)core_record(c, now_us, a, CALL_BODY_ASKED);
+    }
     return asks;
 }
 
@@ -278,7 +312,14 @@ void core_streams_receive(struct agent_core *c, uint64_t now_us, uint64_t peer,
         (credit && !item_flow_credit(&s->output, m->credit.until))) {
         return;
     }
-    if (!credit && !items_take(&s->input, &m->items)) {
+    if (!credit && s->routed && m->items.items_count > 0 &&
+        m->items.items[m->items.items_count - 1].kind == ITEM_KIND_END) {
+        (void)core_record(c, now_us, s->attempt, CALL_BODY_DONE);
+    }
+    if (!credit && s->routed &&
+        (!s->attempt->is_http || (s->attempt->head_us == 0 && !s->body_asked))) {
+        stream_break(c, now_us, s, "the stream broke off: input was unexpected");
+    } else if (!credit && !items_take(&s->input, &m->items)) {
         stream_break(c, now_us, s, "the stream broke off: input was lost, or sent without credit");
     } else if (!status_is_ok(c->env.stream(c->env.data, s->attempt->instance->id, m))) {
         stream_break(c, now_us, s, "the stream broke off: the runner does not read its channel");
@@ -303,12 +344,19 @@ void core_streams_peer_close(struct agent_core *c, uint64_t now_us, uint64_t pee
 struct core_stream *core_stream_take_unsent(struct agent_core *c, struct core_attempt *a)
 {
     struct core_stream *s = a->stream;
-    if (s->unsent == NULL || (!c->streams_blocked && unsent_send(c, s))) {
+    if (s->unsent == NULL || (!is_blocked(c, s) && unsent_send(c, s))) {
         return NULL;
     }
     a->stream = NULL;
     s->attempt = NULL;
     return s;
+}
+
+bool core_stream_bind(struct core_stream *s, uint64_t gateway)
+{
+    const bool is_new = s->peer == 0;
+    s->peer = is_new ? gateway : s->peer;
+    return is_new;
 }
 
 uint64_t core_stream_unsent_bytes(const struct core_stream *s)

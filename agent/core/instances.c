@@ -33,6 +33,7 @@ void core_instance_report(const struct core_instance *i, struct instance_report 
         .fetch_bytes = i->fetch_bytes,
         .fetched_bytes = i->fetched_bytes,
         .turn = i->state == INSTANCE_STARTING ? i->turn : TURN_RUNS,
+        .key = i->key,
     };
     if (i->start != NULL) {
         out->origin = i->start->origin;
@@ -146,6 +147,7 @@ static struct status instance_new(struct agent_core *c, const struct instance_re
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     i->id = r->instance;
+    i->key = c->env.random != NULL ? c->env.random(c->env.data) : 0;
     i->revision = r->revision;
     (void)snprintf(i->function.text, sizeof i->function.text, "%s", r->function);
     i->state = r->state;

@@ -162,7 +162,7 @@ struct status attempt_file_put(struct attempt_file *f, struct id128 invocation, 
     s->invocation = invocation;
     s->attempt = attempt;
     s->sent = 0;
-    s->is_http = 0;
+    s->flags = 0;
     s->due_unix_ms = due_unix_ms;
     if (f->terms != NULL) {
         f->terms[index] = durable_term;

@@ -20,12 +20,14 @@ enum {
     ATTEMPT_BEGUN = 3,   /* or has named it in a BEGUN */
 };
 
+enum { ATTEMPT_IS_HTTP = 1, ATTEMPT_IS_ROUTED = 2 };
+
 struct attempt_slot {
     uint64_t token; /* 0: free */
     struct id128 invocation;
     uint32_t attempt;
-    uint16_t sent;    /* 0, or one of the above */
-    uint16_t is_http; /* 0 in the files of older agents */
+    uint16_t sent;  /* 0, or one of the above */
+    uint16_t flags; /* 0 in the files of older agents */
     uint64_t due_unix_ms;
 };
 

@@ -63,9 +63,10 @@ static void attempts_adopt(struct instance *i, const struct instance_table_adopt
                                               .attempt = slot->attempt,
                                               .instance = i->id,
                                               .attempt_term = term,
-                                              .durable = term != 0};
+                                              .durable = term != 0,
+                                              .routed = (slot->flags & ATTEMPT_IS_ROUTED) != 0};
         a->attempt(a->data, &report, left_ms < UINT32_MAX ? (uint32_t)left_ms : UINT32_MAX,
-                   slot->is_http != 0);
+                   (slot->flags & ATTEMPT_IS_HTTP) != 0);
     }
 }
 

@@ -264,7 +264,8 @@ struct status instance_table_invoke(struct instance_table *t, const struct invok
         return status_fail(msg, STATUS_LIMIT, "the instance is at its concurrency limit");
     }
     struct attempt_slot *slot = attempt_file_find(&i->attempts, token);
-    slot->is_http = v->kind == ITEM_KIND_HTTP;
+    slot->flags =
+        (v->kind == ITEM_KIND_HTTP ? ATTEMPT_IS_HTTP : 0) | (v->key != 0 ? ATTEMPT_IS_ROUTED : 0);
     struct runner_frame frame = {
         .type = RUNNER_INVOKE,
         .flags = flags,

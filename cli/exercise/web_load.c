@@ -244,6 +244,7 @@ void web_load_finish(struct web_load *w, struct trial *t)
         subject_measure(s, t, &l->samples, l->interval_us);
         if (l->kind == LANE_REQUESTS) {
             s->limit = t->exercise->criteria[CRITERION_RTO];
+            s->is_strict = t->exercise->criteria[CRITERION_CUT].set;
         } else {
             s->failed = l->cuts; /* A pause is no failure of a stream. */
         }

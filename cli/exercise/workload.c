@@ -37,7 +37,7 @@ const char *workload_kind_name(enum subject_kind kind)
 
 enum verdict subject_verdict(const struct subject *s)
 {
-    if (s->excuse != NULL || (!s->limit.set && s->kind != SUBJECT_CHECK)) {
+    if (s->excuse != NULL || (!s->limit.set && s->kind != SUBJECT_CHECK && !s->is_strict)) {
         return VERDICT_NONE;
     }
     if (s->limit.set ? s->outage.us > s->limit.value * 1000 : s->failed > 0) {

@@ -16,6 +16,7 @@ struct subject {
     const char *detail;   /* a check's command; "" otherwise */
     const char *excuse;   /* why it is not judged; NULL: it is */
     struct bound limit;   /* of the recovery time, in ms. A check without one may never fail. */
+    bool is_strict;       /* the same holds for it */
     uint64_t ok, failed;  /* from the first fault on */
     struct outage outage; /* the longest */
 };

@@ -377,4 +377,7 @@ NODISCARD struct status address_check(const char *text, uint16_t port_min, struc
 /* Is text an absolute path of at most CONFIG_PATH_BYTES_MAX? */
 NODISCARD struct status path_check(const char *text, struct errmsg *msg);
 
+/* Whether an address to listen on means all addresses of the machine. */
+bool config_address_is_any(const char *address);
+
 #endif

@@ -87,16 +87,18 @@ struct status network_resolver_parse(const char *text, struct ip_range *out, str
     return status_ok();
 }
 
+bool config_address_is_any(const char *address)
+{
+    return strncmp(address, "0.0.0.0:", strlen("0.0.0.0:")) == 0 ||
+           strncmp(address, "[::]:", strlen("[::]:")) == 0;
+}
+
 const char *agent_advertise_fault(const struct agent_config *c)
 {
-    static const char *const any[] = {"0.0.0.0:", "[::]:"};
     if (c->listen == NULL) {
         return c->advertise != NULL ? "needs the key listen" : NULL;
     }
-    for (size_t i = 0; i < sizeof any / sizeof any[0] && c->advertise == NULL; i++) {
-        if (strncmp(c->listen, any[i], strlen(any[i])) == 0) {
-            return "is needed when listen names no address of the machine";
-        }
-    }
-    return NULL;
+    return c->advertise == NULL && config_address_is_any(c->listen)
+               ? "is needed when listen names no address of the machine"
+               : NULL;
 }

@@ -27,6 +27,12 @@ static const struct config_key web_keys[] = {
     {KEY("name", name), NAME, .required = true, .help = "Gateway name, as in the certificate"},
     {LIST("schedulers", schedulers, 1, CONFIG_SCHEDULERS_MAX), ADDRESS, .required = true,
      .help = "Scheduler addresses; an unlisted leader is discovered"},
+    {KEY("listen", listen), LISTEN, .default_help = "port 7402 of the address that reaches the schedulers",
+     .help = "Address for the connections of agents. If the default port is taken, any free port is used"},
+    {KEY("advertise", advertise), ADDRESS, .default_help = "`listen`",
+     .help = "Address that agents connect to"},
+    {KEY("relay", relay), SWITCH("no"),
+     .help = "`yes` opens no port for agents, so all requests pass through the leader and depend on it"},
     {KEY("data", data), PATH, .required = true,
      .help = "Data directory; its file `port` holds the listening port"},
     {KEY("ca", identity.ca), PATH, .required = true, .help = "CA certificate, a PEM file"},
@@ -85,6 +91,10 @@ static struct status web_finish(const struct yamldoc *d, void *record, struct er
     if (c->functions_token_file != NULL && c->functions_listen == NULL) {
         return yamldoc_fail(d, "functions.token_file", STATUS_INVALID, msg,
                             "has no effect without functions.listen");
+    }
+    if (c->relay && (c->listen != NULL || c->advertise != NULL)) {
+        return yamldoc_fail(d, c->listen != NULL ? "listen" : "advertise", STATUS_INVALID, msg,
+                            "has no effect with relay: yes");
     }
     if (c->acme_listen != NULL && c->acme_webroot == NULL) {
         return yamldoc_fail(d, "acme.listen", STATUS_INVALID, msg, "needs acme.webroot");

@@ -23,6 +23,8 @@ struct web_config {
     struct name name;
     char **schedulers;
     size_t schedulers_count;
+    char *listen, *advertise; /* for agents; each may be NULL */
+    bool relay;
     char *data;
     struct config_identity identity;
     char *http_listen;

@@ -35,7 +35,7 @@ static struct status put_file(struct config_edit *e, const char *key, const char
 static struct status put_addresses(struct config_edit *e, const char *address, struct errmsg *msg)
 {
     const char *listen = config_edit_get(e, "listen"), *reached = config_edit_get(e, "advertise");
-    bool all = strncmp(listen, "0.0.0.0:", 8) == 0 || strncmp(listen, "[::]:", 5) == 0;
+    bool all = config_address_is_any(listen);
     bool apart = all || (reached[0] != '\0' && strcmp(listen, reached) != 0);
     const char *port = strrchr(address, ':'),
                *old = strrchr(reached[0] != '\0' ? reached : listen, ':');

@@ -34,6 +34,7 @@ enum {
     LINK_FRAME_BYTES_MAX = 6 << 20,       /* once the peer may send (role known and allowed) */
     LINK_FRAME_BYTES_MAX_JOIN = 64 << 10, /* of peers of role join, and of anyone's first frame */
     LINK_SEND_QUEUE_BYTES_MAX = 64 << 20, /* default of link_limits.send_queue_bytes */
+    LINK_HOST_BYTES = 48,
 };
 
 struct link_limits {
@@ -125,6 +126,8 @@ void link_close(struct link *l, bool flush, const char *reason);
 
 const struct identity *link_peer(const struct link *l);
 const char *link_address(const struct link *l); /* "127.0.0.1:4000" of the peer */
+/* This machine's address in the connection, such as "10.0.0.5" or "[::1]". */
+void link_own_host(const struct link *l, char out[LINK_HOST_BYTES]);
 bool link_dialled(const struct link *l);
 uint64_t link_tag(const struct link *l);
 uint64_t link_queued_bytes(const struct link *l);

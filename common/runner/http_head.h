@@ -46,4 +46,25 @@ static inline bool http_head_lasts(struct bytes response)
     return false;
 }
 
+/* The status of the HTTP response that begins with these bytes; 0: they do not tell. */
+static inline uint32_t http_head_status(struct bytes response)
+{
+    enum { STATUS_AT = sizeof "HTTP/1.1", LINE_MIN = STATUS_AT + 3 };
+    const uint8_t *at = response.data;
+    for (size_t left = response.size;
+         left >= LINE_MIN && memcmp(at, "HTTP/1.", strlen("HTTP/1.")) == 0;) {
+        uint32_t status = 0;
+        for (size_t k = STATUS_AT; k < LINE_MIN && at[k] >= '0' && at[k] <= '9'; k++) {
+            status = status * 10 + (uint32_t)(at[k] - '0');
+        }
+        if (status < 100 || status == 101 || status >= 200) {
+            return status < 100 ? 0 : status;
+        }
+        const uint8_t *end = memmem(at, left, "\r\n\r\n", 4); /* of an interim response */
+        left = end == NULL ? 0 : left - (size_t)(end + 4 - at);
+        at = end == NULL ? at : end + 4;
+    }
+    return 0;
+}
+
 #endif

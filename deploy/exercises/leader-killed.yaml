@@ -7,5 +7,5 @@ steps:
   - {fault: process.kill, on: follower}  # proves that schedulers restart here before the leader is killed
   - {wait: healthy, at_most: 30s}
   - {fault: process.kill, on: leader}
-criteria: {rto: 5s, lost: 0, twice: 0, errors: 5%, leaked: 0, healthy: 30s}
+criteria: {rto: 5s, lost: 0, twice: 0, errors: 5%, cut: 0, leaked: 0, healthy: 30s}
 abort: {user_errors: 20%, silent: 20s, leaders: 3, nodes_lost: 0}

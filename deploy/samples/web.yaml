@@ -8,6 +8,10 @@ name: skep.example.com
 
 schedulers: ["10.0.0.1:7400"]
 
+# Agents connect here, so that requests bypass the leader. The default is port 7402 of the address
+# that reaches the schedulers.
+# listen: 10.0.0.9:7402
+
 # The user skep-web must be able to read these files.
 data: /var/lib/skep/web
 ca: /var/lib/skep/web/pki/ca.pem

@@ -17,6 +17,7 @@ skep_library(scheduler_core
     access/function_names.c
     access/gate.c
     access/gateways.c
+    access/permits.c
     access/public_calls.c
     access/revision_rights.c
     actions/admin.c
@@ -75,6 +76,8 @@ skep_library(scheduler_core
     invocations/output_queue.c
     invocations/payload_parts.c
     invocations/pinned_calls.c
+    invocations/gateway_routes.c
+    invocations/routed_calls.c
     invocations/schedules.c
     invocations/spawns.c
     invocations/stream_rights.c

@@ -204,6 +204,17 @@ void alert_check_node(struct core *c, struct core_time now, const struct catalog
     }
     encryption_alert_node(c, now, n);
     node_disks_alert(c, now, n);
+    const struct gateway *g = gateway_routes_missing(c, n);
+    if (g != NULL) {
+        const struct alert_found unreachable = {.kind = ALERT_GATEWAY_UNREACHABLE,
+                                                .object = n->name,
+                                                .command = "skep node show",
+                                                .options = ""};
+        alert_raise(c, now, &unreachable,
+                    "it cannot connect to skep-web %s at %s, so their requests depend on the "
+                    "leader; open that port, or set advertise in web.yaml",
+                    g->name.text, g->said.router);
+    }
     if (node_ready(n) && node_cells_fail(n)) {
         const struct alert_found unusable = {.kind = ALERT_NODE_UNUSABLE,
                                              .object = n->name,

@@ -4,6 +4,7 @@
 #include "scheduler/core/access/access_rows.h"
 #include "scheduler/core/access/audit.h"
 #include "scheduler/core/access/gateways.h"
+#include "scheduler/core/access/permits.h"
 #include "scheduler/core/actions/vuln_requests.h"
 #include "scheduler/core/alert_passes.h"
 #include "scheduler/core/base/clock.h"
@@ -20,12 +21,14 @@
 #include "scheduler/core/invocations/durable.h"
 #include "scheduler/core/invocations/former_calls.h"
 #include "scheduler/core/invocations/function_sync.h"
+#include "scheduler/core/invocations/gateway_routes.h"
 #include "scheduler/core/invocations/instance_events.h"
 #include "scheduler/core/invocations/nested_cancels.h"
 #include "scheduler/core/invocations/nested_gate.h"
 #include "scheduler/core/invocations/nested_waits.h"
 #include "scheduler/core/invocations/outcomes.h"
 #include "scheduler/core/invocations/payload_parts.h"
+#include "scheduler/core/invocations/routed_calls.h"
 #include "scheduler/core/invocations/schedules.h"
 #include "scheduler/core/invocations/spawns.h"
 #include "scheduler/core/invocations/stream_rights.h"
@@ -148,14 +151,12 @@ void core_token_open(struct core *c, uint64_t peer, const struct identity *who,
 {
     CHECK(who->role == ROLE_USER);
     core_peer_open(c, c->gate.now, peer, who);
-    struct peer *p = peer_find(c, peer);
-    const struct personal_token *own = personal_token_shown(&c->catalog.access, hash, 0);
-    /* A user chooses the hash, which may be that of a public function's credential. */
-    own = own != NULL && strcmp(own->user, who->name.text) == 0 ? own : NULL;
-    p->by_token = own == NULL;
-    p->personal = own != NULL;
-    p->of_page = own != NULL && own->host[0] != '\0';
-    p->token = *hash;
+    peer_token_set(c, peer_find(c, peer), hash);
+}
+
+void core_peer_carry(struct core *c, uint64_t peer, uint64_t gateway)
+{
+    peer_find(c, peer)->carrier = gateway;
 }
 
 void core_user_speaks(struct core *c, uint64_t peer, uint32_t version_max)
@@ -224,6 +225,15 @@ static void take_cancel(struct core *c, uint64_t peer, uint64_t request)
     }
 }
 
+static void take_records(struct core *c, struct core_time now, uint64_t peer,
+                         const struct call_records *m)
+{
+    struct node *n = node_of_peer(c, peer);
+    for (size_t k = 0; c->leader && n != NULL && n->registered && k < m->records_count; k++) {
+        routed_calls_record(c, now, n, &m->records[k]);
+    }
+}
+
 static void route(struct core *c, struct core_time now, uint64_t peer, const struct message *m)
 {
     switch (m->type) {
@@ -231,7 +241,9 @@ static void route(struct core *c, struct core_time now, uint64_t peer, const str
         take_cancel(c, peer, m->call_cancel.call);
         break;
     case MESSAGE_CALL:
-        calls_receive(c, now, peer, m);
+        if (id_is_zero(m->call.claims) || !routed_calls_claim(c, now, peer, m)) {
+            calls_receive(c, now, peer, m);
+        }
         break;
     case MESSAGE_SPAWN:
         spawns_receive(c, now, peer, m);
@@ -267,6 +279,12 @@ static void route(struct core *c, struct core_time now, uint64_t peer, const str
         }
         break;
     }
+    case MESSAGE_CALL_RECORDS:
+        take_records(c, now, peer, &m->call_records);
+        break;
+    case MESSAGE_PERMITS_GET:
+        gateway_routes_permit(c, now, peer, m);
+        break;
     case MESSAGE_WEB_LIST_GET:
     case MESSAGE_WEB_REPORT:
         gateways_receive(c, now, peer, m);
@@ -500,6 +518,7 @@ void core_tick(struct core *c, struct core_time now)
     rounds_tick(c, now);
     usage_tick(c, now);
     gateways_tick(c, now);
+    gateway_routes_tick(c, now);
     uploads_tick(c, now);
 }
 

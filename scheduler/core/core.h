@@ -119,6 +119,7 @@ struct core_stats {
     uint64_t cold_starts, starts_failed, instances_stopped, results_late, reports_stale,
         messages_refused;
     uint64_t starts_canceled, instances_overbooked, instances_unhealthy;
+    uint64_t calls_assigned, calls_tried; /* that gateways sent to agents themselves */
     uint64_t releases_open, releases_promoted, releases_rolled_back, attempts_canary_retried;
     uint64_t streams_open, streams_broken, stream_items;
     uint64_t queued, running, instances, instances_ready, nodes_ready;
@@ -175,6 +176,8 @@ void core_upgrade(const struct core *c, struct core_time now, struct core_upgrad
  * it. */
 void core_token_open(struct core *c, uint64_t peer, const struct identity *who,
                      const struct digest *hash);
+/* Notes the gateway whose connection the session of a token shares. */
+void core_peer_carry(struct core *c, uint64_t peer, uint64_t gateway);
 /* What a user has said in his hello: without it, he gets no notices. */
 void core_user_speaks(struct core *c, uint64_t peer, uint32_t version_max);
 /* Whether the peer waits for a call or an outcome. */

@@ -27,7 +27,8 @@ static void check_slots(const struct instance *i)
     CHECK(running == i->inflight);
     CHECK(foreign == i->foreign);
     CHECK(i->connections <= i->connections_max && i->connections <= running + foreign);
-    CHECK(instance_slots_used(i) <= i->concurrency);
+    /* A gateway's try may have taken a slot that the leader has just given away. */
+    CHECK(instance_slots_used(i) <= i->concurrency || i->node->routed_us != 0);
     CHECK_IMPLIES(i->in_free, instance_usable(i));
     CHECK_IMPLIES(i->in_free,
                   (i->free_list == &i->function->free) == (i->side != i->function->canary));

@@ -41,7 +41,7 @@ bool rounds_may_rest(const struct function_state *f)
         claim_is_open(f) || f->records.due || scale_changes_exceed(f) ||
         trial_start_is_due(&f->trial_start) || scale_buffer_target(f) > 0 ||
         load_target_is_active(&f->load) || !balance_is_settled(f) ||
-        f->trial.failures >= TRIAL_FAILURES_MAX) {
+        f->trial.failures >= TRIAL_FAILURES_MAX || gateway_routes_are_due(f)) {
         return false;
     }
     return f->side->ready - f->side->leaving + f->side->starting >= f->bounds.min;
@@ -70,6 +70,7 @@ static void functions_serve(struct core *c, struct core_time now)
         usage_look(c, now, f);
         outages_look(now, f, f->jobs->waiting > 0 && durable_demand(c, f) > 0);
         work_bounds_round(c, f);
+        gateway_routes_look(c, now, f);
         if (rounds_may_rest(f)) {
             function_rest(c, f);
         }

@@ -46,22 +46,14 @@ static struct session *carried_open(struct server *s, struct session *carrier,
     HASH_ADD(hh, s->sessions, handle, sizeof p->handle, p);
     HASH_ADD(by_token, carrier->carried, token, sizeof p->token, p);
     core_token_open(s->core, p->handle, &p->who, &p->token);
+    core_peer_carry(s->core, p->handle, carrier->handle);
     return p;
 }
 
-/* False: no API token and no personal token has that hash now. */
 static bool holder_find(const struct server *s, struct core_time now, const struct digest *hash,
                         struct identity *out)
 {
-    const struct access *a = &core_catalog(s->core)->access;
-    const uint64_t now_ms = core_wall_ms(s->core, now);
-    const struct access_token *k = access_token_shown(a, hash, now_ms);
-    const struct personal_token *own = k == NULL ? personal_token_shown(a, hash, now_ms) : NULL;
-    *out = own != NULL ? personal_token_identity(own) : (struct identity){.role = ROLE_USER};
-    if (k != NULL) {
-        memcpy(out->name.text, k->user, sizeof out->name.text);
-    }
-    return k != NULL || own != NULL;
+    return token_holder_find(&core_catalog(s->core)->access, hash, core_wall_ms(s->core, now), out);
 }
 
 /* An expired token is still in the state. A revoked token is not, and has a name only while its

@@ -191,6 +191,8 @@ static void route(struct server *s, struct session *from, const struct message *
         [MESSAGE_FORWARD] = on_forward,
         [MESSAGE_WEB_LIST_GET] = to_core,
         [MESSAGE_WEB_REPORT] = to_core,
+        [MESSAGE_PERMITS_GET] = to_core,
+        [MESSAGE_CALL_RECORDS] = to_core,
         [MESSAGE_CHUNK_QUERY] = chunks_receive,
         [MESSAGE_CHUNK_MISSING] = deploys_receive_missing,
         [MESSAGE_CHUNK_PUT] = chunks_receive,

@@ -443,6 +443,32 @@ static struct status apply_image_gc(struct catalog *c, const struct command *cmd
     return images_collect(c, &cmd->command_image_gc);
 }
 
+/* The frequent commands that are known to end no right. */
+static bool keeps_rights(enum command_type type)
+{
+    static const bool keeps[COMMAND_TYPE_COUNT_] = {[COMMAND_SPAWN] = true,
+                                                    [COMMAND_FINISH] = true,
+                                                    [COMMAND_INVOCATION_CANCEL] = true,
+                                                    [COMMAND_REDRIVE] = true,
+                                                    [COMMAND_PURGE] = true,
+                                                    [COMMAND_EXPIRE] = true,
+                                                    [COMMAND_RELEASE] = true,
+                                                    [COMMAND_PART] = true,
+                                                    [COMMAND_AUDIT] = true,
+                                                    [COMMAND_ACCESS_USED] = true,
+                                                    [COMMAND_NODE_ADMIT] = true,
+                                                    [COMMAND_NODE_SET] = true,
+                                                    [COMMAND_NODE_INVENTORY] = true,
+                                                    [COMMAND_POOL_LEARN] = true,
+                                                    [COMMAND_MACHINE_MOVE] = true,
+                                                    [COMMAND_REVISION_RECORD] = true,
+                                                    [COMMAND_FUNCTION_SCALE] = true,
+                                                    [COMMAND_EXERCISE] = true,
+                                                    [COMMAND_VULN_REPORT] = true,
+                                                    [COMMAND_IMAGE_GC] = true};
+    return keeps[type];
+}
+
 struct status catalog_apply(struct catalog *c, uint64_t index, const struct command *cmd,
                             struct errmsg *msg)
 {
@@ -526,6 +552,7 @@ struct status catalog_apply(struct catalog *c, uint64_t index, const struct comm
                            command_type_name(cmd->type));
     }
     TRY(appliers[cmd->type](c, cmd, msg));
+    c->rights_index = keeps_rights(cmd->type) ? c->rights_index : index;
     access_callers_follow(c, cmd, msg);
     vulns_follow(c, cmd);
     function_changes_follow(c, cmd);

@@ -137,6 +137,7 @@ struct catalog {
     /* The index of the last command that may have named new chunks. Not part of the state: after a
      * snapshot was taken in, the snapshot's index. */
     uint64_t chunks_index;
+    uint64_t rights_index;  /* The same of the last command that may have ended a right to call. */
     uint64_t revoked_index; /* The same of the last command that changed the revocations. */
     uint64_t moved_index;   /* The highest of the functions'. */
     uint64_t spec_bytes;    /* of all revisions; follows from them */

@@ -285,7 +285,7 @@ struct status domains_import(struct catalog *c, const struct state *s, struct er
         put(c, &s->domains[i]);
     }
     c->domains_index = s->index;
-    c->routes_index = s->index;
+    c->routes_index = c->rights_index = s->index;
     return status_ok();
 }
 

@@ -193,3 +193,15 @@ uint64_t personal_tokens_digest(uint64_t h, const struct access *a)
     }
     return h;
 }
+
+bool token_holder_find(const struct access *a, const struct digest *hash, uint64_t at_ms,
+                       struct identity *out)
+{
+    const struct access_token *k = access_token_shown(a, hash, at_ms);
+    const struct personal_token *own = k == NULL ? personal_token_shown(a, hash, at_ms) : NULL;
+    *out = own != NULL ? personal_token_identity(own) : (struct identity){.role = ROLE_USER};
+    if (k != NULL) {
+        memcpy(out->name.text, k->user, sizeof out->name.text);
+    }
+    return k != NULL || own != NULL;
+}

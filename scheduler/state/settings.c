@@ -8,6 +8,7 @@
 #include "common/retention.h"
 #include "common/units.h"
 #include "common/utf8.h"
+#include "proto/routed.h"
 #include "scheduler/state/access_reviews.h"
 #include "scheduler/state/isolation_policy.h"
 
@@ -22,6 +23,15 @@ static struct status duration_check(const char *value, struct errmsg *msg)
 {
     uint64_t ms;
     return unit_parse(UNIT_DURATION, value, strlen(value), &ms, msg);
+}
+
+static struct status offline_check(const char *value, struct errmsg *msg)
+{
+    enum { OFFLINE_MS_MAX = 7 * 24 * 3600 * 1000 };
+    TRY(duration_check(value, msg));
+    return setting_duration_ms(value) <= OFFLINE_MS_MAX
+               ? status_ok()
+               : status_fail(msg, STATUS_INVALID, "must be at most 168h");
 }
 
 static struct status retention_check(const char *value, struct errmsg *msg)
@@ -189,6 +199,7 @@ static const struct {
     {AUDIT_KEEP_SETTING, audit_keep_check, UNIT_DURATION},
     {AUDIT_SIGN_SETTING, audit_sign_check, UNIT_DURATION},
     {BACKUP_SINCE_SETTING, date_check, UNIT_COUNT},
+    {OFFLINE_SETTING, offline_check, UNIT_DURATION},
     {"cluster.finalize_after", duration_check, UNIT_DURATION},
     {EXERCISES_SETTING, yes_or_no_check, UNIT_COUNT},
     {FUNCTIONS_DOMAIN_SETTING, web_parent_check, UNIT_COUNT},

@@ -650,7 +650,8 @@ void function_proxy_serve(struct front *f, struct http_request *r,
     } else if (strcmp(r->method, "CONNECT") == 0) {
         refuse(p, STATUS_UNSUPPORTED, 0, "a function cannot be reached by CONNECT");
     } else if (!target->anonymous && target->credential != NULL &&
-               (r->length < 0 || r->length > UNJUDGED_BODY_BYTES_MAX)) {
+               (r->length < 0 || r->length > UNJUDGED_BODY_BYTES_MAX) &&
+               !upstream_permits(f->upstream, target->credential, target->function)) {
         token_doubt(p);
     } else if (http_body_is_whole(r)) {
         call_start(p);

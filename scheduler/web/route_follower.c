@@ -143,6 +143,9 @@ static struct status page_take(struct route_follower *f, const struct web_list *
     for (size_t i = 0; i < page->routes_count; i++) {
         TRY(route_table_add(&f->arriving, &page->routes[i]));
         *last = page->routes[i].function;
+        if (page->routes[i].is_public) {
+            upstream_expect(f->upstream, *last);
+        }
     }
     return status_ok();
 }

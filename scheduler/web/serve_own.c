@@ -13,11 +13,13 @@
 
 void serve_health(struct exchange *x)
 {
-    if (upstream_obstacle(x->front->upstream) != NULL) { /* Strangers learn no addresses. */
+    const bool offline = upstream_serves_offline(x->front->upstream);
+    /* Strangers learn no addresses. */
+    if (!offline && upstream_obstacle(x->front->upstream) != NULL) {
         exchange_fail(x, status_of(STATUS_UNAVAILABLE), "no scheduler is connected");
         return;
     }
-    if (!upstream_has_leader(x->front->upstream)) {
+    if (!offline && !upstream_has_leader(x->front->upstream)) {
         exchange_fail(x, status_of(STATUS_UNAVAILABLE), "no leader answers");
         return;
     }

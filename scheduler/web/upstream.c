@@ -8,6 +8,7 @@
 #include "proto/codec.h"
 #include "proto/farewell.h"
 #include "proto/resend.h"
+#include "proto/routed.h"
 #include "proto/token_refusal.h"
 #include "proto/version.h"
 
@@ -246,13 +247,60 @@ static void request_forget(struct upstream_request *r)
 static bool only_reads(enum message_type type)
 {
     return message_only_reads(type) || type == MESSAGE_RENEW || type == MESSAGE_WEB_LIST_GET ||
-           type == MESSAGE_WEB_REPORT;
+           type == MESSAGE_WEB_REPORT || type == MESSAGE_PERMITS_GET;
+}
+
+/* The request is encoded, with the number request_last. */
+static void request_begin(struct upstream *u, struct upstream_request *r, const struct message *m)
+{
+    bool endless =
+        r->patient || m->type == MESSAGE_CALL || (m->type == MESSAGE_LOGS && m->logs.follow);
+    bool hurried = r->hurry_ms != 0 && r->hurry_ms < UPSTREAM_PATIENCE_MS;
+    r->question = m->type == MESSAGE_OUTCOME_QUERY ? m->outcome_query : (struct outcome_query){0};
+    r->started_ms = uv_now(u->loop);
+    r->upstream = u;
+    r->request = u->request_last;
+    r->type = m->type;
+    if (m->type == MESSAGE_CALL && m->call.kind == ITEM_KIND_HTTP) {
+        (void)snprintf(r->function.text, sizeof r->function.text, "%s", m->call.function);
+    }
+    if (m->type == MESSAGE_CALL && m->call.revision != NULL && m->call.revision[0] != '\0') {
+        /* An older leader would call any revision. */
+        r->version_min =
+            r->version_min > VERSION_CALL_REVISION ? r->version_min : VERSION_CALL_REVISION;
+    }
+    r->asks = m->type == MESSAGE_CALL && m->call.routing != ROUTING_NONE;
+    r->repeatable =
+        r->asks || only_reads(m->type) || (m->type == MESSAGE_SPAWN && m->spawn.key[0] != '\0');
+    r->maybe = r->streams = false;
+    r->hops = 0;
+    r->answer_ms = endless ? 0 : UPSTREAM_ANSWER_MS + r->question.wait_ms;
+    r->patience_end_ms = uv_now(u->loop) + (hurried ? r->hurry_ms : UPSTREAM_PATIENCE_MS);
+    HASH_ADD(hh, u->by_request, request, sizeof r->request, r);
+    if (!request_send(r)) {
+        request_wait(r);
+    }
+}
+
+void upstream_leg_start(struct upstream *u, struct upstream_request *r, const struct message *m)
+{
+    struct message numbered = *m;
+    numbered.request = ++u->request_last;
+    (void)mem_must(status_is_ok(envelope_make(u, r, &numbered, &r->encoded)) ? r : NULL);
+    request_begin(u, r, m);
 }
 
 struct status upstream_request_start(struct upstream *u, struct upstream_request *r,
                                      const struct message *m, struct errmsg *msg)
 {
     CHECK(r->upstream == NULL);
+    if (upstream_router_takes(u, r, m)) {
+        return upstream_router_start(u, r, m, msg);
+    }
+    if (m->type == MESSAGE_CALL &&
+        (m->call.routing != ROUTING_NONE || !id_is_zero(m->call.claims))) {
+        return status_fail(msg, STATUS_INVALID, "only skep-web may ask for a slot");
+    }
     struct message numbered = *m;
     numbered.request = ++u->request_last;
     if (!status_is_ok(envelope_make(u, r, &numbered, &r->encoded))) {
@@ -270,29 +318,7 @@ struct status upstream_request_start(struct upstream *u, struct upstream_request
         buffer_close(&r->encoded);
         return counted;
     }
-    bool endless =
-        r->patient || m->type == MESSAGE_CALL || (m->type == MESSAGE_LOGS && m->logs.follow);
-    bool hurried = r->hurry_ms != 0 && r->hurry_ms < UPSTREAM_PATIENCE_MS;
-    r->question = m->type == MESSAGE_OUTCOME_QUERY ? m->outcome_query : (struct outcome_query){0};
-    r->started_ms = uv_now(u->loop);
-    r->upstream = u;
-    r->request = numbered.request;
-    r->type = m->type;
-    if (m->type == MESSAGE_CALL && m->call.kind == ITEM_KIND_HTTP) {
-        (void)snprintf(r->function.text, sizeof r->function.text, "%s", m->call.function);
-    }
-    if (m->type == MESSAGE_CALL && m->call.revision != NULL && m->call.revision[0] != '\0') {
-        r->version_min = VERSION_CALL_REVISION; /* An older leader would call any revision. */
-    }
-    r->repeatable = only_reads(m->type) || (m->type == MESSAGE_SPAWN && m->spawn.key[0] != '\0');
-    r->maybe = r->streams = false;
-    r->hops = 0;
-    r->answer_ms = endless ? 0 : UPSTREAM_ANSWER_MS + r->question.wait_ms;
-    r->patience_end_ms = uv_now(u->loop) + (hurried ? r->hurry_ms : UPSTREAM_PATIENCE_MS);
-    HASH_ADD(hh, u->by_request, request, sizeof r->request, r);
-    if (!request_send(r)) {
-        request_wait(r);
-    }
+    request_begin(u, r, m);
     return status_ok();
 }
 
@@ -311,7 +337,9 @@ static void leader_tell(struct upstream_request *r)
 
 void upstream_request_cancel(struct upstream_request *r)
 {
-    if (r->upstream != NULL) {
+    if (r->routed != NULL) {
+        upstream_router_cancel(r);
+    } else if (r->upstream != NULL) {
         leader_tell(r);
         request_forget(r);
     }
@@ -321,7 +349,7 @@ void upstream_request_cancel(struct upstream_request *r)
 
 static void request_lose(struct upstream_request *r, const char *why)
 {
-    r->maybe = r->maybe || (r->to != NULL && !only_reads(r->type));
+    r->maybe = r->maybe || (r->to != NULL && !only_reads(r->type) && !r->asks);
     r->to = NULL;
     r->why = why;
     request_move(r, &r->upstream->lost);
@@ -329,9 +357,11 @@ static void request_lose(struct upstream_request *r, const char *why)
 
 void upstream_request_tell(struct upstream_request *r, const struct message *m)
 {
-    if (r->to != NULL &&
-        !(m->type == MESSAGE_ITEMS ? items_send(r, m)
-                                   : upstream_send_now(r->upstream, r->to->link, NULL, m))) {
+    if (r->routed != NULL) {
+        upstream_router_tell(r, m);
+    } else if (r->to != NULL &&
+               !(m->type == MESSAGE_ITEMS ? items_send(r, m)
+                                          : upstream_send_now(r->upstream, r->to->link, NULL, m))) {
         leader_tell(r);
         request_lose(r, "the connection to the leader is congested");
     }
@@ -463,6 +493,12 @@ static void answer_take(struct upstream *u, struct upstream_scheduler *from,
         stream_take(r, m);
         return;
     }
+    if (m->type == MESSAGE_SLOT_GRANT || m->type == MESSAGE_PERMITS) {
+        u->leader = (size_t)(from - u->schedulers);
+        request_forget(r);
+        r->answered(r, m);
+        return;
+    }
     struct verdict v = verdict_of(m, m->type);
     if (v.code == STATUS_UNKNOWN && m->type == MESSAGE_REPLY && r->type == MESSAGE_CALL) {
         leader_tell(r); /* The leader has dropped an item, and the call would wait for credit. */
@@ -481,7 +517,7 @@ static void answer_take(struct upstream *u, struct upstream_scheduler *from,
     if (v.code == STATUS_OK && r->credential != NULL) {
         u->leader_ms = uv_now(u->loop); /* A check may wait behind large answers. */
     }
-    if (v.code == STATUS_UNKNOWN && r->repeatable && !r->maybe) {
+    if (v.code == STATUS_UNKNOWN && r->repeatable && !r->maybe && !r->asks) {
         r->maybe = true;
         request_wait(r);
         return;
@@ -532,6 +568,7 @@ static void hello_take(struct upstream *u, struct upstream_scheduler *from, cons
         link_close(from->link, true, msg.text);
     } else if (!from->ready) {
         LOG_INFO("scheduler connected", LOG_STR("address", from->address));
+        upstream_router_meet(u, from->link);
         from->ready = true;
         from->speaks = h->version_max;
         from->checkable = h->version_max >= VERSION_LEADER_CHECK;
@@ -568,6 +605,9 @@ static void on_message(void *data, struct link *l, struct bytes payload)
         hello_take(u, from, &m.hello);
     } else if (farewell_is(&m)) {
         farewell_take(u, from, &m);
+    } else if (m.type == MESSAGE_ROUTER_NEWS || m.type == MESSAGE_ROUTE_UPDATE ||
+               m.type == MESSAGE_LEAD) {
+        upstream_router_hear(u, &m);
     } else if (m.request == REQUEST_LEADER_CHECK) {
         upstream_leader_check_take(u, from, &m);
     } else {
@@ -592,7 +632,7 @@ static void on_close(void *data, struct link *l, struct status why, const char *
     obstacle_note(u, from->address, reason);
     for (struct upstream_request *r = u->by_request; r != NULL; r = r->hh.next) {
         if (r->to == from && r->repeatable) {
-            r->maybe = !only_reads(r->type);
+            r->maybe = !only_reads(r->type) && !r->asks;
             request_wait(r);
         } else if (r->to == from && !call_retry(r)) {
             request_lose(r, "the connection to the leader was lost");
@@ -640,6 +680,7 @@ struct status upstream_open(struct upstream **out, uv_loop_t *loop, const struct
 
 struct status upstream_renew(struct upstream *u, const struct tls_identity *own, struct errmsg *msg)
 {
+    TRY(upstream_router_renew(u, own, msg));
     return link_hub_renew(u->hub, own, msg);
 }
 
@@ -659,6 +700,7 @@ static void on_hub_closed(void *data)
 
 void upstream_close(struct upstream *u)
 {
+    upstream_router_close(u);
     CHECK(u->by_request == NULL);
     u->closing = true;
     link_hub_close(u->hub, on_hub_closed, u);

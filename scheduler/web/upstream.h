@@ -47,7 +47,8 @@ struct upstream_request {
     void (*answered)(struct upstream_request *r, const struct message *answer);
     void *data;
 
-    struct upstream *upstream; /* NULL: not under way */
+    struct upstream *upstream;     /* NULL: not under way */
+    struct routed_request *routed; /* not NULL: the router has the call, and the rest is unused */
     uint64_t request;
     enum message_type type;
     struct name function; /* of an HTTP request */
@@ -55,6 +56,7 @@ struct upstream_request {
     struct open_request counted;
     struct upstream_scheduler *to; /* NULL: it waits */
     bool repeatable;
+    bool asks;    /* for a slot, which runs nothing */
     bool maybe;   /* it may have been done */
     bool streams; /* an item of the call has come */
     unsigned hops;
@@ -71,6 +73,22 @@ struct upstream_request {
 NODISCARD struct status upstream_open(struct upstream **out, uv_loop_t *loop,
                                       const struct tls_identity *own, char *const *addresses,
                                       size_t count, struct errmsg *msg);
+struct upstream_routing {
+    const char *listen, *advertise; /* as in web.yaml; borrowed */
+    /* Called once, when a scheduler first answers. The address lives as long as the upstream. */
+    void (*addressed)(void *data, const char *address);
+    void *data;
+};
+/* Listens for agents. Calls then bypass the leader, as far as it allows (proto/routed.h). Errors of
+ * link_hub_listen. */
+NODISCARD struct status upstream_route(struct upstream *u, const struct tls_identity *own,
+                                       const struct upstream_routing *plan, struct errmsg *msg);
+/* Keeps what a public function's requests need without a leader. */
+void upstream_expect(struct upstream *u, const char *function);
+/* Whether no leader is heard, and warm functions are served all the same. */
+bool upstream_serves_offline(const struct upstream *u);
+/* The same for the credential's HTTP requests to the function. */
+bool upstream_permits(const struct upstream *u, const char *credential, const char *function);
 /* No request may be under way. The memory goes when the loop has run. */
 void upstream_close(struct upstream *u);
 /* For connections from now on. */

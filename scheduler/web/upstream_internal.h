@@ -1,4 +1,5 @@
-/* What upstream.c (connections and requests) and upstream_leader.c (the leader check) share. */
+/* What upstream.c (connections and requests), upstream_leader.c (the leader check) and
+ * upstream_router.c (routed calls) share. */
 #ifndef SCHEDULER_WEB_UPSTREAM_INTERNAL_H
 #define SCHEDULER_WEB_UPSTREAM_INTERNAL_H
 
@@ -26,6 +27,7 @@ struct upstream {
     uv_timer_t tick;
     unsigned ticks, quick_ticks_left;
     struct link_hub *hub;
+    struct upstream_router *router; /* NULL: the leader relays all calls */
     struct upstream_scheduler schedulers[UPSTREAM_SCHEDULERS_MAX];
     size_t count, configured;
     size_t leader; /* as far as is known */
@@ -50,6 +52,25 @@ size_t upstream_scheduler_put(struct upstream *u, const char *address);
 /* r: the request whose credential the message carries; NULL: the message is our own. */
 bool upstream_send_now(struct upstream *u, struct link *l, const struct upstream_request *r,
                        const struct message *m);
+
+/* Starts the part of a routed call that goes to the leader. Its owner's request is counted
+ * already. */
+void upstream_leg_start(struct upstream *u, struct upstream_request *r, const struct message *m);
+
+/* upstream_router.c has these halves of the functions in upstream.h. */
+bool upstream_router_takes(const struct upstream *u, const struct upstream_request *r,
+                           const struct message *m);
+NODISCARD struct status upstream_router_start(struct upstream *u, struct upstream_request *r,
+                                              const struct message *m, struct errmsg *msg);
+void upstream_router_cancel(struct upstream_request *r);
+void upstream_router_tell(struct upstream_request *r, const struct message *m);
+/* Settles the address for agents, which is by default in the network of that scheduler. */
+void upstream_router_meet(struct upstream *u, const struct link *scheduler);
+/* Takes a router_news, a route_update, or a lead, which has only the revocations. */
+void upstream_router_hear(struct upstream *u, const struct message *m);
+NODISCARD struct status upstream_router_renew(struct upstream *u, const struct tls_identity *own,
+                                              struct errmsg *msg);
+void upstream_router_close(struct upstream *u);
 
 /* Sends the checks that are due. */
 void upstream_leader_check(struct upstream *u);

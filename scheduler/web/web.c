@@ -215,6 +215,15 @@ static void handles_start(struct web *w)
     w->look.data = w;
 }
 
+static void on_addressed(void *data, const char *address)
+{
+    struct web *w = data;
+    w->endpoints.gateway.router = address;
+    if (w->front.http != NULL) {
+        route_follower_announce(&w->endpoints.follower);
+    }
+}
+
 static struct status serving_start(struct web *w, struct errmsg *msg)
 {
     const struct web_config *c = w->plan->config;
@@ -233,6 +242,11 @@ static struct status serving_start(struct web *w, struct errmsg *msg)
                       msg));
     if (w->plan->preview == NULL) {
         upstream_watch_leader(w->front.upstream);
+    }
+    if (!plain && !c->relay) {
+        TRY(upstream_route(w->front.upstream, &own,
+                           &(struct upstream_routing){c->listen, c->advertise, on_addressed, w},
+                           msg));
     }
     if (!plain || w->plan->preview != NULL) {
         w->endpoints = (struct endpoints){.front = &w->front, .config = c};

@@ -57,7 +57,7 @@ static struct audit_entry entry_in(const struct access_scope *scope, const struc
                                 .object = e->object,
                                 .detail = detail,
                                 .code = e->code,
-                                .count = 1};
+                                .count = e->count > 1 ? e->count : 1};
 }
 
 void audit_count_in(struct core *c, const struct access_scope *scope, const struct audit_entry *e)

@@ -10,6 +10,8 @@
 #include "scheduler/core/access/audit.h"
 #include "scheduler/core/access/demands.h"
 #include "scheduler/core/access/public_calls.h"
+#include "scheduler/core/invocations/attempts.h"
+#include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/upgrade.h"
 #include "scheduler/state/access_holders.h"
 #include "scheduler/state/personal_tokens.h"
@@ -386,6 +388,16 @@ static const struct access_binding *bindings_use(struct core *c, const struct as
     return b;
 }
 
+bool gate_is_claim(const struct core *c, const struct peer *p, const struct message *m)
+{
+    const struct attempt *a = NULL;
+    if (m->type == MESSAGE_CALL && !id_is_zero(m->call.claims)) {
+        HASH_FIND(hh, c->attempts, &m->call.claims, sizeof m->call.claims, a);
+    }
+    return a != NULL && a->routed == ROUTED_ASSIGNED && a->peer == p->handle &&
+           strcmp(a->function->name, m->call.function) == 0;
+}
+
 /* Returns whether the request may go on at once. b allowed it, and may be NULL. */
 static bool audited(struct core *c, const struct peer *p, const struct message *m,
                     const struct request *r, const struct access_binding *b)
@@ -393,6 +405,9 @@ static bool audited(struct core *c, const struct peer *p, const struct message *
     bool unknown = m->type == MESSAGE_OUTCOME_QUERY && r->job == NULL;
     bool again = m->type == MESSAGE_BACKUP_GET &&
                  m->backup_get.offset != 0; /* It goes on with what offset 0 has begun. */
+    if (gate_is_claim(c, p, m)) {
+        return true;
+    }
     if (r->absent) {
         request_count(c, p, r, STATUS_NOT_FOUND);
     } else if (r->row->audit == AUDITED_COUNTED || (r->row->audit == AUDITED_READ && r->own)) {
@@ -577,6 +592,11 @@ struct status gate_check_stream(const struct core *c, const struct peer *p, cons
                                 struct errmsg *msg)
 {
     const struct access_scope scope = access_scope_of(function);
+    if (p->personal) {
+        const struct access_user *user = access_user_find(&c->catalog.access, p->who.name.text);
+        TRY(sso_certificate_check(user, &p->who, c->gate.now.unix_ms, msg));
+        TRY(access_certificate_check(user, &p->who, msg));
+    }
     if (!peer_is_public(p)) {
         return right_check(c, p, MAY(FUNCTION_CALL), &scope, msg);
     }

@@ -68,4 +68,7 @@ bool gate_refuse_ended_token(struct core *c, uint64_t peer, uint64_t request);
 void gate_refuse_unknown(struct core *c, uint64_t peer, const struct message *m);
 void send_not_leader(struct core *c, uint64_t peer, const struct message *m);
 
+/* Whether the message brings the payload for a slot, whose ask the audit log has counted. */
+bool gate_is_claim(const struct core *c, const struct peer *p, const struct message *m);
+
 #endif

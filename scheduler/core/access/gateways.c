@@ -2,6 +2,7 @@
 
 #include "common/manifest/web.h"
 #include "common/mem.h"
+#include "proto/routed.h"
 #include "scheduler/core/access/gate.h"
 #include "scheduler/core/access/public_calls.h"
 #include "scheduler/core/base/core_internal.h"
@@ -159,10 +160,33 @@ static void page_send(struct core *c, uint64_t peer, uint64_t request, bool doma
 
 /* ---- Gateways ---- */
 
-static struct gateway *gateway_put(struct core *c, const struct peer *p)
+struct gateway *gateways_find(const struct core *c, uint64_t peer)
 {
     struct gateway *g;
-    DL_SEARCH_SCALAR(c->gateways, g, peer, p->handle);
+    DL_SEARCH_SCALAR(c->gateways, g, peer, peer);
+    return g;
+}
+
+/* Every scheduler must understand an ask, so gateways route only from that cluster version on. */
+static void bits_give(struct core *c)
+{
+    uint32_t taken = 0;
+    for (const struct gateway *g = c->gateways; g != NULL; g = g->next) {
+        taken |= g->bit;
+    }
+    for (struct gateway *g = c->gateways; g != NULL && taken != UINT32_MAX; g = g->next) {
+        if (g->bit == 0 && g->said.router[0] != '\0' &&
+            catalog_cluster_version(&c->catalog) >= ROUTED_VERSION) {
+            g->bit = UINT32_C(1) << __builtin_ctz(~taken);
+            taken |= g->bit;
+            c->gateways_changes++;
+        }
+    }
+}
+
+static struct gateway *gateway_put(struct core *c, const struct peer *p)
+{
+    struct gateway *g = gateways_find(c, p->handle);
     if (g == NULL) {
         g = mem_must(mem_zalloc(1, sizeof *g));
         *g = (struct gateway){.peer = p->handle, .name = p->who.name};
@@ -183,6 +207,7 @@ static void said_keep(struct gateway *g, const struct web_gateway *said)
     /* The domain becomes part of URLs that users open. */
     g->said.domain =
         text_keep(&g->arena, status_is_ok(web_base_check(said->domain, NULL)) ? said->domain : "");
+    g->said.router = text_keep(&g->arena, said->router == NULL ? "" : said->router);
     g->said.certificate = text_keep(&g->arena, said->certificate);
     g->said.disk_low = text_keep(&g->arena, said->disk_low == NULL ? "" : said->disk_low);
     g->said.hosts_count =
@@ -311,6 +336,7 @@ static void domain_record(struct core *c, struct core_time now)
 void gateways_tick(struct core *c, struct core_time now)
 {
     waits_look(c, now, true);
+    bits_give(c);
     if (catalog_cluster_version(&c->catalog) >= RESTORE_KINDS_VERSION) {
         domain_record(c, now);
     }
@@ -347,6 +373,9 @@ void gateways_forget(struct core *c, uint64_t peer)
             if (m.request != 0) {
                 send_not_leader(c, g->peer, &m);
             }
+        }
+        for (struct function_state *f = c->functions; f != NULL && g->bit != 0; f = f->hh.next) {
+            f->route.gateways &= ~g->bit;
         }
         DL_DELETE(c->gateways, g);
         arena_close(&g->arena);

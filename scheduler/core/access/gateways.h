@@ -24,6 +24,8 @@ struct gateway_wait {
 struct gateway {
     uint64_t peer;
     struct name name;
+    uint64_t revoked_index;  /* of the revocations that it has been sent */
+    uint32_t bit;            /* in function_route.gateways; 0: it does not route */
     struct web_gateway said; /* in arena */
     struct arena arena;
     struct gateway_wait waits[2]; /* for the routes, and for the domains */
@@ -43,6 +45,8 @@ void gateways_alert(struct core *c, struct core_time now);
 /* Forgets that peer; 0: all, which are told that this scheduler no longer leads. */
 void gateways_forget(struct core *c, uint64_t peer);
 
+/* NULL: the peer is no gateway. */
+struct gateway *gateways_find(const struct core *c, uint64_t peer);
 /* Returns the domain of its web.yaml, or else the setting that it follows. May be empty. */
 const char *gateway_domain(const struct core *c, const struct gateway *g);
 /* Finds a skep-web that has the host as a name of the API, or below its functions.domain. */

@@ -57,6 +57,8 @@ bool public_calls_admit(struct core *c, const struct peer *p, const struct messa
                     "the function becomes public when its rollout has finished");
         return false;
     }
-    audit_count(c, p->by, "call", f->name, STATUS_OK);
+    if (!gate_is_claim(c, p, m)) {
+        audit_count(c, p->by, "call", f->name, STATUS_OK);
+    }
     return true;
 }

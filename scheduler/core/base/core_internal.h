@@ -37,8 +37,9 @@ struct peer {
     bool personal; /* it is a personal token instead, which stands for a certificate */
     bool of_page;  /* that personal token is a browser's cookie at a web function */
     struct digest token;
-    bool notices;  /* he reads them */
-    uint32_t told; /* the rights that notices have named */
+    uint64_t carrier; /* the gateway that forwards for the token; 0: none */
+    bool notices;     /* he reads them */
+    uint32_t told;    /* the rights that notices have named */
     UT_hash_handle hh;
 };
 
@@ -94,6 +95,9 @@ struct core {
     struct pool_sizings *sizings; /* pool_sizing.h */
     struct exercise_runs *runs;   /* exercise_states.h; NULL until the leader has a run */
     struct gateway *gateways;     /* gateways.h */
+    uint64_t gateways_changes;    /* of those that route */
+    uint64_t routes_news_us;      /* gateway_routes.c, like the next */
+    struct name routes_swept;
     struct fleet *fleet;
     enum fleet_policy policy;
     uint64_t fleet_changes;   /* of nodes, and of what is held on them */

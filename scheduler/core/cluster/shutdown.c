@@ -17,8 +17,8 @@ static const char stopped_text[] = "the scheduler stopped while the call ran; it
 static bool call_runs(const struct core *c, uint64_t before_us)
 {
     for (const struct attempt *a = c->attempts; a != NULL; a = a->hh.next) {
-        if (a->job == NULL && a->state == ATTEMPT_RUNNING && a->sent_us <= before_us &&
-            a->instance->node->peer != 0) {
+        if (a->job == NULL && a->state == ATTEMPT_RUNNING && a->routed < ROUTED_ASSIGNED &&
+            a->sent_us <= before_us && a->instance->node->peer != 0) {
             return true;
         }
     }
@@ -29,7 +29,7 @@ static void calls_end(struct core *c, struct core_time now, enum attempt_state s
 {
     struct attempt *a, *next;
     HASH_ITER(hh, c->attempts, a, next) {
-        if (a->job != NULL || a->state != state) {
+        if (a->job != NULL || a->state != state || a->routed >= ROUTED_ASSIGNED) {
             continue;
         }
         if (state == ATTEMPT_QUEUED) {
@@ -67,7 +67,11 @@ bool shutdown_step(struct core *c, struct core_time now, bool hurry)
 
 bool shutdown_is_clean(const struct core *c)
 {
-    return c->refuses_work && c->calls.count == 0 && former_calls_count(c) == 0 &&
+    uint64_t routed = 0; /* These do not depend on this scheduler. */
+    for (const struct attempt *a = c->attempts; a != NULL; a = a->hh.next) {
+        routed += a->routed >= ROUTED_ASSIGNED;
+    }
+    return c->refuses_work && c->calls.count == routed && former_calls_count(c) == 0 &&
            c->work_pending.count == 0;
 }
 

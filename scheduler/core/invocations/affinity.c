@@ -1,5 +1,6 @@
 #include "scheduler/core/invocations/affinity.h"
 
+#include "proto/routed.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/model/functions.h"
@@ -65,19 +66,13 @@ struct instance *affinity_find(const struct core *c, struct core_time now, struc
     return i != NULL || session == 0 ? i : serving_find(c, now, f, place_get(f, session)->instance);
 }
 
-static uint64_t score_of(uint64_t session, const struct instance *i)
-{
-    uint64_t x = (session ^ i->id.low) * UINT64_C(0x9e3779b97f4a7c15) + i->id.high;
-    x = (x ^ x >> 32) * UINT64_C(0xd6e8feb86659fd93);
-    return x ^ x >> 32;
-}
-
 struct instance *affinity_place(const struct core *c, const struct attempt *a,
                                 struct instance *offered)
 {
     struct instance *best = offered, *i = *offered->free_list;
     for (unsigned k = 0; i != NULL && k < CHOICES_MAX; k++, i = i->free_next) {
-        if (i->tier == offered->tier && score_of(a->session, i) > score_of(a->session, best) &&
+        if (i->tier == offered->tier &&
+            session_score(a->session, i->id) > session_score(a->session, best->id) &&
             (c->env.room == NULL ||
              c->env.room(c->env.data, i->node->peer, a->payload_size, false))) {
             best = i;

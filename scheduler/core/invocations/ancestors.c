@@ -56,9 +56,14 @@ bool ancestors_include(const struct core *c, struct id128 invocation,
     return a != NULL && a->function == f;
 }
 
+uint64_t ancestors_turn_key(const char *tenant)
+{
+    return hash_fnv1a(HASH_FNV1A, tenant, strlen(tenant));
+}
+
 static struct turn turn_of(uint32_t priority, uint32_t weight, const char *tenant)
 {
-    return (struct turn){priority, weight, hash_fnv1a(HASH_FNV1A, tenant, strlen(tenant))};
+    return (struct turn){priority, weight, ancestors_turn_key(tenant)};
 }
 
 struct turn ancestors_turn(const struct core *c, struct id128 invocation)
@@ -77,6 +82,9 @@ struct turn ancestors_turn(const struct core *c, struct id128 invocation)
         }
         root = a;
         invocation = attempt_parent(a);
+    }
+    if (root != NULL && root->routed == ROUTED_BEGUN) {
+        return (struct turn){SPAWN_PRIORITY_DEFAULT, 1, root->turn};
     }
     const struct peer *p = root == NULL || root->wait != NULL ? NULL : peer_find(c, root->peer);
     return p == NULL ? (struct turn){.priority = SPAWN_PRIORITY_DEFAULT}

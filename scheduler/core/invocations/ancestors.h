@@ -19,5 +19,7 @@ struct turn {
     uint64_t tenant; /* a hash; 0: not known */
 };
 struct turn ancestors_turn(const struct core *c, struct id128 invocation);
+/* The key of the turn of a tenant or a user. */
+uint64_t ancestors_turn_key(const char *tenant);
 
 #endif

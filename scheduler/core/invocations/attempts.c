@@ -12,6 +12,7 @@
 #include "scheduler/core/invocations/call_faults.h"
 #include "scheduler/core/invocations/nested_waits.h"
 #include "scheduler/core/invocations/output_queue.h"
+#include "scheduler/core/invocations/routed_calls.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
@@ -41,6 +42,16 @@ struct attempt *attempt_new(struct bytes trace)
     return a;
 }
 
+void attempt_part_from_peer(struct core *c, struct attempt *a)
+{
+    struct peer *p = peer_find(c, a->peer);
+    if (p != NULL) {
+        p->calls--;
+        DL_DELETE2(p->called, a, peer_prev, peer_next);
+    }
+    a->peer = 0;
+}
+
 void attempt_free(struct core *c, struct attempt *a)
 {
     CHECK(a->instance == NULL);
@@ -48,11 +59,7 @@ void attempt_free(struct core *c, struct attempt *a)
     if (a->wait != NULL) {
         nested_wait_end(c, a->wait);
     }
-    struct peer *p = peer_find(c, a->peer);
-    if (p != NULL) {
-        p->calls--;
-        DL_DELETE2(p->called, a, peer_prev, peer_next);
-    }
+    attempt_part_from_peer(c, a);
     output_queue_leave(c, a->output);
     HASH_DEL(c->attempts, a);
     mem_free(a->payload);
@@ -90,7 +97,7 @@ struct instance *attempt_place(const struct core *c, const struct function_state
 void attempt_enter(struct core_time now, struct attempt *a, struct instance *i)
 {
     CHECK(a->instance == NULL);
-    CHECK(instance_slots_used(i) < i->concurrency);
+    CHECK(instance_slots_used(i) < i->concurrency || a->routed == ROUTED_BEGUN);
     a->state = ATTEMPT_RUNNING;
     a->instance = i;
     a->ran_on = i->id;
@@ -135,7 +142,7 @@ void attempt_run(struct core *c, struct core_time now, struct attempt *a, struct
     }
 }
 
-void attempt_send(struct core *c, struct core_time now, const struct attempt *a,
+void attempt_send(struct core *c, struct core_time now, struct attempt *a,
                   const struct attempt_input *input)
 {
     const struct instance *i = a->instance;
@@ -156,6 +163,7 @@ void attempt_send(struct core *c, struct core_time now, const struct attempt *a,
                    .stream = a->stream.mode,
                    .body_follows = a->stream.body_follows,
                    .depth = a->depth,
+                   .slots = i->node->routed_us != 0 ? i->concurrency : 0,
                    .payload_ref = input->ref,
                    .payload_bytes = input->ref_bytes}};
     if (a->trace_size > 0) {
@@ -167,13 +175,18 @@ void attempt_send(struct core *c, struct core_time now, const struct attempt *a,
     if (a->release.tag.release != 0) {
         m.invoke.origin = release_origin_write(a->release.tag, origin);
     }
-    c->env.send(c->env.data, i->node->peer, &m);
+    if (a->routed == ROUTED_ASKED) {
+        m.invoke.slots = i->concurrency;
+        routed_calls_assign(c, now, a, &m.invoke);
+    } else {
+        c->env.send(c->env.data, i->node->peer, &m);
+    }
 }
 
 void attempt_abandon(struct core *c, struct attempt *a, const char *reason)
 {
     struct instance *i = a->instance;
-    if (a->held != HELD_NOT) {
+    if (a->held != HELD_NOT || a->routed == ROUTED_ASSIGNED) {
         attempt_leave(a);
         instance_refile(c, i);
         function_wake(c, i->function);
@@ -184,8 +197,10 @@ void attempt_abandon(struct core *c, struct attempt *a, const char *reason)
         .term = c->term,
         .cancel = {
             .invocation = a->id, .attempt = a->attempt, .instance = i->id, .reason = reason}};
-    const struct attempt_report left = {
-        .invocation = a->id, .attempt = a->attempt, .connection = a->connection};
+    const struct attempt_report left = {.invocation = a->id,
+                                        .attempt = a->attempt,
+                                        .connection = a->connection,
+                                        .routed = a->routed == ROUTED_BEGUN};
     attempt_leave(a);
     instance_foreign_add(i, &left);
     i->foreigners->prev->canceled = true;

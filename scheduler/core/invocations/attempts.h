@@ -11,6 +11,9 @@ enum attempt_state { ATTEMPT_QUEUED = 1, ATTEMPT_RUNNING };
 /* Why an attempt that has a slot was not sent to its agent: call_faults.h. */
 enum attempt_held { HELD_NOT, HELD_TO_FAIL, HELD_TO_SLOW };
 
+/* A call whose payload stays at its gateway: routed_calls.h. */
+enum attempt_routed { ROUTED_NOT, ROUTED_ASKED, ROUTED_ASSIGNED, ROUTED_BEGUN };
+
 /* Who has chosen an attempt's side of a release. */
 enum attempt_side { SIDE_BY_SPLIT, SIDE_BY_BROWSER, SIDE_BY_PARENT, SIDE_BY_CALLER };
 
@@ -32,6 +35,7 @@ struct attempt {
     uint32_t attempt;
     enum attempt_state state;
     enum attempt_held held;
+    enum attempt_routed routed;
     struct function_state *function;
     struct instance *instance;  /* while running */
     struct id128 ran_on;        /* that instance, also afterwards */
@@ -56,8 +60,10 @@ struct attempt {
     struct wheel_entry deadline;
     /* arrival; of a durable invocation, the time from which it could run */
     uint64_t arrived_us, sent_us;
+    uint64_t turn;    /* of a routed call's user, as in struct turn */
     uint32_t refused; /* how often an agent refused it, except for lack of room */
     bool cold;
+    bool is_get;                           /* its payload is an HTTP GET */
     bool connection;                       /* it counts in instance.connections, and has no slot */
     bool on_canary;                        /* it is durable, and its failure uses up no retry */
     bool unsent;                           /* its invoke waits here for a payload outside the log */
@@ -112,7 +118,7 @@ struct attempt_input {
 void attempt_run(struct core *c, struct core_time now, struct attempt *a, struct instance *i,
                  const struct attempt_input *input);
 /* Sends the invoke of an attempt that has its slot. */
-void attempt_send(struct core *c, struct core_time now, const struct attempt *a,
+void attempt_send(struct core *c, struct core_time now, struct attempt *a,
                   const struct attempt_input *input);
 /* The attempt takes a slot of i; nothing is sent. The caller refiles the instance. */
 void attempt_enter(struct core_time now, struct attempt *a, struct instance *i);
@@ -124,6 +130,8 @@ void attempt_abandon(struct core *c, struct attempt *a, const char *reason);
  * older agent would cancel them, and is told nothing. reads: as in struct node. */
 void attempt_orphan_cancel(struct core *c, uint64_t agent, uint32_t reads, uint64_t term,
                            struct cancel x);
+/* From now on nobody is answered. */
+void attempt_part_from_peer(struct core *c, struct attempt *a);
 /* Frees an attempt that has left its instance or its queue. */
 void attempt_free(struct core *c, struct attempt *a);
 /* An agent that answers with this code did not start the attempt. */

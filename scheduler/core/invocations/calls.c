@@ -3,8 +3,10 @@
  * when the next one runs. */
 #include "scheduler/core/invocations/calls.h"
 
+#include "common/runner/http_head.h"
 #include "common/runner/upload.h"
 #include "common/trace_context.h"
+#include "proto/routed.h"
 #include "scheduler/core/access/function_names.h"
 #include "scheduler/core/access/gate.h"
 #include "scheduler/core/base/core_internal.h"
@@ -98,6 +100,11 @@ size_t calls_bytes(const struct attempt *a)
     return a->job == NULL ? a->payload_size + a->trace_size : 0;
 }
 
+static bool is_congested(const struct core *c, uint64_t peer, const struct function_state *f)
+{
+    return c->env.congested != NULL && c->env.congested(c->env.data, peer, f->name);
+}
+
 static void count_open(struct core *c, const struct attempt *a, bool in)
 {
     struct call_load *const loads[] = {&a->function->calls, &a->function->space->calls, &c->calls};
@@ -111,26 +118,57 @@ static void count_open(struct core *c, const struct attempt *a, bool in)
     }
 }
 
-static void call_free(struct core *c, struct attempt *a)
+void calls_open(struct core *c, struct attempt *a)
+{
+    wheel_add(&c->wheel, &a->deadline, a->due_us);
+    HASH_ADD(hh, c->attempts, id, sizeof a->id, a);
+    count_open(c, a, true);
+}
+
+bool calls_fill(struct core *c, struct core_time now, struct attempt *a, const struct message *m)
+{
+    const struct bytes payload = m->call.payload;
+    const uint64_t agent = a->instance->node->peer;
+    if (payload.size > PAYLOAD_BYTES_MAX ||
+        !status_is_ok(work_bounds_call(c, now, a->function, payload.size, NULL)) ||
+        is_congested(c, a->peer, a->function) ||
+        (c->env.room != NULL && !c->env.room(c->env.data, agent, payload.size, false))) {
+        return false;
+    }
+    count_open(c, a, false);
+    mem_free(a->payload);
+    a->payload = mem_must(mem_dup(payload.data, payload.size));
+    a->payload_size = payload.size;
+    a->request = m->request;
+    a->routed = ROUTED_NOT;
+    count_open(c, a, true);
+    return true;
+}
+
+void calls_free(struct core *c, struct attempt *a)
 {
     count_open(c, a, false);
     attempt_free(c, a);
 }
 
-void calls_count_end(struct core *c, enum status_code code)
+void calls_count_ends(struct core *c, enum status_code code, uint64_t count)
 {
     uint64_t *counter = code == STATUS_OK        ? &c->stats.calls_ok
                         : code == STATUS_TIMEOUT ? &c->stats.calls_timeout
                         : code == STATUS_CRASHED ? &c->stats.calls_crashed
                         : code == STATUS_UNKNOWN ? &c->stats.calls_unknown
                                                  : &c->stats.calls_failed;
-    (*counter)++;
+    *counter += count;
 }
 
 /* Answers the client and frees the call, which has left its list. */
 static void call_end(struct core *c, struct core_time now, struct attempt *a,
                      const struct call_reply *reply)
 {
+    if (a->routed == ROUTED_ASSIGNED) {
+        calls_free(c, a);
+        return;
+    }
     struct message answer = {
         .type = MESSAGE_CALL_REPLY, .request = a->request, .call_reply = *reply};
     answer.call_reply.invocation = a->id;
@@ -145,12 +183,14 @@ static void call_end(struct core *c, struct core_time now, struct attempt *a,
                                   .since_us = a->arrived_us,
                                   .attempt = a,
                                   .message = answer.call_reply.message};
-    calls_count_end(c, end.code);
+    calls_count_ends(c, end.code, 1);
     usage_ended(c, now, a->function, &end);
     uint64_t until = a->sent_us != 0 ? a->sent_us : now.mono_us;
     answer.call_reply.queue_us = until > a->arrived_us ? until - a->arrived_us : 0;
-    c->env.send(c->env.data, a->peer, &answer);
-    call_free(c, a);
+    if (a->routed != ROUTED_BEGUN) {
+        c->env.send(c->env.data, a->peer, &answer);
+    }
+    calls_free(c, a);
 }
 
 void calls_fail(struct core *c, struct core_time now, struct attempt *a, enum status_code code,
@@ -191,11 +231,6 @@ static void enter_named(struct core *c, struct attempt *a, struct instance *i)
     i->named_count++;
     a->function->named++;
     instance_watch_set(c, i);
-}
-
-static bool is_congested(const struct core *c, uint64_t peer, const struct function_state *f)
-{
-    return c->env.congested != NULL && c->env.congested(c->env.data, peer, f->name);
 }
 
 /* Finds the oldest call whose caller's connection can take another output. So that the search is
@@ -393,10 +428,11 @@ static struct attempt *call_new(struct core *c, struct core_time now, uint64_t p
     }
     a->due_us = now.mono_us + timeout_ms * 1000;
     a->attempt_ms = f->current->spec.timeout_ms;
-    wheel_add(&c->wheel, &a->deadline, a->due_us);
-    HASH_ADD(hh, c->attempts, id, sizeof a->id, a);
-    count_open(c, a, true);
+    calls_open(c, a);
     struct peer *p = peer_find(c, peer);
+    a->routed = m->call.routing != ROUTING_NONE ? ROUTED_ASKED : ROUTED_NOT;
+    a->is_get = a->stream.kind == ITEM_KIND_HTTP &&
+                (a->routed == ROUTED_ASKED ? m->call.is_get : http_head_is_get(m->call.payload));
     p->calls++;
     DL_APPEND2(p->called, a, peer_prev, peer_next);
     return a;
@@ -489,6 +525,10 @@ void calls_receive_child(struct core *c, struct core_time now, uint64_t peer,
                msg.text);
         return;
     }
+    if (m->call.routing != ROUTING_NONE && peer_find(c, peer)->carrier == 0) {
+        refuse(c, peer, m, STATUS_INVALID, "only skep-web may ask for a slot");
+        return;
+    }
     if (m->call.payload.size > PAYLOAD_BYTES_MAX) {
         refuse_for_limit(c, now, peer, m, f, "the payload is larger than 4 MiB");
         return;
@@ -555,7 +595,7 @@ void calls_receive_child(struct core *c, struct core_time now, uint64_t peer,
         return;
     }
     a->cold = f->side->ready == 0 && !f->handover.old_serves;
-    enter_queue(c, a, false);
+    enter_queue(c, a, m->call.routing == ROUTING_ASK_AGAIN);
     keep_warm_queued(now, f);
     allocation_request(c, now, f);
     if (m->call.timeout_ms == 0 && f->pending_us != 0 && f->obstacles.boot_ms != 0) {
@@ -587,6 +627,10 @@ void calls_ended(struct core *c, struct core_time now, struct attempt *a, const 
 
 void calls_refused(struct core *c, struct core_time now, struct attempt *a, const struct result *r)
 {
+    if (a->routed != ROUTED_NOT) { /* Its gateway asks again. */
+        calls_free(c, a);
+        return;
+    }
     if (stream_is_committed(&a->stream)) {
         calls_fail(c, now, a, STATUS_UNKNOWN, r->message);
         return;
@@ -630,10 +674,10 @@ void calls_lost(struct core *c, struct core_time now, struct attempt *a)
         return;
     }
     const struct instance *i = a->instance;
-    bool kept = former_calls_keep(c, now, a);
+    bool kept = a->routed != ROUTED_NOT || former_calls_keep(c, now, a);
     attempt_leave(a);
     if (kept) {
-        call_free(c, a);
+        calls_free(c, a);
     } else {
         const struct cancel x = {.invocation = a->id, .attempt = a->attempt, .instance = i->id};
         attempt_orphan_cancel(c, i->node->peer, i->node->reads, c->term, x);
@@ -715,6 +759,22 @@ void calls_fail_queue(struct core *c, struct core_time now, struct function_stat
     f->pending_us = 0;
 }
 
+void calls_caller_left(struct core *c, struct core_time now, struct attempt *a)
+{
+    if (a->state == ATTEMPT_QUEUED) {
+        leave_queue(a);
+    } else {
+        if (a->routed != ROUTED_ASSIGNED && a->function->release_group != NULL) {
+            release_results_caller_left(c, now, a);
+        }
+        if (a->routed != ROUTED_ASSIGNED) {
+            instance_health_note_abandoned(c, now, a);
+        }
+        attempt_abandon(c, a, "the caller disconnected");
+    }
+    calls_free(c, a);
+}
+
 void calls_forget_peer(struct core *c, uint64_t peer, uint64_t request)
 {
     const struct peer *p = peer_find(c, peer);
@@ -723,16 +783,7 @@ void calls_forget_peer(struct core *c, uint64_t peer, uint64_t request)
         if (request != 0 && a->request != request) {
             continue;
         }
-        if (a->state == ATTEMPT_QUEUED) {
-            leave_queue(a);
-        } else {
-            if (a->function->release_group != NULL) {
-                release_results_caller_left(c, c->gate.now, a);
-            }
-            instance_health_note_abandoned(c, c->gate.now, a);
-            attempt_abandon(c, a, "the caller disconnected");
-        }
-        call_free(c, a);
+        calls_caller_left(c, c->gate.now, a);
         if (request != 0) {
             return;
         }

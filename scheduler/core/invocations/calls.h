@@ -35,7 +35,7 @@ void calls_lost(struct core *c, struct core_time now, struct attempt *a);
 /* What the attempt counts against the limit on the bytes of open calls. */
 size_t calls_bytes(const struct attempt *a);
 /* Counts an answered call in the core's statistics. */
-void calls_count_end(struct core *c, enum status_code code);
+void calls_count_ends(struct core *c, enum status_code code, uint64_t count);
 void calls_fail_queue(struct core *c, struct core_time now, struct function_state *f,
                       enum status_code code, const char *message);
 /* The peer is gone: nobody waits for its calls any more. */
@@ -47,5 +47,13 @@ void calls_receive_child(struct core *c, struct core_time now, uint64_t peer,
 /* The side's revision has gone, or does not start: the calls that may run on another move to the
  * function's queue. */
 void calls_unpin(struct core *c, const struct revision_state *s);
+
+/* Enters a new call into the tables, and takes it out again once it has left its queue or slot. */
+void calls_open(struct core *c, struct attempt *a);
+void calls_free(struct core *c, struct attempt *a);
+/* Gives a routed call the payload of its claim. False: that must wait in the queue. */
+bool calls_fill(struct core *c, struct core_time now, struct attempt *a, const struct message *m);
+/* Cancels and frees a call that nobody waits for. */
+void calls_caller_left(struct core *c, struct core_time now, struct attempt *a);
 
 #endif

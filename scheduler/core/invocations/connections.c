@@ -1,6 +1,5 @@
 #include "scheduler/core/invocations/connections.h"
 
-#include "common/runner/http_head.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/base/decisions.h"
 #include "scheduler/core/invocations/attempts.h"
@@ -13,17 +12,15 @@
 
 static bool is_open_get(const struct attempt *a)
 {
-    return a->stream.kind == ITEM_KIND_HTTP && stream_has_begun(&a->stream) &&
-           http_head_is_get(bytes_of(a->payload, a->payload_size));
+    return a->is_get && stream_has_begun(&a->stream);
 }
 
-void connection_head_note(struct core *c, struct core_time now, struct attempt *a,
-                          struct bytes head)
+void connection_head_note(struct core *c, struct core_time now, struct attempt *a, bool lasts)
 {
     if (!is_open_get(a)) {
         return;
     }
-    a->stream.lasts = http_head_lasts(head);
+    a->stream.lasts = lasts;
     if (a->stream.lasts) {
         a->due_us = a->sent_us + (uint64_t)CORE_TIMEOUT_MS_MAX * 1000;
     }

@@ -11,8 +11,7 @@ enum { CONNECTION_AFTER_US = 1000000 };
 
 /* Takes the first item of a running call's HTTP response. Sets the call's deadline entry to the
  * time at which it becomes a connection. */
-void connection_head_note(struct core *c, struct core_time now, struct attempt *a,
-                          struct bytes head);
+void connection_head_note(struct core *c, struct core_time now, struct attempt *a, bool lasts);
 /* Called when that entry is due. True: the call has given up its slot. */
 bool connection_begin(struct core *c, struct attempt *a);
 /* Cancels the streams of an instance that is past its deadline, and tells their callers. */

@@ -6,6 +6,7 @@
  *     owner */
 #include "scheduler/core/invocations/dispatch.h"
 
+#include "common/runner/http_head.h"
 #include "scheduler/core/base/clock.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/invocations/attempts.h"
@@ -17,6 +18,7 @@
 #include "scheduler/core/invocations/instance_events.h"
 #include "scheduler/core/invocations/limit_turns.h"
 #include "scheduler/core/invocations/output_queue.h"
+#include "scheduler/core/invocations/routed_calls.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
@@ -168,7 +170,9 @@ static void take_refusal(struct core *c, struct core_time now, struct attempt *a
     } else {
         if (code == STATUS_LIMIT) {
             /* No more than it has, until the tick tries one more. */
-            i->withheld = i->concurrency - instance_slots_used(i);
+            i->withheld = instance_slots_used(i) < i->concurrency
+                              ? i->concurrency - instance_slots_used(i)
+                              : 0;
             i->withheld_us = now.mono_us;
         }
         calls_refused(c, now, a, r);
@@ -187,8 +191,8 @@ void dispatch_count_result(struct core *c, struct core_time now, struct attempt 
             run_times_note_attempt(&f->times, (int64_t)(now.mono_us - a->sent_us));
         }
         if (a->stream.kind == ITEM_KIND_HTTP && code == STATUS_OK &&
-            !stream_has_begun(&a->stream)) {
-            a->stream.http_status = streams_http_status(r->output);
+            !stream_has_begun(&a->stream) && a->routed == ROUTED_NOT) {
+            a->stream.http_status = http_head_status(r->output);
         }
         release_count(c, now, a,
                       i->forced && code != STATUS_OK ? STATUS_UNKNOWN
@@ -278,6 +282,8 @@ void dispatch_expire(struct core *c, struct core_time now)
             calls_expire(c, now, a);
         } else if (a->held != HELD_NOT) {
             call_faults_release(c, now, a);
+        } else if (a->routed == ROUTED_ASSIGNED) {
+            routed_calls_drop(c, a);
         } else if (now.mono_us < a->due_us + DISPATCH_TIMEOUT_GRACE_US) {
             wheel_add(&c->wheel, e, a->due_us + DISPATCH_TIMEOUT_GRACE_US);
             if (connection_begin(c, a)) {
@@ -308,6 +314,11 @@ void dispatch_fail_one(struct core *c, struct core_time now, struct attempt *a,
                        enum status_code code, const char *message)
 {
     const struct instance *i = a->instance;
+    if (a->routed == ROUTED_ASSIGNED) { /* If it has begun, its gateway has the answer. */
+        attempt_leave(a);
+        calls_free(c, a);
+        return;
+    }
     if (code == STATUS_CRASHED) {
         failing_calls_note(now, a, i, code);
     }

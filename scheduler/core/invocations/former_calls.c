@@ -95,7 +95,7 @@ static void call_end(struct core *c, struct former_call *k, const struct call_re
     answer.call_reply.queue_us = k->queue_us;
     answer.call_reply.function = reply->output.size > 0 ? k->function : "";
     streams_conclude(c, &k->stream, k->function, &answer.call_reply);
-    calls_count_end(c, (enum status_code)answer.call_reply.code);
+    calls_count_ends(c, (enum status_code)answer.call_reply.code, 1);
     c->env.send(c->env.data, k->caller->handle, &answer);
     call_free(c, k);
 }

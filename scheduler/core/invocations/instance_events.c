@@ -164,6 +164,7 @@ void instances_event(struct core *c, struct core_time now, struct node *n,
         instance_gone(c, now, i, code, message);
         return;
     }
+    i->key = r->key;
     /* An agent that restarts may let one go on that was to end. */
     bool ending = r->state == INSTANCE_STOPPING;
     if (i->ending != ending) {

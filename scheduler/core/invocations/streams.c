@@ -1,5 +1,6 @@
 #include "scheduler/core/invocations/streams.h"
 
+#include "common/runner/http_head.h"
 #include "common/runner/upload.h"
 #include "proto/item_credit.h"
 #include "scheduler/core/base/core_internal.h"
@@ -27,7 +28,8 @@ static bool route_find(const struct core *c, struct id128 invocation, struct str
     if (a == NULL) {
         return former_calls_route(c, invocation, out) && out->stream->mode != STREAM_OFF;
     }
-    if (a->stream.mode == STREAM_OFF || a->instance == NULL || a->held != HELD_NOT) {
+    if (a->stream.mode == STREAM_OFF || a->instance == NULL || a->held != HELD_NOT ||
+        a->routed != ROUTED_NOT) {
         return false;
     }
     *out = (struct stream_route){.stream = &a->stream,
@@ -58,40 +60,24 @@ static void stream_break(struct core *c, struct core_time now, struct id128 invo
     calls_fail(c, now, a, STATUS_UNKNOWN, why);
 }
 
-/* The gateway parses the response in full. Here only the digits of its status line matter. */
-uint32_t streams_http_status(struct bytes response)
+/* A response may last for hours, so the instance's health counts it by its head. */
+void streams_head_note(struct core *c, struct core_time now, struct attempt *a, bool lasts)
 {
-    enum { STATUS_AT = sizeof "HTTP/1.1", LINE_MIN = STATUS_AT + 3 };
-    const uint8_t *at = response.data;
-    for (size_t left = response.size;
-         left >= LINE_MIN && memcmp(at, "HTTP/1.", strlen("HTTP/1.")) == 0;) {
-        uint32_t status = 0;
-        for (size_t k = STATUS_AT; k < LINE_MIN && at[k] >= '0' && at[k] <= '9'; k++) {
-            status = status * 10 + (uint32_t)(at[k] - '0');
-        }
-        if (status < 100 || status == 101 || status >= 200) {
-            return status < 100 ? 0 : status;
-        }
-        const uint8_t *end = memmem(at, left, "\r\n\r\n", 4); /* of an interim response */
-        left = end == NULL ? 0 : left - (size_t)(end + 4 - at);
-        at = end == NULL ? at : end + 4;
+    instance_health_note(c, now, a, STATUS_OK, false);
+    if (a->stream.http_status < 500) {
+        outages_note_success(now, a->function);
     }
-    return 0;
+    connection_head_note(c, now, a, lasts);
 }
 
-/* A response may last for hours, so the instance's health counts it by its head. A call of a former
- * leader names no instance and no side. */
+/* A call of a former leader names no instance and no side. */
 static void head_note(struct core *c, struct core_time now, const struct stream_route *r,
                       struct items *items)
 {
     struct attempt *a = attempt_find(c, items->invocation);
-    r->stream->http_status = streams_http_status(items->items[0].data);
+    r->stream->http_status = http_head_status(items->items[0].data);
     if (a != NULL) {
-        instance_health_note(c, now, a, STATUS_OK, false);
-        if (a->stream.http_status < 500) {
-            outages_note_success(now, a->function);
-        }
-        connection_head_note(c, now, a, items->items[0].data);
+        streams_head_note(c, now, a, http_head_lasts(items->items[0].data));
         items->instance = a->ran_on;
         items->release_token = release_token_next(a);
     }

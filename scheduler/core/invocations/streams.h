@@ -12,6 +12,8 @@
 #include "proto/items.h"
 #include "scheduler/core/core.h"
 
+struct attempt;
+
 /* Open calls that take items, under the rule of common/share.h. */
 enum { STREAMS_MAX = 8192 };
 
@@ -55,8 +57,8 @@ static inline bool stream_is_committed(const struct stream_state *s)
 
 /* Takes items or credit, from the call's agent or from its caller; ignores those of others. */
 void streams_receive(struct core *c, struct core_time now, uint64_t peer, const struct message *m);
-/* The status of the HTTP response that begins with these bytes; 0: they do not tell. */
-uint32_t streams_http_status(struct bytes response);
+/* Follows the head of a streamed HTTP response, whose status is set. */
+void streams_head_note(struct core *c, struct core_time now, struct attempt *a, bool lasts);
 /* Returns the peer that has made the call which the items or the credit name; 0: it is over. */
 uint64_t streams_caller(const struct core *c, const struct message *m);
 /* Makes a reply fit the items before it. reply->offset is the agent's. A success with missing items

@@ -46,6 +46,13 @@ static bool calls_fit(uint64_t function, uint64_t space, uint64_t total, uint64_
     return share_fits((struct share_use){(function + space + 1) / 2 + more, total + more}, limit);
 }
 
+bool work_bounds_have_room(const struct core *c, const struct function_state *f)
+{
+    const struct call_load *own = &f->calls, *space = &f->space->calls;
+    return calls_fit(own->count, space->count, c->calls.count, 1, c->config.calls_max) &&
+           calls_fit(own->streams, space->streams, c->calls.streams, 1, STREAMS_MAX);
+}
+
 struct status work_bounds_call(struct core *c, struct core_time now, const struct function_state *f,
                                size_t bytes, struct errmsg *msg)
 {

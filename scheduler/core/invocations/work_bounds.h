@@ -56,4 +56,7 @@ void work_bounds_alert(struct core *c, struct core_time now, const struct functi
 void core_submit_work(struct core *c, struct core_time now, const struct command *cmd,
                       const char *user, core_done done, void *data);
 
+/* Whether another call of the function fits, and could stream. */
+bool work_bounds_have_room(const struct core *c, const struct function_state *f);
+
 #endif

@@ -42,6 +42,7 @@ static const struct {
     [ALERT_CLOCK_APART] = {"clock_apart", 0},
     [ALERT_NODE_LOST] = {"node_lost", 0},
     [ALERT_NODE_UNUSABLE] = {"node_unusable", 0},
+    [ALERT_GATEWAY_UNREACHABLE] = {"gateway_unreachable", 60},
     [ALERT_POOL_NO_RUNNER] = {"pool_no_runner", 60},
     [ALERT_POOL_PROVIDER_FAILS] = {"pool_provider_fails", 0},
     [ALERT_POOL_JOIN_FAILS] = {"pool_join_fails", 0},

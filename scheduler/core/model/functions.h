@@ -6,6 +6,7 @@
 #define SCHEDULER_CORE_MODEL_FUNCTIONS_H
 
 #include "scheduler/core/base/parts.h"
+#include "scheduler/core/invocations/gateway_routes.h"
 #include "scheduler/core/model/namespace_states.h"
 #include "scheduler/core/model/outages.h"
 #include "scheduler/core/scaling/awaited.h"
@@ -125,6 +126,7 @@ struct function_state {
     struct queue_timeouts timeouts;
     struct failing_calls failing;
     struct outages outages;
+    struct function_route route;
     struct usage *usage;   /* NULL: it was not used */
     uint64_t pending_us;   /* since when no node has room for an instance; 0: not so */
     uint64_t lacked_us;    /* function_waits.h */

@@ -44,6 +44,7 @@ void instance_foreign_add(struct instance *i, const struct attempt_report *r)
     f->invocation = r->invocation;
     f->attempt = r->attempt;
     f->stream = r->stream;
+    f->routed = r->routed;
     DL_APPEND(i->foreigners, f);
     i->foreign++;
     i->function->slots++;

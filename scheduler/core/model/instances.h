@@ -17,6 +17,7 @@ struct foreign {
     uint32_t attempt;
     bool stream;     /* it has sent items, and has not been canceled */
     bool connection; /* it counts in instance.connections */
+    bool routed;     /* its end comes as a record */
     bool canceled;   /* by this leader, which repeats that if the agent has not heard it */
     struct foreign *prev, *next;
 };
@@ -77,6 +78,8 @@ struct instance {
     struct instance **free_list; /* which list that is, while in_free */
     struct instance *shelf_prev, *shelf_next;
     struct wheel_entry watch; /* when instance_deadlines.c checks it */
+    uint64_t key;             /* as in instance_report */
+    bool was_usable;          /* when it was last refiled */
     uint64_t sequence;        /* grows in the order in which this leader learns of instances */
     uint64_t created_us, used_us, stop_sent_us, stopping_us, startup_us;
     /* keep_warm.c, until the instance is used again */

@@ -40,11 +40,15 @@ struct node {
     uint32_t reads;                  /* the highest version that its agent speaks; 0: not known */
     char build[BUILD_VERSION_BYTES]; /* of its last agent; empty: not known */
     uint64_t boot;
-    uint64_t seen_us;     /* when its lease began */
-    bool admitted;        /* the catalog has it */
-    bool admission_waits; /* for room among the changes in flight */
-    bool counted;         /* in core.nodes_reported */
-    uint32_t mode;        /* the catalog's: enum node_mode */
+    uint64_t routed_us;              /* when a gateway last had work for it; 0: never */
+    bool dials;                      /* it was last told to connect to the gateways */
+    uint64_t gateways_told;          /* core.gateways_changes, as its agent knows it */
+    char gateways[REASON_BYTES_MAX]; /* that its agent is connected to, as a comma list */
+    uint64_t seen_us;                /* when its lease began */
+    bool admitted;                   /* the catalog has it */
+    bool admission_waits;            /* for room among the changes in flight */
+    bool counted;                    /* in core.nodes_reported */
+    uint32_t mode;                   /* the catalog's: enum node_mode */
     struct wheel_entry lease, look;
     struct fleet_node *placed;
     struct instance *instances;

@@ -234,16 +234,17 @@ void usage_ended(struct core *c, struct core_time now, struct function_state *f,
         return;
     }
     const uint64_t us = usage_end_us(now, end);
+    const uint32_t times = end->more + 1;
     for (size_t k = 0; k < count; k++) {
         uint64_t *counts = meter_counts(c, meters[k]);
-        counts[SERIES_CALLS]++;
-        counts[SERIES_FAILURES] += end->code != STATUS_OK;
-        usage_spread_add(&meters[k]->calls, us, !end->refused);
+        counts[SERIES_CALLS] += times;
+        counts[SERIES_FAILURES] += end->code != STATUS_OK ? times : 0;
+        usage_spread_add(&meters[k]->calls, us, end->refused ? 0 : times);
     }
     struct usage_totals *totals = totals_of(c, f->usage);
-    (end->durable ? totals->attempts : totals->calls)[outcome_of(end)]++;
-    totals->durations[range_of(us)] += !end->refused;
-    totals->duration_us += us;
+    (end->durable ? totals->attempts : totals->calls)[outcome_of(end)] += times;
+    totals->durations[range_of(us)] += end->refused ? 0 : times;
+    totals->duration_us += us * times;
     if (end->code != STATUS_OK || (a != NULL && attempt_has_failed(a, end->code))) {
         failures_note(c, now, f, i, end);
     }

@@ -52,6 +52,7 @@ struct usage_end {
     bool durable, refused;
     const struct attempt *attempt; /* may be NULL, like the next */
     const char *message;
+    uint32_t more; /* further calls that ended alike */
 };
 void usage_ended(struct core *c, struct core_time now, struct function_state *f,
                  const struct usage_end *end);

@@ -3,6 +3,7 @@
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/invocations/dispatch.h"
+#include "scheduler/core/invocations/gateway_routes.h"
 #include "scheduler/core/invocations/instance_events.h"
 #include "scheduler/core/invocations/nested_cancels.h"
 #include "scheduler/core/model/functions.h"
@@ -264,7 +265,11 @@ void nodes_register(struct core *c, struct core_time now, uint64_t peer, const s
     /* Agents report to all schedulers; only the leader listens. A report made before the agent knew
      * this term, or a second one over the same connection, could lack calls that were sent
      * meanwhile. */
-    if (!c->leader || n == NULL || m->term != c->term || n->registered) {
+    if (!c->leader || n == NULL || m->term != c->term) {
+        return;
+    }
+    if (n->registered) {
+        reports_take_routed(c, n, &m->node_register);
         return;
     }
     if (m->node_register.cpu_millis == 0 || m->node_register.memory_bytes == 0) {
@@ -371,7 +376,7 @@ void nodes_heartbeat(struct core *c, struct core_time now, uint64_t peer, const 
     n->beat.stored = NULL;
     n->beat.disk_count = n->beat.stored_count = 0;
     n->beat.gvisor = "";
-    n->beat.refusal = n->beat.no_cells = "";
+    n->beat.refusal = n->beat.no_cells = n->beat.gateways = "";
     n->beat.gvisor_why = "";
     n->beat.encryption = n->beat.encryption_why = n->beat.plaintext = "";
     bool encrypted = node_encrypts(n);
@@ -398,6 +403,9 @@ void nodes_heartbeat(struct core *c, struct core_time now, uint64_t peer, const 
         node_volumes_keep(c, n, &m->heartbeat.volumes[0]);
     }
     usage_levels_heartbeat(c, now, n, &m->heartbeat);
+    (void)snprintf(n->gateways, sizeof n->gateways, "%s",
+                   m->heartbeat.gateways == NULL ? "" : m->heartbeat.gateways);
+    gateway_routes_tell_node(c, now, n);
     send_reply(c, peer, m->request, STATUS_OK, "");
     if (gained || (node_starts_cells(n) && !started) || (has && !had) ||
         (node_encrypts(n) && !encrypted)) {
@@ -422,7 +430,7 @@ static void calls_cancel(struct core *c, const struct instance *i)
 {
     const struct node *n = i->node;
     for (const struct attempt *a = n->peer != 0 ? i->attempts : NULL; a != NULL; a = a->next) {
-        if (a->job == NULL && a->held == HELD_NOT) {
+        if (a->job == NULL && a->held == HELD_NOT && a->routed == ROUTED_NOT) {
             attempt_orphan_cancel(
                 c, n->peer, n->reads, c->term,
                 (struct cancel){.invocation = a->id, .attempt = a->attempt, .instance = i->id});

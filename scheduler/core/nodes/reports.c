@@ -9,6 +9,7 @@
 #include "scheduler/core/invocations/dispatch.h"
 #include "scheduler/core/invocations/durable.h"
 #include "scheduler/core/invocations/instance_events.h"
+#include "scheduler/core/invocations/routed_calls.h"
 #include "scheduler/core/invocations/unstored.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
@@ -90,6 +91,7 @@ static void adopt(struct core *c, struct core_time now, struct node *n,
     instance_limit(i, r->concurrency);
     i->state = ending ? INSTANCE_READY : r->state;
     i->ending = ending;
+    i->key = r->key;
     i->startup_us = r->startup_us;
     instance_fetch_note(i, r);
     instance_start_keep(&i->start, r);
@@ -167,7 +169,8 @@ static void sync_attempts(struct core *c, struct core_time now, struct node *n,
     bool *canceled = mem_must(mem_zalloc(r->attempts_count + 1, sizeof *canceled));
     mark_attempts(c, n, r);
     for (size_t k = 0; k < r->attempts_count; k++) {
-        canceled[k] = attempt_find(c, r->attempts[k].invocation) == NULL &&
+        canceled[k] = !r->attempts[k].routed &&
+                      attempt_find(c, r->attempts[k].invocation) == NULL &&
                       orphan_cancel(c, n, &r->attempts[k]);
     }
     for (struct instance *i = n->instances; i != NULL; i = i->node_next) {
@@ -176,7 +179,9 @@ static void sync_attempts(struct core *c, struct core_time now, struct node *n,
         DL_FOREACH_SAFE(i->attempts, w, next) {
             bool gone = !w->reported && w->held == HELD_NOT;
             w->reported = false;
-            if (gone) {
+            if (gone && w->routed >= ROUTED_ASSIGNED) {
+                routed_calls_drop(c, w); /* Its end is among the agent's sums. */
+            } else if (gone) {
                 dispatch_fail_one(c, now, w, STATUS_UNKNOWN,
                                   "the agent restarted while the call ran; it may have been done");
             }
@@ -186,7 +191,9 @@ static void sync_attempts(struct core *c, struct core_time now, struct node *n,
         struct instance *i = instance_find(c, r->attempts[k].instance);
         const struct attempt *w = attempt_find(c, r->attempts[k].invocation);
         bool ours = w != NULL && w->instance == i;
-        if (i == NULL || i->node != n || ours || durable_adopt(c, now, i, &r->attempts[k])) {
+        /* A record of each routed call follows. */
+        if (i == NULL || i->node != n || ours || r->attempts[k].routed ||
+            durable_adopt(c, now, i, &r->attempts[k])) {
             continue;
         }
         if (instance_slots_used(i) < i->concurrency ||
@@ -196,6 +203,38 @@ static void sync_attempts(struct core *c, struct core_time now, struct node *n,
         }
     }
     mem_free(canceled);
+}
+
+static bool is_listed(const struct node_register *r, const struct foreign *f)
+{
+    size_t k = 0;
+    while (k < r->attempts_count && id_compare(r->attempts[k].invocation, f->invocation) != 0) {
+        k++;
+    }
+    return k < r->attempts_count;
+}
+
+void reports_take_routed(struct core *c, struct node *n, const struct node_register *r)
+{
+    mark_attempts(c, n, r);
+    for (struct instance *i = n->instances; i != NULL; i = i->node_next) {
+        struct attempt *w, *next;
+        struct foreign *f, *after;
+        DL_FOREACH_SAFE(i->attempts, w, next) {
+            const bool gone = !w->reported && w->routed == ROUTED_BEGUN;
+            w->reported = false;
+            if (gone) {
+                routed_calls_drop(c, w);
+            }
+        }
+        DL_FOREACH_SAFE(i->foreigners, f, after) {
+            if (f->routed && !is_listed(r, f) &&
+                instance_foreign_take(i, f->invocation, f->attempt)) {
+                instance_refile(c, i);
+                function_wake(c, i->function);
+            }
+        }
+    }
 }
 
 void reports_take(struct core *c, struct core_time now, struct node *n,

@@ -42,6 +42,17 @@ static void say_share(struct line *l, const struct claimant *k)
 
 /* ---- Preemption ---- */
 
+/* A rollout or another claimant may end a stream sooner, but may also stop wanting its instance. */
+static int64_t firm_limit_us(const struct claimant *k, const struct victim *v,
+                             const struct attempt *a)
+{
+    struct instance unwanted = *v->instance;
+    struct victim alone = *v;
+    unwanted.leaving.wanted_us = v->ends_streams ? unwanted.leaving.wanted_us : 0;
+    alone.instance = &unwanted;
+    return victim_attempt_limit_us(k, a->job == NULL ? &alone : v, a);
+}
+
 /* Names the attempt of the victims that may take longest. Run times predict an end too badly to
  * tell a user, so the text gives the attempt's limit. False: this leader knows of no attempt. */
 static bool say_attempt(struct line *l, const struct claimant *k, const struct preemption_plan *p)
@@ -52,7 +63,7 @@ static bool say_attempt(struct line *l, const struct claimant *k, const struct p
         for (const struct attempt *a = v->instance->attempts; a != NULL; a = a->next) {
             /* The time of a stream begins to run only when its instance closes. */
             const bool open = stream_has_begun(&a->stream) && v->instance->leaving.closed_us == 0;
-            const int64_t left_us = open ? 0 : victim_attempt_limit_us(k, v, a);
+            const int64_t left_us = open ? 0 : firm_limit_us(k, v, a);
             last = left_us > last_us ? a : last;
             last_us = left_us > last_us ? left_us : last_us;
         }

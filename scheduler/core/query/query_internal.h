@@ -85,7 +85,7 @@ void why_disk(struct line *l, const struct node *n, bool share);
 /* query_web.c: the field url of a web function, which is empty without a URL; and rows of `why` for
  * a missing URL and for hosts that are not served. */
 void put_url(const struct core *c, struct table *t, const struct function_spec *spec, bool whole);
-void why_no_url(const struct core *c, const char *function, struct table *t);
+void why_web(const struct core *c, const char *function, struct table *t);
 
 /* query_functions.c: the alert calls_fail, for those who may not read alerts. f may be NULL. */
 void put_calls_fail(const struct core *c, struct table *t, const struct function_state *f);

@@ -192,6 +192,7 @@ struct status ask_node(const struct core *c, const struct query *q, struct table
     put_labels(c, t, k->name, n);
     put_walls(t, n);
     put_bool(t, "egress", n->egress);
+    put(t, "gateways", VALUE_TEXT, n->peer != 0 ? n->gateways : "");
     put(t, "gvisor", VALUE_TEXT, n->gvisor[0] != '\0' ? n->gvisor : "none");
     put(t, "gvisor_why", VALUE_TEXT, n->gvisor_why);
     put_bool(t, "images", n->no_images[0] == '\0');

@@ -2,6 +2,9 @@
  * holds a key. */
 #include "common/manifest/web.h"
 #include "scheduler/core/access/gateways.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
+#include "scheduler/core/model/nodes.h"
 #include "scheduler/core/query/query_internal.h"
 #include "scheduler/state/domains.h"
 
@@ -87,7 +90,25 @@ static void why_host(const struct core *c, const char *function, const char *hos
     line_row(t, function, "no_url", &l);
 }
 
-void why_no_url(const struct core *c, const char *function, struct table *t)
+static void why_relayed(const struct core *c, const char *function, struct table *t)
+{
+    const struct function_state *f = function_state_find(c, function);
+    for (const struct instance *i = f != NULL ? f->instances : NULL; i != NULL; i = i->next) {
+        const struct gateway *g =
+            i->state == INSTANCE_READY ? gateway_routes_missing(c, i->node) : NULL;
+        struct line l = {.used = 0};
+        if (g != NULL) {
+            line_say(&l,
+                     "the node %s is not connected to skep-web %s, so their requests pass through "
+                     "the leader and depend on it",
+                     i->node->name, g->name.text);
+            line_row(t, function, "relayed", &l);
+            return;
+        }
+    }
+}
+
+void why_web(const struct core *c, const char *function, struct table *t)
 {
     const struct catalog_function *f = catalog_function_find(&c->catalog, function);
     const struct function_spec *spec = f != NULL ? &catalog_current(f)->spec : NULL;
@@ -96,6 +117,7 @@ void why_no_url(const struct core *c, const char *function, struct table *t)
         return;
     }
     struct line l = {.used = 0};
+    why_relayed(c, function, t);
     url_say(c, spec, &l);
     if (l.used == 0) {
         line_say(&l, "%s has no URL: %s", function,

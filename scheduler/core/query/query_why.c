@@ -402,7 +402,7 @@ struct status ask_why(const struct core *c, const struct query *q, struct table 
     }
     if (shows) {
         why_no_snapshot(c, q->name, t);
-        why_no_url(c, q->name, t);
+        why_web(c, q->name, t);
         why_release(c, q->name, t);
         why_exercise(c, q->name, t);
         why_calls_fail(c, q->name, t);

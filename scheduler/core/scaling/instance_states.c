@@ -59,6 +59,10 @@ void instance_refile(struct core *c, struct instance *i)
     if (usable) {
         i->leaving.closed_us = 0;
     }
+    if (usable != i->was_usable && i->function->route.gateways != 0) {
+        function_wake(c, i->function);
+    }
+    i->was_usable = usable;
     if (i->cpu_released && (instance_works(i) || !i->node->idle_frees_cpu)) {
         idle_cpu_take_back(c, i);
     }

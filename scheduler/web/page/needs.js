@@ -45,6 +45,7 @@ const KINDS = new Map(Object.entries({
   clock_apart: ["bad", "cluster", "The clocks disagree"],
   node_lost: ["bad", "node", "is lost"],
   node_unusable: ["bad", "node", "cannot start cells"],
+  gateway_unreachable: ["warn", "node", "cannot connect to a gateway"],
   pool_no_runner: ["bad", "pool", "has no runner"],
   pool_provider_fails: ["bad", "pool", "gets errors from its provider"],
   pool_join_fails: ["bad", "pool", "has machines that do not join"],

@@ -39,7 +39,7 @@ list(APPEND themes functions)
 list(APPEND themes routes canary sessions)
 list(APPEND themes exercise host metrics pools remote)
 list(APPEND themes evidence replace_ca)
-list(APPEND themes gateway vulns osv_scanner)
+list(APPEND themes gateway routing vulns osv_scanner)
 list(APPEND themes volumes internet)
 # These mostly exercise Prometheus, Chromium, nginx, HAProxy and aws.
 if(NOT SKEP_SANITIZE)

@@ -6,6 +6,7 @@ import hashlib
 import http.client
 import json
 import os
+import pathlib
 import re
 import signal
 import socket
@@ -367,8 +368,14 @@ class LossTest(GatewayCase):
         self.cluster.restart("w1")
 
     def test_a_lost_daemon_never_gives_a_short_success(self):
+        config = pathlib.Path(self.cluster.data, "w1/config.yaml")
+        routing = config.read_text()
         for victim in "n1", self.cluster.elected(), "w1":
             with self.subTest(victim):
+                if victim != "n1":  # Only a gateway that relays depends on the leader.
+                    self.cluster.kill("w1", signal.SIGTERM)
+                    config.write_text(routing + ("" if victim == "w1" else "relay: yes\n"))
+                    self.cluster.restart("w1")
                 wait_for(lambda: self.status("site") == 200, "the function answers")
                 responses = [self.ask("GET", "/drip", version=version) for version in ("1.1", "1.0")]
                 responses += [self.ask("POST", CALL, b'"endless"', Accept=accept) for accept in ("text/event-stream", "application/skep-chunks")]

@@ -10,6 +10,7 @@ import re
 import signal
 import socket
 import subprocess
+import time
 import unittest
 import urllib.parse
 
@@ -207,7 +208,10 @@ class Proxies(ClusterCase):
             self.assertEqual(self.printed(f"runs wait-lost-{name}."), 1)
         self.cluster.restart("g1")
 
-    def test_without_a_scheduler_the_health_checks_fail(self):
+    def test_without_a_scheduler_and_without_offline_service_the_health_checks_fail(self):
+        self.cluster.skep("setting", "set", "calls.offline_for", "1s")
+        self.addCleanup(self.cluster.skep, "setting", "unset", "calls.offline_for")
+        time.sleep(0.5)  # The gateways hear of it within 0.1 s.
         self.cluster.kill("s1")
         wait_for(lambda: all(self.haproxy_sees(name) == "DOWN" for name in self.gateways), "HAProxy takes both gateways out")
         self.assertEqual([api.receive(api.send("GET", "/healthz"), "", "").status for api in self.apis.values()], [503, 503])

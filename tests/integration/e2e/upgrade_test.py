@@ -761,6 +761,16 @@ class FilesOfVersionFifteen(FilesOfVersionFourteen):
         self.assertIn("dev", [row["user"] for row in self.rows("ca", "list", "certificates")])
 
 
+class FilesOfVersionSixteen(FilesOfVersionFifteen):
+    """The function's binding also names its revision, and calls.offline_for is set."""
+
+    VERSION = 16
+
+    def is_whole(self, interval):
+        super().is_whole(interval)
+        self.assertIn("20m", [row["value"] for row in self.rows("setting", "list") if row["key"] == "calls.offline_for"])
+
+
 class FromVersionTwelve(Files):
     VERSION, CLUSTER, SEAL = FilesOfVersionTwelve.VERSION, FilesOfVersionTwelve.CLUSTER, FilesOfVersionTwelve.SEAL
 

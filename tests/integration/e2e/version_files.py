@@ -152,6 +152,10 @@ def fill_version_15(cluster: Cluster) -> None:
     cluster.skep("token", "personal", "--for", "24h")
 
 
+def fill_version_16(cluster: Cluster) -> None:
+    cluster.skep("setting", "set", "calls.offline_for", "20m")
+
+
 def fill(cluster: Cluster) -> None:
     cluster.deploy_python("greet", GREET, schedules='[{name: yearly, cron: "0 0 1 1 *"}]')
     cluster.skep("setting", "set", "tenant.dev.weight", "3")
@@ -178,6 +182,7 @@ def fill(cluster: Cluster) -> None:
     fill_version_13(cluster)
     fill_version_14(cluster)
     fill_version_15(cluster)
+    fill_version_16(cluster)
 
     def has_snapshot() -> bool:
         """Whether a snapshot-TERM-INDEX-TIME holds all of the above. The commands repeat a value, so the audit log only counts them."""

@@ -33,6 +33,12 @@ static const char *state_text(uint32_t state)
 
 enum { CLOCK_MS = 1700000 };
 
+static uint64_t on_random(void *data)
+{
+    (void)data;
+    return RECORDING_KEY;
+}
+
 static uint64_t on_clock(void *data)
 {
     (void)data;
@@ -170,8 +176,8 @@ static int setup(void **state, uint64_t term_heard)
                                              .cpu_millis = RECORDING_CPU,
                                              .memory_bytes = RECORDING_MEMORY,
                                              .held_bytes_max = RECORDING_HELD_BYTES};
-    const struct agent_env env = {r,         on_send, on_start, on_stop,   on_invoke,
-                                  on_cancel, on_lead, on_clock, on_answer, on_stream};
+    const struct agent_env env = {r,       on_send,  on_start,  on_stop,   on_invoke, on_cancel,
+                                  on_lead, on_clock, on_random, on_answer, on_stream};
     assert_true(status_is_ok(agent_core_new(&r->core, &config, &env)));
     r->now_us = SECOND_US;
     *state = r;

@@ -30,6 +30,14 @@ struct status upstream_request_start(struct upstream *u, struct upstream_request
     return status_ok();
 }
 
+bool upstream_permits(const struct upstream *u, const char *credential, const char *function)
+{
+    (void)u;
+    (void)credential;
+    (void)function;
+    return false;
+}
+
 uint32_t upstream_leader_speaks(const struct upstream *u)
 {
     (void)u;

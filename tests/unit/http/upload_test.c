@@ -41,6 +41,14 @@ static uint8_t byte_at(size_t at)
     return (uint8_t)(at % 251);
 }
 
+bool upstream_permits(const struct upstream *u, const char *credential, const char *function)
+{
+    (void)u;
+    (void)credential;
+    (void)function;
+    return false;
+}
+
 uint32_t upstream_leader_speaks(const struct upstream *u)
 {
     (void)u;

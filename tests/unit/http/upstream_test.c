@@ -16,6 +16,7 @@ enum { UPLOADS = 8 };
 
 static struct link {
     struct link_events events;
+    void *data;
     uint64_t queued;
     unsigned items[2]; /* messages sent, by the number of their invocation */
 } leader;
@@ -112,6 +113,31 @@ uint64_t link_tag(const struct link *l)
 uint64_t link_queued_bytes(const struct link *l)
 {
     return l->queued;
+}
+
+/* This gateway has no router, which would call these. */
+struct status link_hub_listen(struct link_hub *hub, const char *address, uint16_t *port_out,
+                              struct errmsg *msg)
+{
+    (void)hub;
+    *port_out = 0;
+    return status_fail(msg, STATUS_UNSUPPORTED, "the test cannot listen on %s", address);
+}
+
+void link_own_host(const struct link *l, char out[LINK_HOST_BYTES])
+{
+    (void)l;
+    out[0] = '\0';
+}
+
+void link_set_data(struct link *l, void *data)
+{
+    l->data = data;
+}
+
+void *link_data(const struct link *l)
+{
+    return l->data;
 }
 
 static struct upstream *connected(uv_loop_t *loop)

@@ -58,12 +58,14 @@ static void message_is(enum message_type type, const char *hex)
             m.node_register.instances[i].fetch_bytes = 0; /* Nor does a zero. */
             m.node_register.instances[i].fetched_bytes = 0;
             m.node_register.instances[i].turn = 0;
+            m.node_register.instances[i].key = 0;
         }
         for (size_t i = 0; i < m.node_register.gpu_count; i++) {
             gpus_as_released(&m.node_register.gpu[i]);
         }
         for (size_t i = 0; i < m.node_register.attempts_count; i++) {
             m.node_register.attempts[i].stream = m.node_register.attempts[i].connection = false;
+            m.node_register.attempts[i].routed = false;
         }
         m.node_register.no_cells = "";
         m.node_register.processors = 0;
@@ -88,6 +90,9 @@ static void message_is(enum message_type type, const char *hex)
         m.call.session = 0;
         m.call.body_follows = m.call.opens_page = false;
         m.call.release_tokens = (struct bytes){0};
+        m.call.routing = 0;
+        m.call.is_get = false;
+        m.call.claims = (struct id128){0};
     }
     if (type == MESSAGE_CALL_REPLY) {
         m.call_reply.function = "";
@@ -101,6 +106,10 @@ static void message_is(enum message_type type, const char *hex)
         m.invoke.trace.size = m.invoke.queue_us = 0;
         m.invoke.cold = m.invoke.body_follows = false;
         m.invoke.origin = (struct bytes){0};
+        m.invoke.slots = 0;
+        m.invoke.key = m.invoke.index = 0;
+        m.invoke.assigned = m.invoke.resumes = false;
+        m.invoke.user = "";
     }
     if (type == MESSAGE_RESULT) {
         m.result.kind = 0;

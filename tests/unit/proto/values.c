@@ -184,6 +184,10 @@ struct message value_message_empty(struct arena *a, enum message_type type)
         m.backup_section.spec = mem_must(arena_zalloc(a, 1, sizeof *m.backup_section.spec));
     } else if (type == MESSAGE_INSTANCE_EVENT) {
         m.instance_event.report = mem_must(arena_zalloc(a, 1, sizeof *m.instance_event.report));
+    } else if (type == MESSAGE_SLOT_GRANT) {
+        m.slot_grant.place = mem_must(arena_zalloc(a, 1, sizeof *m.slot_grant.place));
+        m.slot_grant.invoke = mem_must(arena_zalloc(a, 1, sizeof *m.slot_grant.invoke));
+        m.slot_grant.permit = mem_must(arena_zalloc(a, 1, sizeof *m.slot_grant.permit));
     } else if (type == MESSAGE_WEB_LIST_GET) {
         m.web_list_get.gateway = mem_must(arena_zalloc(a, 1, sizeof *m.web_list_get.gateway));
     }

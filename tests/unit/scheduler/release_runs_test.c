@@ -1,4 +1,5 @@
 /* Canary releases under load: shares, verdicts and leader changes. */
+#include "common/runner/http_head.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/invocations/streams.h"
 #include "scheduler/core/scaling/release_rule.h"
@@ -234,7 +235,7 @@ static void the_status_of_a_response_is_found(void **state)
                 {"HTTP/1.1 5x0", 0},
                 {"", 0}};
     for (size_t n = 0; n < sizeof rows / sizeof rows[0]; n++) {
-        assert_int_equal(streams_http_status(bytes_of(rows[n].text, strlen(rows[n].text))),
+        assert_int_equal(http_head_status(bytes_of(rows[n].text, strlen(rows[n].text))),
                          rows[n].status);
     }
 }

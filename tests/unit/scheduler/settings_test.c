@@ -126,7 +126,8 @@ static void another_key_is_refused_with_those_that_there_are(void **state)
         char why[512];
         (void)snprintf(why, sizeof why,
                        "no setting is named \"%s\"; there are access.review_every, audit.*, "
-                       "backup.since, cluster.finalize_after, exercises.allowed, functions.domain, "
+                       "backup.since, calls.offline_for, cluster.finalize_after, "
+                       "exercises.allowed, functions.domain, "
                        "isolation.*, namespace.NAME.*, namespaces.*, placement.*, "
                        "pools.replace_before, retention.payloads, schedulers.%s, seal.required, "
                        "tenant.NAME.%s, vuln.*, "

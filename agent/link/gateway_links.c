@@ -1,0 +1,294 @@
+#include "agent/link/gateway_links.h"
+
+#include "common/build_version.h"
+#include "common/log.h"
+#include "common/mem.h"
+#include "proto/codec.h"
+#include "proto/routed.h"
+#include "proto/version.h"
+
+#include <stdio.h>
+#include <string.h>
+
+enum {
+    /* A gateway that has moved keeps its former place for a while. */
+    PLACES = 2 * ROUTED_GATEWAYS_MAX,
+    PLACE_BITS = 8,
+    UNWANTED_LISTS_MAX = 600, /* which follow the heartbeats */
+    DECODED_BYTES_MAX = 64 << 20,
+    NAMES_BYTES = 512,
+};
+
+struct place {
+    char *address; /* NULL: free */
+    struct name name;
+    bool dialed;
+    uint32_t unwanted; /* lists in a row */
+    struct link *link;
+    uint64_t handle; /* 0 until the hellos are exchanged */
+};
+
+struct gateway_links {
+    struct link_hub *hub;
+    const struct uplink *uplink;
+    struct gateway_links_events events;
+    uint64_t boot, generation;
+    struct place places[PLACES]; /* The index is a link's tag. */
+    struct arena decoded;
+    struct buffer encoded;
+    char names[NAMES_BYTES];
+    bool closing;
+    void (*closed)(void *data);
+    void *closed_data;
+};
+
+/* ---- Messages ---- */
+
+static struct link *link_of(const struct gateway_links *g, uint64_t handle)
+{
+    const uint64_t at = handle & ((1 << PLACE_BITS) - 1);
+    return at < PLACES && g->places[at].handle == handle ? g->places[at].link : NULL;
+}
+
+static bool message_send(struct gateway_links *g, struct link *l, const struct message *m)
+{
+    g->encoded.size = 0;
+    struct status s = message_encode(m, &g->encoded);
+    const struct bytes part = bytes_of(g->encoded.data, g->encoded.size);
+    s = status_is_ok(s) ? link_send(l, &part, 1) : s;
+    if (g->encoded.capacity > CHUNK_BYTES_MAX) {
+        buffer_close(&g->encoded);
+    }
+    return status_is_ok(s);
+}
+
+bool gateway_links_send(struct gateway_links *g, uint64_t gateway, const struct message *m)
+{
+    struct link *l = g->closing ? NULL : link_of(g, gateway);
+    return l != NULL && message_send(g, l, m);
+}
+
+uint64_t gateway_links_queued(const struct gateway_links *g, uint64_t gateway)
+{
+    const struct link *l = link_of(g, gateway);
+    return l == NULL ? 0 : link_queued_bytes(l);
+}
+
+static void on_open(void *data, struct link *l)
+{
+    struct gateway_links *g = data;
+    const struct message m = {.type = MESSAGE_HELLO,
+                              .hello = {.version_min = version_own.min,
+                                        .version_max = version_own.max,
+                                        .build = build_version,
+                                        .boot = g->boot}};
+    g->places[link_tag(l)].link = l;
+    if (!message_send(g, l, &m)) {
+        link_close(l, false, "hello could not be sent");
+    }
+}
+
+static void on_message(void *data, struct link *l, struct bytes payload)
+{
+    struct gateway_links *g = data;
+    struct place *p = &g->places[link_tag(l)];
+    struct message m;
+    struct errmsg msg = {.text = ""};
+    if (g->closing || p->link != l) {
+        return;
+    }
+    if (!status_is_ok(message_decode(payload, &g->decoded, &m, &msg))) {
+        link_close(l, false, msg.text);
+    } else if (p->handle != 0) {
+        g->events.message(g->events.data, p->handle, &m);
+    } else if (m.type == MESSAGE_HELLO) {
+        p->handle = GATEWAY_HANDLE | ++g->generation << PLACE_BITS | link_tag(l);
+        LOG_INFO("gateway connected", LOG_STR("gateway", p->name.text),
+                 LOG_STR("address", p->address));
+        g->events.open(g->events.data, p->handle);
+    }
+    arena_reset(&g->decoded);
+}
+
+static void place_leave(struct gateway_links *g, struct place *p)
+{
+    const uint64_t handle = p->handle;
+    p->link = NULL;
+    p->handle = 0;
+    if (handle != 0 && !g->closing) {
+        g->events.close(g->events.data, handle);
+    }
+}
+
+static void on_close(void *data, struct link *l, struct status why, const char *reason)
+{
+    struct gateway_links *g = data;
+    (void)why;
+    if (g->places[link_tag(l)].link == l) {
+        LOG_INFO("gateway connection closed", LOG_STR("gateway", link_peer(l)->name.text),
+                 LOG_STR("why", reason));
+        place_leave(g, &g->places[link_tag(l)]);
+    }
+}
+
+static bool on_allow(void *data, const struct identity *peer)
+{
+    const struct gateway_links *g = data;
+    return peer->role == ROLE_WEB && !g->closing && !uplink_revoked(g->uplink, peer);
+}
+
+/* ---- Who the gateways are ---- */
+
+static void place_dial(struct gateway_links *g, struct place *p)
+{
+    const struct identity expect = {
+        .cluster = link_hub_own(g->hub)->cluster, .role = ROLE_WEB, .name = p->name};
+    if (p->address != NULL && !p->dialed) {
+        p->dialed = status_is_ok(
+            link_hub_dial(g->hub, p->address, &expect, (uint64_t)(p - g->places), NULL));
+    }
+}
+
+static void place_drop(struct gateway_links *g, struct place *p)
+{
+    if (p->dialed) {
+        link_hub_undial(g->hub, p->address, (uint64_t)(p - g->places));
+    }
+    place_leave(g, p);
+    mem_free(p->address);
+    *p = (struct place){.address = NULL};
+}
+
+/* A full table gives up the place that has been unwanted longest. */
+static struct place *place_put(struct gateway_links *g, const struct pair *gateway)
+{
+    struct place *spare = g->places;
+    for (struct place *p = g->places; p < g->places + PLACES; p++) {
+        if (p->address != NULL && strcmp(p->address, gateway->value) == 0 &&
+            strcmp(p->name.text, gateway->key) == 0) {
+            return p;
+        }
+        spare = spare->address != NULL && (p->address == NULL || p->unwanted > spare->unwanted)
+                    ? p
+                    : spare;
+    }
+    place_drop(g, spare);
+    spare->address = mem_must(mem_strdup(gateway->value));
+    (void)snprintf(spare->name.text, sizeof spare->name.text, "%s", gateway->key);
+    return spare;
+}
+
+static bool has_moved(const struct place *p, const struct gateway_list *list)
+{
+    bool named = false;
+    for (const struct pair *k = list->gateways; k < list->gateways + list->gateways_count; k++) {
+        if (strcmp(k->key, p->name.text) == 0 && strcmp(k->value, p->address) == 0) {
+            return false;
+        }
+        named = named || strcmp(k->key, p->name.text) == 0;
+    }
+    return named;
+}
+
+void gateway_links_learn(struct gateway_links *g, const struct gateway_list *list)
+{
+    for (struct place *p = g->places; p < g->places + PLACES; p++) {
+        /* A gateway that has lost the schedulers is not listed, but may go on serving. */
+        p->unwanted = p->link != NULL && list->dials ? 0 : p->unwanted;
+        if (p->address != NULL &&
+            (++p->unwanted > UNWANTED_LISTS_MAX || (p->link == NULL && has_moved(p, list)))) {
+            place_drop(g, p);
+        }
+    }
+    for (size_t i = 0; i < list->gateways_count && i < ROUTED_GATEWAYS_MAX; i++) {
+        struct place *p = place_put(g, &list->gateways[i]);
+        p->unwanted = list->dials || !p->dialed ? 0 : p->unwanted;
+        if (list->dials) {
+            place_dial(g, p);
+        }
+    }
+}
+
+void gateway_links_dial(struct gateway_links *g)
+{
+    for (struct place *p = g->places; p < g->places + PLACES; p++) {
+        place_dial(g, p);
+    }
+}
+
+void gateway_links_revoke(struct gateway_links *g)
+{
+    for (struct place *p = g->places; p < g->places + PLACES; p++) {
+        if (p->link != NULL && uplink_revoked(g->uplink, link_peer(p->link))) {
+            link_close(p->link, false, "revoked");
+        }
+    }
+}
+
+const char *gateway_links_names(struct gateway_links *g)
+{
+    size_t used = 0;
+    g->names[0] = '\0';
+    for (const struct place *p = g->places; p < g->places + PLACES; p++) {
+        if (p->handle != 0 && used + strlen(p->name.text) + 2 <= sizeof g->names) {
+            used += (size_t)snprintf(g->names + used, sizeof g->names - used, "%s%s",
+                                     used > 0 ? "," : "", p->name.text);
+        }
+    }
+    return g->names;
+}
+
+/* ---- Opening and closing ---- */
+
+struct status gateway_links_open(struct gateway_links **out, uv_loop_t *loop,
+                                 const struct tls_identity *own, const struct uplink *uplink,
+                                 uint64_t boot, const struct gateway_links_events *events,
+                                 struct errmsg *msg)
+{
+    struct gateway_links *g = mem_must(mem_zalloc(1, sizeof *g));
+    const struct link_events link = {.data = g,
+                                     .on_open = on_open,
+                                     .on_message = on_message,
+                                     .on_close = on_close,
+                                     .allow = on_allow};
+    g->uplink = uplink;
+    g->boot = boot;
+    g->events = *events;
+    g->decoded.bytes_max = DECODED_BYTES_MAX;
+    const struct status s =
+        link_hub_open(&g->hub, loop, own, &(struct link_limits){.redial_ms_max = 1000}, &link, msg);
+    if (!status_is_ok(s)) {
+        mem_free(g);
+        return s;
+    }
+    *out = g;
+    return status_ok();
+}
+
+struct status gateway_links_renew(struct gateway_links *g, const struct tls_identity *own,
+                                  struct errmsg *msg)
+{
+    return link_hub_renew(g->hub, own, msg);
+}
+
+static void on_hub_closed(void *data)
+{
+    struct gateway_links *g = data;
+    void (*closed)(void *data) = g->closed;
+    void *closed_data = g->closed_data;
+    for (struct place *p = g->places; p < g->places + PLACES; p++) {
+        mem_free(p->address);
+    }
+    arena_close(&g->decoded);
+    buffer_close(&g->encoded);
+    mem_free(g);
+    closed(closed_data);
+}
+
+void gateway_links_close(struct gateway_links *g, void (*closed)(void *data), void *data)
+{
+    g->closing = true;
+    g->closed = closed;
+    g->closed_data = data;
+    link_hub_close(g->hub, on_hub_closed, g);
+}

@@ -1,0 +1,80 @@
+#include "scheduler/core/access/permits.h"
+
+#include "proto/public_caller.h"
+#include "proto/routed.h"
+#include "scheduler/core/access/gate.h"
+#include "scheduler/core/access/public_calls.h"
+#include "scheduler/core/base/clock.h"
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/state/personal_tokens.h"
+#include "scheduler/state/settings.h"
+
+#include <stdio.h>
+
+enum { RENEWAL_MS = 10 * 60 * 1000, PRECISION_MS = 250 };
+
+uint64_t permits_offline_ms(const struct core *c)
+{
+    const char *text = catalog_setting_find(&c->catalog, OFFLINE_SETTING, NULL);
+    return text == NULL ? ROUTED_OFFLINE_MS_DEFAULT : setting_duration_ms(text);
+}
+
+void peer_token_set(const struct core *c, struct peer *p, const struct digest *hash)
+{
+    const struct personal_token *own = personal_token_shown(&c->catalog.access, hash, 0);
+    /* A user chooses the hash, which may be that of a public function's credential. */
+    own = own != NULL && strcmp(own->user, p->who.name.text) == 0 ? own : NULL;
+    p->by_token = own == NULL;
+    p->personal = own != NULL;
+    p->of_page = own != NULL && own->host[0] != '\0';
+    p->token = *hash;
+}
+
+static bool may_call_after(struct core *c, struct core_time now, const struct peer *p,
+                           const char *function, uint64_t ms)
+{
+    struct identity who;
+    const struct core_time before = c->gate.now;
+    c->gate.now =
+        (struct core_time){.mono_us = now.mono_us + ms * 1000, .unix_ms = now.unix_ms + ms};
+    const bool may = status_is_ok(gate_check_stream(c, p, function, NULL)) &&
+                     (peer_is_public(p) || token_holder_find(&c->catalog.access, &p->token,
+                                                             core_wall_ms(c, c->gate.now), &who));
+    c->gate.now = before;
+    return may;
+}
+
+/* Rights only end as time passes, so a bisection finds the end. */
+struct permit permits_judge(struct core *c, struct core_time now, const struct peer *p,
+                            const char *function)
+{
+    const struct catalog_function *f = catalog_function_find(&c->catalog, function);
+    struct permit out = {.index = c->catalog.index, .user = p->by};
+    uint64_t ended_ms = permits_offline_ms(c) + RENEWAL_MS;
+    if (f != NULL && peer_is_public(p) && public_calls_withheld(c, f)) {
+        return out;
+    }
+    if (may_call_after(c, now, p, function, ended_ms)) {
+        out.valid_ms = ended_ms;
+    } else if (may_call_after(c, now, p, function, 0)) {
+        for (out.valid_ms = 1; ended_ms - out.valid_ms > PRECISION_MS;) {
+            const uint64_t middle_ms = out.valid_ms + (ended_ms - out.valid_ms) / 2;
+            *(may_call_after(c, now, p, function, middle_ms) ? &out.valid_ms : &ended_ms) =
+                middle_ms;
+        }
+    }
+    return out;
+}
+
+struct permit permits_judge_token(struct core *c, struct core_time now,
+                                  const struct permit_key *key, struct peer *scratch)
+{
+    *scratch = (struct peer){.who = {.role = ROLE_USER, .name = {PUBLIC_USER}}};
+    if (!digest_is_zero(&key->token) &&
+        !token_holder_find(&c->catalog.access, &key->token, core_wall_ms(c, now), &scratch->who)) {
+        return (struct permit){.index = c->catalog.index, .user = ""};
+    }
+    (void)snprintf(scratch->by, sizeof scratch->by, "user/%s", scratch->who.name.text);
+    peer_token_set(c, scratch, &key->token);
+    return permits_judge(c, now, scratch, key->function);
+}

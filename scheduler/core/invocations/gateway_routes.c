@@ -1,0 +1,278 @@
+#include "scheduler/core/invocations/gateway_routes.h"
+
+#include "common/mem.h"
+#include "proto/routed.h"
+#include "scheduler/core/access/gateways.h"
+#include "scheduler/core/access/permits.h"
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/invocations/attempts.h"
+#include "scheduler/core/invocations/call_faults.h"
+#include "scheduler/core/invocations/work_bounds.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
+#include "scheduler/core/model/nodes.h"
+#include "scheduler/core/scaling/demand.h"
+#include "scheduler/core/scaling/instance_states.h"
+#include "scheduler/state/revoked_list.h"
+#include "scheduler/state/values/function_spec.h"
+
+#include <endian.h>
+#include <stdio.h>
+#include <string.h>
+
+enum {
+    REOPEN_US = 100000,
+    SLOW_US = 250000,
+    NODE_ROUTES_US = 600000000, /* that a node keeps its links after its last routed call */
+    SWEEP_FUNCTIONS = 64,       /* at each tick */
+};
+
+bool gateway_routes_subscribe(struct core *c, uint64_t gateway, struct function_state *f)
+{
+    const struct gateway *g = gateways_find(c, gateway);
+    const uint32_t bit = g == NULL ? 0 : g->bit;
+    if ((f->route.gateways & bit) != bit) {
+        f->route.gateways |= bit;
+        f->route.unsent |= bit;
+        function_wake(c, f);
+    }
+    return bit != 0;
+}
+
+void gateway_routes_permit(struct core *c, struct core_time now, uint64_t peer,
+                           const struct message *m)
+{
+    const struct permits_get *get = &m->permits_get;
+    const struct peer *p = peer_find(c, peer);
+    struct permit permits[ROUTED_PERMITS_MAX];
+    if (!c->leader) {
+        send_not_leader(c, peer, m);
+        return;
+    }
+    if (p == NULL || p->who.role != ROLE_WEB || get->keys_count > ROUTED_PERMITS_MAX) {
+        send_reply(c, peer, m->request, STATUS_DENIED, "only skep-web may ask for permits");
+        return;
+    }
+    struct peer *callers = mem_must(mem_zalloc(get->keys_count + 1, sizeof *callers));
+    for (size_t k = 0; k < get->keys_count; k++) {
+        struct function_state *f = function_state_find(c, get->keys[k].function);
+        permits[k] = permits_judge_token(c, now, &get->keys[k], &callers[k]);
+        permits[k].valid_ms = f != NULL && f->current != NULL ? permits[k].valid_ms : 0;
+        if (permits[k].valid_ms > 0 && f != NULL && gateway_routes_subscribe(c, peer, f)) {
+            f->route.unsent |= gateways_find(c, peer)->bit; /* It may have dropped the route. */
+            function_wake(c, f);
+        }
+    }
+    c->env.send(
+        c->env.data, peer,
+        &(struct message){.type = MESSAGE_PERMITS,
+                          .request = m->request,
+                          .permits = {.permits = permits, .permits_count = get->keys_count}});
+    mem_free(callers);
+}
+
+/* ---- Routes ---- */
+
+static bool takes_calls(const struct core *c, const struct function_state *f)
+{
+    return f->current != NULL &&
+           (!spec_is_sensitive(&f->current->spec) || status_is_ok(encryption_admit_input(c, NULL)));
+}
+
+/* A gateway knows only its own calls. A slow call gains more from the least loaded instance than
+ * from saving a round trip. */
+static bool needs_balance(const struct function_state *f)
+{
+    const int64_t mean_us = run_times_mean_us(&f->times);
+    return f->instances_count > 1 && (mean_us == 0 || mean_us >= SLOW_US);
+}
+
+static bool is_open(struct core *c, struct core_time now, struct function_state *f)
+{
+    if (function_demand(c, f) + f->named + f->pinned > 0) {
+        f->route.waited_us = now.mono_us;
+    } else if (now.mono_us - f->route.waited_us >= REOPEN_US) {
+        f->route.waited_us = 0;
+    }
+    return f->route.waited_us == 0 && !needs_balance(f) && f->release_group == NULL &&
+           f->canary == NULL && !rollout_is_on(f) && f->instances_count <= f->bounds.max &&
+           !c->refuses_work && !call_fault_is_active(c, now, call_fault_find(c, f->name)) &&
+           work_bounds_have_room(c, f);
+}
+
+static void route_fill(struct core *c, struct core_time now, struct function_state *f,
+                       struct route_update *out)
+{
+    const struct function_spec *spec = &f->current->spec;
+    const size_t most = f->bounds.max < ROUTE_INSTANCES_MAX ? f->bounds.max : ROUTE_INSTANCES_MAX;
+    out->open = is_open(c, now, f);
+    out->slots = spec->concurrency;
+    out->timeout_ms = (uint32_t)spec->timeout_ms;
+    out->affinity = spec->web_affinity;
+    for (struct instance *i = f->instances; i != NULL; i = i->next) {
+        if (!instance_usable(i) || i->side == f->canary) {
+            continue;
+        }
+        /* Only the leader would reach the others, or knows that this one must come last. */
+        const bool is_listed = i->key != 0 && out->instances_count < most;
+        out->open = out->open && is_listed && i->health.avoided_until_us == 0;
+        if (is_listed) {
+            out->slots = i->concurrency < out->slots ? i->concurrency : out->slots;
+            out->instances[out->instances_count++] = (struct route_instance){
+                .instance = i->id, .boot = i->node->boot, .key = i->key, .needed = i->needed};
+            i->node->routed_us = now.mono_us;
+        }
+    }
+}
+
+static uint64_t route_hash(const struct route_update *r)
+{
+    const uint64_t words[] = {r->open, r->slots, r->timeout_ms, r->affinity};
+    uint64_t hash = hash_fnv1a(HASH_FNV1A, words, sizeof words);
+    for (size_t k = 0; k < r->instances_count; k++) {
+        const uint64_t each[] = {r->instances[k].key, r->instances[k].needed};
+        hash = hash_fnv1a(hash, each, sizeof each);
+    }
+    return hash;
+}
+
+/* Until the nodes have reported, the gateways keep the routes of the leader before. */
+void gateway_routes_look(struct core *c, struct core_time now, struct function_state *f)
+{
+    struct route_instance instances[ROUTE_INSTANCES_MAX];
+    struct message m = {.type = MESSAGE_ROUTE_UPDATE,
+                        .term = c->term,
+                        .route_update = {.function = f->name, .instances = instances}};
+    if (f->route.gateways == 0 || !core_settled(c, now)) {
+        return;
+    }
+    if (takes_calls(c, f)) {
+        route_fill(c, now, f, &m.route_update);
+    } else {
+        f->route.waited_us = 0;
+    }
+    const uint64_t hash = route_hash(&m.route_update);
+    const uint32_t to = hash != f->route.hash ? f->route.gateways : f->route.unsent;
+    for (const struct gateway *g = c->gateways; g != NULL && to != 0; g = g->next) {
+        if ((g->bit & to) != 0) {
+            c->env.send(c->env.data, g->peer, &m);
+        }
+    }
+    f->route.hash = hash;
+    f->route.unsent = 0;
+}
+
+bool gateway_routes_are_due(const struct function_state *f)
+{
+    return f->route.gateways != 0 && (f->route.unsent != 0 || f->route.waited_us != 0);
+}
+
+/* Bounds, faults and failures close a route without waking its function. */
+static void routes_sweep(struct core *c, struct core_time now)
+{
+    struct function_state *f = function_state_find(c, c->routes_swept.text);
+    for (int n = 0; n < SWEEP_FUNCTIONS && (f = f == NULL ? c->functions : f->hh.next) != NULL;
+         n++) {
+        gateway_routes_look(c, now, f);
+    }
+    (void)snprintf(c->routes_swept.text, sizeof c->routes_swept.text, "%s",
+                   f == NULL ? "" : f->name);
+}
+
+static void revocations_send(struct core *c, struct gateway *g)
+{
+    struct arena a = {0};
+    struct message m = {.type = MESSAGE_LEAD, .term = c->term};
+    const char **texts =
+        revoked_list(&c->catalog, REVOKED_RANGES_VERSION, &a, &m.lead.revoked_count);
+    m.lead.revoked = mem_must(arena_zalloc(&a, m.lead.revoked_count, sizeof(struct text)));
+    for (size_t k = 0; k < m.lead.revoked_count; k++) {
+        m.lead.revoked[k].text = texts[k];
+    }
+    g->revoked_index = c->catalog.revoked_index;
+    c->env.send(c->env.data, g->peer, &m);
+    arena_close(&a);
+}
+
+void gateway_routes_tick(struct core *c, struct core_time now)
+{
+    if (c->gateways == NULL || now.mono_us < c->routes_news_us || !core_settled(c, now)) {
+        return;
+    }
+    c->routes_news_us = now.mono_us + ROUTED_NEWS_MS * UINT64_C(1000);
+    routes_sweep(c, now);
+    struct message m = {.type = MESSAGE_ROUTER_NEWS,
+                        .term = c->term,
+                        .router_news = {.rights_index = c->catalog.rights_index,
+                                        .offline_ms = permits_offline_ms(c)}};
+    for (struct gateway *g = c->gateways; g != NULL; g = g->next) {
+        m.router_news.session = g->peer;
+        if (g->bit != 0) {
+            c->env.send(c->env.data, g->peer, &m);
+        }
+        if (g->bit != 0 && g->revoked_index != c->catalog.revoked_index) {
+            revocations_send(c, g);
+        }
+    }
+}
+
+/* ---- Nodes ---- */
+
+void gateway_routes_tell_node(struct core *c, struct core_time now, struct node *n)
+{
+    struct pair gateways[ROUTED_GATEWAYS_MAX];
+    struct gateway_list list = {.gateways = gateways, .rights_index = c->catalog.rights_index};
+    struct buffer closed = {0};
+    n->routed_us = n->routed_us == 0 && n->gateways[0] != '\0' ? now.mono_us : n->routed_us;
+    if (n->reads < ROUTED_VERSION || (c->gateways_changes == 0 && n->routed_us == 0)) {
+        return;
+    }
+    for (const struct gateway *g = c->gateways; g != NULL; g = g->next) {
+        if (g->bit != 0) {
+            gateways[list.gateways_count++] =
+                (struct pair){.key = g->name.text, .value = g->said.router};
+        }
+    }
+    list.dials = n->routed_us != 0 && now.mono_us - n->routed_us < NODE_ROUTES_US;
+    for (const struct instance *i = n->instances; i != NULL; i = i->node_next) {
+        const struct function_state *f = i->function;
+        list.dials =
+            list.dials || f->route.gateways != 0 || (f->current != NULL && f->current->spec.web);
+        if (i->state == INSTANCE_READY && !instance_usable(i) && core_settled(c, now)) {
+            const uint64_t key = htole64(i->key);
+            (void)mem_must(status_is_ok(buffer_append(&closed, &key, sizeof key)) ? n : NULL);
+        }
+    }
+    n->dials = list.dials;
+    list.closed = bytes_of(closed.data, closed.size);
+    /* A node that has ever routed may have links, which the index must reach. */
+    if (list.dials || n->routed_us != 0 || n->gateways_told != c->gateways_changes) {
+        n->gateways_told = c->gateways_changes;
+        n->routed_us = list.dials && n->routed_us == 0 ? now.mono_us : n->routed_us;
+        c->env.send(
+            c->env.data, n->peer,
+            &(struct message){.type = MESSAGE_GATEWAY_LIST, .term = c->term, .gateway_list = list});
+    }
+    buffer_close(&closed);
+}
+
+static bool names_have(const char *names, const char *name)
+{
+    const size_t size = strlen(name);
+    const char *at = names;
+    while (at != NULL && (strncmp(at, name, size) != 0 || (at[size] != ',' && at[size] != '\0'))) {
+        at = strchr(at, ',');
+        at = at != NULL ? at + 1 : NULL;
+    }
+    return at != NULL;
+}
+
+const struct gateway *gateway_routes_missing(const struct core *c, const struct node *n)
+{
+    const bool is_whole = strlen(n->gateways) + NAME_BYTES_MAX + 2 < sizeof n->gateways;
+    const struct gateway *g = n->dials && node_ready(n) && is_whole ? c->gateways : NULL;
+    while (g != NULL && (g->bit == 0 || names_have(n->gateways, g->name.text))) {
+        g = g->next;
+    }
+    return g;
+}

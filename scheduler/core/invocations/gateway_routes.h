@@ -1,0 +1,36 @@
+/* What the leader tells gateways and agents so that calls can pass it by (proto/routed.h).
+ *
+ * A gateway gets the route of each function for which it has a permit. The route lists the
+ * instances that take work. It is open while a call would get a free slot at once anyway; otherwise
+ * the gateway asks, so that the queue's order and all policy hold. */
+#ifndef SCHEDULER_CORE_INVOCATIONS_GATEWAY_ROUTES_H
+#define SCHEDULER_CORE_INVOCATIONS_GATEWAY_ROUTES_H
+
+#include "scheduler/core/base/parts.h"
+
+struct gateway;
+
+/* A function's part. All zeros: no gateway follows it. */
+struct function_route {
+    uint32_t gateways, unsent; /* by gateway.bit */
+    uint64_t hash;             /* of what was sent */
+    uint64_t waited_us;        /* when work last waited, until the route opens again; else 0 */
+};
+
+/* False: the peer is no gateway that routes. */
+bool gateway_routes_subscribe(struct core *c, uint64_t gateway, struct function_state *f);
+/* Answers a permits_get. */
+void gateway_routes_permit(struct core *c, struct core_time now, uint64_t peer,
+                           const struct message *m);
+/* A round sends the route of an awake function, if it has changed. */
+void gateway_routes_look(struct core *c, struct core_time now, struct function_state *f);
+/* Whether a later round must look again. */
+bool gateway_routes_are_due(const struct function_state *f);
+/* Tells each gateway that this scheduler still leads. */
+void gateway_routes_tick(struct core *c, struct core_time now);
+/* Tells the node's agent of the gateways, after a heartbeat or a registration. */
+void gateway_routes_tell_node(struct core *c, struct core_time now, struct node *n);
+/* A gateway that the node should be connected to, and is not. NULL: none. */
+const struct gateway *gateway_routes_missing(const struct core *c, const struct node *n);
+
+#endif

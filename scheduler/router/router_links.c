@@ -1,0 +1,189 @@
+/* The agents that have dialed this gateway. A route names an agent by the random number of its
+ * process, which only that process can know, so a revoked agent gets no call.
+ *
+ * A call that has not streamed outlives its link: the agent reconnects, or its successor adopts the
+ * call, and the router resumes it. */
+#include "scheduler/router/router_internal.h"
+
+#include <string.h>
+
+enum {
+    BROKEN_WAIT_MS = 3000, /* for an agent that has not announced its exit */
+    LOOK_US = 1000000,     /* between two searches for overdue calls */
+};
+
+static struct router_link *link_find(const struct router *r, uint64_t handle)
+{
+    struct router_link *l;
+    HASH_FIND(hh, r->links, &handle, sizeof handle, l);
+    return l;
+}
+
+static struct router_link *boot_find(const struct router *r, uint64_t boot)
+{
+    struct router_link *l;
+    HASH_FIND(by_boot, r->links_by_boot, &boot, sizeof boot, l);
+    return l;
+}
+
+struct router_link *router_link_for(const struct router *r, const struct route_instance *place)
+{
+    struct router_link *l = place->key == 0 ? NULL : boot_find(r, place->boot);
+    return l != NULL && !l->stopping ? l : NULL;
+}
+
+/* A certificate and its renewals begin with the same digits. */
+static bool is_same_node(const struct router_link *a, const struct router_link *b)
+{
+    return strcmp(a->who.name.text, b->who.name.text) == 0 &&
+           strncmp(a->who.serial, b->who.serial, SERIAL_FAMILY_DIGITS) == 0;
+}
+
+static void calls_resume(struct router *r, struct router_link *gone, struct router_link *l)
+{
+    while (gone->calls != NULL) {
+        struct router_call *c = gone->calls;
+        const struct message m = {.type = MESSAGE_INVOKE,
+                                  .invoke = {.invocation = c->id,
+                                             .attempt = c->attempt,
+                                             .instance = c->instance,
+                                             .user = "",
+                                             .resumes = true}};
+        DL_DELETE(gone->calls, c);
+        DL_APPEND(l->calls, c);
+        c->link = l;
+        c->broken = !r->env.send(r->env.data, l->handle, c->key.function.text, &m);
+        r->has_broken = r->has_broken || c->broken;
+    }
+}
+
+void router_link_open(struct router *r, uint64_t link, const struct identity *who, uint64_t boot)
+{
+    struct router_link *l = mem_must(mem_zalloc(1, sizeof *l)), *before = boot_find(r, boot);
+    *l = (struct router_link){.handle = link, .boot = boot, .who = *who};
+    HASH_ADD(hh, r->links, handle, sizeof l->handle, l);
+    if (before != NULL && is_same_node(before, l)) {
+        HASH_DELETE(by_boot, r->links_by_boot, before);
+        before = NULL;
+    }
+    if (before == NULL) {
+        HASH_ADD(by_boot, r->links_by_boot, boot, sizeof l->boot, l);
+    }
+    for (struct router_link *gone = r->gone; gone != NULL; gone = gone->next) {
+        if (is_same_node(gone, l)) {
+            calls_resume(r, gone, l);
+        }
+    }
+}
+
+/* A call that may run twice does not wait for an agent that may be dead. */
+static struct router_call *first_lost(const struct router_link *l, bool all)
+{
+    struct router_call *c = l->calls;
+    while (c != NULL && !all && !c->committed && (l->stopping || c->retries == 0)) {
+        c = c->next;
+    }
+    return c;
+}
+
+void router_link_close(struct router *r, struct router_time now, uint64_t link, bool silent)
+{
+    struct router_link *l = link_find(r, link);
+    if (l == NULL) {
+        return;
+    }
+    HASH_DEL(r->links, l);
+    if (boot_find(r, l->boot) == l) {
+        HASH_DELETE(by_boot, r->links_by_boot, l);
+    }
+    l->gone_until_us = now.mono_us + (l->stopping ? ROUTED_RESUME_MS : BROKEN_WAIT_MS) * MS_US;
+    DL_APPEND(r->gone, l);
+    struct router_link *successor = r->links;
+    while (successor != NULL && !is_same_node(successor, l)) {
+        successor = successor->hh.next;
+    }
+    for (struct router_call *c;
+         (c = first_lost(l, silent && !l->stopping && successor == NULL)) != NULL;) {
+        router_call_lose(r, now, c);
+    }
+    if (successor != NULL) {
+        calls_resume(r, l, successor);
+    }
+}
+
+/* The answer to an agent that stops proves that no invoke follows. */
+static void heartbeat_take(struct router *r, struct router_link *l, const struct message *m)
+{
+    l->stopping = m->heartbeat.stopping;
+    if (!l->stopping || !r->env.is_queued(r->env.data, l->handle)) {
+        (void)r->env.send(
+            r->env.data, l->handle, "",
+            &(struct message){.type = MESSAGE_REPLY,
+                              .request = m->request,
+                              .reply = {.message = "", .leader = "", .index = r->checked_index}});
+    }
+}
+
+void router_link_receive(struct router *r, struct router_time now, uint64_t link,
+                         const struct message *m)
+{
+    struct router_link *l = link_find(r, link);
+    const struct id128 *id = m->type == MESSAGE_RESULT   ? &m->result.invocation
+                             : m->type == MESSAGE_ITEMS  ? &m->items.invocation
+                             : m->type == MESSAGE_CREDIT ? &m->credit.invocation
+                                                         : NULL;
+    struct router_call *c = NULL;
+    if (id != NULL) {
+        HASH_FIND(hh, r->sent, id, sizeof *id, c);
+    }
+    if (l != NULL && m->type == MESSAGE_HEARTBEAT) {
+        heartbeat_take(r, l, m);
+    } else if (c != NULL && c->link == l) {
+        router_call_receive(r, now, c, m);
+    }
+}
+
+void router_links_tick(struct router *r, struct router_time now)
+{
+    struct router_link *l, *next;
+    DL_FOREACH_SAFE(r->gone, l, next) {
+        while (l->calls != NULL && now.mono_us >= l->gone_until_us) {
+            router_call_lose(r, now, l->calls);
+        }
+        if (l->calls == NULL) {
+            DL_DELETE(r->gone, l);
+            mem_free(l);
+        }
+    }
+    /* An owner may end any call when it hears of another's end, so each end begins the search
+     * anew. */
+    const bool looks = r->has_broken || now.mono_us - r->looked_us >= LOOK_US;
+    r->looked_us = looks ? now.mono_us : r->looked_us;
+    r->has_broken = false;
+    for (struct router_call *c = looks ? r->sent : NULL; c != NULL;) {
+        if (c->broken) {
+            router_call_fail(r, c, STATUS_UNKNOWN,
+                             "the connection to the function's node is congested");
+            c = r->sent;
+        } else if (now.mono_us >= c->due_us) {
+            router_call_fail(r, c, STATUS_TIMEOUT,
+                             "the call timed out, and its node has not answered");
+            c = r->sent;
+        } else {
+            c = c->hh.next;
+        }
+    }
+}
+
+void router_links_free(struct router *r)
+{
+    struct router_link *l, *next;
+    HASH_CLEAR(by_boot, r->links_by_boot);
+    HASH_ITER(hh, r->links, l, next) {
+        HASH_DEL(r->links, l);
+        mem_free(l);
+    }
+    DL_FOREACH_SAFE(r->gone, l, next) {
+        mem_free(l);
+    }
+}

@@ -1,0 +1,194 @@
+/* The router itself, what it hears from the leader, and the choice of an instance. */
+#include "scheduler/router/router_internal.h"
+
+#include <string.h>
+
+enum {
+    SESSION_WAIT_US = 3000000,
+    DEPOSED_US = 10000000 /* of silence, after which a lower term counts: that of a new cluster */
+};
+
+struct router *router_new(const struct router_env *env)
+{
+    struct router *r = mem_must(mem_zalloc(1, sizeof *r));
+    r->env = *env;
+    return r;
+}
+
+void router_free(struct router *r)
+{
+    router_links_free(r);
+    router_permits_free(r);
+    mem_free(r);
+}
+
+bool router_is_on(const struct router *r)
+{
+    return r->term != 0;
+}
+
+bool router_serves_offline(const struct router *r, struct router_time now)
+{
+    return router_is_on(r) && r->links != NULL && !router_has_leader(r, now) &&
+           now.mono_us - r->heard_us < r->offline_ms * MS_US;
+}
+
+bool router_is_hurried(const struct router *r, struct router_time now)
+{
+    return r->busy != NULL && !router_has_leader(r, now);
+}
+
+/* A leader says better why, but each new leader counts the timeout anew. */
+static struct router_call *first_late(const struct router *r, struct router_time now)
+{
+    now.mono_us -= router_has_leader(r, now) ? ROUTER_SILENT_US : 0;
+    for (const struct router_function *f = r->busy; f != NULL; f = f->next) {
+        for (struct router_call *c = f->waiting; c != NULL; c = c->next) {
+            if (router_call_is_late(now, c)) {
+                return c;
+            }
+        }
+    }
+    return NULL;
+}
+
+void router_tick(struct router *r, struct router_time now)
+{
+    struct router_function *f, *next;
+    DL_FOREACH_SAFE(r->busy, f, next) {
+        router_calls_retry(r, now, f);
+    }
+    if (now.mono_us - r->swept_us >= ROUTER_TICK_MS * MS_US / 2) {
+        r->swept_us = now.mono_us;
+        for (struct router_call *c; (c = first_late(r, now)) != NULL;) {
+            router_call_fail(r, c, STATUS_TIMEOUT, ROUTER_LATE_TEXT);
+        }
+        router_links_tick(r, now);
+        router_permits_tick(r, now);
+    }
+}
+
+/* ---- Routes ---- */
+
+struct router_function *router_function_find(const struct router *r, const char *name)
+{
+    struct router_function *f;
+    HASH_FIND_STR(r->functions, name, f);
+    return f;
+}
+
+struct router_place *router_place_find(const struct router_function *f, struct id128 instance)
+{
+    for (size_t k = 0; k < f->places_count; k++) {
+        if (id_compare(f->places[k].said.instance, instance) == 0) {
+            return &f->places[k];
+        }
+    }
+    return NULL;
+}
+
+static void route_take(struct router_function *f, uint64_t term, const struct route_update *route)
+{
+    const size_t count =
+        route->instances_count < ROUTE_INSTANCES_MAX ? route->instances_count : ROUTE_INSTANCES_MAX;
+    struct router_place *places = mem_must(mem_zalloc(count + 1, sizeof *places));
+    for (size_t k = 0; k < count; k++) {
+        const struct router_place *before = router_place_find(f, route->instances[k].instance);
+        places[k] = before != NULL ? *before : places[k];
+        places[k].said = route->instances[k];
+    }
+    mem_free(f->places);
+    f->places = places;
+    f->places_count = count;
+    f->term = term;
+    f->open = route->open;
+    f->affinity = route->affinity;
+    f->slots = route->slots;
+    f->timeout_ms = route->timeout_ms;
+}
+
+static void news_take(struct router *r, struct router_time now, const struct message *m)
+{
+    if (m->term != r->term || m->router_news.session != r->leader_session) {
+        r->session++; /* All permits are renewed, and the leader then sends their routes. */
+        for (struct router_function *f = r->functions; f != NULL; f = f->hh.next) {
+            f->term = 0;
+        }
+    }
+    r->term = m->term;
+    r->leader_session = m->router_news.session;
+    r->rights_index = m->router_news.rights_index;
+    r->offline_ms = m->router_news.offline_ms;
+    r->heard_us = now.mono_us;
+}
+
+bool router_obeys(const struct router *r, struct router_time now, uint64_t term)
+{
+    return term >= r->term || now.mono_us - r->heard_us >= DEPOSED_US;
+}
+
+void router_leader_receive(struct router *r, struct router_time now, const struct message *m)
+{
+    if (!router_obeys(r, now, m->term)) {
+        return;
+    }
+    if (m->type == MESSAGE_ROUTER_NEWS) {
+        news_take(r, now, m);
+        return;
+    }
+    struct router_function *f = router_function_find(r, m->route_update.function);
+    if (f != NULL) {
+        route_take(f, m->term, &m->route_update);
+    }
+}
+
+/* ---- Choosing ---- */
+
+static bool takes_try(const struct router *r, struct router_time now,
+                      const struct router_function *f, const struct router_place *p)
+{
+    return p->load < f->slots && now.mono_us >= p->refused_us &&
+           (now.mono_us >= p->failed_us || !router_has_leader(r, now)) &&
+           router_link_for(r, &p->said) != NULL;
+}
+
+/* Only the leader knows where a session without a cookie is, and whether an unlisted instance still
+ * serves its sessions. If no leader returns soon, the leader's rule for new sessions applies. */
+static struct router_place *session_place(const struct router *r, struct router_time now,
+                                          struct router_function *f, const struct call *call)
+{
+    struct router_place *p = router_place_find(f, call->instance);
+    const bool guesses = p == NULL && now.mono_us - r->heard_us >= SESSION_WAIT_US;
+    for (struct router_place *k = f->places; guesses && k < f->places + f->places_count; k++) {
+        if (router_link_for(r, &k->said) != NULL &&
+            (p == NULL || session_score(call->session, k->said.instance) >
+                              session_score(call->session, p->said.instance))) {
+            p = k;
+        }
+    }
+    return p != NULL && takes_try(r, now, f, p) ? p : NULL;
+}
+
+/* Load is spread over the instances that stay in any case. Beyond those it is packed, so that a
+ * surplus becomes idle. Without a leader nothing stops, so all count as staying. */
+struct router_place *router_place_choose(const struct router *r, struct router_time now,
+                                         struct router_function *f, const struct call *call)
+{
+    if (f->affinity && (call->session != 0 || !id_is_zero(call->instance))) {
+        return session_place(r, now, f, call);
+    }
+    const bool spreads = !router_has_leader(r, now);
+    struct router_place *best = NULL;
+    for (size_t k = 1; k <= f->places_count && (best == NULL || best->load > 0); k++) {
+        struct router_place *p = &f->places[(f->turn + k) % f->places_count];
+        if ((p->said.needed || spreads) && (best == NULL || p->load < best->load) &&
+            takes_try(r, now, f, p)) {
+            best = p;
+        }
+    }
+    f->turn = best != NULL ? (uint32_t)(best - f->places) : f->turn;
+    for (size_t k = 0; k < f->places_count && best == NULL; k++) {
+        best = takes_try(r, now, f, &f->places[k]) ? &f->places[k] : NULL;
+    }
+    return best;
+}

@@ -1,0 +1,70 @@
+#!/usr/bin/env python3
+"""Web traffic through 20 kills and 20 freezes of the leader, and through two minutes without any scheduler."""
+
+import itertools
+import os
+import signal
+import time
+import unittest
+
+from cluster import ClusterCase, wait_for
+from continuity import Clients, await_routing, deploy
+
+ROUNDS, OUTAGE_SECONDS = 20, 120
+SCHEDULERS = ("s1", "s2", "s3")
+
+
+class LeaderFaults(ClusterCase):
+    SCHEDULERS, AGENTS = 3, 2
+
+    @classmethod
+    def prepare(cls):
+        cls.cluster.skep("namespace", "create", "team")
+        cls.sites = [deploy(cls.cluster, "site", scaling="{min: 2, max: 2}"), deploy(cls.cluster, "team/site")]
+
+    def setUp(self):
+        for site in self.sites:
+            await_routing(self.cluster, site)
+        self.addCleanup(wait_for, lambda: {row["running"] for row in self.cluster.ps()} == {0}, "no slot is in use")
+        self.clients = [self.enterContext(Clients(site)) for site in self.sites]
+
+    def progress(self):
+        for clients in self.clients:
+            clients.progress()
+
+    def await_health(self):
+        wait_for(lambda: self.cluster.skep("cluster", "status", check=False).returncode == 0 and len(self.cluster.followers()) == 2, "all are back")
+
+    def test_kills(self):
+        for _ in range(ROUNDS):
+            leader = self.cluster.elected()
+            self.cluster.kill(leader)
+            self.progress()
+            self.cluster.restart(leader)
+            self.await_health()
+
+    def test_freezes(self):
+        for seconds in itertools.islice(itertools.cycle((0.3, 1, 2, 4, 6)), ROUNDS):
+            pid = self.cluster.pid(self.cluster.elected())
+            os.kill(pid, signal.SIGSTOP)
+            try:
+                time.sleep(seconds)
+                self.progress()
+            finally:
+                os.kill(pid, signal.SIGCONT)
+            self.await_health()
+
+    def test_no_scheduler(self):
+        for name in SCHEDULERS:
+            self.cluster.kill(name)
+        before = sum(clients.counts["short"] for clients in self.clients)
+        time.sleep(OUTAGE_SECONDS)
+        served = sum(clients.counts["short"] for clients in self.clients) - before
+        for name in SCHEDULERS:
+            self.cluster.restart(name)
+        wait_for(lambda: self.cluster.metric("skep_calls_tried_total", self.cluster.elected()) >= served, f"the leader counts {served} requests")
+        self.progress()
+
+
+if __name__ == "__main__":
+    unittest.main()
