@@ -112,7 +112,8 @@ bool agent_exits(struct agent *a)
     if (step == AGENT_EXIT_NOTIFY) {
         beat(a);
     }
-    return step == AGENT_EXIT_NOW;
+    a->has_exited = step == AGENT_EXIT_NOW;
+    return a->has_exited;
 }
 
 /* ---- The core's environment ---- */
@@ -418,7 +419,7 @@ static void adopt_runs(struct agent *a, struct instance_run *i)
         struct status adopted =
             agent_core_adopt_attempt(a->core, now_of(a), &report, (uint32_t)left_ms + 1, false);
         CHECK(status_is_ok(adopted));
-        if (r->flow.offset > 0) {
+        if (r->flow.offset > 0 && !(r->routed && a->has_exited)) {
             agent_core_stream_lost(a->core, now_of(a), &report);
         }
     }
@@ -518,6 +519,7 @@ void agent_start(struct agent *a)
     world_disturb(w);
     network_up(w->network, a->endpoint);
     adopt(a);
+    a->has_exited = false;
     arm(a);
     instances_resume(a);
     for (uint32_t s = 0; s < w->schedulers->count; s++) {

@@ -75,6 +75,7 @@ struct agent {
     bool retired;            /* and never comes back */
     uint64_t boot;
     bool dials_gateways;
+    bool has_exited;     /* in order */
     uint64_t term_heard; /* outlives the process */
     uint64_t clock_offset_us;
     uint64_t armed_us; /* when the next tick is due */

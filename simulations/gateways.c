@@ -217,7 +217,8 @@ static void on_opened(void *data, uint64_t handle, struct endpoint *peer)
         announce(g, handle);
     } else if (peer->role == ROLE_AGENT) {
         memcpy(who.name.text, peer->name, sizeof who.name.text);
-        router_link_open(g->router, handle, &who, agents_find(g->world->agents, peer->name)->boot);
+        router_link_open(g->router, now_of(g), handle, &who,
+                         agents_find(g->world->agents, peer->name)->boot);
     }
 }
 

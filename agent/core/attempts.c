@@ -292,7 +292,7 @@ struct status agent_core_adopt_attempt(struct agent_core *c, uint64_t now_us,
     TRY(attempt_new(c, i, r, &a));
     a->takes_items = !r->durable; /* The leader knows whether its caller does. */
     a->is_http = is_http;
-    a->routed = r->routed;
+    a->routed = a->handed = r->routed;
     if (a->routed) {
         core_routed_orphan(c, now_us, a);
     }

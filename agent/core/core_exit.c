@@ -46,15 +46,15 @@ enum agent_exit agent_core_exit(struct agent_core *c, uint64_t now_us)
     if (owes_results && !lease) {
         c->notice_us = now_us; /* The next leader gets the full notice. */
     }
-    if (!lease && !have_answered(c->gateways) && now_us < after_ms(c->stop_us, EXIT_NOTICE_MS)) {
+    const bool gateways_settled = have_answered(c->gateways) && !core_streams_owe_gateways(c);
+    if (!lease && !gateways_settled && now_us < after_ms(c->stop_us, EXIT_NOTICE_MS)) {
         return AGENT_EXIT_NOTIFY;
     }
     if (!lease || now_us >= after_ms(c->notice_us, EXIT_NOTICE_MS)) {
         return owes_results ? AGENT_EXIT_SERVE : AGENT_EXIT_NOW;
     }
     core_records_flush(c, now_us);
-    return have_answered(c->peers) && have_answered(c->gateways) && c->held == NULL &&
-                   c->kept == NULL
+    return have_answered(c->peers) && gateways_settled && c->held == NULL && c->kept == NULL
                ? AGENT_EXIT_NOW
                : AGENT_EXIT_NOTIFY;
 }

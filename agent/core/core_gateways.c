@@ -2,7 +2,7 @@
  * no event, and only invokes, cancels, items and credit are taken from it. It needs no leader and
  * no lease, but the key of each instance that it calls.
  *
- * A call that has not streamed outlives its link, and an orderly restart of the agent. Its gateway
+ * A call outlives an orderly restart of the agent, and also its link until it streams. Its gateway
  * resumes it within ROUTED_RESUME_MS, or it is canceled. */
 #include "agent/core/core_internal.h"
 
@@ -109,15 +109,16 @@ static const char *objection(const struct agent_core *c, uint64_t now_us, const 
 static void resume(struct agent_core *c, uint64_t now_us, uint64_t gateway, const struct invoke *v)
 {
     struct core_attempt *a = core_attempt_find(c, v->invocation, v->attempt);
-    if (a != NULL && a->routed && a->verdict == STATUS_OK &&
-        (a->stream == NULL || core_stream_bind(a->stream, gateway))) {
-        a->origin = gateway;
-    } else if (!core_held_resume(c, v, gateway)) {
+    const struct stream_handover h =
+        v->streamed_count > 0 ? v->streamed[0] : (struct stream_handover){0};
+    const bool runs = a != NULL && a->routed && a->verdict == STATUS_OK;
+    if (!(runs && core_stream_resume(c, now_us, a, gateway, &h)) &&
+        !core_held_resume(c, v, gateway)) {
         core_invoke_refuse(c, gateway, 0, v, STATUS_UNKNOWN,
                            "the node lost its connection to the gateway while the call ran; it may "
                            "have been done");
     }
-    core_held_flush(c, now_us);
+    core_due(c, now_us); /* What has waited follows, once for all calls. */
 }
 
 static void invoke_take(struct agent_core *c, uint64_t now_us, uint64_t gateway,

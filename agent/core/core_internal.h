@@ -108,6 +108,8 @@ struct core_attempt {
     bool takes_items;
     bool is_http, is_get;
     bool routed, assigned; /* a gateway has sent it; a leader has chosen its slot */
+    bool handed;     /* it is routed and adopted, and its gateway has yet to say where it stands */
+    bool head_lasts; /* by http_head_lasts */
     uint32_t http_status;
     uint64_t head_us;      /* when its first item came; 0: not yet */
     uint64_t orphaned_us;  /* when a routed call lost its gateway */
@@ -340,6 +342,11 @@ void core_streams_peer_close(struct agent_core *c, uint64_t now_us, uint64_t pee
 /* Sends the last items of an attempt that has a stream. If items stay unsent, takes the stream from
  * the attempt; else NULL. */
 struct core_stream *core_stream_take_unsent(struct agent_core *c, struct core_attempt *a);
+/* Gives a routed call the new link of its gateway. False: its stream has lost items. */
+bool core_stream_resume(struct agent_core *c, uint64_t now_us, struct core_attempt *a,
+                        uint64_t gateway, const struct stream_handover *h);
+/* Whether items wait for the connection to a gateway. */
+bool core_streams_owe_gateways(const struct agent_core *c);
 /* Gives a stream that has sent nothing its gateway. False: it has had one. */
 bool core_stream_bind(struct core_stream *s, uint64_t gateway);
 uint64_t core_stream_unsent_bytes(const struct core_stream *s);

@@ -39,7 +39,8 @@ struct core_stream {
     bool routed;
     struct item_flow output, input;
     bool body_asked;
-    uint64_t sent; /* the offset of the first unsent item */
+    uint64_t credit_owed; /* the runner's, while there is no gateway to pass it to; 0: none */
+    uint64_t sent;        /* the offset of the first unsent item */
     uint64_t burst_items, burst_end_us;
     struct unsent_item *unsent;
     struct core_stream *prev, *next; /* of those with unsent items */
@@ -217,6 +218,20 @@ static bool item_pass(struct agent_core *c, uint64_t now_us, struct core_stream 
     return true;
 }
 
+static void head_note(struct agent_core *c, uint64_t now_us, struct core_attempt *a,
+                      uint32_t events)
+{
+    a->head_us = now_us;
+    if (a->is_get && a->head_lasts && a->lifted_ms == 0) {
+        a->lifted_ms = (uint32_t)((a->due_us - a->begun_us) / 1000);
+        a->due_us = after_ms(a->begun_us, ATTEMPT_TIMEOUT_MS_MAX);
+    }
+    if (a->routed) {
+        (void)core_record(c, now_us, a,
+                          events | CALL_STREAMS | (a->lifted_ms != 0 ? CALL_LASTS : 0));
+    }
+}
+
 void agent_core_item(struct agent_core *c, uint64_t now_us, const struct items *m)
 {
     struct core_attempt *a = core_attempt_find(c, m->invocation, m->attempt);
@@ -228,18 +243,16 @@ void agent_core_item(struct agent_core *c, uint64_t now_us, const struct items *
         core_attempt_abort(c, now_us, a, STATUS_FAILED, "the runner sent an unexpected item");
         return;
     }
-    if (a->stream == NULL && a->is_get && http_head_lasts(item->data)) {
-        a->lifted_ms = (uint32_t)((a->due_us - a->begun_us) / 1000);
-        a->due_us = after_ms(a->begun_us, ATTEMPT_TIMEOUT_MS_MAX);
-    }
-    if (a->head_us == 0) {
-        a->head_us = now_us;
+    if (a->head_us == 0 && m->offset == 0) {
         a->http_status = a->is_http ? http_head_status(item->data) : 0;
-        if (a->routed) {
-            (void)core_record(c, now_us, a, CALL_STREAMS | (a->lifted_ms != 0 ? CALL_LASTS : 0));
-        }
+        a->head_lasts = a->is_http && http_head_lasts(item->data);
+        head_note(c, now_us, a, 0);
     }
     struct core_stream *s = stream_get(c, a);
+    if (s != NULL && a->handed && s->output.offset == 0) {
+        s->sent = m->offset;
+        s->output = (struct item_flow){m->offset, m->offset}; /* The gateway checks the offset. */
+    }
     if (s == NULL) {
         core_attempt_abort(c, now_us, a, STATUS_NOMEM, "the agent has no memory for the stream");
     } else if (!item_flow_take(&s->output, m->offset, item->data.size)) {
@@ -281,6 +294,12 @@ static bool body_ask(struct agent_core *c, uint64_t now_us, const struct credit 
 
 void agent_core_credit(struct agent_core *c, uint64_t now_us, const struct credit *k)
 {
+    struct core_attempt *a = core_attempt_find(c, k->invocation, k->attempt);
+    if (a != NULL && a->routed && a->origin == 0 && a->verdict == STATUS_OK &&
+        stream_get(c, a) != NULL) {
+        a->stream->credit_owed = k->until;
+        return;
+    }
     const bool asks = body_ask(c, now_us, k);
     struct core_stream *s = stream_find(c, k->invocation, k->attempt);
     if (s == NULL || !(asks || item_credit_relay(&s->input, k->until))) {
@@ -368,4 +387,77 @@ void core_stream_free(struct agent_core *c, struct core_stream *s)
 {
     unsent_drop(c, s);
     mem_free(s);
+}
+
+/* ---- Restarts ---- */
+
+bool core_streams_owe_gateways(const struct agent_core *c)
+{
+    const struct core_stream *s = c->streams_waiting;
+    while (s != NULL && (!s->routed || s->peer == 0)) {
+        s = s->next;
+    }
+    return s != NULL;
+}
+
+static uint64_t consumed_of(uint64_t until, uint64_t offset)
+{
+    const uint64_t consumed = until > ITEM_WINDOW_BYTES ? until - ITEM_WINDOW_BYTES : 0;
+    return consumed < offset ? consumed : offset;
+}
+
+static void stream_take_over(struct agent_core *c, struct core_stream *s,
+                             const struct stream_handover *h)
+{
+    const struct message credit = {.type = MESSAGE_CREDIT,
+                                   .credit = {.invocation = s->key.invocation,
+                                              .attempt = (uint32_t)s->key.attempt,
+                                              .until = h->output_until}};
+    if (s->output.offset == 0) {
+        s->sent = s->output.offset = h->output_offset;
+    }
+    s->output.consumed = consumed_of(h->output_until, h->output_offset);
+    s->input = (struct item_flow){h->input_offset, consumed_of(h->input_until, h->input_offset)};
+    s->body_asked = h->body_asked;
+    if (h->output_offset > 0) {
+        /* Its end tells why not. */
+        (void)c->env.stream(c->env.data, s->attempt->instance->id, &credit).code;
+    }
+}
+
+bool core_stream_resume(struct agent_core *c, uint64_t now_us, struct core_attempt *a,
+                        uint64_t gateway, const struct stream_handover *h)
+{
+    const bool has_begun = h->output_offset > 0 || h->body_asked;
+    if ((has_begun && (!a->handed || stream_get(c, a) == NULL)) ||
+        (a->stream != NULL && !core_stream_bind(a->stream, gateway))) {
+        return false;
+    }
+    a->origin = gateway;
+    if (a->handed) {
+        const uint64_t age_us = h->age_ms < now_us / 1000 ? h->age_ms * 1000 : now_us;
+        a->handed = false;
+        a->is_get = a->is_http && h->is_get;
+        a->begun_us = now_us - age_us;
+        a->due_us =
+            after_ms(a->begun_us, h->timeout_ms < ATTEMPT_TIMEOUT_MS_MAX ? h->timeout_ms
+                                                                         : ATTEMPT_TIMEOUT_MS_MAX);
+        a->head_lasts = a->head_lasts || h->lasts;
+        a->http_status = h->output_offset > 0 ? h->http_status : a->http_status;
+        if (a->head_us != 0 || h->output_offset > 0) {
+            head_note(c, now_us, a, CALL_BEGUN);
+        }
+        core_due(c, a->due_us);
+    }
+    if (has_begun) {
+        stream_take_over(c, a->stream, h);
+    }
+    if (a->stream != NULL && a->stream->credit_owed != 0) {
+        const struct credit owed = {.invocation = a->key.invocation,
+                                    .attempt = (uint32_t)a->key.attempt,
+                                    .until = a->stream->credit_owed};
+        a->stream->credit_owed = 0;
+        agent_core_credit(c, now_us, &owed);
+    }
+    return true;
 }

@@ -20,7 +20,11 @@ enum {
     ATTEMPT_BEGUN = 3,   /* or has named it in a BEGUN */
 };
 
-enum { ATTEMPT_IS_HTTP = 1, ATTEMPT_IS_ROUTED = 2 };
+enum {
+    ATTEMPT_IS_HTTP = 1,
+    ATTEMPT_IS_ROUTED = 2,
+    ATTEMPT_IS_HANDED = 4, /* its agent has exited in order, so its stream can continue */
+};
 
 struct attempt_slot {
     uint64_t token; /* 0: free */

@@ -392,6 +392,9 @@ NODISCARD struct status instance_invoke_flags(const struct instance *i, const st
 void instance_stream_take(struct instance *i, const struct runner_frame *f);
 /* Reports the streams that a former agent process has left. */
 void instance_streams_lost(struct instance *i);
+/* Before the agent exits: lets the next one continue the streams of gateways, if the runner has all
+ * input. */
+void instance_streams_hand_over(struct instance *i);
 
 /* ---- instance_damage.c ---- */
 /* Kills an instance for a fault of the node, which does not count against its revision. */

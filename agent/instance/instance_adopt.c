@@ -5,6 +5,7 @@
 #include "common/clock.h"
 #include "common/function/package.h"
 #include "common/log.h"
+#include "proto/routed.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -58,6 +59,12 @@ static void attempts_adopt(struct instance *i, const struct instance_table_adopt
             continue;
         }
         uint64_t left_ms = slot->due_unix_ms > now_ms ? slot->due_unix_ms - now_ms : 0;
+        if ((slot->flags & ATTEMPT_IS_HANDED) != 0) {
+            struct attempt_slot *handed = attempt_file_find(&i->attempts, slot->token);
+            handed->flags &= (uint16_t)~ATTEMPT_IS_HANDED;
+            handed->sent = ATTEMPT_SENT;
+            left_ms = ROUTED_RESUME_MS; /* Its gateway knows its timeout. */
+        }
         uint64_t term = attempt_file_term(&i->attempts, slot->token);
         const struct attempt_report report = {.invocation = slot->invocation,
                                               .attempt = slot->attempt,

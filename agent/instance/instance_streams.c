@@ -59,6 +59,18 @@ void instance_streams_lost(struct instance *i)
     }
 }
 
+void instance_streams_hand_over(struct instance *i)
+{
+    for (uint32_t k = 0;
+         i->channel_open && i->channel.queue == NULL && k < attempt_file_slots(&i->attempts); k++) {
+        const struct attempt_slot *slot = attempt_file_at(&i->attempts, k);
+        if (slot != NULL && slot->sent == ATTEMPT_STREAMS &&
+            (slot->flags & ATTEMPT_IS_ROUTED) != 0) {
+            attempt_file_find(&i->attempts, slot->token)->flags |= ATTEMPT_IS_HANDED;
+        }
+    }
+}
+
 static struct status items_send(struct instance *i, const struct items *m)
 {
     struct runner_frame frame = {.type = RUNNER_ITEM,

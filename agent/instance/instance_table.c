@@ -511,6 +511,7 @@ void instance_table_close(struct instance_table *t, void (*closed)(void *data), 
     struct instance *tmp;
     HASH_ITER(hh, t->all, i, tmp) {
         instance_waits_forget(i);
+        instance_streams_hand_over(i);
         /* What has not begun is over; what runs goes on; what has ended leaves its folder to the
          * next agent. */
         i->left_alone = i->pidfd >= 0 || i->group_left;

@@ -37,7 +37,7 @@ struct gateway_links {
     struct arena decoded;
     struct buffer encoded;
     char names[NAMES_BYTES];
-    bool closing;
+    bool closing, hub_closes;
     void (*closed)(void *data);
     void *closed_data;
 };
@@ -120,6 +120,21 @@ static void place_leave(struct gateway_links *g, struct place *p)
     }
 }
 
+static void on_hub_closed(void *data);
+
+/* The hub closes once each gateway has read all. */
+static void close_go_on(struct gateway_links *g)
+{
+    const struct place *p = g->places;
+    while (p < g->places + PLACES && p->link == NULL) {
+        p++;
+    }
+    if (g->closing && !g->hub_closes && p == g->places + PLACES) {
+        g->hub_closes = true;
+        link_hub_close(g->hub, on_hub_closed, g);
+    }
+}
+
 static void on_close(void *data, struct link *l, struct status why, const char *reason)
 {
     struct gateway_links *g = data;
@@ -128,6 +143,7 @@ static void on_close(void *data, struct link *l, struct status why, const char *
         LOG_INFO("gateway connection closed", LOG_STR("gateway", link_peer(l)->name.text),
                  LOG_STR("why", reason));
         place_leave(g, &g->places[link_tag(l)]);
+        close_go_on(g);
     }
 }
 
@@ -290,5 +306,10 @@ void gateway_links_close(struct gateway_links *g, void (*closed)(void *data), vo
     g->closing = true;
     g->closed = closed;
     g->closed_data = data;
-    link_hub_close(g->hub, on_hub_closed, g);
+    for (struct place *p = g->places; p < g->places + PLACES; p++) {
+        if (p->link != NULL) {
+            link_close(p->link, true, "the agent stops");
+        }
+    }
+    close_go_on(g);
 }

@@ -91,7 +91,8 @@ bool router_permits(const struct router *r, struct router_time now, const struct
 
 /* ---- Agents. A link's handle is not 0, and never used again. ---- */
 
-void router_link_open(struct router *r, uint64_t link, const struct identity *who, uint64_t boot);
+void router_link_open(struct router *r, struct router_time now, uint64_t link,
+                      const struct identity *who, uint64_t boot);
 /* silent: it was given up after a silence, so its machine is probably gone. */
 void router_link_close(struct router *r, struct router_time now, uint64_t link, bool silent);
 void router_link_receive(struct router *r, struct router_time now, uint64_t link,

@@ -14,10 +14,10 @@ enum {
     /* of assigned slots, where one that is not for a full instance counts so often: */
     REFUSALS_MAX = 100,
     REFUSAL_WEIGHT = 20,
-    ANSWER_GRACE_US = 5000000, /* after the timeout, of which the agent should tell */
-    FULL_US = 10000,           /* that an instance without a free slot gets no try */
-    AVOIDED_US = 1000000,      /* the same after another refusal, or a failure */
-    WAIT_US_MAX = 10000000,    /* for a slot without a leader */
+
+    FULL_US = 10000,        /* that an instance without a free slot gets no try */
+    AVOIDED_US = 1000000,   /* the same after another refusal, or a failure */
+    WAIT_US_MAX = 10000000, /* for a slot without a leader */
 };
 
 #define GAP_TEXT "the stream broke off: an item was lost, or sent without credit"
@@ -73,6 +73,7 @@ static void call_leave(struct router *r, struct router_call *c)
 
 static void call_free(struct router_call *c)
 {
+    router_stream_free(c);
     mem_free(c->bytes);
     mem_free(c);
 }
@@ -116,7 +117,8 @@ static bool invoke_send(struct router *r, struct router_time now, struct router_
     c->instance = v.instance;
     c->assigned = v.assigned;
     c->link = l;
-    c->due_us = now.mono_us + v.timeout_ms * MS_US + ANSWER_GRACE_US;
+    c->sent_us = now.mono_us;
+    c->timeout_ms = v.timeout_ms;
     DL_APPEND(l->calls, c);
     HASH_ADD(hh, r->sent, id, sizeof c->id, c);
     struct router_place *p = place_of(c);
@@ -271,26 +273,6 @@ void router_call_cancel(struct router *r, struct router_call *c)
     call_free(c);
 }
 
-void router_call_tell(struct router *r, struct router_call *c, const struct message *m)
-{
-    struct message passed = {.type = m->type};
-    if (!c->committed || c->broken) {
-        return;
-    }
-    if (m->type == MESSAGE_CREDIT) {
-        (void)item_flow_credit(&c->output, m->credit.until);
-        passed.credit = (struct credit){
-            .invocation = c->id, .attempt = c->attempt, .until = item_flow_until(&c->output)};
-    } else {
-        passed.items = m->items;
-        passed.items.invocation = c->id;
-        passed.items.attempt = c->attempt;
-    }
-    c->broken = !r->env.send(r->env.data, c->link->handle,
-                             m->type == MESSAGE_CREDIT ? "" : c->key.function.text, &passed);
-    r->has_broken = r->has_broken || c->broken;
-}
-
 /* ---- Ends ---- */
 
 static struct call_reply reply_of(const struct router_call *c, enum status_code code,
@@ -424,9 +406,10 @@ static void failure_note(struct router_time now, const struct router_call *c)
 }
 
 /* Returns the release token, which a client keeps only with a good response. */
-static uint64_t head_take(struct router_time now, const struct router_call *c, struct bytes head)
+static uint64_t head_take(struct router_time now, struct router_call *c, struct bytes head)
 {
     const uint32_t status = c->key.kind == ITEM_KIND_HTTP ? http_head_status(head) : 0;
+    c->http_status = status;
     if (status >= 500) {
         failure_note(now, c);
     }
@@ -490,7 +473,7 @@ static void items_pass(struct router *r, struct router_time now, struct router_c
     m.items.release_token = is_head ? head_take(now, c, items->items[0].data) : 0;
     if (is_head && c->is_get) {
         slot_free(c); /* It becomes a connection. */
-        c->due_us = http_head_lasts(items->items[0].data) ? UINT64_MAX : c->due_us;
+        c->lasts = http_head_lasts(items->items[0].data);
     }
     commit(c);
     r->env.deliver(r->env.data, c->owner, &m);
@@ -507,6 +490,7 @@ void router_call_receive(struct router *r, struct router_time now, struct router
         items_pass(r, now, c, &m->items);
     } else if (c->committed || c->call.body_follows) {
         commit(c);
+        (void)item_flow_credit(&c->input, m->credit.until);
         r->env.deliver(r->env.data, c->owner, m);
     }
 }

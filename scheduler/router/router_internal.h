@@ -76,7 +76,7 @@ struct router_call {
     uint8_t *bytes;
     unsigned retries, refusals;
     uint64_t began_us, refused_us; /* the latter: first without a leader */
-    uint64_t due_us;               /* when its agent has failed to answer */
+
     bool asks, is_get;
     struct router_link *link; /* NULL: it is not sent */
     struct id128 instance;
@@ -84,7 +84,11 @@ struct router_call {
     bool committed; /* an item or a credit has come, so it is never sent again */
     bool broken;    /* one of its messages was not sent */
     uint64_t queue_us, release_token;
-    struct item_flow output;
+    uint64_t sent_us;
+    uint32_t timeout_ms, http_status;
+    bool lasts;
+    struct item_flow output, input;
+    struct router_input *held;       /* for an agent that restarts */
     struct router_call *prev, *next; /* of its link, or of its function's waiting calls */
     struct router_call *permit_prev, *permit_next;
     UT_hash_handle hh;
@@ -128,6 +132,13 @@ void router_call_receive(struct router *r, struct router_time now, struct router
                          const struct message *m);
 /* Without a leader, tries the function's waiting calls. */
 void router_calls_retry(struct router *r, struct router_time now, struct router_function *f);
+
+/* router_streams.c */
+/* Sends the call to its new link, and then what has been held. */
+void router_stream_resume(struct router *r, struct router_time now, struct router_call *c);
+/* Sends the input and the credit that have been held. */
+void router_stream_release(struct router *r, struct router_call *c);
+void router_stream_free(struct router_call *c);
 
 /* router_links.c */
 /* The link that takes calls for that place; NULL: there is none. */

@@ -2,14 +2,15 @@
  * process, which only that process can know, so a revoked agent gets no call.
  *
  * A call that has not streamed outlives its link: the agent reconnects, or its successor adopts the
- * call, and the router resumes it. */
+ * call, and the router resumes it. A stream outlives only an exit that the agent has announced. */
 #include "scheduler/router/router_internal.h"
 
 #include <string.h>
 
 enum {
-    BROKEN_WAIT_MS = 3000, /* for an agent that has not announced its exit */
-    LOOK_US = 1000000,     /* between two searches for overdue calls */
+    BROKEN_WAIT_MS = 3000,     /* for an agent that has not announced its exit */
+    ANSWER_GRACE_US = 5000000, /* after a timeout, of which the agent should tell */
+    LOOK_US = 1000000,         /* between two searches for overdue calls */
 };
 
 static struct router_link *link_find(const struct router *r, uint64_t handle)
@@ -39,25 +40,20 @@ static bool is_same_node(const struct router_link *a, const struct router_link *
            strncmp(a->who.serial, b->who.serial, SERIAL_FAMILY_DIGITS) == 0;
 }
 
-static void calls_resume(struct router *r, struct router_link *gone, struct router_link *l)
+static void calls_resume(struct router *r, struct router_time now, struct router_link *gone,
+                         struct router_link *l)
 {
     while (gone->calls != NULL) {
         struct router_call *c = gone->calls;
-        const struct message m = {.type = MESSAGE_INVOKE,
-                                  .invoke = {.invocation = c->id,
-                                             .attempt = c->attempt,
-                                             .instance = c->instance,
-                                             .user = "",
-                                             .resumes = true}};
         DL_DELETE(gone->calls, c);
         DL_APPEND(l->calls, c);
         c->link = l;
-        c->broken = !r->env.send(r->env.data, l->handle, c->key.function.text, &m);
-        r->has_broken = r->has_broken || c->broken;
+        router_stream_resume(r, now, c);
     }
 }
 
-void router_link_open(struct router *r, uint64_t link, const struct identity *who, uint64_t boot)
+void router_link_open(struct router *r, struct router_time now, uint64_t link,
+                      const struct identity *who, uint64_t boot)
 {
     struct router_link *l = mem_must(mem_zalloc(1, sizeof *l)), *before = boot_find(r, boot);
     *l = (struct router_link){.handle = link, .boot = boot, .who = *who};
@@ -71,7 +67,7 @@ void router_link_open(struct router *r, uint64_t link, const struct identity *wh
     }
     for (struct router_link *gone = r->gone; gone != NULL; gone = gone->next) {
         if (is_same_node(gone, l)) {
-            calls_resume(r, gone, l);
+            calls_resume(r, now, gone, l);
         }
     }
 }
@@ -80,7 +76,7 @@ void router_link_open(struct router *r, uint64_t link, const struct identity *wh
 static struct router_call *first_lost(const struct router_link *l, bool all)
 {
     struct router_call *c = l->calls;
-    while (c != NULL && !all && !c->committed && (l->stopping || c->retries == 0)) {
+    while (c != NULL && !all && (l->stopping || (!c->committed && c->retries == 0))) {
         c = c->next;
     }
     return c;
@@ -107,14 +103,18 @@ void router_link_close(struct router *r, struct router_time now, uint64_t link, 
         router_call_lose(r, now, c);
     }
     if (successor != NULL) {
-        calls_resume(r, l, successor);
+        calls_resume(r, now, l, successor);
     }
 }
 
 /* The answer to an agent that stops proves that no invoke follows. */
 static void heartbeat_take(struct router *r, struct router_link *l, const struct message *m)
 {
+    const bool stays = l->stopping && !m->heartbeat.stopping;
     l->stopping = m->heartbeat.stopping;
+    for (struct router_call *c = stays ? l->calls : NULL; c != NULL; c = c->next) {
+        router_stream_release(r, c);
+    }
     if (!l->stopping || !r->env.is_queued(r->env.data, l->handle)) {
         (void)r->env.send(
             r->env.data, l->handle, "",
@@ -163,9 +163,11 @@ void router_links_tick(struct router *r, struct router_time now)
     for (struct router_call *c = looks ? r->sent : NULL; c != NULL;) {
         if (c->broken) {
             router_call_fail(r, c, STATUS_UNKNOWN,
-                             "the connection to the function's node is congested");
+                             "the connection to the function's node is congested, or input was "
+                             "sent without credit");
             c = r->sent;
-        } else if (now.mono_us >= c->due_us) {
+        } else if (!c->lasts &&
+                   now.mono_us >= c->sent_us + c->timeout_ms * MS_US + ANSWER_GRACE_US) {
             router_call_fail(r, c, STATUS_TIMEOUT,
                              "the call timed out, and its node has not answered");
             c = r->sent;

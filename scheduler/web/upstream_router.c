@@ -208,7 +208,7 @@ static void on_message(void *data, struct link *l, struct bytes payload)
         router_link_receive(g->router, now_of(g), a->handle, &m);
     } else if (m.type == MESSAGE_HELLO) {
         a->open = true;
-        router_link_open(g->router, a->handle, link_peer(l), m.hello.boot);
+        router_link_open(g->router, now_of(g), a->handle, link_peer(l), m.hello.boot);
     }
     arena_reset(&g->decoded);
 }

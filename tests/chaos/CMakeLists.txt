@@ -19,10 +19,10 @@ add_test(NAME power
 set_tests_properties(power PROPERTIES PROCESSORS 2)
 add_test(NAME chaos_canary
   COMMAND ${CMAKE_SOURCE_DIR}/tests/lib/own_network.sh ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/canary_kills.py -v)
-add_test(NAME chaos_leader_faults
-  COMMAND ${CMAKE_SOURCE_DIR}/tests/lib/own_network.sh ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/leader_faults.py -v)
-set_tests_properties(chaos_canary chaos_leader_faults PROPERTIES ENVIRONMENT "PYTHONPATH=${CMAKE_SOURCE_DIR}/tests/lib;SKEP_BIN=${CMAKE_BINARY_DIR}/bin")
-set_tests_properties(chaos chaos_exercises chaos_canary chaos_leader_faults power PROPERTIES
+add_test(NAME chaos_routing
+  COMMAND ${CMAKE_SOURCE_DIR}/tests/lib/own_network.sh ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/routing.py -v)
+set_tests_properties(chaos_canary chaos_routing PROPERTIES ENVIRONMENT "PYTHONPATH=${CMAKE_SOURCE_DIR}/tests/lib;SKEP_BIN=${CMAKE_BINARY_DIR}/bin")
+set_tests_properties(chaos chaos_exercises chaos_canary chaos_routing power PROPERTIES
   TIMEOUT 900
   SKIP_RETURN_CODE 77
   LABELS "chaos;sandbox")

@@ -36,6 +36,7 @@ async def handle(scope, receive, send):
         await asyncio.sleep(0.05)
     await send({"type": "http.response.body", "body": bytes(int(query)) if path == "/bytes" else b"%d" % size})
 """
+PIECES, PIECE_BYTES = 48, 128 << 10
 numbers = itertools.count()
 
 
@@ -54,9 +55,11 @@ def await_routing(cluster, site, **headers):
 
 
 class Clients(contextlib.AbstractContextManager):
-    """Short POSTs, long POSTs, an event stream and a WebSocket. Leaving the block fails if any of them has failed."""
+    """Short POSTs, long POSTs, an event stream, a WebSocket and slow transfers.
 
-    def __init__(self, site, kinds=("short", "slow", "events", "echoes")):
+    Leaving the block fails if any of them has failed."""
+
+    def __init__(self, site, kinds=("short", "slow", "events", "echoes", "uploads", "downloads")):
         self.site, self.done, self.errors = site, threading.Event(), []
         self.counts = dict.fromkeys(kinds, 0)
         self.threads = [threading.Thread(target=self._run, args=(kind,)) for kind in self.counts]
@@ -100,6 +103,25 @@ class Clients(contextlib.AbstractContextManager):
     def slow(self):
         while True:
             yield self._post("/slow?0.5")
+
+    def uploads(self):
+        def pieces():
+            for _ in range(PIECES):
+                yield bytes(PIECE_BYTES)
+                time.sleep(0.01)
+
+        while True:
+            response = self.site.request("POST", "/", pieces())
+            assert response.body == b"%d" % (PIECES * PIECE_BYTES), response.body
+            yield
+
+    def downloads(self):
+        while True:
+            with self.site.open("POST", f"/bytes?{PIECES * PIECE_BYTES}") as response:
+                for _ in range(PIECES):
+                    assert len(response.read(PIECE_BYTES)) == PIECE_BYTES
+                    time.sleep(0.01)
+            yield
 
     def events(self):
         with self.site.open("GET", "/events") as response:

@@ -170,6 +170,11 @@ static void events_take(struct core *c, struct core_time now, struct attempt *a,
         attempt_part_from_peer(c, a);
         deadline_set(c, a, a->due_us);
     }
+    /* Its agent had adopted it, and has heard from its gateway since. */
+    if (r->is_get && !a->is_get) {
+        a->is_get = true;
+        a->stream.output.offset = 0;
+    }
     a->stream.body_asked |= (r->events & CALL_BODY_ASKED) != 0;
     a->stream.body_us = (r->events & CALL_BODY_DONE) != 0 ? now.mono_us : a->stream.body_us;
     if ((r->events & CALL_STREAMS) != 0 && !stream_has_begun(&a->stream)) {

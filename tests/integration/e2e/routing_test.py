@@ -83,8 +83,8 @@ class Routing(ClusterCase):
             wait_for(lambda: self.private.request("GET", "/", **token).status == 401, "the token is refused")
             self.assertRaises((http.client.IncompleteRead, OSError), events.read, 4000)
 
-    def test_a_long_request_outlasts_a_restart_of_its_agent(self):
-        with Clients(self.site, kinds=("short", "slow")) as clients:
+    def test_requests_and_streams_outlast_a_restart_of_their_agent(self):
+        with Clients(self.site) as clients:
             self.cluster.kill("n1", signal.SIGTERM)
             self.cluster.restart("n1")
             clients.progress()

@@ -110,6 +110,7 @@ static void message_is(enum message_type type, const char *hex)
         m.invoke.key = m.invoke.index = 0;
         m.invoke.assigned = m.invoke.resumes = false;
         m.invoke.user = "";
+        m.invoke.streamed_count = 0;
     }
     if (type == MESSAGE_RESULT) {
         m.result.kind = 0;

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Web traffic through 20 kills and 20 freezes of the leader, and through two minutes without any scheduler."""
+"""Web traffic through 20 kills and 20 freezes of the leader, restarts of the agents, and two minutes without any scheduler."""
 
 import itertools
 import os
@@ -10,11 +10,11 @@ import unittest
 from cluster import ClusterCase, wait_for
 from continuity import Clients, await_routing, deploy
 
-ROUNDS, OUTAGE_SECONDS = 20, 120
+ROUNDS, OUTAGE_SECONDS, RESTARTS, STREAMS = 20, 120, 5, 100
 SCHEDULERS = ("s1", "s2", "s3")
 
 
-class LeaderFaults(ClusterCase):
+class Routing(ClusterCase):
     SCHEDULERS, AGENTS = 3, 2
 
     @classmethod
@@ -53,6 +53,15 @@ class LeaderFaults(ClusterCase):
             finally:
                 os.kill(pid, signal.SIGCONT)
             self.await_health()
+
+    def test_restarts_of_agents(self):
+        for _ in range(STREAMS // 4):
+            for site in self.sites:
+                self.clients.append(self.enterContext(Clients(site, kinds=("events", "echoes"))))
+        for name in itertools.islice(itertools.cycle(("n1", "n2")), 2 * RESTARTS):
+            self.cluster.kill(name, signal.SIGTERM)
+            self.cluster.restart(name)
+            self.progress()
 
     def test_no_scheduler(self):
         for name in SCHEDULERS:
