@@ -337,6 +337,11 @@ static void on_stream_lost(void *data, const struct attempt_report *r)
     dispatch_arm(a);
 }
 
+static bool stream_is_settled(void *data, struct id128 invocation, uint32_t attempt)
+{
+    return agent_core_stream_is_settled(((struct agent *)data)->core, invocation, attempt);
+}
+
 void dispatch_turn(void *data, struct id128 instance, enum instance_turn turn)
 {
     struct agent *a = data;
@@ -714,8 +719,9 @@ struct agent_env dispatch_core(struct agent *a)
 
 struct instance_table_events dispatch_instances(struct agent *a)
 {
-    return (struct instance_table_events){a,      on_ready, on_parked, on_ended,      on_result,
-                                          on_ask, on_item,  on_credit, on_stream_lost};
+    return (struct instance_table_events){
+        a,      on_ready, on_parked, on_ended,       on_result,
+        on_ask, on_item,  on_credit, on_stream_lost, stream_is_settled};
 }
 
 struct instance_table_adoption dispatch_adoption(struct agent *a)

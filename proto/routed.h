@@ -36,6 +36,7 @@ enum call_event {
     CALL_BODY_DONE = 1 << 5,
     CALL_LEFT = 1 << 6, /* its caller has canceled it */
     CALL_ENDED = 1 << 7,
+    CALL_ITEMS = 1 << 8, /* alone: `count` items of routed calls have passed */
 };
 
 /* A new session goes to the instance with the highest score (rendezvous hashing). */

@@ -112,8 +112,13 @@ bool agent_exits(struct agent *a)
     if (step == AGENT_EXIT_NOTIFY) {
         beat(a);
     }
-    a->has_exited = step == AGENT_EXIT_NOW;
-    return a->has_exited;
+    for (const struct instance_run *i = step == AGENT_EXIT_NOW ? a->instances : NULL; i != NULL;
+         i = i->next) {
+        for (struct run *r = i->runs; r != NULL; r = r->next) {
+            r->is_handed = agent_core_stream_is_settled(a->core, r->invocation, r->attempt);
+        }
+    }
+    return step == AGENT_EXIT_NOW;
 }
 
 /* ---- The core's environment ---- */
@@ -419,9 +424,10 @@ static void adopt_runs(struct agent *a, struct instance_run *i)
         struct status adopted =
             agent_core_adopt_attempt(a->core, now_of(a), &report, (uint32_t)left_ms + 1, false);
         CHECK(status_is_ok(adopted));
-        if (r->flow.offset > 0 && !(r->routed && a->has_exited)) {
+        if (r->flow.offset > 0 && !r->is_handed) {
             agent_core_stream_lost(a->core, now_of(a), &report);
         }
+        r->is_handed = false;
     }
 }
 
@@ -519,7 +525,6 @@ void agent_start(struct agent *a)
     world_disturb(w);
     network_up(w->network, a->endpoint);
     adopt(a);
-    a->has_exited = false;
     arm(a);
     instances_resume(a);
     for (uint32_t s = 0; s < w->schedulers->count; s++) {

@@ -30,9 +30,9 @@ struct run {
     uint64_t began_us, deadline_us;
     uint32_t items_sent;
     struct item_flow flow;
-    bool routed;
-    bool hangs;    /* by a fault, until its timeout */
-    bool finished; /* its result waits for an agent */
+    bool routed, is_handed; /* as in an attempt's slot */
+    bool hangs;             /* by a fault, until its timeout */
+    bool finished;          /* its result waits for an agent */
     enum status_code code;
     uint8_t output[OUTPUT_BYTES];
     struct handler *handler; /* handlers.h; NULL: it has made no request */
@@ -75,7 +75,7 @@ struct agent {
     bool retired;            /* and never comes back */
     uint64_t boot;
     bool dials_gateways;
-    bool has_exited;     /* in order */
+
     uint64_t term_heard; /* outlives the process */
     uint64_t clock_offset_us;
     uint64_t armed_us; /* when the next tick is due */

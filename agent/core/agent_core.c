@@ -529,6 +529,7 @@ void agent_core_address(struct agent_core *c, const char *address)
 void agent_core_heartbeat(struct agent_core *c, uint64_t now_us, const struct heartbeat *h)
 {
     core_results_age(c, now_us);
+    core_record_items(c, now_us);
     core_records_flush(c, now_us);
     c->sequence++;
     struct message m = {

@@ -222,6 +222,10 @@ void agent_core_item(struct agent_core *c, uint64_t now_us, const struct items *
 void agent_core_credit(struct agent_core *c, uint64_t now_us, const struct credit *k);
 /* An adopted attempt had sent items to the former agent process: it is given up. */
 void agent_core_stream_lost(struct agent_core *c, uint64_t now_us, const struct attempt_report *r);
+/* At the exit: whether the call is routed, and none of its items or credit is here or on its way
+ * here. The next agent can then continue it, without agent_core_stream_lost. */
+bool agent_core_stream_is_settled(const struct agent_core *c, struct id128 invocation,
+                                  uint32_t attempt);
 
 /* A request that the attempt makes of another function. env.answer follows once, at once or later,
  * unless the kind of request has no answer. If of->invocation is zero, the request has no parent:

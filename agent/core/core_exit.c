@@ -35,6 +35,7 @@ enum agent_exit agent_core_exit(struct agent_core *c, uint64_t now_us)
     }
     if (c->notice_us == 0) {
         c->notice_us = now_us;
+        c->notice_sequence = c->sequence + 1;
         core_peer_await(c, c->leader);
         for (const struct core_peer *p = c->gateways; p != NULL; p = p->hh.next) {
             core_peer_await(c, p->handle);

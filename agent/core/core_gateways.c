@@ -40,6 +40,7 @@ struct status agent_core_gateway_open(struct agent_core *c, uint64_t gateway)
         return status_of(STATUS_NOMEM);
     }
     p->handle = gateway;
+    p->awaited = c->notice_us != 0 ? c->sequence + 1 : 0;
     HASH_ADD(hh, c->gateways, handle, sizeof p->handle, p);
     if (!HASH_IN(p)) {
         mem_free(p);
@@ -131,9 +132,6 @@ static void invoke_take(struct agent_core *c, uint64_t now_us, uint64_t gateway,
         core_invoke_refuse(c, gateway, 0, v, code, why);
     } else {
         core_invoke(c, now_us, gateway, v);
-    }
-    if (v->assigned) {
-        core_records_flush(c, now_us);
     }
 }
 

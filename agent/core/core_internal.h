@@ -159,6 +159,8 @@ struct agent_core {
     struct core_peer *peers, *gateways;
     struct core_records *records; /* NULL before the first routed call */
     uint64_t rights_index;        /* as in the leader's last gateway_list */
+    uint64_t notice_sequence;     /* of the first heartbeat that announces the exit */
+    uint64_t routed_items;        /* that the leader has not been told of */
     uint64_t gateway_us;          /* when the gateway's message came that is being handled */
     struct core_instance *instances;
     struct core_attempt *attempts;
@@ -308,6 +310,8 @@ void core_record_end(struct agent_core *c, uint64_t now_us, struct core_attempt 
                      const struct result *result);
 /* Frees a slot that the leader has assigned. */
 void core_record_refusal(struct agent_core *c, const struct result *refusal);
+/* Adds the count of routed items, before a heartbeat. */
+void core_record_items(struct agent_core *c, uint64_t now_us);
 /* Call it before any message that the leader must get after the records so far. */
 void core_records_flush(struct agent_core *c, uint64_t now_us);
 /* Before and after a registration with the leader. */

@@ -1,6 +1,6 @@
 /* What the agent tells the leader about routed calls (proto/routed.h). Records wait a moment, so
- * that many share a message, and a short call has only one. They go at once while the leader's
- * queue may be waiting for a slot of the instance.
+ * that many share a message, and a short call has only one. They go in the same turn while the
+ * leader's queue may be waiting for a slot of the instance.
  *
  * Without a leader, only sums are kept, by function, user and result. The next registration is
  * followed by a record of each running call, and by those sums. */
@@ -185,7 +185,7 @@ void core_record_end(struct agent_core *c, uint64_t now_us, struct core_attempt 
     r->message = result->code == STATUS_OK ? "" : text_keep(c->records, result->message);
     if (now_us - a->instance->assigned_us < URGENT_US || a->assigned) {
         a->instance->assigned_us = a->assigned ? now_us : a->instance->assigned_us;
-        core_records_flush(c, now_us);
+        c->records->due_us = now_us;
     }
 }
 
@@ -199,6 +199,17 @@ void core_record_refusal(struct agent_core *c, const struct result *refusal)
     r->code = refusal->code;
     r->final = refusal->final;
     r->message = text_keep(c->records, refusal->message);
+    c->records->due_us = c->gateway_us;
+}
+
+void core_record_items(struct agent_core *c, uint64_t now_us)
+{
+    if (c->routed_items > 0 && agent_core_has_lease(c, now_us)) {
+        struct call_record *r = record_add(c, now_us);
+        r->events = CALL_ITEMS;
+        r->count = c->routed_items < UINT32_MAX ? (uint32_t)c->routed_items : UINT32_MAX;
+        c->routed_items -= r->count;
+    }
 }
 
 /* ---- Leaders ---- */

@@ -218,8 +218,7 @@ static bool item_pass(struct agent_core *c, uint64_t now_us, struct core_stream 
     return true;
 }
 
-static void head_note(struct agent_core *c, uint64_t now_us, struct core_attempt *a,
-                      uint32_t events)
+static void head_note(struct agent_core *c, uint64_t now_us, struct core_attempt *a)
 {
     a->head_us = now_us;
     if (a->is_get && a->head_lasts && a->lifted_ms == 0) {
@@ -227,8 +226,7 @@ static void head_note(struct agent_core *c, uint64_t now_us, struct core_attempt
         a->due_us = after_ms(a->begun_us, ATTEMPT_TIMEOUT_MS_MAX);
     }
     if (a->routed) {
-        (void)core_record(c, now_us, a,
-                          events | CALL_STREAMS | (a->lifted_ms != 0 ? CALL_LASTS : 0));
+        (void)core_record(c, now_us, a, CALL_STREAMS | (a->lifted_ms != 0 ? CALL_LASTS : 0));
     }
 }
 
@@ -243,10 +241,11 @@ void agent_core_item(struct agent_core *c, uint64_t now_us, const struct items *
         core_attempt_abort(c, now_us, a, STATUS_FAILED, "the runner sent an unexpected item");
         return;
     }
+    c->routed_items += a->routed;
     if (a->head_us == 0 && m->offset == 0) {
         a->http_status = a->is_http ? http_head_status(item->data) : 0;
         a->head_lasts = a->is_http && http_head_lasts(item->data);
-        head_note(c, now_us, a, 0);
+        head_note(c, now_us, a);
     }
     struct core_stream *s = stream_get(c, a);
     if (s != NULL && a->handed && s->output.offset == 0) {
@@ -331,6 +330,7 @@ void core_streams_receive(struct agent_core *c, uint64_t now_us, uint64_t peer,
         (credit && !item_flow_credit(&s->output, m->credit.until))) {
         return;
     }
+    c->routed_items += !credit && s->routed ? m->items.items_count : 0;
     if (!credit && s->routed && m->items.items_count > 0 &&
         m->items.items[m->items.items_count - 1].kind == ITEM_KIND_END) {
         (void)core_record(c, now_us, s->attempt, CALL_BODY_DONE);
@@ -400,29 +400,39 @@ bool core_streams_owe_gateways(const struct agent_core *c)
     return s != NULL;
 }
 
+bool agent_core_stream_is_settled(const struct agent_core *c, struct id128 invocation,
+                                  uint32_t attempt)
+{
+    const struct core_attempt *a = core_attempt_find(c, invocation, attempt);
+    const struct core_peer *p = a != NULL ? core_gateway_find(c, a->origin) : NULL;
+    return a != NULL && a->routed && a->verdict == STATUS_OK &&
+           (a->stream == NULL || (a->stream->unsent == NULL && a->stream->credit_owed == 0)) &&
+           (p != NULL ? c->notice_us != 0 && p->answered >= c->notice_sequence : a->handed);
+}
+
 static uint64_t consumed_of(uint64_t until, uint64_t offset)
 {
     const uint64_t consumed = until > ITEM_WINDOW_BYTES ? until - ITEM_WINDOW_BYTES : 0;
     return consumed < offset ? consumed : offset;
 }
 
-static void stream_take_over(struct agent_core *c, struct core_stream *s,
+/* False: the gateway is elsewhere in the stream, or the runner cannot be told. */
+static bool stream_take_over(struct agent_core *c, struct core_stream *s,
                              const struct stream_handover *h)
 {
-    const struct message credit = {.type = MESSAGE_CREDIT,
-                                   .credit = {.invocation = s->key.invocation,
-                                              .attempt = (uint32_t)s->key.attempt,
-                                              .until = h->output_until}};
     if (s->output.offset == 0) {
         s->sent = s->output.offset = h->output_offset;
     }
-    s->output.consumed = consumed_of(h->output_until, h->output_offset);
+    s->output.consumed = consumed_of(h->output_until, s->sent);
     s->input = (struct item_flow){h->input_offset, consumed_of(h->input_until, h->input_offset)};
     s->body_asked = h->body_asked;
-    if (h->output_offset > 0) {
-        /* Its end tells why not. */
-        (void)c->env.stream(c->env.data, s->attempt->instance->id, &credit).code;
-    }
+    const struct message credit = {.type = MESSAGE_CREDIT,
+                                   .credit = {.invocation = s->key.invocation,
+                                              .attempt = (uint32_t)s->key.attempt,
+                                              .until = item_flow_until(&s->output)}};
+    return s->sent == h->output_offset &&
+           (s->sent == 0 ||
+            status_is_ok(c->env.stream(c->env.data, s->attempt->instance->id, &credit)));
 }
 
 bool core_stream_resume(struct agent_core *c, uint64_t now_us, struct core_attempt *a,
@@ -444,15 +454,15 @@ bool core_stream_resume(struct agent_core *c, uint64_t now_us, struct core_attem
                                                                          : ATTEMPT_TIMEOUT_MS_MAX);
         a->head_lasts = a->head_lasts || h->lasts;
         a->http_status = h->output_offset > 0 ? h->http_status : a->http_status;
+        (void)core_record(c, now_us, a, CALL_BEGUN);
         if (a->head_us != 0 || h->output_offset > 0) {
-            head_note(c, now_us, a, CALL_BEGUN);
+            head_note(c, now_us, a);
         }
         core_due(c, a->due_us);
     }
-    if (has_begun) {
-        stream_take_over(c, a->stream, h);
-    }
-    if (a->stream != NULL && a->stream->credit_owed != 0) {
+    if (has_begun && !stream_take_over(c, a->stream, h)) {
+        stream_break(c, now_us, a->stream, "the stream broke off: the agent restarted");
+    } else if (a->stream != NULL && a->stream->credit_owed != 0) {
         const struct credit owed = {.invocation = a->key.invocation,
                                     .attempt = (uint32_t)a->key.attempt,
                                     .until = a->stream->credit_owed};

@@ -51,6 +51,10 @@ struct instance {
     struct instance_meta meta;
     char folder[INSTANCE_PATH_BYTES_MAX];
     enum instance_phase phase;
+    struct instance_edge { /* the last look at the end of its log */
+        uint64_t offset, at_ms, receives;
+        uint32_t flags;
+    } edge;
     const char *program; /* skep-cell or skep-gvisor; NULL: adopted */
     struct code_store_wait wait;
     bool code_waiting;

@@ -60,10 +60,7 @@ static void attempts_adopt(struct instance *i, const struct instance_table_adopt
         }
         uint64_t left_ms = slot->due_unix_ms > now_ms ? slot->due_unix_ms - now_ms : 0;
         if ((slot->flags & ATTEMPT_IS_HANDED) != 0) {
-            struct attempt_slot *handed = attempt_file_find(&i->attempts, slot->token);
-            handed->flags &= (uint16_t)~ATTEMPT_IS_HANDED;
-            handed->sent = ATTEMPT_SENT;
-            left_ms = ROUTED_RESUME_MS; /* Its gateway knows its timeout. */
+            left_ms = ROUTED_RESUME_MS + i->meta.timeout_ms; /* Its gateway knows its timeout. */
         }
         uint64_t term = attempt_file_term(&i->attempts, slot->token);
         const struct attempt_report report = {.invocation = slot->invocation,

@@ -37,12 +37,26 @@ static uint64_t edge_find(struct instance *i, uint32_t *flags)
     return end;
 }
 
+/* A look costs a system call, so attempts that begin or end together share one. It must have been
+ * made after the runner's last packets were received, since output precedes its result. */
+static uint64_t edge_share(struct instance *i, bool shares, uint32_t *flags)
+{
+    struct instance_edge *e = &i->edge;
+    const uint64_t now_ms = uv_now(i->table->config.loop);
+    if (!shares || e->at_ms != now_ms || e->receives != i->channel.receives) {
+        *e = (struct instance_edge){.at_ms = now_ms, .receives = i->channel.receives};
+        e->offset = edge_find(i, &e->flags);
+    }
+    *flags |= e->flags;
+    return e->offset;
+}
+
 void instance_span_begin(struct instance *i, struct id128 invocation, uint32_t attempt)
 {
     if (i->spans.file != NULL) {
         bool alone = attempt_file_slots(&i->attempts) - i->attempts.free_count == 1;
         uint32_t flags = alone ? 0 : LOG_SPAN_SHARED;
-        uint64_t offset = edge_find(i, &flags);
+        uint64_t offset = edge_share(i, !alone, &flags);
         log_spans_begin(&i->spans, invocation, attempt, offset, flags);
     }
 }
@@ -51,7 +65,7 @@ void instance_span_end(struct instance *i, struct id128 invocation, uint32_t att
 {
     if (i->spans.file != NULL) {
         uint32_t flags = 0;
-        uint64_t offset = edge_find(i, &flags);
+        uint64_t offset = edge_share(i, true, &flags);
         log_spans_end(&i->spans, invocation, attempt, offset, flags);
     }
 }

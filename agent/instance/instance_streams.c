@@ -31,6 +31,7 @@ void instance_stream_take(struct instance *i, const struct runner_frame *f)
         return;
     }
     slot->sent = ATTEMPT_STREAMS;
+    slot->flags &= (uint16_t)~ATTEMPT_IS_HANDED;
     if (f->type == RUNNER_CREDIT) {
         events->credit(events->data, &(struct credit){.invocation = slot->invocation,
                                                       .attempt = slot->attempt,
@@ -51,7 +52,8 @@ void instance_streams_lost(struct instance *i)
 {
     for (uint32_t k = 0; k < attempt_file_slots(&i->attempts); k++) {
         const struct attempt_slot *slot = attempt_file_at(&i->attempts, k);
-        if (slot != NULL && slot->sent == ATTEMPT_STREAMS) {
+        if (slot != NULL && slot->sent == ATTEMPT_STREAMS &&
+            (slot->flags & ATTEMPT_IS_HANDED) == 0) {
             const struct attempt_report r = {
                 .invocation = slot->invocation, .attempt = slot->attempt, .instance = i->id};
             i->table->events.stream_lost(i->table->events.data, &r);
@@ -61,12 +63,16 @@ void instance_streams_lost(struct instance *i)
 
 void instance_streams_hand_over(struct instance *i)
 {
-    for (uint32_t k = 0;
-         i->channel_open && i->channel.queue == NULL && k < attempt_file_slots(&i->attempts); k++) {
-        const struct attempt_slot *slot = attempt_file_at(&i->attempts, k);
-        if (slot != NULL && slot->sent == ATTEMPT_STREAMS &&
-            (slot->flags & ATTEMPT_IS_ROUTED) != 0) {
-            attempt_file_find(&i->attempts, slot->token)->flags |= ATTEMPT_IS_HANDED;
+    const struct instance_table_events *events = &i->table->events;
+    const bool has_all = !i->channel_open || i->channel.queue == NULL;
+    for (uint32_t k = 0; events->is_settled != NULL && k < attempt_file_slots(&i->attempts); k++) {
+        const struct attempt_slot *at = attempt_file_at(&i->attempts, k);
+        if (at != NULL && at->sent == ATTEMPT_STREAMS) {
+            struct attempt_slot *slot = attempt_file_find(&i->attempts, at->token);
+            const bool hands =
+                has_all && events->is_settled(events->data, slot->invocation, slot->attempt);
+            slot->flags =
+                (slot->flags & (uint16_t)~ATTEMPT_IS_HANDED) | (hands ? ATTEMPT_IS_HANDED : 0);
         }
     }
 }
@@ -104,7 +110,7 @@ struct status instance_table_stream(struct instance_table *t, struct id128 insta
 {
     struct instance *i = instance_find(t, instance);
     if (i == NULL || !i->channel_open) {
-        return status_ok();
+        return status_of(i != NULL && i->phase == PHASE_RUNNING ? STATUS_UNAVAILABLE : STATUS_OK);
     }
     const struct status s =
         m->type == MESSAGE_CREDIT ? credit_send(i, &m->credit) : items_send(i, &m->items);

@@ -82,6 +82,8 @@ struct instance_table_events {
     void (*item)(void *data, const struct items *m);
     void (*credit)(void *data, const struct credit *k);
     void (*stream_lost)(void *data, const struct attempt_report *r);
+    /* As agent_core_stream_is_settled, when the table closes. May be NULL. */
+    bool (*is_settled)(void *data, struct id128 invocation, uint32_t attempt);
 };
 
 /* Texts are borrowed for the life of the module. */

@@ -94,6 +94,7 @@ static bool receive(struct runner_channel *c)
 {
     struct packet packets[PACKET_BATCH_MAX];
     int n = packet_batch_receive(c->batch, c->fd, c->instance, packets);
+    c->receives++;
     if (n < 0 && errno == ECONNRESET) {
         return true; /* The runner has left input unread. That is told once, before its packets. */
     }

@@ -47,7 +47,7 @@ struct runner_channel {
     struct runner_channel_events events;
     struct runner_channel_frame *queue; /* oldest first */
     uint64_t queue_bytes;
-    uint64_t packets_bad;
+    uint64_t packets_bad, receives;
     void (*closed)(void *data);
 };
 

@@ -349,8 +349,10 @@ struct status client_open(struct client **out, const struct context *context, st
     char *ca = NULL;
     struct pki_pair own = {.cert_path = context->cert, .key_path = context->key};
     struct status s = pki_read(context->ca, false, &ca, msg);
-    /* One that does not fit is read all the same: what the scheduler says of it has the cure. */
-    if (status_is_ok(s) && !status_is_ok(pki_pair_read(&own, ca, (int64_t)time(NULL), NULL))) {
+    /* Only a renewal that was cut short needs the check, which parses everything once more. A pair
+     * that does not fit is read all the same: what the scheduler says of it has the cure. */
+    if (status_is_ok(s) && (!pki_pair_is_cut_short(&own) ||
+                            !status_is_ok(pki_pair_read(&own, ca, (int64_t)time(NULL), NULL)))) {
         s = pki_read(context->cert, false, &own.cert_pem, msg);
         if (status_is_ok(s)) {
             s = pki_read(context->key, true, &own.key_pem, msg);

@@ -158,13 +158,27 @@ static void late_forgive(struct tls_conn *c, size_t bytes)
     }
 }
 
+/* Clearing an empty queue costs as much as a short record. */
+static void errors_clear(void)
+{
+    if (ERR_peek_error() != 0) {
+        ERR_clear_error();
+    }
+}
+
 static enum tls_step receive(struct tls_conn *c, uint8_t *plain, size_t room, size_t *got)
 {
     size_t used = 0;
     int n = 0;
     while (used < room) {
+        if (c->in.size == 0 && SSL_has_pending(c->ssl) == 0) { /* A read would find nothing. */
+            if (used == 0) {
+                return TLS_WANTS;
+            }
+            break;
+        }
         size_t left = room - used;
-        ERR_clear_error();
+        errors_clear();
         n = SSL_read(c->ssl, plain + used, left > INT_MAX ? INT_MAX : (int)left);
         if (n <= 0) {
             break;
@@ -219,7 +233,7 @@ struct status tls_conn_write(struct tls_conn *c, struct bytes plain)
         return status_of(STATUS_UNAVAILABLE);
     }
     while (plain.size > 0) {
-        ERR_clear_error();
+        errors_clear();
         if (c->key_bytes >= TLS_KEY_BYTES_MAX) { /* The next write brings the new key first. */
             c->key_bytes = 0;
             CHECK(SSL_key_update(c->ssl, SSL_KEY_UPDATE_NOT_REQUESTED) == 1);

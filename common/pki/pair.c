@@ -9,6 +9,7 @@
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 static void new_key_path(const struct pki_pair *p, char out[PATH_MAX])
 {
@@ -42,6 +43,13 @@ static bool new_key_take(struct pki_pair *p, const char *ca_pem, int64_t now_s)
     pki_key_free(p->key_pem);
     p->key_pem = key;
     return true;
+}
+
+bool pki_pair_is_cut_short(const struct pki_pair *p)
+{
+    char path[PATH_MAX];
+    new_key_path(p, path);
+    return access(path, F_OK) == 0;
 }
 
 struct status pki_pair_read(struct pki_pair *p, const char *ca_pem, int64_t now_s,

@@ -124,6 +124,8 @@ struct pki_pair {
  * those two answer. */
 NODISCARD struct status pki_pair_read(struct pki_pair *p, const char *ca_pem, int64_t now_s,
                                       struct errmsg *msg);
+/* Whether pki_pair_write has left a file behind. */
+bool pki_pair_is_cut_short(const struct pki_pair *p);
 /* After a failure s with the three files of an identity: INVALID and a message with its path when
  * one of them does not hold what it should, or cert and key are swapped. Else s, and msg stays. */
 NODISCARD struct status pki_files_blame(struct status s, const char *ca_path,

@@ -1,11 +1,27 @@
 #include "common/store/digest.h"
 
 #include <openssl/evp.h>
+#include <pthread.h>
+
+static EVP_MD *fetched;
+static pthread_once_t fetch_once = PTHREAD_ONCE_INIT;
+
+static void fetch(void)
+{
+    fetched = EVP_MD_fetch(NULL, "SHA256", NULL);
+}
+
+/* With EVP_sha256, OpenSSL looks the algorithm up for each digest, which takes longer than that of
+ * a token. */
+static const EVP_MD *sha256(void)
+{
+    return pthread_once(&fetch_once, fetch) == 0 && fetched != NULL ? fetched : EVP_sha256();
+}
 
 struct status digest_of(const struct bytes *parts, size_t count, struct digest *out)
 {
     EVP_MD_CTX *ctx = EVP_MD_CTX_new();
-    bool good = ctx != NULL && EVP_DigestInit_ex(ctx, EVP_sha256(), NULL) == 1;
+    bool good = ctx != NULL && EVP_DigestInit_ex(ctx, sha256(), NULL) == 1;
     for (size_t i = 0; good && i < count; i++) {
         good = EVP_DigestUpdate(ctx, parts[i].data, parts[i].size) == 1;
     }
@@ -23,7 +39,7 @@ struct status digester_add(struct digester *d, struct bytes part)
 {
     if (d->sha == NULL) {
         d->sha = EVP_MD_CTX_new();
-        if (d->sha == NULL || EVP_DigestInit_ex(d->sha, EVP_sha256(), NULL) != 1) {
+        if (d->sha == NULL || EVP_DigestInit_ex(d->sha, sha256(), NULL) != 1) {
             digester_close(d);
             return status_of(STATUS_NOMEM);
         }

@@ -344,7 +344,7 @@ struct replica_status replica_status(const struct replica *r)
     }
     st.leader_id = id;
     if (id != 0 && address != NULL) {
-        (void)snprintf(st.leader_address, sizeof st.leader_address, "%s", address);
+        memcpy(st.leader_address, address, strnlen(address, sizeof st.leader_address - 1));
     }
     return st;
 }

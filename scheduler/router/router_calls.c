@@ -490,6 +490,7 @@ void router_call_receive(struct router *r, struct router_time now, struct router
         items_pass(r, now, c, &m->items);
     } else if (c->committed || c->call.body_follows) {
         commit(c);
+        c->body_asked = c->call.body_follows;
         (void)item_flow_credit(&c->input, m->credit.until);
         r->env.deliver(r->env.data, c->owner, m);
     }

@@ -86,7 +86,7 @@ struct router_call {
     uint64_t queue_us, release_token;
     uint64_t sent_us;
     uint32_t timeout_ms, http_status;
-    bool lasts;
+    bool lasts, body_asked;
     struct item_flow output, input;
     struct router_input *held;       /* for an agent that restarts */
     struct router_call *prev, *next; /* of its link, or of its function's waiting calls */

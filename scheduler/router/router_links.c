@@ -140,6 +140,12 @@ void router_link_receive(struct router *r, struct router_time now, uint64_t link
         heartbeat_take(r, l, m);
     } else if (c != NULL && c->link == l) {
         router_call_receive(r, now, c, m);
+        /* Its cancel may have overtaken it. */
+    } else if (l != NULL && id != NULL && m->type != MESSAGE_RESULT) {
+        const uint32_t attempt = m->type == MESSAGE_ITEMS ? m->items.attempt : m->credit.attempt;
+        (void)r->env.send(r->env.data, l->handle, "",
+                          &(struct message){.type = MESSAGE_CANCEL,
+                                            .cancel = {.invocation = *id, .attempt = attempt}});
     }
 }
 

@@ -16,7 +16,7 @@ struct router_input {
 
 static void link_tell(struct router *r, struct router_call *c, const struct message *m)
 {
-    const char *lane = m->type == MESSAGE_CREDIT ? "" : c->key.function.text;
+    const char *lane = m->type != MESSAGE_ITEMS ? "" : c->key.function.text;
     c->broken = c->broken || !r->env.send(r->env.data, c->link->handle, lane, m);
     r->has_broken = r->has_broken || c->broken;
 }
@@ -99,7 +99,7 @@ void router_stream_resume(struct router *r, struct router_time now, struct route
                                     .input_offset =
                                         c->held != NULL ? c->held->offset : c->input.offset,
                                     .input_until = item_flow_until(&c->input),
-                                    .body_asked = c->committed && c->call.body_follows,
+                                    .body_asked = c->body_asked,
                                     .is_get = c->is_get,
                                     .lasts = c->lasts,
                                     .http_status = c->http_status,

@@ -140,7 +140,7 @@ def stalled(site: Site, clients: int) -> None:
             stack.enter_context(site.send("/endless")).recv(1)
         counts: list[float] = []
         cluster.wait_for(lambda: counts.append(site.dev.metric("skep_stream_items_total")) or counts[-3:] == counts[-1:] * 3, "all streams stand still",
-                         benchlib.SECONDS, 0.3)
+                         benchlib.SECONDS, 0.6)
         for part, pids in daemons.items():
             show(f"stalled_{part}_kib", (sum(map(rss_bytes, pids)) - before[part]) / clients / 1024, "KiB")
         show("stalled_other_call_us", site.other_call_us(), "us")

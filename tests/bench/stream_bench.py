@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Many streams at once, from a C function through the agent, the leader and skep-web to HTTPS clients.
+"""Many streams at once, from a C function through the agent and skep-web to HTTPS clients.
 
     tests/bench/stream_bench.py BUILD [--streams N] [--rate N] [--seconds N]
 
@@ -120,7 +120,7 @@ def idle(dev: benchlib.Cluster, front: Front, daemons: dict[str, int], streams: 
         before = {name: rss_bytes(pid) for name, pid in daemons.items()}
         for client in clients:
             client.sendall(front.request(1 << 40, 0, IDLE_ITEM_BYTES))
-        wait_for(have_stalled, "all handlers wait for credit")
+        cluster.wait_for(have_stalled, "all handlers wait for credit", benchlib.SECONDS, 0.5)  # Agents report once a second.
         show("idle_call_p50_us", call_us(dev), "us")
         for name, pid in daemons.items():
             show(f"idle_{name}_kib_per_stream", max(0, rss_bytes(pid) - before[name]) / 1024 / streams, "KiB")

@@ -112,6 +112,14 @@ static void stop_put_off(struct core *c, struct instance *i)
     }
 }
 
+static uint64_t due_us_of(struct core_time now, const struct call_record *r)
+{
+    const uint64_t timeout_us =
+        (uint64_t)(r->timeout_ms < CORE_TIMEOUT_MS_MAX ? r->timeout_ms : CORE_TIMEOUT_MS_MAX) *
+        1000;
+    return now.mono_us + (timeout_us > r->age_us ? timeout_us - r->age_us : 0);
+}
+
 /* NULL: there is no memory. */
 static struct attempt *try_enter(struct core *c, struct core_time now, struct instance *i,
                                  const struct call_record *r)
@@ -133,9 +141,7 @@ static struct attempt *try_enter(struct core *c, struct core_time now, struct in
     stop_put_off(c, i);
     attempt_enter(now, a, i);
     a->arrived_us = a->sent_us = now.mono_us - (r->age_us < now.mono_us ? r->age_us : 0);
-    const uint64_t left_ms =
-        r->timeout_ms < CORE_TIMEOUT_MS_MAX ? r->timeout_ms : CORE_TIMEOUT_MS_MAX;
-    a->due_us = a->sent_us + left_ms * 1000;
+    a->due_us = due_us_of(now, r);
     calls_open(c, a);
     i->used_us = now.mono_us;
     return a;
@@ -171,6 +177,9 @@ static void events_take(struct core *c, struct core_time now, struct attempt *a,
         deadline_set(c, a, a->due_us);
     }
     /* Its agent had adopted it, and has heard from its gateway since. */
+    if ((r->events & CALL_BEGUN) != 0 && a->due_us < due_us_of(now, r)) {
+        a->due_us = due_us_of(now, r);
+    }
     if (r->is_get && !a->is_get) {
         a->is_get = true;
         a->stream.output.offset = 0;
@@ -214,6 +223,7 @@ void routed_calls_record(struct core *c, struct core_time now, struct node *n,
     struct attempt *a = attempt_find(c, r->invocation);
     n->routed_us = now.mono_us;
     if (id_is_zero(r->invocation)) {
+        c->stats.stream_items += r->events == CALL_ITEMS ? r->count : 0;
         sum_take(c, now, r);
         return;
     }

@@ -63,6 +63,7 @@ class Routing(ClusterCase):
             finally:
                 os.kill(pid, signal.SIGCONT)
             await_routing(self.cluster, self.site)
+            wait_for(lambda: self.cluster.metric("skep_stream_items_total", self.cluster.elected()) > 0, "the leader counts the items")
         self.await_no_slot_in_use()
 
     def test_known_callers_are_served_without_any_scheduler_and_counted_afterwards(self):
