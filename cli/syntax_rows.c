@@ -124,7 +124,7 @@ static const struct verb_option common[] = {
 #define WHOLE_BACKLOG OPT("all", NULL, "With --function: do not stop after 1,000")
 #define EXERCISE_CHOICES OPT("function", "NAME", "Fail or slow this function, not the probe"),     \
     OPT("check", "COMMAND", "Run this command each second; exit code 0 is success (repeatable)"), \
-    OPT("except", "FUNCTION", "Do not judge this function (repeatable)"),                          \
+    OPT("except", "FUNCTION", "Do not evaluate this function (repeatable)"),                       \
     OPT("node", "NAME", "Use this node instead of the nodes that the file selects"),               \
     OPT("zone", "VALUE", "Use this value for the label that the file selects"),                    \
     OPT("share", "PERCENT", "Share of the attempts or nodes that the faults hit"),                 \

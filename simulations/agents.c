@@ -328,6 +328,9 @@ static void on_message(void *data, uint64_t handle, struct endpoint *peer, struc
             if (i != NULL) {
                 ledger_record(a->world, i->function)->stopped_us = world_now(a->world);
             }
+            if (i != NULL && strstr(m.stop.reason, "evicted for") != NULL) {
+                ledger_record(a->world, i->function)->displaced_us = world_now(a->world);
+            }
             if (i != NULL && strstr(m.stop.reason, "evicted for a function of") != NULL) {
                 ledger_record(a->world, i->function)->evicted_us = world_now(a->world);
             }

@@ -36,10 +36,11 @@ struct function_record {
     uint64_t changing_us;   /* it was replacing instances, or had one that drains or fails */
     uint64_t overbooked_us; /* it had a ready instance on a node whose CPU was overbooked */
     uint64_t sharing_us;    /* an instance was on a node whose CPU would not do if all worked */
-    uint64_t crowded_us;  /* an outdated instance could not be replaced in place, for lack of CPU */
-    uint64_t evicted_us;  /* fair sharing has stopped an instance for another function */
-    uint64_t stopped_us;  /* when a leader last told an instance to stop */
-    uint64_t progress_us; /* a new instance became ready, or an outdated one stopped */
+    uint64_t crowded_us; /* an outdated instance could not be replaced in place, for lack of CPU */
+    uint64_t evicted_us; /* fair sharing has stopped an instance for another function */
+    uint64_t displaced_us;          /* an instance was evicted for any reason */
+    uint64_t stopped_us;            /* when a leader last told an instance to stop */
+    uint64_t progress_us;           /* a new instance became ready, or an outdated one stopped */
     const struct agent *overbooked; /* the node of overbooked_us */
 };
 

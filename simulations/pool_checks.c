@@ -251,10 +251,12 @@ static void promise_check(struct world *w, const struct function *f, struct prom
         return;
     }
     const uint32_t nodes = nodes_with(w, f);
+    /* The instance has outlasted the machine, and a later burst has taken its place. */
+    const bool displaced = ledger_record(w, f)->displaced_us > p->due_us - PLACING_S * SECOND_US;
     if (is_healthy(w) && nodes < p->nodes) {
         VIOLATE(w, "the removal of %s leaves %s on %u of %u nodes, despite its spread", p->machine,
                 f->name, nodes, p->nodes);
-    } else if (is_healthy(w) && nodes == 0 && world_now(w) < p->idle_us) {
+    } else if (is_healthy(w) && nodes == 0 && world_now(w) < p->idle_us && !displaced) {
         VIOLATE(w, "the removal of %s leaves %s no instance, within its scaling.idle", p->machine,
                 f->name);
     }

@@ -206,7 +206,8 @@ void core_gateways_heartbeat(struct agent_core *c, uint64_t now_us)
         (void)c->env.send(c->env.data, p->handle, &m);
         const bool behind = is_behind(c, now_us, p) && agent_core_has_lease(c, now_us);
         for (struct core_attempt *a = behind ? c->attempts : NULL; a != NULL; a = a->hh.next) {
-            if (a->origin == p->handle && a->stream != NULL) {
+            /* A later call has shown a current permit. */
+            if (a->origin == p->handle && a->stream != NULL && a->begun_us <= p->rights_due_us) {
                 core_attempt_abort(
                     c, now_us, a, STATUS_UNKNOWN,
                     "the stream was ended: rights have changed, and its gateway reaches no leader");

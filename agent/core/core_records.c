@@ -69,7 +69,8 @@ static void sum_add(struct core_records *all, const struct call_record *r, uint3
     (void)snprintf(like.key.user, sizeof like.key.user, "%s", event == CALL_TRIED ? r->user : "");
     HASH_FIND(hh, all->sums, &like.key, sizeof like.key, s);
     if (s == NULL && HASH_COUNT(all->sums) >= SUMS_MAX && event == CALL_TRIED) {
-        (void)strncpy(like.key.user, "unknown", sizeof like.key.user);
+        memset(like.key.user, 0, sizeof like.key.user);
+        memcpy(like.key.user, "unknown", sizeof "unknown");
         HASH_FIND(hh, all->sums, &like.key, sizeof like.key, s);
     }
     if (s == NULL) {
@@ -234,7 +235,8 @@ void core_records_resume(struct agent_core *c, uint64_t now_us)
         c->records->has_gap = false;
     }
     for (struct core_attempt *a = c->attempts; a != NULL; a = a->hh.next) {
-        if (a->routed && a->verdict == STATUS_OK) {
+        /* An adopted call is recorded when its gateway has said whether it is a connection. */
+        if (a->routed && !a->handed && a->verdict == STATUS_OK) {
             (void)core_record(c, now_us, a,
                               CALL_BEGUN | (a->head_us != 0 ? CALL_STREAMS : 0) |
                                   (a->lifted_ms != 0 ? CALL_LASTS : 0));

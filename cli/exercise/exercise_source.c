@@ -122,11 +122,12 @@ static struct status function_set(struct exercise *e, const char *given, struct 
         others += !step_hits_function(s) && s->fault != STEP_WAIT;
     }
     if (hits == 0 || others > 0) {
-        return hits == 0 ? unused(e, "--function",
-                                  "a function as its target; every function with traffic is judged "
-                                  "without this option",
-                                  msg)
-                         : status_ok();
+        return hits == 0
+                   ? unused(e, "--function",
+                            "a function as its target; every function with traffic is evaluated "
+                            "without this option",
+                            msg)
+                   : status_ok();
     }
     e->load.spawns_milli = e->load.calls_milli = e->load.web_milli = 0;
     e->abort.silent_ms.set = false;

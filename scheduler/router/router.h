@@ -57,6 +57,8 @@ bool router_is_hurried(const struct router *r, struct router_time now);
 bool router_is_on(const struct router *r);
 /* Whether it would serve warm functions now although no leader is heard. */
 bool router_serves_offline(const struct router *r, struct router_time now);
+/* The same, unless a node has heard of a change of rights that this gateway has missed. */
+bool router_is_healthy_offline(const struct router *r, struct router_time now);
 
 /* ---- Calls ---- */
 

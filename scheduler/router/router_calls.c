@@ -377,6 +377,7 @@ static void refusal_take(struct router *r, struct router_time now, struct router
 {
     struct router_place *p = place_of(c);
     if (result->code == STATUS_CONFLICT && !c->assigned) {
+        r->is_outdated = true;
         c->permit->index = 0; /* The agent knows of a change of rights. */
     } else if (p != NULL) {
         p->refused_us = now.mono_us + (result->code == STATUS_LIMIT ? FULL_US : AVOIDED_US);

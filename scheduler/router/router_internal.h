@@ -109,6 +109,7 @@ struct router {
     uint64_t renewing_us, renewing_session;
     struct router_link *links, *links_by_boot, *gone;
     struct router_call *sent; /* by ID */
+    bool is_outdated;         /* since the last news, an agent has refused a permit */
     bool has_broken;          /* some of them are */
 };
 

@@ -33,6 +33,11 @@ bool router_serves_offline(const struct router *r, struct router_time now)
            now.mono_us - r->heard_us < r->offline_ms * MS_US;
 }
 
+bool router_is_healthy_offline(const struct router *r, struct router_time now)
+{
+    return router_serves_offline(r, now) && !r->is_outdated;
+}
+
 bool router_is_hurried(const struct router *r, struct router_time now)
 {
     return r->busy != NULL && !router_has_leader(r, now);
@@ -115,6 +120,7 @@ static void news_take(struct router *r, struct router_time now, const struct mes
             f->term = 0;
         }
     }
+    r->is_outdated = false;
     r->term = m->term;
     r->leader_session = m->router_news.session;
     r->rights_index = m->router_news.rights_index;

@@ -465,7 +465,17 @@ static bool keeps_rights(enum command_type type)
                                                     [COMMAND_FUNCTION_SCALE] = true,
                                                     [COMMAND_EXERCISE] = true,
                                                     [COMMAND_VULN_REPORT] = true,
-                                                    [COMMAND_IMAGE_GC] = true};
+                                                    [COMMAND_IMAGE_GC] = true,
+                                                    [COMMAND_IMAGE_PUT] = true,
+                                                    [COMMAND_IMAGE_DELETE] = true,
+                                                    [COMMAND_SECRET_PUT] = true,
+                                                    [COMMAND_SECRET_DELETE] = true,
+                                                    [COMMAND_NODE_LABEL] = true,
+                                                    [COMMAND_POOL_PUT] = true,
+                                                    [COMMAND_POOL_CHANGE] = true,
+                                                    [COMMAND_VULN_SCAN] = true,
+                                                    [COMMAND_TOKEN_CREATE] = true,
+                                                    [COMMAND_SCHEDULER_PUT] = true};
     return keeps[type];
 }
 

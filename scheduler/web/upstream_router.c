@@ -394,7 +394,7 @@ void upstream_expect(struct upstream *u, const char *function)
 
 bool upstream_serves_offline(const struct upstream *u)
 {
-    return u->router != NULL && router_serves_offline(u->router->router, now_of(u->router));
+    return u->router != NULL && router_is_healthy_offline(u->router->router, now_of(u->router));
 }
 
 bool upstream_permits(const struct upstream *u, const char *credential, const char *function)

@@ -3,6 +3,7 @@
 
 import itertools
 import os
+import pathlib
 import signal
 import time
 import unittest
@@ -11,7 +12,14 @@ from cluster import ClusterCase, wait_for
 from continuity import Clients, await_routing, deploy
 
 ROUNDS, OUTAGE_SECONDS, RESTARTS, STREAMS = 20, 120, 5, 100
+REVOCATION_SECONDS = 3
 SCHEDULERS = ("s1", "s2", "s3")
+CUT = """exercise: cut
+why: The gateway reaches no scheduler.
+steps: [{fault: net.cut, on: schedulers, from: web, for: 15s}]
+guards: {schedulers_left: any}
+criteria: {healthy: 30s}
+"""
 
 
 class Routing(ClusterCase):
@@ -48,7 +56,7 @@ class Routing(ClusterCase):
             pid = self.cluster.pid(self.cluster.elected())
             os.kill(pid, signal.SIGSTOP)
             try:
-                time.sleep(seconds)
+                time.sleep(seconds)  # lint: allow sleep-in-test: the fault lasts
                 self.progress()
             finally:
                 os.kill(pid, signal.SIGCONT)
@@ -63,11 +71,25 @@ class Routing(ClusterCase):
             self.cluster.restart(name)
             self.progress()
 
+    def test_a_revoked_token_fails_at_a_gateway_that_is_cut_off(self):
+        private = deploy(self.cluster, "team/private", login="token")
+        token = {"Authorization": "Bearer " + self.cluster.rows("token", "create", "cut", "--role", "invoker", "--in", "team")[0]["token"]}
+        await_routing(self.cluster, private, **token)
+        self.doCleanups()  # A change of rights ends all calls through such a gateway.
+        path = pathlib.Path(self.cluster.folder, "cut.yaml")
+        path.write_text(CUT)
+        with self.cluster.start_skep("exercise", "run", path, "--yes", "--out", self.cluster.folder):
+            wait_for(lambda: "scheduler lost" in self.cluster.log("w1"), "the gateway is cut off")
+            self.assertEqual(private.request("GET", "/", **token).status, 200)
+            self.cluster.skep("token", "revoke", "cut", "--in", "team")
+            time.sleep(REVOCATION_SECONDS)  # lint: allow sleep-in-test: the promised time passes
+            self.assertIn(private.request("GET", "/", **token).status, (401, 503))
+
     def test_no_scheduler(self):
         for name in SCHEDULERS:
             self.cluster.kill(name)
         before = sum(clients.counts["short"] for clients in self.clients)
-        time.sleep(OUTAGE_SECONDS)
+        time.sleep(OUTAGE_SECONDS)  # lint: allow sleep-in-test: the fault lasts
         served = sum(clients.counts["short"] for clients in self.clients) - before
         for name in SCHEDULERS:
             self.cluster.restart(name)

@@ -25,7 +25,7 @@ TEXT_ENDINGS = (".c", ".h", ".py", ".sh", ".cmake", ".md", ".txt", ".yaml", ".ym
 CODE_ENDINGS = (".c", ".h", ".py", ".sh", ".cmake", ".proto", ".js", ".mjs", ".css", ".html")
 
 C_FILES = re.compile(r"\.[ch]$")
-CORE = re.compile(r"^(scheduler/(core|state|placement)|agent/core)/.*\.[ch]$")
+CORE = re.compile(r"^(scheduler/(core|state|placement|router)|agent/core)/.*\.[ch]$")
 TESTS = re.compile(r"^tests/.*\.[ch]$")
 NO_C = re.compile(r"(?!)")
 # Programs that tests run inside a cell or an instance: being slow is what they are for.

@@ -75,6 +75,7 @@ int main(void)
     }
     for (;;) {
         pthread_t thread;
+        /* lint: allow malloc: the probe is a function, and links nothing of common/. */
         int *fd = malloc(sizeof *fd);
         if (fd == NULL || (*fd = accept(listener, NULL, NULL)) < 0 ||
             pthread_create(&thread, &small, serve, fd) != 0) {

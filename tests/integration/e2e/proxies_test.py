@@ -210,8 +210,8 @@ class Proxies(ClusterCase):
 
     def test_without_a_scheduler_and_without_offline_service_the_health_checks_fail(self):
         self.cluster.skep("setting", "set", "calls.offline_for", "1s")
-        self.addCleanup(self.cluster.skep, "setting", "unset", "calls.offline_for")
-        time.sleep(0.5)  # The gateways hear of it within 0.1 s.
+        self.addCleanup(self.cluster.skep, "setting", "set", "calls.offline_for", "")
+        time.sleep(0.5)  # lint: allow sleep-in-test: nothing shows that the gateways have heard of it, which takes 0.1 s
         self.cluster.kill("s1")
         wait_for(lambda: all(self.haproxy_sees(name) == "DOWN" for name in self.gateways), "HAProxy takes both gateways out")
         self.assertEqual([api.receive(api.send("GET", "/healthz"), "", "").status for api in self.apis.values()], [503, 503])

@@ -765,10 +765,7 @@ class FilesOfVersionSixteen(FilesOfVersionFifteen):
     """The function's binding also names its revision, and calls.offline_for is set."""
 
     VERSION = 16
-
-    def is_whole(self, interval):
-        super().is_whole(interval)
-        self.assertIn("20m", [row["value"] for row in self.rows("setting", "list") if row["key"] == "calls.offline_for"])
+    SETTINGS = (*FilesOfVersionFifteen.SETTINGS, ("calls.offline_for", "20m"))
 
 
 class FromVersionTwelve(Files):

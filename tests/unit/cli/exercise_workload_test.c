@@ -152,7 +152,8 @@ static void a_check_that_fails_or_hangs_fails_the_guard(void **state)
         {LIMITS "checks: {a: {run: [test, 'a b', =, 'a b']}}", "succeed"}};
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         begin(cases[i][0]);
-        checks_guard(&t, &(atomic_bool){false});
+        static atomic_bool never;
+        checks_guard(&t, &never);
         assert_non_null(strstr(t.guards[0].value, cases[i][1]));
         assert_int_equal(t.guards[0].ok, strcmp(cases[i][1], "succeed") == 0);
     }

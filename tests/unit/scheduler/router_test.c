@@ -1,0 +1,377 @@
+/* The router alone. The simulator runs it with the leader and the agents. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "common/mem.h"
+#include "common/runner/item_kind.h"
+#include "proto/routed.h"
+#include "scheduler/router/router.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#define STREAM_HEAD "HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\n\r\n"
+
+enum { LINK = 1, BOOT = 7, INDEX = 10, OFFLINE_MS = 20000, TIMEOUT_MS = 60000, HOUR_MS = 3600000 };
+
+struct bench {
+    struct router *router;
+    struct router_time now;
+    struct router_call *call;
+    struct id128 invocation;
+    struct stream_handover handover;
+    uint64_t random, rights_index;
+    bool has_leader;
+    char text[1024];
+};
+
+static const struct digest token = {{1}};
+static const struct identity node = {.role = ROLE_AGENT, .name = {"n1"}};
+static struct route_instance place = {.instance = {1, 1}, .boot = BOOT, .key = 9};
+
+static void note(struct bench *b, const char *word)
+{
+    const size_t used = strlen(b->text);
+    (void)snprintf(b->text + used, sizeof b->text - used, "%s%s", used > 0 ? " " : "", word);
+}
+
+static void expect(struct bench *b, const char *words)
+{
+    assert_string_equal(b->text, words);
+    b->text[0] = '\0';
+}
+
+static bool env_send(void *data, uint64_t link, const char *function, const struct message *m)
+{
+    struct bench *b = data;
+    (void)link;
+    (void)function;
+    if (m->type != MESSAGE_INVOKE) {
+        note(b, message_type_name(m->type));
+    } else if (m->invoke.resumes) {
+        b->handover = m->invoke.streamed[0];
+        note(b, "resume");
+    } else {
+        b->invocation = m->invoke.invocation;
+        note(b, m->invoke.assigned ? "invoke" : "try");
+    }
+    return true;
+}
+
+static bool env_is_queued(void *data, uint64_t link)
+{
+    (void)data;
+    (void)link;
+    return false;
+}
+
+static void env_ask(void *data, void *owner, const struct call *call)
+{
+    (void)owner;
+    assert_int_equal(call->payload.size, 0);
+    note(data, "ask");
+}
+
+static void env_withdraw(void *data, void *owner)
+{
+    (void)owner;
+    note(data, "withdraw");
+}
+
+static void env_relay(void *data, void *owner, const struct call *call, unsigned retries)
+{
+    (void)owner;
+    (void)retries;
+    assert_false(id_is_zero(call->claims));
+    ((struct bench *)data)->call = NULL;
+    note(data, "relay");
+}
+
+static void env_deliver(void *data, void *owner, const struct message *m)
+{
+    struct bench *b = data;
+    (void)owner;
+    b->call = m->type == MESSAGE_CALL_REPLY ? NULL : b->call;
+    note(b, m->type == MESSAGE_CALL_REPLY ? status_name(status_from_wire(m->call_reply.code))
+                                          : "delivered");
+}
+
+static bool env_permits_get(void *data, const struct message *m)
+{
+    (void)data;
+    return m->permits_get.keys_count > 0;
+}
+
+static uint64_t env_random(void *data)
+{
+    return ++((struct bench *)data)->random;
+}
+
+static void pass(struct bench *b, uint64_t ms)
+{
+    for (uint64_t k = 0; k < ms / ROUTER_TICK_MS; k++) {
+        b->now.mono_us += UINT64_C(1000) * ROUTER_TICK_MS;
+        if (b->has_leader) {
+            router_leader_receive(
+                b->router, b->now,
+                &(struct message){.type = MESSAGE_ROUTER_NEWS,
+                                  .term = 1,
+                                  .router_news = {b->rights_index, OFFLINE_MS, 1}});
+        }
+        router_tick(b->router, b->now);
+    }
+}
+
+static void route(struct bench *b, bool open)
+{
+    const struct route_update r = {.function = "f",
+                                   .open = open,
+                                   .slots = 1,
+                                   .timeout_ms = TIMEOUT_MS,
+                                   .instances = &place,
+                                   .instances_count = 1};
+    router_leader_receive(
+        b->router, b->now,
+        &(struct message){.type = MESSAGE_ROUTE_UPDATE, .term = 1, .route_update = r});
+}
+
+static void start(struct bench *b, uint32_t timeout_ms)
+{
+    const struct call call = {.function = "f",
+                              .kind = ITEM_KIND_HTTP,
+                              .stream = STREAM_ALL,
+                              .timeout_ms = timeout_ms,
+                              .payload = bytes_of("GET / ", 6)};
+    b->call = router_call_start(
+        b->router, b->now, &(struct router_request){.token = token, .call = &call, .owner = b});
+}
+
+static void grant(struct bench *b)
+{
+    struct invoke v = {.invocation = {2, ++b->random},
+                       .attempt = 1,
+                       .instance = place.instance,
+                       .timeout_ms = TIMEOUT_MS,
+                       .assigned = true};
+    struct permit p = {.index = b->rights_index, .valid_ms = HOUR_MS, .user = "user/ci"};
+    router_call_answer(
+        b->router, b->now, b->call,
+        &(struct message){.type = MESSAGE_SLOT_GRANT,
+                          .slot_grant = {.place = &place, .invoke = &v, .permit = &p}});
+}
+
+static void result(struct bench *b, enum status_code code)
+{
+    router_link_receive(
+        b->router, b->now, LINK,
+        &(struct message){.type = MESSAGE_RESULT,
+                          .result = {.invocation = b->invocation, .code = code, .message = ""}});
+}
+
+static struct message items_of(const struct bench *b, uint64_t offset)
+{
+    static struct stream_item item;
+    item.data = bytes_of(STREAM_HEAD, strlen(STREAM_HEAD));
+    return (struct message){
+        .type = MESSAGE_ITEMS,
+        .items = {.invocation = b->invocation, .offset = offset, .items = &item, .items_count = 1}};
+}
+
+static void stream_open(struct bench *b)
+{
+    start(b, 0);
+    const struct message head = items_of(b, 0);
+    router_link_receive(b->router, b->now, LINK, &head);
+    expect(b, "try delivered");
+}
+
+/* The token has made a call, and the route is open. */
+static int setup(void **state)
+{
+    struct bench *b = *state = mem_must(mem_zalloc(1, sizeof *b));
+    *b = (struct bench){.now = {.mono_us = HOUR_MS}, .rights_index = INDEX, .has_leader = true};
+    b->router =
+        router_new(&(struct router_env){b, env_send, env_is_queued, env_ask, env_withdraw,
+                                        env_relay, env_deliver, env_permits_get, env_random});
+    pass(b, ROUTER_TICK_MS);
+    router_link_open(b->router, b->now, LINK, &node, BOOT);
+    start(b, 0);
+    grant(b);
+    result(b, STATUS_OK);
+    route(b, true);
+    expect(b, "ask invoke OK");
+    return 0;
+}
+
+static int teardown(void **state)
+{
+    struct bench *b = *state;
+    if (b->call != NULL) {
+        router_call_cancel(b->router, b->call);
+    }
+    router_free(b->router);
+    mem_free(b);
+    return 0;
+}
+
+static void a_refused_try_asks(void **state)
+{
+    start(*state, 0);
+    result(*state, STATUS_LIMIT);
+    grant(*state);
+    result(*state, STATUS_OK);
+    expect(*state, "try ask invoke OK");
+}
+
+static void a_closed_route_is_tried_once_the_leader_is_silent(void **state)
+{
+    struct bench *b = *state;
+    route(b, false);
+    start(b, 0);
+    pass(b, 1000);
+    expect(b, "ask");
+    b->has_leader = false;
+    pass(b, 600);
+    expect(b, "try withdraw");
+}
+
+static void a_change_of_rights_ends_the_tries(void **state)
+{
+    struct bench *b = *state;
+    b->rights_index++;
+    pass(b, ROUTER_TICK_MS);
+    b->has_leader = false;
+    start(b, 0);
+    pass(b, 5000);
+    expect(b, "ask");
+}
+
+static void a_gateway_whose_permits_are_refused_is_not_healthy(void **state)
+{
+    struct bench *b = *state;
+    b->has_leader = false;
+    pass(b, 1000);
+    assert_true(router_is_healthy_offline(b->router, b->now));
+    start(b, 0);
+    result(b, STATUS_CONFLICT);
+    pass(b, 1000);
+    expect(b, "try ask");
+    assert_false(router_is_healthy_offline(b->router, b->now));
+}
+
+static void nothing_starts_and_streams_end_after_offline_for(void **state)
+{
+    struct bench *b = *state;
+    b->has_leader = false;
+    pass(b, OFFLINE_MS - 1000);
+    assert_true(router_serves_offline(b->router, b->now));
+    stream_open(b);
+    pass(b, 1000);
+    expect(b, "cancel UNKNOWN");
+    assert_false(router_serves_offline(b->router, b->now));
+    start(b, 0);
+    expect(b, "ask");
+}
+
+static void a_denied_permit_ends_its_stream(void **state)
+{
+    struct bench *b = *state;
+    struct permit denied = {.index = INDEX + 1, .user = ""};
+    stream_open(b);
+    b->rights_index++;
+    pass(b, ROUTER_TICK_MS);
+    router_permits_answer(b->router, b->now,
+                          &(struct message){.type = MESSAGE_PERMITS, .permits = {&denied, 1}});
+    pass(b, 6000);
+    expect(b, "cancel DENIED");
+}
+
+static void a_late_call_does_not_start(void **state)
+{
+    struct bench *b = *state;
+    route(b, false);
+    b->has_leader = false;
+    start(b, 300);
+    pass(b, 1000);
+    expect(b, "ask withdraw TIMEOUT");
+}
+
+static void a_silent_agent_times_a_call_out_but_not_an_event_stream(void **state)
+{
+    struct bench *b = *state;
+    start(b, 0);
+    pass(b, TIMEOUT_MS + 7000);
+    expect(b, "try cancel TIMEOUT");
+    start(b, 0); /* Once a minute, a call passes the leader. */
+    grant(b);
+    result(b, STATUS_OK);
+    expect(b, "ask invoke OK");
+    stream_open(b);
+    pass(b, UINT64_C(2) * TIMEOUT_MS);
+    expect(b, "");
+}
+
+static void the_leader_relays_without_a_link(void **state)
+{
+    struct bench *b = *state;
+    router_link_close(b->router, b->now, LINK, false);
+    start(b, 0);
+    grant(b);
+    expect(b, "ask relay");
+}
+
+static void a_gap_fails_a_stream_and_its_later_items_are_canceled_again(void **state)
+{
+    struct bench *b = *state;
+    stream_open(b);
+    const struct message m = items_of(b, 1);
+    router_link_receive(b->router, b->now, LINK, &m);
+    expect(b, "cancel UNKNOWN");
+    router_link_receive(b->router, b->now, LINK, &m);
+    expect(b, "cancel");
+}
+
+static void input_waits_for_the_next_agent(void **state)
+{
+    struct bench *b = *state;
+    const uint64_t cost = item_cost(strlen(STREAM_HEAD));
+    stream_open(b);
+    const struct message first = items_of(b, 0), second = items_of(b, cost);
+    router_call_tell(b->router, b->call, &first);
+    router_link_receive(b->router, b->now, LINK,
+                        &(struct message){.type = MESSAGE_HEARTBEAT, .heartbeat.stopping = true});
+    router_call_tell(b->router, b->call, &second);
+    router_link_close(b->router, b->now, LINK, false);
+    pass(b, ROUTED_RESUME_MS - 1000);
+    expect(b, "items reply");
+    router_link_open(b->router, b->now, LINK + 1, &node, BOOT + 1);
+    expect(b, "resume items credit");
+    assert_int_equal(b->handover.input_offset, cost);
+    assert_int_equal(b->handover.output_offset, cost);
+    assert_true(b->handover.lasts);
+    router_link_close(b->router, b->now, LINK + 1, false);
+    expect(b, "UNKNOWN");
+}
+
+int main(void)
+{
+#define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
+    const struct CMUnitTest tests[] = {
+        TEST(a_refused_try_asks),
+        TEST(a_closed_route_is_tried_once_the_leader_is_silent),
+        TEST(a_change_of_rights_ends_the_tries),
+        TEST(a_gateway_whose_permits_are_refused_is_not_healthy),
+        TEST(nothing_starts_and_streams_end_after_offline_for),
+        TEST(a_denied_permit_ends_its_stream),
+        TEST(a_late_call_does_not_start),
+        TEST(a_silent_agent_times_a_call_out_but_not_an_event_stream),
+        TEST(the_leader_relays_without_a_link),
+        TEST(a_gap_fails_a_stream_and_its_later_items_are_canceled_again),
+        TEST(input_waits_for_the_next_agent),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
