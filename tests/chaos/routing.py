@@ -71,20 +71,6 @@ class Routing(ClusterCase):
             self.cluster.restart(name)
             self.progress()
 
-    def test_a_revoked_token_fails_at_a_gateway_that_is_cut_off(self):
-        private = deploy(self.cluster, "team/private", login="token")
-        token = {"Authorization": "Bearer " + self.cluster.rows("token", "create", "cut", "--role", "invoker", "--in", "team")[0]["token"]}
-        await_routing(self.cluster, private, **token)
-        self.doCleanups()  # A change of rights ends all calls through such a gateway.
-        path = pathlib.Path(self.cluster.folder, "cut.yaml")
-        path.write_text(CUT)
-        with self.cluster.start_skep("exercise", "run", path, "--yes", "--out", self.cluster.folder):
-            wait_for(lambda: "scheduler lost" in self.cluster.log("w1"), "the gateway is cut off")
-            self.assertEqual(private.request("GET", "/", **token).status, 200)
-            self.cluster.skep("token", "revoke", "cut", "--in", "team")
-            time.sleep(REVOCATION_SECONDS)  # lint: allow sleep-in-test: the promised time passes
-            self.assertIn(private.request("GET", "/", **token).status, (401, 503))
-
     def test_no_scheduler(self):
         for name in SCHEDULERS:
             self.cluster.kill(name)
@@ -95,6 +81,26 @@ class Routing(ClusterCase):
             self.cluster.restart(name)
         wait_for(lambda: self.cluster.metric("skep_calls_tried_total", self.cluster.elected()) >= served, f"the leader counts {served} requests")
         self.progress()
+
+
+class CutOff(ClusterCase):
+    """A cluster of its own: after an exercise, skep dev restarts each daemon that exits, so no outage would last."""
+
+    SCHEDULERS, AGENTS = 3, 1
+
+    def test_a_revoked_token_fails_at_a_gateway_that_is_cut_off(self):
+        self.cluster.skep("namespace", "create", "team")
+        private = deploy(self.cluster, "team/private", login="token")
+        token = {"Authorization": "Bearer " + self.cluster.rows("token", "create", "cut", "--role", "invoker", "--in", "team")[0]["token"]}
+        await_routing(self.cluster, private, **token)
+        path = pathlib.Path(self.cluster.folder, "cut.yaml")
+        path.write_text(CUT)
+        with self.cluster.start_skep("exercise", "run", path, "--yes", "--out", self.cluster.folder):
+            wait_for(lambda: "scheduler lost" in self.cluster.log("w1"), "the gateway is cut off")
+            self.assertEqual(private.request("GET", "/", **token).status, 200)
+            self.cluster.skep("token", "revoke", "cut", "--in", "team")
+            time.sleep(REVOCATION_SECONDS)  # lint: allow sleep-in-test: the promised time passes
+            self.assertIn(private.request("GET", "/", **token).status, (401, 503))
 
 
 if __name__ == "__main__":

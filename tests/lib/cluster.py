@@ -574,6 +574,7 @@ class Cluster:
         """Starts a daemon that has ended from its configuration, known to skep dev stop."""
         rows = self._state()
         row = next(r for r in rows if r[1] == name)
+        assert not pid_alive(int(row[2])) or _started(int(row[2])) != row[3], f"{name} is running: did the supervisor restart it?"
         row[2] = str(self.spawn_daemon(row[0], name))
         row[3] = _started(int(row[2]))
         with open(os.path.join(self.data, "dev.state"), "w", encoding="ascii") as f:
