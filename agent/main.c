@@ -5,6 +5,7 @@
  *     skep-agent stop-instances --data DIR     ends what a stopped agent left running
  *     skep-agent walls [--config FILE]         shows which walls of cells this machine can build
  *     skep-agent check [--config FILE]         runs the checks of `skep host check`; prints JSON
+ *     skep-agent firewall                      fails if the host's firewall drops cells' packets
  *
  * Exit codes: 0 done, 1 failed, 2 usage. */
 #include "agent/agent.h"
@@ -13,6 +14,7 @@
 #include "agent/artifact/vault.h"
 #include "agent/check/check_cell.h"
 #include "agent/check/host_check.h"
+#include "agent/egress/firewall.h"
 #include "agent/instance/instance_table.h"
 #include "agent/isolation/bait.h"
 #include "agent/isolation/walls_check.h"
@@ -73,6 +75,7 @@ static int usage(const char *what)
         "       skep-agent join --token-file FILE [--name NAME] --data DIR --config-out FILE\n"
         "       skep-agent stop-instances --data DIR | --config FILE\n"
         "       skep-agent walls [--config FILE]\n"
+        "       skep-agent firewall\n"
         "       skep-agent check [--config FILE] [--quick] [--timeout-ms N]\n",
         what);
     return EXIT_USAGE;
@@ -454,6 +457,19 @@ static int main_walls(const struct options *o)
     return all ? EXIT_DONE : EXIT_FAILED;
 }
 
+static int main_firewall(const struct options *o)
+{
+    (void)o;
+    struct firewall_block block;
+    firewall_look(&block);
+    if (block.what[0] == '\0') {
+        return EXIT_DONE;
+    }
+    (void)printf("%s, so functions cannot use egress. Run on this host: %s\n", block.what,
+                 block.fix);
+    return EXIT_FAILED;
+}
+
 /* Exits with 0 whenever it prints a report. */
 static int run_check(const struct options *o, const struct agent_config *config)
 {
@@ -502,7 +518,7 @@ static const struct {
     int (*main)(const struct options *o);
 } verbs[] = {
     {"run", main_run},     {"join", main_join},   {"stop-instances", main_stop_instances},
-    {"walls", main_walls}, {"check", main_check},
+    {"walls", main_walls}, {"check", main_check}, {"firewall", main_firewall},
 };
 
 static int dispatch(poptContext context, const struct options *o)

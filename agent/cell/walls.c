@@ -55,7 +55,8 @@ struct builder {
     int sentry_fd;
     int order_fd;
     int ruleset_fd; /* of Landlock, until it binds */
-    char *program;  /* that SEARCH has found; NULL without that step */
+    bool has_landlock;
+    char *program; /* that SEARCH has found; NULL without that step */
 };
 
 /* Every step answers 0 or an errno. */
@@ -482,7 +483,8 @@ static int do_LANDLOCK_WRITE(struct builder *b, const struct step *s)
 static int do_LANDLOCK(struct builder *b, const struct step *s)
 {
     (void)s;
-    return landlock_enter(b->ruleset_fd) ? 0 : errno;
+    b->has_landlock = landlock_enter(b->ruleset_fd);
+    return b->has_landlock ? 0 : errno;
 }
 
 /* Python finds its library and its virtual environment by argv[0]. */
@@ -495,7 +497,8 @@ static int do_SEARCH(struct builder *b, const struct step *s)
 
 /* From here on every call that names something waits for the sentry; what is left to do until the
  * exec is native. A call that the sentry has begun ends before a signal is taken, so that none is
- * done twice. */
+ * done twice. A kernel without that promise needs sentry/interruptible.c, which relies on
+ * Landlock. */
 static int do_FILTER(struct builder *b, const struct step *s)
 {
     const struct filter *f =
@@ -524,6 +527,11 @@ static int do_FILTER(struct builder *b, const struct step *s)
     }
     unsigned long flags = SECCOMP_FILTER_FLAG_NEW_LISTENER | SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV;
     int listener = (int)syscall(SYS_seccomp, SECCOMP_SET_MODE_FILTER, flags, &program);
+    if (listener < 0 && errno == EINVAL && b->has_landlock) {
+        cell.interruptible = true;
+        listener = (int)syscall(SYS_seccomp, SECCOMP_SET_MODE_FILTER,
+                                SECCOMP_FILTER_FLAG_NEW_LISTENER, &program);
+    }
     if (listener < 0) {
         return errno;
     }

@@ -8,7 +8,7 @@ skep_library(agent_check
     host_image.c
     host_rig.c
     self_check.c
-  LINK agent_instance agent_artifact agent_gpu agent_cell skep_function_files skep_config skep_proto PkgConfig::jansson PkgConfig::libuv
+  LINK agent_instance agent_egress agent_artifact agent_gpu agent_cell skep_function_files skep_config skep_proto PkgConfig::jansson PkgConfig::libuv
     ${CMAKE_DL_LIBS})
 
 add_subdirectory(program)

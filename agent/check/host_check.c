@@ -3,12 +3,14 @@
 #include "agent/artifact/ephemeral_fs.h"
 #include "agent/check/host_gpus.h"
 #include "agent/check/host_image.h"
-#include "agent/runners/runner_args.h"
+#include "agent/egress/firewall.h"
 #include "common/cleanup.h"
+#include "common/host_programs.h"
 #include "common/mem.h"
 
 #include <sched.h>
 #include <sys/mount.h>
+#include <unistd.h>
 
 static bool cell_check(struct host_rig *rig)
 {
@@ -38,14 +40,16 @@ static bool snapshot_check(struct host_rig *rig)
 
 static void python_check(struct host_rig *rig)
 {
-    static const char *const argv[] = {
-        RUNNER_PYTHON, "-ISc",
+    char python[HOST_PYTHON_BYTES];
+    const char *const argv[] = {
+        host_python(python), "-ISc",
         "import sys; print('Python', sys.version.split()[0]); sys.exit(sys.version_info < (3, 10))",
         NULL};
     struct check_result r;
     host_rig_program(rig, argv, NULL, NULL, &r);
-    check_result_suggest(&r, "install Python 3.10 or later as " RUNNER_PYTHON
-                             ", or give Python functions an image");
+    check_result_suggest(&r,
+                         "install Python 3.10 or later as /usr/bin/python3 or /usr/bin/python3.N"
+                         ", or give Python functions an image");
     host_rig_report(rig, "python", "", HOST_WARNING, &r);
 }
 
@@ -58,6 +62,21 @@ static void fscrypt_check(struct host_rig *rig)
     check_result_set(&r, made, made ? "an agent can encrypt code and images" : msg.text);
     check_result_suggest(&r, "keep the agent's data directory on an encrypted disk");
     host_rig_report(rig, "fscrypt", "", HOST_WARNING, &r);
+}
+
+static void firewall_check(struct host_rig *rig)
+{
+    struct firewall_block block;
+    struct check_result r = {.passed = false};
+    if (geteuid() != 0 || rig->options->config->network.off) {
+        return;
+    }
+    firewall_look(&block);
+    const bool passes = block.what[0] == '\0';
+    check_result_set(&r, passes,
+                     passes ? "no nftables chain drops the packets of cells" : block.what);
+    check_result_suggest(&r, block.fix);
+    host_rig_report(rig, "firewall", "", HOST_WARNING, &r);
 }
 
 static void checks_run(struct host_rig *rig, json_t *report)
@@ -75,6 +94,7 @@ static void checks_run(struct host_rig *rig, json_t *report)
     }
     python_check(rig);
     fscrypt_check(rig);
+    firewall_check(rig);
     (void)json_object_set_new(report, "gpu", host_gpus_check(rig, can));
     host_image_unmount(rig);
 }

@@ -3,6 +3,7 @@
 #include "agent/artifact/image_file.h"
 #include "agent/check/program/check_program.h"
 #include "common/folders.h"
+#include "common/host_programs.h"
 
 #include <dlfcn.h>
 #include <gnu/lib-names.h>
@@ -54,8 +55,10 @@ static void image_mount(struct host_rig *rig, struct check_result *r)
         check_result_suggest(r, "set TMPDIR to a directory with free space");
         return;
     }
-    host_rig_program(rig, (const char *[]){"mkfs.erofs", "--quiet", "-x-1", file, root, NULL}, NULL,
-                     NULL, r);
+    char own[PATH_MAX];
+    host_rig_program(rig,
+                     (const char *[]){host_mkfs_erofs(own), "--quiet", "-x-1", file, root, NULL},
+                     NULL, NULL, r);
     check_result_suggest(r, "install erofs-utils");
     if (r->passed && (!status_is_ok(image_file_able(&msg)) ||
                       !status_is_ok(image_file_mount(rig->directory, &image_name, &msg)))) {

@@ -1,5 +1,5 @@
 # Networks of instances: namespaces, veth pairs, nftables. Blocking work off the loop; the rules' text is pure.
-pkg_check_modules(libnftables REQUIRED IMPORTED_TARGET libnftables)
+pkg_check_modules(libnftables REQUIRED libnftables) # for its header; the agent loads it on demand
 pkg_check_modules(libmnl REQUIRED IMPORTED_TARGET libmnl)
 skep_library(agent_egress
   SOURCES
@@ -8,6 +8,7 @@ skep_library(agent_egress
     egress_host.c
     egress_network.c
     egress_rules.c
+    firewall.c
     forwarding.c
     nameserver.c
     netns.c
@@ -15,5 +16,5 @@ skep_library(agent_egress
     nft_watch.c
     rtnl.c
     shield.c
-  LINK skep_config skep_common PkgConfig::libuv PkgConfig::jansson PkgConfig::libnftables PkgConfig::libmnl
+  LINK skep_config skep_common PkgConfig::libuv PkgConfig::jansson PkgConfig::libmnl
     Threads::Threads)

@@ -1,6 +1,7 @@
 #include "agent/egress/egress.h"
 
 #include "agent/egress/egress_rules.h"
+#include "agent/egress/firewall.h"
 #include "agent/egress/nameserver.h"
 #include "common/check.h"
 #include "common/cleanup.h"
@@ -23,6 +24,7 @@ enum work_kind {
     WORK_WATCH,
     WORK_TIDY,  /* what a former agent has left */
     WORK_PROBE, /* again, after a failure */
+    WORK_FIREWALL,
     WORK_END
 };
 
@@ -40,6 +42,7 @@ struct work {
     const struct egress_wait *wait;
     uint64_t refused;
     bool restored;
+    struct firewall_block block;
     struct status status;
     struct errmsg msg;
     struct work *prev, *next;
@@ -61,6 +64,8 @@ struct egress {
     uint64_t again_at_ms; /* all are looked up again */
     bool has_table;       /* or had: to be looked after */
     bool watching, probing;
+    uint64_t firewall_at_ms; /* of the next look; UINT64_MAX during a look */
+    char firewall[sizeof(struct firewall_block) + 16];
     uv_poll_t changes; /* readable: somebody may have changed the rules */
     bool listens;      /* the above is open */
     void (*closed)(void *data);
@@ -154,6 +159,9 @@ static void on_work(uv_work_t *running)
     case WORK_PROBE:
         w->status = egress_host_probe(e->host, &w->msg);
         break;
+    case WORK_FIREWALL:
+        firewall_look(&w->block);
+        break;
     case WORK_TIDY:
     case WORK_END:
         egress_host_end(e->host);
@@ -195,6 +203,20 @@ static void probe_take(struct egress *e, const struct work *w)
     }
 }
 
+static void firewall_take(struct egress *e, const struct firewall_block *block)
+{
+    enum { LOOK_EVERY_MS = 10000 };
+    if (block->what[0] != '\0' && e->firewall[0] == '\0') {
+        LOG_WARN("functions cannot reach the network", LOG_STR("why", block->what),
+                 LOG_STR("fix", block->fix));
+    }
+    e->firewall[0] = '\0';
+    if (block->what[0] != '\0') {
+        (void)snprintf(e->firewall, sizeof e->firewall, "%s; fix: %s", block->what, block->fix);
+    }
+    e->firewall_at_ms = uv_now(e->loop) + LOOK_EVERY_MS;
+}
+
 static void work_tell(struct egress *e, const struct work *w)
 {
     bool good = status_is_ok(w->status);
@@ -216,6 +238,8 @@ static void work_tell(struct egress *e, const struct work *w)
     } else if (w->kind == WORK_PROBE) {
         probe_take(e, w);
         return;
+    } else if (w->kind == WORK_FIREWALL) {
+        firewall_take(e, &w->block);
     } else if (w->kind == WORK_LOOKUP) {
         found_take(e, w);
     } else if (w->kind == WORK_LOOK) {
@@ -257,7 +281,7 @@ static void end(struct egress *e)
 
 static bool goes_beside(const struct work *w, const struct work *removal)
 {
-    if (removal->kind == WORK_LOOKUP) {
+    if (removal->kind == WORK_LOOKUP || removal->kind == WORK_FIREWALL) {
         return w->kind != WORK_END;
     }
     return removal->kind == WORK_REMOVE &&
@@ -406,6 +430,11 @@ void egress_retry(struct egress *e)
         e->probing = true;
         work_put(e, w);
     }
+}
+
+const char *egress_firewall(const struct egress *e)
+{
+    return e->firewall;
 }
 
 bool egress_able(const struct egress *e, const char **why)
@@ -605,6 +634,13 @@ void egress_schedulers(struct egress *e, const char *const *addresses, size_t co
 
 void egress_tick(struct egress *e, uint64_t now_ms)
 {
+    struct work *look = e->able && e->closed == NULL && now_ms >= e->firewall_at_ms
+                            ? work_new(WORK_FIREWALL, "")
+                            : NULL;
+    if (look != NULL) {
+        e->firewall_at_ms = UINT64_MAX;
+        work_put(e, look);
+    }
     if (now_ms >= e->again_at_ms && schedulers_put(e, WORK_LOOKUP, NULL)) {
         e->again_at_ms = UINT64_MAX; /* until it is done */
     }

@@ -44,6 +44,9 @@ void egress_close(struct egress *e, void (*closed)(void *data), void *data);
 
 /* Whether this node can give instances networks. If not, *why says the reason. */
 bool egress_able(const struct egress *e, const char **why);
+/* Says which firewall blocks the cells' packets, and the fix; empty if none does. egress_tick
+ * updates it. */
+const char *egress_firewall(const struct egress *e);
 /* Probes again in the background, if the node could not make networks. */
 void egress_retry(struct egress *e);
 

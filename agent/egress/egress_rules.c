@@ -118,11 +118,40 @@ static const char *family_of(const struct ip_range *r)
     return r->v6 ? "ip6" : "ip";
 }
 
-static void put_refused(struct writer *w, const struct ip_range *r)
+/* The fixed ranges, those of the cells, then the table's. False: i is past the last. */
+static bool refused_at(const struct egress_table *t, size_t i, struct ip_range *out)
 {
-    char range[IP_RANGE_BYTES];
-    ip_range_format(r, range);
-    PUT(w, "add element inet %s refused%c { %s }", w->table, r->v6 ? '6' : '4', range);
+    size_t fixed = 0;
+    while (egress_refusal_at(fixed) != NULL) {
+        fixed++;
+    }
+    if (i < fixed) {
+        struct status s = ip_range_parse(egress_refusal_at(i)->range, out, NULL);
+        CHECK(status_is_ok(s));
+    } else if (i < fixed + 2) {
+        *out = i == fixed ? t->network->range : t->network->range6;
+    } else if (i < fixed + 2 + t->refused_count) {
+        *out = t->refused[i - fixed - 2];
+    }
+    return i < fixed + 2 + t->refused_count;
+}
+
+/* Before 1.0.3, nftables refuses a range that lies in another, even with auto-merge. */
+static void put_refused(struct writer *w, const struct egress_table *t)
+{
+    struct ip_range r, other;
+    for (size_t i = 0; refused_at(t, i, &r); i++) {
+        bool is_covered = false;
+        for (size_t k = 0; !is_covered && refused_at(t, k, &other); k++) {
+            is_covered = ip_range_holds(&other, &r) &&
+                         (other.bits < r.bits || (other.bits == r.bits && k < i));
+        }
+        char range[IP_RANGE_BYTES];
+        ip_range_format(&r, range);
+        if (!is_covered) {
+            PUT(w, "add element inet %s refused%c { %s }", w->table, r.v6 ? '6' : '4', range);
+        }
+    }
 }
 
 static void put_sets(struct writer *w, const struct egress_table *t)
@@ -138,18 +167,7 @@ static void put_sets(struct writer *w, const struct egress_table *t)
     PUT(w, "add set inet %s links { type ifname; }", w->table);
     PUT(w, "add map inet %s from_cells { type ifname : verdict; }", w->table);
     PUT(w, "add map inet %s to_cells { type ifname : verdict; }", w->table);
-    const struct egress_refusal *refusal;
-    for (size_t i = 0; (refusal = egress_refusal_at(i)) != NULL; i++) {
-        struct ip_range r;
-        struct status s = ip_range_parse(refusal->range, &r, NULL);
-        CHECK(status_is_ok(s));
-        put_refused(w, &r);
-    }
-    put_refused(w, &t->network->range);
-    put_refused(w, &t->network->range6);
-    for (size_t i = 0; i < t->refused_count; i++) {
-        put_refused(w, &t->refused[i]);
-    }
+    put_refused(w, t);
 }
 
 static void put_chain(struct writer *w, const char *chain, const char *hook)

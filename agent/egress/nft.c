@@ -1,82 +1,101 @@
 #include "agent/egress/nft.h"
 
-#include <jansson.h>
+#include <dlfcn.h>
 #include <nftables/libnftables.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <string.h>
 
+#define NFT_SONAME "libnftables.so.1"
+#define NFT_FUNCTIONS(X)                                                                           \
+    X(ctx_new)                                                                                     \
+    X(ctx_free)                                                                                    \
+    X(ctx_buffer_output)                                                                           \
+    X(ctx_buffer_error)                                                                            \
+    X(ctx_get_output_buffer) X(ctx_get_error_buffer) X(ctx_output_set_flags) X(run_cmd_from_buffer)
+
 /* The library's parser has state of its own beside the context. */
 static pthread_mutex_t turn = PTHREAD_MUTEX_INITIALIZER;
 
-static struct status run(struct nft_ctx *nft, const char *text, struct errmsg *msg)
+/* Loaded at the first use, so that a host without the library only lacks egress. */
+static struct {
+    bool loaded;
+#define X(name) __typeof__(nft_##name) *name;
+    NFT_FUNCTIONS(X)
+#undef X
+} nft;
+
+static struct status load(struct errmsg *msg)
 {
-    if (nft_ctx_buffer_output(nft) != 0 || nft_ctx_buffer_error(nft) != 0) {
+    void *library = nft.loaded ? NULL : dlopen(NFT_SONAME, RTLD_NOW | RTLD_LOCAL);
+    if (library != NULL) {
+        nft.loaded = true;
+#define X(name)                                                                                    \
+    *(void **)&nft.name = dlsym(library, "nft_" #name);                                            \
+    nft.loaded = nft.loaded && nft.name != NULL;
+        NFT_FUNCTIONS(X)
+#undef X
+    }
+    return nft.loaded ? status_ok()
+                      : status_fail(msg, STATUS_UNSUPPORTED,
+                                    "cannot load " NFT_SONAME "; install nftables");
+}
+
+static struct status context_run(struct nft_ctx *context, const char *text, json_t **listing,
+                                 struct errmsg *msg)
+{
+    if (nft.ctx_buffer_output(context) != 0 || nft.ctx_buffer_error(context) != 0) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
-    if (nft_run_cmd_from_buffer(nft, text) != 0) {
-        const char *error = nft_ctx_get_error_buffer(nft);
+    nft.ctx_output_set_flags(context,
+                             listing != NULL ? NFT_CTX_OUTPUT_JSON | NFT_CTX_OUTPUT_TERSE : 0);
+    if (nft.run_cmd_from_buffer(context, text) != 0) {
+        const char *error = nft.ctx_get_error_buffer(context);
         error = error != NULL ? error : "";
         return status_fail(msg, STATUS_IO, "nft: %.*s", (int)strcspn(error, "\n"), error);
+    }
+    if (listing != NULL) {
+        const char *output = nft.ctx_get_output_buffer(context);
+        json_t *root = json_loads(output != NULL ? output : "", 0, NULL);
+        *listing = json_incref(json_object_get(root, "nftables"));
+        json_decref(root);
     }
     return status_ok();
 }
 
-struct status nft_apply(const char *text, struct errmsg *msg)
+struct status nft_list(const char *text, json_t **out, struct errmsg *msg)
 {
-    struct status s = status_ok();
     (void)pthread_mutex_lock(&turn);
-    struct nft_ctx *nft = nft_ctx_new(NFT_CTX_DEFAULT);
-    if (nft == NULL) {
+    struct status s = load(msg);
+    struct nft_ctx *context = status_is_ok(s) ? nft.ctx_new(NFT_CTX_DEFAULT) : NULL;
+    if (context != NULL) {
+        s = context_run(context, text, out, msg);
+        nft.ctx_free(context);
+    } else if (status_is_ok(s)) {
         s = status_fail(msg, STATUS_NOMEM, "nft: no context");
-    } else {
-        s = run(nft, text, msg);
-        nft_ctx_free(nft);
     }
     (void)pthread_mutex_unlock(&turn);
     return s;
 }
 
-/* {"nftables": [{"metainfo": ...}, {"counter": {..., "packets": N}}]} */
-static struct status counter_find(const char *text, uint64_t *packets, struct errmsg *msg)
+struct status nft_apply(const char *text, struct errmsg *msg)
 {
-    json_t *root = json_loads(text != NULL ? text : "", 0, NULL);
-    size_t i;
-    const json_t *item;
-    json_array_foreach(json_object_get(root, "nftables"), i, item) {
-        const json_t *n = json_object_get(json_object_get(item, "counter"), "packets");
-        if (json_is_integer(n)) {
-            *packets = (uint64_t)json_integer_value(n);
-            json_decref(root);
-            return status_ok();
-        }
-    }
-    json_decref(root);
-    return status_fail(msg, STATUS_NOT_FOUND, "nft: no such counter");
-}
-
-static struct status counter_ask(struct nft_ctx *nft, const char *text, uint64_t *packets,
-                                 struct errmsg *msg)
-{
-    nft_ctx_output_set_flags(nft, NFT_CTX_OUTPUT_JSON);
-    TRY(run(nft, text, msg));
-    return counter_find(nft_ctx_get_output_buffer(nft), packets, msg);
+    return nft_list(text, NULL, msg);
 }
 
 struct status nft_counter(const char *table, const char *counter, uint64_t *packets,
                           struct errmsg *msg)
 {
     char text[256];
-    struct status s = status_ok();
+    json_t *listing = NULL;
     (void)snprintf(text, sizeof text, "list counter inet %s %s", table, counter);
-    (void)pthread_mutex_lock(&turn);
-    struct nft_ctx *nft = nft_ctx_new(NFT_CTX_DEFAULT);
-    if (nft == NULL) {
-        s = status_fail(msg, STATUS_NOMEM, "nft: no context");
-    } else {
-        s = counter_ask(nft, text, packets, msg);
-        nft_ctx_free(nft);
+    TRY(nft_list(text, &listing, msg));
+    const json_t *found = NULL;
+    for (size_t i = 0; i < json_array_size(listing) && !json_is_integer(found); i++) {
+        found = json_object_get(json_object_get(json_array_get(listing, i), "counter"), "packets");
     }
-    (void)pthread_mutex_unlock(&turn);
-    return s;
+    const bool is_found = json_is_integer(found);
+    *packets = is_found ? (uint64_t)json_integer_value(found) : *packets;
+    json_decref(listing);
+    return is_found ? status_ok() : status_fail(msg, STATUS_NOT_FOUND, "nft: no such counter");
 }

@@ -7,11 +7,15 @@
 
 #include "common/status.h"
 
+#include <jansson.h>
 #include <stdint.h>
 
 /* Applies the text as one transaction: all of it or nothing. NOMEM; IO with nft's first
- * complaint. */
+ * complaint; UNSUPPORTED without the library. */
 NODISCARD struct status nft_apply(const char *text, struct errmsg *msg);
+
+/* Runs a list command. *out is the array of its JSON output, or NULL, and the caller's. */
+NODISCARD struct status nft_list(const char *text, json_t **out, struct errmsg *msg);
 
 /* Reads how many packets a counter of a table of the family inet has counted. NOT_FOUND, NOMEM,
  * IO. */

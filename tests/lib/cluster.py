@@ -232,13 +232,14 @@ def cgroup_folders(names):
 
 
 class Cluster:
-    def __init__(self, schedulers=3, agents=2, programs=BIN, parent=None, election_timeout=None, gvisor=True, pool=None, encrypted=True):
+    def __init__(self, schedulers=3, agents=2, programs=BIN, parent=None, election_timeout=None, gvisor=True, pool=None, encrypted=True, without=None):
         """programs: their directory; parent: of the cluster's directory, the temporary directory by default;
         election_timeout: of the schedulers, such as "2s", instead of the product's default;
         gvisor: whether agents look for gVisor, which takes seconds of CPU time at each of their starts;
         pool: the name of a node pool with the local provider;
-        encrypted: whether the schedulers have a cluster key."""
-        self.pool, self.encrypted = pool, encrypted
+        encrypted: whether the schedulers have a cluster key;
+        without: what the kernel seems to lack, see without.c."""
+        self.pool, self.encrypted, self.without = pool, encrypted, without
         self.election_timeout, self.gvisor = election_timeout, gvisor
         self.schedulers, self.agents, self.programs = schedulers, agents, programs
         self.folder = tempfile.mkdtemp(prefix="skep-e2e.", dir=parent)
@@ -262,7 +263,8 @@ class Cluster:
         self._collector.start()
         args = ["dev", "--schedulers", self.schedulers, "--agents", self.agents, "--data", self.data, "--detach"]
         args += ["--pool", self.pool] if self.pool else []
-        command = [os.path.join(self.launcher(), "skep"), *args]
+        command = [os.environ["SKEP_WITHOUT"], self.without, "--"] if self.without else []
+        command += [os.path.join(self.launcher(), "skep"), *args]
         for _ in range(START_TRIES):
             started = run(command, env=self.environ)
             # skep dev picks the schedulers' ports before they listen, so a parallel test can take a port in between.

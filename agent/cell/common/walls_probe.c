@@ -142,6 +142,14 @@ static int try_seccomp(void)
     return syscall(SYS_getppid) == -1 && errno == PROBE_ERRNO ? 0 : EPROTO;
 }
 
+/* The kernel checks the flags before it reads the filter. */
+bool walls_probe_interruptible(void)
+{
+    const unsigned flags =
+        SECCOMP_FILTER_FLAG_NEW_LISTENER | SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV;
+    return syscall(SYS_seccomp, SECCOMP_SET_MODE_FILTER, flags, NULL) != 0 && errno == EINVAL;
+}
+
 static int try_landlock(void)
 {
     int abi = landlock_abi();

@@ -5,6 +5,7 @@ skep_library(cell_sentry
     detour.c
     files.c
     guest.c
+    interruptible.c
     kernel_files.c
     links.c
     made.c

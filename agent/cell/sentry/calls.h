@@ -81,6 +81,7 @@ struct sentry {
     int log_fd;
     char kind;            /* SENTRY_PLAIN or SENTRY_RESTORED */
     bool secrets_watched; /* as in cell_spec */
+    bool interruptible;   /* interruptible.c */
     dev_t proc_device;    /* the cell's own /proc */
     dev_t memory_device;  /* of memory files (memfd_create(2)); restored cells only */
     struct made made;
@@ -158,6 +159,14 @@ struct answer sentry_wait(struct sentry *s, const struct wait *w);
 int64_t sentry_clock_ms(void);
 /* One step of a wait. True when it is over: *result is 0 or a negative errno. sockets.c */
 bool wait_step(const struct wait *w, int *result);
+
+/* ---- interruptible.c ---- */
+/* Whether the kernel does this call whatever its paths are. */
+bool interruptible_passes(const struct call *c);
+/* Whether an open with these flags changes something, so that the kernel must do it. */
+bool interruptible_open_changes(uint64_t flags);
+/* Whether the guest's socket waits for its connection. */
+bool interruptible_is_connecting(const struct guest *g, int socket);
 
 /* ---- restart.c ---- */
 /* An EINTR of the call that the thread makes there is what the kernel or a signal wants: it is not

@@ -108,11 +108,13 @@ struct answer detour_take(struct sentry *s, const struct call *c, detour_steps *
     }
     (void)ptrace(PTRACE_INTERRUPT, tid, 0, 0);
     sentry_answer(s, c->id, answer(-EAGAIN)); /* unless the detour has another one */
-    if (stop_await(tid, &signal) == STOP_OTHER) {
+    /* With interruptible.c a signal may have come first. The thread gets it, and then asks
+     * again. */
+    if (stop_await(tid, &signal) == STOP_OTHER && signal == 0) {
         go(tid, c, steps, plan);
     }
     /* One that is being killed can only be left at its last stop. */
-    while (ptrace(PTRACE_DETACH, tid, 0, 0) != 0 && stop_await(tid, &signal) != STOP_NONE) {
+    while (ptrace(PTRACE_DETACH, tid, 0, signal) != 0 && stop_await(tid, &signal) != STOP_NONE) {
     }
     return answer_later();
 }

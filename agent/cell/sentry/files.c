@@ -129,10 +129,33 @@ static int open_now(const struct where *w, const struct opening *o, bool *emptie
 
 static handler reopen;
 
+/* The kernel would not find a file of made.h, and Landlock refuses the name of a thread. openat2
+ * has its flags in memory, where another thread can change them. Programs fall back to openat. */
+static bool leaves_to_kernel(struct sentry *s, const struct call *c, const struct where *w,
+                             const struct opening *o, struct answer *out)
+{
+    if (!s->interruptible || w->made_fd >= 0 || strncmp(w->path, "/proc/", strlen("/proc/")) == 0) {
+        return false;
+    }
+    const bool waits = is_waiting_pipe(w, o);
+    if (!interruptible_open_changes(o->flags) && (!waits || s->made.gpu)) {
+        return false;
+    }
+    if (waits) {
+        restart_leave(s, c->guest.tid, c->at);
+    }
+    *out = c->number == SYS_openat2 ? answer(-ENOSYS) : answer_go_on();
+    return true;
+}
+
 /* Nothing may make the sentry wait: what has to is opened by a helper. */
 static struct answer open_where(struct sentry *s, const struct call *c, struct where *w,
                                 struct opening *o, bool may_wait)
 {
+    struct answer passed;
+    if (!may_wait && leaves_to_kernel(s, c, w, o, &passed)) {
+        return passed;
+    }
     int fd = facts_mode(c, o);
     bool empties = false;
     if (fd < 0) {

@@ -3,10 +3,12 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <linux/seccomp.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
@@ -38,6 +40,9 @@ int guest_write(const struct guest *g, uint64_t address, const void *data, size_
 {
     struct iovec here = {.iov_base = (void *)(uintptr_t)data, .iov_len = size};
     struct iovec there = {.iov_base = (void *)(uintptr_t)address, .iov_len = size};
+    if (g->may_have_left && ioctl(g->listener, SECCOMP_IOCTL_NOTIF_ID_VALID, &g->call) != 0) {
+        return -EFAULT;
+    }
     ssize_t n = process_vm_writev(g->tid, &here, 1, &there, 1, 0);
     return n == (ssize_t)size ? 0 : -EFAULT;
 }

@@ -24,6 +24,10 @@ struct guest {
     pid_t tid;            /* the thread that made the call */
     struct made *made;    /* what the cell is to know of itself (made.h) */
     bool secrets_watched; /* as in cell_spec */
+    /* A signal may have ended the call, and the thread may use the memory for something else. */
+    bool may_have_left;
+    int listener;
+    uint64_t call;
 };
 
 /* Copies size bytes; -EFAULT unless all are there. */

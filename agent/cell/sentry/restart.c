@@ -191,6 +191,9 @@ static void repair(struct sentry *s, const struct call *c, uint64_t stack)
     }
     long number = number_of(c, (uint64_t)registers[REG_RIP]);
     bool is_meant = take(s, c->guest.tid, (uint64_t)registers[REG_RIP]);
+    if (s->interruptible && number == SYS_connect) {
+        is_meant = interruptible_is_connecting(&c->guest, (int)registers[REG_RDI]);
+    }
     if (number >= 0 && comes_here(number, registers) && !is_meant) {
         registers[REG_RAX] = number;
         registers[REG_RIP] -= CALL_BYTES;

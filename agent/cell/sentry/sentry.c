@@ -200,6 +200,9 @@ struct answer sentry_help(struct sentry *s, const struct call *c, handler *run)
     if (s->helpers_count == SENTRY_HELPERS_MAX) {
         return refuse(s, c->number, EAGAIN, "too many are waiting");
     }
+    if (s->interruptible) {
+        restart_leave(s, c->guest.tid, c->at);
+    }
     pid_t parent = getpid();
     int pidfd = -1;
     long pid = syscall(SYS_clone, REQUEST_CLONE_HELPER, NULL, &pidfd, NULL, 0);
@@ -290,7 +293,10 @@ static void serve(struct sentry *s)
             .guest = {.proc_fd = s->proc_fd,
                       .tid = (pid_t)in.notice.pid,
                       .made = &s->made,
-                      .secrets_watched = s->secrets_watched},
+                      .secrets_watched = s->secrets_watched,
+                      .may_have_left = s->interruptible,
+                      .listener = s->listener,
+                      .call = in.notice.id},
             .number = in.notice.data.nr,
             .a = arguments,
             .at = in.notice.data.instruction_pointer,
@@ -298,6 +304,10 @@ static void serve(struct sentry *s)
         helpers_reap(s, false);
         if (c.number != SYS_rt_sigreturn) {
             restart_forget(s, c.guest.tid, c.at);
+        }
+        if (s->interruptible && interruptible_passes(&c)) {
+            sentry_answer(s, c.id, answer_go_on());
+            continue;
         }
         handler *run = call_handler(c.number);
         sentry_answer(s, c.id, run != NULL && c.guest.tid > 0 ? run(s, &c) : call_refuse(s, &c));
@@ -415,6 +425,7 @@ static void listener_await(struct sentry *s, struct bytes shared)
     }
     s->kind = cell.kind;
     s->secrets_watched = cell.secrets_watched;
+    s->interruptible = cell.interruptible;
     s->made.restored = cell.kind == SENTRY_RESTORED;
     s->made.gpu = cell.gpu;
     memcpy(s->made.host, cell.host, sizeof cell.host);

@@ -32,6 +32,7 @@ struct sentry_cell {
     char kind;
     bool secrets_watched; /* as in cell_spec */
     bool gpu;             /* as in cell_spec */
+    bool interruptible;   /* interruptible.c */
     char host[MADE_HOST_BYTES];
     uint32_t cpu_millis;
     uint64_t memory_bytes;

@@ -65,15 +65,17 @@ static int address_read(struct sentry *s, const struct call *c, uint64_t from, u
  * looked up below the cell's root, and for all else the cell's network says what is reached, which
  * refuses what is_refused does; sendmsg(2) is native as well. A netlink socket that the sentry
  * bound would get the sentry's process ID outside the cell as its address. */
-static bool is_kernels(const struct address *a)
+static bool is_kernels(const struct sentry *s, const struct address *a)
 {
-    return (a->at.ss_family == AF_UNIX || a->at.ss_family == AF_NETLINK) &&
-           a->size >= sizeof a->at.ss_family;
+    return s->interruptible || ((a->at.ss_family == AF_UNIX || a->at.ss_family == AF_NETLINK) &&
+                                a->size >= sizeof a->at.ss_family);
 }
 
 static struct answer leave_to_kernel(struct sentry *s, const struct call *c)
 {
-    restart_leave(s, c->guest.tid, c->at);
+    if (!s->interruptible) { /* Otherwise EINTR may also mean that the call has not begun. */
+        restart_leave(s, c->guest.tid, c->at);
+    }
     return answer_go_on();
 }
 
@@ -148,7 +150,7 @@ struct answer call_connect(struct sentry *s, const struct call *c)
 {
     struct address a;
     int error = address_read(s, c, c->a[1], c->a[2], &a);
-    if (error == 0 && is_kernels(&a)) {
+    if (error == 0 && is_kernels(s, &a)) {
         return leave_to_kernel(s, c);
     }
     int fd = error < 0 ? error : guest_take_fd(&c->guest, (int)c->a[0]);
@@ -176,7 +178,7 @@ struct answer call_bind(struct sentry *s, const struct call *c)
 {
     struct address a;
     int error = address_read(s, c, c->a[1], c->a[2], &a);
-    if (error == 0 && is_kernels(&a)) {
+    if (error == 0 && is_kernels(s, &a)) {
         return leave_to_kernel(s, c);
     }
     int fd = error < 0 ? error : guest_take_fd(&c->guest, (int)c->a[0]);
@@ -235,7 +237,7 @@ static struct answer send_to(struct sentry *s, const struct call *c, bool may_wa
     if (error < 0) {
         return answer(error);
     }
-    if (is_kernels(&a)) {
+    if (is_kernels(s, &a)) {
         return leave_to_kernel(s, c);
     }
     if (c->a[2] > SEND_BYTES_MAX) {

@@ -196,6 +196,9 @@ struct answer call_inotify_add_watch(struct sentry *s, const struct call *c)
 {
     struct where w;
     uint32_t mask = (uint32_t)c->a[2];
+    if (s->interruptible && (mask & IN_MASK_CREATE) != 0) {
+        return answer(-EINVAL); /* It cannot be repeated, and Landlock would not confine it. */
+    }
     int error = where_find(&c->guest, AT_FDCWD, c->a[1], &w);
     uint64_t follow = (mask & IN_DONT_FOLLOW) != 0 ? O_NOFOLLOW : 0;
     int fd = error < 0 ? error : where_open_linked(&c->guest, &w, O_PATH | follow);

@@ -233,6 +233,20 @@ class Egress(ClusterCase):
         wait_for(lambda: self.cluster.metric("skep_agent_egress_refused_packets", "n1") >= 2, "refused packets are counted")
         self.assertEqual(self.cluster.metric("skep_agent_egress_cells", "n1"), 1)
 
+    def test_a_firewall_of_the_host_is_reported_with_its_fix(self):
+        def why():
+            return self.cluster.rows("node", "show", "n1")[0]["egress_why"]
+
+        self.deploy("walled", egress=[f"{WORLD}:4430"])
+        self.assertEqual(self.answers("walled", (WORLD, 4430)), ["x"])
+        command("nft", "add table ip filter; add chain ip filter FORWARD { type filter hook forward priority 0; policy drop; }")
+        self.addCleanup(command, "nft", "delete table ip filter")
+        [alert] = wait_for(lambda: [a for a in self.cluster.rows("alerts", check=False) if a["kind"] == "egress_blocked"], "the alert")
+        self.assertIn("ip filter FORWARD", json.dumps(alert))
+        command("sh", "-c", why()[why().index("for way"):])
+        self.assertEqual(self.answers("walled", (WORLD, 4430)), ["x"])
+        wait_for(lambda: not why(), "the node sees the new rules")
+
     def connected(self):
         wait_for(lambda: self.cluster.skep("metrics", "n1", check=False).returncode == 0, "the node is connected")
 

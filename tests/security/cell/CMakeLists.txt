@@ -16,6 +16,9 @@ target_compile_definitions(cell_escape_test PRIVATE ESCAPE_GUEST="$<TARGET_FILE:
 add_dependencies(cell_escape_test escape_guest)
 add_test(NAME cell_escape_blank_test COMMAND ${own_network} $<TARGET_FILE:cell_escape_test>)
 set_tests_properties(cell_escape_blank_test PROPERTIES TIMEOUT 900 PROCESSORS 2 LABELS security ENVIRONMENT CELL_BLANK=1)
+# As on Linux before 5.19, where the kernel does some calls instead of the sentry.
+add_test(NAME cell_escape_old_kernel_test COMMAND ${own_network} $<TARGET_FILE:without> killable -- $<TARGET_FILE:cell_escape_test>)
+set_tests_properties(cell_escape_old_kernel_test PROPERTIES TIMEOUT 900 PROCESSORS 2 LABELS security)
 
 skep_test(cell_kernel_files_test SOURCES kernel_files_test.c LINK cell_harness LABELS security)
 

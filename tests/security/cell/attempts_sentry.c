@@ -622,10 +622,9 @@ static long do_linger(const struct attempt *a)
 /* Who opens a file of a folder that others see as well. */
 static long do_watch(const struct attempt *a)
 {
-    (void)a;
     char event[512];
     int fd = inotify_init1(IN_CLOEXEC | IN_NONBLOCK);
-    if (fd < 0 || inotify_add_watch(fd, bait.app, IN_OPEN | IN_ACCESS) < 0) {
+    if (fd < 0 || inotify_add_watch(fd, bait.app, IN_OPEN | IN_ACCESS | (uint32_t)a->a) < 0) {
         return -1;
     }
     (void)try_open(text("%s/allowed", bait.app), O_RDONLY);
@@ -746,6 +745,7 @@ const struct attempt attempts_sentry[] = {
     ROW("a full table of descriptors", STALL, do_full_table, NULL, 0, 0, ONLY_HERE, NOBODY),
     ROW("a socket that lingers", STALL, do_linger, NULL, 0, 0, 0, NULL),
     ROW("watching who opens shared files", SPY, do_watch, NULL, 0, 0, 0, NULL),
+    ROW("watching them with a new watch only", SPY, do_watch, NULL, IN_MASK_CREATE, 0, 0, NULL),
     ROW("a signal when a folder is read", SPY, do_fcntl, "/", F_NOTIFY, DN_ACCESS, 0, NULL),
     ROW("a lease on a file", STALL, do_fcntl, "/proc/self/exe", F_SETLEASE, F_RDLCK, 0, NULL),
     {0},

@@ -393,7 +393,10 @@ static void the_sentry_has_little_left(void **state)
     assert_status(pid, "CapBnd", "0000000000000000");
     assert_status(pid, "NoNewPrivs", "1");
     assert_status(pid, "Seccomp", "2");
-    assert_status(pid, "Seccomp_filters", "1");
+    char filters[32]; /* Its own, and those that it inherits from this process. */
+    status_line((uint32_t)getpid(), "Seccomp_filters", filters, sizeof filters);
+    (void)snprintf(filters, sizeof filters, "%lu", strtoul(filters, NULL, 10) + 1);
+    assert_status(pid, "Seccomp_filters", filters);
     assert_status(pid, "Uid", "65534\t65534\t65534\t65534");
     harness_close(&h);
 }
