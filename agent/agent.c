@@ -1,6 +1,7 @@
 #include "agent/agent_internal.h"
 
 #include "agent/artifact/image_file.h"
+#include "agent/cell/common/walls_probe.h"
 #include "agent/precedence.h"
 #include "common/check.h"
 #include "common/log.h"
@@ -192,6 +193,7 @@ static struct status open_core(struct agent *a, struct errmsg *msg)
         .labels = a->labels,
         .labels_count = a->config->labels_count,
         .walls_not_needed = a->config->walls_not_needed,
+        .interruptible = walls_probe_interruptible(),
         .egress = egress_able(a->egress, &why),
         .no_images = images_able(a) ? NULL : a->no_images.text,
     };
@@ -202,6 +204,7 @@ static struct status open_core(struct agent *a, struct errmsg *msg)
 
 static void free_core(struct agent *a)
 {
+    log_tail_close(&a->log_tail);
     agent_core_free(a->core);
 }
 

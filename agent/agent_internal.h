@@ -21,6 +21,7 @@
 #include "agent/instance/instance_table.h"
 #include "agent/instance/instance_usages.h"
 #include "agent/instance/log_server.h"
+#include "agent/instance/log_tail.h"
 #include "agent/isolation/isolation_round.h"
 #include "agent/learnt.h"
 #include "agent/link/gateway_links.h"
@@ -64,6 +65,7 @@ struct agent {
     struct volume_store *volumes;
     struct errmsg no_images; /* why there can be none */
     struct instance_table *instances;
+    struct log_tail log_tail;
     struct self_check *self_check;
     struct isolation_round *isolation; /* NULL: there is no probe */
     uint64_t isolation_due;      /* a new leader, which does not know its last round; 0: none */

@@ -59,6 +59,14 @@ bool dispatch_send(void *data, uint64_t peer, const struct message *m)
     if (is_gateway && a->gateways == NULL) {
         return false;
     }
+    struct message with_log;
+    if (result && m->result.durable && m->result.code != STATUS_OK && a->instances != NULL) {
+        with_log = *m;
+        m = &with_log;
+        if (!log_tail_attach(&a->log_tail, a->instances, uv_now(a->loop), &with_log.result)) {
+            return false;
+        }
+    }
     const uint64_t queued =
         is_gateway ? gateway_links_queued(a->gateways, peer) : uplink_queued(a->uplink, peer);
     if ((m->type == MESSAGE_ITEMS || message_caller(m) != NULL) &&

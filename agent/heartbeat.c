@@ -59,6 +59,7 @@ static void beat(struct agent *a)
         .volumes = volumes,
         .volumes_count = volumes_changed ? 1 : 0,
         .gateways = a->gateways != NULL ? gateway_links_names(a->gateways) : "",
+        .egress_why = egress_firewall(a->egress),
         .results_kept = (uint32_t)(1 + stats.results_kept + stats.results_held),
     };
     agent_core_gvisor(a->core, gvisor_platform(a->gvisor), gvisor_why(a->gvisor));

@@ -25,10 +25,10 @@ enum { NAMESPACES_SINCE = 5, INTERNET_SINCE = 9, LOGIN_URL_SINCE = 15 };
     S("exercises.allowed", 7) S("seal.required", 8) \
     S("access.review_every", 8) S("namespaces.images", 8) S("vuln.critical", 8) S("vuln.high", 8)  \
     S("vuln.medium", 8) S("vuln.low", 8) S("vuln.scan_every", 8) S("functions.domain", 11) \
-    S("calls.offline_for", 16)
+    S("calls.offline_for", 16) S("namespaces.logs", 16)
 /* The same for the last word of namespace.NAME.WORD. */
 #define SINCE_NAMESPACE_SETTINGS(S)                                                                \
-    S(".weight", 7) S(".cpu", 7) S(".memory", 7) S(".gpus", 7) S(".images", 8)
+    S(".weight", 7) S(".cpu", 7) S(".memory", 7) S(".gpus", 7) S(".images", 8) S(".logs", 16)
 /* clang-format on */
 
 static void note(struct need *n, uint32_t version, const char *what)
@@ -134,7 +134,9 @@ static void need_setting(const struct command_setting *m, struct need *n)
         note(n, NAMESPACES_SINCE, "a limit of a namespace");
 #define WORD_NOTE(word, since)                                                                     \
     if (strcmp(strrchr(m->key, '.'), word) == 0) {                                                 \
-        note(n, since, "a weight or quota of a namespace");                                        \
+        note(n, since,                                                                             \
+             strcmp(word, ".logs") == 0 ? "a log setting of a namespace"                           \
+                                        : "a weight or quota of a namespace");                     \
     }
         SINCE_NAMESPACE_SETTINGS(WORD_NOTE)
     }

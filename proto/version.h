@@ -51,7 +51,8 @@
  * for the functions of a manifest, and what children inherit from their root invocation. 14: the
  * templates of node pools, and a machine beyond a pool's max. 15: bindings of functions, personal
  * tokens, verified email addresses, the list of users' certificates, missed patch deadlines. 16:
- * a function's binding names its revisions, routed calls. */
+ * a function's binding names its revisions, routed calls, the logs of dead letters, logs in the
+ * journal. */
 enum { VERSION_LATEST = 16 };
 
 struct version_range {

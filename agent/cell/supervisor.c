@@ -1,5 +1,6 @@
 #include "agent/cell/supervisor.h"
 
+#include "agent/cell/common/log_journal.h"
 #include "agent/cell/sentry/sentry.h"
 #include "agent/cell/walls.h"
 #include "common/check.h"
@@ -447,10 +448,12 @@ void supervisor_run(struct supervisor *s)
     s->oom_look_until_us = now_us + 1; /* The watch began after process 1 did. */
     s->event.pid = (uint32_t)s->cell.pid;
     s->agent->log_fd = &s->cell.log_fd;
+    struct log_journal journal;
+    log_journal_open(&journal, s->spec, s->log);
     while (s->state != SUPERVISOR_ENDED) {
         struct pollfd polls[POLLS];
         polls_set(s, polls);
-        int n = poll(polls, POLLS, timeout_ms(s, now_us));
+        int n = poll(polls, POLLS, log_journal_step(&journal, now_us, timeout_ms(s, now_us)));
         CHECK(n >= 0 || (errno != EINVAL && errno != EFAULT));
         now_us = clock_us();
         log_refill(s, now_us);
@@ -461,6 +464,7 @@ void supervisor_run(struct supervisor *s)
     }
     s->agent->log_fd = NULL;
     sentry_end(s);
+    log_journal_close(&journal);
     cleanup_close(&s->cell.pidfd);
     cleanup_close(&s->cell.log_fd);
     cleanup_close(&s->cell.report_fd);

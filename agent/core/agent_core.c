@@ -154,6 +154,7 @@ static struct status node_register(struct agent_core *c, const struct core_peer 
                           .volumes = c->volumes,
                           .volumes_count = c->volumes != NULL ? 1 : 0,
                           .walls_said = true,
+                          .interruptible = c->config.interruptible,
                           .walls_not_needed = walls,
                           .walls_not_needed_count = register_walls(c, walls),
                           .egress = c->config.egress,

@@ -108,6 +108,7 @@ struct agent_core_config {
     uint64_t held_bytes_max;                /* of results of calls; 0: RESULTS_HELD_BYTES_MAX */
     uint32_t processors;                    /* of the machine; 0: not known */
     bool probe;                             /* the edge takes isolation_check */
+    bool interruptible;                     /* as in node_register */
     struct pair *labels;
     size_t labels_count;
     uint32_t walls_not_needed; /* wall_set of common/wall.h, said at each registration */

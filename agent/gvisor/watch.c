@@ -1,5 +1,6 @@
 #include "agent/gvisor/watch.h"
 
+#include "agent/cell/common/log_journal.h"
 #include "agent/gvisor/launcher.h"
 #include "common/check.h"
 #include "common/cleanup.h"
@@ -364,10 +365,12 @@ void watch_run(struct watch *w)
     w->setup_deadline_us = now_us + (uint64_t)WATCH_SETUP_MS_MAX * US_PER_MS;
     w->oom_look_until_us = now_us + 1; /* The watch began after the sandbox did. */
     w->event.pid = (uint32_t)w->sandbox.pid;
+    struct log_journal journal;
+    log_journal_open(&journal, w->spec, w->log.log);
     while (w->state != WATCH_ENDED) {
         struct pollfd polls[POLLS];
         polls_set(w, polls);
-        int n = poll(polls, POLLS, timeout_ms(w, now_us));
+        int n = poll(polls, POLLS, log_journal_step(&journal, now_us, timeout_ms(w, now_us)));
         CHECK(n >= 0 || (errno != EINVAL && errno != EFAULT));
         now_us = watch_clock_us();
         logpump_tick(&w->log, now_us);
@@ -376,6 +379,7 @@ void watch_run(struct watch *w)
         }
         deadlines_check(w, now_us);
     }
+    log_journal_close(&journal);
     cleanup_close(&w->sandbox.pidfd);
     cleanup_close(&w->sandbox.ear_fd);
     cleanup_close(&w->oom_fd);

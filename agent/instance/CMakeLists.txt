@@ -35,6 +35,7 @@ skep_library(agent_instance
     log_select.c
     log_server.c
     log_spans.c
+    log_tail.c
     packet_batch.c
     pipe_probe.c
     prewarm.c

@@ -82,6 +82,7 @@ struct instance {
     bool park; /* its runner is to say when it can be frozen */
     /* its runner waits to be frozen, and skep-cell has not reported the process yet */
     bool parked;
+    bool journal; /* as in its start */
     bool standby; /* restored, and not given to a start yet: its runner has not heard RESTORED */
     /* The instance is being restored, until its runner has taken up. `start` holds the
      * specification for a cold start, should the restore fail. */

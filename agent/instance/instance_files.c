@@ -6,6 +6,7 @@
 #include "agent/runners/runner_args.h"
 #include "common/cleanup.h"
 #include "common/function/manifest_limits.h"
+#include "common/host_programs.h"
 #include "common/mem.h"
 #include "common/units.h"
 
@@ -428,8 +429,9 @@ bool spec_has_secret_files(const struct function_spec *spec)
     return false;
 }
 
-/* NULL: the node's own. A name is looked for on the cell's PATH. */
-static const char *python_of(const struct function_spec *f, const struct instance_place *place)
+/* A name is looked for on the cell's PATH. */
+static const char *python_of(const struct function_spec *f, const struct instance_place *place,
+                             char own[HOST_PYTHON_BYTES])
 {
     if (f->python != NULL && f->python[0] != '\0') {
         return f->python;
@@ -437,7 +439,10 @@ static const char *python_of(const struct function_spec *f, const struct instanc
     if (has_layer(place, LAYER_CONDA)) {
         return LAYER_CONDA_FOLDER "/bin/python3";
     }
-    return f->image != NULL && f->image[0] != '\0' ? "python3" : NULL;
+    if (f->image != NULL && f->image[0] != '\0') {
+        return "python3";
+    }
+    return strcmp(f->runtime, "python") != 0 ? NULL : host_python(own);
 }
 
 static struct status spec_write(struct spec_parts *p, const struct start *s,
@@ -454,6 +459,14 @@ static struct status spec_write(struct spec_parts *p, const struct start *s,
     if (place->log_seal != NULL) {
         logring_seal_format(place->log_seal, p->spec.log_seal);
     }
+    if (s->journal) {
+        char revision[DIGEST_STRING_BYTES];
+        digest_format(&s->revision, revision);
+        (void)snprintf(p->spec.journal_function, sizeof p->spec.journal_function, "%s",
+                       s->spec->name);
+        (void)snprintf(p->spec.journal_revision, sizeof p->spec.journal_revision, "%.12s",
+                       revision);
+    }
     const struct program program = program_of(s);
     const char *words[RUNNER_ARGS_MAX + 1] = {NULL};
     if (program.count > RUNNER_ARGS_MAX) {
@@ -462,13 +475,14 @@ static struct status spec_write(struct spec_parts *p, const struct start *s,
     for (size_t i = 0; i < program.count; i++) {
         words[i] = program.words[i].text;
     }
+    char python[HOST_PYTHON_BYTES];
     const struct runner_recipe recipe = {
         .runtime = s->spec->runtime,
         .handler = s->spec->handler,
         .command = program.count > 0 ? words : NULL,
         .command_count = program.count,
         .workdir = program.workdir,
-        .python = python_of(s->spec, place),
+        .python = python_of(s->spec, place, python),
     };
     struct runner_args args = {0};
     TRY(runner_args_make(&recipe, &args, msg));

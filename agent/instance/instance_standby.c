@@ -96,6 +96,10 @@ bool instance_table_take_standby(struct instance_table *t, const struct start *s
     if (i == NULL || instance_find(t, s->instance) != NULL) {
         return false;
     }
+    if (i->journal != s->journal) {
+        instance_table_end_standbys(t, &s->revision);
+        return false;
+    }
     struct instance_meta meta;
     instance_meta_of(s, i->meta.cgroup, &meta);
     meta.uid = i->meta.uid;

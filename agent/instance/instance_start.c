@@ -588,6 +588,7 @@ static struct status instance_make(struct instance_table *t, const struct start 
     i->root = how->root != NULL ? how->root : i->root;
     i->park = how->park;
     i->standby = how->standby;
+    i->journal = s->journal;
     if (how->files != NULL) {
         i->restoring = true;
         i->origin = "restored";

@@ -208,6 +208,7 @@ void standbys_started(struct standbys *t, const struct start *s, bool missed)
         }
     }
     DL_PREPEND(t->wishes, w);
+    w->start.journal = s->journal;
     w->plan = (struct keep_plan){.given = false};
     w->used_ms = now_ms(t);
     w->missed_ms = missed ? w->used_ms : w->missed_ms;

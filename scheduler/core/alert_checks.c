@@ -15,6 +15,7 @@
 #include "scheduler/core/invocations/work_bounds.h"
 #include "scheduler/core/model/alerts.h"
 #include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/nodes/conflicts.h"
 #include "scheduler/core/nodes/node_disks.h"
@@ -195,6 +196,16 @@ static void check_lost(struct core *c, struct core_time now, const struct catalo
     }
 }
 
+static bool runs_egress(const struct node *n)
+{
+    const struct instance *i = n->instances;
+    while (i != NULL &&
+           (i->function->current == NULL || i->function->current->spec.egress_count == 0)) {
+        i = i->node_next;
+    }
+    return i != NULL;
+}
+
 void alert_check_node(struct core *c, struct core_time now, const struct catalog_node *known)
 {
     const struct node *n = node_find(c, known->name);
@@ -214,6 +225,13 @@ void alert_check_node(struct core *c, struct core_time now, const struct catalog
                     "it cannot connect to skep-web %s at %s, so their requests depend on the "
                     "leader; open that port, or set advertise in web.yaml",
                     g->name.text, g->said.router);
+    }
+    if (node_ready(n) && n->egress_why[0] != '\0' && runs_egress(n)) {
+        const struct alert_found blocked = {.kind = ALERT_EGRESS_BLOCKED,
+                                            .object = n->name,
+                                            .command = "skep node show",
+                                            .options = ""};
+        alert_raise(c, now, &blocked, "%s", n->egress_why);
     }
     if (node_ready(n) && node_cells_fail(n)) {
         const struct alert_found unusable = {.kind = ALERT_NODE_UNUSABLE,

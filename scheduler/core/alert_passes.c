@@ -74,6 +74,7 @@ static void pass_go_on(struct core *c, struct core_time now, size_t left)
         stages[s->stage](c, now, &left);
     }
     if (s->stage == ALERTS_AT_REST) {
+        alerts_announce(c, now);
         alerts_sweep(s);
     }
     s->due_us = now.mono_us + (s->stage == ALERTS_AT_REST ? PASS_REST_US : SLICE_EVERY_US);

@@ -479,6 +479,7 @@ void core_role(struct core *c, struct core_time now, bool leader, uint64_t term,
     }
     c->upgrade.founding = c->upgrade.founding || c->catalog.index == 0;
     c->usages.now_ms = now.unix_ms;
+    c->usage_since_us = now.mono_us;
     c->settle_until_us = now.mono_us + (uint64_t)c->config.settle_ms * 1000;
     c->settle_last_us = now.mono_us + (uint64_t)c->config.settle_ms * 1000 * SETTLE_TIMES_MAX;
     tenants_limits(c);

@@ -53,6 +53,9 @@ struct core_env {
     void (*payload_dropped)(void *data, const struct digest *payload);
     /* A probe on that node got through a wall. May be NULL. */
     void (*isolation_failed)(void *data, const char *node, const char *check, const char *detail);
+    /* An alert has begun or ended. The text quotes no function's output. May be NULL. */
+    void (*alert_changed)(void *data, bool begins, const char *kind, const char *object,
+                          const char *text);
     /* Reports how long a start took, from the decision to READY (phase ""), or how long a phase of
      * it took. May be NULL. */
     void (*start_took)(void *data, const char *origin, const char *phase, uint64_t us);

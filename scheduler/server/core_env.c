@@ -24,6 +24,18 @@ _Static_assert((int)CORE_WORK_PENDING_BYTES_MAX <= (int)REPLICA_PROPOSAL_BYTES_M
 
 /* ---- What the core asks for ---- */
 
+static void alert_log(void *data, bool begins, const char *kind, const char *object,
+                      const char *text)
+{
+    (void)data;
+    if (begins) {
+        LOG_WARN("alert began", LOG_STR("alert", kind), LOG_STR("object", object),
+                 LOG_STR("detail", text));
+    } else {
+        LOG_INFO("alert ended", LOG_STR("alert", kind), LOG_STR("object", object));
+    }
+}
+
 static void core_send(void *data, uint64_t peer, const struct message *m)
 {
     struct server *s = data;
@@ -88,6 +100,7 @@ const struct core_env *core_env_table(void)
                                         .random = core_env_random,
                                         .payload_dropped = payload_adapter_dropped,
                                         .isolation_failed = server_metrics_isolation_failed,
+                                        .alert_changed = alert_log,
                                         .start_took = server_metrics_start_took,
                                         .refusal = core_refusal,
                                         .admitted = requests_admitted,

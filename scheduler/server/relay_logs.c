@@ -33,7 +33,8 @@ struct log_relay {
     struct log_position positions[POSITIONS_MAX];
     bool lookup, old_agents;
     char grep[LOG_SEARCH_BYTES_MAX + 1];
-    bool over; /* no new log is expected */
+    bool over;        /* no new log is expected */
+    uint32_t attempt; /* the last of which a node has sent something */
 };
 
 static uint64_t now_ms(const struct server *s)
@@ -75,8 +76,9 @@ static void on_ask(void *data, uint64_t peer, const struct logs *request)
 
 static void on_tell(void *data, const struct log_data *d)
 {
-    const struct log_relay *l = data;
+    struct log_relay *l = data;
     struct session *client = session_find(l->server, l->relay->client);
+    l->attempt = d->attempt > l->attempt ? d->attempt : l->attempt;
     if (client != NULL) {
         const struct message m = {
             .type = MESSAGE_LOG_DATA, .request = l->relay->request, .log_data = *d};
@@ -255,6 +257,54 @@ static void lookup_end(struct server *s, struct relay *r, const struct log_outco
     requests_receive(s, client, &m);
 }
 
+/* Returns where the last `lines` lines of the text begin. */
+static size_t lines_start(struct bytes text, uint32_t lines)
+{
+    size_t at = text.size - 1;
+    while (at > 0 && (text.data[at - 1] != '\n' || --lines > 0)) {
+        at--;
+    }
+    return at;
+}
+
+/* Sends the lines that a dead letter has kept, unless a node had the log of its last attempt. They
+ * have no times, and are not searched. False: nothing was sent. */
+static bool tail_tell(struct server *s, struct log_relay *l, bool found)
+{
+    const struct job_table *jobs = &core_catalog(s->core)->jobs;
+    const struct job *j = jobs_find(jobs, l->request.invocation);
+    struct arena a = {0};
+    struct state_job job = {.attempts = 0};
+    if (j != NULL) {
+        jobs_content(jobs, j, &a, &job);
+    }
+    const bool has_tail =
+        job.log.size > 0 && job.records_count > 0 && l->request.grep[0] == '\0' &&
+        l->request.since_ms <= job.records[job.records_count - 1].ended_ms &&
+        (!found || (l->attempt != 0 && l->attempt < job.records[job.records_count - 1].attempt));
+    if (has_tail) {
+        const struct attempt_record *last = &job.records[job.records_count - 1];
+        size_t from = l->request.tail_lines > 0 ? lines_start(job.log, l->request.tail_lines) : 0;
+        if (l->request.tail_bytes > 0 && l->request.tail_bytes < job.log.size - from) {
+            from = job.log.size - (size_t)l->request.tail_bytes;
+        }
+        on_tell(
+            l,
+            &(struct log_data){
+                .message =
+                    "no node has this log; these are the last lines, which the dead letter keeps",
+                .instance = last->instance,
+                .node = last->node,
+                .attempt = last->attempt,
+                .data = bytes_of(job.log.data + from, job.log.size - from),
+                .marks = &(struct log_mark){.time_ms = last->ended_ms},
+                .marks_count = 1,
+                .ended = true});
+    }
+    arena_close(&a);
+    return has_tail;
+}
+
 static void relay_settle(struct server *s, struct relay *r)
 {
     const struct logs *request = &r->logs->request;
@@ -268,6 +318,7 @@ static void relay_settle(struct server *s, struct relay *r)
     } else if (o.cut) {
         relay_end(s, r, STATUS_UNAVAILABLE, "the log is incomplete: a node was lost");
     } else if (!is_of_function(request)) {
+        o.found = tail_tell(s, r->logs, o.found) || o.found;
         relay_end(s, r, o.found ? STATUS_OK : STATUS_NOT_FOUND,
                   o.found ? "" : absence_text(request));
     } else if (request->follow || request->grep[0] != '\0' ||

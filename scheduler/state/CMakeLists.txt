@@ -13,7 +13,6 @@ skep_library(scheduler_state
     access_snapshot.c
     access_tokens.c
     access_words.c
-    attempt_records.c
     audit_chain.c
     audit_rows.c
     backup_spec.c
@@ -27,6 +26,7 @@ skep_library(scheduler_state
     exercises.c
     findings.c
     function_changes.c
+    values/attempt_records.c
     values/function_spec.c
     image_quota.c
     images.c
@@ -42,6 +42,7 @@ skep_library(scheduler_state
     jobs_tag.c
     jobs_uploads.c
     jobs_usage.c
+    log_export.c
     values/keys.c
     machines.c
     namespace_limits.c

@@ -321,6 +321,8 @@ struct status access_refusal(const struct access *a, const char *user, uint32_t 
 /* How many people can always change access: roots without an end and emergency users, unless they
  * are suspended or revoked. */
 uint32_t access_keepers(const struct catalog *c);
+/* Whether a person can be bound by that name. */
+NODISCARD struct status access_person_check(const char *name, struct errmsg *msg);
 
 /* ---- Snapshot ---- */
 

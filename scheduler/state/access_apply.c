@@ -7,6 +7,7 @@
 #include "scheduler/state/access_private.h"
 #include "scheduler/state/access_reviews.h"
 #include "scheduler/state/catalog_internal.h"
+#include "scheduler/state/log_export.h"
 #include "scheduler/state/namespace_limits.h"
 #include "scheduler/state/personal_tokens.h"
 #include "scheduler/state/sso.h"
@@ -157,6 +158,9 @@ static struct status apply_namespace_put(struct catalog *c, const struct command
     struct access_namespace *n = access_namespace_put(&c->access, name.text, c->time_ms);
     access_binding_make(c, owner, &g, actor, "");
     n->is_private = put->is_private;
+    if (n->is_private) {
+        log_export_forget(c, n->name);
+    }
     n->gvisor = put->gvisor;
     return status_ok();
 }

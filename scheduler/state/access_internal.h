@@ -64,8 +64,6 @@ struct status access_may_give(const struct catalog *c, const char *actor, uint32
                               struct errmsg *msg);
 /* What the actor may neither read nor revoke does not exist for the actor. */
 bool access_is_hidden(const struct catalog *c, const char *actor, const struct access_scope *scope);
-/* Whether a person can be bound by that name. */
-struct status access_person_check(const char *name, struct errmsg *msg);
 /* Fills g, whose for_ms is set, if the actor may give it. */
 struct status access_gift_judge(const struct catalog *c, const char *actor, const char *role,
                                 const char *scope, struct access_gift *g, struct errmsg *msg);

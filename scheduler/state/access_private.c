@@ -3,6 +3,7 @@
 #include "scheduler/state/access_callers.h"
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/isolation_policy.h"
+#include "scheduler/state/log_export.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -280,6 +281,7 @@ struct status access_namespace_apply_set(struct catalog *c, const struct command
     }
     if (is_private && !n->is_private) {
         access_callers_confine(c, &space);
+        log_export_forget(c, n->name);
     }
     c->routes_index = is_private != n->is_private ? c->index : c->routes_index;
     n->is_private = is_private;

@@ -9,6 +9,7 @@
 #include "scheduler/state/exercises.h"
 #include "scheduler/state/function_changes.h"
 #include "scheduler/state/jobs_uploads.h"
+#include "scheduler/state/log_export.h"
 #include "scheduler/state/namespace_limits.h"
 #include "scheduler/state/node_labels.h"
 #include "scheduler/state/pool_certificates.h"
@@ -288,6 +289,7 @@ static struct status apply_setting(struct catalog *c, const struct command *cmd,
     if (strcmp(key, FUNCTIONS_DOMAIN_SETTING) == 0) {
         domains_follow_setting(c, cmd, before);
     }
+    log_export_follow_setting(c, key, before);
     exercises_follow_setting(c, cmd->by);
     return status_ok();
 }

@@ -12,6 +12,7 @@
 #include "scheduler/state/catalog_internal.h"
 #include "scheduler/state/domains.h"
 #include "scheduler/state/exercises.h"
+#include "scheduler/state/log_export.h"
 #include "scheduler/state/node_labels.h"
 #include "scheduler/state/pool_certificates.h"
 #include "scheduler/state/pools_internal.h"
@@ -211,11 +212,28 @@ static struct status hold_add(struct merge *m, struct errmsg *msg)
     return hold[0] == '\0' ? status_ok() : catalog_setting_put(&m->next, HOLD_SETTING, hold, msg);
 }
 
+/* Where a namespace was not private, an outsider may have set where its logs go. */
+static bool is_private_in(const struct catalog *c, const char *space)
+{
+    const struct access_namespace *n = access_namespace_find(&c->access, space);
+    return n != NULL && n->is_private;
+}
+
 static struct status settings_add(struct merge *m, struct errmsg *msg)
 {
+    for (size_t i = 0; i < m->out.namespaces_count; i++) {
+        if (m->out.namespaces[i].is_private &&
+            !is_private_in(m->cluster, m->out.namespaces[i].name)) {
+            log_export_forget(&m->next, m->out.namespaces[i].name);
+        }
+    }
     for (size_t i = 0; i < m->backup.settings_count; i++) {
         const struct pair *p = &m->backup.settings[i];
-        if (strcmp(p->key, HOLD_SETTING) != 0) {
+        struct name space;
+        const bool is_foreign = setting_logs_subject(p->key, &space) &&
+                                is_private_in(&m->next, space.text) &&
+                                !is_private_in(&m->saved, space.text);
+        if (strcmp(p->key, HOLD_SETTING) != 0 && !is_foreign) {
             TRY(unless_limit(catalog_setting_put(&m->next, p->key, p->value, msg)));
         }
     }

@@ -294,6 +294,9 @@ struct job *jobs_spawned_before(const struct job_table *t, const struct command_
 /* Decodes the job's content into the arena. */
 void jobs_content(const struct job_table *t, const struct job *j, struct arena *a,
                   struct state_job *out);
+/* Whether a failure that is proposed at that time may make the job a dead letter. */
+bool jobs_failure_may_end(const struct job_table *t, const struct job *j,
+                          const struct function_spec *spec, uint64_t time_ms);
 struct job_function *jobs_function_find(const struct job_table *t, const char *name);
 struct job_function *jobs_function_get(struct job_table *t, const char *name);
 /* Frees the function's entry when nothing needs it any more. */

@@ -4,9 +4,9 @@
 
 #include "common/store/digest.h"
 #include "common/trace_context.h"
-#include "scheduler/state/attempt_records.h"
 #include "scheduler/state/jobs_family.h"
 #include "scheduler/state/jobs_uploads.h"
+#include "scheduler/state/values/attempt_records.h"
 
 #include <endian.h>
 #include <inttypes.h>
@@ -332,6 +332,7 @@ static void end(struct change *c, uint64_t time_ms, enum invocation_state state,
     }
     s->code = code;
     s->message = message;
+    s->log = state == INVOCATION_DEAD ? s->log : bytes_of(NULL, 0);
     s->ended_ms = time_ms;
     struct job *j = c->job;
     struct job_table *t = c->table;
@@ -369,6 +370,7 @@ static void again(struct change *c, uint64_t time_ms, uint64_t wait_ms)
         return;
     }
     s->not_before_ms = wait_ms == 0 ? s->not_before_ms : time_ms + wait_ms;
+    s->log = bytes_of(NULL, 0);
     struct job *j = c->job;
     struct job_table *t = c->table;
     change_end(c, INVOCATION_QUEUED, s->deadline_at_ms);
@@ -409,6 +411,19 @@ static void failed(struct change *c, uint64_t time_ms, const struct command_fini
     } else {
         again(c, time_ms, backoff_ms(spec, s->failures));
     }
+}
+
+bool jobs_failure_may_end(const struct job_table *t, const struct job *j,
+                          const struct function_spec *spec, uint64_t time_ms)
+{
+    enum { COMMIT_MS = 10000 };
+    struct arena a = {0};
+    struct state_job s;
+    jobs_content(t, j, &a, &s);
+    const bool ends = s.failures >= spec->retries_max || s.attempts + 1 >= JOB_ATTEMPTS_MAX ||
+                      time_ms + COMMIT_MS + backoff_ms(spec, s.failures + 1) >= s.deadline_at_ms;
+    arena_close(&a);
+    return ends;
 }
 
 struct status jobs_unknown(struct id128 id, struct errmsg *msg)
@@ -474,8 +489,10 @@ struct status jobs_finish(struct job_table *t, uint64_t time_ms, const struct co
     s->node = f->node;
     s->run_us = f->run_us;
     struct job_namespace *space = j->function->space;
-    attempt_records_add(s, &c.arena, f, time_ms, spec, (struct share_use){space->bytes, t->bytes});
+    const struct share_use bytes = {space->bytes, t->bytes};
+    attempt_records_add(s, &c.arena, f, time_ms, spec, bytes);
     if (f->code != STATUS_OK) {
+        s->log = attempt_records_log(f, spec, bytes);
         failed(&c, time_ms, f, spec);
         return status_ok();
     }
@@ -553,6 +570,7 @@ struct status jobs_redrive(struct job_table *t, uint64_t time_ms, const struct c
     s->not_before_ms = time_ms; /* What limits.queue_age counts from. */
     s->deadline_at_ms = earlier(end_ms, until_ms);
     s->redriven_ms = t->cluster_version >= REDRIVEN_VERSION ? time_ms : 0;
+    s->log = bytes_of(NULL, 0);
     s->ended_ms = 0;
     s->expires_ms = 0;
     uint64_t deadline_ms = s->deadline_at_ms;

@@ -117,6 +117,12 @@ struct status revision_history_apply(struct catalog *c, const struct command *cm
     return status_ok();
 }
 
+void revision_history_restart_function(const struct catalog *c, struct catalog_function *f)
+{
+    /* An instance's ID may bear the time of this command, or that of the restart before. */
+    f->restarted_ms = (c->time_ms > f->restarted_ms ? c->time_ms : f->restarted_ms) + 1;
+}
+
 struct status revision_history_restart(struct catalog *c, const struct command *cmd,
                                        struct errmsg *msg)
 {
@@ -125,7 +131,6 @@ struct status revision_history_restart(struct catalog *c, const struct command *
     if (f == NULL) {
         return status_fail(msg, STATUS_NOT_FOUND, "no function is named %.80s", name);
     }
-    /* An instance's ID may bear the time of this command, or that of the restart before. */
-    f->restarted_ms = (c->time_ms > f->restarted_ms ? c->time_ms : f->restarted_ms) + 1;
+    revision_history_restart_function(c, f);
     return status_ok();
 }

@@ -48,6 +48,8 @@ bool revision_history_may_serve(const struct catalog_function *f, const struct c
 /* Applies a command_revision_record. NOT_FOUND, INVALID. */
 struct status revision_history_apply(struct catalog *c, const struct command *cmd,
                                      struct errmsg *msg);
+/* Has the instances of the function replaced. */
+void revision_history_restart_function(const struct catalog *c, struct catalog_function *f);
 /* Applies a command_function_restart. NOT_FOUND. */
 struct status revision_history_restart(struct catalog *c, const struct command *cmd,
                                        struct errmsg *msg);

@@ -189,6 +189,13 @@ static struct status yes_or_no_check(const char *value, struct errmsg *msg)
                : status_fail(msg, STATUS_INVALID, "write yes or no");
 }
 
+static struct status logs_check(const char *value, struct errmsg *msg)
+{
+    return strcmp(value, "journal") == 0 || strcmp(value, "node") == 0
+               ? status_ok()
+               : status_fail(msg, STATUS_INVALID, "write journal or node");
+}
+
 /* unit: what the value is an amount of; UNIT_COUNT for texts, too. */
 static const struct {
     const char *key;
@@ -209,11 +216,13 @@ static const struct {
     {NAMESPACE_ANY "cpu", cpu_check, UNIT_CPU},
     {NAMESPACE_ANY "gpus", count_check, UNIT_COUNT},
     {NAMESPACE_ANY "images", bytes_check, UNIT_BYTES},
+    {NAMESPACE_ANY "logs", logs_check, UNIT_COUNT},
     {NAMESPACE_ANY "memory", bytes_check, UNIT_BYTES},
     {NAMESPACE_ANY "queued", count_check, UNIT_COUNT},
     {NAMESPACE_ANY "running", count_check, UNIT_COUNT},
     {NAMESPACE_ANY "weight", weight_check, UNIT_COUNT},
     {NAMESPACES_SETTINGS "images", bytes_check, UNIT_BYTES},
+    {LOGS_SETTING, logs_check, UNIT_COUNT},
     {NAMESPACES_SETTINGS "queued", count_check, UNIT_COUNT},
     {NAMESPACES_SETTINGS "running", count_check, UNIT_COUNT},
     {POLICY_SETTING, policy_check, UNIT_COUNT},
@@ -312,6 +321,11 @@ struct status setting_check(const char *key, const char *value, struct errmsg *m
     return unknown(key, msg);
 }
 
+bool setting_logs_subject(const char *key, struct name *space)
+{
+    return matches(NAMESPACE_ANY "logs", key) && setting_subject(key, NAMESPACE_SETTINGS, space);
+}
+
 /* By prefix, so that a new key of these groups is guarded from the start. */
 bool setting_guards_retention(const char *key)
 {
@@ -321,7 +335,7 @@ bool setting_guards_retention(const char *key)
             return true;
         }
     }
-    return false;
+    return strcmp(key, LOGS_SETTING) == 0 || matches(NAMESPACE_ANY "logs", key);
 }
 
 struct status setting_check_date(const char *key, const char *value, uint64_t now_ms,

@@ -45,6 +45,11 @@ enum {
 /* Whether the key is PREFIX NAME.WORD, and the name. Names may have dots. */
 bool setting_subject(const char *key, const char *prefix, struct name *out);
 
+/* journal or node: whether logs also go to the nodes' journals (log_export.h). */
+#define LOGS_SETTING "namespaces.logs"
+/* Whether the key is namespace.NAME.logs, and the name. */
+bool setting_logs_subject(const char *key, struct name *space);
+
 /* Backups before this date belong to an earlier cluster, and are never deleted. */
 #define BACKUP_SINCE_SETTING "backup.since"
 /* When the last scheduled backup was made and by which scheduler: "2027-01-31T08:30:00Z s1". The

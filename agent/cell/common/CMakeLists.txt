@@ -11,6 +11,7 @@ skep_library(cell_parts
     fd_packet.c
     landlock.c
     line_set.c
+    log_journal.c
     loggauge.c
     logmask.c
     logring.c

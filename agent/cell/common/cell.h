@@ -168,6 +168,9 @@ struct cell_spec {
     uint64_t log_bytes;      /* of the ring, 0: CELL_LOG_BYTES_DEFAULT */
     /* What its log is sealed with (logring_seal_format); empty: the log is plain. */
     char log_seal[LOGRING_SEAL_TEXT_BYTES];
+    /* What the journal's copy of the log names (log_journal.h); empty: there is no copy. */
+    char journal_function[NAME_BYTES_MAX + 1];
+    char journal_revision[NAME_BYTES_MAX + 1];
     uint32_t stop_ms; /* SIGTERM to SIGKILL, 0: 5000 */
     /* Path below each controller's mount (v1) or the v2 mount, e.g. skep/NODE/INSTANCE; empty:
      * cgroups are declared not available on this machine by the agent's configuration, and only

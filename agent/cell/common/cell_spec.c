@@ -73,6 +73,8 @@ static const struct field fields[] = {
     NUMBER_FIELD(files_max, FIELD_U32, false, 16, 1 << 20),
     NUMBER_FIELD(log_bytes, FIELD_U64, false, LOGRING_BYTES_MIN, LOGRING_BYTES_MAX),
     TEXT_FIELD(log_seal, false),
+    TEXT_FIELD(journal_function, false),
+    TEXT_FIELD(journal_revision, false),
     NUMBER_FIELD(stop_ms, FIELD_U32, false, 1, 600000),
     TEXT_FIELD(cgroup, false),
     TEXT_FIELD(netns, false),

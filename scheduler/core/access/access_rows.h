@@ -112,6 +112,7 @@
     A("drain", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_drain))                                      \
     A("pools", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_pools))                                      \
     A("pool", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_pool))                                        \
+    A("pool_pairs", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_pool_pairs))                            \
     A("machines", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_machines))                                \
     A("pool_orders", NODE_CHANGE, CLUSTER, NONE, CORE(pool_orders_query))                          \
     A("exercises", SOME, SOMEWHERE, NONE, QUERY(ask_exercises))                                    \

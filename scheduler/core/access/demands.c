@@ -72,6 +72,24 @@ static void demand_scope(struct request *r, const char *text)
     r->object = text;
 }
 
+/* Only those who may read a private namespace's logs decide where the logs go. */
+static void demand_setting(const struct asker *k, const char *key, struct request *r)
+{
+    struct name space;
+    struct access_scope scope;
+    if (r->row->object == OBJECT_SETTING && setting_logs_subject(key, &space) &&
+        status_is_ok(access_scope_parse(space.text, &scope, NULL)) &&
+        access_is_private(k->access, &scope)) {
+        demand(r, MAY(LOG_READ), &scope);
+        demand(r, MAY(ACCESS_GRANT), &scope);
+        return;
+    }
+    demand(r, r->row->rights, &access_cluster);
+    if (r->row->object == OBJECT_RETENTION || setting_guards_retention(key)) {
+        demand(r, MAY(ACCESS_CHANGE), &access_cluster);
+    }
+}
+
 static const char *name_in(const struct message *m)
 {
     switch (m->type) {
@@ -420,10 +438,7 @@ void demands_fill(const struct core *c, const struct peer *p, const struct asker
         break;
     case OBJECT_SETTING:
     case OBJECT_RETENTION:
-        demand(r, rights, &access_cluster);
-        if (r->row->object == OBJECT_RETENTION || setting_guards_retention(m->admin.name)) {
-            demand(r, MAY(ACCESS_CHANGE), &access_cluster);
-        }
+        demand_setting(k, m->admin.name, r);
         break;
     case OBJECT_JOINER: /* A certificate would outlive a token: no token has member.join. */
         demand(r,

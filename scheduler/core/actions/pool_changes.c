@@ -1,4 +1,6 @@
 /* Handlers of the actions by which operators change a pool. pool.set changes only what it names. */
+#include "scheduler/core/actions/pool_changes.h"
+
 #include "common/mem.h"
 #include "common/units.h"
 #include "scheduler/core/access/access_rows.h"
@@ -167,10 +169,8 @@ static struct draft *draft_new(const struct action *a, const struct catalog_pool
     return d;
 }
 
-struct status make_pool_set(const struct action *a, struct command *out)
+static struct status draft_fill(struct draft *d, const struct action *a)
 {
-    const struct catalog_pool *p = catalog_pool_find(&a->core->catalog, a->admin->name);
-    struct draft *d = draft_new(a, p);
     for (size_t i = 0; i < a->admin->args_count; i++) {
         const struct pair *arg = &a->admin->args[i];
         char key[QUOTE_STRING_BYTES];
@@ -183,7 +183,24 @@ struct status make_pool_set(const struct action *a, struct command *out)
         return status_fail(a->msg, STATUS_INVALID, "max: at least 1 for an external pool, or none");
     }
     d->spec.managed = d->spec.managed && !d->external;
-    TRY(pool_spec_check(&d->spec, a->msg));
+    return pool_spec_check(&d->spec, a->msg);
+}
+
+struct status pool_changes_parse(const struct admin *request, struct arena *arena,
+                                 struct pool_spec *out, struct errmsg *msg)
+{
+    const struct action a = {.admin = request, .arena = arena, .msg = msg};
+    struct draft *d = draft_new(&a, NULL);
+    TRY(draft_fill(d, &a));
+    *out = d->spec;
+    return status_ok();
+}
+
+struct status make_pool_set(const struct action *a, struct command *out)
+{
+    const struct catalog_pool *p = catalog_pool_find(&a->core->catalog, a->admin->name);
+    struct draft *d = draft_new(a, p);
+    TRY(draft_fill(d, a));
     out->type = COMMAND_POOL_PUT;
     out->command_pool_put =
         (struct command_pool_put){.spec = &d->spec, .check_index = p == NULL ? 0 : p->index};

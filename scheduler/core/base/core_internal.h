@@ -140,8 +140,9 @@ struct core {
     struct work_load pending;              /* the sum over the namespaces */
     struct applied outcomes[OUTCOMES_MAX];
     struct decisions decisions;
-    uint64_t round_us;              /* when the last round began */
-    bool round_soon;                /* the next tick has one */
+    uint64_t round_us;       /* when the last round began */
+    uint64_t usage_since_us; /* when it became the leader: another has counted the time before */
+    bool round_soon;         /* the next tick has one */
     uint64_t isolation_interval_ms; /* by which the nodes' next checks are set */
     uint64_t isolation_round;
     struct wheel waits;

@@ -6,6 +6,7 @@
  * machine decides what comes next. */
 #include "scheduler/core/invocations/finishing.h"
 
+#include "proto/log_tail.h"
 #include "proto/part_list.h"
 #include "scheduler/core/base/clock.h"
 #include "scheduler/core/base/core_internal.h"
@@ -21,7 +22,8 @@
 #include "scheduler/core/model/submit.h"
 #include "scheduler/core/scaling/instance_states.h"
 #include "scheduler/core/scaling/release_runs.h"
-#include "scheduler/state/attempt_records.h"
+#include "scheduler/state/values/attempt_records.h"
+#include "scheduler/state/values/function_spec.h"
 
 #include <stdio.h>
 
@@ -153,6 +155,21 @@ static struct attempt_record record_of(const struct core *c, struct core_time no
                                    .started_ms = wall_ms > took_ms ? wall_ms - took_ms : 0};
 }
 
+/* The log of an attempt that is certain to be retried would only fill the Raft log. */
+static struct bytes log_of(const struct core *c, struct core_time now, const struct result *r)
+{
+    const struct job *j = r->log.size == 0 ? NULL : jobs_find(&c->catalog.jobs, r->invocation);
+    const struct function_state *f = j == NULL ? NULL : j->function->state;
+    if (f == NULL || f->current == NULL || spec_is_sensitive(&f->current->spec) ||
+        r->log.size > LOG_TAIL_BYTES_MAX || core_cluster_version(c) < LOG_TAIL_VERSION) {
+        return bytes_of(NULL, 0);
+    }
+    const bool is_last =
+        r->final || status_from_wire(r->code) == STATUS_CRASHED ||
+        jobs_failure_may_end(&c->catalog.jobs, j, &f->current->spec, durable_wall_ms(c, now));
+    return is_last ? r->log : bytes_of(NULL, 0);
+}
+
 static void end_submit(struct attempt_end *e, struct core_time now, const struct result *r,
                        const char *node, struct attempt_record record)
 {
@@ -174,6 +191,7 @@ static void end_submit(struct attempt_end *e, struct core_time now, const struct
                            .output_bytes = r->output_bytes,
                            .upload_bytes = parts ? r->upload_bytes : 0,
                            .run_us = r->run_us,
+                           .log = log_of(c, now, r),
                            .node = node,
                            .record = &record,
                            .record_count = recorded,

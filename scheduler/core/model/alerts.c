@@ -43,6 +43,7 @@ static const struct {
     [ALERT_NODE_LOST] = {"node_lost", 0},
     [ALERT_NODE_UNUSABLE] = {"node_unusable", 0},
     [ALERT_GATEWAY_UNREACHABLE] = {"gateway_unreachable", 60},
+    [ALERT_EGRESS_BLOCKED] = {"egress_blocked", 0},
     [ALERT_POOL_NO_RUNNER] = {"pool_no_runner", 60},
     [ALERT_POOL_PROVIDER_FAILS] = {"pool_provider_fails", 0},
     [ALERT_POOL_JOIN_FAILS] = {"pool_join_fails", 0},
@@ -179,6 +180,21 @@ void alerts_sweep(struct alerts *s)
         HASH_ITER(hh, s->of_kind[kind], a, next) {
             if (a->pass != s->pass) {
                 alert_remove(s, kind, a);
+            }
+        }
+    }
+}
+
+void alerts_announce(struct core *c, struct core_time now)
+{
+    for (enum alert_kind kind = 0; kind < ALERT_KINDS && c->env.alert_changed != NULL; kind++) {
+        for (struct alert *a = c->alerts.of_kind[kind]; a != NULL; a = a->hh.next) {
+            const bool fires =
+                a->pass == c->alerts.pass && alert_has_lasted(kind, a->since_us, now);
+            if (fires != a->announced) {
+                a->announced = fires;
+                c->env.alert_changed(c->env.data, fires, kinds[kind].name, a->object,
+                                     a->of_function ? a->command : a->text);
             }
         }
     }

@@ -42,6 +42,7 @@ enum alert_kind {
     ALERT_NODE_LOST,
     ALERT_NODE_UNUSABLE,
     ALERT_GATEWAY_UNREACHABLE,
+    ALERT_EGRESS_BLOCKED,
     ALERT_POOL_NO_RUNNER,
     ALERT_POOL_PROVIDER_FAILS,
     ALERT_POOL_JOIN_FAILS,
@@ -116,7 +117,8 @@ struct alert_found {
 struct alert {
     char object[NAME_BYTES_MAX + 1];
     bool of_function;
-    uint64_t pass; /* the last that found it */
+    bool announced; /* to core_env.alert_changed */
+    uint64_t pass;  /* the last that found it */
     uint64_t since_us, since_ms;
     uint64_t count;
     char text[ALERT_TEXT_BYTES];
@@ -131,6 +133,9 @@ struct alert {
 void alert_raise(struct core *c, struct core_time now, const struct alert_found *found,
                  const char *format, ...) __attribute__((format(printf, 4, 5)));
 
+/* Tells the environment which alerts the finished pass has begun or ended. Call it before the
+ * sweep. */
+void alerts_announce(struct core *c, struct core_time now);
 /* Forgets all, as whoever stops leading does. */
 void alerts_clear(struct core *c);
 /* How many alerts of the kind are shown, as the last pass found them. */

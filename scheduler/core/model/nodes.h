@@ -87,6 +87,8 @@ struct node {
     uint64_t snapshots_term, snapshots_peer; /* of the last inventory that came to a leader */
     /* the agent has reported the walls that it does without */
     bool walls_said;
+    bool interruptible;                      /* as in node_register */
+    char egress_why[NODE_CELLS_WHY_BYTES];   /* as in heartbeat */
     char walls_not_needed[WALLS_TEXT_BYTES]; /* "landlock, cgroup_io" */
     char gvisor[NODE_GVISOR_BYTES];          /* the platform of runsc; empty: none */
     char gvisor_why[NODE_GVISOR_WHY_BYTES];

@@ -207,6 +207,7 @@ static void keep_walls(struct node *n, const struct node_register *r)
 {
     size_t used = 0;
     n->walls_said = r->walls_said;
+    n->interruptible = r->interruptible;
     n->walls_not_needed[0] = '\0';
     for (size_t i = 0; i < r->walls_not_needed_count && used < sizeof n->walls_not_needed; i++) {
         used += (size_t)snprintf(n->walls_not_needed + used, sizeof n->walls_not_needed - used,
@@ -376,7 +377,7 @@ void nodes_heartbeat(struct core *c, struct core_time now, uint64_t peer, const 
     n->beat.stored = NULL;
     n->beat.disk_count = n->beat.stored_count = 0;
     n->beat.gvisor = "";
-    n->beat.refusal = n->beat.no_cells = n->beat.gateways = "";
+    n->beat.refusal = n->beat.no_cells = n->beat.gateways = n->beat.egress_why = "";
     n->beat.gvisor_why = "";
     n->beat.encryption = n->beat.encryption_why = n->beat.plaintext = "";
     bool encrypted = node_encrypts(n);
@@ -405,6 +406,8 @@ void nodes_heartbeat(struct core *c, struct core_time now, uint64_t peer, const 
     usage_levels_heartbeat(c, now, n, &m->heartbeat);
     (void)snprintf(n->gateways, sizeof n->gateways, "%s",
                    m->heartbeat.gateways == NULL ? "" : m->heartbeat.gateways);
+    (void)snprintf(n->egress_why, sizeof n->egress_why, "%s",
+                   m->heartbeat.egress_why == NULL ? "" : m->heartbeat.egress_why);
     gateway_routes_tell_node(c, now, n);
     send_reply(c, peer, m->request, STATUS_OK, "");
     if (gained || (node_starts_cells(n) && !started) || (has && !had) ||

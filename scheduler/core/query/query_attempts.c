@@ -5,7 +5,7 @@
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/query/query_internal.h"
-#include "scheduler/state/attempt_records.h"
+#include "scheduler/state/values/attempt_records.h"
 
 static void attempt_row(struct table *t, const char *state, const char *code,
                         const struct attempt_record *r)

@@ -3,7 +3,7 @@
 #include "scheduler/core/cluster/quotes.h"
 #include "scheduler/core/query/query_internal.h"
 #include "scheduler/core/stats/activity.h"
-#include "scheduler/state/attempt_records.h"
+#include "scheduler/state/values/attempt_records.h"
 #include "scheduler/state/values/function_spec.h"
 
 #include <stdlib.h>

@@ -191,7 +191,13 @@ struct status ask_node(const struct core *c, const struct query *q, struct table
     put_node_volumes(t, n);
     put_labels(c, t, k->name, n);
     put_walls(t, n);
+    if (n->interruptible) {
+        put(t, "sentry", VALUE_TEXT,
+            "interruptible: before Linux 5.19, Landlock confines the calls that change files, and "
+            "the sentry does not");
+    }
     put_bool(t, "egress", n->egress);
+    put(t, "egress_why", VALUE_TEXT, n->egress_why);
     put(t, "gateways", VALUE_TEXT, n->peer != 0 ? n->gateways : "");
     put(t, "gvisor", VALUE_TEXT, n->gvisor[0] != '\0' ? n->gvisor : "none");
     put(t, "gvisor_why", VALUE_TEXT, n->gvisor_why);

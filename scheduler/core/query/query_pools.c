@@ -117,6 +117,7 @@ struct status ask_pool(const struct core *c, const struct query *q, struct table
     put(t, "spare", VALUE_TEXT, text);
     put_number(t, "boot_ms", p->boot_ms);
     put_number(t, "boot_max_ms", pool_boot_max_ms(p));
+    put_bool(t, "boot_max_auto", p->spec.boot_max_ms == 0);
     put_number(t, "idle_ms", p->spec.idle_ms);
     put_number(t, "max_age_ms", p->spec.max_age_ms);
     put_number(t, "gpu_memory_bytes", size->gpu_memory_bytes);
@@ -126,6 +127,24 @@ struct status ask_pool(const struct core *c, const struct query *q, struct table
     volumes_put(t, pool_watch_find(c, p->name));
     put_pairs(t, "labels", p->spec.labels, p->spec.labels_count);
     put_pairs(t, "options", p->spec.options, p->spec.options_count);
+    return status_ok();
+}
+
+/* A value may have commas, so the joined text of ask_pool cannot be split again. */
+struct status ask_pool_pairs(const struct core *c, const struct query *q, struct table *t,
+                             struct errmsg *msg)
+{
+    struct catalog_pool *p;
+    TRY(pool_or_fail(&c->catalog, q->name, &p, msg));
+    for (size_t i = 0; i < p->spec.labels_count + p->spec.options_count; i++) {
+        const bool is_label = i < p->spec.labels_count;
+        const struct pair *pair =
+            is_label ? &p->spec.labels[i] : &p->spec.options[i - p->spec.labels_count];
+        row_begin(t);
+        put(t, "key", VALUE_TEXT, pair->key);
+        put(t, "of", VALUE_TEXT, is_label ? "labels" : "options");
+        put(t, "value", VALUE_TEXT, pair->value);
+    }
     return status_ok();
 }
 

@@ -134,6 +134,19 @@ static void holdings_add(struct resources held[HOLDINGS], const struct instance 
     }
 }
 
+struct resource_seconds fair_share_used(const struct core *c, const struct namespace_share *s)
+{
+    const struct resources held = holdings_total(s->held);
+    const uint64_t from_us =
+        s->used.until_us > c->usage_since_us ? s->used.until_us : c->usage_since_us;
+    const double seconds = c->round_us > from_us ? (double)(c->round_us - from_us) / 1e6 : 0;
+    return (struct resource_seconds){
+        .cpu_millis = s->used.cpu_millis + (double)held.cpu_millis * seconds,
+        .memory_bytes = s->used.memory_bytes + (double)held.memory_bytes * seconds,
+        .gpu_millis = s->used.gpu_millis + (double)held.gpu_millis * seconds,
+        .until_us = c->round_us};
+}
+
 void fair_share_count(struct core *c, struct instance *i)
 {
     struct function_state *f = i->function;
@@ -141,6 +154,7 @@ void fair_share_count(struct core *c, struct instance *i)
     if (holding == i->holding) {
         return;
     }
+    f->space->share.used = fair_share_used(c, &f->space->share);
     holdings_add(f->share.held, i, -1);
     holdings_add(f->space->share.held, i, -1);
     i->holding = holding;
@@ -153,6 +167,7 @@ void fair_share_count(struct core *c, struct instance *i)
 void fair_share_release_cpu(const struct core *c, struct instance *i, bool released)
 {
     struct function_state *f = i->function;
+    f->space->share.used = fair_share_used(c, &f->space->share);
     holdings_add(f->share.held, i, -1);
     holdings_add(f->space->share.held, i, -1);
     i->cpu_released = released;

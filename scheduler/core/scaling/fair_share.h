@@ -48,8 +48,15 @@ struct function_share {
     struct function_state *prev, *next; /* in cluster_share.holders; prev is NULL outside */
 };
 
+/* Requested resources, multiplied by the seconds for which instances held them. */
+struct resource_seconds {
+    double cpu_millis, memory_bytes, gpu_millis;
+    uint64_t until_us;
+};
+
 struct namespace_share {
     struct resources held[HOLDINGS];
+    struct resource_seconds used;                                    /* until `held` last changed */
     struct share_sums *sums[MANIFEST_PRIORITY_MAX + 1][SHARE_KINDS]; /* NULL: never used */
 };
 
@@ -57,6 +64,9 @@ struct cluster_share {
     int64_t bytes_per_cpu_milli; /* of the ready nodes; 0: not known yet */
     struct function_state *holders[MANIFEST_PRIORITY_MAX + 1]; /* functions with instances */
 };
+
+/* Returns what the namespace has used under this leader, up to the last round. */
+struct resource_seconds fair_share_used(const struct core *c, const struct namespace_share *s);
 
 struct resources spec_request(const struct function_spec *spec);
 /* What the function's next instance requests; zero for a deleted function. */

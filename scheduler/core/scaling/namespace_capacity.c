@@ -48,6 +48,12 @@ static struct namespace_capacity describe(const struct core *c, const char *spac
         .cpu_quota_millis = limit_of(&q, QUOTA_CPU),
         .memory_quota_bytes = limit_of(&q, QUOTA_MEMORY),
         .gpu_quota_millis = limit_of(&q, QUOTA_GPUS)};
+    if (n != NULL) {
+        const struct resource_seconds used = fair_share_used(c, &n->share);
+        out.cpu_milli_seconds = used.cpu_millis;
+        out.memory_byte_seconds = used.memory_bytes;
+        out.gpu_milli_seconds = used.gpu_millis;
+    }
     const uint64_t shares[] = {milli_of((uint64_t)resources_cpu_reserved(held), all.cpu_millis),
                                milli_of(out.memory_bytes, all.memory_bytes),
                                milli_of(out.gpu_millis, all.gpus * 1000)};

@@ -21,6 +21,7 @@ struct namespace_capacity {
     uint64_t share_milli, fair_share_milli;
     uint64_t cpu_millis, memory_bytes, gpu_millis;
     uint64_t cpu_quota_millis, memory_quota_bytes, gpu_quota_millis;
+    double cpu_milli_seconds, memory_byte_seconds, gpu_milli_seconds; /* under this leader */
 };
 
 struct namespace_capacity namespace_capacity_of(const struct core *c, const char *space);

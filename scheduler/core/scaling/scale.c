@@ -21,6 +21,7 @@
 #include "scheduler/core/scaling/start_failures.h"
 #include "scheduler/placement/autoscale.h"
 #include "scheduler/state/access_private.h"
+#include "scheduler/state/log_export.h"
 
 #include <string.h>
 
@@ -56,6 +57,7 @@ static void start_send(struct core *c, struct instance *i, struct text *gpus)
                   .revision = r->id,
                   .spec = &spec,
                   .namespace_ms = namespace_created_ms(c, spec.name),
+                  .journal = log_export_applies(&c->catalog, &spec),
                   .disk_shared = namespaces_are_shared(c),
                   .restarted_ms = i->restarted_ms,
                   .image_lists = image == NULL ? (struct bytes){0} : image->spec.lists,

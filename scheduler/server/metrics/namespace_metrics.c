@@ -22,6 +22,12 @@ static const struct family {
     {"skep_namespace_quota_memory_bytes", "Its quota of memory, if set.", AT(memory_quota_bytes),
      1},
     {"skep_namespace_quota_gpus", "Its quota of GPUs, if set.", AT(gpu_quota_millis), 1000},
+    {"skep_namespace_cpu_seconds_total", "CPU time that its instances have requested.",
+     AT(cpu_milli_seconds), 1000},
+    {"skep_namespace_memory_byte_seconds_total",
+     "Memory that its instances have requested, over time.", AT(memory_byte_seconds), 1},
+    {"skep_namespace_gpu_seconds_total", "GPU time that its instances have requested.",
+     AT(gpu_milli_seconds), 1000},
 };
 
 struct printer {
@@ -34,16 +40,19 @@ static struct status print_series(void *data, const struct namespace_capacity *n
 {
     struct printer *p = data;
     const struct family *f = p->family;
-    const uint64_t value = *(const uint64_t *)(const void *)((const char *)n + f->offset);
-    if (value == CAPACITY_NO_QUOTA) {
+    const void *field = (const char *)n + f->offset;
+    const bool is_counter = f->offset >= AT(cpu_milli_seconds);
+    if (!is_counter && *(const uint64_t *)field == CAPACITY_NO_QUOTA) {
         return status_ok();
     }
+    const double value = is_counter ? *(const double *)field : (double)*(const uint64_t *)field;
     if (!p->has_head) {
-        TRY(buffer_printf(p->out, "# HELP %s %s\n# TYPE %s gauge\n", f->name, f->help, f->name));
+        TRY(buffer_printf(p->out, "# HELP %s %s\n# TYPE %s %s\n", f->name, f->help, f->name,
+                          is_counter ? "counter" : "gauge"));
         p->has_head = true;
     }
     return buffer_printf(p->out, "%s{namespace=\"%s\"} %.15g\n", f->name, n->name,
-                         (double)value / f->divisor);
+                         value / f->divisor);
 }
 
 struct status namespace_metrics_print(const struct core *c, struct buffer *out)

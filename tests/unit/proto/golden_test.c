@@ -68,6 +68,7 @@ static void message_is(enum message_type type, const char *hex)
             m.node_register.attempts[i].routed = false;
         }
         m.node_register.no_cells = "";
+        m.node_register.interruptible = false;
         m.node_register.processors = 0;
         m.node_register.idle_frees_cpu = false;
         m.node_register.answers_former = false;
@@ -114,6 +115,7 @@ static void message_is(enum message_type type, const char *hex)
     }
     if (type == MESSAGE_RESULT) {
         m.result.kind = 0;
+        m.result.log = bytes_of(NULL, 0);
         m.result.offset = m.result.upload_bytes = 0;
     }
     assert_int_equal(message_encode(&m, &made).code, STATUS_OK);

@@ -3,8 +3,8 @@
 
 #include "scheduler/core/cluster/quotes.h"
 #include "scheduler/core/stats/activity.h"
-#include "scheduler/state/attempt_records.h"
 #include "scheduler/state/function_changes.h"
+#include "scheduler/state/values/attempt_records.h"
 
 static const char *id_of(struct id128 id, char prefix)
 {

@@ -110,7 +110,7 @@ static void set_changes_only_what_it_names(void **state)
     expect_records(w, "name=cpu kind=managed state=no_runner min=1 max=5 ");
     expect_records(w, "cpu_millis=1500 memory_bytes=2147483648 gpus=2 gpu_model=a "
                       "size_from=operator");
-    expect_records(w, "spare=99.5% boot_ms=0 boot_max_ms=90000 idle_ms=300000 "
+    expect_records(w, "spare=99.5% boot_ms=0 boot_max_ms=90000 boot_max_auto=false idle_ms=300000 "
                       "max_age_ms=604800000 gpu_memory_bytes=0 gvisor=false images=false "
                       "egress=true disk_bytes=0 directories= labels=zone=a options=a=x=y,c=3");
 }

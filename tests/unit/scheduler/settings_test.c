@@ -140,7 +140,7 @@ static void another_key_is_refused_with_those_that_there_are(void **state)
     const char *long_key = "namespace.machine-learning-research-and-development.memroy";
     assert_int_equal(setting_check(long_key, "1", &msg).code, STATUS_INVALID);
     assert_non_null(strstr(msg.text, "named \"namespace.machine"));
-    assert_non_null(strstr(msg.text, "namespace.NAME.cpu|gpus|images|memory|"));
+    assert_non_null(strstr(msg.text, "namespace.NAME.cpu|gpus|images|logs|memory|"));
     assert_non_null(strstr(msg.text, ", work.hold"));
 }
 

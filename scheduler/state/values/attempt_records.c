@@ -1,6 +1,7 @@
-#include "scheduler/state/attempt_records.h"
+#include "scheduler/state/values/attempt_records.h"
 
 #include "common/mem.h"
+#include "proto/log_tail.h"
 #include "scheduler/state/values/function_spec.h"
 
 #include <string.h>
@@ -35,6 +36,15 @@ void attempt_records_add(struct state_job *job, struct arena *a, const struct co
         .ended_ms = time_ms};
     job->records = records;
     job->records_count = count;
+}
+
+struct bytes attempt_records_log(const struct command_finish *f, const struct function_spec *spec,
+                                 struct share_use bytes)
+{
+    const bool keeps = spec != NULL && !spec_is_sensitive(spec) &&
+                       f->log.size <= LOG_TAIL_BYTES_MAX &&
+                       share_fits(bytes, ATTEMPT_RECORDS_STATE_BYTES);
+    return keeps ? f->log : bytes_of(NULL, 0);
 }
 
 const struct attempt_record *attempt_record_find(const struct state_job *job, uint32_t attempt)

@@ -25,6 +25,9 @@ enum {
 void attempt_records_add(struct state_job *job, struct arena *a, const struct command_finish *f,
                          uint64_t time_ms, const struct function_spec *spec,
                          struct share_use bytes);
+/* Returns the command's log if a dead letter may keep it, by the rules for errors and records. */
+struct bytes attempt_records_log(const struct command_finish *f, const struct function_spec *spec,
+                                 struct share_use bytes);
 /* NULL: that attempt has none. */
 const struct attempt_record *attempt_record_find(const struct state_job *job, uint32_t attempt);
 
