@@ -17,10 +17,12 @@ skep_library(skep_common
     folders.c
     histogram.c
     hex.c
+    host_programs.c
     ids.c
     leftovers.c
     log.c
     mem.c
+    newer_syscalls.c
     memory_limit.c
     metrics.c
     metrics_merge.c

@@ -3,7 +3,8 @@
 #
 #     deploy/build-packages.sh [OPTION...] [DIR]
 #
-# Installs what is needed, builds, and makes DIR (build/packages) a signed apt repository of the packages.
+# Installs what is needed, builds, and makes DIR (build/packages) a signed apt repository of the packages. Earlier versions move
+# to DIR/earlier/VERSION.
 #
 #     --no-build         packs build/release as it is
 #     --from BUILD_DIR   packs another build directory as it is
@@ -96,8 +97,14 @@ if ! SKEP_BUILD=$from DEB_RULES_REQUIRES_ROOT=no debian/rules binary >"$work/log
 fi
 
 mkdir -p "$out"
-# Those of an earlier version would be matched by the same patterns.
-rm -f "$out"/{skep,skep-scheduler,skep-agent,libskep-runner-dev}_*.deb
+# Earlier versions stay in the repository, for a rollback and for pools, but where no pattern for this version matches them.
+for file in "$out"/{skep,skep-scheduler,skep-agent,libskep-runner-dev}_*.deb; do
+    [ -e "$file" ] || continue
+    earlier=$out/earlier/$(dpkg-deb --field "$file" Version)
+    mkdir -p "$earlier"
+    mv "$file" "$earlier"
+done
+rm -rf "${out:?}/earlier/$version"
 mv "$work"/*.deb "$out"
 # The packages can be installed as files where gpg or a home directory is missing.
 if ! "$root/deploy/apt-repository.sh" "$out" ${key:+"$key"}; then

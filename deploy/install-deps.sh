@@ -1,12 +1,13 @@
 #!/usr/bin/env bash
 # Installs what Skep needs from the packages of Debian 12 or 13. A few packages are unpacked into /var/cache/skep-* instead.
+# On any other system it only names what a build lacks (deploy/check-deps.sh).
 # Running it again changes nothing, unless `apt-get update` has found another version of an unpacked package: that is unpacked again.
 #   deploy/install-deps.sh             to build and run
 #   deploy/install-deps.sh --dev       also to lint, test and fuzz
 #   deploy/install-deps.sh --gvisor    also runsc, for functions with isolation: gvisor
 #   deploy/install-deps.sh --bench     also the systems and runtimes that tests/bench works with
 #   deploy/install-deps.sh --examples  also the languages and programs of docs/guides/other-languages.md
-#   deploy/install-deps.sh --ec2       also aws and moto, an imitation of EC2, to test the EC2 provider
+#   deploy/install-deps.sh --ec2       also aws and moto, an imitation of EC2, to test the EC2 provider; and the glibc of Amazon Linux
 #   deploy/install-deps.sh --s3        also SeaweedFS, an S3 server, to test backups
 #   deploy/install-deps.sh --web       also npm's Express, to test web functions
 #   deploy/install-deps.sh --opentelemetry  also OpenTelemetry's Python SDK, to test traces
@@ -92,9 +93,11 @@ case "$(os_field ID) $(os_field VERSION_ID)" in
     haproxy_libraries=(liblua5.4-0 libjemalloc2)
     ;;
 *)
-    fail "this is $(os_field ID) $(os_field VERSION_ID); Skep is built and tested on Debian 12 (bookworm) and 13 (trixie)." \
-        "Use such a machine or container. To try it here, install the like of what this script lists," \
-        "and give cmake -DSKEP_RAFT=FOLDER, where Debian 12's package libraft-dev 0.15 is unpacked."
+    if $only_list || $with_dev || ! $with_build; then
+        fail "this is $(os_field ID) $(os_field VERSION_ID); the packages for tests have names only for Debian 12 (bookworm) and 13 (trixie)." \
+            "Use such a machine or container."
+    fi
+    exec "$(dirname "${BASH_SOURCE[0]}")/check-deps.sh"
     ;;
 esac
 
@@ -380,6 +383,12 @@ if $with_dev; then
     from_conda_forge scanner "$cache/skep-osv-scanner/usr/bin/osv-scanner" copy_static_program 'osv-scanner>=2.2'
 fi
 ! $with_s3 || from_conda_forge SeaweedFS "$cache/skep-seaweedfs/usr/bin/weed" copy_static_program 'seaweedfs>=4.18'
+
+# The release archive is tested with the oldest glibc that it supports.
+copy_glibc() {
+    "${as_root[@]}" cp -rLT "$1/x86_64-conda-linux-gnu/sysroot/lib64" "$2"
+}
+! $with_ec2 || from_conda_forge 'glibc 2.34' "$cache/skep-glibc-2.34" copy_glibc sysroot_linux-64=2.34
 
 # Debian 12 has no OpenTelemetry. Its modules are pure Python, so any interpreter can use a copy.
 copy_python_modules() {

@@ -128,6 +128,15 @@ static int on_connected(void *data, char *peer, char *own, int peer_port, int ow
     return CURL_PREREQFUNC_OK;
 }
 
+/* libcurl before 7.80 has no on_connected, and tells of a request only here. */
+static int on_trace(CURL *easy, curl_infotype type, char *text, size_t size, void *data)
+{
+    (void)easy;
+    struct https_post *p = data;
+    p->sent = p->sent || (type == CURLINFO_HEADER_OUT && size > 4 && memcmp(text, "POST", 4) == 0);
+    return 0;
+}
+
 /* Also called for the heads of a proxy's tunnel and of 100 Continue. */
 static size_t on_header(char *line, size_t size, size_t count, void *data)
 {
@@ -136,6 +145,14 @@ static size_t on_header(char *line, size_t size, size_t count, void *data)
     if (p->sent && size * count > 0 && (line[0] == '\r' || line[0] == '\n')) {
         (void)curl_lib.easy_getinfo(p->easy, CURLINFO_RESPONSE_CODE, &status);
         p->status = status >= 200 ? (unsigned)status : 0;
+        p->head.size = p->status != 0 ? p->head.size : 0;
+    } else if (p->sent && p->status == 0) {
+        size_t length = size * count;
+        while (length > 0 && strchr("\r\n\t ", line[length - 1]) != NULL) {
+            length--;
+        }
+        return status_is_ok(buffer_printf(&p->head, "%.*s%c", (int)length, line, 0)) ? size * count
+                                                                                     : 0;
     }
     return size * count;
 }
@@ -183,7 +200,13 @@ void https_post_start(struct https *h, struct https_post *p, const char *path)
     (void)curl_lib.easy_setopt(c, CURLOPT_POSTFIELDS, (const char *)p->body.data);
     (void)curl_lib.easy_setopt(c, CURLOPT_PRIVATE, (void *)p);
     (void)curl_lib.easy_setopt(c, CURLOPT_ERRORBUFFER, p->error);
-    (void)curl_lib.easy_setopt(c, CURLOPT_PREREQFUNCTION, on_connected);
+    if (curl_lib.easy_setopt(c, CURLOPT_PREREQFUNCTION, on_connected) != CURLE_OK) {
+        /* libcurl repeats a request by itself only on a connection that it has used before. */
+        (void)curl_lib.easy_setopt(c, CURLOPT_FRESH_CONNECT, (long)p->once);
+        (void)curl_lib.easy_setopt(c, CURLOPT_DEBUGFUNCTION, on_trace);
+        (void)curl_lib.easy_setopt(c, CURLOPT_DEBUGDATA, (void *)p);
+        (void)curl_lib.easy_setopt(c, CURLOPT_VERBOSE, 1L);
+    }
     (void)curl_lib.easy_setopt(c, CURLOPT_PREREQDATA, (void *)p);
     (void)curl_lib.easy_setopt(c, CURLOPT_HEADERFUNCTION, on_header);
     (void)curl_lib.easy_setopt(c, CURLOPT_HEADERDATA, (void *)p);
@@ -195,11 +218,15 @@ void https_post_start(struct https *h, struct https_post *p, const char *path)
 
 const char *https_post_header(const struct https_post *p, const char *name)
 {
-    struct curl_header *found = NULL;
-    return p->status != 0 &&
-                   curl_lib.easy_header(p->easy, name, 0, CURLH_HEADER, -1, &found) == CURLHE_OK
-               ? found->value
-               : "";
+    const size_t size = strlen(name);
+    for (size_t at = 0; p->status != 0 && at < p->head.size;) {
+        const char *line = (const char *)p->head.data + at;
+        if (strncasecmp(line, name, size) == 0 && line[size] == ':') {
+            return line + size + 1 + strspn(line + size + 1, " \t");
+        }
+        at += strlen(line) + 1;
+    }
+    return "";
 }
 
 uint64_t https_post_progress(const struct https_post *p)
@@ -221,6 +248,7 @@ void https_post_close(struct https *h, struct https_post *p)
     }
     buffer_close(&p->body);
     buffer_close(&p->received);
+    buffer_close(&p->head);
 }
 
 /* ---- Opening and closing ---- */
@@ -229,9 +257,6 @@ struct status https_open(struct https **out, uv_loop_t *loop, const struct https
                          const char *type, struct errmsg *msg)
 {
     TRY(status_prefix(msg, curl_lib_load(msg), "SKEP_URL needs libcurl"));
-    if (curl_lib.easy_header == NULL) {
-        return status_fail(msg, STATUS_UNSUPPORTED, "SKEP_URL needs libcurl 7.83 or later");
-    }
     struct https *h = mem_must(mem_zalloc(1, sizeof *h));
     char header[128];
     (void)snprintf(header, sizeof header, "Content-Type: %s", type);

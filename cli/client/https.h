@@ -36,6 +36,7 @@ struct https_post {
     bool sent;              /* some of it may have reached a server */
     unsigned status;        /* 0: the response has not begun */
     struct buffer received; /* of the response's body; the owner consumes it */
+    struct buffer head;     /* its lines, each with a NUL */
     uint64_t received_bytes;
     bool ended;
     enum https_failure failure;

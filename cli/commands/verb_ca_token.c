@@ -31,6 +31,9 @@ static const char *options_problem(const struct options *o)
     if (o->pool != NULL && o->name != NULL) {
         return "--name cannot be combined with --pool: the cluster names a pool's nodes";
     }
+    if (o->cloud_init == 0 && (o->archive_url != NULL || o->archive_sha256 != NULL)) {
+        return "--archive-url and --archive-sha256 need --cloud-init";
+    }
     return o->cloud_init == 0 && (o->apt_url != NULL || o->apt_key != NULL)
                ? "--apt-url and --apt-key need --cloud-init"
                : NULL;
@@ -108,7 +111,10 @@ static int user_data_create(struct cli *cli, const struct message *m)
     struct buffer key = {0};
     struct status s =
         o->apt_key != NULL ? cloud_init_key_read(o->apt_key, &key, &msg) : status_ok();
-    const struct cloud_init script = {.apt_url = o->apt_url, .apt_key = (const char *)key.data};
+    const struct cloud_init script = {.archive_url = o->archive_url,
+                                      .archive_sha256 = o->archive_sha256,
+                                      .apt_url = o->apt_url,
+                                      .apt_key = (const char *)key.data};
     if (status_is_ok(s)) {
         s = cloud_init_check(&script, &msg);
     }

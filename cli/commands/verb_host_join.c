@@ -2,6 +2,7 @@
 #include "cli/host/host_join.h"
 #include "cli/host/recovery_file.h"
 
+#include "cli/common/child.h"
 #include "common/mem.h"
 #include "common/seal/wrap.h"
 
@@ -116,6 +117,18 @@ static int report(const struct cli *cli, const struct host_joined *j)
     return host_report(cli, fields, sizeof fields / sizeof fields[0], text);
 }
 
+/* The agent has the library that reads the rules. */
+static void firewall_tell(const struct host *h, const struct host_role *agent)
+{
+    const struct host_path program = host_program(h, agent);
+    struct child c = {.pid = 0};
+    if (!status_is_ok(child_run(&c, (const char *[]){program.text, "firewall", NULL}, -1, NULL)) &&
+        c.code == CLI_FAILED && c.text.size > 0) {
+        (void)fprintf(stderr, "skep: warning: %s", (const char *)c.text.data);
+    }
+    child_close(&c);
+}
+
 int verb_host_join(struct cli *cli)
 {
     const struct options *o = &cli->options;
@@ -140,5 +153,8 @@ int verb_host_join(struct cli *cli)
     recovery_file_close(&in.recovery);
     text_pairs_close(in.labels, in.labels_count);
     host_close(&h);
+    if (status_is_ok(s) && joined.role->role == ROLE_AGENT && h.root[0] == '\0') {
+        firewall_tell(&h, joined.role);
+    }
     return status_is_ok(s) ? report(cli, &joined) : cli_fail(s, msg.text);
 }

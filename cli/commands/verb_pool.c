@@ -60,7 +60,9 @@ int verb_pool_run(struct cli *cli)
         o->apt_key != NULL ? cloud_init_key_read(o->apt_key, &key, &msg) : status_ok();
     const struct pool_runner_config config = {.pool = cli->args[0],
                                               .provider = cli->args + 1,
-                                              .script = {.apt_url = o->apt_url,
+                                              .script = {.archive_url = o->archive_url,
+                                                         .archive_sha256 = o->archive_sha256,
+                                                         .apt_url = o->apt_url,
                                                          .apt_key = (const char *)key.data,
                                                          .allow_faults = o->allow_faults}};
     s = status_is_ok(s) ? cloud_init_check(&config.script, &msg) : s;

@@ -36,12 +36,12 @@ struct options {
     long long check_index; /* -1: not given */
     int watch, times, all, lines, stream;
     char *sort, *since, *until, *user, *object, *action, *to;
-    char *apt_url, *apt_key, *pool;
+    char *apt_url, *apt_key, *pool, *archive, *archive_url, *archive_sha256, *version;
     int uses, cloud_init;
     int no_browser, no_web, restart;
     char *allow_faults;
     char *address, *root, *recovery_file;
-    int web, restore, force, quick;
+    int web, restore, force, quick, prune, no_hosts;
     char *scheduler_hosts, *agent_hosts, *web_hosts, *advertise, *ssh, *packages, *parallel, *away;
     char *restore_from, *backups, *backup, *label;
     int no_backup, no_test, no_trial, no_drain, no_restart;
@@ -245,6 +245,7 @@ int verb_ca_renew(struct cli *cli);
 int verb_ca_token(struct cli *cli);
 int verb_ca_unpack(struct cli *cli);
 int verb_call(struct cli *cli);
+int verb_cluster_export(struct cli *cli);
 int verb_cluster_finalize(struct cli *cli);
 int verb_cluster_recover(struct cli *cli);
 int verb_cluster_status(struct cli *cli);

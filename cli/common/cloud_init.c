@@ -90,6 +90,42 @@ static bool is_url(const char *text)
     return known && strlen(text) <= URL_BYTES_MAX && consists_of(text, ALNUM "-._~:/@%+=,[]");
 }
 
+static bool is_directory_url(const char *url)
+{
+    return url[strlen(url) - 1] == '/';
+}
+
+static struct status archive_check(const struct cloud_init *c, struct errmsg *msg)
+{
+    if (!is_given(c->archive_url)) {
+        return is_given(c->archive_sha256)
+                   ? status_fail(msg, STATUS_INVALID, "--archive-sha256 needs --archive-url")
+                   : status_ok();
+    }
+    if (is_given(c->apt_url)) {
+        return status_fail(msg, STATUS_INVALID, "give --archive-url or --apt-url, not both");
+    }
+    if (!is_url(c->archive_url)) {
+        return status_fail(msg, STATUS_INVALID,
+                           "--archive-url: give an http://, https:// or file:/ URL, with special "
+                           "characters percent-encoded");
+    }
+    if (!is_given(c->archive_sha256)) {
+        return strncmp(c->archive_url, "http://", strlen("http://")) != 0
+                   ? status_ok()
+                   : status_fail(msg, STATUS_INVALID,
+                                 "--archive-url: without https, give --archive-sha256");
+    }
+    if (strlen(c->archive_sha256) != 64 ||
+        !consists_of(c->archive_sha256, "0123456789abcdefABCDEF")) {
+        return status_fail(msg, STATUS_INVALID, "--archive-sha256: give 64 hexadecimal digits");
+    }
+    return is_directory_url(c->archive_url)
+               ? status_fail(msg, STATUS_INVALID,
+                             "--archive-sha256 fits one file, so --archive-url must name that file")
+               : status_ok();
+}
+
 struct status cloud_init_check(const struct cloud_init *c, struct errmsg *msg)
 {
     uint32_t faults;
@@ -100,6 +136,7 @@ struct status cloud_init_check(const struct cloud_init *c, struct errmsg *msg)
                                "--allow-faults: give a comma list without spaces");
         }
     }
+    TRY(archive_check(c, msg));
     if (is_given(c->apt_url) != is_given(c->apt_key)) {
         return status_fail(msg, STATUS_INVALID, "give both --apt-url and --apt-key, or neither");
     }
@@ -139,6 +176,39 @@ static struct status install_format(const struct cloud_init *c, struct buffer *o
         build, equals, build);
 }
 
+/* S3 reads a plus sign in a path as a space. */
+static struct status archive_format(const struct cloud_init *c, struct buffer *out,
+                                    struct errmsg *msg)
+{
+    TRY(buffer_printf(out, "url='%s", c->archive_url));
+    if (is_directory_url(c->archive_url)) {
+        if (!is_given(c->build) || !consists_of(c->build, ALNUM ".+~:-")) {
+            return status_fail(msg, STATUS_INVALID,
+                               "the leader names no build; give --archive-url the archive itself");
+        }
+        TRY(buffer_printf(out, "skep-"));
+        for (const char *at = c->build; *at != '\0'; at++) {
+            TRY(*at == '+' ? buffer_printf(out, "%%2B") : buffer_append(out, at, 1));
+        }
+        TRY(buffer_printf(out, "-linux-x86_64.tar.gz"));
+    }
+    const bool pinned = is_given(c->archive_sha256);
+    return buffer_printf(out,
+                         "'\n"
+                         "fetch() { curl -fsSLg --proto-redir =https --retry 30 --retry-delay 10 "
+                         "--retry-all-errors -o \"$2\" \"$1\"; }\n"
+                         "cd \"$(mktemp -d /var/tmp/skep.XXXXXX)\"\n"
+                         "fetch \"$url\" archive\n"
+                         "%s%s%s\n"
+                         "echo \"$(head -c 64 sum)  archive\" | sha256sum -c -\n"
+                         "tar -x -z -f archive --no-same-owner\n"
+                         "sh skep/install\n"
+                         "rm -rf \"$PWD\"\n"
+                         "cd /\n",
+                         pinned ? "echo " : "fetch \"$url.sha256\" sum",
+                         pinned ? c->archive_sha256 : "", pinned ? " > sum" : "");
+}
+
 struct status cloud_init_format(const struct cloud_init *c, struct buffer *out, struct errmsg *msg)
 {
     TRY(cloud_init_check(c, msg));
@@ -150,6 +220,7 @@ struct status cloud_init_format(const struct cloud_init *c, struct buffer *out, 
                            "set -eu\n"
                            "umask 022\n"));
     TRY(is_given(c->apt_url) ? install_format(c, out) : status_ok());
+    TRY(is_given(c->archive_url) ? archive_format(c, out, msg) : status_ok());
     TRY(buffer_printf(out, "mkdir -p /etc/skep\n"));
     if (c->allow_faults != NULL) {
         TRY(buffer_printf(out, "echo 'OPTIONS=--allow-faults %s' > /etc/skep/join.env\n",

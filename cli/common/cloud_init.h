@@ -1,5 +1,6 @@
 /* The user data of a new machine: a shell script, which cloud-init runs once as root. It installs
- * the packages unless the image has them, stores the join token, and starts skep-join.service.
+ * the archive or the packages, unless the image has Skep, stores the join token, and starts
+ * skep-join.service.
  *
  * Thread: any; no shared state. */
 #ifndef CLI_COMMON_CLOUD_INIT_H
@@ -10,6 +11,8 @@
 
 struct cloud_init {
     const char *token;
+    const char *archive_url;    /* of a release archive, or with a final slash of its directory */
+    const char *archive_sha256; /* NULL or empty: the checksum is fetched from beside the archive */
     const char *apt_url;      /* of a flat repository; NULL or empty: the image has the packages */
     const char *apt_key;      /* the repository's public key, from cloud_init_key_read */
     const char *build;        /* the version of the packages; NULL or empty: the newest */

@@ -9,6 +9,7 @@
 #include "common/cleanup.h"
 #include "common/file.h"
 #include "common/formats/archive_lib.h"
+#include "common/host_programs.h"
 #include "common/mem.h"
 #include "common/store/chunks.h"
 #include "common/units.h"
@@ -237,8 +238,9 @@ static struct status file_take(struct image_built *b, const char *path, struct e
 
 static struct status pack(struct build *b, struct errmsg *msg)
 {
-    const char *args[11] = {"mkfs.erofs", "--quiet",  "-x-1",      files_date,
-                            "-U",         erofs_uuid, "--all-root"};
+    char own[PATH_MAX];
+    const char *args[11] = {host_mkfs_erofs(own), "--quiet",   "-x-1", files_date, "-U",
+                            erofs_uuid,           "--all-root"};
     size_t count = 7;
     if (b->tails == IMAGE_TAILS_APART) {
         args[count++] = "-Enoinline_data";

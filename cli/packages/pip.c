@@ -5,6 +5,7 @@
 #include "cli/image/layout.h"
 #include "common/cleanup.h"
 #include "common/function/layer_kind.h"
+#include "common/host_programs.h"
 
 #include <fcntl.h>
 #include <stdio.h>
@@ -124,8 +125,9 @@ static struct status version_choose(struct build *b)
                                VERSION_FILE ": does not begin with a version such as 3.11");
         }
     }
+    char own[HOST_PYTHON_BYTES];
     p->python_version =
-        p->python_version != NULL ? p->python_version : version_of(b, "/usr/bin/python3");
+        p->python_version != NULL ? p->python_version : version_of(b, host_python(own));
     p->python_version = p->python_version != NULL ? p->python_version : version_of(b, "python3");
     return p->python_version != NULL
                ? status_ok()

@@ -10,7 +10,6 @@ enum {
     ACT_MS = 2 * 60 * 1000,
     SETTLE_MS = 5000,
     AGAIN_MS = 250,
-    COMMAND_WORDS_MAX = 32,
 };
 
 bool node_is_connected(const struct record *node)
@@ -72,17 +71,21 @@ struct status cluster_view_act(struct cluster_view *v, const struct admin *actio
 struct status cluster_view_command(const struct cli *cli, struct child *c, const char *const *args,
                                    int input, struct errmsg *msg)
 {
-    const char *argv[COMMAND_WORDS_MAX + 4] = {"/proc/self/exe"};
+    size_t words = 0;
+    while (args[words] != NULL) {
+        words++;
+    }
+    const char **argv = mem_must(mem_zalloc(words + 4, sizeof *argv));
+    argv[0] = "/proc/self/exe";
     size_t count = 1;
     if (cli->options.context != NULL) {
         argv[count++] = "--context";
         argv[count++] = cli->options.context;
     }
-    for (size_t i = 0; args[i] != NULL; i++) {
-        CHECK(i < COMMAND_WORDS_MAX);
-        argv[count++] = args[i];
-    }
-    return child_run(c, argv, input, msg);
+    memcpy(argv + count, args, words * sizeof *argv);
+    const struct status s = child_run(c, argv, input, msg);
+    mem_free(argv);
+    return s;
 }
 
 bool cluster_view_nodes(struct cluster_view *v, struct arena *a, struct records *out, int *code)

@@ -21,6 +21,17 @@ const char HOST_FACTS_SCRIPT[] =
     "df -Pk /var/lib | { read -r _; read -r _ _ _ free _; echo \"free=$free\"; }\n"
     "sed -n 's/^ *[0-9]*: [0-9A-F]*:\\([0-9A-F]*\\) [0-9A-F:]* 0A .*/listens=\\1/p' \\\n"
     "    /proc/net/tcp /proc/net/tcp6\n"
+    "echo \"machine=$(uname -m)\"\n"
+    "echo \"libc=$(getconf GNU_LIBC_VERSION)\"\n"
+    "[ -e " UNVERIFIED_FILE " ] && echo \"unverified=$(cat " UNVERIFIED_FILE ")\"\n"
+    "for python in /usr/bin/python3 /usr/bin/python3.[1-9][0-9]; do\n"
+    "    $python -ISc 'import sys; sys.exit(sys.version_info < (3, 10))' && echo python=1 && "
+    "break\n"
+    "done 2>/dev/null\n"
+    "current=$(readlink -e " RELEASES "/current)\n"
+    "echo kept=$(ls -t " RELEASES " 2>/dev/null | grep '^[0-9]')\n"
+    "sed -n 's/^Skep-Cluster-Version: /kept_reads=/p' \"" RELEASES "/$1/RELEASE\" 2>/dev/null\n"
+    "[ -n \"$current\" ] && echo \"archive=${current##*/}\" ||\n"
     "dpkg-query -W -f '${Package} ${db:Status-Status} ${Version}\\n' 'skep*' 'libskep*' |\n"
     "while read -r package state version; do\n"
     "    case $state in\n"
@@ -42,6 +53,8 @@ const char HOST_FACTS_SCRIPT[] =
     "    echo $role.active=1\n"
     "    case $(readlink \"/proc/$(systemctl show -p MainPID --value skep-$role)/exe\") in\n"
     "    *' (deleted)') echo $role.stale=1 ;;\n"
+    "    \"${current:-/usr}\"/bin/*) ;;\n"
+    "    /usr/bin/skep-* | " RELEASES "/*) echo $role.stale=1 ;;\n"
     "    esac\n"
     "done\n"
     "ls \"$data/raft\" | grep -q '^metadata' && echo log=1\n"
@@ -94,6 +107,17 @@ static void line_take(const struct line *l, struct host_facts *f)
     text_take(l, l->key, "address", f->address);
     text_take(l, l->key, "system", f->system);
     text_take(l, l->key, "architecture", f->architecture);
+    text_take(l, l->key, "machine", f->machine);
+    text_take(l, l->key, "libc", f->libc);
+    text_take(l, l->key, "kept", f->kept);
+    f->kept_reads =
+        strcmp(l->key, "kept_reads") == 0 ? (unsigned)strtoul(l->value, NULL, 10) : f->kept_reads;
+    f->has_archive |= strcmp(l->key, "archive") == 0;
+    f->has_python |= strcmp(l->key, "python") == 0;
+    if (strcmp(l->key, "unverified") == 0) {
+        f->unverified = true;
+        (void)snprintf(f->gpus_before, sizeof f->gpus_before, "%.*s", FACT_BYTES - 1, l->value);
+    }
     f->systemd |= strcmp(l->key, "systemd") == 0;
     f->has_log |= strcmp(l->key, "log") == 0;
     f->has_newer |= strcmp(l->key, "newer") == 0;
@@ -101,6 +125,7 @@ static void line_take(const struct line *l, struct host_facts *f)
     f->free_kib = strcmp(l->key, "free") == 0 ? strtoull(l->value, NULL, 10) : f->free_kib;
     for (size_t i = 0; i < PACKAGES; i++) {
         text_take(l, l->key, package_names[i], f->installed[i]);
+        text_take(l, l->key, "archive", f->installed[i]);
     }
     for (size_t role = 0; role < HOST_ROLES; role++) {
         role_take(l, role, &f->roles[role]);

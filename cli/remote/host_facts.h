@@ -11,6 +11,11 @@
 enum host_package { PACKAGE_CLI, PACKAGE_SCHEDULER, PACKAGE_AGENT, PACKAGE_RUNNER, PACKAGES };
 enum { FACT_BYTES = 128 };
 
+/* Where deploy/archive/install keeps the versions of the archive. */
+#define RELEASES "/usr/local/lib/skep"
+/* Exists from the start of a host's upgrade until the host has passed its checks. */
+#define UNVERIFIED_FILE "/var/lib/skep-upgrade.unverified"
+
 extern const char *const package_names[PACKAGES];
 
 struct role_facts {
@@ -26,6 +31,14 @@ struct host_facts {
     char identity[FACT_BYTES]; /* the same by whichever name the host is reached */
     char address[FACT_BYTES];  /* at which ssh has reached it */
     char system[FACT_BYTES], architecture[FACT_BYTES]; /* architecture: empty without dpkg */
+    char machine[FACT_BYTES], libc[FACT_BYTES];        /* "x86_64", "glibc 2.36" */
+    char kept[FACT_BYTES]; /* the versions of the archive that it has, with spaces */
+    /* the cluster version of the version that the script was given; 0: it lacks that */
+    unsigned kept_reads;
+    bool has_archive;             /* `installed` is the archive's version */
+    bool has_python;              /* for functions without an image */
+    bool unverified;              /* UNVERIFIED_FILE */
+    char gpus_before[FACT_BYTES]; /* its text: the counts of a node_proof, or none */
     bool systemd;
     bool has_log;   /* a scheduler's data directory holds a Raft log */
     bool has_newer; /* an installed package is newer than the version that the script was given */

@@ -1,15 +1,27 @@
-/* The Debian packages of one build in a local directory, and their installation on a host.
+/* One build for hosts, and its installation there: a release archive, or the Debian packages in a
+ * local directory.
  *
  * Thread: one, blocking. */
 #ifndef CLI_REMOTE_PACKAGE_SET_H
 #define CLI_REMOTE_PACKAGE_SET_H
 
 #include "cli/common/child.h"
+#include "cli/common/cli.h"
 #include "cli/remote/host_facts.h"
 
 #define PACKAGE_BIT(package) (1U << (package))
 
+enum package_source {
+    SOURCE_DEBS,
+    SOURCE_ARCHIVE, /* counts as all packages; its bytes are files[PACKAGE_CLI] */
+    /* the unpacked archive that this program runs from; packed at the first use */
+    SOURCE_DIRECTORY,
+    SOURCE_HOSTS, /* a version of the archive that the hosts have kept */
+    SOURCE_NONE,  /* only hosts that need no installation can be served */
+};
+
 struct package_set {
+    enum package_source source;
     char version[FACT_BYTES], architecture[FACT_BYTES];
     unsigned cluster_version; /* the highest that the build reads; 0: its packages do not say */
     unsigned present;         /* PACKAGE_BITs */
@@ -17,18 +29,22 @@ struct package_set {
     int bundles[1 << PACKAGES]; /* by PACKAGE_BITs: those files in a row; -1: not made yet */
 };
 
-/* Reads NAME_*.deb with dpkg-deb. INVALID unless there is at least skep, and all are of one version
- * and architecture. */
-NODISCARD struct status package_set_open(struct package_set *p, const char *directory,
+/* Opens what the options name: --packages DIR, whose files dpkg-deb reads; --archive FILE;
+ * --version; or else this program's own release, if it has one. INVALID, also unless the packages
+ * have at least skep, and are of one version and architecture. */
+NODISCARD struct status package_set_open(struct package_set *p, const struct options *o,
                                          struct errmsg *msg);
 /* Only after package_set_open has succeeded. */
 void package_set_close(struct package_set *p);
 
+#define PACKAGE_SET_MISSING                                                                        \
+    "give --archive FILE or --packages DIR; deploy/build-archive.py and deploy/build-packages.sh " \
+    "make them"
 /* NOT_FOUND names a package among the bits that the set lacks. */
 NODISCARD struct status package_set_check(const struct package_set *p, unsigned bits,
                                           struct errmsg *msg);
 
-/* Begins to copy these packages to the host and to install them with apt-get, which restarts their
+/* Begins to copy these packages to the host and to install them, which restarts their
  * services. A package that has the version already is installed again. */
 NODISCARD struct status package_set_install(struct package_set *p, unsigned bits,
                                             const char *destination, struct child *c,

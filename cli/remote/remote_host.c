@@ -97,8 +97,20 @@ struct status remote_hosts_parse(struct remote_hosts *l, const char *text, unsig
     return status_is_ok(s) ? s : status_of(STATUS_INVALID);
 }
 
+void secret_close(struct buffer *b)
+{
+    if (b->data != NULL) {
+        mem_wipe(b->data, b->size);
+    }
+    buffer_close(b);
+}
+
 void remote_hosts_remove(struct remote_hosts *l, size_t at)
 {
+    struct host_setup *setup = &remote_host_of(l->items[at])->setup;
+    secret_close(&setup->said);
+    secret_close(&setup->plain);
+    secret_close(&setup->restarting);
     child_close(&l->items[at]->child);
     mem_free(remote_host_of(l->items[at]));
     l->count--;
@@ -139,10 +151,10 @@ enum step_result remote_host_run(struct remote_host *h, const char *script, cons
     return child_await(h, "a command over ssh has not finished");
 }
 
-enum step_result remote_host_examine(struct remote_host *h, const struct package_set *p)
+enum step_result remote_host_examine(struct remote_host *h, const char *version)
 {
-    enum step_result result = remote_host_run(
-        h, HOST_FACTS_SCRIPT, (const char *[]){p->version, NULL}, bytes_of(NULL, 0));
+    enum step_result result =
+        remote_host_run(h, HOST_FACTS_SCRIPT, (const char *[]){version, NULL}, bytes_of(NULL, 0));
     if (result != STEP_DONE) {
         return result;
     }
@@ -169,7 +181,8 @@ enum step_result remote_host_install(struct remote_host *h, struct package_set *
             return STEP_FAILED;
         }
     }
-    return child_await(h, "apt-get is installing the packages");
+    return child_await(h, p->source == SOURCE_DEBS ? "apt-get is installing the packages"
+                                                   : "the services are restarting");
 }
 
 /* ---- Packages ---- */
@@ -189,7 +202,7 @@ unsigned remote_host_packages(const struct remote_host *h)
     for (size_t role = 0; role < HOST_ROLES; role++) {
         bits |= (h->roles & ROLE_BIT(role)) != 0 ? package_bit(host_roles[role].package) : 0;
     }
-    for (size_t i = 0; i < PACKAGES; i++) {
+    for (size_t i = 0; i < PACKAGES && !h->facts.has_archive; i++) {
         bits |= h->facts.installed[i][0] != '\0' ? PACKAGE_BIT(i) : 0;
     }
     return bits;
@@ -199,26 +212,53 @@ unsigned remote_host_outdated(const struct remote_host *h, const char *version)
 {
     unsigned bits = remote_host_packages(h);
     for (size_t i = 0; i < PACKAGES; i++) {
-        bits &= strcmp(h->facts.installed[i], version) == 0 ? ~PACKAGE_BIT(i) : ~0U;
+        const char *has = h->facts.installed[i];
+        const bool suffices = version[0] != '\0' ? strcmp(has, version) == 0
+                                                 : has[0] != '\0' && strcmp(has, "broken") != 0;
+        bits &= suffices ? ~PACKAGE_BIT(i) : ~0U;
     }
     return bits;
+}
+
+static struct status archive_check(const struct host_facts *f, const struct package_set *p,
+                                   struct errmsg *msg)
+{
+    enum { GLIBC_MINOR_MIN = 34 };
+    const char *minor =
+        strncmp(f->libc, "glibc 2.", strlen("glibc 2.")) == 0 ? f->libc + strlen("glibc 2.") : "";
+    if (strtoul(minor, NULL, 10) < GLIBC_MINOR_MIN) {
+        return status_fail(msg, STATUS_FAILED, "runs %s with %s; Skep needs glibc 2.%d or later",
+                           f->system, f->libc[0] != '\0' ? f->libc : "another C library",
+                           GLIBC_MINOR_MIN);
+    }
+    return p->source != SOURCE_HOSTS || f->kept_reads != 0
+               ? status_ok()
+               : status_fail(msg, STATUS_FAILED,
+                             "lacks version %s, and has %s; give its archive with --archive",
+                             p->version, f->kept[0] != '\0' ? f->kept : "none");
 }
 
 struct status remote_host_check(const struct remote_host *h, const struct package_set *p,
                                 struct errmsg *msg)
 {
     const struct host_facts *f = &h->facts;
-    if (f->architecture[0] == '\0') {
-        return status_fail(msg, STATUS_FAILED, "runs %s without apt-get; Skep supports Debian",
+    const char *architecture = p->source == SOURCE_DEBS ? f->architecture : f->machine;
+    if (p->source == SOURCE_NONE) {
+        return status_fail(msg, STATUS_INVALID, "needs Skep's programs: " PACKAGE_SET_MISSING);
+    }
+    if (p->source == SOURCE_DEBS && f->architecture[0] == '\0') {
+        return status_fail(msg, STATUS_FAILED,
+                           "runs %s without apt-get; give --archive instead of --packages",
                            f->system);
     }
     if (!f->systemd) {
         return status_fail(msg, STATUS_FAILED, "was not booted with systemd");
     }
-    if (strcmp(f->architecture, p->architecture) != 0) {
-        return status_fail(msg, STATUS_FAILED, "is %s, but the packages are for %s",
-                           f->architecture, p->architecture);
+    if (strcmp(architecture, p->architecture) != 0) {
+        return status_fail(msg, STATUS_FAILED, "is %s, but the packages are for %s", architecture,
+                           p->architecture);
     }
+    TRY(p->source == SOURCE_DEBS ? status_ok() : archive_check(f, p, msg));
     if (f->free_kib < FREE_KIB_MIN && remote_host_outdated(h, p->version) != 0) {
         return status_fail(msg, STATUS_FAILED, "has %" PRIu64 " MiB free in /var/lib, and needs %d",
                            f->free_kib >> 10, FREE_KIB_MIN >> 10);

@@ -19,6 +19,16 @@ enum {
     REMOTE_INSTALL_MS = 2 * 60 * 60 * 1000,
 };
 
+/* host_setup.h */
+struct host_setup {
+    struct buffer said;       /* by the host, about its files */
+    struct buffer plain;      /* commands that restart no daemon; secret */
+    struct buffer restarting; /* commands that restart the daemons of `restarts` */
+    size_t action_size;       /* of the host's action without the edits */
+    unsigned restarts;        /* ROLE_BITs */
+    bool joins[2];            /* the user of exercises, and that of pools, needs a certificate */
+};
+
 struct remote_host {
     struct rolling_item item; /* its name is this name */
     char name[NAME_BYTES_MAX + 1];
@@ -28,8 +38,9 @@ struct remote_host {
     bool examined;           /* facts holds the host's answer */
     struct node_proof proof; /* of its node, before an upgrade */
     struct host_facts facts;
+    struct host_setup setup;
     int64_t clock_ahead_s;                           /* of ours, at least; negative: behind */
-    char action[96];                                 /* what the plan says, or what was done */
+    char action[512];                                /* what the plan says, or what was done */
     char role_names[HOST_ROLES][NAME_BYTES_MAX + 1]; /* in the cluster, for each of its roles */
 };
 
@@ -62,17 +73,20 @@ void remote_hosts_close(struct remote_hosts *l);
 enum step_result remote_host_run(struct remote_host *h, const char *script, const char *const *args,
                                  struct bytes input);
 /* A step that fills facts. */
-enum step_result remote_host_examine(struct remote_host *h, const struct package_set *p);
+enum step_result remote_host_examine(struct remote_host *h, const char *version);
 /* A step that installs the packages with these PACKAGE_BITs. */
 enum step_result remote_host_install(struct remote_host *h, struct package_set *p, unsigned bits);
 
 /* PACKAGE_BITs: skep, those of the host's roles, and those that it has already. */
 unsigned remote_host_packages(const struct remote_host *h);
-/* Those of them that are not installed in this version. */
+/* Those of them that are not installed in this version; with "", in any version. */
 unsigned remote_host_outdated(const struct remote_host *h, const char *version);
 /* Whether the packages can be installed there. */
 NODISCARD struct status remote_host_check(const struct remote_host *h, const struct package_set *p,
                                           struct errmsg *msg);
+
+/* Wipes and frees a buffer. */
+void secret_close(struct buffer *b);
 
 /* "scheduler,web" */
 void remote_roles_format(unsigned roles, char text[ROLES_TEXT_BYTES]);

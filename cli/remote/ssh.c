@@ -10,6 +10,9 @@ static const char AS_ROOT[] =
     "echo " MARK "; [ \"$(id -u)\" = 0 ] || "
     "set -- sudo -n -- env \"SSH_CONNECTION=$SSH_CONNECTION\" \"$@\"; exec \"$@\"";
 
+/* Enterprise Linux's sudo leaves out the directory of the archive's programs. */
+static const char WITH_PATH[] = "PATH=$PATH:/usr/local/bin exec \"$@\"";
+
 struct status ssh_destination_check(const char *destination, struct errmsg *msg)
 {
     static const char allowed[] =
@@ -50,7 +53,8 @@ static void word_put(struct buffer *out, const char *word)
 
 void ssh_command(const char *script, const char *const *args, struct buffer *out)
 {
-    const char *const words[] = {"-c", AS_ROOT, "sh", "sh", "-c", script, "sh"};
+    const char *const words[] = {"-c", AS_ROOT, "sh", "sh",   "-c", WITH_PATH,
+                                 "sh", "sh",    "-c", script, "sh"};
     put(out, "sh", 2);
     for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
         word_put(out, words[i]);

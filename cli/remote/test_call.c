@@ -50,17 +50,15 @@ static void function_delete(struct cluster_view *v)
     (void)status_is_ok(cluster_view_act(v, &action, NULL, NULL));
 }
 
-static struct status run_in(struct cluster_view *v, const char *directory, const char *node,
-                            struct errmsg *msg)
+/* node NULL: anywhere. */
+static struct status run_with(struct cluster_view *v, const char *directory, const char *node,
+                              const char *runs, struct errmsg *msg)
 {
     char path[PATH_MAX + 16], manifest[512];
-    bool pinned = node != NULL && status_is_ok(label_set(v, node, node));
     (void)snprintf(path, sizeof path, "%s/skep.yaml", directory);
-    (void)snprintf(manifest, sizeof manifest,
-                   "name: " TEST_NAME "\ncommand: [/bin/cat]\ntimeout: 2m\n"
-                   "resources: {cpu: 100m, memory: 32Mi}\n%s%s%s",
-                   pinned ? "placement: {require: {" TEST_NAME ": \"" : "", pinned ? node : "",
-                   pinned ? "\"}}\n" : "");
+    (void)snprintf(manifest, sizeof manifest, "name: " TEST_NAME "\ntimeout: 2m\n%s%s%s%s", runs,
+                   node != NULL ? "placement: {require: {" TEST_NAME ": \"" : "",
+                   node != NULL ? node : "", node != NULL ? "\"}}\n" : "");
     struct status s = pki_write(path, false, manifest, msg);
     if (status_is_ok(s)) {
         function_delete(v);
@@ -68,13 +66,35 @@ static struct status run_in(struct cluster_view *v, const char *directory, const
         function_delete(v);
     }
     (void)unlink(path);
-    if (pinned) {
+    return s;
+}
+
+static struct status run_in(struct cluster_view *v, const char *directory, const char *node,
+                            bool python, struct errmsg *msg)
+{
+    char code[PATH_MAX + 16];
+    const char *pinned = node != NULL && status_is_ok(label_set(v, node, node)) ? node : NULL;
+    struct status s = run_with(v, directory, pinned,
+                               "command: [/bin/cat]\nresources: {cpu: 100m, memory: 32Mi}\n", msg);
+    if (status_is_ok(s) && python) {
+        (void)snprintf(code, sizeof code, "%s/main.py", directory);
+        s = pki_write(code, false, "def handle(payload: bytes):\n    return payload\n", msg);
+        s = status_is_ok(s) ? run_with(v, directory, pinned,
+                                       "runtime: python\nhandler: main.py:handle\nstartup_timeout: "
+                                       "1m\nresources: {cpu: 100m, memory: 64Mi}\n",
+                                       msg)
+                            : s;
+        s = status_prefix(msg, s, "Python");
+        (void)unlink(code);
+    }
+    if (pinned != NULL) {
         (void)status_is_ok(label_set(v, node, ""));
     }
     return s;
 }
 
-struct status test_call_run(struct cluster_view *v, const char *node, struct errmsg *msg)
+struct status test_call_run(struct cluster_view *v, const char *node, bool python,
+                            struct errmsg *msg)
 {
     char directory[PATH_MAX];
     const char *parent = getenv("TMPDIR");
@@ -83,7 +103,7 @@ struct status test_call_run(struct cluster_view *v, const char *node, struct err
     if (mkdtemp(directory) == NULL) {
         return status_fail(msg, status_from_errno(errno), "%.200s: %s", directory, strerror(errno));
     }
-    struct status s = run_in(v, directory, node, msg);
+    struct status s = run_in(v, directory, node, python, msg);
     (void)rmdir(directory);
     if (!status_is_ok(s) && s.code != STATUS_DENIED) {
         return status_prefix(msg, s, "test call");

@@ -7,8 +7,10 @@
 #include "cli/remote/cluster_view.h"
 
 /* node: where the function must run, which takes a temporary label; NULL: anywhere. A cluster
- * version without node labels places it anywhere. Prints a line of progress; for a user who
- * may not deploy or call the function, that line is a warning and the result is OK. */
-NODISCARD struct status test_call_run(struct cluster_view *v, const char *node, struct errmsg *msg);
+ * version without node labels places it anywhere. python: a Python function follows. Prints a line
+ * of progress; for a user who may not deploy or call the function, that line is a warning and the
+ * result is OK. */
+NODISCARD struct status test_call_run(struct cluster_view *v, const char *node, bool python,
+                                      struct errmsg *msg);
 
 #endif

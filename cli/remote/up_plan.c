@@ -257,6 +257,10 @@ struct status up_plan_host(struct remote_host *h, const struct up_plan *plan,
                            "role",
                            p->version);
     }
+    if (packages != 0 && p->source != SOURCE_DEBS && has_any_role(h)) {
+        return status_fail(msg, STATUS_CONFLICT,
+                           "runs Debian's packages; give --packages to add a role");
+    }
     if (roles != 0 && llabs(h->clock_ahead_s) > CLOCK_OFF_S_MAX) {
         return status_fail(msg, STATUS_FAILED,
                            "its clock is %lld s %s this machine's; synchronize the clocks",

@@ -96,7 +96,7 @@ static struct status backup_command(struct up *u, const char **words, size_t cou
 }
 
 /* An active schedule to the same target stays as it is. Any other schedule passes on its interval
- * and its number of backups, for which this command has no options. */
+ * and its number of backups, for which only a cluster file has keys. */
 static struct status schedule_set(struct up *u, struct errmsg *msg)
 {
     const char *target = u->cli->options.backups, *words[WORDS_MAX] = {"backup", "schedule"};
@@ -107,7 +107,15 @@ static struct status schedule_set(struct up *u, struct errmsg *msg)
     const struct status s = cluster_view_ask(&u->view, "backup_schedule", "", &schedule, msg);
     TRY(s.code == STATUS_NOT_FOUND ? status_ok() : s);
     if (schedule.rows_count == 0) {
-        return backup_command(u, words, 2, target, -1, msg);
+        const char *const own[][2] = {{"--every", u->cli->options.every},
+                                      {"--keep", u->cli->options.keep}};
+        size_t count = 2;
+        for (size_t i = 0; i < 2; i++) {
+            words[count] = own[i][0];
+            words[count + 1] = own[i][1];
+            count += own[i][1] != NULL ? 2 : 0;
+        }
+        return backup_command(u, words, count, target, -1, msg);
     }
     const struct record *old = &schedule.rows[0];
     if (record_is(old, "to", target) && record_is(old, "active", "true")) {

@@ -40,14 +40,6 @@ static const char JOIN_SCRIPT[] = HOST_LOCK PRIVATE_DIRECTORY
 
 static const char KEY_SCRIPT[] = "[ ! -f /etc/skep/cluster.key ] || cat /etc/skep/cluster.key";
 
-void secret_close(struct buffer *b)
-{
-    if (b->data != NULL) {
-        mem_wipe(b->data, b->size);
-    }
-    buffer_close(b);
-}
-
 static void append(struct buffer *b, const void *data, size_t size)
 {
     (void)mem_must(size == 0 || status_is_ok(buffer_append(b, data, size)) ? b : NULL);
@@ -68,7 +60,7 @@ static bool run_on(struct up *u, const struct rolling_step *steps,
 
 static enum step_result step_examine(void *data, struct rolling_item *item)
 {
-    return remote_host_examine(remote_host_of(item), &((struct up *)data)->packages);
+    return remote_host_examine(remote_host_of(item), ((struct up *)data)->packages.version);
 }
 
 bool up_steps_examine(struct up *u)

@@ -4,9 +4,18 @@
 #ifndef CLI_REMOTE_UP_STEPS_H
 #define CLI_REMOTE_UP_STEPS_H
 
+#include "cli/client/health.h"
 #include "cli/host/recovery_file.h"
 #include "cli/remote/cluster_view.h"
+#include "cli/remote/host_setup.h"
 #include "cli/remote/up_plan.h"
+
+/* The cluster's last answers, which up_known points into. */
+struct survey {
+    struct health health;
+    struct records nodes;
+    struct arena arena;
+};
 
 struct up {
     struct cli *cli;
@@ -14,8 +23,13 @@ struct up {
     struct package_set packages;
     struct remote_hosts hosts;
     struct remote_hosts addresses; /* --advertise; a destination is an address */
+    struct host_wishes wishes;
+    bool tests_always; /* also when no host has changed */
     struct up_known known;
+    struct survey survey;
     struct up_plan plan;
+    char default_recovery_path[NAME_BYTES_MAX + 16];
+    bool has_packages;
     struct recovery_file recovery; /* zeros: there is none */
     struct name root;
     struct buffer cluster_key; /* of a scheduler of the cluster; secret */
@@ -32,8 +46,5 @@ bool up_steps_prepare(struct up *u);
 bool up_steps_init(struct up *u);
 /* Joins the hosts that lack the role: schedulers one by one, others in parallel. */
 bool up_steps_join(struct up *u, size_t role);
-
-/* Wipes and frees a buffer. */
-void secret_close(struct buffer *b);
 
 #endif

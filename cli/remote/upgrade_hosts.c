@@ -69,7 +69,7 @@ static enum step_result step_examine(void *data, struct rolling_item *item)
 {
     const struct search *s = data;
     struct remote_host *h = remote_host_of(item);
-    enum step_result result = remote_host_examine(h, s->packages);
+    enum step_result result = remote_host_examine(h, s->packages->version);
     if (result != STEP_DONE) {
         return result == STEP_FAILED && item->child.code == SSH_UNREACHABLE ? unreachable(s, h)
                                                                             : result;

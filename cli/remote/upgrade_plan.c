@@ -11,7 +11,7 @@ enum { VERSION_OF_LABELED_PACKAGES = 7 };
 bool upgrade_build_matches(const char *reported, const char *version)
 {
     size_t size = strlen(reported);
-    return size == 0 || strcmp(reported, version) == 0 ||
+    return size == 0 || version[0] == '\0' || strcmp(reported, version) == 0 ||
            (strncmp(reported, version, size) == 0 && version[size] == '+');
 }
 
@@ -32,7 +32,8 @@ static bool is_current(const struct remote_host *h, const struct record *member,
             return false;
         }
     }
-    return remote_host_outdated(h, version) == 0 &&
+    return !h->facts.unverified && h->setup.restarts == 0 &&
+           remote_host_outdated(h, version) == 0 &&
            (member == NULL || (record_is(member, "answered", "true") &&
                                upgrade_build_matches(record_value(member, "build"), version))) &&
            (node == NULL || (node_is_connected(node) &&
@@ -57,7 +58,11 @@ static int by_stage(const void *a, const void *b)
 {
     const struct remote_host *x = remote_host_of(*(struct rolling_item *const *)a),
                              *y = remote_host_of(*(struct rolling_item *const *)b);
-    return x->stage != y->stage ? (x->stage < y->stage ? -1 : 1) : strcmp(x->name, y->name);
+    if (x->stage != y->stage) {
+        return x->stage < y->stage ? -1 : 1;
+    }
+    return x->facts.unverified != y->facts.unverified ? y->facts.unverified - x->facts.unverified
+                                                      : strcmp(x->name, y->name);
 }
 
 void upgrade_plan_make(struct remote_hosts *hosts, const struct records *members,
@@ -83,10 +88,12 @@ void upgrade_plan_make(struct remote_hosts *hosts, const struct records *members
         } else if (h->stage == STAGE_POOL && node != NULL && record_is(node, "build", version)) {
             h->stage = STAGE_CURRENT;
         }
-        int rank = h->stage != STAGE_NODE || node == NULL ? 0
-                   : !node_is_connected(node)             ? 3
-                   : record_is(node, "state", "ready")    ? 2
-                                                          : 1;
+        h->stage = h->stage == STAGE_NODE && h->facts.unverified ? STAGE_FIRST_NODE : h->stage;
+        int rank = h->stage == STAGE_FIRST_NODE             ? 4
+                   : h->stage != STAGE_NODE || node == NULL ? 0
+                   : !node_is_connected(node)               ? 3
+                   : record_is(node, "state", "ready")      ? 2
+                                                            : 1;
         first = rank > first_rank ? h : first;
         first_rank = rank > first_rank ? rank : first_rank;
     }
@@ -97,7 +104,9 @@ void upgrade_plan_make(struct remote_hosts *hosts, const struct records *members
         struct remote_host *h = remote_host_of(hosts->items[i]);
         bool alone = h->stage == STAGE_LEADER && members->rows_count == 1;
         (void)snprintf(h->action, sizeof h->action, "%s",
-                       alone ? "upgrade (calls wait meanwhile)" : actions[h->stage]);
+                       alone                 ? "upgrade (calls wait meanwhile)"
+                       : h->facts.unverified ? "upgrade again, test"
+                                             : actions[h->stage]);
     }
     qsort(hosts->items, hosts->count, sizeof(struct rolling_item *), by_stage);
 }
@@ -128,9 +137,13 @@ struct status upgrade_plan_check(const struct remote_hosts *hosts, const struct 
                                  const struct package_set *p, struct errmsg *msg)
 {
     unsigned long has = strtoul(record_value(&members->rows[0], "cluster_version"), NULL, 10);
-    bool reads = p->cluster_version != 0 ? p->cluster_version >= has
-                                         : has < VERSION_OF_LABELED_PACKAGES &&
-                                               unlabeled_may_read(hosts, members, p->version, has);
+    unsigned version = p->cluster_version;
+    for (size_t i = 0; i < hosts->count && version == 0 && p->source == SOURCE_HOSTS; i++) {
+        version = remote_host_of(hosts->items[i])->facts.kept_reads;
+    }
+    bool reads = version != 0 ? version >= has
+                              : has < VERSION_OF_LABELED_PACKAGES &&
+                                    unlabeled_may_read(hosts, members, p->version, has);
     return reads
                ? status_ok()
                : status_fail(msg, STATUS_UNSUPPORTED,
@@ -138,7 +151,6 @@ struct status upgrade_plan_check(const struct remote_hosts *hosts, const struct 
                              "%lu, which that build %s; to go back, restore an earlier backup "
                              "into a new cluster",
                              p->version, has,
-                             p->cluster_version != 0 || has >= VERSION_OF_LABELED_PACKAGES
-                                 ? "does not read"
-                                 : "may not read");
+                             version != 0 || has >= VERSION_OF_LABELED_PACKAGES ? "does not read"
+                                                                                : "may not read");
 }

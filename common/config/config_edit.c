@@ -1,6 +1,7 @@
 #include "common/config/config_edit.h"
 
 #include "common/file.h"
+#include "common/formats/yaml_write.h"
 #include "common/formats/yamldoc.h"
 #include "common/mem.h"
 
@@ -138,6 +139,28 @@ struct status config_edit_open(struct config_edit **out, const char *path, struc
     return status_ok();
 }
 
+struct status config_edit_parse(struct config_edit **out, const char *name, struct bytes text,
+                                struct errmsg *msg)
+{
+    struct config_edit *e = mem_zalloc(1, sizeof *e);
+    if (e == NULL) {
+        return status_fail(msg, STATUS_NOMEM, "%s: out of memory", name);
+    }
+    (void)snprintf(e->path, sizeof e->path, "%s", name);
+    const struct status s = parse(e, name, text, msg);
+    if (!status_is_ok(s)) {
+        config_edit_close(e);
+        return s;
+    }
+    *out = e;
+    return status_ok();
+}
+
+const struct yamldoc *config_edit_doc(const struct config_edit *e)
+{
+    return e->doc;
+}
+
 void config_edit_close(struct config_edit *e)
 {
     if (e != NULL) {
@@ -213,7 +236,8 @@ static struct status put(struct config_edit *e, const char *key, struct bytes li
     struct buffer text = {0};
     TRY(yamldoc_parse(&wanted, key, line, msg));
     const struct yamlnode *now = yamldoc_find(e->doc, key);
-    bool change = now == NULL || wanted->root == NULL || !same(now, wanted->root->first);
+    bool change = now == NULL || wanted->root == NULL || !same(now, wanted->root->first) ||
+                  !same(wanted->root->first, now);
     yamldoc_close(wanted);
     if (!change) {
         return status_ok();
@@ -239,6 +263,26 @@ struct status config_edit_put(struct config_edit *e, const char *key, const char
     }
     buffer_close(&line);
     return s;
+}
+
+struct status config_edit_merge(struct config_edit *e, const struct yamlnode *map,
+                                struct errmsg *msg)
+{
+    struct buffer value = {0};
+    struct status s = status_ok();
+    for (const struct yamlnode *n = map->first; n != NULL && status_is_ok(s); n = n->next) {
+        value.size = 0;
+        s = yaml_write_merged(&value, yamldoc_find(e->doc, n->key), n);
+        s = status_is_ok(s) ? buffer_append(&value, "", 1) : s;
+        s = status_is_ok(s) ? config_edit_put(e, n->key, (const char *)value.data, msg) : s;
+    }
+    buffer_close(&value);
+    return s;
+}
+
+struct bytes config_edit_changed_keys(const struct config_edit *e)
+{
+    return bytes_of(e->changed.data, e->changed.size);
 }
 
 bool config_edit_changed(const struct config_edit *e)

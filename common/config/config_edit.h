@@ -9,6 +9,7 @@
 #define COMMON_CONFIG_CONFIG_EDIT_H
 
 #include "common/buffer.h"
+#include "common/formats/yamldoc.h"
 #include "common/status.h"
 
 struct config_edit;
@@ -17,6 +18,11 @@ struct config_edit;
  * after the other, each on a line of its own; and errors of yamldoc_open. */
 NODISCARD struct status config_edit_open(struct config_edit **out, const char *path,
                                          struct errmsg *msg);
+/* The same for another host's file, which config_edit_write must not get. */
+NODISCARD struct status config_edit_parse(struct config_edit **out, const char *name,
+                                          struct bytes text, struct errmsg *msg);
+/* The text as it is now. Borrowed until the next change. */
+const struct yamldoc *config_edit_doc(const struct config_edit *e);
 void config_edit_close(struct config_edit *e);
 
 /* The text at a path such as "seal.cluster_key"; "" when there is none. Borrowed until the next
@@ -28,7 +34,13 @@ const char *config_edit_get(const struct config_edit *e, const char *path);
 NODISCARD struct status config_edit_put(struct config_edit *e, const char *key, const char *value,
                                         struct errmsg *msg);
 
+/* Puts each key of the mapping. Mappings are merged, and all other values are replaced. */
+NODISCARD struct status config_edit_merge(struct config_edit *e, const struct yamlnode *map,
+                                          struct errmsg *msg);
+
 bool config_edit_changed(const struct config_edit *e);
+/* The keys at the top that have changed, with commas. */
+struct bytes config_edit_changed_keys(const struct config_edit *e);
 
 /* Writes the file whole or not at all; one that was there keeps its owner and mode. Nothing is
  * written when nothing has changed. DENIED, IO and others of errno. */

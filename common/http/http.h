@@ -232,6 +232,9 @@ struct http_config {
     /* Chooses a certificate (certificate.h) by the name in a client's handshake, which may be any
      * text. NULL, as the function or as its result: the server's own. */
     const struct http_certificate *(*certificate_find)(void *data, const char *name);
+    /* Whether certificate_find cannot know that name's certificate yet. The handshake then waits
+     * for http_server_resume_handshakes, within limits.head_ms. May be NULL. */
+    bool (*certificate_is_pending)(void *data, const char *name);
 };
 
 struct http_stats {
@@ -262,6 +265,7 @@ NODISCARD struct status http_server_certificate_put(struct http_server *s, const
 
 /* The Unix time at which that certificate expires; 0 without a certificate. */
 int64_t http_server_certificate_expiry_s(const struct http_server *s);
+void http_server_resume_handshakes(struct http_server *s);
 /* Borrowed until the next http_server_certificate_put; NULL before the first. */
 const struct http_certificate *http_server_certificate(const struct http_server *s);
 

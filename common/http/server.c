@@ -364,6 +364,32 @@ static int on_server_name(SSL *ssl, int *alert, void *data)
                : SSL_TLSEXT_ERR_ALERT_FATAL;
 }
 
+/* OpenSSL calls this after on_server_name, and again at each step while it answers -1. */
+static int on_certificate(SSL *ssl, void *data)
+{
+    const struct http_config *config = &((struct http_server *)data)->shared.config;
+    const char *name = SSL_get_servername(ssl, TLSEXT_NAMETYPE_host_name);
+    int alert = 0;
+    if (name != NULL && config->certificate_is_pending != NULL &&
+        config->certificate_is_pending(config->data, name)) {
+        return -1;
+    }
+    return on_server_name(ssl, &alert, data) == SSL_TLSEXT_ERR_OK;
+}
+
+static void handshake_resume(struct http_conn *c)
+{
+    if (c->state == HTTP_CONN_HANDSHAKE) {
+        http_queue_put(c, HTTP_QUEUE_GREETING);
+    }
+}
+
+void http_server_resume_handshakes(struct http_server *s)
+{
+    each(s, handshake_resume);
+    http_server_wake(s);
+}
+
 struct status http_server_certificate_put(struct http_server *s, const char *chain_pem,
                                           const char *key_pem, struct errmsg *msg)
 {
@@ -371,6 +397,7 @@ struct status http_server_certificate_put(struct http_server *s, const char *cha
     TRY(http_certificate_new(chain_pem, key_pem, &c, msg));
     (void)SSL_CTX_set_tlsext_servername_callback(c->context, on_server_name);
     (void)SSL_CTX_set_tlsext_servername_arg(c->context, s);
+    SSL_CTX_set_cert_cb(c->context, on_certificate, s);
     http_certificate_free(s->certificate);
     s->certificate = c;
     return status_ok();

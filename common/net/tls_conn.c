@@ -129,7 +129,8 @@ void tls_conn_feed(struct tls_conn *c, struct bytes wire)
 static bool wants_more(const struct tls_conn *c, int rv)
 {
     int error = SSL_get_error(c->ssl, rv);
-    return error == SSL_ERROR_WANT_READ || error == SSL_ERROR_WANT_WRITE;
+    return error == SSL_ERROR_WANT_READ || error == SSL_ERROR_WANT_WRITE ||
+           error == SSL_ERROR_WANT_X509_LOOKUP;
 }
 
 static enum tls_step handshake(struct tls_conn *c)

@@ -151,10 +151,13 @@ class Build:
     def members(self, archive: str) -> list[str]:
         return [line for line in self.ninja("inputs", archive).splitlines() if line.endswith(".o")]
 
+    def link_command(self, program: str) -> list[str]:
+        command = next(words for words in map(shlex.split, self.ninja("commands", "-s", program).split("&&")) if "-o" in words)
+        return [word for word in command if not word.startswith("-Wl,--dependency-file")]
+
     def trace(self, program: str) -> Iterator[tuple[Path, str]]:
         """Each object that the linker loads: its file, and its name if that file is an archive."""
-        command = next(words for words in map(shlex.split, self.ninja("commands", "-s", program).split("&&")) if "-o" in words)
-        command = [word for word in command if not word.startswith("-Wl,--dependency-file")]
+        command = self.link_command(program)
         with tempfile.TemporaryDirectory() as scratch:
             command[command.index("-o") + 1] = f"{scratch}/program"
             lines = run([*command, "-Wl,--strip-all,--trace,--trace"], self.directory).splitlines()
@@ -184,8 +187,8 @@ class Build:
         return code | {path for path in read if path.suffix == ".c"}, {path for path in read if path.suffix != ".c"}
 
 
-def parts(build: Build, file: Path) -> Iterator[tuple[Origin, str]]:
-    code, headers = build.inputs(build.output_of(file))
+def parts(build: Build, file: Path, output: str) -> Iterator[tuple[Origin, str]]:
+    code, headers = build.inputs(output)
     needed = set() if file.suffix == ".a" else set(re.findall(r"\(NEEDED\).*\[(.+)\]", run(["readelf", "--dynamic", str(file)])))
     named = {name.decode() for name in re.findall(rb"\0(lib[\w+-]+\.so\.\d+)(?=\0)", file.read_bytes())} if needed else set()
     libraries = {(library_origin(name, SHARED), SHARED) for name in needed}
@@ -234,13 +237,9 @@ def component(package: Origin, linkage: str, files: Iterable[str], architecture:
     return {**result, "properties": [{"name": name, "value": value} for name, value in properties]}
 
 
-def document(package: str, found: Found) -> dict[str, object]:
-    """The same build gives the same bytes: the time is the changelog's, and the serial number derives from the content."""
-    changelog = Path("debian/changelog").read_text()
-    version = changelog.split()[1].strip("()")
-    time = email.utils.parsedate_to_datetime(changelog.strip().rpartition("  ")[2]).astimezone(datetime.timezone.utc)
+def document(package: str, found: Found, version: str, time: datetime.datetime, own: str) -> dict[str, object]:
+    """The same build gives the same bytes: the serial number derives from the content. own is the package's URL."""
     architecture = run(["dpkg", "--print-architecture"]).strip()
-    own = purl("skep", package, version, arch=architecture)
     components = [component(each, linkage, files, architecture) for (each, linkage), files in sorted(found.items())]
     return {
         "bomFormat": "CycloneDX", "specVersion": "1.5", "version": 1,
@@ -253,14 +252,12 @@ def document(package: str, found: Found) -> dict[str, object]:
     }
 
 
-def notices_write(package: str, docs: Path, inside: set[Origin]) -> None:
+def notices_write(docs: Path, inside: set[Origin]) -> None:
     (docs / "licenses").mkdir(exist_ok=True)
     for each in inside:
         shutil.copyfile(each.notice, docs / "licenses" / each.name)
     for name in LICENSE_TEXTS:
         shutil.copyfile(f"/usr/share/common-licenses/{name}", docs / "licenses" / name)
-    with open(f"debian/{package}.substvars", "a", encoding="utf-8") as f:
-        print("skep:Built-Using=" + ",".join(sorted({f"{each.source} (= {each.source_version})" for each in inside})), file=f)
 
 
 def main() -> None:
@@ -271,14 +268,20 @@ def main() -> None:
     for package, found in packages.items():
         root = Path("debian", package)
         for file in binaries(root):
-            for part in parts(build, file):
+            for part in parts(build, file, build.output_of(file)):
                 found.setdefault(part, set()).add(f"/{file.relative_to(root)}")
+    changelog = Path("debian/changelog").read_text()
+    version = changelog.split()[1].strip("()")
+    time = email.utils.parsedate_to_datetime(changelog.strip().rpartition("  ")[2]).astimezone(datetime.timezone.utc)
     for package, found in settled(packages):
+        own = purl("skep", package, version, arch=run(["dpkg", "--print-architecture"]).strip())
         docs = Path("debian", package, "usr/share/doc", package)
         docs.mkdir(parents=True, exist_ok=True)
-        (docs / "sbom.cdx.json").write_text(json.dumps(document(package, found), indent=2) + "\n")
+        (docs / "sbom.cdx.json").write_text(json.dumps(document(package, found, version, time, own), indent=2) + "\n")
         if inside := {each for each, linkage in found if linkage == COMPILED_IN}:
-            notices_write(package, docs, inside)
+            notices_write(docs, inside)
+            with open(f"debian/{package}.substvars", "a", encoding="utf-8") as f:
+                print("skep:Built-Using=" + ",".join(sorted({f"{each.source} (= {each.source_version})" for each in inside})), file=f)
 
 
 if __name__ == "__main__":

@@ -16,6 +16,8 @@ The pool's options describe a machine, and inject faults:
   lose_answer=0.1   probability that `add` or `remove` takes effect and answers nothing
 """
 
+from __future__ import annotations
+
 import argparse
 import contextlib
 import dataclasses

@@ -1,8 +1,12 @@
 #include "scheduler/backup/curl_lib.h"
 
 #include <dlfcn.h>
+#include <errno.h>
 #include <pthread.h>
 #include <stdio.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <unistd.h>
 
 #define CURL_SONAME "libcurl.so.4"
 
@@ -22,9 +26,6 @@ static void load(void)
     }
     CURL_LIB_FUNCTIONS(X)
 #undef X
-    if (library != NULL) {
-        *(void **)&curl_lib.easy_header = dlsym(library, "curl_easy_header");
-    }
     if (why[0] == '\0' && curl_lib.global_init(CURL_GLOBAL_DEFAULT) != CURLE_OK) {
         why = "it cannot be initialized";
     }
@@ -37,4 +38,14 @@ struct status curl_lib_load(struct errmsg *msg)
     (void)pthread_once(&once, load);
     return error[0] == '\0' ? status_ok()
                             : status_fail(msg, STATUS_UNSUPPORTED, "%s: %s", CURL_SONAME, error);
+}
+
+struct status curl_lib_ca_file(const char *text, int *fd, char path[CURL_LIB_CA_PATH_BYTES],
+                               struct errmsg *msg)
+{
+    *fd = memfd_create("ca", MFD_CLOEXEC);
+    (void)snprintf(path, CURL_LIB_CA_PATH_BYTES, "/proc/self/fd/%d", *fd);
+    return *fd >= 0 && write(*fd, text, strlen(text)) == (ssize_t)strlen(text)
+               ? status_ok()
+               : status_fail(msg, STATUS_IO, "cannot keep the CA in memory: %s", strerror(errno));
 }

@@ -25,11 +25,15 @@ struct curl_lib {
 #define X(name) __typeof__(curl_##name) *name;
     CURL_LIB_FUNCTIONS(X)
 #undef X
-    __typeof__(curl_easy_header) *easy_header; /* NULL before libcurl 7.83 */
 };
 extern struct curl_lib curl_lib;
 
 /* Loads and initializes the library. UNSUPPORTED: it is not installed. */
 NODISCARD struct status curl_lib_load(struct errmsg *msg);
+/* Puts a CA's text into a file in memory, for CURLOPT_CAINFO: libcurl takes no text before 7.77.
+ * The caller closes *fd after the last request. IO. */
+enum { CURL_LIB_CA_PATH_BYTES = 32 };
+NODISCARD struct status curl_lib_ca_file(const char *text, int *fd,
+                                         char path[CURL_LIB_CA_PATH_BYTES], struct errmsg *msg);
 
 #endif

@@ -47,8 +47,10 @@ struct s3 {
     char region[CONFIG_PATH_BYTES_MAX + 1];
     const char *method; /* of the prepared request */
     char url[URL_BYTES];
-    const char *ca;           /* of the configuration */
-    struct curl_blob ca_text; /* likewise */
+    const char *ca;      /* of the configuration */
+    const char *ca_text; /* likewise */
+    int ca_fd;           /* of its file, once ca_path is set */
+    char ca_path[CURL_LIB_CA_PATH_BYTES];
     struct s3_credentials credentials;
     bool uses_role;
     struct instance_role role;
@@ -86,10 +88,7 @@ struct status s3_open(struct s3 **out, const struct config_backup *config,
     }
     s->canceled = canceled;
     s->ca = config->endpoint_ca;
-    if (config->endpoint_ca_text != NULL) {
-        s->ca_text = (struct curl_blob){config->endpoint_ca_text, strlen(config->endpoint_ca_text),
-                                        CURL_BLOB_NOCOPY};
-    }
+    s->ca_text = config->endpoint_ca_text;
     const char *bucket = config->to + strlen(CONFIG_BACKUP_S3);
     const char *slash = strchr(bucket, '/');
     int bucket_size = slash == NULL ? (int)strlen(bucket) : (int)(slash - bucket);
@@ -122,6 +121,9 @@ void s3_close(struct s3 *s)
         return;
     }
     curl_lib.easy_cleanup(s->curl);
+    if (s->ca_path[0] != '\0') {
+        cleanup_close(&s->ca_fd);
+    }
     buffer_close(&s->answer);
     mem_wipe(&s->credentials, sizeof s->credentials);
     mem_free(s);
@@ -228,11 +230,10 @@ static struct status authenticate(struct s3 *s, const char *body_digest,
                                  .region = s->region,
                                  .body_digest = body_digest,
                                  .unix_ms = clock_unix_ms(clock_real())};
-    if (s->ca_text.data != NULL &&
-        curl_lib.easy_setopt(s->curl, CURLOPT_CAINFO_BLOB, &s->ca_text) != CURLE_OK) {
-        return status_fail(
-            msg, STATUS_UNSUPPORTED,
-            "--endpoint-ca needs libcurl 7.77 or later: add the CA to the system's CAs instead");
+    if (s->ca_text != NULL) {
+        TRY(s->ca_path[0] == '\0' ? curl_lib_ca_file(s->ca_text, &s->ca_fd, s->ca_path, msg)
+                                  : status_ok());
+        (void)curl_lib.easy_setopt(s->curl, CURLOPT_CAINFO, s->ca_path);
     }
     if (s->uses_role) {
         TRY(instance_role_refresh(&s->role, r.unix_ms, &s->credentials, msg));

@@ -1,5 +1,6 @@
 #include "scheduler/sso/idp.h"
 
+#include "common/cleanup.h"
 #include "common/units.h"
 #include "scheduler/backup/curl_lib.h"
 
@@ -77,12 +78,6 @@ static void request_configure(const struct idp *p, struct request *r, CURL *c)
         (void)curl_lib.easy_setopt(c, CURLOPT_HTTPAUTH, CURLAUTH_BEARER);
         (void)curl_lib.easy_setopt(c, CURLOPT_XOAUTH2_BEARER, r->bearer);
     }
-    char *ca = p->options->values[SSO_CA];
-    if (ca != NULL) {
-        struct curl_blob blob = {.data = ca, .len = strlen(ca), .flags = CURL_BLOB_COPY};
-        (void)curl_lib.easy_setopt(c, CURLOPT_CAINFO_BLOB, &blob);
-        (void)curl_lib.easy_setopt(c, CURLOPT_CAPATH, NULL);
-    }
 }
 
 /* Succeeds with any HTTP status. Redirects are not followed. */
@@ -90,11 +85,19 @@ static struct status request_run(const struct idp *p, struct request *r, struct 
 {
     char error[CURL_ERROR_SIZE] = "";
     TRY(curl_lib_load(msg));
+    char ca_path[CURL_LIB_CA_PATH_BYTES];
+    const char *ca = p->options->values[SSO_CA];
+    AUTO_CLOSE int ca_fd = -1;
+    TRY(ca != NULL ? curl_lib_ca_file(ca, &ca_fd, ca_path, msg) : status_ok());
     CURL *c = curl_lib.easy_init();
     if (c == NULL) {
         return status_of(STATUS_NOMEM);
     }
     request_configure(p, r, c);
+    if (ca != NULL) {
+        (void)curl_lib.easy_setopt(c, CURLOPT_CAINFO, ca_path);
+        (void)curl_lib.easy_setopt(c, CURLOPT_CAPATH, NULL);
+    }
     (void)curl_lib.easy_setopt(c, CURLOPT_ERRORBUFFER, error);
     const CURLcode code = curl_lib.easy_perform(c);
     (void)curl_lib.easy_getinfo(c, CURLINFO_RESPONSE_CODE, &r->status);

@@ -96,6 +96,25 @@ const struct http_certificate *endpoints_certificate(const struct endpoints *e, 
     return c != NULL ? c : certificate_files_find(&e->files, host);
 }
 
+/* Without a connected leader, the leader's version is not known either. */
+bool endpoints_certificate_is_pending(const struct endpoints *e, const char *name)
+{
+    char host[WEB_HOST_BYTES_MAX + 1];
+    const uint32_t speaks = upstream_leader_speaks(e->front->upstream);
+    return e->follower.domain_list.index == 0 && (speaks == 0 || speaks >= WEB_VERSION) &&
+           web_host_of(name, host) && !is_api_name(e, host) &&
+           certificate_files_find(&e->files, host) == NULL &&
+           !http_certificate_covers(http_server_certificate(e->front->http), host);
+}
+
+static void on_domains(void *data)
+{
+    const struct endpoints *e = data;
+    if (e->front->http != NULL) {
+        http_server_resume_handshakes(e->front->http);
+    }
+}
+
 /* address: as in struct http_request. */
 static bool is_proxy(const struct web_config *c, const char *address)
 {
@@ -447,7 +466,10 @@ struct status endpoints_start(struct endpoints *e, uint16_t port, struct errmsg 
     (void)expiry_note(e);
     (void)disk_note(e);
     TRY(acme_start(&e->acme, e->front->loop, c, e->gateway.port, msg));
-    e->follower = (struct route_follower){.upstream = e->front->upstream, .gateway = &e->gateway};
+    e->follower = (struct route_follower){.upstream = e->front->upstream,
+                                          .gateway = &e->gateway,
+                                          .on_domains = on_domains,
+                                          .data = e};
     route_follower_ask(&e->follower);
     return status_ok();
 }

@@ -56,6 +56,8 @@ void endpoints_caller(const struct endpoints *e, const struct http_request *r,
 bool endpoints_serves_host(const struct endpoints *e, const char *host);
 /* For http_config.certificate_find. */
 const struct http_certificate *endpoints_certificate(const struct endpoints *e, const char *name);
+/* Whether the name may belong to a domain that has not arrived from the leader yet. */
+bool endpoints_certificate_is_pending(const struct endpoints *e, const char *name);
 /* False while the routes that the leader has are still to come. */
 bool endpoints_are_ready(const struct endpoints *e);
 

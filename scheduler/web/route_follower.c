@@ -189,7 +189,11 @@ static void on_page(struct upstream_request *r, const struct message *m)
                        m->web_list.functions_domain);
         (void)snprintf(f->login_url, sizeof f->login_url, "%s", m->web_list.login_url);
     }
+    const bool is_first = l->index == 0;
     l->index = l->pass_index;
+    if (is_first && domains && f->on_domains != NULL) {
+        f->on_domains(f->data);
+    }
     page_ask(f, l, "");
 }
 

@@ -20,10 +20,12 @@ struct followed_list {
     uint64_t pass_index; /* of the first page of the list that is arriving; 0: none is */
 };
 
-/* Set upstream and gateway, and zero the rest. */
+/* Set the first four members, and zero the rest. */
 struct route_follower {
     struct upstream *upstream;
-    struct web_gateway *gateway; /* borrowed; goes with each request */
+    struct web_gateway *gateway;    /* borrowed; goes with each request */
+    void (*on_domains)(void *data); /* after the first list of domains; may be NULL */
+    void *data;
     struct followed_list route_list, domain_list;
     struct route_table routes, arriving;
     struct followed_domain *domains;

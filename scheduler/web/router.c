@@ -424,6 +424,11 @@ static const char *refusal_format(void *data, const struct http_refusal *refusal
     return made ? PROBLEM_TYPE : NULL;
 }
 
+static bool certificate_is_pending(void *data, const char *name)
+{
+    return endpoints_certificate_is_pending(((struct front *)data)->endpoints, name);
+}
+
 static const struct http_certificate *certificate_find(void *data, const char *name)
 {
     return endpoints_certificate(((struct front *)data)->endpoints, name);
@@ -441,5 +446,6 @@ struct http_config router_config(struct front *f)
                                 .on_request = on_request,
                                 .on_gone = on_gone,
                                 .refusal_format = refusal_format,
-                                .certificate_find = certificate_find};
+                                .certificate_find = certificate_find,
+                                .certificate_is_pending = certificate_is_pending};
 }

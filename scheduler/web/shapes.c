@@ -90,7 +90,7 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
     [SHAPE_NODE_WHOLE] = {.name = "NodeWhole", .base = SHAPE_NODE,
         TEXTS = "labels? walls? gvisor? gvisor_why? images_why? gpu_state? gpu_why? gpu_driver? "
                 "label_sources? boot? gpu_cuda? encryption_why? plaintext? disk_why? "
-                "directories? gpu_images_why? disk_path? gateways?",
+                "directories? gpu_images_why? disk_path? gateways? egress_why? sentry?",
         NUMBERS = "load1_milli? psi_cpu_milli? psi_memory_milli? psi_io_milli? disk_free_bytes? "
                   "disk_bytes? disk_reserved_bytes? disk_total_bytes? disk_floor_bytes? "
                   "disk_evictable_bytes? disk_code_bytes? disk_image_bytes? disk_snapshot_bytes? "
@@ -112,7 +112,7 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
     [SHAPE_POOL_WHOLE] = {.name = "PoolWhole", .base = SHAPE_POOL,
         TEXTS = "spare directories labels options",
         NUMBERS = "boot_ms boot_max_ms idle_ms max_age_ms gpu_memory_bytes disk_bytes",
-        BOOLS = "gvisor images egress"},
+        BOOLS = "gvisor images egress boot_max_auto?"},
     [SHAPE_POOL_SETTINGS] = {.name = "PoolSettings",
         TEXTS = "kind? spare? gpu_model?",
         NUMBERS = "min? max? idle_ms? boot_max_ms? max_age_ms? cpu_millis? memory_bytes? gpus? "
@@ -154,7 +154,7 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
         TEXTS = "name time payloads", NUMBERS = "time_ms index bytes"},
     [SHAPE_BACKUP_SCHEDULE] = {.name = "BackupSchedule",
         TEXTS = "to payloads endpoint region credentials source set_by failure old_versions?",
-        NUMBERS = "every_ms keep stored_ms overdue_at_ms", BOOLS = "active"},
+        NUMBERS = "every_ms keep stored_ms overdue_at_ms", BOOLS = "active endpoint_ca?"},
     [SHAPE_WHY] = {.name = "Decision",
         TEXTS = "subject decision function? kind? fits? checks? checks_lasting? nodes? node? pool?",
         NUMBERS = "time_ms times? first_ms? nodes_count? waiting_ms? machines? ready? booting? "

@@ -57,7 +57,13 @@ make_base() {
 # add_packages SUITE PACKAGE...
 add_packages() {
     local packages
-    mapfile -t packages < <(SKEP_OS_RELEASE=$root/etc/os-release deploy/install-deps.sh --run --list)
+    if [ "$1" = bullseye ]; then
+        # Debian 11 stands in for other distributions (archive.sh), so it gets only what the release archive takes from a host.
+        packages=(libcurl4 libarchive13 libnftables1 python3 ca-certificates)
+        set -- "$1"
+    else
+        mapfile -t packages < <(SKEP_OS_RELEASE=$root/etc/os-release deploy/install-deps.sh --run --list)
+    fi
     configure_apt "$1"
     cp -L /etc/resolv.conf /etc/hosts "$root/etc"
     mount -t proc proc "$root/proc"
@@ -103,6 +109,10 @@ enter() {
     for name in null zero full random urandom tty; do
         touch "$root/dev/$name"
         mount --bind "/dev/$name" "$root/dev/$name"
+    done
+    mknod "$root/dev/loop-control" c 10 237
+    for name in {0..63}; do
+        mknod "$root/dev/loop$name" b 7 "$name"
     done
     mkdir "$root"/dev/{pts,shm} "$root/before"
     mount -t devpts -o newinstance,ptmxmode=0666 pts "$root/dev/pts"

@@ -12,7 +12,7 @@ import shutil
 import subprocess
 import sys
 
-MOVED = re.compile(r"(?<![\w/])(?=/(?:etc/skep|run/|var/|proc/sys/|proc/net/))")
+MOVED = re.compile(r"(?<![\w/])(?=/(?:etc/skep|usr/local/lib/skep|run/|var/|proc/sys/|proc/net/))")
 SCRIPTS = {
     "id": "echo 1000",
     "sudo": '[ "$1 $2" = "-n --" ] || exit 99\n[ ! -e "$HOST/password" ] || { echo "sudo: a password is required" >&2; exit 1; }\n'

@@ -48,20 +48,20 @@ class Session:
 
 
 class _Provider:
-    def __init__(self, folder):
+    def __init__(self, folder, address="127.0.0.1"):
         os.makedirs(folder)
-        self.folder, self.port, self.process = folder, reserve_port(), None
+        self.folder, self.address, self.port, self.process = folder, address, reserve_port(), None
 
     def _run(self, command):
         path = os.path.join(self.folder, "log")
         with open(path, "wb") as log:
-            self.process = spawn(command, stdout=log, stderr=log, cwd=self.folder)
+            self.process = spawn(command, stdout=log, stderr=log, cwd=self.folder, env={**os.environ, "ADDRESS": self.address})
 
         def started():
             with open(path, encoding="utf-8") as f:
                 assert self.process.poll() is None, f.read()
             with socket.socket() as probe:
-                return probe.connect_ex(("127.0.0.1", self.port)) == 0
+                return probe.connect_ex((self.address, self.port)) == 0
 
         wait_for(started, "the provider listens", START_SECONDS)
 
@@ -79,11 +79,11 @@ class OidcProvider(_Provider):
 
     SCRIPT = "oidc_provider.mjs"
 
-    def __init__(self, folder):
-        super().__init__(folder)
-        self.issuer, self.ca = f"https://127.0.0.1:{self.port}", os.path.join(folder, "cert.pem")
+    def __init__(self, folder, address="127.0.0.1"):
+        super().__init__(folder, address)
+        self.issuer, self.ca = f"https://{address}:{self.port}", os.path.join(folder, "cert.pem")
         self._openssl("req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-keyout", "key.pem", "-out", "cert.pem",
-                      "-subj", "/CN=provider", "-addext", "subjectAltName=IP:127.0.0.1")
+                      "-subj", "/CN=provider", "-addext", f"subjectAltName=IP:{address}")
 
     def start(self, *redirect_uris):
         self._run(["node", os.path.join(os.path.dirname(__file__), self.SCRIPT), NODE_MODULES, self.port, "cert.pem", "key.pem", *redirect_uris])

@@ -13,7 +13,8 @@ const rsa = generateKeyPairSync("rsa", { modulusLength: 2048 }), ec = generateKe
 const jwk = (pair, kid) => ({ ...pair.privateKey.export({ format: "jwk" }), kid: `${kid}-${process.pid}` });
 const client = redirects.length > 0 ? { redirect_uris: redirects } : { application_type: "native", redirect_uris: ["http://127.0.0.1/login"] };
 const accounts = new Map();
-const provider = new Provider(`https://127.0.0.1:${port}`, {
+const address = process.env.ADDRESS;
+const provider = new Provider(`https://${address}:${port}`, {
   clients: [
     { ...client, client_id: "skep", token_endpoint_auth_method: "none" },
     { ...client, client_id: "skep-secret", client_secret: "a secret: 100%+", id_token_signed_response_alg: "ES256" },
@@ -68,4 +69,4 @@ createServer({ cert: readFileSync(cert), key: readFileSync(key) }, async (reques
   if (url.pathname !== "/spoil") return serve(request, response);
   spoil = await json(request);
   return response.end();
-}).listen(Number(port), "127.0.0.1");
+}).listen(Number(port), address);

@@ -383,15 +383,19 @@ class Packages(unittest.TestCase):
 
 
 class Guards(unittest.TestCase):
-    def test_other_systems_are_refused(self):
+    def test_other_systems_are_judged_by_their_libraries(self):
+        def install(*options, **environ):
+            return subprocess.run([os.path.join(ROOT, "deploy/install-deps.sh"), *options], env={**os.environ, "SKEP_OS_RELEASE": f.name, **environ},
+                                  capture_output=True, text=True, check=False)
+
         with tempfile.NamedTemporaryFile("w", suffix=".release", encoding="utf-8") as f:
             f.write('ID=ubuntu\nVERSION_ID="24.04"\n')
             f.flush()
-            done = subprocess.run([os.path.join(ROOT, "deploy/install-deps.sh")], env={**os.environ, "SKEP_OS_RELEASE": f.name},
-                                  capture_output=True, text=True, check=False)
-        self.assertEqual(done.returncode, 1)
-        self.assertIn("this is ubuntu 24.04", done.stderr)
-        self.assertIn("Debian 12 (bookworm) and 13 (trixie)", done.stderr)
+            whole, lacking, for_tests = install(), install(PKG_CONFIG_LIBDIR=f.name, PKG_CONFIG_PATH=""), install("--dev")
+        self.assertEqual([done.returncode for done in (whole, lacking, for_tests)], [0, 1, 1], whole.stderr)
+        self.assertIn("the development files of libuv", lacking.stderr)
+        self.assertIn("this is ubuntu 24.04", for_tests.stderr)
+        self.assertIn("Debian 12 (bookworm) and 13 (trixie)", for_tests.stderr)
 
 
 if __name__ == "__main__":

@@ -132,6 +132,22 @@ class Remote(ClusterCase):
         self.assertEqual((hosts.events(), cluster.rows("function", "list")), ([], []))
         self.assertNotIn("skep-test-call", cluster.rows("node", "show", "n1")[0]["labels"])
 
+    def test_a_repeated_upgrade_does_not_pass_a_node_that_has_failed(self):
+        cluster, hosts, upgrade = self.cluster, self.hosts, [*self.old_hosts(), "--no-backup", "--timeout", "3s"]
+        cluster.skep("cluster", "status", "--wait")
+        hosts.add("s1", self.build, scheduler=self.config("s1"), web=self.config("w1"))
+        hosts.add("s2", self.build, scheduler=self.config("s2"))
+        hosts.add("s3", self.build, scheduler=self.config("s3"), agent=self.config("n3"))
+        hosts.add("other", self.build, agent=self.config("n2"))
+        hosts.add("n1", OLD, agent=self.config("n1"))
+        hosts.put("other", "var/lib/skep-upgrade.unverified", "2 2 0\n")  # It had two GPUs before the first try.
+        for _ in range(2):
+            self.fails(FAILED, *upgrade, says="(?s)n2: failed: .*fewer GPUs work than before", **self.options)
+            self.assertEqual((hosts.events(), self.states()[1]), (["other install"], "cordoned"))
+        hosts.put("other", "var/lib/skep-upgrade.unverified")
+        cluster.skep(*upgrade[:-2], **self.options)
+        self.assertEqual((hosts.events(), self.states()), (["other install", "n1 install"], ["ready"] * 3))
+
     def test_an_upgrade_refuses_before_it_changes_a_host(self):
         hosts, upgrade = self.hosts, self.old_hosts()
         older = make_packages(f"{self.folder}/older", "0.0.0", self.cluster_version - 1)

@@ -4,6 +4,7 @@ import base64
 import contextlib
 import http.client
 import json
+import os
 import signal
 import socket
 import ssl
@@ -215,6 +216,25 @@ class Routes(RoutesCase):
         wait_for(lambda: not alerts(), "the alert's end")
         secret = new[1].read_bytes().splitlines()[1]
         self.assertEqual([path for path in Path(self.cluster.data).glob("[sw]1/**/*") if path.is_file() and secret in path.read_bytes()], [])
+
+    def test_a_restarted_gateway_shows_no_other_certificate_before_it_knows_the_domains(self):
+        def listens():
+            with contextlib.suppress(ConnectionRefusedError):
+                return socket.create_connection(("127.0.0.1", self.port), 1)
+
+        chain, key = self.certificate("early.test")
+        self.cluster.skep("domain", "add", "early.test", "--certificate", chain, "--key", key)
+        self.cluster.kill("w1")
+        os.kill(self.cluster.pid("s1"), signal.SIGSTOP)
+        try:
+            self.cluster.restart("w1")
+            secure = ssl.create_default_context(cafile=chain).wrap_socket(wait_for(listens, "skep-web listens"), server_hostname="early.test",
+                                                                          do_handshake_on_connect=False)
+            self.addCleanup(secure.close)
+            self.assertRaises(TimeoutError, secure.do_handshake)
+        finally:
+            os.kill(self.cluster.pid("s1"), signal.SIGCONT)
+        self.shown("early.test", chain)
 
     def test_a_job_renews_a_certificate_through_the_api(self):
         def put(body, token=None):

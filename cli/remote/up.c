@@ -1,6 +1,7 @@
-/* skep cluster up: makes a cluster of hosts that ssh reaches, or adds to it what it lacks. What is
- * done is read from the hosts and the cluster, so the command can be repeated at any point. */
+#include "cli/remote/up.h"
+
 #include "cli/client/health.h"
+#include "cli/common/gateway_settings.h"
 #include "cli/host/host_config.h"
 #include "cli/remote/test_call.h"
 #include "cli/remote/up_restore.h"
@@ -11,16 +12,10 @@
 #include <libgen.h>
 #include <limits.h>
 #include <pwd.h>
+#include <stdlib.h>
 #include <string.h>
 
 enum { LEADER_MS = 10000, HEALTHY_MS = 2 * 60 * 1000, AGAIN_MS = 250 };
-
-/* The cluster's last answers, which up_known points into. */
-struct survey {
-    struct health health;
-    struct records nodes;
-    struct arena arena;
-};
 
 static void survey_close(struct survey *s)
 {
@@ -166,6 +161,12 @@ static bool hosts_plan(struct up *u)
     return good;
 }
 
+static bool setup_plan(struct up *u)
+{
+    return host_setup_examine(&u->wishes, &u->hosts) &&
+           host_setup_plan(&u->wishes, &u->hosts, u->known.members);
+}
+
 static int plan_make(struct up *u)
 {
     struct errmsg msg = {.text = ""};
@@ -180,8 +181,9 @@ static int plan_make(struct up *u)
     if (!status_is_ok(s)) {
         return cli_fail(s, msg.text);
     }
-    return good && hosts_plan(u) ? CLI_DONE
-                                 : cli_fail(status_of(STATUS_FAILED), "no host was changed");
+    return good && hosts_plan(u) && setup_plan(u)
+               ? CLI_DONE
+               : cli_fail(status_of(STATUS_FAILED), "no host was changed");
 }
 
 /* ---- The context ---- */
@@ -264,6 +266,53 @@ static int schedulers_add(struct up *u, struct survey *s)
     return survey_require(u, s, HEALTH_DEGRADED);
 }
 
+bool up_changes(const struct remote_host *h)
+{
+    return strncmp(h->action, "none", strlen("none")) != 0;
+}
+
+static bool changes_any(const struct up *u)
+{
+    bool any = false;
+    for (size_t i = 0; i < u->hosts.count; i++) {
+        any = any || up_changes(remote_host_of(u->hosts.items[i]));
+    }
+    return any;
+}
+
+/* New hosts have their files only now, and the schedulers may be others. */
+static int hosts_set_up(struct up *u, struct survey *s)
+{
+    if (!changes_any(u)) {
+        return CLI_DONE;
+    }
+    const int code = survey_require(u, s, HEALTH_DEGRADED);
+    if (code != CLI_DONE) {
+        return code;
+    }
+    for (size_t i = 0; i < u->hosts.count; i++) {
+        struct remote_host *h = remote_host_of(u->hosts.items[i]);
+        h->action[h->setup.action_size] = '\0';
+    }
+    return up_steps_examine(u) && setup_plan(u) && host_setup_apply(&u->view, &u->hosts) == CLI_DONE
+               ? CLI_DONE
+               : stopped();
+}
+
+static void firewalls_tell(struct up *u)
+{
+    for (size_t i = 0; i < u->hosts.count; i++) {
+        const struct remote_host *h = remote_host_of(u->hosts.items[i]);
+        struct records node;
+        if ((h->roles & ROLE_BIT(HOST_AGENT)) != 0 &&
+            status_is_ok(
+                cluster_view_ask(&u->view, "node", h->role_names[HOST_AGENT], &node, NULL)) &&
+            node.rows_count > 0 && !record_is(node.rows, "egress_why", "")) {
+            rolling_say(h->name, "warning: %s", record_value(node.rows, "egress_why"));
+        }
+    }
+}
+
 static int cluster_test(struct up *u, struct survey *s)
 {
     struct errmsg msg = {.text = ""};
@@ -274,73 +323,81 @@ static int cluster_test(struct up *u, struct survey *s)
     struct status st = status_ok();
     if (records_find(&s->nodes, "state", "ready") == NULL) {
         rolling_say(u->known.cluster, "no test call, because no node is ready");
-    } else if (u->cli->options.no_test == 0) {
-        st = test_call_run(&u->view, NULL, &msg);
+    } else if (u->cli->options.no_test == 0 && (u->tests_always || changes_any(u))) {
+        st = test_call_run(&u->view, NULL, false, &msg);
     }
     if (!status_is_ok(st)) {
         return cli_fail(st, msg.text);
     }
     rolling_say(u->known.cluster, "%s: %s", health_name(s->health.state), s->health.why);
-    return remote_hosts_print(&u->hosts, u->cli->json);
+    firewalls_tell(u);
+    return CLI_DONE;
 }
 
-static int plan_run(struct up *u, struct survey *s)
+int up_run(struct up *u)
 {
+    struct survey *s = &u->survey;
     if (!up_steps_prepare(u)) {
         return stopped();
     }
     int code = u->plan.start == UP_EXISTS ? CLI_DONE : cluster_start(u, s);
     /* Only now can the hosts' names be compared with those that the cluster has. */
-    if (code == CLI_DONE && u->plan.start == UP_RECONNECT && !hosts_plan(u)) {
+    if (code == CLI_DONE && u->plan.start == UP_RECONNECT && !(hosts_plan(u) && setup_plan(u))) {
         return stopped();
     }
     code = code == CLI_DONE ? schedulers_add(u, s) : code;
     if (code == CLI_DONE && !(up_steps_join(u, HOST_AGENT) && up_steps_join(u, HOST_WEB))) {
         return stopped();
     }
+    code = code == CLI_DONE ? hosts_set_up(u, s) : code;
     return code == CLI_DONE ? cluster_test(u, s) : code;
 }
 
-static int up_run(struct up *u)
+int up_look(struct up *u)
 {
-    struct survey s = {.nodes = {.rows_count = 0}};
     struct errmsg msg = {.text = ""};
-    int code = context_look(u, &s);
-    if (code == CLI_DONE) {
-        struct status st = up_restore_check(u, &msg);
-        code = status_is_ok(st) ? plan_make(u) : cli_fail(st, msg.text);
+    const int code = context_look(u, &u->survey);
+    if (code != CLI_DONE) {
+        return code;
     }
-    if (code == CLI_DONE) {
-        code = u->cli->options.plan != 0 ? remote_hosts_print(&u->hosts, u->cli->json)
-                                         : plan_run(u, &s);
-    }
-    survey_close(&s);
-    return code;
+    const struct status s = up_restore_check(u, &msg);
+    return status_is_ok(s) ? plan_make(u) : cli_fail(s, msg.text);
 }
 
-int verb_cluster_up(struct cli *cli)
+int up_open(struct up *u, struct cli *cli, const char *cluster)
 {
     struct options *o = &cli->options;
-    char default_path[NAME_BYTES_MAX + 16];
-    (void)snprintf(default_path, sizeof default_path, "%.63s.recovery", cli->args[0]);
-    o->context = cli->args[0];
-    struct up u = {
-        .cli = cli,
-        .known = {.cluster = cli->args[0],
-                  .recovery_path = o->recovery_file != NULL ? o->recovery_file : default_path,
-                  .restore = o->restore_from != NULL}};
     struct errmsg msg = {.text = ""};
-    struct status s = options_read(&u, &msg);
-    s = status_is_ok(s) ? package_set_open(&u.packages, o->packages, &msg) : s;
-    int code = status_is_ok(s) ? up_run(&u) : cli_fail(s, msg.text);
-    if (status_is_ok(s)) {
-        package_set_close(&u.packages);
+    *u = (struct up){.cli = cli,
+                     .wishes.allow_faults = o->allow_faults,
+                     .known = {.cluster = cluster,
+                               .recovery_path = o->recovery_file,
+                               .restore = o->restore_from != NULL}};
+    if (o->context != NULL && strcmp(o->context, cluster) != 0) {
+        return cli_usage(
+            "--context: hosts are installed in the context that has the cluster's name");
     }
-    secret_close(&u.token);
-    secret_close(&u.cluster_key);
-    recovery_file_close(&u.recovery);
-    remote_hosts_close(&u.hosts);
-    remote_hosts_close(&u.addresses);
-    cluster_view_close(&u.view);
-    return code;
+    (void)unsetenv(GATEWAY_URL_VARIABLE); /* also for the commands that this one starts */
+    o->context = (char *)(uintptr_t)cluster;
+    (void)snprintf(u->default_recovery_path, sizeof u->default_recovery_path, "%.63s.recovery",
+                   cluster);
+    u->known.recovery_path = o->recovery_file != NULL ? o->recovery_file : u->default_recovery_path;
+    struct status s = options_read(u, &msg);
+    s = status_is_ok(s) ? package_set_open(&u->packages, o, &msg) : s;
+    u->has_packages = status_is_ok(s);
+    return status_is_ok(s) ? CLI_DONE : cli_fail(s, msg.text);
+}
+
+void up_close(struct up *u)
+{
+    if (u->has_packages) {
+        package_set_close(&u->packages);
+    }
+    survey_close(&u->survey);
+    secret_close(&u->token);
+    secret_close(&u->cluster_key);
+    recovery_file_close(&u->recovery);
+    remote_hosts_close(&u->hosts);
+    remote_hosts_close(&u->addresses);
+    cluster_view_close(&u->view);
 }

@@ -1,0 +1,21 @@
+/* Finds programs whose names or places differ between distributions and installations.
+ *
+ * Thread: any. */
+#ifndef COMMON_HOST_PROGRAMS_H
+#define COMMON_HOST_PROGRAMS_H
+
+#include <limits.h>
+#include <stdbool.h>
+
+enum { HOST_PYTHON_BYTES = 32 };
+
+/* Returns /usr/bin/python3, unless that is missing or older than 3.10 and a /usr/bin/python3.N is
+ * not: then the newest of those. */
+const char *host_python(char out[HOST_PYTHON_BYTES]);
+
+/* Writes the directory above this program's bin. False and errno. */
+bool host_own_prefix(char out[PATH_MAX]);
+/* Returns the mkfs.erofs that came with this program, or else its name for a search of PATH. */
+const char *host_mkfs_erofs(char out[PATH_MAX]);
+
+#endif

@@ -1,0 +1,150 @@
+#!/usr/bin/python3
+"""Makes the release archive skep-VERSION-linux-x86_64.tar.gz and its checksum, on Debian 12, for any Linux with glibc 2.34 or later.
+
+The programs are linked again from the build's objects, with the small libraries inside. glibc, OpenSSL, libcurl, libarchive and
+libnftables come from the host, which thus supplies their security updates. Archives of earlier versions stay in the directory.
+"""
+
+from __future__ import annotations
+
+import argparse
+import datetime
+import hashlib
+import json
+import os
+import re
+import shutil
+import subprocess
+import sys
+import tempfile
+from collections.abc import Iterator
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parent.parent
+sys.dont_write_bytecode = True
+sys.path.insert(0, str(ROOT / "deploy/debian"))
+
+import sbom  # noqa: E402
+
+PREFIX = "usr/local/lib/skep/current"
+VERSIONED = ("skep", "skep-scheduler", "skep-agent", "skep-web")
+VERSION_BYTES = 48
+GLIBC_MAX, OPENSSL_MAX = (2, 34), (3, 0, 0)
+# Each static library with those that it needs.
+STATIC = {name: [name] for name in ("zstd", "popt", "yaml", "protobuf-c", "jansson", "lz4", "nghttp2")} | {
+    "uv": ["uv_a"], "nng": ["nng", "mbedtls", "mbedx509", "mbedcrypto"], "cjose": ["cjose", "jansson"]}
+# Debian has no static libmnl and no static mkfs.erofs.
+COPIED = {"lib/skep/libmnl.so.0": "libmnl0", "lib/skep/mkfs.erofs": "erofs-utils"}
+OF_HOSTS = re.compile(r"ld-linux-x86-64\.so\.2|lib(c|m)\.so\.6|lib(ssl|crypto)\.so\.3|libmnl\.so\.0")
+OF_MKFS = {"libuuid.so.1", "libselinux.so.1", "liblz4.so.1"}
+
+
+class StaticBuild(sbom.Build):
+    def link_command(self, program: str) -> list[str]:
+        words = super().link_command(program)
+        for i, word in enumerate(words):
+            shared = re.fullmatch(r"(/.*)/lib([\w-]+)\.so[.\d]*", word)
+            if shared and shared[2] in STATIC:
+                words[i] = "\0".join(f"{shared[1]}/lib{name}.a" for name in STATIC[shared[2]])
+        has_mnl = any("/libmnl.so" in word for word in words)
+        has_openssl = any("/libcrypto.so" in word for word in words)
+        return "\0".join(words).split("\0") + ["-lcrypto"] * has_openssl + ["-Wl,--enable-new-dtags,-rpath,$ORIGIN/../lib/skep"] * has_mnl
+
+
+def needed(file: Path) -> set[str]:
+    return set(re.findall(r"\(NEEDED\).*\[(.+)\]", sbom.run(["readelf", "--dynamic", str(file)])))
+
+
+def problems(file: Path) -> Iterator[str]:
+    allowed = OF_MKFS if file.name == "mkfs.erofs" else set()
+    yield from (f"needs {name}" for name in sorted(needed(file) - allowed) if not OF_HOSTS.fullmatch(name))
+    for symbol, library, version in re.findall(r"UND (\w+)@(GLIBC|OPENSSL)_([\d.]+)", sbom.run(["readelf", "--wide", "--dyn-syms", str(file)])):
+        if tuple(map(int, version.split("."))) > (GLIBC_MAX if library == "GLIBC" else OPENSSL_MAX):
+            yield f"needs {symbol} of {library} {version}"
+
+
+def relink(build: StaticBuild, stage: Path) -> sbom.Found:
+    """Returns what went into the programs."""
+    found: sbom.Found = {}
+    for file in list(sbom.binaries(stage)):
+        output = build.output_of(file)
+        if file.suffix != ".a" and not all(map(OF_HOSTS.fullmatch, needed(file))):
+            command = build.link_command(output)
+            command[command.index("-o") + 1] = str(file)
+            sbom.run([*command, "-Wl,--strip-all"], build.directory)
+        sbom.run(["strip", "--strip-debug" if file.suffix == ".a" else "--strip-all", "--enable-deterministic-archives", str(file)])
+        for part in sbom.parts(build, file, output):
+            found.setdefault(part, set()).add(str(file.relative_to(stage)))
+    for name, package in COPIED.items():
+        source = next(path for path in sbom.run(["dpkg-query", "-L", package]).split() if path.endswith("/" + Path(name).name))
+        shutil.copyfile(source, stage / name)
+        (stage / name).chmod(0o755)
+        found[sbom.installed(package), "included"] = {name}
+    return dict(sbom.settled({"skep": found}))["skep"]
+
+
+def build_time(version: str) -> datetime.datetime:
+    stamp = re.search(r"\+(\d{8}\.\d{6})\.", version)
+    utc = datetime.timezone.utc
+    return datetime.datetime.strptime(stamp[1], "%Y%m%d.%H%M%S").replace(tzinfo=utc) if stamp else datetime.datetime.now(utc)
+
+
+def describe(stage: Path, found: sbom.Found, version: str) -> None:
+    latest = re.findall(r"VERSION_LATEST = (\d+)", (ROOT / "proto/version.h").read_text())[0]
+    (stage / "RELEASE").write_text(f"Package: skep\nVersion: {version}\nArchitecture: x86_64\nSkep-Cluster-Version: {latest}\n")
+    stamp = stage / "version"
+    stamp.write_bytes(version.encode().ljust(VERSION_BYTES, b"\0"))
+    for program in VERSIONED:
+        sbom.run(["objcopy", "--update-section", f".skep_version={stamp}", str(stage / "bin" / program)])
+    stamp.unlink()
+    document = sbom.document("skep", found, version, build_time(version), f"pkg:generic/skep@{version.replace('+', '%2B')}")
+    (stage / "sbom.cdx.json").write_text(json.dumps(document, indent=2) + "\n")
+    sbom.notices_write(stage, {each for each, linkage in found if linkage in (sbom.COMPILED_IN, "included")})
+    shutil.copy(ROOT / "LICENSE", stage)
+    shutil.copy(ROOT / "deploy/archive/install", stage)
+
+
+def pack(stage: Path, version: str, out: Path) -> Path:
+    archive = out / f"skep-{version}-linux-x86_64.tar.gz"
+    unfinished = archive.with_suffix(".new")
+    out.mkdir(parents=True, exist_ok=True)
+    sbom.run(["tar", "--create", "--use-compress-program=gzip -n", "--sort=name", "--owner=0", "--group=0", "--numeric-owner", "--mode=u=rwX,go=rX",
+              f"--mtime=@{int(build_time(version).timestamp())}", "--file", str(unfinished), "--directory", str(stage.parent), stage.name])
+    Path(f"{archive}.sha256").write_text(f"{hashlib.sha256(unfinished.read_bytes()).hexdigest()}  {archive.name}\n")
+    return unfinished.replace(archive)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--from", dest="built", metavar="BUILD_DIR", type=Path, help="pack this build directory as it is")
+    parser.add_argument("--version", help="give the programs this version, for example to tell uncommitted changes apart")
+    parser.add_argument("out", metavar="DIR", nargs="?", type=Path, default=ROOT / "build/archives", help="default: build/archives")
+    args = parser.parse_args()
+    if args.version is not None and not re.fullmatch(r"[0-9][A-Za-z0-9.+~]{0,46}", args.version):
+        parser.error("--version: use a digit, then at most 46 letters, digits and the characters .+~")
+    os.umask(0o022)
+    if args.built is None:
+        parts = [f"{part}/all" for part in "agent cli common deploy proto scheduler simulations".split()]
+        for command in ["deploy/install-deps.sh"], ["cmake", "--preset", "release"], ["cmake", "--build", "--preset", "release", "--target", *parts]:
+            if subprocess.run(command, cwd=ROOT, stdout=sys.stderr, check=False).returncode != 0:
+                sys.exit(f"build-archive: {command[0]} failed")
+    built = (args.built or ROOT / "build/release").resolve()
+    if not all((built / "bin" / program).exists() for program in VERSIONED):
+        sys.exit(f"build-archive: {built} lacks programs: build it first")
+    versions = {sbom.run([str(built / "bin" / program), "--version"]).split()[1] for program in VERSIONED}
+    if len(versions) != 1:
+        sys.exit(f"build-archive: {built} has programs of several versions: build all programs again")
+    version = args.version or versions.pop()
+    with tempfile.TemporaryDirectory() as work:
+        sbom.run(["env", f"DESTDIR={work}", "cmake", "--install", str(built), "--prefix", f"/{PREFIX}"])
+        stage = Path(work, PREFIX).rename(Path(work, "skep"))
+        found = relink(StaticBuild(built), stage)
+        wrong = [f"{file.relative_to(stage)} {text}" for file in sbom.binaries(stage) if file.suffix != ".a" for text in problems(file)]
+        if wrong:
+            sys.exit("build-archive: these would not load on all supported hosts; build on Debian 12:\n  " + "\n  ".join(wrong))
+        describe(stage, found, version)
+        print(pack(stage, version, args.out.resolve()))
+
+
+if __name__ == "__main__":
+    main()
