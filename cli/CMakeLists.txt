@@ -184,8 +184,17 @@ skep_library(skep_cli
     pool/pool_runner.c
     pool/provider.c
     pool/provider_process.c
+    cluster_file/changes.c
+    cluster_file/cluster_file.c
+    cluster_file/entries.c
+    cluster_file/entry_checks.c
+    cluster_file/file_hosts.c
+    cluster_file/live_entries.c
+    cluster_file/verb_cluster_export.c
+    cluster_file/verb_cluster_up.c
     remote/cluster_view.c
     remote/host_facts.c
+    remote/host_setup.c
     remote/node_proof.c
     remote/package_set.c
     remote/remote_host.c
@@ -193,12 +202,13 @@ skep_library(skep_cli
     remote/rolling.c
     remote/ssh.c
     remote/test_call.c
+    remote/up.c
     remote/up_plan.c
     remote/up_restore.c
     remote/up_steps.c
     remote/upgrade_hosts.c
     remote/upgrade_plan.c
-    remote/verb_cluster_up.c
+    remote/upgrade_steps.c
     remote/verb_cluster_upgrade.c
     remote/verb_node_roll.c
     vuln/scan_archive.c
@@ -206,7 +216,7 @@ skep_library(skep_cli
     vuln/scanner.c
     vuln/verb_vuln.c
   LINK skep_client skep_load skep_image skep_join skep_audit skep_backup scheduler_backup scheduler_core skep_net skep_proto skep_pki skep_seal skep_config skep_common PkgConfig::libuv PkgConfig::popt
-    skep_manifest_load PkgConfig::jansson m)
+    skep_http_certificate skep_manifest_load PkgConfig::jansson m)
 skep_program(skep SOURCES main.c LINK skep_cli skep_build_stamp)
 add_dependencies(skep skep_probe skep_probe_web)
 

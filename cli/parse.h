@@ -8,7 +8,7 @@
 
 #include <popt.h>
 
-enum { PARSE_OPTIONS_MAX = 24, PARSE_REPEATS_MAX = 128 }; /* of one command */
+enum { PARSE_OPTIONS_MAX = 32, PARSE_REPEATS_MAX = 128 }; /* of one command */
 
 struct parsed {
     const struct verb_row *verb; /* NULL: nothing is to run */

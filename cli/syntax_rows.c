@@ -32,6 +32,8 @@ static const struct option_field fields[] = {
     TEXT("walls-not-needed", 0, walls_not_needed), TEXT("traceparent", 0, traceparent),
     TEXT("allow-faults", 0, allow_faults), FLAG("restart", 0, restart),
     TEXT("apt-key", 0, apt_key), TEXT("apt-url", 0, apt_url), TEXT("pool", 0, pool),
+    TEXT("archive", 0, archive), TEXT("archive-url", 0, archive_url),
+    TEXT("archive-sha256", 0, archive_sha256), TEXT("version", 0, version),
     FLAG("cloud-init", 0, cloud_init), NUMBER("uses", 0, uses, 1, POOL_TOKEN_USES_MAX),
     TEXT("address", 0, address), TEXT("recovery-file", 0, recovery_file), TEXT("root", 0, root),
     FLAG("force", 0, force), FLAG("restore", 0, restore), FLAG("web", 0, web),
@@ -51,7 +53,7 @@ static const struct option_field fields[] = {
     TEXT("away", 0, away), TEXT("restore-from", 0, restore_from), TEXT("backups", 0, backups),
     TEXT("backup", 0, backup),
     FLAG("no-backup", 0, no_backup), FLAG("no-test", 0, no_test), FLAG("no-drain", 0, no_drain),
-    FLAG("no-restart", 0, no_restart),
+    FLAG("no-restart", 0, no_restart), FLAG("prune", 0, prune), FLAG("no-hosts", 0, no_hosts),
     FLAG("detach", 0, detach), FLAG("each", 0, each), FLAG("follow", 0, follow),
     FLAG("hold", 0, hold), FLAG("no-browser", 0, no_browser), FLAG("no-hold", 0, no_hold),
     FLAG("stream", 0, stream),
@@ -116,8 +118,11 @@ static const struct verb_option common[] = {
 #define ON_NODE OPTIONS(OPT("node", "NAME", "Only on this node", .send = SEND_IF_GIVEN)),          \
     .request.timeout_ms = CORE_SNAPSHOT_ORDER_MS + 10000 /* The leader answers for silent nodes. */
 #define OF_NODE OPTIONS(OPT("node", "NAME", "Only on this node")), .run = verb_snapshot_query
-#define OVER_SSH OPT("packages", "DIR", "Directory with the packages to install (required)",      \
-    .missing = "--packages DIR is required: deploy/build-packages.sh makes the packages"),         \
+#define ARCHIVE_URL                                                                                \
+    OPT("archive-url", "URL", "Archive to install; after a final /, that of the cluster's build"), \
+    OPT("archive-sha256", "HEX", "Its checksum (default: from URL.sha256, only with https)")
+#define OVER_SSH OPT("archive", "FILE", "Archive to install (default: that of this program)"),     \
+    OPT("packages", "DIR", "Install the Debian packages in this directory instead"),               \
     OPT("user", "USER", "ssh user of the hosts that name none"),                                   \
     OPT("plan", NULL, "Check the hosts and print what would be done")
 #define IDS "With - as the ID, the IDs are read from stdin."
@@ -446,10 +451,12 @@ static const struct verb_row verbs[] = {
  .details = "Any scheduler can answer. Exits with code 1 if there is no leader.",
  OPTIONS(OPT("wait", NULL, "Wait until the cluster is healthy"),
          OPT("timeout", "TIME", "How long to wait (default 3s; 60s with --wait)"))},
-{"cluster", "up", "NAME", JSON, "Install a cluster over ssh, or add what it lacks",
- "prod --schedulers h1,h2,h3 --agents n1,n2 --packages debs", .run = verb_cluster_up,
- .details = "HOSTS is a comma-separated list of [NAME=][USER@]HOST. Each host needs Debian, "
-            "systemd, and a login as root or with passwordless sudo. Writes the context NAME.",
+{"cluster", "up", "FILE|NAME", ASKS, "Install a cluster over ssh, or make it match a cluster file",
+ "prod.yaml --plan", .run = verb_cluster_up,
+ .details = "With a file, --plan exits with code 1 if anything differs. With a NAME, the options "
+            "list the hosts: HOSTS is a comma-separated list of [NAME=][USER@]HOST. Each host "
+            "needs systemd, and a login as root or with passwordless sudo. Writes the cluster's "
+            "context.",
  OPTIONS(OPT("schedulers", "HOSTS", "Hosts of the schedulers", .field = "scheduler-hosts"),
          OPT("agents", "HOSTS", "Hosts of the agents", .field = "agent-hosts"),
          OPT("web", "HOSTS", "Hosts of skep-web, named as clients call them", .field = "web-hosts"),
@@ -460,14 +467,21 @@ static const struct verb_row verbs[] = {
          OPT("restore", "BACKUP", "Restore latest, a name or a file; needs the recovery file",
              .field = "restore-from"),
          OPT("hold", NULL, "Pause restored invocations and schedules"), BUCKET,
-         OPT("allow-faults", "FAULTS", "Faults that exercises may inject on new hosts"),
+         OPT("allow-faults", "FAULTS", "Faults that exercises may inject on these hosts"),
+         OPT("prune", NULL, "Remove what the file lacks, unless that could lose data"),
+         OPT("no-hosts", NULL, "Leave out the file's hosts, so that no ssh is needed"),
          OPT("no-test", NULL, "Omit the test call"))},
+{"cluster", "export", "", TAKES_CONTEXT, "Print the cluster as a cluster file", "> prod.yaml",
+ .details = "Secrets appear as the names of files. The hosts' configuration is left out.",
+ .run = verb_cluster_export},
 {"cluster", "upgrade", "", ASKS | NEEDS_CERTIFICATE,
  "Upgrade all hosts over ssh, while the cluster serves",
- "--packages build/packages --plan", .run = verb_cluster_upgrade,
+ "--plan", .run = verb_cluster_upgrade,
  .details = "Stops at the first failure, and skips upgraded hosts when you repeat it. Does not "
             "finalize the upgrade, and leaves the machines of pools to replacement.",
- OPTIONS(OVER_SSH, OPT("parallel", "N|N%", "Nodes in a batch (default 10%)"),
+ OPTIONS(OVER_SSH,
+         OPT("version", "VERSION", "An earlier version that the hosts or --packages have kept"),
+         OPT("parallel", "N|N%", "Nodes in a batch (default 10%)"),
          OPT("ssh", "NAME=HOST,...", "ssh destinations (default: each daemon's name)"),
          OPT("web", "HOSTS", "Gateways that the leader does not list", .field = "web-hosts"),
          OPT("backup", "FILE", "Where to write the backup (default: in this directory)"),
@@ -562,7 +576,7 @@ static const struct verb_row verbs[] = {
  "cpu -- skep-provider-ec2 --region eu-west-1", .run = verb_pool_run,
  .details = "Put -- before the provider. Runs until SIGTERM, or until the pool has been deleted. "
             "Several runners may serve one pool.",
- OPTIONS(OPT("apt-url", "URL", "Repository to install Skep from, if the image lacks it"),
+ OPTIONS(ARCHIVE_URL, OPT("apt-url", "URL", "Repository to install Skep from instead"),
          OPT("apt-key", "FILE", "Public key of that repository"),
          OPT("allow-faults", "FAULTS", "Faults that exercises may inject on new machines"))},
 {"pool", "pause", "NAME", ASKS, "Stop adding and removing a pool's machines", "cpu",
@@ -869,7 +883,8 @@ static const struct verb_row verbs[] = {
          OPT("pool", "NAME", "Join new agents to this external pool, which names them"),
          OPT("uses", "N", "Number of agents that can join, with --pool (default 1)"),
          OPT("cloud-init", NULL, "Print user data that joins a new machine as an agent"),
-         OPT("apt-url", "URL", "Repository from which the machine installs the cluster's build"),
+         ARCHIVE_URL,
+         OPT("apt-url", "URL", "Repository from which it installs the cluster's build instead"),
          OPT("apt-key", "FILE", "Public key of that repository"))},
 {"ca", "revoke", "SERIAL|ROLE/NAME", PROMPTS, "Revoke certificates, also on open connections",
  "user/bob --reason 'laptop lost'", .confirm = "Revoke %s? A revocation cannot be undone.",

@@ -1,9 +1,10 @@
-# The packages of this build on hosts with systemd. Sanitized programs do not pass the hardening of the units.
+# The packages and the archive of this build on hosts with systemd. Sanitized programs do not pass the hardening of the units.
 if(SKEP_SANITIZE)
   return()
 endif()
 add_test(NAME hosts COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/lifecycle.py ${CMAKE_BINARY_DIR})
-set_tests_properties(hosts PROPERTIES
+add_test(NAME hosts_from_file COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/from_file.py ${CMAKE_BINARY_DIR})
+set_tests_properties(hosts hosts_from_file PROPERTIES
   TIMEOUT 1500
   RUN_SERIAL ON
   SKIP_RETURN_CODE 77

@@ -80,6 +80,15 @@ class Lifecycle:
                        env={**self.environ, "PATH": os.environ["PATH"], "DPKG_DEB_COMPRESSOR_TYPE": "none"}, stdout=subprocess.DEVNULL)
         self.versions[directory] = read(f"{self.home}/{directory}/Packages").partition("\nVersion: ")[2].split()[0]
 
+    def serve(self, directory):
+        """Returns the URL at which the hosts find the directory."""
+        with self.site.network():
+            server = http.server.ThreadingHTTPServer((WORKSTATION, 0), functools.partial(QuietFiles, directory=f"{self.home}/{directory}"))
+        self.cleanups.enter_context(server)
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        self.cleanups.callback(server.shutdown)
+        return f"http://{WORKSTATION}:{server.server_port}/"
+
     def deploy(self, name, manifest, code):
         write(f"{self.home}/{name}/skep.yaml", manifest)
         write(f"{self.home}/{name}/main.py", code)
@@ -142,14 +151,10 @@ class Lifecycle:
         check.assertEqual([self.site.ssh(host, PROCESSES).stdout for host in self.hosts], before)
 
     def a_host_joins_by_cloud_init(self):
-        with self.site.network():
-            server = http.server.ThreadingHTTPServer((WORKSTATION, 0), functools.partial(QuietFiles, directory=f"{self.home}/first"))
-        self.cleanups.enter_context(server)
-        threading.Thread(target=server.serve_forever, daemon=True).start()
-        self.cleanups.callback(server.shutdown)
+        url = self.serve("first")
         self.skep("pool", "set", "cpu", "--external")
         self.boot([POOL_HOST], self.skep("ca", "token", "--role", "agent", "--pool", "cpu", "--uses", "5", "--cloud-init",
-                                         "--apt-url", f"http://{WORKSTATION}:{server.server_port}/", "--apt-key", "first/skep-archive-keyring.asc"))
+                                         "--apt-url", url, "--apt-key", "first/skep-archive-keyring.asc"))
         [node] = self.wait(lambda: [n for n in self.nodes().values() if n["name"].startswith("cpu-") and n["state"] == "ready"], "the pool has a node")
         check.assertEqual(node["build"], self.versions["first"])
         self.call_on(node["name"])
@@ -211,13 +216,13 @@ class Lifecycle:
             print(f"---- {host} ----\n{self.site.run(journal, check=False).stdout}", flush=True)
 
 
-def main(build):
+def main(build, kind=Lifecycle):
     if os.geteuid() != 0:
         print("SKIP: booting hosts needs root")
         return 77
     with contextlib.ExitStack() as cleanups:
-        lifecycle = Lifecycle(os.path.abspath(build), cleanups)
-        for step in Lifecycle.STEPS:
+        lifecycle = kind(os.path.abspath(build), cleanups)
+        for step in kind.STEPS:
             begun = time.monotonic()
             try:
                 step(lifecycle)

@@ -1,0 +1,484 @@
+#include "cli/cluster_file/changes.h"
+
+#include "common/mem.h"
+#include "scheduler/state/access.h"
+
+#include <string.h>
+#include <utlist.h>
+
+#define TEXT(c, ...) entries_text(&(c)->file->entries, __VA_ARGS__)
+
+static const struct {
+    const char *add, *change, *remove; /* verbs; the noun is the kind's name */
+    bool replaces;                     /* the command resets the options that it is not given */
+} verbs[ENTRY_KINDS] = {
+    [ENTRY_ROLE] = {"create", "create", "delete", true},
+    [ENTRY_NAMESPACE] = {"create", "set", "delete", false},
+    [ENTRY_SSO] = {"set", "set", NULL, false},
+    [ENTRY_BINDING] = {"grant", NULL, "revoke", false},
+    [ENTRY_SETTING] = {"set", "set", "set", false},
+    [ENTRY_DOMAIN] = {"add", "add", "remove", true},
+    [ENTRY_POOL] = {"set", "set", "delete", false},
+    [ENTRY_BACKUP] = {"schedule", "schedule", NULL, true},
+};
+
+struct change *changes_note(struct changes *c, const char *action, const char *kind,
+                            const char *name, const char *detail)
+{
+    struct change *row = mem_must(arena_zalloc(&c->file->entries.arena, 1, sizeof *row));
+    *row = (struct change){.action = action,
+                           .kind = kind,
+                           .name = TEXT(c, "%s", name),
+                           .detail = TEXT(c, "%s", detail),
+                           .differs = c->prune || strcmp(action, "keep") != 0};
+    DL_APPEND(c->list, row);
+    return row;
+}
+
+/* ---- Commands ---- */
+
+struct draft {
+    const char **words;
+    size_t count;
+    const char *detail;
+};
+
+static size_t fields_count(const struct entry *e)
+{
+    size_t count = 0;
+    for (const struct entry_field *f = e != NULL ? e->fields : NULL; f != NULL; f = f->next) {
+        count++;
+    }
+    return count;
+}
+
+static struct draft draft_of(struct changes *c, const struct entry *e, const char *verb,
+                             const struct entry *live)
+{
+    enum { FIXED_WORDS_MAX = 8 };
+    struct draft d = {.words = mem_must(arena_zalloc(
+                          &c->file->entries.arena,
+                          fields_count(e) + fields_count(live) + FIXED_WORDS_MAX, sizeof *d.words)),
+                      .count = 2,
+                      .detail = ""};
+    d.words[0] = entry_kind_name(e->kind);
+    d.words[1] = verb;
+    return d;
+}
+
+/* A pair's option is its key in the singular. */
+static void option_add(struct changes *c, struct draft *d, const struct field_row *row,
+                       const char *given, bool is_flag)
+{
+    char *option = TEXT(c, "--%.*s", (int)strlen(row->key) - (row->type == FIELD_PAIRS), row->key);
+    for (char *at = strchr(option, '_'); at != NULL; at = strchr(at, '_')) {
+        *at = '-';
+    }
+    if (!is_flag || strcmp(given, "yes") == 0) {
+        d->words[d->count++] = is_flag ? option : TEXT(c, "%s=%s", option, given);
+    }
+}
+
+static void field_add(struct changes *c, struct draft *d, const struct entry *e,
+                      const struct entry_field *f)
+{
+    const bool is_argument = e->kind == ENTRY_SETTING || strcmp(f->key, "to") == 0;
+    const bool creates = e->kind == ENTRY_NAMESPACE && strcmp(d->words[1], verbs[e->kind].add) == 0;
+    if (!is_argument && f->given != NULL) {
+        option_add(c, d, f->row, f->given, f->row->type == FIELD_FLAG || creates);
+    }
+}
+
+static void arguments_add(struct changes *c, struct draft *d, const struct entry *e)
+{
+    if (e->kind == ENTRY_BINDING) {
+        d->words[d->count++] = TEXT(c, "--in=%s", e->scope);
+    }
+    d->words[d->count++] = "--";
+    if (e->kind == ENTRY_BINDING) {
+        d->words[d->count++] =
+            strchr(e->node->text, '@') != NULL && strncmp(e->user, "group.", strlen("group.")) != 0
+                ? e->node->text
+                : e->user;
+        d->words[d->count++] = e->role;
+    } else if (e->kind != ENTRY_SSO) {
+        d->words[d->count++] = e->kind == ENTRY_BACKUP ? entry_field(e, "to")->given : e->name;
+    }
+    if (e->kind == ENTRY_SETTING) {
+        d->words[d->count++] = e->fields->given;
+    }
+}
+
+static void detail_add(struct changes *c, struct draft *d, const char *key, const char *from,
+                       const char *to)
+{
+    const bool named = strcmp(key, "value") != 0;
+    d->detail =
+        TEXT(c, "%s%s%s%s%s%s%s", d->detail, d->detail[0] != '\0' ? ", " : "", named ? key : "",
+             named ? " " : "", from != NULL ? from : "", from != NULL ? " -> " : "", to);
+}
+
+/* ---- Entries of the file ---- */
+
+static bool field_differs(const struct entry_field *wanted, const struct entry_field *has)
+{
+    if (has != NULL && (has->value == NULL || (wanted->given == NULL && has->value[0] != '\0'))) {
+        return false;
+    }
+    return has == NULL || strcmp(wanted->value, has->value) != 0;
+}
+
+static struct status file_missing(const struct changes *c, const struct yamlnode *n,
+                                  const char *key, struct errmsg *msg)
+{
+    return c->only_plan
+               ? status_ok()
+               : yamldoc_fail_node(
+                     c->file->doc, n, STATUS_INVALID, msg,
+                     "this change needs the file of the key %s, and there is no such file", key);
+}
+
+static bool is_bucket(const struct entry *e)
+{
+    return strncmp(entry_field(e, "to")->given, "s3://", strlen("s3://")) == 0;
+}
+
+/* Whether the file's other keys make this field of the cluster obsolete. */
+static bool is_obsolete(const struct entry *wanted, const struct entry_field *has)
+{
+    const struct entry_field *role = entry_field(wanted, "instance_role");
+    if (strcmp(has->key, "instance_role") == 0 && entry_field(wanted, "credentials") != NULL) {
+        return true;
+    }
+    return (has->row->of_bucket && !is_bucket(wanted)) ||
+           (strcmp(has->key, "credentials") == 0 && role != NULL &&
+            strcmp(role->value, "yes") == 0);
+}
+
+/* Gives a command that replaces the entry what the file omits. */
+static struct status rest_add(struct changes *c, struct draft *d, const struct entry *wanted,
+                              const struct entry *live, struct errmsg *msg)
+{
+    for (const struct entry_field *has = live->fields; has != NULL; has = has->next) {
+        const struct entry_field *own = entry_field(wanted, has->key);
+        if (has->given == NULL || (own != NULL && own->given != NULL) || is_obsolete(wanted, has)) {
+            continue;
+        }
+        if (has->row->type == FIELD_FILE) {
+            TRY(file_missing(c, wanted->node, has->key, msg));
+        } else {
+            field_add(c, d, wanted, has);
+        }
+    }
+    return status_ok();
+}
+
+static void pairs_prune(struct changes *c, struct draft *d, const struct entry *wanted,
+                        const struct entry *live)
+{
+    for (const struct entry_field *has = live->fields; has != NULL; has = has->next) {
+        if (has->row->type != FIELD_PAIRS || cluster_file_at(wanted->node, has->row->key) == NULL ||
+            entry_field(wanted, has->key) != NULL) {
+            continue;
+        }
+        if (c->prune) {
+            option_add(c, d, has->row, TEXT(c, "%s=", has->key + strlen(has->row->key) + 1), false);
+            detail_add(c, d, has->key, has->value, "none");
+        } else {
+            (void)changes_note(c, "keep", entry_kind_name(live->kind), live->name,
+                               TEXT(c, "%s is not in the file; --prune removes it", has->key));
+        }
+    }
+}
+
+static struct status wanted_compare(struct changes *c, const struct entry *wanted,
+                                    const struct entry *live, struct errmsg *msg)
+{
+    struct draft d = draft_of(
+        c, wanted, live == NULL ? verbs[wanted->kind].add : verbs[wanted->kind].change, live);
+    for (const struct entry_field *f = wanted->fields; f != NULL; f = f->next) {
+        const struct entry_field *has = entry_field(live, f->key);
+        const bool differs = field_differs(f, has);
+        if (differs) {
+            TRY(f->given == NULL ? file_missing(c, f->node, f->key, msg) : status_ok());
+            detail_add(c, &d, f->key,
+                       has == NULL             ? NULL
+                       : has->value[0] != '\0' ? has->value
+                                               : "none",
+                       f->row->type == FIELD_AMOUNT ? f->given : f->value);
+        }
+        if (!differs && live != NULL && f->row->type == FIELD_FILE && f->given != NULL &&
+            wanted->kind != ENTRY_DOMAIN) {
+            changes_note(c, "keep", entry_kind_name(wanted->kind), wanted->name,
+                         TEXT(c, "%s is stored, and not compared; to replace it, use skep %s %s",
+                              f->key, d.words[0], d.words[1]))
+                ->differs = false;
+        }
+        if (differs || verbs[wanted->kind].replaces || strcmp(f->key, "max") == 0 ||
+            strcmp(f->key, "external") == 0) {
+            field_add(c, &d, wanted, f);
+        }
+    }
+    if (live != NULL) {
+        pairs_prune(c, &d, wanted, live);
+    }
+    if (live != NULL && d.detail[0] == '\0') {
+        return status_ok();
+    }
+    TRY(live != NULL && verbs[wanted->kind].replaces ? rest_add(c, &d, wanted, live, msg)
+                                                     : status_ok());
+    if (wanted->kind == ENTRY_POOL && live == NULL && d.count == 2) {
+        d.words[d.count++] = "--external";
+    }
+    arguments_add(c, &d, wanted);
+    struct change *row = changes_note(c, live == NULL ? "add" : "change",
+                                      entry_kind_name(wanted->kind), wanted->name, d.detail);
+    row->words = d.words;
+    row->entry = wanted;
+    return status_ok();
+}
+
+static bool exists(const struct changes *c, const struct entries *live, enum entry_kind kind,
+                   const char *name)
+{
+    return entries_find(&c->file->entries, kind, name) != NULL ||
+           entries_find(live, kind, name) != NULL;
+}
+
+static bool is_built_in(const char *role)
+{
+    size_t i = 0;
+    while (access_role_built_in(i) != NULL && strcmp(access_role_built_in(i)->name, role) != 0) {
+        i++;
+    }
+    return access_role_built_in(i) != NULL;
+}
+
+/* What the leader would refuse, given what the cluster has. */
+static const char *conflict_of(const struct changes *c, const struct entry *e,
+                               const struct entries *live)
+{
+    const struct entry *has = entries_find(live, e->kind, e->name);
+    const struct entry_field *in = entry_field(e, "in"), *external = entry_field(e, "external");
+    if (e->kind == ENTRY_DOMAIN && has != NULL && in != NULL &&
+        field_differs(in, entry_field(has, "in"))) {
+        return "belongs to another namespace; remove the domain first";
+    }
+    if (e->kind == ENTRY_POOL && has != NULL && external != NULL &&
+        strcmp(external->value, "no") == 0 &&
+        field_differs(external, entry_field(has, "external")) &&
+        strcmp(entry_field(has, "max")->value, "none") != 0) {
+        return "is external and has a max; first apply max: none";
+    }
+    if (e->kind == ENTRY_BACKUP && (has == NULL || !is_bucket(has)) && is_bucket(e) &&
+        entry_field(e, "credentials") == NULL && entry_field(e, "instance_role") == NULL) {
+        return "a bucket needs the key credentials or instance_role";
+    }
+    return e->kind == ENTRY_BINDING && has == NULL && strchr(e->node->text, '@') != NULL &&
+                   strncmp(e->user, "group.", strlen("group.")) != 0 &&
+                   !exists(c, live, ENTRY_SSO, "")
+               ? "an email address needs single sign-on"
+               : NULL;
+}
+
+static struct status references_check(const struct changes *c, const struct entries *live,
+                                      const struct entry *e, struct errmsg *msg)
+{
+    const struct entry_field *in = e->kind == ENTRY_DOMAIN ? entry_field(e, "in") : NULL;
+    const char *conflict = conflict_of(c, e, live);
+    if (conflict != NULL) {
+        return yamldoc_fail_node(c->file->doc, e->node, STATUS_INVALID, msg, "%s", conflict);
+    }
+    if (e->kind == ENTRY_BINDING && !is_built_in(e->role) &&
+        !exists(c, live, ENTRY_ROLE, e->role)) {
+        return yamldoc_fail_node(c->file->doc, e->node, STATUS_INVALID, msg,
+                                 "no role is named %s; see skep role list", e->role);
+    }
+    if (e->kind == ENTRY_ROLE && is_built_in(e->name) &&
+        entries_find(live, ENTRY_ROLE, e->name) == NULL) {
+        return yamldoc_fail_node(c->file->doc, e->node, STATUS_INVALID, msg, "is a built-in role");
+    }
+    return in == NULL || exists(c, live, ENTRY_NAMESPACE, in->value)
+               ? status_ok()
+               : yamldoc_fail_node(c->file->doc, in->node, STATUS_INVALID, msg,
+                                   "no namespace is named %s", in->value);
+}
+
+/* ---- Entries that only the cluster has ---- */
+
+/* A role can go only after all its bindings. */
+static const char *role_stays(const struct changes *c, const struct entries *live,
+                              const struct entry *role)
+{
+    for (const struct entry *b = live->of_kind[ENTRY_BINDING]; b != NULL; b = b->next) {
+        if (strcmp(b->role, role->name) == 0 &&
+            (b->stays != NULL || !cluster_file_covers(c->file, b))) {
+            return "it is bound";
+        }
+    }
+    for (const struct entry *b = c->file->entries.of_kind[ENTRY_BINDING]; b != NULL; b = b->next) {
+        if (strcmp(b->role, role->name) == 0) {
+            return "it is bound";
+        }
+    }
+    return role->stays;
+}
+
+static void surplus_add(struct changes *c, const struct entries *live, const struct entry *e)
+{
+    const char *stays = e->kind == ENTRY_ROLE ? role_stays(c, live, e) : e->stays;
+    const char *target = e->kind != ENTRY_BINDING ? e->name : e->id != NULL ? e->id : "BINDING";
+    struct draft d = draft_of(c, e, verbs[e->kind].remove, NULL);
+    if (e->kind == ENTRY_DOMAIN || e->kind == ENTRY_POOL) {
+        d.words[d.count++] = "--yes";
+    }
+    d.words[d.count++] = TEXT(c, "%s", target);
+    d.words[d.count] = e->kind == ENTRY_SETTING ? "" : NULL;
+    const bool removes = c->prune && stays == NULL;
+    const char *detail =
+        stays == NULL ? removes ? "not in the file" : "not in the file; --prune removes it"
+                      : TEXT(c, "not in the file, but %s; see skep %s %s %s%s", stays, d.words[0],
+                             d.words[1], target, e->kind == ENTRY_SETTING ? " ''" : "");
+    struct change *row =
+        changes_note(c, removes ? "remove" : "keep", entry_kind_name(e->kind), e->name, detail);
+    row->words = removes ? d.words : NULL;
+    row->differs = row->differs && !(e->kind == ENTRY_BINDING && stays != NULL);
+}
+
+struct status changes_find(struct changes *c, const struct live_entries *live, struct errmsg *msg)
+{
+    const struct entries *has = &live->entries;
+    for (enum entry_kind kind = 0; kind < ENTRY_KINDS; kind++) {
+        for (const struct entry *e = c->file->entries.of_kind[kind]; e != NULL; e = e->next) {
+            TRY(references_check(c, has, e, msg));
+            const bool is_repeated =
+                kind == ENTRY_BINDING && entries_find(&c->file->entries, kind, e->name) != e;
+            TRY(is_repeated ? status_ok()
+                            : wanted_compare(c, e, entries_find(has, kind, e->name), msg));
+        }
+    }
+    for (enum entry_kind kind = ENTRY_KINDS; kind-- > 0;) {
+        for (const struct entry *e = has->of_kind[kind]; e != NULL && verbs[kind].remove != NULL;
+             e = e->next) {
+            const bool is_default =
+                kind == ENTRY_NAMESPACE && strcmp(e->name, NAMESPACE_DEFAULT) == 0;
+            if (!is_default && cluster_file_covers(c->file, e) &&
+                entries_find(&c->file->entries, kind, e->name) == NULL) {
+                surplus_add(c, has, e);
+            }
+        }
+    }
+    return status_ok();
+}
+
+/* ---- Running ---- */
+
+static struct status command_run(struct cluster_view *v, const char *const *words,
+                                 struct errmsg *msg)
+{
+    struct child child = {.pid = 0};
+    const struct status s = cluster_view_command(v->cli, &child, words, -1, msg);
+    const int code = child.code;
+    child_close(&child);
+    return status_is_ok(s) || code != CLI_DENIED ? s : status_of(STATUS_DENIED);
+}
+
+static bool has_created(const struct changes *c, const char *space)
+{
+    const struct change *row = c->list;
+    while (row != NULL && !(row->entry != NULL && row->entry->kind == ENTRY_NAMESPACE &&
+                            strcmp(row->action, "add") == 0 && strcmp(row->name, space) == 0)) {
+        row = row->next;
+    }
+    return row != NULL;
+}
+
+/* Creating a namespace makes the caller its owner. */
+static bool is_implied(const struct changes *c, const struct entry *e, const char *caller)
+{
+    return e != NULL && e->kind == ENTRY_BINDING && strcmp(e->user, caller) == 0 &&
+           strcmp(e->role, "owner") == 0 && has_created(c, e->scope);
+}
+
+static bool names_owner(const struct changes *c, const char *space, const char *user)
+{
+    const struct entry *e = c->file->entries.of_kind[ENTRY_BINDING];
+    while (e != NULL && (strcmp(e->scope, space) != 0 || strcmp(e->role, "owner") != 0 ||
+                         (user != NULL && strcmp(e->user, user) != 0))) {
+        e = e->next;
+    }
+    return e != NULL;
+}
+
+/* The caller needs that ownership to set a private namespace up, and must not keep it if the file
+ * names other owners. */
+static struct status ownerships_end(struct changes *c, struct cluster_view *v, const char *caller,
+                                    struct errmsg *msg)
+{
+    struct records own = {.rows_count = 0};
+    TRY(c->file->entries.of_kind[ENTRY_NAMESPACE] != NULL
+            ? live_entries_ask(&c->file->entries, v, "bindings", caller, &own, msg)
+            : status_ok());
+    for (const struct record *b = own.rows; b < own.rows + own.rows_count; b++) {
+        const char *space = record_value(b, "scope");
+        if (record_is(b, "user", caller) && record_is(b, "role", "owner") &&
+            has_created(c, space) && names_owner(c, space, NULL) &&
+            !names_owner(c, space, caller)) {
+            TRY(status_prefix(
+                msg,
+                command_run(v, (const char *[]){"access", "revoke", record_value(b, "id"), NULL},
+                            msg),
+                "end your ownership of %s", space));
+        }
+    }
+    return status_ok();
+}
+
+struct status changes_run(struct changes *c, struct cluster_view *v, struct errmsg *msg)
+{
+    struct records me;
+    TRY(live_entries_ask(&c->file->entries, v, "whoami", "", &me, msg));
+    const char *caller = me.rows_count > 0 ? record_value(me.rows, "user") : "";
+    for (const struct change *row = c->list; row != NULL; row = row->next) {
+        if (row->words == NULL || is_implied(c, row->entry, caller)) {
+            continue;
+        }
+        rolling_say(row->kind, "%s%s%s", row->action, row->name[0] != '\0' ? " " : "", row->name);
+        const struct status s = command_run(v, row->words, msg);
+        if (!status_is_ok(s)) {
+            /* The next run does not know who has created a namespace. */
+            if (row->entry == NULL || row->entry->kind > ENTRY_BINDING) {
+                (void)status_is_ok(ownerships_end(c, v, caller, &(struct errmsg){.text = ""}));
+            }
+            return row->entry != NULL
+                       ? yamldoc_blame_node(c->file->doc, row->entry->node, s, msg)
+                       : status_prefix(msg, s, "%s %s %s", row->action, row->kind, row->name);
+        }
+    }
+    return ownerships_end(c, v, caller, msg);
+}
+
+int changes_print(const struct changes *c, bool json)
+{
+    static const char *const columns[] = {"action", "kind", "name", "detail", NULL};
+    struct arena *a = &c->file->entries.arena;
+    struct records r = {.rows_count = 0};
+    const struct change *row;
+    bool differs = false;
+    DL_COUNT(c->list, row, r.rows_count);
+    struct record *next = r.rows = mem_must(arena_zalloc(a, r.rows_count + 1, sizeof *r.rows));
+    DL_FOREACH(c->list, row) {
+        const struct pair fields[] = {{"action", row->action, 0},
+                                      {"kind", row->kind, 0},
+                                      {"name", row->name, 0},
+                                      {"detail", row->detail, 0}};
+        *next++ = (struct record){
+            .fields = memcpy(mem_must(arena_alloc(a, sizeof fields)), fields, sizeof fields),
+            .fields_count = sizeof fields / sizeof fields[0]};
+        differs = differs || row->differs;
+    }
+    const int code = r.rows_count == 0 && !json
+                         ? (puts("no differences") < 0 ? CLI_FAILED : CLI_DONE)
+                         : output_list(json, &r, columns, "");
+    return code == CLI_DONE && c->only_plan && differs ? CLI_FAILED : code;
+}

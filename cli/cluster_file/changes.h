@@ -1,0 +1,41 @@
+/* The differences between a cluster file and a cluster, each with the command that removes it.
+ * Permissions and the audit log thus apply as for typed commands.
+ *
+ * A key that the file omits keeps its value. What only the cluster has is removed with --prune, but
+ * never if that could lose data or lock the caller out.
+ *
+ * Thread: one, blocking. */
+#ifndef CLI_CLUSTER_FILE_CHANGES_H
+#define CLI_CLUSTER_FILE_CHANGES_H
+
+#include "cli/cluster_file/live_entries.h"
+
+struct change {
+    const char *action; /* add, change, remove or keep */
+    const char *kind, *name, *detail;
+    bool differs;       /* it makes --plan exit with 1 */
+    const char **words; /* after "skep", up to a NULL; NULL: this module runs nothing */
+    const struct entry *entry;
+    struct change *prev, *next;
+};
+
+/* Set the first three members, and zero the rest. Texts live as long as the file. */
+struct changes {
+    struct cluster_file *file;
+    bool prune, only_plan;
+    struct change *list;
+};
+
+/* Adds a row without a command. The texts are copied. */
+struct change *changes_note(struct changes *c, const char *action, const char *kind,
+                            const char *name, const char *detail);
+/* Adds the changes of all entries. INVALID, with the file's line, for a change that cannot be
+ * made. */
+NODISCARD struct status changes_find(struct changes *c, const struct live_entries *live,
+                                     struct errmsg *msg);
+/* Runs the commands in their order, until one fails. */
+NODISCARD struct status changes_run(struct changes *c, struct cluster_view *v, struct errmsg *msg);
+/* Prints the rows; returns the exit code. */
+int changes_print(const struct changes *c, bool json);
+
+#endif

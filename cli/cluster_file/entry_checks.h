@@ -1,0 +1,17 @@
+/* Checks an entry of a cluster file with the leader's own parsers, so that a mistake is found
+ * before the first change.
+ *
+ * Thread: one, blocking. */
+#ifndef CLI_CLUSTER_FILE_ENTRY_CHECKS_H
+#define CLI_CLUSTER_FILE_ENTRY_CHECKS_H
+
+#include "cli/cluster_file/cluster_file.h"
+
+/* Also gives the values the form in which the cluster shows them. INVALID. */
+NODISCARD struct status entry_check(struct cluster_file *f, struct entry *e, struct errmsg *msg);
+/* Whether a cluster file may have this setting. The others record what is going on. */
+bool entry_checks_allow_setting(const char *key);
+/* The name of an exercise that this machine can load. */
+NODISCARD struct status entry_check_exercise(const char *name, struct errmsg *msg);
+
+#endif

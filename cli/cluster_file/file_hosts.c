@@ -1,0 +1,317 @@
+#include "cli/cluster_file/file_hosts.h"
+
+#include "cli/cluster_file/entry_checks.h"
+#include "cli/common/cloud_init.h"
+#include "cli/host/host_config.h"
+#include "common/config/config_edit.h"
+#include "common/mem.h"
+
+#include <string.h>
+#include <utlist.h>
+
+#define TEXT(f, ...) entries_text(&(f)->entries, __VA_ARGS__)
+#define IDENTITY "cluster: c\ndata: /d\nca: /ca\ncert: /cert\nkey: /key\n"
+
+const char *file_hosts_key(size_t role)
+{
+    static const char *const keys[HOST_ROLES] = {
+        [HOST_SCHEDULER] = "schedulers", [HOST_AGENT] = "agents", [HOST_WEB] = "web"};
+    return keys[role];
+}
+
+/* *out stays if there is no such key. */
+static struct status text_read(const struct cluster_file *f, const struct yamlnode *map,
+                               const char *key, const char **out, struct errmsg *msg)
+{
+    const struct yamlnode *n = cluster_file_at(map, key);
+    TRY(n != NULL ? cluster_file_scalar(f, n, msg) : status_ok());
+    *out = n != NULL ? n->text : *out;
+    return status_ok();
+}
+
+/* ---- Hosts ---- */
+
+static struct status lists_read(struct file_hosts *out, struct cluster_file *f,
+                                const struct yamlnode *hosts, struct remote_hosts *parsed,
+                                struct errmsg *msg)
+{
+    for (size_t role = 0; role < HOST_ROLES; role++) {
+        const struct yamlnode *n = cluster_file_at(hosts, file_hosts_key(role));
+        n = n == NULL && role == HOST_WEB ? cluster_file_at(hosts, file_hosts_key(HOST_SCHEDULER))
+                                          : n;
+        if (n == NULL || n->empty || (n->kind == YAMLNODE_LIST && n->count == 0)) {
+            continue;
+        }
+        TRY(cluster_file_join(f, n, ",", &out->lists[role], msg));
+        TRY(yamldoc_blame_node(
+            f->doc, n, remote_hosts_parse(parsed, out->lists[role], ROLE_BIT(role), out->user, msg),
+            msg));
+    }
+    const struct yamlnode *addresses = cluster_file_at(hosts, "advertise");
+    TRY(cluster_file_map(f, addresses, NULL, msg));
+    for (const struct yamlnode *n = addresses != NULL ? addresses->first : NULL; n != NULL;
+         n = n->next) {
+        TRY(cluster_file_scalar(f, n, msg));
+        if (remote_hosts_find(parsed, n->key) == NULL) {
+            return yamldoc_fail_node(f->doc, n, STATUS_INVALID, msg,
+                                     "no listed host has this name");
+        }
+        out->advertise = TEXT(f, "%s%s%s=%s", out->advertise != NULL ? out->advertise : "",
+                              out->advertise != NULL ? "," : "", n->key, n->text);
+    }
+    return parsed->count > 0 ? status_ok()
+                             : yamldoc_fail_node(f->doc, hosts, STATUS_INVALID, msg,
+                                                 "needs schedulers, agents or web");
+}
+
+/* The daemon's parser says "NAME:LINE: KEY: problem" about a text that the user has never seen. */
+static struct status config_blame(struct cluster_file *f, const struct yamlnode *map,
+                                  struct errmsg *msg)
+{
+    char *said = TEXT(f, "%s", msg->text), *key = strstr(said, ": "),
+         *problem = key != NULL ? strstr(key + 2, ": ") : NULL;
+    if (problem == NULL) {
+        return yamldoc_blame_node(f->doc, map, status_of(STATUS_INVALID), msg);
+    }
+    *problem = '\0';
+    return yamldoc_fail(f->doc, TEXT(f, "hosts.config.%s.%s", map->key, key + 2), STATUS_INVALID,
+                        msg, "%s", problem + 2);
+}
+
+static struct status config_check(struct cluster_file *f, size_t role, const struct yamlnode *map,
+                                  struct errmsg *msg)
+{
+    static const char *const own[] = {"cluster", "id",  "name",   "data",      "ca",
+                                      "cert",    "key", "ca_key", "advertise", "peers"};
+    static const char *const samples[HOST_ROLES] = {
+        [HOST_SCHEDULER] =
+            IDENTITY "id: s\nlisten: 0.0.0.0:7400\nadvertise: 192.0.2.1:7400\npeers: [{id: s, "
+                     "address: \"192.0.2.1:7400\"}]\n",
+        [HOST_AGENT] = IDENTITY "name: n\nschedulers: [\"192.0.2.1:7400\"]\n",
+        [HOST_WEB] = IDENTITY "name: w\nschedulers: [\"192.0.2.1:7400\"]\n"};
+    TRY(cluster_file_map(f, map, NULL, msg));
+    for (size_t i = 0; i < sizeof own / sizeof own[0]; i++) {
+        if (cluster_file_at(map, own[i]) != NULL) {
+            return yamldoc_fail_node(f->doc, cluster_file_at(map, own[i]), STATUS_INVALID, msg,
+                                     "belongs to each host, which got it when it joined");
+        }
+    }
+    struct config_edit *e = NULL;
+    struct status s =
+        config_edit_parse(&e, "sample", bytes_of(samples[role], strlen(samples[role])), msg);
+    s = status_is_ok(s) ? config_edit_merge(e, map, msg) : s;
+    s = status_is_ok(s)
+            ? host_setup_check_config(role, "sample",
+                                      bytes_of(config_edit_doc(e)->bytes, config_edit_doc(e)->size),
+                                      msg)
+            : s;
+    config_edit_close(e);
+    return status_is_ok(s) ? s : config_blame(f, map, msg);
+}
+
+static struct status certificate_read(struct host_wishes *w, struct cluster_file *f,
+                                      const struct yamlnode *hosts, struct errmsg *msg)
+{
+    const struct yamlnode *chain = cluster_file_at(hosts, "web_certificate"),
+                          *key = cluster_file_at(hosts, "web_key");
+    const char *expiry;
+    const struct yamlnode *http = cluster_file_at(w->config[HOST_WEB], "http");
+    if (chain != NULL &&
+        (cluster_file_at(http, "certificate") != NULL || cluster_file_at(http, "key") != NULL)) {
+        return yamldoc_fail_node(f->doc, chain, STATUS_INVALID, msg,
+                                 "give this key or config.web.http.certificate, not both");
+    }
+    if (chain == NULL || key == NULL) {
+        return chain == key
+                   ? status_ok()
+                   : yamldoc_fail_node(f->doc, hosts, STATUS_INVALID, msg,
+                                       "give both web_certificate and web_key, or neither");
+    }
+    TRY(cluster_file_path(f, chain, &w->web_certificate, msg));
+    TRY(cluster_file_path(f, key, &w->web_key, msg));
+    w->keeps_web_certificate = w->web_certificate == NULL || w->web_key == NULL;
+    if (w->keeps_web_certificate) {
+        w->web_certificate = w->web_key = NULL;
+        return status_ok();
+    }
+    return yamldoc_blame_node(
+        f->doc, chain,
+        cluster_file_certificate(f, w->web_certificate, w->web_key, NULL, &expiry, msg), msg);
+}
+
+static struct status hosts_read(struct file_hosts *out, struct cluster_file *f,
+                                const struct yamlnode *hosts, struct errmsg *msg)
+{
+    static const char *const keys[] = {
+        "schedulers",   "agents",          "web",     "user",   "advertise",
+        "allow_faults", "web_certificate", "web_key", "config", NULL};
+    static const char *const roles[] = {"scheduler", "agent", "web", NULL};
+    const struct yamlnode *config = cluster_file_at(hosts, "config"),
+                          *faults = cluster_file_at(hosts, "allow_faults");
+    struct remote_hosts parsed = {.count = 0};
+    TRY(cluster_file_map(f, hosts, keys, msg));
+    TRY(text_read(f, hosts, "user", &out->user, msg));
+    const struct status s = lists_read(out, f, hosts, &parsed, msg);
+    remote_hosts_close(&parsed);
+    TRY(s);
+    if (faults != NULL) {
+        TRY(cluster_file_join(f, faults, ",", &out->wishes.allow_faults, msg));
+        TRY(yamldoc_blame_node(f->doc, faults,
+                               host_config_check_faults(out->wishes.allow_faults, msg), msg));
+    }
+    TRY(cluster_file_map(f, config, roles, msg));
+    for (size_t role = 0; role < HOST_ROLES; role++) {
+        const struct yamlnode *n = out->wishes.config[role] =
+            cluster_file_at(config, host_roles[role].name);
+        TRY(n != NULL ? config_check(f, role, n, msg) : status_ok());
+        if (faults != NULL && cluster_file_at(cluster_file_at(n, "drill"), "allow") != NULL) {
+            return yamldoc_fail_node(f->doc, faults, STATUS_INVALID, msg,
+                                     "give this key or drill.allow, not both");
+        }
+    }
+    return certificate_read(&out->wishes, f, hosts, msg);
+}
+
+/* ---- Services ---- */
+
+/* systemd splits a variable into words again, by rules of its own. */
+static struct status words_read(struct cluster_file *f, const struct yamlnode *n, const char **out,
+                                struct errmsg *msg)
+{
+    TRY(cluster_file_join(f, n, " ", out, msg));
+    bool has_blank = false;
+    for (const struct yamlnode *word = n->first; word != NULL; word = word->next) {
+        has_blank = has_blank || strchr(word->text, ' ') != NULL;
+    }
+    return has_blank || (*out)[strcspn(*out, "\t\"'\\$`")] != '\0'
+               ? yamldoc_fail_node(f->doc, n, STATUS_INVALID, msg,
+                                   "a word cannot have blanks, quotes, backslashes or dollar signs")
+               : status_ok();
+}
+
+static struct status service_add(struct file_hosts *out, struct cluster_file *f,
+                                 const struct yamlnode *n, struct host_service service,
+                                 struct errmsg *msg)
+{
+    if (out->lists[HOST_SCHEDULER] == NULL) {
+        return yamldoc_fail_node(f->doc, n, STATUS_INVALID, msg,
+                                 "runs on the schedulers' hosts, so it needs hosts.schedulers");
+    }
+    struct host_service *copy = mem_must(arena_alloc(&f->entries.arena, sizeof *copy));
+    *copy = service;
+    LL_APPEND(out->wishes.services, copy);
+    return status_ok();
+}
+
+static struct status runner_read(struct file_hosts *out, struct cluster_file *f,
+                                 const struct yamlnode *pool, struct errmsg *msg)
+{
+    const struct yamlnode *provider = cluster_file_at(pool, "provider"),
+                          *faults = cluster_file_at(pool, "allow_faults");
+    struct cloud_init c = {.token = NULL};
+    const char *words = "", *options = "";
+    TRY(text_read(f, pool, "archive_url", &c.archive_url, msg));
+    TRY(text_read(f, pool, "archive_sha256", &c.archive_sha256, msg));
+    TRY(faults != NULL ? cluster_file_join(f, faults, ",", &c.allow_faults, msg) : status_ok());
+    TRY(yamldoc_blame_node(f->doc, pool, cloud_init_check(&c, msg), msg));
+    const char *const given[][2] = {{"archive-url", c.archive_url},
+                                    {"archive-sha256", c.archive_sha256},
+                                    {"allow-faults", c.allow_faults}};
+    for (size_t i = 0; i < sizeof given / sizeof given[0]; i++) {
+        options = given[i][1] != NULL ? TEXT(f, "%s --%s %s", options, given[i][0], given[i][1])
+                                      : options;
+    }
+    if (provider == NULL) {
+        return options[0] == '\0'
+                   ? status_ok()
+                   : yamldoc_fail_node(f->doc, pool, STATUS_INVALID, msg,
+                                       "the options of its runner need the key provider");
+    }
+    TRY(words_read(f, provider, &words, msg));
+    if (words[0] == '\0') {
+        return yamldoc_fail_node(f->doc, provider, STATUS_INVALID, msg, "needs a program");
+    }
+    return service_add(out, f, provider,
+                       (struct host_service){
+                           .is_pool = true,
+                           .name = pool->key,
+                           .env = options[0] == '\0'
+                                      ? TEXT(f, "PROVIDER=%s\n", words)
+                                      : TEXT(f, "PROVIDER=%s\nOPTIONS=%s\n", words, options + 1)},
+                       msg);
+}
+
+/* A list has names; a mapping also has each exercise's options. */
+static struct status exercise_read(struct file_hosts *out, struct cluster_file *f,
+                                   const struct yamlnode *n, struct errmsg *msg)
+{
+    const char *options = "";
+    TRY(n->key == NULL ? cluster_file_scalar(f, n, msg)
+        : n->empty     ? status_ok()
+                       : words_read(f, n, &options, msg));
+    const char *name = n->key != NULL ? n->key : n->text;
+    TRY(yamldoc_blame_node(f->doc, n, entry_check_exercise(name, msg), msg));
+    return service_add(out, f, n,
+                       (struct host_service){.name = name, .env = TEXT(f, "OPTIONS=%s\n", options)},
+                       msg);
+}
+
+struct status file_hosts_read(struct file_hosts *out, struct cluster_file *f, struct errmsg *msg)
+{
+    const struct yamlnode *root = f->doc->root, *hosts = cluster_file_at(root, "hosts"),
+                          *pools = cluster_file_at(root, "pools"),
+                          *exercises = cluster_file_at(root, "exercises");
+    *out = (struct file_hosts){.present = hosts != NULL, .wishes.prunes_timers = exercises != NULL};
+    TRY(hosts != NULL ? hosts_read(out, f, hosts, msg) : status_ok());
+    for (const struct yamlnode *n = pools != NULL ? pools->first : NULL; n != NULL; n = n->next) {
+        TRY(runner_read(out, f, n, msg));
+    }
+    if (exercises != NULL && exercises->kind == YAMLNODE_SCALAR && !exercises->empty) {
+        return yamldoc_fail_node(f->doc, exercises, STATUS_INVALID, msg,
+                                 "expected a list of names");
+    }
+    for (const struct yamlnode *n = exercises != NULL ? exercises->first : NULL; n != NULL;
+         n = n->next) {
+        TRY(exercise_read(out, f, n, msg));
+    }
+    return status_ok();
+}
+
+/* ---- In the cluster ---- */
+
+static void name_add(struct entries *texts, const char **list, const char *name, size_t size)
+{
+    *list = entries_text(texts, "%s%s%.*s", *list, (*list)[0] != '\0' ? "," : "", (int)size, name);
+}
+
+bool live_hosts_read(struct live_hosts *out, struct cluster_view *v, struct entries *texts,
+                     int *code)
+{
+    struct records members, nodes;
+    *out = (struct live_hosts){.cluster = "", .names = {"", "", ""}};
+    struct errmsg msg = {.text = ""};
+    struct status s = live_entries_ask(texts, v, "nodes", "", &nodes, &msg);
+    s = status_is_ok(s) ? live_entries_ask(texts, v, "cluster", "", &members, &msg) : s;
+    if (!status_is_ok(s)) {
+        *code = cli_fail(s, msg.text);
+        return false;
+    }
+    records_sort_first(&nodes);
+    for (const struct record *n = nodes.rows; n < nodes.rows + nodes.rows_count; n++) {
+        if (record_is(n, "pool", "")) {
+            name_add(texts, &out->names[HOST_AGENT], record_value(n, "name"), NAME_BYTES_MAX);
+        }
+    }
+    for (const struct record *m = members.rows; m < members.rows + members.rows_count; m++) {
+        name_add(texts, &out->names[HOST_SCHEDULER], record_value(m, "name"), NAME_BYTES_MAX);
+        out->is_local = strncmp(record_value(m, "address"), "127.", strlen("127.")) == 0;
+    }
+    /* The leader lists gateways as NAME=BUILD,NAME=BUILD. */
+    for (const char *at = members.rows_count > 0 ? record_value(members.rows, "web_builds") : "";
+         *at != '\0'; at += strspn(at, ",")) {
+        name_add(texts, &out->names[HOST_WEB], at, strcspn(at, "=,"));
+        at += strcspn(at, ",");
+    }
+    out->cluster = client_cluster(v->link.client);
+    return true;
+}

@@ -1,0 +1,349 @@
+#include "cli/cluster_file/live_entries.h"
+
+#include "cli/cluster_file/entry_checks.h"
+#include "cli/remote/host_setup.h"
+#include "common/dates.h"
+#include "common/mem.h"
+#include "proto/probe.h"
+#include "scheduler/state/access_callers.h"
+#include "scheduler/state/settings.h"
+#include "scheduler/state/sso.h"
+
+#include <string.h>
+
+struct reading {
+    struct live_entries *live;
+    struct entries *all;
+    struct cluster_view *view;
+    struct cluster_file *file;
+    struct records own; /* the bindings of the caller, also through groups */
+    int code;
+};
+
+struct status live_entries_ask(struct entries *keeper, struct cluster_view *v, const char *what,
+                               const char *name, struct records *out, struct errmsg *msg)
+{
+    struct arena a = {0};
+    struct records got = {.rows_count = 0};
+    const struct status s = cli_records_ask(v->link.client, what, name, &a, &got, msg);
+    *out = (struct records){.rows_count = status_is_ok(s) ? got.rows_count : 0};
+    out->rows = mem_must(arena_zalloc(&keeper->arena, out->rows_count + 1, sizeof *out->rows));
+    for (size_t i = 0; i < out->rows_count; i++) {
+        struct record *row = &out->rows[i];
+        row->fields_count = got.rows[i].fields_count;
+        row->fields =
+            mem_must(arena_zalloc(&keeper->arena, row->fields_count + 1, sizeof *row->fields));
+        for (size_t k = 0; k < row->fields_count; k++) {
+            row->fields[k] = got.rows[i].fields[k];
+            row->fields[k].key = entries_text(keeper, "%s", row->fields[k].key);
+            row->fields[k].value = entries_text(keeper, "%s", row->fields[k].value);
+        }
+    }
+    arena_close(&a);
+    return s;
+}
+
+static bool ask(struct reading *r, const char *what, const char *name, struct records *out)
+{
+    struct errmsg msg = {.text = ""};
+    const struct status s = live_entries_ask(r->all, r->view, what, name, out, &msg);
+    r->code = status_is_ok(s) ? r->code : cli_fail(s, msg.text);
+    return status_is_ok(s);
+}
+
+static bool begins(const char *text, const char *prefix)
+{
+    return strncmp(text, prefix, strlen(prefix)) == 0;
+}
+
+/* ---- Fields ---- */
+
+/* A record has an amount as a number if its key names the unit. */
+static const char *amount_of(struct entries *all, const struct field_row *row, const char *text,
+                             bool *is_zero)
+{
+    uint64_t amount = 0;
+    (void)status_is_ok(
+        unit_parse(row->shown != NULL ? UNIT_COUNT : row->unit, text, strlen(text), &amount, NULL));
+    *is_zero = amount == 0;
+    return entries_amount(all, row->unit, amount);
+}
+
+static void fields_take(struct entries *all, struct entry *e, const struct record *from)
+{
+    for (const struct field_row *row = field_rows; row->key != NULL; row++) {
+        const char *text = record_value(from, row->shown != NULL ? row->shown : row->key);
+        const bool yes = strcmp(text, "true") == 0;
+        bool is_default = text[0] == '\0';
+        if (row->kind != e->kind || row->type == FIELD_OF_HOSTS || row->type == FIELD_PAIRS) {
+            continue;
+        }
+        if (row->type == FIELD_FILE) {
+            const char *stem =
+                e->name[0] == '\0' ? entry_kind_name(e->kind) : e->name + strspn(e->name, "*.");
+            entry_put(all, e, row, yes ? FIELD_STORED : "",
+                      yes ? entries_text(all, "%s.%s", stem, row->key) : NULL);
+        } else if (row->type == FIELD_SWITCH || row->type == FIELD_FLAG) {
+            text = yes ? "yes" : "no";
+            entry_put(all, e, row, text, yes != (strcmp(row->key, "images") == 0) ? text : NULL);
+        } else {
+            text = row->type == FIELD_AMOUNT ? amount_of(all, row, text, &is_default) : text;
+            entry_put(all, e, row, text, is_default ? NULL : text);
+        }
+    }
+}
+
+static void field_set(struct entry *e, const char *key, const char *value, const char *given)
+{
+    entry_field(e, key)->value = value;
+    entry_field(e, key)->given = given;
+}
+
+static void flag_set(struct entry *e, const char *key, bool yes)
+{
+    field_set(e, key, yes ? "yes" : "no", yes ? "yes" : NULL);
+}
+
+static struct entry *entry_take(struct reading *r, enum entry_kind kind, const char *name,
+                                const struct record *from)
+{
+    struct entry *e = entries_add(r->all, kind, name);
+    fields_take(r->all, e, from);
+    return e;
+}
+
+/* ---- Kinds ---- */
+
+static void role_take(struct reading *r, const struct record *row)
+{
+    if (!record_is(row, "built_in", "true")) {
+        (void)entry_take(r, ENTRY_ROLE, record_value(row, "role"), row);
+    }
+}
+
+static bool is_listed(const struct reading *r, enum entry_kind kind, const char *name)
+{
+    return r->file != NULL && entries_find(&r->file->entries, kind, name) != NULL;
+}
+
+static void namespace_take(struct reading *r, const struct record *row)
+{
+    const char *name = record_value(row, "namespace");
+    if (strcmp(name, PROBE_NAMESPACE) != 0 || is_listed(r, ENTRY_NAMESPACE, name)) {
+        entry_take(r, ENTRY_NAMESPACE, name, row)->stays = "it may hold data";
+    }
+}
+
+static void sso_take(struct reading *r, const struct record *row)
+{
+    const char *port = strrchr(record_value(row, "redirect_uri"), ':');
+    if (record_is(row, "enabled", "true") && port != NULL) {
+        struct entry *e = entry_take(r, ENTRY_SSO, "", row);
+        port = entries_text(r->all, "%.*s", (int)strcspn(port + 1, "/"), port + 1);
+        field_set(e, "port", port, port);
+        const struct sso_options defaults = {{NULL}};
+        for (enum sso_option i = 0; i < SSO_OPTION_COUNT_; i++) {
+            struct entry_field *f = entry_field(e, sso_option_key(i));
+            if (f != NULL && strcmp(f->value, sso_option_get(&defaults, i)) == 0) {
+                f->given = NULL;
+            }
+        }
+    }
+}
+
+static void binding_take(struct reading *r, const struct record *row)
+{
+    static const char *const others[] = {ACCESS_TOKEN_PREFIX, ACCESS_CALLER_PREFIX,
+                                         SERVICE_POOL_USER, SERVICE_EXERCISE_USER};
+    const char *user = record_value(row, "user"), *role = record_value(row, "role"),
+               *scope = record_value(row, "scope");
+    bool is_foreign = strchr(scope, '/') != NULL || strcmp(scope, PROBE_NAMESPACE) == 0;
+    for (size_t i = 0; i < sizeof others / sizeof others[0]; i++) {
+        is_foreign = is_foreign || begins(user, others[i]);
+    }
+    if (record_number(row, "until_ms") == 0 &&
+        (!is_foreign ||
+         is_listed(r, ENTRY_BINDING, entries_text(r->all, "%s as %s in %s", user, role, scope)))) {
+        struct entry *e = entries_add_binding(r->all, user, role, scope);
+        e->id = record_value(row, "id");
+        e->stays = records_find(&r->own, "id", e->id) != NULL ? "it is your own" : NULL;
+    } else if (entries_find(r->all, ENTRY_ROLE, role) != NULL) {
+        entries_find(r->all, ENTRY_ROLE, role)->stays = "it is bound";
+    }
+}
+
+static void setting_take(struct reading *r, const struct record *row)
+{
+    const char *key = record_value(row, "key");
+    if (entry_checks_allow_setting(key) &&
+        status_is_ok(setting_check(key, record_value(row, "value"), NULL))) {
+        entry_take(r, ENTRY_SETTING, key, row)->stays =
+            setting_guards_retention(key)                ? "it decides how data is kept"
+            : strcmp(key, "cluster.finalize_after") == 0 ? "without it, an upgrade becomes final"
+                                                         : NULL;
+    }
+}
+
+static void domain_take(struct reading *r, const struct record *row)
+{
+    char date[DATE_STRING_BYTES];
+    struct entry *e = entry_take(r, ENTRY_DOMAIN, record_value(row, "name"), row);
+    date_format(record_number(row, "expires_ms"), date);
+    if (record_is(row, "certificate", "true")) {
+        entry_field(e, "certificate")->value = entries_text(r->all, "until %s", date);
+    }
+    if (record_is(row, "namespace", NAMESPACE_DEFAULT)) {
+        entry_field(e, "in")->given = NULL;
+    }
+    e->stays = record_number(row, "functions") > 0 ? "functions use it" : NULL;
+}
+
+static void pairs_take(struct reading *r, struct entry *e, const char *key,
+                       const struct records *pairs)
+{
+    for (const struct record *p = pairs->rows; p < pairs->rows + pairs->rows_count; p++) {
+        if (record_is(p, "of", key)) {
+            const char *value = record_value(p, "value");
+            entry_put(r->all, e, field_row_find(ENTRY_POOL, key), value, value)->key =
+                entries_text(r->all, "%s.%s", key, record_value(p, "key"));
+        }
+    }
+}
+
+static void pool_take(struct reading *r, const struct record *listed)
+{
+    struct records whole, pairs;
+    if (record_is(listed, "state", "deleting") ||
+        !ask(r, "pool", record_value(listed, "name"), &whole) || whole.rows_count == 0 ||
+        !ask(r, "pool_pairs", record_value(listed, "name"), &pairs)) {
+        return;
+    }
+    const struct record *row = whole.rows;
+    struct entry *e = entry_take(r, ENTRY_POOL, record_value(row, "name"), row);
+    const bool is_managed = record_is(row, "kind", "managed");
+    flag_set(e, "external", !is_managed);
+    if (record_number(row, "max") == 0) {
+        field_set(e, "max", is_managed ? "0" : "none", is_managed ? "0" : NULL);
+    }
+    if (record_is(row, "boot_max_auto", "true")) {
+        field_set(e, "boot_max", entries_amount(r->all, UNIT_DURATION, 0), NULL);
+    }
+    if (record_is(row, "spare", "95%")) {
+        entry_field(e, "spare")->given = NULL;
+    }
+    for (struct entry_field *f = e->fields; f != NULL && record_is(row, "size_from", "node");
+         f = f->next) {
+        f->value = f->row->of_size ? NULL : f->value;
+        f->given = f->row->of_size ? NULL : f->given;
+    }
+    pairs_take(r, e, "labels", &pairs);
+    pairs_take(r, e, "options", &pairs);
+    e->stays = record_number(row, "machines") > 0 ? "it has machines" : NULL;
+}
+
+/* A schedule that a restore has brought is not active until it is set again. */
+static void backup_take(struct reading *r, const struct record *row)
+{
+    struct entry *e = entry_take(r, ENTRY_BACKUP, "", row);
+    const bool by_role = record_is(row, "credentials", "(instance role)");
+    flag_set(e, "no_payloads", record_is(row, "payloads", "no"));
+    flag_set(e, "instance_role", by_role);
+    if (!by_role && !record_is(row, "credentials", "")) {
+        field_set(e, "credentials", FIELD_STORED, "backup.credentials");
+    }
+    if (!record_is(row, "active", "true")) {
+        entry_field(e, "to")->value = "(not active)";
+    }
+}
+
+static const struct {
+    const char *query;
+    void (*take)(struct reading *r, const struct record *row);
+    const char *sections[2]; /* of a file that needs the query */
+} kinds[ENTRY_KINDS] = {
+    [ENTRY_ROLE] = {"roles", role_take, {"roles"}},
+    [ENTRY_NAMESPACE] = {"namespaces", namespace_take, {"namespaces", "domains"}},
+    [ENTRY_SSO] = {"sso", sso_take, {"sso"}},
+    [ENTRY_BINDING] = {"bindings", binding_take, {"access", "namespaces"}},
+    [ENTRY_SETTING] = {"settings", setting_take, {"settings", "namespaces"}},
+    [ENTRY_DOMAIN] = {"domains", domain_take, {"domains"}},
+    [ENTRY_POOL] = {"pools", pool_take, {"pools"}},
+    [ENTRY_BACKUP] = {"backup_schedule", backup_take, {"backup"}},
+};
+
+static bool is_needed(const struct cluster_file *file, enum entry_kind kind)
+{
+    const char *const *sections = kinds[kind].sections;
+    return file == NULL || cluster_file_at(file->doc->root, sections[0]) != NULL ||
+           (sections[1] != NULL && cluster_file_at(file->doc->root, sections[1]) != NULL) ||
+           ((kind == ENTRY_ROLE || kind == ENTRY_SSO) &&
+            file->entries.of_kind[ENTRY_BINDING] != NULL) ||
+           (kind == ENTRY_BINDING && cluster_file_at(file->doc->root, "roles") != NULL);
+}
+
+static bool kind_read(struct reading *r, enum entry_kind kind)
+{
+    struct records found = {.rows_count = 0};
+    struct errmsg msg = {.text = ""};
+    if (kind == ENTRY_BACKUP) {
+        const struct status s =
+            live_entries_ask(r->all, r->view, kinds[kind].query, "", &found, &msg);
+        r->code = status_is_ok(s) || s.code == STATUS_NOT_FOUND ? CLI_DONE : cli_fail(s, msg.text);
+    } else if (!ask(r, kinds[kind].query, "", &found)) {
+        return false;
+    }
+    for (size_t i = 0; i < found.rows_count && r->code == CLI_DONE; i++) {
+        kinds[kind].take(r, &found.rows[i]);
+    }
+    return r->code == CLI_DONE;
+}
+
+/* The leader grants a role to the user who has logged in with an address, or to the name that such
+ * a login will get. */
+static bool addresses_resolve(struct reading *r)
+{
+    struct records users = {.rows = NULL};
+    bool asked = false;
+    for (struct entry *e = r->file != NULL ? r->file->entries.of_kind[ENTRY_BINDING] : NULL;
+         e != NULL; e = e->next) {
+        if (strchr(e->user, '@') == NULL) {
+            continue;
+        }
+        if (!asked && !ask(r, "sso_users", "", &users)) {
+            return false;
+        }
+        asked = true;
+        struct name name = sso_user_name(e->user);
+        const char *user = name.text;
+        for (size_t i = 0; i < users.rows_count; i++) {
+            user = strcasecmp(record_value(&users.rows[i], "email"), e->user) == 0
+                       ? record_value(&users.rows[i], "user")
+                       : user;
+        }
+        entry_set_user(&r->file->entries, e, user);
+    }
+    return true;
+}
+
+bool live_entries_read(struct live_entries *l, struct cluster_view *v, struct cluster_file *file,
+                       int *code)
+{
+    struct reading r = {.live = l, .all = &l->entries, .view = v, .file = file};
+    struct records me;
+    bool good = ask(&r, "whoami", "", &me) && addresses_resolve(&r);
+    l->caller = good && me.rows_count > 0 ? record_value(me.rows, "user") : "";
+    good = good && (!is_needed(file, ENTRY_BINDING) || ask(&r, "bindings", l->caller, &r.own));
+    for (enum entry_kind kind = 0; kind < ENTRY_KINDS && good; kind++) {
+        good = !is_needed(file, kind) || kind_read(&r, kind);
+    }
+    *code = r.code;
+    return good;
+}
+
+void live_entries_of_new(struct live_entries *l, const char *root)
+{
+    l->caller = entries_text(&l->entries, "%s", root);
+    fields_take(&l->entries, entries_add(&l->entries, ENTRY_NAMESPACE, NAMESPACE_DEFAULT),
+                &(struct record){.fields_count = 0});
+    entries_add_binding(&l->entries, root, "root", access_cluster.text)->stays = "it is your own";
+}

@@ -1,0 +1,157 @@
+/* skep cluster export: prints what the cluster has as a cluster file. Secrets appear as the names
+ * of files that need not exist. */
+#include "cli/cluster_file/file_hosts.h"
+#include "common/formats/yaml_write.h"
+#include "common/mem.h"
+#include "scheduler/state/access.h"
+#include "scheduler/state/settings.h"
+
+#include <string.h>
+
+struct export
+{
+    struct entries *all;
+    struct buffer text;
+};
+
+static void must(struct export *x, struct status s)
+{
+    (void)mem_must(status_is_ok(s) ? x : NULL);
+}
+
+/* value NULL: lines of a deeper level follow. */
+static void line_add(struct export *x, int level, const char *key, const char *value)
+{
+    must(x, buffer_printf(&x->text, "%*s", 2 * level, ""));
+    must(x, yaml_write_scalar(&x->text, key));
+    must(x, buffer_printf(&x->text, value != NULL ? ": " : ":"));
+    must(x, value != NULL ? yaml_write_scalar(&x->text, value) : status_ok());
+    must(x, buffer_printf(&x->text, "\n"));
+}
+
+static void list_add(struct export *x, int level, const char *key, const char *items)
+{
+    line_add(x, level, key, NULL);
+    x->text.size--;
+    must(x, buffer_printf(&x->text, " ["));
+    for (char *rest = entries_text(x->all, "%s", items); rest != NULL && rest[0] != '\0';) {
+        must(x, yaml_write_scalar(&x->text, strsep(&rest, ",")));
+        must(x, buffer_printf(&x->text, rest != NULL ? ", " : ""));
+    }
+    must(x, buffer_printf(&x->text, "]\n"));
+}
+
+static void fields_add(struct export *x, int level, const struct entry *e)
+{
+    for (const struct entry_field *f = e->fields; f != NULL; f = f->next) {
+        if (f->row->type == FIELD_PAIRS) {
+            if (f == e->fields || f->prev->row != f->row) {
+                line_add(x, level, f->row->key, NULL);
+            }
+            line_add(x, level + 1, f->key + strlen(f->row->key) + 1, f->given);
+        } else if (f->given != NULL && f->row->type == FIELD_LIST) {
+            list_add(x, level, f->key, f->given);
+        } else if (f->given != NULL) {
+            line_add(x, level, f->key, f->given);
+        }
+    }
+}
+
+static void access_add(struct export *x, int level, const char *scope)
+{
+    const struct entry *first = x->all->of_kind[ENTRY_BINDING];
+    line_add(x, level, "access", NULL);
+    for (const struct entry *e = first; e != NULL; e = e->next) {
+        if (strcmp(e->scope, scope) != 0) {
+            continue;
+        }
+        const char *users = "";
+        const struct entry *earliest = NULL;
+        for (const struct entry *k = first; k != NULL && (earliest == NULL || earliest == e);
+             k = k->next) {
+            if (strcmp(k->scope, scope) == 0 && strcmp(k->role, e->role) == 0 &&
+                entries_find(x->all, ENTRY_BINDING, k->name) == k) {
+                users = entries_text(x->all, "%s%s%s", users, earliest == NULL ? "" : ",", k->user);
+                earliest = earliest == NULL ? k : earliest;
+            }
+        }
+        if (earliest == e) {
+            list_add(x, level + 1, e->role, users);
+        }
+    }
+}
+
+/* space NULL: the settings that no listed namespace has. */
+static void settings_add(struct export *x, int level, const char *space)
+{
+    for (const struct entry *e = x->all->of_kind[ENTRY_SETTING]; e != NULL; e = e->next) {
+        struct name own;
+        const bool is_listed = setting_subject(e->name, NAMESPACE_SETTINGS, &own) &&
+                               entries_find(x->all, ENTRY_NAMESPACE, own.text) != NULL;
+        if (space == NULL ? !is_listed : is_listed && strcmp(own.text, space) == 0) {
+            line_add(x, level, space == NULL ? e->name : strrchr(e->name, '.') + 1,
+                     e->fields->given);
+        }
+    }
+}
+
+static void section_add(struct export *x, const char *key, enum entry_kind kind)
+{
+    const struct entry *e = x->all->of_kind[kind];
+    const bool is_single = kind == ENTRY_SSO || kind == ENTRY_BACKUP;
+    if (e != NULL || !is_single) {
+        line_add(x, 0, key, NULL);
+    }
+    for (; e != NULL; e = e->next) {
+        if (kind == ENTRY_ROLE) {
+            list_add(x, 1, e->name, e->fields->value);
+            continue;
+        }
+        if (!is_single) {
+            line_add(x, 1, e->name, NULL);
+        }
+        fields_add(x, is_single ? 1 : 2, e);
+        if (kind == ENTRY_NAMESPACE) {
+            settings_add(x, 2, e->name);
+            access_add(x, 2, e->name);
+        }
+    }
+}
+
+static void text_make(struct export *x, const char *cluster, const struct live_hosts *hosts)
+{
+    line_add(x, 0, "cluster", cluster);
+    if (!hosts->is_local) {
+        line_add(x, 0, "hosts", NULL);
+        for (size_t role = 0; role < HOST_ROLES; role++) {
+            list_add(x, 1, file_hosts_key(role), hosts->names[role]);
+        }
+    }
+    line_add(x, 0, "settings", NULL);
+    settings_add(x, 1, NULL);
+    section_add(x, "roles", ENTRY_ROLE);
+    section_add(x, "sso", ENTRY_SSO);
+    access_add(x, 0, access_cluster.text);
+    section_add(x, "namespaces", ENTRY_NAMESPACE);
+    section_add(x, "domains", ENTRY_DOMAIN);
+    section_add(x, "pools", ENTRY_POOL);
+    section_add(x, "backup", ENTRY_BACKUP);
+}
+
+int verb_cluster_export(struct cli *cli)
+{
+    struct cluster_view view;
+    struct live_entries live = {.caller = NULL};
+    struct live_hosts hosts;
+    struct export x = {.all = &live.entries};
+    int code = CLI_DONE;
+    if (cluster_view_open(&view, cli, &code) && live_entries_read(&live, &view, NULL, &code) &&
+        live_hosts_read(&hosts, &view, &live.entries, &code)) {
+        text_make(&x, hosts.cluster, &hosts);
+        (void)fwrite(x.text.data, 1, x.text.size, stdout);
+    }
+    buffer_close(&x.text);
+    entries_close(&live.entries);
+    cluster_view_close(&view);
+    return code;
+}

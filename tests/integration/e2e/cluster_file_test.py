@@ -1,0 +1,118 @@
+"""skep cluster up FILE and skep cluster export, without hosts. tests/hosts/from_file.py has the hosts."""
+
+import json
+
+from cluster import DONE, FAILED, USAGE
+from routes_test import RoutesCase
+
+FILE = """\
+# Zürich
+cluster: dev
+settings:
+  isolation.interval: 0s
+  namespaces.queued: 5000
+roles:
+  caller: [function.call]
+access:
+  operator: [olga]
+namespaces:
+  ml:
+    cpu: 8
+    memory: 16Gi
+    logs: journal
+    access:
+      developer: [ann, group.ml]
+      caller: bob
+  hr:
+    private: yes
+    access: {owner: [hanna]}
+domains:
+  www.ml.test: {in: ml, certificate: www.ml.test.90.crt, key: www.ml.test.90.key}
+pools:
+  gpu:
+    min: 0
+    max: 4
+    idle: 600s
+    labels: {tier: fast}
+    options: {type: "big: 2", tags: "a=b,c=d"}
+backup:
+  to: file:BACKUPS
+  every: 6h
+  keep: 3
+"""
+
+
+class ClusterFile(RoutesCase):
+    SCHEDULERS, AGENTS = 3, 1
+
+    @classmethod
+    def prepare(cls):
+        super().prepare()
+        cls.certificate("www.ml.test")
+        (cls.folder / "backups").mkdir()
+        cls.text = FILE.replace("BACKUPS", str(cls.folder / "backups"))
+        cls.first = cls.up(cls.text)
+
+    @classmethod
+    def save(cls, text):
+        path = cls.folder / "dev.yaml"
+        path.write_bytes(text if isinstance(text, bytes) else text.encode())
+        return path
+
+    @classmethod
+    def up(cls, text, *options, code=DONE):
+        """Returns the changes, without the objects that the command keeps."""
+        done = cls.cluster.skep("cluster", "up", cls.save(text), *options, "-o", "json", check=False)
+        assert done.returncode == code, done
+        return [(row["action"], row["kind"], row["name"]) for row in json.loads(done.stdout) if row["action"] != "keep"]
+
+    def exported(self):
+        return self.cluster.skep("cluster", "export").stdout.decode()
+
+    def test_the_file_is_applied_once_also_under_another_leader(self):
+        self.assertEqual({kind for _, kind, _ in self.first}, {"setting", "role", "access", "namespace", "domain", "pool", "backup"})
+        self.shown("www.ml.test", self.folder / "www.ml.test.90.crt")
+        self.assertEqual([(p["max"], p["idle_ms"]) for p in self.cluster.rows("pool", "show", "gpu")], [(4, 600000)])
+        self.assertEqual([b["user"] for b in self.cluster.rows("access", "list") if b["scope"] == "hr"], ["hanna"])
+        self.cluster.transfer(self.cluster.followers()[0])
+        self.assertEqual(self.up(self.text), [])
+
+    def test_editors_forms_are_the_same_file(self):
+        crlf = self.text.replace("\n", "\r\n")
+        for form in crlf.encode(), crlf.encode("utf-8-sig"), crlf.encode("utf-16"), b"\xfe\xff" + crlf.encode("utf-16-be"), self.text.rstrip().encode():
+            self.assertEqual(self.up(form, "--plan"), [])
+
+    def test_an_export_has_no_difference_and_no_secret(self):
+        text = self.exported()
+        self.assertIn("www.ml.test", text)
+        self.assertNotIn("BEGIN", text)
+        self.assertEqual(self.up(text, "--plan", "--prune"), [])
+
+    def test_a_plan_changes_nothing(self):
+        before, changed = self.exported(), self.text.replace("max: 4", "max: 6").replace("cpu: 8", "cpu: 9")
+        wanted = [("change", "setting", "namespace.ml.cpu"), ("change", "pool", "gpu")]
+        self.assertEqual(self.up(changed, "--plan", code=FAILED), wanted)
+        self.assertEqual(self.exported(), before)
+        self.assertEqual(self.up(changed), wanted)
+        self.assertEqual(self.up(self.text), wanted)
+
+    def test_a_mistake_names_its_line_and_changes_nothing(self):
+        before = self.exported()
+        for right, wrong, says in [("keep: 3", "kep: 3", "keep"), ("idle: 600s", "idle: soon", "idle"), ("memory: 16Gi", "memory: lots", "memory"),
+                                   ("caller: bob", "coller: bob", "no role"), ("{in: ml,", "{in: hr,", "another namespace"),
+                                   ("[function.call]", "[invite]", "invite"),
+                                   ("namespaces.queued", "namespaces.qued", "qued"), ("private: yes", "private: maybe", "yes or no")]:
+            line = self.text[:self.text.index(right)].count("\n") + 1
+            path = self.save(self.text.replace(right, wrong).replace("[olga]", "[olga, otto]"))
+            self.fails(USAGE, "cluster", "up", path, says=f"dev.yaml:{line}: .*{says}")
+        self.assertEqual(self.exported(), before)
+
+    def test_prune_ends_rights_and_keeps_data(self):
+        self.addCleanup(self.up, self.text)
+        self.deploy("shop/app", "{}")
+        self.cluster.skep("access", "grant", "mallory", "developer", "--in", "ml")
+        self.cluster.skep("domain", "add", "old.test", "--in", "ml")
+        self.assertEqual(self.up(self.text), [])
+        self.assertEqual(self.up(self.text, "--prune"), [("remove", "domain", "old.test"), ("remove", "access", "mallory as developer in ml")])
+        self.assertNotIn("mallory", self.exported())
+        self.assertEqual([f["name"] for f in self.cluster.rows("function", "list")], ["shop/app"])
