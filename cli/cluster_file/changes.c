@@ -2,6 +2,7 @@
 
 #include "common/mem.h"
 #include "scheduler/state/access.h"
+#include "scheduler/state/settings.h"
 
 #include <string.h>
 #include <utlist.h>
@@ -345,6 +346,24 @@ static void surplus_add(struct changes *c, const struct entries *live, const str
     row->differs = row->differs && !(e->kind == ENTRY_BINDING && stays != NULL);
 }
 
+/* A namespace that becomes private loses its export of logs, so the file must set that again. */
+static const struct entry *counterpart(const struct changes *c, const struct entries *live,
+                                       const struct entry *e)
+{
+    struct name space;
+    if (e->kind == ENTRY_SETTING && setting_logs_subject(e->name, &space)) {
+        const struct entry_field *wanted = entry_field(
+                                     entries_find(&c->file->entries, ENTRY_NAMESPACE, space.text),
+                                     "private"),
+                                 *has = entry_field(entries_find(live, ENTRY_NAMESPACE, space.text),
+                                                    "private");
+        if (wanted != NULL && strcmp(wanted->value, "yes") == 0 && field_differs(wanted, has)) {
+            return NULL;
+        }
+    }
+    return entries_find(live, e->kind, e->name);
+}
+
 struct status changes_find(struct changes *c, const struct live_entries *live, struct errmsg *msg)
 {
     const struct entries *has = &live->entries;
@@ -353,8 +372,7 @@ struct status changes_find(struct changes *c, const struct live_entries *live, s
             TRY(references_check(c, has, e, msg));
             const bool is_repeated =
                 kind == ENTRY_BINDING && entries_find(&c->file->entries, kind, e->name) != e;
-            TRY(is_repeated ? status_ok()
-                            : wanted_compare(c, e, entries_find(has, kind, e->name), msg));
+            TRY(is_repeated ? status_ok() : wanted_compare(c, e, counterpart(c, has, e), msg));
         }
     }
     for (enum entry_kind kind = ENTRY_KINDS; kind-- > 0;) {

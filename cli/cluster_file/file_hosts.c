@@ -251,9 +251,11 @@ static struct status exercise_read(struct file_hosts *out, struct cluster_file *
                        : words_read(f, n, &options, msg));
     const char *name = n->key != NULL ? n->key : n->text;
     TRY(yamldoc_blame_node(f->doc, n, entry_check_exercise(name, msg), msg));
-    return service_add(out, f, n,
-                       (struct host_service){.name = name, .env = TEXT(f, "OPTIONS=%s\n", options)},
-                       msg);
+    return service_add(
+        out, f, n,
+        (struct host_service){.name = name,
+                              .env = n->key == NULL ? "" : TEXT(f, "OPTIONS=%s\n", options)},
+        msg);
 }
 
 struct status file_hosts_read(struct file_hosts *out, struct cluster_file *f, struct errmsg *msg)

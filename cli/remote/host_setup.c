@@ -99,7 +99,7 @@ static enum step_result step_examine(void *data, struct rolling_item *item)
 {
     const struct host_wishes *w = data;
     struct remote_host *h = remote_host_of(item);
-    bool wanted = has_role(h, HOST_WEB) || w->allow_faults != NULL ||
+    bool wanted = has_role(h, HOST_WEB) || h->facts.unverified || w->allow_faults != NULL ||
                   (has_role(h, HOST_SCHEDULER) && (w->services != NULL || w->prunes_timers));
     for (size_t role = 0; role < HOST_ROLES; role++) {
         wanted = wanted || (has_role(h, role) && w->config[role] != NULL);
@@ -319,7 +319,7 @@ static void service_plan(struct remote_host *h, const struct host_service *k)
     const bool joins = said(h, "%s=", kind) == NULL;
     env_merge(&wanted, k->env, bytes_of(env.data, env.size));
     if (joins || said(h, "%s=active", unit) == NULL || env.size != wanted.size ||
-        memcmp(env.data, wanted.data, env.size) != 0) {
+        (env.size > 0 && memcmp(env.data, wanted.data, env.size) != 0)) {
         if (k->is_pool) {
             const char *program = k->env + strlen("PROVIDER=");
             add(&h->setup.plain, "program_check <<'END'\n%.*s\nEND\n", (int)strcspn(program, " \n"),

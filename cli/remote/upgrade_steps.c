@@ -191,7 +191,7 @@ static enum step_result step_note_gpus(void *data, struct rolling_item *item)
         h->proof.unhealthy = strtoul(at, &at, 10);
         rolling_say(h->name,
                     "needs the %zu GPUs that worked before the first try; if you have removed "
-                    "a GPU, delete " UNVERIFIED_FILE " there",
+                    "a GPU, run there: truncate -s 0 " UNVERIFIED_FILE,
                     h->proof.healthy);
         return STEP_DONE;
     }

@@ -390,9 +390,10 @@ struct status core_apply(struct core *c, struct core_time now, uint64_t index,
     if (command_function(cmd) != NULL) {
         decisions_follow(c, command_function(cmd));
         function_state_sync(c, now, command_function(cmd));
-        if (c->catalog.moved_index == index) {
-            function_states_sync_moved(c, now, command_function(cmd));
-        }
+    }
+    if (c->catalog.moved_index == index) {
+        function_states_sync_moved(c, now,
+                                   command_function(cmd) != NULL ? command_function(cmd) : "");
     }
     if (c->catalog.label_keys_index == index) {
         nodes_sync(c);

@@ -230,9 +230,9 @@ static struct status settings_add(struct merge *m, struct errmsg *msg)
     for (size_t i = 0; i < m->backup.settings_count; i++) {
         const struct pair *p = &m->backup.settings[i];
         struct name space;
-        const bool is_foreign = setting_logs_subject(p->key, &space) &&
-                                is_private_in(&m->next, space.text) &&
-                                !is_private_in(&m->saved, space.text);
+        const bool is_foreign =
+            setting_logs_subject(p->key, &space) && strcmp(p->value, "journal") == 0 &&
+            is_private_in(&m->next, space.text) && !is_private_in(&m->saved, space.text);
         if (strcmp(p->key, HOLD_SETTING) != 0 && !is_foreign) {
             TRY(unless_limit(catalog_setting_put(&m->next, p->key, p->value, msg)));
         }

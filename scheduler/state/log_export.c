@@ -42,6 +42,12 @@ bool log_export_applies(const struct catalog *c, const struct function_spec *spe
     return exports_now(c, space.text) && !spec_is_sensitive(spec);
 }
 
+static void restart(struct catalog *c, struct catalog_function *f)
+{
+    revision_history_restart_function(c, f);
+    c->moved_index = f->moved_index = c->index;
+}
+
 void log_export_follow_setting(struct catalog *c, const char *key, const char *before)
 {
     struct name subject, space;
@@ -55,7 +61,7 @@ void log_export_follow_setting(struct catalog *c, const char *key, const char *b
             is_own ? strcmp(space.text, subject.text) == 0 && exports(c, space.text, usual, before)
                    : exports(c, space.text, before, own_value(c, space.text));
         if (did && !exports_now(c, space.text)) {
-            revision_history_restart_function(c, f);
+            restart(c, f);
         }
     }
 }
@@ -67,11 +73,11 @@ void log_export_forget(struct catalog *c, const char *space)
          f = f->hh.next) {
         qname_namespace(f->name, &own);
         if (strcmp(own.text, space) == 0) {
-            revision_history_restart_function(c, f);
+            restart(c, f);
         }
     }
     struct catalog_setting *s = own_setting(c, space);
-    if (s != NULL) {
+    if (s != NULL && strcmp(s->value, "journal") == 0) {
         HASH_DEL(c->settings, s);
         mem_free(s);
     }

@@ -107,6 +107,13 @@ class ClusterFile(RoutesCase):
             self.fails(USAGE, "cluster", "up", path, says=f"dev.yaml:{line}: .*{says}")
         self.assertEqual(self.exported(), before)
 
+    def test_one_run_makes_a_namespace_private_and_keeps_its_export(self):
+        text = "cluster: dev\nnamespaces: {legal: {logs: journal, private: %s}}"
+        self.up(text % "no")
+        self.addCleanup(self.cluster.skep, "namespace", "delete", "legal")
+        self.up(text % "yes")
+        self.assertEqual(self.up(text % "yes", "--plan"), [])
+
     def test_prune_ends_rights_and_keeps_data(self):
         self.addCleanup(self.up, self.text)
         self.deploy("shop/app", "{}")

@@ -34,7 +34,7 @@ class HostCheck(unittest.TestCase):
 
     def check(self, *options, host_fault="", without=None):
         """The rows by their names, such as "cuda-cell 0"."""
-        prefix = [WITHOUT, *without.split(), "--"] if without else []
+        prefix = [WITHOUT, without, "--"] if without else []
         done = run([*prefix, *self.command, "-o", "json", *options], env={**self.environ, "FAKE_CUDA_FAULT": host_fault})
         self.report = json.loads(done.stdout)
         failed = [row for row in self.report["checks"] if row["result"] == "failed"]
@@ -51,7 +51,7 @@ class HostCheck(unittest.TestCase):
     def test_a_host_with_two_gpus_passes(self):
         self.with_gpus(2)
         rows = self.check()
-        names = ["cell", "image", "snapshot", "python", "fscrypt", "driver", "peers-host 0,1", "peers-cell 0,1", "cuda-snapshot 0"]
+        names = ["cell", "image", "snapshot", "python", "fscrypt", "firewall", "driver", "peers-host 0,1", "peers-cell 0,1", "cuda-snapshot 0"]
         names += [f"cuda-{place} {n}" for n in (0, 1) for place in ("host", "cell", "image")]
         self.assertEqual({name: row["result"] for name, row in rows.items()}, dict.fromkeys(names, "passed"), rows)
         self.assertEqual((self.report["gpu"]["driver"], self.report["system"]["kernel"]), ("580.95.05", os.uname().release))
@@ -59,7 +59,7 @@ class HostCheck(unittest.TestCase):
         self.assertEqual(list(self.check("--quick")), ["cell"])
 
     def test_a_host_that_lacks_something_says_what(self):
-        rows = self.check(without="killable landlock")
+        rows = self.check(without="listener")
         self.expect(rows["cell"], "failed", "seccomp filter", "Linux 5.19")
         self.assertEqual([rows[name]["result"] for name in ("image", "snapshot", "cuda-host 0")], ["skipped", "skipped", "passed"])
         self.expect(self.check(without="ptrace")["snapshot"], "failed", "not permitted", "ptrace_scope")

@@ -50,7 +50,7 @@ class SelfCheck(GpuCase):
 
     def test_skep_dev_fails_with_the_cause(self):
         done = run([os.environ["SKEP_WITHOUT"], "killable", "landlock", "--", f"{BIN}/skep", "dev", "--no-web", "--detach",
-                    "--data", f"{self.cluster.folder}/old"],
+                    "--walls-not-needed", "landlock", "--data", f"{self.cluster.folder}/old"],
                    env={**self.cluster.environ, "SKEP_CONTEXTS": f"{self.cluster.folder}/old.yaml"})
         self.assertEqual(done.returncode, 1)
         self.assertRegex(done.stderr.decode(), "no cell starts: .*seccomp.*Linux 5.19")
