@@ -1,12 +1,11 @@
 /* Runs a command as if the machine lacked something, without touching the machine:
  *
- *     without THING [THING...] -- COMMAND...     landlock, userns, cgroups, killable, listener,
- *     ptrace
+ *     without THING [THING...] -- COMMAND...     landlock, userns, cgroups, killable or ptrace
  *
  * landlock: its system calls do not exist (a seccomp filter that children inherit). userns:
  * unshare(2) with CLONE_NEWUSER is refused. cgroups: in a mount namespace of the command's own no
  * controller is mounted. killable: seccomp(2) lacks WAIT_KILLABLE_RECV, as before Linux 5.19.
- * listener: it also lacks NEW_LISTENER. ptrace: it is refused. */
+ * ptrace: it is refused. */
 #include <errno.h>
 #include <linux/filter.h>
 #include <linux/seccomp.h>
@@ -57,11 +56,6 @@ static int without_killable(void)
     return refuse_flags(SYS_seccomp, 1, SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV, EINVAL);
 }
 
-static int without_listener(void)
-{
-    return refuse_flags(SYS_seccomp, 1, SECCOMP_FILTER_FLAG_NEW_LISTENER, EINVAL);
-}
-
 static int without_ptrace(void)
 {
     return refuse_flags(SYS_ptrace, 0, ~0U, EPERM);
@@ -85,7 +79,7 @@ static const struct {
     int (*run)(void);
 } things[] = {
     {"landlock", without_landlock}, {"userns", without_userns}, {"cgroups", without_cgroups},
-    {"killable", without_killable}, {"ptrace", without_ptrace}, {"listener", without_listener},
+    {"killable", without_killable}, {"ptrace", without_ptrace},
 };
 
 int main(int argc, char **argv)

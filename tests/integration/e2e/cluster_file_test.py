@@ -110,7 +110,7 @@ class ClusterFile(RoutesCase):
     def test_one_run_makes_a_namespace_private_and_keeps_its_export(self):
         text = "cluster: dev\nnamespaces: {legal: {logs: journal, private: %s}}"
         self.up(text % "no")
-        self.addCleanup(self.cluster.skep, "namespace", "delete", "legal")
+        self.addCleanup(self.cluster.skep, "namespace", "delete", "legal", "--yes")
         self.up(text % "yes")
         self.assertEqual(self.up(text % "yes", "--plan"), [])
 

@@ -34,7 +34,7 @@ class HostCheck(unittest.TestCase):
 
     def check(self, *options, host_fault="", without=None):
         """The rows by their names, such as "cuda-cell 0"."""
-        prefix = [WITHOUT, without, "--"] if without else []
+        prefix = [WITHOUT, *without.split(), "--"] if without else []
         done = run([*prefix, *self.command, "-o", "json", *options], env={**self.environ, "FAKE_CUDA_FAULT": host_fault})
         self.report = json.loads(done.stdout)
         failed = [row for row in self.report["checks"] if row["result"] == "failed"]
@@ -59,7 +59,8 @@ class HostCheck(unittest.TestCase):
         self.assertEqual(list(self.check("--quick")), ["cell"])
 
     def test_a_host_that_lacks_something_says_what(self):
-        rows = self.check(without="listener")
+        self.config.write_text(self.driver.config + "cells: {walls_not_needed: [landlock]}\n")
+        rows = self.check(without="killable landlock")
         self.expect(rows["cell"], "failed", "seccomp filter", "Linux 5.19")
         self.assertEqual([rows[name]["result"] for name in ("image", "snapshot", "cuda-host 0")], ["skipped", "skipped", "passed"])
         self.expect(self.check(without="ptrace")["snapshot"], "failed", "not permitted", "ptrace_scope")
