@@ -762,10 +762,16 @@ class FilesOfVersionFifteen(FilesOfVersionFourteen):
 
 
 class FilesOfVersionSixteen(FilesOfVersionFifteen):
-    """The function's binding also names its revision, and calls.offline_for is set."""
+    """The function's binding also names its revision, calls.offline_for is set, and a dead letter has its last lines."""
 
     VERSION = 16
-    SETTINGS = (*FilesOfVersionFifteen.SETTINGS, ("calls.offline_for", "20m"))
+    SETTINGS = (*FilesOfVersionFifteen.SETTINGS, ("calls.offline_for", "20m"), ("namespaces.logs", "node"))
+    FUNCTIONS = (*FilesOfVersionFifteen.FUNCTIONS, "zero")
+    STATES = (*FilesOfVersionFifteen.STATES, "dead")
+
+    def is_whole(self, interval):
+        super().is_whole(interval)
+        self.assertIn("last words", self.skep("logs", self.rows("invocation", "list")[-1]["invocation"]))
 
 
 class FromVersionTwelve(Files):

@@ -154,6 +154,9 @@ def fill_version_15(cluster: Cluster) -> None:
 
 def fill_version_16(cluster: Cluster) -> None:
     cluster.skep("setting", "set", "calls.offline_for", "20m")
+    cluster.skep("setting", "set", "namespaces.logs", "node")
+    cluster.deploy_python("zero", 'def handle(p):\n    print("last words", flush=True)\n    return 1 / p\n', retries="{max: 0}", resources="{cpu: 100m}")
+    assert cluster.skep("spawn", "zero", "--data", "0", "--wait", check=False).returncode != 0
 
 
 def fill(cluster: Cluster) -> None:
