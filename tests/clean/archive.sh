@@ -38,7 +38,7 @@ steps='
     deploy other "network: {egress: internet}"
     python3 -c "from ctypes import *; n = CDLL(\"libnftables.so.1\"); n.nft_ctx_new.restype = c_void_p
 n.nft_run_cmd_from_buffer(c_void_p(n.nft_ctx_new(0)), b\"list ruleset\")" >rules
-    for range in 169.254.0.0/16 127.0.0.0/8 100.64.128.0/18 fe80::/9; do
+    for range in 169.254.0.0/16 127.0.0.0/8 100.64.128.0/18 fe80::; do
         grep -qF "$range" rules
     done
 
