@@ -175,7 +175,7 @@ static bool may_be_overbooked(const struct agent *a)
 static uint32_t instances_count(const struct world *w, struct function_record *r)
 {
     const uint64_t now_us = world_now(w);
-    uint32_t attempts = 0;
+    uint32_t attempts = 0, running = 0;
     r->starting = r->ready = r->outdated = r->current = r->busy = 0;
     for (uint32_t n = 0; n < w->agents->count; n++) {
         const struct agent *a = &w->agents->each[n];
@@ -190,7 +190,12 @@ static uint32_t instances_count(const struct world *w, struct function_record *r
             r->changing_us = i->ending ? now_us : r->changing_us;
             r->outdated += outdated;
             r->current += i->ready && !outdated;
-            r->full_us = i->running >= i->concurrency ? now_us : r->full_us;
+            /* During a replacement, max times concurrency leaves slots free on purpose. */
+            running += i->running;
+            const bool is_full =
+                i->running >= i->concurrency ||
+                (running > 0 && running >= (uint64_t)r->function->scale_max * i->concurrency);
+            r->full_us = is_full ? now_us : r->full_us;
             attempts += i->runs != NULL && i->runs->errand != NULL ? i->running : 0;
             r->invoked_us = i->invoked_us > r->invoked_us ? i->invoked_us : r->invoked_us;
             r->began_us = i->began_us > r->began_us ? i->began_us : r->began_us;
