@@ -233,7 +233,7 @@ class Egress(ClusterCase):
         wait_for(lambda: self.cluster.metric("skep_agent_egress_refused_packets", "n1") >= 2, "refused packets are counted")
         self.assertEqual(self.cluster.metric("skep_agent_egress_cells", "n1"), 1)
 
-    def test_a_firewall_of_the_host_is_reported_with_its_fix(self):
+    def test_where_the_host_has_a_firewall_the_fix_is_named(self):
         def why():
             return self.cluster.rows("node", "show", "n1")[0]["egress_why"]
 

@@ -18,7 +18,7 @@ class GvisorEgress(egress_test.Egress):
     MANIFEST = {"resources": "{cpu: 1, memory: 128Mi}", "isolation": "gvisor"}
     NO_ROUTE = "EHOSTUNREACH"
     REFUSED = f"remote {egress_test.WORLD}:4430"
-    test_a_firewall_of_the_host_is_reported_with_its_fix = None  # The sandbox plays no part in it.
+    test_where_the_host_has_a_firewall_the_fix_is_named = None  # The sandbox plays no part in it.
     POOLED = False
 
     def setUp(self):
