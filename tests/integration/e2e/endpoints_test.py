@@ -221,7 +221,7 @@ class Leaders(RoutesCase):
         self.cluster.restart("w1")
 
         def status():
-            with contextlib.suppress(OSError):
-                return self.get("www.shop.test").status
+            with contextlib.suppress(OSError):  # A handshake for the domain itself waits for its certificate.
+                return self.get("localhost", Host="www.shop.test").status
 
         self.assertEqual(wait_for(status, "skep-web listens"), 503)
