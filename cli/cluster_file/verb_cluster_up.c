@@ -180,9 +180,21 @@ static int cluster_connect(struct apply *a)
                            a->file.cluster.text, name);
 }
 
+/* The options point into the file by now, and the renewal after the command needs the context. */
+static void options_restore(struct cli *cli, const struct options *before)
+{
+    static char context[NAME_BYTES_MAX + 1];
+    (void)snprintf(context, sizeof context, "%s",
+                   cli->options.context != NULL ? cli->options.context : "");
+    cli->options = *before;
+    cli->options.context =
+        before->context == NULL && context[0] != '\0' ? context : before->context;
+}
+
 static int file_run(struct cli *cli)
 {
     const struct options *o = &cli->options;
+    const struct options given_options = *o;
     struct apply a = {.cli = cli};
     struct errmsg msg = {.text = ""};
     if (o->advertise != NULL || o->allow_faults != NULL ||
@@ -205,6 +217,7 @@ static int file_run(struct cli *cli)
             stderr);
     }
     code = code == CLI_DONE ? changes_print(&a.changes, cli->json) : code;
+    options_restore(cli, &given_options);
     entries_close(&a.live.entries);
     up_close(&a.up);
     cluster_file_close(&a.file);
