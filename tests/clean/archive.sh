@@ -21,13 +21,13 @@ archive=$(deploy/build-archive.py --from build/release "$folder/root/release")
 # shellcheck disable=SC2016 # for the shell inside
 steps='
     cd /release && sha256sum --quiet --check ./*.sha256
-    mkdir -p "/opt/any where" /work/image /work/f && tar -x -f ./*.tar.gz -C "/opt/any where"
+    mkdir -p "/opt/any where" /srv/image /srv/f && tar -x -f ./*.tar.gz -C "/opt/any where"
     PATH="/opt/any where/skep/bin:$PATH" skep="/opt/any where/skep"
     grep -q nng "$skep/sbom.cdx.json"
     ls "$skep/licenses" | grep -q nng
     getconf GNU_LIBC_VERSION
-    skep dev --detach --data /work/dev --pool cpu
-    cd /work
+    skep dev --detach --data /srv/dev --pool cpu
+    cd /srv
     cp "$skep/share/skep/examples/hello/hello" f
     deploy() {
         printf "%s\n" "name: $1" "runtime: c" "handler: ./hello" "${@:2}" >f/skep.yaml
@@ -56,7 +56,7 @@ n.nft_run_cmd_from_buffer(c_void_p(n.nft_ctx_new(0)), b\"list ruleset\")" >rules
     skep backup create backup && skep backup verify backup --cluster-key "$(find dev -name cluster.key -print -quit)"
     SKEP_TOKEN=$(skep token create ci --role invoker --in default) SKEP_URL=$(grep -o "https://[^\"]*" ~/.config/skep/web.json | head -n 1) \
         SKEP_CA=dev/ca/ca.crt skep call plain --data Ada
-    skep dev stop --data /work/dev
+    skep dev stop --data /srv/dev
 '
 
 [ "$#" -gt 0 ] || set -- glibc-2.34 bookworm trixie
