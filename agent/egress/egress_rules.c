@@ -136,7 +136,7 @@ static bool refused_at(const struct egress_table *t, size_t i, struct ip_range *
     return i < fixed + 2 + t->refused_count;
 }
 
-/* Before 1.0.3, nftables refuses a range that lies in another, even with auto-merge. */
+/* nftables 0.9.8 refuses a range that lies in another, even with auto-merge. */
 static void put_refused(struct writer *w, const struct egress_table *t)
 {
     struct ip_range r, other;

@@ -178,7 +178,7 @@ static void pairs_prune(struct changes *c, struct draft *d, const struct entry *
                         const struct entry *live)
 {
     for (const struct entry_field *has = live->fields; has != NULL; has = has->next) {
-        if (has->row->type != FIELD_PAIRS || cluster_file_at(wanted->node, has->row->key) == NULL ||
+        if (has->row->type != FIELD_PAIRS || yamlnode_child(wanted->node, has->row->key) == NULL ||
             entry_field(wanted, has->key) != NULL) {
             continue;
         }

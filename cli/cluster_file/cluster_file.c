@@ -22,15 +22,6 @@ static const char *const namespace_settings[] = {"cpu",    "gpus",    "images", 
 
 /* ---- Nodes ---- */
 
-const struct yamlnode *cluster_file_at(const struct yamlnode *map, const char *key)
-{
-    const struct yamlnode *n = map != NULL && map->kind == YAMLNODE_MAP ? map->first : NULL;
-    while (n != NULL && strcmp(n->key, key) != 0) {
-        n = n->next;
-    }
-    return n;
-}
-
 static bool is_among(const char *const *keys, const char *key)
 {
     while (*keys != NULL && strcmp(*keys, key) != 0) {
@@ -128,11 +119,8 @@ struct status cluster_file_certificate(struct cluster_file *f, const char *chain
         *expiry = entries_text(&f->entries, "until %s", date);
     }
     http_certificate_free(c);
-    if (pem[1].data != NULL) {
-        mem_wipe(pem[1].data, pem[1].size);
-    }
     buffer_close(&pem[0]);
-    buffer_close(&pem[1]);
+    secret_close(&pem[1]);
     return s;
 }
 
@@ -307,7 +295,7 @@ static struct status namespace_read(struct cluster_file *f, const struct yamlnod
                 msg));
         }
     }
-    return access_read(f, n->key, cluster_file_at(n, "access"), msg);
+    return access_read(f, n->key, yamlnode_child(n, "access"), msg);
 }
 
 static const struct {
@@ -351,7 +339,7 @@ struct status cluster_file_parse(struct cluster_file *f, const char *path, struc
     TRY(yamldoc_parse_within(&f->doc, path, text,
                              (struct yamldoc_limits){FILE_BYTES_MAX, FILE_NODES_MAX}, msg));
     TRY(cluster_file_map(f, f->doc->root, keys, msg));
-    const struct yamlnode *name = cluster_file_at(f->doc->root, "cluster");
+    const struct yamlnode *name = yamlnode_child(f->doc->root, "cluster");
     if (name == NULL) {
         return yamldoc_fail(f->doc, "cluster", STATUS_INVALID, msg,
                             "is required: the name of the cluster");
@@ -360,7 +348,7 @@ struct status cluster_file_parse(struct cluster_file *f, const char *path, struc
     TRY(yamldoc_blame_node(
         f->doc, name, name_parse("name", name->text, strlen(name->text), &f->cluster, msg), msg));
     for (size_t i = 0; i < sizeof sections / sizeof sections[0]; i++) {
-        const struct yamlnode *n = cluster_file_at(f->doc->root, sections[i].key);
+        const struct yamlnode *n = yamlnode_child(f->doc->root, sections[i].key);
         TRY(n != NULL ? section_read(f, sections[i].kind, n, msg) : status_ok());
     }
     return status_ok();
@@ -385,13 +373,13 @@ void cluster_file_close(struct cluster_file *f)
 
 bool cluster_file_covers(const struct cluster_file *f, const struct entry *e)
 {
-    const struct yamlnode *root = f->doc->root, *namespaces = cluster_file_at(root, "namespaces");
+    const struct yamlnode *root = f->doc->root, *namespaces = yamlnode_child(root, "namespaces");
     struct name space;
     if (e->kind == ENTRY_SETTING && setting_subject(e->name, NAMESPACE_SETTINGS, &space)) {
-        return cluster_file_at(namespaces, space.text) != NULL;
+        return yamlnode_child(namespaces, space.text) != NULL;
     }
     if (e->kind == ENTRY_BINDING && strcmp(e->scope, access_cluster.text) != 0) {
-        return cluster_file_at(cluster_file_at(namespaces, e->scope), "access") != NULL;
+        return yamlnode_child(yamlnode_child(namespaces, e->scope), "access") != NULL;
     }
-    return cluster_file_at(root, sections[e->kind].key) != NULL;
+    return yamlnode_child(root, sections[e->kind].key) != NULL;
 }

@@ -24,8 +24,6 @@ NODISCARD struct status cluster_file_parse(struct cluster_file *f, const char *p
                                            struct bytes text, struct errmsg *msg);
 void cluster_file_close(struct cluster_file *f);
 
-/* Returns the node at a key of the map, which may be NULL; NULL if there is none. */
-const struct yamlnode *cluster_file_at(const struct yamlnode *map, const char *key);
 /* Whether the file has the section that would list this entry of the cluster. */
 bool cluster_file_covers(const struct cluster_file *f, const struct entry *e);
 

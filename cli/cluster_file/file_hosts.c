@@ -23,7 +23,7 @@ const char *file_hosts_key(size_t role)
 static struct status text_read(const struct cluster_file *f, const struct yamlnode *map,
                                const char *key, const char **out, struct errmsg *msg)
 {
-    const struct yamlnode *n = cluster_file_at(map, key);
+    const struct yamlnode *n = yamlnode_child(map, key);
     TRY(n != NULL ? cluster_file_scalar(f, n, msg) : status_ok());
     *out = n != NULL ? n->text : *out;
     return status_ok();
@@ -36,8 +36,8 @@ static struct status lists_read(struct file_hosts *out, struct cluster_file *f,
                                 struct errmsg *msg)
 {
     for (size_t role = 0; role < HOST_ROLES; role++) {
-        const struct yamlnode *n = cluster_file_at(hosts, file_hosts_key(role));
-        n = n == NULL && role == HOST_WEB ? cluster_file_at(hosts, file_hosts_key(HOST_SCHEDULER))
+        const struct yamlnode *n = yamlnode_child(hosts, file_hosts_key(role));
+        n = n == NULL && role == HOST_WEB ? yamlnode_child(hosts, file_hosts_key(HOST_SCHEDULER))
                                           : n;
         if (n == NULL || n->empty || (n->kind == YAMLNODE_LIST && n->count == 0)) {
             continue;
@@ -47,7 +47,7 @@ static struct status lists_read(struct file_hosts *out, struct cluster_file *f,
             f->doc, n, remote_hosts_parse(parsed, out->lists[role], ROLE_BIT(role), out->user, msg),
             msg));
     }
-    const struct yamlnode *addresses = cluster_file_at(hosts, "advertise");
+    const struct yamlnode *addresses = yamlnode_child(hosts, "advertise");
     TRY(cluster_file_map(f, addresses, NULL, msg));
     for (const struct yamlnode *n = addresses != NULL ? addresses->first : NULL; n != NULL;
          n = n->next) {
@@ -91,8 +91,8 @@ static struct status config_check(struct cluster_file *f, size_t role, const str
         [HOST_WEB] = IDENTITY "name: w\nschedulers: [\"192.0.2.1:7400\"]\n"};
     TRY(cluster_file_map(f, map, NULL, msg));
     for (size_t i = 0; i < sizeof own / sizeof own[0]; i++) {
-        if (cluster_file_at(map, own[i]) != NULL) {
-            return yamldoc_fail_node(f->doc, cluster_file_at(map, own[i]), STATUS_INVALID, msg,
+        if (yamlnode_child(map, own[i]) != NULL) {
+            return yamldoc_fail_node(f->doc, yamlnode_child(map, own[i]), STATUS_INVALID, msg,
                                      "belongs to each host, which got it when it joined");
         }
     }
@@ -112,12 +112,12 @@ static struct status config_check(struct cluster_file *f, size_t role, const str
 static struct status certificate_read(struct host_wishes *w, struct cluster_file *f,
                                       const struct yamlnode *hosts, struct errmsg *msg)
 {
-    const struct yamlnode *chain = cluster_file_at(hosts, "web_certificate"),
-                          *key = cluster_file_at(hosts, "web_key");
+    const struct yamlnode *chain = yamlnode_child(hosts, "web_certificate"),
+                          *key = yamlnode_child(hosts, "web_key");
     const char *expiry;
-    const struct yamlnode *http = cluster_file_at(w->config[HOST_WEB], "http");
+    const struct yamlnode *http = yamlnode_child(w->config[HOST_WEB], "http");
     if (chain != NULL &&
-        (cluster_file_at(http, "certificate") != NULL || cluster_file_at(http, "key") != NULL)) {
+        (yamlnode_child(http, "certificate") != NULL || yamlnode_child(http, "key") != NULL)) {
         return yamldoc_fail_node(f->doc, chain, STATUS_INVALID, msg,
                                  "give this key or config.web.http.certificate, not both");
     }
@@ -146,8 +146,8 @@ static struct status hosts_read(struct file_hosts *out, struct cluster_file *f,
         "schedulers",   "agents",          "web",     "user",   "advertise",
         "allow_faults", "web_certificate", "web_key", "config", NULL};
     static const char *const roles[] = {"scheduler", "agent", "web", NULL};
-    const struct yamlnode *config = cluster_file_at(hosts, "config"),
-                          *faults = cluster_file_at(hosts, "allow_faults");
+    const struct yamlnode *config = yamlnode_child(hosts, "config"),
+                          *faults = yamlnode_child(hosts, "allow_faults");
     struct remote_hosts parsed = {.count = 0};
     TRY(cluster_file_map(f, hosts, keys, msg));
     TRY(text_read(f, hosts, "user", &out->user, msg));
@@ -162,9 +162,9 @@ static struct status hosts_read(struct file_hosts *out, struct cluster_file *f,
     TRY(cluster_file_map(f, config, roles, msg));
     for (size_t role = 0; role < HOST_ROLES; role++) {
         const struct yamlnode *n = out->wishes.config[role] =
-            cluster_file_at(config, host_roles[role].name);
+            yamlnode_child(config, host_roles[role].name);
         TRY(n != NULL ? config_check(f, role, n, msg) : status_ok());
-        if (faults != NULL && cluster_file_at(cluster_file_at(n, "drill"), "allow") != NULL) {
+        if (faults != NULL && yamlnode_child(yamlnode_child(n, "drill"), "allow") != NULL) {
             return yamldoc_fail_node(f->doc, faults, STATUS_INVALID, msg,
                                      "give this key or drill.allow, not both");
         }
@@ -206,8 +206,8 @@ static struct status service_add(struct file_hosts *out, struct cluster_file *f,
 static struct status runner_read(struct file_hosts *out, struct cluster_file *f,
                                  const struct yamlnode *pool, struct errmsg *msg)
 {
-    const struct yamlnode *provider = cluster_file_at(pool, "provider"),
-                          *faults = cluster_file_at(pool, "allow_faults");
+    const struct yamlnode *provider = yamlnode_child(pool, "provider"),
+                          *faults = yamlnode_child(pool, "allow_faults");
     struct cloud_init c = {.token = NULL};
     const char *words = "", *options = "";
     TRY(text_read(f, pool, "archive_url", &c.archive_url, msg));
@@ -260,9 +260,9 @@ static struct status exercise_read(struct file_hosts *out, struct cluster_file *
 
 struct status file_hosts_read(struct file_hosts *out, struct cluster_file *f, struct errmsg *msg)
 {
-    const struct yamlnode *root = f->doc->root, *hosts = cluster_file_at(root, "hosts"),
-                          *pools = cluster_file_at(root, "pools"),
-                          *exercises = cluster_file_at(root, "exercises");
+    const struct yamlnode *root = f->doc->root, *hosts = yamlnode_child(root, "hosts"),
+                          *pools = yamlnode_child(root, "pools"),
+                          *exercises = yamlnode_child(root, "exercises");
     *out = (struct file_hosts){.present = hosts != NULL, .wishes.prunes_timers = exercises != NULL};
     TRY(hosts != NULL ? hosts_read(out, f, hosts, msg) : status_ok());
     for (const struct yamlnode *n = pools != NULL ? pools->first : NULL; n != NULL; n = n->next) {

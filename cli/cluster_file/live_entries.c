@@ -274,11 +274,11 @@ static const struct {
 static bool is_needed(const struct cluster_file *file, enum entry_kind kind)
 {
     const char *const *sections = kinds[kind].sections;
-    return file == NULL || cluster_file_at(file->doc->root, sections[0]) != NULL ||
-           (sections[1] != NULL && cluster_file_at(file->doc->root, sections[1]) != NULL) ||
+    return file == NULL || yamlnode_child(file->doc->root, sections[0]) != NULL ||
+           (sections[1] != NULL && yamlnode_child(file->doc->root, sections[1]) != NULL) ||
            ((kind == ENTRY_ROLE || kind == ENTRY_SSO) &&
             file->entries.of_kind[ENTRY_BINDING] != NULL) ||
-           (kind == ENTRY_BINDING && cluster_file_at(file->doc->root, "roles") != NULL);
+           (kind == ENTRY_BINDING && yamlnode_child(file->doc->root, "roles") != NULL);
 }
 
 static bool kind_read(struct reading *r, enum entry_kind kind)

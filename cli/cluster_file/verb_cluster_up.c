@@ -94,8 +94,8 @@ static int hosts_note(struct apply *a, bool exists)
     }
     for (size_t role = 0; role < HOST_ROLES; role++) {
         const bool is_covered = a->hosts.lists[role] != NULL ||
-                                cluster_file_at(cluster_file_at(a->file.doc->root, "hosts"),
-                                                file_hosts_key(role)) != NULL;
+                                yamlnode_child(yamlnode_child(a->file.doc->root, "hosts"),
+                                               file_hosts_key(role)) != NULL;
         for (char *rest = entries_text(&a->file.entries, "%s", live.names[role]);
              is_covered && rest != NULL && rest[0] != '\0';) {
             const char *name = strsep(&rest, ",");

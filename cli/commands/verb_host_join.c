@@ -77,14 +77,6 @@ static struct status input_take(const struct cli *cli, struct join_input *in, st
                                     : recovery_file_read(o->recovery_file, &in->recovery, msg);
 }
 
-static void secret_close(struct buffer *b)
-{
-    if (b->data != NULL) {
-        mem_wipe(b->data, b->size);
-    }
-    buffer_close(b);
-}
-
 static struct status join(const struct cli *cli, struct host *h, struct join_input *in,
                           struct host_joined *out, struct errmsg *msg)
 {

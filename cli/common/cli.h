@@ -198,6 +198,8 @@ void cells_of_nodes(struct records *r, struct arena *a);
 /* input.c: reads a whole file, or standard input for "-", up to max bytes. */
 NODISCARD struct status input_read(const char *path, size_t max, struct buffer *out,
                                    struct errmsg *msg);
+/* Wipes and frees a buffer. */
+void secret_close(struct buffer *b);
 /* The file that --file or - names for the payload; NULL: none. */
 NODISCARD struct status payload_path(const struct cli *cli, const char **out, struct errmsg *msg);
 /* The payload that --data, --file or - give, at most one of them. */

@@ -4,6 +4,7 @@
 #include "common/clock.h"
 #include "common/dates.h"
 #include "common/file.h"
+#include "common/mem.h"
 #include "common/units.h"
 
 #include <errno.h>
@@ -78,4 +79,12 @@ struct status when_parse(const char *option, const char *text, uint64_t *out, st
     TRY(duration_of(option, text, 0, &ago_ms, msg));
     *out = ago_ms < now_ms ? now_ms - ago_ms : 1;
     return status_ok();
+}
+
+void secret_close(struct buffer *b)
+{
+    if (b->data != NULL) {
+        mem_wipe(b->data, b->size);
+    }
+    buffer_close(b);
 }

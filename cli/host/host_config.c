@@ -90,7 +90,7 @@ struct status host_config_check_faults(const char *text, struct errmsg *msg)
 }
 
 /* "all" is written as the faults of this build, so an upgrade allows no new ones. */
-static struct status faults_put(struct config_edit *e, const char *text, struct errmsg *msg)
+struct status host_config_put_faults(struct config_edit *e, const char *text, struct errmsg *msg)
 {
     char names[FAULT_SET_TEXT_BYTES], value[sizeof names + 16];
     uint32_t set = 0;
@@ -112,7 +112,7 @@ struct status host_config_apply(const struct host *h, const struct host_role *r,
         s = labels_put(e, path.text, wish, msg);
     }
     if (status_is_ok(s) && wish->allow_faults != NULL) {
-        s = faults_put(e, wish->allow_faults, msg);
+        s = host_config_put_faults(e, wish->allow_faults, msg);
     }
     if (status_is_ok(s) && config_edit_changed(e)) {
         *changed = true;

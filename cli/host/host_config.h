@@ -6,9 +6,13 @@
 
 #include "cli/host/host_address.h"
 #include "cli/host/host_join.h"
+#include "common/config/config_edit.h"
 
 /* Validates the value of --allow-faults, which may be NULL. INVALID. */
 NODISCARD struct status host_config_check_faults(const char *text, struct errmsg *msg);
+/* Writes that value as drill.allow. INVALID. */
+NODISCARD struct status host_config_put_faults(struct config_edit *e, const char *text,
+                                               struct errmsg *msg);
 
 /* Sets the address (NULL: unchanged), and the wish's labels and faults. If that changes the file,
  * the unit is stopped first: an interrupted run then leaves no daemon running with the old file. */

@@ -1,5 +1,6 @@
 #include "cli/remote/host_setup.h"
 
+#include "cli/host/host_config.h"
 #include "cli/remote/upgrade_plan.h"
 #include "cli/remote/upgrade_steps.h"
 #include "common/config/config_edit.h"
@@ -184,16 +185,13 @@ static struct status text_merge(struct config_edit *e, const char *text, struct 
     return s;
 }
 
-/* "all" is written as the faults of this build, so an upgrade allows no new ones. */
 static struct status faults_put(struct config_edit *e, const char *faults, struct errmsg *msg)
 {
-    char names[FAULT_SET_TEXT_BYTES], text[sizeof names + 32];
     uint32_t set = 0;
     TRY(fault_set_parse(faults, &set, msg));
-    fault_set_format(set, names);
-    (void)snprintf(text, sizeof text, "drill: {allow: [%s]}", names);
-    return set == 0 && yamldoc_find(config_edit_doc(e), "drill") == NULL ? status_ok()
-                                                                         : text_merge(e, text, msg);
+    return set == 0 && yamldoc_find(config_edit_doc(e), "drill") == NULL
+               ? status_ok()
+               : host_config_put_faults(e, faults, msg);
 }
 
 /* An operator who has listed a name, such as of a load balancer, keeps that list. */
@@ -224,10 +222,7 @@ static struct status keys_put(struct config_edit *e, const struct host_wishes *w
                               const struct records *members, struct errmsg *msg)
 {
     const struct yamlnode *own = w->config[role];
-    bool names_schedulers = false;
-    for (const struct yamlnode *n = own != NULL ? own->first : NULL; n != NULL; n = n->next) {
-        names_schedulers = names_schedulers || strcmp(n->key, "schedulers") == 0;
-    }
+    const bool names_schedulers = yamlnode_child(own, "schedulers") != NULL;
     TRY(role != HOST_WEB && w->allow_faults != NULL ? faults_put(e, w->allow_faults, msg)
                                                     : status_ok());
     TRY(role == HOST_WEB && members != NULL && !names_schedulers ? schedulers_put(e, members, msg)
@@ -285,10 +280,7 @@ static struct status pem_plan(struct remote_host *h, const char *from, const cha
         input_add(&h->setup.plain, all);
         action_add(h, "write", name, bytes_of(NULL, 0));
     }
-    if (pem.data != NULL) {
-        mem_wipe(pem.data, pem.size);
-    }
-    buffer_close(&pem);
+    secret_close(&pem);
     return s;
 }
 

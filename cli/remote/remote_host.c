@@ -97,14 +97,6 @@ struct status remote_hosts_parse(struct remote_hosts *l, const char *text, unsig
     return status_is_ok(s) ? s : status_of(STATUS_INVALID);
 }
 
-void secret_close(struct buffer *b)
-{
-    if (b->data != NULL) {
-        mem_wipe(b->data, b->size);
-    }
-    buffer_close(b);
-}
-
 void remote_hosts_remove(struct remote_hosts *l, size_t at)
 {
     struct host_setup *setup = &remote_host_of(l->items[at])->setup;

@@ -85,9 +85,6 @@ unsigned remote_host_outdated(const struct remote_host *h, const char *version);
 NODISCARD struct status remote_host_check(const struct remote_host *h, const struct package_set *p,
                                           struct errmsg *msg);
 
-/* Wipes and frees a buffer. */
-void secret_close(struct buffer *b);
-
 /* "scheduler,web" */
 void remote_roles_format(unsigned roles, char text[ROLES_TEXT_BYTES]);
 /* Prints a row for each host, with its action; returns the exit code of printing. */

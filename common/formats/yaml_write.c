@@ -21,15 +21,6 @@ struct status yaml_write_scalar(struct buffer *out, const char *text)
     return buffer_append(out, "\"", 1);
 }
 
-static const struct yamlnode *child_of(const struct yamlnode *map, const char *key)
-{
-    const struct yamlnode *n = map != NULL && map->kind == YAMLNODE_MAP ? map->first : NULL;
-    while (n != NULL && strcmp(n->key, key) != 0) {
-        n = n->next;
-    }
-    return n;
-}
-
 /* Documents are at most YAMLDOC_DEPTH_MAX deep. */
 /* NOLINTBEGIN(misc-no-recursion) */
 static struct status child_write(struct buffer *out, size_t *count, const struct yamlnode *base,
@@ -55,10 +46,11 @@ struct status yaml_write_merged(struct buffer *out, const struct yamlnode *base,
     for (const struct yamlnode *n =
              is_map && base != NULL && base->kind == YAMLNODE_MAP ? base->first : NULL;
          n != NULL; n = n->next) {
-        TRY(child_of(value, n->key) == NULL ? child_write(out, &count, NULL, n) : status_ok());
+        TRY(yamlnode_child(value, n->key) == NULL ? child_write(out, &count, NULL, n)
+                                                  : status_ok());
     }
     for (const struct yamlnode *n = value->first; n != NULL; n = n->next) {
-        TRY(child_write(out, &count, is_map ? child_of(base, n->key) : NULL, n));
+        TRY(child_write(out, &count, is_map ? yamlnode_child(base, n->key) : NULL, n));
     }
     return buffer_printf(out, is_map ? "}" : "]");
 }

@@ -68,6 +68,15 @@ static const struct yamlnode *deepest_at(const struct yamldoc *d, const char *pa
     return n;
 }
 
+const struct yamlnode *yamlnode_child(const struct yamlnode *map, const char *key)
+{
+    const struct yamlnode *n = map != NULL && map->kind == YAMLNODE_MAP ? map->first : NULL;
+    while (n != NULL && strcmp(n->key, key) != 0) {
+        n = n->next;
+    }
+    return n;
+}
+
 const struct yamlnode *yamldoc_find(const struct yamldoc *d, const char *path)
 {
     bool whole;

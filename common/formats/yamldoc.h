@@ -67,6 +67,8 @@ bool yamldoc_off(const char *text);
 
 /* Writes the node's dotted path, which is cut when it does not fit. */
 void yamlnode_path(const struct yamlnode *n, char path[YAMLDOC_PATH_BYTES]);
+/* Returns the node at a key of the map, which may be NULL; NULL if there is none. */
+const struct yamlnode *yamlnode_child(const struct yamlnode *map, const char *key);
 /* The value at a path such as "scaling.max" or "peers[1].id" (from 0); NULL when there is none. */
 const struct yamlnode *yamldoc_find(const struct yamldoc *d, const char *path);
 

@@ -126,4 +126,4 @@ class LogExport(ClusterCase):
         self.deploy("idle", WRITER, scaling="{min: 1}")
         wait_for(lambda: counted("cpu_seconds") >= 0.5, "a second is counted")
         self.assertGreaterEqual(counted("memory_byte_seconds"), 64 << 20)
-        self.assertEqual(counted("gpu_seconds"), 0)
+        self.assertIn(b'skep_namespace_gpu_seconds_total{namespace="default"} 0\n', self.cluster.skep("metrics").stdout)
