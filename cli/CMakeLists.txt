@@ -16,6 +16,11 @@ skep_library(skep_client
     client/https.c
   LINK scheduler_backup skep_net skep_proto skep_pki skep_config skep_common PkgConfig::libuv PkgConfig::jansson)
 
+file(GLOB programs CONFIGURE_DEPENDS packages/programs/*.py)
+add_custom_command(OUTPUT programs.c
+  COMMAND ${CMAKE_COMMAND} -D FOLDER=${CMAKE_CURRENT_SOURCE_DIR}/packages/programs -D OUT=programs.c -P ${CMAKE_CURRENT_SOURCE_DIR}/packages/programs.cmake
+  DEPENDS ${programs} packages/programs.cmake VERBATIM)
+
 # Everything but main, so that tests can read the command table.
 skep_library(skep_cli
   SOURCES
@@ -94,6 +99,7 @@ skep_library(skep_cli
     common/secret_text.c
     common/session.c
     common/standard_output.c
+    common/text_file.c
     common/trace_option.c
     common/web_file.c
     deploy/application.c
@@ -176,11 +182,18 @@ skep_library(skep_cli
     packages/conda.c
     packages/debian.c
     packages/layer_cache.c
+    packages/lock_file.c
     packages/lock_names.c
+    packages/node_project.c
+    packages/node_tree.c
     packages/npm.c
     packages/packages.c
     packages/pip.c
-    packages/pip_lock.c
+    packages/python.c
+    packages/python_tools.c
+    packages/registry.c
+    packages/requirements.c
+    ${CMAKE_CURRENT_BINARY_DIR}/programs.c
     pool/pool_runner.c
     pool/provider.c
     pool/provider_process.c

@@ -10,6 +10,7 @@
 #   deploy/install-deps.sh --ec2       also aws and moto, an imitation of EC2, to test the EC2 provider; and the glibc of Amazon Linux
 #   deploy/install-deps.sh --s3        also SeaweedFS, an S3 server, to test backups
 #   deploy/install-deps.sh --web       also npm's Express, to test web functions
+#   deploy/install-deps.sh --projects  also uv, Poetry, PDM, pnpm, Yarn, skopeo, a registry and MooseFS, to test deploys and shared volumes
 #   deploy/install-deps.sh --opentelemetry  also OpenTelemetry's Python SDK, to test traces
 #   deploy/install-deps.sh --packages  also to make Debian packages
 #   deploy/install-deps.sh --run       no more than programs that were built elsewhere need
@@ -25,7 +26,7 @@ fail() {
 }
 
 usage() {
-    echo "usage: deploy/install-deps.sh [--run] [--dev] [--gvisor] [--bench] [--examples] [--ec2] [--s3] [--trust] [--web] [--opentelemetry] [--packages] [--list]"
+    echo "usage: deploy/install-deps.sh [--run] [--dev] [--gvisor] [--bench] [--examples] [--ec2] [--s3] [--trust] [--web] [--projects] [--opentelemetry] [--packages] [--list]"
 }
 
 with_build=true
@@ -38,6 +39,7 @@ with_s3=false
 with_opentelemetry=false
 with_trust=false
 with_web=false
+with_projects=false
 with_packaging=false
 only_list=false
 for option in "$@"; do
@@ -51,6 +53,7 @@ for option in "$@"; do
     --s3) with_s3=true ;;
     --trust) with_trust=true ;;
     --web) with_web=true ;;
+    --projects) with_projects=true ;;
     --opentelemetry) with_opentelemetry=true ;;
     --packages) with_packaging=true ;;
     --list) only_list=true ;;
@@ -345,6 +348,22 @@ if $with_trust; then
 fi
 ! $with_web || from_npm express 4
 
+# Installing these would start servers, or change the machine's firewall tools.
+finish_registry() {
+    apt install --no-install-recommends "libgpgme11$t64" libdevmapper1.02.1
+}
+finish_moosefs() {
+    local libraries
+    mapfile -t libraries < <(LC_ALL=C apt-cache depends moosefs-client | sed -n 's/^ *Depends: \(lib.*\)/\1/p')
+    apt install --no-install-recommends "${libraries[@]}"
+}
+if $with_projects; then
+    unpack "$cache/skep-registry" finish_registry skopeo docker-registry
+    unpack "$cache/skep-moosefs" finish_moosefs moosefs-master moosefs-chunkserver moosefs-client
+    from_npm pnpm 10
+    from_npm yarn 1
+fi
+
 # ---- Packages of conda-forge ----
 
 # conda_copy TARGET COPY PACKAGE...: creates a temporary environment, and calls COPY with it and the path that then becomes TARGET.
@@ -396,27 +415,34 @@ copy_python_modules() {
 }
 ! $with_opentelemetry || from_conda_forge OpenTelemetry "$cache/skep-opentelemetry" copy_python_modules opentelemetry-sdk python=3.11
 
-# Debian 12 has no moto. A conda environment cannot be moved, so it is made in place. Without it the test is skipped.
-moto=$cache/skep-moto
-moto_from_conda_forge() {
-    local status=0
+# A conda environment cannot be moved, so it is made in place.
+conda_create() {
+    local directory=$1 status=0
+    shift
     can_be_root || return
-    need_root "$moto"
-    echo "install-deps: installing conda-forge's moto into $moto"
-    "${as_root[@]}" rm -rf "$moto"
-    "${as_root[@]}" env CONDA_PKGS_DIRS="$moto.packages" timeout 600 "$(command -v micromamba)" \
-        create -y -q -p "$moto" -c conda-forge 'moto>=5' flask flask-cors </dev/null &&
-        "${as_root[@]}" touch "$moto/complete" || status=$?
-    "${as_root[@]}" rm -rf "$moto.packages"
+    need_root "$directory"
+    echo "install-deps: installing conda-forge's $1 into $directory"
+    "${as_root[@]}" rm -rf "$directory"
+    "${as_root[@]}" env CONDA_PKGS_DIRS="$directory.packages" timeout 600 "$(command -v micromamba)" \
+        create -y -q -p "$directory" -c conda-forge "$@" </dev/null &&
+        "${as_root[@]}" touch "$directory/complete" || status=$?
+    "${as_root[@]}" rm -rf "$directory.packages"
     return "$status"
 }
-if $with_ec2 && [ ! -e "$moto/complete" ]; then
-    if ! command -v micromamba >/dev/null; then
-        echo "install-deps: without micromamba there is no moto: the EC2 test is skipped"
-    elif ! moto_from_conda_forge; then
-        echo "install-deps: warning: could not install conda-forge's moto: the EC2 test is skipped" >&2
+
+# conda_environment TEST DIRECTORY PACKAGE...: without the environment, the test is skipped.
+conda_environment() {
+    if [ -e "$2/complete" ]; then
+        return
+    elif ! command -v micromamba >/dev/null; then
+        echo "install-deps: without micromamba there is no ${3%%[>=]*}: the $1 test is skipped"
+    elif ! conda_create "${@:2}"; then
+        echo "install-deps: warning: could not install conda-forge's ${3%%[>=]*}: the $1 test is skipped" >&2
     fi
-fi
+}
+# Debian 12 has neither moto nor uv, and its Poetry and PDM cannot read today's lock files.
+! $with_ec2 || conda_environment EC2 "$cache/skep-moto" 'moto>=5' flask flask-cors
+! $with_projects || conda_environment 'lock file' "$cache/skep-lockers" uv 'poetry>=2' pdm python=3.11
 
 # ---- NVIDIA's driver library, assembler and headers, which tests use without a GPU ----
 

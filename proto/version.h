@@ -52,8 +52,8 @@
  * templates of node pools, and a machine beyond a pool's max. 15: bindings of functions, personal
  * tokens, verified email addresses, the list of users' certificates, missed patch deadlines. 16:
  * a function's binding names its revisions, routed calls, the logs of dead letters, logs in the
- * journal. */
-enum { VERSION_LATEST = 16 };
+ * journal. 17: the keys of layers, install scripts, images in registries, shared volumes. */
+enum { VERSION_LATEST = 17 };
 
 struct version_range {
     uint32_t min, max;

@@ -298,7 +298,8 @@ static struct status layers_fill(struct spec_parts *p, const struct instance_pla
         TRY(env_add(p, "CONDA_PREFIX", LAYER_CONDA_FOLDER, msg));
     }
     return has_layer(place, LAYER_PYTHON)
-               ? env_extend(p, "PYTHONPATH", LAYER_PYTHON_FOLDER, false, msg)
+               ? env_extend(p, "PYTHONPATH", RUNNER_FILES_FOLDER "/site:" LAYER_PYTHON_FOLDER,
+                            false, msg)
                : status_ok();
 }
 

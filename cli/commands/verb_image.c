@@ -2,7 +2,9 @@
 #include "cli/common/cli.h"
 #include "cli/deploy/image_upload.h"
 
+#include "cli/packages/registry.h"
 #include "common/function/layer_kind.h"
+#include "common/manifest/packages.h"
 
 #include <inttypes.h>
 #include <jansson.h>
@@ -85,7 +87,11 @@ int verb_image_import(struct cli *cli)
     struct image_built image;
     int code = CLI_DONE;
     struct status s = name_take(cli, &ref, &msg);
-    s = status_is_ok(s) ? image_build(cli->args[1], IMAGE_TAILS_APART, &image, &msg) : s;
+    if (status_is_ok(s)) {
+        s = registry_reference_is(cli->args[1])
+                ? registry_image_build(cli->args[1], &image, &msg)
+                : image_build(cli->args[1], IMAGE_TAILS_APART, &image, &msg);
+    }
     if (!status_is_ok(s)) {
         code = cli_fail(s, msg.text);
         return code == CLI_DENIED ? CLI_FAILED : code;

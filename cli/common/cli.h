@@ -52,7 +52,7 @@ struct options {
     char *zone, *share, *scale, *check, *except;
     char *grep, *range;
     int attempt;
-    int locked;
+    int locked, rebuild;
     char *canary, *revision;
     char *certificate, *preview_port;
 };

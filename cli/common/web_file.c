@@ -1,6 +1,7 @@
 /* The text of web.json (cli/common/api_token.h). */
 #include "cli/common/api_token.h"
 
+#include "cli/common/text_file.h"
 #include "common/buffer.h"
 
 #include <jansson.h>
@@ -57,27 +58,6 @@ static struct status fields_take(const json_t *from, struct web_file *out, struc
     return field_take(from, "token", out->token, sizeof out->token, msg);
 }
 
-static bool starts_with(struct bytes text, const char *mark)
-{
-    return text.size >= strlen(mark) && memcmp(text.data, mark, strlen(mark)) == 0;
-}
-
-/* Characters beyond ASCII become JSON escapes, whose surrogate pairs the parser joins. */
-static struct status utf16_convert(struct bytes text, bool big_endian, struct buffer *out)
-{
-    for (size_t at = 0; at + 1 < text.size; at += 2) {
-        unsigned first = text.data[at], second = text.data[at + 1];
-        unsigned unit = big_endian ? first << 8 | second : second << 8 | first;
-        char ascii[16];
-        int size = unit < 0x80 ? snprintf(ascii, sizeof ascii, "%c", (int)unit)
-                               : snprintf(ascii, sizeof ascii, "\\u%04x", unit);
-        if (at > 0 || unit != 0xFEFF) {
-            TRY(buffer_append(out, ascii, (size_t)size));
-        }
-    }
-    return status_ok();
-}
-
 static struct status utf8_parse(struct bytes text, struct web_file *out, struct errmsg *msg)
 {
     if (text.size == 0) {
@@ -102,16 +82,11 @@ static struct status utf8_parse(struct bytes text, struct web_file *out, struct 
 /* Accepts what editors and PowerShell write: UTF-8 or UTF-16, with or without a byte order mark. */
 struct status web_file_parse(struct bytes text, struct web_file *out, struct errmsg *msg)
 {
-    bool big_endian = starts_with(text, "\xfe\xff") || (text.size >= 2 && text.data[0] == 0);
-    if (!big_endian && !starts_with(text, "\xff\xfe") && (text.size < 2 || text.data[1] != 0)) {
-        bool marked = starts_with(text, "\xef\xbb\xbf");
-        return utf8_parse(marked ? bytes_of(text.data + 3, text.size - 3) : text, out, msg);
-    }
-    struct buffer ascii = {0};
-    struct status s = utf16_convert(text, big_endian, &ascii);
-    if (status_is_ok(s)) {
-        s = utf8_parse(bytes_of(ascii.data, ascii.size), out, msg);
-    }
-    buffer_close(&ascii);
+    struct buffer decoded = {0};
+    const struct status s =
+        status_is_ok(text_file_decode(text, &decoded))
+            ? utf8_parse(bytes_of(decoded.data, decoded.size), out, msg)
+            : status_fail(msg, STATUS_INVALID, "not valid JSON: not a text file");
+    buffer_close(&decoded);
     return s;
 }

@@ -6,6 +6,7 @@
 #include "cli/deploy/release_plan.h"
 #include "common/function/image_ref.h"
 #include "common/hex.h"
+#include "common/manifest/packages.h"
 #include "common/manifest/revision.h"
 #include "common/manifest/show.h"
 #include "common/mem.h"
@@ -112,7 +113,7 @@ static struct status changes_find(struct plan *p)
     for (struct manifest_change *c = p->changes; c != NULL; c = c->next) {
         for (size_t i = 0; i < p->deployment->layers_count && c->after != NULL; i++) {
             const struct deployment_layer *layer = &p->deployment->layers[i];
-            c->after = layer->folder == NULL && strcmp(c->after, layer->pin) == 0
+            c->after = digest_is_zero(&layer->digest) && strcmp(c->after, layer->pin) == 0
                            ? "(not built yet)"
                            : c->after;
         }
@@ -124,13 +125,13 @@ static struct status changes_find(struct plan *p)
 static struct status revision_find(struct plan *p)
 {
     struct digest revision;
-    if (p->spec.image[0] != '\0' && p->spec.packages_debian_count == 0) {
+    if (p->spec.image[0] != '\0' && !packages_make_image(&p->spec)) {
         image_resolve(p);
     }
     TRY(manifest_revision(&p->spec, &revision));
     digest_format(&revision, p->revision);
     for (size_t i = 0; i < p->deployment->layers_count; i++) {
-        if (p->deployment->layers[i].folder == NULL) {
+        if (digest_is_zero(&p->deployment->layers[i].digest)) {
             (void)snprintf(p->revision, sizeof p->revision, "unknown");
         }
     }
@@ -274,9 +275,9 @@ static json_t *layers_json(const struct deployment *d)
         const struct deployment_layer *l = &d->layers[i];
         (void)json_array_append_new(
             all, json_pack("{s:s, s:s, s:s, s:s, s:b, s:s?}", "kind", l->kind, "action",
-                           l->folder != NULL ? "reuse" : "build", "tool", l->tool, "lock_file",
-                           l->lock_name, "locked", l->locked, "image",
-                           l->folder != NULL ? l->pin : NULL));
+                           !digest_is_zero(&l->digest) ? "reuse" : "build", "tool", l->tool,
+                           "lock_file", l->lock_name, "locked", l->locked, "image",
+                           !digest_is_zero(&l->digest) ? l->pin : NULL));
     }
     return all;
 }
@@ -285,8 +286,9 @@ static void layers_print(const struct deployment *d)
 {
     for (size_t i = 0; i < d->layers_count; i++) {
         const struct deployment_layer *l = &d->layers[i];
-        if (l->folder != NULL) {
-            (void)printf("packages.%s: reuse the cached layer\n", l->kind);
+        if (!digest_is_zero(&l->digest)) {
+            (void)printf("packages.%s: reuse the %s layer\n", l->kind,
+                         l->stored ? "namespace's" : "cached");
         } else {
             (void)printf("packages.%s: build a layer with %s, %s %s\n", l->kind, l->tool,
                          l->locked ? "from" : "and write", l->lock_name);

@@ -1,5 +1,6 @@
 #include "cli/deploy/deployment.h"
 
+#include "cli/common/text_file.h"
 #include "cli/deploy/chunk_upload.h"
 #include "cli/deploy/deployment_set.h"
 #include "cli/deploy/image_upload.h"
@@ -9,6 +10,7 @@
 #include "common/function/zone.h"
 #include "common/manifest/keys.h"
 #include "common/manifest/load.h"
+#include "common/manifest/packages.h"
 #include "common/manifest/release.h"
 #include "common/manifest/web.h"
 #include "common/vuln/package_search.h"
@@ -154,13 +156,38 @@ static struct status manifest_cut(struct deployment *d, struct buffer *text, str
     return status_ok();
 }
 
+/* Node.js reads package.json at run time too, and cannot decode UTF-16. */
+static struct status package_json_decode(struct deployment *d, struct package_entry *e)
+{
+    const char *slash = strrchr(e->path, '/');
+    if (!S_ISREG(e->mode) || strcmp(slash != NULL ? slash + 1 : e->path, "package.json") != 0) {
+        return status_ok();
+    }
+    char path[2 * PATH_MAX];
+    struct buffer raw = {0}, text = {0};
+    (void)snprintf(path, sizeof path, "%s/%s", d->files.path, e->path);
+    const bool wide = status_is_ok(input_read(path, e->size, &raw, NULL)) && raw.size > 0 &&
+                      memchr(raw.data, 0, raw.size) != NULL &&
+                      status_is_ok(text_file_decode(bytes_of(raw.data, raw.size), &text));
+    if (wide) {
+        d->files.bytes = d->files.bytes - e->size + text.size;
+        e->size = text.size;
+        e->content = (const uint8_t *)arena_text(&d->arena, (const char *)text.data, text.size);
+    }
+    buffer_close(&raw);
+    buffer_close(&text);
+    return status_of(wide && e->content == NULL ? STATUS_NOMEM : STATUS_OK);
+}
+
 struct status deployment_pack(struct deployment *d, struct errmsg *msg)
 {
     package_close(&d->package);
     package_list_close(&d->files);
     chunk_list_close(&d->chunks);
     buffer_close(&d->inventory);
-    TRY(package_list_open(&d->files, d->folder, d->manifest_packed ? NULL : MANIFEST_FILE, msg));
+    const struct package_omissions without = {.file = d->manifest_packed ? NULL : MANIFEST_FILE,
+                                              .rules = bytes_of(d->omitted.data, d->omitted.size)};
+    TRY(package_list_open(&d->files, d->folder, &without, msg));
     for (size_t i = 0; i < d->functions_count; i++) {
         TRY(entry_is_packed(&d->functions[i].spec, &d->files, msg));
     }
@@ -170,11 +197,58 @@ struct status deployment_pack(struct deployment *d, struct errmsg *msg)
         buffer_close(&text);
         TRY(cut);
     }
+    for (size_t i = 0; i < d->files.count && d->omitted.size > 0; i++) {
+        TRY(package_json_decode(d, &d->files.entries[i]));
+    }
     TRY(package_pack(&d->package, &d->files, msg));
     TRY(inventory_make(d));
     TRY(chunk_list_of_package(&d->package, &d->chunks, msg));
     d->spec.chunks = bytes_of(d->chunks.digests, d->chunks.count * DIGEST_BYTES);
     d->spec.package_bytes = d->chunks.bytes;
+    return status_ok();
+}
+
+struct status deployment_modules_omit(struct deployment *d, const char *folder, size_t size)
+{
+    for (; size >= 2 && strncmp(folder, "./", 2) == 0; size -= 2) {
+        folder += 2;
+    }
+    size -= size > 0 && folder[size - 1] == '/';
+    return memmem(folder, size, "..", 2) != NULL
+               ? status_ok()
+               : buffer_printf(&d->omitted, "%s%.*s/node_modules\n", size > 0 ? "/" : "", (int)size,
+                               folder);
+}
+
+static bool runs_node(const struct function_spec *m)
+{
+    const struct text *words = m->command_count > 0 ? m->command : m->server;
+    const char *first = m->command_count + m->server_count > 0 ? words[0].text : "";
+    const char *name = strrchr(first, '/') != NULL ? strrchr(first, '/') + 1 : first;
+    return strcmp(name, "node") == 0 || strcmp(name, "npm") == 0 || strcmp(name, "npx") == 0;
+}
+
+/* The functions of a manifest share their files. */
+static struct status modules_omit(struct deployment *d)
+{
+    const struct function_spec *const end = d->manifest.specs + d->manifest.count;
+    for (const struct function_spec *m = d->manifest.specs; m < end; m++) {
+        const char *file = packages_file(m->packages_npm, m->packages_npm_count);
+        const char *slash = file != NULL ? strrchr(file, '/') : NULL;
+        TRY(m->packages_npm_count > 0 ? deployment_modules_omit(d, "", 0) : status_ok());
+        TRY(slash != NULL ? deployment_modules_omit(d, file, (size_t)(slash - file)) : status_ok());
+    }
+    for (const struct function_spec *m = d->manifest.specs; m < end && d->omitted.size > 0; m++) {
+        char path[CONFIG_PATH_BYTES_MAX + 1];
+        (void)snprintf(path, sizeof path, "%s/node_modules", d->folder);
+        if (m->packages_npm_count == 0 && runs_node(m) && access(path, F_OK) == 0) {
+            (void)fprintf(stderr,
+                          "warning: node_modules is uploaded for %s, and hides the other "
+                          "functions' packages.npm; give %s that key too\n",
+                          m->name, m->name);
+            d->omitted.size = 0;
+        }
+    }
     return status_ok();
 }
 
@@ -204,6 +278,7 @@ static struct status prepare(struct deployment *d, const char *folder,
     }
     /* With the manifest among the files, a change of one function's keys would change them all. */
     d->manifest_packed = !d->manifest.several && !has_secrets(&d->spec);
+    TRY(modules_omit(d));
     return deployment_pack(d, msg);
 }
 
@@ -228,6 +303,7 @@ void deployment_close(struct deployment *d)
     package_list_close(&d->files);
     chunk_list_close(&d->chunks);
     buffer_close(&d->inventory);
+    buffer_close(&d->omitted);
     arena_close(&d->arena);
     *d = (struct deployment){0};
 }
@@ -422,14 +498,31 @@ static struct status chunk_read(void *data, const struct digest *digest, struct 
                        "the scheduler asked for a chunk that the package does not have");
 }
 
-/* A layer that no revision uses is put again, which keeps it from being collected. */
-static bool layer_is_in_use(const struct deployment *d, const struct deployment_layer *layer)
+/* A layer that no revision uses is put again, which keeps it from being collected. So is a layer
+ * that was just built, since the namespace then lacks its key. */
+static bool layer_is_there(const struct deployment *d, const struct deployment_layer *layer)
 {
     struct arena a = {0};
     const struct record *row = deployment_image_find(d, layer->pin, &a);
-    const bool used = row != NULL && record_value(row, "used_by")[0] != '\0';
+    const bool has_news = layer->built && !digest_is_zero(&layer->key);
+    const bool there =
+        row != NULL && (layer->stored || (record_value(row, "used_by")[0] != '\0' && !has_news));
     arena_close(&a);
-    return used;
+    return there;
+}
+
+struct status deployment_layer_config(const struct deployment_layer *layer, struct arena *a,
+                                      struct oci_config *out, struct errmsg *msg)
+{
+    char path[CONFIG_PATH_BYTES_MAX + 1];
+    struct buffer text = {0};
+    (void)snprintf(path, sizeof path, "%s/" DEPLOYMENT_LAYER_CONFIG, layer->folder);
+    struct status s = input_read(path, OCI_JSON_BYTES_MAX, &text, msg);
+    if (status_is_ok(s) && text.size > 0) {
+        s = oci_config_decode(bytes_of(text.data, text.size), a, out, msg);
+    }
+    buffer_close(&text);
+    return status_prefix(msg, s, "%s", path);
 }
 
 static bool layer_upload(const struct deployment *d, const struct deployment_layer *layer,
@@ -440,11 +533,19 @@ static bool layer_upload(const struct deployment *d, const struct deployment_lay
     struct image_built image = {.fd = -1};
     struct name space;
     qname_namespace(d->spec.name, &space);
+    if (layer->stored) {
+        *code = cli_fail(status_fail(&msg, STATUS_CONFLICT,
+                                     "the layer %s was removed during the deploy; deploy again",
+                                     layer->name),
+                         msg.text);
+        return false;
+    }
     (void)snprintf(path, sizeof path, "%s/" DEPLOYMENT_LAYER_IMAGE, layer->folder);
     struct status s = image_built_open(path, &image, &msg);
     if (status_is_ok(s)) { /* Without the file, the layer is listed as having no inventory. */
         (void)snprintf(path, sizeof path, "%s/" DEPLOYMENT_LAYER_INVENTORY, layer->folder);
         (void)status_is_ok(input_read(path, PACKAGE_INVENTORY_BYTES_MAX, &image.inventory, NULL));
+        s = deployment_layer_config(layer, &image.arena, &image.config, &msg);
     }
     if (status_is_ok(s) && digest_compare(&image.digest, &layer->digest) != 0) {
         (void)unlink(path);
@@ -455,6 +556,7 @@ static bool layer_upload(const struct deployment *d, const struct deployment_lay
                               .image = &image,
                               .space = space.text,
                               .name = layer->name,
+                              .key = layer->key,
                               .function = d->spec.name};
     const bool sent = status_is_ok(s) && image_upload_run(&to, code);
     if (!status_is_ok(s)) {
@@ -538,7 +640,7 @@ static bool upload(void *data, int *code)
     for (size_t i = 0; i < d->layers_count && ok; i++) {
         struct deployment_layer *layer = &d->layers[i];
         ok = layer->put = (!sending->again && layer_was_put(d, layer)) ||
-                          layer_is_in_use(d, layer) || layer_upload(d, layer, code);
+                          layer_is_there(d, layer) || layer_upload(d, layer, code);
     }
     /* The code comes last. Reading a large layer can take so long that the leader ends the silent
      * upload, and collects the chunks that nothing refers to yet. */

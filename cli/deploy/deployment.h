@@ -11,22 +11,28 @@
 #define CLI_DEPLOY_DEPLOYMENT_H
 
 #include "cli/common/cli.h"
+#include "cli/image/oci.h"
 #include "common/function/package.h"
 #include "common/manifest/load.h"
 #include "common/store/chunks.h"
 
 #define DEPLOYMENT_LAYER_IMAGE "image"
 #define DEPLOYMENT_LAYER_INVENTORY "inventory"
+#define DEPLOYMENT_LAYER_CONFIG "config"
 enum { DEPLOYMENT_LAYERS_MAX = 4 };
 
 /* A layer, or a root image, that was built from the manifest's packages. */
 struct deployment_layer {
     const char *kind, *tool, *lock_name;
-    bool locked;            /* the lock file was up to date */
-    const char *folder;     /* holds the file DEPLOYMENT_LAYER_IMAGE; NULL: only planned */
-    struct digest digest;   /* zero if only planned */
-    const char *name, *pin; /* of its image: NAME, and NAME@sha256:DIGEST */
-    bool put;               /* this command has put it into the function's namespace */
+    bool locked; /* the lock file was up to date */
+    /* holds the file DEPLOYMENT_LAYER_IMAGE; NULL: stored or only planned */
+    const char *folder;
+    bool stored, built;       /* it was found in the namespace; this command has built it */
+    struct digest key;        /* of what it is built from; zero: other machines must not reuse it */
+    const char *asked, *lock; /* for later functions: cli/packages/build.h; lock may be NULL */
+    struct digest digest;     /* zero if only planned */
+    const char *name, *pin;   /* of its image: NAME, and NAME@sha256:DIGEST */
+    bool put;                 /* this command has put it into the function's namespace */
 };
 
 /* What a deployment keeps of each function while another function is selected. */
@@ -58,6 +64,7 @@ struct deployment {
     bool trial;                /* deployment_send requests a trial instance */
     bool staged;               /* as in the message deploy, like the next: application.h */
     uint64_t application;
+    struct buffer omitted; /* rules as in .skepignore */
     struct package_list files;
     struct package package;
     struct chunk_list chunks;
@@ -74,6 +81,10 @@ bool deployment_open(struct deployment *d, struct cli *cli, const char *folder,
                      struct deployment_choice choice, int *code);
 /* Packs the directory again, after its files have changed. */
 NODISCARD struct status deployment_pack(struct deployment *d, struct errmsg *msg);
+/* Leaves the node_modules of a directory, given by `size` bytes, out of the next deployment_pack.
+ * Otherwise Node.js would prefer it to the layer. */
+NODISCARD struct status deployment_modules_omit(struct deployment *d, const char *folder,
+                                                size_t size);
 /* Connects to the leader, and checks that the leader understands each specification. */
 bool deployment_connect(struct deployment *d, int *code);
 /* check_index: as in the message deploy. */
@@ -88,8 +99,13 @@ void deployment_trial_request(const struct deployment *d);
 bool deployment_is_denied(const struct deployment *d, struct errmsg *why);
 void deployment_close(struct deployment *d);
 
+/* Reads the image configuration of a cached layer. *out stays unchanged if the layer has none. */
+NODISCARD struct status deployment_layer_config(const struct deployment_layer *layer,
+                                                struct arena *a, struct oci_config *out,
+                                                struct errmsg *msg);
 bool deployment_cluster_is_older(const struct deployment *d, uint32_t version);
-/* The row, in the arena, of the image that the function gets by that name; NULL: there is none. */
+/* The row, in the arena, of the image that the function gets by that name; NULL: there is none.
+ * Resets the arena first. */
 const struct record *deployment_image_find(const struct deployment *d, const char *name,
                                            struct arena *a);
 /* Warns of each name in `calls` that is neither deployed nor part of this deployment. */

@@ -267,6 +267,8 @@ bool image_upload_run(struct image_upload *to, int *code)
                               .space = to->space,
                               .digest = im.image->digest,
                               .bytes = im.image->bytes,
+                              .build_keys =
+                                  bytes_of(&to->key, digest_is_zero(&to->key) ? 0 : DIGEST_BYTES),
                               .env = env,
                               .env_count = c->env_count,
                               .workdir = c->workdir,

@@ -13,6 +13,7 @@ struct image_upload {
     const struct image_built *image;
     const char *space, *name; /* space is empty for a shared image */
     const char *function;     /* that a layer is for; NULL for an imported image */
+    struct digest key;        /* of a layer: image_spec.build_keys; zero: none */
     uint32_t sent, chunks;    /* set by image_upload_run: it sent so many of all chunks */
 };
 

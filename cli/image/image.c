@@ -242,13 +242,27 @@ static struct status pack(struct build *b, struct errmsg *msg)
     const char *args[11] = {host_mkfs_erofs(own), "--quiet",   "-x-1", files_date, "-U",
                             erofs_uuid,           "--all-root"};
     size_t count = 7;
-    if (b->tails == IMAGE_TAILS_APART) {
+    if (b->tails != IMAGE_TAILS_INLINE) {
         args[count++] = "-Enoinline_data";
     }
     args[count++] = b->file;
     args[count] = b->root;
     TRY(process_run(args, msg));
     return file_take(&b->out, b->file, msg);
+}
+
+static struct status config_mark(const struct build *b, int root, struct errmsg *msg)
+{
+    static const char name[] = ".skep-image";
+    struct digest digest;
+    char hex[DIGEST_STRING_BYTES];
+    TRY(digest_of(&b->out.config.json, 1, &digest));
+    digest_format(&digest, hex);
+    (void)beneath_remove(root, name);
+    AUTO_CLOSE int fd = openat(root, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0644);
+    return fd >= 0 && fchmod(fd, 0644) == 0 && file_write(fd, bytes_of(hex, strlen(hex)))
+               ? status_ok()
+               : file_error(msg, "write", name);
 }
 
 static struct status build_run(struct build *b, struct errmsg *msg)
@@ -266,6 +280,7 @@ static struct status build_run(struct build *b, struct errmsg *msg)
     b->out.entries = b->unpack.entries;
     b->out.skipped = b->unpack.skipped;
     TRY(s);
+    TRY(b->tails == IMAGE_OF_REGISTRY ? config_mark(b, root, msg) : status_ok());
     TRY(bytecode_redate(root, FILES_DATE_S, msg));
     TRY(package_search_image(root, &b->out.inventory));
     return pack(b, msg);

@@ -33,8 +33,10 @@ struct image_built {
 };
 
 /* Where the last, partial block of a file goes. Among the inodes it takes less space. In a block of
- * its own, it stays the same when other files change, so that versions share far more chunks. */
-enum image_tails { IMAGE_TAILS_INLINE, IMAGE_TAILS_APART };
+ * its own, it stays the same when other files change, so that versions share far more chunks.
+ * IMAGE_OF_REGISTRY keeps it apart too, and adds the file .skep-image with the digest of the
+ * configuration, so that tags which differ only in CMD or ENV are different versions. */
+enum image_tails { IMAGE_TAILS_INLINE, IMAGE_TAILS_APART, IMAGE_OF_REGISTRY };
 
 /* NOT_FOUND, DENIED, INVALID, UNSUPPORTED, CORRUPT (a digest does not fit), LIMIT, IO, NOMEM; the
  * message names the file and what is wrong. *out is written only on success. */

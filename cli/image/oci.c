@@ -357,8 +357,13 @@ struct status oci_config_decode(struct bytes json, struct arena *a, struct oci_c
 {
     json_t *root;
     TRY(json_load("config", json, &root, msg));
-    struct status s = config_take(root, a, out, msg);
+    const char *copy = arena_text(a, (const char *)json.data, json.size);
+    struct status s = copy != NULL ? config_take(root, a, out, msg)
+                                   : status_fail(msg, STATUS_NOMEM, "out of memory");
     json_decref(root);
+    if (status_is_ok(s)) {
+        out->json = bytes_of(copy, json.size);
+    }
     return s;
 }
 

@@ -63,6 +63,7 @@ struct oci_config {
     size_t entrypoint_count; /* Entrypoint, then Cmd */
     struct digest *diff_ids; /* of each layer's uncompressed archive */
     size_t diff_ids_count;
+    struct bytes json; /* that it was decoded from */
 };
 
 /* Each: INVALID with what is wrong and where, UNSUPPORTED for what is right but not for us (another

@@ -1,9 +1,12 @@
 #include "cli/packages/build.h"
 
 #include "cli/common/child.h"
+#include "cli/common/text_file.h"
+#include "cli/image/layout.h"
 #include "common/child_spawn.h"
 #include "common/cleanup.h"
 #include "common/file.h"
+#include "common/json_buffer.h"
 #include "common/mem.h"
 
 #include <dirent.h>
@@ -51,6 +54,15 @@ void words_add_all(struct build *b, struct words *w, const char *const *words)
     }
 }
 
+bool words_have(const struct words *w, const char *word)
+{
+    size_t i = 0;
+    while (i < w->count && strcmp(w->items[i], word) != 0) {
+        i++;
+    }
+    return i < w->count;
+}
+
 char *words_join(struct build *b, const struct words *w)
 {
     size_t size = 1;
@@ -91,6 +103,27 @@ void build_input(struct build *b, const char *text)
     (void)mem_must(status_is_ok(buffer_append(&b->inputs, text, strlen(text) + 1)) ? b : NULL);
 }
 
+void build_variant(struct build *b, const char *text)
+{
+    (void)mem_must(status_is_ok(buffer_append(&b->variant, text, strlen(text) + 1)) ? b : NULL);
+}
+
+void build_note(struct build *b, const char *text)
+{
+    b->notes = build_text(b, "%swarning: packages.%s: %s\n", b->notes != NULL ? b->notes : "",
+                          b->ecosystem->name, text);
+}
+
+char *build_json_text(struct build *b, const json_t *value)
+{
+    struct buffer json = {0};
+    const struct status s = buffer_append_json(&json, value, JSON_SORT_KEYS | JSON_ENCODE_ANY);
+    (void)mem_must(status_is_ok(s) ? b : NULL);
+    char *text = build_text(b, "%.*s", (int)json.size, (const char *)json.data);
+    buffer_close(&json);
+    return text;
+}
+
 const char *build_python_version(struct build *b, const char *text)
 {
     const size_t minor =
@@ -105,17 +138,23 @@ const char *build_path(struct build *b, const char *path)
     return path[0] == '/' ? path : build_text(b, "%s/%s", b->project->folder, path);
 }
 
-static struct status file_fail(struct build *b, const char *path)
+const char *build_home(struct build *b, const char *path)
+{
+    const char *slash = strrchr(path, '/');
+    return slash == NULL ? "" : build_text(b, "%.*s", (int)(slash + 1 - path), path);
+}
+
+struct status build_file_fail(struct build *b, const char *path)
 {
     return status_fail(b->msg, status_from_errno(errno), "%s: %s", path, strerror(errno));
 }
 
-struct status build_read(struct build *b, const char *path, char **text)
+struct status build_read_raw(struct build *b, const char *path, struct bytes *out)
 {
     struct stat st;
     AUTO_CLOSE int fd = open(build_path(b, path), O_RDONLY | O_NONBLOCK | O_CLOEXEC);
     if (fd < 0 || fstat(fd, &st) != 0) {
-        return file_fail(b, path);
+        return build_file_fail(b, path);
     }
     if (!S_ISREG(st.st_mode) || st.st_size > BUILD_FILE_BYTES_MAX) {
         return status_fail(b->msg, STATUS_INVALID, "%s: is not a regular file of at most %d MiB",
@@ -123,12 +162,48 @@ struct status build_read(struct build *b, const char *path, char **text)
     }
     char *data = mem_must(arena_zalloc(&b->project->arena, (size_t)st.st_size + 1, 1));
     if (file_read(fd, data, (size_t)st.st_size) < 0) {
-        return file_fail(b, path);
+        return build_file_fail(b, path);
     }
-    if (strlen(data) != (size_t)st.st_size) {
-        return status_fail(b->msg, STATUS_INVALID, "%s: is not a text file in UTF-8", path);
+    *out = bytes_of(data, (size_t)st.st_size);
+    return status_ok();
+}
+
+struct status build_read(struct build *b, const char *path, char **text)
+{
+    struct bytes raw = {0};
+    struct buffer decoded = {0};
+    TRY(build_read_raw(b, path, &raw));
+    const struct status s = text_file_decode(raw, &decoded);
+    char *to = mem_must(arena_zalloc(&b->project->arena, decoded.size + 1, 1));
+    for (size_t i = 0, size = 0; i < decoded.size; i++) {
+        if (decoded.data[i] != '\r' || i + 1 == decoded.size || decoded.data[i + 1] != '\n') {
+            to[size++] = (char)decoded.data[i];
+        }
     }
-    *text = strncmp(data, "\xEF\xBB\xBF", 3) == 0 ? data + 3 : data;
+    buffer_close(&decoded);
+    if (!status_is_ok(s)) {
+        return status_fail(b->msg, s.code, "%s: is not a text file in UTF-8 or UTF-16", path);
+    }
+    *text = to;
+    return status_ok();
+}
+
+struct status build_local_note(struct build *b, const char *path, const char **digest)
+{
+    struct stat st;
+    AUTO_CLOSE int fd = open(build_path(b, path), O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+    if (fd < 0 || fstat(fd, &st) != 0) {
+        return status_ok();
+    }
+    b->unstable = b->unstable || !S_ISREG(st.st_mode);
+    if (S_ISREG(st.st_mode)) {
+        struct digest content;
+        uint64_t bytes;
+        char hex[DIGEST_STRING_BYTES];
+        TRY(layout_digest(fd, &content, &bytes, b->msg));
+        digest_format(&content, hex);
+        *digest = build_text(b, "%s", hex);
+    }
     return status_ok();
 }
 
@@ -141,7 +216,12 @@ struct status build_write(struct build *b, const char *path, const char *text)
     const bool written = file_draft_open(&d, AT_FDCWD, to, fresh, 0666) &&
                          (stat(to, &old) != 0 || fchmod(d.fd, old.st_mode & 0777) == 0) &&
                          file_draft_commit(&d, bytes_of(text, strlen(text)), FILE_UNSYNCED);
-    return written ? status_ok() : file_fail(b, path);
+    return written ? status_ok() : build_file_fail(b, path);
+}
+
+static int by_text(const void *a, const void *b)
+{
+    return strcmp(*(const char *const *)a, *(const char *const *)b);
 }
 
 struct words build_list(struct build *b, const char *folder)
@@ -155,6 +235,9 @@ struct words build_list(struct build *b, const char *folder)
     }
     if (dir != NULL) {
         (void)closedir(dir);
+    }
+    if (paths.count > 0) {
+        qsort(paths.items, paths.count, sizeof *paths.items, by_text);
     }
     return paths;
 }
@@ -195,7 +278,7 @@ struct status build_run(struct build *b, const char *tool, const char *folder,
     TRY(child_spawn(argv.items[0], argv.items, &files, &pid, b->msg));
     const int outcome = child_wait(pid);
     if (outcome < 0) {
-        return file_fail(b, tool);
+        return build_file_fail(b, tool);
     }
     return outcome == 0
                ? status_ok()
@@ -211,6 +294,23 @@ char *build_ask(struct build *b, const char *const *argv)
                      : NULL;
     child_close(&c);
     return text;
+}
+
+struct status build_python(struct build *b, const char *program, const char *const *words,
+                           char **out)
+{
+    struct words argv = {0};
+    struct child c = {0};
+    /* Without -I, so that a pip in the user's own directory is found. */
+    WORDS_ADD(b, &argv, "/usr/bin/env", "--chdir=/", "python3", "-E", "-B", "-X", "utf8", "-c",
+              program);
+    words_add_all(b, &argv, words);
+    const struct status s = child_run(&c, argv.items, -1, b->msg);
+    if (status_is_ok(s)) {
+        *out = build_text(b, "%s", (const char *)c.text.data);
+    }
+    child_close(&c);
+    return status_prefix(b->msg, s, "python3");
 }
 
 /* Packages contain files that do not compile, such as templates, so a failure is no error. */

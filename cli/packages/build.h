@@ -1,6 +1,7 @@
 /* One layer being built, and what the builders of all ecosystems share.
  *
- *     ecosystem.inputs -> (the cache has no such layer) -> ecosystem.install -> the tree is packed
+ *     ecosystem.inputs -> (neither cache nor cluster has the layer) -> ecosystem.install -> the
+ *     tree is packed
  *
  * Thread: one, blocking; starts the ecosystems' tools, which write to our standard error. */
 #ifndef CLI_PACKAGES_BUILD_H
@@ -10,6 +11,10 @@
 #include "common/buffer.h"
 #include "common/status.h"
 #include "proto/message.h"
+
+#include <jansson.h>
+
+#define BUILD_CODE_FOLDER "/app" /* in the instance */
 
 enum { BUILD_FILE_BYTES_MAX = 32 << 20 };
 
@@ -31,60 +36,105 @@ struct project {
     const char *conda_python;   /* a program on this machine; NULL without conda */
     const char *conda_lock;
     struct words conda_pip; /* the pip section of the conda environment */
+    struct words installed; /* more directories whose node_modules the npm layer replaces */
+};
+
+/* A lock file of the project's own tool, which only that tool can install. */
+struct native_lock {
+    const char *lock_name; /* relative to the function's directory; NULL: there is none */
+    const char *tool, *advice;
+    const char *project; /* the text of the file that it locks, unless that is among the inputs */
+    bool usable;         /* this machine has the tool */
+    bool required;       /* a lock file of Skep's is no substitute */
 };
 
 struct build {
     struct project *project;
+    const struct ecosystem *ecosystem;
     struct errmsg *msg;
     const char *file;      /* that the manifest names; NULL: it lists packages */
     struct words named;    /* the packages of the manifest's list */
     const char *lock_name; /* relative to the function's directory */
 
     /* Set by ecosystem.inputs. */
-    struct buffer inputs;         /* a change of these bytes makes the lock file stale */
-    bool unstable;                /* the inputs include a directory, so no result can be reused */
+    struct buffer inputs;  /* a change of these bytes makes the lock file stale */
+    struct buffer variant; /* a change of these bytes gives another layer from the same lock */
+    const char *asked;     /* the user's packages without what Skep adds; NULL: the inputs */
+    bool unstable;         /* a package is a directory, so no layer is reused; install may set it */
+    struct native_lock native;
+    const char *objection;        /* why Skep must not resolve the packages itself; or NULL */
     struct words wanted, options; /* what the ecosystem keeps for its install */
-    const char *program;
+    void *own;                    /* the same, in the arena */
+
+    /* Set by lock_file_read. */
+    const char *header, *on_disk; /* of Skep's lock file; on_disk is NULL if there is none */
+    bool foreign;                 /* another tool wrote the lock file, so it is used as it is */
+    const char *outdated;         /* a lock whose versions should stay if they can; or NULL */
 
     /* For ecosystem.install. */
-    const char *lock; /* the lock file's text; NULL: resolve. install sets the new text */
-    const char *work; /* an empty directory */
-    const char *tree; /* work/tree; install creates it, or names an archive here instead */
+    const char *lock;  /* the lock file's text; NULL: resolve. install sets the new text */
+    const char *work;  /* an empty directory */
+    const char *tree;  /* work/tree; install creates it, or names an archive here instead */
+    const char *notes; /* warnings for each deploy of the layer: build_note */
+    bool inferior;     /* another machine may build a better layer, and must not reuse this one */
 };
 
 struct ecosystem {
     const char *name, *tool;
-    bool tool_locks; /* the tool itself keeps the lock file up to date, which has no header */
-    bool keeps_tree; /* a later build runs programs of the tree */
+    bool tool_locks;    /* the tool itself keeps the lock file up to date, which has no header */
+    bool keeps_tree;    /* a later build runs programs of the tree */
+    bool lock_is_whole; /* the lock and the variant determine the layer, without the inputs */
+    bool is_image;      /* the tree is a container image */
     struct status (*inputs)(struct build *b);
     /* Compares the inputs that the lock itself records with the present inputs. May be NULL. */
     bool (*lock_is_stale)(struct build *b, const char *lock);
+    /* Returns what the lock contains although it should not, or NULL. May be NULL. */
+    const char *(*lock_flaw)(struct build *b, const char *lock);
+    /* Whether another function's lock of the same `asked` has what Skep adds. May be NULL. */
+    bool (*lock_serves)(struct build *b, const char *lock);
     struct status (*install)(struct build *b);
     /* Tells later builds of the lock. tree: in the cache. May be NULL. */
     void (*announce)(struct build *b, const char *tree);
 };
 
-extern const struct ecosystem ecosystem_conda, ecosystem_debian, ecosystem_npm, ecosystem_pip;
+extern const struct ecosystem ecosystem_conda, ecosystem_debian, ecosystem_npm, ecosystem_python,
+    ecosystem_registry;
 
 /* Texts and words live in the project's arena. Running out of memory is fatal. */
 __attribute__((format(printf, 2, 3))) char *build_text(struct build *b, const char *format, ...);
 void words_add(struct build *b, struct words *w, const char *word);
 void words_add_all(struct build *b, struct words *w, const char *const *words);
-#define WORDS_ADD(b, w, ...) words_add_all(b, w, (const char *const[]){__VA_ARGS__, NULL})
+#define WORDS(...) ((const char *const[]){__VA_ARGS__, NULL})
+#define WORDS_ADD(b, w, ...) words_add_all(b, w, WORDS(__VA_ARGS__))
+bool words_have(const struct words *w, const char *word);
 /* Each word followed by a newline. */
 char *words_join(struct build *b, const struct words *w);
 /* The lines of a text, trimmed, without comments and empty lines. */
 struct words build_lines(struct build *b, const char *text);
 /* Adds a text to b->inputs. */
 void build_input(struct build *b, const char *text);
+void build_variant(struct build *b, const char *text);
+void build_note(struct build *b, const char *text);
+/* With sorted keys. */
+char *build_json_text(struct build *b, const json_t *value);
 /* MAJOR.MINOR of a text that begins with a version; NULL for any other text. */
 const char *build_python_version(struct build *b, const char *text);
 
 /* A relative path is below the function's directory. NOT_FOUND, LIMIT, IO. */
 const char *build_path(struct build *b, const char *path);
+/* The directory of a path with its slash; empty for a plain name. */
+const char *build_home(struct build *b, const char *path);
+/* The status of errno, with the path. */
+struct status build_file_fail(struct build *b, const char *path);
+/* A NUL follows the bytes. */
+NODISCARD struct status build_read_raw(struct build *b, const char *path, struct bytes *out);
+/* Gives UTF-8 with LF, also of a file with a byte order mark, CRLF or UTF-16. INVALID. */
 NODISCARD struct status build_read(struct build *b, const char *path, char **text);
+/* Notes a package that is a path of this machine. A file gives its digest, and a directory makes
+ * the build unstable. */
+NODISCARD struct status build_local_note(struct build *b, const char *path, const char **digest);
 NODISCARD struct status build_write(struct build *b, const char *path, const char *text);
-/* The paths of a directory's entries; none if it cannot be read. */
+/* The sorted paths of a directory's entries; none if it cannot be read. */
 struct words build_list(struct build *b, const char *folder);
 
 bool build_has_tool(struct build *b, const char *program);
@@ -95,6 +145,9 @@ NODISCARD struct status build_run(struct build *b, const char *tool, const char 
                                   const struct words *command);
 /* Returns the standard output of a program; NULL if it fails. */
 char *build_ask(struct build *b, const char *const *argv);
+/* Runs one of programs.h, and gives its standard output. FAILED with its last words. */
+NODISCARD struct status build_python(struct build *b, const char *program, const char *const *words,
+                                     char **out);
 /* Compiles the Python files of a tree that will be mounted at `target`. */
 void build_bytecode(struct build *b, const char *python, const char *tree, const char *target);
 

@@ -66,11 +66,14 @@ static struct status conda_inputs(struct build *b)
     words_add_all(b, &b->wanted, b->named.items);
     if (b->file != NULL) {
         struct yamldoc *d;
-        TRY(yamldoc_open(&d, build_path(b, b->file), b->msg));
+        char *text;
+        TRY(build_read(b, b->file, &text));
+        TRY(yamldoc_parse(&d, build_path(b, b->file), bytes_of(text, strlen(text)), b->msg));
         const struct status taken = environment_take(b, d);
         yamldoc_close(d);
         TRY(taken);
     }
+    b->asked = build_text(b, "%s%s", words_join(b, &b->options), words_join(b, &b->wanted));
     const size_t python_at = b->wanted.count;
     if (package_set_adds_python(p->spec, SET_CONDA)) {
         words_add(b, &b->wanted, "python>=3.11"); /* Existing lock files have it in their inputs. */
@@ -112,6 +115,23 @@ static bool conda_lock_is_stale(struct build *b, const char *lock)
     const char *line = target_line(b);
     const size_t compared = getenv(CUDA_VARIABLE) != NULL ? strlen(line) : strcspn(line, "=");
     return has_target(lock) && strncmp(lock, line, compared) != 0;
+}
+
+static const char *locked_python(struct build *b, const char *lock)
+{
+    static const char mark[] = "/python-3.";
+    const char *found = strstr(lock, mark);
+    return found != NULL ? build_python_version(b, found + strlen(mark) - strlen("3.")) : NULL;
+}
+
+/* The runner needs Python 3.10. */
+static bool conda_lock_serves(struct build *b, const char *lock)
+{
+    const char *python = locked_python(b, lock);
+    return !conda_lock_is_stale(b, lock) &&
+           (!words_have(&b->wanted, "pip") || strstr(lock, "/pip-") != NULL) &&
+           (!package_set_adds_python(b->project->spec, SET_CONDA) ||
+            (python != NULL && strlen(python) == strlen("3.10")));
 }
 
 /* A lock lists URLs that end in NAME-VERSION-BUILD. */
@@ -202,14 +222,13 @@ static struct status conda_install(struct build *b)
 
 static void conda_announce(struct build *b, const char *tree)
 {
-    static const char mark[] = "/python-3.";
-    const char *found = strstr(b->lock, mark);
+    const char *python = locked_python(b, b->lock);
     b->project->conda_lock = b->lock;
     if (b->project->conda_gpu && !has_target(b->lock)) {
         cpu_builds_warn(b);
     }
-    if (found != NULL) {
-        b->project->python_version = build_python_version(b, found + strlen(mark) - strlen("3."));
+    if (python != NULL) {
+        b->project->python_version = python;
         b->project->conda_python = build_text(b, "%s/bin/python3", tree);
     }
 }
@@ -217,6 +236,8 @@ static void conda_announce(struct build *b, const char *tree)
 const struct ecosystem ecosystem_conda = {.name = "conda",
                                           .tool = "micromamba",
                                           .keeps_tree = true,
+                                          .lock_is_whole = true,
+                                          .lock_serves = conda_lock_serves,
                                           .inputs = conda_inputs,
                                           .lock_is_stale = conda_lock_is_stale,
                                           .install = conda_install,

@@ -46,13 +46,20 @@ static struct status debian_inputs(struct build *b)
         TRY(build_read(b, b->file, &text));
         words_add_all(b, &b->wanted, build_lines(b, text).items);
     }
+    b->asked = words_join(b, &b->wanted);
     WORDS_ADD(b, &b->wanted, "ca-certificates", "netbase", "tzdata");
     if (package_set_adds_python(b->project->spec, SET_DEBIAN)) {
         words_add(b, &b->wanted, "python3");
     }
     build_input(b, own_suite(b) != NULL ? own_suite(b) : SUITE_DEFAULT);
     build_input(b, words_join(b, &b->wanted));
+    build_variant(b, own_suite(b) != NULL ? own_suite(b) : SUITE_DEFAULT);
     return status_ok();
+}
+
+static bool debian_lock_serves(struct build *b, const char *lock)
+{
+    return !words_have(&b->wanted, "python3") || strstr(lock, "\npython3=") != NULL;
 }
 
 /* Debian's own archives among this machine's sources. Without any, mmdebstrap takes its default. */
@@ -184,6 +191,8 @@ static void debian_announce(struct build *b, const char *tree)
 
 const struct ecosystem ecosystem_debian = {.name = "debian",
                                            .tool = "mmdebstrap",
+                                           .lock_is_whole = true,
+                                           .lock_serves = debian_lock_serves,
                                            .inputs = debian_inputs,
                                            .install = debian_install,
                                            .announce = debian_announce};

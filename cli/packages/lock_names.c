@@ -7,10 +7,11 @@
 const struct text *package_set_list(const struct function_spec *s, enum package_set set,
                                     size_t *count)
 {
-    const size_t counts[] = {s->packages_debian_count, s->packages_conda_count,
-                             s->packages_python_count, s->packages_npm_count};
-    const struct text *const lists[] = {s->packages_debian, s->packages_conda, s->packages_python,
-                                        s->packages_npm};
+    const size_t counts[] = {s->image_source_count, s->packages_debian_count,
+                             s->packages_conda_count, s->packages_python_count,
+                             s->packages_npm_count};
+    const struct text *const lists[] = {s->image_source, s->packages_debian, s->packages_conda,
+                                        s->packages_python, s->packages_npm};
     *count = counts[set];
     return lists[set];
 }
@@ -38,7 +39,8 @@ bool package_set_equals(const struct function_spec *x, const struct function_spe
     }
     if (set == SET_PIP) {
         return same && strcmp(x->image, y->image) == 0 && strcmp(x->python, y->python) == 0 &&
-               package_set_equals(x, y, SET_DEBIAN) && package_set_equals(x, y, SET_CONDA);
+               package_set_equals(x, y, SET_IMAGE) && package_set_equals(x, y, SET_DEBIAN) &&
+               package_set_equals(x, y, SET_CONDA);
     }
     if (!same || count == 0) {
         return same;
@@ -72,8 +74,8 @@ static int folder_size(const char *path)
 
 static const char *usual_name(struct build *b, const char *file, enum package_set set)
 {
-    static const char *const of_lists[] = {"debian.lock", "environment.lock", "requirements.lock",
-                                           "npm.lock"};
+    static const char *const of_lists[] = {"image.lock", "debian.lock", "environment.lock",
+                                           "requirements.lock", "npm.lock"};
     if (file == NULL) {
         return of_lists[set];
     }

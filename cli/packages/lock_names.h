@@ -13,8 +13,9 @@
 #include "cli/packages/build.h"
 #include "common/manifest/load.h"
 
-/* In the order of their builds: Debian and conda decide which Python pip installs for. */
-enum package_set { SET_DEBIAN, SET_CONDA, SET_PIP, SET_NPM, PACKAGE_SETS };
+/* In the order of their builds: the image, Debian and conda decide which Python pip installs
+ * for. */
+enum package_set { SET_IMAGE, SET_DEBIAN, SET_CONDA, SET_PIP, SET_NPM, PACKAGE_SETS };
 
 /* The manifest's entries of a set. */
 const struct text *package_set_list(const struct function_spec *spec, enum package_set set,

@@ -1,6 +1,7 @@
 #include "cli/packages/packages.h"
 
 #include "cli/packages/layer_cache.h"
+#include "cli/packages/lock_file.h"
 #include "cli/packages/lock_names.h"
 #include "common/function/image_ref.h"
 #include "common/manifest/packages.h"
@@ -12,124 +13,136 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#define LOCK_TITLE "# Written by skep deploy. Delete this file to resolve the packages again.\n"
-
-struct job {
-    const struct ecosystem *ecosystem;
-    const struct text *list;
-    size_t count;
-    struct build build;
-    const char *header;  /* of the lock file for the present inputs */
-    const char *on_disk; /* the lock file; NULL: there is none */
-    bool foreign;        /* another tool wrote the lock file, so it is used as it is */
-};
-
-/* ---- Lock files ---- */
-
-static struct status lock_read(struct job *j)
-{
-    struct build *b = &j->build;
-    struct digest digest;
-    char hex[DIGEST_STRING_BYTES], *text = NULL;
-    TRY(digest_of(&(struct bytes){b->inputs.data, b->inputs.size}, 1, &digest));
-    digest_format(&digest, hex);
-    j->header = j->ecosystem->tool_locks ? "" : build_text(b, LOCK_TITLE "# inputs: %s\n", hex);
-    const struct status read = build_read(b, b->lock_name, &text);
-    TRY(read.code == STATUS_NOT_FOUND ? status_ok() : read);
-    j->on_disk = text;
-    if (text != NULL && strncmp(text, j->header, strlen(j->header)) == 0) {
-        const bool trusted = !b->unstable || b->project->locked || j->ecosystem->tool_locks;
-        const char *lock = text + strlen(j->header);
-        const bool stale =
-            j->ecosystem->lock_is_stale != NULL && j->ecosystem->lock_is_stale(b, lock);
-        b->lock = trusted && !stale ? lock : NULL;
-    } else if (text != NULL && strstr(text, "Written by skep deploy") == NULL) {
-        j->foreign = true;
-        b->lock = text;
-        (void)fprintf(stderr, "packages.%s: skep did not write %s, and installs it as it is\n",
-                      j->ecosystem->name, b->lock_name);
-    }
-    return b->lock != NULL || !b->project->locked
-               ? status_ok()
-               : status_fail(b->msg, STATUS_FAILED, "%s is %s; deploy without --locked to write it",
-                             b->lock_name, text == NULL ? "missing" : "out of date");
-}
-
-/* A read-only directory can still be deployed. Returns whether the file changed. */
-static bool lock_write(struct job *j)
-{
-    struct build *b = &j->build;
-    const char *text = build_text(b, "%s%s", j->header, b->lock);
-    if (j->foreign || (j->on_disk != NULL && strcmp(text, j->on_disk) == 0)) {
-        return false;
-    }
-    if (!status_is_ok(build_write(b, b->lock_name, text))) {
-        (void)fprintf(stderr, "warning: cannot write %s\n", b->msg->text);
-        return false;
-    }
-    (void)fprintf(stderr, "packages.%s: wrote %s\n", j->ecosystem->name, b->lock_name);
-    return true;
-}
-
 /* ---- One layer ---- */
 
 /* The tools create files by the umask, and the cell's user must be able to read them. */
-static struct status install(struct job *j, const char **entry)
+static struct status install(struct build *b, const char *tool, bool replace, const char **entry)
 {
-    struct build *b = &j->build;
-    (void)fprintf(stderr, "packages.%s: %s with %s\n", j->ecosystem->name,
+    const char *kind = b->ecosystem->name;
+    if (b->native.lock_name != NULL && !b->native.usable) {
+        return status_fail(b->msg, STATUS_UNSUPPORTED, "cannot install %s; %s", b->lock_name,
+                           b->native.advice);
+    }
+    TRY(layer_cache_begin(b));
+    (void)fprintf(stderr, "packages.%s: %s with %s\n", kind,
                   b->lock != NULL ? build_text(b, "installing %s", b->lock_name) : "resolving",
-                  j->ecosystem->tool);
+                  tool);
+    b->notes = NULL;
+    b->inferior = false;
     const mode_t before = umask(022);
-    const struct status installed = j->ecosystem->install(b);
+    struct status s = b->ecosystem->install(b);
     (void)umask(before);
-    TRY(installed);
-    (void)fprintf(stderr, "packages.%s: packing the layer\n", j->ecosystem->name);
-    TRY(layer_cache_entry(b, j->ecosystem->name, entry));
-    return layer_cache_put(b, *entry, j->ecosystem->keeps_tree);
+    if (status_is_ok(s)) {
+        (void)fprintf(stderr, "packages.%s: packing the layer\n", kind);
+        s = layer_cache_entry(b, entry);
+    }
+    s = status_is_ok(s) ? layer_cache_put(b, *entry, replace || b->unstable) : s;
+    layer_cache_end(b);
+    return s;
 }
 
-static struct status layer_get(struct job *j, bool plan, struct deployment_layer *layer)
+/* Takes the lock of an earlier function that has asked for the same packages. */
+static void lock_borrow(const struct deployment *d, struct build *b, const char *asked)
 {
-    struct build *b = &j->build;
-    const char *entry = NULL;
-    b->file = packages_file(j->list, j->count);
-    for (size_t i = 0; b->file == NULL && i < j->count; i++) {
-        words_add(b, &b->named, j->list[i].text);
-    }
-    TRY(j->ecosystem->inputs(b));
-    TRY(lock_read(j));
-    *layer = (struct deployment_layer){.kind = j->ecosystem->name,
-                                       .tool = j->ecosystem->tool,
-                                       .lock_name = b->lock_name,
-                                       .locked = b->lock != NULL};
-    TRY(b->lock != NULL ? layer_cache_entry(b, layer->kind, &entry) : status_ok());
-    if ((entry == NULL || b->unstable || !layer_cache_find(b, entry, layer)) && !plan) {
-        TRY(layer_cache_begin(b));
-        const struct status built = install(j, &entry);
-        layer_cache_end(b);
-        TRY(built);
-        if (!layer_cache_find(b, entry, layer)) {
-            return status_fail(b->msg, STATUS_IO, "%s was removed during the build", entry);
+    for (const struct deployment_function *f = d->functions; f < d->functions + d->at; f++) {
+        for (const struct deployment_layer *l = f->layers; l < f->layers + f->layers_count; l++) {
+            if (b->lock == NULL && l->lock != NULL && strcmp(l->kind, b->ecosystem->name) == 0 &&
+                strcmp(l->asked, asked) == 0 &&
+                (b->ecosystem->lock_serves == NULL || b->ecosystem->lock_serves(b, l->lock))) {
+                b->lock = l->lock;
+            }
         }
     }
-    if (b->lock != NULL && j->ecosystem->announce != NULL) {
-        j->ecosystem->announce(b, build_text(b, "%s/tree", entry));
+}
+
+static bool stored_find(const struct deployment *d, struct build *b, struct deployment_layer *layer)
+{
+    struct digest key;
+    struct name space;
+    char hex[DIGEST_STRING_BYTES];
+    if (client_leader_reads(d->client) < BUILD_KEYS_VERSION ||
+        !status_is_ok(layer_cache_key(b, &key))) {
+        return false;
+    }
+    digest_format(&key, hex);
+    qname_namespace(d->spec.name, &space);
+    const char *name = build_text(b, "%s/" LAYER_NAME_PREFIX "%s" BUILD_KEY_MARK "%s", space.text,
+                                  layer->kind, hex);
+    struct arena a = {0};
+    const struct record *row = deployment_image_find(d, name, &a);
+    layer->stored = row != NULL &&
+                    status_is_ok(digest_parse(record_value(row, "digest"), &layer->digest, NULL));
+    arena_close(&a);
+    return layer->stored;
+}
+
+/* Looks in this machine's cache, and then in the namespace. The digest stays zero otherwise. */
+static struct status layer_find(const struct deployment *d, struct build *b,
+                                struct deployment_layer *layer)
+{
+    const char *entry;
+    b->file = packages_file(&(struct text){.text = b->named.items != NULL ? b->named.items[0] : ""},
+                            b->named.count);
+    b->named = b->file != NULL ? (struct words){0} : b->named;
+    TRY(b->ecosystem->inputs(b));
+    TRY(lock_file_read(b));
+    *layer = (struct deployment_layer){.kind = b->ecosystem->name,
+                                       .tool = b->native.lock_name != NULL ? b->native.tool
+                                                                           : b->ecosystem->tool,
+                                       .lock_name = b->lock_name,
+                                       .asked = b->asked != NULL ? b->asked : b->header,
+                                       .locked = b->lock != NULL};
+    if (b->on_disk == NULL && layer->asked[0] != '\0') {
+        lock_borrow(d, b, layer->asked);
+    }
+    if (b->lock != NULL && !b->unstable && d->cli->options.rebuild == 0) {
+        TRY(layer_cache_entry(b, &entry));
+        (void)(layer_cache_find(b, entry, layer) || stored_find(d, b, layer));
     }
     return status_ok();
+}
+
+static struct status layer_build(const struct deployment *d, struct build *b,
+                                 struct deployment_layer *layer)
+{
+    const char *entry = "";
+    TRY(install(b, layer->tool, d->cli->options.rebuild != 0, &entry));
+    layer->built = true;
+    layer->stored = false;
+    return layer_cache_find(b, entry, layer)
+               ? status_ok()
+               : status_fail(b->msg, STATUS_IO, "%s was removed during the build", entry);
+}
+
+static void layer_announce(struct build *b, const struct deployment_layer *layer)
+{
+    if (b->lock != NULL && b->ecosystem->announce != NULL) {
+        b->ecosystem->announce(
+            b, build_text(b, "%s/tree", layer->folder != NULL ? layer->folder : ""));
+    }
 }
 
 /* ---- All layers ---- */
 
 /* The official Python images name their version. */
-static void image_python_find(const struct deployment *d, struct build *b)
+static void image_python_find(const struct deployment *d, struct build *b,
+                              const struct deployment_layer *layer)
 {
     static const char mark[] = "PYTHON_VERSION=";
+    struct oci_config config = {.env_count = 0};
     struct arena a = {0};
-    const struct record *image = deployment_image_find(d, d->spec.image, &a);
-    const char *found = image != NULL ? strstr(record_value(image, "env"), mark) : NULL;
-    b->project->python_version =
-        found != NULL ? build_python_version(b, found + strlen(mark)) : NULL;
+    char pin[IMAGE_REF_BYTES];
+    image_ref_format(PACKAGES_REGISTRY_IMAGE, &layer->digest, pin);
+    if (layer->folder == NULL || !status_is_ok(deployment_layer_config(layer, &a, &config, NULL))) {
+        const struct record *image =
+            deployment_image_find(d, layer->stored ? pin : d->spec.image, &a);
+        config.env[config.env_count++] = image != NULL ? record_value(image, "env") : "";
+    }
+    for (size_t i = 0; i < config.env_count && b->project->python_version == NULL; i++) {
+        const char *found = strstr(config.env[i], mark);
+        b->project->python_version =
+            found != NULL ? build_python_version(b, found + strlen(mark)) : NULL;
+    }
     arena_close(&a);
 }
 
@@ -147,6 +160,8 @@ static void layer_add(struct deployment *d, struct deployment_layer layer)
     layer.pin = text_keep(d, pin);
     layer.folder = text_keep(d, layer.folder);
     layer.lock_name = text_keep(d, layer.lock_name);
+    layer.asked = text_keep(d, layer.asked);
+    layer.lock = text_keep(d, layer.lock);
     d->layers[d->layers_count++] = layer;
     if (layer_kind_find(layer.kind) == LAYER_KINDS) {
         d->spec.image = layer.pin;
@@ -156,12 +171,27 @@ static void layer_add(struct deployment *d, struct deployment_layer layer)
     }
 }
 
+static bool scripts_equal(const struct function_spec *x, const struct function_spec *y)
+{
+    bool same = x->packages_scripts_count == y->packages_scripts_count;
+    for (size_t i = 0; i < x->packages_scripts_count && same; i++) {
+        same = strcmp(x->packages_scripts[i].text, y->packages_scripts[i].text) == 0;
+    }
+    return same;
+}
+
 /* Takes the layers of an earlier function with the same packages. False: there is none. */
 static bool layers_share(struct deployment *d)
 {
     const struct function_spec *specs = d->manifest.specs, *own = &specs[d->functions[d->at].place];
+    struct name space, other;
+    qname_namespace(own->name, &space);
     for (const struct deployment_function *f = d->functions; f < d->functions + d->at; f++) {
-        bool same = true;
+        bool same = scripts_equal(&specs[f->place], own);
+        qname_namespace(f->spec.name, &other);
+        for (size_t i = 0; i < f->layers_count; i++) {
+            same = same && (!f->layers[i].stored || strcmp(space.text, other.text) == 0);
+        }
         for (enum package_set set = 0; set < PACKAGE_SETS; set++) {
             same = same && package_set_equals(&specs[f->place], own, set);
         }
@@ -187,41 +217,89 @@ static bool conda_serves_gpu(const struct deployment *d)
     return false;
 }
 
+/* The builds and layers of one function, by enum package_set. */
+struct sets {
+    struct build builds[PACKAGE_SETS]; /* without an ecosystem: the function has no such set */
+    struct deployment_layer layers[PACKAGE_SETS];
+};
+
+static struct status set_get(const struct deployment *d, struct sets *all, enum package_set set)
+{
+    struct build *b = &all->builds[set], *conda = &all->builds[SET_CONDA];
+    struct deployment_layer *layer = &all->layers[set];
+    TRY(layer_find(d, b, layer));
+    if (digest_is_zero(&layer->digest) && d->cli->options.plan == 0) {
+        if (set == SET_PIP && b->project->conda_python != NULL && all->layers[SET_CONDA].stored) {
+            /* pip runs on the environment's Python. The function keeps the namespace's layer. */
+            struct deployment_layer local = all->layers[SET_CONDA];
+            TRY(layer_build(d, conda, &local));
+            layer_announce(conda, &local);
+        }
+        TRY(layer_build(d, b, layer));
+    }
+    (void)fputs(b->notes != NULL ? b->notes : "", stderr);
+    layer_announce(b, layer);
+    if (set == SET_IMAGE) {
+        image_python_find(d, b, layer);
+    }
+    layer->lock = b->foreign || b->unstable ? NULL : b->lock;
+    return b->lock != NULL && !b->unstable && !b->inferior ? layer_cache_key(b, &layer->key)
+                                                           : status_ok();
+}
+
+static struct status sets_get(struct deployment *d, struct project *p, struct sets *all,
+                              struct errmsg *msg)
+{
+    static const struct ecosystem *const ecosystems[PACKAGE_SETS] = {
+        [SET_IMAGE] = &ecosystem_registry,
+        [SET_DEBIAN] = &ecosystem_debian,
+        [SET_CONDA] = &ecosystem_conda,
+        [SET_PIP] = &ecosystem_python,
+        [SET_NPM] = &ecosystem_npm};
+    if (d->spec.image[0] != '\0' && d->spec.image_source_count == 0) {
+        image_python_find(d, &(struct build){.project = p}, &(struct deployment_layer){0});
+    }
+    for (enum package_set set = 0; set < PACKAGE_SETS; set++) {
+        size_t count;
+        const struct text *list = package_set_list(&d->spec, set, &count);
+        if (count == 0 && (set != SET_PIP || p->conda_pip.count == 0)) {
+            continue;
+        }
+        struct build *b = &all->builds[set];
+        *b = (struct build){.project = p, .ecosystem = ecosystems[set], .msg = msg};
+        b->lock_name = lock_name_of(b, &d->manifest, d->functions[d->at].place, set);
+        for (size_t i = 0; i < count; i++) {
+            words_add(b, &b->named, list[i].text);
+        }
+        const struct status got = set_get(d, all, set);
+        TRY(set == SET_IMAGE ? status_prefix(msg, got, "image")
+                             : status_prefix(msg, got, "packages.%s", b->ecosystem->name));
+        layer_add(d, all->layers[set]);
+    }
+    return status_ok();
+}
+
 static struct status all_build(struct deployment *d, struct project *p, struct errmsg *msg)
 {
-    const struct function_spec *s = &d->spec;
-    struct job jobs[PACKAGE_SETS] = {[SET_DEBIAN] = {.ecosystem = &ecosystem_debian},
-                                     [SET_CONDA] = {.ecosystem = &ecosystem_conda},
-                                     [SET_PIP] = {.ecosystem = &ecosystem_pip},
-                                     [SET_NPM] = {.ecosystem = &ecosystem_npm}};
-    _Static_assert((int)PACKAGE_SETS == (int)DEPLOYMENT_LAYERS_MAX, "each set is a layer");
-    const bool plan = d->cli->options.plan != 0;
-    bool written = false;
-    if (s->image[0] != '\0') {
-        image_python_find(d, &(struct build){.project = p});
-    }
+    _Static_assert(PACKAGE_SETS - 1 == DEPLOYMENT_LAYERS_MAX, "a function has one root image");
+    struct sets all = {.builds = {{0}}};
     d->spec.layers = mem_must(arena_zalloc(&d->arena, LAYER_KINDS, sizeof *d->spec.layers));
     if (layers_share(d)) {
         return status_ok();
     }
-    for (struct job *j = jobs; j < jobs + DEPLOYMENT_LAYERS_MAX; j++) {
-        struct deployment_layer layer = {0};
-        const enum package_set set = (enum package_set)(j - jobs);
-        j->list = package_set_list(s, set, &j->count);
-        if (j->count == 0 && (j->ecosystem != &ecosystem_pip || p->conda_pip.count == 0)) {
-            continue;
-        }
-        j->build = (struct build){.project = p, .msg = msg};
-        j->build.lock_name = lock_name_of(&j->build, &d->manifest, d->functions[d->at].place, set);
-        const struct status got = layer_get(j, plan, &layer);
-        buffer_close(&j->build.inputs);
-        TRY(status_prefix(msg, got, "packages.%s", j->ecosystem->name));
-        layer_add(d, layer);
+    const struct status s = sets_get(d, p, &all, msg);
+    bool changed = p->installed.count > 0;
+    for (struct build *b = all.builds; b < all.builds + PACKAGE_SETS; b++) {
+        const bool writes = status_is_ok(s) && d->cli->options.plan == 0 && b->lock != NULL;
+        changed = (writes && lock_file_write(b)) || changed;
+        buffer_close(&b->inputs);
+        buffer_close(&b->variant);
     }
-    for (struct job *j = jobs; j < jobs + DEPLOYMENT_LAYERS_MAX && !plan; j++) {
-        written = (j->build.lock != NULL && lock_write(j)) || written;
+    TRY(s);
+    for (size_t i = 0; i < p->installed.count; i++) {
+        TRY(deployment_modules_omit(d, p->installed.items[i], strlen(p->installed.items[i])));
     }
-    return written ? deployment_pack(d, msg) : status_ok();
+    return changed ? deployment_pack(d, msg) : status_ok();
 }
 
 bool packages_build(struct deployment *d, int *code)

@@ -6,8 +6,9 @@
 
 #include "cli/deploy/deployment.h"
 
-/* After deployment_connect, for each function in turn. Takes each layer from the cache or builds
- * it, adds the layers to the deployment, and writes the lock files once all layers are there. With
+/* After deployment_connect, for each function in turn. Takes each layer from the cache or the
+ * namespace, or builds it, adds the layers to the deployment, and writes the lock files once all
+ * layers are there. With
  * --plan nothing is built or written, and a layer that is not cached has no digest. On failure it
  * has printed the reason and set *code. */
 bool packages_build(struct deployment *d, int *code);

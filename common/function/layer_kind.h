@@ -15,6 +15,10 @@
 
 enum { LAYERS_VERSION = 8 }; /* of the cluster: layers, and images of a namespace */
 
+/* A query for NAMESPACE/NAME, this mark and a digest finds a layer by image_spec.build_keys. */
+#define BUILD_KEY_MARK "@key:"
+enum { BUILD_KEYS_VERSION = 17, BUILD_KEYS_MAX = 8 };
+
 /* In the order of their programs on PATH. */
 enum layer_kind { LAYER_PYTHON, LAYER_NPM, LAYER_CONDA, LAYER_KINDS };
 

@@ -277,28 +277,31 @@ static int entry_compare(const void *a, const void *b)
     return strcmp(((const struct package_entry *)a)->path, ((const struct package_entry *)b)->path);
 }
 
-static struct status walk_top(struct walk *w, const char *folder, struct errmsg *msg)
+static struct status walk_top(struct walk *w, const char *folder, struct bytes rules,
+                              struct errmsg *msg)
 {
     char path[PACKAGE_PATH_BYTES_MAX + 1] = "";
     if (w->without != NULL && fstatat(w->list.root, w->without, &w->left_out, 0) != 0) {
         w->without = NULL; /* There is none to leave out. */
     }
     TRY(ignore_open(&w->ignored, msg));
+    TRY(rules.size > 0 ? ignore_parse(&w->ignored, "", rules, msg) : status_ok());
     int fd = fcntl(w->list.root, F_DUPFD_CLOEXEC, 0);
     return fd >= 0 ? walk_folder(w, fd, path, 0, msg) : package_fail_errno(msg, folder, errno);
 }
 
-struct status package_list_open(struct package_list *out, const char *folder, const char *without,
-                                struct errmsg *msg)
+struct status package_list_open(struct package_list *out, const char *folder,
+                                const struct package_omissions *without, struct errmsg *msg)
 {
-    struct walk w = {.without = without};
+    struct walk w = {.without = without != NULL ? without->file : NULL};
     w.list.root = realpath(folder, w.list.path) != NULL
                       ? open(w.list.path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
                       : -1;
     if (w.list.root < 0) {
         return package_fail_errno(msg, folder, errno);
     }
-    struct status s = walk_top(&w, folder, msg);
+    struct status s =
+        walk_top(&w, folder, without != NULL ? without->rules : bytes_of(NULL, 0), msg);
     w.list.warnings = w.ignored.warnings;
     w.ignored.warnings = (struct buffer){0};
     ignore_close(&w.ignored);

@@ -32,12 +32,18 @@ struct package_list {
     struct buffer warnings; /* see struct ignore */
 };
 
-/* Lists the directory. without: NULL, or a name in it that is left out together with every other
- * name of the same file. INVALID for what cannot be uploaded (outward links, devices, sockets,
- * fifos, names that are not printable UTF-8), LIMIT, NOT_FOUND, DENIED, IO, NOMEM; the message
- * names the path. *out is written only on success. */
+struct package_omissions {
+    /* NULL, or a name that is left out with every other name of the same file */
+    const char *file;
+    struct bytes rules; /* as in .skepignore, whose own rules come later */
+};
+
+/* Lists the directory. without may be NULL. INVALID for what cannot be uploaded (outward links,
+ * devices, sockets, fifos, names that are not printable UTF-8), LIMIT, NOT_FOUND, DENIED, IO,
+ * NOMEM; the message names the path. *out is written only on success. */
 NODISCARD struct status package_list_open(struct package_list *out, const char *folder,
-                                          const char *without, struct errmsg *msg);
+                                          const struct package_omissions *without,
+                                          struct errmsg *msg);
 /* Safe on zeros and twice. */
 void package_list_close(struct package_list *list);
 

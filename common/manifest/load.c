@@ -376,6 +376,20 @@ struct status manifest_move(struct function_spec *spec, const char *space, struc
 
 /* ---- The file ---- */
 
+/* The deploy copies an image of a registry into the namespace, and pins it like a layer. */
+static struct status image_resolve(const struct loader *l, struct function_spec *spec)
+{
+    if (!registry_reference_is(spec->image)) {
+        return status_ok();
+    }
+    TRY(yamldoc_blame(l->doc, "image", registry_reference_check(spec->image, l->msg), l->msg));
+    spec->image_source = arena_zalloc(l->arena, 1, sizeof *spec->image_source);
+    TRY(status_of(spec->image_source == NULL ? STATUS_NOMEM : STATUS_OK));
+    spec->image_source[spec->image_source_count++].text = spec->image;
+    spec->image = PACKAGES_REGISTRY_IMAGE;
+    return status_ok();
+}
+
 static struct status spec_load(const struct loader *l, struct manifest_functions *m, size_t place)
 {
     struct function_spec *spec = &m->specs[place];
@@ -387,6 +401,7 @@ static struct status spec_load(const struct loader *l, struct manifest_functions
     TRY(yamlkeys_need_value(l->doc, l->doc->root, "data_class", l->msg));
     TRY(yamlkeys_need_value(l->doc, l->doc->root, "isolation", l->msg));
     TRY(record_load(l, manifest_keys, l->doc->root, spec));
+    TRY(image_resolve(l, spec));
     TRY(runtime_resolve(l, spec));
     TRY(idle_resolve(l, spec));
     sections_resolve(l, spec);

@@ -15,7 +15,44 @@ const char *packages_file(const struct text *list, size_t count)
 bool packages_are_named(const struct function_spec *s)
 {
     return s->packages_python_count > 0 || s->packages_conda_count > 0 ||
-           s->packages_debian_count > 0 || s->packages_npm_count > 0;
+           s->packages_npm_count > 0 || packages_make_image(s);
+}
+
+bool packages_make_image(const struct function_spec *s)
+{
+    return s->packages_debian_count > 0 || s->image_source_count > 0;
+}
+
+bool registry_reference_is(const char *text)
+{
+    return strncmp(text, REGISTRY_SCHEME, strlen(REGISTRY_SCHEME)) == 0;
+}
+
+#define ALPHANUMERICS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
+
+/* The error does not quote the text, which may hold a password. */
+struct status registry_reference_check(const char *text, struct errmsg *msg)
+{
+    static const char pin[] = "@sha256:";
+    const char *name = registry_reference_is(text) ? text + strlen(REGISTRY_SCHEME) : "";
+    const char *end = name + strspn(name, ALPHANUMERICS "._-:/");
+    struct digest digest;
+    const bool pinned = strncmp(end, pin, strlen(pin)) == 0 &&
+                        status_is_ok(digest_parse(end + strlen(pin), &digest, NULL));
+    return strspn(name, ALPHANUMERICS) > 0 && (*end == '\0' || pinned) &&
+                   strlen(text) <= PACKAGES_TEXT_BYTES_MAX
+               ? status_ok()
+               : status_fail(msg, STATUS_INVALID,
+                             "is not " REGISTRY_SCHEME "[HOST/]NAME[:TAG][@sha256:DIGEST]; for a "
+                             "private registry, run skopeo login");
+}
+
+struct status packages_script_check(const char *text, struct errmsg *msg)
+{
+    const char *name = text + (text[0] == '@');
+    return strspn(name, ALPHANUMERICS) > 0 && name[strspn(name, ALPHANUMERICS "._-/")] == '\0'
+               ? status_ok()
+               : status_fail(msg, STATUS_INVALID, "is not the name of an npm package");
 }
 
 /* An entry becomes an argument of a tool, or a line of its input. */
@@ -52,6 +89,9 @@ struct status packages_built_check(const struct function_spec *s, struct errmsg 
     size_t lacking[LAYER_KINDS] = {[LAYER_PYTHON] = s->packages_python_count,
                                    [LAYER_NPM] = s->packages_npm_count,
                                    [LAYER_CONDA] = s->packages_conda_count};
+    if (s->image_source_count > 0 && strchr(s->image, '@') == NULL) {
+        return status_fail(msg, STATUS_INVALID, "image: was not copied; deploy with skep deploy");
+    }
     const char *key = s->packages_debian_count > 0 && !layer_name_is(s->image) ? "debian" : NULL;
     for (enum layer_kind kind = 0; kind < LAYER_KINDS; kind++) {
         for (size_t i = 0; i < s->layers_count; i++) {

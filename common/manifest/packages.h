@@ -11,14 +11,21 @@
 /* A key that names a file is stored as a list with the single entry "-r FILE". */
 #define PACKAGES_FILE_MARK "-r "
 #define PACKAGES_DEBIAN_IMAGE LAYER_NAME_PREFIX "debian"
+#define PACKAGES_REGISTRY_IMAGE LAYER_NAME_PREFIX "image"
+#define REGISTRY_SCHEME "docker://"
 
 enum { PACKAGES_MAX = 256, PACKAGES_TEXT_BYTES_MAX = 511 };
 
 /* The file that the list stands for; NULL: it lists the packages themselves. */
 const char *packages_file(const struct text *list, size_t count);
 bool packages_are_named(const struct function_spec *spec);
+/* Whether the deploy builds the function's root image. */
+bool packages_make_image(const struct function_spec *spec);
+bool registry_reference_is(const char *text);
 
 /* Checks of the key table. INVALID. */
+NODISCARD struct status registry_reference_check(const char *text, struct errmsg *msg);
+NODISCARD struct status packages_script_check(const char *text, struct errmsg *msg);
 NODISCARD struct status packages_entry_check(const char *text, struct errmsg *msg);
 NODISCARD struct status packages_layer_check(const char *kind, const char *image,
                                              struct errmsg *msg);

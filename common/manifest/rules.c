@@ -382,7 +382,11 @@ static struct status new_rules(const struct manifest_checker *c, const struct fu
     if (s->rate_burst != 0 && spec_rate_nano(s) == 0) {
         return REFUSE(c, "limits.burst", "requires limits.rate");
     }
-    if (s->packages_debian_count > 0 && !is(s->image, "") && !layer_name_is(s->image)) {
+    if (s->packages_scripts_count > 0 && s->packages_npm_count == 0) {
+        return REFUSE(c, "packages.scripts", "needs packages.npm");
+    }
+    if (s->packages_debian_count > 0 &&
+        (s->image_source_count > 0 || (!is(s->image, "") && !layer_name_is(s->image)))) {
         return REFUSE(c, "packages.debian",
                       "cannot be combined with image: the Debian packages become the image");
     }

@@ -74,6 +74,10 @@ struct status image_spec_check(const struct image_spec *s, struct errmsg *msg)
         return status_fail(msg, STATUS_INVALID, "name: holds a digest");
     }
     TRY(forms_check(s, msg));
+    const size_t keys_max = image_is_owned(s) && layer_name_is(s->name) ? BUILD_KEYS_MAX : 0;
+    if (s->build_keys.size % DIGEST_BYTES != 0 || s->build_keys.size > keys_max * DIGEST_BYTES) {
+        return status_fail(msg, STATUS_INVALID, "build_keys: is not at most %zu digests", keys_max);
+    }
     const struct text workdir = {.text = s->workdir};
     TRY(check_texts("workdir", &workdir, 1, 1, msg));
     TRY(check_texts("env", s->env, s->env_count, IMAGE_ENV_MAX, msg));
@@ -128,6 +132,51 @@ static const struct catalog_image *newest_find(const struct image_table *t,
         found = ref_matches(i, ref) ? i : found;
     }
     return found;
+}
+
+static bool has_key(struct bytes keys, const uint8_t *key)
+{
+    size_t at = 0;
+    while (at < keys.size && memcmp(keys.data + at, key, DIGEST_BYTES) != 0) {
+        at += DIGEST_BYTES;
+    }
+    return at < keys.size;
+}
+
+const struct catalog_image *images_find_built(const struct image_table *t, const char *name,
+                                              const struct digest *key)
+{
+    const struct catalog_image *found = NULL;
+    for (const struct catalog_image *i = t->images; i != NULL; i = i->hh.next) {
+        const bool named = strncmp(i->ref, name, strlen(name)) == 0 && i->ref[strlen(name)] == '@';
+        found = named && has_key(i->spec.build_keys, key->v) ? i : found;
+    }
+    return found;
+}
+
+static bool texts_equal(const struct text *a, size_t count, const struct text *b, size_t other)
+{
+    bool same = count == other;
+    for (size_t i = 0; i < count && same; i++) {
+        same = strcmp(a[i].text, b[i].text) == 0;
+    }
+    return same;
+}
+
+struct status images_layer_check(const struct image_table *t, const struct image_spec *s,
+                                 struct errmsg *msg)
+{
+    char ref[CATALOG_IMAGE_REF_BYTES];
+    image_spec_ref(s, ref);
+    const struct catalog_image *i = images_find(t, ref);
+    return i == NULL || !catalog_image_is_layer(i) ||
+                   (strcmp(i->spec.workdir, s->workdir) == 0 &&
+                    texts_equal(i->spec.env, i->spec.env_count, s->env, s->env_count) &&
+                    texts_equal(i->spec.entrypoint, i->spec.entrypoint_count, s->entrypoint,
+                                s->entrypoint_count))
+               ? status_ok()
+               : status_fail(msg, STATUS_EXISTS,
+                             "%s exists with another configuration; see skep image show", ref);
 }
 
 struct status images_unknown(const char *text, struct errmsg *msg)
@@ -275,6 +324,30 @@ static void form_renew(struct catalog_image *i, const struct image_spec *spec)
     }
 }
 
+/* A key names only the layer that was last built from it. Putting an older layer again, which needs
+ * fewer rights, then cannot bring that layer back. */
+static void keys_move(struct image_table *t, struct catalog_image *to, struct bytes keys)
+{
+    for (struct catalog_image *i = t->images; i != NULL && keys.size > 0; i = i->hh.next) {
+        if (i != to &&
+            (strcmp(i->spec.space, to->spec.space) != 0 || i->spec.build_keys.size == 0)) {
+            continue;
+        }
+        uint8_t kept[sizeof i->keys];
+        const struct bytes old = i->spec.build_keys;
+        size_t size = i == to ? keys.size : 0;
+        memcpy(kept, keys.data, size);
+        for (size_t at = 0; at < old.size && size < sizeof kept; at += DIGEST_BYTES) {
+            if (!has_key(keys, old.data + at)) {
+                memcpy(kept + size, old.data + at, DIGEST_BYTES);
+                size += DIGEST_BYTES;
+            }
+        }
+        memcpy(i->keys, kept, size);
+        i->spec.build_keys = bytes_of(i->keys, size);
+    }
+}
+
 static struct status image_add(struct image_table *t, const struct image_spec *spec, uint64_t index,
                                uint64_t time_ms, struct errmsg *msg)
 {
@@ -304,7 +377,13 @@ struct status images_put(struct catalog *c, const struct image_spec *spec, struc
 {
     TRY(image_spec_check(spec, msg));
     TRY(image_quota_check(c, spec, msg));
-    return image_add(&c->images, spec, c->index, c->time_ms, msg);
+    TRY(image_add(&c->images, spec, c->index, c->time_ms, msg));
+    char ref[CATALOG_IMAGE_REF_BYTES];
+    struct catalog_image *i;
+    image_spec_ref(spec, ref);
+    HASH_FIND_STR(c->images.images, ref, i);
+    keys_move(&c->images, i, spec->build_keys);
+    return status_ok();
 }
 
 struct status images_delete(struct catalog *c, const char *name, struct errmsg *msg)

@@ -27,9 +27,10 @@ struct catalog_image {
     const char *pin;                   /* the end of ref, as a revision names the image */
     struct image_spec spec;            /* in arena */
     struct arena arena;
-    uint64_t index;   /* of the command that put it last */
-    uint64_t time_ms; /* Unix, of the same */
-    bool marked;      /* scratch of layers_unused */
+    uint8_t keys[BUILD_KEYS_MAX * DIGEST_BYTES]; /* spec.build_keys, once they have changed */
+    uint64_t index;                              /* of the command that put it last */
+    uint64_t time_ms;                            /* Unix, of the same */
+    bool marked;                                 /* scratch of layers_unused */
     UT_hash_handle hh;
 };
 
@@ -53,6 +54,13 @@ const struct catalog_image *images_find(const struct image_table *t, const char 
  * with NAMESPACE/ finds an image of that namespace. INVALID, NOT_FOUND; the message names it. */
 NODISCARD struct status images_resolve(const struct image_table *t, const char *text,
                                        const struct catalog_image **out, struct errmsg *msg);
+/* Finds the version of NAMESPACE/NAME that has the build key; NULL when there is none. */
+const struct catalog_image *images_find_built(const struct image_table *t, const char *name,
+                                              const struct digest *key);
+/* EXISTS if the namespace has that layer with another environment or entry point. A version keeps
+ * those of its first upload, which the deployer of a single function can make. */
+NODISCARD struct status images_layer_check(const struct image_table *t,
+                                           const struct image_spec *spec, struct errmsg *msg);
 /* The NOT_FOUND of images_resolve. */
 NODISCARD struct status images_unknown(const char *text, struct errmsg *msg);
 /* As images_resolve, for the manifest of that function. */

@@ -75,6 +75,18 @@ static bool cookie_is_own(const char *pair, const char *name)
            (name != NULL && pair_is_named(pair, name));
 }
 
+/* Every file of an image or a layer has this date (cli/image/image.c), so a validator that a server
+ * derives from it stays the same when the file changes. */
+static bool has_image_date(const struct http_header *h, size_t count, const char *name)
+{
+    for (size_t i = 0; i < count; i++) {
+        if (h[i].name[0] == name[0] && strcmp(h[i].name, name) == 0) {
+            return strcmp(h[i].value, "Wed, 02 Jan 1980 00:00:00 GMT") == 0;
+        }
+    }
+    return false;
+}
+
 /* ---- The request ---- */
 
 /* The caller has reserved the room. */
@@ -191,8 +203,11 @@ struct status function_request_write(const struct http_request *r,
     const struct http_header *end = r->headers + r->headers_count;
     char options[OPTIONS_BYTES];
     options_join(r->headers, r->headers_count, options);
+    static const char *const conditions[] = {"if-modified-since", "if-none-match", NULL};
+    const bool undated = has_image_date(r->headers, r->headers_count, "if-modified-since");
     for (const struct http_header *h = r->headers; h < end; h++) {
-        if (!request_header_passes(h, rules) || http_list_has(options, h->name)) {
+        if (!request_header_passes(h, rules) || http_list_has(options, h->name) ||
+            (undated && name_is_among(h->name, conditions))) {
             continue;
         }
         if (strcmp(h->name, "cookie") == 0) {
@@ -250,7 +265,13 @@ struct status function_response_headers(const struct http_response *response,
     text->size = 0;
     TRY(buffer_reserve(text, response->text.size));
     size_t kept = 0;
+    static const char *const validators[] = {"etag", "last-modified", NULL};
+    const bool undated =
+        has_image_date(response->headers, response->headers_count, "last-modified");
     for (const struct http_header *h = response->headers; h < end; h++) {
+        if (undated && name_is_among(h->name, validators)) {
+            continue;
+        }
         if (strcmp(h->name, "set-cookie") == 0) {
             if (!sets_cookie(h->value, rules->own_cookie)) {
                 out[kept++] = (struct http_header){h->name, cookie_confine(text, h->value)};

@@ -24,10 +24,11 @@ def sha(data):
     return hashlib.sha256(data).hexdigest()
 
 
-def config_of(layers, architecture="amd64"):
+def config_of(layers, architecture="amd64", **config):
     return json.dumps({
         "architecture": architecture, "os": "linux",
-        "config": {"Env": ["LANG=C", "MADE=by them", "SET=by them", "HOME=/root"], "WorkingDir": "/srv", "Entrypoint": ["/bin/sh"], "Cmd": ["-i"]},
+        "config": {"Env": ["LANG=C", "MADE=by them", "SET=by them", "HOME=/root"], "WorkingDir": "/srv", "Entrypoint": ["/bin/sh"], "Cmd": ["-i"],
+                   **config},
         "rootfs": {"type": "layers", "diff_ids": [f"sha256:{sha(layer)}" for layer in layers]},
     }).encode()
 

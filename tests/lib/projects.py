@@ -1,9 +1,15 @@
 """Function directories with packages, and wheels for them, so that pip needs no index."""
 
+import functools
+import http.server
+import io
 import json
 import os
+import pathlib
 import shutil
+import tarfile
 import tempfile
+import threading
 import zipfile
 
 from cluster import ClusterCase
@@ -19,6 +25,58 @@ def output(*words):
 def handle(expression):
     return eval(expression)
 """
+
+# Builds a wheel whose module has the text of source.txt, without any other package.
+BACKEND = """
+import tomllib, zipfile
+def build_wheel(to, *_, **__):
+    name = tomllib.load(open("pyproject.toml", "rb"))["project"]["name"]
+    info, file = f"{name}-0.1.dist-info", f"{name}-0.1-py3-none-any.whl"
+    files = {f"{name}.py": open("source.txt").read(), f"{info}/METADATA": f"Metadata-Version: 2.1\\nName: {name}\\nVersion: 0.1\\n",
+             f"{info}/WHEEL": "Wheel-Version: 1.0\\nRoot-Is-Purelib: true\\nTag: py3-none-any\\n"}
+    with zipfile.ZipFile(f"{to}/{file}", "w") as wheel:
+        for path, text in {**files, f"{info}/RECORD": "".join(f"{path},,\\n" for path in [*files, f"{info}/RECORD"])}.items():
+            wheel.writestr(zipfile.ZipInfo(path), text)
+    return file
+build_editable = build_wheel
+"""
+BUILD_SYSTEM = '[build-system]\nrequires = []\nbuild-backend = "backend"\nbackend-path = ["."]\n'
+ENCODINGS = {"CRLF": "utf-8", "a byte order mark": "utf-8-sig", "UTF-16": "utf-16"}
+
+
+def write_library(folder, name, version):
+    """A package in a directory. Its module has VERSION."""
+    write_files(folder, {"backend.py": BACKEND, "source.txt": f"VERSION = '{version}'\n",
+                         "pyproject.toml": f'[project]\nname = "{name}"\nversion = "0.1"\n{BUILD_SYSTEM}'})
+
+
+def npm_archive(name, version, **manifest):
+    """The package exports its version, unless it has an install script."""
+    files = {"package.json": json.dumps({"name": name, "version": version, **manifest})}
+    files.update({} if "scripts" in manifest else {"index.js": f"module.exports = '{version}'"})
+    out = io.BytesIO()
+    with tarfile.open(fileobj=out, mode="w:gz") as tar:
+        for path, text in files.items():
+            entry = tarfile.TarInfo(f"package/{path}")
+            entry.size = len(text)
+            tar.addfile(entry, io.BytesIO(text.encode()))
+    return out.getvalue()
+
+
+def encodings(folder, *names):
+    """Saves the files with CRLF in each encoding in turn, and yields its description."""
+    texts = {pathlib.Path(folder, name): pathlib.Path(folder, name).read_text(encoding="utf-8") for name in names}
+    for description, encoding in ENCODINGS.items():
+        for path, text in texts.items():
+            path.write_text(text, encoding=encoding, newline="\r\n")
+        yield description
+    for path, text in texts.items():
+        path.write_text(text, encoding="utf-8")
+
+
+class QuietFiles(http.server.SimpleHTTPRequestHandler):
+    def log_message(self, *_):
+        pass
 
 
 def write_files(folder, files):
@@ -73,4 +131,18 @@ class ProjectCase(ClusterCase):
         return json.loads(self.cluster.call(name, json.dumps(expression)))
 
     def forget_layers(self):
-        shutil.rmtree(os.path.join(self.cache, "skep", "layers"))
+        """The next deploy is as from another machine."""
+        shutil.rmtree(os.path.join(self.cache, "skep", "layers"), ignore_errors=True)
+
+    @classmethod
+    def serve(cls, folder, handler=QuietFiles):
+        """Returns the URL of a server for the directory's files."""
+        server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), functools.partial(handler, directory=folder))
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        cls.addClassCleanup(server.server_close)
+        cls.addClassCleanup(server.shutdown)
+        return f"http://127.0.0.1:{server.server_port}"
+
+    def layer_bytes(self):
+        """Layers are not compressed."""
+        return b"".join(path.read_bytes() for path in pathlib.Path(self.cache, "skep", "layers").glob("*/image"))

@@ -12,3 +12,6 @@ endforeach()
 add_custom_target(skep_runner_python ALL DEPENDS ${copies})
 
 install(FILES ${files} DESTINATION lib/skep/runners)
+
+configure_file(sitecustomize.py ${SKEP_RUNNERS_FOLDER}/site/sitecustomize.py COPYONLY)
+install(FILES sitecustomize.py DESTINATION lib/skep/runners/site)

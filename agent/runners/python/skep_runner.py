@@ -445,7 +445,10 @@ class Handler:
 
 
 def advised(text: str) -> str:
-    """Adds the remedy to the dynamic loader's error about a noexec /tmp."""
+    """Adds the remedy to the dynamic loader's error about a noexec /tmp, and to a failed import of a package in src/."""
+    missing = text.partition("No module named '")[2].partition("'")[0]
+    if missing.isidentifier() and os.path.isdir(f"/app/src/{missing}"):
+        return f"{text}; to import from src/, set env: {{PYTHONPATH: /app/src}}"
     noexec = "/tmp/" in text and "failed to map segment" in text and os.statvfs("/tmp").f_flag & os.ST_NOEXEC
     return f"{text}; to load libraries from /tmp, set resources.tmp_exec: yes" if noexec else text
 

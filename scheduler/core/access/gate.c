@@ -118,6 +118,18 @@ bool gate_sees(const struct core *c, const char *name)
     return gate_may(c, MAY(FUNCTION_READ) | MAY(CLUSTER_READ), &scope);
 }
 
+bool gate_deploys_namespace(const struct core *c, uint64_t peer, const char *space)
+{
+    const struct peer *p = peer_find(c, peer);
+    struct access_scope scope;
+    if (p == NULL) {
+        return false;
+    }
+    (void)snprintf(scope.text, sizeof scope.text, "%s", space);
+    const struct asker k = asker_of(c, p);
+    return (allowed_in(&k, &scope) & MAY(FUNCTION_DEPLOY)) != 0;
+}
+
 bool gate_reads_outcome(const struct core *c, uint64_t peer, const struct job *j)
 {
     const struct peer *p = peer_find(c, peer);

@@ -35,6 +35,8 @@ bool gate_sees(const struct core *c, const char *name);
 bool gate_reads_code(const struct core *c, const struct access_scope *scope);
 /* Whether the peer may read the audit records of that namespace. */
 bool gate_reads_audit(const struct core *c, uint64_t peer, const struct access_scope *space);
+/* Whether the peer may deploy every function of that namespace. */
+bool gate_deploys_namespace(const struct core *c, uint64_t peer, const char *space);
 /* Whether the peer may read the whole audit log. */
 bool gate_reads_whole_audit(const struct core *c, uint64_t peer);
 /* Whether the peer may learn how the invocation ended. What he may not is unknown to him. */

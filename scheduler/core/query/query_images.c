@@ -69,12 +69,27 @@ static void put_texts(struct table *t, const char *key, const struct text *texts
     buffer_close(&all);
 }
 
-/* name: [NAMESPACE/]NAME[@sha256:DIGEST]. */
+static struct status image_named(const struct core *c, const char *text,
+                                 const struct catalog_image **out, struct errmsg *msg)
+{
+    const char *mark = strstr(text, BUILD_KEY_MARK);
+    char name[CATALOG_IMAGE_REF_BYTES];
+    struct digest key;
+    if (mark == NULL) {
+        return images_resolve(&c->catalog.images, text, out, msg);
+    }
+    TRY(digest_parse(mark + strlen(BUILD_KEY_MARK), &key, msg));
+    (void)snprintf(name, sizeof name, "%.*s", (int)(mark - text), text);
+    *out = images_find_built(&c->catalog.images, name, &key);
+    return *out != NULL ? status_ok() : images_unknown(text, msg);
+}
+
+/* name: [NAMESPACE/]NAME[@sha256:DIGEST], or a layer with BUILD_KEY_MARK. */
 struct status ask_image(const struct core *c, const struct query *q, struct table *t,
                         struct errmsg *msg)
 {
     const struct catalog_image *i;
-    TRY(images_resolve(&c->catalog.images, q->name, &i, msg));
+    TRY(image_named(c, q->name, &i, msg));
     if (!is_seen(c, i)) {
         return images_unknown(q->name, msg);
     }

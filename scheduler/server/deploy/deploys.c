@@ -12,6 +12,7 @@
 #include "common/vuln/package_inventory.h"
 #include "proto/upload_refusal.h"
 #include "scheduler/core/access/audit.h"
+#include "scheduler/core/access/gate.h"
 #include "scheduler/core/cluster/uploads.h"
 #include "scheduler/core/model/encryption.h"
 #include "scheduler/core/model/upgrade.h"
@@ -463,7 +464,7 @@ static struct status layers_check(const struct catalog *c, struct deploy_job *jo
 {
     const struct function_spec *spec = &job->spec;
     TRY(packages_built_check(spec, msg));
-    bool there = spec->packages_debian_count == 0 ||
+    bool there = !packages_make_image(spec) ||
                  images_find_pinned(&c->images, spec->name, spec->image) != NULL;
     for (size_t i = 0; i < spec->layers_count; i++) {
         there = there && images_find_pinned(&c->images, spec->name, spec->layers[i].value) != NULL;
@@ -569,8 +570,9 @@ static bool replaces_chunks(const struct server *s, const struct image_spec *spe
 }
 
 /* Also a known version is verified: it may be deleted before this command is applied. */
-static struct status image_fill(struct server *s, struct deploy_job *job,
-                                const struct image_put *put, struct errmsg *msg)
+static struct status image_fill(struct server *s, const struct session *from,
+                                struct deploy_job *job, const struct image_put *put,
+                                struct errmsg *msg)
 {
     job->is_image = true;
     job->is_layer = put->function[0] != '\0';
@@ -579,9 +581,15 @@ static struct status image_fill(struct server *s, struct deploy_job *job,
         return status_fail(msg, STATUS_UNSUPPORTED,
                            "content-defined chunks need cluster version %d", IMAGE_CONTENT_VERSION);
     }
+    TRY(images_layer_check(&core_catalog(s->core)->images, put->spec, msg));
     TRY(image_quota_check(core_catalog(s->core), put->spec, msg));
     TRY(chunks_admit(s, job, image_spec_stored(put->spec), msg));
     TRY(image_spec_copy(&job->arena, put->spec, &job->image));
+    /* Others' deploys run what a key names, and the leader cannot verify a key. */
+    if (core_cluster_version(s->core) < BUILD_KEYS_VERSION ||
+        !gate_deploys_namespace(s->core, from->handle, job->image.space)) {
+        job->image.build_keys = bytes_of(NULL, 0);
+    }
     TRY(image_proof_new(&job->image, &job->check.proof));
     if (replaces_chunks(s, &job->image)) {
         image_proof_hash_all(job->check.proof);
@@ -637,7 +645,7 @@ static void job_receive(struct server *s, struct session *from, const struct mes
     struct status status = job == NULL ? status_of(STATUS_NOMEM) : job_admit(s, m, job, &msg);
     if (status_is_ok(status)) {
         status = m->type == MESSAGE_DEPLOY ? deploy_fill(s, from, job, &m->deploy, &msg)
-                                           : image_fill(s, job, &m->image_put, &msg);
+                                           : image_fill(s, from, job, &m->image_put, &msg);
     }
     if (status_is_ok(status)) {
         status = inventory_fill(s, job,

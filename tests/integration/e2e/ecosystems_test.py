@@ -41,8 +41,7 @@ class Ecosystems(ProjectCase):
     GVISOR = True
 
     def rebuilds_the_same(self, folder, revision):
-        self.forget_layers()
-        self.assertEqual(self.deploy(folder, "--locked")[0], revision)
+        self.assertEqual(self.deploy(folder, "--locked", "--rebuild")[0], revision)
 
     @unittest.skipUnless(shutil.which("micromamba"), "micromamba is not installed")
     def test_conda_sets_the_interpreter_and_pip_installs_for_it(self):
@@ -52,6 +51,23 @@ class Ecosystems(ProjectCase):
         self.assertEqual(self.value("conda", "[sys.executable, sys.version_info[:2], output('top'), output('pip', '-V')[:3], compiled]"),
                          ["/opt/conda/bin/python3", [3, 12], "1.0", "pip", []])
         self.rebuilds_the_same(folder, revision)
+
+        self.forget_layers()
+        self.assertNotIn("micromamba", self.deploy(folder, "--locked")[1])
+        write_wheel(self.wheels, "later", "1.0")
+        write_files(folder, {"environment.yml": ENVIRONMENT + "      - later\n"})
+        self.deploy(folder)
+        self.assertEqual(self.value("conda", "output('later')"), "1.0", "pip needs the environment on this machine")
+
+    @unittest.skipUnless(shutil.which("micromamba"), "micromamba is not installed")
+    def test_a_handler_and_a_command_share_one_environment(self):
+        self.cluster.environ["MAMBA_ROOT_PREFIX"] = os.path.join(self.cluster.folder, "mamba")
+        folder = os.path.join(self.cluster.folder, "both")
+        write_files(folder, {"main.py": "def handle(): pass", "skep.yaml": """packages: {conda: [python=3.12]}
+functions: {one: {command: [python3, -V]}, two: {runtime: python, handler: "main.py:handle"}}"""})
+        said = self.cluster.skep("deploy", folder, "--at-once", timeout=280).stderr.decode()
+        self.assertEqual(said.count("with micromamba"), 1, said)
+        self.cluster.skep("deploy", folder, "--at-once", "--locked")
 
     @unittest.skipUnless(shutil.which("micromamba"), "micromamba is not installed")
     def test_conda_builds_follow_the_gpu_of_the_manifest(self):
@@ -71,8 +87,7 @@ class Ecosystems(ProjectCase):
         without_record = lock.read_text().replace("# resolved for CPUs with CONDA_OVERRIDE_CUDA=\n", "")
         self.assertEqual(deploy(gpu), ("cuda12", False))
         self.assertEqual(deploy(gpu, CONDA_OVERRIDE_CUDA="13.0"), ("cuda13", False))
-        self.forget_layers()
-        self.assertEqual(deploy(gpu, "--locked"), ("cuda13", False))
+        self.assertEqual(deploy(gpu, "--locked", "--rebuild"), ("cuda13", False))
         self.assertEqual(self.cluster.call("first"), b"cuda13")
         self.assertEqual(deploy("{}"), ("cpu", False))
         lock.write_text(without_record)
@@ -84,8 +99,7 @@ class Ecosystems(ProjectCase):
         self.deploy(folder)
         self.assertEqual(self.value("debian", "[numpy.linalg.det(numpy.eye(2)), output('jq', '-n', '1+1'), output('top'), compiled]"),
                          [1, "2", "1.0", []])
-        self.forget_layers()
-        self.deploy(folder, "--locked")
+        self.deploy(folder, "--locked", "--rebuild")
         self.fails(FAILED, "deploy", self.project("unknown", "{debian: [no-such-package]}"), timeout=120,
                    says="(?s)Unable to locate package no-such-package.*packages.debian: mmdebstrap failed")
 

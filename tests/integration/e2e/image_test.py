@@ -64,7 +64,7 @@ def write_files(folder, files):
         os.chmod(path, mode)
 
 
-def write_layout(folder, layers):
+def write_layout(folder, layers, **config):
     """An OCI image layout with gzip layers; returns the path of the last layer's blob."""
     blobs = {}
 
@@ -75,7 +75,7 @@ def write_layout(folder, layers):
     packed = [gzip.compress(layer, mtime=0) for layer in layers]
     manifest = json.dumps({
         "schemaVersion": 2,
-        "config": blob(config_of(layers), "application/vnd.oci.image.config.v1+json"),
+        "config": blob(config_of(layers, **config), "application/vnd.oci.image.config.v1+json"),
         "layers": [blob(layer, "application/vnd.oci.image.layer.v1.tar+gzip") for layer in packed],
     }).encode()
     index = {"schemaVersion": 2, "manifests": [blob(manifest, "application/vnd.oci.image.manifest.v1+json")]}

@@ -51,8 +51,7 @@ class Layers(ProjectCase):
         self.assertNotIn("packages.python", said)
 
         write_wheel(self.wheels, "top", "2.0")
-        self.forget_layers()
-        self.assertEqual(self.deploy(folder)[0], first, "the lock file gives the same layer again")
+        self.assertEqual(self.deploy(folder, "--rebuild")[0], first, "the lock file gives the same layer again")
 
         before = os.stat(lock).st_mtime_ns, self.cluster.rows("image", "list")
         write_files(folder, {"requirements.txt": "top>=3\n"})

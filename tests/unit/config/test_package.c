@@ -41,7 +41,8 @@ static void what_is_left_out_travels_by_no_name(void **state)
     assert_int_equal(link(folder_path(&f, "lib/real.yaml", path), folder_path(&f, "copy", other)),
                      0);
     struct package_list list;
-    assert_true(status_is_ok(package_list_open(&list, f.path, "skep.yaml", &msg)));
+    assert_true(status_is_ok(
+        package_list_open(&list, f.path, &(struct package_omissions){.file = "skep.yaml"}, &msg)));
     assert_true(status_is_ok(package_pack(&p, &list, &msg)));
     package_list_close(&list);
     assert_int_equal(p.entries_count, 3);
@@ -51,7 +52,8 @@ static void what_is_left_out_travels_by_no_name(void **state)
     assert_null(memmem(text, p.size, "secret", 6));
     mem_free(text);
     package_close(&p);
-    assert_true(status_is_ok(package_list_open(&list, f.path, "missing", &msg)));
+    assert_true(status_is_ok(
+        package_list_open(&list, f.path, &(struct package_omissions){.file = "missing"}, &msg)));
     assert_int_equal(list.count, 6);
     package_list_close(&list);
     folder_close(&f);

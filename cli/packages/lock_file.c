@@ -1,0 +1,112 @@
+#include "cli/packages/lock_file.h"
+
+#include "common/store/digest.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#define LOCK_TITLE "# Written by skep deploy. Delete this file to resolve the packages again.\n"
+
+/* Returns the lock of a file of Skep's that was written for the present inputs; otherwise NULL. */
+static const char *current_lock(struct build *b)
+{
+    const struct ecosystem *e = b->ecosystem;
+    if (b->on_disk == NULL || strncmp(b->on_disk, b->header, strlen(b->header)) != 0) {
+        return NULL;
+    }
+    const char *lock = b->on_disk + strlen(b->header);
+    return e->lock_is_stale != NULL && e->lock_is_stale(b, lock) ? NULL : lock;
+}
+
+static struct status own_read(struct build *b)
+{
+    struct digest digest;
+    char hex[DIGEST_STRING_BYTES], *text = NULL;
+    TRY(digest_of(&(struct bytes){b->inputs.data, b->inputs.size}, 1, &digest));
+    digest_format(&digest, hex);
+    b->header = b->ecosystem->tool_locks ? "" : build_text(b, LOCK_TITLE "# inputs: %s\n", hex);
+    const struct status read = build_read(b, b->lock_name, &text);
+    b->on_disk = text;
+    return read.code == STATUS_NOT_FOUND ? status_ok() : read;
+}
+
+static struct status native_read(struct build *b)
+{
+    struct bytes raw;
+    char *text = NULL;
+    b->lock_name = b->native.lock_name;
+    b->foreign = true;
+    TRY(build_read_raw(b, b->lock_name, &raw));
+    const struct status read = build_read(b, b->lock_name, &text);
+    TRY(b->native.usable ? read : status_ok()); /* A tool that is not run may write binary files. */
+    b->lock = text != NULL ? text : "";
+    build_variant(b, b->native.project != NULL ? b->native.project : "");
+    return status_ok();
+}
+
+/* What a directory depends on can change at any time, so such a lock only gives its pins. */
+static void own_use(struct build *b, const char *lock)
+{
+    const struct ecosystem *e = b->ecosystem;
+    const char *flaw = e->lock_flaw != NULL ? e->lock_flaw(b, lock) : NULL;
+    if (flaw != NULL) {
+        (void)fprintf(stderr, "warning: %s contains %s; %s\n", b->lock_name, flaw,
+                      b->project->locked ? "deploy without --locked to correct the file"
+                                         : "the file is written again");
+    }
+    b->lock = b->project->locked || e->tool_locks || (!b->unstable && flaw == NULL) ? lock : NULL;
+}
+
+struct status lock_file_read(struct build *b)
+{
+    TRY(own_read(b));
+    const char *lock = current_lock(b);
+    const bool foreign = b->on_disk != NULL && !b->ecosystem->tool_locks &&
+                         strstr(b->on_disk, "Written by skep deploy") == NULL;
+    const bool has_lock = lock != NULL || foreign;
+    if (b->native.lock_name != NULL && (b->native.usable || b->native.required || !has_lock)) {
+        if (b->on_disk != NULL) {
+            (void)fprintf(stderr, "packages.%s: %s decides, and %s is not used\n",
+                          b->ecosystem->name, b->native.lock_name, b->lock_name);
+        }
+        return native_read(b);
+    }
+    if (b->native.lock_name != NULL) {
+        (void)fprintf(stderr, "warning: %s is installed instead of %s; to use that file, %s\n",
+                      b->lock_name, b->native.lock_name, b->native.advice);
+        b->native.lock_name = NULL;
+    }
+    if (b->objection != NULL && !has_lock) {
+        return status_fail(b->msg, STATUS_INVALID, "%s", b->objection);
+    }
+    if (b->objection != NULL) {
+        (void)fprintf(stderr, "warning: %s\n", b->objection);
+    }
+    b->outdated = b->on_disk;
+    if (lock != NULL) {
+        own_use(b, lock);
+    } else if (foreign) {
+        b->foreign = true;
+        b->lock = b->on_disk;
+        (void)fprintf(stderr, "packages.%s: skep did not write %s, and installs it as it is\n",
+                      b->ecosystem->name, b->lock_name);
+    }
+    return b->lock != NULL || !b->project->locked
+               ? status_ok()
+               : status_fail(b->msg, STATUS_FAILED, "%s is %s; deploy without --locked to write it",
+                             b->lock_name, b->on_disk == NULL ? "missing" : "out of date");
+}
+
+bool lock_file_write(struct build *b)
+{
+    const char *text = build_text(b, "%s%s", b->header, b->lock);
+    if (b->foreign || (b->on_disk != NULL && strcmp(text, b->on_disk) == 0)) {
+        return false;
+    }
+    if (!status_is_ok(build_write(b, b->lock_name, text))) {
+        (void)fprintf(stderr, "warning: cannot write %s\n", b->msg->text);
+        return false;
+    }
+    (void)fprintf(stderr, "packages.%s: wrote %s\n", b->ecosystem->name, b->lock_name);
+    return true;
+}

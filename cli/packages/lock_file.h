@@ -1,0 +1,15 @@
+/* Decides which lock file a build installs, and writes Skep's own.
+ *
+ * Thread: one, blocking. */
+#ifndef CLI_PACKAGES_LOCK_FILE_H
+#define CLI_PACKAGES_LOCK_FILE_H
+
+#include "cli/packages/build.h"
+
+/* After ecosystem.inputs. Sets b->lock if a file holds for the present inputs, and otherwise
+ * b->outdated. Clears b->native unless the project's own lock file is used. */
+NODISCARD struct status lock_file_read(struct build *b);
+/* Returns whether the file changed. A read-only directory gets only a warning. */
+bool lock_file_write(struct build *b);
+
+#endif

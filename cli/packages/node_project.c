@@ -1,0 +1,303 @@
+/* Reads a Node.js project: its package.json, its workspaces, and whose lock file it has. */
+#include "cli/packages/node.h"
+
+#include "common/formats/yamldoc.h"
+#include "common/mem.h"
+
+#include <fnmatch.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#define PNPM_WORKSPACE "pnpm-workspace.yaml"
+
+enum { MEMBER_DEPTH_MAX = 4 }; /* levels that ** stands for */
+
+/* Each command fails if the lock file is out of date, or else npm.c notices the change. */
+static const struct node_tool tools[] = {
+    {"pnpm-lock.yaml", "pnpm",
+     WORDS("CI=true", "pnpm", "install", "--frozen-lockfile", "--prod", "--ignore-scripts",
+           "--config.node-linker=hoisted", "--package-import-method=copy")},
+    {"yarn.lock", "yarn",
+     WORDS("yarn", "install", "--frozen-lockfile", "--production", "--ignore-scripts",
+           "--non-interactive")},
+    {"bun.lock", "bun", NULL},
+    {"bun.lockb", "bun", NULL},
+    {"npm-shrinkwrap.json", "npm",
+     WORDS("npm", "ci", "--omit=dev", "--ignore-scripts", "--no-audit", "--no-fund",
+           "--no-update-notifier")},
+};
+enum { TOOLS = sizeof tools / sizeof tools[0] };
+
+static const struct node_tool yarn_since_2 = {
+    "yarn.lock", "yarn",
+    WORDS("YARN_NODE_LINKER=node-modules", "YARN_NM_MODE=classic", "YARN_ENABLE_SCRIPTS=false",
+          "YARN_ENABLE_TELEMETRY=false", "yarn", "workspaces", "focus", "--all", "--production")};
+
+static bool exists(struct build *b, const char *home, const char *name)
+{
+    return access(build_path(b, build_text(b, "%s%s", home, name)), F_OK) == 0;
+}
+
+struct status node_manifest_read(struct build *b, const char *path, json_t **out)
+{
+    json_error_t error;
+    char *text;
+    TRY(build_read(b, path, &text));
+    *out = json_loads(text, 0, &error);
+    return *out != NULL
+               ? status_ok()
+               : status_fail(b->msg, STATUS_INVALID, "%s:%d: %s", path, error.line, error.text);
+}
+
+/* The package.json of a list of NAME or NAME@RANGE. */
+static json_t *manifest_of_list(struct build *b)
+{
+    json_t *dependencies = mem_must(json_object());
+    for (size_t i = 0; i < b->named.count; i++) {
+        const char *name = b->named.items[i], *at = strchr(name + 1, '@');
+        (void)json_object_set_new(dependencies,
+                                  at != NULL ? build_text(b, "%.*s", (int)(at - name), name) : name,
+                                  json_string(at != NULL ? at + 1 : "*"));
+    }
+    return mem_must(json_pack("{s:s, s:o}", "name", "function", "dependencies", dependencies));
+}
+
+/* ---- Workspaces ---- */
+
+static struct status patterns_read(struct build *b, const char *home, const json_t *manifest,
+                                   struct words *out)
+{
+    const json_t *listed = json_object_get(manifest, "workspaces");
+    listed = json_is_object(listed) ? json_object_get(listed, "packages") : listed;
+    for (size_t i = 0; i < json_array_size(listed); i++) {
+        const char *pattern = json_string_value(json_array_get(listed, i));
+        words_add(b, out, build_text(b, "%s", pattern != NULL ? pattern : "."));
+    }
+    if (exists(b, home, PNPM_WORKSPACE)) {
+        struct yamldoc *d;
+        TRY(yamldoc_open(&d, build_path(b, build_text(b, "%s" PNPM_WORKSPACE, home)), b->msg));
+        const struct yamlnode *list = d->root != NULL ? yamldoc_find(d, "packages") : NULL;
+        for (const struct yamlnode *n = list != NULL ? list->first : NULL; n != NULL; n = n->next) {
+            words_add(b, out, build_text(b, "%s", n->text != NULL ? n->text : "."));
+        }
+        yamldoc_close(d);
+    }
+    return status_ok();
+}
+
+static const char *plain_pattern(const char *pattern)
+{
+    return strncmp(pattern, "./", 2) == 0 ? pattern + 2 : pattern;
+}
+
+static bool is_member(const struct words *patterns, const char *path)
+{
+    bool member = false;
+    for (size_t i = 0; i < patterns->count; i++) {
+        const bool negated = patterns->items[i][0] == '!';
+        const char *pattern = plain_pattern(patterns->items[i] + negated);
+        const size_t size = strlen(pattern);
+        char trimmed[PATH_MAX];
+        (void)snprintf(trimmed, sizeof trimmed, "%.*s",
+                       (int)(size - (size > 0 && pattern[size - 1] == '/')), pattern);
+        if (fnmatch(trimmed, path, strstr(trimmed, "**") != NULL ? 0 : FNM_PATHNAME) == 0) {
+            member = !negated;
+        }
+    }
+    return member;
+}
+
+/* below: empty, or a directory with its slash. */
+static void members_find(struct build *b, const struct words *patterns, const char *below,
+                         unsigned depth)
+{
+    struct node_build *n = b->own;
+    const struct words entries =
+        build_list(b, build_path(b, build_text(b, "%s%s.", n->home, below)));
+    for (size_t i = 0; i < entries.count; i++) {
+        const char *name = strrchr(entries.items[i], '/') + 1;
+        const char *path = build_text(b, "%s%s", below, name);
+        if (name[0] == '.' || strcmp(name, "node_modules") == 0) {
+            continue;
+        }
+        if (is_member(patterns, path) &&
+            exists(b, n->home, build_text(b, "%s/package.json", path))) {
+            words_add(b, &n->members, path);
+        }
+        if (depth < MEMBER_DEPTH_MAX) {
+            members_find(b, patterns, build_text(b, "%s/", path), depth + 1);
+        }
+    }
+}
+
+static const char *lock_find(struct build *b, const char *home)
+{
+    for (size_t i = 0; i < TOOLS; i++) {
+        if (exists(b, home, tools[i].lock_name)) {
+            return tools[i].lock_name;
+        }
+    }
+    return exists(b, home, "package-lock.json") ? "package-lock.json" : NULL;
+}
+
+/* A member of a workspace has its versions in the lock file at the workspace's root. */
+static void root_check(struct build *b)
+{
+    const struct node_build *n = b->own;
+    char own[PATH_MAX];
+    if (realpath(build_path(b, build_text(b, "%s.", n->home)), own) == NULL) {
+        return;
+    }
+    for (size_t size = strlen(own); size-- > 1 && b->objection == NULL;) {
+        const char *root = own[size] == '/' ? build_text(b, "%.*s", (int)size + 1, own) : NULL;
+        const char *lock = root != NULL ? lock_find(b, root) : NULL;
+        json_auto_t *manifest = NULL;
+        struct words patterns = {0};
+        if (lock != NULL &&
+            status_is_ok(node_manifest_read(b, build_text(b, "%spackage.json", root), &manifest)) &&
+            status_is_ok(patterns_read(b, root, manifest, &patterns)) &&
+            is_member(&patterns, own + size + 1)) {
+            b->objection = build_text(b,
+                                      "%s%s locks this workspace's packages; put skep.yaml beside "
+                                      "that file, and name the package.json there",
+                                      root, lock);
+        }
+    }
+}
+
+/* ---- Dependencies on this machine ---- */
+
+static const char *local_path(const char *range)
+{
+    static const char *const marks[] = {"file:", "link:", "portal:"};
+    for (size_t i = 0; i < sizeof marks / sizeof marks[0]; i++) {
+        if (strncmp(range, marks[i], strlen(marks[i])) == 0) {
+            return range + strlen(marks[i]);
+        }
+    }
+    return range[0] == '.' ? range : NULL;
+}
+
+/* The path relative to `home`; NULL if it leads elsewhere. Links are not resolved. */
+static const char *path_inside(struct build *b, const char *member, const char *path)
+{
+    char *rest = build_text(b, "%s/%s", member, path), *plain = build_text(b, "%s", rest);
+    size_t size = 0;
+    for (const char *part; (part = strsep(&rest, "/")) != NULL;) {
+        if (strcmp(part, "..") == 0) {
+            if (size == 0) {
+                return NULL;
+            }
+            while (plain[--size] != '/') {
+            }
+        } else if (part[0] != '\0' && strcmp(part, ".") != 0) {
+            plain[size] = '/';
+            memcpy(plain + size + 1, part, strlen(part));
+            size += 1 + strlen(part);
+        }
+    }
+    return path[0] == '/' || size == 0 ? NULL : build_text(b, "%.*s", (int)size - 1, plain + 1);
+}
+
+static struct status local_add(struct build *b, const char *member, const char *path, bool needed)
+{
+    struct node_build *n = b->own;
+    const char *inside = path_inside(b, member, path), *digest = NULL;
+    if (inside == NULL || !exists(b, n->home, inside)) {
+        return !needed ? status_ok()
+                       : status_fail(b->msg, STATUS_INVALID, "the dependency %s %s", path,
+                                     inside == NULL ? "is outside the directory of package.json"
+                                                    : "does not exist");
+    }
+    TRY(build_local_note(b, build_text(b, "%s%s", n->home, inside), &digest));
+    build_input(b, digest != NULL ? digest : "");
+    words_add(b, &n->locals, inside);
+    return status_ok();
+}
+
+static struct status locals_find(struct build *b, const char *member, const json_t *manifest)
+{
+    static const char *const sections[] = {"dependencies", "optionalDependencies",
+                                           "devDependencies"};
+    for (size_t i = 0; i < sizeof sections / sizeof sections[0]; i++) {
+        const char *name;
+        json_t *range;
+        json_object_foreach(json_object_get(manifest, sections[i]), name, range) {
+            const char *path = json_is_string(range) ? local_path(json_string_value(range)) : NULL;
+            TRY(path != NULL ? local_add(b, member, path, i == 0) : status_ok());
+        }
+    }
+    return status_ok();
+}
+
+/* ---- The project ---- */
+
+/* `packageManager` decides between several lock files. */
+static struct status tool_find(struct build *b, const json_t *manifest)
+{
+    struct node_build *n = b->own;
+    const char *named = json_string_value(json_object_get(manifest, "packageManager"));
+    for (const struct node_tool *t = tools; t < tools + TOOLS && n->tool == NULL; t++) {
+        const bool allowed = named == NULL || strncmp(named, t->program, strlen(t->program)) == 0;
+        n->tool = allowed && exists(b, n->home, t->lock_name) ? t : NULL;
+    }
+    if (n->tool == NULL) {
+        return status_ok();
+    }
+    const char *path = build_text(b, "%s%s", n->home, n->tool->lock_name);
+    if (strcmp(n->tool->program, "yarn") == 0) {
+        char *lock;
+        TRY(build_read(b, path, &lock));
+        n->tool = strstr(lock, "\n__metadata:") != NULL ? &yarn_since_2 : n->tool;
+    }
+    b->native = (struct native_lock){
+        .lock_name = path,
+        .tool = n->tool->program,
+        .usable = n->tool->install != NULL && build_has_tool(b, n->tool->program),
+        .advice = n->tool->install != NULL
+                      ? build_text(b, "run `npm install --global %s`", n->tool->program)
+                      : "run `bun install --production`, and remove packages.npm so that "
+                        "node_modules is uploaded"};
+    return status_ok();
+}
+
+static struct status members_read(struct build *b, const json_t *manifest)
+{
+    struct node_build *n = b->own;
+    struct words patterns = {0};
+    TRY(patterns_read(b, n->home, manifest, &patterns));
+    if (patterns.count > 0) {
+        members_find(b, &patterns, "", 1);
+    }
+    for (size_t i = 0; i < n->members.count; i++) {
+        json_auto_t *member = NULL;
+        const char *path = build_text(b, "%s%s", n->home, n->members.items[i]);
+        TRY(node_manifest_read(b, build_text(b, "%s/package.json", path), &member));
+        TRY(locals_find(b, n->members.items[i], member));
+        build_input(b, path);
+        build_input(b, build_json_text(b, member));
+        words_add(b, &b->project->installed, path);
+    }
+    return status_ok();
+}
+
+struct status node_project_read(struct build *b)
+{
+    struct node_build *n = mem_must(arena_zalloc(&b->project->arena, 1, sizeof *n));
+    json_auto_t *manifest = b->file == NULL ? manifest_of_list(b) : NULL;
+    char *text = b->file == NULL ? build_json_text(b, manifest) : NULL;
+    b->own = n;
+    n->home = b->file != NULL ? build_home(b, b->file) : "";
+    if (b->file != NULL) {
+        TRY(node_manifest_read(b, b->file, &manifest));
+        TRY(build_read(b, b->file, &text));
+        TRY(members_read(b, manifest));
+        TRY(tool_find(b, manifest));
+        root_check(b);
+    }
+    n->manifest = text;
+    build_input(b, text);
+    return locals_find(b, "", manifest);
+}

@@ -1,0 +1,10 @@
+# cmake -D FOLDER=... -D OUT=... -P programs.cmake: writes the C file that programs.h declares.
+file(GLOB names RELATIVE ${FOLDER} ${FOLDER}/*.py)
+set(text "#include \"cli/packages/programs.h\"\n")
+foreach(name ${names})
+  get_filename_component(stem ${name} NAME_WE)
+  file(READ ${FOLDER}/${name} digits HEX)
+  string(REGEX REPLACE "(..)" "0x\\1," bytes "${digits}")
+  string(APPEND text "const char program_${stem}[] = {${bytes}0};\n")
+endforeach()
+file(WRITE ${OUT} "${text}")

@@ -1,0 +1,150 @@
+"""Answers the CLI's questions about a Python project, as one JSON object on standard output.
+
+    read FILE VERSION      what pyproject.toml declares, for that Python version
+    allows RANGE VERSION   whether a range such as ">= 3.10" includes that version
+"""
+
+from __future__ import annotations
+
+import fnmatch
+import importlib
+import json
+import os
+import re
+import sys
+from pathlib import Path
+from typing import Any
+
+Table = dict[str, Any]
+
+# Settings that change what the project's tool installs, and that pip does not read.
+TOOL_SETTINGS = {
+    "uv": ("index", "index-url", "extra-index-url", "find-links", "no-index", "override-dependencies", "constraint-dependencies"),
+    "poetry": ("source",),
+    "pdm": ("source", "resolution"),
+}
+
+
+class Refused(Exception):
+    pass
+
+
+def library(*names: str) -> Any:
+    for name in names:
+        try:
+            return importlib.import_module(name)
+        except ImportError:
+            pass
+    return None
+
+
+def toml_read(path: Path) -> Table:
+    toml = library("tomllib", "pip._vendor.tomli")
+    if toml is None:
+        raise Refused("reading it needs Python 3.11 or pip")
+    data = path.read_bytes()
+    try:
+        return dict(toml.loads(data.decode(json.detect_encoding(data))))
+    except ValueError as error:
+        raise Refused(f"is not valid TOML: {error}") from None
+
+
+def table(parent: Table, *keys: str) -> Table:
+    for key in keys:
+        child = parent.get(key)
+        parent = child if isinstance(child, dict) else {}
+    return parent
+
+
+def allows(wanted: str, version: str) -> bool | None:
+    """The patch level of the nodes' Python is not known. None: this machine cannot tell."""
+    specifiers = library("pip._vendor.packaging.specifiers", "packaging.specifiers")
+    if specifiers is None:
+        return None
+    try:
+        return any(f"{version}.{patch}" in specifiers.SpecifierSet(wanted) for patch in range(100))
+    except ValueError:
+        return None
+
+
+def name_of(requirement: str) -> str:
+    return re.sub(r"[-_.]+", "-", re.split(r"[^\w.-]", requirement.strip())[0]).lower()
+
+
+def workspace_of(home: Path) -> tuple[Path, Table]:
+    """The root of the uv workspace that has the project as a member, and its pyproject.toml."""
+    for root in home.parents:
+        try:
+            document = toml_read(root / "pyproject.toml")
+        except (OSError, Refused):
+            continue
+        workspace, path = table(document, "tool", "uv", "workspace"), str(home.relative_to(root))
+        member, excluded = (any(fnmatch.fnmatch(path, os.path.normpath(p)) for p in workspace.get(key, ())) for key in ("members", "exclude"))
+        if member and not excluded:
+            return root, document
+    return home, {}
+
+
+def own_sources(documents: list[Table], dependencies: list[str]) -> tuple[str, str] | None:
+    """The tool and the name of a dependency that does not come from the default index."""
+    names = {name_of(text) for text in dependencies}
+    for document in documents:
+        for name in table(document, "tool", "uv", "sources"):
+            if name_of(name) in names:
+                return "uv", name
+        for name, value in table(document, "tool", "poetry", "dependencies").items():
+            entries = value if isinstance(value, list) else [value]
+            if name_of(name) in names and any(isinstance(e, dict) and e.keys() & {"path", "git", "url", "source"} for e in entries):
+                return "poetry", name
+    return None
+
+
+def own_package(document: Table) -> Table | None:
+    """What an editable installation of the project would record."""
+    project, poetry, uv = table(document, "project"), table(document, "tool", "poetry"), table(document, "tool", "uv")
+    name = project.get("name", poetry.get("name"))
+    if not isinstance(name, str) or not uv.get("package", poetry.get("package-mode", "build-system" in document or bool(poetry))):
+        return None
+    points = {**table(poetry, "plugins"), **table(project, "entry-points"), "console_scripts": {**table(poetry, "scripts"), **table(project, "scripts")}}
+    return {"name": name_of(name), "version": str(project.get("version", poetry.get("version", "0"))),
+            "entry_points": {group: {key: value for key, value in table(points, group).items() if isinstance(value, str)} for group in points}}
+
+
+def read(file: str, version: str) -> Table:
+    """`refusal` and `objection` hold only if the project's tool does not install the packages."""
+    document, home = toml_read(Path(file)), Path(file).parent.resolve()
+    root, workspace = workspace_of(home)
+    project = table(document, "project")
+    dependencies = project.get("dependencies", [])
+    if not isinstance(dependencies, list) or not all(isinstance(text, str) for text in dependencies):
+        raise Refused("project.dependencies is not a list of strings")
+    answer = {"dependencies": "\n".join(dependencies), "root": os.path.relpath(root, home), "own": own_package(document)}
+    for tool, keys in TOOL_SETTINGS.items():
+        for key in keys:
+            if any(table(d, "tool", tool).get(key) for d in (document, workspace)):
+                answer["objection"] = f"pip does not read tool.{tool}.{key}; run `{tool} lock`, and commit {tool}.lock"
+    needed = project.get("requires-python")
+    if isinstance(needed, str) and allows(needed, version) is False:
+        answer["objection"] = answer["wrong_python"] = (
+            f"requires-python is {needed}, but the packages would be installed for Python {version}; write the nodes' version into "
+            ".python-version, or bring another Python with packages.conda or an image")
+    source = own_sources([document, workspace], dependencies)
+    if source is not None:
+        answer["refusal"] = (f"{source[1]} has a source in tool.{source[0]}, and pip would install the index's package of that name instead; "
+                             f"run `{source[0]} lock`, and commit {source[0]}.lock")
+    elif "dependencies" not in project and table(document, "tool", "poetry"):
+        answer["refusal"] = "only Poetry reads tool.poetry.dependencies; run `poetry lock`, and commit poetry.lock"
+    elif "dependencies" in project.get("dynamic", ()) or not project:
+        answer["refusal"] = "it does not list project.dependencies; name a requirements file in packages.python instead"
+    return answer
+
+
+def main() -> None:
+    try:
+        answer = read(*sys.argv[2:]) if sys.argv[1] == "read" else {"allows": allows(*sys.argv[2:])}
+    except (Refused, OSError, TypeError) as error:
+        answer = {"error": str(error)}
+    json.dump(answer, sys.stdout)
+
+
+main()

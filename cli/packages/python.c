@@ -1,0 +1,292 @@
+/* packages.python: chooses the target Python and the installer, and finishes the layer's tree. */
+#include "cli/packages/python.h"
+#include "cli/packages/programs.h"
+
+#include "common/function/layer_kind.h"
+#include "common/host_programs.h"
+#include "common/mem.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#define VERSION_FILE ".python-version"
+
+/* ---- The target Python ---- */
+
+static const char *version_of(struct build *b, const char *python)
+{
+    const char *said = build_ask(b, (const char *[]){python, "-V", NULL});
+    return said == NULL || strchr(said, ' ') == NULL
+               ? NULL
+               : build_python_version(b, strchr(said, ' ') + 1);
+}
+
+static const char *own_version(struct build *b)
+{
+    char own[HOST_PYTHON_BYTES];
+    const char *version = version_of(b, host_python(own));
+    return version != NULL ? version : version_of(b, "python3");
+}
+
+static struct status ask(struct build *b, const char *const *words, json_t **out)
+{
+    char *text = NULL;
+    TRY(build_python(b, program_pyproject, words, &text));
+    *out = json_loads(text, 0, NULL);
+    return *out != NULL ? status_ok()
+                        : status_fail(b->msg, STATUS_FAILED, "python3 gave no answer in JSON");
+}
+
+/* The file has a version such as 3.11 or cpython@3.11, or a range that this machine's satisfies. */
+static struct status version_read(struct build *b, const char **out)
+{
+    char *text;
+    TRY(build_read(b, VERSION_FILE, &text));
+    const struct words lines = build_lines(b, text);
+    const char *line = lines.count > 0 ? lines.items[0] : "?";
+    *out = build_python_version(b, line + strspn(line, "cpython@-= "));
+    if (*out == NULL && strchr("<>~!", line[0]) != NULL && own_version(b) != NULL) {
+        json_auto_t *answer = NULL;
+        TRY(ask(b, (const char *[]){"allows", line, own_version(b), NULL}, &answer));
+        *out = json_is_true(json_object_get(answer, "allows")) ? own_version(b) : NULL;
+    }
+    return *out != NULL ? status_ok()
+                        : status_fail(b->msg, STATUS_INVALID,
+                                      VERSION_FILE
+                                      ": is neither a version nor a range that includes this "
+                                      "machine's Python; write the nodes' version, such as 3.11");
+}
+
+/* The nodes are assumed to have the Python of this machine, unless something says otherwise. */
+static struct status version_choose(struct build *b)
+{
+    struct project *p = b->project;
+    const char *slash = strrchr(p->spec->python, '/');
+    const char *name = slash != NULL ? slash + 1 : p->spec->python;
+    if (p->conda_python == NULL && strncmp(name, "python", strlen("python")) == 0) {
+        const char *named = build_python_version(b, name + strlen("python"));
+        p->python_version = named != NULL ? named : p->python_version;
+    }
+    if (p->python_version == NULL && access(build_path(b, VERSION_FILE), F_OK) == 0) {
+        TRY(version_read(b, &p->python_version));
+    }
+    p->python_version = p->python_version != NULL ? p->python_version : own_version(b);
+    return p->python_version != NULL
+               ? status_ok()
+               : status_fail(b->msg, STATUS_UNSUPPORTED,
+                             "python3 is not installed; on Debian: apt install python3-pip");
+}
+
+static const char *program_find(struct build *b)
+{
+    const char *version = b->project->python_version, *program = b->project->conda_python;
+    const char *const names[] = {"/usr/bin/python3", build_text(b, "python%s", version), "python3"};
+    for (size_t i = 0; i < sizeof names / sizeof names[0] && program == NULL; i++) {
+        const char *found = version_of(b, names[i]);
+        program = found != NULL && strcmp(found, version) == 0 ? names[i] : NULL;
+    }
+    return program;
+}
+
+/* ---- Inputs ---- */
+
+static const char *answer_text(struct build *b, const json_t *answer, const char *key)
+{
+    const char *text = json_string_value(json_object_get(answer, key));
+    return text != NULL ? build_text(b, "%s", text) : NULL;
+}
+
+/* A project outside the function's directory is not uploaded. */
+static void own_package_note(struct build *b, const json_t *package)
+{
+    struct python_build *p = b->own;
+    const char *home = build_home(b, p->pyproject);
+    if (strstr(home, "..") != NULL) {
+        return;
+    }
+    const bool has_src = access(build_path(b, build_text(b, "%ssrc/.", home)), F_OK) == 0;
+    p->package = build_json_text(b, package);
+    if (has_src || (home[0] != '\0' && json_is_object(package))) {
+        p->place = build_text(b, BUILD_CODE_FOLDER "/%s%s", home, has_src ? "src" : "");
+    }
+    build_variant(b, p->package);
+    build_variant(b, p->place);
+}
+
+/* lock_name: NULL, or the name of the tool's lock file that the manifest asks for. */
+static struct status pyproject_read(struct build *b, const char *lock_name, struct words *wanted)
+{
+    struct python_build *p = b->own;
+    json_auto_t *answer = NULL;
+    char *text;
+    TRY(build_read(b, p->pyproject, &text));
+    TRY(ask(b,
+            (const char *[]){"read", build_path(b, p->pyproject), b->project->python_version, NULL},
+            &answer));
+    const char *error = answer_text(b, answer, "error"), *root = answer_text(b, answer, "root");
+    const char *refusal = answer_text(b, answer, "refusal");
+    const char *objection = answer_text(b, answer, "objection");
+    if (error != NULL || root == NULL) {
+        return status_fail(b->msg, STATUS_INVALID, "%s: %s", p->pyproject,
+                           error != NULL ? error : "cannot be read");
+    }
+    const char *home = build_home(b, p->pyproject);
+    const bool is_member = lock_name == NULL && strcmp(root, ".") != 0;
+    python_tool_find(b, is_member ? build_text(b, "%s%s/", home, root) : home, lock_name);
+    if (refusal != NULL && p->tool == NULL) {
+        return status_fail(b->msg, STATUS_INVALID, "%s: %s", p->pyproject, refusal);
+    }
+    b->native.required = refusal != NULL || lock_name != NULL;
+    b->native.project = text;
+    b->objection = objection != NULL ? build_text(b, "%s: %s", p->pyproject, objection) : NULL;
+    p->wrong_python = answer_text(b, answer, "wrong_python");
+    own_package_note(b, json_object_get(answer, "own"));
+    words_add(b, wanted, answer_text(b, answer, "dependencies"));
+    return status_ok();
+}
+
+static struct status file_read_wanted(struct build *b, struct words *wanted)
+{
+    struct python_build *p = b->own;
+    const char *home = build_home(b, b->file), *name = b->file + strlen(home);
+    const char *extension = strrchr(name, '.');
+    name = strcmp(name, "Pipfile") == 0 ? "Pipfile.lock" : name;
+    if (python_tool_reads(name)) {
+        const char *pyproject = build_text(b, "%spyproject.toml", home);
+        if (access(build_path(b, pyproject), F_OK) == 0) {
+            p->pyproject = pyproject;
+            return pyproject_read(b, name, wanted);
+        }
+        python_tool_find(b, home, name);
+        b->native.required = true;
+    } else if (extension != NULL && strcmp(extension, ".toml") == 0) {
+        p->pyproject = b->file;
+        return pyproject_read(b, NULL, wanted);
+    } else {
+        words_add(b, wanted, build_text(b, "-r %s", b->file));
+    }
+    return status_ok();
+}
+
+static struct status python_inputs(struct build *b)
+{
+    const struct project *project = b->project;
+    struct python_build *p = mem_must(arena_zalloc(&b->project->arena, 1, sizeof *p));
+    struct words wanted = {0};
+    *p = (struct python_build){.package = "null", .place = ""};
+    b->own = p;
+    TRY(version_choose(b));
+    TRY(b->file != NULL ? file_read_wanted(b, &wanted) : status_ok());
+    if (p->tool != NULL && project->conda_pip.count > 0) {
+        b->native.usable = false;
+        b->native.advice = "move the pip section of the conda environment into the project";
+    }
+    words_add_all(b, &wanted, b->named.items);
+    words_add_all(b, &wanted, project->conda_pip.items);
+    TRY(requirements_scan(b, &wanted));
+    build_input(b, project->python_version);
+    build_input(b, project->conda_lock != NULL ? project->conda_lock : "");
+    return status_ok();
+}
+
+/* ---- Lock files of earlier versions ---- */
+
+/* Whether the text has the value of a variable in a URL of these lines. */
+static bool has_secret_of(struct build *b, const char *text, const struct words *lines)
+{
+    for (size_t i = 0; i < lines->count; i++) {
+        const char *at = strstr(lines->items[i], "://");
+        for (; at != NULL && (at = strstr(at, "${")) != NULL; at++) {
+            const char *value = getenv(build_text(b, "%.*s", (int)strcspn(at + 2, "}"), at + 2));
+            if (value != NULL && value[0] != '\0' && strstr(text, value) != NULL) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+static const char *python_lock_flaw(struct build *b, const char *lock)
+{
+    const struct python_build *p = b->own;
+    const struct words lines = build_lines(b, lock);
+    for (size_t i = 0; i < lines.count; i++) {
+        const char *url = strstr(lines.items[i], " @ ");
+        const char *query = url != NULL ? strchr(url, '?') : NULL;
+        if (url != NULL && strncmp(url, " @ file:", strlen(" @ file:")) == 0) {
+            return "an absolute path";
+        }
+        if (query != NULL && strstr(query, "${") == NULL &&
+            has_secret_of(b, query, &p->requirements)) {
+            return "the value of a variable, which you should revoke if it is a token";
+        }
+    }
+    return NULL;
+}
+
+/* ---- Installing ---- */
+
+/* The scripts name the interpreter of this machine: in their first line or, if its path is long,
+ * in three lines for the shell. */
+static struct status script_adapt(struct build *b, const char *path)
+{
+    static const char shell[] = "#!/bin/sh\n'''exec' ", shell_end[] = "\n' '''";
+    struct bytes raw;
+    if (!status_is_ok(build_read_raw(b, path, &raw))) {
+        return status_ok();
+    }
+    const char *text = (const char *)raw.data;
+    const char *rest = text + strcspn(text, "\n"), *end = strstr(text, shell_end);
+    if (strlen(text) != raw.size || strncmp(text, "#!", 2) != 0) {
+        return status_ok();
+    }
+    if (strncmp(text, shell, strlen(shell)) == 0 && end != NULL) {
+        rest = end + strlen(shell_end);
+    } else if (memmem(text, (size_t)(rest - text), "python", strlen("python")) == NULL) {
+        return status_ok();
+    }
+    return build_write(b, path, build_text(b, "#!/usr/bin/env python3%s", rest));
+}
+
+static struct status tree_finish(struct build *b)
+{
+    const struct python_build *p = b->own;
+    char *local = NULL;
+    TRY(build_python(b, program_site_tree,
+                     (const char *[]){"finish", b->work, p->package, p->place, NULL}, &local));
+    /* Skep's own lock file has the digests of local files. */
+    b->unstable = b->unstable || strstr(local, "directory") != NULL ||
+                  (b->foreign && strstr(local, "file") != NULL);
+    const struct words paths = build_list(b, build_text(b, "%s/bin", b->tree));
+    for (size_t i = 0; i < paths.count; i++) {
+        TRY(script_adapt(b, paths.items[i]));
+    }
+    return status_ok();
+}
+
+static struct status python_install(struct build *b)
+{
+    struct python_build *p = b->own;
+    const char *version = b->project->python_version;
+    p->program = program_find(b);
+    TRY(b->native.lock_name != NULL ? python_tool_run(b) : pip_run(b));
+    TRY(tree_finish(b));
+    if (p->program != NULL) {
+        build_bytecode(b, p->program, b->tree, LAYER_PYTHON_FOLDER);
+    } else {
+        b->inferior = true;
+        (void)fprintf(stderr,
+                      "warning: this machine has no python%s, so the layer has no bytecode and "
+                      "cold starts are slower\n",
+                      version);
+    }
+    return build_write(b, build_text(b, "%s/" VERSION_FILE, b->tree), version);
+}
+
+const struct ecosystem ecosystem_python = {.name = "python",
+                                           .tool = "pip",
+                                           .inputs = python_inputs,
+                                           .lock_flaw = python_lock_flaw,
+                                           .install = python_install};

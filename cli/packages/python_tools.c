@@ -1,0 +1,203 @@
+/* Has uv, Poetry or PDM install its own lock file into a temporary virtual environment. An exported
+ * requirements file would lose which index each package comes from, and the tool's credentials. */
+#include "cli/packages/programs.h"
+#include "cli/packages/python.h"
+
+#include <errno.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define EXPORTED " > requirements.txt`, and name that file in packages.python"
+
+struct python_tool {
+    const char *lock_name, *program, *export;
+    const char *const *install; /* NULL: Skep does not run this tool */
+    bool is_uv;                 /* finds a Python and builds directories itself */
+};
+
+/* The first lock file that exists decides. Each command fails if the file is out of date. */
+static const struct python_tool tools[] = {
+    {"uv.lock", "uv", "uv export --frozen --no-default-groups --no-emit-project",
+     WORDS("sync", "--locked", "--no-default-groups", "--no-install-project"), true},
+    {"poetry.lock", "poetry", "poetry export --only main",
+     WORDS("install", "--only", "main", "--no-root", "--no-interaction"), false},
+    {"pdm.lock", "pdm", "pdm export --prod",
+     WORDS("install", "--check", "--frozen-lockfile", "--prod", "--no-self", "--no-editable"),
+     false},
+    {"pylock.toml", "uv", "pip freeze", WORDS("pip", "sync", "pylock.toml"), true},
+    {"Pipfile.lock", "pipenv", "pipenv requirements", NULL, false},
+};
+enum { TOOLS = sizeof tools / sizeof tools[0] };
+
+bool python_tool_reads(const char *file_name)
+{
+    size_t i = 0;
+    while (i < TOOLS && strcmp(tools[i].lock_name, file_name) != 0) {
+        i++;
+    }
+    return i < TOOLS;
+}
+
+void python_tool_find(struct build *b, const char *root, const char *named)
+{
+    struct python_build *p = b->own;
+    for (const struct python_tool *t = tools; t < tools + TOOLS && p->tool == NULL; t++) {
+        const char *path = build_text(b, "%s%s", root, t->lock_name);
+        if (named != NULL ? strcmp(named, t->lock_name) == 0
+                          : t->install != NULL && access(build_path(b, path), F_OK) == 0) {
+            p->tool = t;
+            b->native = (struct native_lock){
+                .lock_name = path,
+                .tool = t->program,
+                .usable = t->install != NULL && build_has_tool(b, t->program),
+                .advice = build_text(b, "%srun `%s" EXPORTED,
+                                     t->install != NULL
+                                         ? build_text(b, "install %s, or elsewhere ", t->program)
+                                         : "",
+                                     t->export)};
+        }
+    }
+}
+
+/* ---- Files that the tools cannot decode ---- */
+
+static bool is_decodable(struct build *b, const char *path)
+{
+    struct bytes raw;
+    return !status_is_ok(build_read_raw(b, path, &raw)) ||
+           (raw.size == strlen((const char *)raw.data) && raw.data[0] < 0x80);
+}
+
+/* Makes `mirror` + `folder` a directory whose entries, like those of its parents, link to the real
+ * ones, so that relative paths lead where they should. */
+static struct status mirror_make(struct build *b, const char *mirror, const char *folder)
+{
+    for (size_t size = 0;; size += 1 + strcspn(folder + size + 1, "/")) {
+        const char *copy = build_text(b, "%s%.*s", mirror, (int)size, folder);
+        const struct words entries = build_list(b, build_text(b, "%.*s/.", (int)size, folder));
+        (void)unlink(copy);
+        if (mkdir(copy, 0700) != 0 && errno != EEXIST) {
+            return build_file_fail(b, copy);
+        }
+        for (size_t i = 0; i < entries.count; i++) {
+            const char *link = build_text(b, "%s%s", copy, strrchr(entries.items[i], '/'));
+            if (symlink(entries.items[i], link) != 0 && errno != EEXIST) {
+                return build_file_fail(b, link);
+            }
+        }
+        if (folder[size] == '\0') {
+            return status_ok();
+        }
+    }
+}
+
+static struct status folder_resolve(struct build *b, const char *file, const char **out)
+{
+    char real[PATH_MAX];
+    if (realpath(build_path(b, build_text(b, "%s.", build_home(b, file))), real) == NULL) {
+        return build_file_fail(b, file);
+    }
+    *out = build_text(b, "%s", real);
+    return status_ok();
+}
+
+/* Returns the directory in which the tool runs: the project's, or a mirror with files in UTF-8. */
+static struct status home_prepare(struct build *b, const char **home)
+{
+    const struct python_build *p = b->own;
+    const char *const files[] = {p->pyproject != NULL ? p->pyproject : b->lock_name, b->lock_name};
+    const char *mirror = build_text(b, "%s/mirror", b->work), *folder = "";
+    TRY(folder_resolve(b, files[0], home));
+    if (is_decodable(b, files[0]) && is_decodable(b, files[1])) {
+        return status_ok();
+    }
+    TRY(mirror_make(b, mirror, *home));
+    *home = build_text(b, "%s%s", mirror, *home);
+    for (size_t i = 0; i < 2; i++) {
+        char *text;
+        TRY(folder_resolve(b, files[i], &folder));
+        TRY(build_read(b, files[i], &text));
+        TRY(build_write(
+            b, build_text(b, "%s%s/%s", mirror, folder, files[i] + strlen(build_home(b, files[i]))),
+            text));
+    }
+    return status_ok();
+}
+
+/* ---- Installing ---- */
+
+/* Each tool installs into the active environment, unless one of the user's settings names
+ * another. */
+static struct words command_begin(struct build *b, const char *venv)
+{
+    const struct python_build *p = b->own;
+    struct words command = {0};
+    WORDS_ADD(b, &command, "--unset=CONDA_DEFAULT_ENV", "--unset=UV_FROZEN",
+              "--unset=UV_SYSTEM_PYTHON", "--unset=PYTHONPATH",
+              build_text(b, "VIRTUAL_ENV=%s", venv),
+              build_text(b, "UV_PROJECT_ENVIRONMENT=%s", venv),
+              build_text(b, "UV_PYTHON=%s/bin/python", venv), "UV_LINK_MODE=copy",
+              "UV_COMPILE_BYTECODE=0", build_text(b, "POETRY_VIRTUALENVS_PATH=%s/none", b->work),
+              build_text(b, "PDM_PYTHON=%s/bin/python", venv), "PDM_CHECK_UPDATE=0",
+              "PDM_INSTALL_CACHE=0", p->tool->program);
+    return command;
+}
+
+static struct status venv_make(struct build *b, const char *venv)
+{
+    struct python_build *p = b->own;
+    struct words command = {0};
+    const char *version = b->project->python_version;
+    if (p->program != NULL) {
+        WORDS_ADD(b, &command, p->program, "-I", "-m", "venv", "--without-pip", venv);
+        return build_run(b, "python3 -m venv", b->work, &command);
+    }
+    WORDS_ADD(b, &command, "uv", "venv", "--no-project", "--python", version, venv);
+    if (!p->tool->is_uv || !status_is_ok(build_run(b, "uv", b->work, &command))) {
+        return status_fail(b->msg, STATUS_UNSUPPORTED,
+                           "%s needs python%s on this machine; install it, or run `%s" EXPORTED,
+                           p->tool->program, version, p->tool->export);
+    }
+    p->program = build_text(b, "%s/bin/python", venv);
+    return status_ok();
+}
+
+static struct status directories_install(struct build *b, const char *venv, const char *home,
+                                         char *listed)
+{
+    const struct python_build *p = b->own;
+    struct words paths = {0}, command = command_begin(b, venv);
+    for (const char *path; (path = strsep(&listed, "\n")) != NULL;) {
+        if (path[0] != '\0' && (strcmp(path, home) != 0 || p->pyproject == NULL)) {
+            words_add(b, &paths, path);
+        }
+    }
+    if (paths.count == 0 || !p->tool->is_uv) {
+        return paths.count == 0 ? status_ok() : pip_install_only(b, &paths);
+    }
+    WORDS_ADD(b, &command, "pip", "install", "--no-deps", "--reinstall", "--target",
+              build_text(b, "%s/parts/directories", b->work));
+    words_add_all(b, &command, paths.items);
+    return build_run(b, "uv", home, &command);
+}
+
+struct status python_tool_run(struct build *b)
+{
+    const struct python_build *p = b->own;
+    const char *venv = build_text(b, "%s/venv", b->work), *home = "";
+    struct words command = command_begin(b, venv);
+    if (p->wrong_python != NULL) {
+        return status_fail(b->msg, STATUS_INVALID, "%s: %s", p->pyproject, p->wrong_python);
+    }
+    TRY(venv_make(b, venv));
+    TRY(home_prepare(b, &home));
+    words_add_all(b, &command, p->tool->install);
+    TRY(build_run(b, p->tool->program, home, &command));
+    char *listed = NULL;
+    TRY(build_python(b, program_site_tree,
+                     WORDS("take", venv, b->work, p->tool->is_uv ? "all" : ""), &listed));
+    return directories_install(b, venv, home, listed);
+}

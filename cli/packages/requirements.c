@@ -1,0 +1,125 @@
+/* Reads pip's requirements files, as far as Skep must know what they depend on. */
+#include "cli/packages/python.h"
+
+#include <string.h>
+#include <unistd.h>
+
+enum { INCLUDES_MAX = 64 };
+
+struct scan {
+    struct build *build;
+    struct python_build *to;
+    unsigned includes;
+};
+
+static struct status file_scan(struct scan *s, const char *file, const struct words *lines,
+                               struct words *to);
+
+/* Returns the value of an option that the line begins with; NULL for any other line. */
+static const char *option_value(const char *line, const char *brief, const char *name)
+{
+    const size_t size = strncmp(line, name, strlen(name)) == 0     ? strlen(name)
+                        : strncmp(line, brief, strlen(brief)) == 0 ? strlen(brief)
+                                                                   : 0;
+    return size == 0 ? NULL : line + size + strspn(line + size, " \t=");
+}
+
+/* A path that a requirements file names relative to itself. */
+static const char *path_beside(struct build *b, const char *file, const char *path)
+{
+    return path[0] == '/' ? path : build_text(b, "%s%s", build_home(b, file), path);
+}
+
+/* A requirement may be a file or a directory of this machine, whose content is an input too. */
+static struct status local_note(struct build *b, const char *line)
+{
+    const char *url = strstr(line, "file:"), *digest = NULL;
+    const char *start = url != NULL ? url + strlen("file:") : line;
+    const char *path = build_text(b, "%.*s", (int)strcspn(start, " \t;[#"), start);
+    if (path[0] == '.' || strchr(path, '/') != NULL || strstr(path, ".whl") != NULL) {
+        TRY(build_local_note(b, path, &digest));
+    }
+    if (digest != NULL) {
+        build_input(b, digest);
+    }
+    return status_ok();
+}
+
+/* Joins the line at *at with the lines that continue it, and moves *at to the last of them. */
+static const char *line_join(struct build *b, const struct words *lines, size_t *at)
+{
+    const char *line = lines->items[*at];
+    while (line[strlen(line) - 1] == '\\' && *at + 1 < lines->count) {
+        line = build_text(b, "%.*s%s", (int)strlen(line) - 1, line, lines->items[++*at]);
+    }
+    return line;
+}
+
+struct words requirements_lines(struct build *b, const char *text)
+{
+    const struct words lines = build_lines(b, text);
+    struct words joined = {0};
+    for (size_t i = 0; i < lines.count; i++) {
+        words_add(b, &joined, line_join(b, &lines, &i));
+    }
+    return joined;
+}
+
+static struct status include(struct scan *s, const char *from, const char *path, struct words *to)
+{
+    struct build *b = s->build;
+    char *text;
+    if (++s->includes > INCLUDES_MAX) {
+        return status_fail(b->msg, STATUS_INVALID, "%s: more than %d files are included", from,
+                           INCLUDES_MAX);
+    }
+    path = path_beside(b, from, path);
+    TRY(build_read(b, path, &text));
+    const struct words lines = build_lines(b, text);
+    return file_scan(s, path, &lines, to);
+}
+
+static struct status line_scan(struct scan *s, const char *file, const char *line, struct words *to)
+{
+    struct build *b = s->build;
+    const char *required = option_value(line, "-r", "--requirement");
+    const char *value = required != NULL ? required : option_value(line, "-c", "--constraint");
+    if (value != NULL && strstr(value, "://") == NULL) {
+        return include(s, file, value, required != NULL ? to : &s->to->constraints);
+    }
+    if (value != NULL) {
+        words_add(b, to, line);
+    } else if ((value = option_value(line, "-f", "--find-links")) != NULL) {
+        const char *beside = path_beside(b, file, value);
+        const bool there = access(build_path(b, beside), F_OK) == 0;
+        words_add(b, &s->to->options, build_text(b, "--find-links %s", there ? beside : value));
+    } else if ((value = option_value(line, "-e", "--editable")) != NULL || line[0] != '-') {
+        words_add(b, to, line);
+        TRY(local_note(b, value != NULL ? value : line));
+    } else {
+        words_add(b, &s->to->options, line);
+    }
+    return status_ok();
+}
+
+/* Existing lock files record the digest of the inputs in this order. */
+static struct status file_scan(struct scan *s, const char *file, const struct words *lines,
+                               struct words *to)
+{
+    for (size_t i = 0; i < lines->count; i++) {
+        size_t first = i;
+        build_input(s->build, lines->items[first]);
+        TRY(line_scan(s, file, line_join(s->build, lines, &i), to));
+        while (first < i) {
+            build_input(s->build, lines->items[++first]);
+        }
+    }
+    return status_ok();
+}
+
+struct status requirements_scan(struct build *b, const struct words *lines)
+{
+    struct scan s = {.build = b, .to = b->own};
+    const struct words trimmed = build_lines(b, words_join(b, lines));
+    return file_scan(&s, "skep.yaml", &trimmed, &s.to->requirements);
+}
