@@ -174,6 +174,8 @@ struct gateway_links_events dispatch_gateways(struct agent *a);
 /* ---- heartbeat.c ---- */
 /* Sends heartbeats often enough for a lease of that length: several fit into one. */
 void heartbeat_pace(struct agent *a, uint32_t lease_ms);
+/* Sends the next heartbeat once a quick check of a directory has had time to finish. */
+void heartbeat_soon(struct agent *a);
 /* Sends a heartbeat at once. */
 void heartbeat_now(struct agent *a);
 /* Checks the devices that instances, or a snapshot's making, have let go, and tells the schedulers

@@ -118,6 +118,12 @@ static struct status env_invoke(void *data, const struct invoke *i, struct errms
     return instance_table_invoke(a->instances, i, a->term, msg);
 }
 
+static struct status env_lease(void *data, struct id128 instance, uint64_t until_us)
+{
+    struct agent *a = data;
+    return instance_table_lease(a->instances, instance, until_us);
+}
+
 static void env_cancel(void *data, struct id128 instance, struct id128 invocation, uint32_t attempt)
 {
     struct agent *a = data;
@@ -222,6 +228,9 @@ static void env_lead(void *data, uint64_t peer, uint64_t term, const struct lead
              LOG_UINT("lease_ms", l->lease_ms));
     heartbeat_pace(a, l->lease_ms != 0 ? l->lease_ms : AGENT_LEASE_MS_DEFAULT);
     sweeper_limit(a->sweeper, l->retention_ms);
+    if (volume_store_share(a->volumes, l->shared_volumes, &cluster)) {
+        heartbeat_soon(a);
+    }
     a->retention_ms = l->retention_ms;
     uplink_revoke(a->uplink, l->revoked, l->revoked_count);
     revoked_agents_close(a);
@@ -717,6 +726,7 @@ struct agent_env dispatch_core(struct agent *a)
         .stop = env_stop,
         .invoke = env_invoke,
         .cancel = env_cancel,
+        .lease = env_lease,
         .answer = env_answer,
         .stream = env_stream,
         .lead = env_lead,

@@ -142,6 +142,14 @@ void heartbeat_pace(struct agent *a, uint32_t lease_ms)
     }
 }
 
+void heartbeat_soon(struct agent *a)
+{
+    enum { SOON_MS = 20 };
+    if (!a->stopping) {
+        (void)uv_timer_start(&a->beat, on_beat, SOON_MS, a->beat_ms);
+    }
+}
+
 void heartbeat_look_soon(struct agent *a)
 {
     if (!a->stopping && spare_gpus_tell(&a->spare)) {

@@ -16,10 +16,10 @@ skep_library(skep_client
     client/https.c
   LINK scheduler_backup skep_net skep_proto skep_pki skep_config skep_common PkgConfig::libuv PkgConfig::jansson)
 
-file(GLOB programs CONFIGURE_DEPENDS packages/programs/*.py)
+file(GLOB programs CONFIGURE_DEPENDS */programs/*.py)
 add_custom_command(OUTPUT programs.c
-  COMMAND ${CMAKE_COMMAND} -D FOLDER=${CMAKE_CURRENT_SOURCE_DIR}/packages/programs -D OUT=programs.c -P ${CMAKE_CURRENT_SOURCE_DIR}/packages/programs.cmake
-  DEPENDS ${programs} packages/programs.cmake VERBATIM)
+  COMMAND ${CMAKE_COMMAND} -D FOLDER=${CMAKE_CURRENT_SOURCE_DIR} -D OUT=programs.c -P ${CMAKE_CURRENT_SOURCE_DIR}/common/programs.cmake
+  DEPENDS ${programs} common/programs.cmake VERBATIM)
 
 # Everything but main, so that tests can read the command table.
 skep_library(skep_cli
@@ -123,6 +123,7 @@ skep_library(skep_cli
     dev/dev_process.c
     dev/dev_supervisor.c
     dev/dev_users.c
+    dev/dev_volumes.c
     dev/dev_walls.c
     dev/dev_web.c
     dev/function_url.c
@@ -224,6 +225,10 @@ skep_library(skep_cli
     remote/upgrade_steps.c
     remote/verb_cluster_upgrade.c
     remote/verb_node_roll.c
+    volume/verb_volume.c
+    volume/verb_volume_check.c
+    volume/volume_copy.c
+    volume/volume_tool.c
     vuln/scan_archive.c
     vuln/scan_result.c
     vuln/scanner.c

@@ -97,6 +97,7 @@ static const struct verb_option common[] = {
     {.name = NULL},
 };
 
+#define VOLUME_IN OPT("in", "NAMESPACE", "Namespace of the volume; NAMESPACE/NAME says the same")
 #define PAYLOAD OPT("data", "TEXT", "The payload"),                                                \
     OPT("file", "FILE", "Read the payload from a file; - is stdin")
 #define TRACEPARENT OPT("traceparent", "VALUE", "W3C trace context (default: $TRACEPARENT)")
@@ -309,8 +310,8 @@ static const struct verb_row verbs[] = {
  ACTION("domain.remove", "removed")},
 {"image", "import", "NAME SOURCE", ASKS, "Import a root file system for functions",
  "tools ./tools.tar", .run = verb_image_import,
- .details = "SOURCE is an OCI layout, an OCI or Docker archive, or a directory. An image named "
-            "NAMESPACE/NAME belongs to that namespace; all namespaces share the others.",
+ .details = "SOURCE is an OCI layout, an OCI or Docker archive, a directory, or docker://NAME. "
+            "An image named NAMESPACE/NAME belongs to that namespace; all namespaces share the others.",
  OPTIONS(OPT("in", "NAMESPACE", "Namespace that owns the image"))},
 {"image", "list", "", LISTS, "List images", "--sort -size",
  LIST("images", "no images", "name", "digest", "size=bytes", "used_by")},
@@ -326,6 +327,20 @@ static const struct verb_row verbs[] = {
 {"cache", "delete", "NAME", PROMPTS | QUALIFIED, "Delete a cache", "weights --node n1",
  .details = "Instances that mount it finish their work and are replaced.",
  .confirm = "Delete cache %s with all its files?", ACTION("cache.delete", "deleted"), ON_NODE},
+{"volume", "list", "", ASKS, "List a namespace's shared volumes", "--in shop",
+ .run = verb_volume_list, OPTIONS(VOLUME_IN)},
+{"volume", "ls", "NAME [PATH]", ASKS, "List files in a shared volume", "results /runs",
+ .run = verb_volume_ls, OPTIONS(VOLUME_IN)},
+{"volume", "put", "NAME SOURCE [PATH]", ASKS, "Copy a file or directory into a shared volume",
+ "results model.gguf /models/", .details = "SOURCE - is standard input.", .run = verb_volume_put,
+ OPTIONS(VOLUME_IN)},
+{"volume", "get", "NAME PATH [TARGET]", ASKS, "Copy a file or directory out of a shared volume",
+ "results /out.mp4 .", .details = "TARGET - is standard output.", .run = verb_volume_get,
+ OPTIONS(VOLUME_IN)},
+{"volume", "delete", "NAME [PATH]", PROMPTS, "Delete a shared volume, or a path in it",
+ "results /runs/old", .run = verb_volume_delete, OPTIONS(VOLUME_IN)},
+{"volume", "check", "", ASKS, "Test the filesystem of shared volumes from two nodes", "",
+ .run = verb_volume_check, OPTIONS(OPT("in", "NAMESPACE", "Namespace in which the test runs"))},
 {"snapshot", "list", "[NAME]", SHOWS | QUALIFIED, "List memory snapshots", "greet --node n1",
  .details = "NAME selects a function.", OF_NODE,
  LIST("snapshots", "no snapshots", "function", "revision", "node", "state", "memory=memory_bytes",

@@ -52,7 +52,8 @@
  * templates of node pools, and a machine beyond a pool's max. 15: bindings of functions, personal
  * tokens, verified email addresses, the list of users' certificates, missed patch deadlines. 16:
  * a function's binding names its revisions, routed calls, the logs of dead letters, logs in the
- * journal. 17: the keys of layers, install scripts, images in registries, shared volumes. */
+ * journal. 17: the keys of layers, install scripts, images in registries, shared volumes, the
+ * leases of attempts. */
 enum { VERSION_LATEST = 17 };
 
 struct version_range {

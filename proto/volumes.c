@@ -13,6 +13,15 @@ bool spec_has_caches(const struct function_spec *spec)
     return false;
 }
 
+bool spec_writes_shared(const struct function_spec *spec)
+{
+    size_t i = 0;
+    while (i < spec->volumes_count && !spec->volumes[i].write) {
+        i++;
+    }
+    return i < spec->volumes_count;
+}
+
 struct status cache_qualify(const char *function, const char *cache, struct name *out,
                             struct errmsg *msg)
 {

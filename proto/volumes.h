@@ -9,15 +9,35 @@
 enum {
     VOLUMES_MAX = 8, /* of a function, beside its scratch disk */
     VOLUME_PATH_BYTES_MAX = 200,
-    DIRECTORIES_MAX = 32, /* of a node */
+    DIRECTORIES_MAX = 33, /* of a node, with SHARED_DIRECTORY */
     DIRECTORY_NAMESPACES_MAX = 64,
     CACHES_REPORTED_MAX = 1024,
+    SHARED_ROOT_BYTES_MAX = 255,
+    SHARED_VOLUMES_VERSION = 17, /* of the cluster; the leases of attempts came with it */
 };
 
 #define VOLUME_BYTES_MIN (UINT64_C(16) << 20)
 #define VOLUME_BYTES_MAX (UINT64_C(8) << 40)
 #define SCRATCH_PATH "/scratch"
 #define DIRECTORY_ANY_NAMESPACE "*"
+
+/* Shared volumes are the directories ROOT/NAMESPACE.CREATED/NAME. A node offers ROOT, the value of
+ * the setting, like a directory of this name while the marker file there has the cluster's ID. */
+#define SHARED_SETTING "volumes.shared"
+#define SHARED_DIRECTORY ".shared"
+#define SHARED_MARKER ".skep"
+#define SHARED_ALL "*" /* as a volume's name: ROOT/NAMESPACE.CREATED itself */
+
+static inline bool volume_is_shared(const struct volume_use *v)
+{
+    return v->shared != NULL && v->shared[0] != '\0';
+}
+
+/* The directory that a node must offer for a volume that is not a cache. */
+static inline const char *volume_directory(const struct volume_use *v)
+{
+    return volume_is_shared(v) ? SHARED_DIRECTORY : v->directory;
+}
 
 static inline bool volume_is_cache(const struct volume_use *v)
 {
@@ -31,6 +51,8 @@ static inline bool spec_has_volumes(const struct function_spec *spec)
 }
 
 bool spec_has_caches(const struct function_spec *spec);
+/* Whether it has a writable shared volume or directory. */
+bool spec_writes_shared(const struct function_spec *spec);
 
 /* Writes the qualified name of a cache that the function names. INVALID, LIMIT. */
 NODISCARD struct status cache_qualify(const char *function, const char *cache, struct name *out,

@@ -77,6 +77,7 @@ skep_library(simulation
     versions.c
     why.c
     world.c
+    writers.c
   LINK sim_raft replay scheduler_core scheduler_router agent_core skep_store skep_proto skep_common PkgConfig::libuv)
 # fairness.c learns from these two calls for whom instances are evicted.
 foreach(name claim_grant claim_withdraw)

@@ -11,6 +11,7 @@
 #include "simulations/services.h"
 #include "simulations/streamers.h"
 #include "simulations/tamper.h"
+#include "simulations/writers.h"
 
 #include <string.h>
 
@@ -421,6 +422,7 @@ static void adopt_runs(struct agent *a, struct instance_run *i)
                                               .instance = i->id,
                                               .attempt_term = r->attempt_term,
                                               .durable = r->errand != NULL,
+                                              .lease_us = i->lease_us,
                                               .routed = r->routed};
         uint64_t now = world_now(a->world);
         uint64_t left_ms = r->deadline_us > now ? (r->deadline_us - now) / MS_US : 0;
@@ -504,6 +506,7 @@ void agent_start(struct agent *a)
                                   .stop = env_stop,
                                   .invoke = env_invoke,
                                   .cancel = env_cancel,
+                                  .lease = writers_lease,
                                   .stream = env_stream,
                                   .answer = env_answer,
                                   .lead = env_lead,
@@ -521,6 +524,7 @@ void agent_start(struct agent *a)
     if (a->inventory.state != GPU_STATE_NONE) {
         agent_core_gpus(a->core, &a->inventory);
     }
+    writers_offer(a);
     if (a->volumes.disk_bytes > 0) {
         agent_core_volumes(a->core, &a->volumes);
     }

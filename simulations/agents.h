@@ -38,6 +38,7 @@ struct run {
     struct handler *handler; /* handlers.h; NULL: it has made no request */
     uint32_t versions;       /* manifests.h: those on which it and its descendants have run */
     uint32_t contract;       /* that its input was made for; 0: it fits all */
+    bool is_retried;         /* writers.h: a later attempt has begun */
     bool has_reason;         /* to fail, other than a fault */
 };
 
@@ -54,6 +55,7 @@ struct instance_run {
     uint32_t cpu_millis, concurrency;
     uint64_t memory_bytes, timeout_ms, began_us, startup_us;
     uint64_t ended_us;
+    uint64_t lease_us;                /* as in agent_env.lease */
     uint64_t invoked_us, returned_us; /* when it last got work, and last finished some */
     uint32_t failures;                /* of its last attempts, in a row */
     uint32_t failures_most;           /* the highest that this count has been */

@@ -48,6 +48,12 @@ static const struct row {
     struct shape shape; /* lower bounds */
     void (*plan)(struct world *w);
 } rows[FEATURE_COUNT_] = {
+    [FEATURE_WRITERS] = {"writers",
+                         "two functions write to a shared volume, so their attempts have leases",
+                         LOSSY, 300,
+                         .excludes = F(SERVICES) | F(POOLS) | F(CONTENTION) | F(FLEET) |
+                                     F(UPGRADE) | F(BACKUP),
+                         .shape = {.seconds = 24}},
     [FEATURE_GATEWAYS] = {"gateways",
                           "most calls pass three gateways, which send them to the agents", HARMLESS,
                           300, .shape = {.clients = 4}},
@@ -217,6 +223,7 @@ static const struct {
     {"storm",
      DURABLE_FAULTS | F(STORM) | F(ADMIN) | F(FIVE_SCHEDULERS) | F(MANY_NODES) | F(CALL_FLOOD)},
     {"durable", DURABLE_FAULTS | F(ADMIN) | F(MANY_SPAWNS)},
+    {"writers", DURABLE_FAULTS | F(WRITERS) | F(STORM) | F(CLOCK_JUMPS) | F(ADMIN)},
     {"clocks", COMMON_FAULTS | CRASHES | F(CLOCK_JUMPS) | F(AGENT_CRASHES) | F(AGENT_PAUSES) |
                    F(ADMIN) | F(MANY_SPAWNS)},
     {"members", STORE_LOAD | LINK_FAULTS | F(MEMBERS) | F(AGENT_CRASHES)},
@@ -301,7 +308,8 @@ uint64_t feature_resolve(uint64_t wished, uint64_t with, uint64_t without)
 {
     uint64_t set = with_needs(with);
     for (size_t n = 1; n <= FEATURE_COUNT_; n++) {
-        const size_t f = n % FEATURE_COUNT_; /* Gateways displace no other feature. */
+        /* The first two displace no other. */
+        const size_t f = (n + FEATURE_GATEWAYS) % FEATURE_COUNT_;
         const uint64_t added = with_needs(wished & bit(f)) & ~set;
         if ((added & without) == 0 && status_is_ok(feature_check(set | added, NULL))) {
             set |= added;

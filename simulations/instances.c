@@ -11,6 +11,7 @@
 #include "simulations/server_checks.h"
 #include "simulations/streamers.h"
 #include "simulations/tree_checks.h"
+#include "simulations/writers.h"
 
 #include <string.h>
 
@@ -260,7 +261,7 @@ static void on_finished(struct world *w, void *data, uint64_t arg)
     if (r->owner == NULL || r->finished || r->handler != NULL) {
         return;
     }
-    if (r->call != NULL && !streamers_send(r, r->call->items)) {
+    if (writers_paused(r->owner) || (r->call != NULL && !streamers_send(r, r->call->items))) {
         world_after(w, world_between(w, 1, 20) * MS_US, on_finished, r, 0);
         return;
     }
@@ -297,7 +298,7 @@ static void run_plan(struct run *r)
 {
     struct world *w = r->owner->agent->world;
     const struct function *f = r->owner->function;
-    uint64_t run_us = world_between(w, f->run_us_min, f->run_us_max);
+    uint64_t run_us = writers_attempt_begins(r, world_between(w, f->run_us_min, f->run_us_max));
     if (is_hurried(r->owner)) {
         run_us = HURRIED_US;
     } else if (r->call != NULL && r->call->stays_open) {
@@ -455,7 +456,7 @@ static void on_canceled(struct world *w, void *data, uint64_t arg)
     (void)w;
     (void)arg;
     struct run *r = data;
-    if (r->owner != NULL && !r->finished) {
+    if (r->owner != NULL && !r->finished && !writers_paused(r->owner)) {
         run_finish(r, STATUS_FAILED);
     }
 }

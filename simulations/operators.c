@@ -6,6 +6,7 @@
 #include "simulations/console.h"
 #include "simulations/replacements.h"
 #include "simulations/versions.h"
+#include "simulations/writers.h"
 
 #include <stdarg.h>
 #include <string.h>
@@ -168,6 +169,7 @@ static void try_deploy(struct operators *o, struct scheduler *leader)
     struct arena a = {0};
     struct function_spec spec;
     function_spec(s->function, s->version, &a, &spec);
+    writers_spec_fill(o->world, &spec);
     /* Where every call must succeed, the queue holds what arrives while a function that has its
      * share waits for capacity. */
     if (o->world->all_must_succeed && spec.queue_max < PATIENT_QUEUE_MAX) {

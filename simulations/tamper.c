@@ -6,6 +6,7 @@
 #include "simulations/agents.h"
 #include "simulations/canaries.h"
 #include "simulations/errands.h"
+#include "simulations/writers.h"
 
 #include <endian.h>
 #include <string.h>
@@ -430,6 +431,13 @@ void tamper_agent(struct world *w, const struct agent_core *core, uint64_t *peer
     uint64_t term = agent_core_stats(core).term;
     if (w->bug == SIMULATION_BUG_KEEP_RESULTS && m->type == MESSAGE_LEAD) {
         m->lead.retention_ms = 0;
+    }
+    for (size_t k = 0; m->type == MESSAGE_LEASE_RENEWAL && k < m->lease_renewal.attempts_count;
+         k++) {
+        uint64_t *lease_us = &m->lease_renewal.attempts[k].lease_us;
+        if (w->bug == (*lease_us != 0 ? SIMULATION_BUG_LONG_LEASE : SIMULATION_BUG_ANY_LEASE)) {
+            *lease_us = *lease_us != 0 ? *lease_us + WRITERS_LEASE_MS * MS_US : UINT64_MAX;
+        }
     }
     if (w->bug == SIMULATION_BUG_OLD_LEADER && m->term != 0 && m->term < term &&
         agent_core_leader(core) != 0) {

@@ -1,7 +1,9 @@
 #include "agent/cell/supervisor.h"
 
+#include "agent/cell/common/lease_watch.h"
 #include "agent/cell/common/log_journal.h"
 #include "agent/cell/sentry/sentry.h"
+#include "agent/cell/volume_tree.h"
 #include "agent/cell/walls.h"
 #include "common/check.h"
 #include "common/cleanup.h"
@@ -450,10 +452,13 @@ void supervisor_run(struct supervisor *s)
     s->agent->log_fd = &s->cell.log_fd;
     struct log_journal journal;
     log_journal_open(&journal, s->spec, s->log);
+    struct lease_watch lease = {.group = volume_directory_is_written(s->spec) ? s->cgroup : NULL};
     while (s->state != SUPERVISOR_ENDED) {
         struct pollfd polls[POLLS];
         polls_set(s, polls);
-        int n = poll(polls, POLLS, log_journal_step(&journal, now_us, timeout_ms(s, now_us)));
+        int n = poll(
+            polls, POLLS,
+            log_journal_step(&journal, now_us, lease_watch_timeout(&lease, timeout_ms(s, now_us))));
         CHECK(n >= 0 || (errno != EINVAL && errno != EFAULT));
         now_us = clock_us();
         log_refill(s, now_us);
@@ -461,6 +466,10 @@ void supervisor_run(struct supervisor *s)
             turn(s, polls, now_us);
         }
         deadlines_check(s, now_us);
+        if (!s->kill_sent && !lease_watch_step(&lease, now_us)) {
+            say(s, LEASE_WATCH_KILLED);
+            kill_cell(s);
+        }
     }
     s->agent->log_fd = NULL;
     sentry_end(s);

@@ -3,6 +3,8 @@
 #include "agent/cell/filter/filter.h"
 #include "common/cleanup.h"
 #include "common/file.h"
+#include "common/hash.h"
+#include "proto/volumes.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -10,6 +12,7 @@
 #include <linux/sched.h>
 #include <linux/seccomp.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
@@ -56,21 +59,51 @@ static bool mount_find(int fd, const char *path, struct cell_directory *out)
     }
 }
 
+/* The root of shared volumes may also move within its filesystem. */
+static bool shared_root_find(int fd, const char *path, struct cell_directory *out)
+{
+    if (!mount_find(fd, path, out)) {
+        return false;
+    }
+    out->mount_id = hash_fnv1a(out->mount_id, path, strlen(path)) % INT64_MAX + 1;
+    return true;
+}
+
+/* Sets errno if the directory's marker has another text. */
+static bool marker_check(int root, const char *wanted)
+{
+    char text[2 * ID_STRING_BYTES];
+    if (!file_read_text(root, SHARED_MARKER, O_NOFOLLOW | O_NONBLOCK, text, sizeof text)) {
+        errno = errno == ENOENT ? ENOMSG : errno;
+        return false;
+    }
+    text[strcspn(text, " \r\n")] = '\0';
+    errno = EBADMSG;
+    return wanted[0] != '\0' && strcmp(text, wanted) == 0;
+}
+
 int volume_directory_check(const char *path, int report_fd)
 {
     struct statfs st;
     struct cell_directory found;
     AUTO_CLOSE int fd = source_open(path, false);
-    const bool answers = fd >= 0 && fstatfs(fd, &st) == 0 && mount_find(fd, path, &found);
+    const char *marker = getenv(CELL_MARKER_VARIABLE);
+    const bool answers =
+        fd >= 0 && fstatfs(fd, &st) == 0 &&
+        (marker != NULL ? marker_check(fd, marker) && shared_root_find(fd, path, &found)
+                        : mount_find(fd, path, &found));
     return answers && file_write(report_fd, bytes_of(&found, sizeof found)) ? 0 : errno;
 }
 
 /* The mount may have changed since the agent's last check. source is -1 with errno set if the
  * directory could not be opened. */
-static struct status mount_verify(const struct cell_mount *m, int source, struct errmsg *msg)
+static struct status mount_verify(const struct cell_mount *m, const char *path, int source,
+                                  struct errmsg *msg)
 {
     struct cell_directory found = {0};
-    const bool answers = source >= 0 && mount_find(source, m->source, &found);
+    const bool answers = source >= 0 && ((m->volume & CELL_VOLUME_NAMESPACE) != 0
+                                             ? shared_root_find(source, path, &found)
+                                             : mount_find(source, path, &found));
     return answers && found.mount_id == m->mount_id
                ? status_ok()
                : status_fail(msg, STATUS_UNAVAILABLE,
@@ -164,6 +197,49 @@ static bool owner_swap(int tree, uint32_t uid)
     return swap >= 0 && mount_setattr(tree, "", AT_EMPTY_PATH, &attributes, sizeof attributes) == 0;
 }
 
+/* Replaces *fd by its subdirectory, or by -1 with errno set. A new directory gets its parent's
+ * owner, unless that is root. A filesystem that squashes root refuses this, and does not need
+ * it. */
+static void child_enter(int *fd, const char *name, mode_t mode)
+{
+    const struct open_how how = {.flags = O_RDONLY | O_DIRECTORY | O_CLOEXEC,
+                                 .resolve = RESOLVE_BENEATH | RESOLVE_NO_SYMLINKS};
+    const bool made = *fd >= 0 && mkdirat(*fd, name, 0700) == 0;
+    const int child = *fd >= 0 && (made || errno == EEXIST)
+                          ? (int)syscall(SYS_openat2, *fd, name, &how, sizeof how)
+                          : -1;
+    const int error = errno;
+    struct stat st, parent;
+    if (child >= 0 && fstat(child, &st) == 0 && (made || st.st_uid == 0) &&
+        fstat(*fd, &parent) == 0) {
+        (void)fchmod(child, mode);
+        (void)!fchown(child, parent.st_uid != 0 ? parent.st_uid : NOBODY,
+                      parent.st_gid != 0 ? parent.st_gid : NOBODY);
+    }
+    cleanup_close(fd);
+    *fd = child;
+    errno = error;
+}
+
+/* *out is -1 with errno set if the source cannot be opened. The mode of a namespace's directory
+ * keeps the host's users out. */
+static struct status mount_source_open(const struct cell_mount *m, int *out, struct errmsg *msg)
+{
+    char root[sizeof m->source], *parts[2] = {NULL, NULL};
+    memcpy(root, m->source, sizeof root);
+    const size_t count = (size_t)((m->volume & CELL_VOLUME_NAMESPACE) != 0) +
+                         ((m->volume & CELL_VOLUME_SHARED) != 0);
+    for (size_t i = count; i-- > 0 && (parts[i] = strrchr(root, '/')) != NULL;) {
+        *parts[i]++ = '\0';
+    }
+    *out = source_open(root, (m->volume & CELL_VOLUME_DIRECTORY) == 0);
+    TRY(m->mount_id != 0 ? mount_verify(m, root, *out, msg) : status_ok());
+    for (size_t i = 0; i < count; i++) {
+        child_enter(out, parts[i] != NULL ? parts[i] : "", i == 0 ? 0700 : 0777);
+    }
+    return status_ok();
+}
+
 static struct status tree_open(const struct cell_mount *m, uint32_t uid, int *out,
                                struct errmsg *msg)
 {
@@ -172,8 +248,8 @@ static struct status tree_open(const struct cell_mount *m, uint32_t uid, int *ou
                                     .propagation = MS_PRIVATE};
     attributes.attr_set |= (m->volume & CELL_VOLUME_WRITE) == 0 ? MOUNT_ATTR_RDONLY : 0;
     attributes.attr_set |= (m->volume & CELL_VOLUME_EXEC) == 0 ? MOUNT_ATTR_NOEXEC : 0;
-    AUTO_CLOSE int source = source_open(m->source, !directory);
-    TRY(m->mount_id != 0 ? mount_verify(m, source, msg) : status_ok());
+    AUTO_CLOSE int source = -1;
+    TRY(mount_source_open(m, &source, msg));
     AUTO_CLOSE int tree =
         source < 0 ? -1
                    : open_tree(source, "", AT_EMPTY_PATH | OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC);

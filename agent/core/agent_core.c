@@ -82,6 +82,7 @@ static size_t register_attempts(const struct agent_core *c, struct attempt_repor
             .stream = a->stream != NULL && a->verdict == STATUS_OK,
             .connection = a->stream != NULL && a->is_get,
             .routed = a->routed,
+            .lease_us = a->lease_us,
         };
     }
     for (const struct core_held *h = c->held; h != NULL; h = h->next) {
@@ -111,7 +112,7 @@ static uint64_t own_clock_ms(const struct agent_core *c)
 
 /* Tells one scheduler what this node is and what runs on it. The term says which leader's commands
  * this already contains. */
-static struct status node_register(struct agent_core *c, const struct core_peer *p)
+static struct status node_register(struct agent_core *c, uint64_t now_us, const struct core_peer *p)
 {
     size_t instances_count = HASH_COUNT(c->instances);
     struct instance_report *instances = mem_zalloc(instances_count, sizeof *instances);
@@ -167,6 +168,7 @@ static struct status node_register(struct agent_core *c, const struct core_peer 
                           .encryption_why = c->encryption.why,
                           .plaintext = c->encryption.plaintext,
                           .address = c->address,
+                          .clock_us = now_us,
                           .unix_ms = own_clock_ms(c)},
     };
     bool sent = c->env.send(c->env.data, p->handle, &m);
@@ -210,7 +212,7 @@ static void peer_register(struct agent_core *c, uint64_t now_us, struct core_pee
     if (p->handle == c->leader) {
         core_records_suspend(c, now_us);
     }
-    p->register_due = !status_is_ok(node_register(c, p));
+    p->register_due = !status_is_ok(node_register(c, now_us, p));
     if (p->register_due) {
         core_due(c, after_ms(now_us, REGISTER_RETRY_MS));
     } else if (p->handle == c->leader && c->leader_version >= ROUTED_VERSION) {
@@ -460,6 +462,11 @@ void agent_core_receive(struct agent_core *c, uint64_t now_us, uint64_t peer,
     case MESSAGE_CREDIT:
         core_streams_receive(c, now_us, peer, m);
         return;
+    case MESSAGE_LEASE_RENEWAL:
+        if (peer == c->leader && m->term == c->term) {
+            core_leases_renew(c, now_us, &m->lease_renewal);
+        }
+        return;
     case MESSAGE_GATEWAY_LIST:
         if (peer == c->leader && m->term == c->term) {
             core_gateway_list_take(c, &m->gateway_list);
@@ -550,10 +557,13 @@ void agent_core_heartbeat(struct agent_core *c, uint64_t now_us, const struct he
     m.heartbeat.unix_ms = own_clock_ms(c);
     m.heartbeat.stopping = c->notice_us != 0;
     m.heartbeat.leased = agent_core_has_lease(c, now_us);
+    m.heartbeat.clock_us = now_us;
+    m.heartbeat.leased_attempts = core_leases_list(c, &m.heartbeat.leased_attempts_count);
     for (const struct core_peer *p = c->peers; p != NULL; p = p->hh.next) {
         m.heartbeat.refusal = p->refusal;
         (void)c->env.send(c->env.data, p->handle, &m);
     }
+    mem_free(m.heartbeat.leased_attempts);
     core_gateways_heartbeat(c, now_us);
 }
 

@@ -84,6 +84,9 @@ struct agent_env {
     struct status (*invoke)(void *data, const struct invoke *i, struct errmsg *msg);
     /* Tells the instance to give up an attempt: best effort; agent_core_result may follow. */
     void (*cancel)(void *data, struct id128 instance, struct id128 invocation, uint32_t attempt);
+    /* The instance may run until that time, and is paused afterwards; 0: without a limit. Called
+     * only for attempts with a lease. The limit outlasts this process. */
+    struct status (*lease)(void *data, struct id128 instance, uint64_t until_us);
     /* Called when a leader is accepted, and when the leader repeats itself: with its schedulers and
      * revocations. */
     void (*lead)(void *data, uint64_t peer, uint64_t term, const struct lead *l);

@@ -50,6 +50,7 @@ static struct status attempt_new(struct agent_core *c, struct core_instance *i,
     a->instance = i;
     a->durable = r->durable;
     a->attempt_term = r->attempt_term;
+    a->lease_us = r->durable ? r->lease_us : 0;
     HASH_ADD(hh, c->attempts, key, sizeof a->key, a);
     if (!HASH_IN(a)) {
         mem_free(a);
@@ -83,6 +84,16 @@ static void attempt_free(struct agent_core *c, struct core_attempt *a)
         HASH_DELETE(hh_durable, c->durable, a);
     }
     mem_free(a);
+}
+
+/* Also ends the attempt's lease, which attempt_free leaves to the next agent process. */
+static void attempt_remove(struct agent_core *c, struct core_attempt *a)
+{
+    struct core_instance *i = a->instance;
+    attempt_free(c, a);
+    if (i->lease_us != 0 && !status_is_ok(core_lease_pass(c, i)) && i->attempts == NULL) {
+        core_instance_shut(c, i);
+    }
 }
 
 static void result_count(struct agent_core *c, const struct result *r)
@@ -140,7 +151,8 @@ static bool held_repeats(const struct agent_core *c, const struct invoke *i)
 static bool invoke_admit(struct agent_core *c, uint64_t now_us, uint64_t from,
                          const struct invoke *i, const struct core_instance *to)
 {
-    if (from == c->leader && !agent_core_has_lease(c, now_us)) {
+    if ((from == c->leader && !agent_core_has_lease(c, now_us)) ||
+        (i->lease_us != 0 && i->lease_us <= now_us)) {
         c->stats.invokes_refused_lease++;
         core_invoke_refuse(c, from, c->term, i, STATUS_UNAVAILABLE,
                            "the agent's lease has expired");
@@ -231,7 +243,8 @@ void core_invoke(struct agent_core *c, uint64_t now_us, uint64_t from, const str
     const struct attempt_report report = {.invocation = i->invocation,
                                           .attempt = i->attempt,
                                           .attempt_term = c->term,
-                                          .durable = i->durable};
+                                          .durable = i->durable,
+                                          .lease_us = i->lease_us};
     struct status s = attempt_new(c, to, &report, &a);
     if (!status_is_ok(s)) {
         c->stats.invokes_refused_busy++;
@@ -242,9 +255,11 @@ void core_invoke(struct agent_core *c, uint64_t now_us, uint64_t from, const str
     filled.timeout_ms = timeout_of(to, i->timeout_ms);
     filled.key = from != c->leader; /* The environment notes that the call is routed. */
     struct errmsg msg = {{0}};
-    s = c->env.invoke(c->env.data, &filled, &msg);
+    s = a->lease_us != 0 && !status_is_ok(core_lease_pass(c, to))
+            ? status_fail(&msg, STATUS_UNAVAILABLE, "the attempt's lease cannot be written")
+            : c->env.invoke(c->env.data, &filled, &msg);
     if (!status_is_ok(s)) {
-        attempt_free(c, a);
+        attempt_remove(c, a);
         c->stats.invokes_refused_busy++;
         if (s.code == STATUS_UNAVAILABLE) {
             core_instance_shut(c, to);
@@ -290,6 +305,7 @@ struct status agent_core_adopt_attempt(struct agent_core *c, uint64_t now_us,
     }
     struct core_attempt *a;
     TRY(attempt_new(c, i, r, &a));
+    i->lease_us = a->lease_us != 0 ? a->lease_us : i->lease_us;
     a->takes_items = !r->durable; /* The leader knows whether its caller does. */
     a->is_http = is_http;
     a->routed = a->handed = r->routed;
@@ -421,7 +437,7 @@ static void attempt_end(struct agent_core *c, uint64_t now_us, struct core_attem
     if (routed) {
         core_record_end(c, now_us, a, r);
     }
-    attempt_free(c, a);
+    attempt_remove(c, a);
     if (routed && answered) {
         result_count(c, r);
         if (unsent != NULL) {

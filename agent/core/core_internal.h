@@ -92,6 +92,7 @@ struct core_instance {
     uint64_t key;                  /* as in instance_report */
     uint64_t assigned_us; /* when an attempt that the leader had assigned last began or ended */
     bool closed;          /* the leader gives it no work, so it takes no tries */
+    uint64_t lease_us;    /* as the environment knows it */
     uint32_t depth_last;  /* of the last invoke */
     UT_hash_handle hh;
 };
@@ -118,6 +119,7 @@ struct core_attempt {
     uint32_t lifted_ms;         /* its timeout, once that no longer applies; 0 before */
     struct core_stream *stream; /* NULL before its first item */
     uint64_t attempt_term;      /* the term of the leader that sent it */
+    uint64_t lease_us;          /* as in attempt_report */
     uint64_t origin;            /* to a call's scheduler or gateway; 0: not known, or durable */
     uint64_t begun_us;
     uint64_t due_us; /* running: its timeout; given up: the instance's death */
@@ -286,6 +288,13 @@ bool core_attempts_go_on(const struct core_instance *i);
 /* Enforces timeouts; returns when the next is due. */
 uint64_t core_attempts_tick(struct agent_core *c, uint64_t now_us);
 void core_attempts_free(struct agent_core *c);
+
+/* core_leases.c */
+/* Tells the environment if the earliest lease of the instance's attempts has changed. */
+NODISCARD struct status core_lease_pass(struct agent_core *c, struct core_instance *i);
+/* The attempts with a lease, which the caller frees; NULL: none, or no memory. */
+struct attempt_report *core_leases_list(const struct agent_core *c, size_t *count);
+void core_leases_renew(struct agent_core *c, uint64_t now_us, const struct lease_renewal *m);
 
 /* core_gateways.c */
 struct core_peer *core_gateway_find(const struct agent_core *c, uint64_t handle);

@@ -92,6 +92,17 @@ static struct status files_make(const struct cell_spec *spec, struct command *c,
     return status_prefix(msg, cell_spec_encode(spec, &c->spec, msg), "step bundle");
 }
 
+/* A network filesystem sends a file's data when the file is closed, and runsc would keep the files
+ * of its dentry cache open. */
+static bool has_shared_volume(const struct cell_spec *spec)
+{
+    size_t at = 0;
+    while (at < spec->mounts_count && (spec->mounts[at].volume & CELL_VOLUME_NAMESPACE) == 0) {
+        at++;
+    }
+    return at < spec->mounts_count;
+}
+
 static struct status command_make(const struct cell_spec *spec, struct command *c,
                                   struct errmsg *msg)
 {
@@ -111,6 +122,9 @@ static struct status command_make(const struct cell_spec *spec, struct command *
     c->netns = spec->netns[0] != '\0' ? spec->netns : NULL;
     c->args[n++] = c->netns != NULL ? "--network=sandbox" : "--network=none";
     c->args[n++] = "--ignore-cgroups";
+    if (has_shared_volume(spec)) {
+        c->args[n++] = "--dcache=0";
+    }
     c->args[n++] = spec->restore != 0 ? "restore" : "run";
     if (spec->restore != 0) {
         c->args[n++] = "--image-path=/proc/self/cwd";

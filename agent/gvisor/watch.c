@@ -1,6 +1,8 @@
 #include "agent/gvisor/watch.h"
 
+#include "agent/cell/common/lease_watch.h"
 #include "agent/cell/common/log_journal.h"
+#include "agent/cell/volume_tree.h"
 #include "agent/gvisor/launcher.h"
 #include "common/check.h"
 #include "common/cleanup.h"
@@ -367,10 +369,13 @@ void watch_run(struct watch *w)
     w->event.pid = (uint32_t)w->sandbox.pid;
     struct log_journal journal;
     log_journal_open(&journal, w->spec, w->log.log);
+    struct lease_watch lease = {.group = volume_directory_is_written(w->spec) ? w->cgroup : NULL};
     while (w->state != WATCH_ENDED) {
         struct pollfd polls[POLLS];
         polls_set(w, polls);
-        int n = poll(polls, POLLS, log_journal_step(&journal, now_us, timeout_ms(w, now_us)));
+        int n = poll(
+            polls, POLLS,
+            log_journal_step(&journal, now_us, lease_watch_timeout(&lease, timeout_ms(w, now_us))));
         CHECK(n >= 0 || (errno != EINVAL && errno != EFAULT));
         now_us = watch_clock_us();
         logpump_tick(&w->log, now_us);
@@ -378,6 +383,10 @@ void watch_run(struct watch *w)
             turn(w, polls, now_us);
         }
         deadlines_check(w, now_us);
+        if (!w->kill_sent && !lease_watch_step(&lease, now_us)) {
+            say(w, LEASE_WATCH_KILLED);
+            kill_sandbox(w);
+        }
     }
     log_journal_close(&journal);
     cleanup_close(&w->sandbox.pidfd);

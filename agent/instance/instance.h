@@ -67,6 +67,7 @@ struct instance {
         uint64_t id; /* 0: the volume is not a directory */
         struct name directory;
     } mounts[VOLUMES_MAX];
+    uint64_t namespace_ms; /* as in its start, if it has volumes */
     struct egress_wait net_wait;
     bool net_waiting;
     bool has_net;     /* asked for, or made */
@@ -265,6 +266,9 @@ NODISCARD struct status instance_volumes_record(const struct instance *i, struct
 NODISCARD struct status instance_volumes_hold(struct instance *i);
 void instance_volumes_forget(struct instance *i);
 void instance_volumes_put(struct instance *i);
+/* The lease that the former agent process has left, or 0. Without a durable attempt it is
+ * removed. */
+uint64_t instance_lease_adopt(const struct instance *i, bool runs_durable);
 
 /* ---- instance_switch.c ---- */
 /* Switches the cold starts that are due. Returns whether others are due later. */

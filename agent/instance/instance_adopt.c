@@ -46,6 +46,7 @@ static bool received_forget(struct instance *i)
 
 static void attempts_adopt(struct instance *i, const struct instance_table_adoption *a)
 {
+    bool runs_durable = false;
     uint64_t now_ms = clock_unix_ms(clock_real());
     for (uint32_t k = 0; k < attempt_file_slots(&i->attempts); k++) {
         const struct attempt_slot *slot = attempt_file_at(&i->attempts, k);
@@ -68,10 +69,14 @@ static void attempts_adopt(struct instance *i, const struct instance_table_adopt
                                               .instance = i->id,
                                               .attempt_term = term,
                                               .durable = term != 0,
+                                              .lease_us =
+                                                  term != 0 ? instance_lease_adopt(i, true) : 0,
                                               .routed = (slot->flags & ATTEMPT_IS_ROUTED) != 0};
         a->attempt(a->data, &report, left_ms < UINT32_MAX ? (uint32_t)left_ms : UINT32_MAX,
                    (slot->flags & ATTEMPT_IS_HTTP) != 0);
+        runs_durable = runs_durable || term != 0;
     }
+    (void)instance_lease_adopt(i, runs_durable);
 }
 
 static bool net_is_there(const struct instance_table *t, struct id128 id)

@@ -153,6 +153,10 @@ struct instance_table_adoption {
     void (*attempt)(void *data, const struct attempt_report *a, uint32_t left_ms, bool is_http);
 };
 
+/* As agent_env.lease. An instance that has ended needs none. IO. */
+NODISCARD struct status instance_table_lease(struct instance_table *t, struct id128 id,
+                                             uint64_t until_us);
+
 /* Opens the module, and makes its folders. NOMEM, IO. */
 NODISCARD struct status instance_table_open(struct instance_table **out,
                                             const struct instance_table_config *config,

@@ -4,7 +4,11 @@
 
 #include "common/file.h"
 
+#include <inttypes.h>
+#include <limits.h>
 #include <stdio.h>
+#include <string.h>
+#include <unistd.h>
 
 static void on_volumes(void *data, struct status s, const char *message)
 {
@@ -24,12 +28,14 @@ struct status instance_volumes_get(struct instance *i, const struct start *s, st
     }
     TRY(volume_store_get(store, s, !i->own, &i->meta.volumes, msg));
     i->volumes_held = true;
+    i->namespace_ms = s->namespace_ms;
     for (size_t k = 0; k < s->spec->volumes_count; k++) {
         const struct volume_use *use = &s->spec->volumes[k];
         struct instance_mount *m = &i->mounts[k];
         if (!volume_is_cache(use)) {
-            m->id = volume_store_directory_mount(store, use->directory);
-            (void)snprintf(m->directory.text, sizeof m->directory.text, "%s", use->directory);
+            m->id = volume_store_directory_mount(store, volume_directory(use));
+            (void)snprintf(m->directory.text, sizeof m->directory.text, "%s",
+                           volume_directory(use));
         }
     }
     i->volumes_wait = (struct volume_wait){.done = on_volumes, .data = i, .ids = i->meta.volumes};
@@ -46,7 +52,15 @@ static void describe(const struct instance *i, const struct volume_use *use, siz
                   (use->write || !directory ? CELL_VOLUME_WRITE : 0) |
                   (use->exec ? CELL_VOLUME_EXEC : 0);
     (void)snprintf(out->target, sizeof out->target, "%s", use->path);
-    if (directory) {
+    if (volume_is_shared(use)) {
+        const bool all = strcmp(use->shared, SHARED_ALL) == 0;
+        struct name space;
+        qname_namespace(i->meta.function.text, &space);
+        out->volume |= CELL_VOLUME_NAMESPACE | (all ? 0 : CELL_VOLUME_SHARED);
+        (void)snprintf(out->source, sizeof out->source, "%s/%s.%" PRIu64 "%s%s",
+                       volume_store_directory(store, SHARED_DIRECTORY), space.text, i->namespace_ms,
+                       all ? "" : "/", all ? "" : use->shared);
+    } else if (directory) {
         (void)snprintf(out->source, sizeof out->source, "%s",
                        volume_store_directory(store, use->directory));
     } else {
@@ -131,4 +145,37 @@ void instance_volumes_put(struct instance *i)
         volume_store_put(i->table->config.volumes, &i->meta.volumes);
         i->volumes_held = false;
     }
+}
+
+static void lease_path(const struct instance *i, char out[PATH_MAX])
+{
+    (void)snprintf(out, PATH_MAX, "%s/" CELL_LEASE_FILE, i->folder);
+}
+
+/* The file is overwritten in place, so that its reader never finds it empty. */
+struct status instance_table_lease(struct instance_table *t, struct id128 id, uint64_t until_us)
+{
+    const struct instance *i = instance_find(t, id);
+    char path[PATH_MAX];
+    if (i == NULL || i->process_gone) {
+        return status_ok();
+    }
+    lease_path(i, path);
+    return status_of(file_write_path(AT_FDCWD, path, O_CREAT | O_NOFOLLOW, 0600,
+                                     bytes_of(&until_us, sizeof until_us))
+                         ? STATUS_OK
+                         : STATUS_IO);
+}
+
+uint64_t instance_lease_adopt(const struct instance *i, bool runs_durable)
+{
+    char path[PATH_MAX];
+    uint64_t until_us = 0;
+    lease_path(i, path);
+    if (runs_durable) {
+        (void)!file_read_path(AT_FDCWD, path, O_NOFOLLOW, &until_us, sizeof until_us);
+    } else {
+        (void)unlink(path);
+    }
+    return until_us;
 }

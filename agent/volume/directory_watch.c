@@ -19,7 +19,7 @@ enum { PROBLEM_BYTES = 96, POINT_SHOWN_BYTES = 44 };
 
 #define UNCHECKED "it has not been checked yet"
 
-_Static_assert((int)CONFIG_DIRECTORIES_MAX <= (int)DIRECTORIES_MAX &&
+_Static_assert((int)CONFIG_DIRECTORIES_MAX < (int)DIRECTORIES_MAX &&
                    (int)CONFIG_DIRECTORY_NAMESPACES_MAX <= (int)DIRECTORY_NAMESPACES_MAX,
                "the leader keeps all that can be configured");
 
@@ -34,6 +34,7 @@ struct directory {
     int report_fd; /* the stdout of the running check */
     uv_process_t process;
     bool checking;  /* the handle is open or closing */
+    bool outdated;  /* the running check is of an earlier root */
     bool remounted; /* the host's mounts have changed since the last check began */
     uint64_t begun_ms;
 };
@@ -42,7 +43,10 @@ struct directory_watch {
     uv_loop_t *loop;
     const char *program, *data;
     int mounts_fd; /* signals changes of the host's mounts; may be -1 */
-    struct directory_report reports[CONFIG_DIRECTORIES_MAX];
+    struct directory_report reports[CONFIG_DIRECTORIES_MAX + 1];
+    struct config_directory shared; /* of the last directory, whose path is `root` */
+    char root[SHARED_ROOT_BYTES_MAX + 1];
+    char marker[sizeof CELL_MARKER_VARIABLE "=" + ID_STRING_BYTES];
     bool changed;
     size_t handles;
     void (*closed)(void *data);
@@ -50,6 +54,11 @@ struct directory_watch {
     size_t count;
     struct directory all[];
 };
+
+static bool is_shared(const struct directory *d)
+{
+    return d->config == &d->watch->shared;
+}
 
 static void problem_set(struct directory *d, const char *problem)
 {
@@ -154,8 +163,15 @@ static void on_closed(uv_handle_t *handle)
 static void on_checked(uv_process_t *process, int64_t error, int signal)
 {
     struct directory *d = process->data;
-    if (signal == 0 && error == 0) {
+    if (d->outdated) {
+        d->outdated = false;
+    } else if (signal == 0 && error == 0) {
         report_read(d);
+    } else if (is_shared(d) && (error == ENOMSG || error == EBADMSG)) {
+        d->mount_id = UINT64_MAX;
+        problem_set(d, error == ENOMSG ? "it is not mounted, or lacks the file " SHARED_MARKER
+                                       : "its file " SHARED_MARKER
+                                         " does not have this cluster's ID");
     } else if (signal == 0) {
         /* A path below a mount point vanishes with the mount. No mount has this ID. */
         d->mount_id = error == ENOENT ? UINT64_MAX : d->mount_id;
@@ -168,7 +184,7 @@ static void check_begin(struct directory *d)
 {
     struct directory_watch *w = d->watch;
     char *args[] = {(char *)(uintptr_t)w->program, CELL_CHECK_DIRECTORY, d->config->path, NULL};
-    char *env[] = {NULL};
+    char *env[] = {is_shared(d) ? w->marker : NULL, NULL};
     d->report_fd = file_in_memory("directory", bytes_of("", 0));
     if (d->report_fd < 0) {
         problem_set(d, strerror(errno));
@@ -204,6 +220,9 @@ void directory_watch_tick(struct directory_watch *w)
     for (struct directory *d = w->all; d < w->all + w->count; d++) {
         const uint64_t passed_ms = uv_now(w->loop) - d->begun_ms;
         d->remounted = d->remounted || remounted;
+        if (d->config->path[0] == '\0') {
+            continue;
+        }
         if (is_running(d) && passed_ms >= DIRECTORY_ANSWER_MS) {
             problem_set(d, "it does not answer");
         } else if (!d->checking &&
@@ -222,8 +241,36 @@ bool directory_watch_changed(struct directory_watch *w)
 
 struct directory_report *directory_watch_reports(struct directory_watch *w, size_t *count)
 {
-    *count = w->count;
+    *count = w->count - (w->root[0] == '\0');
     return w->reports;
+}
+
+bool directory_watch_share(struct directory_watch *w, const char *root, const char *cluster)
+{
+    struct directory *d = &w->all[w->count - 1];
+    char marker[sizeof w->marker];
+    (void)snprintf(marker, sizeof marker, CELL_MARKER_VARIABLE "=%s", cluster);
+    root = strlen(root) < sizeof w->root ? root : "";
+    if (strcmp(root, w->root) == 0 && strcmp(marker, w->marker) == 0) {
+        return false;
+    }
+    w->changed = w->changed || root[0] != '\0' || w->root[0] != '\0';
+    (void)snprintf(w->root, sizeof w->root, "%s", root);
+    memcpy(w->marker, marker, sizeof marker);
+    (void)snprintf(d->problem, sizeof d->problem, UNCHECKED);
+    d->outdated = is_running(d);
+    d->mount_id = root[0] == '\0' ? UINT64_MAX : d->mount_id;
+    directory_watch_tick(w);
+    return root[0] != '\0';
+}
+
+const char *directory_watch_path(const struct directory_watch *w, const char *name)
+{
+    const struct directory *d = w->all;
+    while (d < w->all + w->count && strcmp(d->config->name.text, name) != 0) {
+        d++;
+    }
+    return d < w->all + w->count ? d->config->path : "";
 }
 
 uint64_t directory_watch_mount(const struct directory_watch *w, const char *name)
@@ -239,7 +286,17 @@ uint64_t directory_watch_mount(const struct directory_watch *w, const char *name
 struct status directory_watch_admit(const struct directory_watch *w, const struct volume_use *use,
                                     const char *space, struct errmsg *msg)
 {
-    for (const struct directory_report *r = w->reports; r < w->reports + w->count; r++) {
+    struct name name;
+    if (volume_is_shared(use)) {
+        const char *problem = w->root[0] != '\0' ? w->all[w->count - 1].problem : "it is not set";
+        TRY(strcmp(use->shared, SHARED_ALL) == 0 ? status_ok()
+                                                 : name_parse("a shared volume's name", use->shared,
+                                                              strlen(use->shared), &name, msg));
+        return problem[0] == '\0'
+                   ? status_ok()
+                   : status_fail(msg, STATUS_UNAVAILABLE, SHARED_SETTING ": %s", problem);
+    }
+    for (const struct directory_report *r = w->reports; r < w->reports + w->count - 1; r++) {
         if (strcmp(r->name, use->directory) == 0 && directory_admits(r, space, use->write)) {
             return r->problem[0] == '\0' ? status_ok()
                                          : status_fail(msg, STATUS_UNAVAILABLE, "directory %s: %s",
@@ -254,7 +311,7 @@ struct status directory_watch_open(struct directory_watch **out, uv_loop_t *loop
                                    const struct agent_config *config, const char *program)
 {
     struct directory_watch *w =
-        mem_zalloc(1, sizeof *w + config->directories_count * sizeof w->all[0]);
+        mem_zalloc(1, sizeof *w + (config->directories_count + 1) * sizeof w->all[0]);
     if (w == NULL) {
         return status_of(STATUS_NOMEM);
     }
@@ -262,8 +319,16 @@ struct status directory_watch_open(struct directory_watch **out, uv_loop_t *loop
     w->program = program;
     w->data = config->data;
     w->mounts_fd = open("/proc/self/mountinfo", O_RDONLY | O_CLOEXEC);
-    for (; w->count < config->directories_count; w->count++) {
-        const struct config_directory *c = &config->directories[w->count];
+    /* The marker proves that the filesystem is mounted. */
+    w->shared = (struct config_directory){.name = {SHARED_DIRECTORY},
+                                          .path = w->root,
+                                          .namespaces = {{DIRECTORY_ANY_NAMESPACE}},
+                                          .namespaces_count = 1,
+                                          .write = true,
+                                          .mount = CONFIG_MOUNT_OPTIONAL};
+    for (; w->count <= config->directories_count; w->count++) {
+        const struct config_directory *c =
+            w->count < config->directories_count ? &config->directories[w->count] : &w->shared;
         struct directory *d = &w->all[w->count];
         *d = (struct directory){.watch = w, .config = c, .problem = UNCHECKED};
         record_load(d);

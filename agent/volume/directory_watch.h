@@ -1,4 +1,5 @@
-/* Whether the directories of agent.yaml answer, and which mounts they are on.
+/* Whether the directories of agent.yaml and the root of shared volumes answer, and which mounts
+ * they are on.
  *
  * A call on a mount whose server is gone may never return, and no signal ends it. So the agent
  * never touches a directory itself: a short-lived process does, at most one per directory.
@@ -26,6 +27,11 @@ NODISCARD struct status directory_watch_open(struct directory_watch **out, uv_lo
 /* Does not wait for processes that hang. `closed` may come from inside this call. */
 void directory_watch_close(struct directory_watch *w, void (*closed)(void *data), void *data);
 
+/* Offers the root of shared volumes as SHARED_DIRECTORY, while its marker has the cluster's ID. An
+ * empty root ends that. True: the root is new, and is being checked. */
+bool directory_watch_share(struct directory_watch *w, const char *root, const char *cluster);
+/* Empty if there is no such directory. */
+const char *directory_watch_path(const struct directory_watch *w, const char *name);
 /* Starts the checks that are due. Call it every second or so. */
 void directory_watch_tick(struct directory_watch *w);
 /* Whether a report has changed since the last call. */

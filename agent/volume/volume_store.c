@@ -5,6 +5,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/mem.h"
+#include "proto/cluster_id.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -490,11 +491,14 @@ void volume_store_path(const struct volume_store *t, struct id128 id, char *out,
 
 const char *volume_store_directory(const struct volume_store *t, const char *name)
 {
-    const struct config_directory *d = t->config.agent->directories;
-    while (strcmp(d->name.text, name) != 0) {
-        d++;
-    }
-    return d->path;
+    return directory_watch_path(t->directories, name);
+}
+
+bool volume_store_share(struct volume_store *t, const char *root, const struct cluster_id *cluster)
+{
+    char id[ID_STRING_BYTES];
+    cluster_id_format(cluster, id);
+    return directory_watch_share(t->directories, root != NULL ? root : "", id);
 }
 
 uint64_t volume_store_directory_mount(const struct volume_store *t, const char *name)

@@ -318,6 +318,12 @@ int verb_token_personal(struct cli *cli);
 int verb_token_rotate(struct cli *cli);
 int verb_user_emergency(struct cli *cli);
 int verb_version(struct cli *cli);
+int verb_volume_check(struct cli *cli);
+int verb_volume_delete(struct cli *cli);
+int verb_volume_get(struct cli *cli);
+int verb_volume_list(struct cli *cli);
+int verb_volume_ls(struct cli *cli);
+int verb_volume_put(struct cli *cli);
 int verb_vuln_list(struct cli *cli);
 int verb_vuln_scan(struct cli *cli);
 

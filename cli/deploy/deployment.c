@@ -477,7 +477,10 @@ bool deployment_lacks_secret(const struct deployment *d, const struct secret_use
 
 static void progress(void *data, size_t done, size_t all)
 {
-    (void)data;
+    const struct deployment *d = data;
+    if (d->quiet) {
+        return;
+    }
     if (isatty(STDERR_FILENO) != 0) {
         (void)fprintf(stderr, "\rupload %zu/%zu chunks%s", done, all, done == all ? "\n" : "");
     } else if (done == all) {

@@ -62,6 +62,7 @@ struct deployment {
     struct function_spec spec; /* in the arena */
     bool manifest_packed;      /* false: skep.yaml has sensitive values or several functions */
     bool trial;                /* deployment_send requests a trial instance */
+    bool quiet;                /* the upload shows no progress */
     bool staged;               /* as in the message deploy, like the next: application.h */
     uint64_t application;
     struct buffer omitted; /* rules as in .skepignore */

@@ -16,6 +16,7 @@
 #include "cli/dev/dev_supervisor.h"
 #include "cli/dev/dev_web.h"
 
+#include "cli/dev/dev_volumes.h"
 #include "common/clock.h"
 #include "proto/node_checks.h"
 #include "scheduler/state/access.h"
@@ -288,6 +289,7 @@ static struct status start_all(struct dev *d, struct cli *cli, struct errmsg *ms
     }
     TRY(dev_context_make(d, cli, msg));
     TRY(wait_ready(d, cli, msg));
+    dev_volumes_share(d);
     if (d->web) {
         TRY(web_wait(d, &d->daemons[d->count - 1], msg));
     }

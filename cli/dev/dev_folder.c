@@ -168,7 +168,7 @@ static struct status remove_folder(const char *path, struct errmsg *msg)
 /* What the cluster has in its folder. */
 static struct status remove_content(const struct dev *d, struct errmsg *msg)
 {
-    static const char *const folders[] = {"ca", "user", DEV_SUPERVISOR};
+    static const char *const folders[] = {"ca", "user", DEV_SUPERVISOR, DEV_VOLUMES};
     /* The state last: until then `skep dev stop` can be asked again. */
     static const char *const files[] = {"cluster.key", "dev.state.new", "dev.state"};
     char path[CONFIG_PATH_BYTES_MAX + 1];

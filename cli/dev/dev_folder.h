@@ -29,6 +29,7 @@ enum {
 #define DEV_NAME "dev"
 #define DEV_HEADER_FILE "authorization"
 #define DEV_SUPERVISOR "supervisor"
+#define DEV_VOLUMES "shared-volumes"
 #define DEV_PROVIDER "skep-provider-local"
 
 struct daemon {

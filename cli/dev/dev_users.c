@@ -23,8 +23,7 @@ static bool dev_of(const char *ca_folder, struct dev *d)
     return found;
 }
 
-/* As the cluster's first user. NOT_FOUND: no scheduler runs. */
-static struct status root_connect(const struct dev *d, struct client **out, struct errmsg *msg)
+struct status dev_root_connect(const struct dev *d, struct client **out, struct errmsg *msg)
 {
     char addresses[DEV_SCHEDULERS_MAX][24], *schedulers[DEV_SCHEDULERS_MAX];
     char name[] = DEV_NAME, files[3][CONFIG_PATH_BYTES_MAX + 1];
@@ -92,7 +91,7 @@ void dev_users_admit(const char *ca_folder, const struct identity *who)
     }
     struct errmsg msg = {.text = ""};
     struct client *c = NULL;
-    struct status s = root_connect(&d, &c, &msg);
+    struct status s = dev_root_connect(&d, &c, &msg);
     if (status_is_ok(s)) {
         s = root_grant(c, who->name.text, &msg);
     }

@@ -1,5 +1,5 @@
 /* Has run_pip.py resolve the requirements into a lock file, and install that lock file. */
-#include "cli/packages/programs.h"
+#include "cli/common/programs.h"
 #include "cli/packages/python.h"
 
 #include "common/mem.h"

@@ -1,6 +1,6 @@
 /* packages.python: chooses the target Python and the installer, and finishes the layer's tree. */
 #include "cli/packages/python.h"
-#include "cli/packages/programs.h"
+#include "cli/common/programs.h"
 
 #include "common/function/layer_kind.h"
 #include "common/host_programs.h"

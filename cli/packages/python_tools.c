@@ -1,6 +1,6 @@
 /* Has uv, Poetry or PDM install its own lock file into a temporary virtual environment. An exported
  * requirements file would lose which index each package comes from, and the tool's credentials. */
-#include "cli/packages/programs.h"
+#include "cli/common/programs.h"
 #include "cli/packages/python.h"
 
 #include <errno.h>

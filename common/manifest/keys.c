@@ -372,7 +372,10 @@ static const struct manifest_key volume_keys[] = {
      .help = "Size of the cache; required with `cache`."},
     {TEXT("directory", directory), .check = volumes_name_check,
      .help = "Name of a directory that `agent.yaml` offers to the namespace."},
-    {SWITCH("write", write), .help = "Mounts the directory writable."},
+    {TEXT("shared", shared), .check = volumes_shared_check,
+     .help = "Name of a volume that the namespace's functions share on all nodes."},
+    {SWITCH("write", write), .default_help = "`yes` with `shared`, otherwise `no`",
+     .help = "Mounts the directory or shared volume writable."},
     {SWITCH("exec", exec), .help = "Lets the function run programs and load libraries from it."},
     {0},
 };

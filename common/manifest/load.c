@@ -7,6 +7,7 @@
 #include "common/manifest/packages.h"
 #include "common/manifest/release.h"
 #include "common/manifest/web.h"
+#include "proto/volumes.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -376,6 +377,16 @@ struct status manifest_move(struct function_spec *spec, const char *space, struc
 
 /* ---- The file ---- */
 
+/* A shared volume is writable unless the file says otherwise. */
+static void volumes_resolve(const struct loader *l, struct function_spec *spec)
+{
+    for (struct volume_use *v = spec->volumes; v < spec->volumes + spec->volumes_count; v++) {
+        const struct yamlnode *entry = yamlnode_child(yamldoc_find(l->doc, "volumes"), v->path);
+        const struct yamlnode *write = yamlnode_child(entry, "write");
+        v->write = v->write || (volume_is_shared(v) && (write == NULL || write->empty));
+    }
+}
+
 /* The deploy copies an image of a registry into the namespace, and pins it like a layer. */
 static struct status image_resolve(const struct loader *l, struct function_spec *spec)
 {
@@ -404,6 +415,7 @@ static struct status spec_load(const struct loader *l, struct manifest_functions
     TRY(image_resolve(l, spec));
     TRY(runtime_resolve(l, spec));
     TRY(idle_resolve(l, spec));
+    volumes_resolve(l, spec);
     sections_resolve(l, spec);
     m->concurrency_implied[place] = server_resolve(l, spec);
     m->tmp_exec_implied[place] = gpu_resolve(l, spec);

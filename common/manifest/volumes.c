@@ -74,18 +74,42 @@ struct status volumes_name_check(const char *text, struct errmsg *msg)
     return name_parse("the name", text, strlen(text), &name, msg);
 }
 
+struct status volumes_shared_check(const char *text, struct errmsg *msg)
+{
+    return is(text, SHARED_ALL) ? status_ok() : volumes_name_check(text, msg);
+}
+
+struct status volumes_root_check(const char *text, struct errmsg *msg)
+{
+    const size_t size = strlen(text);
+    return text[0] == '/' && size <= SHARED_ROOT_BYTES_MAX &&
+                   strchr("/.", text[size - 1]) == NULL && strstr(text, "//") == NULL &&
+                   strstr(text, "/./") == NULL && strstr(text, "/../") == NULL
+               ? status_ok()
+               : status_fail(msg, STATUS_INVALID,
+                             "is not an absolute path of at most %d bytes without a slash at its "
+                             "end, such as /mnt/skep",
+                             SHARED_ROOT_BYTES_MAX);
+}
+
 static struct status entry_rules(const struct function_spec *s, size_t at, struct errmsg *msg)
 {
     const struct volume_use *v = &s->volumes[at];
     const bool cache = volume_is_cache(v);
     struct name name;
-    if (cache == !is(v->directory, "")) {
-        return status_fail(msg, STATUS_INVALID, "needs either cache or directory");
+    if (cache + !is(v->directory, "") + volume_is_shared(v) != 1) {
+        return status_fail(msg, STATUS_INVALID, "needs exactly one of cache, shared and directory");
+    }
+    if (volume_is_shared(v) && v->write && is(s->data_class, "phi")) {
+        return status_fail(msg, STATUS_INVALID,
+                           "data_class phi cannot write to a shared volume, which Skep does not "
+                           "encrypt; use a directory that the operator has encrypted");
     }
     if (cache != (v->bytes != 0)) {
-        return status_fail(msg, STATUS_INVALID,
-                           cache ? "a cache needs a size, such as size: 10Gi"
-                                 : "size belongs with cache; a directory has no size limit");
+        return status_fail(
+            msg, STATUS_INVALID,
+            cache ? "a cache needs a size, such as size: 10Gi"
+                  : "size belongs with cache; a directory or shared volume has no size limit");
     }
     if (cache && v->write) {
         return status_fail(msg, STATUS_INVALID,
@@ -128,7 +152,12 @@ struct status volumes_show(const struct function_spec *spec, struct buffer *out)
         unit_format(UNIT_BYTES, v->bytes, size);
         const char *access = v->write ? "writable" : "read-only";
         TRY(buffer_printf(out, "%s%s (%s %s, %s%s)", i == 0 ? "" : "; ", v->path,
-                          cache ? "cache" : "directory", cache ? v->cache : v->directory,
+                          cache                 ? "cache"
+                          : volume_is_shared(v) ? "shared"
+                                                : "directory",
+                          cache                 ? v->cache
+                          : volume_is_shared(v) ? v->shared
+                                                : v->directory,
                           cache ? size : access, v->exec ? ", exec" : ""));
     }
     return status_ok();

@@ -10,6 +10,9 @@
 
 NODISCARD struct status volumes_path_check(const char *text, struct errmsg *msg);
 NODISCARD struct status volumes_name_check(const char *text, struct errmsg *msg);
+NODISCARD struct status volumes_shared_check(const char *text, struct errmsg *msg);
+/* Of the setting volumes.shared. */
+NODISCARD struct status volumes_root_check(const char *text, struct errmsg *msg);
 /* The rules between the entries, and between them and other keys. */
 NODISCARD struct status volumes_rules(const struct manifest_checker *c,
                                       const struct function_spec *s);

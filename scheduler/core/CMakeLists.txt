@@ -55,6 +55,7 @@ skep_library(scheduler_core
     cluster/uploads.c
     invocations/affinity.c
     invocations/ancestors.c
+    invocations/attempt_leases.c
     invocations/attempts.c
     invocations/call_faults.c
     invocations/calls.c

@@ -1,6 +1,7 @@
 #include "scheduler/core/alert_checks.h"
 
 #include "proto/node_checks.h"
+#include "proto/volumes.h"
 #include "scheduler/core/access/access_alerts.h"
 #include "scheduler/core/access/expiry_alerts.h"
 #include "scheduler/core/access/gateways.h"
@@ -232,6 +233,13 @@ void alert_check_node(struct core *c, struct core_time now, const struct catalog
                                             .command = "skep node show",
                                             .options = ""};
         alert_raise(c, now, &blocked, "%s", n->egress_why);
+    }
+    const struct directory_report *shared = directory_find(&n->volumes, SHARED_DIRECTORY);
+    if (node_ready(n) && shared != NULL && shared->problem[0] != '\0') {
+        const struct alert_found unavailable = {
+            .kind = ALERT_VOLUMES_UNAVAILABLE, .object = n->name, .command = "skep volume check"};
+        alert_raise(c, now, &unavailable, "it cannot use %s for shared volumes: %s",
+                    catalog_setting_find(&c->catalog, SHARED_SETTING, ""), shared->problem);
     }
     if (node_ready(n) && node_cells_fail(n)) {
         const struct alert_found unusable = {.kind = ALERT_NODE_UNUSABLE,

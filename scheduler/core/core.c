@@ -1,6 +1,7 @@
 /* The entry of every event (core.h): peers, messages, applied commands, role changes and ticks.
  * Each is passed to the part of the core that handles it. */
 #include "proto/nested.h"
+#include "proto/volumes.h"
 #include "scheduler/core/access/access_rows.h"
 #include "scheduler/core/access/audit.h"
 #include "scheduler/core/access/gateways.h"
@@ -56,7 +57,12 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { LEASE_MS_DEFAULT = 3000, SETTLE_MS_DEFAULT = 1000, SETTLE_TIMES_MAX = 30 };
+enum {
+    LEASE_MS_DEFAULT = 3000,
+    SETTLE_MS_DEFAULT = 1000,
+    ATTEMPT_LEASE_MS_DEFAULT = 20000,
+    SETTLE_TIMES_MAX = 30
+};
 
 struct core *core_new(const struct core_env *env, const struct core_config *config)
 {
@@ -69,6 +75,9 @@ struct core *core_new(const struct core_env *env, const struct core_config *conf
     c->config = *config;
     if (c->config.lease_ms == 0) {
         c->config.lease_ms = LEASE_MS_DEFAULT;
+    }
+    if (c->config.attempt_lease_ms == 0) {
+        c->config.attempt_lease_ms = ATTEMPT_LEASE_MS_DEFAULT;
     }
     if (c->config.settle_ms == 0) {
         c->config.settle_ms = SETTLE_MS_DEFAULT;
@@ -339,6 +348,12 @@ void core_receive(struct core *c, struct core_time now, uint64_t peer, const str
 
 /* ---- Commands ---- */
 
+static bool moves_shared_volumes(const struct command *cmd)
+{
+    return cmd->type == COMMAND_RESTORE ||
+           (cmd->type == COMMAND_SETTING && strcmp(cmd->command_setting.key, SHARED_SETTING) == 0);
+}
+
 /* The node that the command changes; NULL: it is of another kind. */
 static const char *node_of(const struct command *cmd)
 {
@@ -404,6 +419,7 @@ struct status core_apply(struct core *c, struct core_time now, uint64_t index,
         }
     }
     if (cmd->type == COMMAND_NODE_REMOVE && status_is_ok(s)) {
+        c->attempt_leases.node_removed_us = now.mono_us;
         node_removed(c, now, cmd->command_node_remove.name, "removed by an operator");
     }
     if (status_is_ok(s)) {
@@ -435,7 +451,7 @@ struct status core_apply(struct core *c, struct core_time now, uint64_t index,
         dispatch_job(c, now, j);
     }
     if (c->leader && (cmd->type == COMMAND_SCHEDULER_PUT || cmd->type == COMMAND_SCHEDULER_REMOVE ||
-                      c->catalog.jobs.retention_ms != retention_ms ||
+                      c->catalog.jobs.retention_ms != retention_ms || moves_shared_volumes(cmd) ||
                       conflicts_cluster_is_empty(c) != was_empty)) {
         nodes_lead(c);
     } else if (c->leader && c->catalog.revoked_index == index) {

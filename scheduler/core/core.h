@@ -85,6 +85,7 @@ struct core_config {
     /* how long a new leader waits for agents' reports before it starts instances, and longer
      * while reports go on coming; 0: 1000 */
     uint32_t settle_ms;
+    uint32_t attempt_lease_ms;        /* attempt_leases.h; 0: 20000 */
     uint32_t calls_max;               /* held at once for one function; 0: CORE_CALLS_MAX */
     uint64_t payload_files_bytes_max; /* limits.payloads; 0: no limit */
     struct core_access access;

@@ -34,7 +34,7 @@ struct volume_needs *volume_needs_new(struct tags *t, const char *function,
         const struct volume_use *v = &spec->volumes[i];
         if (!volume_is_cache(v)) {
             needs->all[needs->count++] = (struct volume_need){
-                .tag = tags_hold_text(t, TAG_DIRECTORY, v->directory), .write = v->write};
+                .tag = tags_hold_text(t, TAG_DIRECTORY, volume_directory(v)), .write = v->write};
         } else if (v->bytes > 0 && status_is_ok(cache_qualify(function, v->cache, &cache, NULL))) {
             needs->all[needs->count++] = (struct volume_need){
                 .tag = tags_hold_text(t, TAG_CACHE, cache.text), .bytes = bounded(v->bytes)};

@@ -412,7 +412,7 @@ static const struct function_spec *volumes_keep(struct arena *a, const struct fu
         const struct volume_use *v = &spec->volumes[k];
         kept->volumes[kept->volumes_count++] =
             (struct volume_use){.cache = text_keep(a, v->cache),
-                                .directory = text_keep(a, v->directory),
+                                .directory = text_keep(a, volume_directory(v)),
                                 .bytes = v->bytes,
                                 .write = v->write};
     }

@@ -115,6 +115,7 @@ void catalog_close(struct catalog *c)
     keys_close(&c->keys);
     audit_chain_close(&c->audit);
     images_close(&c->images);
+    lease_term_close(&c->lease_term);
     secrets_close(&c->secrets);
     backup_spec_close(c);
     *c = (struct catalog){.jobs = c->jobs}; /* Which keeps who is told of changes. */
@@ -445,6 +446,13 @@ static struct status apply_image_gc(struct catalog *c, const struct command *cmd
     return images_collect(c, &cmd->command_image_gc);
 }
 
+static struct status apply_lease_term(struct catalog *c, const struct command *cmd,
+                                      struct errmsg *msg)
+{
+    return lease_term_set(&c->lease_term, cmd->command_lease_term.term,
+                          cmd->command_lease_term.kept, msg);
+}
+
 /* The frequent commands that are known to end no right. */
 static bool keeps_rights(enum command_type type)
 {
@@ -454,6 +462,7 @@ static bool keeps_rights(enum command_type type)
                                                     [COMMAND_REDRIVE] = true,
                                                     [COMMAND_PURGE] = true,
                                                     [COMMAND_EXPIRE] = true,
+                                                    [COMMAND_LEASE_TERM] = true,
                                                     [COMMAND_RELEASE] = true,
                                                     [COMMAND_PART] = true,
                                                     [COMMAND_AUDIT] = true,
@@ -520,6 +529,7 @@ struct status catalog_apply(struct catalog *c, uint64_t index, const struct comm
         [COMMAND_PURGE] = apply_purge,
         [COMMAND_RELEASE] = apply_release,
         [COMMAND_EXPIRE] = apply_expire,
+        [COMMAND_LEASE_TERM] = apply_lease_term,
         [COMMAND_KEY_PUT] = apply_key_put,
         [COMMAND_AUDIT] = audit_chain_apply,
         [COMMAND_IMAGE_PUT] = apply_image_put,

@@ -16,6 +16,7 @@
 #include "scheduler/state/audit_chain.h"
 #include "scheduler/state/images.h"
 #include "scheduler/state/jobs.h"
+#include "scheduler/state/lease_term.h"
 #include "scheduler/state/scale_overrides.h"
 #include "scheduler/state/secrets.h"
 #include "scheduler/state/values/keys.h"
@@ -167,6 +168,7 @@ struct catalog {
     struct key_table keys;
     struct audit_chain audit;
     struct image_table images;
+    struct lease_term lease_term;
     struct secret_table secrets;
     struct access access;
 };

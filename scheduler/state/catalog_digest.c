@@ -160,6 +160,10 @@ uint64_t catalog_digest(const struct catalog *c)
     }
     const uint64_t collects[] = {c->images.collect_index, c->images.collect_before_ms};
     h = state_hash(h, collects, sizeof collects);
+    if (c->lease_term.term != 0) { /* Replicas of older versions compute the same digest. */
+        h = state_hash(h, &c->lease_term.term, sizeof c->lease_term.term);
+        h = state_hash(h, c->lease_term.kept.data, c->lease_term.kept.size);
+    }
     h = audit_chain_digest(&c->audit, h);
     h = vulns_digest(c, h);
     h = hash_pools(h, c);

@@ -52,6 +52,8 @@ static void bounded_lists_edit(struct merge *m)
     LIST_KEEP(domains);
     LIST_KEEP(machines);
     LIST_KEEP(exercises);
+    m->out.lease_term = m->own.lease_term;
+    m->out.leases_kept = m->own.leases_kept;
     m->out.collect_index = m->own.collect_index;
     m->out.collect_before_ms = m->own.collect_before_ms;
 }

@@ -144,6 +144,8 @@ struct status catalog_export(const struct catalog *c, struct arena *a, struct st
     TRY(audit_chain_export(&c->audit, a, out));
     TRY(access_export(&c->access, a, out));
     TRY(images_export(&c->images, a, out));
+    out->lease_term = c->lease_term.term;
+    out->leases_kept = bytes_of(c->lease_term.kept.data, c->lease_term.kept.size);
     TRY(secrets_export(&c->secrets, a, out));
     TRY(domains_export(c, a, out));
     TRY(pools_export(c, a, out));
@@ -289,6 +291,7 @@ static struct status import_all(struct catalog *c, const struct state *s, struct
     TRY(keys_import(&c->keys, s, msg));
     TRY(audit_chain_import(&c->audit, s, msg));
     TRY(images_import(&c->images, s, msg));
+    TRY(lease_term_set(&c->lease_term, s->lease_term, s->leases_kept, msg));
     TRY(access_import(&c->access, s, msg));
     TRY(secrets_import(&c->secrets, s, msg));
     TRY(domains_import(c, s, msg));

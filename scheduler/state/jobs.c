@@ -667,7 +667,7 @@ void jobs_take(struct job_table *t, struct job *j)
 
 void jobs_unbusy(struct job_table *t, struct job *j, uint64_t now_ms, bool first)
 {
-    j->busy = false;
+    j->busy = j->parked = false;
     job_file(t, j, now_ms, first);
 }
 

@@ -191,6 +191,7 @@ struct job {
     /* Of the leader. */
     uint32_t attempt;   /* the last one sent */
     bool avoids_canary; /* an attempt has failed on one */
+    bool parked;        /* it is busy only because an earlier attempt may still run */
     bool is_parent;     /* its attempt counts in job_namespace.parents */
     struct attempt *running;
     struct waiter *waiters;

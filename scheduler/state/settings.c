@@ -5,6 +5,7 @@
 #include "common/function/manifest_limits.h"
 #include "common/function/web_address.h"
 #include "common/ids.h"
+#include "common/manifest/volumes.h"
 #include "common/retention.h"
 #include "common/units.h"
 #include "common/utf8.h"
@@ -238,6 +239,7 @@ static const struct {
     {TENANT_ANY "rate", rate_check, UNIT_RATE},
     {TENANT_ANY "running", count_check, UNIT_COUNT},
     {TENANT_ANY "weight", count_check, UNIT_COUNT},
+    {SHARED_SETTING, volumes_root_check, UNIT_COUNT},
     {VULN_SETTINGS "critical", vuln_time_check, UNIT_DURATION},
     {VULN_SETTINGS "high", vuln_time_check, UNIT_DURATION},
     {VULN_SETTINGS "low", vuln_time_check, UNIT_DURATION},

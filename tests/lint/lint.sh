@@ -20,7 +20,7 @@ tests/lint/format.sh || bad=1
 
 mapfile -t modules < <(tests/lint/files.sh python)
 flake8 "${modules[@]}" || bad=1
-mypy --strict --python-version 3.9 --no-error-summary --cache-dir build/mypy clients/python proto/generate.py cli/packages/programs || bad=1
+mypy --strict --python-version 3.9 --no-error-summary --cache-dir build/mypy clients/python proto/generate.py cli/*/programs || bad=1
 tsc --noEmit --strict --target es2022 --skipDefaultLibCheck clients/node/skep.d.mts || bad=1
 mapfile -t scripts < <(tests/lint/files.sh shell)
 shellcheck --external-sources "${scripts[@]}" || bad=1

@@ -10,6 +10,7 @@ skep_library(cell_parts
     cgroup_mounts.c
     fd_packet.c
     landlock.c
+    lease_watch.c
     line_set.c
     log_journal.c
     loggauge.c

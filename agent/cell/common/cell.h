@@ -28,6 +28,8 @@
  *     log        the bounded log ring (logring.h), written by skep-cell from the cell's stdout and
  *                stderr; sealed where the specification has a seal
  *     log.spans  the agent's: which attempt printed which part of the log
+ *     lease      the agent's, if the cell writes to a directory: a uint64_t, the time of
+ *                CLOCK_MONOTONIC in microseconds from which the cell is paused; 0: never
  *     exit.json  written once, atomically, when the cell has ended: what ended it and which limit,
  *                if one
  *
@@ -100,10 +102,13 @@ enum {
 #define CELL_SECRETS_FOLDER "/run/secrets"
 
 /* `skep-cell check-directory PATH` writes a struct cell_directory to stdout and exits with 0 if the
- * directory answers, else with an errno. */
+ * directory answers, else with an errno. If the variable is set, the directory's SHARED_MARKER must
+ * have its value: ENOMSG without that file, EBADMSG with another value. */
 #define CELL_CHECK_DIRECTORY "check-directory"
+#define CELL_MARKER_VARIABLE "SKEP_MARKER"
 /* Begins the message of CELL_END_SETUP if a directory is missing or on another mount. */
 #define CELL_DIRECTORY_LOST "the node's directory for "
+#define CELL_LEASE_FILE "lease"
 #define CELL_FILE_BYTES_MAX (UINT64_C(1) << 46)
 
 /* The mount that a directory is on. */
@@ -117,7 +122,11 @@ enum cell_volume {
     CELL_VOLUME_WRITE = 2,
     CELL_VOLUME_EXEC = 4,
     CELL_VOLUME_DIRECTORY = 8, /* the operator's, on any filesystem */
-    CELL_VOLUME_ALL = 15,
+    /* With these, the source's last parts are a namespace's directory and a shared volume in it.
+     * They are created if they are missing. */
+    CELL_VOLUME_NAMESPACE = 16,
+    CELL_VOLUME_SHARED = 32,
+    CELL_VOLUME_ALL = 63,
 };
 
 /* A host path bound into the cell, a file or a folder; read-only unless it is a volume. */

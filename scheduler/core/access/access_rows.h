@@ -95,6 +95,7 @@
     A("snapshots", FUNCTION_READ, NAMED, NONE, QUERY(ask_snapshots))                               \
     A("snapshot", FUNCTION_READ, NAMED, NONE, QUERY(ask_snapshot))                                 \
     A("snapshot_why", FUNCTION_READ, NAMED, NONE, QUERY(ask_snapshot_why))                         \
+    A("shared_volumes", FUNCTION_READ, SOMEWHERE, NONE, QUERY(ask_shared_volumes))                 \
     A("caches", FUNCTION_READ, NAMED, NONE, QUERY(ask_caches))                                     \
     A("why", FUNCTION_READ, SOMEWHERE, NONE, QUERY(ask_why))                                       \
     A("invocations", FUNCTION_READ, NAMED, NONE, QUERY(ask_invocations))                           \

@@ -35,7 +35,7 @@ static bool uses_volume(const struct function_spec *spec, const struct volume_us
     for (size_t i = 0; i < spec->volumes_count; i++) {
         const struct volume_use *v = &spec->volumes[i];
         if (strcmp(v->cache, wanted->cache) == 0 && strcmp(v->directory, wanted->directory) == 0 &&
-            (v->write || !wanted->write)) {
+            strcmp(v->shared, wanted->shared) == 0 && (v->write || !wanted->write)) {
             return true;
         }
     }

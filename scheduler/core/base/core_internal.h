@@ -57,6 +57,15 @@ struct applied {
     struct id128 invocation; /* of a command_spawn */
 };
 
+/* invocations/attempt_leases.h */
+struct attempt_leases {
+    struct lease_hold *holds;
+    uint64_t due_us;          /* no hold ends earlier */
+    uint64_t node_removed_us; /* the last time; followers note it too */
+    bool proposing;
+    bool adoption_ended; /* this leader has begun to record its term */
+};
+
 struct core {
     struct core_env env;
     struct core_config config;
@@ -81,6 +90,8 @@ struct core {
     struct uploads *uploads;              /* NULL until the chunk store's size is known */
     bool leader;
     uint64_t term;
+    uint64_t confirmed_us; /* when it made its last proposal that was committed; 0: never */
+    struct attempt_leases attempt_leases;
     uint64_t settle_until_us, settle_last_us; /* the second bounds the first */
     char leader_name[NAME_BYTES_MAX + 1];
     char leader_address[CATALOG_TEXT_BYTES_MAX];

@@ -9,6 +9,7 @@
 #include "scheduler/core/invocations/attempts.h"
 
 #include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/invocations/attempt_leases.h"
 #include "scheduler/core/invocations/call_faults.h"
 #include "scheduler/core/invocations/nested_waits.h"
 #include "scheduler/core/invocations/output_queue.h"
@@ -166,6 +167,9 @@ void attempt_send(struct core *c, struct core_time now, struct attempt *a,
                    .slots = i->node->routed_us != 0 ? i->concurrency : 0,
                    .payload_ref = input->ref,
                    .payload_bytes = input->ref_bytes}};
+    if (a->leased) {
+        m.invoke.lease_us = attempt_leases_end_us(c, now, i->node);
+    }
     if (a->trace_size > 0) {
         m.invoke.trace = attempt_trace(a);
         m.invoke.queue_us = now.mono_us > a->arrived_us ? now.mono_us - a->arrived_us : 0;

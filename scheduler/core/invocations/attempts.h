@@ -63,12 +63,13 @@ struct attempt {
     uint64_t turn;    /* of a routed call's user, as in struct turn */
     uint32_t refused; /* how often an agent refused it, except for lack of room */
     bool cold;
-    bool is_get;                           /* its payload is an HTTP GET */
-    bool connection;                       /* it counts in instance.connections, and has no slot */
-    bool on_canary;                        /* it is durable, and its failure uses up no retry */
-    bool unsent;                           /* its invoke waits here for a payload outside the log */
-    bool waited;                           /* it waited for the start of its instance */
-    bool reported;                         /* the registration being taken names it */
+    bool is_get;     /* its payload is an HTTP GET */
+    bool connection; /* it counts in instance.connections, and has no slot */
+    bool on_canary;  /* it is durable, and its failure uses up no retry */
+    bool leased;     /* attempt_leases.h; false again once its agent has reported its end */
+    bool unsent;     /* its invoke waits here for a payload outside the log */
+    bool waited;     /* it waited for the start of its instance */
+    bool reported;   /* the registration being taken names it */
     struct attempt *prev, *next;           /* of the function's queue or of the instance */
     struct attempt *peer_prev, *peer_next; /* of a call: of its peer's */
     UT_hash_handle hh;

@@ -226,6 +226,7 @@ void dispatch_result(struct core *c, struct core_time now, uint64_t peer, const 
     struct start_phase phases[STARTS_PHASES_MAX];
     size_t phases_count = a->waited && !attempt_refused(code) ? start_waited(c, now, a, phases) : 0;
     dispatch_count_result(c, now, a, r);
+    a->leased = false;
     attempt_leave(a);
     i->used_us = now.mono_us;
     if (attempt_refused(code)) {

@@ -8,6 +8,7 @@
 
 #include "scheduler/core/base/clock.h"
 #include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/invocations/attempt_leases.h"
 #include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/invocations/evictions.h"
 #include "scheduler/core/invocations/finishing.h"
@@ -134,6 +135,7 @@ static void run_job(struct core *c, struct core_time now, struct job *j,
         const struct attempt_input input = {.payload = content->payload,
                                             .ref = content->payload_ref,
                                             .ref_bytes = content->payload_bytes};
+        a->leased = attempt_leases_apply(c, i);
         a->attempt = j->attempt > j->attempts ? j->attempt : j->attempts;
         attempt_run(c, now, a, i, &input);
     } else {
@@ -157,6 +159,9 @@ static void run_job(struct core *c, struct core_time now, struct job *j,
 /* The attempt is over. */
 static void release_job(struct core *c, struct attempt *a)
 {
+    if (a->leased) {
+        attempt_leases_hold(c, a);
+    }
     if (a->instance != NULL) {
         attempt_leave(a);
     }
@@ -167,6 +172,7 @@ static void release_job(struct core *c, struct attempt *a)
 static void on_changed(void *data, struct job *j, enum job_change change)
 {
     struct core *c = data;
+    j->parked = false;
     if (change == JOB_QUEUED) {
         j->busy = j->running != NULL; /* The end of its attempt, if any, is what was committed. */
         return;
@@ -418,7 +424,8 @@ bool durable_run(struct core *c, struct core_time now, struct function_state *f)
     const struct function_spec *spec = &f->current->spec;
     if (jobs_running_allowance(f->jobs->running, spec->running_max) == 0 ||
         jobs_namespace_allowance(f->jobs, now.mono_us) == 0 ||
-        durable_parent_allowance(c, f) == 0) {
+        durable_parent_allowance(c, f) == 0 ||
+        (f->writes_shared && !attempt_leases_admit(c, now, f))) {
         return false;
     }
     /* A larger payload lies outside the log, and is sent when there is room for it. */
@@ -437,6 +444,14 @@ bool durable_run(struct core *c, struct core_time now, struct function_state *f)
     if (j == NULL) {
         bucket_give(&f->jobs->bucket, spec_rate_nano(spec));
         return false;
+    }
+    if (attempt_leases_park(c, j) || (f->writes_shared && j->attempt > j->attempts)) {
+        bucket_give(&f->jobs->bucket, spec_rate_nano(spec));
+        bucket_give(&j->tenant->bucket, j->tenant->rate_nano);
+        if (!j->parked) {
+            finishing_lost(c, now, j);
+        }
+        return true;
     }
     char too_old[REASON_BYTES_MAX];
     if (is_too_old(c, now, f, j, too_old) || is_orphaned(c, f, j, too_old)) {
@@ -464,8 +479,9 @@ bool durable_adopt(struct core *c, struct core_time now, struct instance *i,
 {
     struct job *j = r->durable ? jobs_find(&c->catalog.jobs, r->invocation) : NULL;
     bool room = instance_slots_used(i) < i->concurrency;
-    if (j == NULL || j->state != INVOCATION_QUEUED || j->busy || !room || r->attempt == 0 ||
-        i->function->current == NULL || j->function->state != i->function) {
+    if (j == NULL || j->state != INVOCATION_QUEUED || !room || r->attempt == 0 ||
+        i->function->current == NULL || j->function->state != i->function ||
+        (r->lease_us != 0 && !attempt_leases_resume(c, now, j, r)) || j->busy) {
         return false;
     }
     struct arena a = {0};
@@ -474,6 +490,7 @@ bool durable_adopt(struct core *c, struct core_time now, struct instance *i,
     jobs_take(&c->catalog.jobs, j);
     running_more(c, j);
     run_job(c, now, j, &content, i, r->attempt, r->attempt_term);
+    j->running->leased = r->lease_us != 0;
     arena_close(&a);
     return true;
 }
@@ -513,6 +530,7 @@ void durable_back(struct core *c, struct core_time now, struct attempt *a)
 
 void durable_role_lost(struct core *c, struct core_time now)
 {
+    attempt_leases_role_lost(c, now);
     finishing_role_lost(c, now);
     unstored_role_lost(c, now);
     evictions_role_lost(c);
@@ -532,6 +550,7 @@ void durable_tick(struct core *c, struct core_time now)
 {
     outcomes_expire(c, now);
     unstored_tick(c, now);
+    attempt_leases_tick(c, now);
     evictions_tick(c, now);
     jobs_collect(&c->catalog.jobs, COLLECT_MAX);
     uint64_t wall_ms = durable_wall_ms(c, now);

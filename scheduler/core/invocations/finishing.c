@@ -11,6 +11,7 @@
 #include "scheduler/core/base/clock.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/base/decisions.h"
+#include "scheduler/core/invocations/attempt_leases.h"
 #include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/invocations/dispatch.h"
 #include "scheduler/core/invocations/durable.h"
@@ -225,6 +226,15 @@ bool finishing_too_old(struct core *c, struct core_time now, const struct job *j
     return true;
 }
 
+void finishing_lost(struct core *c, struct core_time now, const struct job *j)
+{
+    const struct result r = {.invocation = j->id,
+                             .attempt = j->attempt,
+                             .code = STATUS_UNKNOWN,
+                             .message = "the outcome of the attempt is not known"};
+    end_submit(end_add(c, &r, 0), now, &r, "", record_of(c, now, r.instance, &r, 0));
+}
+
 static void journal_failure(struct core *c, struct core_time now, const struct attempt *a,
                             const struct result *r, const char *node)
 {
@@ -287,6 +297,9 @@ void durable_late(struct core *c, struct core_time now, uint64_t peer, const str
     if (!c->leader) {
         return;
     }
+    const struct peer *p = peer_find(c, peer);
+    const char *node = p == NULL ? "" : p->who.name.text;
+    attempt_leases_ended(c, now, node, r);
     struct attempt_end *known = end_find(c, r);
     if (known != NULL) {
         known->peer = peer; /* Sent again while its end is on its way: acknowledged with that. */
@@ -295,8 +308,6 @@ void durable_late(struct core *c, struct core_time now, uint64_t peer, const str
     unstored_end(c, now, r->invocation);
     enum status_code code = status_from_wire(r->code);
     struct job *j = jobs_find(&c->catalog.jobs, r->invocation);
-    const struct peer *p = peer_find(c, peer);
-    const char *node = p == NULL ? "" : p->who.name.text;
     bool open = j != NULL && j->state == INVOCATION_QUEUED && r->attempt > 0 &&
                 r->attempt <= JOB_ATTEMPTS_MAX;
     if (open && code != STATUS_OK) {

@@ -21,4 +21,8 @@ bool finishing_too_old(struct core *c, struct core_time now, const struct job *j
  * does. */
 void finishing_role_lost(struct core *c, struct core_time now);
 
+/* Proposes the end of the busy job's last attempt, which the log lacks. A later leader then adopts
+ * no attempt that has been retried (attempt_leases.h). */
+void finishing_lost(struct core *c, struct core_time now, const struct job *j);
+
 #endif

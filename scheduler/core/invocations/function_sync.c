@@ -1,5 +1,6 @@
 #include "scheduler/core/invocations/function_sync.h"
 
+#include "proto/volumes.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/invocations/calls.h"
 #include "scheduler/core/invocations/pinned_calls.h"
@@ -131,6 +132,10 @@ static void scale_changes_follow(struct core *c, struct function_state *f,
 static void follow(struct core *c, struct core_time now, struct function_state *f,
                    const struct catalog_function *known)
 {
+    for (const struct catalog_revision *r = known != NULL ? known->revisions : NULL; r != NULL;
+         r = r->next) {
+        f->writes_shared = f->writes_shared || spec_writes_shared(&r->spec);
+    }
     const struct revision_state *before = f->side, *canary_before = f->canary;
     sides_follow(c, f, known);
     const struct catalog_revision *r = f->current;

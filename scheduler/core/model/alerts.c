@@ -44,6 +44,7 @@ static const struct {
     [ALERT_NODE_UNUSABLE] = {"node_unusable", 0},
     [ALERT_GATEWAY_UNREACHABLE] = {"gateway_unreachable", 60},
     [ALERT_EGRESS_BLOCKED] = {"egress_blocked", 0},
+    [ALERT_VOLUMES_UNAVAILABLE] = {"volumes_unavailable", 10},
     [ALERT_POOL_NO_RUNNER] = {"pool_no_runner", 60},
     [ALERT_POOL_PROVIDER_FAILS] = {"pool_provider_fails", 0},
     [ALERT_POOL_JOIN_FAILS] = {"pool_join_fails", 0},

@@ -59,6 +59,7 @@ enum { QUEUE_TIMEOUTS_US = 60000000 };
 /* The leader's state of a function. It lives as long as the function, or as long as an instance or
  * call of it. */
 struct function_state {
+    bool writes_shared; /* a revision has had a writable shared volume or directory */
     char name[NAME_BYTES_MAX + 1];
     const struct catalog_revision *current; /* NULL once the function is deleted */
     /* of current; of the digest zero once it is deleted */

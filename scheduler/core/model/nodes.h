@@ -103,8 +103,9 @@ struct node {
     struct node_isolation isolation;
     struct node_encryption encryption;
     struct drain drain;
-    struct heartbeat beat; /* the last one, without its lists */
-    struct meter *meter;   /* usage_levels.h; may be NULL */
+    uint64_t agent_clock_us; /* as in its last heartbeat or registration */
+    struct heartbeat beat;   /* the last one, without its lists */
+    struct meter *meter;     /* usage_levels.h; may be NULL */
     UT_hash_handle hh;
 };
 

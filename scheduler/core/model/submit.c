@@ -16,7 +16,7 @@
 enum { SECRET_VERSION = 3 };
 
 struct proposal {
-    uint64_t ticket;
+    uint64_t ticket, proposed_us;
     core_done done;
     void *data;
     bool change;                 /* counts towards CORE_PENDING_MAX */
@@ -115,6 +115,7 @@ static void submit(struct core *c, struct core_time now, const struct command *c
     struct proposal *p = mem_must(mem_zalloc(1, sizeof *p));
     *p = *like;
     p->ticket = ++c->ticket_last;
+    p->proposed_us = now.mono_us;
     p->functions = command_function(cmd) != NULL;
     p->work = work_in_flight_add(c, cmd, p->share != NULL);
     HASH_ADD(hh, c->proposals, ticket, sizeof p->ticket, p);
@@ -229,6 +230,7 @@ void core_proposed(struct core *c, struct core_time now, uint64_t ticket, struct
         done.done(done.data, s, text, 0);
         return;
     }
+    c->confirmed_us = done.proposed_us > c->confirmed_us ? done.proposed_us : c->confirmed_us;
     const struct applied *o = &c->outcomes[index % OUTCOMES_MAX];
     if (o->index != index) {
         done.done(done.data, status_of(STATUS_UNKNOWN), "the outcome of the change was not kept",

@@ -1,6 +1,7 @@
 #include "scheduler/core/nodes/lead_messages.h"
 
 #include "proto/cluster_id.h"
+#include "proto/volumes.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/nodes/conflicts.h"
@@ -27,6 +28,7 @@ static struct message lead_make(const struct core *c, const struct node *n, stru
         m.lead.cluster[m.lead.cluster_count++] = c->cluster_id;
     }
     m.lead.nested = true;
+    m.lead.shared_volumes = catalog_setting_find(&c->catalog, SHARED_SETTING, "");
     m.lead.takes_parts = true;
     m.lead.empty = conflicts_cluster_is_empty(c);
     m.lead.schedulers = mem_must(arena_zalloc(a, schedulers, sizeof(struct pair)));

@@ -1,6 +1,7 @@
 #include "scheduler/core/nodes/node_events.h"
 
 #include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/invocations/attempt_leases.h"
 #include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/invocations/dispatch.h"
 #include "scheduler/core/invocations/gateway_routes.h"
@@ -288,6 +289,7 @@ void nodes_register(struct core *c, struct core_time now, uint64_t peer, const s
     n->answers_former = m->node_register.answers_former;
     n->egress = m->node_register.egress;
     clock_heard(n, now, m->node_register.unix_ms);
+    n->agent_clock_us = m->node_register.clock_us;
     (void)snprintf(n->address, sizeof n->address, "%s",
                    m->node_register.address == NULL ? "" : m->node_register.address);
     const char *no_images = m->node_register.no_images;
@@ -355,6 +357,8 @@ void nodes_heartbeat(struct core *c, struct core_time now, uint64_t peer, const 
     }
     lease_renew(c, now, n);
     clock_heard(n, now, m->heartbeat.unix_ms);
+    n->agent_clock_us = m->heartbeat.clock_us;
+    attempt_leases_renew(c, now, n, &m->heartbeat);
     if (m->heartbeat.stopping && !n->agent_stops) {
         n->agent_stops = true;
         state_changed(c, n);
@@ -375,6 +379,8 @@ void nodes_heartbeat(struct core *c, struct core_time now, uint64_t peer, const 
     n->beat.volumes_count = 0;
     n->beat.disk = NULL;
     n->beat.stored = NULL;
+    n->beat.leased_attempts = NULL;
+    n->beat.leased_attempts_count = 0;
     n->beat.disk_count = n->beat.stored_count = 0;
     n->beat.gvisor = "";
     n->beat.refusal = n->beat.no_cells = n->beat.gateways = n->beat.egress_why = "";

@@ -5,6 +5,7 @@
 
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/base/decisions.h"
+#include "scheduler/core/invocations/attempt_leases.h"
 #include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/invocations/dispatch.h"
 #include "scheduler/core/invocations/durable.h"
@@ -192,8 +193,15 @@ static void sync_attempts(struct core *c, struct core_time now, struct node *n,
         const struct attempt *w = attempt_find(c, r->attempts[k].invocation);
         bool ours = w != NULL && w->instance == i;
         /* A record of each routed call follows. */
-        if (i == NULL || i->node != n || ours || r->attempts[k].routed ||
-            durable_adopt(c, now, i, &r->attempts[k])) {
+        const bool known = i != NULL && i->node == n;
+        if ((known && ours) || r->attempts[k].routed ||
+            (known && durable_adopt(c, now, i, &r->attempts[k]))) {
+            continue;
+        }
+        if (r->attempts[k].lease_us != 0) {
+            attempt_leases_stray(c, now, n, &r->attempts[k]);
+        }
+        if (!known) {
             continue;
         }
         if (instance_slots_used(i) < i->concurrency ||

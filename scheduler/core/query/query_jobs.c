@@ -22,7 +22,10 @@ const char *query_job_state(const struct job *j)
     if (j->state != INVOCATION_QUEUED) {
         return states[j->state];
     }
-    return j->running != NULL ? "running" : j->busy ? "ending" : j->delayed ? "delayed" : "queued";
+    return j->running != NULL        ? "running"
+           : j->delayed || j->parked ? "delayed"
+           : j->busy                 ? "ending"
+                                     : "queued";
 }
 
 static void job_row(const struct core *c, struct table *t, const struct job *j)

@@ -37,15 +37,54 @@ struct status ask_caches(const struct core *c, const struct query *q, struct tab
     return status_ok();
 }
 
+static void uses_put(struct table *t, const struct function_spec *spec, const char *revision)
+{
+    struct name space;
+    qname_namespace(spec->name, &space);
+    for (const struct volume_use *v = spec->volumes; v < spec->volumes + spec->volumes_count; v++) {
+        if (volume_is_shared(v)) {
+            row_begin(t);
+            put(t, "volume", VALUE_TEXT, v->shared);
+            put(t, "namespace", VALUE_TEXT, space.text);
+            put(t, "function", VALUE_TEXT, spec->name);
+            put(t, "revision", VALUE_TEXT, revision);
+            put_bool(t, "writable", v->write);
+            put(t, "provided_by_filesystem", VALUE_TEXT, "quotas, encryption, backups, deletion");
+        }
+    }
+}
+
+/* The leader knows which functions mount a volume. Only the filesystem knows which volumes
+ * exist. */
+struct status ask_shared_volumes(const struct core *c, const struct query *q, struct table *t,
+                                 struct errmsg *msg)
+{
+    (void)q;
+    (void)msg;
+    for (const struct catalog_function *f = c->catalog.functions; f != NULL; f = f->hh.next) {
+        if (gate_sees(c, f->name)) {
+            uses_put(t, &catalog_current(f)->spec, "current");
+            if (catalog_canary(f) != NULL) {
+                uses_put(t, &catalog_canary(f)->spec, "canary");
+            }
+        }
+    }
+    return status_ok();
+}
+
 void put_node_volumes(struct table *t, const struct node *n)
 {
     const struct volume_inventory *v = &n->volumes;
+    const struct directory_report *shared = directory_find(v, SHARED_DIRECTORY);
     struct line l = {.text = ""};
     if (v->why == NULL) {
         return; /* Its agent has no volumes. */
     }
     for (size_t k = 0; k < v->directories_count; k++) {
         const struct directory_report *d = &v->directories[k];
+        if (d == shared) {
+            continue;
+        }
         line_say(&l, "%s%s (%s%s%s%s)", k == 0 ? "" : ", ", d->name,
                  d->write ? "writable" : "read-only", d->encrypted ? ", encrypted" : "",
                  d->problem[0] == '\0' ? "" : "; ", d->problem);
@@ -54,6 +93,10 @@ void put_node_volumes(struct table *t, const struct node *n)
     put_number(t, "disk_reserved_bytes", fleet_node_disk(n->placed));
     put(t, "disk_why", VALUE_TEXT, v->why);
     put(t, "directories", VALUE_TEXT, l.text);
+    if (shared != NULL) {
+        put(t, "shared_volumes", VALUE_TEXT,
+            shared->problem[0] == '\0' ? "available" : shared->problem);
+    }
 }
 
 /* A directory of other namespaces reads the same as one that does not exist. */
@@ -65,7 +108,7 @@ void why_directories(const struct core *c, struct line *l, const struct node *n,
     qname_namespace(spec->name, &space);
     for (size_t k = 0; k < spec->volumes_count; k++) {
         const struct volume_use *v = &spec->volumes[k];
-        const struct directory_report *d = directory_find(&n->volumes, v->directory);
+        const struct directory_report *d = directory_find(&n->volumes, volume_directory(v));
         const bool offered = d != NULL && directory_admits(d, space.text, v->write);
         if (offered && !down && encryption_refuses_directory(c, n, spec, v)) {
             line_say(l, "%sencrypt its directory %s and declare encrypted: yes in its agent.yaml",
@@ -75,7 +118,16 @@ void why_directories(const struct core *c, struct line *l, const struct node *n,
         if (volume_is_cache(v) || offered != down || (down && d->problem[0] == '\0')) {
             continue;
         }
-        if (down) {
+        if (volume_is_shared(v) && down) {
+            line_say(l, "%srepair its shared volumes (%s); see skep volume check", separator,
+                     d->problem);
+        } else if (volume_is_shared(v)) {
+            line_say(l, "%s%s", separator,
+                     catalog_setting_find(&c->catalog, SHARED_SETTING, NULL) != NULL
+                         ? "upgrade its agent, for shared volumes"
+                         : "mount a shared filesystem, and run skep setting set " SHARED_SETTING
+                           " PATH");
+        } else if (down) {
             line_say(l, "%srepair its directory %s (%s)", separator, d->name, d->problem);
         } else {
             line_say(l, "%soffer the directory %s%s to the namespace %s in its agent.yaml",

@@ -3,6 +3,7 @@
 #include "common/dates.h"
 #include "scheduler/core/access/function_names.h"
 #include "scheduler/core/cluster/exercise_runs.h"
+#include "scheduler/core/invocations/attempt_leases.h"
 #include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/invocations/durable.h"
 #include "scheduler/core/invocations/output_queue.h"
@@ -46,7 +47,8 @@ static void why_held(const struct core *c, const char *name, struct table *t)
     }
 }
 
-/* Of a function or an invocation whose namespace cannot store outputs. */
+/* Of a function or an invocation whose namespace cannot store outputs, or that waits for a
+ * lease. */
 static void why_blocked(const struct core *c, const char *name, struct table *t)
 {
     struct id128 id;
@@ -58,6 +60,9 @@ static void why_blocked(const struct core *c, const char *name, struct table *t)
     char text[UNSTORED_TEXT_BYTES] = "";
     if (f != NULL) {
         unstored_explain(c, f, j, text);
+    }
+    if (f != NULL && text[0] == '\0') {
+        attempt_leases_explain(c, t->now, f, j, text);
     }
     if (text[0] != '\0') {
         row_begin(t);

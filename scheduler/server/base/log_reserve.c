@@ -29,6 +29,7 @@ static const char *class_of(const struct command *cmd)
         return cmd->command_expire.max == 0 && cmd->command_expire.cut.size == 0 ? "reads"
                                                                                  : "expiries";
     case COMMAND_IMAGE_GC:
+    case COMMAND_LEASE_TERM:
     case COMMAND_NAMESPACE_END:
     case COMMAND_NODE_REMOVE:
     case COMMAND_SCHEDULER_PUT: /* A new scheduler may have a larger disk. */

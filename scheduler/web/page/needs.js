@@ -46,6 +46,7 @@ const KINDS = new Map(Object.entries({
   node_lost: ["bad", "node", "is lost"],
   node_unusable: ["bad", "node", "cannot start cells"],
   gateway_unreachable: ["warn", "node", "cannot connect to a gateway"],
+  volumes_unavailable: ["warn", "node", "cannot use shared volumes"],
   egress_blocked: ["warn", "node", "has a firewall that blocks egress"],
   pool_no_runner: ["bad", "pool", "has no runner"],
   pool_provider_fails: ["bad", "pool", "gets errors from its provider"],

@@ -1,6 +1,6 @@
-# cmake -D FOLDER=... -D OUT=... -P programs.cmake: writes the C file that programs.h declares.
-file(GLOB names RELATIVE ${FOLDER} ${FOLDER}/*.py)
-set(text "#include \"cli/packages/programs.h\"\n")
+# cmake -D FOLDER=cli -D OUT=... -P programs.cmake: writes the C file that programs.h declares.
+file(GLOB names RELATIVE ${FOLDER} ${FOLDER}/*/programs/*.py)
+set(text "#include \"cli/common/programs.h\"\n")
 foreach(name ${names})
   get_filename_component(stem ${name} NAME_WE)
   file(READ ${FOLDER}/${name} digits HEX)

@@ -1,0 +1,11 @@
+/* The texts of the Python programs in the CLI's directories named `programs`. Those of packages are
+ * written in Python because its libraries parse requirements, markers and TOML.
+ *
+ * Thread: any; constants. */
+#ifndef CLI_COMMON_PROGRAMS_H
+#define CLI_COMMON_PROGRAMS_H
+
+extern const char program_pyproject[], program_run_pip[], program_site_tree[],
+    program_volume_tool[];
+
+#endif

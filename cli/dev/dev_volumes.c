@@ -1,0 +1,57 @@
+#include "cli/dev/dev_volumes.h"
+
+#include "cli/common/cli.h"
+#include "cli/common/leader_link.h"
+#include "cli/dev/dev_users.h"
+#include "common/file.h"
+#include "proto/volumes.h"
+
+#include <errno.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+static struct status share(const struct dev *d, struct client *c, struct arena *a,
+                           struct errmsg *msg)
+{
+    char path[CONFIG_PATH_BYTES_MAX + 1], root[PATH_MAX];
+    struct records r;
+    struct message answer;
+    const char *text, *leader;
+    TRY(cli_records_ask(c, "settings", "", a, &r, msg));
+    if (records_find(&r, "key", SHARED_SETTING) != NULL) {
+        return status_ok();
+    }
+    TRY(cli_records_ask(c, "cluster", "", a, &r, msg));
+    if (r.rows_count == 0 || record_number(r.rows, "cluster_version") < SHARED_VOLUMES_VERSION) {
+        return status_ok();
+    }
+    dev_path(d, DEV_VOLUMES, "", path);
+    if ((mkdir(path, 0755) != 0 && errno != EEXIST) || realpath(path, root) == NULL) {
+        return file_error(msg, "create", path);
+    }
+    dev_path(d, DEV_VOLUMES, SHARED_MARKER, path);
+    const char *id = record_value(r.rows, "cluster_id");
+    TRY(file_replace(path, 0644, bytes_of(id, strlen(id)), msg));
+    struct pair value = {.key = "value", .value = root};
+    const struct message m = {
+        .type = MESSAGE_ADMIN,
+        .admin = {
+            .action = "setting.set", .name = SHARED_SETTING, .args = &value, .args_count = 1}};
+    TRY(client_ask(c, &m, CLIENT_REQUEST_MS, a, &answer, msg));
+    const struct status s = client_answer_status(&answer, &text, &leader);
+    return status_is_ok(s) ? s : status_fail(msg, s.code, "%s", text);
+}
+
+void dev_volumes_share(const struct dev *d)
+{
+    struct errmsg msg = {.text = ""};
+    struct client *c = NULL;
+    struct arena a = {0};
+    if (!status_is_ok(dev_root_connect(d, &c, &msg)) || !status_is_ok(share(d, c, &a, &msg))) {
+        (void)fprintf(stderr, "skep: warning: the cluster has no shared volumes: %s\n", msg.text);
+    }
+    arena_close(&a);
+    client_close(c);
+}

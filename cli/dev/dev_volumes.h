@@ -1,0 +1,12 @@
+/* The shared volumes of a development cluster, in its directory DEV_VOLUMES.
+ *
+ * Thread: one, blocking. */
+#ifndef CLI_DEV_DEV_VOLUMES_H
+#define CLI_DEV_DEV_VOLUMES_H
+
+#include "cli/dev/dev_folder.h"
+
+/* Writes the marker and sets volumes.shared, unless that is set. A failure is only a warning. */
+void dev_volumes_share(const struct dev *d);
+
+#endif

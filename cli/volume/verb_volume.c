@@ -1,0 +1,319 @@
+/* skep volume list, ls, put, get and delete. */
+#include "cli/volume/volume_copy.h"
+
+#include "common/mem.h"
+
+#include <inttypes.h>
+#include <limits.h>
+#include <string.h>
+#include <sys/stat.h>
+
+struct volume_command {
+    struct cli *cli;
+    struct name space, volume;
+    char path[PATH_MAX]; /* VOLUME, or VOLUME/PATH without . and .. */
+    struct client *client;
+    struct volume_tool tool;
+    struct arena arena;
+    struct errmsg msg;
+};
+
+/* ---- Arguments ---- */
+
+static struct status name_take(struct volume_command *v, const char *text)
+{
+    const char *slash = strchr(text, '/'), *in = v->cli->options.in;
+    const char *name = slash != NULL ? slash + 1 : text;
+    const char *space = slash != NULL ? text : in != NULL ? in : NAMESPACE_DEFAULT;
+    TRY(name_parse("the namespace", space, slash != NULL ? (size_t)(slash - text) : strlen(space),
+                   &v->space, &v->msg));
+    if (in != NULL && strcmp(in, v->space.text) != 0) {
+        return status_fail(&v->msg, STATUS_INVALID, "--in: the name has the namespace %s",
+                           v->space.text);
+    }
+    TRY(v->cli->argc > 0 ? name_parse("the volume's name", name, strlen(name), &v->volume, &v->msg)
+                         : status_ok());
+    (void)snprintf(v->path, sizeof v->path, "%s", v->volume.text);
+    return status_ok();
+}
+
+static struct status path_add(struct volume_command *v, const char *path)
+{
+    for (size_t size; *path != '\0'; path += size + (path[size] == '/')) {
+        const size_t used = strlen(v->path);
+        size = strcspn(path, "/");
+        if (size == 2 && strncmp(path, "..", 2) == 0) {
+            return status_fail(&v->msg, STATUS_INVALID, "a path in a volume cannot contain ..");
+        }
+        if (used + size + 2 > sizeof v->path) {
+            return status_fail(&v->msg, STATUS_INVALID, "the path is too long");
+        }
+        if (size > 1 || (size == 1 && path[0] != '.')) {
+            (void)snprintf(v->path + used, sizeof v->path - used, "/%.*s", (int)size, path);
+        }
+    }
+    return status_ok();
+}
+
+static const char *argument(const struct volume_command *v, int at, const char *otherwise)
+{
+    return at < v->cli->argc ? v->cli->args[at] : otherwise;
+}
+
+/* path_at: the place of the argument that is a path in the volume. */
+static int command_run(struct cli *cli, int path_at,
+                       struct status (*prepare)(struct volume_command *v),
+                       struct status (*run)(struct volume_command *v))
+{
+    struct volume_command v = {.cli = cli};
+    char *const in = cli->options.in;
+    int code = CLI_DONE;
+    struct status s = name_take(&v, argument(&v, 0, ""));
+    s = status_is_ok(s) ? path_add(&v, argument(&v, path_at, "")) : s;
+    v.client = status_is_ok(s) ? cli_connect(cli, &code) : NULL;
+    s = v.client != NULL && prepare != NULL ? prepare(&v) : s;
+    cli->options.in = v.space.text;
+    if (v.client != NULL && status_is_ok(s) &&
+        volume_tool_open(&v.tool, cli, v.client, NULL, &code)) {
+        s = run(&v);
+    }
+    cli->options.in = in;
+    if (!status_is_ok(s)) {
+        code = v.msg.text[0] != '\0' ? cli_fail(s, v.msg.text) : CLI_USAGE;
+    }
+    volume_tool_close(&v.tool);
+    client_close(v.client);
+    arena_close(&v.arena);
+    return code;
+}
+
+/* ---- Lists ---- */
+
+static const char *keep(struct volume_command *v, const char *text)
+{
+    return mem_must(arena_text(&v->arena, text, strlen(text)));
+}
+
+static struct pair number_field(struct volume_command *v, const json_t *entry, const char *key)
+{
+    char text[24];
+    (void)snprintf(text, sizeof text, "%" PRIu64, volume_number(entry, key));
+    return (struct pair){.key = key, .value = keep(v, text), .value_kind = 1};
+}
+
+static void row_add(struct volume_command *v, struct records *r, const struct pair *fields,
+                    size_t count)
+{
+    struct pair *copy = mem_must(arena_zalloc(&v->arena, count, sizeof *copy));
+    memcpy(copy, fields, count * sizeof *copy);
+    r->rows[r->rows_count++] = (struct record){.fields = copy, .fields_count = count};
+}
+
+/* The functions of the namespace whose current revision mounts the volume. */
+static struct status users_find(struct volume_command *v, const struct records *uses,
+                                const char *volume, const char **out)
+{
+    struct buffer names = {0};
+    struct status s = status_ok();
+    for (size_t i = 0; i < uses->rows_count && status_is_ok(s); i++) {
+        if (record_is(&uses->rows[i], "namespace", v->space.text) &&
+            record_is(&uses->rows[i], "volume", volume)) {
+            s = buffer_printf(&names, "%s%s", names.size > 0 ? ", " : "",
+                              record_value(&uses->rows[i], "function"));
+        }
+    }
+    *out =
+        mem_must(arena_text(&v->arena, names.size > 0 ? (const char *)names.data : "", names.size));
+    buffer_close(&names);
+    return s;
+}
+
+static struct status list(struct volume_command *v)
+{
+    static const char *const columns[] = {"name", "modified=modified_ms", "used_by", NULL};
+    json_auto_t *entries = NULL;
+    struct records uses;
+    TRY(cli_records_ask(v->client, "shared_volumes", "", &v->arena, &uses, &v->msg));
+    TRY(volume_tool_list(&v->tool, "", &entries, &v->msg));
+    struct records r = {
+        .rows = mem_must(arena_zalloc(&v->arena, json_array_size(entries) + 1, sizeof *r.rows))};
+    for (size_t i = 0; i < json_array_size(entries); i++) {
+        const json_t *e = json_array_get(entries, i);
+        const char *name = volume_text(e, "name"), *users = "";
+        TRY(users_find(v, &uses, name, &users));
+        const struct pair fields[] = {{.key = "name", .value = name},
+                                      {.key = "namespace", .value = v->space.text},
+                                      number_field(v, e, "modified_ms"),
+                                      {.key = "used_by", .value = users}};
+        if (name[0] != '.') {
+            row_add(v, &r, fields, sizeof fields / sizeof fields[0]);
+        }
+    }
+    (void)output_list(v->cli->json, &r, columns, "no shared volumes");
+    return status_ok();
+}
+
+static struct status describe(struct volume_command *v, json_t **out)
+{
+    const struct volume_request request = {.op = "describe", .path = v->path};
+    return status_prefix(&v->msg, volume_tool_ask(&v->tool, request, out, &v->msg), "%s", v->path);
+}
+
+static bool is_directory(const json_t *entry)
+{
+    return strcmp(volume_text(entry, "type"), "directory") == 0;
+}
+
+static struct status ls(struct volume_command *v)
+{
+    static const char *const columns[] = {"name", "type", "size=bytes", "modified=modified_ms",
+                                          NULL};
+    json_auto_t *entry = NULL;
+    TRY(describe(v, &entry));
+    json_auto_t *entries = is_directory(entry) ? NULL : mem_must(json_pack("[O]", entry));
+    TRY(entries == NULL
+            ? status_prefix(&v->msg, volume_tool_list(&v->tool, v->path, &entries, &v->msg), "%s",
+                            v->path)
+            : status_ok());
+    struct records r = {
+        .rows = mem_must(arena_zalloc(&v->arena, json_array_size(entries) + 1, sizeof *r.rows))};
+    for (size_t i = 0; i < json_array_size(entries); i++) {
+        const json_t *e = json_array_get(entries, i);
+        const struct pair fields[] = {{.key = "name", .value = volume_text(e, "name")},
+                                      {.key = "type", .value = volume_text(e, "type")},
+                                      number_field(v, e, "bytes"),
+                                      number_field(v, e, "modified_ms")};
+        row_add(v, &r, fields, sizeof fields / sizeof fields[0]);
+    }
+    (void)output_list(v->cli->json, &r, columns, "no files");
+    return status_ok();
+}
+
+/* ---- Copies ---- */
+
+/* Empty for ., .. and a path that ends in a slash: then the directory's content is copied. */
+static const char *last_name(const char *path)
+{
+    const char *name = strrchr(path, '/') != NULL ? strrchr(path, '/') + 1 : path;
+    return strcmp(name, ".") == 0 || strcmp(name, "..") == 0 ? "" : name;
+}
+
+static void copied_print(const struct volume_command *v, const struct volume_copy *c,
+                         const char *to)
+{
+    char files[24], bytes[24];
+    (void)snprintf(files, sizeof files, "%" PRIu64, c->files);
+    (void)snprintf(bytes, sizeof bytes, "%" PRIu64, c->bytes);
+    struct pair fields[] = {{.key = "path", .value = to},
+                            {.key = "files", .value = files, .value_kind = 1},
+                            {.key = "bytes", .value = bytes, .value_kind = 1}};
+    (void)output_done(v->cli, fields, sizeof fields / sizeof fields[0],
+                      "copied %s file%s with %s bytes to %s\n", files, c->files == 1 ? "" : "s",
+                      bytes, to);
+}
+
+static struct status put(struct volume_command *v)
+{
+    struct volume_copy c = {.tool = &v->tool, .msg = &v->msg};
+    const char *local = argument(v, 1, "");
+    json_auto_t *entry = NULL;
+    const struct status there = describe(v, &entry);
+    TRY(there.code == STATUS_NOT_FOUND ? status_ok() : there);
+    if (is_directory(entry) || last_name(argument(v, 2, ""))[0] == '\0') {
+        TRY(strcmp(local, "-") != 0
+                ? path_add(v, last_name(local))
+                : status_fail(&v->msg, STATUS_INVALID, "name the file that gets standard input"));
+    }
+    struct stat st;
+    if (strchr(v->path, '/') == NULL && (stat(local, &st) != 0 || !S_ISDIR(st.st_mode))) {
+        return status_fail(&v->msg, STATUS_NOT_FOUND, "%s is no directory", local);
+    }
+    TRY(volume_copy_put(&c, local, v->path));
+    copied_print(v, &c, v->path);
+    return status_ok();
+}
+
+static struct status get(struct volume_command *v)
+{
+    struct volume_copy c = {.tool = &v->tool, .msg = &v->msg};
+    const char *local = argument(v, 2, "."), *name = last_name(argument(v, 1, ""));
+    char joined[2 * PATH_MAX];
+    struct stat st;
+    if (strcmp(local, "-") != 0 && name[0] != '\0' && stat(local, &st) == 0 &&
+        S_ISDIR(st.st_mode)) {
+        (void)snprintf(joined, sizeof joined, "%s%s%s", local,
+                       last_name(local)[0] == '\0' && local[strlen(local) - 1] == '/' ? "" : "/",
+                       name);
+        local = joined;
+    }
+    TRY(volume_copy_get(&c, v->path, local));
+    if (strcmp(local, "-") != 0) {
+        copied_print(v, &c, local);
+    }
+    return status_ok();
+}
+
+/* ---- Deletion ---- */
+
+/* Instances would keep the removed directory. */
+static struct status delete_prepare(struct volume_command *v)
+{
+    struct records uses;
+    const char *users = "";
+    const bool whole = strchr(v->path, '/') == NULL;
+    if (whole) {
+        TRY(cli_records_ask(v->client, "shared_volumes", "", &v->arena, &uses, &v->msg));
+        TRY(users_find(v, &uses, v->volume.text, &users));
+    }
+    if (users[0] != '\0') {
+        return status_fail(&v->msg, STATUS_CONFLICT,
+                           "the volume %s is used by %s; remove it from their manifests first",
+                           v->volume.text, users);
+    }
+    v->msg.text[0] = '\0';
+    return status_of(cli_confirm(v->cli, "Delete %s%s of the namespace %s%s?",
+                                 whole ? "the volume " : "", v->path, v->space.text,
+                                 whole ? " with all its files" : "")
+                         ? STATUS_OK
+                         : STATUS_CANCELED);
+}
+
+static struct status delete (struct volume_command *v)
+{
+    for (bool more = true, first = true; more; first = false) {
+        json_auto_t *answer = NULL;
+        const struct volume_request request = {
+            .op = "delete", .path = v->path, .more = json_pack("{sb}", "first", first)};
+        TRY(status_prefix(&v->msg, volume_tool_ask(&v->tool, request, &answer, &v->msg), "%s",
+                          v->path));
+        more = json_is_true(json_object_get(answer, "more"));
+    }
+    (void)output_done(v->cli, &(struct pair){.key = "deleted", .value = v->path}, 1, "deleted %s\n",
+                      v->path);
+    return status_ok();
+}
+
+int verb_volume_list(struct cli *cli)
+{
+    return command_run(cli, 1, NULL, list);
+}
+
+int verb_volume_ls(struct cli *cli)
+{
+    return command_run(cli, 1, NULL, ls);
+}
+
+int verb_volume_put(struct cli *cli)
+{
+    return command_run(cli, 2, NULL, put);
+}
+
+int verb_volume_get(struct cli *cli)
+{
+    return command_run(cli, 1, NULL, get);
+}
+
+int verb_volume_delete(struct cli *cli)
+{
+    return command_run(cli, 1, delete_prepare, delete);
+}

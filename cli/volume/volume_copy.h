@@ -1,0 +1,24 @@
+/* Copies files and directories into and out of a shared volume, with progress on standard error. A
+ * file gets its name only when it is complete.
+ *
+ * Thread: one, blocking. */
+#ifndef CLI_VOLUME_VOLUME_COPY_H
+#define CLI_VOLUME_VOLUME_COPY_H
+
+#include "cli/volume/volume_tool.h"
+
+struct volume_copy {
+    struct volume_tool *tool;
+    struct errmsg *msg;
+    uint64_t files, bytes; /* so far */
+    uint64_t shown_ms;
+    bool line_open;
+};
+
+/* local may be "-". remote is VOLUME/PATH. The message names the file. */
+NODISCARD struct status volume_copy_put(struct volume_copy *c, const char *local,
+                                        const char *remote);
+NODISCARD struct status volume_copy_get(struct volume_copy *c, const char *remote,
+                                        const char *local);
+
+#endif

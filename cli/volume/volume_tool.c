@@ -1,0 +1,284 @@
+#include "cli/volume/volume_tool.h"
+
+#include "cli/common/programs.h"
+#include "cli/deploy/deployment.h"
+#include "cli/image/beneath.h"
+#include "common/clock.h"
+#include "common/file.h"
+#include "common/json_buffer.h"
+#include "common/mem.h"
+#include "common/store/digest.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <openssl/rand.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* The rest of a name is hexadecimal: its time in seconds, and a random number. */
+#define NAME_PREFIX "skep-vol-"
+#define DIGITS "0123456789abcdef"
+
+enum {
+    TIME_BYTES = 8,
+    ID_BYTES = TIME_BYTES + 6,
+    FIRST_CALL_MS = 30 * 1000,
+    CALL_MS = 5 * 60 * 1000,
+    TRIES_MAX = 5,
+    PAUSE_MS = 1000,
+    ABANDONED_S = 24 * 3600,
+};
+
+static volatile sig_atomic_t interrupted;
+
+static void on_signal(int number)
+{
+    (void)number;
+    interrupted = 1;
+}
+
+const char *volume_text(const json_t *answer, const char *key)
+{
+    const char *text = json_string_value(json_object_get(answer, key));
+    return text != NULL ? text : "";
+}
+
+uint64_t volume_number(const json_t *answer, const char *key)
+{
+    const json_int_t number = json_integer_value(json_object_get(answer, key));
+    return number > 0 ? (uint64_t)number : 0;
+}
+
+/* ---- The function ---- */
+
+static struct status random_text(char *out, size_t size)
+{
+    if (RAND_bytes((unsigned char *)out, (int)size) != 1) {
+        return status_of(STATUS_INTERNAL);
+    }
+    for (size_t i = 0; i < size; i++) {
+        out[i] = DIGITS[(unsigned char)out[i] % 16];
+    }
+    out[size] = '\0';
+    return status_ok();
+}
+
+static struct status files_write(struct volume_tool *t, const char *folder, const char *node,
+                                 struct errmsg *msg)
+{
+    char id[ID_BYTES + 1], hex[DIGEST_STRING_BYTES], manifest[1024], path[PATH_MAX + 16];
+    struct digest digest;
+    (void)snprintf(id, sizeof id, "%08x", (unsigned)(clock_unix_ms(clock_real()) / 1000));
+    TRY(random_text(id + TIME_BYTES, ID_BYTES - TIME_BYTES));
+    TRY(random_text(t->key, sizeof t->key - 1));
+    TRY(digest_of(&(struct bytes){(const uint8_t *)t->key, strlen(t->key)}, 1, &digest));
+    digest_format(&digest, hex);
+    (void)snprintf(manifest, sizeof manifest,
+                   "name: " NAME_PREFIX
+                   "%s\nruntime: python\nhandler: main.py:handle\ntimeout: 5m\n"
+                   "env: {KEY_DIGEST: '%s'}\nresources: {cpu: 500m}\nscaling: {max: 1, idle: 30s}\n"
+                   "volumes: {/volumes: {shared: '*'}}\n%s%.63s%s",
+                   id, hex, node != NULL ? "placement: {require: {node: '" : "",
+                   node != NULL ? node : "", node != NULL ? "'}}\n" : "");
+    (void)snprintf(path, sizeof path, "%s/" MANIFEST_FILE, folder);
+    TRY(file_replace(path, 0644, bytes_of(manifest, strlen(manifest)), msg));
+    (void)snprintf(path, sizeof path, "%s/main.py", folder);
+    return file_replace(path, 0644, bytes_of(program_volume_tool, strlen(program_volume_tool)),
+                        msg);
+}
+
+static bool deploy(struct volume_tool *t, struct cli *cli, const char *folder, int *code)
+{
+    struct deployment d;
+    struct errmsg why;
+    if (!deployment_open(&d, cli, folder, (struct deployment_choice){0}, code)) {
+        return false;
+    }
+    d.quiet = true;
+    bool sent = deployment_connect(&d, code);
+    if (sent && deployment_is_denied(&d, &why) && strstr(why.text, "gvisor") != NULL) {
+        d.spec.isolation = "gvisor";
+    }
+    sent = sent && deployment_send(&d, CHECK_INDEX_NEW, code);
+    if (sent) {
+        (void)snprintf(t->function.text, sizeof t->function.text, "%s", d.spec.name);
+        t->id = t->function.text + strlen(t->function.text) - ID_BYTES;
+    }
+    deployment_close(&d);
+    return sent;
+}
+
+static void function_delete(struct client *client, const char *name)
+{
+    struct arena a = {0};
+    struct message answer;
+    struct errmsg msg = {.text = ""};
+    const char *text = msg.text, *leader;
+    const struct message m = {.type = MESSAGE_ADMIN,
+                              .admin = {.action = "function.delete", .name = name}};
+    struct status s = client_ask(client, &m, CLIENT_REQUEST_MS, &a, &answer, &msg);
+    s = status_is_ok(s) ? client_answer_status(&answer, &text, &leader) : s;
+    if (!status_is_ok(s) && s.code != STATUS_NOT_FOUND) {
+        (void)fprintf(stderr, "warning: the function %s is left: %s\n", name, text);
+    }
+    arena_close(&a);
+}
+
+/* A command that was killed has left its function. */
+static void abandoned_delete(const struct volume_tool *t)
+{
+    struct arena a = {0};
+    struct records r = {.rows_count = 0};
+    struct errmsg ignored;
+    (void)!status_is_ok(cli_records_ask(t->client, "functions", "", &a, &r, &ignored));
+    for (const struct record *row = r.rows; row != NULL && row < r.rows + r.rows_count; row++) {
+        const char *name = record_value(row, "name");
+        const size_t head = (size_t)(t->id - t->function.text);
+        char time[TIME_BYTES + 1];
+        if (strlen(name) != head + ID_BYTES || strncmp(name, t->function.text, head) != 0 ||
+            strspn(name + head, DIGITS) != ID_BYTES || !record_is(row, "instances", "0")) {
+            continue;
+        }
+        (void)snprintf(time, sizeof time, "%.*s", TIME_BYTES, name + head);
+        if (strtoull(time, NULL, 16) + ABANDONED_S < clock_unix_ms(clock_real()) / 1000) {
+            function_delete(t->client, name);
+        }
+    }
+    arena_close(&a);
+}
+
+bool volume_tool_open(struct volume_tool *t, struct cli *cli, struct client *client,
+                      const char *node, int *code)
+{
+    const struct sigaction once = {.sa_handler = on_signal, .sa_flags = (int)SA_RESETHAND};
+    const char *tmp = getenv("TMPDIR");
+    struct errmsg msg = {.text = ""};
+    char folder[PATH_MAX];
+    *t = (struct volume_tool){.client = client};
+    (void)sigaction(SIGINT, &once, NULL);
+    (void)sigaction(SIGTERM, &once, NULL);
+    (void)snprintf(folder, sizeof folder, "%s/" NAME_PREFIX "XXXXXX",
+                   tmp != NULL && tmp[0] == '/' ? tmp : "/tmp");
+    if (mkdtemp(folder) == NULL) {
+        *code = cli_fail(file_error(&msg, "create", folder), msg.text);
+        return false;
+    }
+    const struct status written = files_write(t, folder, node, &msg);
+    if (!status_is_ok(written)) {
+        *code = cli_fail(written, msg.text);
+    }
+    const bool deployed = status_is_ok(written) && deploy(t, cli, folder, code);
+    (void)beneath_remove(AT_FDCWD, folder);
+    if (deployed) {
+        abandoned_delete(t);
+    }
+    return deployed;
+}
+
+void volume_tool_close(struct volume_tool *t)
+{
+    if (t->function.text[0] != '\0') {
+        function_delete(t->client, t->function.text);
+    }
+    arena_close(&t->arena);
+    *t = (struct volume_tool){.client = NULL};
+}
+
+/* ---- Calls ---- */
+
+/* The function is deleted before the user could ask why it has no instance. */
+static struct status start_explain(struct volume_tool *t, struct status s, struct errmsg *msg)
+{
+    struct records r = {.rows_count = 0};
+    struct errmsg ignored;
+    (void)!status_is_ok(
+        cli_records_ask(t->client, "function", t->function.text, &t->arena, &r, &ignored));
+    const char *why = r.rows_count > 0 ? record_value(r.rows, "start_why") : "";
+    return why[0] == '\0'
+               ? s
+               : status_fail(msg, STATUS_FAILED, "no node can serve shared volumes: %s", why);
+}
+
+static struct status call(struct volume_tool *t, struct bytes payload, struct bytes *output,
+                          struct errmsg *msg)
+{
+    const uint32_t timeout_ms = t->answered ? CALL_MS : FIRST_CALL_MS;
+    const struct message m = {
+        .type = MESSAGE_CALL,
+        .call = {.function = t->function.text, .payload = payload, .timeout_ms = timeout_ms}};
+    struct status s = status_of(STATUS_UNKNOWN);
+    struct message answer;
+    for (unsigned tries = 0;
+         tries < TRIES_MAX && (s.code == STATUS_UNKNOWN || s.code == STATUS_CRASHED); tries++) {
+        const char *text, *leader;
+        if (tries > 0) {
+            client_pause(t->client, PAUSE_MS);
+        }
+        s = client_ask(t->client, &m, timeout_ms + CLIENT_REQUEST_MS, &t->arena, &answer, msg);
+        if (status_is_ok(s)) {
+            s = client_answer_status(&answer, &text, &leader);
+            s = status_is_ok(s) ? s : status_fail(msg, s.code, "%s", text);
+        }
+    }
+    TRY(status_is_ok(s) || t->answered ? s : start_explain(t, s, msg));
+    t->answered = true;
+    *output = answer.type == MESSAGE_CALL_REPLY ? answer.call_reply.output : bytes_of(NULL, 0);
+    return status_ok();
+}
+
+struct status volume_tool_ask(struct volume_tool *t, struct volume_request request, json_t **out,
+                              struct errmsg *msg)
+{
+    json_auto_t *more = request.more;
+    json_auto_t *head =
+        json_pack("{ssssss}", "key", t->key, "op", request.op, "path", request.path);
+    struct buffer payload = {0};
+    struct bytes output = bytes_of(NULL, 0);
+    if (head == NULL || (more != NULL && json_object_update(head, more) != 0)) {
+        return status_fail(msg, STATUS_INVALID, "the name is not valid UTF-8");
+    }
+    if (interrupted != 0 && strcmp(request.op, "abort") != 0) {
+        return status_fail(msg, STATUS_CANCELED, "interrupted");
+    }
+    struct status s = buffer_append_json(&payload, head, JSON_COMPACT);
+    s = status_is_ok(s) ? buffer_append(&payload, "\n", 1) : s;
+    s = status_is_ok(s) ? buffer_append(&payload, request.data.data, request.data.size) : s;
+    s = status_is_ok(s) ? call(t, bytes_of(payload.data, payload.size), &output, msg) : s;
+    buffer_close(&payload);
+    TRY(s);
+    const uint8_t *end = output.size > 0 ? memchr(output.data, '\n', output.size) : NULL;
+    json_auto_t *answer =
+        end != NULL ? json_loadb((const char *)output.data, (size_t)(end - output.data), 0, NULL)
+                    : NULL;
+    if (end == NULL || !json_is_object(answer)) {
+        return status_fail(msg, STATUS_CORRUPT, "%s gave a malformed answer", t->function.text);
+    }
+    if (volume_text(answer, "error")[0] != '\0') {
+        const int error = (int)volume_number(answer, "errno");
+        return status_fail(msg, error == ENOENT ? STATUS_NOT_FOUND : STATUS_FAILED, "%s",
+                           volume_text(answer, "error"));
+    }
+    t->data = bytes_of(end + 1, output.size - (size_t)(end + 1 - output.data));
+    if (out != NULL) {
+        *out = json_incref(answer);
+    }
+    return status_ok();
+}
+
+struct status volume_tool_list(struct volume_tool *t, const char *path, json_t **out,
+                               struct errmsg *msg)
+{
+    json_auto_t *all = mem_must(json_array());
+    json_auto_t *page = NULL;
+    do {
+        json_t *after = json_pack("{ss}", "after", volume_text(page, "after"));
+        json_decref(page);
+        page = NULL;
+        TRY(volume_tool_ask(t, (struct volume_request){.op = "list", .path = path, .more = after},
+                            &page, msg));
+        (void)json_array_extend(all, json_object_get(page, "entries"));
+    } while (volume_text(page, "after")[0] != '\0');
+    *out = json_incref(all);
+    return status_ok();
+}

@@ -1,0 +1,49 @@
+/* The function that does the work of `skep volume` (programs/volume_tool.py). A command deploys it
+ * under a random name, calls it, and deletes it. So only deployers of the whole namespace reach its
+ * volumes, and files travel as ordinary payloads.
+ *
+ * Thread: one, blocking. Handles SIGINT and SIGTERM while a tool is open. */
+#ifndef CLI_VOLUME_VOLUME_TOOL_H
+#define CLI_VOLUME_VOLUME_TOOL_H
+
+#include "cli/common/cli.h"
+
+#include <jansson.h>
+
+enum { VOLUME_PIECE_BYTES = 3 << 20, VOLUME_KEY_BYTES = 33 };
+
+struct volume_tool {
+    struct client *client; /* borrowed */
+    struct name function;  /* empty: it is not deployed */
+    char key[VOLUME_KEY_BYTES];
+    const char *id; /* random; the end of the function's name */
+    bool answered;
+    struct arena arena;
+    struct bytes data; /* that the last answer has brought; in the arena */
+};
+
+/* Deploys it into the namespace of --in. node: where it must run, or NULL. On failure it has
+ * printed the reason and set *code. */
+bool volume_tool_open(struct volume_tool *t, struct cli *cli, struct client *client,
+                      const char *node, int *code);
+/* Safe on zeros and twice. */
+void volume_tool_close(struct volume_tool *t);
+
+struct volume_request {
+    const char *op, *path; /* path: VOLUME/FILE */
+    json_t *more;          /* further fields, which are taken; may be NULL */
+    struct bytes data;
+};
+
+/* The caller releases *out, which may be NULL. An error of the filesystem becomes its status, and
+ * msg gets its text without the path. CANCELED after a signal. */
+NODISCARD struct status volume_tool_ask(struct volume_tool *t, struct volume_request request,
+                                        json_t **out, struct errmsg *msg);
+/* Gives all entries of a directory, as an array that the caller releases. */
+NODISCARD struct status volume_tool_list(struct volume_tool *t, const char *path, json_t **out,
+                                         struct errmsg *msg);
+/* A text field of an answer; empty if there is none. */
+const char *volume_text(const json_t *answer, const char *key);
+uint64_t volume_number(const json_t *answer, const char *key);
+
+#endif

@@ -1,0 +1,136 @@
+"""Shared volumes on the directory of skep dev, `skep volume`, and the lease of an attempt that writes to one."""
+
+import json
+import os
+import pathlib
+import signal
+
+from cluster import DENIED, FAILED, USAGE, ClusterCase, wait_for
+from volumes_test import RUN
+
+# Appends its attempt and node until the file `stop` exists.
+WRITER = """
+import os, subprocess, time
+def handle(name, context):
+    line = f"{context.attempt} {os.environ['SKEP_NODE']}"
+    child = subprocess.Popen(["sh", "-c", f"until test -e /v/{name}.stop; do echo {line} >>/v/{name}; sleep 0.1; done"])
+    while child.poll() is None:
+        with open(f"/v/{name}", "a") as log:
+            log.write(line + "\\n")
+        time.sleep(0.1)
+    return context.attempt
+"""
+
+
+class SharedCase(ClusterCase):
+    @classmethod
+    def prepare(cls):
+        cls.root = pathlib.Path(cls.cluster.data, "shared-volumes").resolve()
+
+    def mounts(self, name, volume="{shared: data}", node="n1", **more):
+        self.cluster.deploy_python(name, RUN, volumes=f"{{/v: {volume}}}", placement=f"{{require: {{node: {node}}}}}", **more)
+
+    def do(self, name, code):
+        return json.loads(self.cluster.call(name, json.dumps({"code": code})))["r"]
+
+    def state(self, node):
+        return self.cluster.rows("node", "show", node)[0].get("shared_volumes", "")
+
+    def writer(self, function, **settings):
+        """Returns the invocation, its node, and its file."""
+        self.cluster.deploy_python(function, WRITER, volumes="{/v: {shared: logs}}", timeout="5m", **settings)
+        invocation = self.cluster.skep("spawn", function, "--data", json.dumps(function)).stdout.decode().split()[0]
+        log = wait_for(lambda: next(self.root.glob(f"default.*/logs/{function}"), None), "the first attempt")
+        return invocation, wait_for(lambda: log.read_text().split(), "its first line")[1], log
+
+    def ends_with(self, invocation, log, attempt):
+        log.with_suffix(".stop").touch()
+        self.assertEqual(json.loads(self.cluster.skep("result", invocation, "--wait").stdout), attempt)
+
+    def retry_follows_the_lease(self, function, **settings):
+        invocation, node, log = self.writer(function, **settings)
+        os.kill(self.cluster.pid(node), signal.SIGSTOP)
+        try:
+            wait_for(lambda: b"may still write to shared storage" in self.cluster.skep("why", invocation).stdout, "the reason")
+            wait_for(lambda: log.read_text().count("\n2 ") >= 10, "the retry", deadline=90)
+        finally:
+            os.kill(self.cluster.pid(node), signal.SIGCONT)
+        wait_for(lambda: self.cluster.nodes()[node]["state"] == "ready" and node not in [i["node"] for i in self.cluster.ps(function)], "the old attempt ends")
+        self.ends_with(invocation, log, 2)
+        attempts = [line.split()[0] for line in log.read_text().splitlines()]
+        self.assertEqual(attempts, sorted(attempts))
+
+
+class Volumes(SharedCase):
+    def test_functions_of_a_namespace_share_files_and_others_do_not(self):
+        self.cluster.skep("namespace", "create", "shop")
+        self.mounts("put")
+        self.mounts("get", "{shared: data, write: no}", "n2")
+        self.mounts("shop/f")
+        self.do("put", "put('/v/f', '42'); os.symlink('..', '/v/up')")
+        self.assertEqual(self.do("get", "r = get('/v/f')"), "42")
+        self.assertEqual(self.do("get", "put('/v/f', '')"), "EROFS")
+        self.assertEqual(self.do("shop/f", "r = os.listdir('/v'); put('/v/old', '')"), [])
+        self.fails(FAILED, "volume", "delete", "data", "--yes", says="the volume data is used by .*put, get")
+
+        self.mounts("shop/all", "{shared: '*'}")
+        self.do("shop/all", f"os.symlink('../{next(self.root.glob('default.*')).name}/data', '/v/link')")
+        self.mounts("shop/link", "{shared: link}")
+        self.fails(FAILED, "call", "shop/link", "--data", "{}", says="symbolic links")
+
+        for name in ("f", "all", "link"):
+            self.cluster.skep("function", "delete", f"shop/{name}", "--yes")
+        wait_for(lambda: self.cluster.skep("namespace", "delete", "shop", "--yes", check=False).returncode == 0, "the namespace is deleted")
+        wait_for(lambda: self.cluster.skep("namespace", "create", "shop", check=False).returncode == 0, "its name is free")
+        self.assertEqual(self.cluster.rows("volume", "list", "--in", "shop"), [])
+
+    def test_files_are_copied_in_and_out(self):
+        source, target = pathlib.Path(self.cluster.folder, "source"), pathlib.Path(self.cluster.folder, "target")
+        files = {"large": os.urandom(7 << 20), "whole pieces": os.urandom(3 << 20), "é/empty": b""}
+        (source / "é").mkdir(parents=True)
+        for name, data in files.items():
+            (source / name).write_bytes(data)
+        (source / "large").chmod(0o755)
+        self.assertEqual(self.cluster.rows("volume", "put", "files", source, "/in/"), [{"path": "files/in/source", "files": 3, "bytes": 10 << 20}])
+        self.cluster.skep("volume", "put", "files", "-", "/typed", input=b"text")
+        self.assertEqual([(row["name"], row["type"], row["bytes"]) for row in self.cluster.rows("volume", "ls", "files")],
+                         [("in", "directory", 0), ("typed", "file", 4)])
+        self.cluster.skep("volume", "get", "default/files", "/in/source", target)
+        self.assertTrue({name: (target / name).read_bytes() for name in files} == files)
+        self.assertEqual([os.access(target / name, os.X_OK) for name in files], [True, False, False])
+        self.assertEqual(self.cluster.skep("volume", "get", "files", "typed", "-").stdout, b"text")
+        self.fails(FAILED, "volume", "get", "files", "/missing", target, says="files/missing: No such file")
+        self.fails(USAGE, "volume", "ls", "files", "../data", says=r"cannot contain \.\.")
+        self.fails(USAGE, "volume", "delete", "files")
+        self.cluster.skep("volume", "delete", "files", "--yes")
+        self.assertNotIn("files", [row["name"] for row in self.cluster.rows("volume", "list")])
+        self.assertEqual([row["name"] for row in self.cluster.rows("function", "list") if "skep-vol" in row["name"]], [])
+
+        token = self.cluster.skep("ca", "token", "--role", "user", "--name", "ivy", "--grant", "invoker@default").stdout
+        self.cluster.skep("join", "--token-file", "-", "--name", "ivy", "--context", "ivy", input=token)
+        self.cluster.skep("context", "use", "dev")
+        self.fails(DENIED, "volume", "list", "--context", "ivy", says="function.deploy")
+
+    def test_a_root_without_the_marker_is_not_used(self):
+        self.assertEqual({row["result"] for row in self.cluster.rows("volume", "check")}, {"ok"})
+        self.mounts("waits")
+        bare = pathlib.Path(self.cluster.folder, "bare").resolve()
+        bare.mkdir()
+        self.cluster.skep("setting", "set", "volumes.shared", bare)
+        self.addCleanup(self.cluster.skep, "setting", "set", "volumes.shared", self.root)
+        wait_for(lambda: all("lacks the file .skep" in self.state(node) for node in ("n1", "n2")), "the nodes' reports")
+        invocation = self.cluster.skep("spawn", "waits", "--data", """{"code": "put('/v/f', '')"}""").stdout.decode().split()[0]
+        wait_for(lambda: b"lacks the file .skep" in self.cluster.skep("why", "waits").stdout, "the reason")
+        said = self.fails(FAILED, "volume", "check", says=rf"echo c-\w+ > {bare}/.skep")
+        (bare / ".skep").write_text("c-01M00000000000000000000000\n")
+        wait_for(lambda: [a for a in self.cluster.rows("alerts", check=False) if a["kind"] == "volumes_unavailable" and "cluster's ID" in a["text"]],
+                 "the alert", deadline=60)
+        self.assertEqual(os.listdir(bare), [".skep"])
+        (bare / ".skep").write_text(said.split("echo ")[1].split()[0])
+        self.cluster.skep("result", invocation, "--wait")
+        self.assertEqual(len(list(bare.glob("default.*/data/f"))), 1)
+
+
+class Leases(SharedCase):
+    def test_a_retry_begins_after_the_old_attempt_is_paused(self):
+        self.retry_follows_the_lease("cell")
