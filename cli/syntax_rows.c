@@ -339,7 +339,7 @@ static const struct verb_row verbs[] = {
  OPTIONS(VOLUME_IN)},
 {"volume", "delete", "NAME [PATH]", PROMPTS, "Delete a shared volume, or a path in it",
  "results /runs/old", .run = verb_volume_delete, OPTIONS(VOLUME_IN)},
-{"volume", "check", "", ASKS, "Test the filesystem of shared volumes from two nodes", "",
+{"volume", "check", "", ASKS, "Test the filesystem of shared volumes from two nodes", "--in shop",
  .run = verb_volume_check, OPTIONS(OPT("in", "NAMESPACE", "Namespace in which the test runs"))},
 {"snapshot", "list", "[NAME]", SHOWS | QUALIFIED, "List memory snapshots", "greet --node n1",
  .details = "NAME selects a function.", OF_NODE,

@@ -419,6 +419,8 @@ struct status launch(const struct cell_spec *spec, int channel_fd, struct cgroup
     if (status_is_ok(s) && geteuid() == 0) {
         const uint32_t uid = spec->uid != 0 ? spec->uid : OUTSIDE_UID_DEFAULT;
         s = volume_trees_open(&facts.volumes, spec, uid, msg);
+    } else if (status_is_ok(s)) {
+        s = volume_shared_make(spec, msg);
     }
     if (status_is_ok(s)) {
         s = status_prefix(msg, plan_build(spec, &facts, &plan, msg), "step plan");

@@ -274,6 +274,22 @@ struct status volume_trees_open(struct volume_trees *out, const struct cell_spec
     return status_ok();
 }
 
+struct status volume_shared_make(const struct cell_spec *spec, struct errmsg *msg)
+{
+    for (const struct cell_mount *m = spec->mounts; m < spec->mounts + spec->mounts_count; m++) {
+        AUTO_CLOSE int source = -1;
+        if ((m->volume & CELL_VOLUME_NAMESPACE) == 0) {
+            continue;
+        }
+        TRY(mount_source_open(m, &source, msg));
+        if (source < 0) {
+            return status_fail(msg, status_from_errno(errno), "step volume %.200s: %s", m->target,
+                               strerror(errno));
+        }
+    }
+    return status_ok();
+}
+
 void volume_trees_close(struct volume_trees *t)
 {
     for (size_t i = 0; i < CELL_MOUNTS_MAX; i++) {

@@ -23,6 +23,8 @@ struct volume_trees {
 NODISCARD struct status volume_trees_open(struct volume_trees *out, const struct cell_spec *spec,
                                           uint32_t uid, struct errmsg *msg);
 void volume_trees_close(struct volume_trees *t);
+/* Without root, only creates the directories of shared volumes. The cell mounts them by path. */
+NODISCARD struct status volume_shared_make(const struct cell_spec *spec, struct errmsg *msg);
 
 /* Whether the sandbox can write to an operator's directory, and so needs volume_set_id_refuse. */
 bool volume_directory_is_written(const struct cell_spec *spec);

@@ -465,6 +465,13 @@ void agent_core_result(struct agent_core *c, uint64_t now_us, const struct resul
     struct result whole = *r;
     char text[INSTANCE_MESSAGE_BYTES + 32];
     whole.run_us = now_us - a->begun_us;
+    if (a->lease_us != 0 && (a->verdict != STATUS_OK || (i->killed && r->code != STATUS_OK))) {
+        /* A runner may answer while the handler's threads still write, so only the end of the
+         * instance ends the attempt. */
+        a->due_us = NEVER_US;
+        core_instance_overrun(c, now_us, i);
+        return;
+    }
     if (i->killed && r->code != STATUS_OK) {
         /* It was told to end, and did: no failure of its own. */
         (void)snprintf(text, sizeof text, "instance ended: %s", i->message);

@@ -93,7 +93,8 @@ struct core_instance {
     uint64_t assigned_us; /* when an attempt that the leader had assigned last began or ended */
     bool closed;          /* the leader gives it no work, so it takes no tries */
     uint64_t lease_us;    /* as the environment knows it */
-    uint32_t depth_last;  /* of the last invoke */
+    bool lease_renewed;
+    uint32_t depth_last; /* of the last invoke */
     UT_hash_handle hh;
 };
 

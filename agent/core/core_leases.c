@@ -50,6 +50,7 @@ void core_leases_renew(struct agent_core *c, uint64_t now_us, const struct lease
         struct core_attempt *a = leased_find(c, r);
         if (a != NULL && r->lease_us > a->lease_us) {
             a->lease_us = r->lease_us;
+            a->instance->lease_renewed = true;
         } else if (a != NULL && r->lease_us == 0 && now_us < a->lease_us) {
             core_attempt_abort(c, now_us, a, STATUS_UNKNOWN, "the leader has given the attempt up");
         } else if (a != NULL && r->lease_us == 0) {
@@ -58,7 +59,9 @@ void core_leases_renew(struct agent_core *c, uint64_t now_us, const struct lease
     }
     for (const struct attempt_report *r = m->attempts; r < m->attempts + m->attempts_count; r++) {
         const struct core_attempt *a = leased_find(c, r);
-        if (a != NULL) { /* A failure is repeated at the next heartbeat. */
+        /* A failure is repeated at the next heartbeat. */
+        if (a != NULL && a->instance->lease_renewed) {
+            a->instance->lease_renewed = false;
             (void)!status_is_ok(core_lease_pass(c, a->instance));
         }
     }

@@ -259,6 +259,9 @@ bool directory_watch_share(struct directory_watch *w, const char *root, const ch
     memcpy(w->marker, marker, sizeof marker);
     (void)snprintf(d->problem, sizeof d->problem, UNCHECKED);
     d->outdated = is_running(d);
+    if (d->outdated) { /* The former root may never answer. */
+        (void)uv_process_kill(&d->process, SIGKILL);
+    }
     d->mount_id = root[0] == '\0' ? UINT64_MAX : d->mount_id;
     directory_watch_tick(w);
     return root[0] != '\0';

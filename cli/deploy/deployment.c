@@ -220,14 +220,6 @@ struct status deployment_modules_omit(struct deployment *d, const char *folder, 
                                folder);
 }
 
-static bool runs_node(const struct function_spec *m)
-{
-    const struct text *words = m->command_count > 0 ? m->command : m->server;
-    const char *first = m->command_count + m->server_count > 0 ? words[0].text : "";
-    const char *name = strrchr(first, '/') != NULL ? strrchr(first, '/') + 1 : first;
-    return strcmp(name, "node") == 0 || strcmp(name, "npm") == 0 || strcmp(name, "npx") == 0;
-}
-
 /* The functions of a manifest share their files. */
 static struct status modules_omit(struct deployment *d)
 {
@@ -235,13 +227,14 @@ static struct status modules_omit(struct deployment *d)
     for (const struct function_spec *m = d->manifest.specs; m < end; m++) {
         const char *file = packages_file(m->packages_npm, m->packages_npm_count);
         const char *slash = file != NULL ? strrchr(file, '/') : NULL;
-        TRY(m->packages_npm_count > 0 ? deployment_modules_omit(d, "", 0) : status_ok());
+        TRY(file != NULL ? deployment_modules_omit(d, "", 0) : status_ok());
         TRY(slash != NULL ? deployment_modules_omit(d, file, (size_t)(slash - file)) : status_ok());
     }
     for (const struct function_spec *m = d->manifest.specs; m < end && d->omitted.size > 0; m++) {
         char path[CONFIG_PATH_BYTES_MAX + 1];
         (void)snprintf(path, sizeof path, "%s/node_modules", d->folder);
-        if (m->packages_npm_count == 0 && runs_node(m) && access(path, F_OK) == 0) {
+        if (m->packages_npm_count == 0 && m->command_count + m->server_count > 0 &&
+            access(path, F_OK) == 0) {
             (void)fprintf(stderr,
                           "warning: node_modules is uploaded for %s, and hides the other "
                           "functions' packages.npm; give %s that key too\n",

@@ -90,6 +90,8 @@ struct ecosystem {
     bool (*lock_is_stale)(struct build *b, const char *lock);
     /* Returns what the lock contains although it should not, or NULL. May be NULL. */
     const char *(*lock_flaw)(struct build *b, const char *lock);
+    /* Refuses a lock that contradicts the manifest. May be NULL. */
+    struct status (*lock_check)(struct build *b);
     /* Whether another function's lock of the same `asked` has what Skep adds. May be NULL. */
     bool (*lock_serves)(struct build *b, const char *lock);
     struct status (*install)(struct build *b);

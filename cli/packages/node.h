@@ -10,6 +10,8 @@
 struct node_tool {
     const char *lock_name, *program;
     const char *const *install; /* NULL: Skep does not run this tool */
+    const char *const
+        *relock; /* runs first, for an installation that ignores an outdated lock file */
 };
 
 /* The state of a build, at build.own. Paths are relative to `home`. */

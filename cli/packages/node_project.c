@@ -18,22 +18,27 @@ enum { MEMBER_DEPTH_MAX = 4 }; /* levels that ** stands for */
 static const struct node_tool tools[] = {
     {"pnpm-lock.yaml", "pnpm",
      WORDS("CI=true", "pnpm", "install", "--frozen-lockfile", "--prod", "--ignore-scripts",
-           "--config.node-linker=hoisted", "--package-import-method=copy")},
+           "--config.node-linker=hoisted", "--package-import-method=copy"),
+     NULL},
     {"yarn.lock", "yarn",
      WORDS("yarn", "install", "--frozen-lockfile", "--production", "--ignore-scripts",
-           "--non-interactive")},
-    {"bun.lock", "bun", NULL},
-    {"bun.lockb", "bun", NULL},
+           "--non-interactive"),
+     NULL},
+    {"bun.lock", "bun", NULL, NULL},
+    {"bun.lockb", "bun", NULL, NULL},
     {"npm-shrinkwrap.json", "npm",
      WORDS("npm", "ci", "--omit=dev", "--ignore-scripts", "--no-audit", "--no-fund",
-           "--no-update-notifier")},
+           "--no-update-notifier"),
+     NULL},
 };
 enum { TOOLS = sizeof tools / sizeof tools[0] };
 
 static const struct node_tool yarn_since_2 = {
     "yarn.lock", "yarn",
     WORDS("YARN_NODE_LINKER=node-modules", "YARN_NM_MODE=classic", "YARN_ENABLE_SCRIPTS=false",
-          "YARN_ENABLE_TELEMETRY=false", "yarn", "workspaces", "focus", "--all", "--production")};
+          "YARN_ENABLE_TELEMETRY=false", "yarn", "workspaces", "focus", "--all", "--production"),
+    WORDS("YARN_ENABLE_IMMUTABLE_INSTALLS=false", "YARN_ENABLE_TELEMETRY=false", "yarn", "install",
+          "--mode=update-lockfile")};
 
 static bool exists(struct build *b, const char *home, const char *name)
 {
@@ -92,19 +97,44 @@ static const char *plain_pattern(const char *pattern)
     return strncmp(pattern, "./", 2) == 0 ? pattern + 2 : pattern;
 }
 
-static bool is_member(const struct words *patterns, const char *path)
+/* A component ** stands for any number of directories. */
+static bool path_matches(struct build *b, const char *pattern, const char *path)
+{
+    const size_t head = strcspn(pattern, "/"), name = strcspn(path, "/");
+    const char *pattern_rest = pattern + head + (pattern[head] == '/'),
+               *path_rest = path + name + (path[name] == '/');
+    if (head == 2 && strncmp(pattern, "**", 2) == 0) {
+        return path_matches(b, pattern_rest, path) ||
+               (name > 0 && path_matches(b, pattern, path_rest));
+    }
+    return head == 0 || name == 0 ? head == name
+                                  : fnmatch(build_text(b, "%.*s", (int)head, pattern),
+                                            build_text(b, "%.*s", (int)name, path), 0) == 0 &&
+                                        path_matches(b, pattern_rest, path_rest);
+}
+
+/* Expands {A,B}, from the last such list to the first. */
+static bool pattern_matches(struct build *b, const char *pattern, const char *path)
+{
+    const char *open = strrchr(pattern, '{'), *close = open != NULL ? strchr(open, '}') : NULL;
+    bool found = close == NULL && path_matches(b, pattern, path);
+    for (const char *at = open; close != NULL && at < close && !found;
+         at += 1 + strcspn(at + 1, ",}")) {
+        found = pattern_matches(b,
+                                build_text(b, "%.*s%.*s%s", (int)(open - pattern), pattern,
+                                           (int)strcspn(at + 1, ",}"), at + 1, close + 1),
+                                path);
+    }
+    return found;
+}
+
+static bool is_member(struct build *b, const struct words *patterns, const char *path)
 {
     bool member = false;
     for (size_t i = 0; i < patterns->count; i++) {
         const bool negated = patterns->items[i][0] == '!';
-        const char *pattern = plain_pattern(patterns->items[i] + negated);
-        const size_t size = strlen(pattern);
-        char trimmed[PATH_MAX];
-        (void)snprintf(trimmed, sizeof trimmed, "%.*s",
-                       (int)(size - (size > 0 && pattern[size - 1] == '/')), pattern);
-        if (fnmatch(trimmed, path, strstr(trimmed, "**") != NULL ? 0 : FNM_PATHNAME) == 0) {
-            member = !negated;
-        }
+        member = pattern_matches(b, plain_pattern(patterns->items[i] + negated), path) ? !negated
+                                                                                       : member;
     }
     return member;
 }
@@ -122,7 +152,7 @@ static void members_find(struct build *b, const struct words *patterns, const ch
         if (name[0] == '.' || strcmp(name, "node_modules") == 0) {
             continue;
         }
-        if (is_member(patterns, path) &&
+        if (is_member(b, patterns, path) &&
             exists(b, n->home, build_text(b, "%s/package.json", path))) {
             words_add(b, &n->members, path);
         }
@@ -158,7 +188,7 @@ static void root_check(struct build *b)
         if (lock != NULL &&
             status_is_ok(node_manifest_read(b, build_text(b, "%spackage.json", root), &manifest)) &&
             status_is_ok(patterns_read(b, root, manifest, &patterns)) &&
-            is_member(&patterns, own + size + 1)) {
+            is_member(b, &patterns, own + size + 1)) {
             b->objection = build_text(b,
                                       "%s%s locks this workspace's packages; put skep.yaml beside "
                                       "that file, and name the package.json there",

@@ -105,6 +105,11 @@ static struct status npm_install(struct build *b)
     TRY(build_need_tool(b, tool, "on Debian: apt install npm"));
     TRY(copy_make(b, copy));
     TRY(b->lock != NULL ? build_write(b, lock, b->lock) : status_ok());
+    if (native != NULL && native->relock != NULL) {
+        struct words first = {0};
+        words_add_all(b, &first, native->relock);
+        TRY(build_run(b, tool, copy, &first));
+    }
     words_add_all(b, &command,
                   native != NULL ? native->install
                                  : WORDS("npm", b->project->locked ? "ci" : "install", "--omit=dev",

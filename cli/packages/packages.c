@@ -76,6 +76,21 @@ static bool stored_find(const struct deployment *d, struct build *b, struct depl
     return layer->stored;
 }
 
+/* A second build would replace the cache entry that an earlier function still needs. */
+static bool was_built(const struct deployment *d, struct build *b)
+{
+    struct digest key;
+    bool found = false;
+    const bool known = status_is_ok(layer_cache_key(b, &key));
+    for (const struct deployment_function *f = d->functions; known && f < d->functions + d->at;
+         f++) {
+        for (size_t i = 0; i < f->layers_count; i++) {
+            found = found || memcmp(&f->layers[i].key, &key, sizeof key) == 0;
+        }
+    }
+    return found;
+}
+
 /* Looks in this machine's cache, and then in the namespace. The digest stays zero otherwise. */
 static struct status layer_find(const struct deployment *d, struct build *b,
                                 struct deployment_layer *layer)
@@ -86,6 +101,8 @@ static struct status layer_find(const struct deployment *d, struct build *b,
     b->named = b->file != NULL ? (struct words){0} : b->named;
     TRY(b->ecosystem->inputs(b));
     TRY(lock_file_read(b));
+    TRY(b->lock != NULL && b->ecosystem->lock_check != NULL ? b->ecosystem->lock_check(b)
+                                                            : status_ok());
     *layer = (struct deployment_layer){.kind = b->ecosystem->name,
                                        .tool = b->native.lock_name != NULL ? b->native.tool
                                                                            : b->ecosystem->tool,
@@ -95,7 +112,7 @@ static struct status layer_find(const struct deployment *d, struct build *b,
     if (b->on_disk == NULL && layer->asked[0] != '\0') {
         lock_borrow(d, b, layer->asked);
     }
-    if (b->lock != NULL && !b->unstable && d->cli->options.rebuild == 0) {
+    if (b->lock != NULL && !b->unstable && (d->cli->options.rebuild == 0 || was_built(d, b))) {
         TRY(layer_cache_entry(b, &entry));
         (void)(layer_cache_find(b, entry, layer) || stored_find(d, b, layer));
     }

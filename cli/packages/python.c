@@ -134,7 +134,8 @@ static struct status pyproject_read(struct build *b, const char *lock_name, stru
     }
     const char *home = build_home(b, p->pyproject);
     const bool is_member = lock_name == NULL && strcmp(root, ".") != 0;
-    python_tool_find(b, is_member ? build_text(b, "%s%s/", home, root) : home, lock_name);
+    python_tool_find(b, is_member ? build_text(b, "%s%s/", home, root) : home, lock_name,
+                     answer_text(b, answer, "tool"));
     if (refusal != NULL && p->tool == NULL) {
         return status_fail(b->msg, STATUS_INVALID, "%s: %s", p->pyproject, refusal);
     }
@@ -159,7 +160,7 @@ static struct status file_read_wanted(struct build *b, struct words *wanted)
             p->pyproject = pyproject;
             return pyproject_read(b, name, wanted);
         }
-        python_tool_find(b, home, name);
+        python_tool_find(b, home, name, NULL);
         b->native.required = true;
     } else if (extension != NULL && strcmp(extension, ".toml") == 0) {
         p->pyproject = b->file;
@@ -198,6 +199,7 @@ static bool has_secret_of(struct build *b, const char *text, const struct words 
 {
     for (size_t i = 0; i < lines->count; i++) {
         const char *at = strstr(lines->items[i], "://");
+        at = at != NULL ? at : strstr(lines->items[i], "@");
         for (; at != NULL && (at = strstr(at, "${")) != NULL; at++) {
             const char *value = getenv(build_text(b, "%.*s", (int)strcspn(at + 2, "}"), at + 2));
             if (value != NULL && value[0] != '\0' && strstr(text, value) != NULL) {
@@ -208,6 +210,21 @@ static bool has_secret_of(struct build *b, const char *text, const struct words 
     return false;
 }
 
+static const char *option_flaw(struct build *b, const char *line)
+{
+    const char *value = line + strcspn(line, " ="), *host = strstr(line, "://");
+    value += strspn(value, " =");
+    if (value[0] == '/' || strncmp(value, "file:", strlen("file:")) == 0) {
+        return "an absolute path";
+    }
+    const char *login =
+        host != NULL ? build_text(b, "%.*s", (int)strcspn(host + 3, "/"), host + 3) : "";
+    return strncmp(value, "http", strlen("http")) == 0 && strchr(login, '@') != NULL &&
+                   strstr(login, "${") == NULL
+               ? "a password or token, which you should revoke"
+               : NULL;
+}
+
 static const char *python_lock_flaw(struct build *b, const char *lock)
 {
     const struct python_build *p = b->own;
@@ -215,11 +232,14 @@ static const char *python_lock_flaw(struct build *b, const char *lock)
     for (size_t i = 0; i < lines.count; i++) {
         const char *url = strstr(lines.items[i], " @ ");
         const char *query = url != NULL ? strchr(url, '?') : NULL;
+        if (lines.items[i][0] == '-' && option_flaw(b, lines.items[i]) != NULL) {
+            return option_flaw(b, lines.items[i]);
+        }
         if (url != NULL && strncmp(url, " @ file:", strlen(" @ file:")) == 0) {
             return "an absolute path";
         }
         if (query != NULL && strstr(query, "${") == NULL &&
-            has_secret_of(b, query, &p->requirements)) {
+            has_secret_of(b, url, &p->requirements)) {
             return "the value of a variable, which you should revoke if it is a token";
         }
     }

@@ -20,8 +20,8 @@ struct python_build {
 };
 
 /* Sets b->native if the directory `root` has the lock file of uv, Poetry or PDM. named: NULL, or
- * the only file name to consider. */
-void python_tool_find(struct build *b, const char *root, const char *named);
+ * the only file name to consider. program: NULL, or the only tool. */
+void python_tool_find(struct build *b, const char *root, const char *named, const char *program);
 bool python_tool_reads(const char *file_name);
 /* These install into b->work/parts. pip_run first resolves, unless b->lock is set. */
 NODISCARD struct status python_tool_run(struct build *b);

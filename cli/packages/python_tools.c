@@ -18,7 +18,8 @@ struct python_tool {
     bool is_uv;                 /* finds a Python and builds directories itself */
 };
 
-/* The first lock file that exists decides. Each command fails if the file is out of date. */
+/* The first lock file that exists decides. Each command but the fourth fails if the file is out of
+ * date. */
 static const struct python_tool tools[] = {
     {"uv.lock", "uv", "uv export --frozen --no-default-groups --no-emit-project",
      WORDS("sync", "--locked", "--no-default-groups", "--no-install-project"), true},
@@ -41,13 +42,15 @@ bool python_tool_reads(const char *file_name)
     return i < TOOLS;
 }
 
-void python_tool_find(struct build *b, const char *root, const char *named)
+void python_tool_find(struct build *b, const char *root, const char *named, const char *program)
 {
     struct python_build *p = b->own;
     for (const struct python_tool *t = tools; t < tools + TOOLS && p->tool == NULL; t++) {
         const char *path = build_text(b, "%s%s", root, t->lock_name);
-        if (named != NULL ? strcmp(named, t->lock_name) == 0
-                          : t->install != NULL && access(build_path(b, path), F_OK) == 0) {
+        if (named != NULL
+                ? strcmp(named, t->lock_name) == 0
+                : t->install != NULL && (program == NULL || strcmp(program, t->program) == 0) &&
+                      access(build_path(b, path), F_OK) == 0) {
             p->tool = t;
             b->native = (struct native_lock){
                 .lock_name = path,
@@ -184,6 +187,18 @@ static struct status directories_install(struct build *b, const char *venv, cons
     return build_run(b, "uv", home, &command);
 }
 
+/* Without an index, uv can only confirm that the dependencies are installed. */
+static struct status pylock_check(struct build *b, const char *venv, const char *home)
+{
+    struct words command = command_begin(b, venv);
+    WORDS_ADD(b, &command, "pip", "install", "--dry-run", "--no-index", "--no-sources",
+              "--requirement", "pyproject.toml");
+    return status_is_ok(build_run(b, "uv", home, &command))
+               ? status_ok()
+               : status_fail(b->msg, STATUS_FAILED,
+                             "%s does not satisfy pyproject.toml; export it again", b->lock_name);
+}
+
 struct status python_tool_run(struct build *b)
 {
     const struct python_build *p = b->own;
@@ -196,6 +211,9 @@ struct status python_tool_run(struct build *b)
     TRY(home_prepare(b, &home));
     words_add_all(b, &command, p->tool->install);
     TRY(build_run(b, p->tool->program, home, &command));
+    TRY(p->pyproject != NULL && strcmp(p->tool->lock_name, "pylock.toml") == 0
+            ? pylock_check(b, venv, home)
+            : status_ok());
     char *listed = NULL;
     TRY(build_python(b, program_site_tree,
                      WORDS("take", venv, b->work, p->tool->is_uv ? "all" : ""), &listed));

@@ -59,20 +59,24 @@ static struct status registry_inputs(struct build *b)
     return status_ok();
 }
 
-/* Only the digest of a lock file counts, so that the file cannot name another image. */
+/* A lock file can only add a digest to the reference. */
+static struct status registry_lock_check(struct build *b)
+{
+    const struct words lines = build_lines(b, b->lock);
+    const char *reference = b->named.items[0], *given = strchr(reference, '@');
+    const char *head =
+        build_text(b, "%s%s", repository_of(b, reference), given != NULL ? given : "@");
+    return lines.count == 1 && strncmp(lines.items[0], head, strlen(head)) == 0
+               ? status_ok()
+               : status_fail(b->msg, STATUS_INVALID, "%s does not pin %s; delete the file",
+                             b->lock_name, reference);
+}
+
 static struct status registry_install(struct build *b)
 {
-    const struct words lines = build_lines(b, b->lock != NULL ? b->lock : "");
-    const char *reference = b->named.items[0], *pinned = "";
+    const char *reference = b->named.items[0];
+    const char *pinned = b->lock != NULL ? build_lines(b, b->lock).items[0] : "";
     struct words command = {0};
-    if (b->lock != NULL) {
-        pinned = lines.count == 1 ? lines.items[0] : "";
-        const char *head = build_text(b, "%s@", repository_of(b, reference));
-        if (strncmp(pinned, head, strlen(head)) != 0) {
-            return status_fail(b->msg, STATUS_INVALID, "%s does not pin %s; delete the file",
-                               b->lock_name, reference);
-        }
-    }
     TRY(build_need_tool(b, "skopeo", ADVICE));
     TRY(b->lock == NULL ? reference_pin(b, reference, &pinned) : status_ok());
     b->lock = build_text(b, "%s\n", pinned);
@@ -87,6 +91,7 @@ const struct ecosystem ecosystem_registry = {.name = "image",
                                              .lock_is_whole = true,
                                              .is_image = true,
                                              .inputs = registry_inputs,
+                                             .lock_check = registry_lock_check,
                                              .install = registry_install};
 
 struct status registry_image_build(const char *reference, struct image_built *out,

@@ -50,7 +50,12 @@ static const char *line_join(struct build *b, const struct words *lines, size_t 
 {
     const char *line = lines->items[*at];
     while (line[strlen(line) - 1] == '\\' && *at + 1 < lines->count) {
-        line = build_text(b, "%.*s%s", (int)strlen(line) - 1, line, lines->items[++*at]);
+        /* The lines have lost their indentation and comments. Only an option follows a hash. */
+        const char *next = lines->items[*at + 1];
+        const bool ends = next[0] != '-' && strstr(line, "--hash") != NULL;
+        line = build_text(b, "%.*s%s%s", (int)strlen(line) - 1, line, next[0] == '-' ? " " : "",
+                          ends ? "" : next);
+        *at += !ends;
     }
     return line;
 }
@@ -95,7 +100,8 @@ static struct status line_scan(struct scan *s, const char *file, const char *lin
         words_add(b, &s->to->options, build_text(b, "--find-links %s", there ? beside : value));
     } else if ((value = option_value(line, "-e", "--editable")) != NULL || line[0] != '-') {
         words_add(b, to, line);
-        TRY(local_note(b, value != NULL ? value : line));
+        const bool bare = value != NULL && value[strcspn(value, "./:")] == '\0';
+        TRY(local_note(b, bare ? build_text(b, "./%s", value) : value != NULL ? value : line));
     } else {
         words_add(b, &s->to->options, line);
     }

@@ -261,6 +261,10 @@ static struct status delete_prepare(struct volume_command *v)
     struct records uses;
     const char *users = "";
     const bool whole = strchr(v->path, '/') == NULL;
+    if (whole && v->cli->argc > 1) {
+        return status_fail(&v->msg, STATUS_INVALID,
+                           "PATH names no entry; leave it out to delete the whole volume");
+    }
     if (whole) {
         TRY(cli_records_ask(v->client, "shared_volumes", "", &v->arena, &uses, &v->msg));
         TRY(users_find(v, &uses, v->volume.text, &users));

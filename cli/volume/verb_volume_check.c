@@ -8,8 +8,8 @@
 #include <string.h>
 
 #define SQUASH                                                                                     \
-    "each instance has its own user, so map all users to one: all_squash on NFS, mapall on "       \
-    "MooseFS"
+    "each instance has its own user, so let user 1000 own the top directory, and export with "     \
+    "all_squash,anonuid=1000,anongid=1000 (NFS) or mapall=1000:1000 (MooseFS)"
 
 /* A step that begins with 2 runs on the second node. */
 static const struct test {
@@ -120,8 +120,10 @@ static struct status step_run(struct check *c, const char *step, struct errmsg *
 {
     char path[32];
     (void)snprintf(path, sizeof path, ".check-%s", c->tools[0].id);
-    const struct volume_request request = {
-        .op = "check", .path = path, .more = json_pack("{ss}", "step", step + 1)};
+    const struct volume_request request = {.op = "check",
+                                           .cleans_up = strcmp(step + 1, "end") == 0,
+                                           .path = path,
+                                           .more = json_pack("{ss}", "step", step + 1)};
     return volume_tool_ask(&c->tools[step[0] == '2'], request, NULL, msg);
 }
 
@@ -142,8 +144,7 @@ static struct status tests_run(struct check *c, struct errmsg *msg)
         (void)snprintf(problem, sizeof problem, "%s; %s", msg->text, t->remedy);
         row_add(c, t->name, where, status_is_ok(s) ? "" : problem);
     }
-    (void)!status_is_ok(step_run(c, "2end", msg));
-    (void)!status_is_ok(step_run(c, "1end", msg));
+
     return status_ok();
 }
 
@@ -152,13 +153,9 @@ static void marker_advise(struct check *c)
     struct arena a = {0};
     struct records r = {.rows_count = 0};
     struct errmsg ignored;
-    (void)!status_is_ok(cli_records_ask(c->client, "settings", "", &a, &r, &ignored));
-    const struct record *setting = records_find(&r, "key", SHARED_SETTING);
-    const char *root = keep(c, setting != NULL ? record_value(setting, "value") : "");
-    if (root[0] == '\0') {
-        (void)fputs("mount one filesystem at the same path on the nodes, and run: skep setting "
-                    "set " SHARED_SETTING " PATH\n",
-                    stderr);
+    const char *root = volume_root_ask(c->client, &c->arena);
+    if (root == NULL || root[0] == '\0') {
+        (void)fputs(VOLUME_ROOT_ADVICE "\n", stderr);
     } else if (status_is_ok(cli_records_ask(c->client, "cluster", "", &a, &r, &ignored)) &&
                r.rows_count > 0) {
         (void)fprintf(stderr,
@@ -182,7 +179,10 @@ int verb_volume_check(struct cli *cli)
     if (status_is_ok(s) && c.nodes[0] != NULL &&
         volume_tool_open(&c.tools[0], cli, c.client, c.nodes[0], &code) &&
         volume_tool_open(&c.tools[1], cli, c.client, c.nodes[1], &code)) {
+        struct errmsg ignored;
         s = tests_run(&c, &msg);
+        (void)(c.tools[1].answered && status_is_ok(step_run(&c, "2end", &ignored)));
+        (void)(c.tools[0].answered && status_is_ok(step_run(&c, "1end", &ignored)));
     }
     if (c.rows.rows_count > 0) {
         (void)output_list(cli->json, &c.rows, columns, "");

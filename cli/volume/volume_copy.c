@@ -42,7 +42,20 @@ static void progress(struct volume_copy *c, const char *name, uint64_t done, uin
 static struct status finish(struct volume_copy *c, struct status s)
 {
     (void)fputs(c->line_open ? "\r\033[K" : "", stderr);
-    return s;
+    return status_is_ok(s) && c->left_out > 0
+               ? status_fail(c->msg, STATUS_FAILED,
+                             "copied %" PRIu64 " files, and left out %" PRIu64, c->files,
+                             c->left_out)
+               : s;
+}
+
+static struct status leave_out(struct volume_copy *c, const char *path, const char *why)
+{
+    (void)fputs(c->line_open ? "\r\033[Kwarning: " : "warning: ", stderr);
+    output_text(stderr, path);
+    (void)fprintf(stderr, " is left out: %s\n", why);
+    c->left_out++;
+    return status_ok();
 }
 
 static struct status ask(struct volume_copy *c, struct volume_request request, json_t **out)
@@ -74,8 +87,11 @@ static struct status pieces_put(struct volume_copy *c, int fd, const struct stat
         json_t *more =
             json_pack("{sssIsbsb}", "upload", c->tool->id, "offset", (json_int_t)offset, "last",
                       last, "executable", (st->st_mode & S_IXUSR) != 0 && S_ISREG(st->st_mode));
-        TRY(ask(c, (struct volume_request){"write", remote, more, bytes_of(piece, (size_t)size)},
-                NULL));
+        TRY(ask(
+            c,
+            (struct volume_request){
+                .op = "write", .path = remote, .more = more, .data = bytes_of(piece, (size_t)size)},
+            NULL));
         offset += (uint64_t)size;
         progress(c, remote, offset, S_ISREG(st->st_mode) ? (uint64_t)st->st_size : 0);
     }
@@ -92,8 +108,10 @@ static struct status file_put(struct volume_copy *c, int fd, const struct stat *
     const struct status s = pieces_put(c, fd, st, remote, piece);
     mem_free(piece);
     if (!status_is_ok(s) && c->tool->answered) {
-        const struct volume_request abort = {
-            .op = "abort", .path = remote, .more = json_pack("{ss}", "upload", c->tool->id)};
+        const struct volume_request abort = {.op = "abort",
+                                             .cleans_up = true,
+                                             .path = remote,
+                                             .more = json_pack("{ss}", "upload", c->tool->id)};
         (void)!status_is_ok(volume_tool_ask(c->tool, abort, NULL, &ignored));
     }
     return s;
@@ -111,9 +129,7 @@ static struct status entry_put(struct volume_copy *c, const char *local, const c
     TRY(join(c, to, remote, name));
     if (lstat(from, &own) == 0 && !S_ISDIR(own.st_mode) &&
         (stat(from, &target) != 0 || !S_ISREG(target.st_mode))) {
-        (void)fprintf(stderr, "warning: %s is left out: it is not a file, or a link to a file\n",
-                      from);
-        return status_ok();
+        return leave_out(c, from, "it is not a file, or a link to a file");
     }
     return path_put(c, from, to, depth + 1);
 }
@@ -189,19 +205,21 @@ static struct status file_get(struct volume_copy *c, const char *remote, const c
 {
     char fresh[PATH_MAX + 32];
     struct stat st;
-    if (stat(local, &st) == 0 && !S_ISREG(st.st_mode)) { /* A device or a pipe is not replaced. */
-        AUTO_CLOSE int fd = open(local, O_WRONLY | O_CLOEXEC);
+    const bool exists = lstat(local, &st) == 0;
+    if (exists && !S_ISREG(st.st_mode)) { /* A link, a device or a pipe is not replaced. */
+        AUTO_CLOSE int fd = open(local, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0666);
         return fd >= 0 ? pieces_get(c, remote, fd, local) : file_error(c->msg, "open", local);
     }
     const char *slash = strrchr(local, '/');
     (void)snprintf(fresh, sizeof fresh, "%.*s.skep-download-%s",
                    slash != NULL ? (int)(slash + 1 - local) : 0, local, c->tool->id);
     AUTO_DRAFT struct file_draft d = {0};
-    if (!file_draft_open(&d, AT_FDCWD, local, fresh, executable ? 0777 : 0666)) {
+    if (!file_draft_open(&d, AT_FDCWD, local, fresh, executable ? 0777 : 0666) ||
+        (exists && fchmod(d.fd, st.st_mode & 0777) != 0)) {
         return file_error(c->msg, "create", local);
     }
     TRY(pieces_get(c, remote, d.fd, local));
-    return file_draft_commit(&d, bytes_of(NULL, 0), FILE_UNSYNCED)
+    return file_draft_commit(&d, bytes_of(NULL, 0), FILE_SYNCED)
                ? status_ok()
                : file_error(c->msg, "write", local);
 }
@@ -221,17 +239,17 @@ static struct status entry_get(struct volume_copy *c, const char *remote, const 
     }
     TRY(join(c, from, remote, name));
     TRY(join(c, to, local, name));
+    if (json_is_true(json_object_get(entry, "misnamed"))) {
+        return leave_out(c, from, "its name is not valid UTF-8");
+    }
     if (strcmp(type, "link") == 0) {
         const struct status s =
             ask(c, (struct volume_request){.op = "describe", .path = from}, &target);
-        TRY(s.code == STATUS_NOT_FOUND || s.code == STATUS_FAILED ? status_ok() : s);
+        TRY(s.code == STATUS_NOT_FOUND || s.code == STATUS_CONFLICT ? status_ok() : s);
         entry = target;
     }
     if (strcmp(type, "directory") != 0 && strcmp(volume_text(entry, "type"), "file") != 0) {
-        (void)fputs("warning: ", stderr);
-        output_text(stderr, from);
-        (void)fputs(" is left out: it is not a file, or a link to a file\n", stderr);
-        return status_ok();
+        return leave_out(c, from, "it is not a file, or a link to a file in the volume");
     }
     return path_get(c, from, to, entry, depth + 1);
 }

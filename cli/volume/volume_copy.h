@@ -10,7 +10,7 @@
 struct volume_copy {
     struct volume_tool *tool;
     struct errmsg *msg;
-    uint64_t files, bytes; /* so far */
+    uint64_t files, bytes, left_out; /* so far */
     uint64_t shown_ms;
     bool line_open;
 };

@@ -148,6 +148,19 @@ static void abandoned_delete(const struct volume_tool *t)
     arena_close(&a);
 }
 
+const char *volume_root_ask(struct client *client, struct arena *keep)
+{
+    struct arena a = {0};
+    struct records r = {.rows_count = 0};
+    struct errmsg ignored;
+    (void)!status_is_ok(cli_records_ask(client, "settings", "", &a, &r, &ignored));
+    const struct record *setting = records_find(&r, "key", SHARED_SETTING);
+    const char *root = setting != NULL ? record_value(setting, "value") : NULL;
+    root = root != NULL ? mem_must(arena_text(keep, root, strlen(root))) : NULL;
+    arena_close(&a);
+    return root;
+}
+
 bool volume_tool_open(struct volume_tool *t, struct cli *cli, struct client *client,
                       const char *node, int *code)
 {
@@ -156,6 +169,12 @@ bool volume_tool_open(struct volume_tool *t, struct cli *cli, struct client *cli
     struct errmsg msg = {.text = ""};
     char folder[PATH_MAX];
     *t = (struct volume_tool){.client = client};
+    const char *root = volume_root_ask(client, &t->arena);
+    if (root != NULL && root[0] == '\0') {
+        *code = cli_fail(status_of(STATUS_FAILED),
+                         "the cluster has no shared volumes; " VOLUME_ROOT_ADVICE);
+        return false;
+    }
     (void)sigaction(SIGINT, &once, NULL);
     (void)sigaction(SIGTERM, &once, NULL);
     (void)snprintf(folder, sizeof folder, "%s/" NAME_PREFIX "XXXXXX",
@@ -238,7 +257,7 @@ struct status volume_tool_ask(struct volume_tool *t, struct volume_request reque
     if (head == NULL || (more != NULL && json_object_update(head, more) != 0)) {
         return status_fail(msg, STATUS_INVALID, "the name is not valid UTF-8");
     }
-    if (interrupted != 0 && strcmp(request.op, "abort") != 0) {
+    if (interrupted != 0 && !request.cleans_up) {
         return status_fail(msg, STATUS_CANCELED, "interrupted");
     }
     struct status s = buffer_append_json(&payload, head, JSON_COMPACT);
@@ -256,8 +275,11 @@ struct status volume_tool_ask(struct volume_tool *t, struct volume_request reque
     }
     if (volume_text(answer, "error")[0] != '\0') {
         const int error = (int)volume_number(answer, "errno");
-        return status_fail(msg, error == ENOENT ? STATUS_NOT_FOUND : STATUS_FAILED, "%s",
-                           volume_text(answer, "error"));
+        return status_fail(msg,
+                           error == ENOENT                    ? STATUS_NOT_FOUND
+                           : error == EXDEV || error == ELOOP ? STATUS_CONFLICT
+                                                              : STATUS_FAILED,
+                           "%s", volume_text(answer, "error"));
     }
     t->data = bytes_of(end + 1, output.size - (size_t)(end + 1 - output.data));
     if (out != NULL) {

@@ -7,6 +7,7 @@
 #define CLI_VOLUME_VOLUME_TOOL_H
 
 #include "cli/common/cli.h"
+#include "proto/volumes.h"
 
 #include <jansson.h>
 
@@ -22,6 +23,13 @@ struct volume_tool {
     struct bytes data; /* that the last answer has brought; in the arena */
 };
 
+#define VOLUME_ROOT_ADVICE                                                                         \
+    "mount one filesystem at the same path on the nodes, and run: skep setting "                   \
+    "set " SHARED_SETTING " PATH"
+
+/* The setting volumes.shared, allocated from `keep`; NULL if the user may not read it. */
+const char *volume_root_ask(struct client *client, struct arena *keep);
+
 /* Deploys it into the namespace of --in. node: where it must run, or NULL. On failure it has
  * printed the reason and set *code. */
 bool volume_tool_open(struct volume_tool *t, struct cli *cli, struct client *client,
@@ -33,6 +41,7 @@ struct volume_request {
     const char *op, *path; /* path: VOLUME/FILE */
     json_t *more;          /* further fields, which are taken; may be NULL */
     struct bytes data;
+    bool cleans_up; /* is sent even after a signal */
 };
 
 /* The caller releases *out, which may be NULL. An error of the filesystem becomes its status, and

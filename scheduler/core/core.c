@@ -348,9 +348,10 @@ void core_receive(struct core *c, struct core_time now, uint64_t peer, const str
 
 /* ---- Commands ---- */
 
-static bool moves_shared_volumes(const struct command *cmd)
+static bool moves_shared_volumes(const struct core *c, const struct command *cmd)
 {
-    return cmd->type == COMMAND_RESTORE ||
+    return (cmd->type == COMMAND_RESTORE &&
+            catalog_setting_find(&c->catalog, SHARED_SETTING, NULL) != NULL) ||
            (cmd->type == COMMAND_SETTING && strcmp(cmd->command_setting.key, SHARED_SETTING) == 0);
 }
 
@@ -381,6 +382,7 @@ struct status core_apply(struct core *c, struct core_time now, uint64_t index,
     c->gate.now = now;
     uint64_t before_ms = c->catalog.time_ms, retention_ms = c->catalog.jobs.retention_ms;
     bool was_empty = conflicts_cluster_is_empty(c);
+    const unsigned nodes_before = HASH_COUNT(c->catalog.nodes);
     struct audit_record record;
     audit_record_of(&c->catalog, cmd, &record);
     struct status s = catalog_apply(&c->catalog, index, cmd, &local);
@@ -394,6 +396,9 @@ struct status core_apply(struct core *c, struct core_time now, uint64_t index,
         restore_check(c);
     }
     audit_applied(c, cmd, &record, s.code);
+    if (HASH_COUNT(c->catalog.nodes) < nodes_before) {
+        c->attempt_leases.node_removed_us = now.mono_us;
+    }
     struct applied *o = &c->outcomes[index % OUTCOMES_MAX];
     *o = (struct applied){.index = index, .code = s.code};
     (void)snprintf(o->message, sizeof o->message, "%.*s", REASON_BYTES_MAX - 1, local.text);
@@ -419,7 +424,6 @@ struct status core_apply(struct core *c, struct core_time now, uint64_t index,
         }
     }
     if (cmd->type == COMMAND_NODE_REMOVE && status_is_ok(s)) {
-        c->attempt_leases.node_removed_us = now.mono_us;
         node_removed(c, now, cmd->command_node_remove.name, "removed by an operator");
     }
     if (status_is_ok(s)) {
@@ -451,8 +455,8 @@ struct status core_apply(struct core *c, struct core_time now, uint64_t index,
         dispatch_job(c, now, j);
     }
     if (c->leader && (cmd->type == COMMAND_SCHEDULER_PUT || cmd->type == COMMAND_SCHEDULER_REMOVE ||
-                      c->catalog.jobs.retention_ms != retention_ms || moves_shared_volumes(cmd) ||
-                      conflicts_cluster_is_empty(c) != was_empty)) {
+                      c->catalog.jobs.retention_ms != retention_ms ||
+                      moves_shared_volumes(c, cmd) || conflicts_cluster_is_empty(c) != was_empty)) {
         nodes_lead(c);
     } else if (c->leader && c->catalog.revoked_index == index) {
         nodes_revoke(c);

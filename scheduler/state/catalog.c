@@ -449,8 +449,10 @@ static struct status apply_image_gc(struct catalog *c, const struct command *cmd
 static struct status apply_lease_term(struct catalog *c, const struct command *cmd,
                                       struct errmsg *msg)
 {
-    return lease_term_set(&c->lease_term, cmd->command_lease_term.term,
-                          cmd->command_lease_term.kept, msg);
+    return cmd->command_lease_term.term == 0
+               ? status_ok()
+               : lease_term_set(&c->lease_term, cmd->command_lease_term.term,
+                                cmd->command_lease_term.kept, msg);
 }
 
 /* The frequent commands that are known to end no right. */

@@ -11,11 +11,12 @@
 
 struct lease_watch {
     const struct cgroup *group; /* NULL: the sandbox never has a lease */
-    uint64_t look_us;
+    uint64_t look_us, suspended_us;
     bool paused;
 };
 
-/* Call it in each turn of the loop. False: the sandbox cannot be paused, and must be killed. */
+/* Call it in each turn of the loop. False: the sandbox must be killed, because it cannot be paused
+ * or the machine was suspended. */
 bool lease_watch_step(struct lease_watch *w, uint64_t now_us);
 /* Shortens a timeout of poll(2) to the next step. */
 int lease_watch_timeout(const struct lease_watch *w, int timeout_ms);

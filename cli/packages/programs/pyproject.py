@@ -6,7 +6,7 @@
 
 from __future__ import annotations
 
-import fnmatch
+import glob
 import importlib
 import json
 import os
@@ -71,6 +71,10 @@ def name_of(requirement: str) -> str:
     return re.sub(r"[-_.]+", "-", re.split(r"[^\w.-]", requirement.strip())[0]).lower()
 
 
+def matches(home: Path, root: Path, pattern: str) -> bool:
+    return any(Path(found).resolve() == home for found in glob.glob(os.path.join(glob.escape(str(root)), pattern), recursive=True))
+
+
 def workspace_of(home: Path) -> tuple[Path, Table]:
     """The root of the uv workspace that has the project as a member, and its pyproject.toml."""
     for root in home.parents:
@@ -78,8 +82,8 @@ def workspace_of(home: Path) -> tuple[Path, Table]:
             document = toml_read(root / "pyproject.toml")
         except (OSError, Refused):
             continue
-        workspace, path = table(document, "tool", "uv", "workspace"), str(home.relative_to(root))
-        member, excluded = (any(fnmatch.fnmatch(path, os.path.normpath(p)) for p in workspace.get(key, ())) for key in ("members", "exclude"))
+        workspace = table(document, "tool", "uv", "workspace")
+        member, excluded = (any(matches(home, root, pattern) for pattern in workspace.get(key, ())) for key in ("members", "exclude"))
         if member and not excluded:
             return root, document
     return home, {}
@@ -130,9 +134,11 @@ def read(file: str, version: str) -> Table:
             ".python-version, or bring another Python with packages.conda or an image")
     source = own_sources([document, workspace], dependencies)
     if source is not None:
+        answer["tool"] = source[0]
         answer["refusal"] = (f"{source[1]} has a source in tool.{source[0]}, and pip would install the index's package of that name instead; "
                              f"run `{source[0]} lock`, and commit {source[0]}.lock")
     elif "dependencies" not in project and table(document, "tool", "poetry"):
+        answer["tool"] = "poetry"
         answer["refusal"] = "only Poetry reads tool.poetry.dependencies; run `poetry lock`, and commit poetry.lock"
     elif "dependencies" in project.get("dynamic", ()) or not project:
         answer["refusal"] = "it does not list project.dependencies; name a requirements file in packages.python instead"

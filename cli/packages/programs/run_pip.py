@@ -27,7 +27,7 @@ markers.default_environment = target.copy
 runpy.run_module("pip", run_name="__main__", alter_sys=True)
 """
 VARIABLE = re.compile(r"\$\{([A-Z0-9_]+)\}")
-URL = re.compile(r"[a-z][a-z0-9+]*://[^\s\"']+")
+URL = re.compile(r"(?:[a-z][a-z0-9+]*://|\$\{)[^\s\"']+")
 HASH = re.compile(r"\s+--hash[= ]\s*(\S+)")
 PIN = re.compile(r"([\w.-]+)==([^\s;]+)")
 SECRET_BYTES_MIN = 4
@@ -43,6 +43,15 @@ def canonical(name: str) -> str:
 
 def expanded(text: str) -> str:
     return VARIABLE.sub(lambda found: os.environ.get(found[1]) or found[0], text)
+
+
+def urls_of(text: str) -> list[str]:
+    """A variable may hold the whole URL."""
+    return [url for url in URL.findall(text) if "://" in expanded(url)]
+
+
+def name_of(line: str) -> str:
+    return canonical(re.split(r"[^\w.-]", line)[0])
 
 
 def without_secrets(url: str) -> str:
@@ -62,23 +71,30 @@ def without_revision(url: str) -> str:
     return urlunsplit(parts._replace(path=parts.path.rsplit("@", 1)[0] if "+" in parts.scheme else parts.path, fragment=""))
 
 
+def revision_of(url: str) -> str:
+    path = urlsplit(url).path
+    return quote(path.rsplit("@", 1)[1]) if "@" in path else "HEAD"
+
+
 def location(url: str) -> tuple[str, str]:
     parts = urlsplit(expanded(url))
     return parts.netloc.rpartition("@")[2], unquote(parts.path)
 
 
 def not_editable(line: str) -> str:
-    return re.sub(r"^(-e|--editable)[\s=]*", "", line)
+    """The option makes a bare word a directory."""
+    rest = re.sub(r"^(-e|--editable)[\s=]*", "", line)
+    return rest if rest == line or re.match(r"[./$]|[^/]*[:@]", rest) else f"./{rest}"
 
 
 class Pip:
     def __init__(self, plan: dict[str, Any]) -> None:
         self.plan, self.work = plan, Path(plan["work"])
         self.requirements = [not_editable(line) for line in plan["requirements"]]
-        self.urls = [without_revision(url) for line in self.requirements + plan["constraints"] for url in URL.findall(line)]
+        self.urls = [(name_of(line), url) for line in self.requirements + plan["constraints"] for url in urls_of(line)]
         self.secrets: dict[str, str] = {}
-        for url in URL.findall("\n".join(self.requirements + plan["constraints"] + plan["options"] + plan["lock"])):
-            parts = urlsplit(url)
+        for url in urls_of("\n".join(self.requirements + plan["constraints"] + plan["options"] + plan["lock"])):
+            parts = urlsplit(expanded(url) if url.startswith("$") else url)
             literal = [parts.password or parts.username or "", parts.query] if "http" in parts.scheme else []
             self.secrets.update({text: "****" for text in literal if not VARIABLE.search(text)})
             for found in VARIABLE.finditer(url):
@@ -125,6 +141,11 @@ class Pip:
                 unmet[name] = self.redacted(HASH.sub("", line))
         return unmet
 
+    def own_url(self, name: str, url: str) -> str | None:
+        """How the requirements write the URL. Two packages may differ only in their query."""
+        found = [(own_name != canonical(name), own) for own_name, own in self.urls if location(without_revision(own)) == location(without_revision(url))]
+        return min(found)[1] if found else None
+
     def locked_line(self, item: dict[str, Any]) -> str:
         name, download = item["metadata"]["name"], item["download_info"]
         if not item["is_direct"]:
@@ -134,8 +155,18 @@ class Pip:
             path = os.path.relpath(os.path.join(unquote(urlsplit(url).path), below or "").rstrip("/"))
             return path if path.split("/")[0] in (".", "..") else f"./{path}"
         url = f"{vcs['vcs']}+{url}" if vcs else url
-        url = next((without_secrets(own) for own in self.urls if location(own) == location(url)), self.redacted(url))
-        return f"{name} @ {url}" + (f"@{vcs['commit_id']}" if vcs else "") + (f"#subdirectory={below}" if below else "")
+        own = self.own_url(name, f"{url}@{vcs['commit_id']}" if vcs else url)
+        url = without_secrets(without_revision(own)) if own else self.redacted(url)
+        fragment = ([f"subdirectory={below}"] if below else []) + ([f"requested={revision_of(own)}"] if vcs and own else [])
+        return f"{name} @ {url}" + (f"@{vcs['commit_id']}" if vcs else "") + ("#" + "&".join(fragment) if fragment else "")
+
+    def at_earlier_commit(self, line: str) -> str:
+        """A repository stays at the commit of the outdated lock while the requirement names the same branch or tag."""
+        for own in urls_of(line):
+            for locked in urls_of("\n".join(self.plan["lock"])):
+                if locked.endswith(f"requested={revision_of(own)}") and location(without_revision(own)) == location(without_revision(locked)):
+                    return line.replace(own, f"{without_revision(own)}@{revision_of(locked)}" + "".join(own.partition("#")[1:]))
+        return line
 
     def earlier_pins(self) -> dict[str, str]:
         """The lines of the outdated lock that still can hold, by name."""
@@ -147,9 +178,9 @@ class Pip:
 
     def resolve(self) -> bool:
         """pip takes hashes for all requirements or for none, so they are compared here."""
-        given = {canonical(re.split(r"[^\w.-]", line)[0]): HASH.findall(line) for line in self.requirements if HASH.search(line)}
+        given = {name_of(line): HASH.findall(line) for line in self.requirements if HASH.search(line)}
         mixed = not all(HASH.search(line) for line in self.requirements)
-        wanted = [HASH.sub("", line) for line in self.requirements] if mixed else self.requirements
+        wanted = [self.at_earlier_commit(HASH.sub("", line)) for line in self.requirements] if mixed else self.requirements
         pins, report = self.earlier_pins() if mixed else {}, self.work / "report.json"
         # Without --target, pip leaves out what the conda environment already has.
         words = ["--dry-run", "--report", str(report)] + ([] if self.plan["conda"] else ["--target", str(self.work / "unused")])
@@ -171,9 +202,9 @@ class Pip:
 
     def with_secrets(self, line: str) -> str:
         """Puts back what without_secrets has dropped."""
-        for own in self.urls:
-            line = line.replace(f" @ {without_secrets(own)}", f" @ {own}") if without_secrets(own) != own and own not in line else line
-        return line
+        locked = next(iter(urls_of(line)), "")
+        own = without_revision(self.own_url(name_of(line), locked) or "")
+        return line.replace(f" @ {without_secrets(own)}", f" @ {own}", 1) if own not in line else line
 
     def install(self) -> bool:
         lines = [self.with_secrets(not_editable(line)) for line in self.plan["lock"]]
@@ -181,7 +212,8 @@ class Pip:
         parts = [str(self.work / "parts" / name) for name in ("hashed", "plain")]
         for part, hashed in zip(parts, (True, False)):
             some = [line for line in lines if line not in options and bool(HASH.search(line)) == hashed]
-            if some and self.run(options + some, "--no-deps", "--no-compile", "--target", part) is not None:
+            # A repeated --index-url would make pip forget the extra indexes.
+            if some and self.run([line for line in options if line not in self.plan["options"]] + some, "--no-deps", "--no-compile", "--target", part) is not None:
                 return False
         if self.plan["foreign"]:
             installed = importlib.metadata.distributions(path=parts + (sys.path if self.plan["conda"] else []))

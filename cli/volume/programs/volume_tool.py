@@ -21,11 +21,14 @@ Answer = tuple[Table, bytes]
 ENTRIES_MAX = 2000
 DELETE_SECONDS = 5
 held: list[IO[str]] = []
+# By operation, the path of the last upload that was completed and of the last deletion that was begun.
+latest: dict[str, str] = {}
 
 
 def entry_of(path: str, status: os.stat_result) -> Table:
     kind = "directory" if stat.S_ISDIR(status.st_mode) else "link" if stat.S_ISLNK(status.st_mode) else "file" if stat.S_ISREG(status.st_mode) else "other"
-    return {"name": os.fsencode(os.path.basename(path)).decode(errors="replace"), "type": kind, "bytes": status.st_size if kind == "file" else 0,
+    name = os.fsencode(os.path.basename(path)).decode(errors="replace")
+    return {"name": name, "misnamed": name != os.path.basename(path), "type": kind, "bytes": status.st_size if kind == "file" else 0,
             "modified_ms": status.st_mtime_ns // 1000000, "executable": kind == "file" and bool(status.st_mode & stat.S_IXUSR),
             "version": f"{status.st_size} {status.st_mtime_ns}"}
 
@@ -63,7 +66,7 @@ def make_directory(path: str, _request: Table, _data: bytes) -> Answer:
 def write(path: str, request: Table, data: bytes) -> Answer:
     """The file gets its name with its last piece, so that no function reads a part of it."""
     name, offset = partial(path, request), request["offset"]
-    if request["last"] and offset > 0 and not os.path.exists(name) and os.stat(path).st_size == offset + len(data):
+    if request["last"] and latest.get("write") == path:
         return {}, b""
     os.makedirs(os.path.dirname(path), exist_ok=True)
     with open(os.open(name, os.O_WRONLY | (os.O_CREAT if offset == 0 else 0), 0o777 if request["executable"] else 0o666), "wb") as file:
@@ -76,6 +79,7 @@ def write(path: str, request: Table, data: bytes) -> Answer:
             os.fsync(file.fileno())
     if request["last"]:
         os.replace(name, path)
+        latest["write"] = path
     return {}, b""
 
 
@@ -85,12 +89,15 @@ def abort(path: str, request: Table, _data: bytes) -> Answer:
 
 
 def delete(path: str, request: Table, _data: bytes) -> Answer:
-    if request["first"]:
-        os.lstat(path)
-    if os.path.lexists(path) and (os.path.islink(path) or not os.path.isdir(path)):
+    try:
+        pending = [path] if stat.S_ISDIR(os.lstat(path).st_mode) else []
+    except FileNotFoundError:
+        if request["first"] and latest.get("delete") != path:
+            raise
+        return {"more": False}, b""
+    latest["delete"], end = path, time.monotonic() + DELETE_SECONDS
+    if not pending:
         os.unlink(path)
-    end = time.monotonic() + DELETE_SECONDS
-    pending = [path] if os.path.lexists(path) else []
     while pending and time.monotonic() < end:
         if not os.access(pending[-1], os.R_OK | os.W_OK | os.X_OK):
             os.chmod(pending[-1], 0o700)
@@ -171,6 +178,15 @@ OPERATIONS: dict[str, Callable[[str, Table, bytes], Answer]] = {
 }
 
 
+def confined(request: Table) -> str:
+    """A function that mounts one volume may have put links to the others there."""
+    path, volume = os.path.normpath(f"/volumes/{request['path']}"), os.path.normpath(f"/volumes/{request['path'].split('/')[0]}")
+    followed = os.path.dirname(path) if request["op"] in ("write", "abort", "delete") else path
+    if followed != "/volumes" and os.path.commonpath([volume, os.path.realpath(followed)]) != volume:
+        raise OSError(errno.EXDEV, "a symbolic link leads out of the volume")
+    return path
+
+
 def handle(payload: bytes) -> bytes:
     """Others may have the right to call this function, but only the command that deployed it has the key."""
     line, _, data = payload.partition(b"\n")
@@ -178,7 +194,7 @@ def handle(payload: bytes) -> bytes:
     if hashlib.sha256(request["key"].encode()).hexdigest() != os.environ["KEY_DIGEST"]:
         raise PermissionError("only skep volume can call this function")
     try:
-        answer, data = OPERATIONS[request["op"]](os.path.normpath(f"/volumes/{request['path']}"), request, data)
+        answer, data = OPERATIONS[request["op"]](confined(request), request, data)
     except OSError as error:
         answer, data = {"error": error.strerror, "errno": error.errno}, b""
     return json.dumps(answer).encode() + b"\n" + data

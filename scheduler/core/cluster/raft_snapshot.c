@@ -127,6 +127,7 @@ struct status core_restore(struct core *c, struct core_time now, struct bytes sn
         f->jobs = NULL; /* The table goes away; function_states_sync finds its successor. */
     }
     decisions_forget(c, NULL); /* The snapshot does not say which names have changed hands. */
+    c->attempt_leases.node_removed_us = now.mono_us; /* Nor which nodes have been removed. */
     struct reader r = reader_of(snapshot);
     struct bytes frame = reader_blob(&r, FRAME_BYTES_MAX);
     uint64_t jobs = 0;

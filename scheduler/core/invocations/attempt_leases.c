@@ -69,12 +69,14 @@ static void proposed(void *data, struct status s, const char *message, uint64_t 
     c->round_soon = c->round_soon || status_is_ok(s);
 }
 
-/* Any committed proposal confirms the leader, so only an idle log needs this barrier. */
+/* Any committed proposal confirms the leader, so only an idle log needs this barrier, which has no
+ * term. */
 static void confirm(struct core *c, struct core_time now)
 {
     if (!c->attempt_leases.proposing && remaining_us(c, now) < lease_us(c) * 4 / 5) {
         c->attempt_leases.proposing = true;
-        core_submit_end(c, now, &(struct command){.type = COMMAND_EXPIRE, .by = ""}, proposed, c);
+        core_submit_end(c, now, &(struct command){.type = COMMAND_LEASE_TERM, .by = ""}, proposed,
+                        c);
     }
 }
 
@@ -258,6 +260,20 @@ void attempt_leases_role_lost(struct core *c, struct core_time now)
 
 /* ---- Heartbeats ---- */
 
+/* A canceled invocation has no retry, and a pause would stop the instance's other attempts. */
+static bool hold_extend(struct core *c, const struct node *n, const struct attempt_report *r)
+{
+    struct lease_hold *h = hold_find(c, r->invocation);
+    const struct job *j = jobs_find(&c->catalog.jobs, r->invocation);
+    if (!hold_is_of(h, r->attempt, r->attempt_term) || !h->is_latest ||
+        strcmp(h->node, n->name) != 0 || (j != NULL && j->state == INVOCATION_QUEUED)) {
+        return false;
+    }
+    const uint64_t until_us = c->confirmed_us + hold_us(c);
+    h->until_us = until_us > h->until_us ? until_us : h->until_us;
+    return true;
+}
+
 void attempt_leases_renew(struct core *c, struct core_time now, const struct node *n,
                           const struct heartbeat *h)
 {
@@ -277,7 +293,7 @@ void attempt_leases_renew(struct core *c, struct core_time now, const struct nod
             a->leased = true;
         }
         all[k] = *r;
-        all[k].lease_us = current ? attempt_leases_end_us(c, now, n) : 0;
+        all[k].lease_us = current || hold_extend(c, n, r) ? attempt_leases_end_us(c, now, n) : 0;
     }
     const struct message m = {
         .type = MESSAGE_LEASE_RENEWAL,

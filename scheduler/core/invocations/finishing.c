@@ -230,6 +230,7 @@ void finishing_lost(struct core *c, struct core_time now, const struct job *j)
 {
     const struct result r = {.invocation = j->id,
                              .attempt = j->attempt,
+                             .attempt_term = c->term,
                              .code = STATUS_UNKNOWN,
                              .message = "the outcome of the attempt is not known"};
     end_submit(end_add(c, &r, 0), now, &r, "", record_of(c, now, r.instance, &r, 0));

@@ -120,6 +120,17 @@ class Python(LockedCase):
         self.deploy(f"{root}/app")
         self.assertEqual(self.value("member", "own.VERSION"), "of the workspace")
 
+    def test_pylock(self):
+        write_wheel(self.wheels, "standard", "1.0")
+        text = PROJECT.replace("NEEDS", '"standard"')
+        folder = self.project("pylock", "{python: pyproject.toml}", {"pyproject.toml": text}, "import standard")
+        self.tool(folder, "uv", "pip", "compile", "pyproject.toml", "--no-index", "--find-links", self.wheels, "-o", "pylock.toml")
+        write_wheel(self.wheels, "standard", "2.0")
+        self.deploy(folder)
+        self.assertEqual(self.value("pylock", "standard.VERSION"), "1.0")
+        write_files(folder, {"pyproject.toml": text.replace('"standard"', '"standard>=2"')})
+        self.fails(FAILED, "deploy", folder, says="pylock.toml does not satisfy pyproject.toml")
+
     def test_a_layer_of_a_lock_file_is_reused_without_its_tool(self):
         text = PROJECT.replace("NEEDS", '"added"') + f'[[tool.uv.index]]\nurl = "{self.index}"\ndefault = true\n'
         folder = self.project("reused", "{python: uv.lock}", {"pyproject.toml": text})
@@ -161,7 +172,7 @@ class Node(LockedCase):
     def locked_by(self, tool, lock_name):
         name = f"of{tool}"
         self.publish(name, "1.0.0")
-        root = {"private": True, "workspaces": ["packages/*"], "devDependencies": {"unwanted": "*"},
+        root = {"private": True, "workspaces": ["{apps,packages}/**/*"], "devDependencies": {"unwanted": "*"},
                 "dependencies": {"built": "*", "@app/member": "workspace:*" if tool == "pnpm" else "*"}}
         member = {"name": "@app/member", "version": "1.0.0", "dependencies": {name: "^1.0.0"}}
         files = {"package.json": json.dumps(root, indent=2), "packages/member/package.json": json.dumps(member),
@@ -202,6 +213,20 @@ class Node(LockedCase):
 
     def test_yarn(self):
         self.locked_by("yarn", "yarn.lock")
+
+    def test_yarn_since_version_2(self):
+        self.publish("ofberry", "1.0.0")
+        settings = f"yarnPath: .yarn/releases/yarn.cjs\nnpmRegistryServer: {self.url}\nunsafeHttpWhitelist: [127.0.0.1]\nenableTelemetry: false\n"
+        folder = self.project("berry", "{npm: package.json}", {"package.json": '{"dependencies": {"ofberry": "^1.0.0"}}', ".yarnrc.yml": settings})
+        write_files(folder, {".yarn/releases/yarn.cjs": pathlib.Path("/var/cache/skep-berry/package/bin/yarn.js").read_text(encoding="utf-8")})
+        self.cluster.environ.pop("YARN_REGISTRY")
+        self.addCleanup(self.cluster.environ.update, YARN_REGISTRY=self.url)
+        self.tool(folder, "yarn", "install", "--mode=update-lockfile", "--no-immutable")
+        self.publish("ofberry", "1.1.0")
+        self.deploy(folder)
+        self.assertEqual(self.required("berry", "ofberry"), ["1.0.0"])
+        write_files(folder, {"package.json": '{"dependencies": {"ofberry": "^1.1.0"}}'})
+        self.fails(FAILED, "deploy", folder, says="yarn.lock is out of date")
 
     def test_a_lock_file_without_its_tool_is_refused(self):
         folder = self.project("bun", "{npm: package.json}", {"package.json": "{}", "bun.lockb": "\0\1\0\0"})

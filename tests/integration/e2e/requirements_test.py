@@ -4,6 +4,7 @@ import json
 import os
 import pathlib
 import shutil
+import subprocess
 
 from cluster import FAILED, USAGE
 from projects import BUILD_SYSTEM, ProjectCase, encodings, write_files, write_library, write_wheel
@@ -55,6 +56,29 @@ class Requirements(ProjectCase):
         write_library(f"{second}/library", "library", "second")
         self.deploy(f"{second}/app", "--locked")
         self.assertEqual(self.value("urls", "library.VERSION"), "second")
+
+    def test_a_directory_a_commit_and_a_url_in_a_variable_stay_what_they_are(self):
+        files, repository = (os.path.join(self.cluster.folder, name) for name in ("served", "repository"))
+        write_wheel(files, "signed", "1.0")
+        write_wheel(self.wheels, "namesake", "9.0")
+        self.cluster.environ["SIGNED"] = f"{self.serve(files)}/signed-1.0-py3-none-any.whl?sig=made-up-signature"
+
+        def commit(version):
+            write_library(repository, "tracked", version)
+            for words in (["init", "-b", "main"], ["add", "."], ["-c", "user.name=t", "-c", "user.email=t@example.com", "commit", "-m", version]):
+                subprocess.run(["git", "-C", repository, *words], check=True, capture_output=True)
+
+        commit("first")
+        wanted = f"-e namesake\nsigned @ ${{SIGNED}}\ntracked @ git+file://localhost{repository}@main\n"
+        folder = self.project("direct", "{python: requirements.txt}", {"requirements.txt": wanted}, "import tracked")
+        write_library(f"{folder}/namesake", "namesake", "own")
+        said = self.deploy(folder)[1]
+        commit("second")
+        write_files(folder, {"requirements.txt": wanted + "base\n"})
+        said += self.deploy(folder)[1]
+        self.assertEqual(self.value("direct", "tracked.VERSION"), "first")
+        self.assertRegex(self.lock(folder), r"(?s)\n\./namesake\n.*signed @ \$\{SIGNED\}")
+        self.assertNotIn("made-up", said + self.lock(folder))
 
     def test_the_target_python_decides(self):
         write_wheel(self.wheels, "marked", "1.0", needs=['base; python_version >= "3.99"', 'missing; python_version < "3.99"'])

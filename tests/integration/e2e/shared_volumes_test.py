@@ -101,6 +101,13 @@ class Volumes(SharedCase):
         self.assertEqual(self.cluster.skep("volume", "get", "files", "typed", "-").stdout, b"text")
         self.fails(FAILED, "volume", "get", "files", "/missing", target, says="files/missing: No such file")
         self.fails(USAGE, "volume", "ls", "files", "../data", says=r"cannot contain \.\.")
+        self.mounts("links", "{shared: links}")
+        self.do("links", "put('/v/z', 'z'); os.symlink('z', '/v/inside'); os.symlink('../files', '/v/out'); put(b'/v/caf\\xe9', '')")
+        for words in (("delete", "links", "/out/typed", "--yes"), ("put", "links", source / "large", "/out/"), ("get", "links", "/out/typed", "-")):
+            self.fails(FAILED, "volume", *words, says="leads out of the volume")
+        self.fails(FAILED, "volume", "get", "links", "/", target, says="(?s)not valid UTF-8.*links/out is left out.*copied 2 files, and left out 2")
+        self.assertEqual((target / "inside").read_text(), "z")
+        self.fails(USAGE, "volume", "delete", "files", "", "--yes", says="leave it out")
         self.fails(USAGE, "volume", "delete", "files")
         self.cluster.skep("volume", "delete", "files", "--yes")
         self.assertNotIn("files", [row["name"] for row in self.cluster.rows("volume", "list")])

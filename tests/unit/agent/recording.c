@@ -146,6 +146,13 @@ static void on_cancel(void *data, struct id128 instance, struct id128 invocation
          (unsigned long long)instance.low);
 }
 
+static struct status on_lease(void *data, struct id128 instance, uint64_t until_us)
+{
+    note(data, "lease i%llu until=%llu\n", (unsigned long long)instance.low,
+         (unsigned long long)until_us);
+    return status_ok();
+}
+
 static void on_lead(void *data, uint64_t peer, uint64_t term, const struct lead *l)
 {
     (void)l;
@@ -176,8 +183,8 @@ static int setup(void **state, uint64_t term_heard)
                                              .cpu_millis = RECORDING_CPU,
                                              .memory_bytes = RECORDING_MEMORY,
                                              .held_bytes_max = RECORDING_HELD_BYTES};
-    const struct agent_env env = {r,       on_send,  on_start,  on_stop,   on_invoke, on_cancel,
-                                  on_lead, on_clock, on_random, on_answer, on_stream};
+    const struct agent_env env = {r,        on_send, on_start, on_stop,   on_invoke, on_cancel,
+                                  on_lease, on_lead, on_clock, on_random, on_answer, on_stream};
     assert_true(status_is_ok(agent_core_new(&r->core, &config, &env)));
     r->now_us = SECOND_US;
     *state = r;

@@ -417,6 +417,74 @@ static void out_of_memory_drops_and_counts(void **state)
     }
 }
 
+static void renew(struct recording *r, uint64_t attempt_term, uint64_t lease_us)
+{
+    struct attempt_report report = {.invocation = invocation_n(1),
+                                    .attempt = 1,
+                                    .attempt_term = attempt_term,
+                                    .lease_us = lease_us};
+    agent_core_receive(
+        r->core, r->now_us, 1,
+        &(struct message){.type = MESSAGE_LEASE_RENEWAL,
+                          .term = 5,
+                          .lease_renewal = {.attempts = &report, .attempts_count = 1}});
+}
+
+static void receive_leased(struct recording *r, unsigned invocation, uint64_t lease_us)
+{
+    agent_core_receive(r->core, r->now_us, 1,
+                       &(struct message){.type = MESSAGE_INVOKE,
+                                         .term = 5,
+                                         .invoke = {.invocation = invocation_n(invocation),
+                                                    .attempt = 1,
+                                                    .instance = instance_n(1),
+                                                    .durable = true,
+                                                    .lease_us = lease_us}});
+}
+
+static void an_instance_runs_until_its_earliest_lease_ends(void **state)
+{
+    struct recording *r = *state;
+    have_ready(r, 1, 2);
+    receive_leased(r, 1, 3000000);
+    receive_leased(r, 2, 4000000);
+    recording_expect(r, "lease i1 until=3000000\ninvoke v1.1 i1 700\ninvoke v2.1 i1 700\n");
+    renew(r, 5, 2000000);
+    renew(r, 4, 9000000);
+    recording_expect(r, "");
+    renew(r, 5, 9000000);
+    recording_expect(r, "lease i1 until=4000000\n");
+    result_of(r, 2, STATUS_OK, "out");
+    recording_expect(r, "lease i1 until=9000000\nsend 1 result v2.1 term=5 OK out\n");
+    result_of(r, 1, STATUS_OK, "out");
+    recording_expect(r, "lease i1 until=0\nsend 1 result v1.1 term=5 OK out\n");
+}
+
+static void a_leased_attempt_that_timed_out_ends_with_its_instance(void **state)
+{
+    struct recording *r = *state;
+    have_ready(r, 1, 1);
+    receive_leased(r, 1, 9000000);
+    tick_at(r, r->now_us + 700000);
+    recording_clear(r);
+    result_of(r, 1, STATUS_CANCELED, "a thread still runs");
+    assert_non_null(strstr(r->text, "kill i1\n"));
+    assert_null(strstr(r->text, "result"));
+}
+
+static void a_paused_attempt_that_was_given_up_is_killed(void **state)
+{
+    struct recording *r = *state;
+    have_ready(r, 1, 2);
+    receive_leased(r, 2, r->now_us);
+    assert_null(strstr(r->text, "invoke "));
+    receive_leased(r, 1, r->now_us + 1);
+    recording_clear(r);
+    r->now_us += 2;
+    renew(r, 5, 0);
+    assert_non_null(strstr(r->text, "kill i1\n"));
+}
+
 int main(void)
 {
 #define T(test) cmocka_unit_test_setup_teardown(test, recording_setup_led, recording_teardown)
@@ -436,6 +504,9 @@ int main(void)
         T(an_older_leaders_invoke_is_refused_in_its_term),
         T(at_the_bound_attempts_are_refused_and_no_result_is_dropped),
         T(kept_bytes_of_a_namespace_refuse_only_its_own_attempts),
+        T(an_instance_runs_until_its_earliest_lease_ends),
+        T(a_leased_attempt_that_timed_out_ends_with_its_instance),
+        T(a_paused_attempt_that_was_given_up_is_killed),
         T(out_of_memory_drops_and_counts),
         cmocka_unit_test(adopted_attempts_are_registered_with_their_term),
         cmocka_unit_test(a_success_that_is_not_sent_yet_is_registered_as_finished),

@@ -224,6 +224,8 @@ static const struct {
     {"schedulers", true},
     {"schedulers_most", true},
     {"keys", true},
+    {"lease_term", true}, /* Terms count in one cluster's log. */
+    {"leases_kept", true},
     {"uploads", true},           /* Backups leave out the parts of unfinished uploads. */
     {"jobs_count", true},        /* The core loads invocations, which restore_test.c compares. */
     {"personal_tokens", true},   /* Their users may be other people now. */
@@ -279,6 +281,9 @@ static void every_kind_of_state_comes_back_or_is_an_exception(void **state)
     backup.certificates =
         &(struct state_certificate){"sam", SERIAL("4ddddddddddddddd"), "", 1, 1, 2 * NOW_MS};
     backup.personal_tokens_count = backup.certificates_count = 1;
+    static const uint8_t kept[LEASE_KEPT_BYTES] = {1};
+    backup.lease_term = 7;
+    backup.leases_kept = bytes_of(kept, sizeof kept);
     OK(restore_as(RESTORE_SAME_CA));
     assert_string_equal(said.text, "");
     OK(catalog_export(&cluster, &arena, &after));

@@ -25,7 +25,7 @@ skep_test(cli_verdict_test SOURCES verdict_test.c LINK skep_cli)
 skep_test(cli_evidence_test SOURCES evidence_test.c LINK skep_cli)
 skep_test(cli_cloud_init_test SOURCES cloud_init_test.c LINK skep_cli)
 skep_test(cli_web_file_test
-  SOURCES web_file_test.c ${CMAKE_SOURCE_DIR}/cli/common/web_file.c
+  SOURCES web_file_test.c ${CMAKE_SOURCE_DIR}/cli/common/web_file.c ${CMAKE_SOURCE_DIR}/cli/common/text_file.c
   LINK skep_config skep_proto skep_common PkgConfig::jansson)
 # docs/reference/cli.md is generated from the command table.
 add_executable(cli_reference cli_reference.c)

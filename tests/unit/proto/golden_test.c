@@ -66,10 +66,12 @@ static void message_is(enum message_type type, const char *hex)
         for (size_t i = 0; i < m.node_register.attempts_count; i++) {
             m.node_register.attempts[i].stream = m.node_register.attempts[i].connection = false;
             m.node_register.attempts[i].routed = false;
+            m.node_register.attempts[i].lease_us = 0;
         }
         m.node_register.no_cells = "";
         m.node_register.interruptible = false;
         m.node_register.processors = 0;
+        m.node_register.clock_us = 0;
         m.node_register.idle_frees_cpu = false;
         m.node_register.answers_former = false;
         m.node_register.encryption = "";
@@ -112,6 +114,7 @@ static void message_is(enum message_type type, const char *hex)
         m.invoke.assigned = m.invoke.resumes = false;
         m.invoke.user = "";
         m.invoke.streamed_count = 0;
+        m.invoke.lease_us = 0;
     }
     if (type == MESSAGE_RESULT) {
         m.result.kind = 0;

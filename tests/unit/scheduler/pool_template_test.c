@@ -188,7 +188,9 @@ static void size_options_bring_one_machine_for_what_they_cannot_say(void **state
     expect_steady("cpu", 0);
     assert_int_equal(provider.added, 1);
     ask("why", "work");
-    expect_records(provider.world, "pool cpu has machines without a directory that volumes names");
+    expect_records(
+        provider.world,
+        "pool cpu has machines without a directory or shared filesystem that volumes names");
 }
 
 static void resume_tries_a_corrected_machine_image(void **state)
