@@ -45,7 +45,8 @@ static const struct option_field fields[] = {
     COMMANDS_OF("check", check), TEXTS("except", except),
     FLAG("all", 0, all), FLAG("apply", 0, apply), FLAG("at-once", 0, at_once),
     FLAG("no-trial", 0, no_trial),
-    FLAG("locked", 0, locked), FLAG("rebuild", 0, rebuild), TEXTS("canary", canary), TEXT("call-revision", 0, revision),
+    FLAG("locked", 0, locked), FLAG("rebuild", 0, rebuild),
+    TEXTS("canary", canary), TEXT("call-revision", 0, revision),
     TEXT("certificate", 0, certificate), TEXT("preview-port", 0, preview_port),
     TEXTS("scheduler-hosts", scheduler_hosts), TEXTS("agent-hosts", agent_hosts),
     TEXTS("web-hosts", web_hosts), TEXTS("advertise", advertise), TEXTS("ssh", ssh),
@@ -311,7 +312,8 @@ static const struct verb_row verbs[] = {
 {"image", "import", "NAME SOURCE", ASKS, "Import a root file system for functions",
  "tools ./tools.tar", .run = verb_image_import,
  .details = "SOURCE is an OCI layout, an OCI or Docker archive, a directory, or docker://NAME. "
-            "An image named NAMESPACE/NAME belongs to that namespace; all namespaces share the others.",
+            "An image named NAMESPACE/NAME belongs to that namespace; "
+            "all namespaces share the others.",
  OPTIONS(OPT("in", "NAMESPACE", "Namespace that owns the image"))},
 {"image", "list", "", LISTS, "List images", "--sort -size",
  LIST("images", "no images", "name", "digest", "size=bytes", "used_by")},

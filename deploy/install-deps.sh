@@ -327,9 +327,9 @@ finish_glewlwyd() {
     mapfile -t libraries < <(LC_ALL=C apt-cache depends glewlwyd | sed -n 's/^ *Depends: \(lib.*\)/\1/p')
     apt install --no-install-recommends "${libraries[@]}"
 }
-# from_npm NAME VERSION: installs the package into $cache/skep-NAME, unless it is there.
+# from_npm NAME VERSION: installs the package into $cache/skep-NAME, unless it is there. The directory's name has no scope.
 from_npm() {
-    local directory=$cache/skep-$1 scratch status=0
+    local directory=$cache/skep-${1##*/} scratch status=0
     [ ! -d "$directory" ] || return 0
     need_root "$directory"
     scratch=$(mktemp -d)
@@ -362,6 +362,7 @@ if $with_projects; then
     unpack "$cache/skep-moosefs" finish_moosefs moosefs-master moosefs-chunkserver moosefs-client
     from_npm pnpm 10
     from_npm yarn 1
+    from_npm @yarnpkg/cli-dist 4
 fi
 
 # ---- Packages of conda-forge ----

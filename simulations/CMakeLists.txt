@@ -47,8 +47,8 @@ skep_library(simulation
     invariants.c
     keepers.c
     ledger.c
-    linear.c
-    linear_models.c
+    linear/linear.c
+    linear/linear_models.c
     manifests.c
     network.c
     operators.c

@@ -14,7 +14,7 @@
 #include "common/hash.h"
 #include "scheduler/state/catalog.h"
 #include "simulations/functions.h"
-#include "simulations/linear.h"
+#include "simulations/linear/linear.h"
 #include "simulations/world.h"
 
 enum { ERRAND_KEY_BYTES = 24 };

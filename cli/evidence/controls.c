@@ -105,7 +105,8 @@ const struct control evidence_controls[] = {
 {SOC2, "CC6.1", "Logical access and encryption",
  {"cluster.json", "users.json", "roles.json", "bindings.json", "keys.json", "encryption.json",
   "shared-volumes.json"},
- "who has root on the hosts, where the recovery file is kept, and how shared volumes are encrypted"},
+ "who has root on the hosts, where the recovery file is kept, "
+ "and how shared volumes are encrypted"},
 {SOC2, "CC6.2", "Adding and removing users",
  {"users.json", "join-tokens.json", "api-tokens.json", "revocations.json", "access-changes.jsonl"},
  "the staff's start and end dates, to compare with"},

@@ -16,10 +16,10 @@
 #include "scheduler/state/audit_chain.h"
 #include "scheduler/state/images.h"
 #include "scheduler/state/jobs.h"
-#include "scheduler/state/lease_term.h"
 #include "scheduler/state/scale_overrides.h"
 #include "scheduler/state/secrets.h"
 #include "scheduler/state/values/keys.h"
+#include "scheduler/state/values/lease_term.h"
 
 enum {
     CATALOG_FUNCTIONS_MAX = 10000,

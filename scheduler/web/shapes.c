@@ -90,7 +90,8 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
     [SHAPE_NODE_WHOLE] = {.name = "NodeWhole", .base = SHAPE_NODE,
         TEXTS = "labels? walls? gvisor? gvisor_why? images_why? gpu_state? gpu_why? gpu_driver? "
                 "label_sources? boot? gpu_cuda? encryption_why? plaintext? disk_why? "
-                "directories? gpu_images_why? disk_path? gateways? egress_why? sentry?",
+                "directories? gpu_images_why? disk_path? gateways? egress_why? sentry? "
+                "shared_volumes?",
         NUMBERS = "load1_milli? psi_cpu_milli? psi_memory_milli? psi_io_milli? disk_free_bytes? "
                   "disk_bytes? disk_reserved_bytes? disk_total_bytes? disk_floor_bytes? "
                   "disk_evictable_bytes? disk_code_bytes? disk_image_bytes? disk_snapshot_bytes? "
@@ -98,6 +99,8 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
         BOOLS = "egress? images? gpu_shared?"},
     [SHAPE_CACHE] = {.name = "Cache",
         TEXTS = "name node", NUMBERS = "bytes used_bytes instances used_ms"},
+    [SHAPE_VOLUME_USE] = {.name = "VolumeUse",
+        TEXTS = "volume namespace function revision provided_by_filesystem", BOOLS = "writable"},
     [SHAPE_LABELS] = {.name = "Labels", .fields[SHAPE_IS_TEXTS] = "labels"},
     [SHAPE_GPU] = {.name = "Gpu",
         TEXTS = "node gpu uuid parent model mig_profile pci health why used_by dirty fix?",

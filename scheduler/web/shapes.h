@@ -38,6 +38,7 @@ enum shape {
     SHAPE_NODE,
     SHAPE_NODE_WHOLE,
     SHAPE_CACHE,
+    SHAPE_VOLUME_USE,
     SHAPE_LABELS,
     SHAPE_GPU,
     SHAPE_POOL,

@@ -16,7 +16,8 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import quote, unquote, urlsplit, urlunsplit
 
-# pip chooses wheels for --python-version, but evaluates markers for its own interpreter.
+# pip chooses wheels for --python-version, but evaluates conditions for its own interpreter.
+# lint: allow words: the name of pip's module
 PIP_FOR_VERSION = """
 import runpy, sys
 del sys.path[0]

@@ -6,7 +6,7 @@
  *
  * An invocation whose attempt was given up without its agent's word is held until the lease must
  * have expired. A new leader starts no leased attempt until every node has reported or that time
- * has passed, and first records its term (scheduler/state/lease_term.h). */
+ * has passed, and first records its term (scheduler/state/values/lease_term.h). */
 #ifndef SCHEDULER_CORE_INVOCATIONS_ATTEMPT_LEASES_H
 #define SCHEDULER_CORE_INVOCATIONS_ATTEMPT_LEASES_H
 

@@ -1,5 +1,5 @@
 /* The linearizability checker tells good histories from bad ones, and says so when it cannot. */
-#include "simulations/linear.h"
+#include "simulations/linear/linear.h"
 
 #include "proto/message.h"
 

@@ -14,6 +14,7 @@ from projects import ProjectCase, QuietFiles, encodings, npm_archive, write_file
 LOCKERS = "/var/cache/skep-lockers"
 PROGRAMS = (f"{LOCKERS}/bin/uv", f"{LOCKERS}/bin/poetry", f"{LOCKERS}/bin/pdm",
             "/var/cache/skep-pnpm/node_modules/pnpm/bin/pnpm.cjs", "/var/cache/skep-yarn/node_modules/yarn/bin/yarn.js")
+YARN_4 = "/var/cache/skep-cli-dist/node_modules/@yarnpkg/cli-dist/bin/yarn.js"
 
 PROJECT = '[project]\nname = "app"\nversion = "1"\nrequires-python = ">=3.11,<4"\ndependencies = [NEEDS]\n'
 PYPROJECTS = {
@@ -216,9 +217,9 @@ class Node(LockedCase):
 
     def test_yarn_since_version_2(self):
         self.publish("ofberry", "1.0.0")
-        settings = f"yarnPath: .yarn/releases/yarn.cjs\nnpmRegistryServer: {self.url}\nunsafeHttpWhitelist: [127.0.0.1]\nenableTelemetry: false\n"
+        settings = f"yarnPath: .yarn/releases/yarn.cjs\nnpmRegistryServer: {self.url}\nunsafeHttpWhitelist: [127.0.0.1]\nnpmMinimalAgeGate: 0\n"
         folder = self.project("berry", "{npm: package.json}", {"package.json": '{"dependencies": {"ofberry": "^1.0.0"}}', ".yarnrc.yml": settings})
-        write_files(folder, {".yarn/releases/yarn.cjs": pathlib.Path("/var/cache/skep-berry/package/bin/yarn.js").read_text(encoding="utf-8")})
+        write_files(folder, {".yarn/releases/yarn.cjs": pathlib.Path(YARN_4).read_text(encoding="utf-8")})
         self.cluster.environ.pop("YARN_REGISTRY")
         self.addCleanup(self.cluster.environ.update, YARN_REGISTRY=self.url)
         self.tool(folder, "yarn", "install", "--mode=update-lockfile", "--no-immutable")

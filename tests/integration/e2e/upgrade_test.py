@@ -639,6 +639,7 @@ class FilesOfVersionEight(FilesOfVersionSeven):
     findings, and an invocation that a function spawned."""
 
     VERSION = 8
+    IMAGES = ("team/base",)
     FUNCTIONS = (*FilesOfVersionSeven.FUNCTIONS, "team/weaver")
     STATES = (*FilesOfVersionSeven.STATES, "done", "delayed")
     SETTINGS = (*FilesOfVersionSeven.SETTINGS, ("seal.required", "yes"), ("access.review_every", "720h"), ("vuln.high", "240h"),
@@ -658,7 +659,7 @@ class FilesOfVersionEight(FilesOfVersionSeven):
         parent, child = (row["invocation"] for row in self.rows("invocation", "list")[5:7])
         (shown,) = self.rows("invocation", "show", child)
         self.assertEqual((shown["parent"], shown["parent_function"]), (parent, "team/weaver"))
-        self.assertEqual([row["name"] for row in self.rows("image", "list")], ["team/base"])
+        self.assertEqual([row["name"] for row in self.rows("image", "list")], list(self.IMAGES))
         self.assertEqual({row["kind"] for row in self.rows("vuln", "inventory") if row["packages"]}, {"node", "image", "function"})
         findings = {row["id"]: row for row in self.rows("vuln", "list", "--all")}
         self.assertEqual({cve: (row["namespace"], row["package"], row["severity"], row["state"]) for cve, row in findings.items()},
@@ -771,7 +772,23 @@ class FilesOfVersionSixteen(FilesOfVersionFifteen):
 
     def is_whole(self, interval):
         super().is_whole(interval)
-        self.assertIn("last words", self.skep("logs", self.rows("invocation", "list")[-1]["invocation"]))
+        self.assertIn("last words", self.skep("logs", self.rows("invocation", "list")[self.STATES.index("dead")]["invocation"]))
+
+
+class FilesOfVersionSeventeen(FilesOfVersionSixteen):
+    """They also have a shared volume, the term of an attempt's lease, and a layer with its build key."""
+
+    VERSION = 17
+    IMAGES = (*FilesOfVersionSixteen.IMAGES, "default/packages.python")
+    SETTINGS = (*FilesOfVersionSixteen.SETTINGS, ("volumes.shared", "/mnt/skep"))
+    FUNCTIONS = (*FilesOfVersionSixteen.FUNCTIONS, "zone")
+    STATES = (*FilesOfVersionSixteen.STATES, "done")
+
+    def is_whole(self, interval):
+        super().is_whole(interval)
+        (zone,) = self.rows("function", "show", "zone")
+        self.assertRegex(zone["layers"], "packages.python@sha256")
+        self.assertRegex(zone["volumes"], "/data.*shared.data")
 
 
 class FromVersionTwelve(Files):

@@ -16,7 +16,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from cluster import BIN, Cluster, wait_for
-from projects import write_files
+from projects import write_files, write_wheel
 from vulns_test import SCANNER
 
 GREET = 'def handle(p):\n    return "hello, " + p["name"]\n'
@@ -159,6 +159,16 @@ def fill_version_16(cluster: Cluster) -> None:
     assert cluster.skep("spawn", "zero", "--data", "0", "--wait", check=False).returncode != 0
 
 
+def fill_version_17(cluster: Cluster) -> None:
+    folder = Path(cluster.folder, "zone")
+    write_files(folder, {"main.py": GREET, "requirements.txt": "--no-index\nsmall\n", "skep.yaml": "name: zone\nruntime: python\nhandler: main.py:handle\n"
+                         "resources: {cpu: 100m}\nvolumes: {/data: {shared: data}}\npackages: {python: requirements.txt}\n"})
+    write_wheel(folder / "wheels", "small", "1.0")
+    cluster.skep("deploy", folder)
+    cluster.skep("spawn", "zone", "--data", '{"name": "nine"}', "--wait")
+    cluster.skep("setting", "set", "volumes.shared", "/mnt/skep")
+
+
 def fill(cluster: Cluster) -> None:
     cluster.deploy_python("greet", GREET, schedules='[{name: yearly, cron: "0 0 1 1 *"}]')
     cluster.skep("setting", "set", "tenant.dev.weight", "3")
@@ -186,6 +196,7 @@ def fill(cluster: Cluster) -> None:
     fill_version_14(cluster)
     fill_version_15(cluster)
     fill_version_16(cluster)
+    fill_version_17(cluster)
 
     def has_snapshot() -> bool:
         """Whether a snapshot-TERM-INDEX-TIME holds all of the above. The commands repeat a value, so the audit log only counts them."""

@@ -300,7 +300,10 @@ class WebTest(WebCase):
         self.assertEqual(own, [row for row in forwards[::-1] if row["object"].startswith("team/")])
 
     def a_cache_is_listed_and_deleted(self):
-        self.cluster.deploy_files("keeper", {}, command="[/bin/cat]", volumes="{/cache: {cache: kept, size: 16Mi}}", resources="{cpu: 50m, memory: 16Mi}")
+        self.cluster.deploy_files("keeper", {}, command="[/bin/cat]", volumes="{/cache: {cache: kept, size: 16Mi}, /data: {shared: data}}",
+                                  resources="{cpu: 50m, memory: 16Mi}")
+        self.assertEqual([(row["volume"], row["function"], row["writable"]) for row in self.api.ok("GET", "/shared-volumes")["items"]],
+                         [("data", "keeper", True)])
         self.call(b"x", "/functions/keeper")
         wait_for(lambda: [row["name"] for row in self.api.ok("GET", "/caches")["items"]] == ["kept"], "the node reports the cache")
         self.cluster.skep("function", "delete", "keeper", "--yes")

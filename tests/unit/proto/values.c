@@ -79,6 +79,7 @@ static unsigned later_values(const char *type)
     /* SINCE_FIELDS does not list the fields of messages. */
     unsigned count = strcmp(type, "instance_report") == 0 ? 4 : 0; /* fetch, turn, key */
     count += strcmp(type, "gpu_report") == 0 ? 2 : 0;              /* graphics, fix */
+    count += strcmp(type, "attempt_report") == 0 ? 1 : 0;          /* lease_us */
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         count += strcmp(rows[i].of, type) == 0 && strcmp(rows[i].kind, "BOOL") != 0;
     }

@@ -3,8 +3,8 @@
  * attempt of an earlier term may have been retried since then, unless that leader has kept it.
  *
  * Thread: the core's. */
-#ifndef SCHEDULER_STATE_LEASE_TERM_H
-#define SCHEDULER_STATE_LEASE_TERM_H
+#ifndef SCHEDULER_STATE_VALUES_LEASE_TERM_H
+#define SCHEDULER_STATE_VALUES_LEASE_TERM_H
 
 #include "common/buffer.h"
 #include "proto/message.h"

@@ -13,8 +13,8 @@
  *     linear_new -> (linear_begin -> linear_end | linear_drop | nothing)* -> linear_check
  *
  * Thread: one. Ends the process when out of memory. */
-#ifndef SIMULATIONS_LINEAR_H
-#define SIMULATIONS_LINEAR_H
+#ifndef SIMULATIONS_LINEAR_LINEAR_H
+#define SIMULATIONS_LINEAR_LINEAR_H
 
 #include <stdbool.h>
 #include <stddef.h>

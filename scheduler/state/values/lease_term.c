@@ -1,4 +1,4 @@
-#include "scheduler/state/lease_term.h"
+#include "scheduler/state/values/lease_term.h"
 
 #include "common/mem.h"
 

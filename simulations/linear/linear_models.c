@@ -1,6 +1,6 @@
 /* The sequential objects that the client API behaves like. Unknown results are resolved as late as
  * possible: by the first operation that says what they were. */
-#include "simulations/linear.h"
+#include "simulations/linear/linear.h"
 
 #include "proto/message.h"
 

@@ -1,4 +1,4 @@
-#include "simulations/linear.h"
+#include "simulations/linear/linear.h"
 
 #include "common/check.h"
 #include "common/mem.h"
