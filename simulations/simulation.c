@@ -26,6 +26,7 @@
 #include "simulations/spawners.h"
 #include "simulations/why.h"
 #include "simulations/world.h"
+#include "simulations/writers.h"
 
 #include <inttypes.h>
 #include <string.h>
@@ -98,7 +99,8 @@ static void wait_converged(struct world *w, void *data, uint64_t since_us)
 {
     (void)data;
     char why[SIMULATION_FAILURE_BYTES_MAX / 2];
-    if (w->ledger != NULL && instances_hang(w)) { /* Their timeouts can outlast the load. */
+    /* Timeouts and pauses can outlast the load. */
+    if ((w->ledger != NULL && instances_hang(w)) || writers_frozen(w)) {
         world_after(w, POLL_MS * MS_US, wait_converged, NULL, world_now(w));
         return;
     }

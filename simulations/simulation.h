@@ -67,7 +67,7 @@ enum { SIMULATION_FAILURE_BYTES_MAX = 512 };
     X(LOCK_OUT, "lock-out", "the ends of rights are judged at the gate alone")                     \
     X(GIVE_ANY, "give-any", "grants are judged as if a root had made them")                        \
     X(LARGE_NODE, "large-node", "the leader takes each node for twice its size")                   \
-    X(LONG_LEASE, "long-lease", "agents take leases for twice as long as they are")                \
+    X(LONG_LEASE, "long-lease", "agents take leases for three times their length")                 \
     X(ANY_LEASE, "any-lease", "agents take the answer that an attempt is given up for a lease")    \
     X(NO_GPUS, "no-gpus", "GPUs are lost on the way to the leader")                                \
     X(NO_AFFINITY, "no-affinity", "anti-affinities are lost on the way into the log")              \

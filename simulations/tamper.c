@@ -436,7 +436,7 @@ void tamper_agent(struct world *w, const struct agent_core *core, uint64_t *peer
          k++) {
         uint64_t *lease_us = &m->lease_renewal.attempts[k].lease_us;
         if (w->bug == (*lease_us != 0 ? SIMULATION_BUG_LONG_LEASE : SIMULATION_BUG_ANY_LEASE)) {
-            *lease_us = *lease_us != 0 ? *lease_us + WRITERS_LEASE_MS * MS_US : UINT64_MAX;
+            *lease_us = *lease_us != 0 ? *lease_us + WRITERS_LEASE_MS * MS_US * 2 : UINT64_MAX;
         }
     }
     if (w->bug == SIMULATION_BUG_OLD_LEADER && m->term != 0 && m->term < term &&

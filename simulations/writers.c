@@ -5,7 +5,7 @@
 
 #include <string.h>
 
-enum { LONG_PERMILLE = 300, LONG_RUN_MS_MAX = 7000 };
+enum { LONG_PERMILLE = 300, LONG_RUN_MS_MAX = 7000, FROZEN_PERMILLE = 200, FROZEN_RUN_MS = 16000 };
 
 static bool writes(const struct world *w, const char *function)
 {
@@ -62,6 +62,25 @@ static void earlier_mark(struct instance_run *i, const struct run *retry)
     retried_check(i);
 }
 
+/* Ordinary faults seldom outlast both the node's lease and the attempt's. */
+static void agent_freeze(struct world *w, void *data, uint64_t arg)
+{
+    struct agent *a = data;
+    (void)arg;
+    if (!w->calm && a->core != NULL && !agent_paused(a)) {
+        agent_pause(a, world_between(w, 6000, 12000) * MS_US);
+    }
+}
+
+bool writers_frozen(const struct world *w)
+{
+    bool frozen = false;
+    for (uint32_t n = 0; n < w->agents->count && world_has(w, FEATURE_WRITERS); n++) {
+        frozen = frozen || agent_paused(&w->agents->each[n]);
+    }
+    return frozen;
+}
+
 uint64_t writers_attempt_begins(struct run *r, uint64_t usual_us)
 {
     struct world *w = r->owner->agent->world;
@@ -73,9 +92,13 @@ uint64_t writers_attempt_begins(struct run *r, uint64_t usual_us)
             earlier_mark(i, r);
         }
     }
-    return !w->calm && r->owner->timeout_ms > LONG_RUN_MS_MAX && world_chance(w, LONG_PERMILLE)
-               ? world_between(w, 1, LONG_RUN_MS_MAX) * MS_US
-               : usual_us;
+    const bool may_last = !w->calm && r->owner->timeout_ms > LONG_RUN_MS_MAX;
+    if (may_last && world_has(w, FEATURE_AGENT_PAUSES) && world_chance(w, FROZEN_PERMILLE)) {
+        world_after(w, world_between(w, 1, 2000) * MS_US, agent_freeze, r->owner->agent, 0);
+        return FROZEN_RUN_MS * MS_US;
+    }
+    return may_last && world_chance(w, LONG_PERMILLE) ? world_between(w, 1, LONG_RUN_MS_MAX) * MS_US
+                                                      : usual_us;
 }
 
 struct status writers_lease(void *agent, struct id128 instance, uint64_t until_us)

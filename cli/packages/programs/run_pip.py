@@ -17,8 +17,7 @@ from typing import Any
 from urllib.parse import quote, unquote, urlsplit, urlunsplit
 
 # pip chooses wheels for --python-version, but evaluates conditions for its own interpreter.
-# lint: allow words: the name of pip's module
-PIP_FOR_VERSION = """
+PIP_FOR_VERSION = """# lint: allow words: the name of pip's module
 import runpy, sys
 del sys.path[0]
 from pip._vendor.packaging import markers

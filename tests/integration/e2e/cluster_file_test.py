@@ -48,6 +48,7 @@ class ClusterFile(RoutesCase):
     @classmethod
     def prepare(cls):
         super().prepare()
+        cls.cluster.skep("setting", "set", "volumes.shared", "")
         cls.certificate("www.ml.test")
         (cls.folder / "backups").mkdir()
         cls.text = FILE.replace("BACKUPS", str(cls.folder / "backups"))

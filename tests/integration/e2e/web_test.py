@@ -578,6 +578,7 @@ class WebTest(WebCase):
         self.refused(403, "DENIED", "cluster.read", "GET", "/nodes", token=token)
         self.assertEqual(self.api.ask("GET", "/metrics", token=token).status, 403)
         self.cluster.skep("token", "end", "ci")
+        wait_for(lambda: self.api.ask("POST", "/api/v1/functions/hello/call", b"x", token).status != 200, "the gateway learns of the revocation")
         self.refused(401, "DENIED", "revoked", "POST", "/functions/hello/call", token=token)
         refusals = {(r["who"], r["code"]) for r in self.cluster.rows("audit", "list", "--action", "api_token.use")}
         self.assertTrue(refusals & {("user/token.ci", "DENIED"), ("unknown", "DENIED")}, refusals)

@@ -135,6 +135,21 @@ static void the_functions_framing_is_dropped(void **state)
                     (struct function_header_rules){0}, "upgrade: websocket|");
 }
 
+static void the_date_of_an_images_files_validates_nothing(void **state)
+{
+#define IMAGE_DATE "Wed, 02 Jan 1980 00:00:00 GMT"
+    const struct http_header headers[] = {{"if-none-match", "e"},
+                                          {"if-modified-since", IMAGE_DATE}};
+    (void)state;
+    request_expect(request_of(headers, 2), (struct function_header_rules){0}, GET OURS "\r\n");
+    request_expect(request_of(headers, 1), (struct function_header_rules){0},
+                   GET "if-none-match: e\r\n" OURS "\r\n");
+    response_expect("HTTP/1.1 200 OK\r\nETag: e\r\nLast-Modified: " IMAGE_DATE "\r\nA: 1\r\n\r\n",
+                    (struct function_header_rules){0}, "a: 1|");
+    response_expect("HTTP/1.1 200 OK\r\nETag: e\r\nLast-Modified: later\r\n\r\n",
+                    (struct function_header_rules){0}, "etag: e|last-modified: later|");
+}
+
 static void a_cookie_stays_on_the_functions_host(void **state)
 {
     static const char text[] = "HTTP/1.1 200 OK\r\n"
@@ -168,6 +183,7 @@ int main(void)
         cmocka_unit_test(skeps_credentials_never_reach_the_function),
         cmocka_unit_test(only_a_websocket_handshake_upgrades),
         cmocka_unit_test(the_functions_framing_is_dropped),
+        cmocka_unit_test(the_date_of_an_images_files_validates_nothing),
         cmocka_unit_test(a_cookie_stays_on_the_functions_host),
         cmocka_unit_test(a_long_connection_header_is_not_searched),
     };

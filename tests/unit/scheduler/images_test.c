@@ -334,6 +334,40 @@ static void a_namespace_at_its_count_leaves_images_to_the_others(void **state)
     assert_int_equal(put(f, "a", 1).code, STATUS_OK);
 }
 
+static struct status put_built(struct fixture *f, const char *space, uint8_t version, uint8_t key)
+{
+    struct image_spec spec = image(f, "packages.python", version);
+    const struct digest digest = {{key}};
+    spec.space = space;
+    spec.build_keys = bytes_of(digest.v, key != 0 ? DIGEST_BYTES : 0);
+    return apply(f,
+                 (struct command){.type = COMMAND_IMAGE_PUT, .command_image_put = {.spec = &spec}});
+}
+
+static int built_from(struct fixture *f, const char *name, uint8_t key)
+{
+    const struct catalog_image *i =
+        images_find_built(&f->catalog.images, name, &(struct digest){{key}});
+    return i != NULL ? i->spec.digest.v[0] : 0;
+}
+
+static void a_key_names_the_layer_that_its_namespace_built_last(void **state)
+{
+    struct fixture *f = *state;
+    namespaces_begin(f);
+    assert_int_equal(put_built(f, "shop", 1, 7).code, STATUS_OK);
+    assert_int_equal(put_built(f, "shop", 2, 7).code, STATUS_OK);
+    assert_int_equal(put_built(f, "shop", 1, 0).code, STATUS_OK);
+    assert_int_equal(built_from(f, "default/packages.python", 7), 0);
+    assert_int_equal(put_built(f, "default", 3, 7).code, STATUS_OK);
+    assert_int_equal(built_from(f, "shop/packages.python", 7), 2);
+    for (unsigned key = 8; key < 8 + BUILD_KEYS_MAX; key++) {
+        assert_int_equal(put_built(f, "shop", 2, (uint8_t)key).code, STATUS_OK);
+    }
+    assert_int_equal(built_from(f, "shop/packages.python", 8), 2);
+    assert_int_equal(built_from(f, "shop/packages.python", 7), 0);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -348,6 +382,7 @@ int main(void)
         TEST(a_snapshot_keeps_images_and_their_order),
         TEST(names_of_images_are_read),
         TEST(a_function_gets_its_namespaces_image_before_the_shared_one),
+        TEST(a_key_names_the_layer_that_its_namespace_built_last),
         TEST(a_layer_stays_while_a_kept_revision_uses_it),
         TEST(the_quota_bounds_a_namespace_and_its_images_end_with_it),
         TEST(a_namespace_at_its_count_leaves_images_to_the_others),

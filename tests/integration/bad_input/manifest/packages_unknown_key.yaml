@@ -1,4 +1,4 @@
-# FILE:5: packages.pip: unknown key; the keys are python, conda, debian, npm
+# FILE:5: packages.pip: unknown key; the keys are python, conda, debian, npm, scripts
 name: f
 runtime: python
 handler: f.py:f

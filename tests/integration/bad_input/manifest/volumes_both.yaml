@@ -1,4 +1,4 @@
-# FILE:5: volumes./a: needs either cache or directory
+# FILE:5: volumes./a: needs exactly one of cache, shared and directory
 name: f
 runtime: python
 handler: f.py:run
