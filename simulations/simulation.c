@@ -99,12 +99,12 @@ static void wait_converged(struct world *w, void *data, uint64_t since_us)
 {
     (void)data;
     char why[SIMULATION_FAILURE_BYTES_MAX / 2];
-    /* Timeouts and pauses can outlast the load. */
-    if ((w->ledger != NULL && instances_hang(w)) || writers_frozen(w)) {
+    if (w->ledger != NULL && instances_hang(w)) { /* Their timeouts can outlast the load. */
         world_after(w, POLL_MS * MS_US, wait_converged, NULL, world_now(w));
         return;
     }
-    if (checks_converged(w->checks, why, sizeof why) && services_rest(w, why, sizeof why)) {
+    if (checks_converged(w->checks, why, sizeof why) && services_rest(w, why, sizeof why) &&
+        writers_rest(w, why, sizeof why)) {
         world_trace(w, "converged");
         clients_final(w->clients, FINAL_EACH);
         spawners_final(w->spawners, FINAL_EACH);

@@ -1,11 +1,19 @@
 #include "simulations/writers.h"
 
 #include "proto/volumes.h"
+#include "simulations/checks.h"
 #include "simulations/instances.h"
 
+#include <stdio.h>
 #include <string.h>
 
-enum { LONG_PERMILLE = 300, LONG_RUN_MS_MAX = 7000, FROZEN_PERMILLE = 200, FROZEN_RUN_MS = 16000 };
+enum {
+    LONG_PERMILLE = 300,
+    LONG_RUN_MS_MAX = 7000,
+    FROZEN_PERMILLE = 200,
+    FROZEN_RUN_MS = 16000,
+    BACKLOG_MAX = 20
+};
 
 static bool writes(const struct world *w, const char *function)
 {
@@ -72,13 +80,17 @@ static void agent_freeze(struct world *w, void *data, uint64_t arg)
     }
 }
 
-bool writers_frozen(const struct world *w)
+bool writers_rest(const struct world *w, char *why, size_t why_size)
 {
-    bool frozen = false;
-    for (uint32_t n = 0; n < w->agents->count && world_has(w, FEATURE_WRITERS); n++) {
-        frozen = frozen || agent_paused(&w->agents->each[n]);
+    if (!world_has(w, FEATURE_WRITERS)) {
+        return true;
     }
-    return frozen;
+    bool rest = checks_queued(w->checks) <= BACKLOG_MAX;
+    for (uint32_t n = 0; n < w->agents->count; n++) {
+        rest = rest && !agent_paused(&w->agents->each[n]);
+    }
+    (void)snprintf(why, why_size, "an agent is paused, or the writers have a backlog");
+    return rest;
 }
 
 uint64_t writers_attempt_begins(struct run *r, uint64_t usual_us)
@@ -92,7 +104,9 @@ uint64_t writers_attempt_begins(struct run *r, uint64_t usual_us)
             earlier_mark(i, r);
         }
     }
-    const bool may_last = !w->calm && r->owner->timeout_ms > LONG_RUN_MS_MAX;
+    /* A new leader does not know the canary of a release that ended during a long attempt. */
+    const bool may_last =
+        !w->calm && !world_has(w, FEATURE_CANARIES) && r->owner->timeout_ms > LONG_RUN_MS_MAX;
     if (may_last && world_has(w, FEATURE_AGENT_PAUSES) && world_chance(w, FROZEN_PERMILLE)) {
         world_after(w, world_between(w, 1, 2000) * MS_US, agent_freeze, r->owner->agent, 0);
         return FROZEN_RUN_MS * MS_US;

@@ -17,8 +17,8 @@ void writers_offer(struct agent *a);
 
 /* How long the attempt runs. Fails the world if an earlier attempt still runs. */
 uint64_t writers_attempt_begins(struct run *r, uint64_t usual_us);
-/* Whether an agent is still paused, which can outlast the faults. */
-bool writers_frozen(const struct world *w);
+/* Whether no agent is paused, and the work that waited for leases leaves space in the queues. */
+bool writers_rest(const struct world *w, char *why, size_t why_size);
 /* As agent_env.lease. */
 struct status writers_lease(void *agent, struct id128 instance, uint64_t until_us);
 bool writers_paused(const struct instance_run *i);

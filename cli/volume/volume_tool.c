@@ -153,9 +153,9 @@ const char *volume_root_ask(struct client *client, struct arena *keep)
     struct arena a = {0};
     struct records r = {.rows_count = 0};
     struct errmsg ignored;
-    (void)!status_is_ok(cli_records_ask(client, "settings", "", &a, &r, &ignored));
+    const bool known = status_is_ok(cli_records_ask(client, "settings", "", &a, &r, &ignored));
     const struct record *setting = records_find(&r, "key", SHARED_SETTING);
-    const char *root = setting != NULL ? record_value(setting, "value") : NULL;
+    const char *root = setting != NULL ? record_value(setting, "value") : known ? "" : NULL;
     root = root != NULL ? mem_must(arena_text(keep, root, strlen(root))) : NULL;
     arena_close(&a);
     return root;

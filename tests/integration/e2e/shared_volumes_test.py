@@ -123,8 +123,10 @@ class Volumes(SharedCase):
         self.mounts("waits")
         bare = pathlib.Path(self.cluster.folder, "bare").resolve()
         bare.mkdir()
-        self.cluster.skep("setting", "set", "volumes.shared", bare)
         self.addCleanup(self.cluster.skep, "setting", "set", "volumes.shared", self.root)
+        self.cluster.skep("setting", "set", "volumes.shared", "")
+        self.fails(FAILED, "volume", "list", says="skep setting set volumes.shared PATH")
+        self.cluster.skep("setting", "set", "volumes.shared", bare)
         wait_for(lambda: all("lacks the file .skep" in self.state(node) for node in ("n1", "n2")), "the nodes' reports")
         invocation = self.cluster.skep("spawn", "waits", "--data", """{"code": "put('/v/f', '')"}""").stdout.decode().split()[0]
         wait_for(lambda: b"lacks the file .skep" in self.cluster.skep("why", "waits").stdout, "the reason")
