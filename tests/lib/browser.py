@@ -15,7 +15,7 @@ from typing import Any
 from cluster import COMMAND_SECONDS, reserve_port, spawn, wait_for
 
 ELEMENT = "element-6066-11e4-a52e-4f735466cecf"
-ENTER, ESCAPE, TAB, LEFT = "\ue007", "\ue00c", "\ue004", "\ue012"
+ENTER, ESCAPE, TAB, LEFT, RIGHT = "\ue007", "\ue00c", "\ue004", "\ue012", "\ue014"
 # The page changes while a test looks at it.
 PASSING = ("no such element", "stale element reference", "element click intercepted", "element not interactable")
 

@@ -7,7 +7,7 @@ import subprocess
 import urllib.parse
 import urllib.request
 
-from browser import ENTER, LEFT
+from browser import ENTER, LEFT, RIGHT
 from cluster import wait_for
 from dashboard import MARKUP, ROWS, DashboardCase
 
@@ -109,6 +109,7 @@ class Dashboard(DashboardCase):
         b.shows(".log", "got fine")
         b.type(".chart", LEFT)
         self.assertRegex(b.text(".chart .when"), r"^\d\d:\d\d:\d\d")
+        b.type(".chart", RIGHT)  # The cluster may be younger than the step before the last.
         self.assertIn("failed", b.text("#said"))
 
     def test_filters_are_in_the_address_and_outlive_a_reload(self) -> None:
