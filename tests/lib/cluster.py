@@ -145,24 +145,20 @@ def run(args, timeout=COMMAND_SECONDS, **options):
 
 
 def _stat(pid):
-    """(state, parent) of a process; None when it is gone."""
+    """(state, parent, threads) of a process; None when it is gone."""
     try:
         with open(f"/proc/{pid}/stat", encoding="utf-8", errors="replace") as f:
             fields = f.read().rpartition(")")[2].split()
     except OSError:
         return None
-    return fields[0], int(fields[1])
+    return fields[0], int(fields[1]), int(fields[17])
 
 
 def pid_alive(pid):
     """A process of several threads is a zombie while the last of them still holds its ports and memory."""
     stat = _stat(pid)
-    if stat is None:
-        return False
-    try:
-        return stat[0] not in "ZX" or len(os.listdir(f"/proc/{pid}/task")) > 1
-    except OSError:
-        return False
+    # A listing of /proc/PID/task can miss threads while others exit, so this reads num_threads.
+    return stat is not None and (stat[0] not in "ZX" or stat[2] > 1)
 
 
 def cmdline(pid):
