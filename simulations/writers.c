@@ -104,9 +104,8 @@ uint64_t writers_attempt_begins(struct run *r, uint64_t usual_us)
             earlier_mark(i, r);
         }
     }
-    /* A new leader does not know the canary of a release that ended during a long attempt. */
-    const bool may_last =
-        !w->calm && !world_has(w, FEATURE_CANARIES) && r->owner->timeout_ms > LONG_RUN_MS_MAX;
+
+    const bool may_last = !w->calm && r->owner->timeout_ms > LONG_RUN_MS_MAX;
     if (may_last && world_has(w, FEATURE_AGENT_PAUSES) && world_chance(w, FROZEN_PERMILLE)) {
         world_after(w, world_between(w, 1, 2000) * MS_US, agent_freeze, r->owner->agent, 0);
         return FROZEN_RUN_MS * MS_US;
