@@ -10,7 +10,7 @@
 #   deploy/install-deps.sh --ec2       also aws and moto, an imitation of EC2, to test the EC2 provider; and the glibc of Amazon Linux
 #   deploy/install-deps.sh --s3        also SeaweedFS, an S3 server, to test backups
 #   deploy/install-deps.sh --web       also npm's Express, to test web functions
-#   deploy/install-deps.sh --projects  also uv, Poetry, PDM, pnpm, Yarn, skopeo, a registry and MooseFS, to test deploys and shared volumes
+#   deploy/install-deps.sh --projects  also uv, Poetry, PDM, pnpm, Yarn, skopeo, a registry, MooseFS and Debian 13's runsc, to test deploys and shared volumes
 #   deploy/install-deps.sh --opentelemetry  also OpenTelemetry's Python SDK, to test traces
 #   deploy/install-deps.sh --packages  also to make Debian packages
 #   deploy/install-deps.sh --run       no more than programs that were built elsewhere need
@@ -357,9 +357,20 @@ finish_moosefs() {
     mapfile -t libraries < <(LC_ALL=C apt-cache depends moosefs-client | sed -n 's/^ *Depends: \(lib.*\)/\1/p')
     apt install --no-install-recommends "${libraries[@]}"
 }
+# Debian 12's runsc cannot write to MooseFS (agent/gvisor/late_close.h).
+unpack_new_runsc() {
+    local sources
+    if ! sources=$(debian_sources bookworm trixie | grep ' trixie main$'); then
+        unpack "$cache/skep-runsc" true runsc
+    elif [ ! -d "$cache/skep-runsc" ]; then
+        need_root "Debian 13's runsc"
+        with_sources "$cache/skep-runsc.apt" "$sources" unpack "$cache/skep-runsc" true runsc
+    fi
+}
 if $with_projects; then
     unpack "$cache/skep-registry" finish_registry skopeo docker-registry
     unpack "$cache/skep-moosefs" finish_moosefs moosefs-master moosefs-chunkserver moosefs-client
+    unpack_new_runsc
     from_npm pnpm 10
     from_npm yarn 1
     from_npm @yarnpkg/cli-dist 4

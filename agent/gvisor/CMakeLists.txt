@@ -3,6 +3,7 @@ skep_library(gvisor_supervisor
   SOURCES
     bundle.c
     checkpoint.c
+    late_close.c
     network.c
     probe.c
     runsc.c

@@ -2,6 +2,7 @@
 
 #include "agent/cell/volume_tree.h"
 #include "agent/gvisor/bundle.h"
+#include "agent/gvisor/late_close.h"
 #include "agent/gvisor/network.h"
 #include "agent/gvisor/runsc.h"
 #include "common/check.h"
@@ -86,6 +87,7 @@ static struct status files_make(const struct cell_spec *spec, struct command *c,
     if (mkdir(SANDBOX_PRIVATE, 0700) != 0 && errno != EEXIST) {
         return step_fail(msg, "bundle", errno);
     }
+    TRY(late_close_check(spec, msg));
     TRY(bundle_make(spec, &c->config, &c->binds, msg));
     c->writes_directory = volume_directory_is_written(spec);
     TRY(volume_trees_open(&c->volumes, spec, BUNDLE_USER, msg));

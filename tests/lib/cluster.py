@@ -231,7 +231,7 @@ class Cluster:
     def __init__(self, schedulers=3, agents=2, programs=BIN, parent=None, election_timeout=None, gvisor=True, pool=None, encrypted=True, without=None):
         """programs: their directory; parent: of the cluster's directory, the temporary directory by default;
         election_timeout: of the schedulers, such as "2s", instead of the product's default;
-        gvisor: whether agents look for gVisor, which takes seconds of CPU time at each of their starts;
+        gvisor: whether agents look for gVisor, which takes seconds of CPU time at each of their starts, or the path of runsc;
         pool: the name of a node pool with the local provider;
         encrypted: whether the schedulers have a cluster key;
         without: what the kernel seems to lack, see without.c."""
@@ -278,6 +278,8 @@ class Cluster:
             lines["skep-scheduler"] = f"raft: {{election_timeout: {self.election_timeout}}}"
         if not self.gvisor:
             lines["skep-agent"] = "gvisor: {enabled: off}"
+        elif self.gvisor is not True:
+            lines["skep-agent"] = f"gvisor: {{program: {self.gvisor}}}"
         edits = {name: f'grep -q ^{line.split()[0]} "$2" || echo {shlex.quote(line)} >>"$2"\n' for name, line in lines.items()}
         if not self.encrypted:
             edits["skep-scheduler"] = edits.get("skep-scheduler", "") + 'sed -i /^seal:/d "$2"\n'

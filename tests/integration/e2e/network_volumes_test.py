@@ -26,7 +26,7 @@ def setUpModule():
 
 
 class MooseCase(SharedCase):
-    GVISOR = True
+    GVISOR = "/var/cache/skep-runsc/usr/bin/runsc"
 
     @classmethod
     def prepare(cls):
@@ -87,10 +87,9 @@ class Files(MooseCase):
         self.mounts("one")
         self.mounts("two", node="n2")
         self.mounts("sandbox", node="n2", isolation="gvisor")
-        # runsc closes files late, so a file that a sandbox overwrites in place has one writer.
-        cells = [("one", "two", "both"), ("two", "one", "both")] * 500
-        for number, (writer, reader, file) in enumerate(cells + [("one", "sandbox", "in"), ("sandbox", "one", "out")] * 200):
-            name, text = f"/v/{number if number % 3 == 0 else file}", str(number) * (1 + number % 7)
+        cells = [("one", "two"), ("two", "one")] * 500
+        for number, (writer, reader) in enumerate(cells + [("one", "sandbox"), ("sandbox", "one")] * 200):
+            name, text = f"/v/{number if number % 3 == 0 else 'same'}", str(number) * (1 + number % 7)
             self.assertEqual(self.do(writer, f"r = open('{name}', 'w').write('{text}')"), len(text), writer)
             self.assertEqual(self.do(reader, f"r = get('{name}')"), text, f"{writer} to {reader}")
 
@@ -109,6 +108,23 @@ class Files(MooseCase):
         self.assertEqual((result["slope"], result["offset"]), (3, 1))
         self.assertGreaterEqual(result["resumed_at"], 5)
         self.assertNotEqual(result["node"], instance["node"])
+
+
+class MachinesRunsc(MooseCase):
+    GVISOR = True
+
+    def test_a_sandbox_writes_the_right_bytes_or_does_not_start(self):
+        self.mounts("one")
+        self.mounts("reader", "{shared: data, write: no}", "n2", isolation="gvisor")
+        self.do("one", "put('/v/same', 'read')")
+        self.assertEqual(self.do("reader", "r = get('/v/same')"), "read")
+        try:
+            self.mounts("sandbox", node="n2", isolation="gvisor")
+            self.do("sandbox", "put('/v/same', 'a long text')")
+        except AssertionError as error:
+            self.assertIn("cannot write to MooseFS safely; install runsc 20240729", str(error))
+        self.do("one", "put('/v/same', 'short')")
+        self.assertEqual(self.do("reader", "r = get('/v/same')"), "short")
 
 
 class Leases(SharedCase):
