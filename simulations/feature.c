@@ -52,7 +52,7 @@ static const struct row {
                          "two functions write to a shared volume, so their attempts have leases",
                          LOSSY, 300,
                          .excludes = F(SERVICES) | F(POOLS) | F(CONTENTION) | F(FLEET) |
-                                     F(UPGRADE) | F(BACKUP) | F(CANARIES),
+                                     F(UPGRADE) | F(BACKUP),
                          .shape = {.seconds = 24}},
     [FEATURE_GATEWAYS] = {"gateways",
                           "most calls pass three gateways, which send them to the agents", HARMLESS,

@@ -423,6 +423,7 @@ static void attempt_end(struct agent_core *c, uint64_t now_us, struct core_attem
     r->instance = a->instance->id;
     r->durable = a->durable;
     r->attempt_term = a->attempt_term;
+    r->revision = bytes_of(&a->instance->revision, a->durable ? sizeof a->instance->revision : 0);
     if (a->verdict != STATUS_OK) {
         memcpy(verdict, a->verdict_text, sizeof verdict);
         r->code = (uint32_t)a->verdict;

@@ -43,6 +43,7 @@ struct core_kept_key {
 struct core_kept {
     struct core_kept_key key;
     struct result r;
+    struct digest revision; /* r.revision points here */
     struct core_result_share *share;
     size_t bytes;
     uint64_t put_us;
@@ -126,6 +127,7 @@ static struct result result_copy(const struct result *r, uint8_t *tail)
         memcpy(tail + text, r->output.data, r->output.size);
     }
     copy.output = bytes_of(tail + text, r->output.size);
+    copy.revision.size = 0;
     return copy;
 }
 
@@ -459,6 +461,10 @@ void core_kept_put(struct agent_core *c, uint64_t now_us, const struct result *r
                             .share = share,
                             .bytes = bytes,
                             .put_us = now_us};
+    if (r->revision.size == sizeof k->revision) {
+        memcpy(&k->revision, r->revision.data, sizeof k->revision);
+        k->r.revision = bytes_of(&k->revision, sizeof k->revision);
+    }
     HASH_ADD(hh, c->kept, key, sizeof k->key, k);
     if (!HASH_IN(k)) {
         share_give(&c->kept_shares, share, bytes);

@@ -152,7 +152,7 @@ static void run_job(struct core *c, struct core_time now, struct job *j,
     a->on_canary = a->release.by == SIDE_BY_SPLIT && (attempt != 0 || !j->avoids_canary) &&
                    (instance_is_current(i)
                         ? release_tag_decides(a->function, a->release.tag) && a->release.tag.canary
-                        : release_run_covers(c, i->function, i));
+                        : release_run_covers(c, i->function, &i->side->id));
     a->on_canary = a->on_canary && !release_group_is_promoting(a->function->release_group);
 }
 

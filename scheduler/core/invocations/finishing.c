@@ -142,17 +142,28 @@ static void finish_done(void *data, struct status s, const char *message, uint64
 /* Since which version of the cluster a failure can be final. Before, it is tried again. */
 enum { FINAL_VERSION = 3 };
 
+/* Zero: neither this leader nor the result knows it. */
+static struct digest revision_of(const struct core *c, struct id128 instance,
+                                 const struct result *r)
+{
+    const struct instance *i = instance_find(c, instance);
+    struct digest revision = i == NULL ? (struct digest){{0}} : i->side->id;
+    if (i == NULL && r->revision.size == sizeof revision) {
+        memcpy(&revision, r->revision.data, sizeof revision);
+    }
+    return revision;
+}
+
 /* took_us: as the leader saw it. Of an attempt that a former leader has sent, the agent knows
  * more. */
 static struct attempt_record record_of(const struct core *c, struct core_time now,
                                        struct id128 instance, const struct result *r,
                                        uint64_t took_us)
 {
-    const struct instance *i = instance_find(c, instance);
     const uint64_t wall_ms = durable_wall_ms(c, now);
     const uint64_t took_ms = (took_us > r->run_us ? took_us : r->run_us) / 1000;
     return (struct attempt_record){.instance = instance,
-                                   .revision = i == NULL ? (struct digest){{0}} : i->side->id,
+                                   .revision = revision_of(c, instance, r),
                                    .started_ms = wall_ms > took_ms ? wall_ms - took_ms : 0};
 }
 
@@ -323,9 +334,9 @@ void durable_late(struct core *c, struct core_time now, uint64_t peer, const str
     }
     j->attempt = r->attempt > j->attempt ? r->attempt : j->attempt;
     const struct function_state *f = j->function->state;
-    const bool on_canary = f != NULL && release_run_covers(c, f, instance_find(c, r->instance));
-    end_submit(end_excuse(end_add(c, r, peer), j, r, on_canary), now, r, node,
-               record_of(c, now, r->instance, r, 0));
+    const struct attempt_record record = record_of(c, now, r->instance, r, 0);
+    const bool on_canary = f != NULL && release_run_covers(c, f, &record.revision);
+    end_submit(end_excuse(end_add(c, r, peer), j, r, on_canary), now, r, node, record);
 }
 
 void finishing_role_lost(struct core *c, struct core_time now)

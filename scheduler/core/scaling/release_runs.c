@@ -6,6 +6,7 @@
 #include "scheduler/core/scaling/release_groups.h"
 #include "scheduler/core/scaling/release_split.h"
 #include "scheduler/core/scaling/start_failures.h"
+#include "scheduler/state/revision_history.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -163,13 +164,20 @@ void release_run_exited(struct core *c, struct core_time now, const struct insta
 }
 
 bool release_run_covers(const struct core *c, const struct function_state *f,
-                        const struct instance *i)
+                        const struct digest *revision)
 {
-    if (i != NULL && instance_is_live(i)) {
-        return i->side == f->canary;
+    const bool is_known = !digest_is_zero(revision);
+    const struct revision_state *side = is_known ? revision_state_find(f, revision) : NULL;
+    if (side != NULL && side->revision != NULL) {
+        return side == f->canary;
     }
     const struct catalog_function *k = catalog_function_find(&c->catalog, f->name);
     const struct state_release *r = k == NULL || k->release == NULL ? NULL : &k->release->record;
+    /* The record tells only of the last release, and an attempt may outlast several. */
+    const struct catalog_revision *own = r == NULL ? NULL : catalog_revision_find(k, revision);
+    if (own != NULL && own->order == 0 && own->proof != PROOF_UNKNOWN) {
+        return true; /* It has never been the current revision. */
+    }
     if (r == NULL || r->state == RELEASE_DONE) {
         return false;
     }
@@ -177,8 +185,8 @@ bool release_run_covers(const struct core *c, const struct function_state *f,
     if (r->followed && tried != NULL && tried->order > r->id) {
         return false; /* It has been the current revision since. */
     }
-    return i != NULL ? digest_compare(&i->side->id, &r->revision) == 0
-                     : release_is_open(r) || c->catalog.time_ms < r->moved_ms + LATE_RESULT_MS;
+    return is_known ? digest_compare(revision, &r->revision) == 0
+                    : release_is_open(r) || c->catalog.time_ms < r->moved_ms + LATE_RESULT_MS;
 }
 
 void release_run_figures(const struct release_run *r, struct release_figures out[RELEASE_SIDES])

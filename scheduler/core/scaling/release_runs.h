@@ -69,10 +69,10 @@ void release_run_start_failed(struct core *c, struct core_time now, struct funct
 void release_run_exited(struct core *c, struct core_time now, const struct instance *i,
                         enum status_code code, const char *message);
 
-/* Whether a durable attempt that has failed on the instance was a canary's. i NULL: the instance is
- * not known. */
+/* Whether a durable attempt that has failed on the revision was a canary's. A digest of zeros: the
+ * revision is not known. */
 bool release_run_covers(const struct core *c, const struct function_state *f,
-                        const struct instance *i);
+                        const struct digest *revision);
 
 void release_run_figures(const struct release_run *r, struct release_figures out[RELEASE_SIDES]);
 void release_run_alert(struct core *c, struct core_time now, const struct function_state *f);

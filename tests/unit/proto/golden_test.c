@@ -118,7 +118,7 @@ static void message_is(enum message_type type, const char *hex)
     }
     if (type == MESSAGE_RESULT) {
         m.result.kind = 0;
-        m.result.log = bytes_of(NULL, 0);
+        m.result.log = m.result.revision = bytes_of(NULL, 0);
         m.result.offset = m.result.upload_bytes = 0;
     }
     assert_int_equal(message_encode(&m, &made).code, STATUS_OK);

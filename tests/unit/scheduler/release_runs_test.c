@@ -319,6 +319,23 @@ static void an_attempt_that_fails_after_an_abort_and_a_leader_change_is_retried(
     assert_int_equal(kit_stats(k).jobs_done, 1);
 }
 
+static void an_attempt_that_outlasts_two_releases_is_retried(void **state)
+{
+    struct kit *k = *state;
+    k->revisions[2] = (struct character){.fails_every = 1, .ms = 2000};
+    kit_release(k, 2, true);
+    kit_run(k, 500);
+    user_spawn(k->world, 1, 1, &(struct spawn){.function = "f"});
+    kit_run(k, 100);
+    kit_admin(k, "release.abort", NULL, NULL);
+    kit_release(k, 3, true);
+    kit_admin(k, "release.abort", NULL, NULL);
+    kit_change_leader(k);
+    kit_run(k, 3000);
+    assert_int_equal(k->revisions[2].failed, 1);
+    assert_int_equal(kit_stats(k).jobs_done, 1);
+}
+
 static void a_new_leader_retries_on_the_old_revision(void **state)
 {
     struct kit *k = *state;
@@ -529,6 +546,7 @@ int main(void)
         KIT_TEST(a_failure_on_the_canary_uses_up_no_retry),
         KIT_TEST(the_retry_runs_on_the_old_revision_and_counts_there),
         KIT_TEST(an_attempt_that_fails_after_an_abort_and_a_leader_change_is_retried),
+        KIT_TEST(an_attempt_that_outlasts_two_releases_is_retried),
         KIT_TEST(a_new_leader_retries_on_the_old_revision),
         KIT_TEST(an_earlier_release_excuses_no_failure_of_a_plain_rollout),
         KIT_TEST(a_new_leader_resumes_each_step),
