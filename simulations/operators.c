@@ -1,6 +1,7 @@
 #include "simulations/operators.h"
 
 #include "proto/version.h"
+#include "scheduler/state/revision_history.h"
 #include "simulations/canaries.h"
 #include "simulations/checks.h"
 #include "simulations/console.h"
@@ -157,6 +158,16 @@ static void on_proposed(void *data, struct status status, const char *message, u
     }
 }
 
+static bool has_served(const struct scheduler *leader, const struct function *f)
+{
+    const struct catalog_function *k = catalog_function_find(core_catalog(leader->core), f->name);
+    const struct catalog_revision *r = k == NULL ? NULL : k->revisions;
+    while (r != NULL && (r->rolled_back || !proof_may_have_served(r->proof))) {
+        r = r->next;
+    }
+    return r != NULL;
+}
+
 static void try_deploy(struct operators *o, struct scheduler *leader)
 {
     /* As the gate answers, which this deploy does not pass: a cluster with functions is not
@@ -166,6 +177,13 @@ static void try_deploy(struct operators *o, struct scheduler *leader)
         return;
     }
     const struct step *s = &o->steps[o->next];
+    /* Only an automatic rollback repairs the function, and that needs a revision that has
+     * served. */
+    if (s->version == VERSION_BROKEN && s->function->drawn == NULL &&
+        !has_served(leader, s->function)) {
+        step_answered(o, STATUS_OK, "is left out: no revision is known to have served", 0);
+        return;
+    }
     struct arena a = {0};
     struct function_spec spec;
     function_spec(s->function, s->version, &a, &spec);
