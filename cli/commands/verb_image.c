@@ -90,7 +90,7 @@ int verb_image_import(struct cli *cli)
     if (status_is_ok(s)) {
         s = registry_reference_is(cli->args[1])
                 ? registry_image_build(cli->args[1], &image, &msg)
-                : image_build(cli->args[1], IMAGE_TAILS_APART, &image, &msg);
+                : image_build(cli->args[1], IMAGE_IMPORTED, &image, &msg);
     }
     if (!status_is_ok(s)) {
         code = cli_fail(s, msg.text);

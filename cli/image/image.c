@@ -36,7 +36,7 @@ enum { FILES_DATE_S = 315619200, PATH_BYTES = 4096 };
 struct build {
     struct image_built out;
     const char *source;
-    enum image_tails tails;
+    enum image_use use;
     char folder[PATH_BYTES]; /* temporary */
     char root[PATH_BYTES + 8], layout[PATH_BYTES + 8 + NAME_MAX], file[PATH_BYTES + 8];
     int layout_fd; /* the layout's folder */
@@ -242,7 +242,7 @@ static struct status pack(struct build *b, struct errmsg *msg)
     const char *args[11] = {host_mkfs_erofs(own), "--quiet",   "-x-1", files_date, "-U",
                             erofs_uuid,           "--all-root"};
     size_t count = 7;
-    if (b->tails != IMAGE_TAILS_INLINE) {
+    if (b->use != IMAGE_OF_LAYER) {
         args[count++] = "-Enoinline_data";
     }
     args[count++] = b->file;
@@ -280,7 +280,7 @@ static struct status build_run(struct build *b, struct errmsg *msg)
     b->out.entries = b->unpack.entries;
     b->out.skipped = b->unpack.skipped;
     TRY(s);
-    TRY(b->tails == IMAGE_OF_REGISTRY ? config_mark(b, root, msg) : status_ok());
+    TRY(b->use == IMAGE_OF_REGISTRY ? config_mark(b, root, msg) : status_ok());
     TRY(bytecode_redate(root, FILES_DATE_S, msg));
     TRY(package_search_image(root, &b->out.inventory));
     return pack(b, msg);
@@ -303,7 +303,7 @@ static struct status folder_make(struct build *b, struct errmsg *msg)
     return status_ok();
 }
 
-struct status image_build(const char *source, enum image_tails tails, struct image_built *out,
+struct status image_build(const char *source, enum image_use use, struct image_built *out,
                           struct errmsg *msg)
 {
     TRY(archive_load(msg));
@@ -311,7 +311,7 @@ struct status image_build(const char *source, enum image_tails tails, struct ima
     if (b == NULL) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
-    *b = (struct build){.source = source, .tails = tails, .layout_fd = -1};
+    *b = (struct build){.source = source, .use = use, .layout_fd = -1};
     b->out.fd = -1;
     b->out.config.workdir = "";
     /* libarchive reads names by the thread's locale; they are bytes to us, mostly UTF-8. */

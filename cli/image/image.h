@@ -32,16 +32,17 @@ struct image_built {
     uint64_t entries, skipped; /* skipped: device nodes, pipes, sockets */
 };
 
-/* Where the last, partial block of a file goes. Among the inodes it takes less space. In a block of
- * its own, it stays the same when other files change, so that versions share far more chunks.
- * IMAGE_OF_REGISTRY keeps it apart too, and adds the file .skep-image with the digest of the
- * configuration, so that tags which differ only in CMD or ENV are different versions. */
-enum image_tails { IMAGE_TAILS_INLINE, IMAGE_TAILS_APART, IMAGE_OF_REGISTRY };
+/* In a layer, the last, partial block of a file is among the inodes, where it takes less space. In
+ * the other images it has a block of its own, and stays the same when other files change, so that
+ * versions share far more chunks. An image of a registry also gets the file .skep-image with the
+ * digest of its configuration, so that tags which differ only in CMD or ENV are different
+ * versions. */
+enum image_use { IMAGE_OF_LAYER, IMAGE_IMPORTED, IMAGE_OF_REGISTRY };
 
 /* NOT_FOUND, DENIED, INVALID, UNSUPPORTED, CORRUPT (a digest does not fit), LIMIT, IO, NOMEM; the
  * message names the file and what is wrong. *out is written only on success. */
-NODISCARD struct status image_build(const char *source, enum image_tails tails,
-                                    struct image_built *out, struct errmsg *msg);
+NODISCARD struct status image_build(const char *source, enum image_use use, struct image_built *out,
+                                    struct errmsg *msg);
 /* The same of an erofs file that image_build made earlier; it has no configuration. */
 NODISCARD struct status image_built_open(const char *path, struct image_built *out,
                                          struct errmsg *msg);

@@ -147,8 +147,8 @@ struct status layer_cache_put(struct build *b, const char *entry, bool replace)
     struct deployment_layer other;
     const char *fresh = build_text(b, "%s/entry", b->work);
     /* A layer's digest is part of the revision, which must not change with Skep's version. */
-    TRY(image_build(b->tree, b->ecosystem->is_image ? IMAGE_OF_REGISTRY : IMAGE_TAILS_INLINE,
-                    &image, b->msg));
+    TRY(image_build(b->tree, b->ecosystem->is_image ? IMAGE_OF_REGISTRY : IMAGE_OF_LAYER, &image,
+                    b->msg));
     const struct status stored = image_store(b, &image, fresh);
     image_built_close(&image);
     TRY(stored);
