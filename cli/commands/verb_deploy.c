@@ -84,7 +84,7 @@ static int plan(struct deployment *d)
         code = function_plan(d, plans);
     }
     if (code == CLI_DONE && !d->cli->json) {
-        deploy_plan_files(&d->files);
+        deploy_plan_files(&d->code->files);
     }
     const int printed = rows_print(d, plans);
     return code == CLI_DONE ? printed : code;

@@ -168,7 +168,8 @@ static uint64_t text_add(uint64_t h, const char *text)
 /* A deploy that is repeated has the same ID, and so continues its release. */
 void application_name(struct deployment *d)
 {
-    uint64_t h = hash_fnv1a(HASH_FNV1A, d->chunks.digests, d->chunks.count * DIGEST_BYTES);
+    uint64_t h =
+        hash_fnv1a(HASH_FNV1A, d->codes->chunks.digests, d->codes->chunks.count * DIGEST_BYTES);
     bool has_steps = false;
     deployment_select(d, 0);
     for (const struct deployment_function *f = d->functions; f < d->functions + d->functions_count;

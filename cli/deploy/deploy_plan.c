@@ -315,7 +315,8 @@ static json_t *plan_json(const struct plan *p, json_t *missing_secrets)
         "current_revision", exists ? record_value(p->current, "revision") : "", "index",
         (json_int_t)(exists ? strtoll(record_value(p->current, "index"), NULL, 10) : 0), "revision",
         p->revision, "changed", p->changed, "changes", changes, "files",
-        files_json(&p->deployment->files), "missing_secrets", missing_secrets, "fits", p->fits);
+        files_json(&p->deployment->code->files), "missing_secrets", missing_secrets, "fits",
+        p->fits);
     (void)json_object_set_new(plan, "layers", layers_json(p->deployment));
     (void)json_object_set_new(plan, "denied", json_string(p->denied.text));
     return plan;

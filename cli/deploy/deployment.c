@@ -30,10 +30,10 @@ enum { DRY_RUN_VERSION = 9 };
 static struct status inventory_make(struct deployment *d)
 {
     struct package_inventory found = {.count = 0};
-    for (size_t i = 0; i < d->files.count; i++) {
-        package_search_file(d->files.root, d->files.entries[i].path, &found);
+    for (size_t i = 0; i < d->code->files.count; i++) {
+        package_search_file(d->code->files.root, d->code->files.entries[i].path, &found);
     }
-    return package_inventory_finish(&found, &d->inventory);
+    return package_inventory_finish(&found, &d->code->inventory);
 }
 
 /* A node may store code unencrypted, but never the spec. So a manifest with values that may be
@@ -141,15 +141,16 @@ static struct status name_move(struct deployment *d, const char *to, struct errm
 /* The section `release` is no part of the revision, so the packed manifest lacks it. */
 static struct status manifest_cut(struct deployment *d, struct buffer *text, struct errmsg *msg)
 {
-    for (struct package_entry *e = d->files.entries; e < d->files.entries + d->files.count; e++) {
+    for (struct package_entry *e = d->code->files.entries;
+         e < d->code->files.entries + d->code->files.count; e++) {
         if (strcmp(e->path, MANIFEST_FILE) == 0 && S_ISREG(e->mode)) {
             char path[CONFIG_PATH_BYTES_MAX + 1];
             (void)snprintf(path, sizeof path, "%s/%s", d->folder, MANIFEST_FILE);
             TRY(input_read(path, YAMLDOC_BYTES_MAX, text, msg));
-            d->files.bytes -= e->size;
+            d->code->files.bytes -= e->size;
             e->size = release_section_cut(text->data, text->size);
             e->content = (const uint8_t *)arena_text(&d->arena, (const char *)text->data, e->size);
-            d->files.bytes += e->size;
+            d->code->files.bytes += e->size;
             return status_of(e->content == NULL ? STATUS_NOMEM : STATUS_OK);
         }
     }
@@ -165,12 +166,12 @@ static struct status package_json_decode(struct deployment *d, struct package_en
     }
     char path[2 * PATH_MAX];
     struct buffer raw = {0}, text = {0};
-    (void)snprintf(path, sizeof path, "%s/%s", d->files.path, e->path);
+    (void)snprintf(path, sizeof path, "%s/%s", d->code->files.path, e->path);
     const bool wide = status_is_ok(input_read(path, e->size, &raw, NULL)) && raw.size > 0 &&
                       memchr(raw.data, 0, raw.size) != NULL &&
                       status_is_ok(text_file_decode(bytes_of(raw.data, raw.size), &text));
     if (wide) {
-        d->files.bytes = d->files.bytes - e->size + text.size;
+        d->code->files.bytes = d->code->files.bytes - e->size + text.size;
         e->size = text.size;
         e->content = (const uint8_t *)arena_text(&d->arena, (const char *)text.data, text.size);
     }
@@ -179,17 +180,32 @@ static struct status package_json_decode(struct deployment *d, struct package_en
     return status_of(wide && e->content == NULL ? STATUS_NOMEM : STATUS_OK);
 }
 
-struct status deployment_pack(struct deployment *d, struct errmsg *msg)
+static bool needs_modules(const struct deployment *d, const struct function_spec *spec)
 {
-    package_close(&d->package);
-    package_list_close(&d->files);
-    chunk_list_close(&d->chunks);
-    buffer_close(&d->inventory);
-    const struct package_omissions without = {.file = d->manifest_packed ? NULL : MANIFEST_FILE,
-                                              .rules = bytes_of(d->omitted.data, d->omitted.size)};
-    TRY(package_list_open(&d->files, d->folder, &without, msg));
+    return d->omitted.size > 0 && spec->packages_npm_count == 0 &&
+           spec->command_count + spec->server_count > 0;
+}
+
+static void code_close(struct deployment_code *code)
+{
+    package_close(&code->package);
+    package_list_close(&code->files);
+    chunk_list_close(&code->chunks);
+    buffer_close(&code->inventory);
+}
+
+static struct status code_pack(struct deployment *d, bool whole, struct errmsg *msg)
+{
+    d->code = &d->codes[whole];
+    code_close(d->code);
+    const struct package_omissions without = {
+        .file = d->manifest_packed ? NULL : MANIFEST_FILE,
+        .rules = bytes_of(d->omitted.data, whole ? 0 : d->omitted.size)};
+    TRY(package_list_open(&d->code->files, d->folder, &without, msg));
     for (size_t i = 0; i < d->functions_count; i++) {
-        TRY(entry_is_packed(&d->functions[i].spec, &d->files, msg));
+        const struct function_spec *spec = &d->functions[i].spec;
+        TRY(needs_modules(d, spec) == whole ? entry_is_packed(spec, &d->code->files, msg)
+                                            : status_ok());
     }
     if (d->manifest_packed && d->manifest.specs[0].release_steps_count > 0) {
         struct buffer text = {0};
@@ -197,14 +213,30 @@ struct status deployment_pack(struct deployment *d, struct errmsg *msg)
         buffer_close(&text);
         TRY(cut);
     }
-    for (size_t i = 0; i < d->files.count && d->omitted.size > 0; i++) {
-        TRY(package_json_decode(d, &d->files.entries[i]));
+    for (size_t i = 0; i < d->code->files.count && d->omitted.size > 0; i++) {
+        TRY(package_json_decode(d, &d->code->files.entries[i]));
     }
-    TRY(package_pack(&d->package, &d->files, msg));
+    TRY(package_pack(&d->code->package, &d->code->files, msg));
     TRY(inventory_make(d));
-    TRY(chunk_list_of_package(&d->package, &d->chunks, msg));
-    d->spec.chunks = bytes_of(d->chunks.digests, d->chunks.count * DIGEST_BYTES);
-    d->spec.package_bytes = d->chunks.bytes;
+    return chunk_list_of_package(&d->code->package, &d->code->chunks, msg);
+}
+
+void deployment_code_choose(struct deployment *d)
+{
+    d->code = &d->codes[needs_modules(d, &d->spec)];
+    d->spec.chunks = bytes_of(d->code->chunks.digests, d->code->chunks.count * DIGEST_BYTES);
+    d->spec.package_bytes = d->code->chunks.bytes;
+}
+
+struct status deployment_pack(struct deployment *d, struct errmsg *msg)
+{
+    bool whole = false;
+    for (size_t i = 0; i < d->functions_count; i++) {
+        whole = whole || needs_modules(d, &d->functions[i].spec);
+    }
+    TRY(code_pack(d, false, msg));
+    TRY(whole ? code_pack(d, true, msg) : status_ok());
+    deployment_code_choose(d);
     return status_ok();
 }
 
@@ -220,7 +252,6 @@ struct status deployment_modules_omit(struct deployment *d, const char *folder, 
                                folder);
 }
 
-/* The functions of a manifest share their files. */
 static struct status modules_omit(struct deployment *d)
 {
     const struct function_spec *const end = d->manifest.specs + d->manifest.count;
@@ -229,18 +260,6 @@ static struct status modules_omit(struct deployment *d)
         const char *slash = file != NULL ? strrchr(file, '/') : NULL;
         TRY(file != NULL ? deployment_modules_omit(d, "", 0) : status_ok());
         TRY(slash != NULL ? deployment_modules_omit(d, file, (size_t)(slash - file)) : status_ok());
-    }
-    for (const struct function_spec *m = d->manifest.specs; m < end && d->omitted.size > 0; m++) {
-        char path[CONFIG_PATH_BYTES_MAX + 1];
-        (void)snprintf(path, sizeof path, "%s/node_modules", d->folder);
-        if (m->packages_npm_count == 0 && m->command_count + m->server_count > 0 &&
-            access(path, F_OK) == 0) {
-            (void)fprintf(stderr,
-                          "warning: node_modules is uploaded for %s, and hides the other "
-                          "functions' packages.npm; give %s that key too\n",
-                          m->name, m->name);
-            d->omitted.size = 0;
-        }
     }
     return status_ok();
 }
@@ -292,10 +311,8 @@ bool deployment_open(struct deployment *d, struct cli *cli, const char *folder,
 void deployment_close(struct deployment *d)
 {
     client_close(d->client);
-    package_close(&d->package);
-    package_list_close(&d->files);
-    chunk_list_close(&d->chunks);
-    buffer_close(&d->inventory);
+    code_close(&d->codes[0]);
+    code_close(&d->codes[1]);
     buffer_close(&d->omitted);
     arena_close(&d->arena);
     *d = (struct deployment){0};
@@ -485,9 +502,9 @@ static struct status chunk_read(void *data, const struct digest *digest, struct 
                                 struct errmsg *msg)
 {
     const struct deployment *d = data;
-    for (size_t i = 0; i < d->chunks.count; i++) {
-        if (digest_compare(&d->chunks.digests[i], digest) == 0) {
-            return chunk_of_package(&d->package, i, out, msg);
+    for (size_t i = 0; i < d->code->chunks.count; i++) {
+        if (digest_compare(&d->code->chunks.digests[i], digest) == 0) {
+            return chunk_of_package(&d->code->package, i, out, msg);
         }
     }
     return status_fail(msg, STATUS_INTERNAL,
@@ -609,7 +626,7 @@ static bool code_put(struct sending *sending, struct bytes digests, int *code)
                                         .read = chunk_read,
                                         .stored = progress};
     const bool ok =
-        reservation_set(&sending->reservation, missing_bytes(&d->chunks, &missing), code) &&
+        reservation_set(&sending->reservation, missing_bytes(&d->code->chunks, &missing), code) &&
         chunk_upload_run(d->client, &chunks, code);
     digests_close(&missing);
     return ok;
@@ -623,7 +640,7 @@ static bool upload(void *data, int *code)
     struct arena a = {0};
     struct bytes missing = bytes_of(NULL, 0);
     const struct chunk_query query = {
-        .digests = bytes_of(d->chunks.digests, d->chunks.count * DIGEST_BYTES),
+        .digests = bytes_of(d->code->chunks.digests, d->code->chunks.count * DIGEST_BYTES),
         .sensitive = spec_is_sensitive(&d->spec)};
     bool ok = reservation_query(&sending->reservation, query, &a, &missing, code);
     struct errmsg why;
@@ -663,7 +680,7 @@ static bool spec_send(struct deployment *d, uint64_t check_index, bool dry_run, 
                    .application = d->application,
                    .functions = d->at + 1 == d->functions_count ? (uint32_t)d->functions_count : 0,
                    .staged = d->staged,
-                   .inventory = bytes_of(d->inventory.data, d->inventory.size)}};
+                   .inventory = bytes_of(d->code->inventory.data, d->code->inventory.size)}};
     bool sent = cli_upload(d->client, upload, &sending, &m, CLIENT_REQUEST_MS, &a, &answer, code);
     if (sent && answer.type == MESSAGE_REPLY && answer.reply.detail.size == DIGEST_BYTES) {
         struct digest revision;

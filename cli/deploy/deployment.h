@@ -45,6 +45,14 @@ struct deployment_function {
     uint64_t index;
 };
 
+/* The directory, packed. */
+struct deployment_code {
+    struct package_list files;
+    struct package package;
+    struct chunk_list chunks;
+    struct buffer inventory; /* of the files */
+};
+
 struct deployment_choice {
     const char *function; /* NULL: all functions of the manifest */
     bool to_call;         /* exactly one function, and those that it calls */
@@ -66,10 +74,10 @@ struct deployment {
     bool staged;               /* as in the message deploy, like the next: application.h */
     uint64_t application;
     struct buffer omitted; /* rules as in .skepignore */
-    struct package_list files;
-    struct package package;
-    struct chunk_list chunks;
-    struct buffer inventory; /* of the files */
+    /* Without the omitted files, and with them. The second is packed only if a function has no
+     * packages.npm, and may need the directory's node_modules. */
+    struct deployment_code codes[2];
+    struct deployment_code *code; /* of the selected function */
     struct deployment_layer layers[DEPLOYMENT_LAYERS_MAX];
     size_t layers_count;
     struct arena arena;
@@ -82,6 +90,8 @@ bool deployment_open(struct deployment *d, struct cli *cli, const char *folder,
                      struct deployment_choice choice, int *code);
 /* Packs the directory again, after its files have changed. */
 NODISCARD struct status deployment_pack(struct deployment *d, struct errmsg *msg);
+/* Gives the selected function its code. */
+void deployment_code_choose(struct deployment *d);
 /* Leaves the node_modules of a directory, given by `size` bytes, out of the next deployment_pack.
  * Otherwise Node.js would prefer it to the layer. */
 NODISCARD struct status deployment_modules_omit(struct deployment *d, const char *folder,

@@ -14,8 +14,7 @@ static void selected_load(struct deployment *d, size_t at)
     const struct deployment_function *f = &d->functions[at];
     d->at = at;
     d->spec = f->spec;
-    d->spec.chunks = bytes_of(d->chunks.digests, d->chunks.count * DIGEST_BYTES);
-    d->spec.package_bytes = d->chunks.bytes;
+    deployment_code_choose(d);
     memcpy(d->layers, f->layers, sizeof d->layers);
     d->layers_count = f->layers_count;
     memcpy(d->revision, f->revision, sizeof d->revision);
@@ -143,7 +142,7 @@ static bool function_warn(struct deployment *d, int *code)
     char *text = NULL;
     size_t size = 0;
     FILE *lines = mem_must(open_memstream(&text, &size));
-    deploy_warnings_of_function(lines, &d->spec, &d->files);
+    deploy_warnings_of_function(lines, &d->spec, &d->code->files);
     (void)fclose(lines);
     for (char *rest = text, *line; (line = strsep(&rest, "\n")) != NULL && line[0] != '\0';) {
         (void)fprintf(stderr, "%s: %s\n", d->spec.name, line);
@@ -156,6 +155,6 @@ static bool function_warn(struct deployment *d, int *code)
 void deployment_warn(struct deployment *d)
 {
     int code;
-    deploy_warnings_print(stderr, d->manifest.several ? NULL : &d->spec, &d->files);
+    deploy_warnings_print(stderr, d->manifest.several ? NULL : &d->spec, &d->code->files);
     (void)(d->manifest.several && deployment_each(d, function_warn, &code));
 }

@@ -170,6 +170,17 @@ class Node(LockedCase):
         words = ", ".join(f'require("{name}")' for name in names)
         return json.loads(self.value(function, f"output('node', '-p', 'JSON.stringify([{words}])')"))
 
+    def test_only_functions_without_packages_get_node_modules(self):
+        self.publish("mixed", "1.0.0")
+        command = """command: [node, -p, 'require("mixed")']"""
+        folder = os.path.join(self.cluster.folder, "mixed")
+        write_files(folder, {"skep.yaml": f"functions:\n  locked: {{{command}, packages: {{npm: package.json}}}}\n  plain: {{{command}}}\n",
+                             "package.json": '{"dependencies": {"mixed": "*"}}'})
+        self.tool(folder, "npm", "install")
+        write_files(folder, {"node_modules/mixed/index.js": "module.exports = 'local'"})
+        self.cluster.skep("deploy", folder)
+        self.assertEqual([self.cluster.call(name, "").strip() for name in ("locked", "plain")], [b"1.0.0", b"local"])
+
     def locked_by(self, tool, lock_name):
         name = f"of{tool}"
         self.publish(name, "1.0.0")
