@@ -11,6 +11,7 @@
 #include "common/manifest/rules.h"
 #include "common/manifest/volumes.h"
 #include "common/manifest/web.h"
+#include "proto/holds.h"
 
 #include <string.h>
 #include <strings.h>
@@ -449,6 +450,9 @@ const struct manifest_key manifest_keys[] = {
     {SWITCH("resources.tmp_exec", tmp_exec),
      .default_help = "no; yes with a GPU",
      .help = "Lets the function run programs and load libraries from `/tmp`."},
+    {SWITCH("resources.terminal", terminal),
+     .help = "Lets the function open pseudo-terminals. [Shells](../guides/sandboxes.md) and "
+             "gVisor always can."},
     {NUMBER("resources.disk", disk_bytes, BYTES, VOLUME_BYTES_MIN, VOLUME_BYTES_MAX),
      .flags = KEY_ZERO_IS_UNSET | KEY_FIELD_OPTIONAL,
      .help = "Size of the instance's scratch disk at `/scratch`."},
@@ -547,6 +551,14 @@ const struct manifest_key manifest_keys[] = {
      .expected = "a list, such as [{name: nightly, cron: \"0 2 * * *\"}]",
      .number_field = "schedules", .text_field = "schedule_list", .show_text = schedules_show,
      .help = "Cron schedules that spawn durable invocations."},
+    {NUMBER("sandbox.max", sandbox_max, COUNT, 1, MANIFEST_SCALE_MAX_MAX),
+     .default_number = HOLD_MAX_DEFAULT,
+     .flags = KEY_WITH_SECTION | KEY_ZERO_IS_UNSET | KEY_FIELD_OPTIONAL,
+     .help = "Maximum number of [sandboxes](../guides/sandboxes.md) and shells. The section lets "
+             "invokers create them, and requires `isolation`."},
+    {NUMBER("sandbox.idle", sandbox_idle_ms, DURATION, 5 * SECOND, 24 * 3600 * SECOND),
+     .default_number = HOLD_IDLE_MS_DEFAULT, .flags = KEY_ZERO_IS_DEFAULT | KEY_FIELD_OPTIONAL,
+     .help = "A sandbox ends after this time without a call or a running command."},
     {TEXT("data_class", data_class), WORDS("public", "internal", "phi"), .default_text = "internal",
      .help = "Classification of payloads. `phi` is protected health information."},
     {TEXT("isolation", isolation), WORDS("cell", "gvisor"), .default_text = "cell",

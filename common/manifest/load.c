@@ -7,6 +7,7 @@
 #include "common/manifest/packages.h"
 #include "common/manifest/release.h"
 #include "common/manifest/web.h"
+#include "proto/holds.h"
 #include "proto/volumes.h"
 
 #include <stdio.h>
@@ -259,6 +260,8 @@ static void sections_resolve(const struct loader *l, struct function_spec *spec)
         spec->web = spec->web || strcmp(n->key, "web") == 0;
         if (strcmp(n->key, "release") == 0) {
             spec_release_default(spec);
+        } else if (strcmp(n->key, "sandbox") == 0 && spec->sandbox_max == 0) {
+            spec->sandbox_max = HOLD_MAX_DEFAULT;
         }
     }
 }
@@ -401,6 +404,19 @@ static struct status image_resolve(const struct loader *l, struct function_spec 
     return status_ok();
 }
 
+/* Invokers will run any code there, so the author must have thought about the sandbox type. */
+static struct status sandbox_resolve(const struct loader *l, const struct function_spec *spec)
+{
+    if (spec->sandbox_max == 0 || !is_omitted(l, "isolation")) {
+        return status_ok();
+    }
+    return yamldoc_blame(l->doc, "sandbox",
+                         status_fail(l->msg, STATUS_INVALID,
+                                     "invokers can run any command in a sandbox, so choose "
+                                     "isolation: gvisor or isolation: cell"),
+                         l->msg);
+}
+
 static struct status spec_load(const struct loader *l, struct manifest_functions *m, size_t place)
 {
     struct function_spec *spec = &m->specs[place];
@@ -415,6 +431,7 @@ static struct status spec_load(const struct loader *l, struct manifest_functions
     TRY(image_resolve(l, spec));
     TRY(runtime_resolve(l, spec));
     TRY(idle_resolve(l, spec));
+    TRY(sandbox_resolve(l, spec));
     volumes_resolve(l, spec);
     sections_resolve(l, spec);
     m->concurrency_implied[place] = server_resolve(l, spec);

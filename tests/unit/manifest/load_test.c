@@ -471,6 +471,19 @@ static void a_gpu_changes_the_defaults_but_no_explicit_value(void **state)
     arena_close(&arena);
 }
 
+static void only_a_sandbox_section_opens_a_function_to_invokers(void **state)
+{
+    (void)state;
+    assert_int_equal(parsed("name: f\ncommand: [f]\n").sandbox_max, 0);
+    assert_int_equal(parsed("name: f\ncommand: [f]\nisolation: cell\nsandbox: {}\n").sandbox_max,
+                     10);
+    const struct function_spec m =
+        parsed("name: f\ncommand: [f]\nisolation: cell\nsandbox: {idle: 9s}\n");
+    assert_int_equal(m.sandbox_max, 10);
+    assert_int_equal(m.sandbox_idle_ms, 9000);
+    arena_close(&arena);
+}
+
 static void gpus_are_asked_for_by_model_memory_and_count(void **state)
 {
     (void)state;
@@ -817,6 +830,7 @@ int main(void)
         cmocka_unit_test(wrong_secrets_are_named),
         cmocka_unit_test(some_variables_sound_like_secrets),
         cmocka_unit_test(a_gpu_changes_the_defaults_but_no_explicit_value),
+        cmocka_unit_test(only_a_sandbox_section_opens_a_function_to_invokers),
         cmocka_unit_test(gpus_are_asked_for_by_model_memory_and_count),
         cmocka_unit_test(a_share_is_written_like_a_cpu_share),
         cmocka_unit_test(placement_shows_in_the_encoding_where_it_asks_for_something),

@@ -59,6 +59,8 @@ static void message_is(enum message_type type, const char *hex)
             m.node_register.instances[i].fetched_bytes = 0;
             m.node_register.instances[i].turn = 0;
             m.node_register.instances[i].key = 0;
+            m.node_register.instances[i].hold = 0;
+            m.node_register.instances[i].holder = (struct id128){0};
         }
         for (size_t i = 0; i < m.node_register.gpu_count; i++) {
             gpus_as_released(&m.node_register.gpu[i]);
@@ -95,7 +97,7 @@ static void message_is(enum message_type type, const char *hex)
         m.call.release_tokens = (struct bytes){0};
         m.call.routing = 0;
         m.call.is_get = false;
-        m.call.claims = (struct id128){0};
+        m.call.claims = m.call.hold = (struct id128){0};
     }
     if (type == MESSAGE_CALL_REPLY) {
         m.call_reply.function = "";
@@ -115,6 +117,7 @@ static void message_is(enum message_type type, const char *hex)
         m.invoke.user = "";
         m.invoke.streamed_count = 0;
         m.invoke.lease_us = 0;
+        m.invoke.hold = (struct id128){0};
     }
     if (type == MESSAGE_RESULT) {
         m.result.kind = 0;

@@ -1,0 +1,31 @@
+/* Holds. A hold is a durable invocation that keeps a fresh instance for its owner. The instance
+ * takes only calls that name the hold and the instance, and it stops when the invocation ends.
+ * Shells and the clients' sandboxes are holds.
+ *
+ * Thread: any; constants only. */
+#ifndef PROTO_HOLDS_H
+#define PROTO_HOLDS_H
+
+/* What runs in the instance. The numbers are stored and sent. */
+enum hold_kind {
+    HOLD_NONE,
+    HOLD_HANDLER, /* the function's own runner */
+    HOLD_EXEC,    /* skep-exec-runner, which runs commands and transfers files */
+    HOLD_KINDS,
+};
+
+enum {
+    HOLD_VERSION = 18,     /* of the cluster, and of the agents; resources.terminal came with it */
+    HOLD_MAX_DEFAULT = 10, /* sandbox.max */
+    HOLD_EXEC_CALLS = 128, /* that an instance of HOLD_EXEC takes at once */
+    HOLD_EXEC_CALL_MS = 90000, /* the timeout of such a call */
+    HOLD_IDLE_MS_DEFAULT = 5 * 60 * 1000,
+    HOLD_TIMEOUT_MS_DEFAULT = 60 * 60 * 1000,
+};
+
+static inline const char *hold_kind_name(unsigned kind)
+{
+    return kind == HOLD_HANDLER ? "handler" : kind == HOLD_EXEC ? "exec" : "";
+}
+
+#endif
