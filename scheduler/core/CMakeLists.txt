@@ -66,6 +66,7 @@ skep_library(scheduler_core
     invocations/finishing.c
     invocations/former_calls.c
     invocations/function_sync.c
+    invocations/holds.c
     invocations/instance_deadlines.c
     invocations/instance_events.c
     invocations/limit_turns.c

@@ -351,7 +351,10 @@ void alert_check_function(struct core *c, struct core_time now, const struct fun
     check_timeouts(c, now, f);
     check_failures(c, now, f);
     release_run_alert(c, now, f);
-    if (allocation_is_short(f)) {
+    while (f != NULL && !allocation_is_short(f)) {
+        f = function_holds_next(f);
+    }
+    if (f != NULL) {
         const struct alert_found pending = {.kind = f->obstacles.never ? ALERT_NEVER_FITS
                                                                        : ALERT_NO_ROOM,
                                             .object = f->name,

@@ -501,6 +501,8 @@ void core_role(struct core *c, struct core_time now, bool leader, uint64_t term,
     c->upgrade.founding = c->upgrade.founding || c->catalog.index == 0;
     c->usages.now_ms = now.unix_ms;
     c->usage_since_us = now.mono_us;
+    c->inherited_index = c->catalog.index;
+    c->holds_checked = false;
     c->settle_until_us = now.mono_us + (uint64_t)c->config.settle_ms * 1000;
     c->settle_last_us = now.mono_us + (uint64_t)c->config.settle_ms * 1000 * SETTLE_TIMES_MAX;
     tenants_limits(c);
@@ -556,7 +558,7 @@ struct core_stats core_stats(const struct core *c)
     s.instances_ready = 0;
     s.nodes_ready = 0;
     s.isolation_nodes_breached = 0;
-    for (const struct function_state *f = c->functions; f != NULL; f = f->hh.next) {
+    for (const struct function_state *f = c->functions; f != NULL; f = function_state_next(f)) {
         s.queued += f->queued + f->pinned + f->named;
         s.releases_open += f->canary != NULL;
     }
@@ -567,7 +569,8 @@ struct core_stats core_stats(const struct core *c)
     s.work_held = durable_hold(c) != NULL;
     s.jobs_bytes = c->catalog.jobs.bytes;
     s.jobs_queued = 0;
-    for (const struct job_function *k = c->catalog.jobs.functions; k != NULL; k = k->hh.next) {
+    for (const struct job_function *k = c->catalog.jobs.functions; k != NULL;
+         k = jobs_function_next(k)) {
         s.jobs_queued += k->queued;
     }
     for (const struct instance *i = c->instances; i != NULL; i = i->hh.next) {
@@ -600,19 +603,14 @@ uint64_t core_instance_peer(const struct core *c, struct id128 instance, const c
 size_t core_function_instances(const struct core *c, const char *function, struct id128 *out,
                                size_t max)
 {
-    const struct function_state *f = function_state_find(c, function);
-    if (f == NULL || f->instances == NULL) {
-        return 0;
-    }
     size_t count = 0;
-    /* The list's head knows its tail: walk from the newest. */
-    const struct instance *i = f->instances->prev;
-    while (count < max) {
-        out[count++] = i->id;
-        if (i == f->instances) {
-            break;
+    for (const struct function_state *f = function_state_find(c, function); f != NULL;
+         f = function_holds_next(f)) {
+        /* The list's head knows its tail: walk from the newest. */
+        const struct instance *i = f->instances == NULL ? NULL : f->instances->prev;
+        for (; i != NULL && count < max; i = i == f->instances ? NULL : i->prev) {
+            out[count++] = i->id;
         }
-        i = i->prev;
     }
     return count;
 }

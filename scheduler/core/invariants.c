@@ -24,6 +24,7 @@ static void check_slots(const struct instance *i)
     for (const struct foreign *n = i->foreigners; n != NULL; n = n->next) {
         foreign++;
     }
+    CHECK_IMPLIES(i->function->hold != HOLD_NONE, running + foreign == 0 || i->spent);
     CHECK(running == i->inflight);
     CHECK(foreign == i->foreign);
     CHECK(i->connections <= i->connections_max && i->connections <= running + foreign);
@@ -229,7 +230,10 @@ static void check_namespaces(const struct core *c)
     CHECK(load_is_zero(&rest));
     CHECK(c->pending.queuing == c->tenants_queuing.count);
     CHECK_IMPLIES(c->proposals == NULL, c->work_pending.count == 0);
-    CHECK_IMPLIES(c->proposals == NULL, holders == HASH_COUNT(c->functions) + c->readings_count);
+    for (const struct function_state *f = c->functions; f != NULL; f = function_state_next(f)) {
+        holders--;
+    }
+    CHECK_IMPLIES(c->proposals == NULL, holders == c->readings_count);
     for (const struct job_namespace *n = c->catalog.jobs.namespaces; n != NULL; n = n->hh.next) {
         CHECK(n->waiters <= c->waiters_count);
         waiters += n->waiters;
@@ -239,7 +243,7 @@ static void check_namespaces(const struct core *c)
 
 void core_check(const struct core *c)
 {
-    for (const struct function_state *f = c->functions; f != NULL; f = f->hh.next) {
+    for (const struct function_state *f = c->functions; f != NULL; f = function_state_next(f)) {
         check_function(f);
     }
     check_nodes(c);

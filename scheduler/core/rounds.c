@@ -67,8 +67,10 @@ static void functions_serve(struct core *c, struct core_time now)
         scale_changes_trim(c, now, f);
         scale_buffer_round(c, now, f);
         keep_warm_round(c, now, f);
-        usage_look(c, now, f);
-        outages_look(now, f, f->jobs->waiting > 0 && durable_demand(c, f) > 0);
+        if (f->hold == HOLD_NONE) {
+            usage_look(c, now, f);
+            outages_look(now, f, f->jobs->waiting > 0 && durable_demand(c, f) > 0);
+        }
         work_bounds_round(c, f);
         gateway_routes_look(c, now, f);
         if (rounds_may_rest(f)) {

@@ -188,7 +188,7 @@ static struct status namespace_is_empty(const struct catalog *c, const struct ac
 static struct status invocations_gone(const struct catalog *c, const struct access_scope *space,
                                       enum status_code code, struct errmsg *msg)
 {
-    for (const struct job_function *f = c->jobs.functions; f != NULL; f = f->hh.next) {
+    for (const struct job_function *f = c->jobs.functions; f != NULL; f = jobs_function_next(f)) {
         const struct access_scope at = access_scope_of(f->name);
         /* An entry without jobs exists only for the leader's instances: replicas differ in that. */
         if (f->jobs > 0 && access_scope_holds(space, &at)) {

@@ -195,6 +195,16 @@ static void with_function(struct audit_record *t, const struct catalog *c, struc
     }
 }
 
+static void tell_hold(struct audit_record *t, const struct command_spawn *m)
+{
+    if (m->hold != HOLD_NONE) {
+        tell(t, "sandbox.create", id(t, m->invocation));
+        (void)snprintf(t->function.text, sizeof t->function.text, "%s", m->function);
+        with(t, "kind", hold_kind_name(m->hold));
+        with(t, "in", access_scope_of(t->function.text).text);
+    }
+}
+
 static void with_binding(struct audit_record *t, const struct catalog *c, uint64_t binding)
 {
     const struct access_binding *b = NULL;
@@ -412,7 +422,7 @@ ROW(command_setting, tell(t, m->value[0] == '\0' ? "setting.remove" : "setting.s
     t->redundant = c != NULL && strcmp(catalog_setting_find(c, m->key, ""), m->value) == 0)
 ROW(command_scheduler_put, tell(t, "scheduler.put", m->name), with(t, "address", m->address))
 ROW(command_scheduler_remove, tell(t, "scheduler.remove", m->name))
-ROW(command_spawn, NO_RECORD) /* counted by the leader */
+ROW(command_spawn, tell_hold(t, m)) /* The leader counts other spawns. */
 ROW(command_finish, NO_RECORD)
 ROW(command_part, NO_RECORD)
 ROW(command_expire, NO_RECORD)

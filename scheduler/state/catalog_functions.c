@@ -247,6 +247,12 @@ struct status catalog_apply_function_delete(struct catalog *c, const struct comm
                            "or cancel them: skep cancel --function %s",
                            jobs->queued, f->name, f->name);
     }
+    if (jobs_holds_queued(jobs) > 0) {
+        return status_fail(msg, STATUS_CONFLICT,
+                           "%" PRIu64 " sandboxes or shells of %s are open; wait for them or "
+                           "cancel them: skep cancel --function %s",
+                           jobs_holds_queued(jobs), f->name, f->name);
+    }
     releases_yield(c, f, cmd, NULL);
     jobs_schedules_keep(&c->jobs, f->name, NULL);
     jobs_uploads_forget_function(&c->jobs, f->name);

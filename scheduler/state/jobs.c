@@ -82,28 +82,72 @@ static void function_free(struct job_table *t, struct job_function *f)
         HASH_DEL(t->namespaces, f->space);
         mem_free(f->space);
     }
-    HASH_DEL(t->functions, f);
+    if (f->base != NULL) {
+        f->base->holds[f->hold] = NULL;
+    } else {
+        HASH_DEL(t->functions, f);
+    }
     mem_free(f);
 }
 
-struct job_function *jobs_function_get(struct job_table *t, const char *name)
+static struct job_function *function_new(struct job_table *t, const char *name)
+{
+    struct job_function *f = mem_must(mem_zalloc(1, sizeof *f));
+    (void)snprintf(f->name, sizeof f->name, "%s", name);
+    f->space = namespace_enter(t, name);
+    return f;
+}
+
+struct job_function *jobs_function_get(struct job_table *t, const char *name, enum hold_kind hold)
 {
     struct job_function *f = jobs_function_find(t, name);
     if (f == NULL) {
-        f = mem_must(mem_zalloc(1, sizeof *f));
-        (void)snprintf(f->name, sizeof f->name, "%s", name);
-        f->space = namespace_enter(t, name);
+        f = function_new(t, name);
         HASH_ADD_STR(t->functions, name, f);
     }
-    return f;
+    if (hold != HOLD_NONE && f->holds[hold] == NULL) {
+        f->holds[hold] = function_new(t, name);
+        f->holds[hold]->base = f;
+        f->holds[hold]->hold = hold;
+    }
+    return hold == HOLD_NONE ? f : f->holds[hold];
+}
+
+/* The function's first entry for holds of a later kind. */
+static struct job_function *holds_after(const struct job_function *base, enum hold_kind after)
+{
+    for (unsigned kind = after + 1; kind < HOLD_KINDS; kind++) {
+        if (base->holds[kind] != NULL) {
+            return base->holds[kind];
+        }
+    }
+    return NULL;
+}
+
+struct job_function *jobs_function_next(const struct job_function *f)
+{
+    const struct job_function *base = f->base != NULL ? f->base : f;
+    struct job_function *holds = holds_after(base, f->hold);
+    return holds != NULL ? holds : base->hh.next;
+}
+
+uint64_t jobs_holds_queued(const struct job_function *f)
+{
+    uint64_t count = 0;
+    for (unsigned kind = 0; f != NULL && kind < HOLD_KINDS; kind++) {
+        count += f->holds[kind] != NULL ? f->holds[kind]->queued : 0;
+    }
+    return count;
 }
 
 void jobs_function_release(struct job_table *t, struct job_function *f)
 {
-    if (f->jobs > 0 || f->uploads > 0 || f->state != NULL) {
-        return;
+    while (f != NULL && f->jobs == 0 && f->uploads == 0 && f->state == NULL &&
+           holds_after(f, HOLD_NONE) == NULL) {
+        struct job_function *base = f->base;
+        function_free(t, f);
+        f = base;
     }
-    function_free(t, f);
 }
 
 struct job_tenant *jobs_tenant_find(const struct job_table *t, const char *name)
@@ -434,7 +478,7 @@ static void table_order(struct job_table *t)
 void jobs_order(struct job_table *t)
 {
     table_order(t);
-    for (struct job_function *f = t->functions; f != NULL; f = f->hh.next) {
+    for (struct job_function *f = t->functions; f != NULL; f = jobs_function_next(f)) {
         for (int priority = 1; priority <= SPAWN_PRIORITY_MAX; priority++) {
             struct job_lane *l;
             DL_FOREACH(f->lanes[priority], l) {
@@ -489,7 +533,7 @@ struct job *job_new(struct job_table *t, const struct state_job *s, uint64_t now
     j->crashes = s->crashes;
     j->failures = s->failures;
     j->priority = (uint8_t)s->priority;
-    j->function = jobs_function_get(t, s->function);
+    j->function = jobs_function_get(t, s->function, (enum hold_kind)s->hold);
     j->tenant = tenant_get(t, s);
     j->function->jobs++;
     j->tenant->jobs++;
@@ -573,9 +617,9 @@ void jobs_clear(struct job_table *t)
 void jobs_close(struct job_table *t)
 {
     jobs_clear(t);
-    struct job_function *f, *next_function;
-    HASH_ITER(hh, t->functions, f, next_function) {
-        function_free(t, f);
+    while (t->functions != NULL) {
+        struct job_function *holds = holds_after(t->functions, HOLD_NONE);
+        function_free(t, holds != NULL ? holds : t->functions);
     }
     struct job_schedule *s, *next_schedule;
     HASH_ITER(hh, t->schedules, s, next_schedule) {
@@ -687,7 +731,7 @@ void jobs_check(const struct job_table *t)
         CHECK_IMPLIES(j->state == INVOCATION_QUEUED && !j->busy, j->delayed || j->lane != NULL);
         CHECK_IMPLIES(j->running != NULL, j->busy);
     }
-    for (const struct job_function *f = t->functions; f != NULL; f = f->hh.next) {
+    for (const struct job_function *f = t->functions; f != NULL; f = jobs_function_next(f)) {
         waiting += f->waiting;
         queued -= f->queued;
         for (int list = 0; list < JOB_LISTS; list++) {

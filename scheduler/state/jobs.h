@@ -23,6 +23,7 @@
 #include "common/parts.h"
 #include "common/retention.h"
 #include "common/status.h"
+#include "proto/holds.h"
 #include "proto/message.h"
 
 #include <bsd/sys/tree.h>
@@ -60,6 +61,7 @@ struct job_bucket {
 struct job_turn {
     uint64_t until_us;
     char function[NAME_BYTES_MAX + 1];
+    uint8_t hold; /* enum hold_kind */
 };
 
 struct job_tenant {
@@ -125,9 +127,14 @@ enum job_list {
     JOB_LISTS
 };
 
+/* The holds of a function are filed apart, in one further entry for each kind. Such an entry has
+ * the function's name, and is not in the table: see jobs_function_next. */
 struct job_function {
     char name[NAME_BYTES_MAX + 1];
-    uint64_t jobs, queued, waiting, dead; /* all; QUEUED; in lanes; DEAD */
+    enum hold_kind hold;
+    struct job_function *base;              /* of an entry for holds: the function's own */
+    struct job_function *holds[HOLD_KINDS]; /* NULL: there is no such entry */
+    uint64_t jobs, queued, waiting, dead;   /* all; QUEUED; in lanes; DEAD */
     uint64_t tagged[2]; /* QUEUED children on the old side of any release, and on the canary's */
     uint32_t uploads;
     struct job_namespace *space;
@@ -193,6 +200,7 @@ struct job {
     bool avoids_canary; /* an attempt has failed on one */
     bool parked;        /* it is busy only because an earlier attempt may still run */
     bool is_parent;     /* its attempt counts in job_namespace.parents */
+    bool has_held;      /* a hold whose owner may know its instance */
     struct attempt *running;
     struct waiter *waiters;
     UT_hash_handle hh;
@@ -292,6 +300,8 @@ struct status jobs_unknown(struct id128 id, struct errmsg *msg);
 NODISCARD struct status jobs_secret_take(struct job_table *t, struct bytes secret);
 /* Finds the job that was made with the same key; NULL when there is none, or no key. */
 struct job *jobs_spawned_before(const struct job_table *t, const struct command_spawn *s);
+/* Whether the turn is f's, or was. */
+bool jobs_turn_is_of(const struct job_turn *turn, const struct job_function *f);
 /* Decodes the job's content into the arena. */
 void jobs_content(const struct job_table *t, const struct job *j, struct arena *a,
                   struct state_job *out);
@@ -299,7 +309,11 @@ void jobs_content(const struct job_table *t, const struct job *j, struct arena *
 bool jobs_failure_may_end(const struct job_table *t, const struct job *j,
                           const struct function_spec *spec, uint64_t time_ms);
 struct job_function *jobs_function_find(const struct job_table *t, const char *name);
-struct job_function *jobs_function_get(struct job_table *t, const char *name);
+struct job_function *jobs_function_get(struct job_table *t, const char *name, enum hold_kind hold);
+/* Iterates over all entries from job_table.functions; those for holds follow their function's. */
+struct job_function *jobs_function_next(const struct job_function *f);
+/* The unfinished holds of the function, which may be NULL. */
+uint64_t jobs_holds_queued(const struct job_function *f);
 /* Frees the function's entry when nothing needs it any more. */
 void jobs_function_release(struct job_table *t, struct job_function *f);
 /* That of a function's name; NULL while the table has no function there. */
@@ -318,6 +332,9 @@ uint64_t jobs_file_bytes(uint64_t payload_bytes);
 uint64_t jobs_input_file_bytes(const struct job_table *t, const struct job *j);
 /* LIMIT when the function's limits.queue is reached. jobs_spawn checks it too. */
 NODISCARD struct status jobs_queue_check(const struct job_table *t, const char *function,
+                                         const struct function_spec *spec, struct errmsg *msg);
+/* The same for sandbox.max. */
+NODISCARD struct status jobs_holds_check(const struct job_table *t, const char *function,
                                          const struct function_spec *spec, struct errmsg *msg);
 
 /* ---- How long they stay ---- */

@@ -84,6 +84,19 @@ struct status jobs_queue_check(const struct job_table *t, const char *function,
     return status_ok();
 }
 
+struct status jobs_holds_check(const struct job_table *t, const char *function,
+                               const struct function_spec *spec, struct errmsg *msg)
+{
+    const uint64_t count = jobs_holds_queued(jobs_function_find(t, function));
+    if (count >= (spec->sandbox_max != 0 ? spec->sandbox_max : HOLD_MAX_DEFAULT)) {
+        return status_fail(msg, STATUS_LIMIT,
+                           "%s has %" PRIu64 " sandboxes and shells, as many as sandbox.max "
+                           "allows; see skep invocation list %s --state running",
+                           function, count, function);
+    }
+    return status_ok();
+}
+
 static struct status spawn_check(const struct job_table *t, const struct command_spawn *s,
                                  const struct function_spec *spec, struct errmsg *msg)
 {
@@ -98,10 +111,10 @@ static struct status spawn_check(const struct job_table *t, const struct command
     }
     if (strlen(s->key) > SPAWN_KEY_BYTES_MAX || s->payload.size > SPAWN_INLINE_BYTES_MAX ||
         s->priority < 1 || s->priority > SPAWN_PRIORITY_MAX ||
-        s->trace.size > TRACE_CONTEXT_BYTES_MAX) {
+        s->trace.size > TRACE_CONTEXT_BYTES_MAX || s->hold >= HOLD_KINDS) {
         return status_fail(msg, STATUS_INVALID, "a spawn command is out of range");
     }
-    TRY(jobs_queue_check(t, s->function, spec, msg));
+    TRY((s->hold != HOLD_NONE ? jobs_holds_check : jobs_queue_check)(t, s->function, spec, msg));
     if (HASH_COUNT(t->jobs) >= JOBS_MAX || t->bytes >= JOBS_BYTES_MAX) {
         return status_fail(msg, STATUS_LIMIT,
                            "the cluster has reached its limit of durable invocations (%u); results "
@@ -111,7 +124,7 @@ static struct status spawn_check(const struct job_table *t, const struct command
     return status_ok();
 }
 
-struct job *jobs_spawned_before(const struct job_table *t, const struct command_spawn *s)
+static struct job *job_of_key(const struct job_table *t, const struct command_spawn *s)
 {
     if (s->key[0] == '\0' || strlen(s->key) > SPAWN_KEY_BYTES_MAX ||
         strlen(s->function) > NAME_BYTES_MAX || strlen(s->tenant) > NAME_BYTES_MAX) {
@@ -119,6 +132,17 @@ struct job *jobs_spawned_before(const struct job_table *t, const struct command_
     }
     const struct job_key *k = job_key_find(t, s->function, s->tenant, s->key);
     return k == NULL ? NULL : k->job;
+}
+
+static bool is_ended_hold(const struct job *j)
+{
+    return j->function->hold != HOLD_NONE && j->state != INVOCATION_QUEUED;
+}
+
+struct job *jobs_spawned_before(const struct job_table *t, const struct command_spawn *s)
+{
+    struct job *j = job_of_key(t, s);
+    return j == NULL || is_ended_hold(j) ? NULL : j;
 }
 
 static struct status key_conflict(const struct command_spawn *s, struct errmsg *msg)
@@ -160,18 +184,33 @@ static bool revive(struct job_table *t, const struct spawning *w, const struct j
            status_is_ok(jobs_redrive(t, w->time_ms, &(struct command_redrive){j->id}, spec, NULL));
 }
 
+/* A key names a sandbox only while that lives. */
+static bool key_is_released(struct job_table *t, const struct spawning *w, const struct job *j,
+                            const struct function_spec *spec)
+{
+    if (j->function->hold != HOLD_NONE) {
+        return is_ended_hold(j);
+    }
+    return id_compare(j->id, w->command->renews) == 0 &&
+           (j->state == INVOCATION_DEAD || j->state == INVOCATION_CANCELED) &&
+           !revive(t, w, j, spec);
+}
+
 static struct status spawn(struct job_table *t, const struct spawning *w,
                            const struct function_spec *spec, struct errmsg *msg)
 {
     const struct command_spawn *s = w->command, input = compared(w);
     const uint64_t time_ms = w->time_ms;
-    struct job *before = jobs_spawned_before(t, s);
-    if (before != NULL && id_compare(before->id, s->renews) == 0 &&
-        (before->state == INVOCATION_DEAD || before->state == INVOCATION_CANCELED) &&
-        !revive(t, w, before, spec)) {
+    struct job *before = job_of_key(t, s);
+    if (before != NULL && key_is_released(t, w, before, spec)) {
         TRY(spawn_check(t, s, spec, msg));
         job_free(t, before);
         before = NULL;
+    }
+    if (before != NULL && before->function->hold != s->hold) {
+        return status_fail(msg, STATUS_CONFLICT,
+                           "key %.80s was used for another kind of invocation of %s", s->key,
+                           s->function);
     }
     if (before != NULL) {
         return job_tag_fits(t, &before->key->tag, &input) ? status_of(STATUS_EXISTS)
@@ -200,6 +239,7 @@ static struct status spawn(struct job_table *t, const struct spawning *w,
         .lineage_count = s->lineage_count,
         .payload_parts = w->parts,
         .trace = s->trace,
+        .hold = s->hold,
         .index = w->index,
         .created_ms = time_ms,
         .patience_ms = s->deadline_at_ms > from_ms ? s->deadline_at_ms - from_ms : 1,
@@ -322,11 +362,13 @@ static uint64_t expires_ms(const struct job_table *t, const struct state_job *s,
     return gone == 0 || wanted < gone ? wanted : gone > least ? gone : least;
 }
 
-/* Its end. Dead letters keep their input, so that they can be tried again. */
+/* Its end. Dead letters keep their input, so that they can be tried again. A hold has no result,
+ * and cannot be repeated, so each of its ends counts as a cancellation. */
 static void end(struct change *c, uint64_t time_ms, enum invocation_state state, uint32_t code,
                 const char *message)
 {
     struct state_job *s = &c->content;
+    state = s->hold != HOLD_NONE ? INVOCATION_CANCELED : state;
     if (state != INVOCATION_DEAD) {
         drop_input(c);
     }
@@ -491,6 +533,11 @@ struct status jobs_finish(struct job_table *t, uint64_t time_ms, const struct co
     struct job_namespace *space = j->function->space;
     const struct share_use bytes = {space->bytes, t->bytes};
     attempt_records_add(s, &c.arena, f, time_ms, spec, bytes);
+    if (s->hold != HOLD_NONE) {
+        end(&c, time_ms, INVOCATION_CANCELED, f->code != STATUS_OK ? f->code : STATUS_CANCELED,
+            f->message);
+        return status_ok();
+    }
     if (f->code != STATUS_OK) {
         s->log = attempt_records_log(f, spec, bytes);
         failed(&c, time_ms, f, spec);
@@ -609,7 +656,7 @@ struct bytes jobs_finished_list(const struct job_table *t, const char *space,
                                 uint64_t words[2 * JOB_EXPIRE_MAX])
 {
     size_t count = 0;
-    for (const struct job_function *f = t->functions; f != NULL; f = f->hh.next) {
+    for (const struct job_function *f = t->functions; f != NULL; f = jobs_function_next(f)) {
         if (strcmp(f->space->name.text, space) != 0) {
             continue;
         }

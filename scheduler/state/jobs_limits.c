@@ -62,10 +62,15 @@ uint64_t jobs_running_allowance(uint32_t running, uint32_t max)
     return max == 0 ? UINT64_MAX : running < max ? max - running : 0;
 }
 
+bool jobs_turn_is_of(const struct job_turn *turn, const struct job_function *f)
+{
+    return turn->hold == f->hold && strcmp(turn->function, f->name) == 0;
+}
+
 static uint64_t less_turn(uint64_t allowance, const struct job_turn *turn,
                           const struct job_function *f, uint64_t now_us)
 {
-    const bool anothers = now_us < turn->until_us && strcmp(turn->function, f->name) != 0;
+    const bool anothers = now_us < turn->until_us && !jobs_turn_is_of(turn, f);
     return allowance - (anothers && allowance > 0);
 }
 

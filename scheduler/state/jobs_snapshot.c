@@ -234,7 +234,8 @@ static struct status content_check(const struct job_table *t, const struct state
     }
     bool fits = s->state >= INVOCATION_QUEUED && s->state <= INVOCATION_CANCELED &&
                 s->priority >= 1 && s->priority <= SPAWN_PRIORITY_MAX &&
-                !id_is_zero(s->invocation) && s->trace.size <= TRACE_CONTEXT_BYTES_MAX;
+                !id_is_zero(s->invocation) && s->trace.size <= TRACE_CONTEXT_BYTES_MAX &&
+                s->hold < HOLD_KINDS;
     if (!fits || s->release > (s->state == INVOCATION_DONE ? OUTPUT_DELETED : OUTPUT_KEPT)) {
         return status_fail(msg, STATUS_CORRUPT, "an invocation in the snapshot is out of range");
     }

@@ -124,7 +124,7 @@ static struct job_upload *upload_new(struct job_table *t, const struct upload_ke
     }
     struct job_upload *u = mem_must(mem_zalloc(1, sizeof *u));
     id_fill(key, &u->id);
-    u->function = jobs_function_get(t, key->function);
+    u->function = jobs_function_get(t, key->function, HOLD_NONE);
     u->function->uploads++;
     u->function->space->uploads++;
     HASH_ADD(hh, t->uploads->by_id, id, sizeof u->id, u);

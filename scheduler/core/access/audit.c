@@ -124,7 +124,7 @@ void audit_applied(struct core *c, const struct command *cmd, const struct audit
     if (refusal_counted(c, cmd, outcome)) {
         return;
     }
-    if (cmd->type != COMMAND_SPAWN) {
+    if (cmd->type != COMMAND_SPAWN || spawn->hold != HOLD_NONE) {
         if (record->action != NULL) {
             command_record(c, record, outcome);
         }

@@ -5,6 +5,8 @@
 #include "scheduler/core/access/gateways.h"
 #include "scheduler/core/access/revision_rights.h"
 #include "scheduler/core/actions/bulk.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/log_owners.h"
 #include "scheduler/state/access_callers.h"
 #include "scheduler/state/access_holders.h"
@@ -157,6 +159,40 @@ static void demand_revision(const struct asker *k, struct request *r,
         demand(r, MAY(FUNCTION_DEPLOY), &space);
     }
     demand_callees(k, to, r);
+}
+
+/* A command in a held instance can do whatever a deployed program could. So a hold, and each call
+ * to it, needs what deploying the instance's revision needs, unless that revision and the current
+ * one both have a `sandbox` section. */
+static void demand_hold(const struct core *c, const struct asker *k, const struct message *m,
+                        struct request *r)
+{
+    const struct catalog_function *f = catalog_function_find(&c->catalog, name_in(m));
+    const struct instance *i = m->type == MESSAGE_CALL ? instance_find(c, m->call.instance) : NULL;
+    if (f == NULL) {
+        return;
+    }
+    const struct catalog_revision *current = catalog_current(f);
+    const struct catalog_revision *runs = i == NULL || strcmp(i->function->name, f->name) != 0
+                                              ? current
+                                              : catalog_revision_find(f, &i->side->id);
+    if (runs != NULL && runs->spec.sandbox_max != 0 && current->spec.sandbox_max != 0) {
+        return;
+    }
+    const struct access_scope space = access_scope_namespace(&r->demands[0].scope);
+    if (runs == NULL) { /* The history has dropped the revision, which may use anything. */
+        demand(r, MAY(FUNCTION_DEPLOY), &space);
+        demand(r, MAY(SECRET_WRITE), &space);
+        return;
+    }
+    demand(r, MAY(FUNCTION_DEPLOY), &r->demands[0].scope);
+    demand_revision(k, r, &runs->spec, NULL);
+}
+
+static bool names_hold(const struct message *m)
+{
+    return m->type == MESSAGE_CALL ? !id_is_zero(m->call.hold)
+                                   : m->type == MESSAGE_SPAWN && m->spawn.hold != HOLD_NONE;
 }
 
 /* The handler answers for a function or a revision that does not exist. */
@@ -395,6 +431,9 @@ void demands_fill(const struct core *c, const struct peer *p, const struct asker
             demand(r, rights, NULL);
         } else {
             demand_named(r, rights, name_in(m));
+        }
+        if (names_hold(m)) {
+            demand_hold(c, k, m, r);
         }
         break;
     case OBJECT_SCOPE:

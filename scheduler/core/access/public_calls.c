@@ -42,7 +42,7 @@ bool public_calls_admit(struct core *c, const struct peer *p, const struct messa
         return false;
     }
     const bool http = m->type == MESSAGE_CALL && m->call.kind == ITEM_KIND_HTTP &&
-                      m->call.caller_count == 0 &&
+                      m->call.caller_count == 0 && id_is_zero(m->call.hold) &&
                       (m->call.revision == NULL || m->call.revision[0] == '\0');
     const struct catalog_function *f =
         http ? catalog_function_find(&c->catalog, m->call.function) : NULL;

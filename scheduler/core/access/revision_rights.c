@@ -92,11 +92,15 @@ const char *revision_gain(const struct function_spec *to, const struct function_
     if (spec_is_public(to) && !spec_is_public(current)) {
         return "public access";
     }
+    if (to->sandbox_max != 0 && current->sandbox_max == 0) {
+        return "sandboxes for invokers";
+    }
     if (gains_route(to, current)) {
         return "another host or path";
     }
     const bool weaker = (isolation_is_gvisor(current) && !isolation_is_gvisor(to)) ||
                         (to->tmp_exec && !current->tmp_exec) ||
+                        (to->terminal && !current->terminal) ||
                         (to->interfaces && !current->interfaces);
     return weaker ? "weaker isolation" : NULL;
 }

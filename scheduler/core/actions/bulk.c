@@ -33,15 +33,29 @@ static struct id128 *invocation_of(struct command *cmd)
     }
 }
 
+/* The first unfinished invocation of f, or of the function's later entries for holds. */
+static const struct job *queued_first(const struct job_function *f)
+{
+    while (f != NULL && f->lists[JOB_LIST_QUEUED] == NULL) {
+        f = jobs_function_next(f);
+        f = f != NULL && f->base != NULL ? f : NULL;
+    }
+    return f == NULL ? NULL : f->lists[JOB_LIST_QUEUED];
+}
+
 /* The invocation after j that the command applies to; j NULL: the first. */
 static const struct job *job_next(const struct job_function *f, const struct command *cmd,
                                   const struct job *j)
 {
+    if (cmd->type == COMMAND_INVOCATION_CANCEL && (j == NULL || j->list_next == NULL)) {
+        const struct job_function *next = j == NULL ? f : jobs_function_next(j->function);
+        return next == f || (next != NULL && next->base == f) ? queued_first(next) : NULL;
+    }
     if (j != NULL && (j->list_next != NULL || j->release != OUTPUT_EVICTABLE)) {
         return j->list_next;
     }
     if (cmd->type != COMMAND_RELEASE) {
-        return f->lists[cmd->type == COMMAND_INVOCATION_CANCEL ? JOB_LIST_QUEUED : JOB_LIST_DEAD];
+        return f->lists[JOB_LIST_DEAD];
     }
     const struct job *evictable =
         j == NULL && !cmd->command_release.lazy ? f->lists[JOB_LIST_EVICTABLE] : NULL;
@@ -110,7 +124,7 @@ static void batch_start(struct bulk *b, struct core_time now)
 /* Redriven invocations may die again, and new ones may be spawned: neither prolongs the request. */
 static uint64_t count_now(const struct job_function *f, enum command_type type)
 {
-    return type == COMMAND_INVOCATION_CANCEL ? f->queued
+    return type == COMMAND_INVOCATION_CANCEL ? f->queued + jobs_holds_queued(f)
            : type == COMMAND_RELEASE         ? f->jobs
                                              : f->dead;
 }

@@ -92,6 +92,8 @@ struct core {
     uint64_t term;
     uint64_t confirmed_us; /* when it made its last proposal that was committed; 0: never */
     struct attempt_leases attempt_leases;
+    uint64_t inherited_index;                 /* of the last command of earlier leaders */
+    bool holds_checked;                       /* no hold of theirs waits any more */
     uint64_t settle_until_us, settle_last_us; /* the second bounds the first */
     char leader_name[NAME_BYTES_MAX + 1];
     char leader_address[CATALOG_TEXT_BYTES_MAX];

@@ -44,7 +44,7 @@ static struct status instance_lives(const struct name *space, const char *functi
 static struct status instances_ended(const struct core *c, const struct name *space,
                                      struct errmsg *msg)
 {
-    for (const struct function_state *f = c->functions; f != NULL; f = f->hh.next) {
+    for (const struct function_state *f = c->functions; f != NULL; f = function_state_next(f)) {
         if (f->instances != NULL && is_in(f->name, space)) {
             return instance_lives(space, f->name, f->instances->node, msg);
         }

@@ -51,8 +51,10 @@ void quotes_tick(struct core *c, struct core_time now)
     struct function_state *f = function_state_find(c, w->quotes_next);
     f = f != NULL ? f : c->functions;
     for (size_t seen = 0; f != NULL && seen < SLICE_OBJECTS; f = f->hh.next) {
-        function_expire(c, now, f);
-        seen += 1 + f->instances_count / 4;
+        for (struct function_state *g = f; g != NULL; g = function_holds_next(g)) {
+            function_expire(c, now, g);
+        }
+        seen += 1 + function_instances_all(f) / 4;
     }
     (void)snprintf(w->quotes_next, sizeof w->quotes_next, "%s", f != NULL ? f->name : "");
 }
@@ -70,7 +72,7 @@ void core_quotes(const struct core *c,
             }
         }
     }
-    for (const struct function_state *f = c->functions; f != NULL; f = f->hh.next) {
+    for (const struct function_state *f = c->functions; f != NULL; f = function_state_next(f)) {
         if (has_quote(f->trial.words)) {
             fn(data, f->name, f->trial.words_ms);
         }

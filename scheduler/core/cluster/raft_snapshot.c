@@ -121,8 +121,7 @@ static struct status restore_state(struct core *c, struct bytes frame, uint64_t 
 struct status core_restore(struct core *c, struct core_time now, struct bytes snapshot,
                            struct errmsg *msg)
 {
-    struct function_state *f, *next;
-    HASH_ITER(hh, c->functions, f, next) {
+    for (struct function_state *f = c->functions; f != NULL; f = function_state_next(f)) {
         f->current = NULL;
         f->jobs = NULL; /* The table goes away; function_states_sync finds its successor. */
     }

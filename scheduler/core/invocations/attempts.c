@@ -98,7 +98,8 @@ struct instance *attempt_place(const struct core *c, const struct function_state
 void attempt_enter(struct core_time now, struct attempt *a, struct instance *i)
 {
     CHECK(a->instance == NULL);
-    CHECK(instance_slots_used(i) < i->concurrency || a->routed == ROUTED_BEGUN);
+    const bool is_held_call = !id_is_zero(a->hold);
+    CHECK(instance_slots_used(i) < i->concurrency || a->routed == ROUTED_BEGUN || is_held_call);
     a->state = ATTEMPT_RUNNING;
     a->instance = i;
     a->ran_on = i->id;
@@ -107,6 +108,8 @@ void attempt_enter(struct core_time now, struct attempt *a, struct instance *i)
     i->inflight++;
     i->function->slots++;
     i->side->slots++;
+    i->spent = i->function->hold != HOLD_NONE;
+    a->connection = is_held_call ? instance_connection_add(i) : a->connection;
     rollout_slots(now, i->function);
     keep_warm_entered(now, i, a->job);
 }
@@ -164,7 +167,8 @@ void attempt_send(struct core *c, struct core_time now, struct attempt *a,
                    .stream = a->stream.mode,
                    .body_follows = a->stream.body_follows,
                    .depth = a->depth,
-                   .slots = i->node->routed_us != 0 ? i->concurrency : 0,
+                   .slots = i->node->routed_us != 0 && !i->spent ? i->concurrency : 0,
+                   .hold = i->spent && a->job != NULL ? a->id : a->hold,
                    .payload_ref = input->ref,
                    .payload_bytes = input->ref_bytes}};
     if (a->leased) {

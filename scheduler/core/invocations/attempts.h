@@ -43,6 +43,7 @@ struct attempt {
     struct instance *named;     /* while it waits for that instance: affinity.h */
     struct id128 wanted;        /* the instance that its caller has named, and its session */
     uint64_t session;
+    struct id128 hold;            /* that the call names: holds.h */
     uint64_t peer, request;       /* 0 for an attempt of a durable invocation */
     struct job *job;              /* whose attempt this is; NULL for a call */
     struct nested_wait *wait;     /* of the parent that has made this call; NULL: a user has */

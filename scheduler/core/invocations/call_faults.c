@@ -121,7 +121,7 @@ static uint64_t timeout_us(const struct attempt *a)
 bool call_faults_hold(struct core *c, struct core_time now, struct attempt *a)
 {
     struct call_fault *f = find(c, a->function->name);
-    if (!call_fault_is_active(c, now, f)) {
+    if (a->function->hold != HOLD_NONE || !call_fault_is_active(c, now, f)) {
         return false;
     }
     f->attempts++;

@@ -15,6 +15,7 @@
 #include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/invocations/dispatch.h"
 #include "scheduler/core/invocations/former_calls.h"
+#include "scheduler/core/invocations/holds.h"
 #include "scheduler/core/invocations/pinned_calls.h"
 #include "scheduler/core/invocations/work_bounds.h"
 #include "scheduler/core/model/functions.h"
@@ -271,13 +272,17 @@ static void unpin(struct attempt *a)
     a->release = (struct attempt_release){0};
 }
 
-void calls_unname(struct core *c, struct instance *i)
+void calls_unname(struct core *c, struct core_time now, struct instance *i)
 {
     while (i->named != NULL) {
         struct attempt *a = i->named->prev;
         leave_queue(a);
         a->named = NULL;
-        enter_queue(c, a, true);
+        if (i->spent) { /* The next try learns the reason, once the hold's end is committed. */
+            calls_fail(c, now, a, STATUS_UNAVAILABLE, "the sandbox is ending; try again");
+        } else {
+            enter_queue(c, a, true);
+        }
     }
 }
 
@@ -294,14 +299,20 @@ void calls_unpin(struct core *c, const struct revision_state *s)
     }
 }
 
+static bool takes_named_call(const struct instance *i)
+{
+    return i->spent ? i->connections < i->connections_max
+                    : instance_has_slot(i) && !attempts_are_at_max(i->function);
+}
+
 void calls_run_named(struct core *c, struct core_time now, struct instance *i)
 {
     const struct function_state *f = i->function;
-    if (!affinity_serves(now, i)) {
-        calls_unname(c, i);
+    if (i->spent ? !instance_takes_held_calls(i) : !affinity_serves(now, i)) {
+        calls_unname(c, now, i);
     }
-    for (struct attempt *a = i->named; a != NULL && instance_has_slot(i); a = i->named) {
-        if (!node_ready(i->node) || attempts_are_at_max(f) || is_congested(c, a->peer, f) ||
+    for (struct attempt *a = i->named; a != NULL && takes_named_call(i); a = i->named) {
+        if (!node_ready(i->node) || is_congested(c, a->peer, f) ||
             (c->env.room != NULL &&
              !c->env.room(c->env.data, i->node->peer, a->payload_size, false))) {
             return;
@@ -376,6 +387,13 @@ bool calls_run(struct core *c, struct core_time now, struct function_state *f)
     return true;
 }
 
+static void deadline_extend(struct core *c, struct attempt *a, uint64_t by_us)
+{
+    a->due_us += by_us;
+    wheel_remove(&a->deadline);
+    wheel_add(&c->wheel, &a->deadline, a->due_us);
+}
+
 /* The deadline of a call that has none is set before its side is chosen, so it suits both. */
 static uint64_t default_timeout_ms(const struct function_state *f)
 {
@@ -390,6 +408,7 @@ static uint64_t default_timeout_ms(const struct function_state *f)
 
 /* What is decided about a call before it is made. */
 struct admission {
+    struct instance *held; /* that the call names; NULL: it names no hold */
     enum stream_mode mode;
     struct attempt_release release;
     struct revision_state *pin;
@@ -419,6 +438,7 @@ static struct attempt *call_new(struct core *c, struct core_time now, uint64_t p
         a->wanted = m->call.instance;
         a->session = m->call.session;
     }
+    a->hold = m->call.hold;
     a->stream.body_follows = m->call.body_follows;
     a->release = how->release;
     a->arrived_us = now.mono_us;
@@ -506,6 +526,59 @@ void calls_receive(struct core *c, struct core_time now, uint64_t peer, const st
     calls_receive_child(c, now, peer, m, (struct release_tag){0});
 }
 
+/* Runs or queues the call. */
+static void receive_admitted(struct core *c, struct core_time now, uint64_t peer,
+                             const struct message *m, struct function_state *f,
+                             const struct admission *how)
+{
+    struct instance *own = how->held; /* the only instance that may get the call */
+    struct instance *at_once = f->queue == NULL && !is_congested(c, peer, f)
+                                   ? attempt_place(c, f, m->call.payload.size, false)
+                                   : NULL;
+    if (f->current->spec.web_affinity) {
+        own = affinity_find(c, now, f, m->call.instance, m->call.session);
+        at_once = core_settled(c, now) ? at_once : NULL;
+    }
+    /* Each instance has a queue of its own, so that its sessions cannot fill the function's. */
+    const uint32_t queued = own != NULL ? own->named_count : f->queued;
+    if ((own != NULL || at_once == NULL) && queued >= f->current->spec.queue_max) {
+        char text[REASON_BYTES_MAX];
+        (void)snprintf(text, sizeof text,
+                       "%u calls of %s are queued, as many as scaling.queue allows; try again",
+                       queued, f->name);
+        refuse_for_limit(c, now, peer, m, f, text);
+        return;
+    }
+    struct attempt *a = call_new(c, now, peer, m, f, how);
+    if (a == NULL) {
+        refuse_for_limit(c, now, peer, m, f, "the scheduler is out of memory; try again");
+        return;
+    }
+    if (f->hold == HOLD_HANDLER) { /* The instance keeps its revision. */
+        a->attempt_ms = own->timeout_us / 1000;
+    }
+    if (f->hold == HOLD_HANDLER && m->call.timeout_ms == 0) {
+        deadline_extend(c, a, own->timeout_us);
+    }
+    if (own != NULL) {
+        enter_named(c, a, own);
+        calls_run_named(c, now, own);
+        return;
+    }
+    if (at_once != NULL) {
+        run(c, now, a, a->session != 0 ? affinity_place(c, a, at_once) : at_once);
+        return;
+    }
+    a->cold = f->side->ready == 0 && !f->handover.old_serves;
+    enter_queue(c, a, m->call.routing == ROUTING_ASK_AGAIN);
+    keep_warm_queued(now, f);
+    allocation_request(c, now, f);
+    if (m->call.timeout_ms == 0 && f->pending_us != 0 && f->obstacles.boot_ms != 0) {
+        /* The function's timeouts allow for the start of an instance, not of a machine. */
+        deadline_extend(c, a, f->obstacles.boot_ms * 1000);
+    }
+}
+
 void calls_receive_child(struct core *c, struct core_time now, uint64_t peer,
                          const struct message *m, struct release_tag tag)
 {
@@ -529,6 +602,17 @@ void calls_receive_child(struct core *c, struct core_time now, uint64_t peer,
         refuse(c, peer, m, STATUS_INVALID, "only skep-web may ask for a slot");
         return;
     }
+    struct admission how = {.mode = STREAM_OFF, .release.tag = tag};
+    struct errmsg full;
+    if (!id_is_zero(m->call.hold)) {
+        const struct status found =
+            holds_call_find(c, peer_find(c, peer), &m->call, &how.held, &full);
+        if (!status_is_ok(found)) {
+            refuse(c, peer, m, found.code, full.text);
+            return;
+        }
+        f = how.held->function;
+    }
     if (m->call.payload.size > PAYLOAD_BYTES_MAX) {
         refuse_for_limit(c, now, peer, m, f, "the payload is larger than 4 MiB");
         return;
@@ -537,7 +621,6 @@ void calls_receive_child(struct core *c, struct core_time now, uint64_t peer,
         refuse(c, peer, m, STATUS_INVALID, "body_follows needs an HTTP request that streams");
         return;
     }
-    struct errmsg full;
     if (spec_is_sensitive(&f->current->spec) && !status_is_ok(encryption_admit_input(c, &full))) {
         refuse(c, peer, m, STATUS_DENIED, full.text);
         return;
@@ -547,7 +630,6 @@ void calls_receive_child(struct core *c, struct core_time now, uint64_t peer,
         refuse_for_limit(c, now, peer, m, f, full.text);
         return;
     }
-    struct admission how = {.mode = STREAM_OFF, .release.tag = tag};
     if (m->call.stream != STREAM_OFF &&
         !status_is_ok(work_bounds_stream(c, now, f, m->call.stream, &how.mode, &full))) {
         refuse_for_limit(c, now, peer, m, f, full.text);
@@ -562,48 +644,7 @@ void calls_receive_child(struct core *c, struct core_time now, uint64_t peer,
         receive_pinned(c, now, peer, m, f, &how);
         return;
     }
-    struct instance *at_once = f->queue == NULL && !is_congested(c, peer, f)
-                                   ? attempt_place(c, f, m->call.payload.size, false)
-                                   : NULL;
-    struct instance *own = NULL;
-    if (f->current->spec.web_affinity) {
-        own = affinity_find(c, now, f, m->call.instance, m->call.session);
-        at_once = core_settled(c, now) ? at_once : NULL;
-    }
-    /* Each instance has a queue of its own, so that its sessions cannot fill the function's. */
-    const uint32_t queued = own != NULL ? own->named_count : f->queued;
-    if ((own != NULL || at_once == NULL) && queued >= f->current->spec.queue_max) {
-        char text[REASON_BYTES_MAX];
-        (void)snprintf(text, sizeof text,
-                       "%u calls of %s are queued, as many as scaling.queue allows; try again",
-                       queued, f->name);
-        refuse_for_limit(c, now, peer, m, f, text);
-        return;
-    }
-    struct attempt *a = call_new(c, now, peer, m, f, &how);
-    if (a == NULL) {
-        refuse_for_limit(c, now, peer, m, f, "the scheduler is out of memory; try again");
-        return;
-    }
-    if (own != NULL) {
-        enter_named(c, a, own);
-        calls_run_named(c, now, own);
-        return;
-    }
-    if (at_once != NULL) {
-        run(c, now, a, a->session != 0 ? affinity_place(c, a, at_once) : at_once);
-        return;
-    }
-    a->cold = f->side->ready == 0 && !f->handover.old_serves;
-    enter_queue(c, a, m->call.routing == ROUTING_ASK_AGAIN);
-    keep_warm_queued(now, f);
-    allocation_request(c, now, f);
-    if (m->call.timeout_ms == 0 && f->pending_us != 0 && f->obstacles.boot_ms != 0) {
-        /* The function's timeouts allow for the start of an instance, not of a machine. */
-        a->due_us += f->obstacles.boot_ms * 1000;
-        wheel_remove(&a->deadline);
-        wheel_add(&c->wheel, &a->deadline, a->due_us);
-    }
+    receive_admitted(c, now, peer, m, f, &how);
 }
 
 /* ---- Ends ---- */
@@ -633,6 +674,10 @@ void calls_refused(struct core *c, struct core_time now, struct attempt *a, cons
     }
     if (stream_is_committed(&a->stream)) {
         calls_fail(c, now, a, STATUS_UNKNOWN, r->message);
+        return;
+    }
+    if (!id_is_zero(a->hold)) {
+        calls_fail(c, now, a, STATUS_UNAVAILABLE, r->message);
         return;
     }
     a->refused += r->code != STATUS_LIMIT;
@@ -704,7 +749,9 @@ static void timeout_record(struct core *c, struct core_time now, const struct at
         return;
     }
     char cause[HOLDERS_TEXT_BYTES] = "";
-    if (a->named != NULL) {
+    if (f->hold != HOLD_NONE) {
+        (void)snprintf(cause, sizeof cause, "its sandbox was busy with other calls");
+    } else if (a->named != NULL) {
         (void)snprintf(cause, sizeof cause,
                        "it waited for its session's instance on %s (web.affinity)",
                        a->named->node->name);
@@ -735,8 +782,8 @@ void calls_expire(struct core *c, struct core_time now, struct attempt *a)
                    f->name, obstacle[0] == '\0' ? "" : " (", obstacle,
                    obstacle[0] == '\0' ? "" : ")");
     if (a->named != NULL) {
-        (void)snprintf(text, sizeof text,
-                       "the deadline passed while the call waited for its session's instance");
+        (void)snprintf(text, sizeof text, "the deadline passed while the call waited for its %s",
+                       f->hold != HOLD_NONE ? "sandbox" : "session's instance");
     }
     leave_queue(a);
     calls_fail(c, now, a, STATUS_TIMEOUT,

@@ -13,8 +13,8 @@ bool calls_run(struct core *c, struct core_time now, struct function_state *f);
 /* Runs the calls that wait for this instance, or queues them for any if it no longer serves
  * them. */
 void calls_run_named(struct core *c, struct core_time now, struct instance *i);
-/* Queues them for any instance. */
-void calls_unname(struct core *c, struct instance *i);
+/* Queues them for any instance, or refuses them if the instance is held. */
+void calls_unname(struct core *c, struct core_time now, struct instance *i);
 /* Answers with the result of an attempt that ran on i and has left it. phases: what the caller
  * waited for, when that was the instance's start. */
 void calls_ended(struct core *c, struct core_time now, struct attempt *a, const struct result *r,

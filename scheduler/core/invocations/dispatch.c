@@ -71,7 +71,9 @@ void dispatch_job(struct core *c, struct core_time now, const struct job *j)
     if (has_slot || f->canary_free != NULL) {
         dispatch(c, now, f);
     }
-    if (!has_slot && revision_state_staying(f->side) == 0 && f->jobs->waiting == 1) {
+    const bool is_first =
+        !has_slot && revision_state_staying(f->side) == 0 && f->jobs->waiting == 1;
+    if (is_first || f->hold != HOLD_NONE) {
         allocation_request(c, now, f); /* More than the first waits for the tick. */
     }
 }
@@ -325,6 +327,10 @@ void dispatch_fail_one(struct core *c, struct core_time now, struct attempt *a,
     }
     release_count(c, now, a, code == STATUS_CRASHED ? code : STATUS_UNKNOWN, message);
     attempt_leave(a);
+    if (a->job != NULL && i->spent && !i->confirmed && code != STATUS_CRASHED) {
+        durable_back(c, now, a); /* Its owner has not learned of this instance. */
+        return;
+    }
     if (a->job != NULL) {
         /* An instance that ended for another reason (killed for an attempt before this one,
          * stopped, lost) is not this attempt's failure. */

@@ -12,6 +12,8 @@
 #include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/invocations/evictions.h"
 #include "scheduler/core/invocations/finishing.h"
+#include "scheduler/core/invocations/function_sync.h"
+#include "scheduler/core/invocations/holds.h"
 #include "scheduler/core/invocations/limit_turns.h"
 #include "scheduler/core/invocations/nested_cancels.h"
 #include "scheduler/core/invocations/outcomes.h"
@@ -236,6 +238,10 @@ const struct job *durable_applied(struct core *c, const struct command *cmd,
         j = spawned(c, &cmd->command_spawn, outcome);
         if (j != NULL) {
             *invocation = j->id;
+            const struct job_function *base = j->function->base;
+            if (base != NULL && base->state != NULL && base->state->current != NULL) {
+                (void)function_holds_get(c, c->applying, base->state, j->function->hold);
+            }
             nested_cancels_job(c, j);
             if (j->tenant->jobs == 1) {
                 tenant_limits(c, j->tenant);
@@ -390,7 +396,7 @@ static struct job *pick(struct core *c, struct core_time now, const struct place
            (j = held ? awaited_pick(c, now, p)
                      : jobs_pick(&c->catalog.jobs, f, now.mono_us,
                                  p->function->canary != NULL ? &filter : NULL)) != NULL) {
-        if ((*i = instance_for(c, p, j)) == NULL) {
+        if (!holds_may_start(c, j) || (*i = instance_for(c, p, j)) == NULL) {
             bucket_give(&j->tenant->bucket, j->tenant->rate_nano);
             passed[count++] = j;
             j = NULL;
@@ -457,7 +463,7 @@ bool durable_run(struct core *c, struct core_time now, struct function_state *f)
     if (is_too_old(c, now, f, j, too_old) || is_orphaned(c, f, j, too_old)) {
         bucket_give(&f->jobs->bucket, spec_rate_nano(spec));
         bucket_give(&j->tenant->bucket, j->tenant->rate_nano);
-        bool proposed = finishing_too_old(c, now, j, too_old);
+        bool proposed = finishing_unstarted(c, now, j, STATUS_TIMEOUT, too_old);
         if (!proposed) {
             jobs_unbusy(&c->catalog.jobs, j, durable_wall_ms(c, now), true);
         }
@@ -552,6 +558,7 @@ void durable_tick(struct core *c, struct core_time now)
     unstored_tick(c, now);
     attempt_leases_tick(c, now);
     evictions_tick(c, now);
+    holds_tick(c, now);
     jobs_collect(&c->catalog.jobs, COLLECT_MAX);
     uint64_t wall_ms = durable_wall_ms(c, now);
     (void)jobs_wake(&c->catalog.jobs, wall_ms, WAKE_MAX);

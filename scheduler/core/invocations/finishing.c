@@ -223,14 +223,14 @@ static struct attempt_end *end_excuse(struct attempt_end *e, struct job *j, cons
     return e;
 }
 
-bool finishing_too_old(struct core *c, struct core_time now, const struct job *j,
-                       const char *message)
+bool finishing_unstarted(struct core *c, struct core_time now, const struct job *j,
+                         enum status_code code, const char *message)
 {
     struct pending_share *share = pending_shares_take(&c->too_old_pending, j->function->name, 0);
     if (share == NULL) {
         return false;
     }
-    const struct result r = {.invocation = j->id, .code = STATUS_TIMEOUT, .message = message};
+    const struct result r = {.invocation = j->id, .code = code, .message = message};
     struct attempt_end *e = end_add(c, &r, 0);
     e->too_old = share;
     end_submit(e, now, &r, "", (struct attempt_record){0});

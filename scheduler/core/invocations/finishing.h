@@ -13,10 +13,10 @@ void durable_ended(struct core *c, struct core_time now, struct attempt *w, cons
 /* Handles a result that no attempt waits for: of an older attempt, or from before this leader's
  * time. The first committed success counts. */
 void durable_late(struct core *c, struct core_time now, uint64_t peer, const struct result *r);
-/* Proposes the end of j, which is busy and has never run, with TIMEOUT. False: its function has its
+/* Proposes the end of j, which is busy and has never run. False: its function has its
  * share of TOO_OLD_PENDING_MAX in flight; each of those dispatches the function when it commits. */
-bool finishing_too_old(struct core *c, struct core_time now, const struct job *j,
-                       const char *message);
+bool finishing_unstarted(struct core *c, struct core_time now, const struct job *j,
+                         enum status_code code, const char *message);
 /* Leadership is lost. What was on its way into the log may get there: its job waits again until it
  * does. */
 void finishing_role_lost(struct core *c, struct core_time now);

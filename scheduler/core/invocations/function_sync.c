@@ -33,14 +33,23 @@ static void namespace_state_enter(struct core *c, struct function_state *f)
     DL_APPEND2(f->space->functions, f, space_prev, space_next);
 }
 
-static struct function_state *function_state_new(struct core *c, const char *name)
+/* base NULL: the function's own state. */
+static struct function_state *function_state_new(struct core *c, const char *name,
+                                                 struct function_state *base, enum hold_kind hold)
 {
     struct function_state *f = mem_must(mem_zalloc(1, sizeof *f));
     memcpy(f->name, name, strlen(name) + 1);
     f->next = f->side = revision_state_get(f, &(struct digest){{0}});
     f->group = fleet_group_new(c->fleet, f->name);
     f->priority = f->own_priority = MANIFEST_PRIORITY_DEFAULT;
-    HASH_ADD_STR(c->functions, name, f);
+    f->base = base;
+    f->hold = hold;
+    if (base != NULL) {
+        f->derived = mem_must(mem_zalloc(1, sizeof *f->derived));
+        base->holds[hold] = f;
+    } else {
+        HASH_ADD_STR(c->functions, name, f);
+    }
     namespace_state_enter(c, f);
     return f;
 }
@@ -58,9 +67,14 @@ static void function_state_free(struct core *c, struct function_state *f)
     }
     fleet_group_free(c->fleet, f->group);
     namespace_state_leave(c, f);
-    HASH_DEL(c->functions, f);
+    if (f->base != NULL) {
+        f->base->holds[f->hold] = NULL; /* A deleted function stays awake until it is freed. */
+    } else {
+        HASH_DEL(c->functions, f);
+    }
     release_group_leave(c, f);
     release_run_close(f);
+    mem_free(f->derived);
     mem_free(f->sessions);
     mem_free(f->canary);
     mem_free(f->side);
@@ -69,7 +83,8 @@ static void function_state_free(struct core *c, struct function_state *f)
 
 void function_state_release(struct core *c, struct function_state *f)
 {
-    if (f->current == NULL && f->instances == NULL && f->queue == NULL) {
+    if (f->current == NULL && f->instances == NULL && f->queue == NULL &&
+        (f->base != NULL || function_holds_next(f) == NULL)) {
         function_state_free(c, f);
     }
 }
@@ -77,8 +92,35 @@ void function_state_release(struct core *c, struct function_state *f)
 void function_states_clear(struct core *c)
 {
     while (c->functions != NULL) {
-        function_state_free(c, c->functions);
+        struct function_state *holds = function_holds_next(c->functions);
+        function_state_free(c, holds != NULL ? holds : c->functions);
     }
+}
+
+/* What the leader schedules holds by: the revision's resources and placement, one attempt for each
+ * instance, and nothing that scales or limits the function's own work. The result borrows from
+ * r. */
+static const struct catalog_revision *revision_derive(struct function_state *f,
+                                                      const struct catalog_revision *r)
+{
+    enum { IDLE_MS = 1000, CALLS_QUEUED_MAX = 256 };
+    *f->derived = *r;
+    f->derived->prev = f->derived->next = NULL;
+    struct function_spec *s = &f->derived->spec;
+    s->concurrency = 1;
+    s->queue_max = CALLS_QUEUED_MAX;
+    s->idle_ms = IDLE_MS;
+    s->idle_auto = s->web = s->web_affinity = false;
+    s->schedules_count = 0;
+    s->web_connections = s->batch_max = s->running_max = s->durable_queue_max = 0;
+    s->queue_age_ms = 0;
+    s->rate_milli = s->rate_rest = 0;
+    if (f->hold == HOLD_EXEC) {
+        s->timeout_ms = HOLD_EXEC_CALL_MS;
+        s->calls_count = 0;
+        s->snapshot = "";
+    }
+    return f->derived;
 }
 
 /* Comes first, because the revisions that the sides point to may have been freed. */
@@ -86,11 +128,14 @@ static void sides_follow(const struct core *c, struct function_state *f,
                          const struct catalog_function *known)
 {
     const struct catalog_revision *canary =
-        known != NULL && c->leader ? catalog_canary(known) : NULL;
+        known != NULL && c->leader && f->base == NULL ? catalog_canary(known) : NULL;
     if (f->current == NULL && f->usage != NULL) { /* A deleted function's instances remain. */
         meter_clear(f->usage->meter);
     }
     f->current = known == NULL ? NULL : catalog_current(known);
+    if (f->current != NULL && f->base != NULL) {
+        f->current = revision_derive(f, f->current);
+    }
     f->side = revision_state_get(f, known == NULL ? &(struct digest){{0}} : &known->current);
     f->canary = canary == NULL ? NULL : revision_state_get(f, &canary->id);
     f->next = f->next == f->canary ? f->canary : f->side;
@@ -124,22 +169,26 @@ static void changed(struct core *c, struct function_state *f, const struct catal
 static void scale_changes_follow(struct core *c, struct function_state *f,
                                  const struct catalog_function *known)
 {
-    f->bounds = known == NULL ? (struct scale_bounds){0} : scale_bounds_of(known);
+    f->bounds = known == NULL     ? (struct scale_bounds){0}
+                : f->base != NULL ? (struct scale_bounds){.max = MANIFEST_SCALE_MAX_MAX}
+                                  : scale_bounds_of(known);
     const uint64_t due_ms = known == NULL ? UINT64_MAX : scale_overrides_due_ms(&known->overrides);
     c->scale_ends_ms = due_ms < c->scale_ends_ms ? due_ms : c->scale_ends_ms;
 }
 
-static void follow(struct core *c, struct core_time now, struct function_state *f,
-                   const struct catalog_function *known)
+/* The sides of a state before sides_follow. */
+struct sides_before {
+    const struct revision_state *side, *canary;
+};
+
+static void state_follow(struct core *c, struct core_time now, struct function_state *f,
+                         const struct catalog_function *known, struct sides_before sides)
 {
-    for (const struct catalog_revision *r = known != NULL ? known->revisions : NULL; r != NULL;
-         r = r->next) {
-        f->writes_shared = f->writes_shared || spec_writes_shared(&r->spec);
-    }
-    const struct revision_state *before = f->side, *canary_before = f->canary;
-    sides_follow(c, f, known);
+    const struct revision_state *before = sides.side, *canary_before = sides.canary;
     const struct catalog_revision *r = f->current;
-    release_run_follow(c, now, f, known);
+    if (f->base == NULL) {
+        release_run_follow(c, now, f, known);
+    }
     scale_changes_follow(c, f, known);
     restart_follow(now, f, known);
     /* A restored function has the index of another log, which may come again in this one. */
@@ -158,7 +207,7 @@ static void follow(struct core *c, struct core_time now, struct function_state *
     awaited_follow(c, now, f);
     fair_share_follow(c, f);
     keep_warm_follow(c, now, f);
-    f->jobs = jobs_function_get(&c->catalog.jobs, f->name);
+    f->jobs = jobs_function_get(&c->catalog.jobs, f->name, f->hold);
     f->jobs->state = f;
     for (struct revision_state *s = f->sides, *next; s != NULL; s = next) {
         next = s->next;
@@ -173,11 +222,51 @@ static void follow(struct core *c, struct core_time now, struct function_state *
     }
     struct instance *i;
     DL_FOREACH(f->instances, i) {
-        i->packed = instance_is_live(i) ? function_packs(c, &i->side->revision->spec) : i->packed;
+        if (instance_is_live(i) && f->base == NULL) {
+            i->packed = function_packs(c, &i->side->revision->spec);
+        }
         instance_changed(c, i);
     }
     rollout_update(c, now, f);
     function_wake(c, f);
+}
+
+struct function_state *function_holds_get(struct core *c, struct core_time now,
+                                          struct function_state *base, enum hold_kind hold)
+{
+    if (base->holds[hold] == NULL) {
+        const struct catalog_function *known = catalog_function_find(&c->catalog, base->name);
+        struct function_state *f = function_state_new(c, base->name, base, hold);
+        const struct sides_before before = {f->side, NULL};
+        sides_follow(c, f, known);
+        state_follow(c, now, f, known, before);
+    }
+    return base->holds[hold];
+}
+
+/* f is the function's own state. */
+static void follow(struct core *c, struct core_time now, struct function_state *f,
+                   const struct catalog_function *known)
+{
+    for (const struct catalog_revision *r = known != NULL ? known->revisions : NULL; r != NULL;
+         r = r->next) {
+        f->writes_shared = f->writes_shared || spec_writes_shared(&r->spec);
+    }
+    struct sides_before before[HOLD_KINDS] = {0};
+    for (struct function_state *g = f; g != NULL; g = function_holds_next(g)) {
+        before[g->hold] = (struct sides_before){g->side, g->canary};
+        sides_follow(c, g, known);
+    }
+    for (struct function_state *g = f; g != NULL; g = function_holds_next(g)) {
+        state_follow(c, now, g, known, before[g->hold]);
+    }
+    for (enum hold_kind hold = HOLD_NONE + 1; hold < HOLD_KINDS; hold++) {
+        if (f->holds[hold] != NULL) {
+            function_state_release(c, f->holds[hold]);
+        } else if (known != NULL && f->jobs->holds[hold] != NULL) {
+            (void)function_holds_get(c, now, f, hold);
+        }
+    }
     function_state_release(c, f);
 }
 
@@ -188,7 +277,7 @@ void function_state_sync(struct core *c, struct core_time now, const char *name)
     if (f == NULL && known == NULL) {
         return;
     }
-    f = f != NULL ? f : function_state_new(c, known->name);
+    f = f != NULL ? f : function_state_new(c, known->name, NULL, HOLD_NONE);
     const bool deployed = known != NULL && digest_compare(&known->current, &f->side->id) != 0;
     if (known == NULL || known->index != f->index || deployed || f->canary != NULL) {
         node_snapshots_follow(c, name);
@@ -216,7 +305,7 @@ void function_states_sync(struct core *c, struct core_time now)
     }
     for (struct catalog_function *k = c->catalog.functions; k != NULL; k = k->hh.next) {
         if (function_state_find(c, k->name) == NULL) {
-            follow(c, now, function_state_new(c, k->name), k);
+            follow(c, now, function_state_new(c, k->name, NULL, HOLD_NONE), k);
         }
     }
 }

@@ -4,6 +4,7 @@
 #ifndef SCHEDULER_CORE_INVOCATIONS_FUNCTION_SYNC_H
 #define SCHEDULER_CORE_INVOCATIONS_FUNCTION_SYNC_H
 
+#include "proto/holds.h"
 #include "scheduler/core/base/parts.h"
 
 /* Follows the catalog's function of that name, after a command has named it. */
@@ -16,5 +17,8 @@ void function_state_release(struct core *c, struct function_state *f);
 void function_states_clear(struct core *c);
 /* Follows the functions that the last command has changed without naming them. */
 void function_states_sync_moved(struct core *c, struct core_time now, const char *except);
+/* Finds or makes the state for a kind of holds of a function that is not deleted. */
+struct function_state *function_holds_get(struct core *c, struct core_time now,
+                                          struct function_state *base, enum hold_kind hold);
 
 #endif

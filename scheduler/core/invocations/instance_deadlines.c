@@ -39,6 +39,9 @@ static const char *stop_reason(const struct core *c, struct core_time now, struc
                                char text[REASON_BYTES_MAX])
 {
     const struct function_state *f = i->function;
+    if (i->spent) {
+        return "its sandbox has ended";
+    }
     if (i->leaving.awaited) {
         return NULL;
     }
@@ -82,7 +85,7 @@ static void look(struct core *c, struct core_time now, struct instance *i)
 {
     try_withheld(c, now, i);
     instance_health_look(c, now, i);
-    if (leaving_look(c, now, i)) {
+    if (leaving_look(c, now, i) && !i->spent) {
         connections_end(c, now, i, leaving_reason_text(c, i));
     } else if (release_group_ends_sessions(now, i)) {
         connections_end(c, now, i, "its side of a release has ended");

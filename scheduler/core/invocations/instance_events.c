@@ -4,6 +4,7 @@
 #include "scheduler/core/invocations/calls.h"
 #include "scheduler/core/invocations/dispatch.h"
 #include "scheduler/core/invocations/function_sync.h"
+#include "scheduler/core/invocations/holds.h"
 #include "scheduler/core/invocations/pinned_calls.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
@@ -79,6 +80,9 @@ static void start_fail(struct core *c, struct core_time now, const struct failed
     }
     start_failed(c, now, s->side);
     waiting_calls_fail(c, now, f, s->side, s->code, s->message);
+    if (f->hold != HOLD_NONE && start_is_own_fault(s->cause) && !f->trial.elsewhere) {
+        holds_start_failed(c, now, f, s->code, s->message);
+    }
     allocation_start_failed(f, s->node);
 }
 
@@ -117,7 +121,7 @@ void instance_gone(struct core *c, struct core_time now, struct instance *i, enu
     }
     enum status_code lost = i->forced ? STATUS_UNKNOWN : code == STATUS_OK ? STATUS_CRASHED : code;
     dispatch_fail_instance(c, now, i, lost, message);
-    calls_unname(c, i);
+    calls_unname(c, now, i);
     struct revision_state *live = instance_is_live(i) ? i->side : NULL;
     const struct failed_start failure = {f, live, n, i->id, code, code, message};
     bool began = !starting || !start_is_refused(code);
@@ -165,6 +169,7 @@ void instances_event(struct core *c, struct core_time now, struct node *n,
         return;
     }
     i->key = r->key;
+    holds_reported(c, i, r);
     /* An agent that restarts may let one go on that was to end. */
     bool ending = r->state == INSTANCE_STOPPING;
     if (i->ending != ending) {

@@ -13,7 +13,9 @@ enum { TURN_US = 250000 }; /* several rounds */
 static struct function_state *turn_holder(const struct core *c, struct core_time now,
                                           const struct job_turn *t)
 {
-    return now.mono_us < t->until_us ? function_state_find(c, t->function) : NULL;
+    struct function_state *f =
+        now.mono_us < t->until_us ? function_state_find(c, t->function) : NULL;
+    return f != NULL && t->hold != HOLD_NONE ? f->holds[t->hold] : f;
 }
 
 /* Whether f, with so many running attempts, comes before g. Under a rate alone, running attempts do
@@ -36,13 +38,14 @@ static void turn_enter(const struct core *c, struct core_time now, const struct 
     const struct function_state *holder = turn_holder(c, now, t);
     if (holder == NULL || holder == f || precedes(f, f->jobs->running, holder, by_running)) {
         memcpy(t->function, f->name, sizeof t->function);
+        t->hold = (uint8_t)f->hold;
         t->until_us = now.mono_us + TURN_US;
     }
 }
 
 static bool has_turn(struct core_time now, const struct function_state *f, const struct job_turn *t)
 {
-    return now.mono_us < t->until_us && strcmp(t->function, f->name) == 0;
+    return now.mono_us < t->until_us && jobs_turn_is_of(t, f->jobs);
 }
 
 /* A function must not hold up the others while it waits for capacity, or cannot start. */

@@ -12,6 +12,8 @@
 #include "scheduler/core/invocations/schedules.h"
 #include "scheduler/core/invocations/unstored.h"
 #include "scheduler/core/invocations/work_bounds.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/submit.h"
 #include "scheduler/core/scaling/demand.h"
 
@@ -105,6 +107,13 @@ static void outcome_send(struct core *c, const struct outcome_asker *to, const s
                                     .node = s.node,
                                     .held = held,
                                     .blocked = blocked}};
+    char obstacle[REASON_BYTES_MAX];
+    if (hold_instance(j) != NULL) {
+        m.outcome.instance = hold_instance(j)->id;
+    } else if (j->function->hold != HOLD_NONE && j->lane != NULL && j->function->state != NULL) {
+        trial_obstacle(c, j->function->state, obstacle, sizeof obstacle);
+        m.outcome.result_message = obstacle;
+    }
     outcome_shorten(&m.outcome, to->output_max);
     if (s.output_parts.size > 0 && to->output_max == 0) {
         outcome_fail(c, to->peer, to->request, STATUS_UNSUPPORTED,
@@ -252,6 +261,10 @@ void outcomes_receive(struct core *c, struct core_time now, uint64_t peer, const
         outcome_send(c, &asker, j); /* An end that stays: true whoever leads. */
         return;
     }
+    if (j != NULL && m->outcome_query.until_held && hold_instance(j) != NULL) {
+        outcome_send(c, &asker, j); /* If the instance is lost by now, the first call says so. */
+        return;
+    }
     const bool of_parent = p->who.role == ROLE_AGENT && m->outcome_query.caller_count == 1 &&
                            !id_is_zero(m->outcome_query.caller->invocation);
     if (j == NULL || j->state == INVOCATION_DEAD || m->outcome_query.wait_ms == 0 ||
@@ -270,6 +283,7 @@ void outcomes_receive(struct core *c, struct core_time now, uint64_t peer, const
     w->key.peer = peer;
     w->key.request = m->request;
     w->output_max = asker.output_max;
+    w->until_held = m->outcome_query.until_held;
     uint32_t wait_ms = m->outcome_query.wait_ms < CORE_TIMEOUT_MS_MAX ? m->outcome_query.wait_ms
                                                                       : CORE_TIMEOUT_MS_MAX;
     wheel_add(&c->waits, &w->deadline, now.mono_us + (uint64_t)wait_ms * 1000);
@@ -324,6 +338,18 @@ void outcomes_tell(struct core *c, struct job *j, enum job_change change)
         const struct outcome_asker asker = waiter_asker(w);
         outcome_send(c, &asker, change == JOB_ENDED ? j : NULL);
         waiter_free(c, w);
+    }
+}
+
+void outcomes_tell_held(struct core *c, struct job *j)
+{
+    struct waiter *w, *next;
+    DL_FOREACH_SAFE(j->waiters, w, next) {
+        if (w->until_held) {
+            const struct outcome_asker asker = waiter_asker(w);
+            outcome_send(c, &asker, j);
+            waiter_free(c, w);
+        }
     }
 }
 

@@ -11,6 +11,7 @@ struct waiter {
         uint64_t peer, request;
     } key;
     uint32_t output_max;      /* of the query */
+    bool until_held;          /* the same */
     struct nested_wait *wait; /* of the parent that asks; NULL: a user does */
     struct wheel_entry deadline;
     struct waiter *prev, *next; /* of the job */
@@ -36,6 +37,8 @@ struct reading {
 void outcomes_receive(struct core *c, struct core_time now, uint64_t peer, const struct message *m);
 /* Answers who waits for the invocation, which has ended or is gone. */
 void outcomes_tell(struct core *c, struct job *j, enum job_change change);
+/* Answers who waits until the hold has its instance. */
+void outcomes_tell_held(struct core *c, struct job *j);
 /* Answers those whose wait is over. */
 void outcomes_expire(struct core *c, struct core_time now);
 /* Ends the wait with an error. */

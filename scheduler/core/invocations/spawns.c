@@ -10,6 +10,7 @@
 #include "scheduler/core/access/gate.h"
 #include "scheduler/core/base/clock.h"
 #include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/invocations/holds.h"
 #include "scheduler/core/invocations/nested_gate.h"
 #include "scheduler/core/invocations/work_bounds.h"
 #include "scheduler/core/model/functions.h"
@@ -161,6 +162,9 @@ static struct status spawn_from(const struct core *c, const struct peer *p, cons
                                 struct nested_spawn *n, struct command_spawn *out,
                                 struct errmsg *msg)
 {
+    if (m->hold != HOLD_NONE) {
+        return holds_spawn_fill(p, m, out, msg);
+    }
     return p->who.role == ROLE_AGENT ? nested_spawn_fill(c, p->handle, m, n, out, msg)
                                      : status_ok();
 }
@@ -226,7 +230,7 @@ void spawns_receive(struct core *c, struct core_time now, uint64_t peer, const s
     }
     c->stats.spawns++;
     struct errmsg msg = {.text = ""};
-    struct command cmd = {.type = COMMAND_SPAWN, .by = ""};
+    struct command cmd = {.type = COMMAND_SPAWN, .by = m->spawn.hold != HOLD_NONE ? p->by : ""};
     struct nested_spawn nested;
     struct status s = spawn_command(c, now, &m->spawn, p->who.name.text, &cmd.command_spawn, &msg);
     s = status_is_ok(s) ? spawn_from(c, p, &m->spawn, &nested, &cmd.command_spawn, &msg) : s;
@@ -235,6 +239,12 @@ void spawns_receive(struct core *c, struct core_time now, uint64_t peer, const s
     }
     if (!status_is_ok(s)) {
         spawn_answer(c, peer, m->request, s.code, msg.text, none, false);
+        return;
+    }
+    s = m->spawn.hold != HOLD_NONE ? holds_limit_check(c, &cmd.command_spawn, &msg) : s;
+    if (!status_is_ok(s)) { /* Without a time to retry: sandboxes may live for hours. */
+        c->stats.spawns_limit++;
+        gate_refuse(c, peer, m, s.code, msg.text);
         return;
     }
     struct spawning *w = mem_zalloc(1, sizeof *w);

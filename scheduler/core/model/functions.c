@@ -12,6 +12,32 @@ struct function_state *function_state_find(const struct core *c, const char *nam
     return f;
 }
 
+struct function_state *function_holds_next(const struct function_state *f)
+{
+    const struct function_state *base = f->base != NULL ? f->base : f;
+    for (unsigned kind = f->hold + 1; kind < HOLD_KINDS; kind++) {
+        if (base->holds[kind] != NULL) {
+            return base->holds[kind];
+        }
+    }
+    return NULL;
+}
+
+struct function_state *function_state_next(const struct function_state *f)
+{
+    struct function_state *holds = function_holds_next(f);
+    return holds != NULL ? holds : (f->base != NULL ? f->base : f)->hh.next;
+}
+
+uint32_t function_instances_all(const struct function_state *f)
+{
+    uint32_t count = 0;
+    for (; f != NULL; f = function_holds_next(f)) {
+        count += f->instances_count;
+    }
+    return count;
+}
+
 void function_wake(struct core *c, struct function_state *f)
 {
     if (!f->awake) {
@@ -94,7 +120,10 @@ void function_group_ask(struct core *c, const struct function_state *f)
 {
     const struct catalog_revision *r = f->next->revision;
     struct digest image;
-    fleet_group_need_version(f->group, r == NULL ? 0 : node_images_version(c, &r->spec));
+    fleet_group_need_version(f->group, r == NULL ? 0
+                                       : f->hold != HOLD_NONE || r->spec.terminal
+                                           ? HOLD_VERSION
+                                           : node_images_version(c, &r->spec));
     fleet_group_ask(c->fleet, f->group, r == NULL ? NULL : &r->spec, &f->next->id,
                     r != NULL && node_image_of(&r->spec, &image) ? &image : NULL);
 }

@@ -57,8 +57,16 @@ struct queue_timeouts {
 enum { QUEUE_TIMEOUTS_US = 60000000 };
 
 /* The leader's state of a function. It lives as long as the function, or as long as an instance or
- * call of it. */
+ * call of it.
+ *
+ * The function's holds (proto/holds.h) have further states, one for each kind, so that their
+ * instances never meet the function's queue, bounds or rollouts. Such a state has the function's
+ * name and is in its namespace's list, but not in core.functions: see function_state_next. */
 struct function_state {
+    enum hold_kind hold;
+    struct function_state *base; /* of a state for holds: the function's own, which outlives it */
+    struct function_state *holds[HOLD_KINDS]; /* NULL until such a hold needs an instance */
+    struct catalog_revision *derived;         /* what `current` of a state for holds points to */
     bool writes_shared; /* a revision has had a writable shared volume or directory */
     char name[NAME_BYTES_MAX + 1];
     const struct catalog_revision *current; /* NULL once the function is deleted */
@@ -152,6 +160,12 @@ static inline uint32_t revision_state_staying(const struct revision_state *s)
 enum { AWAKE_AT_ONCE_MAX = 64 };
 
 struct function_state *function_state_find(const struct core *c, const char *name);
+/* Iterates over all states from core.functions; those for holds follow their function's. */
+struct function_state *function_state_next(const struct function_state *f);
+/* The function's first state for holds of a later kind than f's; NULL: it has none. */
+struct function_state *function_holds_next(const struct function_state *f);
+/* The instances of a function, with those of its holds. */
+uint32_t function_instances_all(const struct function_state *f);
 
 void function_wake(struct core *c, struct function_state *f);
 void function_rest(struct core *c, struct function_state *f);

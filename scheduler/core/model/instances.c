@@ -92,11 +92,21 @@ bool instance_is_live(const struct instance *i)
 
 bool instance_works(const struct instance *i)
 {
-    return i->inflight + i->foreign > i->waiting;
+    /* While a handler awaits its callees, the attempt that holds its instance is no work. */
+    const bool held = i->waiting > 0 && i->function->hold == HOLD_HANDLER;
+    return i->inflight + i->foreign > i->waiting + held;
+}
+
+struct instance *hold_instance(const struct job *j)
+{
+    return j->running != NULL && j->running->instance->confirmed ? j->running->instance : NULL;
 }
 
 bool instance_runs_calls(const struct instance *i)
 {
+    if (i->function->hold != HOLD_NONE) {
+        return false;
+    }
     for (const struct attempt *a = i->attempts; a != NULL; a = a->next) {
         if (a->job == NULL) {
             return true;
@@ -194,6 +204,11 @@ struct instance *instance_new(struct core *c, struct core_time now, struct funct
     }
     settings_take(i, own.spec);
     i->packed = own.spec != NULL && function_packs(c, own.spec);
+    if (f->hold != HOLD_NONE) {
+        i->concurrency = 1;
+        i->connections_max = UINT32_MAX / 2; /* until instance_limit */
+        i->packed = true;
+    }
     i->hold = fleet_take(c->fleet, f->group, n->placed, &own);
     i->sequence = ++c->fleet_changes;
     HASH_ADD(hh, c->instances, id, sizeof i->id, i);

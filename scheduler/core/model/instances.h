@@ -49,7 +49,9 @@ struct instance {
     uint32_t withheld; /* slots left free, since the agent refused calls for lack of room */
     bool counted_leaving;
     bool in_free;
-    bool ending; /* its agent stops it, and would refuse what comes */
+    bool ending;    /* its agent stops it, and would refuse what comes */
+    bool spent;     /* it has got a hold, or may have, and never gets another */
+    bool confirmed; /* its agent has accepted the hold, so the owner may learn of the instance */
     bool batches;
     bool packed;                 /* it gets calls as if it had one slot: balance.h */
     bool candidate, needed;      /* balance.c */
@@ -119,7 +121,13 @@ static inline uint32_t instance_slots_used(const struct instance *i)
 
 static inline bool instance_has_slot(const struct instance *i)
 {
-    return instance_slots_used(i) + i->withheld < i->concurrency;
+    return instance_slots_used(i) + i->withheld < i->concurrency && !i->spent;
+}
+
+/* Unlike other work, the calls to a held instance go on after a deploy and during a drain. */
+static inline bool instance_takes_held_calls(const struct instance *i)
+{
+    return i->confirmed && i->state == INSTANCE_READY && instance_slots_used(i) > 0;
 }
 
 /* Whether attempts are spread over such instances, rather than packed. */
@@ -140,7 +148,10 @@ bool instance_is_current(const struct instance *i);
 bool instance_is_live(const struct instance *i);
 /* Whether an attempt runs there that does not wait for children. */
 bool instance_works(const struct instance *i);
-/* Whether anything runs there but durable attempts of this leader, and canceled attempts. */
+/* The instance of a hold whose agent has confirmed it; NULL otherwise. */
+struct instance *hold_instance(const struct job *j);
+/* Whether anything runs there but durable attempts of this leader, and canceled attempts. The calls
+ * to a held instance count as part of its hold. */
 bool instance_runs_calls(const struct instance *i);
 /* Whether a call there has sent items, and has not been canceled. */
 bool instance_has_streams(const struct instance *i);

@@ -143,6 +143,7 @@ size_t usage_meters(struct core *c, struct function_state *f, struct node *n,
                     struct meter *out[USAGE_METERS_MAX])
 {
     struct usages *all = &c->usages;
+    f = f->base != NULL ? f->base : f;
     if (((f->usage == NULL || f->usage->meter == NULL) && !usage_activate(c, f)) ||
         !meter_ensure(&f->space->meter, ACTIVITY_NAMESPACE, f->space->name.text) ||
         !meter_ensure(&all->cluster, ACTIVITY_CLUSTER, "") ||
@@ -167,7 +168,7 @@ static void quiet_find(struct core *c)
         if (all->now_ms - u->used_ms < USAGE_QUIET_MS) {
             return;
         }
-        if (u->meter->levels[SERIES_QUEUED] > 0 || u->function->instances_count > 0) {
+        if (u->meter->levels[SERIES_QUEUED] > 0 || function_instances_all(u->function) > 0) {
             usage_renew(c, u);
         } else if (u->named != NULL) {
             DL_DELETE(all->active, u);
@@ -224,6 +225,9 @@ static size_t range_of(uint64_t us)
 void usage_ended(struct core *c, struct core_time now, struct function_state *f,
                  const struct usage_end *end)
 {
+    if (f->hold != HOLD_NONE) {
+        return; /* What users do in their sandboxes says nothing about the function. */
+    }
     const struct attempt *a = end->attempt;
     const struct instance *i = a == NULL || a->sent_us == 0 ? NULL : instance_find(c, a->ran_on);
     struct meter *meters[USAGE_METERS_MAX];
@@ -259,7 +263,7 @@ void usage_started(struct core *c, struct core_time now, struct function_state *
         meter_counts(c, meters[k])[SERIES_COLD_STARTS]++;
     }
     if (count > 0) {
-        totals_of(c, f->usage)->cold_starts++;
+        totals_of(c, (f->base != NULL ? f->base : f)->usage)->cold_starts++;
     }
 }
 
@@ -327,7 +331,7 @@ unsigned usage_rows(const struct core *c, struct usage_row out[USAGE_ROWS_MAX])
             }
             row->calls_queued += f->queued + f->named;
             row->durable_queued += f->jobs->waiting;
-            row->instances += f->instances_count;
+            row->instances += function_instances_all(f);
         }
     }
     if (c->leader && c->usages.others_used) {

@@ -9,6 +9,8 @@
 #include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/invocations/dispatch.h"
 #include "scheduler/core/invocations/durable.h"
+#include "scheduler/core/invocations/function_sync.h"
+#include "scheduler/core/invocations/holds.h"
 #include "scheduler/core/invocations/instance_events.h"
 #include "scheduler/core/invocations/routed_calls.h"
 #include "scheduler/core/invocations/unstored.h"
@@ -62,6 +64,10 @@ static void adopt(struct core *c, struct core_time now, struct node *n,
     struct function_state *f = function_state_find(c, r->function);
     bool known =
         f != NULL && f->current != NULL && !log_predates_namespace(c, r->function, r->instance);
+    if (known && r->hold != HOLD_NONE) {
+        known = r->hold < HOLD_KINDS;
+        f = known ? function_holds_get(c, now, f, (enum hold_kind)r->hold) : f;
+    }
     const struct revision_state *side = known ? revision_state_find(f, &r->revision) : NULL;
     const struct catalog_revision *live = side == NULL ? NULL : side->revision;
     const bool current = live != NULL; /* or the canary */
@@ -92,6 +98,7 @@ static void adopt(struct core *c, struct core_time now, struct node *n,
     instance_limit(i, r->concurrency);
     i->state = ending ? INSTANCE_READY : r->state;
     i->ending = ending;
+    i->spent = f->hold != HOLD_NONE && i->state == INSTANCE_READY;
     i->key = r->key;
     i->startup_us = r->startup_us;
     instance_fetch_note(i, r);
@@ -204,6 +211,7 @@ static void sync_attempts(struct core *c, struct core_time now, struct node *n,
         if (!known) {
             continue;
         }
+        i->spent = i->function->hold != HOLD_NONE;
         if (instance_slots_used(i) < i->concurrency ||
             (r->attempts[k].connection && i->connections < i->connections_max)) {
             instance_foreign_add(i, &r->attempts[k]);
@@ -272,4 +280,5 @@ void reports_take(struct core *c, struct core_time now, struct node *n,
         }
     }
     sync_attempts(c, now, n, r);
+    holds_node_synced(c, now, n);
 }

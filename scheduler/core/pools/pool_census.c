@@ -371,8 +371,10 @@ static bool stage_functions(struct pool_census *s, struct core_time now, uint64_
         return false;
     }
     for (; f != NULL && *left > 0; f = f->hh.next) {
-        function_count(s, now, f);
-        *left = less(*left, 1 + (uint64_t)f->instances_count);
+        for (const struct function_state *g = f; g != NULL; g = function_holds_next(g)) {
+            function_count(s, now, g);
+        }
+        *left = less(*left, 1 + (uint64_t)function_instances_all(f));
     }
     return stage_stops(s, f != NULL ? f->name : NULL);
 }

@@ -132,7 +132,7 @@ static bool candidates_find(struct search *s, struct candidates *k)
         return true;
     }
     for (const struct job_function *f = s->core->catalog.jobs.functions; f != NULL;
-         f = f->hh.next) {
+         f = jobs_function_next(f)) {
         if (f->jobs > 0 && wants_function(s, f) && !candidates_of_function(s, f, k)) {
             return false;
         }

@@ -78,7 +78,9 @@ struct status ask_instances(const struct core *c, const struct query *q, struct 
         put(t, "state", VALUE_TEXT, states[i->state]);
         put_number(t, "running", instance_slots_used(i));
         put_number(t, "concurrency", i->concurrency);
-        if (i->connections_max > 0) {
+        if (i->function->hold != HOLD_NONE) {
+            put(t, "sandbox", VALUE_TEXT, hold_kind_name(i->function->hold));
+        } else if (i->connections_max > 0) {
             put_number(t, "connections", i->connections);
         }
         put_number(t, "startup_us", i->startup_us);

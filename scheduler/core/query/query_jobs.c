@@ -56,6 +56,7 @@ static void job_row(const struct core *c, struct table *t, const struct job *j)
     char trace_id[TRACE_ID_STRING_BYTES];
     trace_context_id(s.trace, trace_id);
     put(t, "trace_id", VALUE_TEXT, reads ? trace_id : "");
+    put(t, "sandbox", VALUE_TEXT, hold_kind_name(s.hold));
     arena_close(&a);
 }
 

@@ -60,7 +60,7 @@ static void namespace_add(struct chart *k, const char *space)
     }
     for (const struct function_state *f = n == NULL ? NULL : n->functions; f != NULL;
          f = f->space_next) {
-        if (gate_sees(k->core, f->name)) {
+        if (f->hold == HOLD_NONE && gate_sees(k->core, f->name)) {
             function_add(k, f);
         }
     }

@@ -85,12 +85,18 @@ static void why_invocation(const struct core *c, const char *name, struct table 
         return;
     }
     char text[2 * REASON_BYTES_MAX], obstacle[REASON_BYTES_MAX] = "";
-    const struct function_state *f = function_state_find(c, j->function->name);
+    const struct function_state *f = j->function->state;
     uint64_t time_ms = t->now.unix_ms;
     if (f != NULL) {
         trial_obstacle(c, f, obstacle, sizeof obstacle);
     }
-    if (j->running != NULL) {
+    if (hold_instance(j) != NULL) {
+        char instance[ID_STRING_BYTES];
+        id_format(hold_instance(j)->id, INSTANCE_PREFIX, instance);
+        time_ms -= (t->now.mono_us - j->running->sent_us) / 1000;
+        (void)snprintf(text, sizeof text, "holds the instance %s on %s as a sandbox of %s",
+                       instance, hold_instance(j)->node->name, j->tenant->name);
+    } else if (j->running != NULL) {
         time_ms -= (t->now.mono_us - j->running->sent_us) / 1000;
         (void)snprintf(text, sizeof text, "attempt %u runs on %s", j->running->attempt,
                        j->running->instance->node->name);
@@ -100,6 +106,11 @@ static void why_invocation(const struct core *c, const char *name, struct table 
         date_format(j->not_before_ms, date);
         (void)snprintf(text, sizeof text, "waits for its start time (delay, schedule or retry): %s",
                        date);
+    } else if (j->lane != NULL && f != NULL && f->hold != HOLD_NONE) {
+        (void)snprintf(text, sizeof text,
+                       "waits for a new instance of %s: %" PRIu64 " waiting, %u starting%s%s",
+                       f->name, f->jobs->waiting, f->side->starting,
+                       obstacle[0] == '\0' ? "" : "; ", obstacle);
     } else if (j->lane != NULL && f != NULL) {
         (void)snprintf(text, sizeof text,
                        "waits for a slot of %s: %" PRIu64
@@ -227,6 +238,32 @@ static void why_starts(const struct core *c, const struct function_state *f, con
             row_now(t, name, text);
         }
     }
+}
+
+/* What the sandboxes of a function have, and what those that wait lack. f may be NULL. */
+static void why_sandboxes(const struct core *c, const struct function_state *f, const char *name,
+                          struct table *t)
+{
+    const uint64_t count = f == NULL || f->current == NULL ? 0 : jobs_holds_queued(f->jobs);
+    if (count == 0) {
+        return;
+    }
+    const uint32_t max = f->current->spec.sandbox_max;
+    uint64_t waiting = 0;
+    for (f = function_holds_next(f); f != NULL; f = function_holds_next(f)) {
+        waiting += f->jobs->waiting;
+        if (f->jobs->waiting > 0) {
+            why_limits(c, f, name, t);
+            why_allocation(c, f, name, t);
+            why_no_place(c, f, name, t);
+        }
+    }
+    char text[REASON_BYTES_MAX];
+    (void)snprintf(text, sizeof text,
+                   "sandboxes and shells: %" PRIu64 " open, %" PRIu64
+                   " waiting for an instance; sandbox.max is %u",
+                   count - waiting, waiting, max != 0 ? max : HOLD_MAX_DEFAULT);
+    row_now(t, name, text);
 }
 
 static void why_code_lost(const struct core *c, const char *name, struct table *t)
@@ -424,6 +461,7 @@ struct status ask_why(const struct core *c, const struct query *q, struct table 
     why_limits(c, waiting, q->name, t);
     why_allocation(c, waiting, q->name, t);
     why_no_place(c, waiting, q->name, t);
+    why_sandboxes(c, waiting, q->name, t);
     if (t->count > 0 || q->name[0] == '\0' || subject_is_known(c, q->name)) {
         return status_ok();
     }

@@ -419,7 +419,7 @@ void claims_check(const struct core *c)
     for (const struct namespace_state *n = c->namespaces; n != NULL; n = n->hh.next) {
         check_scope(&n->scope, &b);
     }
-    for (const struct function_state *f = c->functions; f != NULL; f = f->hh.next) {
+    for (const struct function_state *f = c->functions; f != NULL; f = function_state_next(f)) {
         check_claim(f, &b);
     }
     CHECK(b.watches == 0 && b.reservations == 0 && b.pauses == 0);

@@ -68,7 +68,7 @@ uint64_t durable_parent_allowance(const struct core *c, const struct function_st
     }
     const bool is_child = f->jobs->awaited != NULL;
     const struct job_turn *turn = &n->parent_turn;
-    if (!is_child && c->round_us < turn->until_us && strcmp(turn->function, f->name) != 0) {
+    if (!is_child && c->round_us < turn->until_us && !jobs_turn_is_of(turn, f->jobs)) {
         return 0;
     }
     const uint32_t depth = headroom_depth(c, f), own = depth > 0 ? depth : 1;

@@ -194,7 +194,7 @@ void fair_share_rescale(struct core *c)
     /* A small change is not worth a pass over all functions. */
     if (llabs(ratio - c->shares.bytes_per_cpu_milli) > ratio / 10) {
         c->shares.bytes_per_cpu_milli = ratio;
-        for (struct function_state *f = c->functions; f != NULL; f = f->hh.next) {
+        for (struct function_state *f = c->functions; f != NULL; f = function_state_next(f)) {
             parts_update(c, f);
         }
     }

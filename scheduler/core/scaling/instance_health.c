@@ -69,6 +69,9 @@ static void replace(struct core *c, struct core_time now, struct instance *i)
 static void failure_note(struct core *c, struct core_time now, struct instance *i)
 {
     struct instance_health *h = &i->health;
+    if (i->function->hold != HOLD_NONE) {
+        return; /* No other instance could take its calls. */
+    }
     h->first_us = h->failures == 0 ? now.mono_us : h->first_us;
     h->last_us = now.mono_us;
     h->avoided_until_us = now.mono_us + doubled(AVOID_US, h->failures, AVOID_DOUBLINGS_MAX);

@@ -110,7 +110,7 @@ static void evict(struct core *c, struct core_time now, struct function_state *f
     }
     claim_resume(c, i);
     CHECK(!instance_runs_calls(i));
-    if (i->inflight == 0) {
+    if (i->inflight == 0 && !i->spent) {
         instance_retire(c, now, i, reason);
     } else {
         instance_interrupt(c, now, i, reason);

@@ -146,7 +146,7 @@ enum quota_resource quota_exceeded(const struct function_state *f,
     after = resources_add(after, freed[HOLDING_LEAVING], -1);
     after = borrows ? less_lent(after) : after;
     /* An extra instance would undo a grant, whose holder would then evict again. */
-    if (f->share.held[HOLDING_LEAVING].instances > 0 && !may_surge(f) &&
+    if (f->hold == HOLD_NONE && f->share.held[HOLDING_LEAVING].instances > 0 && !may_surge(f) &&
         reserved_against(f).instances == 0) {
         after = resources_add(after, request, -1);
     }

@@ -66,7 +66,7 @@ bool restart_awaits_replacement(struct core_time now, const struct instance *i)
 
 bool restart_is_on(const struct function_state *f)
 {
-    return f->restart.finished_ms < f->restart.began_ms;
+    return f->restart.finished_ms < f->restart.began_ms && f->hold == HOLD_NONE;
 }
 
 void restart_follow(struct core_time now, struct function_state *f,

@@ -62,7 +62,7 @@ void revision_records_prove(struct core *c, struct function_state *f, const stru
 {
     const struct catalog_function *k = catalog_function_find(&c->catalog, f->name);
     const struct catalog_revision *r = k == NULL ? NULL : catalog_revision_find(k, revision);
-    if (r != NULL && proof > revision_proof(f, r)) {
+    if (r != NULL && f->hold == HOLD_NONE && proof > revision_proof(f, r)) {
         note_get(f, k, r)->proof = proof;
         revision_records_due(c, f);
     }

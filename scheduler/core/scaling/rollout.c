@@ -170,8 +170,8 @@ bool rollout_adopt(struct core *c, struct function_state *f, const struct digest
     /* Before all nodes have reported, nobody knows what there is. */
     bool settled = c->round_us >= c->settle_until_us;
     const struct catalog_revision *r = k == NULL ? NULL : catalog_revision_find(k, revision);
-    if (r == NULL || h->finished || r->order < k->finished_order || r->order < h->finished_order ||
-        (settled && f->side->ready >= enough_new(f))) {
+    if (r == NULL || f->hold != HOLD_NONE || h->finished || r->order < k->finished_order ||
+        r->order < h->finished_order || (settled && f->side->ready >= enough_new(f))) {
         return false;
     }
     if (is_later(r, catalog_revision_find(k, &h->revision))) {
@@ -297,8 +297,9 @@ const char *rollout_state(const struct core *c, struct core_time now,
 bool rollout_is_on(const struct function_state *f)
 {
     const struct handover *h = &f->handover;
-    return !h->finished || f->draining > 0 || f->outdated > 0 || h->leaving_serves ||
-           restart_is_on(f);
+    return f->hold == HOLD_NONE && /* Nothing takes over from a held instance. */
+           (!h->finished || f->draining > 0 || f->outdated > 0 || h->leaving_serves ||
+            restart_is_on(f));
 }
 
 /* An instance that has been replaced does not serve again when its replacement stops as idle. */

@@ -32,10 +32,26 @@ enum {
     DRAINING_AFTER_US = 2000000, /* Until then, an eviction on another node may help. */
 };
 
+/* The agent needs the function's own settings, not those that holds are scheduled by. */
+static struct function_spec spec_to_start(const struct instance *i)
+{
+    const struct function_state *f = i->function;
+    struct function_spec spec = f->base != NULL ? f->base->current->spec : i->side->revision->spec;
+    if (f->hold == HOLD_EXEC) {
+        spec.concurrency = HOLD_EXEC_CALLS;
+        spec.timeout_ms = HOLD_EXEC_CALL_MS;
+        spec.web_connections = spec.batch_max = 0;
+        spec.batch_wait_ms = 0;
+        spec.snapshot = "";
+        spec.terminal = true;
+    }
+    return spec;
+}
+
 static void start_send(struct core *c, struct instance *i, struct text *gpus)
 {
     const struct catalog_revision *r = i->side->revision;
-    struct function_spec spec = r->spec;
+    struct function_spec spec = spec_to_start(i);
     struct pair sources[SNAPSHOT_SOURCES_MAX], image_source;
     struct secret_value secrets[MANIFEST_SECRETS_MAX];
     const struct catalog_image *image =
@@ -56,6 +72,7 @@ static void start_send(struct core *c, struct instance *i, struct text *gpus)
         .start = {.instance = i->id,
                   .revision = r->id,
                   .spec = &spec,
+                  .hold = i->function->hold,
                   .namespace_ms = namespace_created_ms(c, spec.name),
                   .journal = log_export_applies(&c->catalog, &spec),
                   .disk_shared = namespaces_are_shared(c),

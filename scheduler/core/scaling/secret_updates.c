@@ -77,7 +77,7 @@ static bool follows(const struct function_spec *spec, const struct secret *s)
 void secret_updates_begin(struct core *c, const char *secret)
 {
     const struct secret *s = secrets_find(&c->catalog.secrets, secret);
-    for (struct function_state *f = c->functions; f != NULL; f = f->hh.next) {
+    for (struct function_state *f = c->functions; f != NULL; f = function_state_next(f)) {
         bool current = f->current != NULL && follows(&f->current->spec, s);
         bool others = f->instances_count > f->side->instances;
         if (current) {

@@ -114,7 +114,8 @@ static const char *objection(const struct core *c, const struct function_state *
 
 static bool is_on_trial(const struct function_state *f)
 {
-    return f->current != NULL && !proof_may_have_served(revision_proof(f, f->current));
+    return f->current != NULL && f->hold == HOLD_NONE &&
+           !proof_may_have_served(revision_proof(f, f->current));
 }
 
 static const struct catalog_revision *if_served(const struct function_state *f,
@@ -163,7 +164,7 @@ void trial_failed(struct core *c, struct core_time now, struct function_state *f
     (void)snprintf(t->words, sizeof t->words, "%s", message);
     t->words_ms = durable_wall_ms(c, now);
     t->own = start_is_own_fault(code);
-    t->failures += t->own;
+    t->failures += t->own && f->hold == HOLD_NONE;
     node_note(t, node);
     struct fleet_choice next;
     t->elsewhere = t->nodes_count < TRIAL_NODES_MAX && f->next == f->side &&

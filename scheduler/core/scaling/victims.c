@@ -249,15 +249,20 @@ static int64_t attempts_left_us(const struct claimant *k, struct victim *v, int6
     const struct instance *i = v->instance;
     const int64_t streams_us = streams_left_us(k, v);
     int64_t all_us = 0;
-    for (const struct foreign *a = i->foreigners; a != NULL; a = a->next) {
+    const bool held = i->function->hold != HOLD_NONE; /* Its calls end with the hold. */
+    for (const struct foreign *a = held ? NULL : i->foreigners; a != NULL; a = a->next) {
         const int64_t guess_us = since(k->now, i->used_us) + UNKNOWN_ATTEMPT_US_MIN;
         const int64_t limit_us = a->canceled ? canceled_left_us(k, v) : guess_us;
         const int64_t left_us = a->stream ? streams_us : limit_us < guess_us ? limit_us : guess_us;
         all_us = left_us > all_us ? left_us : all_us;
     }
     for (const struct attempt *a = i->attempts; a != NULL; a = a->next) {
+        if (held && a->job == NULL) {
+            continue;
+        }
         const int64_t age_us = since(k->now, a->sent_us);
-        int64_t left_us = run_times_remaining_us(&i->function->times, age_us);
+        int64_t left_us = held ? (int64_t)a->attempt_ms * 1000 - age_us
+                               : run_times_remaining_us(&i->function->times, age_us);
         if (stream_has_begun(&a->stream) && (a->stream.lasts || streams_us < left_us)) {
             left_us = streams_us;
         } else if (a->job != NULL && interrupt_us < left_us) {

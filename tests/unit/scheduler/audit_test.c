@@ -160,7 +160,7 @@ static void only_these_texts_of_commands_reach_a_record(void **state)
     static const char *const named[] = {
         "name",  "what",    "key",   "value",   "address", "role",     "grant",    "owner",
         "text",  "user",    "scope", "reason",  "by",      "to",       "endpoint", "pool",
-        "space", "scanner", "id",    "package", "subject", "strength", "host"};
+        "space", "scanner", "id",    "package", "subject", "strength", "host",     "function"};
     struct arena a = {0};
     struct catalog c = {.cluster_version = AUDIT_VERSION};
     (void)state;

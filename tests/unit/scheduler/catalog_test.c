@@ -407,7 +407,8 @@ static void what_the_leader_alone_has_of_a_function_keeps_no_namespace(void **st
     struct fixture *f = *state;
     APPLY(f, ((struct command){.type = COMMAND_NAMESPACE_PUT,
                                .command_namespace_put = {.name = "a", .owner = "ann"}}));
-    (void)jobs_function_get(&f->catalog.jobs, "a/f"); /* As while its last instance stops. */
+    /* As while its last instance stops. */
+    (void)jobs_function_get(&f->catalog.jobs, "a/f", HOLD_NONE);
     APPLY(f, ((struct command){.type = COMMAND_NAMESPACE_END,
                                .command_namespace_end = {.name = "a"}}));
 }

@@ -1,0 +1,187 @@
+#include "scheduler/core/invocations/holds.h"
+
+#include "proto/routed.h"
+#include "scheduler/core/access/demands.h"
+#include "scheduler/core/base/clock.h"
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/invocations/attempts.h"
+#include "scheduler/core/invocations/finishing.h"
+#include "scheduler/core/invocations/outcomes.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
+#include "scheduler/core/model/nodes.h"
+#include "scheduler/core/scaling/instance_states.h"
+
+#include <stdio.h>
+#include <string.h>
+
+enum { REPORT_US = 15000000 }; /* for a new leader to hear of a node, whose agent may restart */
+
+static bool is_set(const char *text)
+{
+    return text != NULL && text[0] != '\0';
+}
+
+struct status holds_spawn_fill(const struct peer *p, const struct spawn *m,
+                               struct command_spawn *out, struct errmsg *msg)
+{
+    if (p->who.role != ROLE_USER) {
+        return status_fail(msg, STATUS_DENIED, "a function cannot create a sandbox");
+    }
+    if (m->hold >= HOLD_KINDS) {
+        return status_fail(msg, STATUS_INVALID, "hold %u is not a kind of sandbox", m->hold);
+    }
+    if (out->payload_bytes > 0 || m->payload_bytes > 0 || is_set(m->upload) ||
+        out->not_before_ms != 0) {
+        return status_fail(msg, STATUS_INVALID, "a sandbox has no payload, and no delay");
+    }
+    out->hold = m->hold;
+    out->timeout_ms = m->timeout_ms != 0 ? m->timeout_ms : HOLD_TIMEOUT_MS_DEFAULT;
+    /* The default deadline is for the wait. The replicas cut it to the retention limit. */
+    out->deadline_at_ms += m->deadline_ms == 0 ? out->timeout_ms : 0;
+    return status_ok();
+}
+
+struct status holds_limit_check(const struct core *c, const struct command_spawn *s,
+                                struct errmsg *msg)
+{
+    const struct job *named = jobs_spawned_before(&c->catalog.jobs, s);
+    const struct function_spec *spec = &function_state_find(c, s->function)->current->spec;
+    return named != NULL ? status_ok() : jobs_holds_check(&c->catalog.jobs, s->function, spec, msg);
+}
+
+/* ---- Calls ---- */
+
+static struct status hold_has_ended(const struct core *c, const struct job *j, struct errmsg *msg)
+{
+    struct arena a = {0};
+    struct state_job content;
+    jobs_content(&c->catalog.jobs, j, &a, &content);
+    const struct status s =
+        status_fail(msg, STATUS_NOT_FOUND, "the sandbox has ended: %.300s", content.message);
+    arena_close(&a);
+    return s;
+}
+
+struct status holds_call_find(const struct core *c, const struct peer *p, const struct call *m,
+                              struct instance **out, struct errmsg *msg)
+{
+    if (id_is_zero(m->instance) || is_set(m->revision) || m->routing != ROUTING_NONE) {
+        return status_fail(msg, STATUS_INVALID,
+                           "a call to a sandbox must name its instance, and no revision");
+    }
+    const struct job *j = jobs_find(&c->catalog.jobs, m->hold);
+    if (j == NULL || j->function->hold == HOLD_NONE || p->who.role != ROLE_USER || p->of_page ||
+        strcmp(j->function->name, m->function) != 0 || !invocation_is_own(c, p, j)) {
+        char id[ID_STRING_BYTES];
+        id_format(m->hold, INVOCATION_PREFIX, id);
+        return status_fail(msg, STATUS_NOT_FOUND, "you have no sandbox %s of %.80s", id,
+                           m->function);
+    }
+    if (j->state != INVOCATION_QUEUED) {
+        return hold_has_ended(c, j, msg);
+    }
+    struct instance *i = hold_instance(j);
+    if (i != NULL && id_compare(i->id, m->instance) != 0) {
+        return status_fail(msg, STATUS_NOT_FOUND, "the sandbox has ended: its instance was lost");
+    }
+    if (i == NULL || !instance_takes_held_calls(i) || !node_ready(i->node)) {
+        return status_fail(msg, STATUS_UNAVAILABLE,
+                           "the sandbox is ending, or its node is not connected; try again");
+    }
+    *out = i;
+    return status_ok();
+}
+
+/* ---- Instances ---- */
+
+static struct job *hold_of(const struct instance *i)
+{
+    const struct attempt *a = i->attempts;
+    while (a != NULL && a->job == NULL) {
+        a = a->next;
+    }
+    return a == NULL ? NULL : a->job;
+}
+
+void holds_reported(struct core *c, struct instance *i, const struct instance_report *r)
+{
+    struct job *j = hold_of(i);
+    if (j != NULL && !i->confirmed && id_compare(j->id, r->holder) == 0) {
+        i->confirmed = j->has_held = true;
+        outcomes_tell_held(c, j);
+    }
+}
+
+void holds_node_synced(struct core *c, struct core_time now, struct node *n)
+{
+    for (struct instance *i = n->instances; i != NULL; i = i->node_next) {
+        struct job *j = i->spent ? hold_of(i) : NULL;
+        if (j != NULL && !i->confirmed) {
+            i->confirmed = j->has_held = true; /* The registration lists its attempt. */
+            outcomes_tell_held(c, j);
+        } else if (j == NULL && i->spent && i->state == INSTANCE_READY) {
+            instance_kill(c, now, i, "its sandbox has ended");
+        }
+    }
+}
+
+/* False: the end cannot be proposed now, and the hold waits on. */
+static bool waiting_end(struct core *c, struct core_time now, struct job *j, enum status_code code,
+                        const char *text)
+{
+    jobs_take(&c->catalog.jobs, j);
+    const bool proposed = finishing_unstarted(c, now, j, code, text);
+    if (!proposed) {
+        jobs_unbusy(&c->catalog.jobs, j, durable_wall_ms(c, now), true);
+    }
+    return proposed;
+}
+
+void holds_start_failed(struct core *c, struct core_time now, struct function_state *f,
+                        enum status_code code, const char *message)
+{
+    struct job *j = f->jobs->lists[JOB_LIST_QUEUED];
+    while (j != NULL && j->lane == NULL) {
+        j = j->list_next;
+    }
+    if (j == NULL) {
+        return;
+    }
+    char text[REASON_BYTES_MAX];
+    (void)snprintf(text, sizeof text, "its instance could not start: %s", message);
+    (void)waiting_end(c, now, j, code == STATUS_OK ? STATUS_CRASHED : code, text);
+}
+
+static bool is_lost(const struct core *c, const struct job *j)
+{
+    return j->function->hold != HOLD_NONE && (j->has_held || j->index <= c->inherited_index);
+}
+
+bool holds_may_start(struct core *c, const struct job *j)
+{
+    const bool lost = is_lost(c, j);
+    c->holds_checked = c->holds_checked && !lost;
+    return !lost;
+}
+
+void holds_tick(struct core *c, struct core_time now)
+{
+    static const char lost[] =
+        "its instance was lost, or the leader changed before it had an instance";
+    if (c->holds_checked || (c->nodes_reported < HASH_COUNT(c->catalog.nodes) &&
+                             now.mono_us < c->usage_since_us + REPORT_US)) {
+        return;
+    }
+    c->holds_checked = true;
+    for (struct job_function *f = c->catalog.jobs.functions; f != NULL; f = jobs_function_next(f)) {
+        struct job *j = f->hold != HOLD_NONE ? f->lists[JOB_LIST_QUEUED] : NULL;
+        for (; j != NULL; j = j->list_next) {
+            if (j->lane != NULL && is_lost(c, j) &&
+                !waiting_end(c, now, j, STATUS_UNAVAILABLE, lost)) {
+                c->holds_checked = false;
+                break;
+            }
+        }
+    }
+}

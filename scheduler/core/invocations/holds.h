@@ -1,0 +1,42 @@
+/* The leader's rules for holds (proto/holds.h) and for the calls that name them.
+ *
+ *     spawned -> an instance starts -> the attempt is sent -> the agent confirms it: the owner
+ *     learns the instance -> calls -> canceled, idle, timed out or lost: the instance stops
+ *
+ * Holds wait and run in a function state of their own (model/functions.h), so they get capacity as
+ * all durable work does. The attempt takes the instance's only slot, and calls run as its
+ * connections. */
+#ifndef SCHEDULER_CORE_INVOCATIONS_HOLDS_H
+#define SCHEDULER_CORE_INVOCATIONS_HOLDS_H
+
+#include "scheduler/core/base/parts.h"
+
+struct peer;
+
+/* Checks what a spawn of a hold asks for, and fills in the defaults of a hold. DENIED, INVALID. */
+NODISCARD struct status holds_spawn_fill(const struct peer *p, const struct spawn *m,
+                                         struct command_spawn *out, struct errmsg *msg);
+/* LIMIT if the spawn, whose function exists, would exceed sandbox.max. The replicas check again. */
+NODISCARD struct status holds_limit_check(const struct core *c, const struct command_spawn *s,
+                                          struct errmsg *msg);
+/* Finds the instance for a call that names a hold. NOT_FOUND: the hold has ended, has another
+ * instance, or is not the caller's. UNAVAILABLE: the leader does not know yet. INVALID. */
+NODISCARD struct status holds_call_find(const struct core *c, const struct peer *p,
+                                        const struct call *m, struct instance **out,
+                                        struct errmsg *msg);
+/* Takes what the agent reports about the instance's hold. */
+void holds_reported(struct core *c, struct instance *i, const struct instance_report *r);
+/* Called once the attempts of the node's registration are adopted. Kills the held instances whose
+ * hold has ended or runs elsewhere. */
+void holds_node_synced(struct core *c, struct core_time now, struct node *n);
+/* Ends the hold of f that has waited longest, because its instance could not start. */
+void holds_start_failed(struct core *c, struct core_time now, struct function_state *f,
+                        enum status_code code, const char *message);
+
+/* False for a hold that may have had an instance, since it must not get another. */
+bool holds_may_start(struct core *c, const struct job *j);
+/* Ends such holds with UNAVAILABLE, once the nodes have had time to report them. An owner that is
+ * still waiting then creates a new hold. */
+void holds_tick(struct core *c, struct core_time now);
+
+#endif

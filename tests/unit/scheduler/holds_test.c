@@ -1,0 +1,186 @@
+/* The leader's rules for holds. The simulator's feature `holds` adds faults. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "proto/holds.h"
+#include "tests/unit/scheduler/durable_kit.h"
+
+#include <string.h>
+
+enum { AGENT = 101 };
+
+static void has(struct world *w, const char *text)
+{
+    if (strstr(w->text, text) == NULL) {
+        fail_msg("no \"%s\" in:\n%s", text, w->text);
+    }
+    forget_lines(w);
+}
+
+static int setup(void **state)
+{
+    const int failed = world_setup_led(state);
+    struct world *w = *state;
+    const struct command raise = {.type = COMMAND_CLUSTER_VERSION,
+                                  .command_cluster_version = {.version = HOLD_VERSION}};
+    assert_int_equal(world_apply(w, &raise).code, STATUS_OK);
+    w->alive[1] = true;
+    core_agent_speaks(w->core, AGENT, HOLD_VERSION);
+    return failed;
+}
+
+static void hold_spawn(struct world *w, const char *key)
+{
+    user_spawn(w, 1, 7, &(struct spawn){.hold = HOLD_HANDLER, .key = key});
+}
+
+static void held_report(struct world *w, unsigned instance, struct id128 holder)
+{
+    struct instance_report r = report_n(w, instance, INSTANCE_READY);
+    r.hold = HOLD_HANDLER;
+    r.holder = holder;
+    r.concurrency = 2;
+    core_receive(w->core, w->now, AGENT,
+                 &(struct message){.type = MESSAGE_INSTANCE_EVENT,
+                                   .term = WORLD_TERM,
+                                   .instance_event = {.report = &r}});
+}
+
+/* The invocation and the instance are the n-th of the test. */
+static void have_held(struct world *w, unsigned n, const char *key)
+{
+    hold_spawn(w, key);
+    world_run(w, 100);
+    has(w, "a1 start");
+    held_report(w, n, (struct id128){0});
+    has(w, "a1 invoke");
+    held_report(w, n, invocation_n(w, n));
+    forget_lines(w);
+}
+
+static void held_call(struct world *w, uint64_t user, unsigned hold, unsigned instance)
+{
+    core_receive(w->core, w->now, user,
+                 &(struct message){.type = MESSAGE_CALL,
+                                   .request = 8,
+                                   .call = {.function = "f",
+                                            .payload = bytes_of("x", 1),
+                                            .hold = invocation_n(w, hold),
+                                            .instance = instance_n(w, instance)}});
+}
+
+static void only_the_owner_reaches_the_instance_and_only_by_its_hold(void **state)
+{
+    struct world *w = *state;
+    have_held(w, 1, NULL);
+    have_held(w, 2, NULL);
+    held_call(w, 2, 1, 1);
+    has(w, "u2 call_reply 8 NOT_FOUND you have no sandbox");
+    held_call(w, 1, 1, 2);
+    has(w, "u1 call_reply 8 NOT_FOUND");
+    user_call(w, 1, 9, "f", "y", 0);
+    expect(w, "a1 start i3 f\n");
+    held_call(w, 1, 1, 1);
+    has(w, " i1 x\n");
+}
+
+static void a_new_leader_gives_no_hold_a_second_instance(void **state)
+{
+    struct world *w = *state;
+    have_held(w, 1, NULL);
+    world_follow(w, "");
+    core_role(w->core, w->now, true, WORLD_TERM + 1, "s1", "127.0.0.1:1");
+    core_receive(
+        w->core, w->now, AGENT,
+        &(struct message){
+            .type = MESSAGE_NODE_REGISTER,
+            .term = WORLD_TERM + 1,
+            .node_register = {.boot = 2, .cpu_millis = WORLD_CPU, .memory_bytes = WORLD_MEMORY}});
+    world_run(w, 2000);
+    assert_null(strstr(w->text, "invoke"));
+    held_call(w, 1, 1, 1);
+    has(w, "NOT_FOUND the sandbox has ended: its instance was lost");
+}
+
+static void a_new_leader_waits_for_a_slow_node(void **state)
+{
+    struct world *w = *state;
+    have_held(w, 1, NULL);
+    world_follow(w, "");
+    core_role(w->core, w->now, true, WORLD_TERM + 1, "s1", "127.0.0.1:1");
+    w->alive[1] = false;
+    world_run(w, 2500);
+    held_call(w, 1, 1, 1);
+    has(w, "u1 call_reply 8 UNAVAILABLE");
+    world_run(w, 14000);
+    held_call(w, 1, 1, 1);
+    has(w, "NOT_FOUND the sandbox has ended: its instance was lost");
+}
+
+static void an_ended_hold_frees_its_key_but_not_from_the_limit(void **state)
+{
+    struct world *w = *state;
+    w->spec.sandbox_max = 1;
+    world_deploy(w, "f", 1000);
+    hold_spawn(w, "a");
+    hold_spawn(w, "a");
+    has(w, "OK v1 existing");
+    user_on_invocation(w, 8, "invocation.cancel", 1);
+    hold_spawn(w, "b");
+    has(w, "OK v2\n");
+    hold_spawn(w, "a");
+    has(w, "u1 spawn_reply 7 LIMIT");
+    user_on_invocation(w, 8, "invocation.cancel", 2);
+    hold_spawn(w, "a");
+    has(w, "OK v3\n");
+}
+
+static void leaving_sandboxes_count_against_the_quota(void **state)
+{
+    struct world *w = *state;
+    user_admin(w, 1, "setting.set", "namespace.default.cpu", "value", "200m");
+    has(w, "u1 reply 1 OK");
+    have_held(w, 1, NULL);
+    have_held(w, 2, NULL);
+    world_deploy(w, "f", 2);
+    hold_spawn(w, NULL);
+    world_run(w, 3000);
+    assert_null(strstr(w->text, "a1 start"));
+    user_on_invocation(w, 8, "invocation.cancel", 1);
+    agent_ended(w, 1, 1, STATUS_OK, "");
+    world_run(w, 500);
+    has(w, "a1 start i3");
+}
+
+static void an_older_agent_gets_no_hold(void **state)
+{
+    struct world *w = *state;
+    agent_close(w, 1);
+    agent_open(w, 1);
+    core_agent_speaks(w->core, AGENT, HOLD_VERSION - 1);
+    agent_register_empty(w, 1);
+    hold_spawn(w, NULL);
+    world_run(w, 1000);
+    assert_null(strstr(w->text, "a1 start"));
+    user_query(w, 2, "why", "f");
+    expect_records(w, "too old");
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(only_the_owner_reaches_the_instance_and_only_by_its_hold),
+        TEST(a_new_leader_gives_no_hold_a_second_instance),
+        TEST(a_new_leader_waits_for_a_slow_node),
+        TEST(an_ended_hold_frees_its_key_but_not_from_the_limit),
+        TEST(leaving_sandboxes_count_against_the_quota),
+        TEST(an_older_agent_gets_no_hold),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
