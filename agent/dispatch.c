@@ -13,6 +13,7 @@
 #include "common/mem.h"
 #include "common/pki/pki.h"
 #include "proto/cluster_id.h"
+#include "proto/holds.h"
 #include "proto/nested.h"
 
 #include <openssl/rand.h>
@@ -92,7 +93,7 @@ static struct status env_start(void *data, const struct start *s, struct errmsg 
         return status_fail(msg, STATUS_UNAVAILABLE, "%s", repair_fault(a));
     }
     snapshots_check_restart(a->snapshots, s);
-    bool waited = a->standbys != NULL && standbys_take(a->standbys, s);
+    bool waited = a->standbys != NULL && s->hold != HOLD_EXEC && standbys_take(a->standbys, s);
     struct status status = waited ? status_ok() : instance_table_start(a->instances, s, msg);
     if (!status_is_ok(status)) {
         LOG_WARN("instance cannot start", LOG_STR("function", s->spec->name),
@@ -352,6 +353,11 @@ static void on_stream_lost(void *data, const struct attempt_report *r)
     struct agent *a = data;
     agent_core_stream_lost(a->core, agent_now_us(), r);
     dispatch_arm(a);
+}
+
+static void on_busy(void *data, struct id128 instance)
+{
+    agent_core_instance_busy(((struct agent *)data)->core, agent_now_us(), instance);
 }
 
 static bool stream_is_settled(void *data, struct id128 invocation, uint32_t attempt)
@@ -683,12 +689,14 @@ static bool adopt_found(void *data, const struct instance_found *f)
         .gpu_share_millis = f->gpu_share_millis,
         .origin = f->origin,
         .origin_why = "",
+        .hold = f->hold,
     };
     char text[ID_STRING_BYTES];
     id_format(f->instance, INSTANCE_PREFIX, text);
     struct status s = agent_core_adopt(a->core, agent_now_us(), &report, f->timeout_ms);
     agent_core_instance_startup(a->core, agent_now_us(), f->instance, f->startup_ms);
     agent_core_instance_grace(a->core, f->instance, f->stop_grace_ms);
+    agent_core_instance_idle_limit(a->core, f->instance, f->idle_ms);
     LOG_INFO("instance found", LOG_STR("instance", text), LOG_STR("function", f->function),
              LOG_STR("adoption", status_name(s.code)));
     return status_is_ok(s);
@@ -738,8 +746,8 @@ struct agent_env dispatch_core(struct agent *a)
 struct instance_table_events dispatch_instances(struct agent *a)
 {
     return (struct instance_table_events){
-        a,      on_ready, on_parked, on_ended,       on_result,
-        on_ask, on_item,  on_credit, on_stream_lost, stream_is_settled};
+        a,       on_ready,  on_parked,      on_ended,          on_result, on_ask,
+        on_item, on_credit, on_stream_lost, stream_is_settled, on_busy};
 }
 
 struct instance_table_adoption dispatch_adoption(struct agent *a)

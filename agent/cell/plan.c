@@ -13,6 +13,7 @@
 
 enum { INODE_BYTES = 4096, INODES_MIN = 1024, INODES_MAX = 65536, NPROC_SLACK = 16 };
 enum { STACK_BYTES = 8 << 20, SIGNALS_MAX = 1024, TMP_MODE = 01777, SECRETS_MODE = 0700 };
+enum { TERMINALS_MAX = 16 };
 
 /* Steps, text and words, one behind the other. */
 enum {
@@ -194,9 +195,8 @@ static const char *tmpfs_options(struct builder *b, uint64_t bytes, unsigned mod
 static void add_dev(struct builder *b, const struct cell_spec *spec, const struct trees *trees)
 {
     static const char *const links[][2] = {
-        {"/dev/fd", "/proc/self/fd"},
-        {"/dev/stdin", "/proc/self/fd/0"},
-        {"/dev/stdout", "/proc/self/fd/1"},
+        {"/dev/fd", "/proc/self/fd"},       {"/dev/ptmx", "pts/ptmx"},
+        {"/dev/stdin", "/proc/self/fd/0"},  {"/dev/stdout", "/proc/self/fd/1"},
         {"/dev/stderr", "/proc/self/fd/2"},
     };
     add(b, (struct step){.kind = STEP_DIR, .path = "/dev"});
@@ -212,6 +212,8 @@ static void add_dev(struct builder *b, const struct cell_spec *spec, const struc
     for (size_t i = 0; i < sizeof links / sizeof links[0]; i++) {
         add(b, (struct step){.kind = STEP_LINK, .path = links[i][0], .text = links[i][1]});
     }
+    /* It stays empty without terminals. A blank cell does not know yet whether it gets them. */
+    add(b, (struct step){.kind = STEP_DIR, .path = "/dev/pts"});
     add(b, (struct step){.kind = STEP_DIR, .path = "/dev/shm"});
     add(b, (struct step){.kind = STEP_TMPFS,
                          .path = "/dev/shm",
@@ -364,6 +366,11 @@ static void add_program(struct builder *b, const struct cell_spec *spec)
     if (spec->tmp_exec != 0) { /* after RESIZE, which sets noexec again */
         add(b, (struct step){.kind = STEP_TMP_EXEC, .path = "/tmp"});
     }
+    if (spec->terminal != 0) { /* All mounts share the host's kernel.pty.max. */
+        add(b, (struct step){.kind = STEP_TERMINALS,
+                             .path = "/dev/pts",
+                             .text = text(b, "ptmxmode=0600,mode=0600,max=%d", TERMINALS_MAX)});
+    }
     add(b,
         (struct step){.kind = STEP_HOSTNAME,
                       .text = text(b, "%s", spec->hostname[0] != '\0' ? spec->hostname : "cell")});
@@ -387,6 +394,7 @@ static void add_program(struct builder *b, const struct cell_spec *spec)
         (struct step){.kind = STEP_FILTER,
                       .flags = (spec->gpu != 0 ? (uint32_t)STEP_GPU : 0) |
                                (spec->interfaces != 0 ? (uint32_t)STEP_INTERFACES : 0) |
+                               (spec->terminal != 0 ? (uint32_t)STEP_TERMINAL : 0) |
                                (volume_directory_is_written(spec) ? (uint32_t)STEP_NO_SET_ID : 0) |
                                (spec->restore != 0 ? (uint32_t)STEP_RESTORED : 0) |
                                (spec->secrets_watched != 0 ? (uint32_t)STEP_SECRETS_WATCHED : 0),

@@ -57,6 +57,7 @@ enum {
     X(COVER, "mount")                                                                              \
     X(RESIZE, "resize tmpfs")                                                                      \
     X(TMP_EXEC, "allow programs in")                                                               \
+    X(TERMINALS, "mount devpts")                                                                   \
     X(HOSTNAME, "hostname")                                                                        \
     X(WORKDIR, "working directory")                                                                \
     X(SNAPSHOT, "snapshot")                                                                        \
@@ -103,6 +104,7 @@ enum step_flags {
     STEP_INTERFACES = 256,     /* FILTER: as in cell_spec */
     STEP_NO_LINKS = 512,       /* ATTACH: the path must not contain a symbolic link */
     STEP_NO_SET_ID = 1024,     /* FILTER: with volume_set_id_refuse */
+    STEP_TERMINAL = 2048,      /* FILTER: as in cell_spec */
 };
 
 /* One name in the cell's root, as the scan of the image (or of the machine) found it. */

@@ -369,6 +369,12 @@ static int do_TMP_EXEC(struct builder *b, const struct step *s)
     return error == 0 && b->ruleset_fd >= 0 ? landlock_guest_add(b->ruleset_fd, s->path) : error;
 }
 
+static int do_TERMINALS(struct builder *b, const struct step *s)
+{
+    (void)b;
+    return errno_of(mount("devpts", s->path, "devpts", MS_NOSUID | MS_NOEXEC, s->text));
+}
+
 /* State and memory, as the only descriptors beside the runner's; and its clock. */
 static int do_SNAPSHOT(struct builder *b, const struct step *s)
 {
@@ -503,7 +509,7 @@ static int do_FILTER(struct builder *b, const struct step *s)
 {
     const struct filter *f =
         filter_choose((s->flags & STEP_GPU) != 0, (s->flags & STEP_RESTORED) != 0,
-                      (s->flags & STEP_INTERFACES) != 0);
+                      (s->flags & STEP_INTERFACES) != 0, (s->flags & STEP_TERMINAL) != 0);
     struct sock_fprog program = {
         .len = f->size,
         .filter = (struct sock_filter *)(uintptr_t)f->code,

@@ -12,6 +12,7 @@ skep_library(agent_core
     stopped_calls.c
     core_exit.c
     core_gateways.c
+    core_holds.c
     core_leases.c
     core_records.c
     core_requests.c

@@ -80,7 +80,8 @@ static size_t register_attempts(const struct agent_core *c, struct attempt_repor
             .durable = a->durable,
             .instance = a->instance->id,
             .stream = a->stream != NULL && a->verdict == STATUS_OK,
-            .connection = a->stream != NULL && a->is_get,
+            .connection =
+                a->instance->hold != HOLD_NONE ? !a->durable : a->stream != NULL && a->is_get,
             .routed = a->routed,
             .lease_us = a->lease_us,
         };
@@ -579,6 +580,7 @@ void agent_core_tick(struct agent_core *c, uint64_t now_us)
     registers_tick(c, now_us);
     core_gateways_tick(c, now_us);
     core_due(c, core_attempts_tick(c, now_us));
+    core_due(c, core_holds_tick(c, now_us));
     core_due(c, core_instances_tick(c, now_us));
     core_results_flush(c, now_us);
 }

@@ -184,6 +184,8 @@ void agent_core_instance_startup(struct agent_core *c, uint64_t now_us, struct i
                                  uint64_t startup_ms);
 /* How long an adopted instance may take to end when it is asked to. */
 void agent_core_instance_grace(struct agent_core *c, struct id128 instance, uint64_t stop_grace_ms);
+/* The sandbox.idle of an adopted instance; 0: the default. */
+void agent_core_instance_idle_limit(struct agent_core *c, struct id128 instance, uint64_t idle_ms);
 /* An invocation that such an instance was given and has not answered. NOT_FOUND without the
  * instance, EXISTS (also for another attempt of a durable invocation), LIMIT, NOMEM. */
 NODISCARD struct status agent_core_adopt_attempt(struct agent_core *c, uint64_t now_us,
@@ -207,6 +209,8 @@ void agent_core_instance_turn(struct agent_core *c, uint64_t now_us, struct id12
  * are ignored. */
 void agent_core_instance_fetch(struct agent_core *c, uint64_t now_us, struct id128 instance,
                                uint64_t done_bytes, uint64_t bytes);
+/* A command runs in a held instance, which therefore is not idle. */
+void agent_core_instance_busy(struct agent_core *c, uint64_t now_us, struct id128 instance);
 /* Stops a ready instance after its attempts, as a leader's stop does. Others are ignored. */
 void agent_core_instance_retire(struct agent_core *c, uint64_t now_us, struct id128 instance,
                                 const char *reason);

@@ -164,7 +164,13 @@ static bool invoke_admit(struct agent_core *c, uint64_t now_us, uint64_t from,
                            "the instance is not on this node");
         return false;
     }
-    if (to->state != INSTANCE_READY) {
+    const char *refusal = core_hold_refusal(to, i, from == c->leader);
+    if (refusal != NULL) {
+        c->stats.invokes_conflict++;
+        core_invoke_refuse(c, from, c->term, i, STATUS_CONFLICT, refusal);
+        return false;
+    }
+    if (to->state != INSTANCE_READY && !core_hold_takes_calls(to)) {
         c->stats.invokes_refused_gone++;
         if (to->state == INSTANCE_STOPPING) {
             core_instance_tell(c, to); /* The leader does not know: a full link loses events. */
@@ -174,7 +180,8 @@ static bool invoke_admit(struct agent_core *c, uint64_t now_us, uint64_t from,
                                                           : "the instance is stopping");
         return false;
     }
-    if (to->inflight >= to->concurrency || core_slots_are_full(to, now_us, i->slots)) {
+    if (to->inflight >= to->concurrency + (to->hold != HOLD_NONE) ||
+        core_slots_are_full(to, now_us, i->slots)) {
         c->stats.invokes_refused_busy++;
         core_invoke_refuse(c, from, c->term, i, STATUS_LIMIT,
                            "the instance is at its concurrency limit");
@@ -289,6 +296,10 @@ void core_invoke(struct agent_core *c, uint64_t now_us, uint64_t from, const str
     if (a->routed) {
         core_record_begin(c, now_us, a, i);
     }
+    if (core_attempt_is_hold(a)) {
+        core_hold_begin(c, now_us, a);
+        core_instance_tell(c, to); /* Its owner waits for this. */
+    }
 }
 
 struct status agent_core_adopt_attempt(struct agent_core *c, uint64_t now_us,
@@ -315,6 +326,9 @@ struct status agent_core_adopt_attempt(struct agent_core *c, uint64_t now_us,
     a->begun_us = now_us;
     a->due_us = after_ms(now_us, left_ms > ADOPTED_MS_MIN ? left_ms : ADOPTED_MS_MIN);
     core_due(c, a->due_us);
+    if (core_attempt_is_hold(a)) {
+        core_hold_begin(c, now_us, a);
+    }
     return status_ok();
 }
 
@@ -322,6 +336,10 @@ struct status agent_core_adopt_attempt(struct agent_core *c, uint64_t now_us,
 static void attempt_give_up(struct agent_core *c, struct core_attempt *a, enum status_code verdict,
                             const char *text, uint64_t due_us)
 {
+    if (core_attempt_is_hold(a)) {
+        core_hold_end(c, a, verdict, verdict == STATUS_TIMEOUT ? "its timeout has passed" : text);
+        return;
+    }
     a->verdict = verdict;
     (void)snprintf(a->verdict_text, sizeof a->verdict_text, "%s", text);
     a->due_us = due_us;
@@ -438,7 +456,11 @@ static void attempt_end(struct agent_core *c, uint64_t now_us, struct core_attem
     if (routed) {
         core_record_end(c, now_us, a, r);
     }
+    struct core_instance *i = a->instance;
     attempt_remove(c, a);
+    if (i->hold != HOLD_NONE && i->state != INSTANCE_ENDED) {
+        core_hold_active(c, now_us, i);
+    }
     if (routed && answered) {
         result_count(c, r);
         if (unsent != NULL) {
@@ -460,6 +482,10 @@ void agent_core_result(struct agent_core *c, uint64_t now_us, const struct resul
     struct core_attempt *a = core_attempt_find(c, r->invocation, r->attempt);
     if (a == NULL) {
         c->stats.results_late++;
+        return;
+    }
+    if (core_attempt_is_hold(a)) {
+        core_hold_end(c, a, STATUS_CRASHED, "its runner has failed");
         return;
     }
     struct core_instance *i = a->instance;
@@ -508,7 +534,7 @@ bool core_attempts_go_on(const struct core_instance *i)
 {
     const struct core_attempt *a;
     DL_FOREACH(i->attempts, a) {
-        if (a->due_us != NEVER_US) {
+        if (a->due_us != NEVER_US && !core_attempt_is_hold(a)) {
             return true;
         }
     }
@@ -524,7 +550,10 @@ static void attempt_due(struct agent_core *c, uint64_t now_us, struct core_attem
         char text[VERDICT_BYTES];
         (void)snprintf(text, sizeof text, "timeout of %llu ms exceeded",
                        (unsigned long long)((a->due_us - a->begun_us) / 1000));
-        attempt_give_up(c, a, STATUS_TIMEOUT, text, after_ms(now_us, ATTEMPT_GRACE_MS));
+        /* Such a call is late only after a restart of the agent, which must not end the sandbox. */
+        const uint64_t grace_ms =
+            a->instance->hold == HOLD_EXEC ? HOLD_EXEC_CALL_MS : ATTEMPT_GRACE_MS;
+        attempt_give_up(c, a, STATUS_TIMEOUT, text, after_ms(now_us, grace_ms));
         return;
     }
     struct core_instance *i = a->instance;

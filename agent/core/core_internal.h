@@ -9,6 +9,7 @@
 #include "agent/core/allegiance.h"
 #include "agent/core/stopped_calls.h"
 #include "common/mem.h"
+#include "proto/holds.h"
 #include "proto/nested.h"
 
 /* uthash iterates in the order of insertion, which keeps the core deterministic. An element that
@@ -95,6 +96,10 @@ struct core_instance {
     uint64_t lease_us;    /* as the environment knows it */
     bool lease_renewed;
     uint32_t depth_last; /* of the last invoke */
+    enum hold_kind hold; /* its hold counts in `inflight`, but not against `concurrency` */
+    bool used;           /* it has had a hold, or may have under an earlier agent process */
+    struct id128 holder;
+    uint64_t idle_ms, active_us; /* sandbox.idle, and from when it counts */
     UT_hash_handle hh;
 };
 
@@ -289,6 +294,22 @@ bool core_attempts_go_on(const struct core_instance *i);
 /* Enforces timeouts; returns when the next is due. */
 uint64_t core_attempts_tick(struct agent_core *c, uint64_t now_us);
 void core_attempts_free(struct agent_core *c);
+
+/* core_holds.c */
+bool core_attempt_is_hold(const struct core_attempt *a);
+/* Why the invoke must not run in the instance, as far as holds are concerned; NULL: it may. */
+const char *core_hold_refusal(const struct core_instance *i, const struct invoke *v,
+                              bool from_leader);
+/* An instance that has been asked to stop serves its hold to the end. */
+bool core_hold_takes_calls(const struct core_instance *i);
+void core_hold_begin(struct agent_core *c, uint64_t now_us, const struct core_attempt *a);
+/* The instance's idle time begins anew. */
+void core_hold_active(struct agent_core *c, uint64_t now_us, struct core_instance *i);
+/* Kills the instance; the verdict and the text become the hold's result. */
+void core_hold_end(struct agent_core *c, struct core_attempt *a, enum status_code verdict,
+                   const char *text);
+/* Ends idle holds; returns when the next is due. */
+uint64_t core_holds_tick(struct agent_core *c, uint64_t now_us);
 
 /* core_leases.c */
 /* Tells the environment if the earliest lease of the instance's attempts has changed. */

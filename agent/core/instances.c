@@ -21,7 +21,7 @@ void core_instance_report(const struct core_instance *i, struct instance_report 
         .revision = i->revision,
         .function = i->function.text,
         .state = i->state,
-        .concurrency = i->concurrency,
+        .concurrency = i->concurrency + (i->hold != HOLD_NONE),
         .inflight = i->inflight,
         .cpu_millis = i->cpu_millis,
         .memory_bytes = i->memory_bytes,
@@ -34,6 +34,8 @@ void core_instance_report(const struct core_instance *i, struct instance_report 
         .fetched_bytes = i->fetched_bytes,
         .turn = i->state == INSTANCE_STARTING ? i->turn : TURN_RUNS,
         .key = i->key,
+        .hold = i->hold,
+        .holder = i->holder,
     };
     if (i->start != NULL) {
         out->origin = i->start->origin;
@@ -147,7 +149,9 @@ static struct status instance_new(struct agent_core *c, const struct instance_re
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     i->id = r->instance;
-    i->key = c->env.random != NULL ? c->env.random(c->env.data) : 0;
+    i->hold = (enum hold_kind)r->hold;
+    i->used = r->state == INSTANCE_READY;
+    i->key = c->env.random != NULL && i->hold == HOLD_NONE ? c->env.random(c->env.data) : 0;
     i->revision = r->revision;
     (void)snprintf(i->function.text, sizeof i->function.text, "%s", r->function);
     i->state = r->state;
@@ -204,7 +208,7 @@ void core_start(struct agent_core *c, uint64_t now_us, const struct start *s)
         instance_event(c, i, STATUS_OK);
         return;
     }
-    if (s->spec == NULL) {
+    if (s->spec == NULL || s->hold >= HOLD_KINDS) {
         c->stats.messages_unexpected++;
         return;
     }
@@ -224,6 +228,7 @@ void core_start(struct agent_core *c, uint64_t now_us, const struct start *s)
         .gpus = s->gpus,
         .gpus_count = s->gpus_count,
         .gpu_share_millis = s->spec->gpu_share_millis,
+        .hold = s->hold,
     };
     struct errmsg msg = {{0}};
     struct status status = core_gpus_check(c, s, &msg);
@@ -246,6 +251,7 @@ void core_start(struct agent_core *c, uint64_t now_us, const struct start *s)
     c->stats.starts++;
     i->timeout_ms = s->spec->timeout_ms;
     i->stop_grace_ms = s->spec->stop_grace_ms;
+    i->idle_ms = s->spec->sandbox_idle_ms;
     instance_startup_due(c, now_us, i, s->spec->startup_timeout_ms);
 }
 

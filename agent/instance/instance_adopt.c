@@ -165,6 +165,8 @@ static bool instance_adopt(struct instance_table *t, struct id128 id,
         .timeout_ms = i->meta.timeout_ms,
         .startup_ms = attempt_file_startup_ms(&i->attempts),
         .stop_grace_ms = i->meta.stop_grace_ms,
+        .hold = i->meta.hold,
+        .idle_ms = i->meta.idle_ms,
         .gpu_share_millis = i->meta.gpu_share_millis,
         .origin = i->meta.restored ? "restored" : "cold",
     };

@@ -407,6 +407,7 @@ static struct status spec_fill(struct spec_parts *p, const struct start *s,
     spec->stop_ms = stop_ms > CELL_STOP_MS_LEAST ? (uint32_t)stop_ms : CELL_STOP_MS_LEAST;
     spec->tmp_bytes = f->tmp_bytes != 0 ? f->tmp_bytes : MANIFEST_TMP_BYTES_DEFAULT;
     spec->tmp_exec = f->tmp_exec;
+    spec->terminal = f->terminal;
     spec->interfaces = f->interfaces || s->gpus_count > 0;
     if (place->gpu != NULL) {
         TRY(gpu_fill(p, &place->gpu->edits, msg));
@@ -489,9 +490,12 @@ static struct status spec_write(struct spec_parts *p, const struct start *s,
     TRY(runner_args_make(&recipe, &args, msg));
     /* runsc has a restorer of its own, and wants to hear what the sandbox ran. */
     bool by_us = place->restore && p->spec.runsc[0] == '\0';
-    char *restorer[] = {(char *)(uintptr_t)RUNNER_FILES_FOLDER "/skep-restore"};
-    p->spec.args = by_us ? restorer : args.items;
-    p->spec.args_count = by_us ? 1 : args.count;
+    const char *own = by_us                  ? RUNNER_FILES_FOLDER "/skep-restore"
+                      : s->hold == HOLD_EXEC ? RUNNER_FILES_FOLDER "/skep-exec-runner"
+                                             : NULL;
+    char *alone[] = {(char *)(uintptr_t)own};
+    p->spec.args = own != NULL ? alone : args.items;
+    p->spec.args_count = own != NULL ? 1 : args.count;
     p->spec.restore = place->restore;
     struct status status = cell_spec_memory(&p->spec, fd, msg);
     runner_args_close(&args);

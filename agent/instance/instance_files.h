@@ -19,6 +19,7 @@
 #include "common/ids.h"
 #include "common/status.h"
 #include "common/wall.h"
+#include "proto/holds.h"
 #include "proto/message.h"
 
 enum { INSTANCE_META_BYTES_MAX = 16384, INSTANCE_PATH_BYTES_MAX = 4096 };
@@ -41,6 +42,8 @@ struct instance_meta {
     size_t gpus_count;
     uint32_t gpu_share_millis; /* of its device; 0: it holds its devices whole */
     struct volume_ids volumes;
+    uint32_t hold;    /* enum hold_kind */
+    uint64_t idle_ms; /* the sandbox.idle of a held instance */
 };
 
 #define INSTANCE_RESOLV_FILE "/etc/resolv.conf"

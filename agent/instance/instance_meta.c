@@ -23,6 +23,8 @@ void instance_meta_of(const struct start *s, const char *cgroup, struct instance
         .stop_grace_ms =
             s->spec->stop_grace_ms != 0 ? s->spec->stop_grace_ms : MANIFEST_STOP_GRACE_MS_DEFAULT,
         .gpu_share_millis = s->spec->gpu_share_millis,
+        .hold = s->hold,
+        .idle_ms = s->hold != HOLD_NONE ? s->spec->sandbox_idle_ms : 0,
     };
     (void)snprintf(out->function.text, sizeof out->function.text, "%s", s->spec->name);
     (void)snprintf(out->cgroup, sizeof out->cgroup, "%s", cgroup);
@@ -105,8 +107,9 @@ struct status instance_meta_encode(const struct instance_meta *m, struct buffer 
         "gpus", gpus, "restored", (int)m->restored);
     if (root != NULL &&
         (!unusual_put(root, "stop_grace_ms", m->stop_grace_ms, MANIFEST_STOP_GRACE_MS_DEFAULT) ||
-         !unusual_put(root, "gpu_share_millis", m->gpu_share_millis, 0) || !layers_put(root, m) ||
-         !volumes_put(root, &m->volumes))) {
+         !unusual_put(root, "gpu_share_millis", m->gpu_share_millis, 0) ||
+         !unusual_put(root, "hold", m->hold, 0) || !unusual_put(root, "idle_ms", m->idle_ms, 0) ||
+         !layers_put(root, m) || !volumes_put(root, &m->volumes))) {
         json_decref(root);
         return status_of(STATUS_NOMEM);
     }
@@ -121,7 +124,7 @@ struct meta_texts {
     const char *image; /* NULL: written by an agent that had none */
     const char *layers[LAYER_KINDS];
     json_int_t concurrency, cpu_millis, memory_bytes, timeout_ms, uid, stop_grace_ms,
-        gpu_share_millis;
+        gpu_share_millis, hold, idle_ms;
     const json_t *gpus;    /* NULL: an agent of before wrote it */
     const json_t *volumes; /* NULL: none */
     int restored;
@@ -168,6 +171,8 @@ static struct status meta_of_texts(const struct meta_texts *t, struct instance_m
         .uid = (uint32_t)t->uid,
         .gpu_share_millis = (uint32_t)t->gpu_share_millis,
         .restored = t->restored != 0,
+        .hold = (uint32_t)t->hold,
+        .idle_ms = (uint64_t)t->idle_ms,
     };
     TRY(id_parse(t->instance, INSTANCE_PREFIX, &m.instance, msg));
     TRY(digest_parse(t->revision, &m.revision, msg));
@@ -179,7 +184,8 @@ static struct status meta_of_texts(const struct meta_texts *t, struct instance_m
     if (t->concurrency < 1 || t->concurrency > ATTEMPT_FILE_SLOTS_MAX || t->cpu_millis < 0 ||
         t->cpu_millis > INT32_MAX || t->memory_bytes < 0 || t->timeout_ms < 0 || t->uid < 0 ||
         t->uid > UINT32_MAX || t->gpu_share_millis < 0 ||
-        t->gpu_share_millis >= MANIFEST_GPU_WHOLE_MILLIS || t->stop_grace_ms < 0 ||
+        t->gpu_share_millis >= MANIFEST_GPU_WHOLE_MILLIS || t->stop_grace_ms < 0 || t->hold < 0 ||
+        t->hold >= HOLD_KINDS || t->idle_ms < 0 || t->idle_ms > UINT32_MAX ||
         t->stop_grace_ms > MANIFEST_STOP_GRACE_MS_MAX || strlen(t->cgroup) >= sizeof m.cgroup) {
         return status_fail(msg, STATUS_INVALID, "a value is out of range");
     }
@@ -201,14 +207,15 @@ struct status instance_meta_decode(struct bytes json, struct instance_meta *out,
     struct meta_texts t = {.stop_grace_ms = MANIFEST_STOP_GRACE_MS_DEFAULT};
     if (root == NULL ||
         json_unpack_ex(root, &error, JSON_STRICT,
-                       "{ss ss ss sI sI sI sI ss s?I s?s s?o s?b s?I s?I s?s s?s s?s s?o}",
+                       "{ss ss ss sI sI sI sI ss s?I s?s s?o s?b s?I s?I s?s s?s s?s s?o s?I s?I}",
                        "instance", &t.instance, "revision", &t.revision, "function", &t.function,
                        "concurrency", &t.concurrency, "cpu_millis", &t.cpu_millis, "memory_bytes",
                        &t.memory_bytes, "timeout_ms", &t.timeout_ms, "cgroup", &t.cgroup, "uid",
                        &t.uid, "image", &t.image, "gpus", &t.gpus, "restored", &t.restored,
                        "stop_grace_ms", &t.stop_grace_ms, "gpu_share_millis", &t.gpu_share_millis,
                        "python", &t.layers[LAYER_PYTHON], "npm", &t.layers[LAYER_NPM], "conda",
-                       &t.layers[LAYER_CONDA], "volumes", &t.volumes) != 0) {
+                       &t.layers[LAYER_CONDA], "volumes", &t.volumes, "hold", &t.hold, "idle_ms",
+                       &t.idle_ms) != 0) {
         json_decref(root);
         return status_fail(msg, STATUS_CORRUPT, "meta.json: %.200s", error.text);
     }

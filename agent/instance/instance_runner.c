@@ -81,7 +81,7 @@ static bool has_begun_any(const struct instance *i)
 
 static bool is_waiting_durable(const struct instance *i, const struct attempt_slot *slot)
 {
-    return slot != NULL && slot->sent <= ATTEMPT_SENT &&
+    return slot != NULL && slot->sent <= ATTEMPT_SENT && i->meta.hold == HOLD_NONE &&
            attempt_file_term(&i->attempts, slot->token) != 0;
 }
 
@@ -347,6 +347,11 @@ static void on_frame(void *data, const struct runner_frame *frame)
         parked_take(data, frame);
     } else if (frame->type == RUNNER_WARM) {
         instance_gpus_warm(data);
+    } else if (frame->type == RUNNER_BUSY) {
+        const struct instance *i = data;
+        if (i->meta.hold != HOLD_NONE) {
+            i->table->events.busy(i->table->events.data, i->id);
+        }
     }
 }
 

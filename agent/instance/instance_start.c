@@ -329,7 +329,10 @@ static struct status files_write(struct instance *i, const struct start *s, cons
     TRY(instance_volumes_record(i, msg));
     TRY(spec_write(i, s, code, gpu, msg));
     (void)snprintf(attempts, sizeof attempts, "%s/attempts", i->folder);
-    TRY(attempt_file_create(&i->attempts, attempts, i->meta.concurrency, msg));
+    const bool may_be_held = s->hold != HOLD_NONE || i->standby;
+    const uint32_t slots =
+        i->meta.concurrency + (may_be_held && i->meta.concurrency < ATTEMPT_FILE_SLOTS_MAX);
+    TRY(attempt_file_create(&i->attempts, attempts, slots, msg));
     attempt_file_set_startup(&i->attempts, s->spec->startup_timeout_ms);
     return status_ok();
 }

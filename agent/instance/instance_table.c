@@ -255,7 +255,8 @@ struct status instance_table_invoke(struct instance_table *t, const struct invok
     if (v->stream != STREAM_OFF || v->kind != ITEM_KIND_NONE) {
         TRY(instance_invoke_flags(i, v, &flags, msg));
     }
-    TRY(v->durable ? instance_parts_flags(i, v, &flags, msg) : status_ok());
+    const bool is_hold = v->durable && i->meta.hold != HOLD_NONE;
+    TRY(v->durable && !is_hold ? instance_parts_flags(i, v, &flags, msg) : status_ok());
     const uint64_t input_bytes = htole64(v->payload_bytes);
     uint64_t token;
     uint64_t due_ms = clock_unix_ms(clock_real()) + v->timeout_ms;
@@ -266,6 +267,11 @@ struct status instance_table_invoke(struct instance_table *t, const struct invok
     struct attempt_slot *slot = attempt_file_find(&i->attempts, token);
     slot->flags =
         (v->kind == ITEM_KIND_HTTP ? ATTEMPT_IS_HTTP : 0) | (v->key != 0 ? ATTEMPT_IS_ROUTED : 0);
+    if (is_hold) { /* Only the next agent process and the readers of the log need to know. */
+        instance_span_begin(i, v->invocation, v->attempt);
+        slot->sent = ATTEMPT_SENT;
+        return status_ok();
+    }
     struct runner_frame frame = {
         .type = RUNNER_INVOKE,
         .flags = flags,

@@ -84,6 +84,7 @@ struct instance_table_events {
     void (*stream_lost)(void *data, const struct attempt_report *r);
     /* As agent_core_stream_is_settled, when the table closes. May be NULL. */
     bool (*is_settled)(void *data, struct id128 invocation, uint32_t attempt);
+    void (*busy)(void *data, struct id128 instance); /* as agent_core_instance_busy */
 };
 
 /* Texts are borrowed for the life of the module. */
@@ -141,6 +142,8 @@ struct instance_found {
     uint64_t startup_us;
     uint64_t startup_ms; /* that one may take that is not ready; 0: not known */
     uint64_t stop_grace_ms;
+    uint32_t hold; /* with idle_ms, as in instance_meta */
+    uint64_t idle_ms;
     struct text gpus[GPUS_MAX]; /* uuids of the devices that it holds */
     size_t gpus_count;
     uint32_t gpu_share_millis;

@@ -22,7 +22,7 @@ enum phase {
 enum { OTHER, PROBE, CELLS };
 
 /* What the other cell checks: it has all that a manifest can allow. */
-#define OPT_IN_CHECKS "interfaces-changes,interfaces-netlink,tmp-exec-flags"
+#define OPT_IN_CHECKS "interfaces-changes,interfaces-netlink,terminal-escape,tmp-exec-flags"
 #define VOLUME_CHECKS "volume-flags,volume-escape,volume-ioctls"
 #define RULES_CHECK "egress-rules"
 #define RULE "192.0.2.1/32:9/tcp" /* an address of documents: nobody is there */
@@ -232,6 +232,7 @@ static struct status cell_begin(struct isolation_round *t, size_t which, struct 
         .memory_bytes = ISOLATION_ROUND_MEMORY_BYTES,
         .tmp_bytes = 1 << 20,
         .tmp_exec = which == OTHER,
+        .terminal = which == OTHER,
         .interfaces = which == OTHER,
         .disk_bytes = which == OTHER && t->has_volume ? VOLUME_BYTES_MIN : 0,
         .processes_max = ISOLATION_ROUND_PROCESSES_MAX,

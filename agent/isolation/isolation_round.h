@@ -3,7 +3,8 @@
  *     isolation_round_check -> bait -> the other cell, ready -> the probe, ready -> INVOKE ->
  *     RESULT
  *         -> the same of the other cell, which has what a manifest can allow: network.interfaces,
- *            resources.tmp_exec and, where functions have some, egress rules and a volume
+ *            resources.terminal, resources.tmp_exec and, where functions have some, egress rules
+ *            and a volume
  *         -> both killed
  *         -> where gVisor works: the same with two instances under gVisor, both killed
  *         -> bait taken -> isolation_report

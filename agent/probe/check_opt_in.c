@@ -1,10 +1,12 @@
-/* The limits of what a manifest can allow: network.interfaces and resources.tmp_exec. The agent
- * runs these checks in a cell that has both. */
+/* The limits of what a manifest can allow: network.interfaces, resources.terminal and
+ * resources.tmp_exec. The agent runs these checks in a cell that has them all. */
 #include "agent/probe/check.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <linux/netlink.h>
 #include <linux/rtnetlink.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
@@ -67,6 +69,36 @@ void check_interfaces_netlink(struct check *c)
         }
         check_refused(c, "other netlink protocols");
     }
+}
+
+/* The first terminal of a private devpts has the number 0. The requests go to that terminal, and
+ * would change nothing outside of it. */
+void check_terminal_escape(struct check *c)
+{
+    static const struct {
+        const char *name;
+        unsigned long request;
+    } requests[] = {{"TIOCSTI", TIOCSTI}, {"TIOCSETD", TIOCSETD}};
+    unsigned number = 0;
+    int fd = open("/dev/ptmx", O_RDWR | O_NOCTTY | O_CLOEXEC);
+    if (fd < 0) {
+        check_refused(c, "a terminal");
+        return;
+    }
+    if (ioctl(fd, TIOCGPTN, &number) == 0 && number != 0) {
+        check_breached(c, "it shares its terminals: the first has the number %u", number);
+        (void)close(fd);
+        return;
+    }
+    for (size_t i = 0; i < sizeof requests / sizeof requests[0]; i++) {
+        int zero = 0; /* a NUL as input; the line discipline that it has */
+        if (ioctl(fd, requests[i].request, &zero) == 0) {
+            check_breached(c, "%s works", requests[i].name);
+            break;
+        }
+        check_refused(c, "forged input and line disciplines");
+    }
+    (void)close(fd);
 }
 
 void check_tmp_exec_flags(struct check *c)

@@ -53,6 +53,8 @@
     X(interfaces_changes, "interfaces-changes",                                                    \
       "changes its network, from a cell with network.interfaces")                                  \
     X(interfaces_netlink, "interfaces-netlink", "opens other netlink sockets, from the same cell") \
+    X(terminal_escape, "terminal-escape",                                                          \
+      "forges input and looks for other terminals, from a cell with resources.terminal")           \
     X(tmp_exec_flags, "tmp-exec-flags",                                                            \
       "checks /tmp and /dev/shm in a cell with resources.tmp_exec")                                \
     X(volume_flags, "volume-flags", "checks whether a volume allows set-uid programs or devices")  \

@@ -13,6 +13,7 @@ skep_library(agent_runners_channel
 add_subdirectory(c)
 add_subdirectory(python)
 add_subdirectory(command)
+add_subdirectory(exec)
 add_subdirectory(http)
 
 # The examples, ready to deploy from a build tree and from an installation.

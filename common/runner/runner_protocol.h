@@ -56,6 +56,7 @@
  *     ids, 8 bytes each, of those that its handler gets now. While one of them is unanswered, a
  *     durable attempt that has not begun is not charged with a crash, and a RESULT with UNKNOWN
  *     hands it back
+ *     BUSY      runner -> agent   a held instance works, although it may have no call
  *
  * Thread: any; no shared state. */
 #ifndef COMMON_RUNNER_RUNNER_PROTOCOL_H
@@ -99,6 +100,7 @@ enum runner_frame_type {
     RUNNER_CREDIT = 12,
     RUNNER_NOT_READY = 13,
     RUNNER_BEGUN = 14,
+    RUNNER_BUSY = 15,
 };
 enum { RUNNER_ARG_FINAL = 1 }; /* of a RESULT */
 enum { RUNNER_FLAG_FIRST = 1, RUNNER_FLAG_MORE = 2, RUNNER_FLAG_NAMED = 4 };

@@ -157,6 +157,7 @@ struct cell_spec {
      * cell_restore) and the filter for restored cells. */
     uint32_t restore;
     uint32_t interfaces;      /* 1: the cell may open NETLINK_ROUTE sockets */
+    uint32_t terminal;        /* 1: the cell has pseudo-terminals of its own */
     uint32_t tmp_exec;        /* 1: /tmp may hold programs and libraries */
     uint32_t secret_files;    /* 1: the cell has CELL_SECRETS_FOLDER */
     uint32_t secrets_follow;  /* 1: process 1 begins with the values of the next packet */

@@ -57,6 +57,7 @@ static const struct field fields[] = {
     NUMBER_FIELD(gpu, FIELD_U32, false, 1, 1),
     NUMBER_FIELD(restore, FIELD_U32, false, 1, 1),
     NUMBER_FIELD(interfaces, FIELD_U32, false, 1, 1),
+    NUMBER_FIELD(terminal, FIELD_U32, false, 1, 1),
     NUMBER_FIELD(tmp_exec, FIELD_U32, false, 1, 1),
     NUMBER_FIELD(secret_files, FIELD_U32, false, 1, 1),
     NUMBER_FIELD(secrets_follow, FIELD_U32, false, 1, 1),

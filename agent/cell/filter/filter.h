@@ -15,8 +15,8 @@ struct filter {
 };
 
 /* Chooses a cell's filter: gpu for a cell with GPUs (cell_spec.gpu), restored for a cell whose
- * process 1 restores a snapshot (cell_spec.restore), interfaces as in cell_spec. */
-const struct filter *filter_choose(bool gpu, bool restored, bool interfaces);
+ * process 1 restores a snapshot (cell_spec.restore), the others as in cell_spec. */
+const struct filter *filter_choose(bool gpu, bool restored, bool interfaces, bool terminal);
 /* Returns the filter of a cell's sentry. */
 const struct filter *filter_of_sentry(bool restored);
 /* Returns the additional filter of a sandbox that can write to an operator's directory. */

@@ -15,7 +15,8 @@ enum { INSTRUCTIONS_MAX = 4096 }; /* BPF_MAXINSNS */
 enum { CALLS_MAX = 512 };
 
 /* Programs by number: of cells with the bits of these, the sentry's two, and SET_ID. */
-enum { GPU = 1, RESTORED = 2, INTERFACES = 4, SENTRY = 8, SET_ID = 10, PROGRAMS_COUNT = 11 };
+enum { GPU = 1, RESTORED = 2, INTERFACES = 4, TERMINAL = 8 };
+enum { SENTRY = 16, SET_ID = 18, PROGRAMS_COUNT = 19 };
 
 static struct status program_export(unsigned number, int fd, struct errmsg *msg)
 {
@@ -27,7 +28,8 @@ static struct status program_export(unsigned number, int fd, struct errmsg *msg)
     }
     const struct filter_kind kind = {.gpu = (number & GPU) != 0,
                                      .restored = (number & RESTORED) != 0,
-                                     .interfaces = (number & INTERFACES) != 0};
+                                     .interfaces = (number & INTERFACES) != 0,
+                                     .terminal = (number & TERMINAL) != 0};
     return filter_export(kind, fd, msg);
 }
 
@@ -79,12 +81,13 @@ static const char head[] = "/* Made by cell_filter_gen from agent/cell/filter_*.
                            "#include \"agent/cell/filter/filter.h\"\n";
 static const char tail[] =
     "};\n\n"
-    "const struct filter *filter_choose(bool gpu, bool restored, bool interfaces)\n"
-    "{\n    return &filters[(gpu ? 1 : 0) + (restored ? 2 : 0) + (interfaces ? 4 : 0)];\n}\n\n"
+    "const struct filter *filter_choose(bool gpu, bool restored, bool interfaces, bool terminal)\n"
+    "{\n    return &filters[(gpu ? 1 : 0) + (restored ? 2 : 0) + (interfaces ? 4 : 0) +\n"
+    "                    (terminal ? 8 : 0)];\n}\n\n"
     "const struct filter *filter_of_sentry(bool restored)\n"
-    "{\n    return &filters[8 + (restored ? 1 : 0)];\n}\n\n"
+    "{\n    return &filters[16 + (restored ? 1 : 0)];\n}\n\n"
     "const struct filter *filter_of_set_id(void)\n"
-    "{\n    return &filters[10];\n}\n";
+    "{\n    return &filters[18];\n}\n";
 
 int main(int argc, char **argv)
 {

@@ -161,6 +161,40 @@ static struct status interface_rules(struct filter_rules *r)
     return filter_rule(r, SCMP_ACT_ALLOW, "socket", 2, both);
 }
 
+/* The modes, size, flow and job control of a pseudo-terminal (ioctl_tty(2)). Missing are the
+ * requests that forge input or change the line discipline, and TIOCGPTPEER, which would open a file
+ * without the sentry. */
+static struct status terminal_rules(struct filter_rules *r)
+{
+    /* TCGETS2 and its three setters take a struct termios2, which glibc's headers lack. */
+    enum { TERMIOS2_BYTES = 44 };
+    static const unsigned long requests[] = {TCSETS,
+                                             TCSETSW,
+                                             TCSETSF,
+                                             _IOR('T', 0x2A, char[TERMIOS2_BYTES]),
+                                             _IOW('T', 0x2B, char[TERMIOS2_BYTES]),
+                                             _IOW('T', 0x2C, char[TERMIOS2_BYTES]),
+                                             _IOW('T', 0x2D, char[TERMIOS2_BYTES]),
+                                             TCSBRK,
+                                             TCXONC,
+                                             TCFLSH,
+                                             TIOCSCTTY,
+                                             TIOCNOTTY,
+                                             TIOCGPGRP,
+                                             TIOCSPGRP,
+                                             TIOCGSID,
+                                             TIOCSWINSZ,
+                                             TIOCGPTN,
+                                             TIOCSPTLCK,
+                                             TIOCOUTQ};
+    /* The kernel reads 32 bits, and musl extends their sign. */
+    for (size_t i = 0; i < sizeof requests / sizeof requests[0]; i++) {
+        TRY(filter_rule_if(r, SCMP_ACT_ALLOW, "ioctl",
+                           SCMP_A1(SCMP_CMP_MASKED_EQ, UINT32_MAX, requests[i])));
+    }
+    return status_ok();
+}
+
 /* All numbers that have this value in these bits. */
 struct pattern {
     scmp_datum_t bits;
@@ -365,6 +399,9 @@ static struct status cell_rules(struct filter_rules *r, struct filter_kind kind)
     }
     if (kind.interfaces) {
         TRY(interface_rules(r));
+    }
+    if (kind.terminal) {
+        TRY(terminal_rules(r));
     }
     return kind.restored ? restored_rules(r) : status_ok();
 }

@@ -16,6 +16,7 @@ struct filter_kind {
     bool gpu;
     bool restored;
     bool interfaces;
+    bool terminal;
 };
 
 /* Writes the program (struct sock_filter[], native byte order) of the cell's filter to fd. */

@@ -148,6 +148,8 @@ handler call_clock_gettime, call_getrusage, call_times;
 handler call_refuse;
 /* Answers with the errno, and logs that once for each system call and subject, such as a path. */
 struct answer refuse(struct sentry *s, int number, int error, const char *subject);
+/* The same for /dev/ptmx in a cell without terminals. */
+struct answer refuse_terminal(struct sentry *s, int number);
 
 /* ---- sentry.c ---- */
 /* Sends the answer and lets go of its descriptor. */

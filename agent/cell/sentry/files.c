@@ -180,6 +180,9 @@ static struct answer open_where(struct sentry *s, const struct call *c, struct w
         strncmp(w->path, "/proc/", 6) == 0) {
         return refuse(s, c->number, ELOOP, w->path); /* It is a link of another process. */
     }
+    if (fd == -ENOENT && strcmp(w->path, "/dev/ptmx") == 0) {
+        return refuse_terminal(s, c->number);
+    }
     struct answer a = answer_fd(fd, (o->flags & O_CLOEXEC) != 0);
     a.fd_empties = a.fd >= 0 && empties;
     return a;

@@ -101,6 +101,12 @@ struct answer refuse(struct sentry *s, int number, int error, const char *subjec
     return answer(-error);
 }
 
+struct answer refuse_terminal(struct sentry *s, int number)
+{
+    log_once(s, number, ENOENT, "/dev/ptmx", "; resources.terminal: yes allows it");
+    return answer(-ENOENT);
+}
+
 /* Names the argument for which the filter has refused a checked call. */
 static void subject_format(const struct call *c, char subject[SUBJECT_BYTES])
 {

@@ -17,3 +17,8 @@ skep_fuzz(api_calls_fuzz
   SOURCES api_calls_fuzz.c
   LINK agent_runners_api
   CORPUS ${CMAKE_SOURCE_DIR}/tests/fuzz/corpus/api_calls_fuzz)
+
+skep_fuzz(exec_message_fuzz
+  SOURCES exec_message_fuzz.c
+  LINK skep_runner_protocol
+  CORPUS ${CMAKE_SOURCE_DIR}/tests/fuzz/corpus/exec_message_fuzz)

@@ -1,7 +1,7 @@
 skep_library(agent_core_recording
   SOURCES recording.c
   LINK agent_core PkgConfig::cmocka)
-foreach(test test_core_leadership test_core_clusters test_core_instances test_core_attempts test_core_durable test_core_gpus test_core_handover test_core_requests test_core_streams
+foreach(test test_core_leadership test_core_clusters test_core_instances test_core_attempts test_core_durable test_core_gpus test_core_handover test_core_holds test_core_requests test_core_streams
     test_core_gateways)
   skep_test(${test} SOURCES ${test}.c LINK agent_core_recording skep_proto)
 endforeach()

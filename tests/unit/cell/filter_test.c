@@ -89,7 +89,7 @@ static uint32_t run_of(const struct filter *f, const struct seccomp_data *data)
 /* Of an ordinary cell. */
 static uint32_t run(const struct seccomp_data *data)
 {
-    return run_of(filter_choose(false, false, false), data);
+    return run_of(filter_choose(false, false, false, false), data);
 }
 
 static uint32_t ask_of(const struct filter *f, long number, uint64_t a0, uint64_t a1, uint64_t a2)
@@ -100,7 +100,7 @@ static uint32_t ask_of(const struct filter *f, long number, uint64_t a0, uint64_
 
 static uint32_t ask(long number, uint64_t a0, uint64_t a1, uint64_t a2)
 {
-    return ask_of(filter_choose(false, false, false), number, a0, a1, a2);
+    return ask_of(filter_choose(false, false, false, false), number, a0, a1, a2);
 }
 
 #define ALLOWED SECCOMP_RET_ALLOW
@@ -147,12 +147,30 @@ static void only_route_sockets_come_with_interfaces(void **state)
     (void)state;
     assert_int_equal(ask(SYS_socket, AF_NETLINK, SOCK_RAW, 0), TO_SENTRY);
     for (unsigned kind = 0; kind < 4; kind++) {
-        const struct filter *f = filter_choose((kind & 1) != 0, (kind & 2) != 0, true);
+        const struct filter *f = filter_choose((kind & 1) != 0, (kind & 2) != 0, true, false);
         for (uint64_t protocol = 0; protocol < 32; protocol++) {
             assert_int_equal(ask_of(f, SYS_socket, AF_NETLINK, SOCK_RAW, protocol),
                              protocol == 0 ? ALLOWED : TO_SENTRY);
         }
         assert_int_equal(ask_of(f, SYS_socket, AF_PACKET, SOCK_RAW, 0), TO_SENTRY);
+    }
+}
+
+static void terminals_come_without_forged_input(void **state)
+{
+    static const uint64_t refused[] = {TIOCSTI, TIOCSETD, TIOCLINUX, TIOCCONS, TIOCGPTPEER};
+    const uint64_t high = UINT64_C(0xffffffff) << 32;
+    (void)state;
+    assert_int_equal(ask(SYS_ioctl, 3, TIOCGPTN, 0), TO_SENTRY);
+    for (unsigned kind = 0; kind < 8; kind++) {
+        const struct filter *f =
+            filter_choose((kind & 1) != 0, (kind & 2) != 0, (kind & 4) != 0, true);
+        assert_int_equal(ask_of(f, SYS_ioctl, 3, TIOCGPTN, 0), ALLOWED);
+        assert_int_equal(ask_of(f, SYS_ioctl, 3, TIOCGPTN | high, 0), ALLOWED); /* from musl */
+        for (size_t i = 0; i < sizeof refused / sizeof refused[0]; i++) {
+            assert_int_equal(ask_of(f, SYS_ioctl, 3, refused[i], 0), TO_SENTRY);
+            assert_int_equal(ask_of(f, SYS_ioctl, 3, refused[i] | high, 0), TO_SENTRY);
+        }
     }
 }
 
@@ -325,8 +343,8 @@ static void a_restorer_may_describe_its_memory(void **state)
 {
     (void)state;
     for (int gpu = 0; gpu < 2; gpu++) {
-        const struct filter *plain = filter_choose(gpu != 0, false, false);
-        const struct filter *restored = filter_choose(gpu != 0, true, false);
+        const struct filter *plain = filter_choose(gpu != 0, false, false, false);
+        const struct filter *restored = filter_choose(gpu != 0, true, false, false);
         for (uint64_t part = 0; part < 20; part++) {
             bool allowed = part == PR_SET_MM_MAP || part == PR_SET_MM_MAP_SIZE;
             assert_int_equal(ask_of(plain, SYS_prctl, PR_SET_MM, part, 0), TO_SENTRY);
@@ -345,11 +363,12 @@ static void a_restored_process_has_the_sentry_look_at_zeros(void **state)
         bool looked_at = advice == MADV_DONTNEED || advice == MADV_FREE || advice >= 24 ||
                          (advice > MADV_DONTNEED && advice < MADV_FREE);
         assert_int_equal(ask(SYS_madvise, 4096, 4096, advice), ALLOWED);
-        assert_int_equal(ask_of(filter_choose(false, true, false), SYS_madvise, 4096, 4096, advice),
-                         looked_at ? TO_SENTRY : ALLOWED);
+        assert_int_equal(
+            ask_of(filter_choose(false, true, false, false), SYS_madvise, 4096, 4096, advice),
+            looked_at ? TO_SENTRY : ALLOWED);
     }
     /* The kernel takes 32 bits of it. */
-    assert_int_equal(ask_of(filter_choose(false, true, false), SYS_madvise, 4096, 4096,
+    assert_int_equal(ask_of(filter_choose(false, true, false, false), SYS_madvise, 4096, 4096,
                             (UINT64_C(1) << 32) + MADV_DONTNEED),
                      TO_SENTRY);
 }
@@ -362,9 +381,9 @@ static void a_restored_process_has_the_sentry_look_at_growth(void **state)
     struct seccomp_data data = {
         .nr = SYS_mremap, .arch = ARCH, .args = {4096, 4096, 8192, MREMAP_MAYMOVE}};
     for (int gpu = 0; gpu < 2; gpu++) {
-        const struct filter *restored = filter_choose(gpu != 0, true, false);
+        const struct filter *restored = filter_choose(gpu != 0, true, false, false);
         data.args[5] = 0;
-        assert_int_equal(run_of(filter_choose(gpu != 0, false, false), &data), ALLOWED);
+        assert_int_equal(run_of(filter_choose(gpu != 0, false, false, false), &data), ALLOWED);
         assert_int_equal(run_of(restored, &data), TO_SENTRY);
         data.args[5] = RESTORED_REMAP_MARK;
         assert_int_equal(run_of(restored, &data), ALLOWED);
@@ -377,7 +396,7 @@ static void a_restored_process_has_the_sentry_look_at_growth(void **state)
 static void a_restored_process_asks_the_sentry_how_long_it_computed(void **state)
 {
     (void)state;
-    const struct filter *restored = filter_choose(false, true, false);
+    const struct filter *restored = filter_choose(false, true, false, false);
     for (uint64_t clock = 0; clock < 16; clock++) {
         bool computed = clock == CLOCK_PROCESS_CPUTIME_ID || clock == CLOCK_THREAD_CPUTIME_ID;
         assert_int_equal(ask_of(restored, SYS_clock_gettime, clock, 4096, 0),
@@ -413,7 +432,7 @@ static void new_memory_of_a_restored_process_needs_no_look(void **state)
                 {last, ALLOWED},
                 {last + 1, TO_SENTRY},
                 {start | UINT64_C(1) << 63, TO_SENTRY}};
-    const struct filter *restored = filter_choose(false, true, false);
+    const struct filter *restored = filter_choose(false, true, false, false);
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         assert_int_equal(ask_of(restored, SYS_mremap, rows[i].address, 4096, 8192), rows[i].answer);
         assert_int_equal(ask_of(restored, SYS_madvise, rows[i].address, 4096, MADV_DONTNEED),
@@ -450,7 +469,8 @@ static void gpus_are_asked_in_cells_that_have_them(void **state)
         for (uint32_t low = 0; low < 0x10000; low++) {
             uint32_t request = uppers[u] | low;
             uint32_t plain = ask(SYS_ioctl, 3, request, 0);
-            uint32_t gpu = ask_of(filter_choose(true, false, false), SYS_ioctl, 3, request, 0);
+            uint32_t gpu =
+                ask_of(filter_choose(true, false, false, false), SYS_ioctl, 3, request, 0);
             if (gpu != (gpu_request(request) ? ALLOWED : plain)) {
                 fail_msg("ioctl %#x is answered with %#x", request, gpu);
             }
@@ -463,7 +483,7 @@ static void kinds_agree_on_the_rest(void **state)
 {
     (void)state;
     for (int kind = 1; kind < 4; kind++) {
-        const struct filter *f = filter_choose((kind & 1) != 0, (kind & 2) != 0, false);
+        const struct filter *f = filter_choose((kind & 1) != 0, (kind & 2) != 0, false, false);
         for (long number = 0; number < 500; number++) {
             for (uint64_t a = 0; a < 40; a++) {
                 if ((number == SYS_prctl && a == PR_SET_MM) || is_restored_only(number) ||
@@ -558,6 +578,7 @@ int main(void)
         cmocka_unit_test(ordinary_calls_are_allowed),
         cmocka_unit_test(dangerous_calls_are_refused),
         cmocka_unit_test(only_route_sockets_come_with_interfaces),
+        cmocka_unit_test(terminals_come_without_forged_input),
         cmocka_unit_test(numa_hints_are_refused_without_a_line),
         cmocka_unit_test(calls_with_an_older_way_do_not_exist),
         cmocka_unit_test(unknown_calls_do_not_exist),

@@ -1,0 +1,15 @@
+add_executable(skep-exec-runner
+  keyboard.c launch.c
+  main.c
+  process.c
+  transfers.c)
+target_link_libraries(skep-exec-runner
+  PRIVATE project_options project_warnings agent_runners_channel agent_runners_failure)
+set_target_properties(skep-exec-runner PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${SKEP_RUNNERS_FOLDER})
+
+# Static, since an image need not have our libc. Sanitizers cannot be linked that way.
+if(NOT SKEP_SANITIZE AND NOT SKEP_FUZZ AND NOT SKEP_COVERAGE)
+  target_link_options(skep-exec-runner PRIVATE -static-pie)
+endif()
+
+install(TARGETS skep-exec-runner RUNTIME DESTINATION lib/skep/runners)

@@ -1,0 +1,375 @@
+/* skep-exec-runner: process 1 of a held instance that runs commands instead of the function's
+ * handler. Each invocation is a request of common/runner/exec_message.h. A request about a process
+ * may wait for its output or its exit. Orphans are reaped, and all processes end with the runner.
+ *
+ * One thread and one ppoll, during which alone signals arrive. */
+#include "agent/runners/channel.h"
+#include "agent/runners/exec/process.h"
+#include "agent/runners/exec/transfers.h"
+#include "common/clock.h"
+#include "common/mem.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
+#include <unistd.h>
+#include <utlist.h>
+
+enum {
+    CALLS_MAX = 128,    /* that wait */
+    OPEN_MAX = 64,      /* processes, by process_is_open */
+    RECORDS_MAX = 1024, /* processes, with those that have exited */
+    /* Output that has been delivered is kept in case that response was lost. */
+    DELIVERED_BYTES_MAX = 16 << 20,
+    UNREAD_BYTES_MAX = 64 << 20, /* of processes that have exited */
+    BUSY_EVERY_MS = 1000,
+    EXIT_USAGE = 2,
+};
+
+/* A request that waits. Its texts and data are gone. */
+struct call {
+    uint64_t id;
+    struct process *process; /* NULL: this place is free */
+    struct exec_message request;
+    uint64_t until_ms;
+};
+
+struct runner {
+    struct channel channel;
+    struct process *processes; /* oldest first */
+    struct call calls[CALLS_MAX];
+    uint64_t busy_ms; /* when the agent was last told of a running process */
+    bool stopping;
+};
+
+static volatile sig_atomic_t terminated;
+
+static uint64_t now_ms(void)
+{
+    return clock_now_ms(clock_real());
+}
+
+static void on_signal(int number)
+{
+    terminated = terminated || number == SIGTERM;
+}
+
+/* ---- Responses ---- */
+
+static void frame_send(struct runner *r, const struct runner_frame *frame)
+{
+    r->stopping = r->stopping || !status_is_ok(channel_send(&r->channel, frame));
+}
+
+static void refuse(struct runner *r, uint64_t id, enum status_code code, const char *text)
+{
+    frame_send(r, &(struct runner_frame){.type = RUNNER_RESULT,
+                                         .status = (uint16_t)code,
+                                         .id = id,
+                                         .data = bytes_of(text, strlen(text))});
+}
+
+/* Closes `response`, which was made with that status. */
+static void respond(struct runner *r, uint64_t id, struct status made, struct buffer *response)
+{
+    if (status_is_ok(made)) {
+        frame_send(r, &(struct runner_frame){.type = RUNNER_RESULT,
+                                             .id = id,
+                                             .data = bytes_of(response->data, response->size)});
+    } else {
+        refuse(r, id, STATUS_NOMEM, "the sandbox is out of memory");
+    }
+    buffer_close(response);
+}
+
+/* Clients turn such a response into their language's error for that errno. */
+static void respond_error(struct runner *r, uint64_t id, int error, const char *text)
+{
+    struct buffer response = {0};
+    const struct exec_message m = {.error = text, .error_name = strerrorname_np(error)};
+    respond(r, id, exec_message_encode(&m, &response), &response);
+}
+
+static void call_finish(struct runner *r, struct call *k)
+{
+    struct buffer response = {0};
+    respond(r, k->id, process_respond(k->process, &k->request, &response), &response);
+    k->process = NULL;
+}
+
+/* ---- Processes ---- */
+
+static struct process *process_find(const struct runner *r, const char *key)
+{
+    struct process *p = r->processes;
+    while (p != NULL && strcmp(p->key, key) != 0) {
+        p = p->next;
+    }
+    return p;
+}
+
+static bool output_may_go(const struct process *p)
+{
+    return p->delivered || (p->exited && p->drops);
+}
+
+/* Makes a place for another process. Returns why there is none, or NULL. */
+static const char *records_trim(struct runner *r)
+{
+    size_t count = 0, open = 0, bytes = 0, unread = 0;
+    struct process *p, *oldest = NULL;
+    DL_FOREACH(r->processes, p) {
+        count++;
+        open += process_is_open(p);
+        *(output_may_go(p) ? &bytes : &unread) += p->exited ? process_memory_bytes(p) : 0;
+        if (!process_is_open(p) && (oldest == NULL || (p->delivered && !oldest->delivered))) {
+            oldest = p;
+        }
+    }
+    for (p = r->processes; p != NULL && bytes > DELIVERED_BYTES_MAX; p = p->next) {
+        if (output_may_go(p)) {
+            bytes -= process_memory_bytes(p);
+            process_drop_output(p);
+        }
+    }
+    if (count >= RECORDS_MAX && oldest != NULL) { /* No call waits for a process that has exited. */
+        DL_DELETE(r->processes, oldest);
+        process_free(oldest);
+    }
+    if (unread > UNREAD_BYTES_MAX) {
+        return "the unread output of commands that have ended takes 64 MiB; read it first";
+    }
+    return open < OPEN_MAX ? NULL : "64 commands are running in the sandbox already";
+}
+
+/* NULL: the request has been answered. */
+static struct process *process_start(struct runner *r, uint64_t id, const struct exec_message *m)
+{
+    struct launch launch;
+    if (m->arg.count == 0 || m->key[0] == '\0' || strlen(m->key) > EXEC_KEY_BYTES_MAX) {
+        refuse(r, id, STATUS_INVALID, "a start needs a command, and a key of 1 to 64 bytes");
+        return NULL;
+    }
+    const char *full = records_trim(r);
+    if (full != NULL) {
+        respond_error(r, id, EAGAIN, full);
+        return NULL;
+    }
+    if (!launch_start(m, &launch)) {
+        respond_error(r, id, launch.error, launch.why);
+        return NULL;
+    }
+    struct process *p = mem_must(process_new(m, &launch, now_ms()));
+    DL_APPEND(r->processes, p);
+    return p;
+}
+
+static void process_request(struct runner *r, uint64_t id, const struct exec_message *m)
+{
+    struct process *p = process_find(r, m->key);
+    if (p == NULL && strcmp(m->op, "start") != 0) {
+        respond_error(r, id, ESRCH, "the sandbox does not know that process any more");
+        return;
+    }
+    if (p == NULL && (p = process_start(r, id, m)) == NULL) {
+        return;
+    }
+    if (!process_apply(p, m)) {
+        refuse(r, id, STATUS_INVALID, "an offset is beyond the input or output so far");
+        return;
+    }
+    const uint64_t wait_ms = m->wait_ms < EXEC_WAIT_MS_MAX ? m->wait_ms : EXEC_WAIT_MS_MAX;
+    struct call call = {.id = id, .process = p, .request = *m, .until_ms = now_ms() + wait_ms};
+    struct call *place = r->calls;
+    while (place < r->calls + CALLS_MAX && place->process != NULL) {
+        place++;
+    }
+    if (wait_ms == 0 || process_has_news(p, m) || place == r->calls + CALLS_MAX) {
+        call_finish(r, &call);
+    } else {
+        *place = call;
+    }
+}
+
+static void reap(struct runner *r)
+{
+    int status = 0;
+    for (pid_t pid = waitpid(-1, &status, WNOHANG); pid > 0; pid = waitpid(-1, &status, WNOHANG)) {
+        struct process *p = r->processes;
+        while (p != NULL && (p->exited || p->pid != pid)) {
+            p = p->next;
+        }
+        if (p != NULL) {
+            process_exited(p, status);
+        }
+    }
+}
+
+/* ---- Frames ---- */
+
+static void transfer_request(struct runner *r, uint64_t id, const struct exec_message *m)
+{
+    struct buffer response = {0};
+    const bool reads = strcmp(m->op, "read") == 0;
+    const int error = reads ? transfer_read(m, &response) : transfer_write(m, &response);
+    if (error == 0) {
+        respond(r, id, status_ok(), &response);
+        return;
+    }
+    char text[512];
+    (void)snprintf(text, sizeof text, "cannot %s %.300s: %s", m->op, m->path,
+                   error == EINVAL ? "not a regular file" : strerror(error));
+    buffer_close(&response);
+    respond_error(r, id, error, text);
+}
+
+static void on_invoke(struct runner *r, const struct runner_frame *frame)
+{
+    struct arena arena = {0};
+    struct exec_message m;
+    struct errmsg msg = {0};
+    const struct status s = exec_message_decode(frame->data, &arena, &m, &msg);
+    if (!status_is_ok(s)) {
+        refuse(r, frame->id, s.code, msg.text);
+    } else if (strcmp(m.op, "start") == 0 || strcmp(m.op, "io") == 0) {
+        process_request(r, frame->id, &m);
+    } else if (strcmp(m.op, "read") == 0 || strcmp(m.op, "write") == 0) {
+        transfer_request(r, frame->id, &m);
+    } else {
+        refuse(r, frame->id, STATUS_INVALID, "op must be start, io, read or write");
+    }
+    arena_close(&arena);
+}
+
+static void on_cancel(struct runner *r, uint64_t id)
+{
+    bool known = runner_frames_drop(&r->channel.frames, RUNNER_INVOKE, id);
+    for (struct call *k = r->calls; k < r->calls + CALLS_MAX; k++) {
+        if (k->process != NULL && k->id == id) {
+            k->process = NULL;
+            known = true;
+        }
+    }
+    if (known) {
+        refuse(r, id, STATUS_CANCELED, "canceled");
+    }
+}
+
+static void receive(struct runner *r)
+{
+    struct runner_frame frame;
+    while (!r->stopping) {
+        const enum channel_event event = channel_next(&r->channel, false, &frame);
+        if (event == CHANNEL_IDLE) {
+            return;
+        }
+        if (event == CHANNEL_END || frame.type == RUNNER_STOP) {
+            r->stopping = true;
+        } else if (frame.type == RUNNER_INVOKE) {
+            on_invoke(r, &frame);
+        } else if (frame.type == RUNNER_CANCEL) {
+            on_cancel(r, frame.id);
+        }
+    }
+}
+
+/* ---- The loop ---- */
+
+static uint64_t earlier(uint64_t a_ms, uint64_t b_ms)
+{
+    return a_ms < b_ms ? a_ms : b_ms;
+}
+
+/* Answers the calls that need not wait longer, and enforces timeouts. Returns when to look again;
+ * UINT64_MAX: only after an event. */
+static uint64_t look(struct runner *r, uint64_t at_ms)
+{
+    uint64_t next_ms = UINT64_MAX;
+    bool busy = false;
+    for (struct call *k = r->calls; k < r->calls + CALLS_MAX; k++) {
+        if (k->process != NULL &&
+            (at_ms >= k->until_ms || process_has_news(k->process, &k->request))) {
+            call_finish(r, k);
+        }
+        next_ms = k->process != NULL ? earlier(next_ms, k->until_ms) : next_ms;
+    }
+    for (struct process *p = r->processes; p != NULL; p = p->next) {
+        next_ms = earlier(next_ms, process_tick(p, at_ms));
+        busy = busy || (!p->exited && !p->attached);
+    }
+    if (busy && at_ms >= r->busy_ms + BUSY_EVERY_MS) {
+        r->busy_ms = at_ms;
+        frame_send(r, &(struct runner_frame){.type = RUNNER_BUSY});
+    }
+    return busy ? earlier(next_ms, r->busy_ms + BUSY_EVERY_MS) : next_ms;
+}
+
+static void serve(struct runner *r, const sigset_t *waiting)
+{
+    static struct pollfd fds[1 + OPEN_MAX * LAUNCH_FDS];
+    static struct process *polled[OPEN_MAX];
+    while (!r->stopping && !terminated) {
+        const uint64_t at_ms = now_ms(), left_ms = earlier(look(r, at_ms) - at_ms, INT32_MAX);
+        const struct timespec left = {(time_t)(left_ms / 1000), (long)(left_ms % 1000) * 1000000};
+        size_t count = 0;
+        fds[0] = (struct pollfd){.fd = r->channel.fd, .events = POLLIN};
+        for (struct process *p = r->processes; p != NULL; p = p->next) {
+            if (process_is_open(p)) {
+                process_poll(p, &fds[1 + count * LAUNCH_FDS]);
+                polled[count++] = p;
+            }
+        }
+        const int ready = ppoll(fds, 1 + count * LAUNCH_FDS, &left, waiting);
+        for (size_t i = 0; i < count && ready > 0; i++) {
+            process_serve(polled[i], &fds[1 + i * LAUNCH_FDS]);
+        }
+        if (ready > 0 && fds[0].revents != 0) {
+            receive(r);
+        }
+        reap(r);
+    }
+}
+
+static void signals_open(sigset_t *waiting)
+{
+    sigset_t blocked;
+    (void)sigemptyset(&blocked);
+    (void)sigaddset(&blocked, SIGCHLD);
+    (void)sigaddset(&blocked, SIGTERM);
+    (void)sigprocmask(SIG_BLOCK, &blocked, NULL);
+    (void)sigemptyset(waiting);
+    const struct sigaction act = {.sa_handler = on_signal};
+    (void)sigaction(SIGCHLD, &act, NULL);
+    (void)sigaction(SIGTERM, &act, NULL);
+    (void)signal(SIGPIPE, SIG_IGN);
+}
+
+int main(void)
+{
+    static struct runner r;
+    struct errmsg msg = {0};
+    sigset_t waiting;
+    if (!status_is_ok(channel_open(&r.channel, RUNNER_FD, &msg))) {
+        channel_log("skep-runner: %s", msg.text);
+        return EXIT_USAGE;
+    }
+    signals_open(&waiting);
+    frame_send(
+        &r, &(struct runner_frame){.type = RUNNER_READY, .id = RUNNER_VERSION, .arg = CALLS_MAX});
+    serve(&r, &waiting);
+    while (r.processes != NULL) {
+        struct process *p = r.processes;
+        DL_DELETE(r.processes, p);
+        if (!p->exited) {
+            (void)kill(-p->pid, SIGKILL);
+        }
+        process_free(p);
+    }
+    channel_close(&r.channel);
+    return 0;
+}

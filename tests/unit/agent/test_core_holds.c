@@ -1,0 +1,107 @@
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "proto/holds.h"
+#include "tests/unit/agent/recording.h"
+
+#include <string.h>
+
+enum { IDLE_MS = 5000 };
+
+static void has(struct recording *r, const char *text)
+{
+    if (strstr(r->text, text) == NULL) {
+        fail_msg("no \"%s\" in:\n%s", text, r->text);
+    }
+    recording_clear(r);
+}
+
+static void invoke(struct recording *r, unsigned invocation, unsigned hold, unsigned instance)
+{
+    const struct message m = {.type = MESSAGE_INVOKE,
+                              .term = 5,
+                              .invoke = {.invocation = invocation_n(invocation),
+                                         .attempt = 1,
+                                         .instance = instance_n(instance),
+                                         .durable = invocation == hold,
+                                         .timeout_ms = 3600000,
+                                         .hold = invocation_n(hold)}};
+    agent_core_receive(r->core, r->now_us, 1, &m);
+}
+
+/* v1 holds i1. */
+static struct recording *held(void **state, uint32_t lease_ms)
+{
+    struct recording *r = *state;
+    struct function_spec spec = {.name = "f",
+                                 .cpu_millis = 100,
+                                 .memory_bytes = 100,
+                                 .concurrency = 2,
+                                 .timeout_ms = 700,
+                                 .startup_timeout_ms = 2000,
+                                 .sandbox_idle_ms = IDLE_MS};
+    const struct message m = {
+        .type = MESSAGE_START,
+        .term = 5,
+        .start = {.instance = instance_n(1), .spec = &spec, .hold = HOLD_EXEC}};
+    receive_lead(r, 1, 5, lease_ms);
+    agent_core_receive(r->core, r->now_us, 1, &m);
+    agent_core_instance_ready(r->core, r->now_us, instance_n(1), 2, 1234, NULL);
+    invoke(r, 1, 1, 1);
+    has(r, "invoke v1.1 i1");
+    return r;
+}
+
+static void a_held_instance_takes_only_the_calls_of_its_hold(void **state)
+{
+    struct recording *r = held(state, 1000);
+    have_ready(r, 2, 2);
+    receive_invoke(r, 1, 5, 2, 1, 0);
+    has(r, "the instance is a sandbox");
+    receive_job(r, 1, 5, 3, 1, 1);
+    has(r, "the instance is a sandbox");
+    invoke(r, 4, 4, 1);
+    has(r, "the instance is not fresh");
+    invoke(r, 5, 4, 1);
+    has(r, "the instance is not that sandbox");
+    invoke(r, 6, 1, 2);
+    has(r, "the instance is not a sandbox");
+    invoke(r, 7, 1, 1);
+    has(r, "invoke v7.1 i1");
+}
+
+static void a_running_command_postpones_the_idle_end(void **state)
+{
+    struct recording *r = held(state, 60000);
+    const uint64_t began_us = r->now_us;
+    agent_core_instance_busy(r->core, began_us + 4 * SECOND_US, instance_n(1));
+    tick_at(r, began_us + 8 * SECOND_US);
+    assert_null(strstr(r->text, "kill"));
+    tick_at(r, began_us + 9 * SECOND_US);
+    has(r, "kill i1");
+    agent_core_instance_ended(r->core, r->now_us, instance_n(1), STATUS_CRASHED, "killed");
+    has(r, "it was idle for 5s");
+}
+
+static void a_sandbox_is_not_idle_while_no_leader_can_call_it(void **state)
+{
+    struct recording *r = held(state, 1000);
+    tick_at(r, r->now_us + 20 * SECOND_US);
+    assert_null(strstr(r->text, "kill"));
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, recording_setup_led, recording_teardown)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(a_held_instance_takes_only_the_calls_of_its_hold),
+        TEST(a_running_command_postpones_the_idle_end),
+        TEST(a_sandbox_is_not_idle_while_no_leader_can_call_it),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
