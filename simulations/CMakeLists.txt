@@ -52,6 +52,7 @@ skep_library(simulation
     manifests.c
     network.c
     operators.c
+    owners.c
     payload_disk.c
     plans.c
     pool_checks.c

@@ -7,6 +7,7 @@
 #include "simulations/handlers.h"
 #include "simulations/instances.h"
 #include "simulations/ledger.h"
+#include "simulations/owners.h"
 #include "simulations/residents.h"
 #include "simulations/services.h"
 #include "simulations/streamers.h"
@@ -469,6 +470,7 @@ static void adopt(struct agent *a)
             instance_end(i, STATUS_CRASHED, "killed: not adopted");
             continue;
         }
+        const bool forgets = a->world->bug == SIMULATION_BUG_FORGET_HOLD;
         struct digest revision = i->revision;
         struct text gpus[AGENT_GPUS_MAX];
         const struct instance_report report = {.instance = i->id,
@@ -480,6 +482,7 @@ static void adopt(struct agent *a)
                                                .cpu_millis = i->cpu_millis,
                                                .memory_bytes = i->memory_bytes,
                                                .startup_us = i->startup_us,
+                                               .hold = forgets ? 0 : i->hold,
                                                .gpus = gpus,
                                                .gpus_count = gpus_held(i, gpus),
                                                .gpu_share_millis = i->function->gpu_share_millis};
@@ -489,6 +492,7 @@ static void adopt(struct agent *a)
             return;
         }
         adopt_runs(a, i);
+        owners_adopt(i, now_of(a));
     }
 }
 

@@ -60,6 +60,9 @@ struct instance_run {
     uint32_t failures;                /* of its last attempts, in a row */
     uint32_t failures_most;           /* the highest that this count has been */
     uint32_t gpus;                    /* which of its machine, as bits */
+    uint32_t hold;                    /* enum hold_kind */
+    struct attempt_report held;       /* owners.h: the hold that it has accepted, and until when */
+    uint64_t held_until_us;
     bool ready, gone, stopping;
     bool ending;      /* its agent has said that it takes no more work */
     bool excluded;    /* it is from before a finished restart */

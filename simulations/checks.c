@@ -158,7 +158,8 @@ void checks_sends(struct checks *c, const struct scheduler *s, struct id128 invo
     const struct function *of = j == NULL ? NULL : function_find(c->world, j->function->name);
     if (of == NULL) {
         world_fail(c->world, "%s sends an attempt of an invocation that is not there", s->name);
-    } else if (of->running_max != 0 && j->function->running > of->running_max) {
+    } else if (j->function->hold == 0 && of->running_max != 0 &&
+               j->function->running > of->running_max) {
         world_fail(c->world, "%s runs %u attempts of %s at once, %u may", s->name,
                    j->function->running, of->name, of->running_max);
     } else if (j->tenant->running_max != 0 && j->tenant->running > j->tenant->running_max) {
@@ -218,6 +219,11 @@ void checks_moved(struct checks *c, const struct scheduler *s, uint64_t index,
     bool marker =
         cmd->type == COMMAND_SPAWN && strcmp(cmd->command_spawn.function, JOB_MARKER_NAME) == 0;
     bool allowed = now == c->moving || (marker && c->moving == 0 && now == INVOCATION_DONE);
+    if (cmd->type == COMMAND_FINISH && now == INVOCATION_CANCELED &&
+        c->moving == INVOCATION_QUEUED) {
+        const struct job *j = jobs_find(&core_catalog(s->core)->jobs, *invocation_of(cmd));
+        allowed = j->function->hold != 0; /* A hold is never a dead letter. */
+    }
     for (size_t i = 0; i < sizeof legal / sizeof legal[0]; i++) {
         allowed = allowed ||
                   (legal[i].type == cmd->type && legal[i].from == c->moving && legal[i].to == now);
@@ -357,7 +363,7 @@ uint64_t checks_queued(const struct checks *c)
     uint64_t queued = 0;
     const struct job_function *f;
     for (f = leader == NULL ? NULL : core_catalog(leader->core)->jobs.functions; f != NULL;
-         f = f->hh.next) {
+         f = jobs_function_next(f)) {
         queued += f->queued;
     }
     return leader == NULL ? 1 : queued;

@@ -2,8 +2,6 @@
 
 #include <string.h>
 
-#define FIRST_PEER (UINT64_C(1) << 62) /* above the handles of the network */
-
 void console_send(struct scheduler *s, uint32_t user, const struct message *m,
                   struct console_listener listener)
 {
@@ -13,19 +11,19 @@ void console_send(struct scheduler *s, uint32_t user, const struct message *m,
     if (!s->consoles[user]) {
         const struct identity who = {.cluster = {"sim"}, .role = ROLE_USER, .name = {"operator"}};
         s->consoles[user] = true;
-        core_peer_open(s->core, scheduler_time(s), FIRST_PEER + user, &who);
+        core_peer_open(s->core, scheduler_time(s), CONSOLE_FIRST_PEER + user, &who);
     }
     CHECK(status_is_ok(message_encode(m, &bytes)));
-    scheduler_receive(s, FIRST_PEER + user, bytes_of(bytes.data, bytes.size));
+    scheduler_receive(s, CONSOLE_FIRST_PEER + user, bytes_of(bytes.data, bytes.size));
     buffer_close(&bytes);
 }
 
 bool console_receive(struct scheduler *s, uint64_t peer, const struct message *m)
 {
-    if (peer < FIRST_PEER) {
+    if (peer < CONSOLE_FIRST_PEER) {
         return false;
     }
-    const struct console_listener *l = &s->world->schedulers->listeners[peer - FIRST_PEER];
+    const struct console_listener *l = &s->world->schedulers->listeners[peer - CONSOLE_FIRST_PEER];
     l->fn(l->data, m);
     return true;
 }

@@ -7,6 +7,8 @@
 
 #include "simulations/schedulers.h"
 
+#define CONSOLE_FIRST_PEER (UINT64_C(1) << 62) /* above the handles of the network */
+
 enum { CONSOLE_ARGS_MAX = 16 };
 
 /* Sends the request as one of CONSOLE_USERS users. The listener gets all answers to that user from

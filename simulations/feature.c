@@ -9,6 +9,7 @@
 #include "simulations/handovers.h"
 #include "simulations/keepers.h"
 #include "simulations/manifests.h"
+#include "simulations/owners.h"
 #include "simulations/plans.h"
 #include "simulations/pools.h"
 #include "simulations/replacements.h"
@@ -48,6 +49,11 @@ static const struct row {
     struct shape shape; /* lower bounds */
     void (*plan)(struct world *w);
 } rows[FEATURE_COUNT_] = {
+    [FEATURE_HOLDS] = {"holds", "owners hold instances and call them, beside the ordinary work",
+                       LOSSY, 300,
+                       .excludes = F(SERVICES) | F(POOLS) | F(CONTENTION) | F(FLEET) | F(UPGRADE) |
+                                   F(BACKUP) | F(ACCESS),
+                       .plan = owners_plan},
     [FEATURE_WRITERS] = {"writers",
                          "two functions write to a shared volume, so their attempts have leases",
                          LOSSY, 300,
@@ -224,6 +230,7 @@ static const struct {
      DURABLE_FAULTS | F(STORM) | F(ADMIN) | F(FIVE_SCHEDULERS) | F(MANY_NODES) | F(CALL_FLOOD)},
     {"durable", DURABLE_FAULTS | F(ADMIN) | F(MANY_SPAWNS)},
     {"writers", DURABLE_FAULTS | F(WRITERS) | F(STORM) | F(CLOCK_JUMPS) | F(ADMIN)},
+    {"holds", DURABLE_FAULTS | F(HOLDS) | F(GATEWAYS) | F(MANY_CALLS) | F(ADMIN)},
     {"clocks", COMMON_FAULTS | CRASHES | F(CLOCK_JUMPS) | F(AGENT_CRASHES) | F(AGENT_PAUSES) |
                    F(ADMIN) | F(MANY_SPAWNS)},
     {"members", STORE_LOAD | LINK_FAULTS | F(MEMBERS) | F(AGENT_CRASHES)},
@@ -308,7 +315,7 @@ uint64_t feature_resolve(uint64_t wished, uint64_t with, uint64_t without)
 {
     uint64_t set = with_needs(with);
     for (size_t n = 1; n <= FEATURE_COUNT_; n++) {
-        /* The first two displace no other. */
+        /* The first three displace no other. */
         const size_t f = (n + FEATURE_GATEWAYS) % FEATURE_COUNT_;
         const uint64_t added = with_needs(wished & bit(f)) & ~set;
         if ((added & without) == 0 && status_is_ok(feature_check(set | added, NULL))) {

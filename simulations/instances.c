@@ -7,6 +7,7 @@
 #include "simulations/handlers.h"
 #include "simulations/ledger.h"
 #include "simulations/manifests.h"
+#include "simulations/owners.h"
 #include "simulations/pool_checks.h"
 #include "simulations/server_checks.h"
 #include "simulations/streamers.h"
@@ -114,7 +115,8 @@ bool instance_needs_cpu(const struct instance_run *i)
     while (r != NULL && (r->finished || handler_callee(r) != NULL)) {
         r = r->next;
     }
-    return !i->gone && (r != NULL || (!i->ready && !i->stopping));
+    return !i->gone &&
+           (r != NULL || !id_is_zero(i->held.invocation) || (!i->ready && !i->stopping));
 }
 
 uint32_t instances_cpu(const struct agent *a)
@@ -155,6 +157,7 @@ struct status instance_begin(struct agent *a, const struct start *s, struct errm
                                .concurrency = s->spec->concurrency,
                                .memory_bytes = s->spec->memory_bytes,
                                .timeout_ms = s->spec->timeout_ms,
+                               .hold = s->hold,
                                .gpus = agent_gpus_named(a, s),
                                .began_us = world_now(w)};
     DL_APPEND(a->instances, i);
@@ -421,6 +424,9 @@ struct status instance_invoke(struct agent *a, const struct invoke *m, struct er
     struct instance_run *i = instance_run_find(a, m->instance);
     if (i == NULL || !i->ready || i->stopping || happens(a, INVOKE_REFUSED)) {
         return status_fail(msg, STATUS_UNAVAILABLE, "the instance does not take it");
+    }
+    if (world_has(w, FEATURE_HOLDS) && owners_invoke(i, m)) {
+        return status_ok();
     }
     if (i->excluded) {
         world_fail(w, "%s instance %08x gets an invocation after the restart of %s", a->name,

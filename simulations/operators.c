@@ -5,6 +5,7 @@
 #include "simulations/canaries.h"
 #include "simulations/checks.h"
 #include "simulations/console.h"
+#include "simulations/owners.h"
 #include "simulations/replacements.h"
 #include "simulations/versions.h"
 #include "simulations/writers.h"
@@ -172,7 +173,9 @@ static void try_deploy(struct operators *o, struct scheduler *leader)
 {
     /* As the gate answers, which this deploy does not pass: a cluster with functions is not
      * founded. */
-    if (core_access_mode(leader->core) != core_catalog(leader->core)->access.mode) {
+    if (core_access_mode(leader->core) != core_catalog(leader->core)->access.mode ||
+        (world_has(o->world, FEATURE_HOLDS) &&
+         core_cluster_version(leader->core) < VERSION_LATEST)) {
         step_answered(o, STATUS_NOT_LEADER, "the cluster is being founded", 0);
         return;
     }
@@ -188,6 +191,7 @@ static void try_deploy(struct operators *o, struct scheduler *leader)
     struct function_spec spec;
     function_spec(s->function, s->version, &a, &spec);
     writers_spec_fill(o->world, &spec);
+    owners_spec_fill(o->world, &spec);
     /* Where every call must succeed, the queue holds what arrives while a function that has its
      * share waits for capacity. */
     if (o->world->all_must_succeed && spec.queue_max < PATIENT_QUEUE_MAX) {

@@ -87,6 +87,7 @@ void population_close(struct world *w)
     errands_free(w->errands);
     operators_free(w->operators);
     checks_free(w->checks);
+    mem_free(w->owners);
     mem_free(w->why);
     mem_free(w->server_checks);
     mem_free(w->tree_checks);

@@ -1,5 +1,7 @@
 #include "simulations/reads.h"
 
+#include "simulations/console.h"
+
 #include <inttypes.h>
 #include <string.h>
 
@@ -155,8 +157,9 @@ void reads_applied(struct reads *r, const struct scheduler *s)
 void reads_sent(struct reads *r, const struct scheduler *s, uint64_t handle,
                 const struct message *m)
 {
-    if (!checked(r) || m->type != MESSAGE_OUTCOME || m->outcome.code != STATUS_OK) {
-        return;
+    if (!checked(r) || m->type != MESSAGE_OUTCOME || m->outcome.code != STATUS_OK ||
+        handle >= CONSOLE_FIRST_PEER) {
+        return; /* The owners of holds, at the console, read only their own. */
     }
     struct reader_name *reader;
     HASH_FIND(hh, r->names, &handle, sizeof handle, reader);

@@ -69,6 +69,7 @@ enum { SIMULATION_FAILURE_BYTES_MAX = 512 };
     X(LARGE_NODE, "large-node", "the leader takes each node for twice its size")                   \
     X(LONG_LEASE, "long-lease", "agents take leases for three times their length")                 \
     X(ANY_LEASE, "any-lease", "agents take the answer that an attempt is given up for a lease")    \
+    X(FORGET_HOLD, "forget-hold", "a restarted agent takes held instances for ordinary ones")      \
     X(NO_GPUS, "no-gpus", "GPUs are lost on the way to the leader")                                \
     X(NO_AFFINITY, "no-affinity", "anti-affinities are lost on the way into the log")              \
     X(NO_SPREAD, "no-spread", "placement.spread is lost on the way into the log")                  \

@@ -4,6 +4,7 @@
 #include "scheduler/payloads/payloads.h"
 #include "scheduler/state/values/function_spec.h"
 #include "simulations/backups.h"
+#include "simulations/console.h"
 #include "simulations/errands.h"
 #include "simulations/payload_disk.h"
 
@@ -82,7 +83,7 @@ static size_t env_others(void *data, struct payloads_other out[PAYLOADS_OTHERS_M
 static bool env_peer_open(void *data, uint64_t peer)
 {
     const struct store *st = data;
-    return network_is_open(st->scheduler->world->network, peer);
+    return peer >= CONSOLE_FIRST_PEER || network_is_open(st->scheduler->world->network, peer);
 }
 
 static uint64_t env_peer_queued(void *data, uint64_t peer)

@@ -93,6 +93,7 @@ struct world {
     struct tree_checks *tree_checks;
     struct manifests *manifests;
     struct cloud *cloud;
+    struct owners *owners;
     struct pools *pools;
     struct contention *contention;
     struct fairness *fairness;

@@ -255,6 +255,7 @@ static const struct {
     {SIMULATION_BUG_LARGE_NODE, "fleet", "above its capacity"},
     {SIMULATION_BUG_LONG_LEASE, "writers", "beside its retry"},
     {SIMULATION_BUG_ANY_LEASE, "writers", "beside its retry"},
+    {SIMULATION_BUG_FORGET_HOLD, "holds", "serves a second owner"},
     {SIMULATION_BUG_NO_GPUS, "fleet", "and there is room on"},
     {SIMULATION_BUG_NO_AFFINITY, "fleet", "against an anti-affinity"},
     {SIMULATION_BUG_NO_SPREAD, "fleet", "is not spread"},
