@@ -61,6 +61,9 @@ enum param {
     PARAM_UPLOAD,
     PARAM_UPLOAD_BYTES,
     PARAM_NUMBER,
+    PARAM_HANDLER,
+    PARAM_SANDBOX,
+    PARAM_INSTANCE,
     PARAM_TRACEPARENT, /* These two headers are never refused: request_trace.h reads them. */
     PARAM_TRACESTATE,
     PARAM_KEY, /* other headers from here on */

@@ -25,14 +25,15 @@
 #define EVENTS(shape_) .answer = ROUTE_EVENTS, .shape = SHAPE_##shape_
 #define OF_FINDINGS (PARAM_BIT(REASON) | PARAM_BIT(PACKAGE) | PARAM_BIT(IN))
 #define DOWNLOAD .answer = ROUTE_TEXT, .headers = "Content-Disposition"
+#define CALL_HEADERS                                                                               \
+    "Skep-Invocation Skep-Instance? Skep-Node? Skep-Cold? Skep-Queue-Us? Skep-Run-Us?"
 #define BODY(shape_) .body = ROUTE_OBJECT, .body_shape = SHAPE_##shape_
 
 const struct route routes[] = {
     ROUTE("POST", FUNCTION "/call", "call", "Call a function and wait for its output",
           serve_call, .params = PARAMS_OF_TRACE | PARAM_BIT(TIMEOUT_MS) | PARAM_BIT(ON_REVISION),
           .body = ROUTE_BYTES, .answer = ROUTE_OUTPUT,
-          .headers = "Skep-Invocation Skep-Instance? Skep-Node? Skep-Cold? Skep-Queue-Us? "
-                     "Skep-Run-Us?"),
+          .headers = CALL_HEADERS),
     ROUTE("POST", FUNCTION "/spawn", "spawn", "Spawn a durable invocation",
           serve_spawn,
           .params = PARAMS_OF_TRACE | PARAMS_OF_SPAWN | PARAM_BIT(UPLOAD) | PARAM_BIT(UPLOAD_BYTES),
@@ -44,6 +45,17 @@ const struct route routes[] = {
           serve_part_put, .params = PARAM_BIT(UPLOAD), ONE(CHANGE)),
     ROUTE("POST", FUNCTION "/spawns", "spawnMany", "Spawn up to 256 durable invocations",
           serve_spawns, .params = PARAMS_OF_TRACE, BODY(SPAWNS), ONE(SPAWNS_ANSWER)),
+    ROUTE("POST", FUNCTION "/sandboxes", "createSandbox",
+          "Spawn an invocation that holds a new instance", serve_sandbox,
+          .params = PARAM_BIT(HANDLER) | PARAM_BIT(TIMEOUT_MS) | PARAM_BIT(PRIORITY) |
+                    PARAM_BIT(KEY), ONE(SPAWNED), .status = 202, .headers = "Location"),
+    ROUTE("GET", INVOCATION "/sandbox", "getSandbox", "Wait until a sandbox has its instance",
+          serve_sandbox_wait, .params = PARAM_BIT(WAIT_MS), ONE(OUTCOME)),
+    ROUTE("POST", FUNCTION "/sandboxes/call", "callSandbox", "Call the instance of your sandbox",
+          serve_sandbox_call,
+          .params = PARAMS_OF_TRACE | PARAM_BIT(TIMEOUT_MS) | PARAM_BIT(SANDBOX) |
+                    PARAM_BIT(INSTANCE), .body = ROUTE_BYTES, .answer = ROUTE_OUTPUT,
+          .headers = CALL_HEADERS),
     ROUTE("POST", ROUTE_ROOT "/outcomes", "getOutcomes", "Wait for the first of several outcomes",
           serve_outcomes, .params = PARAM_BIT(TAKES_PARTS), BODY(OUTCOMES), ONE(OUTCOMES_ANSWER)),
     ROUTE("POST", ROUTE_ROOT "/releases", "releaseMany", "Release up to 256 outputs",

@@ -52,6 +52,8 @@ void serve_pool_set(struct exchange *x);
 /* serve_work.c */
 void serve_call(struct exchange *x);
 void serve_spawn(struct exchange *x);
+void serve_sandbox(struct exchange *x);
+void serve_sandbox_call(struct exchange *x);
 void serve_spawns(struct exchange *x);
 
 /* serve_stream.c: a call whose output is sent as it comes. False: Accept does not ask for that. */
@@ -59,6 +61,7 @@ bool serve_stream(struct exchange *x, struct message *call);
 
 /* serve_outcomes.c */
 void serve_result(struct exchange *x);
+void serve_sandbox_wait(struct exchange *x);
 void serve_outcomes(struct exchange *x);
 void serve_releases(struct exchange *x);
 

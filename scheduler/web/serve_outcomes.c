@@ -52,6 +52,9 @@ static void outcome_write(struct json_out *o, const struct outcome *r)
     json_out_number(o, "run_us", r->run_us);
     json_out_text(o, "node", r->node);
     json_out_text(o, "held", r->held);
+    if (!id_is_zero(r->instance)) {
+        json_out_id(o, "instance", r->instance, INSTANCE_PREFIX);
+    }
     if (r->blocked[0] != '\0') {
         json_out_text(o, "blocked", r->blocked);
     }
@@ -93,6 +96,14 @@ static struct message question_of(struct id128 id, uint32_t wait_ms)
 void serve_result(struct exchange *x)
 {
     const struct message m = question_of(x->id, exchange_wait_ms(x, serve_result));
+    upstream_request_cancel(&x->upstream_request);
+    exchange_ask(x, &m, on_result);
+}
+
+void serve_sandbox_wait(struct exchange *x)
+{
+    struct message m = question_of(x->id, exchange_wait_ms(x, serve_sandbox_wait));
+    m.outcome_query.until_held = true;
     upstream_request_cancel(&x->upstream_request);
     exchange_ask(x, &m, on_result);
 }

@@ -4,6 +4,7 @@
 
 #include "common/dates.h"
 #include "common/hex.h"
+#include "proto/holds.h"
 #include "scheduler/web/request_trace.h"
 
 #include <inttypes.h>
@@ -42,18 +43,47 @@ static void on_call(struct upstream_request *e, const struct message *m)
                                               .body = r->output});
 }
 
-void serve_call(struct exchange *x)
+static void call_ask(struct exchange *x, struct id128 hold, struct id128 instance)
 {
     struct trace_context trace;
     struct message m = {
         .type = MESSAGE_CALL,
         .call = {.function = x->name.text,
                  .payload = x->http->body,
+                 .hold = hold,
+                 .instance = instance,
                  .trace = request_trace(x->http, &trace),
                  .revision = params_text(&x->params, PARAM_ON_REVISION),
                  .timeout_ms = (uint32_t)params_number(&x->params, PARAM_TIMEOUT_MS, 0)}};
     if (!serve_stream(x, &m)) {
         exchange_ask(x, &m, on_call);
+    }
+}
+
+void serve_call(struct exchange *x)
+{
+    call_ask(x, (struct id128){0}, (struct id128){0});
+}
+
+static struct status id_param(const struct exchange *x, enum param which, char prefix,
+                              struct id128 *out, struct errmsg *msg)
+{
+    const struct status s = id_parse(params_text(&x->params, which), prefix, out, msg);
+    return status_is_ok(s) && id_is_zero(*out)
+               ? status_fail(msg, STATUS_INVALID, "%s: no ID is zero", param_rows[which].name)
+               : status_prefix(msg, s, "%s", param_rows[which].name);
+}
+
+void serve_sandbox_call(struct exchange *x)
+{
+    struct errmsg msg = {.text = ""};
+    struct id128 hold = {0}, instance = {0};
+    struct status s = id_param(x, PARAM_SANDBOX, INVOCATION_PREFIX, &hold, &msg);
+    s = status_is_ok(s) ? id_param(x, PARAM_INSTANCE, INSTANCE_PREFIX, &instance, &msg) : s;
+    if (status_is_ok(s)) {
+        call_ask(x, hold, instance);
+    } else {
+        exchange_fail(x, s, msg.text);
     }
 }
 
@@ -127,6 +157,26 @@ void serve_spawn(struct exchange *x)
     struct status s = (m.spawn.upload[0] != '\0') == (m.spawn.upload_bytes != 0)
                           ? spawn_fill(x, &x->params, &m.spawn, &msg)
                           : status_fail(&msg, STATUS_INVALID, "give both upload and upload_bytes");
+    if (!status_is_ok(s)) {
+        exchange_fail(x, s, msg.text);
+        return;
+    }
+    x->params.texts[PARAM_KEY] = m.spawn.key;
+    exchange_ask(x, &m, on_spawn);
+}
+
+void serve_sandbox(struct exchange *x)
+{
+    struct errmsg msg;
+    const uint32_t leader = upstream_leader_speaks(x->front->upstream);
+    struct message m = {
+        .type = MESSAGE_SPAWN,
+        .spawn.hold = params_number(&x->params, PARAM_HANDLER, 0) != 0 ? HOLD_HANDLER : HOLD_EXEC};
+    const struct status s =
+        leader != 0 && leader < HOLD_VERSION
+            ? status_fail(&msg, STATUS_UNSUPPORTED,
+                          "the leader is too old for sandboxes: upgrade the schedulers first")
+            : spawn_fill(x, &x->params, &m.spawn, &msg);
     if (!status_is_ok(s)) {
         exchange_fail(x, s, msg.text);
         return;

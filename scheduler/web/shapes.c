@@ -47,7 +47,7 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
                   "old_calls old_failures old_p50_us old_p99_us old_instances",
         BOOLS = "open hold"},
     [SHAPE_INSTANCE] = {.name = "Instance", .states = "starting ready stopping ended",
-        TEXTS = "instance function node state revision origin origin_why",
+        TEXTS = "instance function node state revision origin origin_why sandbox?",
         NUMBERS = "running concurrency connections? startup_us memory_bytes memory_peak_bytes "
                   "cpu_us gpus",
         BOOLS = "canary?"},
@@ -55,12 +55,12 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
     [SHAPE_INVOCATION] = {.name = "Invocation",
         .states = "queued delayed running ending done dead canceled",
         TEXTS = "invocation function tenant state code message key node held? parent? "
-                "parent_function? children? trace_id?",
+                "parent_function? children? trace_id? sandbox?",
         NUMBERS = "priority attempts crashes payload_bytes output_bytes created_ms not_before_ms "
                   "deadline_ms ended_ms expires_ms children_count?"},
     [SHAPE_OUTCOME] = {.name = "Outcome", .states = "unknown queued done dead canceled",
         TEXTS = "invocation function tenant state code message key node held blocked? "
-                "output_base64?",
+                "output_base64? instance?",
         NUMBERS = "attempts crashes priority created_ms not_before_ms deadline_at_ms ended_ms "
                   "expires_ms run_us output_bytes output_parts?",
         .fields[SHAPE_IS_TEXT_OR_NULL] = "output"},

@@ -7,6 +7,7 @@
 #include "common/runner/item_kind.h"
 #include "proto/codec.h"
 #include "proto/farewell.h"
+#include "proto/holds.h"
 #include "proto/resend.h"
 #include "proto/routed.h"
 #include "proto/token_refusal.h"
@@ -268,6 +269,10 @@ static void request_begin(struct upstream *u, struct upstream_request *r, const 
         /* An older leader would call any revision. */
         r->version_min =
             r->version_min > VERSION_CALL_REVISION ? r->version_min : VERSION_CALL_REVISION;
+    }
+    if (m->type == MESSAGE_CALL ? !id_is_zero(m->call.hold)
+                                : m->type == MESSAGE_SPAWN && m->spawn.hold != HOLD_NONE) {
+        r->version_min = HOLD_VERSION; /* An older leader would run the function's handler. */
     }
     r->asks = m->type == MESSAGE_CALL && m->call.routing != ROUTING_NONE;
     r->repeatable =

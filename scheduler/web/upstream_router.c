@@ -344,7 +344,7 @@ bool upstream_router_takes(const struct upstream *u, const struct upstream_reque
     const struct call *call = &m->call;
     return u->router != NULL && m->type == MESSAGE_CALL && r->credential != NULL &&
            router_is_on(u->router->router) && call->caller_count == 0 &&
-           call->routing == ROUTING_NONE && id_is_zero(call->claims) &&
+           call->routing == ROUTING_NONE && id_is_zero(call->claims) && id_is_zero(call->hold) &&
            call->payload.size <= PAYLOAD_BYTES_MAX &&
            call->release_tokens.size + (call->revision != NULL ? strlen(call->revision) : 0) <=
                EXTRA_BYTES_MAX &&

@@ -231,6 +231,7 @@ class WebTest(WebCase):
         self.assertEqual(api.ok("GET", "/status")["state"], "ok")
         self.a_pool_is_set_shown_and_deleted()
         self.a_cache_is_listed_and_deleted()
+        self.a_sandbox_is_created_and_called()
         with api.events(f"/invocations/{read}/logs") as lines:
             self.assertEqual(list(lines)[-1][0], "end")
         # ServiceTest has backups.
@@ -298,6 +299,17 @@ class WebTest(WebCase):
         self.refused(403, "DENIED", "audit.read", "GET", "/audit", token=owner)
         own = self.api.ok("GET", "/namespaces/team/audit?newest=true&action=function.deploy", token=owner)["items"]
         self.assertEqual(own, [row for row in forwards[::-1] if row["object"].startswith("team/")])
+
+    def a_sandbox_is_created_and_called(self):
+        self.cluster.deploy_files("held", {}, command="[/bin/cat]", resources="{cpu: 50m, memory: 16Mi}")
+        for path in ("/functions/held", "/namespaces/default/functions/held"):
+            sandbox = self.api.ok("POST", f"{path}/sandboxes?handler=true")["invocation"]
+            instance = wait_for(lambda: self.api.ok("GET", f"/invocations/{sandbox}/sandbox?wait_ms=5000").get("instance"), "its instance")
+            call = f"{path}/sandboxes/call?sandbox={sandbox}&instance={instance}"
+            self.assertEqual(self.api.ask("POST", f"/api/v1{call}", b"x").body, b"x")
+            self.api.ok("DELETE", f"/invocations/{sandbox}")
+            self.refused(404, "NOT_FOUND", "the sandbox has ended", "POST", call)
+        self.cluster.skep("function", "delete", "held", "--yes")
 
     def a_cache_is_listed_and_deleted(self):
         self.cluster.deploy_files("keeper", {}, command="[/bin/cat]", volumes="{/cache: {cache: kept, size: 16Mi}, /data: {shared: data}}",
@@ -564,6 +576,8 @@ class WebTest(WebCase):
                                domain="a.test", invocation=NO_ID, instance="i" + NO_ID[1:])
             if path.endswith("/parts"):
                 path += "?upload=u&number=1" if method == "PUT" else "?upload=u"
+            elif path.endswith("/sandboxes/call"):
+                path += f"?sandbox={NO_ID}&instance=i{NO_ID[1:]}"
             for token in ("", "skep_x", NOBODY):
                 answer = self.api.ask(method, path, bodies.get(path.rpartition("/")[2]) if method in ("POST", "PUT") else None, token)
                 opened = 400 if "/logins" in path else 200  # A login needs a body.
