@@ -29,6 +29,7 @@ skep_library(skep_cli
     manual.c
     parse.c
     syntax.c
+    syntax_fields.c
     syntax_rows.c
     commands/login_gateway.c
     commands/restore_advice.c
@@ -225,6 +226,9 @@ skep_library(skep_cli
     remote/upgrade_steps.c
     remote/verb_cluster_upgrade.c
     remote/verb_node_roll.c
+    shell/forwarder.c
+    shell/sandbox.c
+    shell/verb_shell.c
     volume/verb_volume.c
     volume/verb_volume_check.c
     volume/volume_copy.c
@@ -234,7 +238,7 @@ skep_library(skep_cli
     vuln/scanner.c
     vuln/verb_vuln.c
   LINK skep_client skep_load skep_image skep_join skep_audit skep_backup scheduler_backup scheduler_core skep_net skep_proto skep_pki skep_seal skep_config skep_common PkgConfig::libuv PkgConfig::popt
-    skep_http_certificate skep_manifest_load PkgConfig::jansson m)
+    skep_http_certificate skep_manifest_load skep_runner_protocol PkgConfig::jansson m)
 skep_program(skep SOURCES main.c LINK skep_cli skep_build_stamp)
 add_dependencies(skep skep_probe skep_probe_web)
 

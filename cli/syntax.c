@@ -76,9 +76,9 @@ const struct verb_option *syntax_option(const struct verb_row *v, size_t at)
 const struct option_field *syntax_field(const struct verb_option *o)
 {
     const char *name = o->field != NULL ? o->field : o->name;
-    for (size_t i = 0; i < skep_syntax.fields_count; i++) {
-        if (strcmp(skep_syntax.fields[i].name, name) == 0) {
-            return &skep_syntax.fields[i];
+    for (size_t i = 0; option_fields[i].name != NULL; i++) {
+        if (strcmp(option_fields[i].name, name) == 0) {
+            return &option_fields[i];
         }
     }
     return NULL;

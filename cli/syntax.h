@@ -57,13 +57,12 @@ struct verb_row {
 struct syntax {
     const struct verb_row *verbs;
     size_t verbs_count;
-    const struct option_field *fields;
-    size_t fields_count;
     const struct verb_option *common; /* up to a NULL name */
     const char *exit_codes;
 };
 
 extern const struct syntax skep_syntax;
+extern const struct option_field option_fields[]; /* up to a NULL name */
 
 enum { VERB_NAME_BYTES = 48, OPTION_LABEL_BYTES = 48 };
 

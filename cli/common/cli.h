@@ -34,7 +34,7 @@ struct options {
     int each, wait, priority, stale, time, hold, no_hold, at_once, now;
     char *config, *idle;
     long long check_index; /* -1: not given */
-    int watch, times, all, lines, stream;
+    int watch, times, all, lines, stream, tty;
     char *sort, *since, *until, *user, *object, *action, *to;
     char *apt_url, *apt_key, *pool, *archive, *archive_url, *archive_sha256, *version;
     int uses, cloud_init;
@@ -268,6 +268,7 @@ int verb_dev_supervise(struct cli *cli);
 int verb_domain_add(struct cli *cli);
 int verb_evidence_export(struct cli *cli);
 int verb_evidence_verify(struct cli *cli);
+int verb_exec(struct cli *cli);
 int verb_exercise_list(struct cli *cli);
 int verb_exercise_plan(struct cli *cli);
 int verb_exercise_run(struct cli *cli);
@@ -309,6 +310,7 @@ int verb_retention_status(struct cli *cli);
 int verb_retention_verify(struct cli *cli);
 int verb_run_folder(struct cli *cli);
 int verb_secret_set(struct cli *cli);
+int verb_shell(struct cli *cli);
 int verb_snapshot_query(struct cli *cli);
 int verb_spawn(struct cli *cli);
 int verb_sso_set(struct cli *cli);

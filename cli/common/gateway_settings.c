@@ -104,10 +104,14 @@ static struct status token_file_take(const char *path, struct web_file *out, str
         return status_fail(msg, STATUS_INVALID,
                            "SKEP_TOKEN_FILE names no file; a token itself goes into SKEP_TOKEN");
     }
+    static char last[sizeof out->token]; /* A pipe is empty for the second connection. */
     struct buffer text = {0};
     struct status s = input_read(path, TOKEN_FILE_BYTES_MAX, &text, msg);
-    s = status_is_ok(s) ? token_take("SKEP_TOKEN_FILE", bytes_of(text.data, text.size), out, msg)
+    const struct bytes token =
+        text.size > 0 ? bytes_of(text.data, text.size) : bytes_of(last, strlen(last));
+    s = status_is_ok(s) ? token_take("SKEP_TOKEN_FILE", token, out, msg)
                         : status_prefix(msg, status_of(STATUS_INVALID), "SKEP_TOKEN_FILE");
+    memcpy(last, out->token, sizeof last);
     if (text.data != NULL) {
         mem_wipe(text.data, text.size);
     }

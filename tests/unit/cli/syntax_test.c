@@ -168,16 +168,16 @@ static void each_option_has_a_text_and_takes_effect(void **state)
 static void each_field_belongs_to_an_option(void **state)
 {
     (void)state;
-    for (size_t i = 0; i < skep_syntax.fields_count; i++) {
+    for (size_t i = 0; option_fields[i].name != NULL; i++) {
         bool used = false;
         for (EACH_ROW(v)) {
             const struct verb_option *o;
             for (size_t k = 0; (o = syntax_option(v, k)) != NULL; k++) {
-                used |= o->send == SEND_NEVER && syntax_field(o) == &skep_syntax.fields[i];
+                used |= o->send == SEND_NEVER && syntax_field(o) == &option_fields[i];
             }
         }
         if (!used) {
-            fail_msg("no command reads --%s", skep_syntax.fields[i].name);
+            fail_msg("no command reads --%s", option_fields[i].name);
         }
     }
 }

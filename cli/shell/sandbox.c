@@ -1,0 +1,162 @@
+#include "cli/shell/sandbox.h"
+
+#include "cli/common/cli.h"
+#include "common/clock.h"
+#include "common/hex.h"
+#include "proto/holds.h"
+
+#include <pthread.h>
+#include <string.h>
+#include <sys/random.h>
+
+enum { AWAIT_MS = 2000, ANSWER_MS = 15000, PAUSE_MS = 50, END_MS = 5000, KEY_BYTES = 16 };
+enum { CREATE_TRIES_MAX = 10 };
+
+/* Another thread may end the sandbox while its hold is replaced. */
+static pthread_mutex_t hold_lock = PTHREAD_MUTEX_INITIALIZER;
+
+/* The status of the exchange, or else that of the answer. */
+static struct status ask(struct client *c, const struct message *m, uint32_t timeout_ms,
+                         struct arena *a, struct message *answer, struct errmsg *msg)
+{
+    const char *text, *leader;
+    TRY(client_ask(c, m, timeout_ms, a, answer, msg));
+    const struct status s = client_answer_status(answer, &text, &leader);
+    return status_is_ok(s) ? s : status_fail(msg, s.code, "%s", text);
+}
+
+struct status sandbox_create(struct sandbox *s, struct client *c, struct errmsg *msg)
+{
+    if (client_leader_reads(c) < HOLD_VERSION) { /* It would run the function's handler. */
+        return status_fail(msg, STATUS_UNSUPPORTED,
+                           "the cluster is too old for shells: upgrade the schedulers%s first",
+                           client_has_gateway(c) ? " and skep-web" : "");
+    }
+    uint8_t random[KEY_BYTES];
+    char key[2 * KEY_BYTES + 1];
+    if (getrandom(random, sizeof random, 0) != (ssize_t)sizeof random) {
+        return status_fail(msg, STATUS_IO, "cannot get random bytes from the system");
+    }
+    hex_format(bytes_of(random, sizeof random), key);
+    const struct message m = {
+        .type = MESSAGE_SPAWN,
+        .spawn = {
+            .function = s->function, .key = key, .timeout_ms = s->timeout_ms, .hold = HOLD_EXEC}};
+    struct arena a = {0};
+    struct message answer;
+    const struct status status = ask(c, &m, CLIENT_REQUEST_MS, &a, &answer, msg);
+    (void)pthread_mutex_lock(&hold_lock);
+    s->hold = status_is_ok(status) ? answer.spawn_reply.invocation : s->hold;
+    (void)pthread_mutex_unlock(&hold_lock);
+    arena_close(&a);
+    return status;
+}
+
+static void wait_tell(const struct sandbox *s, const struct outcome *o, bool *told)
+{
+    const char *why = o->held[0] != '\0' ? o->held : o->result_message;
+    if (why[0] != '\0' && !*told) {
+        *told = true;
+        (void)fprintf(stderr, "skep: waiting for an instance of %s: ", s->function);
+        output_text(stderr, why);
+        (void)fputc('\n', stderr);
+    }
+}
+
+/* NOT_LEADER: a change of the leader has ended the hold. */
+static struct status hold_await(struct sandbox *s, struct client *c, struct errmsg *msg)
+{
+    const struct message m = {
+        .type = MESSAGE_OUTCOME_QUERY,
+        .outcome_query = {.invocation = s->hold, .wait_ms = AWAIT_MS, .until_held = true}};
+    struct arena a = {0};
+    struct message answer;
+    const struct outcome *o = &answer.outcome;
+    struct status status;
+    bool told = false;
+    while (status_is_ok(status = ask(c, &m, CLIENT_REQUEST_MS, &a, &answer, msg)) &&
+           o->state == INVOCATION_QUEUED && id_is_zero(o->instance)) {
+        wait_tell(s, o, &told);
+        client_pause(c, o->held[0] != '\0' ? AWAIT_MS : 0);
+    }
+    if (status_is_ok(status) && o->state != INVOCATION_QUEUED) {
+        status = status_fail(
+            msg, o->result_code == STATUS_UNAVAILABLE ? STATUS_NOT_LEADER : STATUS_FAILED,
+            "the sandbox has ended: %s", o->result_message);
+    } else if (status_is_ok(status)) {
+        s->instance = o->instance;
+    }
+    arena_close(&a);
+    return status;
+}
+
+struct status sandbox_await(struct sandbox *s, struct client *c, struct errmsg *msg)
+{
+    struct status status = hold_await(s, c, msg);
+    for (int tries = 1; status.code == STATUS_NOT_LEADER && tries < CREATE_TRIES_MAX; tries++) {
+        TRY(sandbox_create(s, c, msg));
+        status = hold_await(s, c, msg);
+    }
+    return status;
+}
+
+/* If the instance has ended, a later try gets NOT_FOUND with the reason. */
+static bool may_pass(enum status_code code)
+{
+    return code == STATUS_UNAVAILABLE || code == STATUS_UNKNOWN || code == STATUS_CRASHED ||
+           code == STATUS_TIMEOUT || code == STATUS_LIMIT || code == STATUS_CANCELED;
+}
+
+static struct status call_repeat(struct client *c, const struct message *m,
+                                 struct sandbox_exchange *x, struct errmsg *msg)
+{
+    struct message answer;
+    for (uint64_t until_ms = 0;; client_pause(c, PAUSE_MS)) {
+        const struct status s = ask(c, m, m->call.timeout_ms + ANSWER_MS, &x->arena, &answer, msg);
+        if (status_is_ok(s)) {
+            return exec_message_decode(answer.call_reply.output, &x->arena, &x->response, msg);
+        }
+        const uint64_t now_ms = clock_now_ms(clock_real());
+        until_ms = until_ms != 0 ? until_ms : now_ms + x->patience_ms;
+        if (!may_pass(s.code) || now_ms >= until_ms) {
+            return may_pass(s.code) ? status_of(STATUS_UNAVAILABLE) : s;
+        }
+    }
+}
+
+struct status sandbox_ask(const struct sandbox *s, struct client *c, struct sandbox_exchange *x,
+                          struct errmsg *msg)
+{
+    struct buffer payload = {0};
+    struct status status = exec_message_encode(&x->request, &payload);
+    const struct message m = {.type = MESSAGE_CALL,
+                              .call = {.function = s->function,
+                                       .payload = bytes_of(payload.data, payload.size),
+                                       .timeout_ms = HOLD_EXEC_CALL_MS,
+                                       .hold = s->hold,
+                                       .instance = s->instance}};
+    status = status_is_ok(status) ? call_repeat(c, &m, x, msg)
+                                  : status_fail(msg, status.code, "out of memory");
+    buffer_close(&payload);
+    return status;
+}
+
+void sandbox_end(const struct sandbox *s, struct client *c)
+{
+    char id[ID_STRING_BYTES];
+    (void)pthread_mutex_lock(&hold_lock);
+    id_format(s->hold, INVOCATION_PREFIX, id);
+    (void)pthread_mutex_unlock(&hold_lock);
+    struct pair reason = {.key = "reason", .value = "its owner closed it"};
+    const struct message m = {
+        .type = MESSAGE_ADMIN,
+        .admin = {.action = "invocation.cancel", .name = id, .args = &reason, .args_count = 1}};
+    struct arena a = {0};
+    struct message answer;
+    struct errmsg ignored = {.text = ""};
+    client_on_wait(c, NULL, NULL);
+    if (ask(c, &m, END_MS, &a, &answer, &ignored).code == STATUS_UNKNOWN) {
+        (void)!status_is_ok(ask(c, &m, END_MS, &a, &answer, &ignored));
+    }
+    arena_close(&a);
+}

@@ -1,0 +1,33 @@
+/* A held instance that runs commands (proto/holds.h), as the CLI creates, calls and ends it.
+ *
+ * Thread: any. Each call uses only the client that it is given. */
+#ifndef CLI_SHELL_SANDBOX_H
+#define CLI_SHELL_SANDBOX_H
+
+#include "cli/client/client.h"
+#include "common/runner/exec_message.h"
+
+struct sandbox {
+    const char *function; /* borrowed */
+    uint32_t timeout_ms;
+    struct id128 hold, instance;
+};
+
+/* Spawns the hold, and sets s->hold. */
+NODISCARD struct status sandbox_create(struct sandbox *s, struct client *c, struct errmsg *msg);
+/* Waits for the instance, and sets s->instance. Standard error gets the reason of a long wait. */
+NODISCARD struct status sandbox_await(struct sandbox *s, struct client *c, struct errmsg *msg);
+
+struct sandbox_exchange {
+    struct exec_message request, response;
+    uint32_t patience_ms; /* how long the request is repeated after its first failure */
+    struct arena arena;   /* of the response; the caller closes it */
+};
+
+/* Sends the request. NOT_FOUND: the sandbox has ended. UNAVAILABLE: the patience is over. */
+NODISCARD struct status sandbox_ask(const struct sandbox *s, struct client *c,
+                                    struct sandbox_exchange *x, struct errmsg *msg);
+/* Cancels the hold. If that fails, sandbox.idle ends it. */
+void sandbox_end(const struct sandbox *s, struct client *c);
+
+#endif
