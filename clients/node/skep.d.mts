@@ -25,7 +25,7 @@ export class Crashed extends Failed {}
 export class Timeout extends SkepError {}
 /** The wait for a result is over, and the invocation goes on. */
 export class NotEnded extends SkepError {}
-/** The cluster does not know the invocation, or not any more. */
+/** The cluster does not know the invocation, or not any more; or the sandbox has ended. */
 export class Gone extends SkepError {}
 /** Somebody canceled the invocation. */
 export class Canceled extends SkepError {}
@@ -120,6 +120,76 @@ export interface Invocation<Out = unknown> {
   release(options?: Abortable): Promise<void>;
 }
 
+export interface HoldOptions extends Abortable {
+  /** The instance ends after this time; "1h". */
+  timeout?: Duration;
+  /** You get your sandbox of this key, if it still lives. */
+  key?: string;
+  /** For capacity and for the start; "10m". */
+  wait?: Duration;
+  priority?: number;
+}
+
+/** An invocation that holds an instance. Its methods throw Gone once the instance has ended. */
+export interface Hold {
+  /** Of the invocation. */
+  readonly id: string;
+  readonly instance: string;
+  /** Its key was known. */
+  readonly existing: boolean;
+  /** Ends the instance, with its processes and files. */
+  close(options?: Abortable): Promise<void>;
+}
+
+/** An instance that runs the function's handler for you alone. */
+export interface Held<In = unknown, Out = unknown> extends Hold {
+  call(payload?: In, options?: Omit<CallOptions, "revision">): Promise<Out>;
+}
+
+export interface CommandOptions extends Abortable {
+  env?: Record<string, string>;
+  cwd?: string;
+  /** Kills the command's process group. */
+  timeout?: Duration;
+}
+
+/** The members are Buffers. */
+export interface CommandOutput {
+  stdout: Uint8Array;
+  stderr: Uint8Array;
+}
+
+export interface Completed extends CommandOutput {
+  /** After a signal, 128 and the signal's number. */
+  code: number;
+  timedOut: boolean;
+}
+
+/** A command of Sandbox.start. One read or wait, and one write, may be pending at a time. */
+export interface Process {
+  /** null until a read has seen the end. */
+  readonly code: number | null;
+  /** Waits for new output. Both members are empty at the end, and after `timeout`. */
+  read(options?: Abortable & { timeout?: Duration }): Promise<CommandOutput>;
+  /** Writes to standard input; `end` closes it. */
+  write(data?: string | Uint8Array, options?: Abortable & { end?: boolean }): Promise<void>;
+  /** Sends a signal, by its number on Linux, to the command's process group; 15. */
+  signal(number?: number, options?: Abortable): Promise<void>;
+  /** Waits for the end, and gives the output that was not read. NotEnded after `timeout`; the command goes on. */
+  wait(options?: Abortable & { timeout?: Duration }): Promise<Completed>;
+}
+
+/** An instance for your commands and files. A program or file that cannot be used throws an Error with a `code` such as ENOENT. */
+export interface Sandbox extends Hold {
+  /** Runs a line for sh, or a program with its arguments, to its end. With `check`, a code other than 0 throws Failed or Timeout. */
+  run(command: string | string[], options?: CommandOptions & { stdin?: string | Uint8Array; check?: boolean }): Promise<Completed>;
+  /** The command blocks once 4 MiB of its output are unread, unless `drop` lets the oldest output go. */
+  start(command: string | string[], options?: CommandOptions & { tty?: boolean; drop?: boolean }): Promise<Process>;
+  read(path: string, options?: Abortable): Promise<Uint8Array>;
+  /** Creates or replaces a file, and creates its directories. */
+  write(path: string, data: string | Uint8Array, options?: Abortable & { mode?: number }): Promise<void>;
+}
+
 /** The outputs of a map, to be read once. It works while it is read. What is spawned goes on when the reader stops. */
 export interface Outputs<Out> extends AsyncIterable<Out> {
   readonly key: string;
@@ -142,6 +212,10 @@ export interface SkepFunction<In = unknown, Out = unknown> {
   /** One durable invocation an input. */
   map(inputs: Iterable<In | PromiseLike<In>> | AsyncIterable<In>, options?: MapOptions & { errors?: "throw" }): Outputs<Out>;
   map(inputs: Iterable<In | PromiseLike<In>> | AsyncIterable<In>, options: MapOptions): Outputs<Out | SkepError>;
+  /** A new instance of the function for your commands and files. */
+  sandbox(options?: HoldOptions): Promise<Sandbox>;
+  /** A new instance whose handler keeps its state between your calls. */
+  hold(options?: HoldOptions): Promise<Held<In, Out>>;
 }
 
 /** What is not given comes from SKEP_URL, SKEP_TOKEN, SKEP_TOKEN_FILE, SKEP_CA and HTTPS_PROXY, or from web.json. */

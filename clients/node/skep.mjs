@@ -6,6 +6,7 @@
 //     const later = await f.spawn(picture, { key: "order-7" });
 //     for await (const small of f.map(pictures, { progress: true })) ...
 //     for await (const word of fn("chat").stream(prompt)) ...
+//     const box = await fn("tools").sandbox(), { stdout } = await box.run(["ls", "/"]);
 
 import { randomBytes } from "node:crypto";
 import { createWriteStream, existsSync, readFileSync } from "node:fs";
@@ -34,6 +35,9 @@ const ITEMS_TYPE = "application/skep-items";
 const KIND_OUTPUTS = { 0: "auto", 1: "json", 4: "text" }; // other kinds are bytes
 const KIND_END = 5;
 const KIND_MORE = 0x80; // the next frame continues the value
+const EXEC_HEAD_BYTES_MAX = 1 << 20;
+const EXEC_DATA_BYTES = 512 << 10; // of a file or of input, in one request; proxies allow 1 MiB by default
+const EXEC_TRIES_MAX = 5; // after a crash; one more try learns why the sandbox has ended
 // What an answer may have.
 const BODY_BYTES_MAX = 256 << 20;
 // Connections of the whole process.
@@ -1236,7 +1240,7 @@ class SkepFunction {
     this.name = name;
   }
 
-  async #call(payload, { timeout, again = false, revision, signal, trace, ...others }, stream) {
+  async #request(payload, { timeout, again = false, revision, signal, trace, ...others }, stream) {
     noOthers(others);
     trace = traceHeaders(trace);
     const waits = timeout === undefined ? Infinity : wholeMs("timeout", timeout);
@@ -1244,8 +1248,12 @@ class SkepFunction {
     if (revision !== undefined) parameters.revision = revision;
     const until = now() + waits;
     const body = await bodyOf(payload, until, signal);
-    const request = { method: "POST", path: `${this.#path}/call`, lane: "call", parameters, body, waits, until, repeatable: again, signal, stream, trace };
-    return { ...(await this.#link.send(request)), until };
+    return { method: "POST", path: `${this.#path}/call`, lane: "call", parameters, body, waits, until, repeatable: again, signal, stream, trace };
+  }
+
+  async #call(payload, options, stream) {
+    const request = await this.#request(payload, options, stream);
+    return { ...(await this.#link.send(request)), until: request.until };
   }
 
   async call(payload, options = {}) {
@@ -1272,6 +1280,293 @@ class SkepFunction {
 
   map(inputs, options = {}) {
     return new Outputs({ link: this.#link, path: this.#path, output: this.#output, name: this.name }, inputs, options);
+  }
+
+  async sandbox(options = {}) {
+    return new Sandbox(await holdOpen(this.#link, this.#path, false, options));
+  }
+
+  async hold(options = {}) {
+    const hold = await holdOpen(this.#link, this.#path, true, options);
+    return new Held(hold, async (payload, given) => {
+      const answer = await hold.send(await this.#request(payload, given, false));
+      return decode(answer.body, this.#output, answer.headers["skep-invocation"]);
+    });
+  }
+}
+
+// ---- Sandboxes ----
+
+// null: a change of the leader has ended the hold.
+async function holdAwait(link, id, until, signal) {
+  for (;;) {
+    const waits = Math.ceil(Math.min(LONG_WAIT_MS, Math.max(0, until - now())));
+    const request = { method: "GET", path: `/invocations/${id}/sandbox`, lane: "call", parameters: { wait_ms: waits }, waits, needs: ["state"] };
+    const { fields } = await link.send({ ...request, signal, NotFound: Gone });
+    if (fields.instance) return fields.instance;
+    if (fields.state !== "queued" && fields.code === "UNAVAILABLE" && now() < until) return null;
+    if (fields.state !== "queued") throw errorOf(OF_WORK.get(fields.code) ?? Failed, fields);
+    const why = fields.held || fields.message || `see skep why ${fields.function}`;
+    if (now() >= until) throw errorOf(Timeout, { message: `the sandbox got no instance in time: ${why}`, invocation: id });
+    if (fields.held) await sleep(TURN_MS, signal);
+  }
+}
+
+// Spawns an invocation that holds an instance, and waits for the instance.
+async function holdOpen(link, path, handler, { timeout = "1h", key, wait = "10m", priority, signal, ...others }) {
+  noOthers(others);
+  const until = now() + milliseconds("wait", wait), parameters = { ...spawnOptions({ timeout, priority }), handler };
+  const request = { method: "POST", path: `${path}/sandboxes`, lane: "spawn", parameters, key: keyOf(key), needs: ["invocation"], signal };
+  const { fields } = await link.send({ ...request, until: Math.max(until, now() + GRACE_MS) }).catch((error) => {
+    const isOld = error instanceof Invalid && error.message.startsWith("no such path");
+    throw isOld ? new Invalid("sandboxes need cluster version 18, and cannot be created through the socket of a function") : error;
+  });
+  const invocation = new Invocation(link, fields.invocation), { id } = invocation, existing = key !== undefined && Boolean(fields.existing);
+  const close = (options) =>
+    invocation.cancel({ ...options, reason: "its owner closed it" }).then(() => {}, (error) => (error instanceof Gone ? undefined : Promise.reject(error)));
+  const instance = await holdAwait(link, id, until, signal).catch(async (error) => {
+    if (key === undefined) await close().catch(() => {}); // Otherwise others may wait for it.
+    else if (error instanceof Gone && now() < until) return null; // It has ended, and somebody else has used its key.
+    throw error;
+  });
+  if (instance === null) {
+    await sleep(SHORT_WAIT_MS, signal);
+    return holdOpen(link, path, handler, { timeout, key, wait: Math.max(1, Math.ceil(until - now())), priority, signal });
+  }
+
+  // Unreachable means that the call has not begun, so it is sent again.
+  async function send(call) {
+    const named = { ...call, path: `${path}/sandboxes/call`, parameters: { ...call.parameters, sandbox: id, instance }, NotFound: Gone };
+    const end = Math.min(call.until ?? Infinity, now() + (call.repeatable ? 0 : link.patience));
+    for (let delayed = false; ; delayed = true) {
+      try {
+        return await link.send({ ...named, delayed });
+      } catch (error) {
+        if (!(error instanceof Unreachable) || now() + SHORT_WAIT_MS >= end) throw error;
+      }
+      await sleep(SHORT_WAIT_MS, call.signal);
+    }
+  }
+  return { id, instance, existing, close, send };
+}
+
+class Hold {
+  #close;
+
+  constructor({ id, instance, existing, close }) {
+    Object.assign(this, { id, instance, existing });
+    this.#close = close;
+  }
+
+  close(options = {}) {
+    return this.#close(options);
+  }
+
+  // If the cluster cannot be reached, the sandbox ends by its idle time.
+  async [Symbol.asyncDispose ?? Symbol.for("nodejs.asyncDispose")]() {
+    await this.close().catch((error) => (error instanceof Unreachable || error instanceof Unknown ? undefined : Promise.reject(error)));
+  }
+}
+
+class Held extends Hold {
+  #call;
+
+  constructor(hold, call) {
+    super(hold);
+    this.#call = call;
+  }
+
+  call(payload, options = {}) {
+    return this.#call(payload, options);
+  }
+}
+
+// docs/internals/holds.md describes the messages. fields: pairs of a name and a value.
+function execEncode(fields, data) {
+  const head = fields.map(([name, value]) => `${name}=${typeof value === "boolean" ? Number(value) : value}`);
+  if (head.some((field) => field.includes("\0"))) throw new Invalid("a command, variable or path cannot contain a NUL");
+  const bytes = Buffer.from(`${head.join("\0")}\0\0`);
+  if (bytes.length > EXEC_HEAD_BYTES_MAX) throw new Invalid("the command and its variables have over 1 MiB");
+  return Buffer.concat([bytes, data]);
+}
+
+// A failure has the `code` that Node gives its own: ENOENT.
+function execDecode(body) {
+  const end = body[0] === 0 ? -1 : body.indexOf("\0\0");
+  const texts = new Map(body.toString("utf8", 0, Math.max(end, 0)).split("\0").map((field) => /^([^=]*)=?(.*)$/s.exec(field).slice(1)));
+  if (texts.has("error")) throw Object.assign(new Error(texts.get("error")), { code: texts.get("error_name") });
+  return { data: body.subarray(end + 2), number: (name) => Number(texts.get(name) ?? 0) };
+}
+
+function bytesOf(name, data) {
+  if (typeof data !== "string" && !isBytes(data)) throw new Invalid(`${name}: neither bytes nor a string`);
+  return typeof data === "string" ? Buffer.from(data) : viewOf(data);
+}
+
+const NO_BYTES = Buffer.alloc(0);
+
+class Sandbox extends Hold {
+  #ask;
+
+  constructor(hold) {
+    super(hold);
+    // Every request is safe to repeat.
+    this.#ask = async (fields, { data = NO_BYTES, waits = 0, signal }) => {
+      const body = execEncode([...fields, ["wait_ms", Math.ceil(waits)]], data);
+      for (let tries = 1; ; tries++) {
+        try {
+          return execDecode((await hold.send({ method: "POST", lane: "call", body, waits, repeatable: true, signal })).body);
+        } catch (error) {
+          if (tries === EXEC_TRIES_MAX || ![Crashed, Timeout, Canceled].some((Kind) => error instanceof Kind)) throw error;
+        }
+      }
+    };
+  }
+
+  async run(command, { stdin = NO_BYTES, check = false, env, cwd, timeout, signal, ...others } = {}) {
+    noOthers(others);
+    const done = await Process.run(new Process(this.#ask, command, { env, cwd, timeout }), bytesOf("stdin", stdin), signal);
+    if (!check || done.code === 0) return done;
+    if (done.timedOut) throw new Timeout("the command was killed after its timeout");
+    throw new Failed(`the command exited with ${done.code}: ${done.stderr.subarray(-1000).toString().trim()}`);
+  }
+
+  async start(command, { tty = false, drop = false, env, cwd, timeout, signal, ...others } = {}) {
+    noOthers(others);
+    return Process.start(new Process(this.#ask, command, { env, cwd, timeout }), Boolean(tty), Boolean(drop), signal);
+  }
+
+  async read(path, { signal, ...others } = {}) {
+    noOthers(others);
+    for (let parts = [], offset = 0; ; offset += parts.at(-1).length) {
+      const { data, number } = await this.#ask(Object.entries({ op: "read", path, offset }), { signal });
+      parts.push(data);
+      if (number("eof") || data.length === 0) return Buffer.concat(parts);
+    }
+  }
+
+  async write(path, content, { mode = 0, signal, ...others } = {}) {
+    noOthers(others);
+    const bytes = bytesOf("data", content);
+    for (let offset = 0; offset === 0 || offset < bytes.length; offset += EXEC_DATA_BYTES) {
+      const last = offset + EXEC_DATA_BYTES >= bytes.length; // A mode without write permission would refuse further parts.
+      const fields = { op: "write", path, offset, mode: last || mode === 0 ? mode : mode | 0o200 };
+      await this.#ask(Object.entries(fields), { data: bytes.subarray(offset, offset + EXEC_DATA_BYTES), signal });
+    }
+  }
+}
+
+class Process {
+  #send;
+  #first; // the fields that start the command, until a response has come
+  #key = randomBytes(16).toString("hex");
+  #offsets = { in: 0, out: 0, err: 0 };
+  #signals = 0;
+  #drops = false;
+  #timedOut = false;
+  #writing = false;
+  #unread = { stdout: [], stderr: [] };
+  code = null;
+
+  constructor(send, command, { env = {}, cwd = "", timeout }) {
+    const words = typeof command === "string" ? ["sh", "-c", command] : command;
+    if (!Array.isArray(words) || words.length === 0 || words.some((word) => typeof word !== "string")) {
+      throw new Invalid("command: neither a string nor an array of strings");
+    }
+    const wrong = Object.keys(env).find((name) => name === "" || name.includes("="));
+    if (wrong !== undefined) throw new Invalid(`env: ${JSON.stringify(wrong)} is not the name of a variable`);
+    this.#send = send;
+    this.#first = [["op", "start"], ["cwd", cwd], ["timeout_ms", timeout === undefined ? 0 : wholeMs("timeout", timeout)]]
+      .concat(words.map((word) => ["arg", word]), Object.entries(env).map(([name, value]) => ["env", `${name}=${value}`]));
+  }
+
+  static async start(process, tty, drop, signal) {
+    process.#drops = drop;
+    await process.#ask({ tty, drop, rows: 24, cols: 80 }, { signal });
+    return process;
+  }
+
+  // Each request carries input and fetches output, so that neither blocks the other. An abort kills the command.
+  static async run(process, stdin, signal) {
+    const offsets = process.#offsets;
+    try {
+      while (process.code === null) {
+        const data = stdin.subarray(offsets.in, offsets.in + EXEC_DATA_BYTES);
+        const fields = { in: offsets.in, eof: offsets.in + data.length === stdin.length, until_exit: true };
+        const { number } = await process.#collect(fields, Infinity, { data, signal });
+        offsets.in = number("in");
+        if (number("closed")) stdin = stdin.subarray(0, offsets.in);
+      }
+    } catch (error) {
+      process.#first = undefined;
+      if (signal?.aborted) await process.#ask({ signal: 9, signals: ++process.#signals, drop: true }, {}).catch(() => {}); // Nobody reads on.
+      throw error;
+    }
+    return process.wait();
+  }
+
+  async #ask(fields, how) {
+    const response = await this.#send([...(this.#first ?? [["op", "io"]]), ["key", this.#key], ...Object.entries(fields)], how);
+    this.#first = undefined;
+    return response;
+  }
+
+  async #collect(fields, until, how) {
+    const { out, err } = this.#offsets, waits = Math.min(LONG_WAIT_MS, Math.max(0, until - now()));
+    const response = await this.#ask({ output: true, out, err, ...fields }, { ...how, waits }), { data, number } = response;
+    if ((number("out") !== out || number("err") !== err) && !this.#drops) {
+      throw new Unknown("an answer was lost, and the sandbox has dropped the command's output since");
+    }
+    const stdout = data.subarray(0, number("out_size")), stderr = data.subarray(stdout.length);
+    Object.assign(this.#offsets, { out: number("out") + stdout.length, err: number("err") + stderr.length });
+    if (stdout.length > 0) this.#unread.stdout.push(stdout);
+    if (stderr.length > 0) this.#unread.stderr.push(stderr);
+    if (number("exited")) [this.code, this.#timedOut] = [number("code"), number("timed_out") !== 0];
+    return response;
+  }
+
+  #take() {
+    return { stdout: Buffer.concat(this.#unread.stdout.splice(0)), stderr: Buffer.concat(this.#unread.stderr.splice(0)) };
+  }
+
+  async read({ timeout, signal, ...others } = {}) {
+    noOthers(others);
+    const until = now() + (timeout === undefined ? Infinity : milliseconds("timeout", timeout));
+    while (this.code === null && this.#unread.stdout.length + this.#unread.stderr.length === 0) {
+      await this.#collect({}, until, { signal });
+      if (now() >= until) break;
+    }
+    return this.#take();
+  }
+
+  async wait({ timeout, signal, ...others } = {}) {
+    noOthers(others);
+    const until = now() + (timeout === undefined ? Infinity : milliseconds("timeout", timeout));
+    while (this.code === null) {
+      await this.#collect({ until_exit: true }, until, { signal });
+      if (this.code === null && now() >= until) throw new NotEnded("the command has not ended yet");
+    }
+    return { code: this.code, ...this.#take(), timedOut: this.#timedOut };
+  }
+
+  async write(content = NO_BYTES, { end = false, signal, ...others } = {}) {
+    noOthers(others);
+    let rest = bytesOf("data", content);
+    if (this.#writing) this.#offsets.in = (await this.#ask({}, { signal })).number("in"); // An aborted write may have arrived.
+    for (this.#writing = true; rest.length > 0; ) {
+      const { number } = await this.#ask({ in: this.#offsets.in }, { data: rest.subarray(0, EXEC_DATA_BYTES), waits: LONG_WAIT_MS, signal });
+      rest = rest.subarray(number("in") - this.#offsets.in);
+      this.#offsets.in = number("in");
+      if (rest.length > 0 && number("closed")) throw Object.assign(new Error("the command takes no more input"), { code: "EPIPE" });
+    }
+    this.#writing = false;
+    if (end) await this.#ask({ in: this.#offsets.in, eof: true }, { signal });
+  }
+
+  async signal(number = 15, { signal, ...others } = {}) {
+    noOthers(others);
+    if (!Number.isInteger(number) || number < 1) throw new Invalid(`${String(number)} is not the number of a signal`);
+    await this.#ask({ signal: number, signals: ++this.#signals }, { signal });
   }
 }
 

@@ -7,6 +7,7 @@
     small = later.result(timeout=30)
     for small in f.map(pictures, progress=True): ...
     for word in skep.function("chat").stream(prompt): ...
+    with skep.function("tools").sandbox() as box: print(box.run(["ls", "/"]).stdout)
 
 Methods with an `a` in front are the same for asyncio. Both kinds run the same coroutines over sockets that never block, and differ only in their
 `_Waiter`. The blocking one never suspends, so `_run` takes a coroutine to its end in one step. A client serves any threads and event loops at once.
@@ -39,7 +40,7 @@ import time
 import urllib.parse
 import warnings
 import weakref
-from collections.abc import AsyncIterable, AsyncIterator, Callable, Coroutine, Iterable, Iterator, Sequence, Sized
+from collections.abc import AsyncIterable, AsyncIterator, Callable, Coroutine, Iterable, Iterator, Mapping, Sequence, Sized
 from typing import IO, TYPE_CHECKING, Any, Literal, NamedTuple, Protocol, TypedDict, TypeVar, Union
 
 if TYPE_CHECKING:
@@ -47,14 +48,16 @@ if TYPE_CHECKING:
 
 __version__ = "0.1.0"
 __all__ = [
-    "AsyncMap", "AsyncStream", "Busy", "Canceled", "Client", "Crashed", "Denied", "Error", "Failed", "Final", "Function", "Gone", "Invalid", "Invocation",
-    "Map", "NotEnded", "Progress", "Stream", "Timeout", "Unknown", "Unreachable", "function", "invocation",
+    "AsyncMap", "AsyncStream", "Busy", "Canceled", "Client", "Completed", "Crashed", "Denied", "Error", "Failed", "Final", "Function", "Gone", "Held",
+    "Invalid", "Invocation", "Map", "NotEnded", "Process", "Progress", "Sandbox", "Stream", "Timeout", "Unknown", "Unreachable", "function", "invocation",
 ]
 
 Duration = Union[float, str, datetime.timedelta]  # seconds, or a string such as "1h30m"
 Output = Literal["auto", "bytes", "text", "json"]
 Trace = Union[str, "_Headers"]  # a W3C traceparent, or headers with traceparent and tracestate
+Command = Union[str, Sequence[Union[str, "os.PathLike[str]"]]]  # a line for sh, or a program and its arguments
 _T = TypeVar("_T")
+_H = TypeVar("_H", bound="_Hold")
 
 # The API's limits.
 _PAYLOAD_BYTES_MAX = 4 << 20  # also of a part
@@ -69,6 +72,9 @@ _ITEMS_TYPE = "application/skep-items"
 _KIND_OUTPUTS: dict[int, Output] = {0: "auto", 1: "json", 4: "text"}  # other kinds are bytes
 _KIND_END = 5
 _KIND_MORE = 0x80  # the next frame continues the value
+_EXEC_HEAD_BYTES_MAX = 1 << 20
+_EXEC_DATA_BYTES = 512 << 10  # of a file or of input, in one request; proxies allow 1 MiB by default
+_EXEC_TRIES_MAX = 5  # after a crash; one more try learns why the sandbox has ended
 # What an answer may have.
 _HEAD_BYTES_MAX = 64 << 10
 _BODY_BYTES_MAX = 256 << 20
@@ -135,7 +141,7 @@ class NotEnded(Error):
 
 
 class Gone(Error):
-    """The cluster does not know the invocation, or not any more."""
+    """The cluster does not know the invocation, or not any more; or the sandbox has ended."""
 
     code = "NOT_FOUND"
 
@@ -472,12 +478,30 @@ class _LoopWaiter(_Waiter):
             if not woken.done():
                 woken.set_result(None)
 
-        (loop.add_writer if write else loop.add_reader)(descriptor, wake)
+        try:
+            (loop.add_writer if write else loop.add_reader)(descriptor, wake)
+        except NotImplementedError:  # the default loop on Windows
+            twin = socket.fromfd(descriptor, sock.family, sock.type)  # A canceled caller closes `sock` while the other thread still watches.
+            return await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(self.ready_once(twin, write, seconds), _selector_loop(os.getpid())))
         try:
             await asyncio.wait([woken], timeout=seconds)
             return woken.done()
         finally:
             (loop.remove_writer if write else loop.remove_reader)(descriptor)
+
+    async def ready_once(self, sock: socket.socket, write: bool, seconds: float | None) -> bool:
+        with sock:
+            return await self.ready(sock, write, seconds)
+
+
+@functools.lru_cache(maxsize=1)
+def _selector_loop(pid: int) -> asyncio.AbstractEventLoop:
+    """Watches sockets in a thread, for event loops that cannot."""
+    import asyncio
+
+    loop = asyncio.SelectorEventLoop()
+    threading.Thread(target=loop.run_forever, name="skep-selector", daemon=True).start()
+    return loop
 
 
 _BLOCKING = _Waiter()
@@ -565,7 +589,7 @@ class _Connection:
         self.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         # A call may be silent for hours. These notice within a minute that the server's machine has gone.
         self.sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
-        for name, value in (("TCP_KEEPIDLE", 30), ("TCP_KEEPINTVL", 10), ("TCP_KEEPCNT", 3)):
+        for name, value in (("TCP_KEEPIDLE", 30), ("TCP_KEEPALIVE", 30), ("TCP_KEEPINTVL", 10), ("TCP_KEEPCNT", 3)):  # macOS has the second name.
             if hasattr(socket, name):
                 self.sock.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), value)
         with contextlib.suppress(BlockingIOError):
@@ -1099,6 +1123,8 @@ class Client:
     def _open(self, given: _Given, settings: _Settings, patience: float) -> None:
         self._given, self._settings, self._patience, self.url = given, settings, patience, settings.url
         parts, self._host, self._port = _address("http://localhost" if settings.local else self.url)
+        if parts.scheme == "https" and not ssl.HAS_TLSv1_3:
+            raise Invalid(f"Skep needs TLS 1.3, which this Python lacks ({ssl.OPENSSL_VERSION}); use a Python from python.org, Homebrew or uv")
         try:
             self._tls = ssl.create_default_context(cafile=settings.ca) if parts.scheme == "https" else None
         except OSError as error:
@@ -1621,6 +1647,23 @@ class Function:
         source: _Inputs | _AsyncInputs = _AsyncInputs(inputs) if isinstance(inputs, AsyncIterable) else _Inputs(inputs)
         return AsyncMap(_Mapper(self, _LOOP, source, _Plan(ordered, errors, window, key, progress, release, options)))
 
+    def sandbox(self, *, timeout: Duration = "1h", key: str | None = None, wait: Duration = "10m", priority: int | None = None) -> Sandbox:
+        """A new instance of the function for your commands and files. It ends when you close it, after `timeout`, or after its sandbox.idle.
+
+        With a key, you get your sandbox of that key if it still lives. `wait` bounds the wait for capacity and for the start.
+        """
+        return _run(Sandbox(self)._open(_BLOCKING, timeout, key, wait, priority))
+
+    async def asandbox(self, *, timeout: Duration = "1h", key: str | None = None, wait: Duration = "10m", priority: int | None = None) -> Sandbox:
+        return await Sandbox(self)._open(_LOOP, timeout, key, wait, priority)
+
+    def hold(self, *, timeout: Duration = "1h", key: str | None = None, wait: Duration = "10m", priority: int | None = None) -> Held:
+        """As `sandbox`, but the instance runs the function's handler, which keeps its state between your calls."""
+        return _run(Held(self)._open(_BLOCKING, timeout, key, wait, priority))
+
+    async def ahold(self, *, timeout: Duration = "1h", key: str | None = None, wait: Duration = "10m", priority: int | None = None) -> Held:
+        return await Held(self)._open(_LOOP, timeout, key, wait, priority)
+
     def _call_request(self, payload: object, timeout: Duration | None, again: bool, trace: Trace | None, revision: str | None) -> _Request:
         request = _Request("POST", self._path + "/call", "call", body=_encode(payload), waits=math.inf, repeatable=again, trace=_trace_headers(trace))
         if revision is not None:
@@ -1646,6 +1689,350 @@ class Function:
         spawned = Invocation(self._client, fields["invocation"], self._output)
         spawned.key, spawned.existing = request.key, bool(fields.get("existing"))
         return spawned
+
+
+# ---- Sandboxes ----
+
+
+class _Hold:
+    """An invocation that holds an instance. `id` is the invocation's, and `existing` says that its key was known."""
+
+    _HANDLER = False
+
+    def __init__(self, of: Function) -> None:
+        self._function, self._client = of, of._client
+        self.id = self.instance = ""
+        self.existing = False
+
+    def __repr__(self) -> str:
+        return f"<skep.{type(self).__name__} {self.id} of {self._function.name}>"
+
+    def close(self) -> None:
+        """Ends the instance, with its processes and files."""
+        _run(self._close(_BLOCKING))
+
+    async def aclose(self) -> None:
+        await self._close(_LOOP)
+
+    def __enter__(self: _H) -> _H:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        with contextlib.suppress(Unreachable, Unknown):  # It ends by its idle time then.
+            self.close()
+
+    async def __aenter__(self: _H) -> _H:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        with contextlib.suppress(Unreachable, Unknown):
+            await self.aclose()
+
+    async def _close(self, waiter: _Waiter) -> None:
+        with contextlib.suppress(Gone):
+            await Invocation(self._client, self.id)._cancel(waiter, "its owner closed it")
+
+    async def _open(self: _H, waiter: _Waiter, timeout: Duration, key: str | None, wait: Duration, priority: int | None) -> _H:
+        until = time.monotonic() + _seconds("wait", wait)
+        options = {"timeout_ms": _milliseconds("timeout", timeout), "handler": str(self._HANDLER).lower()}
+        while not self.instance:
+            await self._spawn(waiter, options if priority is None else {**options, "priority": priority}, key, until)
+            try:
+                await self._await(waiter, until)
+            except Gone:  # It has ended, and somebody else has used its key.
+                if key is None or time.monotonic() >= until:
+                    raise
+            except BaseException:
+                if key is None:  # Otherwise others may wait for it.
+                    with contextlib.suppress(Error):
+                        await self._close(waiter)
+                raise
+        return self
+
+    async def _spawn(self, waiter: _Waiter, options: dict[str, Any], key: str | None, until: float) -> None:
+        request = _Request("POST", self._function._path + "/sandboxes", "spawn", options, key=_key(key), until=max(until, time.monotonic() + _GRACE_S),
+                           needs=("invocation",))
+        try:
+            fields = (await self._client._request(waiter, request)).json
+        except Invalid as error:
+            if str(error).startswith("no such path"):
+                raise Invalid("sandboxes need cluster version 18, and cannot be created through the socket of a function") from None
+            raise
+        self.id, self.existing = _path_part("invocation id", fields["invocation"]), key is not None and bool(fields.get("existing"))
+
+    async def _await(self, waiter: _Waiter, until: float) -> None:
+        """Returns without an instance if a change of the leader has ended the hold."""
+        while True:
+            waits = min(_LONG_WAIT_S, max(0.0, until - time.monotonic()))
+            request = _Request("GET", f"/invocations/{self.id}/sandbox", "call", {"wait_ms": math.ceil(waits * 1000)}, waits=waits, needs=("state",),
+                               not_found=Gone)
+            outcome = (await self._client._request(waiter, request)).json
+            if outcome.get("instance"):
+                self.instance = outcome["instance"]
+                return
+            if outcome["state"] != "queued":
+                if outcome["code"] == "UNAVAILABLE" and time.monotonic() < until:
+                    return await waiter.sleep(_SHORT_WAIT_S)
+                raise _error(_OF_WORK.get(outcome["code"], Failed), outcome)
+            if time.monotonic() >= until:
+                why = outcome.get("held") or outcome.get("message") or f"see skep why {self._function.name}"
+                raise _error(Timeout, {"message": f"the sandbox got no instance in time: {why}", "invocation": self.id})
+            await waiter.sleep(_TURN_S if outcome.get("held") else 0)
+
+    async def _send(self, waiter: _Waiter, request: _Request) -> _Answer:
+        """Unreachable means that the call has not begun, so it is sent again."""
+        request.path, request.not_found = self._function._path + "/sandboxes/call", Gone
+        request.parameters.update(sandbox=self.id, instance=self.instance)
+        until = min(request.until, time.monotonic() + (0 if request.repeatable else self._client._patience))
+        while True:
+            try:
+                return await self._client._request(waiter, request)
+            except Unreachable:
+                if time.monotonic() + _SHORT_WAIT_S >= until:
+                    raise
+            request.delayed = True
+            await waiter.sleep(_SHORT_WAIT_S)
+
+
+class Held(_Hold):
+    """The instance of Function.hold."""
+
+    _HANDLER = True
+
+    def call(self, payload: object = None, *, timeout: Duration | None = None, again: bool = False, trace: Trace | None = None) -> Any:
+        """As Function.call. Gone: the instance has ended, and its state with it."""
+        return _run(self._call(_BLOCKING, payload, timeout, again, trace))
+
+    async def acall(self, payload: object = None, *, timeout: Duration | None = None, again: bool = False, trace: Trace | None = None) -> Any:
+        return await self._call(_LOOP, payload, timeout, again, trace)
+
+    async def _call(self, waiter: _Waiter, payload: object, timeout: Duration | None, again: bool, trace: Trace | None) -> Any:
+        answer = await self._send(waiter, self._function._call_request(payload, timeout, again, trace, None))
+        return _decode(answer.body, self._function._output, answer.headers.get("skep-invocation"))
+
+
+@dataclasses.dataclass(frozen=True)
+class Completed:
+    """A command that has ended. After a signal, `code` is 128 and the signal's number."""
+
+    code: int
+    stdout: bytes
+    stderr: bytes
+    timed_out: bool = False
+
+
+def _exec_encode(fields: Iterable[tuple[str, object]], data: bytes | memoryview) -> bytes:
+    """docs/internals/holds.md describes the messages."""
+    head = [f"{name}={int(value) if isinstance(value, bool) else value}".encode(errors="surrogateescape") for name, value in fields]
+    if any(b"\0" in field for field in head):
+        raise Invalid("a command, variable or path cannot contain a NUL")
+    if sum(map(len, head)) + len(head) >= _EXEC_HEAD_BYTES_MAX:
+        raise Invalid("the command and its variables have over 1 MiB")
+    return b"".join([*(field + b"\0" for field in head), b"\0", data])
+
+
+class _ExecResponse:
+    def __init__(self, body: bytes) -> None:
+        end = -1 if body[:1] == b"\0" else body.find(b"\0\0")
+        self.fields = dict(field.decode(errors="replace").partition("=")[::2] for field in body[:max(end, 0)].split(b"\0"))
+        self.data = body[end + 2:]
+        if "error" in self.fields:
+            raise OSError(getattr(errno, self.fields.get("error_name", ""), errno.EIO), self.fields["error"])
+
+    def __getitem__(self, name: str) -> int:
+        return int(self.fields.get(name, 0))
+
+
+def _bytes(name: str, data: bytes | str) -> bytes:
+    if not isinstance(data, (str, bytes, bytearray, memoryview)):
+        raise Invalid(f"{name}: {type(data).__name__} is neither bytes nor text")
+    return data.encode() if isinstance(data, str) else bytes(data)
+
+
+class Sandbox(_Hold):
+    """The instance of Function.sandbox. Its methods raise Gone once it has ended, and OSError for a program or file that cannot be used."""
+
+    def run(self, command: Command, *, stdin: bytes | str = b"", env: Mapping[str, str] | None = None, cwd: str | None = None,
+            timeout: Duration | None = None, check: bool = False) -> Completed:
+        """Runs a command to its end. `timeout` kills its process group. With `check`, a code other than 0 raises Failed or Timeout."""
+        return _run(Process(self, command, env, cwd, timeout)._run(_BLOCKING, _bytes("stdin", stdin), check))
+
+    async def arun(self, command: Command, *, stdin: bytes | str = b"", env: Mapping[str, str] | None = None, cwd: str | None = None,
+                   timeout: Duration | None = None, check: bool = False) -> Completed:
+        return await Process(self, command, env, cwd, timeout)._run(_LOOP, _bytes("stdin", stdin), check)
+
+    def start(self, command: Command, *, env: Mapping[str, str] | None = None, cwd: str | None = None, timeout: Duration | None = None,
+              tty: bool = False, drop: bool = False) -> Process:
+        """Starts a command. It blocks once 4 MiB of its output are unread, unless `drop` lets the oldest output go."""
+        return _run(Process(self, command, env, cwd, timeout)._start(_BLOCKING, tty, drop))
+
+    async def astart(self, command: Command, *, env: Mapping[str, str] | None = None, cwd: str | None = None, timeout: Duration | None = None,
+                     tty: bool = False, drop: bool = False) -> Process:
+        return await Process(self, command, env, cwd, timeout)._start(_LOOP, tty, drop)
+
+    def read(self, path: str) -> bytes:
+        """The content of a file."""
+        return _run(self._read(_BLOCKING, path))
+
+    async def aread(self, path: str) -> bytes:
+        return await self._read(_LOOP, path)
+
+    def write(self, path: str, data: bytes | str, *, mode: int = 0) -> None:
+        """Creates or replaces a file, and creates its directories."""
+        _run(self._write(_BLOCKING, path, _bytes("data", data), mode))
+
+    async def awrite(self, path: str, data: bytes | str, *, mode: int = 0) -> None:
+        await self._write(_LOOP, path, _bytes("data", data), mode)
+
+    async def _ask(self, waiter: _Waiter, fields: Iterable[tuple[str, object]], data: bytes | memoryview = b"", waits: float = 0.0) -> _ExecResponse:
+        """Every request is safe to repeat."""
+        body = _exec_encode([*fields, ("wait_ms", math.ceil(waits * 1000))], data)
+        for _ in range(_EXEC_TRIES_MAX - 1):
+            with contextlib.suppress(Crashed, Timeout, Canceled):
+                return _ExecResponse((await self._send(waiter, _Request("POST", "", "call", body=body, waits=waits))).body)
+        return _ExecResponse((await self._send(waiter, _Request("POST", "", "call", body=body, waits=waits))).body)
+
+    async def _read(self, waiter: _Waiter, path: str) -> bytes:
+        content = bytearray()
+        while True:
+            part = await self._ask(waiter, [("op", "read"), ("path", path), ("offset", len(content))])
+            content += part.data
+            if part["eof"] or not part.data:
+                return bytes(content)
+
+    async def _write(self, waiter: _Waiter, path: str, data: bytes, mode: int) -> None:
+        for at in range(0, max(len(data), 1), _EXEC_DATA_BYTES):
+            last = at + _EXEC_DATA_BYTES >= len(data)  # A mode without write permission would refuse further parts.
+            await self._ask(waiter, [("op", "write"), ("path", path), ("offset", at), ("mode", mode if last or not mode else mode | 0o200)],
+                            data[at:at + _EXEC_DATA_BYTES])
+
+
+class Process:
+    """A command of Sandbox.start. One thread or task may read or wait while another writes. `code` is None until a read has seen the end."""
+
+    def __init__(self, sandbox: Sandbox, command: Command, env: Mapping[str, str] | None, cwd: str | None, timeout: Duration | None) -> None:
+        words: Sequence[object] = ["sh", "-c", command] if isinstance(command, str) else list(command)
+        if not words or not all(isinstance(word, (str, os.PathLike)) for word in words):
+            raise Invalid(f"command: {command!r} is neither a string nor a list of strings")
+        if wrong := [name for name in env or () if not name or "=" in name]:
+            raise Invalid(f"env: {wrong[0]!r} is not the name of a variable")
+        self._sandbox, self._key = sandbox, os.urandom(16).hex()
+        self._first: list[tuple[str, object]] = [("op", "start"), *(("arg", word) for word in words), ("cwd", cwd or "")]
+        self._first += [("env", f"{name}={value}") for name, value in (env or {}).items()]
+        self._first += [] if timeout is None else [("timeout_ms", _milliseconds("timeout", timeout))]
+        self._in = self._out = self._err = 0
+        self._signals = itertools.count(1)
+        self._drops = self._timed_out = self._writing = False
+        self._unread = bytearray(), bytearray()  # what a wait that has timed out has collected
+        self.code: int | None = None
+
+    def read(self, timeout: Duration | None = None) -> tuple[bytes, bytes]:
+        """Waits for new standard output and error. Both are empty at the end, and after `timeout`."""
+        return _run(self._read(_BLOCKING, timeout))
+
+    async def aread(self, timeout: Duration | None = None) -> tuple[bytes, bytes]:
+        return await self._read(_LOOP, timeout)
+
+    def write(self, data: bytes | str = b"", *, end: bool = False) -> None:
+        """Writes to standard input; `end` closes it. BrokenPipeError: the command takes no more."""
+        _run(self._write(_BLOCKING, _bytes("data", data), end))
+
+    async def awrite(self, data: bytes | str = b"", *, end: bool = False) -> None:
+        await self._write(_LOOP, _bytes("data", data), end)
+
+    def signal(self, number: int = 15) -> None:
+        """Sends a signal, by its number on Linux, to the command's process group."""
+        _run(self._signal(_BLOCKING, number))
+
+    async def asignal(self, number: int = 15) -> None:
+        await self._signal(_LOOP, number)
+
+    def wait(self, timeout: Duration | None = None) -> Completed:
+        """Waits for the end, and returns the output that was not read. NotEnded after `timeout`; the command goes on."""
+        return _run(self._wait(_BLOCKING, timeout))
+
+    async def await_(self, timeout: Duration | None = None) -> Completed:
+        return await self._wait(_LOOP, timeout)
+
+    async def _ask(self, waiter: _Waiter, fields: dict[str, object], data: bytes | memoryview = b"", waits: float = 0.0) -> _ExecResponse:
+        response = await self._sandbox._ask(waiter, [*(self._first or [("op", "io")]), ("key", self._key), *fields.items()], data, waits)
+        self._first = []
+        return response
+
+    async def _start(self, waiter: _Waiter, tty: bool, drop: bool) -> Process:
+        self._drops = drop
+        await self._ask(waiter, {"tty": bool(tty), "drop": bool(drop), "rows": 24, "cols": 80})
+        return self
+
+    async def _collect(self, waiter: _Waiter, fields: dict[str, object], until: float, data: bytes | memoryview = b"") -> _ExecResponse:
+        waits = min(_LONG_WAIT_S, max(0.0, until - time.monotonic()))
+        response = await self._ask(waiter, {"output": True, "out": self._out, "err": self._err, **fields}, data, waits)
+        if (response["out"], response["err"]) != (self._out, self._err) and not self._drops:
+            raise Unknown("an answer was lost, and the sandbox has dropped the command's output since")
+        stdout, stderr = response.data[:response["out_size"]], response.data[response["out_size"]:]
+        self._out, self._err = response["out"] + len(stdout), response["err"] + len(stderr)
+        self._unread[0].extend(stdout)
+        self._unread[1].extend(stderr)
+        if response["exited"]:
+            self.code, self._timed_out = response["code"], bool(response["timed_out"])
+        return response
+
+    def _take(self) -> tuple[bytes, bytes]:
+        (stdout, stderr), self._unread = self._unread, (bytearray(), bytearray())
+        return bytes(stdout), bytes(stderr)
+
+    async def _read(self, waiter: _Waiter, timeout: Duration | None) -> tuple[bytes, bytes]:
+        until = time.monotonic() + (math.inf if timeout is None else _seconds("timeout", timeout))
+        while self.code is None and not any(self._unread):
+            await self._collect(waiter, {}, until)
+            if time.monotonic() >= until:
+                break
+        return self._take()
+
+    async def _wait(self, waiter: _Waiter, timeout: Duration | None) -> Completed:
+        until = time.monotonic() + (math.inf if timeout is None else _seconds("timeout", timeout))
+        while self.code is None:
+            await self._collect(waiter, {"until_exit": True}, until)
+            if self.code is None and time.monotonic() >= until:
+                raise NotEnded("the command has not ended yet")
+        return Completed(self.code, *self._take(), self._timed_out)
+
+    async def _write(self, waiter: _Waiter, data: bytes, end: bool) -> None:
+        if self._writing:  # An interrupted write may have arrived.
+            self._in = (await self._ask(waiter, {}))["in"]
+        rest, self._writing = memoryview(data), True
+        while rest:
+            response = await self._ask(waiter, {"in": self._in}, rest[:_EXEC_DATA_BYTES], _LONG_WAIT_S)
+            rest, self._in = rest[response["in"] - self._in:], response["in"]
+            if rest and response["closed"]:
+                raise BrokenPipeError(errno.EPIPE, "the command takes no more input")
+        self._writing = False
+        if end:
+            await self._ask(waiter, {"in": self._in, "eof": True})
+
+    async def _signal(self, waiter: _Waiter, number: int) -> None:
+        await self._ask(waiter, {"signal": int(number), "signals": next(self._signals)})
+
+    async def _run(self, waiter: _Waiter, stdin: bytes, check: bool) -> Completed:
+        """Each request carries input and fetches output, so that neither blocks the other."""
+        try:
+            while self.code is None:
+                part = memoryview(stdin)[self._in:self._in + _EXEC_DATA_BYTES]
+                fields: dict[str, object] = {"in": self._in, "eof": self._in + len(part) == len(stdin), "until_exit": True}
+                response = await self._collect(waiter, fields, math.inf, part)
+                self._in = response["in"]
+                stdin = stdin[:self._in] if response["closed"] else stdin
+        except BaseException as error:
+            if not isinstance(error, (Error, OSError)):  # an interrupt
+                with contextlib.suppress(Error, OSError):
+                    self._first = []
+                    await self._ask(waiter, {"signal": 9, "signals": next(self._signals), "drop": True})  # Nobody will read the rest.
+            raise
+        done = Completed(self.code, *self._take(), self._timed_out)
+        if check and done.code != 0:
+            words = done.stderr[-1000:].decode(errors="replace").strip()
+            raise Timeout("the command was killed after its timeout") if done.timed_out else Failed(f"the command exited with {done.code}: {words}")
+        return done
 
 
 # ---- Streams ----

@@ -359,6 +359,14 @@ class Settings(Case):
                 self.assertEqual(self.function(patience=0).call(1), 1)
         self.raised(skep.Invalid, self.function(proxy=refusing.address).call, 1)
 
+    def test_a_python_without_tls_13_is_told_so(self) -> None:
+        with patch("ssl.HAS_TLSv1_3", False):
+            self.assertIn("TLS 1.3", str(self.raised(skep.Invalid, lambda: self.function().call(1))))
+
+    def test_an_event_loop_without_add_reader(self) -> None:
+        with contextlib.closing(asyncio.SelectorEventLoop()) as loop, patch.object(loop, "add_reader", side_effect=NotImplementedError):
+            self.assertEqual(loop.run_until_complete(self.function().acall(1)), 1)
+
     def test_a_call_is_sent_when_a_refused_connection_comes_to_succeed(self) -> None:
         addresses = [socket.getaddrinfo("127.0.0.1", port, type=socket.SOCK_STREAM) for port in (self.closed_port(), mock.server_address[1])]
         with patch("socket.getaddrinfo", side_effect=addresses):
