@@ -229,6 +229,13 @@ class NewLeader(TwoNodes):
         self.showing("n2", lambda r: r["gpu_count"] == 3, "the new leader shows them")
         cluster.restart(leader)
 
+    def test_a_command_has_the_functions_gpu(self):
+        self.configure("n1", SIMULATE)
+        self.showing("n1", lambda r: r["gpu_count"] == 3, "three simulated GPUs")
+        self.cluster.deploy_python("look", HANDLER, resources="{gpu: {model: T4}, cpu: 100m, memory: 64Mi}")
+        self.addCleanup(self.undeploy, "look")
+        self.assertEqual(self.cluster.skep("exec", "look", "printenv", "SKEP_GPUS").stdout, b"SIM-n1-2\n")
+
     def test_two_instances_have_the_two_gpus_and_the_third_waits(self):
         cluster = self.cluster
         self.configure("n1", SIMULATE)

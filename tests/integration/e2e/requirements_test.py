@@ -112,6 +112,7 @@ class Requirements(ProjectCase):
         code = "import importlib.metadata as m, sys\ndef main(): print(sys.base_was_here, sys.customized, m.version('my-app'))\n"
         self.deploy(self.project("layout", "{python: pyproject.toml}", {"pyproject.toml": project, "src/my_app/__init__.py": code}, "import my_app"))
         self.assertEqual(self.value("layout", "output('hello')"), "True True 2")
+        self.assertEqual(self.cluster.skep("exec", "layout", "--", "sh", "-c", "python3 -c 'import base, my_app' && hello").stdout, b"True True 2\n")
 
     def test_only_deployers_of_the_namespace_record_a_layer_for_other_machines(self):
         self.cluster.skep("namespace", "create", "shop")

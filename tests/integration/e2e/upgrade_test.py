@@ -290,6 +290,7 @@ class FromTheVersionBefore(Rolling):
                 self.refused(USAGE, "deploy", self.placed(f"scaling: {{{key}: {value}}}"),
                              says=f"scaling.{key} needs cluster version 7, this cluster has 1: run `skep cluster finalize`")
             self.refused(USAGE, "token", "rotate", "turned", says="needs cluster version")
+            self.refused(USAGE, "exec", "hello", "true", says="a sandbox or shell needs cluster version 18, this cluster has 1")
             traced = ("spawn", "hello", "--delay", "1h", "--traceparent", f"00-{'1' * 32}-{'2' * 16}-01")
             spawns = [self.skep_of(BIN, *traced).decode().strip()]
             newer = os.path.join(cluster.folder, "code", "newer")
@@ -352,6 +353,8 @@ class FromTheVersionBefore(Rolling):
         self.assertEqual(stream.wrong, [])
         self.has_results({**stream.spawned, **written})
         self.assertEqual(cluster.call("newest"), b'"newest"')
+        self.replace_agent(BIN)
+        self.assertEqual(self.skep_of(BIN, "exec", "hello", "echo", "in"), b"in\n")
 
 
 class ToTheNextVersion(Rolling):
@@ -789,6 +792,20 @@ class FilesOfVersionSeventeen(FilesOfVersionSixteen):
         (zone,) = self.rows("function", "show", "zone")
         self.assertRegex(zone["layers"], "packages.python@sha256")
         self.assertRegex(zone["volumes"], "/data.*shared.data")
+
+
+class FilesOfVersionEighteen(FilesOfVersionSeventeen):
+    """They also have a function with sandboxes and terminals, and a hold that has ended."""
+
+    VERSION = 18
+    FUNCTIONS = (*FilesOfVersionSeventeen.FUNCTIONS, "zoo")
+    STATES = (*FilesOfVersionSeventeen.STATES, "canceled")
+
+    def is_whole(self, interval):
+        super().is_whole(interval)
+        (zoo,) = self.rows("function", "show", "zoo")
+        self.assertEqual((zoo["sandbox_max"], zoo["sandbox_idle_ms"], zoo["terminal"]), (3, 60000, True))
+        self.assertEqual([row["sandbox"] for row in self.rows("invocation", "list", "zoo")], ["exec"])
 
 
 class FromVersionTwelve(Files):

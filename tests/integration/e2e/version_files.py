@@ -169,6 +169,11 @@ def fill_version_17(cluster: Cluster) -> None:
     cluster.skep("setting", "set", "volumes.shared", "/mnt/skep")
 
 
+def fill_version_18(cluster: Cluster) -> None:
+    cluster.deploy_python("zoo", GREET, isolation="cell", sandbox="{max: 3, idle: 1m}", resources="{cpu: 100m, terminal: yes}")
+    cluster.skep("exec", "zoo", "true")
+
+
 def fill(cluster: Cluster) -> None:
     cluster.deploy_python("greet", GREET, schedules='[{name: yearly, cron: "0 0 1 1 *"}]')
     cluster.skep("setting", "set", "tenant.dev.weight", "3")
@@ -197,6 +202,7 @@ def fill(cluster: Cluster) -> None:
     fill_version_15(cluster)
     fill_version_16(cluster)
     fill_version_17(cluster)
+    fill_version_18(cluster)
 
     def has_snapshot() -> bool:
         """Whether a snapshot-TERM-INDEX-TIME holds all of the above. The commands repeat a value, so the audit log only counts them."""

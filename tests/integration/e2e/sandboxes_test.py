@@ -1,0 +1,341 @@
+"""skep shell, skep exec, and the sandboxes of both clients."""
+
+import asyncio
+import contextlib
+import fcntl
+import hashlib
+import json
+import os
+import pathlib
+import pty
+import select
+import shutil
+import signal
+import struct
+import subprocess
+import sys
+import termios
+import unittest
+from concurrent.futures import ThreadPoolExecutor
+
+from cluster import COMMAND_SECONDS, DENIED, FAILED, ClusterCase, run, spawn, wait_for
+from web import Api
+
+CLIENTS = pathlib.Path(__file__).resolve().parents[3] / "clients"
+sys.path.insert(0, str(CLIENTS / "python"))
+import skep  # noqa: E402
+
+SMALL = {"resources": "{cpu: 100m, memory: 128Mi}"}
+OPEN = {**SMALL, "isolation": "cell", "sandbox": "{max: 3}"}
+COUNTER = """
+import os
+seen = []
+def handle(p):
+    if p == "crash":
+        os._exit(9)
+    seen.append(p)
+    return seen
+"""
+NODE = """
+import assert from "node:assert/strict";
+import { fn, Gone, Timeout } from "%s";
+const box = await fn("tools").sandbox(), large = Buffer.alloc(3 << 20, "ab");
+await box.write("/tmp/a/b", large);
+assert.deepEqual(await box.read("/tmp/a/b"), large);
+const done = await box.run("cat; echo $A >&2; exit 4", { stdin: large, env: { A: "é" } });
+assert.deepEqual([done.code, done.stdout, done.stderr.toString()], [4, large, "é\\n"]);
+await assert.rejects(box.read("/none"), { code: "ENOENT" });
+await assert.rejects(box.run(["sleep", "600"], { timeout: "100ms", check: true }), Timeout);
+const cat = await box.start(["cat"]);
+await cat.write("one");
+assert.equal((await cat.read()).stdout.toString(), "one");
+await cat.signal();
+assert.equal((await cat.wait()).code, 143);
+await box.close();
+await assert.rejects(box.run("true"), Gone);
+const held = await fn("tools").hold();
+assert.deepEqual([await held.call(1), await held.call(2)], [[1], [1, 2]]);
+await held.close();
+"""
+
+
+class Terminal:
+    """skep on a pseudo-terminal."""
+
+    def __init__(self, cluster, *args):
+        self.master, self.slave = pty.openpty()
+        self.resize(31, 97)
+        self.modes, self.seen = termios.tcgetattr(self.slave), b""
+        self.process = spawn(["setsid", "--ctty", os.path.join(cluster.programs, "skep"), *args], env=cluster.environ,
+                             stdin=self.slave, stdout=self.slave, stderr=self.slave)
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.process.terminate()
+        self.process.wait(COMMAND_SECONDS)
+        os.close(self.master)
+        os.close(self.slave)
+
+    def resize(self, rows, columns):
+        fcntl.ioctl(self.master, termios.TIOCSWINSZ, struct.pack("4H", rows, columns, 0, 0))
+
+    def type(self, keys, shown):
+        os.write(self.master, keys.encode())
+        while shown.encode() not in self.seen:
+            assert select.select([self.master], [], [], COMMAND_SECONDS)[0], f"no {shown!r} in {self.seen!r}"
+            self.seen += os.read(self.master, 65536)
+        self.seen = self.seen.partition(shown.encode())[2]
+
+
+class SandboxCase(ClusterCase):
+    @classmethod
+    def prepare(cls):
+        cls.web = json.loads(pathlib.Path(cls.cluster.contexts).with_name("web.json").read_text())
+        cls.client = cls.enterClassContext(skep.Client(**cls.web))
+        cls.cluster.deploy_python("tools", COUNTER, **OPEN)
+        cls.tools = cls.client.function("tools")
+
+    def held(self, function=None):
+        return [row for row in self.cluster.ps(function) if row.get("sandbox")]
+
+    def tearDown(self):
+        wait_for(lambda: not self.held(), "no sandbox is left")
+
+
+class Sandboxes(SandboxCase):
+    AGENTS, GVISOR = 1, True
+
+    def shell_works(self, function):
+        with Terminal(self.cluster, "shell", function) as t:
+            t.type("", f"{function}:")
+            t.type("stty size\n", "31 97")
+            t.resize(40, 120)
+            t.type("until [ \"$(stty size)\" = '40 120' ]; do sleep 0.05; done; echo re''sized\n", "resized")
+            t.type("sh -c \"echo sl''eeps; exec sleep 600\"\n", "sleeps")
+            t.type("\x03", f"{function}:")
+            t.type("echo code $?\n", "code 130")
+            t.type("exit 7\n", "exit")
+            self.assertEqual(t.process.wait(COMMAND_SECONDS), 7)
+            self.assertEqual(termios.tcgetattr(t.slave), t.modes)
+
+    def test_a_shell_has_a_terminal_also_when_the_import_fails(self):
+        self.cluster.deploy_python("broken", "import missing\n", **SMALL)
+        self.fails(FAILED, "call", "broken", says="missing")
+        self.shell_works("broken")
+
+    @unittest.skipIf(not os.path.exists("/usr/bin/runsc"), "no runsc")
+    def test_under_gvisor(self):
+        wait_for(lambda: self.cluster.rows("node", "show", "n1")[0]["gvisor"] != "none", "gVisor", 60)
+        self.cluster.deploy_python("strict", COUNTER, **{**OPEN, "isolation": "gvisor", "resources": "{cpu: 500m, memory: 256Mi}"})
+        with self.client.function("strict").sandbox() as box:
+            self.assertIn(b"gVisor", box.run(["dmesg"]).stdout)
+            self.assertTrue(box.run("sleep 600 & sleep 600", timeout=0.2).timed_out)
+        self.shell_works("strict")
+
+    def test_exec_passes_bytes_and_exit_codes(self):
+        data = os.urandom(9 << 20)
+        done = self.cluster.skep("exec", "tools", "--", "sh", "-c", "cat; cat main.py >&2; exit 5", input=data, check=False)
+        self.assertEqual((done.returncode, done.stderr.decode(), hashlib.sha256(done.stdout).digest()), (5, COUNTER, hashlib.sha256(data).digest()))
+        self.fails(127, "exec", "tools", "--", "nothing", says="nothing")
+        self.fails(126, "exec", "tools", "--", "./main.py", says="main.py")
+        self.fails(FAILED, "exec", "tools", "--timeout", "1s", "--", "sleep", "600", says="the sandbox has ended: its timeout")
+        self.assertIn(b"/dev/pts/", self.cluster.skep("exec", "tools", "--tty", "--", "tty").stdout)
+        self.assertIn(b"3\r\n", self.cluster.skep("exec", "tools", "--tty", "--", "wc", "-c", input=b"abc").stdout)
+        self.cluster.skep("exec", "tools", "--tty", "--", "sh", "-c", "exec sleep 0.3 </dev/null >/dev/null 2>&1")
+        self.assertIn(b"42", self.cluster.skep("shell", "tools", "--tty", input=b"echo $((6 * 7))\n").stdout)
+
+    def test_exec_ends_with_its_caller(self):
+        for number, code in ((signal.SIGINT, 130), (signal.SIGTERM, 143)):
+            with self.cluster.start_skep("exec", "tools", "--", "sh", "-c", "echo up; exec sleep 600", stdout=subprocess.PIPE) as command:
+                self.assertEqual(command.stdout.readline(), b"up\n")
+                command.send_signal(number)
+                self.assertEqual(command.wait(COMMAND_SECONDS), code)
+
+    def test_only_the_manifest_gives_a_handler_terminals(self):
+        code = "import os\ndef handle(p):\n    return os.ttyname(os.openpty()[1])\n"
+        self.cluster.deploy_python("pty", code, resources="{cpu: 100m, memory: 128Mi, terminal: yes}")
+        self.assertIn(b"/dev/pts/0", self.cluster.call("pty"))
+        self.cluster.deploy_python("no-pty", code, **SMALL)
+        self.fails(FAILED, "call", "no-pty", says="OSError|FileNotFoundError|PermissionError")
+
+    def test_commands_and_files(self):
+        data = os.urandom(5 << 20)
+        with self.tools.sandbox() as box, self.tools.sandbox() as other:
+            box.write("/tmp/a/b", data)
+            self.assertTrue(box.read("/tmp/a/b") == box.run("cat", stdin=data).stdout == data)
+            self.assertRaises(FileNotFoundError, other.read, "/tmp/a/b")
+            self.assertRaises(FileNotFoundError, box.run, ["nothing"])
+            self.assertRaises(OSError, box.write, "main.py", "read-only")
+            self.assertEqual(box.run("echo $A; pwd >&2; exit 3", env={"A": "é"}, cwd="/tmp/a"), skep.Completed(3, "é\n".encode(), b"/tmp/a\n"))
+            self.assertEqual(box.run(["head", "-c1"], stdin=data).stdout, data[:1])
+            self.assertRaisesRegex(skep.Failed, "exited with 1: no", box.run, "echo no >&2; false", check=True)
+            cat = box.start(["cat"])
+            cat.write("one")
+            self.assertEqual(cat.read(), (b"one", b""))
+            self.assertRaises(skep.NotEnded, cat.wait, 0.05)
+            cat.write("two", end=True)
+            self.assertEqual(cat.wait(), skep.Completed(0, b"two", b""))
+            self.assertRaises(BrokenPipeError, cat.write, "three")
+            for _ in range(2):
+                box.write("/tmp/fixed", data, mode=0o444)
+
+    def test_old_output_does_not_fill_the_memory(self):
+        with self.tools.sandbox() as box:
+            for _ in range(130):
+                self.assertEqual(len(box.run("head -c 1100000 /dev/zero").stdout), 1100000)
+
+    def test_a_timeout_kills_the_process_group(self):
+        with self.tools.sandbox() as box:
+            done = box.run("sleep 600 & echo $!; wait", timeout=2)
+            self.assertEqual((done.code, done.timed_out), (137, True))
+            wait_for(lambda: box.run(["test", "-e", f"/proc/{int(done.stdout)}"]).code, "the child has ended")
+
+    def test_asyncio(self):
+        async def main():
+            async with await self.tools.asandbox() as box:
+                with self.assertRaises(TimeoutError):
+                    await asyncio.wait_for(box.arun(["yes"]), 0.5)
+                return await asyncio.gather(*(box.arun(["echo", str(n)]) for n in range(60)))
+
+        self.assertEqual([int(done.stdout) for done in asyncio.run(main())], list(range(60)))
+
+    @unittest.skipIf(shutil.which("node") is None, "no node")
+    def test_node(self):
+        done = run(["node", "--input-type=module"], input=(NODE % (CLIENTS / "node/skep.mjs")).encode(), env=self.cluster.environ)
+        self.assertEqual(done.returncode, 0, done.stderr.decode())
+
+    def test_a_held_handler_is_restored_and_serves_nobody_else(self):
+        self.cluster.deploy_python("notebook", COUNTER, **OPEN, snapshot="memory")
+        wait_for(lambda: any(row["state"] == "offered" for row in self.cluster.rows("snapshot", "list", "notebook")), "a snapshot", 90)
+        notebook = self.client.function("notebook")
+        with notebook.hold(key="mine") as first, notebook.hold() as second:
+            self.assertEqual([first.call(1), second.call(2), notebook.call(3), first.call(4)], [[1], [2], [3], [1, 4]])
+            self.assertLessEqual({row["origin"] for row in self.held("notebook")}, {"restored", "standby"})
+            again = notebook.hold(key="mine")
+            self.assertEqual((again.existing, again.call(5)), (True, [1, 4, 5]))
+            self.assertRaises(skep.Crashed, second.call, "crash")
+            self.assertRaisesRegex(skep.Gone, "the sandbox has ended", second.call, 6)
+        with notebook.hold(key="mine") as new:
+            self.assertEqual(new.call(7), [7])
+
+    def test_a_handler_that_cannot_start_says_why(self):
+        self.cluster.deploy_python("faulty", "import missing\n", **OPEN)
+        self.assertRaisesRegex(skep.Error, "could not start.*missing", self.client.function("faulty").hold)
+
+    def test_limits(self):
+        self.cluster.deploy_python("brief", COUNTER, **{**OPEN, "sandbox": "{max: 2, idle: 5s}"})
+        brief = self.client.function("brief")
+        with contextlib.ExitStack() as stack:
+            (busy := stack.enter_context(brief.sandbox())).start(["cat"])
+            cat = (idle := stack.enter_context(brief.sandbox())).start(["cat"])
+            impatient = stack.enter_context(skep.Client(**self.web, patience=0))
+            self.assertRaisesRegex(skep.Busy, "sandbox.max", impatient.function("brief").sandbox)
+            self.assertIn(b"sandboxes and shells: 2 open", self.cluster.skep("why", "brief").stdout)
+            cat.write(end=True)
+            wait_for(lambda: len(self.held("brief")) == 1, "the idle sandbox has ended")
+            self.assertRaisesRegex(skep.Gone, "idle for 5s", idle.run, "true")
+            self.assertEqual(busy.run("true").code, 0)
+
+    def test_a_sandbox_outlasts_a_deploy_and_delays_a_drain(self):
+        self.cluster.deploy_python("moving", COUNTER, **OPEN, env="{V: one}")
+        moving = self.client.function("moving")
+        with moving.sandbox() as old:
+            self.cluster.deploy_python("moving", COUNTER, **OPEN, env="{V: two}")
+            with moving.sandbox() as new:
+                self.assertEqual([box.run("echo $V").stdout for box in (old, new)], [b"one\n", b"two\n"])
+            self.fails(FAILED, "function", "delete", "moving", "--yes", says="sandbox")
+            self.addCleanup(self.cluster.skep, "node", "uncordon", "n1")
+            self.cluster.skep("node", "drain", "n1")
+            wait_for(lambda: len(self.cluster.ps()) == 1, "the other instances have left")
+            self.assertEqual(old.run("true").code, 0)
+
+    def test_who_may(self):
+        cluster = self.cluster
+        cluster.skep("namespace", "create", "shop")
+        cluster.deploy_python("shop/closed", COUNTER, **SMALL)
+        cluster.deploy_python("shop/open", COUNTER, **OPEN)
+        tokens = [cluster.skep("token", "create", name, "--role", "invoker", "--in", "shop").stdout.decode().strip() for name in ("ann", "bob")]
+        api = Api(**self.web)
+        with skep.Client(**{**self.web, "token": tokens[0]}) as ann, ann.function("shop/open").hold() as held:
+            self.assertRaisesRegex(skep.Denied, "function.deploy", ann.function("shop/closed").sandbox)
+            self.assertRaises(skep.Denied, ann.function("tools").sandbox)
+            path = f"/api/v1/namespaces/shop/functions/open/sandboxes/call?sandbox={held.id}&instance={held.instance}"
+            self.assertEqual([api.ask("POST", path, 1, token=token).status for token in (*tokens, None)], [200, 404, 404])
+            records = cluster.rows("audit", "list", "--in", "shop", "--action", "sandbox.create")
+            self.assertIn((held.id, "OK"), [(row["object"], row["code"]) for row in records])
+        cluster.skep("namespace", "create", "clinic", "--owner", "dana")
+        cluster.deploy_python("clinic/f", COUNTER, **OPEN)
+        cluster.skep("namespace", "set", "clinic", "--private", "yes")
+        self.fails(DENIED, "exec", "clinic/f", "--", "true", says="namespace clinic is private")
+
+
+class Failures(SandboxCase):
+    SCHEDULERS, AGENTS = 3, 1
+
+    def kill_in_turn(self, between):
+        between()
+        for name in (self.cluster.leader(), "w1", "n1"):
+            self.cluster.kill(name)
+            self.cluster.restart(name)
+            between()
+
+    def test_no_byte_is_lost_or_repeated(self):
+        """Input and output flow all the time, by both clients' paths: the CLI's link and the gateway."""
+        lines = (b"%d\n" % n * 10 for n in range(1 << 60))
+        with (self.tools.sandbox() as box, ThreadPoolExecutor() as threads, contextlib.ExitStack() as stack,
+              spawn([os.path.join(self.cluster.programs, "skep"), "exec", "tools", "--", "cat"], env=self.cluster.environ, bufsize=0,
+                    stdin=subprocess.PIPE, stdout=subprocess.PIPE) as command):
+            cat, sent, received, ended = box.start(["cat"]), bytearray(), (bytearray(), bytearray()), []
+            stack.callback(ended.append, True)
+
+            def write():
+                try:
+                    while not ended:
+                        part = b"".join(next(lines) for _ in range(100))
+                        command.stdin.write(part)
+                        cat.write(part)
+                        sent.extend(part)
+                finally:
+                    command.stdin.close()
+                    cat.write(end=True)
+
+            def read(into, once):
+                while part := once():
+                    into.extend(part)
+
+            def flows():
+                sizes = [len(part) for part in received]
+                wait_for(lambda: any(task.done() for task in tasks) or all(len(part) > size + 200000 for part, size in zip(received, sizes)), "more output", 90)
+
+            tasks = [threads.submit(write), threads.submit(read, received[0], lambda: cat.read()[0]),
+                     threads.submit(read, received[1], lambda: command.stdout.read(65536))]
+            try:
+                self.kill_in_turn(flows)
+            finally:
+                stack.close()
+            self.assertEqual([task.result(COMMAND_SECONDS) for task in tasks], [None] * 3)
+            self.assertEqual((command.wait(COMMAND_SECONDS), cat.code), (0, 0))
+            self.assertTrue(received[0] == received[1] == sent, [len(part) for part in (*received, sent)])
+
+    def test_who_waits_across_a_leader_change_gets_a_sandbox(self):
+        self.cluster.skep("node", "cordon", "n1")
+        with (ThreadPoolExecutor() as threads, self.cluster.start_skep("exec", "tools", "--", "true") as command,
+              spawn(["node", "--input-type=module"], stdin=subprocess.PIPE, env=self.cluster.environ) as node):
+            node.stdin.write(f'import {{ fn }} from "{CLIENTS}/node/skep.mjs"; await (await fn("tools").sandbox()).close();'.encode())
+            node.stdin.close()
+            waiting = threads.submit(self.tools.sandbox)
+            try:
+                wait_for(lambda: b"3 waiting" in self.cluster.skep("why", "tools").stdout, "all wait")
+                self.cluster.transfer(self.cluster.followers()[0])
+            finally:
+                self.cluster.skep("node", "uncordon", "n1")
+            waiting.result(COMMAND_SECONDS).close()
+            self.assertEqual((command.wait(COMMAND_SECONDS), node.wait(COMMAND_SECONDS)), (0, 0))
+
+    def test_a_lost_sandbox_is_not_replaced(self):
+        with self.tools.sandbox() as box:
+            wait_for(pathlib.Path(self.cluster.data, "n1/data/instances", box.instance, "cell.pid").exists, "the cell has written its file")
+            os.kill(self.cluster.cell_pid("n1", box.instance), signal.SIGKILL)
+            self.assertRaisesRegex(skep.Gone, "the sandbox has ended", box.run, "true")
