@@ -1,5 +1,6 @@
 add_executable(skep-exec-runner
-  keyboard.c launch.c
+  keyboard.c
+  launch.c
   main.c
   process.c
   transfers.c)
