@@ -62,6 +62,14 @@ class LockedCase(ProjectCase):
         for name in [name for name in cls.cluster.environ if name.lower().startswith(("npm_config_", "uv_", "yarn_")) or name.lower().endswith("_proxy")]:
             del cls.cluster.environ[name]
         cls.cluster.environ.update(PATH=f"{home}/bin:/usr/bin:{os.environ['PATH']}", HOME=str(home), PDM_CHECK_UPDATE="0", POETRY_KEYRING_ENABLED="false")
+        (home / "tmp").mkdir()
+        cls.cluster.environ["TMPDIR"] = str(home / "tmp")
+
+    def tearDown(self):
+        """uv, Poetry and Yarn never delete these files, whoever runs them."""
+        super().tearDown()
+        left = os.listdir(self.cluster.environ["TMPDIR"])
+        self.assertEqual([name for name in left if not name.startswith(("uv-", "poetry-chef-", "v8-compile-cache-"))], [])
 
     def tool(self, folder, *words):
         done = run(words, cwd=folder, env=self.cluster.environ)
