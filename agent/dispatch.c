@@ -70,6 +70,9 @@ bool dispatch_send(void *data, uint64_t peer, const struct message *m)
     }
     const uint64_t queued =
         is_gateway ? gateway_links_queued(a->gateways, peer) : uplink_queued(a->uplink, peer);
+    if (m->type == MESSAGE_BUILDER_MESSAGE && queued > OUTPUTS_QUEUED_BYTES_MAX) {
+        return false;
+    }
     if ((m->type == MESSAGE_ITEMS || message_caller(m) != NULL) &&
         queued > OUTPUTS_QUEUED_BYTES_MAX / 2) {
         return false; /* Results go first, until the core holds them back for items. */

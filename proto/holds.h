@@ -6,6 +6,8 @@
 #ifndef PROTO_HOLDS_H
 #define PROTO_HOLDS_H
 
+#include "proto/message.h"
+
 /* What runs in the instance. The numbers are stored and sent. */
 enum hold_kind {
     HOLD_NONE,
@@ -22,6 +24,13 @@ enum {
     HOLD_IDLE_MS_DEFAULT = 5 * 60 * 1000,
     HOLD_TIMEOUT_MS_DEFAULT = 60 * 60 * 1000,
 };
+
+/* Whether it is the spawn of a hold, or a call to one. */
+static inline bool message_names_hold(const struct message *m)
+{
+    return m->type == MESSAGE_CALL ? !id_is_zero(m->call.hold)
+                                   : m->type == MESSAGE_SPAWN && m->spawn.hold != HOLD_NONE;
+}
 
 static inline const char *hold_kind_name(unsigned kind)
 {

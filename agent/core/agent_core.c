@@ -384,6 +384,7 @@ static void lead_take(struct agent_core *c, uint64_t now_us, uint64_t peer, cons
     c->leader_takes_nested = m->lead.nested;
     c->leader_takes_parts = m->lead.takes_parts;
     c->leader_version = p->version;
+    c->leader_since_us = other ? now_us : c->leader_since_us;
     c->lease_seen_us = now_us;
     c->env.lead(c->env.data, peer, m->term, &m->lead);
     if (other) {
@@ -455,6 +456,9 @@ void agent_core_receive(struct agent_core *c, uint64_t now_us, uint64_t peer,
     case MESSAGE_SPAWN_REPLY:
     case MESSAGE_OUTCOME:
         nested_take(c, peer, m);
+        return;
+    case MESSAGE_BUILDER_MESSAGE:
+        core_builders_answer(c, peer, &m->builder_message);
         return;
     case MESSAGE_RESULT_ACK:
         core_kept_ack(c, &m->result_ack); /* What is committed stays so, whoever says it. */

@@ -203,6 +203,7 @@ struct agent_core {
     bool leader_takes_parts;
     bool leader_takes_nested;
     uint32_t leader_version;
+    uint64_t leader_since_us; /* when this connection became that of the leader of this term */
     struct stopped_calls stopped;
     struct agent_core_stats stats;
 };
@@ -425,5 +426,9 @@ void core_kept_ack(struct agent_core *c, const struct result_ack *a);
 /* Drops the results, kept and held, whose time is over. */
 void core_results_age(struct agent_core *c, uint64_t now_us);
 void core_kept_free(struct agent_core *c);
+
+/* core_builders.c */
+void core_builders_ask(struct agent_core *c, struct id128 instance, const struct runner_ask *ask);
+void core_builders_answer(struct agent_core *c, uint64_t peer, const struct builder_message *m);
 
 #endif

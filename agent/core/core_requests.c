@@ -291,6 +291,10 @@ static struct core_request *request_find(struct asker k, uint64_t id)
 void agent_core_ask(struct agent_core *c, uint64_t now_us, const struct attempt_report *of,
                     const struct runner_ask *ask)
 {
+    if (ask->kind == RUNNER_ASK_MESSAGE) {
+        core_builders_ask(c, of->instance, ask);
+        return;
+    }
     const bool has_parent = !id_is_zero(of->invocation);
     core_records_flush(c, now_us); /* The leader must know the parent. */
     const struct asker k = {core_instance_find(c, of->instance),

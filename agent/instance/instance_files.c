@@ -9,14 +9,16 @@
 #include "common/host_programs.h"
 #include "common/mem.h"
 #include "common/units.h"
+#include "proto/builders.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 enum { CELL_STOP_MARGIN_MS = 1000, CELL_STOP_MS_LEAST = 5000 };
 
-/* Code, runners, the resolver's file, layers. */
+/* Code, runners, the resolver's file, and layers or a builder's programs. */
 enum { MOUNTS_PLAIN = 3 + LAYER_KINDS };
 
 /* Of an image's variables together, so that there is room for the function's. */
@@ -303,6 +305,27 @@ static struct status layers_fill(struct spec_parts *p, const struct instance_pla
                : status_ok();
 }
 
+/* The node's own skep, with the programs and libraries that an archive brings for it. */
+static struct status builder_fill(struct spec_parts *p, const struct function_spec *f,
+                                  struct errmsg *msg)
+{
+    static const char *const parts[] = {"/bin/skep", "/lib/skep"};
+    char prefix[PATH_MAX] = "";
+    (void)host_own_prefix(prefix);
+    for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++) {
+        struct cell_mount *m = &p->mounts[p->spec.mounts_count];
+        const int size = snprintf(m->source, sizeof m->source, "%s%s", prefix, parts[i]);
+        if ((size_t)size < sizeof m->source && access(m->source, X_OK) == 0) {
+            (void)snprintf(m->target, sizeof m->target, BUILDER_PREFIX "%s", parts[i]);
+            p->spec.mounts_count++;
+        } else if (i == 0) {
+            return status_fail(msg, STATUS_UNSUPPORTED,
+                               "a deploy in the cluster needs the program skep beside skep-agent");
+        }
+    }
+    return env_add(p, BUILDER_VARIABLE, builder_name(f->builder), msg);
+}
+
 static struct status volumes_fill(struct spec_parts *p, const struct instance_place *place,
                                   struct errmsg *msg)
 {
@@ -414,7 +437,7 @@ static struct status spec_fill(struct spec_parts *p, const struct start *s,
     }
     TRY(volumes_fill(p, place, msg));
     TRY(env_fill(p, s, place, msg));
-    TRY(layers_fill(p, place, msg));
+    TRY(f->builder != BUILDER_NONE ? builder_fill(p, f, msg) : layers_fill(p, place, msg));
     if (place->gpu != NULL) {
         inject_root_add(spec, place->gpu->files, place->gpu->files_count);
     }

@@ -220,7 +220,7 @@ static struct status place_choose(struct instance *i, const struct start *s, con
     const struct prewarm_kind kind = {
         .root = root, .resolves = resolv[0] != '\0', .has_net = has_net};
     if (!i->gvisor && s->gpus_count == 0 && !spec_has_secret_files(s->spec) &&
-        s->spec->layers_count == 0 && !spec_has_volumes(s->spec) &&
+        s->spec->layers_count == 0 && !spec_has_volumes(s->spec) && s->spec->builder == 0 &&
         prewarm_take(t->prewarm, &kind, &i->blank)) {
         (void)snprintf(cgroup, cgroup_size, "%s", i->blank.cgroup);
         *uid = i->blank.uid;
@@ -589,6 +589,7 @@ static struct status instance_make(struct instance_table *t, const struct start 
     i->begun_us = instance_now_us();
     i->own = how->own;
     i->root = how->root != NULL ? how->root : i->root;
+    i->root = s->spec->builder != 0 ? "" : i->root; /* skep needs the host's libraries. */
     i->park = how->park;
     i->standby = how->standby;
     i->journal = s->journal;

@@ -102,6 +102,7 @@ struct walk {
     struct package_list list;
     size_t capacity;
     const char *without; /* of the folder itself, or NULL */
+    bool (*forced)(const char *name);
     struct stat left_out;
     struct ignore ignored; /* the rules of the current directory and those above it */
 };
@@ -223,7 +224,9 @@ static struct status walk_name(struct walk *w, int folder, const char *name, cha
     if (fstatat(folder, name, &st, AT_SYMLINK_NOFOLLOW) != 0) {
         return package_fail_errno(msg, path, errno);
     }
-    if (is_left_out(w, path, &st)) {
+    const bool is_rules = S_ISLNK(st.st_mode) && strcmp(name, IGNORE_FILE) == 0;
+    const bool forced = w->forced != NULL && (S_ISREG(st.st_mode) || is_rules) && w->forced(name);
+    if (!forced && is_left_out(w, path, &st)) {
         return status_ok();
     }
     if (!package_path_ok(path, whole)) {
@@ -293,7 +296,8 @@ static struct status walk_top(struct walk *w, const char *folder, struct bytes r
 struct status package_list_open(struct package_list *out, const char *folder,
                                 const struct package_omissions *without, struct errmsg *msg)
 {
-    struct walk w = {.without = without != NULL ? without->file : NULL};
+    struct walk w = {.without = without != NULL ? without->file : NULL,
+                     .forced = without != NULL ? without->forced : NULL};
     w.list.root = realpath(folder, w.list.path) != NULL
                       ? open(w.list.path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
                       : -1;

@@ -36,6 +36,8 @@ struct package_omissions {
     /* NULL, or a name that is left out with every other name of the same file */
     const char *file;
     struct bytes rules; /* as in .skepignore, whose own rules come later */
+    /* Says which regular files are listed whatever the rules say, by their names. May be NULL. */
+    bool (*forced)(const char *name);
 };
 
 /* Lists the directory. without may be NULL. INVALID for what cannot be uploaded (outward links,

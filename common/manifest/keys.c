@@ -431,7 +431,7 @@ const struct manifest_key manifest_keys[] = {
      .bytes_max = PACKAGES_TEXT_BYTES_MAX, .check = packages_script_check,
      .expected = "a list of npm packages, such as [better-sqlite3]",
      .text_field = "packages_scripts",
-     .help = "npm packages whose install scripts run during the deploy, on your machine."},
+     .help = "npm packages whose install scripts run during the deploy."},
     {LIST("layers", PAIRS, layers, 0, LAYER_KINDS), .flags = KEY_DERIVED | KEY_FIELD_OPTIONAL,
      .check_pair = packages_layer_check, .text_field = "layers"},
 

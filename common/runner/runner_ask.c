@@ -64,7 +64,7 @@ static struct status body_read(struct bytes data, struct runner_ask *a, struct e
 struct status runner_ask_decode(const struct runner_frame *f, struct runner_ask *out,
                                 struct errmsg *msg)
 {
-    if (f->status < RUNNER_ASK_CALL || f->status > RUNNER_ASK_PART_PUT) {
+    if (f->status < RUNNER_ASK_CALL || f->status > RUNNER_ASK_MESSAGE) {
         return status_fail(msg, STATUS_INVALID, "the request has the unknown kind %u", f->status);
     }
     struct runner_ask a = {.id = f->id, .kind = (enum runner_ask_kind)f->status};

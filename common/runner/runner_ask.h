@@ -27,6 +27,14 @@ enum runner_ask_kind {
     /* A part of a large payload; timeout_ms is its number, from 1. */
     RUNNER_ASK_PART_GET = 8, /* of the own input; with an invocation, of that child's output */
     RUNNER_ASK_PART_PUT = 9, /* of the own output; with a function, of the upload named `text` */
+    /* Only of a builder (proto/builders.h). The payload is a message for the leader, and
+     * invocation.low its request number. The id is the epoch in which it may be sent: a number
+     * that changes with the agent's connection to the leader, and is 0 without one.
+     *
+     * Each ANSWER has the epoch as its id, and the leader's version as retry_after_ms. With OK, its
+     * data is a message of the leader. With UNAVAILABLE, the request of invocation.low was not
+     * sent. An ASK without a payload asks for such an answer. */
+    RUNNER_ASK_MESSAGE = 10,
 };
 
 enum {

@@ -12,6 +12,7 @@ skep_library(scheduler_core
     access/access_rows.c
     access/audit.c
     access/audit_counts.c
+    access/builder_rights.c
     access/demands.c
     access/expiry_alerts.c
     access/function_names.c
@@ -164,6 +165,7 @@ skep_library(scheduler_core
     query/query_why.c
     scaling/allocation.c
     scaling/awaited.c
+    scaling/builder_sizes.c
     scaling/balance.c
     scaling/claim_queue.c
     scaling/claims.c

@@ -163,6 +163,11 @@ void core_token_open(struct core *c, uint64_t peer, const struct identity *who,
     peer_token_set(c, peer_find(c, peer), hash);
 }
 
+const struct digest *core_peer_token(const struct core *c, uint64_t peer)
+{
+    return &peer_find(c, peer)->token;
+}
+
 void core_peer_carry(struct core *c, uint64_t peer, uint64_t gateway)
 {
     peer_find(c, peer)->carrier = gateway;

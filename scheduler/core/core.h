@@ -182,6 +182,8 @@ void core_token_open(struct core *c, uint64_t peer, const struct identity *who,
                      const struct digest *hash);
 /* Notes the gateway whose connection the session of a token shares. */
 void core_peer_carry(struct core *c, uint64_t peer, uint64_t gateway);
+/* The hash of the token of a peer that is open; zero if it has shown a certificate. */
+const struct digest *core_peer_token(const struct core *c, uint64_t peer);
 /* What a user has said in his hello: without it, he gets no notices. */
 void core_user_speaks(struct core *c, uint64_t peer, uint32_t version_max);
 /* Whether the peer waits for a call or an outcome. */

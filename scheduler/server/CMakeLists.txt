@@ -5,6 +5,7 @@ skep_library(scheduler_server
     agent_sessions.c
     core_env.c
     drills.c
+    builder_sessions.c
     forwards.c
     member_changes.c
     member_removals.c
@@ -44,6 +45,7 @@ skep_library(scheduler_server
     base/roles.c
     base/server_internal.c
     base/sessions.c
+    deploy/builder_functions.c
     deploy/chunk_collector.c
     deploy/chunk_encryption.c
     deploy/chunk_pull.c
@@ -83,5 +85,5 @@ skep_library(scheduler_server
     metrics/server_metrics.c
     metrics/vuln_metrics.c
   LINK scheduler_answer_queue scheduler_core scheduler_payloads scheduler_replica scheduler_backup scheduler_sso skep_audit skep_backup skep_proto skep_net skep_pki skep_seal skep_store
-    skep_http_certificate skep_injector skep_config skep_common
+    skep_http_certificate skep_injector skep_manifest_load skep_config skep_common
     PkgConfig::jansson PkgConfig::libuv PkgConfig::openssl)

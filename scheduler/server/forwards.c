@@ -179,7 +179,8 @@ void forwards_prune(struct server *s)
     s->prune_us = now.mono_us + FORWARDS_PRUNE_MS * UINT64_C(1000);
     struct session *p, *next;
     HASH_ITER(hh, s->sessions, p, next) {
-        if (p->carrier == NULL || holder_find(s, now, &p->token, &who)) {
+        if (p->carrier == NULL || (id_is_zero(p->builder) ? holder_find(s, now, &p->token, &who)
+                                                          : builder_sessions_keep(s, p))) {
             continue;
         }
         if (p->ended && !core_peer_waits(s->core, p->handle) && !answers_wait(s, p)) {

@@ -64,7 +64,7 @@ void nonmembers_tell_named(struct server *s, const char *name)
 {
     struct session *p, *next;
     HASH_ITER(hh, s->sessions, p, next) {
-        if (strcmp(link_peer(p->link)->name.text, name) == 0) {
+        if (p->carrier == NULL && strcmp(link_peer(p->link)->name.text, name) == 0) {
             nonmembers_tell(s, p);
         }
     }

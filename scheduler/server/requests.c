@@ -189,6 +189,7 @@ static void route(struct server *s, struct session *from, const struct message *
         [MESSAGE_ITEMS] = on_stream,
         [MESSAGE_CREDIT] = on_stream,
         [MESSAGE_FORWARD] = on_forward,
+        [MESSAGE_BUILDER_MESSAGE] = builder_sessions_receive,
         [MESSAGE_WEB_LIST_GET] = to_core,
         [MESSAGE_WEB_REPORT] = to_core,
         [MESSAGE_PERMITS_GET] = to_core,

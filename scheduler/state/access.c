@@ -329,6 +329,22 @@ static uint32_t rights_at(const struct access_user *u, const char *scope, size_t
     return rights;
 }
 
+const struct access_scope *access_scope_giving(const struct access_user *u,
+                                               const struct access_scope *space, uint32_t rights,
+                                               uint64_t at_ms)
+{
+    const struct access_user *part;
+    for (size_t i = 0; (part = sso_user_or_group(u, i)) != NULL && !u->suspended; i++) {
+        for (const struct access_holding *h = part->holdings; h != NULL; h = h->hh.next) {
+            if (!part->suspended && access_scope_holds(space, &h->scope) &&
+                (holding_rights(h, at_ms) & rights) != 0) {
+                return &h->scope;
+            }
+        }
+    }
+    return NULL;
+}
+
 uint32_t access_rights_within(const struct access_user *u, const struct access_scope *scope,
                               uint64_t at_ms)
 {

@@ -299,6 +299,10 @@ uint32_t access_rights(const struct access_user *u, const struct access_scope *s
 /* The same without the bindings whose scope is the cluster. */
 uint32_t access_rights_within(const struct access_user *u, const struct access_scope *scope,
                               uint64_t at_ms);
+/* The namespace, or any of its functions, at which a binding gives one of those rights; or NULL. */
+const struct access_scope *access_scope_giving(const struct access_user *u,
+                                               const struct access_scope *space, uint32_t rights,
+                                               uint64_t at_ms);
 /* Finds the narrowest binding that gives one of those rights in the scope (NULL: in any scope).
  * Private namespaces are respected. u may be NULL. */
 const struct access_binding *access_binding_giving(const struct access *a,

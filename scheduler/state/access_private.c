@@ -57,7 +57,7 @@ bool access_opened_recently(const struct access_namespace *n, uint64_t at_ms)
 struct status access_gvisor_check(const struct access *a, const struct function_spec *spec,
                                   struct errmsg *msg)
 {
-    if (a->namespaces == NULL || spec->name == NULL || isolation_is_gvisor(spec)) {
+    if (a->namespaces == NULL || spec->name == NULL || isolation_meets_gvisor(spec)) {
         return status_ok();
     }
     const struct access_scope scope = access_scope_of(spec->name);
@@ -236,8 +236,11 @@ static struct status functions_use_gvisor(const struct catalog *c, const struct 
     for (const struct catalog_function *f = c->functions; f != NULL; f = f->hh.next) {
         const struct access_scope at = access_scope_of(f->name);
         const struct catalog_revision *canary = catalog_canary(f);
-        if (access_scope_holds(space, &at) &&
-            (!isolation_is_gvisor(&catalog_current(f)->spec) ||
+        /* An idle installer gets no further hold, and the deploy then takes that for gVisor. */
+        const bool is_idle_builder = catalog_current(f)->spec.builder != 0 &&
+                                     jobs_holds_queued(jobs_function_find(&c->jobs, f->name)) == 0;
+        if (access_scope_holds(space, &at) && !is_idle_builder &&
+            (!isolation_meets_gvisor(&catalog_current(f)->spec) ||
              (canary != NULL && !isolation_is_gvisor(&canary->spec)))) {
             return status_fail(msg, STATUS_CONFLICT,
                                "%s runs in a cell; first deploy it with isolation: gvisor, or "

@@ -1,6 +1,7 @@
 /* The catalog's functions and their revisions: deploy, rollback and deletion. */
 #include "scheduler/state/catalog_internal.h"
 
+#include "proto/builders.h"
 #include "proto/refusal_texts.h"
 #include "scheduler/state/access_private.h"
 #include "scheduler/state/domains.h"
@@ -171,6 +172,10 @@ struct status catalog_deploy_check(const struct catalog *c, const struct command
             msg, STATUS_NOT_FOUND,
             "no namespace is named %s; a root user can create it: skep namespace create %s",
             space.text, space.text);
+    }
+    if (f != NULL && builder_named(f->name) != BUILDER_NONE &&
+        catalog_current(f)->spec.builder != d->spec->builder) {
+        return status_fail(msg, STATUS_CONFLICT, "the name %s is taken", f->name);
     }
     TRY(catalog_spec_usable(c, d->spec, msg));
     TRY(releases_check(c, f, d, msg));

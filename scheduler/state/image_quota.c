@@ -1,6 +1,7 @@
 #include "scheduler/state/image_quota.h"
 
 #include "common/store/image_map.h"
+#include "proto/builders.h"
 #include "scheduler/state/settings.h"
 
 #include <inttypes.h>
@@ -15,14 +16,21 @@ static bool is_closed_by_default(const struct catalog *c, const char *space)
     return n != NULL && n->gvisor && catalog_cluster_version(c) >= ACCESS_VERSION_PRINCIPALS;
 }
 
-static uint64_t quota_bytes(const struct catalog *c, const char *space)
+/* NULL: the namespace has no quota of its own. */
+static const char *own_quota(const struct catalog *c, const char *space)
 {
     char key[2 * NAME_BYTES_MAX];
     (void)snprintf(key, sizeof key, NAMESPACE_SETTINGS "%s.images", space);
-    const char *value = catalog_setting_find(
-        c, key,
-        is_closed_by_default(c, space) ? "0B"
-                                       : catalog_setting_find(c, NAMESPACES_SETTINGS "images", ""));
+    return catalog_setting_find(c, key, NULL);
+}
+
+static uint64_t quota_bytes(const struct catalog *c, const char *space)
+{
+    const bool closed =
+        is_closed_by_default(c, space) && catalog_cluster_version(c) < BUILDER_VERSION;
+    const char *value = own_quota(c, space) != NULL ? own_quota(c, space)
+                        : closed                    ? "0B"
+                                 : catalog_setting_find(c, NAMESPACES_SETTINGS "images", "");
     uint64_t bytes;
     if (status_is_ok(unit_parse(UNIT_BYTES, value, strlen(value), &bytes, NULL))) {
         return bytes;
@@ -92,6 +100,16 @@ struct status image_quota_check(const struct catalog *c, const struct image_spec
         return status_ok();
     }
     const struct stored_use use = image_quota_use(c, spec->space);
+    if (is_closed_by_default(c, spec->space) && catalog_cluster_version(c) >= BUILDER_VERSION &&
+        own_quota(c, spec->space) == NULL && !spec->built) {
+        return status_fail(
+            msg, STATUS_LIMIT,
+            "namespace %s requires gVisor, so it takes only images and package "
+            "layers that the cluster has built: the host's kernel parses them. "
+            "Deploy with --remote, or ask an operator for the setting " NAMESPACE_SETTINGS
+            "%s.images",
+            spec->space, spec->space);
+    }
     if (use.bound == 0 && is_closed_by_default(c, spec->space)) {
         return status_fail(msg, STATUS_LIMIT,
                            "namespace %s requires gVisor, so its quota for images and package "
@@ -110,6 +128,23 @@ struct status image_quota_check(const struct catalog *c, const struct image_spec
                            spec->space, use.used + spec->bytes, use.noun, quota, spec->space);
     }
     return count_check(c, spec->space, msg);
+}
+
+bool images_must_be_built(const struct catalog *c)
+{
+    return strcmp(catalog_setting_find(c, BUILT_IMAGES_SETTING, ""), "required") == 0;
+}
+
+const struct catalog_image *image_not_built(const struct catalog *c,
+                                            const struct function_spec *spec)
+{
+    struct catalog_image *used[SPEC_IMAGES_MAX];
+    for (size_t k = images_of_spec(&c->images, spec, used); k > 0; k--) {
+        if (image_is_owned(&used[k - 1]->spec) && !used[k - 1]->spec.built) {
+            return used[k - 1];
+        }
+    }
+    return NULL;
 }
 
 /* Mark and sweep: asking for each layer's users would take layers times revisions. */

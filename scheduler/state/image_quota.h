@@ -25,6 +25,16 @@ struct stored_use image_quota_use(const struct catalog *c, const char *space);
 NODISCARD struct status image_quota_check(const struct catalog *c, const struct image_spec *spec,
                                           struct errmsg *msg);
 
+/* Whether the setting images.builder is `required`. */
+bool images_must_be_built(const struct catalog *c);
+/* An image or layer of the revision that belongs to its namespace, and that no builder has made;
+ * NULL: there is none. */
+const struct catalog_image *image_not_built(const struct catalog *c,
+                                            const struct function_spec *spec);
+#define IMAGE_NOT_BUILT_TEXT                                                                       \
+    "the cluster runs only images and layers that it has built (setting images.builder); deploy "  \
+    "with --remote"
+
 /* Calls fn, which may remove the image, for each layer that no kept revision uses and that was put
  * before that Unix time. fn may be NULL. Returns how many there are. */
 size_t layers_unused(struct catalog *c, uint64_t before_ms,

@@ -360,6 +360,7 @@ static struct status image_add(struct image_table *t, const struct image_spec *s
     if (i != NULL) {
         HASH_DEL(t->images, i); /* Put again: it becomes the newest. */
         form_renew(i, spec);
+        i->spec.built = i->spec.built || spec->built; /* The digest proves that it is that file. */
     } else {
         i = mem_must(mem_zalloc(1, sizeof *i));
         memcpy(i->ref, ref, sizeof i->ref);

@@ -1,7 +1,9 @@
 #include "scheduler/state/isolation_policy.h"
 
+#include "proto/builders.h"
 #include "scheduler/state/access_private.h"
 #include "scheduler/state/catalog.h"
+#include "scheduler/state/image_quota.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -14,8 +16,29 @@ bool isolation_is_gvisor(const struct function_spec *spec)
     return spec->isolation != NULL && strcmp(spec->isolation, "gvisor") == 0;
 }
 
+bool isolation_meets_gvisor(const struct function_spec *spec)
+{
+    return isolation_is_gvisor(spec) || builder_deploys(spec->builder);
+}
+
+struct status isolation_start_check(const struct catalog *c, const struct function_spec *spec,
+                                    struct errmsg *msg)
+{
+    const struct catalog_image *foreign = images_must_be_built(c) ? image_not_built(c, spec) : NULL;
+    return foreign != NULL
+               ? status_fail(msg, STATUS_DENIED, "%s: " IMAGE_NOT_BUILT_TEXT, foreign->spec.name)
+               : access_gvisor_check(&c->access, spec, msg);
+}
+
 struct status isolation_allow(const struct catalog *c, const struct function_spec *spec,
                               const char *tenant, struct errmsg *msg)
+{
+    TRY(isolation_gvisor_check(c, spec, tenant, msg));
+    return isolation_start_check(c, spec, msg);
+}
+
+struct status isolation_gvisor_check(const struct catalog *c, const struct function_spec *spec,
+                                     const char *tenant, struct errmsg *msg)
 {
     char own[CATALOG_TEXT_BYTES_MAX];
     (void)snprintf(own, sizeof own, TENANT_PREFIX "%s" TENANT_SUFFIX, tenant);
@@ -32,7 +55,7 @@ struct status isolation_allow(const struct catalog *c, const struct function_spe
                           : of_own != NULL && strcmp(of_own, "gvisor") == 0     ? own
                           : of_own == NULL && strcmp(of_default, "gvisor") == 0 ? by_default
                                                                                 : NULL;
-    if (setting != NULL && !isolation_is_gvisor(spec)) {
+    if (setting != NULL && !isolation_meets_gvisor(spec)) {
         return status_fail(
             msg, STATUS_DENIED,
             "isolation: gvisor is required (setting %s), and the function asks for cell", setting);

@@ -14,7 +14,17 @@ struct catalog;
 
 /* Whether the function runs only on nodes with gVisor. */
 bool isolation_is_gvisor(const struct function_spec *spec);
+/* Whether the revision may run where gVisor is required. */
+bool isolation_meets_gvisor(const struct function_spec *spec);
 
+/* The part of isolation_allow that also holds for each start of an instance: the namespace's demand
+ * for gVisor, and the setting images.builder. DENIED. */
+NODISCARD struct status isolation_start_check(const struct catalog *c,
+                                              const struct function_spec *spec, struct errmsg *msg);
+/* isolation_allow without the setting images.builder. */
+NODISCARD struct status isolation_gvisor_check(const struct catalog *c,
+                                               const struct function_spec *spec, const char *tenant,
+                                               struct errmsg *msg);
 /* Checks what the settings demand of the tenant, and the namespace of its functions. DENIED, naming
  * the setting or namespace, when they demand more than the spec asks for. */
 NODISCARD struct status isolation_allow(const struct catalog *c, const struct function_spec *spec,

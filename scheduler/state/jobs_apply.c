@@ -91,7 +91,7 @@ struct status jobs_holds_check(const struct job_table *t, const char *function,
     if (count >= (spec->sandbox_max != 0 ? spec->sandbox_max : HOLD_MAX_DEFAULT)) {
         return status_fail(msg, STATUS_LIMIT,
                            "%s has %" PRIu64 " sandboxes and shells, as many as sandbox.max "
-                           "allows; see skep invocation list %s --state running",
+                           "allows; see skep invocation list %s",
                            function, count, function);
     }
     return status_ok();

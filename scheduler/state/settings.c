@@ -2,13 +2,17 @@
 
 #include "common/check.h"
 #include "common/dates.h"
+#include "common/function/egress_rule.h"
+#include "common/function/labels.h"
 #include "common/function/manifest_limits.h"
 #include "common/function/web_address.h"
 #include "common/ids.h"
+#include "common/manifest/rules.h"
 #include "common/manifest/volumes.h"
 #include "common/retention.h"
 #include "common/units.h"
 #include "common/utf8.h"
+#include "proto/builders.h"
 #include "proto/routed.h"
 #include "scheduler/state/access_reviews.h"
 #include "scheduler/state/isolation_policy.h"
@@ -197,6 +201,90 @@ static struct status logs_check(const char *value, struct errmsg *msg)
                : status_fail(msg, STATUS_INVALID, "write journal or node");
 }
 
+static struct status required_check(const char *value, struct errmsg *msg)
+{
+    return strcmp(value, "required") == 0 || strcmp(value, "optional") == 0
+               ? status_ok()
+               : status_fail(msg, STATUS_INVALID, "write required or optional");
+}
+
+static struct status builder_cpu_check(const char *value, struct errmsg *msg)
+{
+    uint64_t millis;
+    TRY(unit_parse(UNIT_CPU, value, strlen(value), &millis, msg));
+    return millis >= 100 && millis <= 1024000
+               ? status_ok()
+               : status_fail(msg, STATUS_INVALID, "%s is not between 100m and 1024", value);
+}
+
+static struct status builder_bytes_check(const char *value, struct errmsg *msg)
+{
+    uint64_t bytes;
+    TRY(unit_parse(UNIT_BYTES, value, strlen(value), &bytes, msg));
+    return bytes >= UINT64_C(64) << 20 && bytes <= UINT64_C(1) << 40
+               ? status_ok()
+               : status_fail(msg, STATUS_INVALID, "%s is not between 64Mi and 1Ti", value);
+}
+
+struct status setting_egress_parse(const char *value, struct setting_egress *out,
+                                   struct errmsg *msg)
+{
+    out->count = 0;
+    for (const char *at = strcmp(value, "none") == 0 ? "" : value;
+         *(at += strspn(at, ", ")) != '\0'; at += strcspn(at, ", ")) {
+        char text[2 * EGRESS_RULE_BYTES];
+        struct egress_rule rule;
+        (void)snprintf(text, sizeof text, "%.*s", (int)strcspn(at, ", "), at);
+        TRY(egress_rule_parse(text, &rule, msg));
+        TRY(egress_rule_check_use(&rule, msg));
+        if (out->count == MANIFEST_EGRESS_MAX) {
+            return status_fail(msg, STATUS_INVALID, "has more than %d rules", MANIFEST_EGRESS_MAX);
+        }
+        egress_rule_format(&rule, out->rules[out->count]);
+        for (size_t i = 0; i < out->count; i++) {
+            if (strcmp(out->rules[i], out->rules[out->count]) == 0) {
+                return status_fail(msg, STATUS_INVALID, "%s is listed twice", out->rules[i]);
+            }
+        }
+        out->count++;
+    }
+    return status_ok();
+}
+
+static struct status egress_check(const char *value, struct errmsg *msg)
+{
+    struct setting_egress egress;
+    return setting_egress_parse(value, &egress, msg);
+}
+
+static struct status nodes_check(const char *value, struct errmsg *msg)
+{
+    const char *equals = strchr(value, '=');
+    struct name part;
+    if (equals == NULL) {
+        return status_fail(msg, STATUS_INVALID, "write a label of the nodes, as KEY=VALUE");
+    }
+    TRY(name_parse("the label's key", value, (size_t)(equals - value), &part, msg));
+    return label_check(part.text, equals + 1, msg);
+}
+
+#define BUILDER_VARIABLE_ROW "builder.env.NAME"
+
+static bool is_builder_variable(const char *key)
+{
+    const size_t head = strlen(BUILDER_ENV_SETTINGS);
+    return strncmp(key, BUILDER_ENV_SETTINGS, head) == 0 && manifest_is_identifier(key + head) &&
+           strlen(key + head) <= MANIFEST_ENV_KEY_BYTES_MAX &&
+           strncmp(key + head, "SKEP_", strlen("SKEP_")) != 0;
+}
+
+static struct status variable_check(const char *value, struct errmsg *msg)
+{
+    return strpbrk(value, "\r\n") == NULL && utf8_is_valid(value, strlen(value))
+               ? status_ok()
+               : status_fail(msg, STATUS_INVALID, "write one line of UTF-8");
+}
+
 /* unit: what the value is an amount of; UNIT_COUNT for texts, too. */
 static const struct {
     const char *key;
@@ -207,10 +295,17 @@ static const struct {
     {AUDIT_KEEP_SETTING, audit_keep_check, UNIT_DURATION},
     {AUDIT_SIGN_SETTING, audit_sign_check, UNIT_DURATION},
     {BACKUP_SINCE_SETTING, date_check, UNIT_COUNT},
+    {BUILDER_SETTINGS "cpu", builder_cpu_check, UNIT_CPU},
+    {BUILDER_SETTINGS "disk", builder_bytes_check, UNIT_BYTES},
+    {BUILDER_SETTINGS "egress", egress_check, UNIT_COUNT},
+    {BUILDER_SETTINGS "memory", builder_bytes_check, UNIT_BYTES},
+    {BUILDER_SETTINGS "nodes", nodes_check, UNIT_COUNT},
+    {BUILDER_VARIABLE_ROW, variable_check, UNIT_COUNT},
     {OFFLINE_SETTING, offline_check, UNIT_DURATION},
     {"cluster.finalize_after", duration_check, UNIT_DURATION},
     {EXERCISES_SETTING, yes_or_no_check, UNIT_COUNT},
     {FUNCTIONS_DOMAIN_SETTING, web_parent_check, UNIT_COUNT},
+    {BUILT_IMAGES_SETTING, required_check, UNIT_COUNT},
     {"isolation.interval", duration_check, UNIT_DURATION},
     {"isolation.metadata", yes_or_no_check, UNIT_COUNT},
     {ISOLATION_SETTING, isolation_value_check, UNIT_COUNT},
@@ -253,6 +348,9 @@ enum { SETTINGS = sizeof settings / sizeof settings[0] };
 static bool matches(const char *row, const char *key)
 {
     const char *any = strstr(row, ANY);
+    if (is_builder_variable(row)) {
+        return is_builder_variable(key);
+    }
     if (any == NULL) {
         return strcmp(row, key) == 0;
     }
@@ -295,6 +393,9 @@ static struct status unknown(const char *key, struct errmsg *msg)
         const bool joins = i > 0 && strncmp(row, settings[i - 1].key, head) == 0;
         const bool last = i + 1 == SETTINGS || strncmp(row, settings[i + 1].key, head) != 0;
         const bool near = shares_first_word(row, key);
+        if (!near && is_builder_variable(row)) {
+            continue;
+        }
         if (!joins) {
             used += (size_t)snprintf(all + used, sizeof all - used, "%s%.*s%s", i == 0 ? "" : ", ",
                                      (int)head, row, near || last ? row + head : "*");
@@ -389,7 +490,8 @@ const char *setting_written(const char *key, const char *value, char out[UNIT_ST
     for (size_t i = 0; i < SETTINGS; i++) {
         uint64_t amount;
         if (matches(settings[i].key, key) && settings[i].check != reason_check &&
-            settings[i].check != web_parent_check && !is_plain(settings[i].unit, value) &&
+            settings[i].check != web_parent_check && settings[i].check != variable_check &&
+            !is_plain(settings[i].unit, value) &&
             status_is_ok(unit_parse(settings[i].unit, value, strlen(value), &amount, NULL))) {
             unit_format(settings[i].unit, amount, out);
             return out;

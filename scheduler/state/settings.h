@@ -4,6 +4,8 @@
 #ifndef SCHEDULER_STATE_SETTINGS_H
 #define SCHEDULER_STATE_SETTINGS_H
 
+#include "common/function/egress_rule.h"
+#include "common/function/manifest_limits.h"
 #include "common/ids.h"
 #include "common/status.h"
 #include "common/units.h"
@@ -100,5 +102,13 @@ const char *setting_written(const char *key, const char *value, char out[UNIT_ST
 uint64_t setting_duration_ms(const char *value);
 /* Reads a tenant's number, or a rate a second; 0 for any other text. */
 double setting_number(const char *value);
+
+struct setting_egress {
+    char rules[MANIFEST_EGRESS_MAX][EGRESS_RULE_BYTES]; /* in their canonical form */
+    size_t count;
+};
+/* The value of builder.egress: none, or rules between commas or spaces. INVALID. */
+NODISCARD struct status setting_egress_parse(const char *value, struct setting_egress *out,
+                                             struct errmsg *msg);
 
 #endif

@@ -270,8 +270,7 @@ static void request_begin(struct upstream *u, struct upstream_request *r, const 
         r->version_min =
             r->version_min > VERSION_CALL_REVISION ? r->version_min : VERSION_CALL_REVISION;
     }
-    if (m->type == MESSAGE_CALL ? !id_is_zero(m->call.hold)
-                                : m->type == MESSAGE_SPAWN && m->spawn.hold != HOLD_NONE) {
+    if (message_names_hold(m)) {
         r->version_min = HOLD_VERSION; /* An older leader would run the function's handler. */
     }
     r->asks = m->type == MESSAGE_CALL && m->call.routing != ROUTING_NONE;

@@ -1,4 +1,5 @@
 add_executable(skep-exec-runner
+  deployer.c
   keyboard.c
   launch.c
   main.c

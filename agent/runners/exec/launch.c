@@ -3,6 +3,7 @@
 #include "agent/runners/exec/keyboard.h"
 #include "common/cleanup.h"
 #include "common/file.h"
+#include "common/runner/runner_protocol.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -124,7 +125,8 @@ static void child_exec(const struct exec_message *m, const int fds[LAUNCH_FDS], 
 }
 
 /* The child reports a failure through a pipe, which a successful exec closes. */
-static bool child_start(const struct exec_message *m, const int child[LAUNCH_FDS], struct launch *l)
+static bool child_start(const struct exec_message *m, const int child[LAUNCH_FDS], int channel,
+                        struct launch *l)
 {
     int ends[2];
     if (pipe2(ends, O_CLOEXEC) != 0) {
@@ -134,6 +136,9 @@ static bool child_start(const struct exec_message *m, const int child[LAUNCH_FDS
     struct launch failure = {0};
     l->pid = fork();
     if (l->pid == 0) {
+        if (channel >= 0) {
+            (void)dup2(channel, RUNNER_FD);
+        }
         child_exec(m, child, &failure);
         (void)!file_write(ends[1], bytes_of(&failure, sizeof failure));
         _exit(EXIT_NOT_STARTED);
@@ -149,12 +154,12 @@ static bool child_start(const struct exec_message *m, const int child[LAUNCH_FDS
     return false;
 }
 
-bool launch_start(const struct exec_message *m, struct launch *out)
+bool launch_start(const struct exec_message *m, int channel, struct launch *out)
 {
     int child[LAUNCH_FDS] = {-1, -1, -1};
     *out = (struct launch){.fds = {-1, -1, -1}, .terminal = -1};
     const bool started = (m->tty != 0 ? terminal_open(m, out, child) : pipes_open(out, child)) &&
-                         child_start(m, child, out);
+                         child_start(m, child, channel, out);
     fds_close(child);
     if (!started) {
         fds_close(out->fds);

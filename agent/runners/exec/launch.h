@@ -22,8 +22,9 @@ struct launch {
     char why[PROGRAM_TEXT_BYTES + 256];
 };
 
-/* False: nothing runs, and nothing is open. m has at least one word in `arg`. */
-bool launch_start(const struct exec_message *m, struct launch *out);
+/* False: nothing runs, and nothing is open. m has at least one word in `arg`. channel: borrowed,
+ * and becomes the program's descriptor RUNNER_FD; -1: it has none. */
+bool launch_start(const struct exec_message *m, int channel, struct launch *out);
 /* Sets the size of the terminal, if the request has one. */
 void launch_resize(int master, const struct exec_message *m);
 

@@ -4,6 +4,7 @@
  *
  * One thread and one ppoll, during which alone signals arrive. */
 #include "agent/runners/channel.h"
+#include "agent/runners/exec/deployer.h"
 #include "agent/runners/exec/process.h"
 #include "agent/runners/exec/transfers.h"
 #include "common/clock.h"
@@ -28,6 +29,7 @@ enum {
     DELIVERED_BYTES_MAX = 16 << 20,
     UNREAD_BYTES_MAX = 64 << 20, /* of processes that have exited */
     BUSY_EVERY_MS = 1000,
+    CHANNELS = 2, /* to the agent, and to the skep of a builder */
     EXIT_USAGE = 2,
 };
 
@@ -41,6 +43,7 @@ struct call {
 
 struct runner {
     struct channel channel;
+    struct deployer deployer;
     struct process *processes; /* oldest first */
     struct call calls[CALLS_MAX];
     uint64_t busy_ms; /* when the agent was last told of a running process */
@@ -160,7 +163,8 @@ static struct process *process_start(struct runner *r, uint64_t id, const struct
         respond_error(r, id, EAGAIN, full);
         return NULL;
     }
-    if (!launch_start(m, &launch)) {
+    if (!(r->deployer.active ? deployer_start(&r->deployer, m, &launch)
+                             : launch_start(m, -1, &launch))) {
         respond_error(r, id, launch.error, launch.why);
         return NULL;
     }
@@ -238,6 +242,8 @@ static void on_invoke(struct runner *r, const struct runner_frame *frame)
         refuse(r, frame->id, s.code, msg.text);
     } else if (strcmp(m.op, "start") == 0 || strcmp(m.op, "io") == 0) {
         process_request(r, frame->id, &m);
+    } else if (r->deployer.active && !deployer_transfers(&m)) {
+        respond_error(r, frame->id, EPERM, DEPLOYER_REFUSAL);
     } else if (strcmp(m.op, "read") == 0 || strcmp(m.op, "write") == 0) {
         transfer_request(r, frame->id, &m);
     } else {
@@ -274,6 +280,8 @@ static void receive(struct runner *r)
             on_invoke(r, &frame);
         } else if (frame.type == RUNNER_CANCEL) {
             on_cancel(r, frame.id);
+        } else if (frame.type == RUNNER_ANSWER) {
+            deployer_answer(&r->deployer, &frame);
         }
     }
 }
@@ -311,22 +319,26 @@ static uint64_t look(struct runner *r, uint64_t at_ms)
 
 static void serve(struct runner *r, const sigset_t *waiting)
 {
-    static struct pollfd fds[1 + OPEN_MAX * LAUNCH_FDS];
+    static struct pollfd fds[CHANNELS + OPEN_MAX * LAUNCH_FDS];
     static struct process *polled[OPEN_MAX];
     while (!r->stopping && !terminated) {
         const uint64_t at_ms = now_ms(), left_ms = earlier(look(r, at_ms) - at_ms, INT32_MAX);
         const struct timespec left = {(time_t)(left_ms / 1000), (long)(left_ms % 1000) * 1000000};
         size_t count = 0;
         fds[0] = (struct pollfd){.fd = r->channel.fd, .events = POLLIN};
+        fds[1] = (struct pollfd){.fd = r->deployer.channel.fd, .events = POLLIN};
         for (struct process *p = r->processes; p != NULL; p = p->next) {
             if (process_is_open(p)) {
-                process_poll(p, &fds[1 + count * LAUNCH_FDS]);
+                process_poll(p, &fds[CHANNELS + count * LAUNCH_FDS]);
                 polled[count++] = p;
             }
         }
-        const int ready = ppoll(fds, 1 + count * LAUNCH_FDS, &left, waiting);
+        const int ready = ppoll(fds, CHANNELS + count * LAUNCH_FDS, &left, waiting);
         for (size_t i = 0; i < count && ready > 0; i++) {
-            process_serve(polled[i], &fds[1 + i * LAUNCH_FDS]);
+            process_serve(polled[i], &fds[CHANNELS + i * LAUNCH_FDS]);
+        }
+        if (ready > 0 && fds[1].revents != 0) {
+            deployer_serve(&r->deployer, &r->channel);
         }
         if (ready > 0 && fds[0].revents != 0) {
             receive(r);
@@ -359,6 +371,7 @@ int main(void)
         return EXIT_USAGE;
     }
     signals_open(&waiting);
+    deployer_init(&r.deployer);
     frame_send(
         &r, &(struct runner_frame){.type = RUNNER_READY, .id = RUNNER_VERSION, .arg = CALLS_MAX});
     serve(&r, &waiting);
@@ -370,6 +383,7 @@ int main(void)
         }
         process_free(p);
     }
+    deployer_close(&r.deployer);
     channel_close(&r.channel);
     return 0;
 }

@@ -21,6 +21,8 @@
  *                  namespace is enough
  *     ROLLBACK     at the function, with what a deploy of the chosen revision needs
  *     PROMOTE      at the function, with what a deploy of its canary needs
+ *     BUILDER      anywhere in the namespace of the builder that the request names. Holds of a
+ *                  builder, and the requests about one's own holds, need the same
  *     CACHE        in the namespace of the cache that the request names
  *     SCALE        at the function; a raised priority takes placement.priority, too
  *     INVOCATION   at the function of the stored invocation
@@ -161,6 +163,7 @@
     A("function.rollback", FUNCTION_DEPLOY, ROLLBACK, APPLIED, COMMAND(make_function_rollback))    \
     A("function.scale", FUNCTION_DEPLOY, SCALE, APPLIED, COMMAND(make_function_scale))             \
     A("function.restart", FUNCTION_DEPLOY, NAMED, APPLIED, COMMAND(make_function_restart))         \
+    A("builder.prepare", FUNCTION_DEPLOY, BUILDER, APPLIED, SERVER(builder_functions_prepare))     \
     A("release.promote", FUNCTION_DEPLOY, PROMOTE, APPLIED, COMMAND(make_release_promote))         \
     A("release.abort", FUNCTION_DEPLOY, NAMED, APPLIED, COMMAND(make_release_abort))               \
     A("snapshot.delete", FUNCTION_DEPLOY, NAMED, NOTED, CORE(snapshot_orders_delete))              \
@@ -281,6 +284,7 @@ enum access_object {
     OBJECT_SCOPE,
     OBJECT_SPEC,
     OBJECT_IMAGE,
+    OBJECT_BUILDER,
     OBJECT_CACHE,
     OBJECT_DOMAIN,
     OBJECT_ROLLBACK,

@@ -1,7 +1,9 @@
 #include "scheduler/core/access/demands.h"
 
+#include "proto/builders.h"
 #include "proto/nested.h"
 #include "scheduler/core/access/access_rows.h"
+#include "scheduler/core/access/builder_rights.h"
 #include "scheduler/core/access/gateways.h"
 #include "scheduler/core/access/revision_rights.h"
 #include "scheduler/core/actions/bulk.h"
@@ -36,6 +38,12 @@ bool invocation_is_own(const struct core *c, const struct peer *p, const struct 
            catalog_revoked_find(&c->catalog, role_name(ROLE_USER), u->name) == NULL;
 }
 
+bool invocation_is_own_builder(const struct core *c, const struct peer *p, const struct job *j)
+{
+    return j->function->hold != HOLD_NONE && invocation_is_own(c, p, j) &&
+           builder_of_function(c, j->function->name) != BUILDER_NONE;
+}
+
 static void demand(struct request *r, uint32_t rights, const struct access_scope *scope)
 {
     CHECK(r->count < DEMANDS_MAX);
@@ -53,6 +61,19 @@ static void demand_named(struct request *r, uint32_t rights, const char *name)
     const struct access_scope scope =
         rights == MAY(SECRET_WRITE) ? access_scope_namespace(&named) : named;
     demand(r, rights, &scope);
+    r->object = name;
+}
+
+/* A builder acts with its owner's permissions, so it gives a deployer of one function no more. */
+static void demand_builder(const struct asker *k, const char *name, struct request *r)
+{
+    const struct access_scope named = access_scope_of(name);
+    const struct access_scope space = access_scope_namespace(&named);
+    const struct access_scope *within =
+        k->token == NULL ? access_scope_giving(k->user, &space, MAY(FUNCTION_DEPLOY), k->now_ms)
+        : access_scope_holds(&space, &k->token->scope) ? &k->token->scope
+                                                       : NULL;
+    demand(r, MAY(FUNCTION_DEPLOY), within != NULL ? within : &space);
     r->object = name;
 }
 
@@ -189,12 +210,6 @@ static void demand_hold(const struct core *c, const struct asker *k, const struc
     demand_revision(k, r, &runs->spec, NULL);
 }
 
-static bool names_hold(const struct message *m)
-{
-    return m->type == MESSAGE_CALL ? !id_is_zero(m->call.hold)
-                                   : m->type == MESSAGE_SPAWN && m->spawn.hold != HOLD_NONE;
-}
-
 /* The handler answers for a function or a revision that does not exist. */
 /* The other functions of an application. Only the first demand that is not met is added, and the
  * first of those in a private namespace, which holds in every mode of access control. */
@@ -276,8 +291,14 @@ static void demand_invocation(const struct core *c, const struct peer *p, const 
     } else if (!status_is_ok(id_parse(m->admin.name, INVOCATION_PREFIX, &id, NULL))) {
         id = (struct id128){0};
     }
-    demand(r, rights | own, NULL);
     r->job = jobs_find(&c->catalog.jobs, id);
+    if (own != 0 && r->job != NULL && invocation_is_own_builder(c, p, r->job)) {
+        r->own = true;
+        r->object = r->job->function->name;
+        demand(r, MAY(FUNCTION_DEPLOY), NULL);
+        return;
+    }
+    demand(r, rights | own, NULL);
     if (r->job != NULL) {
         r->own = own != 0 && invocation_is_own(c, p, r->job);
         demand_named(r, rights | (r->own ? own : 0), r->job->function->name);
@@ -427,12 +448,16 @@ void demands_fill(const struct core *c, const struct peer *p, const struct asker
         demand(r, rights, NULL);
         break;
     case OBJECT_NAMED:
+        if (message_names_hold(m) && builder_of_function(c, name_in(m)) != BUILDER_NONE) {
+            demand_builder(k, name_in(m), r);
+            break;
+        }
         if (m->type == MESSAGE_QUERY && m->query.name[0] == '\0') {
             demand(r, rights, NULL);
         } else {
             demand_named(r, rights, name_in(m));
         }
-        if (names_hold(m)) {
+        if (message_names_hold(m)) {
             demand_hold(c, k, m, r);
         }
         break;
@@ -445,6 +470,9 @@ void demands_fill(const struct core *c, const struct peer *p, const struct asker
         break;
     case OBJECT_IMAGE:
         demand_image(k, m, r);
+        break;
+    case OBJECT_BUILDER:
+        demand_builder(k, m->admin.name, r);
         break;
     case OBJECT_CACHE:
         demand_cache(r, m->admin.name);

@@ -54,6 +54,8 @@ bool asker_has_somewhere(const struct asker *k, uint32_t rights);
 /* The invocations of a revoked former holder of the name are not the user's own. Those of a
  * restored backup are, although the user has joined this cluster after they were spawned. */
 bool invocation_is_own(const struct core *c, const struct peer *p, const struct job *j);
+/* Whether it is the user's own hold of a builder, which has neither an input nor an output. */
+bool invocation_is_own_builder(const struct core *c, const struct peer *p, const struct job *j);
 /* Whether a redrive would give another user's input to code that the asker may have written to
  * print it. A schedule's input comes from the manifest, which the function's deployers write. */
 bool redrive_exposes_input(const struct core *c, const struct peer *p, const struct asker *k,

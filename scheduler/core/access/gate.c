@@ -139,6 +139,9 @@ bool gate_reads_outcome(const struct core *c, uint64_t peer, const struct job *j
     if (p->who.role == ROLE_AGENT) {
         return j->child != NULL; /* core_admit_nested has checked whose child it is. */
     }
+    if (invocation_is_own_builder(c, p, j)) {
+        return true;
+    }
     const struct asker k = asker_of(c, p);
     const struct access_scope scope = access_scope_of(j->function->name);
     return (allowed_in(&k, &scope) &

@@ -1,6 +1,7 @@
 /* Handlers of the actions that become log commands, except those of access control, which are in
  * admin_access.c. */
 #include "common/dates.h"
+#include "proto/builders.h"
 #include "scheduler/core/access/access_rows.h"
 #include "scheduler/core/access/function_names.h"
 #include "scheduler/core/access/revision_rights.h"
@@ -13,6 +14,7 @@
 #include "scheduler/core/model/submit.h"
 #include "scheduler/core/nodes/isolation.h"
 #include "scheduler/core/scaling/drain.h"
+#include "scheduler/state/image_quota.h"
 #include "scheduler/state/isolation_policy.h"
 #include "scheduler/state/releases.h"
 #include "scheduler/state/settings.h"
@@ -192,6 +194,22 @@ struct status make_ca_revoke(const struct action *a, struct command *out)
     return status_ok();
 }
 
+/* Otherwise nodes would go on mounting the images that the setting forbids. */
+static struct status functions_are_built(const struct core *c, struct errmsg *msg)
+{
+    for (const struct catalog_function *f = c->catalog.functions; f != NULL; f = f->hh.next) {
+        const struct catalog_revision *canary = catalog_canary(f);
+        if (image_not_built(&c->catalog, &catalog_current(f)->spec) != NULL ||
+            (canary != NULL && image_not_built(&c->catalog, &canary->spec) != NULL)) {
+            return status_fail(msg, STATUS_CONFLICT,
+                               "%s uses an image or layer that the cluster has not built; first "
+                               "deploy it with --remote --rebuild, or delete it",
+                               f->name);
+        }
+    }
+    return status_ok();
+}
+
 struct status make_setting_set(const struct action *a, struct command *out)
 {
     if (a->admin->name[0] == '\0') {
@@ -204,6 +222,9 @@ struct status make_setting_set(const struct action *a, struct command *out)
         value = date;
     }
     TRY(setting_check(a->admin->name, value, a->msg));
+    if (strcmp(a->admin->name, BUILT_IMAGES_SETTING) == 0 && strcmp(value, "required") == 0) {
+        TRY(functions_are_built(a->core, a->msg));
+    }
     TRY(setting_check_date(a->admin->name, value, a->now.unix_ms, a->msg));
     value =
         setting_written(a->admin->name, value, mem_must(arena_alloc(a->arena, UNIT_STRING_BYTES)));

@@ -65,7 +65,7 @@ static struct status handovers_check(const struct core *c, const char *space, st
         const struct catalog_function *f = catalog_function_find(&c->catalog, i->function->name);
         const struct catalog_revision *r =
             f == NULL ? NULL : catalog_revision_find(f, &i->side->id);
-        if (r == NULL || !isolation_is_gvisor(&r->spec)) {
+        if (r == NULL || !isolation_meets_gvisor(&r->spec)) {
             return status_fail(msg, STATUS_CONFLICT,
                                "an earlier revision of %s still runs; try again when it has "
                                "stopped, and see skep why %s",

@@ -11,6 +11,7 @@
 #include "scheduler/core/model/submit.h"
 #include "scheduler/core/nodes/node_volumes.h"
 
+#include <stdio.h>
 #include <string.h>
 
 enum { LOOK_US = 250000 };
@@ -141,11 +142,50 @@ static bool is_refused(const struct core *c, const struct name *space)
            has_functions(c, space);
 }
 
+/* The next look at the deletion sees the result. */
+static void on_builder_deleted(void *data, struct status s, const char *message, uint64_t index)
+{
+    (void)data;
+    (void)s;
+    (void)message;
+    (void)index;
+}
+
+/* Builders are the leader's functions, so nobody has to delete them first. Returns whether the
+ * namespace has only idle builders, whose deletion is then proposed. */
+static bool builders_delete(struct core *c, struct core_time now, const struct name *space,
+                            const char *by)
+{
+    const struct catalog_function *found = NULL;
+    for (const struct catalog_function *f = c->catalog.functions; f != NULL; f = f->hh.next) {
+        if (!is_in(f->name, space)) {
+            continue;
+        }
+        const struct job_function *jobs = jobs_function_find(&c->catalog.jobs, f->name);
+        if (catalog_current(f)->spec.builder == 0 || jobs_holds_queued(jobs) > 0 ||
+            (jobs != NULL && jobs->queued > 0)) {
+            return false;
+        }
+        found = f;
+    }
+    if (found != NULL) {
+        struct name name;
+        (void)snprintf(name.text, sizeof name.text, "%s", found->name);
+        core_submit(c, now,
+                    &(struct command){.type = COMMAND_FUNCTION_DELETE,
+                                      .by = by,
+                                      .command_function_delete.name = name.text},
+                    on_builder_deleted, NULL);
+    }
+    return found != NULL;
+}
+
 /* OK: the command can go into the log, where it may still be refused. */
 static struct status may_propose(struct core *c, struct core_time now, const struct name *space,
-                                 struct errmsg *msg)
+                                 const char *by, struct errmsg *msg)
 {
-    if (c->functions_pending > 0) { /* The last function may be on its way out, or a new one in. */
+    /* The last function may be on its way out, or a new one in. */
+    if (c->functions_pending > 0 || builders_delete(c, now, space, by)) {
         return status_fail(msg, STATUS_CONFLICT, "functions are being changed; try again");
     }
     if (is_refused(c, space)) {
@@ -199,7 +239,7 @@ static void deletion_look(struct core *c, struct core_time now, struct namespace
     const struct peer *p = peer_find(c, d->peer);
     struct errmsg msg = {.text = ""};
     const struct status s =
-        p == NULL ? status_of(STATUS_UNAVAILABLE) : may_propose(c, now, &d->space, &msg);
+        p == NULL ? status_of(STATUS_UNAVAILABLE) : may_propose(c, now, &d->space, p->by, &msg);
     if (status_is_ok(s)) {
         deletion_propose(c, now, d, p->by);
     } else if (p == NULL || now.mono_us >= d->until_us) {

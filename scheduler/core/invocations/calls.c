@@ -7,6 +7,7 @@
 #include "common/runner/upload.h"
 #include "common/trace_context.h"
 #include "proto/routed.h"
+#include "scheduler/core/access/builder_rights.h"
 #include "scheduler/core/access/function_names.h"
 #include "scheduler/core/access/gate.h"
 #include "scheduler/core/base/core_internal.h"
@@ -543,9 +544,9 @@ static void receive_admitted(struct core *c, struct core_time now, uint64_t peer
     const uint32_t queued = own != NULL ? own->named_count : f->queued;
     if ((own != NULL || at_once == NULL) && queued >= f->current->spec.queue_max) {
         char text[REASON_BYTES_MAX];
-        (void)snprintf(text, sizeof text,
-                       "%u calls of %s are queued, as many as scaling.queue allows; try again",
-                       queued, f->name);
+        (void)snprintf(
+            text, sizeof text, "%u calls of %s are queued, %s; try again", queued, f->name,
+            how->held != NULL ? "as many as a sandbox takes" : "as many as scaling.queue allows");
         refuse_for_limit(c, now, peer, m, f, text);
         return;
     }
@@ -612,6 +613,7 @@ void calls_receive_child(struct core *c, struct core_time now, uint64_t peer,
             return;
         }
         f = how.held->function;
+        builder_owner_note(c, now, how.held, peer_find(c, peer));
     }
     if (m->call.payload.size > PAYLOAD_BYTES_MAX) {
         refuse_for_limit(c, now, peer, m, f, "the payload is larger than 4 MiB");

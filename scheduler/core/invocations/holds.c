@@ -11,6 +11,7 @@
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/scaling/instance_states.h"
+#include "scheduler/state/isolation_policy.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -42,11 +43,12 @@ struct status holds_spawn_fill(const struct peer *p, const struct spawn *m,
     return status_ok();
 }
 
-struct status holds_limit_check(const struct core *c, const struct command_spawn *s,
+struct status holds_spawn_check(const struct core *c, const struct command_spawn *s,
                                 struct errmsg *msg)
 {
     const struct job *named = jobs_spawned_before(&c->catalog.jobs, s);
     const struct function_spec *spec = &function_state_find(c, s->function)->current->spec;
+    TRY(s->hold == HOLD_EXEC ? isolation_allow(&c->catalog, spec, s->tenant, msg) : status_ok());
     return named != NULL ? status_ok() : jobs_holds_check(&c->catalog.jobs, s->function, spec, msg);
 }
 

@@ -16,8 +16,10 @@ struct peer;
 /* Checks what a spawn of a hold asks for, and fills in the defaults of a hold. DENIED, INVALID. */
 NODISCARD struct status holds_spawn_fill(const struct peer *p, const struct spawn *m,
                                          struct command_spawn *out, struct errmsg *msg);
-/* LIMIT if the spawn, whose function exists, would exceed sandbox.max. The replicas check again. */
-NODISCARD struct status holds_limit_check(const struct core *c, const struct command_spawn *s,
+/* For a spawn whose function exists. DENIED if its tenant must run code under gVisor, and the
+ * commands would run in a cell. LIMIT if it would exceed sandbox.max, which the replicas check
+ * again. */
+NODISCARD struct status holds_spawn_check(const struct core *c, const struct command_spawn *s,
                                           struct errmsg *msg);
 /* Finds the instance for a call that names a hold. NOT_FOUND: the hold has ended, has another
  * instance, or is not the caller's. UNAVAILABLE: the leader does not know yet. INVALID. */

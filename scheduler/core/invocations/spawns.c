@@ -241,9 +241,9 @@ void spawns_receive(struct core *c, struct core_time now, uint64_t peer, const s
         spawn_answer(c, peer, m->request, s.code, msg.text, none, false);
         return;
     }
-    s = m->spawn.hold != HOLD_NONE ? holds_limit_check(c, &cmd.command_spawn, &msg) : s;
+    s = m->spawn.hold != HOLD_NONE ? holds_spawn_check(c, &cmd.command_spawn, &msg) : s;
     if (!status_is_ok(s)) { /* Without a time to retry: sandboxes may live for hours. */
-        c->stats.spawns_limit++;
+        c->stats.spawns_limit += s.code == STATUS_LIMIT;
         gate_refuse(c, peer, m, s.code, msg.text);
         return;
     }

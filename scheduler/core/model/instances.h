@@ -96,6 +96,7 @@ struct instance {
     uint64_t ready_us;      /* when it became ready; 0: not under this leader */
     uint64_t fetch_bytes, fetched_bytes; /* as in instance_report */
     struct foreign *foreigners;
+    struct builder_owner *owner; /* access/builder_rights.h; NULL: none has called */
     struct fleet_hold *hold;
     uint32_t cpu_millis;
     uint64_t memory_bytes;

@@ -1,6 +1,7 @@
 /* skep image list and skep image show. */
 #include "scheduler/core/query/query_internal.h"
 #include "scheduler/state/image_forms.h"
+#include "scheduler/state/image_quota.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -40,6 +41,7 @@ static void image_row(const struct core *c, struct table *t, const struct catalo
                              : "another namespace");
     put_number(t, "created_ms", i->time_ms);
     put_number(t, "index", i->index);
+    put(t, "built_in_cluster", VALUE_TEXT, i->spec.built ? "yes" : "no");
 }
 
 struct status ask_images(const struct core *c, const struct query *q, struct table *t,
@@ -81,7 +83,8 @@ static struct status image_named(const struct core *c, const char *text,
     TRY(digest_parse(mark + strlen(BUILD_KEY_MARK), &key, msg));
     (void)snprintf(name, sizeof name, "%.*s", (int)(mark - text), text);
     *out = images_find_built(&c->catalog.images, name, &key);
-    return *out != NULL ? status_ok() : images_unknown(text, msg);
+    const bool usable = *out != NULL && ((*out)->spec.built || !images_must_be_built(&c->catalog));
+    return usable ? status_ok() : images_unknown(text, msg);
 }
 
 /* name: [NAMESPACE/]NAME[@sha256:DIGEST], or a layer with BUILD_KEY_MARK. */

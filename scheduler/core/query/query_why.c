@@ -21,6 +21,7 @@
 #include "scheduler/core/scaling/keep_warm.h"
 #include "scheduler/core/scaling/trials.h"
 #include "scheduler/state/access_private.h"
+#include "scheduler/state/isolation_policy.h"
 
 #include <ctype.h>
 #include <inttypes.h>
@@ -208,7 +209,7 @@ static void why_starts(const struct core *c, const struct function_state *f, con
     struct trial_withheld w;
     char verdict[REASON_BYTES_MAX], text[3 * REASON_BYTES_MAX];
     struct errmsg isolation;
-    if (!status_is_ok(access_gvisor_check(&c->catalog.access, &f->current->spec, &isolation))) {
+    if (!status_is_ok(isolation_start_check(&c->catalog, &f->current->spec, &isolation))) {
         (void)snprintf(text, sizeof text, "no instance starts: %s", isolation.text);
         row_now(t, name, text);
     }

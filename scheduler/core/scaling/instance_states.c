@@ -120,6 +120,7 @@ void instance_remove(struct core *c, struct instance *i)
     f->outdated -= i->leaving.replaced;
     n->instances_count--;
     drain_changed(n);
+    mem_free(i->owner);
     mem_free(i);
 }
 

@@ -20,7 +20,7 @@
 #include "scheduler/core/scaling/rollout.h"
 #include "scheduler/core/scaling/start_failures.h"
 #include "scheduler/placement/autoscale.h"
-#include "scheduler/state/access_private.h"
+#include "scheduler/state/isolation_policy.h"
 #include "scheduler/state/log_export.h"
 
 #include <string.h>
@@ -293,10 +293,10 @@ uint32_t scale_current_wanted(const struct core *c, struct core_time now,
     return wanted > handover ? wanted : handover;
 }
 
-/* A backup restore can bring a function without gVisor into a namespace that requires it. */
+/* A backup restore can bring a function that the namespace or the settings forbid. */
 static bool isolation_suffices(const struct core *c, const struct function_state *f)
 {
-    return status_is_ok(access_gvisor_check(&c->catalog.access, function_next_spec(f), NULL));
+    return status_is_ok(isolation_start_check(&c->catalog, function_next_spec(f), NULL));
 }
 
 uint32_t scale_wanted(const struct core *c, struct core_time now, const struct function_state *f)

@@ -70,7 +70,8 @@ struct session {
     struct session *carrier; /* of a token: skep-web's session, whose link it shares; else NULL */
     struct session *carried; /* of skep-web: its tokens' sessions, by their hashes */
     struct digest token;
-    bool ended; /* its token was gone at the last look */
+    struct id128 builder; /* the instance that asks for this user; its agent is the carrier */
+    bool ended;           /* its token was gone at the last look */
     UT_hash_handle by_token;
     struct outbound *outbound; /* when this scheduler dialled it */
     bool hello;
@@ -308,6 +309,9 @@ struct session *session_find(const struct server *s, uint64_t handle);
 void session_send(struct server *s, struct session *to, const struct message *m);
 void session_reply(struct server *s, struct session *to, uint64_t request, enum status_code code,
                    const char *text);
+/* Sends to the skep in a builder, through the session of its agent, or one that this carries. */
+void session_send_builder(struct server *s, struct session *to, struct id128 instance,
+                          const struct message *m);
 void session_reply_detail(struct server *s, uint64_t handle, uint64_t request, struct status status,
                           const char *text, uint64_t index, struct bytes detail);
 /* Answers, and closes the session. Logged once a session, whatever it goes on to send. */
@@ -335,6 +339,11 @@ void requests_receive(struct server *s, struct session *from, const struct messa
 /* The same for one that needs no more judging. */
 void requests_admitted(void *server, uint64_t handle, const struct message *m);
 
+/* builder_sessions.c: what builders ask for their owners. */
+void builder_sessions_receive(struct server *s, struct session *from, const struct message *m);
+/* Whether the session of a builder is still needed. */
+bool builder_sessions_keep(const struct server *s, const struct session *p);
+
 /* forwards.c: what skep-web says for the holders of tokens. */
 void forwards_receive(struct server *s, struct session *from, const struct message *m);
 /* Answers a forward without a message: whether this scheduler, leader or not, knows the token. */
@@ -345,6 +354,9 @@ void forwards_close(struct server *s, struct session *carrier);
 void forwards_prune(struct server *s);
 
 /* deploys.c */
+/* Deploys a builder's revision, whose code the store has, and answers the request. */
+void deploys_begin_builder(struct server *s, struct session *from, uint64_t request,
+                           struct function_spec *spec);
 void deploys_receive(struct server *s, struct session *from, const struct message *m);
 void image_put_receive(struct server *s, struct session *from, const struct message *m);
 void deploys_receive_missing(struct server *s, struct session *from, const struct message *m);

@@ -13,7 +13,7 @@ struct session *session_find(const struct server *s, uint64_t handle)
     return p;
 }
 
-void session_send(struct server *s, struct session *to, const struct message *m)
+static void send_as_is(struct server *s, struct session *to, const struct message *m)
 {
     s->encode.size = 0;
     struct status encoded = message_encode(m, &s->encode);
@@ -28,9 +28,33 @@ void session_send(struct server *s, struct session *to, const struct message *m)
         encoded = link_send(to->link, &part, 1);
         answer_queue_overtaken(&s->answers, to->handle, part.size);
     }
-    if (!status_is_ok(encoded) && encoded.code != STATUS_UNAVAILABLE) {
+    /* A builder's request times out instead: the link carries the node's other work. */
+    if (!status_is_ok(encoded) && encoded.code != STATUS_UNAVAILABLE &&
+        m->type != MESSAGE_BUILDER_MESSAGE) {
         link_close(to->link, false,
                    encoded.code == STATUS_LIMIT ? "the peer reads too slowly" : "out of memory");
+    }
+}
+
+void session_send_builder(struct server *s, struct session *to, struct id128 instance,
+                          const struct message *m)
+{
+    struct buffer inner = {0};
+    if (status_is_ok(message_encode(m, &inner))) {
+        send_as_is(s, to,
+                   &(struct message){.type = MESSAGE_BUILDER_MESSAGE,
+                                     .builder_message = {.instance = instance,
+                                                         .message = {inner.data, inner.size}}});
+    }
+    buffer_close(&inner);
+}
+
+void session_send(struct server *s, struct session *to, const struct message *m)
+{
+    if (id_is_zero(to->builder)) {
+        send_as_is(s, to, m);
+    } else {
+        session_send_builder(s, to, to->builder, m);
     }
 }
 

@@ -10,8 +10,10 @@
 #include "common/manifest/web.h"
 #include "common/mem.h"
 #include "common/vuln/package_inventory.h"
+#include "proto/builders.h"
 #include "proto/upload_refusal.h"
 #include "scheduler/core/access/audit.h"
+#include "scheduler/core/access/builder_rights.h"
 #include "scheduler/core/access/gate.h"
 #include "scheduler/core/cluster/uploads.h"
 #include "scheduler/core/model/encryption.h"
@@ -498,7 +500,10 @@ static struct status deploy_fill(struct server *s, const struct session *from,
                                  struct errmsg *msg)
 {
     TRY(function_spec_check(deploy->spec, MANIFEST_NEW, msg));
-    TRY(isolation_allow(core_catalog(s->core), deploy->spec, from->who.name.text, msg));
+    /* A builder puts its layers after the dry run. A client may have put the same files before. */
+    TRY(deploy->dry_run && !id_is_zero(from->builder)
+            ? isolation_gvisor_check(core_catalog(s->core), deploy->spec, from->who.name.text, msg)
+            : isolation_allow(core_catalog(s->core), deploy->spec, from->who.name.text, msg));
     TRY(spec_is_sensitive(deploy->spec) ? encryption_admit_code(s->core, msg) : status_ok());
     TRY(core_quota_check(s->core, deploy->spec, msg));
     TRY(function_spec_copy(&job->arena, deploy->spec, &job->spec));
@@ -559,14 +564,25 @@ static struct status chunks_admit(const struct server *s, const struct deploy_jo
                              "again when other imports have finished");
 }
 
+static const struct catalog_image *version_find(const struct server *s,
+                                                const struct image_spec *spec)
+{
+    char ref[CATALOG_IMAGE_REF_BYTES];
+    image_spec_ref(spec, ref);
+    return images_find(&core_catalog(s->core)->images, ref);
+}
+
 /* The stored chunks of such a version are collected afterwards, while functions may use it. */
 static bool replaces_chunks(const struct server *s, const struct image_spec *spec)
 {
-    char ref[CATALOG_IMAGE_REF_BYTES];
-    const struct catalog_image *known;
-    image_spec_ref(spec, ref);
-    HASH_FIND_STR(core_catalog(s->core)->images.images, ref, known);
+    const struct catalog_image *known = version_find(s, spec);
     return known != NULL && known->spec.content_chunks == 0 && spec->content_chunks > 0;
+}
+
+static bool is_built(const struct server *s, const struct image_spec *spec)
+{
+    const struct catalog_image *known = version_find(s, spec);
+    return known != NULL && known->spec.built;
 }
 
 /* Also a known version is verified: it may be deleted before this command is applied. */
@@ -576,15 +592,21 @@ static struct status image_fill(struct server *s, const struct session *from,
 {
     job->is_image = true;
     job->is_layer = put->function[0] != '\0';
+    struct image_spec spec = *put->spec;
+    spec.built = !id_is_zero(from->builder);
     TRY(image_spec_check(put->spec, msg));
+    if (image_is_owned(&spec) && images_must_be_built(core_catalog(s->core)) && !spec.built) {
+        TRY(is_built(s, &spec) ? status_ok()
+                               : status_fail(msg, STATUS_DENIED, IMAGE_NOT_BUILT_TEXT));
+    }
     if (put->spec->content_chunks > 0 && core_cluster_version(s->core) < IMAGE_CONTENT_VERSION) {
         return status_fail(msg, STATUS_UNSUPPORTED,
                            "content-defined chunks need cluster version %d", IMAGE_CONTENT_VERSION);
     }
     TRY(images_layer_check(&core_catalog(s->core)->images, put->spec, msg));
-    TRY(image_quota_check(core_catalog(s->core), put->spec, msg));
+    TRY(image_quota_check(core_catalog(s->core), &spec, msg));
     TRY(chunks_admit(s, job, image_spec_stored(put->spec), msg));
-    TRY(image_spec_copy(&job->arena, put->spec, &job->image));
+    TRY(image_spec_copy(&job->arena, &spec, &job->image));
     /* Others' deploys run what a key names, and the leader cannot verify a key. */
     if (core_cluster_version(s->core) < BUILD_KEYS_VERSION ||
         !gate_deploys_namespace(s->core, from->handle, job->image.space)) {
@@ -670,8 +692,29 @@ static void job_receive(struct server *s, struct session *from, const struct mes
     }
 }
 
+void deploys_begin_builder(struct server *s, struct session *from, uint64_t request,
+                           struct function_spec *spec)
+{
+    job_receive(s, from,
+                &(struct message){.type = MESSAGE_DEPLOY, .request = request, .deploy.spec = spec});
+}
+
+/* A function that had such a name before there were builders keeps it. */
+static bool poses_as_builder(const struct server *s, const struct function_spec *spec)
+{
+    const bool is_older = catalog_function_find(core_catalog(s->core), spec->name) != NULL &&
+                          builder_of_function(s->core, spec->name) == BUILDER_NONE;
+    return spec->builder != BUILDER_NONE ||
+           (builder_named(spec->name) != BUILDER_NONE && !is_older);
+}
+
 void deploys_receive(struct server *s, struct session *from, const struct message *m)
 {
+    if (poses_as_builder(s, m->deploy.spec)) {
+        session_reply(s, from, m->request, STATUS_INVALID,
+                      "name: is reserved for deploys in the cluster; choose another name");
+        return;
+    }
     if (!m->deploy.dry_run) {
         egress_notices_send(s, from, m);
     }

@@ -57,7 +57,7 @@ void seals_tell_agent(struct server *s, struct session *agent)
 void seals_tell_agents(struct server *s)
 {
     for (struct session *p = s->sessions; p != NULL; p = p->hh.next) {
-        if (p->hello && link_peer(p->link)->role == ROLE_AGENT) {
+        if (p->hello && p->who.role == ROLE_AGENT) {
             seals_tell_agent(s, p);
         }
     }

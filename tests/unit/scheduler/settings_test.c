@@ -31,6 +31,10 @@ static void each_setting_takes_its_values(void **state)
     taken("functions.domain", "fn.example.com");
     assert_int_equal(setting_check("functions.domain", "https://x", NULL).code, STATUS_INVALID);
     taken("backup.since", "2027-01-31T08:30:00Z");
+    taken("builder.egress", "none");
+    taken("builder.egress", "internet, 10.0.0.5:443");
+    taken("builder.env.PIP_INDEX_URL", "https://mirror.example.com/simple");
+    taken("builder.nodes", "role=build");
     taken("isolation.interval", "0s");
     taken("isolation.required", "gvisor");
     taken("schedulers.dead_after", "1h");
@@ -50,6 +54,11 @@ static void another_value_is_refused_with_what_it_takes(void **state)
     refused("schedulers.dead_after", "1 month",
             "schedulers.dead_after: \"1 month\" is not a duration; write for example 300ms, 5s, 2m "
             "or 1h30m");
+    refused("builder.disk", "1Mi", "builder.disk: 1Mi is not between 64Mi and 1Ti");
+    refused("builder.egress", "internet internet", "builder.egress: internet is listed twice");
+    refused("builder.nodes", "build", "builder.nodes: write a label of the nodes, as KEY=VALUE");
+    refused("images.builder", "yes", "images.builder: write required or optional");
+    assert_int_equal(setting_check("builder.env.SKEP_BUILDER", "x", NULL).code, STATUS_INVALID);
     refused("isolation.required", "none", "isolation.required: \"none\" is not cell or gvisor");
     refused("tenant.batch.running", "-1",
             "tenant.batch.running: \"-1\" is not a whole number; write for example 10");
@@ -126,8 +135,8 @@ static void another_key_is_refused_with_those_that_there_are(void **state)
         char why[512];
         (void)snprintf(why, sizeof why,
                        "no setting is named \"%s\"; there are access.review_every, audit.*, "
-                       "backup.since, calls.offline_for, cluster.finalize_after, "
-                       "exercises.allowed, functions.domain, "
+                       "backup.since, builder.*, calls.offline_for, cluster.finalize_after, "
+                       "exercises.allowed, functions.domain, images.builder, "
                        "isolation.*, namespace.NAME.*, namespaces.*, placement.*, "
                        "pools.replace_before, retention.payloads, schedulers.%s, seal.required, "
                        "tenant.NAME.%s, volumes.shared, vuln.*, "

@@ -1,0 +1,79 @@
+#include "scheduler/core/scaling/builder_sizes.h"
+
+#include "common/units.h"
+#include "proto/builders.h"
+#include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/model/nodes.h"
+#include "scheduler/core/scaling/quotas.h"
+
+#include <string.h>
+
+#define MIB (UINT64_C(1) << 20)
+#define GIB (UINT64_C(1) << 30)
+
+static bool has_label(const struct node *n, const struct pair *label)
+{
+    bool found =
+        label == NULL || (strcmp(label->key, "node") == 0 && strcmp(label->value, n->name) == 0);
+    for (size_t i = 0; i < n->labels_count && !found; i++) {
+        found = strcmp(n->labels[i].key, label->key) == 0 &&
+                strcmp(n->labels[i].value, label->value) == 0;
+    }
+    return found;
+}
+
+static bool is_better(const struct node *n, const struct node *best)
+{
+    return best == NULL ||
+           (n->egress != best->egress ? n->egress
+                                      : n->volumes.disk_bytes > best->volumes.disk_bytes);
+}
+
+/* Halving keeps the size, and with it the revision, while the node's figures move a little. */
+static uint64_t halved_to_fit(uint64_t size, uint64_t least, uint64_t available)
+{
+    while (size > least && size > available) {
+        size /= 2;
+    }
+    return size;
+}
+
+static uint64_t setting_or(const struct core *c, const char *key, enum unit unit, uint64_t amount)
+{
+    const char *value = catalog_setting_find(&c->catalog, key, "");
+    uint64_t set;
+    return status_is_ok(unit_parse(unit, value, strlen(value), &set, NULL)) ? set : amount;
+}
+
+/* A build needs an installer and a builder at once, and each has a disk of this size. */
+struct builder_sizes builder_sizes_choose(const struct core *c, struct core_time now,
+                                          const struct function_spec *builder)
+{
+    const struct pair *label = builder->require_count > 0 ? builder->require : NULL;
+    const bool gvisor = builder->builder == BUILDER_INSTALL_GVISOR;
+    const struct node *best = NULL;
+    for (const struct node *n = c->nodes; n != NULL; n = n->hh.next) {
+        if (node_ready(n) && n->mode == NODE_MODE_NORMAL && has_label(n, label) &&
+            n->reads >= BUILDER_VERSION && (!gvisor || n->gvisor[0] != '\0') &&
+            is_better(n, best)) {
+            best = n;
+        }
+    }
+    /* Without a node, these are for the node that a pool will add. */
+    struct builder_sizes s = {1000, 2 * GIB, 8 * GIB, true, core_settled(c, now)};
+    if (best != NULL) {
+        s.cpu_millis = (uint32_t)halved_to_fit(1000, 125, best->cpu_millis / 2);
+        s.memory_bytes = halved_to_fit(4 * GIB, 256 * MIB, best->memory_bytes / 4);
+        s.disk_bytes = halved_to_fit(32 * GIB, 64 * MIB, best->volumes.disk_bytes / 4);
+        s.egress = best->egress;
+    }
+    struct name space;
+    qname_namespace(builder->name, &space);
+    const struct quota q = quota_read(&c->catalog, space.text);
+    s.cpu_millis = (uint32_t)halved_to_fit(s.cpu_millis, 125, (uint64_t)q.limits[QUOTA_CPU] / 2);
+    s.memory_bytes = halved_to_fit(s.memory_bytes, 256 * MIB, (uint64_t)q.limits[QUOTA_MEMORY] / 4);
+    s.cpu_millis = (uint32_t)setting_or(c, BUILDER_SETTINGS "cpu", UNIT_CPU, s.cpu_millis);
+    s.memory_bytes = setting_or(c, BUILDER_SETTINGS "memory", UNIT_BYTES, s.memory_bytes);
+    s.disk_bytes = setting_or(c, BUILDER_SETTINGS "disk", UNIT_BYTES, s.disk_bytes);
+    return s;
+}

@@ -1,0 +1,19 @@
+/* The resources of an installer (proto/builders.h): those of the settings, or else a part of the
+ * node with the largest disk and of the namespace's quotas, so that a build fits a laptop as well as a server. */
+#ifndef SCHEDULER_CORE_SCALING_BUILDER_SIZES_H
+#define SCHEDULER_CORE_SCALING_BUILDER_SIZES_H
+
+#include "scheduler/core/base/parts.h"
+
+struct builder_sizes {
+    uint32_t cpu_millis;
+    uint64_t memory_bytes, disk_bytes;
+    bool egress;  /* false: the nodes cannot give an instance a network */
+    bool settled; /* false: this leader has not heard from all nodes yet */
+};
+
+/* builder: has its name, its kind, and at most one label that the nodes must have. */
+struct builder_sizes builder_sizes_choose(const struct core *c, struct core_time now,
+                                          const struct function_spec *builder);
+
+#endif

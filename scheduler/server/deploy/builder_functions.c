@@ -1,0 +1,169 @@
+/* The action builder.prepare: deploys a namespace's builder (proto/builders.h), unless it matches
+ * the settings already. A builder is an ordinary function whose code is an empty archive. */
+#include "common/manifest/load.h"
+#include "common/manifest/revision.h"
+#include "common/mem.h"
+#include "common/store/digest.h"
+#include "proto/builders.h"
+#include "scheduler/core/access/access_rows.h"
+#include "scheduler/core/scaling/builder_sizes.h"
+#include "scheduler/server/base/server_internal.h"
+#include "scheduler/state/isolation_policy.h"
+#include "scheduler/state/settings.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#define DEPLOY_MEMORY_BYTES_MAX (UINT64_C(1) << 30)
+
+/* /tmp holds the directory and its archive. The command only answers calls by mistake. */
+static const char manifest[] =
+    "name: builder\n"
+    "command: [sh, -c, 'echo this function serves skep deploy --remote >&2; exit 1']\n"
+    "resources: {tmp: 768Mi, processes: 1024}\n"
+    "scaling: {max: 1, idle: 1s}\n"
+    "retries: {max: 0}\n"
+    "isolation: cell\n"
+    "sandbox: {max: 8, idle: 2m}\n";
+
+static const uint8_t empty_archive[1024];
+
+struct builder_template {
+    struct function_spec spec;
+    struct digest chunk;
+    struct pair label;
+    struct setting_egress egress;
+    struct text rules[MANIFEST_EGRESS_MAX];
+    bool settled; /* as in builder_sizes */
+    struct arena arena;
+};
+
+static int by_key(const void *a, const void *b)
+{
+    return strcmp(((const struct pair *)a)->key, ((const struct pair *)b)->key);
+}
+
+static void env_fill(const struct catalog *c, struct builder_template *t)
+{
+    const size_t head = strlen(BUILDER_ENV_SETTINGS);
+    struct function_spec *f = &t->spec;
+    f->env = mem_must(arena_zalloc(&t->arena, HASH_COUNT(c->settings) + 1, sizeof *f->env));
+    for (const struct catalog_setting *k = c->settings; k != NULL; k = k->hh.next) {
+        if (strncmp(k->key, BUILDER_ENV_SETTINGS, head) == 0) {
+            f->env[f->env_count++] = (struct pair){.key = k->key + head, .value = k->value};
+        }
+    }
+    qsort(f->env, f->env_count, sizeof *f->env, by_key);
+}
+
+static void placement_fill(const struct catalog *c, struct builder_template *t)
+{
+    const char *label = catalog_setting_find(c, BUILDER_SETTINGS "nodes", "");
+    const char *equals = strchr(label, '=');
+    if (equals != NULL) {
+        t->label.key = mem_must(arena_text(&t->arena, label, (size_t)(equals - label)));
+        t->label.value = equals + 1;
+        t->spec.require = &t->label;
+        t->spec.require_count = 1;
+    }
+}
+
+static struct status installer_fill(const struct catalog *c, const struct builder_sizes *sizes,
+                                    struct builder_template *t, struct errmsg *msg)
+{
+    const char *egress =
+        catalog_setting_find(c, BUILDER_SETTINGS "egress", sizes->egress ? "internet" : "none");
+    TRY(setting_egress_parse(egress, &t->egress, msg));
+    for (size_t i = 0; i < t->egress.count; i++) {
+        t->rules[i].text = t->egress.rules[i];
+    }
+    t->spec.egress = t->rules;
+    t->spec.egress_count = t->egress.count;
+    t->spec.cpu_millis = sizes->cpu_millis;
+    t->spec.memory_bytes = sizes->memory_bytes;
+    t->spec.tmp_exec = true;
+    t->spec.isolation = t->spec.builder == BUILDER_INSTALL_GVISOR ? "gvisor" : "";
+    return status_ok();
+}
+
+/* t borrows from the name and from the state. */
+static struct status template_fill(const struct server *s, const char *name,
+                                   struct builder_template *t, struct errmsg *msg)
+{
+    const struct catalog *c = core_catalog(s->core);
+    const struct bytes code = bytes_of(empty_archive, sizeof empty_archive);
+    struct function_spec *f = &t->spec;
+    TRY(manifest_parse("the builder", bytes_of(manifest, strlen(manifest)), &t->arena, f, msg));
+    TRY(digest_of(&code, 1, &t->chunk));
+    f->name = name;
+    f->builder = builder_named(name);
+    f->chunks = bytes_of(&t->chunk, sizeof t->chunk);
+    f->package_bytes = code.size;
+    env_fill(c, t);
+    placement_fill(c, t);
+    const struct builder_sizes sizes = builder_sizes_choose(s->core, server_now(s), f);
+    t->settled = sizes.settled;
+    f->disk_bytes = f->builder == BUILDER_DEPLOY ? 0 : sizes.disk_bytes;
+    f->cpu_millis = sizes.cpu_millis / 2;
+    f->memory_bytes =
+        sizes.memory_bytes < DEPLOY_MEMORY_BYTES_MAX ? sizes.memory_bytes : DEPLOY_MEMORY_BYTES_MAX;
+    TRY(builder_installs(f->builder) ? installer_fill(c, &sizes, t, msg) : status_ok());
+    f->tmp_bytes = f->tmp_bytes < f->memory_bytes ? f->tmp_bytes : f->memory_bytes;
+    return status_ok();
+}
+
+static struct status name_check(const struct server *s, const char *name, struct errmsg *msg)
+{
+    const struct catalog_function *f = catalog_function_find(core_catalog(s->core), name);
+    struct name parsed;
+    TRY(qname_parse("the builder's name", name, strlen(name), &parsed, msg));
+    if (builder_named(name) == BUILDER_NONE) {
+        return status_fail(msg, STATUS_INVALID, "%s is not a builder, such as NAMESPACE/%s", name,
+                           builder_name(BUILDER_DEPLOY));
+    }
+    if (core_cluster_version(s->core) < BUILDER_VERSION) {
+        return status_fail(msg, STATUS_UNSUPPORTED,
+                           "a deploy in the cluster needs cluster version %d; see skep cluster "
+                           "finalize",
+                           BUILDER_VERSION);
+    }
+    return f == NULL || catalog_current(f)->spec.builder != BUILDER_NONE
+               ? status_ok()
+               : status_fail(msg, STATUS_CONFLICT,
+                             "a deploy in the cluster needs the name %s, which a function has; "
+                             "deploy that function under another name, and delete it",
+                             name);
+}
+
+/* *current: nothing needs to change. */
+static struct status prepare(struct server *s, const struct session *from,
+                             struct builder_template *t, bool *current, struct errmsg *msg)
+{
+    const struct catalog *c = core_catalog(s->core);
+    const struct catalog_function *f = catalog_function_find(c, t->spec.name);
+    struct digest revision;
+    TRY(isolation_allow(c, &t->spec, from->who.name.text, msg));
+    TRY(manifest_revision(&t->spec, &revision));
+    *current = f != NULL && (!t->settled || digest_compare(&f->current, &revision) == 0);
+    /* This blocks the loop for one small file, once in the life of a cluster. */
+    return *current || chunk_store_has(s->chunks, &t->chunk)
+               ? status_ok()
+               : chunk_store_put(s->chunks, &t->chunk,
+                                 bytes_of(empty_archive, sizeof empty_archive), msg);
+}
+
+void builder_functions_prepare(struct server *s, struct session *from, const struct message *m)
+{
+    struct errmsg msg = {.text = ""};
+    struct builder_template t = {.arena = {0}};
+    bool current = false;
+    struct status status = name_check(s, m->admin.name, &msg);
+    status = status_is_ok(status) ? template_fill(s, m->admin.name, &t, &msg) : status;
+    status = status_is_ok(status) ? prepare(s, from, &t, &current, &msg) : status;
+    if (!status_is_ok(status) || current) {
+        session_reply(s, from, m->request, status.code, status_is_ok(status) ? "" : msg.text);
+    } else {
+        deploys_begin_builder(s, from, m->request, &t.spec);
+    }
+    arena_close(&t.arena);
+}

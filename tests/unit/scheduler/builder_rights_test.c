@@ -1,0 +1,128 @@
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "proto/builders.h"
+#include "proto/holds.h"
+#include "scheduler/core/access/builder_rights.h"
+#include "tests/unit/scheduler/durable_kit.h"
+
+enum { AGENT = 101 };
+
+static void report(struct world *w, const char *function, struct id128 holder)
+{
+    struct instance_report r = report_n(w, 1, INSTANCE_READY);
+    r.function = function;
+    r.hold = HOLD_EXEC;
+    r.holder = holder;
+    r.concurrency = 2;
+    core_receive(w->core, w->now, AGENT,
+                 &(struct message){.type = MESSAGE_INSTANCE_EVENT,
+                                   .term = WORLD_TERM,
+                                   .instance_event = {.report = &r}});
+}
+
+static void call(struct world *w, uint64_t user, const char *function)
+{
+    core_receive(w->core, w->now, user,
+                 &(struct message){.type = MESSAGE_CALL,
+                                   .request = 8,
+                                   .call = {.function = function,
+                                            .hold = invocation_n(w, 1),
+                                            .instance = instance_n(w, 1)}});
+}
+
+/* User 1 holds instance 1. */
+static struct world *held(void **state, enum builder_kind kind)
+{
+    struct world *w = *state;
+    const struct command raise = {.type = COMMAND_CLUSTER_VERSION,
+                                  .command_cluster_version = {.version = BUILDER_VERSION}};
+    assert_int_equal(world_apply(w, &raise).code, STATUS_OK);
+    w->alive[1] = true;
+    core_agent_speaks(w->core, AGENT, BUILDER_VERSION);
+    w->spec.builder = kind;
+    world_deploy(w, builder_name(kind), 1);
+    user_spawn(w, 1, 7, &(struct spawn){.function = builder_name(kind), .hold = HOLD_EXEC});
+    world_run(w, 100);
+    report(w, builder_name(kind), (struct id128){0});
+    report(w, builder_name(kind), invocation_n(w, 1));
+    return w;
+}
+
+static bool has_owner(struct world *w, uint64_t agent)
+{
+    return builder_owner_find(w->core, w->now, agent, instance_n(w, 1)) != NULL;
+}
+
+static void a_builder_acts_only_while_its_owner_calls(void **state)
+{
+    struct world *w = held(state, BUILDER_DEPLOY);
+    assert_false(has_owner(w, AGENT));
+    call(w, 2, "skep.deploy");
+    assert_false(has_owner(w, AGENT));
+    call(w, 1, "skep.deploy");
+    assert_true(has_owner(w, AGENT));
+    assert_false(has_owner(w, AGENT + 1));
+    w->now.mono_us += UINT64_C(89) * 1000000;
+    assert_true(has_owner(w, AGENT));
+    w->now.mono_us += UINT64_C(1) * 1000000;
+    assert_false(has_owner(w, AGENT));
+}
+
+static void an_installer_acts_for_nobody(void **state)
+{
+    struct world *w = held(state, BUILDER_INSTALL);
+    forget_lines(w);
+    call(w, 1, "skep.install");
+    assert_non_null(strstr(w->text, "a1 invoke"));
+    assert_false(has_owner(w, AGENT));
+}
+
+static void a_builder_sends_only_what_a_deploy_in_its_namespace_needs(void **state)
+{
+    struct world *w = held(state, BUILDER_BUILD);
+    struct function_spec own = {.name = "cart"}, other = {.name = "shop/cart"};
+    struct image_spec layer = {.space = "default", .name = "packages.python"};
+    struct image_spec image = {.space = "default", .name = "base"};
+    const struct message allowed[] = {
+        {.type = MESSAGE_DEPLOY, .deploy.spec = &own},
+        {.type = MESSAGE_IMAGE_PUT, .image_put.spec = &layer},
+        {.type = MESSAGE_QUERY, .query.what = "function"},
+        {.type = MESSAGE_SPAWN, .spawn = {.function = "skep.install", .hold = HOLD_EXEC}},
+    };
+    const struct message denied[] = {
+        {.type = MESSAGE_DEPLOY, .deploy.spec = &other},
+        {.type = MESSAGE_IMAGE_PUT, .image_put.spec = &image},
+        {.type = MESSAGE_QUERY, .query.what = "tokens"},
+        {.type = MESSAGE_SPAWN, .spawn = {.function = "cart", .hold = HOLD_EXEC}},
+        {.type = MESSAGE_SPAWN, .spawn = {.function = "shop/skep.install", .hold = HOLD_EXEC}},
+        {.type = MESSAGE_CALL, .call.function = "skep.install"},
+        {.type = MESSAGE_ADMIN, .admin = {.action = "token.create", .name = "skep.install"}},
+        {.type = MESSAGE_ADMIN, .admin = {.action = BUILDER_ACTION, .name = "skep.build"}},
+        {.type = MESSAGE_SECRET_PUT},
+    };
+    for (size_t i = 0; i < sizeof allowed / sizeof allowed[0]; i++) {
+        assert_int_equal(builder_request_check(w->core, instance_n(w, 1), &allowed[i], NULL).code,
+                         STATUS_OK);
+    }
+    for (size_t i = 0; i < sizeof denied / sizeof denied[0]; i++) {
+        assert_int_equal(builder_request_check(w->core, instance_n(w, 1), &denied[i], NULL).code,
+                         STATUS_DENIED);
+    }
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, world_setup_led, world_teardown)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(a_builder_acts_only_while_its_owner_calls),
+        TEST(an_installer_acts_for_nobody),
+        TEST(a_builder_sends_only_what_a_deploy_in_its_namespace_needs),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
