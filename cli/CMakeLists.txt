@@ -5,6 +5,7 @@ add_subdirectory(exercise/probe)
 skep_library(skep_client
   SOURCES
     client/client.c
+    client/client_builder.c
     client/client_gateway.c
     client/client_link.c
     client/client_load.c
@@ -14,7 +15,7 @@ skep_library(skep_client
     client/gateway_failure.c
     client/health.c
     client/https.c
-  LINK scheduler_backup skep_net skep_proto skep_pki skep_config skep_common PkgConfig::libuv PkgConfig::jansson)
+  LINK agent_runners_channel scheduler_backup skep_net skep_proto skep_pki skep_config skep_common PkgConfig::libuv PkgConfig::jansson)
 
 file(GLOB programs CONFIGURE_DEPENDS */programs/*.py)
 add_custom_command(OUTPUT programs.c
@@ -24,6 +25,7 @@ add_custom_command(OUTPUT programs.c
 # Everything but main, so that tests can read the command table.
 skep_library(skep_cli
   SOURCES
+    builder_main.c
     completion.c
     help.c
     manual.c
@@ -80,6 +82,7 @@ skep_library(skep_cli
     common/backup_feed.c
     common/backup_file.c
     common/backup_source.c
+    common/builder_files.c
     common/cells.c
     common/child.c
     common/cloud_init.c
@@ -110,6 +113,7 @@ skep_library(skep_cli
     deploy/deployment.c
     deploy/deployment_set.c
     deploy/image_upload.c
+    deploy/remote_deploy.c
     deploy/reservation.c
     deploy/printed.c
     deploy/release_plan.c
@@ -183,6 +187,9 @@ skep_library(skep_cli
     packages/build.c
     packages/conda.c
     packages/debian.c
+    packages/ecosystems.c
+    packages/installer.c
+    packages/installer_main.c
     packages/layer_cache.c
     packages/lock_file.c
     packages/lock_names.c
@@ -226,6 +233,7 @@ skep_library(skep_cli
     remote/upgrade_steps.c
     remote/verb_cluster_upgrade.c
     remote/verb_node_roll.c
+    shell/builder_hold.c
     shell/forwarder.c
     shell/sandbox.c
     shell/verb_shell.c

@@ -5,6 +5,8 @@
 #include "cli/common/standard_output.h"
 #include "cli/parse.h"
 
+#include "cli/builder_main.h"
+#include "cli/common/builder_files.h"
 #include "common/log.h"
 
 #include <openssl/crypto.h>
@@ -129,5 +131,5 @@ int main(int argc, char **argv)
     standard_output_open();
     /* What went wrong is told once, as this program's own message. */
     log_open("skep", LOG_LEVEL_ERROR, LOG_FORMAT_KV, STDERR_FILENO);
-    return standard_output_close(run(argc, argv));
+    return standard_output_close((builder_own() != BUILDER_NONE ? builder_main : run)(argc, argv));
 }

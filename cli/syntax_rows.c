@@ -131,6 +131,8 @@ static const struct verb_row verbs[] = {
          OPT("plan", NULL, "Print what would change and list the files, without deploying"),
          OPT("locked", NULL, "Fail if a lock file of packages is missing or out of date"),
          OPT("rebuild", NULL, "Install the packages again, even if their layers exist"),
+         OPT("remote", NULL, "Send the directory to the cluster, and build its packages there"),
+         OPT("build-env", "NAME[=VALUE]", "Variable for the package tools; may be repeated"),
          OPT("check-index", "N", "Fail unless the function has this index; 0: unless it is new"),
          OPT("canary", "STEPS", "Make a canary release, in steps such as 10% or 10%,50%"),
          OPT("hold", NULL, "Make a canary release that waits for skep release promote"),

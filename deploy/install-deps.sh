@@ -117,7 +117,7 @@ build_packages=(
     libseccomp-dev libcap-dev libarchive-dev libjansson-dev uthash-dev libbsd-dev libpopt-dev
     libzstd-dev libcurl4-openssl-dev libnghttp2-dev "${llhttp_packages[@]}"
     libnftables-dev libmnl-dev libcjose-dev nettle-dev tzdata valgrind
-    python3 python3-pil openssl iproute2 erofs-utils
+    python3 python3-pil python3-pip openssl iproute2 erofs-utils
     "${raft_packages[@]}"
 )
 packaging_packages=(debhelper git apt-utils gpg gpg-agent)
@@ -129,7 +129,7 @@ dev_packages=(
     curl python3-jsonschema
     runsc
     nghttp2-client python3-numpy busybox git sqlite3 zsh fish
-    mmdebstrap mypy python3-pip nodejs node-typescript
+    mmdebstrap mypy nodejs node-typescript
     chromium chromium-driver fonts-inter pebble lego
     python3-fastapi python3-flask python3-uvicorn python3-websockets
     qemu-system-x86 kmod e2fsprogs systemd debootstrap systemd-container openssh-client

@@ -47,6 +47,8 @@ NODISCARD struct status client_open_token(struct client **out, const struct pki_
  * address. */
 NODISCARD struct status client_open_gateway(struct client **out, const struct https_target *target,
                                             struct errmsg *msg);
+/* The same inside a builder (proto/builders.h), in the name of its owner. */
+NODISCARD struct status client_open_builder(struct client **out, struct errmsg *msg);
 bool client_has_gateway(const struct client *c);
 /* Why the gateway takes no request. */
 const char *client_obstacle(const struct client *c);

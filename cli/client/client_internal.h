@@ -1,5 +1,6 @@
 /* What the files of the client share: client.c (one request at a time), client_load.c (many), and
- * the transports, client_link.c (the schedulers' port) and client_gateway.c (HTTPS). */
+ * the transports, client_link.c (the schedulers' port), client_gateway.c (HTTPS) and
+ * client_builder.c (a node's agent). */
 #ifndef CLI_CLIENT_CLIENT_INTERNAL_H
 #define CLI_CLIENT_CLIENT_INTERNAL_H
 

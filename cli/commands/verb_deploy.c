@@ -7,9 +7,11 @@
 #include "cli/dev/function_url.h"
 #include "cli/packages/packages.h"
 
+#include "cli/common/builder_files.h"
 #include "cli/deploy/application.h"
 #include "cli/deploy/release_plan.h"
 #include "cli/deploy/release_wait.h"
+#include "cli/deploy/remote_deploy.h"
 #include "common/manifest/web.h"
 
 #include <inttypes.h>
@@ -208,6 +210,34 @@ static int deploy(struct deployment *d, bool leaves_some)
     return code;
 }
 
+static int deploy_here(struct deployment *d)
+{
+    const struct options *o = &d->cli->options;
+    int code = CLI_DONE;
+    if (builder_own() != BUILDER_NONE && !remote_deploy_accept(d, &code)) {
+        return code;
+    }
+    if (builder_own() != BUILDER_BUILD) { /* BUILDER_DEPLOY has come first. */
+        deployment_warn(d);
+    }
+    if (d->functions_count > 1 && o->check_index >= 0) {
+        return cli_usage("--check-index is about one function; choose it with --function");
+    }
+    if (!deployment_each(d, release_plan_take, &code) || !deployment_connect(d, &code)) {
+        return code;
+    }
+    const bool built = deployment_each(d, packages_build, &code);
+    builder_hold_close(&d->installer);
+    if (!built) {
+        return code;
+    }
+    if (builder_hold_interrupted()) {
+        return cli_fail(status_of(STATUS_CANCELED), "interrupted");
+    }
+    const bool leaves_some = application_prepare(d);
+    return o->plan != 0 ? plan(d) : deploy(d, leaves_some);
+}
+
 int verb_deploy(struct cli *cli)
 {
     struct deployment d;
@@ -216,13 +246,9 @@ int verb_deploy(struct cli *cli)
     if (!deployment_open(&d, cli, cli->args[0], choice, &code)) {
         return code;
     }
-    deployment_warn(&d);
-    if (d.functions_count > 1 && cli->options.check_index >= 0) {
-        code = cli_usage("--check-index is about one function; choose it with --function");
-    } else if (deployment_each(&d, release_plan_take, &code) && deployment_connect(&d, &code) &&
-               deployment_each(&d, packages_build, &code)) {
-        const bool leaves_some = application_prepare(&d);
-        code = cli->options.plan != 0 ? plan(&d) : deploy(&d, leaves_some);
+    if (packages_variables_take(&d, &code)) {
+        code = cli->options.remote != 0 && builder_own() == BUILDER_NONE ? remote_deploy_run(&d)
+                                                                         : deploy_here(&d);
     }
     deployment_close(&d);
     return code;

@@ -17,7 +17,6 @@
 #include <inttypes.h>
 #include <jansson.h>
 #include <string.h>
-#include <sys/random.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -59,18 +58,6 @@ struct each {
 };
 
 /* ---- What is asked for ---- */
-
-static struct status key_make(char out[KEY_ROOM], struct errmsg *msg)
-{
-    uint64_t random[2];
-    if (getrandom(random, sizeof random, 0) != (ssize_t)sizeof random) {
-        return status_fail(msg, STATUS_IO, "cannot get random bytes from the system");
-    }
-    char id[ID_STRING_BYTES];
-    id_format(id_make(clock_unix_ms(clock_real()), random[0], random[1]), INVOCATION_PREFIX, id);
-    (void)snprintf(out, KEY_ROOM, "cli-%s", id + ID_PREFIX_BYTES);
-    return status_ok();
-}
 
 /* A ttl is never refused, and may be longer than what is left of the time that anything is kept. */
 static void tell_kept(const struct spawn *s)
@@ -127,7 +114,7 @@ static struct status spawn_options(const struct cli *cli, struct spawn *s, char 
     if (o->key != NULL) {
         (void)snprintf(key, KEY_ROOM, "%s", o->key);
     } else {
-        TRY(key_make(key, msg));
+        TRY(idempotency_key_make(key, msg));
     }
     return time_options(o, s, msg);
 }

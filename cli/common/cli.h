@@ -52,7 +52,8 @@ struct options {
     char *zone, *share, *scale, *check, *except;
     char *grep, *range;
     int attempt;
-    int locked, rebuild;
+    int locked, rebuild, remote;
+    char *build_env;
     char *canary, *revision;
     char *certificate, *preview_port;
 };
@@ -82,8 +83,9 @@ struct cli {
     char **args; /* behind the verb */
     bool json;
     struct context_config *contexts;
-    bool connected;   /* a client was opened by a context */
-    uint64_t told_ms; /* see cli_tell_waiting */
+    bool without_modules; /* in a builder: BUILDER_WITHOUT_MODULES */
+    bool connected;       /* a client was opened by a context */
+    uint64_t told_ms;     /* see cli_tell_waiting */
     const struct cli_request *request;
     struct pair *sent; /* the arguments of the request's action */
     size_t sent_count;

@@ -21,6 +21,8 @@ struct id_list {
 NODISCARD struct status id_list_put(struct id_list *l, struct id128 id);
 void id_list_close(struct id_list *l);
 
+NODISCARD struct status idempotency_key_make(char out[SPAWN_KEY_BYTES_MAX + 1], struct errmsg *msg);
+
 /* The invocation that a text names: a whole id, or the beginning of one that only one invocation
  * has, which the cluster is asked for. A failure is printed and *code set. */
 bool invocation_find(struct cli *cli, struct client *c, const char *text, struct id128 *out,

@@ -2,10 +2,12 @@
 #include "cli/common/durable.h"
 
 #include "cli/common/lines.h"
+#include "common/clock.h"
 #include "common/mem.h"
 
 #include <inttypes.h>
 #include <string.h>
+#include <sys/random.h>
 #include <unistd.h>
 
 enum { ID_LINE_BYTES_MAX = 256 };
@@ -122,4 +124,16 @@ bool ids_read(struct cli *cli, struct client *c, struct id_list *out, int *code)
     lines_close(&l);
     *code = status_is_ok(s) ? *code : cli_fail(s, msg.text);
     return status_is_ok(s);
+}
+
+struct status idempotency_key_make(char out[SPAWN_KEY_BYTES_MAX + 1], struct errmsg *msg)
+{
+    uint64_t random[2];
+    if (getrandom(random, sizeof random, 0) != (ssize_t)sizeof random) {
+        return status_fail(msg, STATUS_IO, "cannot get random bytes from the system");
+    }
+    char id[ID_STRING_BYTES];
+    id_format(id_make(clock_unix_ms(clock_real()), random[0], random[1]), INVOCATION_PREFIX, id);
+    (void)snprintf(out, SPAWN_KEY_BYTES_MAX + 1, "cli-%s", id + ID_PREFIX_BYTES);
+    return status_ok();
 }

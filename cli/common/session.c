@@ -4,6 +4,7 @@
 #include "cli/common/cli.h"
 #include "cli/common/gateway_settings.h"
 
+#include "cli/common/builder_files.h"
 #include "common/mem.h"
 #include "common/pki/pki.h"
 #include "proto/upload_refusal.h"
@@ -135,8 +136,24 @@ static struct client *gateway_connect(struct cli *cli, int *code)
     return client;
 }
 
+static struct client *builder_connect(struct cli *cli, int *code)
+{
+    struct errmsg msg = {.text = ""};
+    struct client *client = NULL;
+    const struct status s = client_open_builder(&client, &msg);
+    if (!status_is_ok(s)) {
+        *code = cli_fail(s, msg.text);
+        return NULL;
+    }
+    client_on_wait(client, on_wait, cli);
+    return client;
+}
+
 struct client *cli_connect(struct cli *cli, int *code)
 {
+    if (builder_deploys(builder_own())) {
+        return builder_connect(cli, code);
+    }
     if (gateway_is_chosen(cli)) {
         return gateway_connect(cli, code);
     }

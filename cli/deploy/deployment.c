@@ -1,5 +1,6 @@
 #include "cli/deploy/deployment.h"
 
+#include "cli/common/builder_files.h"
 #include "cli/common/text_file.h"
 #include "cli/deploy/chunk_upload.h"
 #include "cli/deploy/deployment_set.h"
@@ -202,6 +203,9 @@ static struct status code_pack(struct deployment *d, bool whole, struct errmsg *
         .file = d->manifest_packed ? NULL : MANIFEST_FILE,
         .rules = bytes_of(d->omitted.data, whole ? 0 : d->omitted.size)};
     TRY(package_list_open(&d->code->files, d->folder, &without, msg));
+    if (d->cli->without_modules) {
+        builder_modules_require(&d->code->files);
+    }
     for (size_t i = 0; i < d->functions_count; i++) {
         const struct function_spec *spec = &d->functions[i].spec;
         TRY(needs_modules(d, spec) == whole ? entry_is_packed(spec, &d->code->files, msg)
@@ -512,12 +516,13 @@ static struct status chunk_read(void *data, const struct digest *digest, struct 
 }
 
 /* A layer that no revision uses is put again, which keeps it from being collected. So is a layer
- * that was just built, since the namespace then lacks its key. */
+ * that was just built, since the namespace then lacks its key, or the word of a builder. */
 static bool layer_is_there(const struct deployment *d, const struct deployment_layer *layer)
 {
     struct arena a = {0};
     const struct record *row = deployment_image_find(d, layer->pin, &a);
-    const bool has_news = layer->built && !digest_is_zero(&layer->key);
+    const bool has_news =
+        layer->built && (!digest_is_zero(&layer->key) || builder_own() != BUILDER_NONE);
     const bool there =
         row != NULL && (layer->stored || (record_value(row, "used_by")[0] != '\0' && !has_news));
     arena_close(&a);

@@ -12,6 +12,7 @@
 
 #include "cli/common/cli.h"
 #include "cli/image/oci.h"
+#include "cli/shell/builder_hold.h"
 #include "common/function/package.h"
 #include "common/manifest/load.h"
 #include "common/store/chunks.h"
@@ -19,7 +20,7 @@
 #define DEPLOYMENT_LAYER_IMAGE "image"
 #define DEPLOYMENT_LAYER_INVENTORY "inventory"
 #define DEPLOYMENT_LAYER_CONFIG "config"
-enum { DEPLOYMENT_LAYERS_MAX = 4 };
+enum { DEPLOYMENT_LAYERS_MAX = 4, DEPLOYMENT_VARIABLES_MAX = 64 };
 
 /* A layer, or a root image, that was built from the manifest's packages. */
 struct deployment_layer {
@@ -80,6 +81,8 @@ struct deployment {
     struct deployment_code *code; /* of the selected function */
     struct deployment_layer layers[DEPLOYMENT_LAYERS_MAX];
     size_t layers_count;
+    struct exec_words variables;   /* of --build-env, as NAME=VALUE */
+    struct builder_hold installer; /* in a builder: cli/packages/installer.h */
     struct arena arena;
     char revision[DIGEST_STRING_BYTES]; /* after deployment_send or deployment_try */
     uint64_t index;

@@ -14,6 +14,7 @@
 
 #include <jansson.h>
 
+#define CUDA_VARIABLE "CONDA_OVERRIDE_CUDA"
 #define BUILD_CODE_FOLDER "/app" /* in the instance */
 
 enum { BUILD_FILE_BYTES_MAX = 32 << 20 };

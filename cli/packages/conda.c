@@ -14,7 +14,6 @@
 
 /* Builds for CUDA 12 run on drivers from 525 on, whereas CUDA 13 needs 580. */
 #define CUDA_DEFAULT "12.9"
-#define CUDA_VARIABLE "CONDA_OVERRIDE_CUDA"
 #define TARGET_MARK "# resolved for "
 
 static const struct yamlnode *child_named(const struct yamlnode *map, const char *key)

@@ -1,5 +1,6 @@
 #include "cli/packages/lock_file.h"
 
+#include "cli/common/builder_files.h"
 #include "common/store/digest.h"
 
 #include <stdio.h>
@@ -107,6 +108,7 @@ bool lock_file_write(struct build *b)
         (void)fprintf(stderr, "warning: cannot write %s\n", b->msg->text);
         return false;
     }
+    builder_result_add_file(b->lock_name, text);
     (void)fprintf(stderr, "packages.%s: wrote %s\n", b->ecosystem->name, b->lock_name);
     return true;
 }

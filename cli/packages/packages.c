@@ -1,10 +1,14 @@
 #include "cli/packages/packages.h"
 
+#include "cli/common/builder_files.h"
+#include "cli/packages/ecosystems.h"
+#include "cli/packages/installer.h"
 #include "cli/packages/layer_cache.h"
 #include "cli/packages/lock_file.h"
 #include "cli/packages/lock_names.h"
 #include "common/function/image_ref.h"
 #include "common/manifest/packages.h"
+#include "common/manifest/rules.h"
 #include "common/mem.h"
 
 #include <errno.h>
@@ -15,23 +19,21 @@
 
 /* ---- One layer ---- */
 
-/* The tools create files by the umask, and the cell's user must be able to read them. */
-static struct status install(struct build *b, const char *tool, bool replace, const char **entry)
+static struct status install(struct deployment *d, struct build *b, enum package_set set,
+                             const char *tool, const char **entry)
 {
     const char *kind = b->ecosystem->name;
-    if (b->native.lock_name != NULL && !b->native.usable) {
-        return status_fail(b->msg, STATUS_UNSUPPORTED, "cannot install %s; %s", b->lock_name,
-                           b->native.advice);
-    }
+    const bool remote = builder_own() != BUILDER_NONE, replace = d->cli->options.rebuild != 0;
+    TRY(remote ? status_prefix(b->msg, ecosystem_tool_check(b), "on node %s", getenv("SKEP_NODE"))
+               : ecosystem_tool_check(b));
+    TRY(remote ? installer_open(d, b, set) : status_ok());
     TRY(layer_cache_begin(b));
     (void)fprintf(stderr, "packages.%s: %s with %s\n", kind,
                   b->lock != NULL ? build_text(b, "installing %s", b->lock_name) : "resolving",
                   tool);
     b->notes = NULL;
     b->inferior = false;
-    const mode_t before = umask(022);
-    struct status s = b->ecosystem->install(b);
-    (void)umask(before);
+    struct status s = remote ? installer_run(d, b, set) : ecosystem_install(b);
     if (status_is_ok(s)) {
         (void)fprintf(stderr, "packages.%s: packing the layer\n", kind);
         s = layer_cache_entry(b, entry);
@@ -96,13 +98,7 @@ static struct status layer_find(const struct deployment *d, struct build *b,
                                 struct deployment_layer *layer)
 {
     const char *entry;
-    b->file = packages_file(&(struct text){.text = b->named.items != NULL ? b->named.items[0] : ""},
-                            b->named.count);
-    b->named = b->file != NULL ? (struct words){0} : b->named;
-    TRY(b->ecosystem->inputs(b));
-    TRY(lock_file_read(b));
-    TRY(b->lock != NULL && b->ecosystem->lock_check != NULL ? b->ecosystem->lock_check(b)
-                                                            : status_ok());
+    TRY(ecosystem_read(b));
     *layer = (struct deployment_layer){.kind = b->ecosystem->name,
                                        .tool = b->native.lock_name != NULL ? b->native.tool
                                                                            : b->ecosystem->tool,
@@ -112,18 +108,20 @@ static struct status layer_find(const struct deployment *d, struct build *b,
     if (b->on_disk == NULL && layer->asked[0] != '\0') {
         lock_borrow(d, b, layer->asked);
     }
-    if (b->lock != NULL && !b->unstable && (d->cli->options.rebuild == 0 || was_built(d, b))) {
+    const bool rebuilds = d->cli->options.rebuild != 0 &&
+                          (builder_own() == BUILDER_NONE || b->ecosystem != &ecosystem_debian);
+    if (b->lock != NULL && !b->unstable && (!rebuilds || was_built(d, b))) {
         TRY(layer_cache_entry(b, &entry));
         (void)(layer_cache_find(b, entry, layer) || stored_find(d, b, layer));
     }
     return status_ok();
 }
 
-static struct status layer_build(const struct deployment *d, struct build *b,
+static struct status layer_build(struct deployment *d, struct build *b, enum package_set set,
                                  struct deployment_layer *layer)
 {
     const char *entry = "";
-    TRY(install(b, layer->tool, d->cli->options.rebuild != 0, &entry));
+    TRY(install(d, b, set, layer->tool, &entry));
     layer->built = true;
     layer->stored = false;
     return layer_cache_find(b, entry, layer)
@@ -240,19 +238,20 @@ struct sets {
     struct deployment_layer layers[PACKAGE_SETS];
 };
 
-static struct status set_get(const struct deployment *d, struct sets *all, enum package_set set)
+static struct status set_get(struct deployment *d, struct sets *all, enum package_set set)
 {
     struct build *b = &all->builds[set], *conda = &all->builds[SET_CONDA];
     struct deployment_layer *layer = &all->layers[set];
     TRY(layer_find(d, b, layer));
     if (digest_is_zero(&layer->digest) && d->cli->options.plan == 0) {
-        if (set == SET_PIP && b->project->conda_python != NULL && all->layers[SET_CONDA].stored) {
+        if (set == SET_PIP && b->project->conda_python != NULL && all->layers[SET_CONDA].stored &&
+            builder_own() == BUILDER_NONE) {
             /* pip runs on the environment's Python. The function keeps the namespace's layer. */
             struct deployment_layer local = all->layers[SET_CONDA];
-            TRY(layer_build(d, conda, &local));
+            TRY(layer_build(d, conda, SET_CONDA, &local));
             layer_announce(conda, &local);
         }
-        TRY(layer_build(d, b, layer));
+        TRY(layer_build(d, b, set, layer));
     }
     (void)fputs(b->notes != NULL ? b->notes : "", stderr);
     layer_announce(b, layer);
@@ -267,27 +266,18 @@ static struct status set_get(const struct deployment *d, struct sets *all, enum 
 static struct status sets_get(struct deployment *d, struct project *p, struct sets *all,
                               struct errmsg *msg)
 {
-    static const struct ecosystem *const ecosystems[PACKAGE_SETS] = {
-        [SET_IMAGE] = &ecosystem_registry,
-        [SET_DEBIAN] = &ecosystem_debian,
-        [SET_CONDA] = &ecosystem_conda,
-        [SET_PIP] = &ecosystem_python,
-        [SET_NPM] = &ecosystem_npm};
     if (d->spec.image[0] != '\0' && d->spec.image_source_count == 0) {
         image_python_find(d, &(struct build){.project = p}, &(struct deployment_layer){0});
     }
     for (enum package_set set = 0; set < PACKAGE_SETS; set++) {
         size_t count;
-        const struct text *list = package_set_list(&d->spec, set, &count);
+        (void)package_set_list(&d->spec, set, &count);
         if (count == 0 && (set != SET_PIP || p->conda_pip.count == 0)) {
             continue;
         }
         struct build *b = &all->builds[set];
-        *b = (struct build){.project = p, .ecosystem = ecosystems[set], .msg = msg};
+        ecosystem_begin(b, p, set, msg);
         b->lock_name = lock_name_of(b, &d->manifest, d->functions[d->at].place, set);
-        for (size_t i = 0; i < count; i++) {
-            words_add(b, &b->named, list[i].text);
-        }
         const struct status got = set_get(d, all, set);
         TRY(set == SET_IMAGE ? status_prefix(msg, got, "image")
                              : status_prefix(msg, got, "packages.%s", b->ecosystem->name));
@@ -309,8 +299,7 @@ static struct status all_build(struct deployment *d, struct project *p, struct e
     for (struct build *b = all.builds; b < all.builds + PACKAGE_SETS; b++) {
         const bool writes = status_is_ok(s) && d->cli->options.plan == 0 && b->lock != NULL;
         changed = (writes && lock_file_write(b)) || changed;
-        buffer_close(&b->inputs);
-        buffer_close(&b->variant);
+        ecosystem_end(b);
     }
     TRY(s);
     for (size_t i = 0; i < p->installed.count; i++) {
@@ -319,8 +308,22 @@ static struct status all_build(struct deployment *d, struct project *p, struct e
     return changed ? deployment_pack(d, msg) : status_ok();
 }
 
+/* The client has read its own variables by now. In a builder, a variable such as LD_PRELOAD would
+ * run the author's code, so only the installer gets them. */
+static void variables_set(struct deployment *d)
+{
+    for (size_t i = 0; i < d->variables.count; i++) {
+        const char *pair = d->variables.items[i];
+        const char *name = mem_must(arena_text(&d->arena, pair, strcspn(pair, "=")));
+        if (builder_own() == BUILDER_NONE || strcmp(name, CUDA_VARIABLE) == 0) {
+            (void)setenv(name, pair + strlen(name) + 1, 1);
+        }
+    }
+}
+
 bool packages_build(struct deployment *d, int *code)
 {
+    variables_set(d);
     struct errmsg msg = {.text = ""};
     char folder[PATH_MAX];
     struct project p = {.arena = {.bytes_max = SIZE_MAX / 2},
@@ -347,5 +350,54 @@ bool packages_build(struct deployment *d, int *code)
         *code = cli_fail(s, msg.text);
         *code = *code == CLI_DENIED ? CLI_FAILED : *code;
     }
+    if (!status_is_ok(s) && d->installer.client != NULL) {
+        (void)fputs("skep: a build in the cluster is limited by the settings builder.egress, "
+                    "builder.disk and builder.memory\n",
+                    stderr);
+    }
     return status_is_ok(s);
+}
+
+/* ---- --build-env ---- */
+
+/* Gives NAME=VALUE; NULL after it has printed the reason. */
+static char *variable_take(struct deployment *d, const char *given, size_t size, int *code)
+{
+    const char *equals = memchr(given, '=', size);
+    char *name = mem_must(arena_text(&d->arena, given, equals ? (size_t)(equals - given) : size));
+    if (!manifest_is_identifier(name) || strncmp(name, "SKEP_", strlen("SKEP_")) == 0) {
+        *code = cli_usage("--build-env: write NAME or NAME=VALUE, without the prefix SKEP_");
+        return NULL;
+    }
+    const char *value = equals != NULL ? text_keep(d, equals + 1) : getenv(name);
+    if (value == NULL) {
+        *code = cli_usage("--build-env %s: the variable is not set", name);
+        return NULL;
+    }
+    const int bytes = (int)(equals != NULL ? size - strlen(name) - 1 : strlen(value));
+    char *pair = mem_must(arena_alloc(&d->arena, strlen(name) + (size_t)bytes + 2));
+    (void)snprintf(pair, strlen(name) + (size_t)bytes + 2, "%s=%.*s", name, bytes, value);
+    return pair;
+}
+
+bool packages_variables_take(struct deployment *d, int *code)
+{
+    const char **all = mem_must(arena_zalloc(&d->arena, DEPLOYMENT_VARIABLES_MAX, sizeof *all));
+    size_t count = 0;
+    if (getenv(CUDA_VARIABLE) != NULL) {
+        all[count++] = variable_take(d, CUDA_VARIABLE, strlen(CUDA_VARIABLE), code);
+    }
+    for (const char *at = d->cli->options.build_env; at != NULL;) {
+        const char *end = strchrnul(at, OPTION_SEPARATOR);
+        if (count == DEPLOYMENT_VARIABLES_MAX) {
+            *code = cli_usage("--build-env: more than %d variables", DEPLOYMENT_VARIABLES_MAX);
+            return false;
+        }
+        if ((all[count++] = variable_take(d, at, (size_t)(end - at), code)) == NULL) {
+            return false;
+        }
+        at = *end != '\0' ? end + 1 : NULL;
+    }
+    d->variables = (struct exec_words){all, count};
+    return true;
 }

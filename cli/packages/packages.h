@@ -12,5 +12,7 @@
  * --plan nothing is built or written, and a layer that is not cached has no digest. On failure it
  * has printed the reason and set *code. */
 bool packages_build(struct deployment *d, int *code);
+/* Fills d->variables from --build-env, and outside a builder also sets them in this process. */
+bool packages_variables_take(struct deployment *d, int *code);
 
 #endif

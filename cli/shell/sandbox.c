@@ -1,15 +1,13 @@
 #include "cli/shell/sandbox.h"
 
-#include "cli/common/cli.h"
+#include "cli/common/durable.h"
 #include "common/clock.h"
-#include "common/hex.h"
 #include "proto/holds.h"
 
 #include <pthread.h>
 #include <string.h>
-#include <sys/random.h>
 
-enum { AWAIT_MS = 2000, ANSWER_MS = 15000, PAUSE_MS = 50, END_MS = 5000, KEY_BYTES = 16 };
+enum { AWAIT_MS = 2000, ANSWER_MS = 15000, PAUSE_MS = 50, END_MS = 5000 };
 enum { CREATE_TRIES_MAX = 10 };
 
 /* Another thread may end the sandbox while its hold is replaced. */
@@ -32,12 +30,8 @@ struct status sandbox_create(struct sandbox *s, struct client *c, struct errmsg 
                            "the cluster is too old for shells: upgrade the schedulers%s first",
                            client_has_gateway(c) ? " and skep-web" : "");
     }
-    uint8_t random[KEY_BYTES];
-    char key[2 * KEY_BYTES + 1];
-    if (getrandom(random, sizeof random, 0) != (ssize_t)sizeof random) {
-        return status_fail(msg, STATUS_IO, "cannot get random bytes from the system");
-    }
-    hex_format(bytes_of(random, sizeof random), key);
+    char key[SPAWN_KEY_BYTES_MAX + 1];
+    TRY(idempotency_key_make(key, msg));
     const struct message m = {
         .type = MESSAGE_SPAWN,
         .spawn = {
@@ -52,11 +46,11 @@ struct status sandbox_create(struct sandbox *s, struct client *c, struct errmsg 
     return status;
 }
 
-static void wait_tell(const struct sandbox *s, const struct outcome *o, bool *told)
+static void wait_tell(struct sandbox *s, const struct outcome *o)
 {
     const char *why = o->held[0] != '\0' ? o->held : o->result_message;
-    if (why[0] != '\0' && !*told) {
-        *told = true;
+    if (why[0] != '\0' && !s->told) {
+        s->told = true;
         (void)fprintf(stderr, "skep: waiting for an instance of %s: ", s->function);
         output_text(stderr, why);
         (void)fputc('\n', stderr);
@@ -73,10 +67,13 @@ static struct status hold_await(struct sandbox *s, struct client *c, struct errm
     struct message answer;
     const struct outcome *o = &answer.outcome;
     struct status status;
-    bool told = false;
     while (status_is_ok(status = ask(c, &m, CLIENT_REQUEST_MS, &a, &answer, msg)) &&
            o->state == INVOCATION_QUEUED && id_is_zero(o->instance)) {
-        wait_tell(s, o, &told);
+        wait_tell(s, o);
+        if (s->gives_up != NULL && s->gives_up(s)) {
+            status = status_fail(msg, STATUS_CANCELED, "%s got no instance", s->function);
+            break;
+        }
         client_pause(c, o->held[0] != '\0' ? AWAIT_MS : 0);
     }
     if (status_is_ok(status) && o->state != INVOCATION_QUEUED) {

@@ -10,7 +10,11 @@
 struct sandbox {
     const char *function; /* borrowed */
     uint32_t timeout_ms;
+    /* Asked every few seconds while there is no instance. True: sandbox_await returns CANCELED.
+     * May be NULL. */
+    bool (*gives_up)(const struct sandbox *s);
     struct id128 hold, instance;
+    bool told; /* why it waits */
 };
 
 /* Spawns the hold, and sets s->hold. */

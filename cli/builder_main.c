@@ -1,0 +1,48 @@
+#include "cli/builder_main.h"
+
+#include "cli/common/builder_files.h"
+#include "cli/packages/installer.h"
+#include "cli/parse.h"
+#include "common/cleanup.h"
+#include "common/file.h"
+#include "common/runner/runner_protocol.h"
+
+#include <stdlib.h>
+
+/* Without a home directory, no file of the author can become a setting or a module of a tool. */
+static struct status workspace_make(struct errmsg *msg)
+{
+    const bool has_disk = builder_own() == BUILDER_BUILD;
+    AUTO_CLOSE int copy =
+        has_disk ? open(BUILDER_ARCHIVE_FILE, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600) : -1;
+    if (has_disk && copy < 0) {
+        return file_error(msg, "create", BUILDER_ARCHIVE_FILE);
+    }
+    (void)fcntl(RUNNER_FD, F_SETFD, FD_CLOEXEC);
+    (void)setenv("HOME", "/nonexistent", 1);
+    (void)setenv("TMPDIR", has_disk ? BUILDER_SCRATCH : "/tmp", 1);
+    (void)setenv("XDG_CACHE_HOME", has_disk ? BUILDER_SCRATCH "/cache" : "/tmp/cache", 1);
+    return builder_source_take(stdin, has_disk ? BUILDER_SCRATCH "/source" : "/tmp/source", copy,
+                               msg);
+}
+
+int builder_main(int argc, char **argv)
+{
+    if (builder_installs(builder_own())) {
+        return installer_main();
+    }
+    const bool without_modules = argc > 2 && strcmp(argv[2], BUILDER_WITHOUT_MODULES) == 0;
+    if (without_modules) {
+        memmove(argv + 2, argv + 3, (size_t)(argc-- - 2) * sizeof *argv);
+    }
+    struct parsed p;
+    int code = parse_open(&p, argc, argv);
+    if (p.verb != NULL) { /* The runner has made the first word `deploy`. */
+        struct errmsg msg = {.text = ""};
+        const struct status s = workspace_make(&msg);
+        p.cli.without_modules = without_modules;
+        code = status_is_ok(s) ? p.verb->run(&p.cli) : cli_fail(s, msg.text);
+    }
+    parse_close(&p);
+    return code;
+}

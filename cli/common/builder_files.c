@@ -1,0 +1,160 @@
+#include "cli/common/builder_files.h"
+
+#include "common/file.h"
+#include "common/function/package.h"
+#include "common/mem.h"
+
+#include <errno.h>
+#include <fnmatch.h>
+#include <ftw.h>
+#include <stdlib.h>
+#include <sysexits.h>
+#include <unistd.h>
+
+enum { PIECE_BYTES = 256 << 10, OPEN_FOLDERS_MAX = 16 };
+/* The files, and for each its headers and padding. */
+#define ARCHIVE_BYTES_MAX ((uint64_t)PACKAGE_BYTES_MAX + (uint64_t)PACKAGE_FILES_MAX * 4096)
+
+enum builder_kind builder_own(void)
+{
+    return builder_named(getenv(BUILDER_VARIABLE));
+}
+
+struct status builder_function(const char *space, enum builder_kind kind, struct name *out,
+                               struct errmsg *msg)
+{
+    char name[2 * NAME_BYTES_MAX];
+    (void)snprintf(name, sizeof name, "%s/%s", space, builder_name(kind));
+    const char *plain = qname_strip_default(name);
+    return qname_parse("the builder's name", plain, strlen(plain), out, msg);
+}
+
+/* ---- The directory ---- */
+
+struct source {
+    FILE *from;
+    int copy;
+    uint64_t bytes;
+};
+
+static struct status piece_read(void *data, struct bytes *piece, struct errmsg *msg)
+{
+    static uint8_t bytes[PIECE_BYTES];
+    struct source *s = data;
+    *piece = bytes_of(bytes, fread(bytes, 1, sizeof bytes, s->from));
+    s->bytes += piece->size;
+    if (s->bytes > ARCHIVE_BYTES_MAX) {
+        return status_fail(msg, STATUS_LIMIT, "the archive is too large for %d MiB of files",
+                           PACKAGE_BYTES_MAX >> 20);
+    }
+    return s->copy < 0 || file_write(s->copy, *piece) ? status_ok()
+                                                      : file_error(msg, "keep", "the archive");
+}
+
+/* Lock files and the builds of local packages write into the directory. */
+static int make_writable(const char *path, const struct stat *st, int type, struct FTW *at)
+{
+    (void)at;
+    return type == FTW_SL ? 0 : chmod(path, (st->st_mode & ACCESSPERMS) | S_IWUSR);
+}
+
+struct status builder_source_take(FILE *from, const char *folder, int copy, struct errmsg *msg)
+{
+    struct source source = {.from = from, .copy = copy};
+    TRY(package_remove(folder, msg));
+    const struct status s = package_unpack(piece_read, &source, folder, msg);
+    TRY(status_prefix(
+        msg, s.code == STATUS_LIMIT || s.code == STATUS_CORRUPT ? status_of(STATUS_INVALID) : s,
+        "the directory was refused"));
+    return nftw(folder, make_writable, OPEN_FOLDERS_MAX, FTW_PHYS) == 0 && chdir(folder) == 0
+               ? status_ok()
+               : file_error(msg, "prepare", folder);
+}
+
+/* clients/python/skep_cli/archive.py has the same list. */
+bool builder_reads_ignored(const char *name)
+{
+    static const char *const patterns[] = {".skepignore",
+                                           "skep.yaml",
+                                           "*.lock",
+                                           "package-lock.json",
+                                           "npm-shrinkwrap.json",
+                                           "pnpm-lock.yaml",
+                                           "pnpm-workspace.yaml",
+                                           "package.json",
+                                           "pyproject.toml",
+                                           "pylock.toml",
+                                           ".python-version",
+                                           "requirements*.txt",
+                                           "environment*.yml",
+                                           "environment*.yaml",
+                                           "constraints*.txt",
+                                           "uv.toml",
+                                           ".npmrc",
+                                           ".yarnrc",
+                                           ".yarnrc.yml",
+                                           ".pnpmfile.cjs",
+                                           ".gitignore"};
+    size_t i = 0;
+    while (i < sizeof patterns / sizeof patterns[0] && fnmatch(patterns[i], name, 0) != 0) {
+        i++;
+    }
+    return i < sizeof patterns / sizeof patterns[0];
+}
+
+/* ---- The result ---- */
+
+static json_t *result(void)
+{
+    static json_t *all;
+    all = all != NULL ? all : mem_must(json_pack("{s:{}}", "files"));
+    return all;
+}
+
+/* The client may read the file right after a signal has ended this process. */
+static bool result_write(void)
+{
+    return json_dump_file(result(), BUILDER_RESULT_FILE ".new", JSON_COMPACT) == 0 &&
+           rename(BUILDER_RESULT_FILE ".new", BUILDER_RESULT_FILE) == 0;
+}
+
+bool builder_result_set(const char *key, json_t *value)
+{
+    errno = EILSEQ;
+    return json_object_set_new(result(), key, value) == 0 && result_write();
+}
+
+void builder_result_add_file(const char *path, const char *text)
+{
+    if (builder_own() != BUILDER_NONE &&
+        (json_object_set_new(json_object_get(result(), "files"), path, json_string(text)) != 0 ||
+         !result_write())) {
+        (void)fprintf(stderr, "warning: cannot hand %s back\n", path);
+    }
+}
+
+void builder_rerun(const char *space, enum builder_kind kind)
+{
+    struct name function;
+    struct errmsg msg = {.text = "cannot write " BUILDER_RESULT_FILE};
+    if (!status_is_ok(builder_function(space, kind, &function, &msg)) ||
+        !builder_result_set("rerun_in", json_string(function.text))) {
+        (void)fprintf(stderr, "skep: %s\n", msg.text);
+        _exit(EXIT_FAILURE);
+    }
+    _exit(EX_TEMPFAIL);
+}
+
+void builder_modules_require(const struct package_list *code)
+{
+    for (size_t i = 0; i < code->count; i++) {
+        const char *path = code->entries[i].path, *slash = strrchr(path, '/');
+        if (strcmp(slash != NULL ? slash + 1 : path, "node_modules") == 0) {
+            const char *function = getenv("SKEP_FUNCTION");
+            struct name space;
+            qname_namespace(function != NULL ? function : "", &space);
+            (void)builder_result_set("needs_modules", json_true());
+            builder_rerun(space.text, builder_own());
+        }
+    }
+}

@@ -1,0 +1,51 @@
+/* The files by which the skep in a builder (proto/builders.h) and its client exchange a deploy.
+ * The directory arrives as a tar archive on standard input. Once skep has exited, the client reads
+ * BUILDER_RESULT_FILE, which docs/internals/builders.md describes.
+ *
+ * Thread: one. */
+#ifndef CLI_COMMON_BUILDER_FILES_H
+#define CLI_COMMON_BUILDER_FILES_H
+
+#include "common/function/package_list.h"
+#include "common/ids.h"
+#include "common/status.h"
+#include "proto/builders.h"
+
+#include <jansson.h>
+#include <stdio.h>
+
+#define BUILDER_SCRATCH "/scratch"
+/* In a builder with a disk: the archive of the directory, which it passes to installers. */
+#define BUILDER_ARCHIVE_FILE BUILDER_SCRATCH "/source.tar"
+/* The second argument, if the client has sent each node_modules as an empty directory. */
+#define BUILDER_WITHOUT_MODULES "--without-modules"
+
+/* The kind of builder that this process runs in. */
+enum builder_kind builder_own(void);
+
+/* The name of a namespace's builder. INVALID if the namespace's name is too long for it. */
+NODISCARD struct status builder_function(const char *space, enum builder_kind kind,
+                                         struct name *out, struct errmsg *msg);
+
+/* Unpacks the rest of `from` into a new, writable directory, and changes into it. copy: gets the
+ * archive's bytes; -1: nothing does. INVALID, with the entry, for an archive that is too large or
+ * damaged, or that has a path which leaves the directory. */
+NODISCARD struct status builder_source_take(FILE *from, const char *folder, int copy,
+                                            struct errmsg *msg);
+
+/* Sets a key of the result, and writes the file. Takes the value. False and errno. */
+bool builder_result_set(const char *key, json_t *value);
+/* Hands a lock file back to the client. Does nothing outside a builder. */
+void builder_result_add_file(const char *path, const char *text);
+/* Exits, and has the client repeat the deploy in a builder of that kind. Nothing may have been
+ * deployed. */
+__attribute__((noreturn)) void builder_rerun(const char *space, enum builder_kind kind);
+
+/* After BUILDER_WITHOUT_MODULES: if the code has a node_modules, exits and has the client send the
+ * directory again with the modules. */
+void builder_modules_require(const struct package_list *code);
+
+/* Whether a deploy reads a file of that name even if .skepignore leaves it out of the code. */
+bool builder_reads_ignored(const char *name);
+
+#endif

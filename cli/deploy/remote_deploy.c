@@ -1,0 +1,229 @@
+#include "cli/deploy/remote_deploy.h"
+
+#include "cli/common/builder_files.h"
+#include "cli/image/beneath.h"
+#include "cli/shell/builder_hold.h"
+#include "common/cleanup.h"
+#include "common/file.h"
+#include "common/mem.h"
+
+#include <stdarg.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+enum {
+    WORDS_MAX = 16 + DEPLOYMENT_VARIABLES_MAX,
+    RUNS_MAX = 20,
+    INSTANCE_WAIT_MS = 10 * 60 * 1000
+};
+
+static bool uses_modules(const struct deployment *d)
+{
+    return d->omitted.size == 0 || d->codes[1].files.count > 0;
+}
+
+static bool space_find(const struct deployment *d, struct name *space, int *code)
+{
+    qname_namespace(d->functions[0].spec.name, space);
+    for (size_t i = 1; i < d->functions_count; i++) {
+        struct name other;
+        qname_namespace(d->functions[i].spec.name, &other);
+        if (strcmp(other.text, space->text) != 0) {
+            *code = cli_usage("a deploy in the cluster serves one namespace, and the manifest has "
+                              "%s and %s; deploy each function with --function",
+                              space->text, other.text);
+            return false;
+        }
+    }
+    return true;
+}
+
+bool remote_deploy_accept(const struct deployment *d, int *code)
+{
+    const char *function = getenv("SKEP_FUNCTION");
+    struct name space, own;
+    if (!space_find(d, &space, code)) {
+        return false;
+    }
+    qname_namespace(function != NULL ? function : "", &own);
+    if (strcmp(own.text, space.text) != 0) {
+        builder_rerun(space.text, builder_own());
+    }
+    return true;
+}
+
+/* ---- The client ---- */
+
+struct remote {
+    struct deployment *deployment;
+    const char *words[WORDS_MAX];
+    size_t count;
+    struct package archive;
+    struct name function; /* empty: the deploy has ended */
+};
+
+__attribute__((format(printf, 2, 3))) static void word_add(struct remote *r, const char *format,
+                                                           ...)
+{
+    va_list args;
+    va_start(args, format);
+    const size_t size = (size_t)vsnprintf(NULL, 0, format, args);
+    va_end(args);
+    char *word = mem_must(arena_alloc(&r->deployment->arena, size + 1));
+    va_start(args, format);
+    (void)vsnprintf(word, size + 1, format, args);
+    va_end(args);
+    CHECK(r->count < WORDS_MAX);
+    r->words[r->count++] = word;
+}
+
+static void words_fill(struct remote *r)
+{
+    const struct options *o = &r->deployment->cli->options;
+    const struct pair texts[] = {{.key = "in", .value = o->in},
+                                 {.key = "function", .value = o->function},
+                                 {.key = "canary", .value = o->canary},
+                                 {.key = "output", .value = o->output}};
+    const char *const flags[] = {
+        o->plan != 0 ? "plan" : NULL,         o->locked != 0 ? "locked" : NULL,
+        o->rebuild != 0 ? "rebuild" : NULL,   o->hold != 0 ? "hold" : NULL,
+        o->no_trial != 0 ? "no-trial" : NULL, o->at_once != 0 ? "at-once" : NULL};
+    word_add(r, "deploy");
+    word_add(r, ".");
+    for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
+        if (texts[i].value != NULL) {
+            word_add(r, "--%s=%s", texts[i].key, texts[i].value);
+        }
+    }
+    for (size_t i = 0; i < sizeof flags / sizeof flags[0]; i++) {
+        if (flags[i] != NULL) {
+            word_add(r, "--%s", flags[i]);
+        }
+    }
+    for (size_t i = 0; i < r->deployment->variables.count; i++) {
+        word_add(r, "--build-env=%s", r->deployment->variables.items[i]);
+    }
+    if (o->check_index >= 0) {
+        word_add(r, "--check-index=%lld", o->check_index);
+    }
+}
+
+static struct status archive_make(struct remote *r, struct errmsg *msg)
+{
+    const struct deployment *d = r->deployment;
+    const struct package_omissions without = {
+        .rules = bytes_of(d->omitted.data, uses_modules(d) ? 0 : d->omitted.size),
+        .forced = builder_reads_ignored};
+    struct package_list files;
+    TRY(package_list_open(&files, d->folder, &without, msg));
+    const struct status s = package_pack(&r->archive, &files, msg);
+    package_list_close(&files);
+    return s;
+}
+
+static bool has_file(const char *folder, size_t size, const char *name)
+{
+    char path[2 * PATH_MAX];
+    (void)snprintf(path, sizeof path, "%.*s/%s", (int)size, folder, name);
+    return access(path, F_OK) == 0;
+}
+
+/* The builder cannot see that the project is a member of a workspace, and would resolve afresh.
+ * clients/python/skep_cli/deploy.py has the same table. */
+static void workspace_warn(const char *folder)
+{
+    static const struct pair locks[] = {{.key = "pyproject.toml", .value = "uv.lock"},
+                                        {.key = "package.json", .value = "package-lock.json"},
+                                        {.key = "package.json", .value = "pnpm-lock.yaml"},
+                                        {.key = "package.json", .value = "yarn.lock"}};
+    const size_t whole = strlen(folder);
+    for (const struct pair *l = locks; l < locks + sizeof locks / sizeof locks[0]; l++) {
+        const bool may_belong =
+            has_file(folder, whole, l->key) && !has_file(folder, whole, l->value);
+        for (size_t size = whole; may_belong && size-- > 1;) {
+            if (folder[size] == '/' && has_file(folder, size, l->value)) {
+                (void)fprintf(stderr,
+                              "warning: %.*s/%s is outside the directory, and is not sent; if it "
+                              "locks these packages, put skep.yaml beside it\n",
+                              (int)size, folder, l->value);
+                break;
+            }
+        }
+    }
+}
+
+static bool is_lock_name(const char *name)
+{
+    const char *dot = strrchr(name, '.');
+    return strcmp(name, "package-lock.json") == 0 || (dot != NULL && strcmp(dot, ".lock") == 0);
+}
+
+/* Whatever the builder says, only lock files inside the directory are written. */
+static bool lock_write(int root, const char *path, const char *text)
+{
+    char clean[PATH_MAX], temporary[32];
+    const char *name;
+    struct stat old;
+    if (text == NULL || !beneath_path_clean(path, clean, PACKAGE_DEPTH_MAX)) {
+        return false;
+    }
+    AUTO_CLOSE int parent = beneath_parent(root, clean, false, &name);
+    AUTO_DRAFT struct file_draft d = {0};
+    (void)snprintf(temporary, sizeof temporary, ".lock.%d.tmp", (int)getpid());
+    return parent >= 0 && is_lock_name(name) &&
+           file_draft_open(&d, parent, name, temporary, 0666) &&
+           (fstatat(parent, name, &old, 0) != 0 || fchmod(d.fd, old.st_mode & 0777) == 0) &&
+           file_draft_commit(&d, bytes_of(text, strlen(text)), FILE_UNSYNCED);
+}
+
+static void result_take(struct remote *r, json_t *result)
+{
+    const char *path, *next = json_string_value(json_object_get(result, "rerun_in"));
+    json_t *text;
+    json_object_foreach(json_object_get(result, "files"), path, text) {
+        if (!lock_write(r->deployment->code->files.root, path, json_string_value(text))) {
+            (void)fputs("warning: cannot write ", stderr);
+            output_text(stderr, path);
+            (void)fputc('\n', stderr);
+        }
+    }
+    (void)snprintf(r->function.text, sizeof r->function.text, "%s", next != NULL ? next : "");
+}
+
+static struct status run_once(struct remote *r, int *code, struct errmsg *msg)
+{
+    const struct builder_command command = {
+        .arg = {r->words, r->count}, .input = r->archive.fd, .output = STDOUT_FILENO};
+    struct builder_hold hold;
+    json_auto_t *result = NULL;
+    TRY(builder_hold_open(&hold, r->deployment->client, r->function.text, INSTANCE_WAIT_MS, msg));
+    struct status s = builder_hold_run(&hold, &command, code, msg);
+    s = status_is_ok(s) ? builder_hold_result(&hold, &result, msg) : s;
+    builder_hold_close(&hold);
+    result_take(r, result);
+    return status_is_ok(s) ? s
+                           : status_prefix(msg, status_of(STATUS_UNKNOWN),
+                                           "the deploy may have been done; run it again");
+}
+
+int remote_deploy_run(struct deployment *d)
+{
+    struct remote r = {.deployment = d};
+    struct errmsg msg = {.text = ""};
+    struct name space;
+    int code = CLI_DONE;
+    if (!space_find(d, &space, &code) || (d->client = cli_connect(d->cli, &code)) == NULL) {
+        return code;
+    }
+    workspace_warn(d->code->files.path);
+    words_fill(&r);
+    struct status s = builder_function(space.text, BUILDER_DEPLOY, &r.function, &msg);
+    s = status_is_ok(s) ? archive_make(&r, &msg) : s;
+    for (int runs = 0; status_is_ok(s) && r.function.text[0] != '\0'; runs++) {
+        s = runs < RUNS_MAX ? run_once(&r, &code, &msg)
+                            : status_fail(&msg, STATUS_TIMEOUT,
+                                          "the cluster has had no capacity for the build");
+    }
+    package_close(&r.archive);
+    return status_is_ok(s) ? code : cli_fail(s, msg.text);
+}

@@ -1,0 +1,54 @@
+#include "cli/packages/ecosystems.h"
+
+#include "cli/packages/lock_file.h"
+#include "common/manifest/packages.h"
+
+#include <sys/stat.h>
+
+void ecosystem_begin(struct build *b, struct project *p, enum package_set set, struct errmsg *msg)
+{
+    static const struct ecosystem *const ecosystems[PACKAGE_SETS] = {
+        [SET_IMAGE] = &ecosystem_registry,
+        [SET_DEBIAN] = &ecosystem_debian,
+        [SET_CONDA] = &ecosystem_conda,
+        [SET_PIP] = &ecosystem_python,
+        [SET_NPM] = &ecosystem_npm};
+    size_t count;
+    const struct text *list = package_set_list(p->spec, set, &count);
+    *b = (struct build){.project = p, .ecosystem = ecosystems[set], .msg = msg};
+    b->file = packages_file(list, count);
+    for (size_t i = 0; i < count && b->file == NULL; i++) {
+        words_add(b, &b->named, list[i].text);
+    }
+}
+
+struct status ecosystem_read(struct build *b)
+{
+    TRY(b->ecosystem->inputs(b));
+    TRY(lock_file_read(b));
+    return b->lock != NULL && b->ecosystem->lock_check != NULL ? b->ecosystem->lock_check(b)
+                                                               : status_ok();
+}
+
+struct status ecosystem_tool_check(struct build *b)
+{
+    return b->native.lock_name == NULL || b->native.usable
+               ? status_ok()
+               : status_fail(b->msg, STATUS_UNSUPPORTED, "cannot install %s; %s", b->lock_name,
+                             b->native.advice);
+}
+
+/* The tools create files by the umask, and the cell's user must be able to read them. */
+struct status ecosystem_install(struct build *b)
+{
+    const mode_t before = umask(022);
+    const struct status s = b->ecosystem->install(b);
+    (void)umask(before);
+    return s;
+}
+
+void ecosystem_end(struct build *b)
+{
+    buffer_close(&b->inputs);
+    buffer_close(&b->variant);
+}

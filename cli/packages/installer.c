@@ -1,0 +1,139 @@
+#include "cli/packages/installer.h"
+
+#include "cli/common/builder_files.h"
+#include "cli/image/unpack.h"
+#include "common/cleanup.h"
+#include "common/clock.h"
+#include "common/file.h"
+
+#include <sys/stat.h>
+#include <unistd.h>
+
+/* Builders that wait for installers can fill a cluster. So each gives its capacity back after a
+ * time that differs from that of the others. */
+enum { FIRST_WAIT_MS = 10000, FIRST_WAIT_SPREAD_MS = 30000, LATER_WAIT_MS = 10 * 60 * 1000 };
+
+/* The leader refuses the cell to an author who must use gVisor. */
+static struct status hold_open(struct deployment *d, uint64_t wait_ms, struct errmsg *msg)
+{
+    struct name space, function;
+    qname_namespace(d->spec.name, &space);
+    TRY(builder_function(space.text, BUILDER_INSTALL, &function, msg));
+    const struct status s =
+        builder_hold_open(&d->installer, d->client, function.text, wait_ms, msg);
+    if (s.code != STATUS_DENIED || strstr(msg->text, "gvisor") == NULL) {
+        return s;
+    }
+    TRY(builder_function(space.text, BUILDER_INSTALL_GVISOR, &function, msg));
+    return builder_hold_open(&d->installer, d->client, function.text, wait_ms, msg);
+}
+
+struct status installer_open(struct deployment *d, struct build *b, enum package_set set)
+{
+    struct name space;
+    qname_namespace(d->spec.name, &space);
+    if (set == SET_DEBIAN) {
+        return status_fail(b->msg, STATUS_UNSUPPORTED,
+                           "the cluster cannot install Debian packages, and namespace %s has no "
+                           "layer for %s. Deploy once with skep on Linux, as a deployer of the "
+                           "whole namespace, and keep that lock file; or use packages.conda, or "
+                           "image: docker://NAME",
+                           space.text, b->lock_name);
+    }
+    if (builder_own() != BUILDER_BUILD) {
+        builder_rerun(space.text, BUILDER_BUILD);
+    }
+    if (d->installer.client != NULL) {
+        return status_ok();
+    }
+    const uint64_t wait_ms = FIRST_WAIT_MS + clock_now_us(clock_real()) % FIRST_WAIT_SPREAD_MS;
+    const struct status s = hold_open(d, wait_ms, b->msg);
+    if (s.code == STATUS_TIMEOUT) {
+        builder_rerun(space.text, BUILDER_BUILD);
+    }
+    return s;
+}
+
+/* What the installer cannot learn from the directory. NULL: a text is not UTF-8. */
+static const char *order_make(const struct deployment *d, struct build *b, enum package_set set)
+{
+    const struct project *p = b->project;
+    const size_t place = d->functions[d->at].place;
+    json_auto_t *order =
+        json_pack("{s:i, s:i, s:s, s:s?, s:s?, s:s?, s:b, s:b}", "function", (int)place, "set",
+                  (int)set, "lock_name", lock_name_of(b, &d->manifest, place, set), "lock", b->lock,
+                  "python", p->python_version, "conda_lock", set == SET_PIP ? p->conda_lock : NULL,
+                  "conda_gpu", p->conda_gpu, "locked", p->locked);
+    return order != NULL ? build_text(b, "%s\n", build_json_text(b, order)) : NULL;
+}
+
+static struct status command_run(struct deployment *d, struct build *b, const char *order,
+                                 int output)
+{
+    static const char *const words[] = {BUILDER_PROGRAM};
+    AUTO_CLOSE int archive = open(BUILDER_ARCHIVE_FILE, O_RDONLY | O_CLOEXEC);
+    const struct builder_command command = {.arg = {words, 1},
+                                            .env = d->variables,
+                                            .head = bytes_of(order, strlen(order)),
+                                            .input = archive,
+                                            .output = output};
+    json_auto_t *result = NULL;
+    int code;
+    if (archive < 0 || ftruncate(output, 0) != 0 || lseek(output, 0, SEEK_SET) != 0) {
+        return build_file_fail(b, BUILDER_ARCHIVE_FILE);
+    }
+    TRY(builder_hold_run(&d->installer, &command, &code, b->msg));
+    TRY(builder_hold_result(&d->installer, &result, b->msg));
+    const char *error = json_string_value(json_object_get(result, "error"));
+    const char *lock = json_string_value(json_object_get(result, "lock"));
+    const char *notes = json_string_value(json_object_get(result, "notes"));
+    if (code != 0 || lock == NULL) {
+        return error != NULL ? status_fail(b->msg, STATUS_FAILED, "%s", error)
+                             : status_fail(b->msg, STATUS_FAILED,
+                                           "the installer has exited with code %d", code);
+    }
+    if (b->project->locked && b->lock != NULL && strcmp(lock, b->lock) != 0) {
+        return status_fail(b->msg, STATUS_FAILED, "the installer has changed %s", b->lock_name);
+    }
+    b->lock = build_text(b, "%s", lock);
+    b->notes = notes != NULL ? build_text(b, "%s", notes) : NULL;
+    b->inferior = json_is_true(json_object_get(result, "inferior"));
+    b->unstable = b->unstable || json_is_true(json_object_get(result, "unstable"));
+    return status_ok();
+}
+
+static struct status tree_unpack(struct build *b, int archive)
+{
+    AUTO_CLOSE int tree =
+        mkdir(b->tree, 0755) == 0 ? open(b->tree, O_RDONLY | O_DIRECTORY | O_CLOEXEC) : -1;
+    if (tree < 0) {
+        return build_file_fail(b, b->tree);
+    }
+    struct image_unpack u;
+    image_unpack_init(&u, tree);
+    const struct status s = image_unpack_outer(&u, archive, b->msg);
+    image_unpack_close(&u);
+    return s;
+}
+
+struct status installer_run(struct deployment *d, struct build *b, enum package_set set)
+{
+    const char *order = order_make(d, b, set), *path = build_text(b, "%s/tree.tar", b->work);
+    if (order == NULL) {
+        return status_fail(b->msg, STATUS_INVALID, "%s: is not valid UTF-8", b->lock_name);
+    }
+    AUTO_CLOSE int archive = open(path, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    if (archive < 0 || unlink(path) != 0) {
+        return build_file_fail(b, path);
+    }
+    struct status s = command_run(d, b, order, archive);
+    if (s.code == STATUS_NOT_FOUND) { /* It was idle while a large layer was packed, or is lost. */
+        builder_hold_close(&d->installer);
+        TRY(hold_open(d, LATER_WAIT_MS, b->msg));
+        s = command_run(d, b, order, archive);
+    }
+    TRY(s.code == STATUS_NOT_FOUND
+            ? status_prefix(b->msg, status_of(STATUS_FAILED), "the installer")
+            : s);
+    return tree_unpack(b, archive);
+}

@@ -1,0 +1,48 @@
+/* An instance of a builder (proto/builders.h), as its client holds it and runs skep in it.
+ *
+ *     builder_hold_open -> builder_hold_run -> builder_hold_result -> ... -> builder_hold_close
+ *
+ * While a hold is open, the first SIGINT or SIGTERM goes to the command, or ends the wait for an
+ * instance. The next one ends this process.
+ *
+ * Thread: one, blocking. A process has one open hold at a time. */
+#ifndef CLI_SHELL_BUILDER_HOLD_H
+#define CLI_SHELL_BUILDER_HOLD_H
+
+#include "cli/shell/sandbox.h"
+
+#include <jansson.h>
+
+struct builder_hold {
+    struct sandbox sandbox; /* first: gives_up gets it */
+    struct client *client;  /* borrowed; NULL: the hold is not open */
+    struct name function;
+    uint64_t until_ms; /* of the wait for an instance */
+    unsigned commands;
+};
+
+/* Has the leader create or update the function, and waits for an instance. TIMEOUT after wait_ms,
+ * CANCELED after a signal, and the leader's refusals. After a failure there is nothing to close. */
+NODISCARD struct status builder_hold_open(struct builder_hold *h, struct client *c,
+                                          const char *function, uint64_t wait_ms,
+                                          struct errmsg *msg);
+
+struct builder_command {
+    struct exec_words arg, env;
+    struct bytes head; /* the start of its standard input */
+    int input;         /* a file with the rest */
+    int output;        /* gets its standard output; its standard error goes to ours */
+};
+
+/* Runs the command to its end, and gives its exit code. NOT_FOUND: the instance has ended. */
+NODISCARD struct status builder_hold_run(struct builder_hold *h, const struct builder_command *k,
+                                         int *code, struct errmsg *msg);
+/* Reads BUILDER_RESULT_FILE. The caller releases *out, which is NULL if there is no such file. */
+NODISCARD struct status builder_hold_result(struct builder_hold *h, json_t **out,
+                                            struct errmsg *msg);
+/* Whether a signal has come while a hold was open. */
+bool builder_hold_interrupted(void);
+/* Safe on zeros and twice. */
+void builder_hold_close(struct builder_hold *h);
+
+#endif
