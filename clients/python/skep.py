@@ -426,7 +426,11 @@ class _Waiter:
         # Either kind needs no descriptor of its own; poll has no limit on the descriptor's number.
         with getattr(selectors, "PollSelector", selectors.SelectSelector)() as selector:
             selector.register(sock, selectors.EVENT_WRITE if write else selectors.EVENT_READ)
-            return bool(selector.select(seconds))
+            until = time.monotonic() + (math.inf if seconds is None else seconds)
+            while os.name == "nt" and until - time.monotonic() > 0.5:  # There, Ctrl-C does not end a wait.
+                if selector.select(0.5):
+                    return True
+            return bool(selector.select(None if seconds is None else max(0.0, until - time.monotonic())))
 
 
 class _LoopWaiter(_Waiter):
@@ -674,7 +678,7 @@ class _Connection:
 
     async def answer(self, stream: bool) -> _Answer:
         version, status, headers = await self.head()
-        if stream and status == 200 and headers.get("content-type", "").startswith(_ITEMS_TYPE):
+        if stream and status == 200 and headers.get("content-type", "").startswith((_ITEMS_TYPE, "text/event-stream")):
             return _Answer(status, headers, b"", source=self)
         self.due = 0.0
         if headers.get("transfer-encoding", "").lower() == "chunked":
@@ -2575,3 +2579,11 @@ class AsyncMap(_MapBase):
 
     async def acancel(self, reason: str = "") -> int:
         return await self._mapper.cancel(reason)
+
+
+if __name__ == "__main__":
+    try:
+        from skep_cli.main import main
+    except ModuleNotFoundError as missing:
+        sys.exit(f"{missing}: `python -m skep` needs the whole package skep-client; see docs/guides/clients.md")
+    sys.exit(main(sys.argv[1:]))

@@ -16,6 +16,16 @@ import zipfile
 
 HERE = pathlib.Path(__file__).resolve().parent
 SOURCE = (HERE / "skep.py").read_bytes()
+COMMANDS = {f"skep_cli/{path.name}": path.read_bytes() for path in sorted((HERE / "skep_cli").glob("*.py"))}
+MAIN = b"""import os
+import sys
+
+if sys.path[0] == os.getcwd():  # A project's own queue.py or http.py would hide the standard library's.
+    del sys.path[0]
+from skep_cli.main import main
+
+sys.exit(main(sys.argv[1:]))
+"""
 VERSION = re.findall(r'^__version__ = "(.+)"$', SOURCE.decode(), re.M)[0]
 NAME = f"skep_client-{VERSION}"
 METADATA = f"""Metadata-Version: 2.1
@@ -38,7 +48,9 @@ def build_wheel(wheel_directory: str, config_settings: object = None, metadata_d
     info = f"{NAME}.dist-info"
     files = {
         "skep/__init__.py": SOURCE,
+        "skep/__main__.py": MAIN,
         "skep/py.typed": b"",
+        **COMMANDS,
         f"{info}/LICENSE": licence(),
         f"{info}/METADATA": METADATA,
         f"{info}/WHEEL": b"Wheel-Version: 1.0\nGenerator: skep_build\nRoot-Is-Purelib: true\nTag: py3-none-any\n",
@@ -58,7 +70,7 @@ def build_sdist(sdist_directory: str, config_settings: object = None) -> str:
     files = {path: (HERE / path).read_bytes() for path in ("pyproject.toml", "skep.py", "skep_build.py")}
     name = f"{NAME}.tar.gz"
     with tarfile.open(pathlib.Path(sdist_directory, name), "w:gz") as archive:
-        for path, data in {**files, "LICENSE": licence(), "PKG-INFO": METADATA}.items():
+        for path, data in {**files, **COMMANDS, "LICENSE": licence(), "PKG-INFO": METADATA}.items():
             entry = tarfile.TarInfo(f"{NAME}/{path}")
             entry.size = len(data)
             archive.addfile(entry, io.BytesIO(data))

@@ -103,7 +103,7 @@ class Installed(ClusterCase):
         site = folder / "site"
         self.succeeds([sys.executable, "-m", "pip", "install", "--no-index", "--no-cache-dir", "--disable-pip-version-check", "--target", str(site),
                        f"git+file://{self.checkout}"], folder)
-        self.assertEqual(sorted(os.listdir(site)), ["skep", f"skep_client-{self.version}.dist-info"])
+        self.assertEqual(sorted(os.listdir(site)), ["skep", "skep_cli", f"skep_client-{self.version}.dist-info"])
         self.assertIn("\nName: skep-client\n", (site / f"skep_client-{self.version}.dist-info/METADATA").read_text())
         self.assertTrue((site / "skep/py.typed").exists())
         said = self.succeeds([sys.executable, "-c", "import skep; print(skep.function('hello').call('x'))"], folder, PYTHONPATH=str(site))

@@ -1,0 +1,103 @@
+"""A function's directory as the tar archive that a builder takes. The builder checks everything again."""
+
+from __future__ import annotations
+
+import fnmatch
+import io
+import os
+import stat
+import tarfile
+
+import skep
+
+from . import ignore
+
+BYTES_MAX = 256 << 20
+ENTRIES_MAX = 50000
+DEPTH_MAX = 64
+HAS_MODES = os.name != "nt"
+# A deploy reads these even if .skepignore leaves them out of the code. cli/common/builder_files.c has the same list.
+READ_IF_IGNORED = (".skepignore", "skep.yaml", "*.lock", "package-lock.json", "npm-shrinkwrap.json", "pnpm-lock.yaml", "pnpm-workspace.yaml", "package.json",
+                   "pyproject.toml", "pylock.toml", ".python-version", "requirements*.txt", "environment*.yml", "environment*.yaml", "constraints*.txt",
+                   "uv.toml", ".npmrc", ".yarnrc", ".yarnrc.yml", ".pnpmfile.cjs", ".gitignore")
+_JUNCTION = 0xA0000003
+_ADVICE = f"{ignore.FILE} can exclude"
+
+
+def _status(path: str) -> os.stat_result:
+    """Windows reports a junction as a directory, but it may lead anywhere, as a symbolic link does."""
+    status = os.lstat(path)
+    return os.stat_result((stat.S_IFLNK, *status[1:])) if getattr(status, "st_reparse_tag", 0) == _JUNCTION else status
+
+
+class Archive:
+    """Without `with_modules`, each node_modules is sent empty, since packages.npm usually replaces it. `lacks_modules` says that one was."""
+
+    def __init__(self, directory: str, with_modules: bool) -> None:
+        self.lacks_modules, self._with_modules = False, with_modules
+        self._root = os.path.realpath(directory)
+        self._entries = self._bytes = 0
+        if not os.path.isfile(os.path.join(self._root, "skep.yaml")):
+            raise skep.Invalid(f"{os.path.join(directory, 'skep.yaml')}: no such file")
+        data = io.BytesIO()
+        with tarfile.open(fileobj=data, mode="w", format=tarfile.GNU_FORMAT, encoding="utf-8", errors="strict") as self._tar:
+            self._walk("", ignore.parse(ignore.ALWAYS))
+        self.data = data.getvalue()
+
+    def _walk(self, base: str, rules: list[ignore.Rule]) -> None:
+        directory = os.path.join(self._root, base)
+        if os.path.isfile(own := os.path.join(directory, ignore.FILE)):
+            with open(own, "rb") as file:
+                rules = rules + ignore.parse(file.read(), base)
+        for name in sorted(os.listdir(directory)):
+            path = base + name
+            status = _status(os.path.join(self._root, path))
+            rule = ignore.decides(rules, path, stat.S_ISDIR(status.st_mode))
+            is_file = stat.S_ISREG(status.st_mode) or (stat.S_ISLNK(status.st_mode) and name == ignore.FILE)
+            if rule is None or rule.includes or (is_file and any(fnmatch.fnmatchcase(name, each) for each in READ_IF_IGNORED)):
+                is_emptied = name == "node_modules" and not self._with_modules
+                self.lacks_modules = self.lacks_modules or is_emptied
+                self._add(path, os.stat_result((stat.S_IFDIR, *status[1:])) if is_emptied and not is_file else status)
+                if stat.S_ISDIR(status.st_mode) and not is_emptied:
+                    self._walk(path + "/", rules)
+
+    def _add(self, path: str, status: os.stat_result) -> None:
+        self._entries += 1
+        self._bytes += status.st_size if stat.S_ISREG(status.st_mode) else 0
+        if self._entries > ENTRIES_MAX:
+            raise skep.Invalid(f"{path}: there are more than {ENTRIES_MAX} files and directories; {_ADVICE} some")
+        if self._bytes > BYTES_MAX:
+            raise skep.Invalid(f"{path}: the directory holds more than {BYTES_MAX >> 20} MiB; {_ADVICE} some")
+        if path.count("/") >= DEPTH_MAX or any(c < " " or "\ud800" <= c <= "\udfff" for c in path):
+            raise skep.Invalid(f"{ascii(path)}: a path must be printable UTF-8 of at most {DEPTH_MAX} levels")
+        entry, content = tarfile.TarInfo(path), b""
+        if stat.S_ISREG(status.st_mode):
+            with open(os.path.join(self._root, path), "rb") as file:
+                content = file.read(BYTES_MAX + 1)
+            is_program = status.st_mode & 0o111 if HAS_MODES else content.startswith((b"#!", b"\x7fELF"))
+            entry.size, entry.mode = len(content), 0o755 if is_program else 0o644
+        elif stat.S_ISDIR(status.st_mode):
+            entry.type = tarfile.DIRTYPE
+        elif stat.S_ISLNK(status.st_mode):
+            entry.type, entry.linkname = tarfile.SYMTYPE, self._target(path)
+        else:
+            raise skep.Invalid(f"{path}: a device, socket or named pipe cannot be packed; {_ADVICE} it")
+        self._tar.addfile(entry, io.BytesIO(content))
+
+    def _target(self, path: str) -> str:
+        """Only the file system knows where a target leads that is absolute, or has .. after a name."""
+        link = os.path.join(self._root, path)
+        target = os.readlink(link).removeprefix("\\\\?\\")
+        parts = [part for part in target.replace(os.sep, "/").split("/") if part not in ("", ".")]
+        climbs = parts.count("..")
+        if not os.path.isabs(target) and parts[:climbs] == [".."] * climbs and climbs <= path.count("/"):
+            return "/".join(parts) or "."
+        real = os.path.realpath(os.path.join(os.path.dirname(link), target))
+        if not is_inside(real, self._root):
+            raise skep.Invalid(f"{path}: a symbolic link that points outside the directory; {_ADVICE} it")
+        return os.path.relpath(real, os.path.dirname(link)).replace(os.sep, "/")
+
+
+def is_inside(path: str, directory: str) -> bool:
+    """Both are absolute, and without links."""
+    return os.path.normcase(os.path.join(path, "")).startswith(os.path.normcase(os.path.join(directory, "")))

@@ -1,0 +1,157 @@
+"""deploy: sends the directory to a builder, in which the real `skep deploy` runs. docs/internals/builders.md describes the exchange."""
+
+from __future__ import annotations
+
+import argparse
+import contextlib
+import json
+import os
+import pathlib
+import shutil
+import sys
+import time
+from typing import Any
+
+import skep
+
+from . import api, archive, console
+
+TEXT_OPTIONS = {"in": "namespace to use if the manifest names none", "function": "deploy only this function of the manifest",
+                "check-index": "fail unless the function has this index; 0: unless it is new"}
+FLAGS = {"plan": "print what would change and list the files, without deploying", "locked": "fail if a lock file of packages is missing or out of date",
+         "rebuild": "install the packages again, even if their layers exist", "hold": "make a canary release that waits for skep release promote",
+         "no-trial": "start no instance only to see whether the revision starts", "at-once": "like --no-trial; also ignore the key release, and do not wait",
+         "remote": "accepted as by skep deploy; this command always builds in the cluster"}
+_CUDA_VARIABLE = "CONDA_OVERRIDE_CUDA"
+_RESULT_FILE = "/tmp/result.json"
+_WORKSPACE_LOCKS = {"uv.lock": "pyproject.toml", "package-lock.json": "package.json", "pnpm-lock.yaml": "package.json", "yarn.lock": "package.json"}
+_RUNS_MAX = 20
+_INSTANCE_WAIT_S = 600.0
+_SILENT_WAIT_S = 3.0
+
+
+def _words(args: argparse.Namespace) -> list[str]:
+    given = vars(args)
+    words = [f"--{name}={given[name]}" for name in (*TEXT_OPTIONS, "output") if given[name] is not None]
+    words += [f"--{name}" for name in FLAGS if given[name]] + [f"--canary={steps}" for steps in args.canary]
+    for variable in [_CUDA_VARIABLE] * (_CUDA_VARIABLE in os.environ) + args.build_env:
+        if "=" not in variable and variable not in os.environ:
+            raise skep.Invalid(f"--build-env {variable}: the variable is not set")
+        words.append(f"--build-env={variable}" + ("" if "=" in variable else f"={os.environ[variable]}"))
+    return words
+
+
+def _first_namespace(client: skep.Client) -> str:
+    """Any in which the user may deploy. Only the builder reads the manifest, and it names the right one."""
+    rows = api.query(client, "permissions")
+    spaces = [str(row["scope"]).partition("/")[0] for row in rows if "function.deploy" in row["may"]]
+    closed = {row["scope"] for row in rows if "function.deploy" not in row["may"]}
+    spaces = ["default" if space == "cluster" else space for space in spaces if space != "cluster" or "default" not in closed]
+    return spaces[0] if spaces else "default"
+
+
+def _prepare(client: skep.Client, builder: str) -> None:
+    try:
+        api.request(client, "POST", "/actions/builder.prepare", body={"name": builder})
+    except skep.Invalid as error:
+        if str(error).startswith(("no such action", "no such path")):
+            raise skep.Invalid("the cluster is too old for this command: it needs cluster version 19") from None
+        raise
+
+
+def _hold(client: skep.Client, builder: str) -> skep.Sandbox:
+    """Says why it waits, while the namespace has too many deploys or the cluster no capacity."""
+    key, until, told = os.urandom(16).hex(), time.monotonic() + _INSTANCE_WAIT_S, False
+    box = skep.Sandbox(client.function(builder))
+    try:
+        while True:
+            try:
+                return skep._run(box._open(skep._BLOCKING, "24h", key, _SILENT_WAIT_S, None))
+            except (skep.Busy, skep.Timeout) as error:
+                if time.monotonic() >= until:
+                    raise
+                if not told:
+                    console.warn(f"skep: waiting for {builder}: {str(error).removeprefix('the sandbox got no instance in time: ')}")
+                told = True
+                time.sleep(1 if isinstance(error, skep.Busy) else 0)
+    except BaseException:
+        with contextlib.suppress(skep.Error):
+            box.close()
+        raise
+
+
+def _follow(process: skep.Process, data: bytes) -> int:
+    """The first interrupt goes to the builder, so that it ends its installer and the lock files still come back."""
+    outputs = console.Output(sys.stdout, "data"), console.Output(sys.stderr)
+    interrupted = False
+    with contextlib.suppress(BrokenPipeError):  # It has refused the options or the archive, and says why.
+        process.write(data, end=True)
+    while process.code is None:
+        try:
+            for output, part in zip(outputs, process.read()):
+                with contextlib.suppress(OSError):  # A closed pipe must not end the deploy halfway.
+                    output.write(part)
+        except KeyboardInterrupt:
+            if interrupted:
+                raise
+            interrupted = True
+            process.signal(2)
+    return 130 if interrupted else process.code
+
+
+def _warn_of_workspace(directory: str) -> None:
+    """The builder cannot see that the project is a member of a workspace, and would resolve afresh."""
+    own = pathlib.Path(directory).resolve()
+    for lock, project in _WORKSPACE_LOCKS.items():
+        above = [parent / lock for parent in own.parents if os.path.exists(parent / lock)]
+        if above and os.path.exists(own / project) and not os.path.exists(own / lock):
+            console.warn(f"warning: {above[0]} is outside the directory, and is not sent; if it locks these packages, put skep.yaml beside it")
+
+
+def _write_lock(directory: str, path: str, text: str) -> None:
+    """Whatever the builder says, only lock files inside the directory are written."""
+    target = os.path.join(directory, *path.split("/"))
+    parent, name = os.path.realpath(os.path.dirname(target)), os.path.basename(target)
+    temporary = os.path.join(parent, f".lock.{os.getpid()}.tmp")
+    if not archive.is_inside(parent, os.path.realpath(directory)) or ":" in name or not (name.endswith(".lock") or name == "package-lock.json"):
+        return console.warn(f"warning: {path} is not a lock file in the directory, and was not written")
+    try:
+        with open(temporary, "xb") as file:
+            file.write(text.encode())
+        with contextlib.suppress(FileNotFoundError):
+            shutil.copymode(target, temporary)
+        os.replace(temporary, os.path.join(parent, name))
+    except OSError as error:
+        console.warn(f"warning: cannot write {path}: {error.strerror}")
+        with contextlib.suppress(OSError):
+            os.remove(temporary)
+
+
+def _run_once(client: skep.Client, builder: str, words: list[str], source: archive.Archive) -> tuple[int, dict[str, Any]]:
+    _prepare(client, builder)
+    with _hold(client, builder) as box:
+        process = skep.Process(box, ["deploy", *["--without-modules"] * source.lacks_modules, ".", *words], None, None, None)
+        process._first.append(("attached", True))
+        try:
+            code = _follow(process, source.data)
+            with contextlib.suppress(FileNotFoundError):
+                return code, json.loads(box.read(_RESULT_FILE))
+            return code, {}
+        except (skep.Gone, skep.Unreachable) as error:
+            raise skep.Unknown(f"the deploy may have been done; run it again: {error}") from None
+
+
+def run(args: argparse.Namespace) -> int:
+    words, source = _words(args), archive.Archive(args.directory, with_modules=False)
+    client = api.client()
+    _warn_of_workspace(args.directory)
+    builder = api.plain_name(f"{vars(args)['in'] or _first_namespace(client)}/skep.deploy")
+    for _ in range(_RUNS_MAX):
+        code, result = _run_once(client, builder, words, source)
+        for path, text in result.get("files", {}).items():
+            _write_lock(args.directory, path, text)
+        if "rerun_in" not in result or code == 130:
+            return code
+        builder = result["rerun_in"]
+        source = archive.Archive(args.directory, with_modules=True) if result.get("needs_modules") else source
+    raise skep.Timeout("the cluster has had no capacity for the build")

@@ -1,0 +1,72 @@
+"""The rules of .skepignore, as common/function/ignore.c reads them. Files that they leave out must stay on this machine."""
+
+from __future__ import annotations
+
+import re
+from typing import NamedTuple
+
+import skep
+
+FILE = ".skepignore"
+ALWAYS = b".git\n.hg\n.svn\n.venv/\n__pycache__/\n.pytest_cache/\n.mypy_cache/\n.ruff_cache/\n.tox/\n.nox/\n.DS_Store\n.skepignore\n"
+
+_CLASSES = {b"alnum": b"0-9A-Za-z", b"alpha": b"A-Za-z", b"blank": b" \t", b"cntrl": b"\x00-\x1f\x7f", b"digit": b"0-9", b"graph": b"!-~", b"lower": b"a-z",
+            b"print": b" -~", b"punct": rb"!-/:-@\[-`{-~", b"space": b" \t-\r", b"upper": b"A-Z", b"xdigit": b"0-9A-Fa-f"}
+_TOKEN = re.compile(rb"\\(.)|\[([!^]?)((?:\[:[a-z]+:\]|\\.|.)(?:\[:[a-z]+:\]|\\.|[^\]])*)\]|(\*+|.)", re.S)
+_MEMBER = re.compile(rb"\[:([a-z]+):\]|\\?(.)(?:-\\?(.))?", re.S)
+_NOTHING = b"(?!)"
+
+
+class Rule(NamedTuple):
+    pattern: re.Pattern[bytes]
+    base: int  # the length of the path of its file's directory, with the slash
+    includes: bool
+    only_directories: bool
+    anchored: bool  # it matches the path below the base, and not the name alone
+
+
+def _members(text: bytes) -> bytes:
+    ranges = b"".join(_CLASSES.get(name, b"") if name else re.escape(first) + b"-" + re.escape(last or first)
+                      for name, first, last in _MEMBER.findall(text) if name or first <= (last or first))
+    return b"[" + ranges + b"]" if ranges else _NOTHING
+
+
+def _part(pattern: bytes) -> bytes:
+    """The expression for a name, as fnmatch(3) matches it."""
+    pieces = []
+    for escaped, negated, members, other in _TOKEN.findall(pattern):
+        if members:
+            pieces.append((b"(?!%s)[^/]" if negated else b"(?!/)%s") % _members(members))
+        else:
+            pieces.append(b"[^/]*" if other[:1] == b"*" else b"[^/]" if other == b"?" else _NOTHING if other == b"\\" else re.escape(escaped or other))
+    return b"".join(pieces)
+
+
+def _path(pattern: bytes) -> bytes:
+    """** stands for any number of directories, and at the end for at least one name."""
+    *directories, last = [None if re.fullmatch(rb"\*\*+", part) else _part(part) for part in pattern.removesuffix(b"/").split(b"/")]
+    return b"".join(b"(?:[^/]+/)*" if part is None else part + b"/" for part in directories) + (b".+" if last is None else last)
+
+
+def parse(text: bytes, base: str = "") -> list[Rule]:
+    """`base` is the path of the file's directory with its slash, and empty at the top."""
+    if b"\0" in text:
+        raise skep.Invalid(f"{base}{FILE}: is UTF-16 or not a text file; save it as UTF-8")
+    rules = []
+    for line in re.split(rb"\n|\r(?!\r*[\]\n])", text.removeprefix(b"\xef\xbb\xbf")):
+        line = re.sub(rb"(\\.)| +$", rb"\1", line.removesuffix(b"\r"), flags=re.S)
+        pattern = line.removeprefix(b"!").removesuffix(b"/")
+        anchored = b"/" in pattern
+        if pattern.removeprefix(b"/") and not line.startswith(b"#"):
+            expression = _path(pattern.removeprefix(b"/")) if anchored else _part(pattern)
+            rules.append(Rule(re.compile(expression, re.S), len(base.encode()), line.startswith(b"!"), line.endswith(b"/"), anchored))
+    return rules
+
+
+def decides(rules: list[Rule], path: str, is_directory: bool) -> Rule | None:
+    """The last rule that matches."""
+    whole = path.encode(errors="surrogatepass")
+    for rule in reversed(rules):
+        if (is_directory or not rule.only_directories) and rule.pattern.fullmatch(whole[rule.base:] if rule.anchored else whole.rpartition(b"/")[2]):
+            return rule
+    return None

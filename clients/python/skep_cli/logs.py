@@ -1,0 +1,79 @@
+"""logs: prints the log of a function, an instance or an invocation, and resumes it after a lost connection."""
+
+from __future__ import annotations
+
+import argparse
+import json
+import re
+import sys
+import time
+from collections.abc import Iterator
+from typing import Any
+
+import skep
+
+from . import api, console
+
+_BREAKS_MAX = 5  # without an event between them
+_EVENT_BYTES_MAX = 1 << 20
+
+
+def _events(client: skep.Client, path: str, parameters: dict[str, Any], last_id: str) -> Iterator[dict[str, str]]:
+    """The fields of each server-sent event, until the stream ends or breaks."""
+    request = skep._Request("GET", path, "call", parameters, stream=True, trace=f"Last-Event-ID: {last_id}\r\n" if last_id else "")
+    answer = skep._run(client._request(skep._BLOCKING, request))
+    is_chunked = answer.headers.get("transfer-encoding", "").lower() == "chunked"
+    unread = answer.body
+    try:
+        while True:
+            *whole, unread = unread.split(b"\n\n")
+            for event in whole:
+                yield dict(line.partition(": ")[::2] for line in event.decode(errors="replace").split("\n"))
+            try:
+                part = b"" if answer.source is None else _read(answer.source, is_chunked)
+            except (OSError, ValueError):
+                return
+            if not part or len(unread) > _EVENT_BYTES_MAX:
+                return
+            unread += part
+    finally:
+        answer.leave()
+
+
+def _read(source: skep._Connection, is_chunked: bool) -> bytes:
+    if is_chunked:
+        return skep._run(source.chunk())
+    return skep._run(source.take(len(source.unread))) if source.unread or skep._run(source.fill()) else b""
+
+
+def _path(client: skep.Client, name: str) -> str:
+    if re.fullmatch(r"[iv]-[0-9A-Z]{26}", name):
+        return f"/{'instances' if name[0] == 'i' else 'invocations'}/{name}/logs"
+    return client.function(api.plain_name(name))._path + "/logs"
+
+
+def _line(fields: dict[str, Any]) -> str:
+    return f"{fields['time'] or '-'} {fields['instance']} {fields['text']}"
+
+
+def run(args: argparse.Namespace) -> int:
+    client, output = api.client(), console.Output(sys.stdout, "data")
+    since_ms = args.since and round((time.time() - skep._seconds("--since", args.since)) * 1000)
+    given = {"follow": "true" if args.follow else None, "tail_lines": args.lines, "grep": args.grep, "since_ms": since_ms, "tail_bytes": since_ms and 0}
+    parameters, last_id, breaks = {name: value for name, value in given.items() if value is not None}, "", 0
+    while breaks < _BREAKS_MAX:
+        for event in _events(client, _path(client, args.name), parameters, last_id):
+            fields, last_id, breaks = json.loads(event.get("data", "{}")), event.get("id", last_id), 0
+            if event.get("event") == "line":
+                output.write((json.dumps(fields) if args.output == "json" else _line(fields)).encode(errors="replace") + b"\n")
+            elif event.get("event") == "missed":
+                console.warn("skep: " + (fields.get("message") or f"{fields.get('bytes')} bytes of the log are no longer available"))
+            elif event.get("event") == "end" and fields["code"] == "OK":
+                if fields.get("message"):
+                    console.warn(f"skep: {fields['message']}")
+                return 0
+            elif event.get("event") == "end" and not skep._passes(error := skep._refusal(fields)):
+                raise error
+        breaks += 1
+        time.sleep(0.2 * breaks)
+    raise skep.Unreachable("the log keeps breaking off")

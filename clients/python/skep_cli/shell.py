@@ -1,0 +1,152 @@
+"""shell and exec: one command in a new instance of a function. Without termios, as on Windows, the terminal works line by line."""
+
+from __future__ import annotations
+
+import argparse
+import contextlib
+import os
+import select
+import shutil
+import signal
+import sys
+import threading
+import time
+from collections.abc import Iterator
+
+import skep
+
+from . import api, console
+
+try:
+    import termios
+    import tty
+    HAS_TERMIOS = True
+except ImportError:
+    HAS_TERMIOS = False
+
+_SHELL = "command -v bash >/dev/null && exec bash --norc {}; exec sh"
+_INPUT_BYTES = 512 << 10
+_INTERRUPTS_S = 2.0  # A second interrupt within this time ends the instance.
+_KEEP_ALIVE_S = 2.0
+_READ_S = 1.0  # Windows runs a signal's handler only after a wait.
+
+
+class _Keyboard:
+    """Sends standard input to the command. The main thread raises `failure`, since the command would wait for the lost input."""
+
+    def __init__(self, process: skep.Process, is_terminal: bool) -> None:
+        self._process, self._is_terminal, self._lock = process, is_terminal, threading.Lock()
+        self.interrupted = threading.Event()
+        self.failure: skep.Error | None = None
+
+    def _write(self, data: bytes, end: bool = False) -> None:
+        with self._lock:
+            self._process.write(data, end=end)
+
+    def interrupt(self) -> None:
+        self.interrupted.set()
+        with contextlib.suppress(skep.Error, OSError):
+            self._write(b"\x03") if self._is_terminal else self._process.signal(2)
+
+    def forward(self, by_line: bool) -> None:
+        """A thread that waits in sys.stdin would hold a lock that Python needs for its exit."""
+        try:
+            with contextlib.suppress(OSError), open(0, "rb", buffering=0, closefd=False) as source:
+                while (data := source.read(_INPUT_BYTES)) != b"" or (by_line and self._was_interrupted()):
+                    if data is None:  # Another program has made the descriptor non-blocking.
+                        select.select([source], [], [])
+                    else:
+                        self._write(data.replace(b"\r\n", b"\n") if by_line else data)
+            with contextlib.suppress(OSError):
+                self._write(b"", end=True)
+        except skep.Error as error:
+            self.failure = error
+
+    def _was_interrupted(self) -> bool:
+        """On Windows, Ctrl-C also ends a read of the console as if the input had ended."""
+        interrupted = self.interrupted.wait(_READ_S + 0.5)
+        self.interrupted.clear()
+        return interrupted
+
+
+def _tell(process: skep.Process, fields: dict[str, object]) -> None:
+    with contextlib.suppress(skep.Error, OSError):
+        skep._run(process._ask(skep._BLOCKING, fields))
+
+
+def _size() -> dict[str, object]:
+    size = shutil.get_terminal_size()
+    return {"rows": size.lines, "cols": size.columns}
+
+
+def _keep_alive(process: skep.Process, writing: threading.Event) -> None:
+    """While a full standard output blocks the main thread, the instance would count as idle."""
+    while process.code is None:
+        time.sleep(_KEEP_ALIVE_S)
+        if writing.is_set():
+            _tell(process, {})
+
+
+@contextlib.contextmanager
+def _raw_terminal(process: skep.Process) -> Iterator[None]:
+    before = termios.tcgetattr(0)
+    signal.signal(signal.SIGWINCH, lambda *_: threading.Thread(target=_tell, args=(process, _size()), daemon=True).start())
+    tty.setraw(0, termios.TCSADRAIN)
+    try:
+        yield
+    finally:
+        termios.tcsetattr(0, termios.TCSADRAIN, before)
+
+
+def _follow(process: skep.Process, keyboard: _Keyboard) -> int:
+    """Interrupts go to the command from another thread, so that none breaks into a request of this one."""
+    outputs = console.Output(sys.stdout, "terminal"), console.Output(sys.stderr, "terminal")
+    writing, interrupted_at = threading.Event(), -_INTERRUPTS_S
+
+    def interrupt(*_: object) -> None:
+        nonlocal interrupted_at
+        if time.monotonic() - interrupted_at < _INTERRUPTS_S:
+            raise KeyboardInterrupt
+        interrupted_at = time.monotonic()
+        threading.Thread(target=keyboard.interrupt, daemon=True).start()
+
+    if signal.getsignal(signal.SIGINT) != signal.SIG_IGN:
+        signal.signal(signal.SIGINT, interrupt)
+    threading.Thread(target=_keep_alive, args=(process, writing), daemon=True).start()
+    while process.code is None:
+        if keyboard.failure:
+            raise keyboard.failure
+        parts = process.read(_READ_S)
+        writing.set()
+        for output, part in zip(outputs, parts):
+            output.write(part)
+        writing.clear()
+    return process.code
+
+
+def _command(words: list[str], args: argparse.Namespace, variables: dict[str, str]) -> int:
+    has_terminal = args.tty or all(map(os.isatty, (0, 1, 2)))
+    by_line = os.isatty(0) and not HAS_TERMIOS
+    if has_terminal:
+        variables = {**variables, "TERM": "dumb" if by_line else os.environ.get("TERM", "xterm")}
+    if has_terminal and by_line:  # This console has shown the line already.
+        words = ["sh", "-c", 'stty -echo 2>/dev/null; exec "$@"', "sh", *words]
+    with api.client().function(api.plain_name(args.name)).sandbox(timeout=args.timeout) as box:
+        process = skep.Process(box, words, variables if has_terminal else None, None, None)
+        try:
+            skep._run(process._ask(skep._BLOCKING, {"tty": has_terminal, "attached": True, **_size()}))
+        except OSError as error:
+            console.warn(f"skep: {error.strerror}")
+            return 127 if isinstance(error, FileNotFoundError) else 126
+        with _raw_terminal(process) if has_terminal and HAS_TERMIOS and os.isatty(0) else contextlib.nullcontext():
+            keyboard = _Keyboard(process, has_terminal)
+            threading.Thread(target=keyboard.forward, args=(by_line,), daemon=True).start()
+            return _follow(process, keyboard)
+
+
+def run_exec(args: argparse.Namespace) -> int:
+    return _command(args.command, args, {})
+
+
+def run_shell(args: argparse.Namespace) -> int:
+    return _command(["sh", "-c", _SHELL.format("" if HAS_TERMIOS else "--noediting")], args, {"PS1": "$SKEP_FUNCTION:$PWD$ "})
