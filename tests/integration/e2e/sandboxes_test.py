@@ -60,14 +60,13 @@ await held.close();
 
 
 class Terminal:
-    """skep on a pseudo-terminal."""
+    """A command on a pseudo-terminal."""
 
-    def __init__(self, cluster, *args):
+    def __init__(self, command, environ):
         self.master, self.slave = pty.openpty()
         self.resize(31, 97)
         self.modes, self.seen = termios.tcgetattr(self.slave), b""
-        self.process = spawn(["setsid", "--ctty", os.path.join(cluster.programs, "skep"), *args], env=cluster.environ,
-                             stdin=self.slave, stdout=self.slave, stderr=self.slave)
+        self.process = spawn([shutil.which("setsid"), "--ctty", *command], env=environ, stdin=self.slave, stdout=self.slave, stderr=self.slave)
 
     def __enter__(self):
         return self
@@ -108,7 +107,7 @@ class Sandboxes(SandboxCase):
     AGENTS, GVISOR = 1, True
 
     def shell_works(self, function):
-        with Terminal(self.cluster, "shell", function) as t:
+        with Terminal([os.path.join(self.cluster.programs, "skep"), "shell", function], self.cluster.environ) as t:
             t.type("", f"{function}:")
             t.type("stty size\n", "31 97")
             t.resize(40, 120)

@@ -7,12 +7,14 @@ import subprocess
 import tempfile
 import unittest
 import urllib.parse
+import urllib.request
 from pathlib import Path
 
 import browser
 import identity_providers
-from cluster import DENIED, DONE, reserve_port, spawn, wait_for
+from cluster import COMMAND_SECONDS, DENIED, DONE, USAGE, reserve_port, spawn, wait_for
 from identity_providers import DefaultOidcProvider, Glewlwyd, OidcProvider, Session
+from laptop import Laptop
 from routes_test import RoutesCase
 from web import Api
 
@@ -125,6 +127,18 @@ class Credentials(GatewayCase):
 
     def setUp(self):
         self.use(self.provider, "--ca", self.provider.ca, "--strong", "phr")
+
+    def test_python_alone_logs_in(self):
+        for laptop, pastes in (Laptop(tempfile.mkdtemp(dir=self.folder)), False), (Laptop(tempfile.mkdtemp(dir=self.folder), like_windows=True), True):
+            self.assertIn(b"python -m skep login", laptop.skep("get", "whoami", code=USAGE).stderr)
+            with laptop.start("login", self.url, "--ca", self.ca, "--no-browser", stdin=subprocess.PIPE) as process:
+                self.addCleanup(process.kill)
+                back = self.provider.sign_in(next(line for line in process.stderr if line.startswith(b"http")).decode().strip(), "pia", "devs", "phr")
+                if not pastes:
+                    urllib.request.build_opener(urllib.request.ProxyHandler({})).open(back).close()
+                out, said = process.communicate(back.encode() + b"\r\n" if pastes else b"", COMMAND_SECONDS)
+            self.assertIn(b"logged in as pia", out, said)
+            self.assertEqual([row["name"] for row in json.loads(laptop.skep("get", "functions").stdout)], ["shop/app", "shop/other"])
 
     def exchange(self, user, acr="phr", between=lambda: None, **page):
         """Returns the answer to the second request of a browser's login."""

@@ -291,6 +291,7 @@ class FromTheVersionBefore(Rolling):
                              says=f"scaling.{key} needs cluster version 7, this cluster has 1: run `skep cluster finalize`")
             self.refused(USAGE, "token", "rotate", "turned", says="needs cluster version")
             self.refused(USAGE, "exec", "hello", "true", says="a sandbox or shell needs cluster version 18, this cluster has 1")
+            self.refused(USAGE, "deploy", "--remote", self.patient(), says="a deploy in the cluster needs cluster version 19")
             traced = ("spawn", "hello", "--delay", "1h", "--traceparent", f"00-{'1' * 32}-{'2' * 16}-01")
             spawns = [self.skep_of(BIN, *traced).decode().strip()]
             newer = os.path.join(cluster.folder, "code", "newer")
@@ -806,6 +807,20 @@ class FilesOfVersionEighteen(FilesOfVersionSeventeen):
         (zoo,) = self.rows("function", "show", "zoo")
         self.assertEqual((zoo["sandbox_max"], zoo["sandbox_idle_ms"], zoo["terminal"]), (3, 60000, True))
         self.assertEqual([row["sandbox"] for row in self.rows("invocation", "list", "zoo")], ["exec"])
+
+
+class FilesOfVersionNineteen(FilesOfVersionEighteen):
+    """They also have builders, and a layer that the cluster has built."""
+
+    VERSION = 19
+    FUNCTIONS = (*FilesOfVersionEighteen.FUNCTIONS, "skep.deploy", "skep.build", "skep.install")
+    STATES = (*FilesOfVersionEighteen.STATES, "canceled", "canceled", "canceled")
+    SETTINGS = (*FilesOfVersionEighteen.SETTINGS, ("builder.disk", "256Mi"), ("builder.env.PIP_RETRIES", "1"))
+
+    def is_whole(self, interval):
+        super().is_whole(interval)
+        self.assertIn("yes", [row["built_in_cluster"] for row in self.rows("image", "list")])
+        self.assertEqual([row["sandbox"] for row in self.rows("invocation", "list", "skep.install")], ["exec"])
 
 
 class FromVersionTwelve(Files):

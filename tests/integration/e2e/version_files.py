@@ -174,6 +174,12 @@ def fill_version_18(cluster: Cluster) -> None:
     cluster.skep("exec", "zoo", "true")
 
 
+def fill_version_19(cluster: Cluster) -> None:
+    cluster.skep("setting", "set", "builder.disk", "256Mi")
+    cluster.skep("setting", "set", "builder.env.PIP_RETRIES", "1")
+    cluster.skep("deploy", Path(cluster.folder, "zone"), "--remote", "--rebuild")
+
+
 def fill(cluster: Cluster) -> None:
     cluster.deploy_python("greet", GREET, schedules='[{name: yearly, cron: "0 0 1 1 *"}]')
     cluster.skep("setting", "set", "tenant.dev.weight", "3")
@@ -203,6 +209,7 @@ def fill(cluster: Cluster) -> None:
     fill_version_16(cluster)
     fill_version_17(cluster)
     fill_version_18(cluster)
+    fill_version_19(cluster)
 
     def has_snapshot() -> bool:
         """Whether a snapshot-TERM-INDEX-TIME holds all of the above. The commands repeat a value, so the audit log only counts them."""

@@ -1,0 +1,142 @@
+"""python -m skep and skep deploy --remote: deploys and builds in the cluster, from a mirror that the test starts."""
+
+import io
+import json
+import signal
+import subprocess
+import sys
+import tarfile
+
+from builders import BuilderCase
+from cluster import COMMAND_SECONDS, DENIED, FAILED, USAGE
+from sandboxes_test import Terminal, skep
+from web import Api
+
+IGNORE_RULES = "\ufeff*.log\r\n!keep.log\r\n/data/\r\nbuild/**\r\n**/cache/*.bin\r\n[a-c]?.tmp\r\n[!x]9\r\n\\#odd\r\ntrail  \r\n*.lock\r\n# main.py\r\n"
+IGNORE_FILES = ["a.log", "keep.log", "sub/b.log", "data/x", "sub/data/x", "build/a/b", "cache/a.bin", "sub/cache/a.bin", "sub/cache/deep/a.bin", "a1.tmp",
+                "d1.tmp", "x9", "y9", "#odd", "trail", "sub/own", "own", "__pycache__/a.pyc", ".git/config", "naïve ✓.txt", "notes.lock", "empty/.DS_Store"]
+
+
+def archive_of(*entries):
+    out = io.BytesIO()
+    with tarfile.open(fileobj=out, mode="w", format=tarfile.GNU_FORMAT) as tar:
+        for name, fields in entries:
+            entry = tarfile.TarInfo(name)
+            for key, value in fields.items():
+                setattr(entry, key, value)
+            tar.fileobj.write(entry.tobuf(tarfile.GNU_FORMAT))
+    return out.getvalue()
+
+
+class Authors(BuilderCase):
+    def test_an_author_on_windows_needs_only_python(self):
+        self.cluster.skep("namespace", "create", "shop")
+        self.cluster.skep("setting", "set", "namespace.shop.cpu", "1")
+        windows = self.laptop(like_windows=True).log_in(self.web, self.token("ann", "developer", "shop"))
+        folder = self.project("shop/cart", "{python: requirements.txt}", {"requirements.txt": "top\n", "tool": "#!/bin/sh\necho tool\n"}, "import top")
+        for name in "skep.yaml", "main.py", "requirements.txt":
+            (folder / name).write_text((folder / name).read_text(), newline="\r\n")
+        first, said = self.remote(folder, laptop=windows)
+        self.assertRegex(said, r"(?s)resolving with pip.*Collecting top.*wrote requirements.lock")
+        self.assertIn("base==1.0", (folder / "requirements.lock").read_text())
+        self.assertEqual(windows.skep("call", "shop/cart", "-d", '"[top.VERSION, output(\'./tool\'), print(\'é \\u2713\')]"').stdout, b'["1.0","tool",null]')
+        self.assertRegex(windows.skep("logs", "shop/cart").stdout, " i-\\w+ é ✓\n".encode())
+
+        (folder / "requirements.lock").write_text((folder / "requirements.lock").read_text(), newline="\r\n")
+        self.mirrors.requests.clear()
+        second, said = self.remote(folder, "--locked", laptop=windows)
+        self.assertEqual((self.mirrors.requests, "installing" in said), ([], False))
+        self.assertEqual(windows.skep("rollback", "shop/cart").stdout.split()[3].decode(), first)
+        self.assertEqual([row["revision"] for row in json.loads(windows.skep("get", "history", "shop/cart").stdout)].count(second), 1)
+        self.assertEqual(windows.skep("secret", "set", "shop/db", "--file", "-", input=b"\xff\x00").stdout, b"secret shop/db has version 1\n")
+        done = windows.skep("exec", "shop/cart", "--", "sh", "-c", "cat; top >&2; exit 3", input=b"\xff\r\n", code=3)
+        self.assertEqual((done.stdout, done.stderr), (b"\xff\r\n", b"1.0\n"))
+        with Terminal([*windows.command, "shell", "shop/cart"], windows.environ) as t:
+            t.type("", "shop/cart:/app$ ")
+            t.type("echo $((6 * 7)); sleep 600\n", "42")
+            t.type("\x03", "shop/cart:/app$ ")
+            t.type("exit 7\n", "exit")
+            self.assertEqual(t.process.wait(COMMAND_SECONDS), 7)
+        windows.skep("call", "cart", code=DENIED)
+        self.assertIn(b"\xe9?", windows.skep("deploy", "é✓", code=USAGE).stderr)
+
+    def test_a_shell_has_a_raw_terminal_and_logs_are_followed(self):
+        self.remote(self.project("raw", "{}"))
+        with Terminal([*self.mac.command, "shell", "raw"], self.mac.environ) as t:
+            t.type("stty size\r", "31 97")
+            t.type("\x04", "exit")
+            self.assertEqual(t.process.wait(COMMAND_SECONDS), 0)
+        self.mac.skep("exec", "raw", "none", code=127)
+        self.value("raw", "print('before')")
+        with self.mac.start("logs", "raw", "--follow") as follower:
+            self.assertRegex(follower.stdout.readline(), b"before\n")
+            self.cluster.kill("w1")
+            self.cluster.restart("w1")
+            self.value("raw", "print('after')")
+            self.assertRegex(follower.stdout.readline(), b"after\n")
+            follower.terminate()
+
+    def test_local_and_remote_deploys_give_one_revision(self):
+        folder = self.project("same", "{python: [top]}", {**dict.fromkeys(IGNORE_FILES, "x"), ".skepignore": IGNORE_RULES, "sub/.skepignore": "own\n",
+                                                          "sub/node_modules/kept.js": ""})
+        (folder / "x9").chmod(0o755)
+        (folder / "link").symlink_to("./sub//data/")
+        (folder / "sub/absolute").symlink_to(folder / "own")
+        local, _ = self.deploy(folder)
+        lock = (folder / "requirements.lock").read_text()
+        self.mirrors.add_wheel("top", "2.0")
+        self.addCleanup((self.mirrors.folder / "simple/top/top-2.0-py3-none-any.whl").unlink)
+        self.assertEqual(self.remote(folder, "--rebuild")[0], local)
+        self.assertEqual(self.deploy(folder, "--remote")[0], local)
+        self.assertEqual((folder / "requirements.lock").read_text(), lock)
+        (folder / "requirements.lock").unlink()
+        self.assertNotEqual(self.deploy(folder, "--remote")[0], local)
+        self.assertIn("top==2.0", (folder / "requirements.lock").read_text())
+
+        code = "import io, sys, tarfile, skep_cli.archive as a; print(*tarfile.open(fileobj=io.BytesIO(a.Archive(sys.argv[1], True).data)).getnames(), sep='|')"
+        sent = subprocess.run([sys.executable, "-c", code, folder], env=self.mac.environ, capture_output=True, text=True, check=True).stdout
+        self.assertEqual([name for name in IGNORE_FILES if name in sent.strip().split("|")],
+                         ["keep.log", "sub/data/x", "sub/cache/deep/a.bin", "d1.tmp", "x9", "own", "naïve ✓.txt", "notes.lock"])
+
+    def test_a_builder_runs_only_one_deploy_of_a_safe_archive(self):
+        Api(**self.web).ok("POST", "/actions/builder.prepare", {"name": "skep.deploy"})
+        builder = self.enterContext(skep.Client(**self.web)).function("skep.deploy")
+        for entry, says in [(("../out", {}), "is not a path inside"), (("/etc/x", {}), "is not a path inside"),
+                            (("up", {"type": tarfile.SYMTYPE, "linkname": "../.."}), "points outside"),
+                            (("huge", {"size": 1 << 40}), "larger than 256 MiB")]:
+            with builder.sandbox() as box:
+                done = box.run(["deploy", "."], stdin=archive_of(entry))
+                self.assertEqual(done.code, USAGE)
+                self.assertRegex(done.stderr.decode(), f"the directory was refused: .*{says}")
+                self.assertRaises(PermissionError, box.run, ["deploy", "."])
+        with builder.sandbox() as box:
+            self.assertRaises(PermissionError, box.run, ["sh"])
+            self.assertRaises(PermissionError, box.write, "/tmp/a", b"")
+            self.assertRaises(PermissionError, box.read, "/proc/self/environ")
+            self.assertNotIn(b"preload", box.run(["deploy", "--help"], env={"LD_PRELOAD": "/none"}).stderr)
+        self.remote(self.project("plain", "{}"), "--build-env=PATH=/none")
+
+    def test_a_deployer_of_one_function_gets_no_more_by_a_builder(self):
+        self.cluster.skep("namespace", "create", "lab")
+        self.cluster.skep("role", "create", "deployer", "--may", "function.read,function.deploy")
+        one = self.laptop().log_in(self.web, self.token("one", "deployer", "lab/own"))
+        self.remote(self.project("own", "{python: [base]}"), "--in", "lab", laptop=one)
+        audited = {(row["who"], row["object"]) for row in self.cluster.rows("audit", "list", "--in", "lab")}
+        self.assertLessEqual({("user/token.one", f"lab/{name}") for name in ("own", "skep.build", "skep.install")}, audited)
+        self.refused(DENIED, self.project("lab/other", "{}"), says="function.deploy", laptop=one)
+        self.refused(DENIED, self.project("own", "{}"), says="function.deploy", laptop=one)
+        self.refused(DENIED, self.project("lab/own", "{}"), says="function.deploy", laptop=self.laptop().log_in(self.web, self.token("two", "invoker", "lab")))
+        process = self.build_waits(one, self.project("lab/own", "{python: [top]}"))
+        revision = self.cluster.rows("function", "show", "lab/own")[0]["revision"]
+        self.cluster.skep("token", "revoke", "one")
+        self.mirrors.gate.set()
+        self.assertNotEqual(process.wait(COMMAND_SECONDS), 0)
+        for builder in "skep.build", "skep.install":
+            self.cluster.skep("cancel", "--function", f"lab/{builder}")
+        self.assertEqual(self.cluster.rows("function", "show", "lab/own")[0]["revision"], revision)
+
+    def test_an_interrupt_ends_the_builder_and_its_installer(self):
+        process = self.build_waits(self.mac, self.project("slow", "{python: [top]}"))
+        process.send_signal(signal.SIGINT)
+        self.assertEqual(process.wait(COMMAND_SECONDS), 130)
+        self.fails(FAILED, "function", "show", "slow")

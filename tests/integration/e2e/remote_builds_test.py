@@ -1,0 +1,120 @@
+"""Builds in the cluster: each kind of packages, failures, the operator's settings, and the loss of each daemon."""
+
+import os
+import pathlib
+import shutil
+import sys
+import tempfile
+
+from builders import BUILD_SECONDS, BuilderCase
+from cluster import DENIED, FAILED, USAGE, wait_for
+from image_test import root_files, tar_of, write_layout
+from mirrors import PRIVATE, PUBLIC
+from projects import BACKEND, BUILD_SYSTEM, write_files
+
+SKOPEO = "/var/cache/skep-registry/usr/bin/skopeo"
+# conda's Python is the node's, which can be told apart by this variable.
+CONDA_PYTHON = '#!/bin/sh\nFROM_CONDA=yes exec /usr/bin/python3 "$@"\n'
+
+
+class Packages(BuilderCase):
+    GVISOR = True
+
+    def test_conda_pip_and_npm_together(self):
+        if not shutil.which("micromamba", path="/usr/local/bin:/usr/bin"):
+            self.skipTest("no micromamba")
+        self.mirrors.add_npm("left", "1.2.3")
+        self.mirrors.add_conda({"python": ("3.%d.0" % sys.version_info[1], {"bin/python3": CONDA_PYTHON, "bin/python": CONDA_PYTHON}),
+                                "pip": ("23.0", {"share/pip": ""}), "tables": ("2.0", {"share/tables": "rows"})})
+        environment = f"channels: ['http://{PUBLIC}/conda', nodefaults]\ndependencies: [tables, {{pip: [top]}}]\n"
+        folder = self.project("all", "{conda: environment.yml, npm: package.json}", imports="import top", files={
+            "environment.yml": environment, "package.json": '{"dependencies": {"left": "1"}}', "node_modules/left/index.js": "of the laptop"})
+        registry = f"--build-env=NPM_CONFIG_REGISTRY=http://{PUBLIC}/npm/"
+        revision, _ = self.remote(folder, registry)
+        self.assertEqual(self.value("all", "[os.environ['FROM_CONDA'], top.VERSION, open('/opt/conda/share/tables').read(), "
+                                           "open('/node_modules/left/index.js').read(), os.path.exists('/app/node_modules')]"),
+                         ["yes", "1.0", "rows", "module.exports = '1.2.3'", False])
+        self.assertLessEqual({"environment.lock", "requirements.lock", "package-lock.json"}, set(os.listdir(folder)))
+        home = f"--build-env=HOME={self.cluster.folder}"
+        self.assertEqual(self.deploy(folder, "--rebuild", "--locked", registry, home)[0], revision)
+        (folder / "environment.yml").write_text(environment.replace("top", "base, top"))
+        self.assertIn("packages.python: resolving", self.remote(folder)[1], "pip gets the environment although the namespace has its layer")
+
+    def test_an_image_of_a_registry(self):
+        folder = pathlib.Path(tempfile.mkdtemp(dir=self.cluster.folder))
+        write_layout(folder / "layout", [tar_of(root_files({"/etc/only": "here"}))], Env=["GREETING=from "])
+        self.mirrors.add_image("team/app", "v1", folder / "layout")
+        write_files(folder, {"app/skep.yaml": f"name: image\nimage: docker://{PUBLIC}/team/app:v1\n"
+                                              "command: [/bin/sh, -c, 'echo -n \"$GREETING\"; cat /etc/only']\n"})
+        for tool in SKOPEO, self.mirrors.ca:
+            shutil.copy(tool, folder / "app")
+        self.remote(folder / "app", "--build-env=PATH=/usr/bin:/scratch/source", "--build-env=SSL_CERT_FILE=/scratch/source/cert.pem")
+        self.assertEqual(self.cluster.call("image"), b"from here")
+        self.assertRegex((folder / "app/image.lock").read_text(), r"team/app@sha256:\w{64}\n$")
+
+    def test_failures_name_their_cause_and_change_nothing(self):
+        folder = self.project("bad", "{python: [absent]}")
+        self.refused(FAILED, folder, says=r"(?s)No matching distribution found for absent.*packages.python: on node n1: pip failed.*builder.egress")
+        self.refused(FAILED, folder, "--locked", says="requirements.lock is missing")
+        self.refused(USAGE, self.project("bad", "{debian: [jq]}"), says="cannot install Debian packages.*packages.conda")
+        self.refused(USAGE, self.project("bad", "{}", more="timeuot: 1s\n"), says=r"skep.yaml:6: timeuot: unknown key; did you mean timeout\?")
+        self.refused(USAGE, self.project("skep.deploy", "{}"), says="is reserved")
+        (folder / "out").symlink_to("..")
+        self.refused(USAGE, folder, says="out: a symbolic link that points outside")
+        self.assertEqual(sorted(os.listdir(folder)), ["main.py", "out", "skep.yaml"])
+        (folder / "out").unlink()
+        with open(folder / "large", "wb") as large:
+            large.truncate(257 << 20)
+        self.refused(USAGE, folder, says="large: the directory holds more than 256 MiB")
+        self.fails(FAILED, "function", "show", "bad")
+
+    def test_a_namespace_that_requires_gvisor_takes_layers_of_the_cluster(self):
+        wait_for(lambda: self.cluster.rows("node", "show", "n1")[0]["gvisor"] != "none", "gVisor", 60)
+        self.cluster.skep("namespace", "create", "bank", "--gvisor")
+        tells = BACKEND.replace('open("source.txt").read()', 'f"KERNEL = {__import__(\'os\').uname().release!r}"')
+        folder = self.project("bank/f", "{python: [./probe]}", imports="import probe", more="isolation: gvisor\n",
+                              files={"probe/backend.py": tells, "probe/pyproject.toml": f'[project]\nname = "probe"\nversion = "0.1"\n{BUILD_SYSTEM}'})
+        self.fails(FAILED, "deploy", folder, says="takes only images and package layers that the cluster has built.*--remote")
+        self.remote(folder)
+        self.assertNotEqual(self.value("bank/f", "probe.KERNEL"), os.uname().release, "the package's own code has run under gVisor")
+        self.cluster.skep("function", "delete", "bank/f", "--yes")
+        self.cluster.skep("namespace", "delete", "bank", "--yes")
+
+
+class Operators(BuilderCase):
+    SCHEDULERS, ELECTION_TIMEOUT = 3, None
+
+    def test_images_builder_required(self):
+        for name in "early", "late":
+            self.mirrors.add_wheel(name, "1.0")
+        folder = self.project("trusted", "{python: [early]}")
+        first, _ = self.deploy(folder)
+        (folder / "skep.yaml").write_text((folder / "skep.yaml").read_text().replace("early", "late"))
+        self.deploy(folder)
+        self.fails(FAILED, "setting", "set", "images.builder", "required", says="trusted uses an image or layer that the cluster has not built")
+        self.remote(folder, "--rebuild")
+        self.cluster.skep("setting", "set", "images.builder", "required")
+        self.addCleanup(self.cluster.skep, "setting", "set", "images.builder", "")
+        self.cluster.transfer(self.cluster.followers()[0])
+        self.deploy(folder)
+        self.fails(DENIED, "function", "rollback", "trusted", "--revision", first, says="images.builder")
+        self.fails(DENIED, "deploy", self.project("local", "{python: [early]}"), says="images.builder.*--remote")
+        self.assertIn("installing", self.remote(self.project("local", "{python: [early]}", {"requirements.lock": "early==1.0\n"}))[1])
+
+    def test_a_private_mirror_needs_builder_egress(self):
+        folder, index = self.project("inner", "{python: [base]}"), ("--rebuild", f"--build-env=PIP_INDEX_URL=http://{PRIVATE}/simple", "--build-env=PIP_RETRIES=0")
+        self.refused(FAILED, folder, *index, says="builder.egress")
+        self.fails(USAGE, "setting", "set", "builder.egress", "mirror.test:80", says="builder.egress: ")
+        self.cluster.skep("setting", "set", "builder.egress", f"internet, {PRIVATE}:80")
+        self.remote(folder, *index)
+
+    def test_a_build_survives_the_leader_the_gateway_and_the_agent(self):
+        process = self.build_waits(self.mac, self.project("tough", "{python: [top]}", imports="import top"))
+        for daemon in self.cluster.elected(), "w1", "n1":
+            self.cluster.kill(daemon)
+            self.cluster.restart(daemon)
+        self.mirrors.gate.set()
+        out, said = process.communicate(timeout=BUILD_SECONDS)
+        self.assertEqual((process.returncode, said.count(b"resolving with pip")), (0, 1), said)
+        self.assertIn(b"tough is deployed", out)
+        self.assertEqual(self.value("tough", "top.VERSION"), "1.0")
