@@ -156,8 +156,11 @@ static void cpu_builds_warn(struct build *b)
 
 static struct status lock_export(struct build *b)
 {
-    const char *said = build_ask(b, (const char *[]){"micromamba", "env", "export", "--prefix",
-                                                     b->tree, "--explicit", "--md5", NULL});
+    /* micromamba runs the environment's pip, whose bytecode would make this layer differ from
+     * those that are built from the lock. */
+    const char *said =
+        build_ask(b, (const char *[]){"env", "PYTHONDONTWRITEBYTECODE=1", "micromamba", "env",
+                                      "export", "--prefix", b->tree, "--explicit", "--md5", NULL});
     const char *list = said != NULL ? strstr(said, "@EXPLICIT") : NULL;
     b->lock = list != NULL ? build_text(b, "%s%s", target_line(b), list) : NULL;
     return b->lock != NULL

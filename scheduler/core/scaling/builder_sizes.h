@@ -1,5 +1,5 @@
 /* The resources of an installer (proto/builders.h): those of the settings, or else a part of the
- * node with the largest disk and of the namespace's quotas, so that a build fits a laptop as well as a server. */
+ * node with the largest disk and of the namespace's quotas, so that a build fits. */
 #ifndef SCHEDULER_CORE_SCALING_BUILDER_SIZES_H
 #define SCHEDULER_CORE_SCALING_BUILDER_SIZES_H
 

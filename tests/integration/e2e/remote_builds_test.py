@@ -13,8 +13,8 @@ from mirrors import PRIVATE, PUBLIC
 from projects import BACKEND, BUILD_SYSTEM, write_files
 
 SKOPEO = "/var/cache/skep-registry/usr/bin/skopeo"
-# conda's Python is the node's, which can be told apart by this variable.
-CONDA_PYTHON = '#!/bin/sh\nFROM_CONDA=yes exec /usr/bin/python3 "$@"\n'
+# conda's Python is the node's, which can be told apart by this variable. Like a real one, it writes bytecode when micromamba asks its pip.
+CONDA_PYTHON = '#!/bin/sh\ncase "$PYTHONDONTWRITEBYTECODE:$*" in :*"pip inspect"*) : >"$0.pyc" ;; esac\nFROM_CONDA=yes exec /usr/bin/python3 "$@"\n'
 
 
 class Packages(BuilderCase):
