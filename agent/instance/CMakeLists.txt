@@ -28,6 +28,7 @@ skep_library(agent_instance
     instance_turn.c
     instance_usages.c
     instance_volumes.c
+    terminal_limit.c
     log_ages.c
     log_class.c
     log_index.c

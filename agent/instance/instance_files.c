@@ -3,6 +3,7 @@
 
 #include "agent/cell/common/cell_client.h"
 #include "agent/gpu/inject_root.h"
+#include "agent/instance/terminal_limit.h"
 #include "agent/runners/runner_args.h"
 #include "common/cleanup.h"
 #include "common/function/manifest_limits.h"
@@ -431,6 +432,9 @@ static struct status spec_fill(struct spec_parts *p, const struct start *s,
     spec->tmp_bytes = f->tmp_bytes != 0 ? f->tmp_bytes : MANIFEST_TMP_BYTES_DEFAULT;
     spec->tmp_exec = f->tmp_exec;
     spec->terminal = f->terminal;
+    if (f->terminal) {
+        terminal_limit_raise(TERMINAL_SETTINGS);
+    }
     spec->interfaces = f->interfaces || s->gpus_count > 0;
     if (place->gpu != NULL) {
         TRY(gpu_fill(p, &place->gpu->edits, msg));
