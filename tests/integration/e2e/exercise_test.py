@@ -122,10 +122,10 @@ class Exercises(ClusterCase):
 
     def test_retries_are_proven_only_by_invocations_that_have_ended(self):
         c = self.cluster
-        c.deploy_python("mail", "def handle(x): raise RuntimeError()", retries="{max: 1, backoff: 4s}", resources="{cpu: 100m}")
+        c.deploy_python("mail", "def handle(x): raise RuntimeError()", retries="{max: 1, backoff: 6s}", resources="{cpu: 100m}")
         self.addCleanup(c.skep, "function", "delete", "mail", "--yes")
         self.addCleanup(c.skep, "cancel", "--function", "mail", check=False)
-        path = self.write("mail", "{fault: calls.fail, on: 'function:mail', share: 100%, for: 1s}", "load: {before: 0s, after: 0s}\ncriteria: {dead: 0}")
+        path = self.write("mail", "{fault: calls.fail, on: 'function:mail', share: 100%, for: 3s}", "load: {before: 0s, after: 0s}\ncriteria: {dead: 0}")
         report = self.run_file(FAILED, path, "--check", f"{os.path.join(c.programs, 'skep')} spawn mail --data 1")
         self.assertRegex(report["why"], "^dead is")
 
