@@ -87,9 +87,12 @@ class Directory(BackupCase):
 
         for harm, says in ((os.remove, "missing"), (lambda path: os.truncate(path, 9), "damaged")):
             path = min(self.objects())
+            # The leader may repair its own directory at any time.
+            copy = shutil.copytree(self.directory, self.home / says)
+            harm(copy / path.relative_to(self.directory))
+            self.fails(FAILED, "backup", "verify", copy / name, *self.opens, says=f"{path.name} is {says}")
             harm(path)
-            self.fails(FAILED, "backup", "verify", "latest", *self.opens, says=f"{path.name} is {says}")
-            self.back_up()
+            (name,) = self.back_up()
             self.assertEqual(self.verify("latest")["chunks"], whole["chunks"])
 
         # A new schedule, like each hour, makes the leader check the kept backups.

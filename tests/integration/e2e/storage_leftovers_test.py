@@ -15,7 +15,9 @@ class Leftovers(ClusterCase):
     def deploy_with_snapshot(self, name: str) -> None:
         self.cluster.deploy_python(name, "def handle(): return 1", snapshot="memory", scaling="{idle: 10m}")
         self.cluster.call(name)
-        wait_for(lambda: self.snapshot_bytes("disk") > 1 << 19 and self.snapshot_bytes("memory") > 0, "the snapshot is stored", deadline=90)
+        # The metric also counts a file that is still being written, which an agent deletes when it stops.
+        wait_for(lambda: any(row["stored_bytes"] for row in self.cluster.rows("snapshot", "list", name)), "the snapshot is stored", deadline=90)
+        wait_for(lambda: self.snapshot_bytes("disk") > 1 << 19 and self.snapshot_bytes("memory") > 0, "the metrics have the snapshot")
 
     def test_a_snapshot_leaves_memory_when_superseded_and_the_disk_when_deleted(self) -> None:
         self.deploy_with_snapshot("old")
