@@ -214,6 +214,7 @@ skep_library(skep_cli
     cluster_file/live_entries.c
     cluster_file/verb_cluster_export.c
     cluster_file/verb_cluster_up.c
+    remote/build_tools.c
     remote/cluster_view.c
     remote/host_facts.c
     remote/host_setup.c

@@ -56,6 +56,7 @@ const struct option_field option_fields[] = {
     TEXT("backup", 0, backup),
     FLAG("no-backup", 0, no_backup), FLAG("no-test", 0, no_test), FLAG("no-drain", 0, no_drain),
     FLAG("no-restart", 0, no_restart), FLAG("prune", 0, prune), FLAG("no-hosts", 0, no_hosts),
+    FLAG("no-build-tools", 0, no_build_tools),
     FLAG("detach", 0, detach), FLAG("each", 0, each), FLAG("follow", 0, follow),
     FLAG("hold", 0, hold), FLAG("no-browser", 0, no_browser), FLAG("no-hold", 0, no_hold),
     FLAG("stream", 0, stream), FLAG("tty", 0, tty),

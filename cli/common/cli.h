@@ -41,7 +41,7 @@ struct options {
     int no_browser, no_web, restart;
     char *allow_faults;
     char *address, *root, *recovery_file;
-    int web, restore, force, quick, prune, no_hosts;
+    int web, restore, force, quick, prune, no_hosts, no_build_tools;
     char *scheduler_hosts, *agent_hosts, *web_hosts, *advertise, *ssh, *packages, *parallel, *away;
     char *restore_from, *backups, *backup, *label;
     int no_backup, no_test, no_trial, no_drain, no_restart;

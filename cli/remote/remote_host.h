@@ -41,6 +41,7 @@ struct remote_host {
     struct host_setup setup;
     int64_t clock_ahead_s;                           /* of ours, at least; negative: behind */
     char action[512];                                /* what the plan says, or what was done */
+    char missing_tools[64];                          /* build_tools.h */
     char role_names[HOST_ROLES][NAME_BYTES_MAX + 1]; /* in the cluster, for each of its roles */
 };
 

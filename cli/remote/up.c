@@ -372,6 +372,7 @@ int up_open(struct up *u, struct cli *cli, const char *cluster)
                      .wishes.allow_faults = o->allow_faults,
                      .known = {.cluster = cluster,
                                .recovery_path = o->recovery_file,
+                               .build_tools = o->no_build_tools == 0,
                                .restore = o->restore_from != NULL}};
     if (o->context != NULL && strcmp(o->context, cluster) != 0) {
         return cli_usage(

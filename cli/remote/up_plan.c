@@ -170,6 +170,12 @@ unsigned up_plan_packages(const struct remote_host *h, const char *version)
     return bits;
 }
 
+bool up_plan_adds_tools(const struct remote_host *h, const struct up_known *k)
+{
+    return k->build_tools && (h->roles & ROLE_BIT(HOST_AGENT)) != 0 &&
+           !is_configured(h, HOST_AGENT);
+}
+
 static struct status configured_check(struct remote_host *h, size_t role,
                                       const struct up_plan *plan, const struct up_known *k,
                                       struct errmsg *msg)
@@ -216,12 +222,16 @@ static void action_add(struct remote_host *h, const char *verb, const char *obje
                    object);
 }
 
-static void action_set(struct remote_host *h, const struct up_plan *plan, unsigned roles,
+static void action_set(struct remote_host *h, const struct up_plan *plan, const struct up_known *k,
                        const char *version)
 {
+    unsigned roles = up_plan_roles(h, k);
     h->action[0] = '\0';
     if (up_plan_packages(h, version) != 0) {
         action_add(h, "install", "");
+    }
+    if (up_plan_adds_tools(h, k)) {
+        action_add(h, "add build tools", "");
     }
     if (h == plan->first) {
         action_add(h, plan->start == UP_BOOTSTRAP ? "bootstrap" : "get a context", "");
@@ -266,6 +276,6 @@ struct status up_plan_host(struct remote_host *h, const struct up_plan *plan,
                            "its clock is %lld s %s this machine's; synchronize the clocks",
                            llabs(h->clock_ahead_s), h->clock_ahead_s > 0 ? "ahead of" : "behind");
     }
-    action_set(h, plan, roles, p->version);
+    action_set(h, plan, k, p->version);
     return status_ok();
 }

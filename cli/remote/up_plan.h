@@ -10,7 +10,7 @@
 /* What is known of the cluster apart from the hosts. */
 struct up_known {
     const char *cluster, *recovery_path;
-    bool restore;
+    bool restore, build_tools;
     uint64_t context_ca, recovery_ca;      /* host_facts_ca; 0: there is no such context or file */
     const struct records *members, *nodes; /* NULL: no leader answers in the context */
 };
@@ -43,6 +43,8 @@ NODISCARD struct status up_plan_host(struct remote_host *h, const struct up_plan
 
 /* ROLE_BITs of the roles in which the host does not serve yet. */
 unsigned up_plan_roles(const struct remote_host *h, const struct up_known *k);
+/* Whether the host becomes a node, and gets the tools for builds (build_tools.h). */
+bool up_plan_adds_tools(const struct remote_host *h, const struct up_known *k);
 /* PACKAGE_BITs to install. A host that has a role keeps the packages that it has. */
 unsigned up_plan_packages(const struct remote_host *h, const char *version);
 

@@ -1,5 +1,6 @@
 #include "cli/remote/up_steps.h"
 
+#include "cli/remote/build_tools.h"
 #include "common/mem.h"
 
 #include <arpa/inet.h>
@@ -103,10 +104,25 @@ static enum step_result step_check(void *data, struct rolling_item *item)
     return result;
 }
 
+static enum step_result step_tools(void *data, struct rolling_item *item)
+{
+    struct remote_host *h = remote_host_of(item);
+    return up_plan_adds_tools(h, &((struct up *)data)->known) ? build_tools_install(h) : STEP_DONE;
+}
+
+static enum step_result step_micromamba(void *data, struct rolling_item *item)
+{
+    (void)data;
+    return build_tools_complete(remote_host_of(item));
+}
+
 bool up_steps_prepare(struct up *u)
 {
-    static const struct rolling_step steps[] = {
-        {step_install, REMOTE_INSTALL_MS}, {step_check, HOST_COMMAND_MS}, {NULL, 0}};
+    static const struct rolling_step steps[] = {{step_install, REMOTE_INSTALL_MS},
+                                                {step_check, HOST_COMMAND_MS},
+                                                {step_tools, REMOTE_INSTALL_MS},
+                                                {step_micromamba, HOST_COMMAND_MS},
+                                                {NULL, 0}};
     return run_on(u, steps, u->hosts.items, u->hosts.count, REMOTE_AT_ONCE);
 }
 

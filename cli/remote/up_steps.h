@@ -40,7 +40,8 @@ struct up {
 /* Each prints its failures, and is false then. */
 /* Reads the facts of all hosts. */
 bool up_steps_examine(struct up *u);
-/* Installs the packages on all hosts, and has those check themselves that get a role. */
+/* Installs the packages on all hosts, has those check themselves that get a role, and gives new
+ * nodes the tools for builds. */
 bool up_steps_prepare(struct up *u);
 /* Runs skep host init on the plan's first host; saves the recovery file, and sets token. */
 bool up_steps_init(struct up *u);

@@ -12,14 +12,15 @@ import shutil
 import subprocess
 import sys
 
-MOVED = re.compile(r"(?<![\w/])(?=/(?:etc/skep|usr/local/lib/skep|run/|var/|proc/sys/|proc/net/))")
+MOVED = re.compile(r"(?<![\w/])(?=/(?:etc/skep|usr/local/lib/skep|usr/local/bin/|usr/bin/\$1|run/|var/|proc/sys/|proc/net/))")
 SCRIPTS = {
     "id": "echo 1000",
     "sudo": '[ "$1 $2" = "-n --" ] || exit 99\n[ ! -e "$HOST/password" ] || { echo "sudo: a password is required" >&2; exit 1; }\n'
             'shift 2\nexec "$@"',
     "dpkg-query": 'for f in "$HOST"/packages/*; do [ -e "$f" ] && echo "${f##*/} installed $(cat "$f")"; done',
     "systemctl": 'case $1 in is-active) ;; try-restart) echo "${HOST##*/} restart" >>"$HOST/../events" ;; *) echo 0 ;; esac',
-    "apt-get": 'case "$*" in *--download-only) exit 0 ;; esac\n'
+    "apt-get": 'case "$*" in *--download-only* | *update) exit 0 ;; *.deb*) ;; *micromamba) exit 100 ;;\n'
+               '*) for tool; do :; done; [ -e "$HOST/offline" ] || install -D /bin/true "$HOST/usr/bin/$tool"; exit ;; esac\n'
                'echo "${HOST##*/} install" >>"$HOST/../events"\n'
                '[ ! -e "$HOST/fail-install" ] || { echo "E: the disk is on fire"; exit 100; }\n'
                'for f; do case $f in *.deb) dpkg-deb -f "$f" Version >"$HOST/packages/$(dpkg-deb -f "$f" Package)" ;; esac; done',
@@ -66,7 +67,7 @@ class Hosts:
         """A new host. roles: the configuration file of each, such as agent="/path"."""
         host = f"{self.folder}/{name}"
         shutil.rmtree(host, ignore_errors=True)
-        for folder in ("run/systemd/system", "var/lib", "var/tmp", "etc/skep", "packages"):
+        for folder in ("run/systemd/system", "var/lib", "var/tmp", "etc/skep", "usr/local/bin", "packages"):
             os.makedirs(f"{host}/{folder}")
         write(f"{host}/proc/sys/kernel/random/boot_id", name)
         for role, config in roles.items():

@@ -195,16 +195,24 @@ class Remote(ClusterCase):
         self.fails(FAILED, *everything, says="(?s)(?=.*s3: failed)(?=.*n1: failed).*no host was changed", **self.options)
         hosts.drop("s3", "down")
         hosts.drop("n1", "password")
-        self.assertEqual(self.actions(*everything, "--plan"), [("s1", "install, bootstrap, join as agent"), ("s2", "install, join as scheduler"),
-                                                               ("s3", "install, join as scheduler"), ("n1", "install, join as agent")])
+        self.assertEqual(self.actions(*everything, "--plan"), [
+            ("s1", "install, add build tools, bootstrap, join as agent"), ("s2", "install, join as scheduler"), ("s3", "install, join as scheduler"),
+            ("n1", "install, add build tools, join as agent")])
+        self.assertEqual(self.actions(*everything, "--plan", "--no-build-tools")[-1], ("n1", "install, join as agent"))
         self.assertEqual(hosts.events(), [])
 
+        write(f"{hosts.folder}/local/micromamba", "#!/bin/sh\n")
+        hosts.environ.pop("MAMBA_EXE", None)
+        hosts.put("n1", "offline")
         hosts.put("n1", "problems", "no landlock")
         self.fails(FAILED, *everything, says="n1: failed: no landlock", **self.options)
         self.assertEqual(sorted(hosts.events()), ["n1 install", "s1 install", "s2 install", "s3 install"])
         hosts.drop("n1", "problems")
         hosts.put("n1", "fail-join")
-        self.fails(FAILED, *everything, says="n1: failed: join has failed", **self.options)
+        self.fails(FAILED, *everything, says="(?s)n1: warning: could not install npm skopeo;.*n1: failed: join has failed", **self.options)
+        tools = ("usr/bin/npm", "usr/bin/skopeo", "usr/local/bin/micromamba")
+        self.assertEqual([[os.access(f"{hosts.folder}/{host}/{tool}", os.X_OK) for tool in tools] for host in ("s1", "n1", "s2")],
+                         [[True] * 3, [False, False, True], [False] * 3])
         events = hosts.events()
         self.assertEqual((events[:3], sorted(events[3:])), (["s1 init s1", "s2 join s2", "s3 join s3"], ["n1 join n1", "s1 join n2"]))
         self.assertEqual(os.stat(f"{self.folder}/dev.recovery").st_mode & 0o777, 0o600)
