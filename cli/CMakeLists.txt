@@ -114,6 +114,7 @@ skep_library(skep_cli
     deploy/deployment_set.c
     deploy/image_upload.c
     deploy/remote_deploy.c
+    deploy/workspace_roots.c
     deploy/reservation.c
     deploy/printed.c
     deploy/release_plan.c

@@ -11,7 +11,7 @@
 #include <sysexits.h>
 #include <unistd.h>
 
-enum { PIECE_BYTES = 256 << 10, OPEN_FOLDERS_MAX = 16 };
+enum { PIECE_BYTES = 256 << 10, OPEN_FOLDERS_MAX = 16, HEAD_BYTES_MAX = 64 << 20 };
 /* The files, and for each its headers and padding. */
 #define ARCHIVE_BYTES_MAX ((uint64_t)PACKAGE_BYTES_MAX + (uint64_t)PACKAGE_FILES_MAX * 4096)
 
@@ -30,6 +30,20 @@ struct status builder_function(const char *space, enum builder_kind kind, struct
 }
 
 /* ---- The directory ---- */
+
+json_t *builder_head_read(FILE *from)
+{
+    char *line = mem_must(mem_alloc(HEAD_BYTES_MAX));
+    json_t *head = fgets(line, HEAD_BYTES_MAX, from) != NULL && strchr(line, '\n') != NULL
+                       ? json_loads(line, 0, NULL)
+                       : NULL;
+    mem_free(line);
+    if (!json_is_object(head)) {
+        json_decref(head);
+        return NULL;
+    }
+    return head;
+}
 
 struct source {
     FILE *from;

@@ -1,6 +1,6 @@
 /* The files by which the skep in a builder (proto/builders.h) and its client exchange a deploy.
- * The directory arrives as a tar archive on standard input. Once skep has exited, the client reads
- * BUILDER_RESULT_FILE, which docs/internals/builders.md describes.
+ * Standard input has a line of JSON, and then the directory as a tar archive. Once skep has exited,
+ * the client reads BUILDER_RESULT_FILE. docs/internals/builders.md describes both.
  *
  * Thread: one. */
 #ifndef CLI_COMMON_BUILDER_FILES_H
@@ -17,8 +17,6 @@
 #define BUILDER_SCRATCH "/scratch"
 /* In a builder with a disk: the archive of the directory, which it passes to installers. */
 #define BUILDER_ARCHIVE_FILE BUILDER_SCRATCH "/source.tar"
-/* The second argument, if the client has sent each node_modules as an empty directory. */
-#define BUILDER_WITHOUT_MODULES "--without-modules"
 
 /* The kind of builder that this process runs in. */
 enum builder_kind builder_own(void);
@@ -26,6 +24,9 @@ enum builder_kind builder_own(void);
 /* The name of a namespace's builder. INVALID if the namespace's name is too long for it. */
 NODISCARD struct status builder_function(const char *space, enum builder_kind kind,
                                          struct name *out, struct errmsg *msg);
+
+/* Reads the first line of `from`. NULL: it is not a JSON object of at most 64 MiB. */
+json_t *builder_head_read(FILE *from);
 
 /* Unpacks the rest of `from` into a new, writable directory, and changes into it. copy: gets the
  * archive's bytes; -1: nothing does. INVALID, with the entry, for an archive that is too large or
@@ -41,8 +42,8 @@ void builder_result_add_file(const char *path, const char *text);
  * deployed. */
 __attribute__((noreturn)) void builder_rerun(const char *space, enum builder_kind kind);
 
-/* After BUILDER_WITHOUT_MODULES: if the code has a node_modules, exits and has the client send the
- * directory again with the modules. */
+/* For an archive in which each node_modules is empty: if the code has a node_modules, exits and has
+ * the client send the directory again with the modules. */
 void builder_modules_require(const struct package_list *code);
 
 /* Whether a deploy reads a file of that name even if .skepignore leaves it out of the code. */

@@ -83,7 +83,7 @@ struct cli {
     char **args; /* behind the verb */
     bool json;
     struct context_config *contexts;
-    bool without_modules; /* in a builder: BUILDER_WITHOUT_MODULES */
+    bool without_modules; /* in a builder: each node_modules was sent empty */
     bool connected;       /* a client was opened by a context */
     uint64_t told_ms;     /* see cli_tell_waiting */
     const struct cli_request *request;

@@ -1,10 +1,12 @@
 #include "cli/deploy/remote_deploy.h"
 
 #include "cli/common/builder_files.h"
+#include "cli/deploy/workspace_roots.h"
 #include "cli/image/beneath.h"
 #include "cli/shell/builder_hold.h"
 #include "common/cleanup.h"
 #include "common/file.h"
+#include "common/json_buffer.h"
 #include "common/mem.h"
 
 #include <stdarg.h>
@@ -58,6 +60,7 @@ struct remote {
     struct deployment *deployment;
     const char *words[WORDS_MAX];
     size_t count;
+    struct buffer head;
     struct package archive;
     struct name function; /* empty: the deploy has ended */
 };
@@ -121,35 +124,15 @@ static struct status archive_make(struct remote *r, struct errmsg *msg)
     return s;
 }
 
-static bool has_file(const char *folder, size_t size, const char *name)
+static struct status head_make(struct remote *r, struct errmsg *msg)
 {
-    char path[2 * PATH_MAX];
-    (void)snprintf(path, sizeof path, "%.*s/%s", (int)size, folder, name);
-    return access(path, F_OK) == 0;
-}
-
-/* The builder cannot see that the project is a member of a workspace, and would resolve afresh.
- * clients/python/skep_cli/deploy.py has the same table. */
-static void workspace_warn(const char *folder)
-{
-    static const struct pair locks[] = {{.key = "pyproject.toml", .value = "uv.lock"},
-                                        {.key = "package.json", .value = "package-lock.json"},
-                                        {.key = "package.json", .value = "pnpm-lock.yaml"},
-                                        {.key = "package.json", .value = "yarn.lock"}};
-    const size_t whole = strlen(folder);
-    for (const struct pair *l = locks; l < locks + sizeof locks / sizeof locks[0]; l++) {
-        const bool may_belong =
-            has_file(folder, whole, l->key) && !has_file(folder, whole, l->value);
-        for (size_t size = whole; may_belong && size-- > 1;) {
-            if (folder[size] == '/' && has_file(folder, size, l->value)) {
-                (void)fprintf(stderr,
-                              "warning: %.*s/%s is outside the directory, and is not sent; if it "
-                              "locks these packages, put skep.yaml beside it\n",
-                              (int)size, folder, l->value);
-                break;
-            }
-        }
+    const char *folder = r->deployment->code->files.path;
+    json_auto_t *head = json_pack("{s:o}", "above", workspace_roots_collect(folder));
+    if (head == NULL) {
+        return status_fail(msg, STATUS_INVALID, "%.200s: the path is not valid UTF-8", folder);
     }
+    TRY(buffer_append_json(&r->head, head, JSON_COMPACT));
+    return buffer_append(&r->head, "\n", 1);
 }
 
 static bool is_lock_name(const char *name)
@@ -192,8 +175,10 @@ static void result_take(struct remote *r, json_t *result)
 
 static struct status run_once(struct remote *r, int *code, struct errmsg *msg)
 {
-    const struct builder_command command = {
-        .arg = {r->words, r->count}, .input = r->archive.fd, .output = STDOUT_FILENO};
+    const struct builder_command command = {.arg = {r->words, r->count},
+                                            .head = bytes_of(r->head.data, r->head.size),
+                                            .input = r->archive.fd,
+                                            .output = STDOUT_FILENO};
     struct builder_hold hold;
     json_auto_t *result = NULL;
     TRY(builder_hold_open(&hold, r->deployment->client, r->function.text, INSTANCE_WAIT_MS, msg));
@@ -215,9 +200,9 @@ int remote_deploy_run(struct deployment *d)
     if (!space_find(d, &space, &code) || (d->client = cli_connect(d->cli, &code)) == NULL) {
         return code;
     }
-    workspace_warn(d->code->files.path);
     words_fill(&r);
     struct status s = builder_function(space.text, BUILDER_DEPLOY, &r.function, &msg);
+    s = status_is_ok(s) ? head_make(&r, &msg) : s;
     s = status_is_ok(s) ? archive_make(&r, &msg) : s;
     for (int runs = 0; status_is_ok(s) && r.function.text[0] != '\0'; runs++) {
         s = runs < RUNS_MAX ? run_once(&r, &code, &msg)
@@ -225,5 +210,6 @@ int remote_deploy_run(struct deployment *d)
                                           "the cluster has had no capacity for the build");
     }
     package_close(&r.archive);
+    buffer_close(&r.head);
     return status_is_ok(s) ? code : cli_fail(s, msg.text);
 }

@@ -52,10 +52,7 @@ static struct status home_make(struct errmsg *msg)
 
 static struct status order_take(struct installer *n)
 {
-    char *line = NULL;
-    size_t capacity = 0;
-    n->order = getline(&line, &capacity, stdin) > 0 ? json_loads(line, 0, NULL) : NULL;
-    free(line);
+    n->order = builder_head_read(stdin);
     if (order_text(n, "lock_name") == NULL) {
         return status_fail(&n->msg, STATUS_INVALID, "only skep deploy uses this program here");
     }

@@ -180,8 +180,10 @@ static void root_check(struct build *b)
     if (realpath(build_path(b, build_text(b, "%s.", n->home)), own) == NULL) {
         return;
     }
+    const char *shown = n->home; /* A builder's own paths would mean nothing to the author. */
     for (size_t size = strlen(own); size-- > 1 && b->objection == NULL;) {
         const char *root = own[size] == '/' ? build_text(b, "%.*s", (int)size + 1, own) : NULL;
+        shown = root != NULL ? build_text(b, "%s../", shown) : shown;
         const char *lock = root != NULL ? lock_find(b, root) : NULL;
         json_auto_t *manifest = NULL;
         struct words patterns = {0};
@@ -192,7 +194,7 @@ static void root_check(struct build *b)
             b->objection = build_text(b,
                                       "%s%s locks this workspace's packages; put skep.yaml beside "
                                       "that file, and name the package.json there",
-                                      root, lock);
+                                      shown, lock);
         }
     }
 }

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import contextlib
 import fnmatch
 import io
+import json
 import os
+import pathlib
 import stat
 import tarfile
 
@@ -20,6 +23,11 @@ HAS_MODES = os.name != "nt"
 READ_IF_IGNORED = (".skepignore", "skep.yaml", "*.lock", "package-lock.json", "npm-shrinkwrap.json", "pnpm-lock.yaml", "pnpm-workspace.yaml", "package.json",
                    "pyproject.toml", "pylock.toml", ".python-version", "requirements*.txt", "environment*.yml", "environment*.yaml", "constraints*.txt",
                    "uv.toml", ".npmrc", ".yarnrc", ".yarnrc.yml", ".pnpmfile.cjs", ".gitignore")
+# cli/deploy/workspace_roots.c has the same lists.
+ROOT_PROJECTS = ("pyproject.toml", "package.json", "pnpm-workspace.yaml")
+ROOT_LOCKS = ("uv.lock", "pylock.toml", "poetry.lock", "pdm.lock", "package-lock.json", "pnpm-lock.yaml", "yarn.lock", "bun.lock", "bun.lockb",
+              "npm-shrinkwrap.json")
+_PROJECT_BYTES_MAX = 1 << 20
 _JUNCTION = 0xA0000003
 _ADVICE = f"{ignore.FILE} can exclude"
 
@@ -30,11 +38,35 @@ def _status(path: str) -> os.stat_result:
     return os.stat_result((stat.S_IFLNK, *status[1:])) if getattr(status, "st_reparse_tag", 0) == _JUNCTION else status
 
 
+def _root_files(directory: pathlib.Path) -> dict[str, str]:
+    """The project files and the names of the lock files, if the directory may be the root of a workspace."""
+    files = {}
+    for name in ROOT_PROJECTS:
+        with contextlib.suppress(OSError, UnicodeError):
+            if (directory / name).is_file() and (directory / name).stat().st_size <= _PROJECT_BYTES_MAX:
+                data = (directory / name).read_bytes()
+                files[name] = data.decode(json.detect_encoding(data))
+    files = {name: text for name, text in files.items() if "\0" not in text}
+    if "pnpm-workspace.yaml" not in files and not any("workspace" in text for text in files.values()):
+        return {}
+    return files | {name: "" for name in ROOT_LOCKS if os.path.exists(directory / name)}
+
+
+def _roots_above(directory: str) -> list[dict[str, object]]:
+    """With these files, the builder recognizes a member of a workspace as a local deploy does."""
+    own, roots = pathlib.Path(directory), list[dict[str, object]]()
+    for child in reversed([own, *own.parents][:-1]):
+        files = _root_files(child.parent)
+        if files or roots:
+            roots.append({"files": files, "child": child.name})
+    return roots
+
+
 class Archive:
-    """Without `with_modules`, each node_modules is sent empty, since packages.npm usually replaces it. `lacks_modules` says that one was."""
+    """`data` is a builder's input. Without `with_modules`, each node_modules is sent empty, since packages.npm usually replaces it."""
 
     def __init__(self, directory: str, with_modules: bool) -> None:
-        self.lacks_modules, self._with_modules = False, with_modules
+        self._lacks_modules, self._with_modules = False, with_modules
         self._root = os.path.realpath(directory)
         self._entries = self._bytes = 0
         if not os.path.isfile(os.path.join(self._root, "skep.yaml")):
@@ -42,7 +74,7 @@ class Archive:
         data = io.BytesIO()
         with tarfile.open(fileobj=data, mode="w", format=tarfile.GNU_FORMAT, encoding="utf-8", errors="strict") as self._tar:
             self._walk("", ignore.parse(ignore.ALWAYS))
-        self.data = data.getvalue()
+        self.data = json.dumps({"without_modules": self._lacks_modules, "above": _roots_above(self._root)}).encode() + b"\n" + data.getvalue()
 
     def _walk(self, base: str, rules: list[ignore.Rule]) -> None:
         directory = os.path.join(self._root, base)
@@ -56,7 +88,7 @@ class Archive:
             is_file = stat.S_ISREG(status.st_mode) or (stat.S_ISLNK(status.st_mode) and name == ignore.FILE)
             if rule is None or rule.includes or (is_file and any(fnmatch.fnmatchcase(name, each) for each in READ_IF_IGNORED)):
                 is_emptied = name == "node_modules" and not self._with_modules
-                self.lacks_modules = self.lacks_modules or is_emptied
+                self._lacks_modules = self._lacks_modules or is_emptied
                 self._add(path, os.stat_result((stat.S_IFDIR, *status[1:])) if is_emptied and not is_file else status)
                 if stat.S_ISDIR(status.st_mode) and not is_emptied:
                     self._walk(path + "/", rules)

@@ -6,7 +6,6 @@ import argparse
 import contextlib
 import json
 import os
-import pathlib
 import shutil
 import sys
 import time
@@ -24,7 +23,6 @@ FLAGS = {"plan": "print what would change and list the files, without deploying"
          "remote": "accepted as by skep deploy; this command always builds in the cluster"}
 _CUDA_VARIABLE = "CONDA_OVERRIDE_CUDA"
 _RESULT_FILE = "/tmp/result.json"
-_WORKSPACE_LOCKS = {"uv.lock": "pyproject.toml", "package-lock.json": "package.json", "pnpm-lock.yaml": "package.json", "yarn.lock": "package.json"}
 _RUNS_MAX = 20
 _INSTANCE_WAIT_S = 600.0
 _SILENT_WAIT_S = 3.0
@@ -99,15 +97,6 @@ def _follow(process: skep.Process, data: bytes) -> int:
     return 130 if interrupted else process.code
 
 
-def _warn_of_workspace(directory: str) -> None:
-    """The builder cannot see that the project is a member of a workspace, and would resolve afresh."""
-    own = pathlib.Path(directory).resolve()
-    for lock, project in _WORKSPACE_LOCKS.items():
-        above = [parent / lock for parent in own.parents if os.path.exists(parent / lock)]
-        if above and os.path.exists(own / project) and not os.path.exists(own / lock):
-            console.warn(f"warning: {above[0]} is outside the directory, and is not sent; if it locks these packages, put skep.yaml beside it")
-
-
 def _write_lock(directory: str, path: str, text: str) -> None:
     """Whatever the builder says, only lock files inside the directory are written."""
     target = os.path.join(directory, *path.split("/"))
@@ -130,7 +119,7 @@ def _write_lock(directory: str, path: str, text: str) -> None:
 def _run_once(client: skep.Client, builder: str, words: list[str], source: archive.Archive) -> tuple[int, dict[str, Any]]:
     _prepare(client, builder)
     with _hold(client, builder) as box:
-        process = skep.Process(box, ["deploy", *["--without-modules"] * source.lacks_modules, ".", *words], None, None, None)
+        process = skep.Process(box, ["deploy", ".", *words], None, None, None)
         process._first.append(("attached", True))
         try:
             code = _follow(process, source.data)
@@ -144,7 +133,6 @@ def _run_once(client: skep.Client, builder: str, words: list[str], source: archi
 def run(args: argparse.Namespace) -> int:
     words, source = _words(args), archive.Archive(args.directory, with_modules=False)
     client = api.client()
-    _warn_of_workspace(args.directory)
     builder = api.plain_name(f"{vars(args)['in'] or _first_namespace(client)}/skep.deploy")
     for _ in range(_RUNS_MAX):
         code, result = _run_once(client, builder, words, source)

@@ -93,7 +93,8 @@ class Authors(BuilderCase):
         self.assertNotEqual(self.deploy(folder, "--remote")[0], local)
         self.assertIn("top==2.0", (folder / "requirements.lock").read_text())
 
-        code = "import io, sys, tarfile, skep_cli.archive as a; print(*tarfile.open(fileobj=io.BytesIO(a.Archive(sys.argv[1], True).data)).getnames(), sep='|')"
+        code = "import io, sys, tarfile, skep_cli.archive as a\n"
+        code += "print(*tarfile.open(fileobj=io.BytesIO(a.Archive(sys.argv[1], True).data.partition(b'\\n')[2])).getnames(), sep='|')"
         sent = subprocess.run([sys.executable, "-c", code, folder], env=self.mac.environ, capture_output=True, text=True, check=True).stdout
         self.assertEqual([name for name in IGNORE_FILES if name in sent.strip().split("|")],
                          ["keep.log", "sub/data/x", "sub/cache/deep/a.bin", "d1.tmp", "x9", "own", "naïve ✓.txt", "notes.lock"])
@@ -105,10 +106,13 @@ class Authors(BuilderCase):
                             (("up", {"type": tarfile.SYMTYPE, "linkname": "../.."}), "points outside"),
                             (("huge", {"size": 1 << 40}), "larger than 256 MiB")]:
             with builder.sandbox() as box:
-                done = box.run(["deploy", "."], stdin=archive_of(entry))
+                done = box.run(["deploy", "."], stdin=b"{}\n" + archive_of(entry))
                 self.assertEqual(done.code, USAGE)
                 self.assertRegex(done.stderr.decode(), f"the directory was refused: .*{says}")
                 self.assertRaises(PermissionError, box.run, ["deploy", "."])
+        for head, says in [(b"", "a line of JSON"), (b'{"above": [{"child": ".."}]}\n', "invalid"), (b'{"above": [{"files": {"../x": ""}}]}\n', "invalid")]:
+            with builder.sandbox() as box:
+                self.assertIn(says, box.run(["deploy", "."], stdin=head).stderr.decode())
         with builder.sandbox() as box:
             self.assertRaises(PermissionError, box.run, ["sh"])
             self.assertRaises(PermissionError, box.write, "/tmp/a", b"")

@@ -1,7 +1,10 @@
 """Builds in the cluster: each kind of packages, failures, the operator's settings, and the loss of each daemon."""
 
+import base64
+import json
 import os
 import pathlib
+import re
 import shutil
 import sys
 import tempfile
@@ -48,7 +51,10 @@ class Packages(BuilderCase):
                                               "command: [/bin/sh, -c, 'echo -n \"$GREETING\"; cat /etc/only']\n"})
         for tool in SKOPEO, self.mirrors.ca:
             shutil.copy(tool, folder / "app")
-        self.remote(folder / "app", "--build-env=PATH=/usr/bin:/scratch/source", "--build-env=SSL_CERT_FILE=/scratch/source/cert.pem")
+        tools, login = ("--build-env=PATH=/usr/bin:/scratch/source", "--build-env=SSL_CERT_FILE=/scratch/source/cert.pem"), base64.b64encode(b"ci:pw").decode()
+        self.mirrors.authorization = f"Basic {login}"
+        self.refused(FAILED, folder / "app", *tools, says="authentication required|unauthorized")
+        self.remote(folder / "app", *tools, "--build-env=DOCKER_AUTH_CONFIG=" + json.dumps({"auths": {PUBLIC: {"auth": login}}}))
         self.assertEqual(self.cluster.call("image"), b"from here")
         self.assertRegex((folder / "app/image.lock").read_text(), r"team/app@sha256:\w{64}\n$")
 
@@ -67,6 +73,34 @@ class Packages(BuilderCase):
             large.truncate(257 << 20)
         self.refused(USAGE, folder, says="large: the directory holds more than 256 MiB")
         self.fails(FAILED, "function", "show", "bad")
+
+    def test_a_member_of_a_workspace_is_not_resolved_without_its_lock_file(self):
+        python = {"pyproject.toml": '[project]\nname = "m"\nversion = "1"\ndependencies = ["base"]\n', "skep.yaml": "{python: pyproject.toml}"}
+        node = {"package.json": '{"name": "m"}', "skep.yaml": "{npm: package.json}"}
+        uv = '[tool.uv.workspace]\nmembers = ["apps/*"]\nexclude = ["apps/other"]\n'
+        for root, member, says in [
+                ({"pyproject.toml": uv, "uv.lock": "version = 1"}, python, r" \.\./\.\./uv.lock is outside the function's directory"),
+                ({"pyproject.toml": uv + "[tool.uv.sources]\nbase = {workspace = true}\n"}, python, "base has a source in tool.uv"),
+                ({"package.json": '\ufeff{"workspaces": ["apps/m"]}', "package-lock.json": "{}"}, node, r" \.\./\.\./package-lock.json locks this workspace's"),
+                ({"package.json": "{}", "pnpm-workspace.yaml": "packages: [apps/m]", "pnpm-lock.yaml": ""}, node, "pnpm-lock.yaml locks this workspace's"),
+                ({"package.json": '{"workspaces": []}'}, {"skep.yaml": "{npm: ../../package.json}"}, r"package.json.* (outside|inside)")]:
+            folder = pathlib.Path(tempfile.mkdtemp(dir=self.cluster.folder))
+            manifest = f"name: member\ncommand: [cat]\npackages: {member['skep.yaml']}\n"
+            write_files(folder, root | {f"apps/{app}/{name}": text for app in ("m", "other") for name, text in (member | {"skep.yaml": manifest}).items()})
+            self.refused(USAGE, folder / "apps/m", says=says)
+            self.fails(USAGE, "deploy", "--remote", folder / "apps/m", says=says)
+            self.assertEqual(sorted(os.listdir(folder / "apps/m")), sorted(member))
+            if "uv.lock" in root:
+                self.assertIn("wrote requirements.lock", self.remote(folder / "apps/other")[1])
+
+    def test_both_clients_send_the_same_files(self):
+        def strings(path, start):
+            text = (pathlib.Path(__file__).parents[3] / path).read_text()
+            return re.findall(r'"(.+?)"', re.search(start + r" = [{(](.*?)[})]", text, re.S)[1].replace("PNPM_WORKSPACE", '"pnpm-workspace.yaml"'))
+
+        for name, path, table in [("READ_IF_IGNORED", "common/builder_files", "patterns"), ("ROOT_PROJECTS", "deploy/workspace_roots", "projects"),
+                                  ("ROOT_LOCKS", "deploy/workspace_roots", "locks")]:
+            self.assertEqual(strings("clients/python/skep_cli/archive.py", name), strings(f"cli/{path}.c", rf"{table}\[\]"))
 
     def test_a_namespace_that_requires_gvisor_takes_layers_of_the_cluster(self):
         wait_for(lambda: self.cluster.rows("node", "show", "n1")[0]["gvisor"] != "none", "gVisor", 60)
@@ -107,6 +141,15 @@ class Operators(BuilderCase):
         self.fails(USAGE, "setting", "set", "builder.egress", "mirror.test:80", says="builder.egress: ")
         self.cluster.skep("setting", "set", "builder.egress", f"internet, {PRIVATE}:80")
         self.remote(folder, *index)
+
+    def test_builders_wait_for_a_node_of_builder_nodes(self):
+        self.cluster.skep("setting", "set", "builder.nodes", "role=build")
+        self.addCleanup(self.cluster.skep, "setting", "set", "builder.nodes", "")
+        process = self.enterContext(self.mac.start("deploy", self.project("picky", "{python: [base]}"), "--rebuild", "--no-trial"))
+        self.addCleanup(process.kill)
+        wait_for(lambda: b"role=build" in self.cluster.skep("why", "skep.deploy", check=False).stdout, "skep why names the label")
+        self.cluster.skep("node", "label", "n1", "role=build")
+        self.assertIn(b"picky is deployed", process.communicate(timeout=BUILD_SECONDS)[0])
 
     def test_a_build_survives_the_leader_the_gateway_and_the_agent(self):
         process = self.build_waits(self.mac, self.project("tough", "{python: [top]}", imports="import top"))
