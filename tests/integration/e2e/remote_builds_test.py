@@ -91,7 +91,7 @@ class Packages(BuilderCase):
             self.fails(USAGE, "deploy", "--remote", folder / "apps/m", says=says)
             self.assertEqual(sorted(os.listdir(folder / "apps/m")), sorted(member))
             if "uv.lock" in root:
-                self.assertIn("wrote requirements.lock", self.remote(folder / "apps/other")[1])
+                self.assertIn("wrote pyproject.lock", self.remote(folder / "apps/other")[1])
 
     def test_both_clients_send_the_same_files(self):
         def strings(path, start):
@@ -150,6 +150,18 @@ class Operators(BuilderCase):
         wait_for(lambda: b"role=build" in self.cluster.skep("why", "skep.deploy", check=False).stdout, "skep why names the label")
         self.cluster.skep("node", "label", "n1", "role=build")
         self.assertIn(b"picky is deployed", process.communicate(timeout=BUILD_SECONDS)[0])
+
+    def test_a_builder_that_gets_no_installer_returns_its_capacity_and_tries_again(self):
+        cluster = self.cluster
+        cluster.skep("namespace", "create", "tight")
+        for key, value in ("builder.cpu", "400m"), ("namespace.tight.cpu", "500m"):
+            cluster.skep("setting", "set", key, value)
+            self.addCleanup(cluster.skep, "setting", "set", key, "")
+        process = self.enterContext(self.mac.start("deploy", self.project("tight/f", "{python: [base]}"), "--no-trial"))
+        self.addCleanup(process.kill)
+        wait_for(lambda: [row["function"] for row in cluster.rows("invocation", "list", "--in", "tight")].count("tight/skep.build") > 1, "a second run", 120)
+        cluster.skep("setting", "set", "namespace.tight.cpu", "")
+        self.assertIn(b"tight/f is deployed", process.communicate(timeout=BUILD_SECONDS)[0])
 
     def test_a_build_survives_the_leader_the_gateway_and_the_agent(self):
         process = self.build_waits(self.mac, self.project("tough", "{python: [top]}", imports="import top"))
