@@ -59,6 +59,7 @@ skep_library(scheduler_core
     invocations/attempt_leases.c
     invocations/attempts.c
     invocations/call_faults.c
+    invocations/call_admission.c
     invocations/calls.c
     invocations/connections.c
     invocations/dispatch.c
