@@ -13,7 +13,7 @@ or without, or in UTF-16; or the input's bytes when it is not JSON; always bytes
 annotated with `bytes`. A second parameter without a default, or any parameter called `context`, gets
 the Context. bytes, bytearray and memoryview results are the output as they are; everything else is
 encoded as JSON (the parts "signature" and "result" have the rules). An exception makes the invocation fail
-with its type, its message and the lines of the function's own code; the whole traceback goes to the log. After
+with its type, its message and the lines of the function's own code; the traceback goes to the log. After
 a skep.Final no further attempt is made:
 
     import skep
@@ -504,7 +504,13 @@ def print_error(error):
     import traceback
 
     try:
-        traceback.print_exception(error)
+        whole = traceback.TracebackException.from_exception(error)
+        parts = [whole]
+        for part in parts:
+            # An error of the runner alone keeps its frames.
+            part.stack[:] = [f for f in part.stack if not f.filename.startswith(RUNNER_FILES)] or part.stack
+            parts += filter(None, (part.__cause__, part.__context__, *(getattr(part, "exceptions", None) or ())))
+        sys.stderr.write("".join(whole.format()))
     except Exception as second:  # a traceback that cannot be printed is no reason to end
         log(f"the traceback cannot be printed: {second!r}")
 
