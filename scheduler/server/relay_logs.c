@@ -325,10 +325,8 @@ static void relay_settle(struct server *s, struct relay *r)
                core_function_instances(s->core, r->function.text, &any, 1) > 0) {
         relay_end(s, r, STATUS_OK, "");
     } else {
-        relay_end(s, r, STATUS_NOT_FOUND,
-                  o.found ? "end of the log: no instance is running; skep why lists exited "
-                            "instances. This is normal for an idle function: its next call starts "
-                            "an instance"
+        relay_end(s, r, STATUS_OK,
+                  o.found ? "no instance is running; skep why lists exited instances"
                           : "no instance is running, and no node has a log of this function");
     }
 }
@@ -413,9 +411,9 @@ void logs_receive(struct server *s, struct session *from, const struct message *
     if (id_is_zero(subject.instance) && id_is_zero(subject.invocation) &&
         catalog_function_find(core_catalog(s->core), m->logs.selector) == NULL) {
         char text[ERRMSG_BYTES_MAX];
-        (void)snprintf(
-            text, sizeof text, "no function or instance is named %.80s%s", m->logs.selector,
-            strncmp(m->logs.selector, "v-", 2) == 0 ? "; give an invocation's whole ID" : "");
+        (void)snprintf(text, sizeof text, "no function or instance is named %.80s%s",
+                       m->logs.selector,
+                       strncmp(m->logs.selector, "v-", 2) == 0 ? "; give the whole ID" : "");
         log_end(s, from, m->request, STATUS_NOT_FOUND, text);
         return;
     }

@@ -299,11 +299,9 @@ class Logs(ClusterCase):
         cluster.deploy_python("crashed", "import os\ndef handle(p):\n    print('last words', flush=True)\n    os._exit(3)\n")
         self.fails(1, "call", "crashed", says="exit code 3")
         wait_for(lambda: cluster.ps("crashed") == [], "the instance is gone")
-        result = cluster.skep("logs", "crashed", check=False)
-        self.assertEqual(result.returncode, 1)
+        result = cluster.skep("logs", "crashed")
         self.assertIn(b"last words", result.stdout)
         self.assertIn(b"no instance is running; skep why lists exited instances", result.stderr)
-        self.assertRegex(result.stderr, b"end of the log: .* normal for an idle function")
 
     def test_a_search_reads_all_of_every_instance_that_has_exited(self):
         cluster = self.cluster
