@@ -30,6 +30,7 @@ skep_library(skep_cli
     help.c
     manual.c
     parse.c
+    spellings.c
     syntax.c
     syntax_fields.c
     syntax_rows.c
@@ -59,6 +60,7 @@ skep_library(skep_cli
     commands/verb_host_join.c
     commands/verb_host_leave.c
     commands/verb_image.c
+    commands/verb_invocation.c
     commands/verb_isolation.c
     commands/verb_key.c
     commands/verb_login.c
@@ -77,6 +79,8 @@ skep_library(skep_cli
     commands/verb_spawn.c
     commands/verb_sso.c
     commands/verb_stats.c
+    commands/verb_setting.c
+    commands/verb_why.c
     commands/verb_token.c
     common/api_token.c
     common/backup_feed.c
@@ -101,6 +105,8 @@ skep_library(skep_cli
     common/progress.c
     common/renewal.c
     common/secret_text.c
+    common/id_lookup.c
+    common/listing.c
     common/session.c
     common/standard_output.c
     common/text_file.c

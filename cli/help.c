@@ -62,7 +62,8 @@ static void put_subcommands(FILE *to, const char *noun)
     const char *heading = "\nCommands:\n";
     for (size_t i = 0; i < skep_syntax.verbs_count; i++) {
         const struct verb_row *v = &skep_syntax.verbs[i];
-        if (strcmp(v->noun, noun) == 0 && v->verb != NULL && v->alias_of == NULL) {
+        if (strcmp(v->noun, noun) == 0 && v->verb != NULL && v->alias_of == NULL &&
+            (v->flags & INTERNAL) == 0) {
             (void)fputs(heading, to);
             heading = "";
             put_command(to, v, GROUP_COLUMN);

@@ -77,7 +77,9 @@ static void page_all(FILE *to, const struct syntax *s)
         if (s->verbs[i].section != NULL) {
             (void)fprintf(to, ".SS %s\n", s->verbs[i].section);
         }
-        put_verb(to, &s->verbs[i]);
+        if ((s->verbs[i].flags & INTERNAL) == 0) {
+            put_verb(to, &s->verbs[i]);
+        }
     }
     (void)fprintf(to, ".SH EXIT STATUS\n%s\n", s->exit_codes);
 }

@@ -3,6 +3,7 @@
 #include "common/check.h"
 #include "common/mem.h"
 #include "common/nearest.h"
+#include "common/short_id.h"
 #include "common/units.h"
 
 #include <limits.h>
@@ -16,13 +17,28 @@ struct words {
     int noun, verb;
 };
 
+/* A former or usual name of the option, which no help lists; NULL: it has none. */
+static const char *other_name(const struct verb_option *o)
+{
+    static const struct pair by_field[] = {{.key = "in", .value = "namespace"},
+                                           {.key = "no-wait", .value = "at-once"},
+                                           {.key = "range", .value = "range"}};
+    for (size_t i = 0; i < sizeof by_field / sizeof by_field[0]; i++) {
+        if (strcmp(o->field != NULL ? o->field : o->name, by_field[i].key) == 0) {
+            return by_field[i].value;
+        }
+    }
+    return NULL;
+}
+
 /* Whether the word is an option whose value is the next word. */
 static bool wants_next(const char *word)
 {
     const struct verb_option *o;
     for (size_t i = 0; i < skep_syntax.verbs_count; i++) {
         for (size_t k = 0; (o = syntax_option(&skep_syntax.verbs[i], k)) != NULL; k++) {
-            if (word[1] == '-' ? strcmp(word + 2, o->name) == 0
+            const char *other = other_name(o) != NULL ? other_name(o) : o->name;
+            if (word[1] == '-' ? strcmp(word + 2, o->name) == 0 || strcmp(word + 2, other) == 0
                                : word[2] == '\0' && word[1] == syntax_letter(o)) {
                 return o->arg != NULL;
             }
@@ -57,6 +73,21 @@ static bool wants_help(int argc, char *const *argv)
         }
     }
     return false;
+}
+
+/* NULL: the words name no command. A group's name alone, or with --help, asks for its commands. */
+static const struct verb_row *command_find(int argc, char *const *argv, struct words *w)
+{
+    const char *noun = argv[w->noun], *verb = w->verb == 0 ? NULL : argv[w->verb];
+    const struct verb_row *v = syntax_find(noun, verb);
+    bool has_verb = true;
+    if (v != NULL ||
+        (verb == NULL && syntax_first(noun) != NULL && (argc == 2 || wants_help(argc, argv)))) {
+        return v;
+    }
+    v = spelling_find(noun, verb, &has_verb);
+    w->verb = v == NULL || has_verb ? w->verb : 0;
+    return v;
 }
 
 /* The first word is unknown. Suggests a similar noun, or the one or two commands that have it as
@@ -246,12 +277,58 @@ static void strip_default(char *name)
     memmove(name, plain, strlen(plain) + 1);
 }
 
+/* Puts a name into the namespace of --in. out: holds the new text. */
+static int name_qualify(const struct verb_row *v, const char *in, char **name,
+                        char out[PARSE_NAME_BYTES])
+{
+    const char *slash = strchr(*name, '/');
+    if (in != NULL && slash != NULL &&
+        (strlen(in) != (size_t)(slash - *name) || strncmp(*name, in, strlen(in)) != 0)) {
+        return cli_usage("--in %s: the name has the namespace %.*s", in, (int)(slash - *name),
+                         *name);
+    }
+    if (in != NULL && slash == NULL && **name != '\0') {
+        (void)snprintf(out, PARSE_NAME_BYTES, "%s/%s", in, *name);
+        *name = out;
+    }
+    if ((v->flags & OF_IMAGES) == 0) {
+        strip_default(*name);
+    }
+    return CLI_DONE;
+}
+
+/* NAME --in NAMESPACE means NAMESPACE/NAME. */
+static int names_qualify(struct parsed *p, const struct verb_row *v)
+{
+    struct cli *cli = &p->cli;
+    struct errmsg msg = {.text = ""};
+    struct name space;
+    const bool qualified = (v->flags & QUALIFIED) != 0;
+    const char *in = qualified ? cli->options.in : NULL;
+    if (in != NULL && !status_is_ok(name_parse("the namespace", in, strlen(in), &space, &msg))) {
+        return cli_usage("--in: %s", msg.text);
+    }
+    cli->of_images = (v->flags & OF_IMAGES) != 0;
+    const int code = cli->options.function != NULL
+                         ? name_qualify(v, in, &cli->options.function, p->names[0])
+                         : CLI_DONE;
+    if (code != CLI_DONE || !qualified || cli->argc == 0 || (v->flags & BY_ID) != 0 ||
+        short_id_is_no_name(cli->args[0])) {
+        return code;
+    }
+    return name_qualify(v, in, &cli->args[0], p->names[1]);
+}
+
 static int args_take(struct parsed *p, const struct verb_row *v)
 {
     struct cli *cli = &p->cli;
-    cli->args = (char **)(uintptr_t)poptGetArgs(p->context);
-    for (cli->argc = 0; cli->args != NULL && cli->args[cli->argc] != NULL; cli->argc++) {
+    const char **given = poptGetArgs(p->context);
+    for (cli->argc = 0; given != NULL && given[cli->argc] != NULL; cli->argc++) {
     }
+    /* popt frees its own list's entries, and the first may be replaced. */
+    p->args =
+        given != NULL ? mem_must(mem_dup(given, (size_t)(cli->argc + 1) * sizeof *given)) : NULL;
+    cli->args = p->args;
     int min = 0, max = 0;
     for (const char *at = v->args; *at != '\0'; at += strspn(at, " ")) {
         min += *at != '[';
@@ -264,11 +341,9 @@ static int args_take(struct parsed *p, const struct verb_row *v)
     if (cli->argc < min || (cli->argc > max && strstr(v->args, "...") == NULL)) {
         return cli_usage("usage: %s%s%s; see --help", p->title, max == 0 ? "" : " ", v->args);
     }
-    if ((v->flags & QUALIFIED) != 0 && cli->argc > 0) {
-        strip_default(cli->args[0]);
-    }
-    if (cli->options.function != NULL) {
-        strip_default(cli->options.function);
+    const int code = names_qualify(p, v);
+    if (code != CLI_DONE) {
+        return code;
     }
     const char *output = cli->options.output;
     if (output != NULL && strcmp(output, "json") != 0 && strcmp(output, "table") != 0) {
@@ -295,6 +370,17 @@ static int parse_command(struct parsed *p, const struct verb_row *v, int argc, c
         {"help", 'h', POPT_ARG_NONE, &help, 0, NULL, NULL},
         {NULL, '?', POPT_ARG_NONE | POPT_ARGFLAG_DOC_HIDDEN, &help, 0, NULL, NULL},
         {"usage", 0, POPT_ARG_NONE, &usage, 0, NULL, NULL}};
+    /* popt takes the first entry with a name, so an option's own name goes before these. */
+    for (size_t i = 0; syntax_option(v, i) != NULL; i++) {
+        const char *other = other_name(syntax_option(v, i));
+        if (other != NULL) {
+            CHECK(count < PARSE_OPTIONS_MAX);
+            p->table[count++] =
+                (struct poptOption){.longName = other,
+                                    .argInfo = p->table[i].argInfo | POPT_ARGFLAG_DOC_HIDDEN,
+                                    .val = p->table[i].val};
+        }
+    }
     memcpy(p->table + count, last, sizeof last);
     p->context = poptGetContext(argv[0], argc, (const char **)(uintptr_t)argv, p->table, 0);
     while (code == CLI_DONE && (got = poptGetNextOpt(p->context)) > 0) {
@@ -325,8 +411,7 @@ int parse_open(struct parsed *p, int argc, char **argv)
         argv[w.noun] = help;
         w = words_find(argc, argv);
     }
-    const struct verb_row *v =
-        w.noun == 0 ? NULL : syntax_find(argv[w.noun], w.verb == 0 ? NULL : argv[w.verb]);
+    const struct verb_row *v = w.noun == 0 ? NULL : command_find(argc, argv, &w);
     if (v == NULL) {
         return parse_other(argc, argv, w);
     }
@@ -349,6 +434,7 @@ int parse_open(struct parsed *p, int argc, char **argv)
 void parse_close(struct parsed *p)
 {
     poptFreeContext(p->context);
+    mem_free(p->args);
     for (size_t i = 0; i < PARSE_OPTIONS_MAX; i++) {
         free(p->texts[i]);
     }

@@ -9,6 +9,7 @@
 #include <popt.h>
 
 enum { PARSE_OPTIONS_MAX = 32, PARSE_REPEATS_MAX = 128 }; /* of one command */
+enum { PARSE_NAME_BYTES = 256 }; /* beyond any valid name, also of an image with its digest */
 
 struct parsed {
     const struct verb_row *verb; /* NULL: nothing is to run */
@@ -16,6 +17,8 @@ struct parsed {
     /* What cli points into. */
     poptContext context;
     struct poptOption table[PARSE_OPTIONS_MAX + 4];
+    char **args;
+    char names[2][PARSE_NAME_BYTES]; /* --function and the first argument, with --in */
     char *texts[PARSE_OPTIONS_MAX];
     struct pair sent[PARSE_OPTIONS_MAX + PARSE_REPEATS_MAX];
     struct pair repeats[PARSE_REPEATS_MAX]; /* the values of SEND_EACH options, which it owns */

@@ -87,8 +87,8 @@ const struct option_field *syntax_field(const struct verb_option *o)
 char syntax_letter(const struct verb_option *o)
 {
     const struct option_field *f = syntax_field(o);
-    if (f == NULL) {
-        return '\0';
+    if (f == NULL || o->letter != '\0') {
+        return o->letter;
     }
     return f->letter;
 }

@@ -24,6 +24,7 @@ struct verb_option {
     const char *flag_value; /* what a flag sends */
     const char *missing;    /* the usage error without this option; NULL: it is optional */
     const char *field;      /* its field's name, where other commands give the name another kind */
+    char letter;            /* its short form, where its field has none */
 };
 
 enum verb_flag {
@@ -33,10 +34,14 @@ enum verb_flag {
     TAKES_WATCH = 1 << 2,
     TAKES_SORT = 1 << 3,
     TAKES_YES = 1 << 4,
-    QUALIFIED = 1 << 5, /* the first argument may be written default/NAME */
+    /* --in. The first argument and --function are names in a namespace, unless they are IDs. */
+    QUALIFIED = 1 << 5,
     /* It is refused with SKEP_URL, which all commands without TAKES_CONTEXT ignore. */
     NEEDS_CERTIFICATE = 1 << 6,
     TAKES_LOGIN = 1 << 7, /* except with the personal token of skep login */
+    BY_ID = 1 << 8,       /* with QUALIFIED: the first argument is an invocation's ID */
+    OF_IMAGES = 1 << 9,   /* with QUALIFIED: a plain name is the cluster's, not default's */
+    INTERNAL = 1 << 10,   /* Only skep itself runs the command, so no list of commands has it. */
 };
 
 struct verb_row {
@@ -68,6 +73,9 @@ enum { VERB_NAME_BYTES = 48, OPTION_LABEL_BYTES = 48 };
 
 /* The row with these words, which may be an alias; NULL when there is none. */
 const struct verb_row *syntax_find(const char *noun, const char *verb);
+/* The command of words that no help lists: a former name, or another tool's usual name. verb may be
+ * NULL, and *has_verb says whether it is part of the name. NULL: there is none. */
+const struct verb_row *spelling_find(const char *noun, const char *verb, bool *has_verb);
 /* The first row with this noun, or NULL. */
 const struct verb_row *syntax_first(const char *noun);
 /* The command that an alias stands for; any other row is returned as it is. */

@@ -19,6 +19,7 @@ skep_library(skep_common
     hex.c
     host_programs.c
     ids.c
+    short_id.c
     leftovers.c
     log.c
     mem.c

@@ -1,4 +1,4 @@
-/* skep cancel, release, dead redrive and dead purge: an action on one durable invocation or on
+/* skep cancel, output delete, dead redrive and dead purge: an action on one durable invocation or on
  * many. */
 #include "cli/common/durable.h"
 

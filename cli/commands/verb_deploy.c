@@ -118,6 +118,10 @@ static void commit_tell(struct deployment *d, bool deployed, json_t *rows)
         rows, json_pack("{s:s, s:s, s:I, s:s*}", "name", d->spec.name, "revision", d->revision,
                         "index", (json_int_t)d->index, "url", d->spec.web ? url : NULL));
     if (!deployed) {
+        if (d->cli->options.no_wait != 0 && !d->cli->json) {
+            (void)printf("%s: the release of revision %.12s has begun; see skep release status\n",
+                         d->spec.name, d->revision);
+        }
         return;
     }
     if (!d->cli->json) {
@@ -193,7 +197,8 @@ static int deploy(struct deployment *d, bool leaves_some)
     json_t *rows = json_array();
     bool current[MANIFEST_FUNCTIONS_MAX] = {false};
     const size_t count = commit_all(d, rows, &code);
-    const bool waits = code == CLI_DONE && d->cli->options.at_once == 0;
+    const bool waits =
+        code == CLI_DONE && d->cli->options.at_once == 0 && d->cli->options.no_wait == 0;
     if (d->staged) {
         code = waits ? releases_wait(d, current) : code;
         for (size_t i = 0; i < count; i++) {

@@ -35,7 +35,7 @@ static int change_and_wait(struct cli *cli, int (*wait)(struct client *, const c
     (void)fflush(stdout);
     int waited = CLI_DONE; /* What is committed stays so, whether one can ask about it or not. */
     struct client *c =
-        code == CLI_DONE && cli->options.at_once == 0 ? cli_connect(cli, &waited) : NULL;
+        code == CLI_DONE && cli->options.no_wait == 0 ? cli_connect(cli, &waited) : NULL;
     if (c != NULL) {
         code = wait(c, cli_first_arg(cli));
         client_close(c);

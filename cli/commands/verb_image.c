@@ -62,18 +62,11 @@ static int send_image(struct image_upload *im)
 
 static struct status name_take(const struct cli *cli, struct image_ref *ref, struct errmsg *msg)
 {
-    const char *in = cli->options.in;
     TRY(image_ref_parse(cli->args[0], ref, msg));
     if (ref->pinned) {
         return status_fail(msg, STATUS_INVALID,
                            "an image's digest comes from its content: give NAME");
     }
-    if (in != NULL && ref->space.text[0] != '\0' && strcmp(in, ref->space.text) != 0) {
-        return status_fail(msg, STATUS_INVALID, "--in: the name has the namespace %s",
-                           ref->space.text);
-    }
-    TRY(in != NULL ? name_parse("--in: the namespace", in, strlen(in), &ref->space, msg)
-                   : status_ok());
     return ref->space.text[0] != '\0' && layer_name_is(ref->name.text)
                ? status_fail(msg, STATUS_INVALID,
                              "names that begin with " LAYER_NAME_PREFIX " are reserved for layers")

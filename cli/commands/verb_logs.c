@@ -3,8 +3,10 @@
  * agents kept times has none. */
 #include "cli/common/cli.h"
 
+#include "cli/common/id_lookup.h"
 #include "common/dates.h"
 #include "common/mem.h"
+#include "common/short_id.h"
 #include "common/utf8.h"
 #include "proto/log_search.h"
 
@@ -15,7 +17,8 @@
 
 enum {
     TAIL_BYTES_DEFAULT = 64 << 10,
-    LINE_BYTES_MAX = 64 << 10, /* of a record; the rest of a longer line is the next record */
+    TAIL_BYTES_LIKE_LINES = 1000, /* Up to here, --tail was probably meant as lines. */
+    LINE_BYTES_MAX = 64 << 10,    /* of a record; the rest of a longer line is the next record */
 };
 
 struct log_view {
@@ -305,25 +308,32 @@ int verb_logs(struct cli *cli)
     if (!status_is_ok(s)) {
         return cli_fail(s, msg.text);
     }
+    const char *subject = cli->args[0];
     struct id128 id;
-    const bool of_invocation = status_is_ok(id_parse(cli->args[0], INVOCATION_PREFIX, &id, NULL));
+    const bool of_invocation = status_is_ok(id_parse(subject, INVOCATION_PREFIX, &id, NULL)) ||
+                               (subject[0] == INVOCATION_PREFIX && short_id_is_no_name(subject));
     if (o->attempt != 0 && !of_invocation) {
-        return cli_usage("--attempt needs an invocation's whole ID");
+        return cli_usage("--attempt needs an invocation's ID");
+    }
+    if (o->tail > 0 && o->tail <= TAIL_BYTES_LIKE_LINES && o->lines == 0) {
+        (void)fprintf(stderr, "skep: --tail counts bytes; for lines, give --lines %d\n", o->tail);
     }
     struct client *c = cli_connect(cli, &l.code);
     if (c == NULL) {
         return l.code;
     }
+    char whole[ID_STRING_BYTES];
+    s = id_lookup_subject(cli, c, &subject, whole, &msg);
     l.default_tail =
         o->tail == 0 && o->since == NULL && o->lines == 0 && l.search.size == 0 && !of_invocation;
-    const struct logs request = {.selector = cli->args[0],
+    const struct logs request = {.selector = subject,
                                  .follow = o->follow != 0,
                                  .grep = o->grep,
                                  .since_ms = l.since_ms,
                                  .tail_lines = (uint32_t)o->lines,
                                  .tail_bytes =
                                      l.default_tail ? TAIL_BYTES_DEFAULT : (uint64_t)o->tail};
-    s = logs_read(&l, c, request, &msg);
+    s = status_is_ok(s) ? logs_read(&l, c, request, &msg) : s;
     if (status_is_ok(s) && client_leader_reads(c) < LOG_LIST_VERSION) {
         note("the leader is an older version: it leaves out exited instances and all beyond 16, "
              "and ignores --lines");

@@ -35,6 +35,8 @@ static int print_rows(const struct cli *cli, const struct records *r, const char
 static int print_answer(struct cli *cli, struct cli_answer *answer)
 {
     const char *const *columns = cli->request->listing.columns;
+    cli_rows_select(cli, &answer->records);
+    cli_namespace_warn(cli, answer->client, &answer->records);
     only_node(cli, &answer->records);
     return columns == NULL && answer->records.rows_count == 0
                ? cli_fail(status_of(STATUS_NOT_FOUND),

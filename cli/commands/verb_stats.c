@@ -1,51 +1,50 @@
 /* skep stats, function failures and function changes: lists whose options select on the leader. */
 #include "cli/common/cli.h"
 
+#include <string.h>
+
 enum { ROWS_MAX = 1000, SELECTIONS_VERSION = 10 };
 
-static int rows_print(struct cli *cli, struct client *c, struct records *rows)
+static int rows_print(struct cli *cli, const struct query *q, struct cli_answer *answer)
 {
-    const struct cli_listing *l = &cli->request->listing;
     struct errmsg msg = {.text = ""};
-    if (client_leader_reads(c) < SELECTIONS_VERSION) { /* It has ignored the options. */
+    const struct status s =
+        cli_records_query(answer->client, *q, &answer->arena, &answer->records, &msg);
+    if (!status_is_ok(s)) {
+        return cli_fail(s, msg.text);
+    }
+    if (client_leader_reads(answer->client) <
+        SELECTIONS_VERSION) { /* It has ignored the options. */
         return cli_fail(status_of(STATUS_UNSUPPORTED),
                         "the leader is older than this skep; upgrade the schedulers first");
     }
-    const struct status s = records_sort(rows, l->columns, cli->options.sort, &msg);
-    return status_is_ok(s) ? output_list(cli->json, rows, l->columns, l->none)
-                           : cli_fail(s, msg.text);
+    if (answer->records.rows_count >= ROWS_MAX && strcmp(q->what, "recent") != 0) {
+        (void)fputs("skep: only the newest 1,000 rows are shown; name a function or a namespace\n",
+                    stderr);
+    }
+    return cli_listing_print(cli, &cli->request->listing, answer);
 }
 
 int verb_stats(struct cli *cli)
 {
-    struct message m = {.type = MESSAGE_QUERY,
-                        .query = {.what = cli->request->query,
-                                  .name = cli_first_arg(cli),
-                                  .space = cli->options.in,
-                                  .node = cli->options.node,
-                                  .limit = ROWS_MAX}};
+    struct query q = {.what = cli->request->query,
+                      .name = cli_first_arg(cli),
+                      .space = cli->argc == 0 ? cli->options.in : NULL,
+                      .node = cli->options.node,
+                      .limit = ROWS_MAX};
     struct errmsg msg = {.text = ""};
     const struct status s =
-        duration_of("--range", cli->options.range, UINT64_C(15) * 60000, &m.query.range_ms, &msg);
+        duration_of("--since", cli->options.range, UINT64_C(15) * 60000, &q.range_ms, &msg);
     if (!status_is_ok(s)) {
         return cli_fail(s, msg.text);
     }
-    if (m.query.range_ms == 0) {
-        return cli_usage("--range: must be from 1m to 168h");
+    if (q.range_ms == 0) {
+        return cli_usage("--since: must be from 1m to 168h");
     }
     int code = CLI_DONE;
-    struct client *c = cli_connect(cli, &code);
-    if (c == NULL) {
-        return code;
-    }
-    struct arena a = {0};
-    struct message answer;
-    if (cli_ask(cli, c, &m, CLIENT_CONNECT_MS, &a, &answer, &code)) {
-        code = answer.type == MESSAGE_RECORDS
-                   ? rows_print(cli, c, &answer.records)
-                   : cli_fail(status_of(STATUS_INTERNAL), "unexpected response type");
-    }
-    arena_close(&a);
-    client_close(c);
+    struct cli_answer answer = {.client = cli_connect(cli, &code)};
+    code = answer.client != NULL ? rows_print(cli, &q, &answer) : code;
+    arena_close(&answer.arena);
+    client_close(answer.client);
     return code;
 }

@@ -50,8 +50,8 @@ struct options {
     char *every, *keep, *credentials, *endpoint, *endpoint_ca, *region;
     int no_payloads, instance_role;
     char *zone, *share, *scale, *check, *except;
-    char *grep, *range;
-    int attempt;
+    char *grep, *range, *state;
+    int attempt, limit, no_wait;
     int locked, rebuild, remote;
     char *build_env;
     char *canary, *revision;
@@ -85,6 +85,7 @@ struct cli {
     struct context_config *contexts;
     bool without_modules; /* in a builder: each node_modules was sent empty */
     bool connected;       /* a client was opened by a context */
+    bool of_images;       /* OF_IMAGES */
     uint64_t told_ms;     /* see cli_tell_waiting */
     const struct cli_request *request;
     struct pair *sent; /* the arguments of the request's action */
@@ -151,10 +152,22 @@ bool cli_records(struct cli *cli, struct client *c, const char *what, const char
 /* The same without printing. */
 NODISCARD struct status cli_records_ask(struct client *c, const char *what, const char *name,
                                         struct arena *a, struct records *out, struct errmsg *msg);
+/* The same for a query with more fields. An answer that needs several messages is sorted by its
+ * first field, and has their number in `pages`. */
+NODISCARD struct status cli_records_query(struct client *c, struct query q, struct arena *a,
+                                          struct records *out, struct errmsg *msg);
+/* Appends the rows to a list of struct record; what they point to is copied into the arena. */
+void records_keep(const struct records *r, struct arena *a, struct buffer *rows);
 /* Sends an administrative action and prints what it answers; done: in a word, or NULL to print
  * nothing. */
 int cli_admin(struct cli *cli, const char *action, const char *name, struct pair *args,
               size_t count, const char *done);
+/* Keeps the rows of --in, if the command has no name. */
+void cli_rows_select(const struct cli *cli, struct records *r);
+/* After a list of --in that is empty: warns if the user can see no such namespace. */
+void cli_namespace_warn(const struct cli *cli, struct client *c, const struct records *r);
+/* Sorts and prints the rows as the listing says. */
+int cli_listing_print(struct cli *cli, const struct cli_listing *l, struct cli_answer *answer);
 /* Asks "WHAT? [y/N]" on a terminal; without one, --yes is required. */
 bool cli_confirm(struct cli *cli, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
@@ -290,6 +303,8 @@ int verb_host_leave(struct cli *cli);
 int verb_host_resume(struct cli *cli);
 int verb_image_import(struct cli *cli);
 int verb_invocation_act(struct cli *cli);
+int verb_invocation_list(struct cli *cli);
+int verb_invocation_show(struct cli *cli);
 int verb_isolation_run(struct cli *cli);
 int verb_isolation_status(struct cli *cli);
 int verb_join(struct cli *cli);
@@ -312,6 +327,8 @@ int verb_retention_status(struct cli *cli);
 int verb_retention_verify(struct cli *cli);
 int verb_run_folder(struct cli *cli);
 int verb_secret_set(struct cli *cli);
+int verb_setting_get(struct cli *cli);
+int verb_setting_list(struct cli *cli);
 int verb_shell(struct cli *cli);
 int verb_snapshot_query(struct cli *cli);
 int verb_spawn(struct cli *cli);
@@ -328,6 +345,7 @@ int verb_volume_get(struct cli *cli);
 int verb_volume_list(struct cli *cli);
 int verb_volume_ls(struct cli *cli);
 int verb_volume_put(struct cli *cli);
+int verb_why(struct cli *cli);
 int verb_vuln_list(struct cli *cli);
 int verb_vuln_scan(struct cli *cli);
 

@@ -5,6 +5,7 @@
 #define CLI_COMMON_DURABLE_H
 
 #include "cli/common/cli.h"
+#include "cli/common/id_lookup.h"
 
 enum {
     IDS_MAX = 1000000,       /* read from standard input, or waited for after a batch */
@@ -22,11 +23,6 @@ NODISCARD struct status id_list_put(struct id_list *l, struct id128 id);
 void id_list_close(struct id_list *l);
 
 NODISCARD struct status idempotency_key_make(char out[SPAWN_KEY_BYTES_MAX + 1], struct errmsg *msg);
-
-/* The invocation that a text names: a whole id, or the beginning of one that only one invocation
- * has, which the cluster is asked for. A failure is printed and *code set. */
-bool invocation_find(struct cli *cli, struct client *c, const char *text, struct id128 *out,
-                     int *code);
 
 /* Prints the outcome of one invocation, waiting for its end up to wait_ms (0: not at all; at most
  * WAIT_MS_ALWAYS). *told: an outcome came, be it a failure; otherwise the question failed. */

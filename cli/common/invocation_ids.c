@@ -1,4 +1,4 @@
-/* Reads invocation IDs from arguments and standard input, and resolves their prefixes. */
+/* Lists of invocation IDs, as standard input gives them. */
 #include "cli/common/durable.h"
 
 #include "cli/common/lines.h"
@@ -34,49 +34,6 @@ void id_list_close(struct id_list *l)
 {
     mem_free(l->items);
     *l = (struct id_list){0};
-}
-
-static int ambiguous(const char *text, const struct records *r)
-{
-    char list[ERRMSG_BYTES_MAX];
-    size_t used = (size_t)snprintf(list, sizeof list, "%.30s is ambiguous; it matches", text);
-    for (size_t i = 0; i < r->rows_count && i < 5 && used < sizeof list; i++) {
-        used += (size_t)snprintf(list + used, sizeof list - used, "%s %.40s", i == 0 ? "" : ",",
-                                 record_value(&r->rows[i], "invocation"));
-    }
-    if (r->rows_count > 5 && used < sizeof list) {
-        (void)snprintf(list + used, sizeof list - used, " and %zu more", r->rows_count - 5);
-    }
-    return cli_fail(status_of(STATUS_INVALID), list);
-}
-
-bool invocation_find(struct cli *cli, struct client *c, const char *text, struct id128 *out,
-                     int *code)
-{
-    struct errmsg msg = {.text = ""};
-    if (strlen(text) >= ID_STRING_BYTES - 1 || strncmp(text, "v-", ID_PREFIX_BYTES) != 0) {
-        struct status s = id_parse(text, INVOCATION_PREFIX, out, &msg);
-        *code = status_is_ok(s) ? *code : cli_fail(s, msg.text);
-        return status_is_ok(s);
-    }
-    struct arena a = {0};
-    struct message answer;
-    bool found = false;
-    const struct message m = {.type = MESSAGE_QUERY, .query = {.what = "invocation", .name = text}};
-    if (cli_ask(cli, c, &m, CLIENT_REQUEST_MS, &a, &answer, code)) {
-        if (answer.type != MESSAGE_RECORDS || answer.records.rows_count == 0) {
-            *code = cli_fail(status_of(STATUS_NOT_FOUND), "no invocation has this id");
-        } else if (answer.records.rows_count > 1) {
-            *code = ambiguous(text, &answer.records);
-        } else {
-            struct status s = id_parse(record_value(&answer.records.rows[0], "invocation"),
-                                       INVOCATION_PREFIX, out, &msg);
-            found = status_is_ok(s);
-            *code = found ? *code : cli_fail(s, msg.text);
-        }
-    }
-    arena_close(&a);
-    return found;
 }
 
 /* A line without the blanks around it. */

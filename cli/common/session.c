@@ -287,11 +287,10 @@ static const char *text_copy(struct arena *a, const char *text)
     return mem_must(arena_text(a, text, strlen(text)));
 }
 
-/* Appends the page's rows to a list of struct record; what they point to is copied into a. */
-static void page_keep(const struct records *page, struct arena *a, struct buffer *rows)
+void records_keep(const struct records *r, struct arena *a, struct buffer *rows)
 {
-    for (size_t i = 0; i < page->rows_count; i++) {
-        const struct record *from = &page->rows[i];
+    for (size_t i = 0; i < r->rows_count; i++) {
+        const struct record *from = &r->rows[i];
         struct record row = {.fields_count = from->fields_count};
         row.fields = mem_must(arena_zalloc(a, row.fields_count, sizeof *row.fields));
         for (size_t k = 0; k < row.fields_count; k++) {
@@ -316,7 +315,7 @@ static struct status records_join(struct client *c, struct query q, struct arena
         struct records page = {.rows_count = 0};
         s = records_ask(c, &q, &answer, &page, msg);
         if (status_is_ok(s)) {
-            page_keep(&page, a, &rows);
+            records_keep(&page, a, &rows);
         }
     }
     *out =
@@ -325,6 +324,7 @@ static struct status records_join(struct client *c, struct query q, struct arena
         out->rows = memcpy(mem_must(arena_alloc(a, rows.size)), rows.data, rows.size);
     }
     records_sort_first(out);
+    out->pages = q.pages;
     a->bytes_max = a->bytes + (bytes_max == 0 ? ARENA_BYTES_MAX_DEFAULT : bytes_max);
     buffer_close(&rows);
     arena_close(&answer);
@@ -334,7 +334,12 @@ static struct status records_join(struct client *c, struct query q, struct arena
 struct status cli_records_ask(struct client *c, const char *what, const char *name, struct arena *a,
                               struct records *out, struct errmsg *msg)
 {
-    struct query q = {.what = what, .name = name};
+    return cli_records_query(c, (struct query){.what = what, .name = name}, a, out, msg);
+}
+
+struct status cli_records_query(struct client *c, struct query q, struct arena *a,
+                                struct records *out, struct errmsg *msg)
+{
     TRY(records_ask(c, &q, a, out, msg));
     q.pages = out->pages;
     return q.pages == 0 ? status_ok() : records_join(c, q, a, out, msg);
@@ -364,28 +369,6 @@ int cli_query_then(struct cli *cli, const char *what, const char *name, cli_then
     arena_close(&answer.arena);
     client_close(answer.client);
     return code;
-}
-
-static int listing_print(struct cli *cli, struct cli_answer *answer)
-{
-    const struct cli_listing *l = answer->data;
-    struct errmsg msg = {.text = ""};
-    struct status s = records_sort(&answer->records, l->columns, cli->options.sort, &msg);
-    if (!status_is_ok(s)) {
-        return cli_fail(s, msg.text);
-    }
-    if (l->order != NULL && !cli->json && cli->options.sort == NULL) {
-        l->order(&answer->records, &answer->arena);
-    }
-    if (l->tell != NULL && !cli->json) {
-        l->tell(&answer->records, &answer->arena);
-    }
-    return output_list(cli->json, &answer->records, l->columns, l->none);
-}
-
-int cli_query(struct cli *cli, const char *what, const char *name, const struct cli_listing *l)
-{
-    return cli_query_then(cli, what, name, listing_print, l);
 }
 
 /* Prints what an action made, such as a token, or that it is done. */
@@ -435,14 +418,6 @@ int cli_admin(struct cli *cli, const char *action, const char *name, struct pair
 const char *cli_first_arg(const struct cli *cli)
 {
     return cli->argc > 0 ? cli->args[0] : "";
-}
-
-int cli_forward(struct cli *cli)
-{
-    const struct cli_request *r = cli->request;
-    return r->query != NULL
-               ? cli_query(cli, r->query, cli_first_arg(cli), &r->listing)
-               : cli_admin(cli, r->action, cli_first_arg(cli), cli->sent, cli->sent_count, r->done);
 }
 
 bool cli_confirm(struct cli *cli, const char *format, ...)

@@ -90,7 +90,8 @@ static void words_fill(struct remote *r)
     const char *const flags[] = {
         o->plan != 0 ? "plan" : NULL,         o->locked != 0 ? "locked" : NULL,
         o->rebuild != 0 ? "rebuild" : NULL,   o->hold != 0 ? "hold" : NULL,
-        o->no_trial != 0 ? "no-trial" : NULL, o->at_once != 0 ? "at-once" : NULL};
+        o->no_trial != 0 ? "no-trial" : NULL, o->at_once != 0 ? "at-once" : NULL,
+        o->no_wait != 0 ? "no-wait" : NULL};
     word_add(r, "deploy");
     word_add(r, ".");
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {

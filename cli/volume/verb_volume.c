@@ -27,10 +27,6 @@ static struct status name_take(struct volume_command *v, const char *text)
     const char *space = slash != NULL ? text : in != NULL ? in : NAMESPACE_DEFAULT;
     TRY(name_parse("the namespace", space, slash != NULL ? (size_t)(slash - text) : strlen(space),
                    &v->space, &v->msg));
-    if (in != NULL && strcmp(in, v->space.text) != 0) {
-        return status_fail(&v->msg, STATUS_INVALID, "--in: the name has the namespace %s",
-                           v->space.text);
-    }
     TRY(v->cli->argc > 0 ? name_parse("the volume's name", name, strlen(name), &v->volume, &v->msg)
                          : status_ok());
     (void)snprintf(v->path, sizeof v->path, "%s", v->volume.text);

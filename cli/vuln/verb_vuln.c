@@ -228,9 +228,7 @@ static int by_urgency(const void *a, const void *b)
 static int list_print(struct cli *cli, struct cli_answer *answer)
 {
     const char *in = cli->options.in;
-    const struct cli_listing *listing = &cli->request->listing;
     struct records *r = &answer->records;
-    struct errmsg msg = {.text = ""};
     size_t kept = 0;
     for (size_t i = 0; i < r->rows_count; i++) {
         if (in == NULL ||
@@ -242,9 +240,7 @@ static int list_print(struct cli *cli, struct cli_answer *answer)
     if (kept > 0) {
         qsort(r->rows, kept, sizeof r->rows[0], by_urgency);
     }
-    const struct status sorted = records_sort(r, listing->columns, cli->options.sort, &msg);
-    return status_is_ok(sorted) ? output_list(cli->json, r, listing->columns, listing->none)
-                                : cli_fail(sorted, msg.text);
+    return cli_listing_print(cli, &cli->request->listing, answer);
 }
 
 int verb_vuln_list(struct cli *cli)

@@ -156,6 +156,7 @@ skep_library(scheduler_core
     query/query_reviews.c
     query/query_scale.c
     query/query_secrets.c
+    query/query_settings.c
     query/query_series.c
     query/query_snapshots.c
     query/query_sso.c

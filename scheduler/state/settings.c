@@ -290,57 +290,58 @@ static const struct {
     const char *key;
     struct status (*check)(const char *value, struct errmsg *msg);
     enum unit unit;
+    const char *unset; /* setting_default */
 } settings[] = {
-    {REVIEW_SETTING, review_check, UNIT_DURATION},
-    {AUDIT_KEEP_SETTING, audit_keep_check, UNIT_DURATION},
-    {AUDIT_SIGN_SETTING, audit_sign_check, UNIT_DURATION},
-    {BACKUP_SINCE_SETTING, date_check, UNIT_COUNT},
-    {BUILDER_SETTINGS "cpu", builder_cpu_check, UNIT_CPU},
-    {BUILDER_SETTINGS "disk", builder_bytes_check, UNIT_BYTES},
-    {BUILDER_SETTINGS "egress", egress_check, UNIT_COUNT},
-    {BUILDER_SETTINGS "memory", builder_bytes_check, UNIT_BYTES},
-    {BUILDER_SETTINGS "nodes", nodes_check, UNIT_COUNT},
-    {BUILDER_VARIABLE_ROW, variable_check, UNIT_COUNT},
-    {OFFLINE_SETTING, offline_check, UNIT_DURATION},
-    {"cluster.finalize_after", duration_check, UNIT_DURATION},
-    {EXERCISES_SETTING, yes_or_no_check, UNIT_COUNT},
-    {FUNCTIONS_DOMAIN_SETTING, web_parent_check, UNIT_COUNT},
-    {BUILT_IMAGES_SETTING, required_check, UNIT_COUNT},
-    {"isolation.interval", duration_check, UNIT_DURATION},
-    {"isolation.metadata", yes_or_no_check, UNIT_COUNT},
-    {ISOLATION_SETTING, isolation_value_check, UNIT_COUNT},
-    {NAMESPACE_ANY "cpu", cpu_check, UNIT_CPU},
-    {NAMESPACE_ANY "gpus", count_check, UNIT_COUNT},
-    {NAMESPACE_ANY "images", bytes_check, UNIT_BYTES},
-    {NAMESPACE_ANY "logs", logs_check, UNIT_COUNT},
-    {NAMESPACE_ANY "memory", bytes_check, UNIT_BYTES},
-    {NAMESPACE_ANY "queued", count_check, UNIT_COUNT},
-    {NAMESPACE_ANY "running", count_check, UNIT_COUNT},
-    {NAMESPACE_ANY "weight", weight_check, UNIT_COUNT},
-    {NAMESPACES_SETTINGS "images", bytes_check, UNIT_BYTES},
-    {LOGS_SETTING, logs_check, UNIT_COUNT},
-    {NAMESPACES_SETTINGS "queued", count_check, UNIT_COUNT},
-    {NAMESPACES_SETTINGS "running", count_check, UNIT_COUNT},
-    {POLICY_SETTING, policy_check, UNIT_COUNT},
-    {RECLAIM_SETTING, reclaim_check, UNIT_DURATION},
-    {REPLACE_SETTING, date_check, UNIT_COUNT},
-    {RETENTION_SETTING, retention_check, UNIT_DURATION},
-    {"schedulers.dead_after", duration_check, UNIT_DURATION},
-    {SCHEDULERS_EXPECTED_SETTING, count_check, UNIT_COUNT},
-    {STOP_TIMEOUT_SETTING, stop_timeout_check, UNIT_DURATION},
-    {SEAL_SETTING, yes_or_no_check, UNIT_COUNT},
-    {TENANT_ANY "isolation", isolation_value_check, UNIT_COUNT},
-    {TENANT_ANY "queued", count_check, UNIT_COUNT},
-    {TENANT_ANY "rate", rate_check, UNIT_RATE},
-    {TENANT_ANY "running", count_check, UNIT_COUNT},
-    {TENANT_ANY "weight", count_check, UNIT_COUNT},
-    {SHARED_SETTING, volumes_root_check, UNIT_COUNT},
-    {VULN_SETTINGS "critical", vuln_time_check, UNIT_DURATION},
-    {VULN_SETTINGS "high", vuln_time_check, UNIT_DURATION},
-    {VULN_SETTINGS "low", vuln_time_check, UNIT_DURATION},
-    {VULN_SETTINGS "medium", vuln_time_check, UNIT_DURATION},
-    {VULN_SCAN_SETTING, vuln_time_check, UNIT_DURATION},
-    {HOLD_SETTING, reason_check, UNIT_COUNT},
+    {REVIEW_SETTING, review_check, UNIT_DURATION, "2160h"},
+    {AUDIT_KEEP_SETTING, audit_keep_check, UNIT_DURATION, "9600h"},
+    {AUDIT_SIGN_SETTING, audit_sign_check, UNIT_DURATION, "1h"},
+    {BACKUP_SINCE_SETTING, date_check, UNIT_COUNT, "auto"},
+    {BUILDER_SETTINGS "cpu", builder_cpu_check, UNIT_CPU, "auto"},
+    {BUILDER_SETTINGS "disk", builder_bytes_check, UNIT_BYTES, "auto"},
+    {BUILDER_SETTINGS "egress", egress_check, UNIT_COUNT, "internet"},
+    {BUILDER_SETTINGS "memory", builder_bytes_check, UNIT_BYTES, "auto"},
+    {BUILDER_SETTINGS "nodes", nodes_check, UNIT_COUNT, ""},
+    {BUILDER_VARIABLE_ROW, variable_check, UNIT_COUNT, ""},
+    {OFFLINE_SETTING, offline_check, UNIT_DURATION, "1h"},
+    {"cluster.finalize_after", duration_check, UNIT_DURATION, "24h"},
+    {EXERCISES_SETTING, yes_or_no_check, UNIT_COUNT, "yes"},
+    {FUNCTIONS_DOMAIN_SETTING, web_parent_check, UNIT_COUNT, ""},
+    {BUILT_IMAGES_SETTING, required_check, UNIT_COUNT, "optional"},
+    {"isolation.interval", duration_check, UNIT_DURATION, "10m"},
+    {"isolation.metadata", yes_or_no_check, UNIT_COUNT, "no"},
+    {ISOLATION_SETTING, isolation_value_check, UNIT_COUNT, "cell"},
+    {NAMESPACE_ANY "cpu", cpu_check, UNIT_CPU, "unlimited"},
+    {NAMESPACE_ANY "gpus", count_check, UNIT_COUNT, "unlimited"},
+    {NAMESPACE_ANY "images", bytes_check, UNIT_BYTES, ""},
+    {NAMESPACE_ANY "logs", logs_check, UNIT_COUNT, ""},
+    {NAMESPACE_ANY "memory", bytes_check, UNIT_BYTES, "unlimited"},
+    {NAMESPACE_ANY "queued", count_check, UNIT_COUNT, ""},
+    {NAMESPACE_ANY "running", count_check, UNIT_COUNT, ""},
+    {NAMESPACE_ANY "weight", weight_check, UNIT_COUNT, "1"},
+    {NAMESPACES_SETTINGS "images", bytes_check, UNIT_BYTES, "64Gi"},
+    {LOGS_SETTING, logs_check, UNIT_COUNT, "node"},
+    {NAMESPACES_SETTINGS "queued", count_check, UNIT_COUNT, "unlimited"},
+    {NAMESPACES_SETTINGS "running", count_check, UNIT_COUNT, "unlimited"},
+    {POLICY_SETTING, policy_check, UNIT_COUNT, "room"},
+    {RECLAIM_SETTING, reclaim_check, UNIT_DURATION, "never"},
+    {REPLACE_SETTING, date_check, UNIT_COUNT, ""},
+    {RETENTION_SETTING, retention_check, UNIT_DURATION, "168h"},
+    {"schedulers.dead_after", duration_check, UNIT_DURATION, "0s"},
+    {SCHEDULERS_EXPECTED_SETTING, count_check, UNIT_COUNT, "auto"},
+    {STOP_TIMEOUT_SETTING, stop_timeout_check, UNIT_DURATION, STOP_TIMEOUT_DEFAULT},
+    {SEAL_SETTING, yes_or_no_check, UNIT_COUNT, "no"},
+    {TENANT_ANY "isolation", isolation_value_check, UNIT_COUNT, ""},
+    {TENANT_ANY "queued", count_check, UNIT_COUNT, "unlimited"},
+    {TENANT_ANY "rate", rate_check, UNIT_RATE, "unlimited"},
+    {TENANT_ANY "running", count_check, UNIT_COUNT, "unlimited"},
+    {TENANT_ANY "weight", count_check, UNIT_COUNT, "1"},
+    {SHARED_SETTING, volumes_root_check, UNIT_COUNT, ""},
+    {VULN_SETTINGS "critical", vuln_time_check, UNIT_DURATION, "24h"},
+    {VULN_SETTINGS "high", vuln_time_check, UNIT_DURATION, "7d"},
+    {VULN_SETTINGS "low", vuln_time_check, UNIT_DURATION, "90d"},
+    {VULN_SETTINGS "medium", vuln_time_check, UNIT_DURATION, "30d"},
+    {VULN_SCAN_SETTING, vuln_time_check, UNIT_DURATION, "24h"},
+    {HOLD_SETTING, reason_check, UNIT_COUNT, ""},
 };
 enum { SETTINGS = sizeof settings / sizeof settings[0] };
 
@@ -419,6 +420,22 @@ struct status setting_check(const char *key, const char *value, struct errmsg *m
             return status_is_ok(settings[i].check(value, msg))
                        ? status_ok()
                        : status_prefix(msg, status_of(STATUS_INVALID), "%s", key);
+        }
+    }
+    return unknown(key, msg);
+}
+
+const char *setting_key(size_t at)
+{
+    return at < SETTINGS ? settings[at].key : NULL;
+}
+
+struct status setting_default(const char *key, const char **out, struct errmsg *msg)
+{
+    for (size_t i = 0; i < SETTINGS; i++) {
+        if (strcmp(settings[i].key, key) == 0 || matches(settings[i].key, key)) {
+            *out = settings[i].unset;
+            return status_ok();
         }
     }
     return unknown(key, msg);

@@ -94,6 +94,12 @@ const char *setting_backup_stored(const char *value, uint64_t *made_ms);
  * values. An empty value removes a setting, whatever its key. */
 NODISCARD struct status setting_check(const char *key, const char *value, struct errmsg *msg);
 
+/* Every key, with NAME in place of a name; NULL after the last. */
+const char *setting_key(size_t at);
+/* What holds while the key is not set, for display: a value, "", or one of the words auto, never and
+ * unlimited. INVALID, with the list of keys. */
+NODISCARD struct status setting_default(const char *key, const char **out, struct errmsg *msg);
+
 /* The value as it is stored: amounts in a form that schedulers of every version read, in out; other
  * texts as they are. */
 const char *setting_written(const char *key, const char *value, char out[UNIT_STRING_BYTES]);

@@ -19,7 +19,8 @@ TEXT_OPTIONS = {"in": "namespace to use if the manifest names none", "function":
                 "check-index": "fail unless the function has this index; 0: unless it is new"}
 FLAGS = {"plan": "print what would change and list the files, without deploying", "locked": "fail if a lock file of packages is missing or out of date",
          "rebuild": "install the packages again, even if their layers exist", "hold": "make a canary release that waits for skep release promote",
-         "no-trial": "start no instance only to see whether the revision starts", "at-once": "like --no-trial; also ignore the key release, and do not wait",
+         "no-trial": "start no instance only to see whether the revision starts", "no-wait": "return after the commit, without waiting for instances",
+         "at-once": "like --no-trial with --no-wait; also ignore the key release",
          "remote": "accepted as by skep deploy; this command always builds in the cluster"}
 _CUDA_VARIABLE = "CONDA_OVERRIDE_CUDA"
 _RESULT_FILE = "/tmp/result.json"

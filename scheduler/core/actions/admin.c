@@ -228,6 +228,15 @@ struct status make_setting_set(const struct action *a, struct command *out)
     TRY(setting_check_date(a->admin->name, value, a->now.unix_ms, a->msg));
     value =
         setting_written(a->admin->name, value, mem_must(arena_alloc(a->arena, UNIT_STRING_BYTES)));
+    struct name space;
+    a->msg->text[0] = '\0';
+    if (value[0] != '\0' && setting_subject(a->admin->name, NAMESPACE_SETTINGS, &space) &&
+        !access_has_namespace(&a->core->catalog.access, space.text)) {
+        (void)snprintf(a->msg->text, sizeof a->msg->text,
+                       "warning: no namespace is named %s, so this has no effect until you create "
+                       "that namespace",
+                       space.text);
+    }
     out->type = COMMAND_SETTING;
     out->command_setting = (struct command_setting){.key = a->admin->name, .value = value};
     return status_ok();
@@ -248,7 +257,7 @@ void admin_run(struct core *c, struct core_time now, uint64_t peer, const struct
     struct status s = make(&(struct action){c, now, &m->admin, &arena, &msg}, &cmd);
     if (status_is_ok(s)) {
         struct pending_reply *pending = pending_reply_new(c, peer, m->request);
-        if (cmd.type == COMMAND_FUNCTION_ROLLBACK) {
+        if (cmd.type == COMMAND_FUNCTION_ROLLBACK || make == make_setting_set) {
             (void)snprintf(pending->success, sizeof pending->success, "%.*s", REASON_BYTES_MAX - 1,
                            msg.text);
         }

@@ -1,5 +1,6 @@
 #include "scheduler/core/query/job_search.h"
 
+#include "common/short_id.h"
 #include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/query/query_internal.h"
 
@@ -12,7 +13,7 @@ struct search {
     const struct core *core;
     const struct job_search *wanted;
     uint8_t state; /* enum invocation_state; 0: any */
-    struct id128 low, high;
+    struct short_id id;
     struct verdict {
         const struct job_function *function;
         bool wanted;
@@ -46,16 +47,6 @@ static bool state_parse(const char *name, uint8_t *out)
     return false;
 }
 
-/* Completes the prefix with the rest of the ID whose words are both `fill`. */
-static bool prefix_complete(const char *prefix, uint64_t fill, struct id128 *out)
-{
-    char text[ID_STRING_BYTES];
-    struct errmsg ignored;
-    id_format((struct id128){fill, fill}, INVOCATION_PREFIX, text);
-    memcpy(text, prefix, strnlen(prefix, sizeof text - 1));
-    return status_is_ok(id_parse(text, INVOCATION_PREFIX, out, &ignored));
-}
-
 static bool wants_function(struct search *s, const struct job_function *f)
 {
     struct verdict *v = &s->verdicts[(uintptr_t)f % VERDICTS];
@@ -71,8 +62,7 @@ static bool wants_function(struct search *s, const struct job_function *f)
 static bool matches(struct search *s, const struct job *j)
 {
     return (s->state == 0 || j->state == s->state) && !j->marker &&
-           id_compare(j->id, s->low) >= 0 && id_compare(j->id, s->high) <= 0 &&
-           wants_function(s, j->function) &&
+           short_id_matches(&s->id, j->id) && wants_function(s, j->function) &&
            (s->state != INVOCATION_QUEUED || strcmp(s->wanted->state, query_job_state(j)) == 0);
 }
 
@@ -168,8 +158,8 @@ size_t job_search(const struct core *c, const struct job_search *wanted, const s
                   const struct job **out, size_t max)
 {
     struct search s = {.core = c, .wanted = wanted, .found = out, .max = max};
-    if (!state_parse(wanted->state, &s.state) || !prefix_complete(wanted->prefix, 0, &s.low) ||
-        !prefix_complete(wanted->prefix, UINT64_MAX, &s.high)) {
+    if (!state_parse(wanted->state, &s.state) ||
+        !short_id_parse(wanted->prefix, INVOCATION_PREFIX, &s.id)) {
         return 0;
     }
     const struct job *rest = table_walk(&s, first, JOB_SEARCH_STEPS_MAX);

@@ -15,7 +15,7 @@ struct job;
 struct job_search {
     const char *function; /* "": any; a named function was authorized by the gate */
     const char *state;    /* as query_job_state names it; "": any */
-    const char *prefix;   /* of the ID, shorter than ID_STRING_BYTES */
+    const char *prefix;   /* or another short form of the ID (short_id.h) */
     bool newest;          /* search toward older invocations */
     const char *space;    /* NULL or "": any namespace */
 };

@@ -150,19 +150,6 @@ struct status ask_revoked(const struct core *c, const struct query *q, struct ta
     return status_ok();
 }
 
-struct status ask_settings(const struct core *c, const struct query *q, struct table *t,
-                           struct errmsg *msg)
-{
-    (void)q;
-    (void)msg;
-    for (struct catalog_setting *s = c->catalog.settings; s != NULL; s = s->hh.next) {
-        row_begin(t);
-        put(t, "key", VALUE_TEXT, s->key);
-        put(t, "value", VALUE_TEXT, s->value);
-    }
-    return status_ok();
-}
-
 /* Sends the table or the error, and frees the table. */
 static void answer(struct core *c, uint64_t peer, const struct message *m, struct table *t,
                    struct status s, struct errmsg *msg)

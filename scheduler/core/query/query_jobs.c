@@ -128,7 +128,7 @@ static void job_shown(const struct core *c, struct table *t, const struct job *j
     family_put(c, t, j);
 }
 
-/* name: an ID or a prefix of one. */
+/* name: an ID or a short form of an ID. */
 static struct status jobs_named(const struct core *c, const char *name,
                                 const struct job *found[PREFIX_ROWS_MAX], size_t *count,
                                 struct errmsg *msg)
@@ -158,10 +158,9 @@ struct status find_job(const struct core *c, const char *name, const struct job 
     size_t count = 0;
     TRY(jobs_named(c, name, found, &count, msg));
     *out = found[0];
-    return count == 1
-               ? status_ok()
-               : status_fail(msg, STATUS_INVALID,
-                             "several invocations begin with %.40s; give more of the ID", name);
+    return count == 1 ? status_ok()
+                      : status_fail(msg, STATUS_INVALID,
+                                    "several invocations match %.40s; give more of the ID", name);
 }
 
 /* All that fit a prefix, so that a prefix that is too short shows. */

@@ -317,7 +317,7 @@ class Logs(ClusterCase):
         call = cluster.rows("function", "failures", "hay")[0]["invocation"]
         self.assertEqual(json.loads(cluster.skep("logs", call, "--grep", "needle", "-o", "json").stdout)["text"], "Needle 2 ")
         self.assertIn(b"no line contains", cluster.skep("logs", call, "--attempt", "2", "--grep", "needle").stderr)
-        self.fails(2, "logs", "hay", "--attempt", "1", says="whole ID")
+        self.fails(2, "logs", "hay", "--attempt", "1", says="an invocation's ID")
 
     def test_what_is_ended_by_force_hears_sigterm_first(self):
         cluster = self.cluster

@@ -45,6 +45,7 @@ skep_test(cli_result_test
   SOURCES result_test.c ${CMAKE_SOURCE_DIR}/cli/common/lines.c ${CMAKE_SOURCE_DIR}/cli/common/output.c
     ${CMAKE_SOURCE_DIR}/cli/common/input.c ${CMAKE_SOURCE_DIR}/cli/common/progress.c ${CMAKE_SOURCE_DIR}/cli/commands/verb_result.c
     ${CMAKE_SOURCE_DIR}/cli/common/invocation_ids.c ${CMAKE_SOURCE_DIR}/cli/common/outcomes.c ${CMAKE_SOURCE_DIR}/cli/common/large_payload.c
+    ${CMAKE_SOURCE_DIR}/cli/common/id_lookup.c
   LINK skep_config skep_message skep_common PkgConfig::jansson PkgConfig::libuv)
 # Every command pays for the libraries that are loaded with the program.
 add_test(NAME cli_libraries COMMAND sh -c

@@ -33,7 +33,12 @@ int main(void)
         "<!-- Generated from cli/syntax_rows.c by tests/unit/cli/cli_reference.c. -->\n\n"
         "This page lists every `skep` command. `skep help COMMAND` and the man pages add details "
         "and an example.\n\n"
-        "- A function is `NAME` or `NAMESPACE/NAME`; `default/NAME` means `NAME`.\n"
+        "- A function, secret, cache or volume is `NAME` or `NAMESPACE/NAME`. `NAME --in "
+        "NAMESPACE` means the same, and `default/NAME` means `NAME`.\n"
+        "- Without a name, `--in` limits a list to that namespace. A list that is cut says so on "
+        "stderr.\n"
+        "- You can shorten an `ID` to a unique beginning, `v-01MAMNY8`, or to its end as the "
+        "dashboard does, `v-...CPQVHX`.\n"
         "- `TIME` is a duration such as `500ms`, `30s`, `5m` or `2h`.\n"
         "- A `SCOPE` is `cluster`, `NAMESPACE` or `NAMESPACE/FUNCTION`.\n"
         "- `-` reads the payload, or invocation IDs, from stdin.\n\n"
@@ -62,7 +67,7 @@ int main(void)
         if (v->section != NULL) {
             (void)printf("\n## %s\n\n", v->section);
         }
-        if (v->alias_of == NULL) {
+        if (v->alias_of == NULL && (v->flags & INTERNAL) == 0) {
             put_command(v);
         }
     }

@@ -143,18 +143,16 @@ struct client *cli_connect(struct cli *cli, int *code)
     return (struct client *)cli; /* Never looked into. */
 }
 
-bool cli_ask(struct cli *cli, struct client *c, const struct message *m, uint32_t timeout_ms,
-             struct arena *a, struct message *answer, int *code)
+struct status cli_records_query(struct client *c, struct query q, struct arena *a,
+                                struct records *out, struct errmsg *msg)
 {
-    (void)cli;
     (void)c;
-    (void)m;
-    (void)timeout_ms;
+    (void)q;
     (void)a;
-    (void)answer;
-    (void)code;
+    (void)out;
+    (void)msg;
     fail_msg("nothing else is asked");
-    return false;
+    return status_of(STATUS_INTERNAL);
 }
 
 static void script(const struct turn *given, size_t count)

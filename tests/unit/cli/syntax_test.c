@@ -7,6 +7,7 @@
 #include <cmocka.h>
 
 #include "cli/parse.h"
+#include "scheduler/core/access/access_rows.h"
 
 #include <ctype.h>
 #include <stdlib.h>
@@ -212,7 +213,8 @@ static void the_overview_fits_a_screen_and_reaches_every_command(void **state)
             syntax_name(v, name);
             const char *group = help_of(syntax_find(v->noun, NULL), v->noun);
             assert_true(lines_of(group) > 0);
-            require(has_word(group, name), v, "the group's help lacks the command");
+            require(has_word(group, name) == ((v->flags & INTERNAL) == 0), v,
+                    "the group's help must list exactly the commands for users");
         }
     }
 }
@@ -226,6 +228,13 @@ static void old_and_usual_names_send_the_same_request(void **state)
         {"skep role put r --may x", "skep role create r --may x", "role.put"},
         {"skep alert take a", "skep alert ack a", "alert.take"},
         {"skep alerts", "skep alert list", "alerts"},
+        {"skep release v-01MAMNY8", "skep output delete v-01MAMNY8", "invocation.release"},
+        {"skep release --function f --yes", "skep release -", "invocation.release"},
+        {"skep invocation cancel v-01MAMNY8", "skep cancel v-01MAMNY8", "invocation.cancel"},
+        {"skep function remove f", "skep function rm f", "function.delete"},
+        {"skep domain delete a.b", "skep domain remove a.b", "domain.remove"},
+        {"skep node ls", "skep node list", "nodes"},
+        {"skep function describe f", "skep function get f", "function"},
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         for (size_t k = 0; k < 2; k++) {
@@ -264,6 +273,130 @@ static void options_and_a_second_argument_become_arguments_of_the_action(void **
     }
 }
 
+static void old_and_usual_options_set_the_same_fields(void **state)
+{
+    (void)state;
+    struct parsed p;
+    assert_int_equal(parse_line(&p, "skep logs -f greet -n 20"), CLI_DONE);
+    assert_true(p.cli.options.follow != 0 && p.cli.options.lines == 20);
+    assert_string_equal(p.cli.args[0], "greet");
+    parse_close(&p);
+    assert_int_equal(parse_line(&p, "skep --range 2h stats"), CLI_DONE);
+    assert_string_equal(p.cli.options.range, "2h");
+    parse_close(&p);
+    assert_int_equal(parse_line(&p, "skep function restart f --at-once"), CLI_DONE);
+    assert_int_equal(p.cli.options.no_wait, 1);
+    parse_close(&p);
+    assert_int_equal(parse_line(&p, "skep deploy . --at-once"), CLI_DONE);
+    assert_int_equal(p.cli.options.at_once, 1);
+    parse_close(&p);
+    static const char *const refused[] = {"skep cluster delete prod", "skep release promte f",
+                                          "skep release", "skep call f --in a/b"};
+    for (size_t i = 0; i < sizeof refused / sizeof refused[0]; i++) {
+        assert_int_equal(parse_line(&p, refused[i]), CLI_USAGE);
+        parse_close(&p);
+    }
+}
+
+/* Whether the leader authorizes the row's request at a function, a secret or an invocation. */
+static bool is_namespaced(const struct verb_row *v)
+{
+    static const struct pair objects[] = {
+#define OBJECT_OF(name, permission, object, audit, handler) {.key = (name), .value = #object},
+        QUERIES(OBJECT_OF) ACTIONS(OBJECT_OF)};
+    const char *request = v->request.query != NULL ? v->request.query : v->request.action;
+    for (size_t i = 0; request != NULL && i < sizeof objects / sizeof objects[0]; i++) {
+        if (strcmp(objects[i].key, request) == 0 &&
+            has_word(" NAMED ROLLBACK PROMOTE CACHE SCALE INVOCATION OWN REDRIVE ",
+                     objects[i].value)) {
+            return true;
+        }
+    }
+    return v->args[0] != '\0' && has_word(" call spawn result logs why shell exec bench function "
+                                          "secret image volume invocation dead ",
+                                          v->noun);
+}
+
+/* Parses the command with that first argument, an x for each further one, and the options. */
+static int parse_named(struct parsed *p, const struct verb_row *v, const char *first,
+                       const char *options)
+{
+    char name[VERB_NAME_BYTES], line[256];
+    int more = 0;
+    for (const char *at = strchr(v->args, ' '); at != NULL; at = strchr(at + 1, ' ')) {
+        more += at[1] != '[';
+    }
+    syntax_name(v, name);
+    (void)snprintf(line, sizeof line, "skep %s %s%.*s %s", name, first, 2 * more, " x x x",
+                   options);
+    return parse_line(p, line);
+}
+
+static void name_with_in_means_the_name_in_that_namespace(void **state)
+{
+    (void)state;
+    for (EACH_ROW(row)) {
+        const struct verb_row *v = syntax_resolve(row);
+        require(!is_namespaced(v) || (v->flags & QUALIFIED) != 0, v, "does not take --in");
+        if ((v->flags & QUALIFIED) == 0 || (v->flags & BY_ID) != 0 || v->args[0] == '\0') {
+            continue;
+        }
+        const char *const cases[][3] = {
+            {"cart", "--in shop", "shop/cart"},
+            {"cart", "--namespace shop", "shop/cart"},
+            {"shop/cart", "--in shop", "shop/cart"},
+            {"cart", "--in default", (v->flags & OF_IMAGES) != 0 ? "default/cart" : "cart"},
+            {"shop/cart", "--in sho", NULL},
+            {"default/cart", "--in shop", NULL}};
+        for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+            struct parsed p;
+            const int code = parse_named(&p, v, cases[i][0], cases[i][1]);
+            const bool right = cases[i][2] == NULL
+                                   ? code == CLI_USAGE
+                                   : code == CLI_DONE && strcmp(p.cli.args[0], cases[i][2]) == 0;
+            parse_close(&p);
+            require(right, v, cases[i][1]);
+        }
+    }
+}
+
+static void in_qualifies_function_and_leaves_ids_alone(void **state)
+{
+    (void)state;
+    struct parsed p;
+    assert_int_equal(parse_line(&p, "skep dead redrive --function cart --in shop"), CLI_DONE);
+    assert_string_equal(p.cli.options.function, "shop/cart");
+    parse_close(&p);
+    static const char *const rows[][2] = {{"i-01MAMN", "i-01MAMN"},
+                                          {"v-...123456", "v-...123456"},
+                                          {"v-\xE2\x80\xA6"
+                                           "CPQVHX",
+                                           "v-\xE2\x80\xA6"
+                                           "CPQVHX"},
+                                          {"v-01", "shop/v-01"},
+                                          {"i-pad", "shop/i-pad"}};
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        assert_int_equal(parse_named(&p, syntax_find("logs", NULL), rows[i][0], "--in shop"), 0);
+        assert_string_equal(p.cli.args[0], rows[i][1]);
+        parse_close(&p);
+    }
+}
+
+/* The leader answers these queries with a limited number of rows. e2e_selection tries each
+ * function. */
+static void each_limited_list_is_paged_or_says_that_it_is_cut(void **state)
+{
+    (void)state;
+    for (EACH_ROW(v)) {
+        const bool limited =
+            v->request.query != NULL &&
+            has_word(" invocations dead invocation failures changes ", v->request.query);
+        require(!limited || v->run == verb_invocation_list || v->run == verb_invocation_show ||
+                    v->run == verb_stats,
+                v, "would cut its list silently");
+    }
+}
+
 static void asking_for_help_never_runs_the_command(void **state)
 {
     (void)state;
@@ -289,6 +422,10 @@ int main(void)
         cmocka_unit_test(the_overview_fits_a_screen_and_reaches_every_command),
         cmocka_unit_test(old_and_usual_names_send_the_same_request),
         cmocka_unit_test(options_and_a_second_argument_become_arguments_of_the_action),
+        cmocka_unit_test(old_and_usual_options_set_the_same_fields),
+        cmocka_unit_test(name_with_in_means_the_name_in_that_namespace),
+        cmocka_unit_test(in_qualifies_function_and_leaves_ids_alone),
+        cmocka_unit_test(each_limited_list_is_paged_or_says_that_it_is_cut),
         cmocka_unit_test(asking_for_help_never_runs_the_command),
     };
     return cmocka_run_group_tests_name("the command table", tests, NULL, NULL);

@@ -5,6 +5,10 @@
 
 #include <cmocka.h>
 
+#include "common/retention.h"
+#include "proto/routed.h"
+#include "scheduler/core/core.h"
+#include "scheduler/state/access_reviews.h"
 #include "scheduler/state/settings.h"
 
 #include <stdio.h>
@@ -172,6 +176,32 @@ static void a_rate_is_that_of_a_second(void **state)
     assert_true(setting_number("") == 0);
 }
 
+static uint64_t default_ms(const char *key)
+{
+    const char *value = "";
+    assert_true(status_is_ok(setting_default(key, &value, &(struct errmsg){.text = ""})));
+    return setting_duration_ms(value);
+}
+
+static void the_shown_defaults_are_those_that_hold(void **state)
+{
+    (void)state;
+    for (size_t i = 0; setting_key(i) != NULL; i++) {
+        const char *value = NULL;
+        assert_true(status_is_ok(setting_default(setting_key(i), &value, NULL)));
+        if (strstr(setting_key(i), "NAME") == NULL &&
+            strstr("auto never unlimited", value) == NULL) {
+            taken(setting_key(i), value);
+        }
+    }
+    assert_int_equal(default_ms(REVIEW_SETTING), REVIEW_EVERY_MS);
+    assert_int_equal(default_ms(AUDIT_KEEP_SETTING), AUDIT_KEEP_MS);
+    assert_int_equal(default_ms(AUDIT_SIGN_SETTING), AUDIT_SIGN_MS);
+    assert_int_equal(default_ms(OFFLINE_SETTING), ROUTED_OFFLINE_MS_DEFAULT);
+    assert_int_equal(default_ms(RETENTION_SETTING), RETENTION_MS_MAX);
+    assert_int_equal(default_ms("isolation.interval"), CORE_ISOLATION_MS);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -182,6 +212,7 @@ int main(void)
         cmocka_unit_test(weights_and_quotas_are_checked),
         cmocka_unit_test(another_key_is_refused_with_those_that_there_are),
         cmocka_unit_test(whatever_is_set_can_be_removed),
+        cmocka_unit_test(the_shown_defaults_are_those_that_hold),
         cmocka_unit_test(a_rate_is_that_of_a_second),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

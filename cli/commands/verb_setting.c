@@ -1,0 +1,67 @@
+/* skep setting get and list. */
+#include "cli/common/cli.h"
+
+#include <string.h>
+
+#define OLD_LEADER "the leader is older than this skep, and does not know the defaults"
+
+static int value_print(struct cli *cli, struct cli_answer *answer)
+{
+    const struct record *row = records_find(&answer->records, "key", cli->args[0]);
+    if (row == NULL) {
+        return cli_fail(status_of(STATUS_UNSUPPORTED), "the key is not set; " OLD_LEADER);
+    }
+    if (cli->json) {
+        struct record copy = *row;
+        return output_list(true, &(struct records){.rows = &copy, .rows_count = 1}, NULL, NULL);
+    }
+    const char *source = record_value(row, "source");
+    if (strcmp(source, "default") == 0) {
+        (void)fputs("skep: the key is not set; this is its default\n", stderr);
+    } else if (source[0] != '\0' && strcmp(source, "set") != 0) {
+        (void)fputs("skep: the key is not set; this is the value of ", stderr);
+        output_text(stderr, source);
+        (void)fputc('\n', stderr);
+    }
+    output_text(stdout, record_value(row, "value"));
+    (void)putchar('\n');
+    return CLI_DONE;
+}
+
+int verb_setting_get(struct cli *cli)
+{
+    return cli->args[0][0] == '\0'
+               ? cli_usage("name the setting")
+               : cli_query_then(cli, "settings", cli->args[0], value_print, NULL);
+}
+
+static int all_print(struct cli *cli, struct cli_answer *answer)
+{
+    const struct cli_listing listing = {.columns =
+                                            (const char *const[]){"key", "value", "source", NULL}};
+    const struct query q = {.what = cli->request->query, .name = "", .state = "all"};
+    struct errmsg msg = {.text = ""};
+    const struct status s =
+        cli_records_query(answer->client, q, &answer->arena, &answer->records, &msg);
+    if (!status_is_ok(s)) {
+        return cli_fail(s, msg.text);
+    }
+    if (records_find(&answer->records, "source", "default") == NULL) {
+        return cli_fail(status_of(STATUS_UNSUPPORTED), OLD_LEADER);
+    }
+    records_sort_first(&answer->records);
+    return cli_listing_print(cli, &listing, answer);
+}
+
+int verb_setting_list(struct cli *cli)
+{
+    if (cli->options.all == 0) {
+        return cli_forward(cli);
+    }
+    int code = CLI_DONE;
+    struct cli_answer answer = {.client = cli_connect(cli, &code)};
+    code = answer.client != NULL ? all_print(cli, &answer) : code;
+    arena_close(&answer.arena);
+    client_close(answer.client);
+    return code;
+}

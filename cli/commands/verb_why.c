@@ -1,0 +1,29 @@
+/* skep why. */
+#include "cli/common/cli.h"
+
+#include "cli/common/id_lookup.h"
+
+static int explain(struct cli *cli, struct cli_answer *answer)
+{
+    char id[ID_STRING_BYTES];
+    struct errmsg msg = {.text = ""};
+    struct query q = {.what = cli->request->query,
+                      .name = cli_first_arg(cli),
+                      .space = cli->argc == 0 ? cli->options.in : NULL};
+    struct status s = id_lookup_subject(cli, answer->client, &q.name, id, &msg);
+    s = status_is_ok(s)
+            ? cli_records_query(answer->client, q, &answer->arena, &answer->records, &msg)
+            : s;
+    return status_is_ok(s) ? cli_listing_print(cli, &cli->request->listing, answer)
+                           : cli_fail(s, msg.text);
+}
+
+int verb_why(struct cli *cli)
+{
+    int code = CLI_DONE;
+    struct cli_answer answer = {.client = cli_connect(cli, &code)};
+    code = answer.client != NULL ? explain(cli, &answer) : code;
+    arena_close(&answer.arena);
+    client_close(answer.client);
+    return code;
+}

@@ -1,0 +1,89 @@
+/* Prints the rows of a query: selected by --in, sorted by --sort, as a table or as JSON. */
+#include "cli/common/cli.h"
+
+#include <string.h>
+
+/* A secret's row may also name a function, which is in the same namespace. */
+static bool row_is_in(const struct cli *cli, const struct record *row)
+{
+    const char *space = record_value(row, "namespace"), *name = record_value(row, "function");
+    if (space[0] != '\0') {
+        return strcmp(space, cli->options.in) == 0;
+    }
+    struct name own;
+    name = name[0] != '\0' ? name : record_value(row, "name");
+    qname_namespace(name, &own);
+    return name[0] != '\0' && strcmp(own.text, cli->options.in) == 0 &&
+           (!cli->of_images || strchr(name, '/') != NULL);
+}
+
+void cli_rows_select(const struct cli *cli, struct records *r)
+{
+    size_t kept = 0;
+    for (size_t i = 0; i < r->rows_count; i++) {
+        if (cli->options.in == NULL || cli->argc > 0 || row_is_in(cli, &r->rows[i])) {
+            r->rows[kept++] = r->rows[i];
+        }
+    }
+    r->rows_count = kept;
+}
+
+void cli_namespace_warn(const struct cli *cli, struct client *c, const struct records *r)
+{
+    const char *in = cli->options.in;
+    if (in == NULL || r->rows_count > 0 || strcmp(in, NAMESPACE_DEFAULT) == 0 ||
+        strcmp(in, "cluster") == 0) {
+        return;
+    }
+    struct arena a = {0};
+    struct records all;
+    struct errmsg ignored = {.text = ""};
+    char space[NAME_BYTES_MAX + 1];
+    (void)snprintf(space, sizeof space, "%.*s", (int)strcspn(in, "/"), in);
+    if (status_is_ok(cli_records_ask(c, "namespaces", "", &a, &all, &ignored)) &&
+        strcmp(space, NAMESPACE_DEFAULT) != 0 && records_find(&all, "namespace", space) == NULL) {
+        (void)fprintf(stderr, "warning: no namespace that you can see is named %s\n", space);
+    }
+    arena_close(&a);
+}
+
+int cli_listing_print(struct cli *cli, const struct cli_listing *l, struct cli_answer *answer)
+{
+    struct errmsg msg = {.text = ""};
+    struct status s = records_sort(&answer->records, l->columns, cli->options.sort, &msg);
+    if (!status_is_ok(s)) {
+        return cli_fail(s, msg.text);
+    }
+    cli_namespace_warn(cli, answer->client, &answer->records);
+    if (l->order != NULL && !cli->json && cli->options.sort == NULL) {
+        l->order(&answer->records, &answer->arena);
+    }
+    if (l->tell != NULL && !cli->json) {
+        l->tell(&answer->records, &answer->arena);
+    }
+    return output_list(cli->json, &answer->records, l->columns, l->none);
+}
+
+static int rows_print(struct cli *cli, struct cli_answer *answer)
+{
+    return cli_listing_print(cli, answer->data, answer);
+}
+
+int cli_query(struct cli *cli, const char *what, const char *name, const struct cli_listing *l)
+{
+    return cli_query_then(cli, what, name, rows_print, l);
+}
+
+static int selected_print(struct cli *cli, struct cli_answer *answer)
+{
+    cli_rows_select(cli, &answer->records);
+    return cli_listing_print(cli, &cli->request->listing, answer);
+}
+
+int cli_forward(struct cli *cli)
+{
+    const struct cli_request *r = cli->request;
+    return r->query != NULL
+               ? cli_query_then(cli, r->query, cli_first_arg(cli), selected_print, NULL)
+               : cli_admin(cli, r->action, cli_first_arg(cli), cli->sent, cli->sent_count, r->done);
+}

@@ -1,0 +1,50 @@
+/* Other names of commands, which work but appear in no help. */
+#include "cli/syntax.h"
+
+#include <string.h>
+
+/* Whole names. */
+static const struct {
+    const char *noun, *verb, *meant_noun, *meant_verb;
+} names[] = {
+    {"status", NULL, "cluster", "status"}, {"invocation", "cancel", "cancel", NULL},
+    {"invocation", "logs", "logs", NULL},  {"invocation", "result", "result", NULL},
+    {"function", "call", "call", NULL},    {"function", "deploy", "deploy", NULL},
+    {"function", "logs", "logs", NULL},    {"dead", "input", "invocation", "input"},
+};
+
+/* Second words, for each noun that lacks them. */
+static const struct pair verbs[] = {
+    {.key = "rm", .value = "delete"},     {.key = "rm", .value = "remove"},
+    {.key = "remove", .value = "delete"}, {.key = "delete", .value = "remove"},
+    {.key = "ls", .value = "list"},       {.key = "get", .value = "show"},
+    {.key = "describe", .value = "show"},
+};
+
+const struct verb_row *spelling_find(const char *noun, const char *verb, bool *has_verb)
+{
+    /* skep release ID, skep release - and skep release --function NAME delete outputs. */
+    if (strcmp(noun, "release") == 0 &&
+        (verb == NULL || strcmp(verb, "-") == 0 || strncmp(verb, "v-", strlen("v-")) == 0)) {
+        *has_verb = false;
+        return syntax_find("output", "delete");
+    }
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+        *has_verb = names[i].verb != NULL;
+        if (strcmp(names[i].noun, noun) == 0 &&
+            (!*has_verb || (verb != NULL && strcmp(names[i].verb, verb) == 0))) {
+            return syntax_find(names[i].meant_noun, names[i].meant_verb);
+        }
+    }
+    *has_verb = true;
+    /* skep cluster delete would read as the end of the cluster, and remove a scheduler. */
+    if (verb == NULL || strcmp(noun, "cluster") == 0) {
+        return NULL;
+    }
+    for (size_t i = 0; i < sizeof verbs / sizeof verbs[0]; i++) {
+        if (strcmp(verbs[i].key, verb) == 0 && syntax_find(noun, verbs[i].value) != NULL) {
+            return syntax_find(noun, verbs[i].value);
+        }
+    }
+    return NULL;
+}

@@ -1,0 +1,69 @@
+/* The query `settings`: those that are set, or the value that holds for a key or for every key. */
+#include "scheduler/core/query/query_internal.h"
+#include "scheduler/state/settings.h"
+
+#include <stdio.h>
+#include <string.h>
+
+enum { KEY_BYTES = 128 };
+
+/* source: NULL to leave the field out. */
+static void setting_row(struct table *t, const char *key, const char *value, const char *source)
+{
+    row_begin(t);
+    put(t, "key", VALUE_TEXT, key);
+    put(t, "value", VALUE_TEXT, value);
+    if (source != NULL) {
+        put(t, "source", VALUE_TEXT, source);
+    }
+}
+
+/* The setting for all namespaces or tenants that stands in for a valid key, or else the key. */
+static void general_key(const char *key, char out[KEY_BYTES])
+{
+    const char *word = strrchr(key, '.') + 1, *ignored;
+    const bool of_namespace = strncmp(key, NAMESPACE_SETTINGS, strlen(NAMESPACE_SETTINGS)) == 0;
+    const bool of_tenant = strncmp(key, TENANT_SETTINGS, strlen(TENANT_SETTINGS)) == 0;
+    struct errmsg unknown;
+    (void)snprintf(out, KEY_BYTES, "%s%s",
+                   of_namespace ? NAMESPACES_SETTINGS : TENANT_SETTINGS "default.", word);
+    if (!(of_namespace || of_tenant) || !status_is_ok(setting_default(out, &ignored, &unknown))) {
+        (void)snprintf(out, KEY_BYTES, "%s", key);
+    }
+}
+
+static struct status effective_row(const struct core *c, const char *key, struct table *t,
+                                   struct errmsg *msg)
+{
+    char general[KEY_BYTES];
+    const char *value = catalog_setting_find(&c->catalog, key, "");
+    if (value[0] != '\0') {
+        setting_row(t, key, value, "set");
+        return status_ok();
+    }
+    TRY(setting_default(key, &value, msg));
+    general_key(key, general);
+    TRY(setting_default(general, &value, msg));
+    const char *inherited = catalog_setting_find(&c->catalog, general, "");
+    setting_row(t, key, inherited[0] != '\0' ? inherited : value,
+                inherited[0] != '\0' ? general : "default");
+    return status_ok();
+}
+
+/* q->state: "all" adds the keys that are not set. */
+struct status ask_settings(const struct core *c, const struct query *q, struct table *t,
+                           struct errmsg *msg)
+{
+    if (query_has(q->name)) {
+        return effective_row(c, q->name, t, msg);
+    }
+    const bool all = query_has(q->state) && strcmp(q->state, "all") == 0;
+    for (struct catalog_setting *s = c->catalog.settings; s != NULL; s = s->hh.next) {
+        setting_row(t, s->key, s->value, all ? "set" : NULL);
+    }
+    for (size_t i = 0; all && setting_key(i) != NULL; i++) {
+        const bool is_set = catalog_setting_find(&c->catalog, setting_key(i), "")[0] != '\0';
+        TRY(is_set ? status_ok() : effective_row(c, setting_key(i), t, msg));
+    }
+    return status_ok();
+}
