@@ -317,9 +317,13 @@ static bool finds(const char *scenario, enum simulation_bug bug, uint64_t seed,
 
 /* The search begins at the seed that last found a rare bug, and tries all the others too. */
 static const uint8_t seeds_skipped[SIMULATION_BUG_COUNT_] = {
-    [SIMULATION_BUG_OTHER_WEIGHT] = 19, [SIMULATION_BUG_RECLAIM_EARLY] = 5,
-    [SIMULATION_BUG_WEIGHTS_FLAP] = 17, [SIMULATION_BUG_NO_QUOTA] = 11,
-    [SIMULATION_BUG_LOST_HOLDING] = 10, [SIMULATION_BUG_LOW_MAX] = 9,
+    [SIMULATION_BUG_OTHER_WEIGHT] = 19,  [SIMULATION_BUG_RECLAIM_EARLY] = 5,
+    [SIMULATION_BUG_WEIGHTS_FLAP] = 17,  [SIMULATION_BUG_NO_QUOTA] = 11,
+    [SIMULATION_BUG_LOST_HOLDING] = 10,  [SIMULATION_BUG_LOW_MAX] = 27,
+    [SIMULATION_BUG_HASTY_EXIT] = 6,     [SIMULATION_BUG_DOUBLE_ACCEPT] = 31,
+    [SIMULATION_BUG_ANY_ATTEMPT] = 31,   [SIMULATION_BUG_LOST_EARLY] = 7,
+    [SIMULATION_BUG_LONG_LEASE] = 13,    [SIMULATION_BUG_ANY_LEASE] = 13,
+    [SIMULATION_BUG_SMALL_REQUEST] = 22,
 };
 
 static bool found(size_t at, char said[SAID_BYTES])
@@ -328,6 +332,10 @@ static bool found(size_t at, char said[SAID_BYTES])
         const uint64_t seed = 1 + (seeds_skipped[bugs[at].bug] + n) % SEEDS_BUG;
         if (finds(bugs[at].scenario, bugs[at].bug, seed, said) &&
             strstr(said, bugs[at].said) != NULL) {
+            if (n > 0) {
+                print_message("bug %d, \"%s\", needed %d more seeds: set its seeds_skipped to %d\n",
+                              (int)bugs[at].bug, bugs[at].said, (int)n, (int)seed - 1);
+            }
             return true;
         }
     }
