@@ -228,14 +228,16 @@ def cgroup_folders(names):
 
 
 class Cluster:
-    def __init__(self, schedulers=3, agents=2, programs=BIN, parent=None, election_timeout=None, gvisor=True, pool=None, encrypted=True, without=None):
+    def __init__(self, schedulers=3, agents=2, programs=BIN, parent=None, election_timeout=None, gvisor=True, pool=None, encrypted=True, without=None,
+                 gpus=0):
         """programs: their directory; parent: of the cluster's directory, the temporary directory by default;
         election_timeout: of the schedulers, such as "2s", instead of the product's default;
         gvisor: whether agents look for gVisor, which takes seconds of CPU time at each of their starts, or the path of runsc;
         pool: the name of a node pool with the local provider;
         encrypted: whether the schedulers have a cluster key;
-        without: what the kernel seems to lack, see without.c."""
-        self.pool, self.encrypted, self.without = pool, encrypted, without
+        without: what the kernel seems to lack, see without.c;
+        gpus: the number of simulated GPUs of each agent."""
+        self.pool, self.encrypted, self.without, self.gpus = pool, encrypted, without, gpus
         self.election_timeout, self.gvisor = election_timeout, gvisor
         self.schedulers, self.agents, self.programs = schedulers, agents, programs
         self.folder = tempfile.mkdtemp(prefix="skep-e2e.", dir=parent)
@@ -259,6 +261,7 @@ class Cluster:
         self._collector.start()
         args = ["dev", "--schedulers", self.schedulers, "--agents", self.agents, "--data", self.data, "--detach"]
         args += ["--pool", self.pool] if self.pool else []
+        args += ["--gpus", self.gpus] if self.gpus else []
         command = [os.environ["SKEP_WITHOUT"], self.without, "--"] if self.without else []
         command += [os.path.join(self.launcher(), "skep"), *args]
         for _ in range(START_TRIES):
