@@ -130,6 +130,7 @@ dev_packages=(
     runsc
     nghttp2-client python3-numpy busybox git sqlite3 zsh fish
     mmdebstrap mypy nodejs node-typescript
+    mkdocs mkdocs-material python3-pymdownx graphviz
     chromium chromium-driver fonts-inter pebble lego
     python3-fastapi python3-flask python3-uvicorn python3-websockets
     qemu-system-x86 kmod e2fsprogs systemd debootstrap systemd-container openssh-client

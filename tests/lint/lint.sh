@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Everything that can be checked without building: banned constructs (rules.py), the order of directories (folders.py), the manual against the
-# code (docs.py, metrics_page.py), wording (words.py), the test tiers (tier_members.py), clang-format, flake8, type checks and shellcheck.
-# selftest.py shows that these checks can fail.
+# code (docs.py, metrics_page.py), wording (words.py), the test tiers (tier_members.py), the manual's site (MkDocs), clang-format, flake8,
+# type checks and shellcheck. selftest.py shows that these checks can fail.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
@@ -18,9 +18,17 @@ python3 tests/lint/words.py || bad=1
 python3 -B tests/lint/tier_members.py || bad=1
 tests/lint/format.sh || bad=1
 
+site=$(mktemp -d)
+trap 'rm -rf "$site"' EXIT
+# With --quiet, MkDocs would not count warnings, and so never fail.
+built=$(PYTHONDONTWRITEBYTECODE=1 mkdocs build --strict --site-dir "$site" 2>&1) || {
+    echo "$built" >&2
+    bad=1
+}
+
 mapfile -t modules < <(tests/lint/files.sh python)
 flake8 "${modules[@]}" || bad=1
-mypy --strict --python-version 3.9 --no-error-summary --cache-dir build/mypy clients/python proto/generate.py cli/*/programs || bad=1
+mypy --strict --python-version 3.9 --no-error-summary --cache-dir build/mypy clients/python proto/generate.py deploy/mkdocs_hooks.py cli/*/programs || bad=1
 tsc --noEmit --strict --target es2022 --skipDefaultLibCheck clients/node/skep.d.mts || bad=1
 mapfile -t scripts < <(tests/lint/files.sh shell)
 shellcheck --external-sources "${scripts[@]}" || bad=1

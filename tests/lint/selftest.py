@@ -4,6 +4,7 @@ Run by lint.sh; standard library only.
 """
 
 import os
+import pathlib
 import subprocess
 import sys
 import tempfile
@@ -11,12 +12,13 @@ import unittest
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 ROOT = os.path.dirname(os.path.dirname(HERE))
-sys.path[:0] = [HERE]
+sys.path[:0] = [HERE, os.path.join(ROOT, "deploy")]
 sys.dont_write_bytecode = True
 
 import docs  # noqa: E402
 import folders  # noqa: E402
 import layers  # noqa: E402
+import mkdocs_hooks  # noqa: E402
 import packages  # noqa: E402
 import rules  # noqa: E402
 import texts  # noqa: E402
@@ -247,6 +249,23 @@ class Docs(unittest.TestCase):
         self.assertEqual(list(docs.check_columns({"a.md": f"{line}\n"})), [])
         self.assertEqual(list(docs.check_columns({"a.md": f"\n- {line}\n"})), ["a.md:2: 162 columns, at most 160"])
         self.assertEqual(list(docs.check_columns({"a.md": f"| {line} |\n    {line}\n```\n{line}x\n```\n"})), [])
+
+
+class Site(unittest.TestCase):
+    def test_links_out_of_the_manual_lead_into_the_site(self) -> None:
+        linked: list[pathlib.Path] = []
+        page = "[a](../CONTRIBUTING.md#code) [b](examples/go) [c](gone.md)\n```\n[d](../LICENSE)\n```\n"
+        self.assertEqual(mkdocs_hooks.converted(mkdocs_hooks.ROOT / "docs/a.md", page, linked),
+                         "[a](repository/CONTRIBUTING.md#code) [b](examples/go/README.md) [c](gone.md)\n```\n[d](../LICENSE)\n```\n")
+        self.assertEqual([path.name for path in linked], ["CONTRIBUTING.md", "README.md"])
+
+    def test_anchors_are_those_that_links_are_checked_with(self) -> None:
+        self.assertEqual({mkdocs_hooks.anchor("A pool's --min", "-")}, docs.anchors("## A pool's `--min`"))
+
+    def test_a_diagram_is_drawn_whole_or_refused(self) -> None:
+        self.assertIn('"a" -> "b" [label=" calls ", dir=forward]', mkdocs_hooks.graphviz_of('flowchart LR\n  a["A"]-->|calls|b\n'))
+        with self.assertRaisesRegex(ValueError, "cannot draw this line of a diagram: a-.->b"):
+            mkdocs_hooks.graphviz_of("flowchart LR\n  a-.->b\n")
 
 
 class Texts(unittest.TestCase):
