@@ -507,8 +507,9 @@ def print_error(error):
         whole = traceback.TracebackException.from_exception(error)
         parts = [whole]
         for part in parts:
-            # An error of the runner alone keeps its frames.
-            part.stack[:] = [f for f in part.stack if not f.filename.startswith(RUNNER_FILES)] or part.stack
+            own = [f for f in part.stack if not f.filename.startswith((RUNNER_FILES, "<frozen importlib")) and f.name != "import_module"]
+            if own or isinstance(error, (ImportError, SyntaxError)):  # Otherwise the runner itself may be at fault.
+                part.stack[:] = own
             parts += filter(None, (part.__cause__, part.__context__, *(getattr(part, "exceptions", None) or ())))
         sys.stderr.write("".join(whole.format()))
     except Exception as second:  # a traceback that cannot be printed is no reason to end

@@ -56,6 +56,13 @@ class Selection(ClusterCase):
         log = self.cluster.skep("logs", "cart", "-n", "100").stdout.decode()
         self.assertRegex(log, r"(?s)in inner.*KeyError.*direct cause.*in handle.*ValueError: broken")
         self.assertNotIn("skep_runner", log)
+        for name, code in ("absent", "import absent\n"), ("unfinished", "def handle(\n"):
+            self.cluster.deploy_python(name, code)
+            self.fails(FAILED, "call", name)
+            said = self.cluster.skep("logs", name).stdout.decode()
+            self.assertRegex(said, r'File "/app/main.py", line 1')
+            self.assertNotRegex(said, "skep_runner|importlib")
+            self.cluster.skep("function", "delete", name, "--yes")
         self.assertIn(b"give --lines 20", self.cluster.skep("logs", "cart", "--tail", "20").stderr)
 
     def test_a_long_list_is_complete_or_says_that_it_is_cut(self):
