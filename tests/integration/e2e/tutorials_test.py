@@ -22,7 +22,7 @@ class Comparison(unittest.TestCase):
             self.assertFalse(matches('{"total":24}\n', printed))
 
 
-class Pages(PageCase):
+class OwnCluster(PageCase):
     def setUp(self):
         if os.geteuid() != 0:
             self.skipTest("cells need root")
@@ -42,6 +42,8 @@ class Pages(PageCase):
         self.assertEqual(left(), [])
         self.assertFalse(os.path.exists(self.cluster.data))
 
+
+class Pages(OwnCluster):
     def test_the_quickstart_of_the_readme(self):
         self.check("skep dev --detach", "...\n")  # deploy/quickstart.sh does this after its build
         self.follow("README.md")
