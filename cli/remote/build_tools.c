@@ -9,9 +9,12 @@
 #include <string.h>
 
 #define MICROMAMBA " micromamba"
+#define LOG_FILE "/var/log/skep-build-tools.log"
+
+enum { COPY_MS = 15 * 60 * 1000 };
 
 /* Builders look for programs only in these two directories. Prints a space and the package of each
- * tool that stays missing. Only downloads have a time limit, so that dpkg is never interrupted. */
+ * tool that stays missing. Only downloads have a time limit, so that no installation is cut off. */
 static const char INSTALL_SCRIPT[] = HOST_LOCK
     "has() { [ -x /usr/bin/$1 ] || [ -x /usr/local/bin/$1 ]; }\n"
     "missing() {\n"
@@ -23,26 +26,31 @@ static const char INSTALL_SCRIPT[] = HOST_LOCK
     "apt='apt-get -q -y --no-install-recommends --no-remove -o DPkg::Lock::Timeout=600'\n"
     "get() {\n"
     "    if command -v apt-get; then\n"
-    "        timeout 120 apt-get -q update\n"
-    "        [ $? != 124 ] || return\n"
+    "        for try in $(seq 20); do\n" /* On a new host, another apt may hold the lock. */
+    "            said=$(LC_ALL=C timeout 120 apt-get -q update 2>&1)\n"
+    "            [ $? != 124 ] || { echo 'apt-get update: no answer'; return; }\n"
+    "            case $said in *'not get lock'*) sleep 6 ;; *) break ;; esac\n"
+    "        done\n"
+    "        echo \"$said\"\n"
     "        for package; do\n"
     "            timeout 600 $apt --download-only install $package && $apt install $package\n"
     "        done\n"
     "    elif timeout 120 dnf -q makecache; then\n"
-    "        for package; do dnf -q -y --setopt=install_weak_deps=False install $package; done\n"
+    "        dnf='dnf -q -y --setopt=install_weak_deps=False install'\n"
+    "        for package; do timeout 600 $dnf --downloadonly $package && $dnf $package; done\n"
     "    fi\n"
     "}\n"
     "set -- $(missing)\n"
-    "[ $# = 0 ] || get \"$@\" libarchive-tools </dev/null >/dev/null 2>&1 9>&-\n"
+    "[ $# = 0 ] || get \"$@\" libarchive-tools </dev/null >" LOG_FILE " 2>&1 9>&-\n"
     "missing\n";
 
-/* A program for another architecture, a wrapper and a partial copy fail the test run. */
+/* A program for another architecture and a partial copy fail the test run. */
 static const char COPY_SCRIPT[] = HOST_LOCK "set -e\n"
                                             "file=/usr/local/bin/micromamba\n"
                                             "trap 'rm -f $file.new' EXIT\n"
                                             "cat >$file.new\n"
                                             "chmod 755 $file.new\n"
-                                            "$file.new --version >/dev/null\n"
+                                            "[ -n \"$($file.new --version)\" ]\n"
                                             "mv $file.new $file\n";
 
 enum step_result build_tools_install(struct remote_host *h)
@@ -52,12 +60,13 @@ enum step_result build_tools_install(struct remote_host *h)
     }
     const enum step_result result =
         remote_host_run(h, INSTALL_SCRIPT, (const char *[]){NULL}, bytes_of(NULL, 0));
-    if (result == STEP_DONE) {
-        const char *said = ssh_output(&h->item.child);
-        (void)snprintf(h->missing_tools, sizeof h->missing_tools, "%.*s",
-                       (int)strspn(said, " abcdefghijklmnopqrstuvwxyz3-"), said);
+    if (result == STEP_WAIT) {
+        return result;
     }
-    return result;
+    const char *said = result == STEP_DONE ? ssh_output(&h->item.child) : " the tools";
+    (void)snprintf(h->missing_tools, sizeof h->missing_tools, "%.*s",
+                   (int)strspn(said, " abcdefghijklmnopqrstuvwxyz3-"), said);
+    return STEP_DONE;
 }
 
 /* The installer of micromamba sets MAMBA_EXE, and may leave PATH alone. -1: there is none. */
@@ -87,17 +96,18 @@ enum step_result build_tools_complete(struct remote_host *h)
             program >= 0 && status_is_ok(ssh_start(&item->child, h->destination, COPY_SCRIPT,
                                                    (const char *[]){NULL}, program, &item->why));
     }
-    if (item->started && !child_has_ended(&item->child)) {
+    const bool ended = item->started && child_has_ended(&item->child);
+    if (item->started && !ended && rolling_now_ms() - item->since_ms < COPY_MS) {
         return step_because(item, STEP_WAIT, "micromamba is being copied");
     }
-    if (lacking != NULL && item->started &&
+    if (lacking != NULL && ended &&
         status_is_ok(ssh_outcome(&item->child, h->destination, &item->why))) {
         *lacking = '\0';
     }
     if (h->missing_tools[0] != '\0') {
         rolling_say(h->name,
-                    "warning: could not install%s; builds in the cluster that need a missing tool "
-                    "fail on this node",
+                    "warning: could not install%s; see " LOG_FILE
+                    " there. Builds in the cluster fail until you install the tools that they need",
                     h->missing_tools);
     }
     return STEP_DONE;

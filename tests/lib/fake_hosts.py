@@ -67,7 +67,7 @@ class Hosts:
         """A new host. roles: the configuration file of each, such as agent="/path"."""
         host = f"{self.folder}/{name}"
         shutil.rmtree(host, ignore_errors=True)
-        for folder in ("run/systemd/system", "var/lib", "var/tmp", "etc/skep", "usr/local/bin", "packages"):
+        for folder in ("run/systemd/system", "var/lib", "var/log", "var/tmp", "etc/skep", "usr/local/bin", "packages"):
             os.makedirs(f"{host}/{folder}")
         write(f"{host}/proc/sys/kernel/random/boot_id", name)
         for role, config in roles.items():

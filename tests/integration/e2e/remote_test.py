@@ -201,7 +201,7 @@ class Remote(ClusterCase):
         self.assertEqual(self.actions(*everything, "--plan", "--no-build-tools")[-1], ("n1", "install, join as agent"))
         self.assertEqual(hosts.events(), [])
 
-        write(f"{hosts.folder}/local/micromamba", "#!/bin/sh\n")
+        write(f"{hosts.folder}/local/micromamba", "#!/bin/sh\necho 2.0\n")
         hosts.environ.pop("MAMBA_EXE", None)
         hosts.put("n1", "offline")
         hosts.put("n1", "problems", "no landlock")
