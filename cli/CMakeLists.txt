@@ -112,6 +112,7 @@ skep_library(skep_cli
     common/text_file.c
     common/trace_option.c
     common/web_file.c
+    common/workspace_roots.c
     deploy/application.c
     deploy/chunk_upload.c
     deploy/deploy_plan.c
@@ -120,7 +121,6 @@ skep_library(skep_cli
     deploy/deployment_set.c
     deploy/image_upload.c
     deploy/remote_deploy.c
-    deploy/workspace_roots.c
     deploy/reservation.c
     deploy/printed.c
     deploy/release_plan.c

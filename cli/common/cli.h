@@ -83,6 +83,7 @@ struct cli {
     char **args; /* behind the verb */
     bool json;
     struct context_config *contexts;
+    struct json_t *above; /* in a builder: the workspaces above the directory; may be NULL */
     bool without_modules; /* in a builder: each node_modules was sent empty */
     bool connected;       /* a client was opened by a context */
     bool of_images;       /* OF_IMAGES */

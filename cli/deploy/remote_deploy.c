@@ -1,7 +1,7 @@
 #include "cli/deploy/remote_deploy.h"
 
 #include "cli/common/builder_files.h"
-#include "cli/deploy/workspace_roots.h"
+#include "cli/common/workspace_roots.h"
 #include "cli/image/beneath.h"
 #include "cli/shell/builder_hold.h"
 #include "common/cleanup.h"

@@ -1,5 +1,6 @@
 #include "cli/packages/build.h"
 
+#include "cli/common/builder_files.h"
 #include "cli/common/child.h"
 #include "cli/common/text_file.h"
 #include "cli/image/layout.h"
@@ -144,9 +145,23 @@ const char *build_home(struct build *b, const char *path)
     return slash == NULL ? "" : build_text(b, "%.*s", (int)(slash + 1 - path), path);
 }
 
+bool build_is_outside(const char *path)
+{
+    int depth = path[0] == '/' ? -1 : 0;
+    for (const char *at = path; depth >= 0 && *at != '\0'; at += strspn(at, "/")) {
+        const size_t size = strcspn(at, "/");
+        depth += size > 2 || strspn(at, ".") < size ? 1 : 1 - (int)size;
+        at += size;
+    }
+    return depth < 0;
+}
+
 struct status build_file_fail(struct build *b, const char *path)
 {
-    return status_fail(b->msg, status_from_errno(errno), "%s: %s", path, strerror(errno));
+    const int error = errno;
+    const bool maybe_unsent = error == ENOENT && path[0] != '/' && builder_own() != BUILDER_NONE;
+    return status_fail(b->msg, status_from_errno(error), "%s: %s%s", path, strerror(error),
+                       maybe_unsent ? "; " BUILD_NOT_SENT : "");
 }
 
 struct status build_read_raw(struct build *b, const char *path, struct bytes *out)

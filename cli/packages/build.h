@@ -16,6 +16,8 @@
 
 #define CUDA_VARIABLE "CONDA_OVERRIDE_CUDA"
 #define BUILD_CODE_FOLDER "/app" /* in the instance */
+#define BUILD_NOT_SENT                                                                             \
+    "the cluster gets nothing that is outside the directory, or that .skepignore excludes"
 
 enum { BUILD_FILE_BYTES_MAX = 32 << 20 };
 
@@ -127,6 +129,8 @@ const char *build_python_version(struct build *b, const char *text);
 const char *build_path(struct build *b, const char *path);
 /* The directory of a path with its slash; empty for a plain name. */
 const char *build_home(struct build *b, const char *path);
+/* Whether a path leaves the function's directory. Links are not resolved. */
+bool build_is_outside(const char *path);
 /* The status of errno, with the path. */
 struct status build_file_fail(struct build *b, const char *path);
 /* A NUL follows the bytes. */

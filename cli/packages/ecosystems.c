@@ -4,7 +4,6 @@
 #include "cli/packages/lock_file.h"
 #include "common/manifest/packages.h"
 
-#include <string.h>
 #include <sys/stat.h>
 
 void ecosystem_begin(struct build *b, struct project *p, enum package_set set, struct errmsg *msg)
@@ -27,20 +26,12 @@ void ecosystem_begin(struct build *b, struct project *p, enum package_set set, s
 /* Above the function's directory, a builder has only enough to recognize a workspace. */
 static struct status sent_check(struct build *b, const char *path)
 {
-    if (path == NULL || builder_own() == BUILDER_NONE) {
-        return status_ok();
-    }
-    int depth = path[0] == '/' ? -1 : 0;
-    for (const char *at = path; depth >= 0 && *at != '\0'; at += strspn(at, "/")) {
-        const size_t size = strcspn(at, "/");
-        depth += size > 2 || strspn(at, ".") < size ? 1 : 1 - (int)size;
-        at += size;
-    }
-    return depth >= 0 ? status_ok()
-                      : status_fail(b->msg, STATUS_INVALID,
-                                    "%s is outside the function's directory, so the cluster "
-                                    "cannot install it; put skep.yaml beside that file",
-                                    path);
+    return path == NULL || builder_own() == BUILDER_NONE || !build_is_outside(path)
+               ? status_ok()
+               : status_fail(b->msg, STATUS_INVALID,
+                             "%s is outside the function's directory, so the cluster "
+                             "cannot install it; put skep.yaml beside that file",
+                             path);
 }
 
 struct status ecosystem_read(struct build *b)

@@ -59,11 +59,11 @@ static const char *order_make(const struct deployment *d, struct build *b, enum 
 {
     const struct project *p = b->project;
     const size_t place = d->functions[d->at].place;
-    json_auto_t *order =
-        json_pack("{s:i, s:i, s:s, s:s?, s:s?, s:s?, s:b, s:b}", "function", (int)place, "set",
-                  (int)set, "lock_name", lock_name_of(b, &d->manifest, place, set), "lock", b->lock,
-                  "python", p->python_version, "conda_lock", set == SET_PIP ? p->conda_lock : NULL,
-                  "conda_gpu", p->conda_gpu, "locked", p->locked);
+    json_auto_t *order = json_pack(
+        "{s:i, s:i, s:s, s:s?, s:s?, s:s?, s:b, s:b, s:O?}", "function", (int)place, "set",
+        (int)set, "lock_name", lock_name_of(b, &d->manifest, place, set), "lock", b->lock, "python",
+        p->python_version, "conda_lock", set == SET_PIP ? p->conda_lock : NULL, "conda_gpu",
+        p->conda_gpu, "locked", p->locked, "above", d->cli->above);
     return order != NULL ? build_text(b, "%s\n", build_json_text(b, order)) : NULL;
 }
 

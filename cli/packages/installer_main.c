@@ -2,6 +2,7 @@
 #include "cli/packages/installer.h"
 
 #include "cli/common/builder_files.h"
+#include "cli/common/workspace_roots.h"
 #include "cli/packages/ecosystems.h"
 #include "common/child_spawn.h"
 #include "common/cleanup.h"
@@ -19,6 +20,7 @@
 
 struct installer {
     json_t *order;
+    char folder[PATH_MAX]; /* of the project */
     struct manifest_functions manifest;
     struct project project;
     struct build build, conda;
@@ -57,7 +59,9 @@ static struct status order_take(struct installer *n)
         return status_fail(&n->msg, STATUS_INVALID, "only skep deploy uses this program here");
     }
     TRY(home_make(&n->msg));
-    TRY(builder_source_take(stdin, SOURCE, -1, &n->msg));
+    TRY(package_remove(SOURCE, &n->msg));
+    TRY(workspace_roots_create(json_object_get(n->order, "above"), n->folder, &n->msg));
+    TRY(builder_source_take(stdin, n->folder, -1, &n->msg));
     TRY(manifest_load(MANIFEST_FILE, &n->project.arena, &n->manifest, &n->msg));
     const size_t place = (size_t)json_integer_value(json_object_get(n->order, "function"));
     const size_t set = (size_t)json_integer_value(json_object_get(n->order, "set"));
@@ -149,7 +153,8 @@ static struct status install(struct installer *n)
 
 int installer_main(void)
 {
-    struct installer n = {.project = {.arena = {.bytes_max = SIZE_MAX / 2}, .folder = SOURCE}};
+    struct installer n = {.folder = SOURCE, .project = {.arena = {.bytes_max = SIZE_MAX / 2}}};
+    n.project.folder = n.folder;
     (void)unlink(BUILDER_RESULT_FILE);
     const struct status s = install(&n);
     if (!status_is_ok(s) &&

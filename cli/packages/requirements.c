@@ -1,7 +1,9 @@
 /* Reads pip's requirements files, as far as Skep must know what they depend on. */
+#include "cli/common/builder_files.h"
 #include "cli/packages/python.h"
 
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 enum { INCLUDES_MAX = 64 };
@@ -84,6 +86,34 @@ static struct status include(struct scan *s, const char *from, const char *path,
     return file_scan(s, path, &lines, to);
 }
 
+/* An option's value may have quotes, and further options behind it. NULL for NULL. */
+static const char *first_word(struct build *b, const char *text)
+{
+    if (text == NULL) {
+        return NULL;
+    }
+    const bool quoted = text[0] == '"' || text[0] == '\'';
+    return build_text(b, "%.*s", (int)strcspn(text + quoted, quoted ? "\"'" : " \t"),
+                      text + quoted);
+}
+
+/* pip passes over a missing source of packages, and would install those of the index instead. */
+static struct status source_check(struct build *b, const char *source)
+{
+    if (source == NULL || !builder_installs(builder_own())) {
+        return status_ok();
+    }
+    const bool is_file_url = strncmp(source, "file://", strlen("file://")) == 0;
+    const char *path = is_file_url ? source + strlen("file://") : source;
+    struct stat st;
+    const bool is_there = (path[0] == '/' || !build_is_outside(path)) &&
+                          stat(build_path(b, path), &st) == 0 &&
+                          (!S_ISDIR(st.st_mode) || build_list(b, build_path(b, path)).count > 0);
+    return is_there || strstr(path, "://") != NULL || strstr(path, "${") != NULL
+               ? status_ok()
+               : status_fail(b->msg, STATUS_INVALID, "%s has no packages; " BUILD_NOT_SENT, source);
+}
+
 static struct status line_scan(struct scan *s, const char *file, const char *line, struct words *to)
 {
     struct build *b = s->build;
@@ -98,12 +128,15 @@ static struct status line_scan(struct scan *s, const char *file, const char *lin
         const char *beside = path_beside(b, file, value);
         const bool there = access(build_path(b, beside), F_OK) == 0;
         words_add(b, &s->to->options, build_text(b, "--find-links %s", there ? beside : value));
+        TRY(source_check(b, there ? beside : first_word(b, value)));
     } else if ((value = option_value(line, "-e", "--editable")) != NULL || line[0] != '-') {
         words_add(b, to, line);
         const bool bare = value != NULL && value[strcspn(value, "./:")] == '\0';
         TRY(local_note(b, bare ? build_text(b, "./%s", value) : value != NULL ? value : line));
     } else {
         words_add(b, &s->to->options, line);
+        TRY(source_check(
+            b, first_word(b, option_value(line, "--extra-index-url", "--extra-index-url"))));
     }
     return status_ok();
 }

@@ -22,8 +22,8 @@ HAS_MODES = os.name != "nt"
 # A deploy reads these even if .skepignore leaves them out of the code. cli/common/builder_files.c has the same list.
 READ_IF_IGNORED = (".skepignore", "skep.yaml", "*.lock", "package-lock.json", "npm-shrinkwrap.json", "pnpm-lock.yaml", "pnpm-workspace.yaml", "package.json",
                    "pyproject.toml", "pylock.toml", ".python-version", "requirements*.txt", "environment*.yml", "environment*.yaml", "constraints*.txt",
-                   "uv.toml", ".npmrc", ".yarnrc", ".yarnrc.yml", ".pnpmfile.cjs", ".gitignore")
-# cli/deploy/workspace_roots.c has the same lists.
+                   "uv.toml", "poetry.toml", "pdm.toml", "bun.lockb", ".npmrc", ".yarnrc", ".yarnrc.yml", ".pnpmfile.cjs", ".gitignore")
+# cli/common/workspace_roots.c has the same lists.
 ROOT_PROJECTS = ("pyproject.toml", "package.json", "pnpm-workspace.yaml")
 ROOT_LOCKS = ("uv.lock", "pylock.toml", "poetry.lock", "pdm.lock", "package-lock.json", "pnpm-lock.yaml", "yarn.lock", "bun.lock", "bun.lockb",
               "npm-shrinkwrap.json")

@@ -13,7 +13,7 @@ from builders import BUILD_SECONDS, BuilderCase
 from cluster import DENIED, FAILED, USAGE, wait_for
 from image_test import root_files, tar_of, write_layout
 from mirrors import PRIVATE, PUBLIC
-from projects import BACKEND, BUILD_SYSTEM, write_files
+from projects import BACKEND, BUILD_SYSTEM, write_files, write_wheel
 
 SKOPEO = "/var/cache/skep-registry/usr/bin/skopeo"
 # conda's Python is the node's, which can be told apart by this variable. Like a real one, it writes bytecode when micromamba asks its pip.
@@ -93,13 +93,30 @@ class Packages(BuilderCase):
             if "uv.lock" in root:
                 self.assertIn("wrote pyproject.lock", self.remote(folder / "apps/other")[1])
 
+    def test_the_installer_agrees_with_the_builder_about_a_members_lock_file(self):
+        folder = pathlib.Path(tempfile.mkdtemp(dir=self.cluster.folder))
+        write_files(folder, {"pyproject.toml": '[tool.uv.workspace]\nmembers = ["m"]\n', "m/poetry.lock": "left over",
+                             "m/skep.yaml": "name: member\ncommand: [cat]\npackages: {python: pyproject.toml}\n",
+                             "m/pyproject.toml": '[project]\nname = "m"\nversion = "1"\ndependencies = ["top"]\n'})
+        self.assertIn("wrote pyproject.lock", self.remote(folder / "m")[1])
+
+    def test_the_index_does_not_replace_packages_that_were_not_sent(self):
+        for source, ignored in ("wheels", "wheels/"), ("wheels", "*.whl"), ("../wheels", ""):
+            folder = self.project("own", "{python: requirements.txt}", {"requirements.txt": f"-f {source}\nbase\n", ".skepignore": ignored})
+            write_wheel(folder / source, "base", "2.0")
+            self.refused(FAILED, folder, says="wheels has no packages; the cluster gets nothing that is outside")
+        (folder / "requirements.txt").write_text("-f wheels\nbase\n")
+        write_wheel(folder / "wheels", "base", "2.0")
+        self.remote(folder)
+        self.assertIn("base==2.0", (folder / "requirements.lock").read_text())
+
     def test_both_clients_send_the_same_files(self):
         def strings(path, start):
             text = (pathlib.Path(__file__).parents[3] / path).read_text()
             return re.findall(r'"(.+?)"', re.search(start + r" = [{(](.*?)[})]", text, re.S)[1].replace("PNPM_WORKSPACE", '"pnpm-workspace.yaml"'))
 
-        for name, path, table in [("READ_IF_IGNORED", "common/builder_files", "patterns"), ("ROOT_PROJECTS", "deploy/workspace_roots", "projects"),
-                                  ("ROOT_LOCKS", "deploy/workspace_roots", "locks")]:
+        for name, path, table in [("READ_IF_IGNORED", "common/builder_files", "patterns"), ("ROOT_PROJECTS", "common/workspace_roots", "projects"),
+                                  ("ROOT_LOCKS", "common/workspace_roots", "locks")]:
             self.assertEqual(strings("clients/python/skep_cli/archive.py", name), strings(f"cli/{path}.c", rf"{table}\[\]"))
 
     def test_a_namespace_that_requires_gvisor_takes_layers_of_the_cluster(self):

@@ -1,4 +1,4 @@
-#include "cli/deploy/workspace_roots.h"
+#include "cli/common/workspace_roots.h"
 
 #include "cli/common/cli.h"
 #include "cli/common/text_file.h"

@@ -4,8 +4,8 @@
  * clients/python/skep_cli/archive.py collects the same files.
  *
  * Thread: one. */
-#ifndef CLI_DEPLOY_WORKSPACE_ROOTS_H
-#define CLI_DEPLOY_WORKSPACE_ROOTS_H
+#ifndef CLI_COMMON_WORKSPACE_ROOTS_H
+#define CLI_COMMON_WORKSPACE_ROOTS_H
 
 #include "common/status.h"
 
