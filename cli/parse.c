@@ -312,10 +312,11 @@ static int names_qualify(struct parsed *p, const struct verb_row *v)
     const int code = cli->options.function != NULL
                          ? name_qualify(v, in, &cli->options.function, p->names[0])
                          : CLI_DONE;
-    if (code != CLI_DONE || !qualified || cli->argc == 0 || (v->flags & BY_ID) != 0 ||
-        short_id_is_no_name(cli->args[0])) {
+    if (code != CLI_DONE || !qualified || cli->argc == 0 || (v->flags & NO_NAME) != 0 ||
+        ((v->flags & NAME_OR_ID) != 0 && short_id_is_no_name(cli->args[0]))) {
         return code;
     }
+    cli->has_name = true;
     return name_qualify(v, in, &cli->args[0], p->names[1]);
 }
 

@@ -34,14 +34,15 @@ enum verb_flag {
     TAKES_WATCH = 1 << 2,
     TAKES_SORT = 1 << 3,
     TAKES_YES = 1 << 4,
-    /* --in. The first argument and --function are names in a namespace, unless they are IDs. */
+    /* --in. The first argument and --function are names in a namespace. */
     QUALIFIED = 1 << 5,
     /* It is refused with SKEP_URL, which all commands without TAKES_CONTEXT ignore. */
     NEEDS_CERTIFICATE = 1 << 6,
     TAKES_LOGIN = 1 << 7, /* except with the personal token of skep login */
-    BY_ID = 1 << 8,       /* with QUALIFIED: the first argument is an invocation's ID */
+    NO_NAME = 1 << 8, /* with QUALIFIED: the first argument is no such name, but an ID or a user */
     OF_IMAGES = 1 << 9,   /* with QUALIFIED: a plain name is the cluster's, not default's */
     INTERNAL = 1 << 10,   /* Only skep itself runs the command, so no list of commands has it. */
+    NAME_OR_ID = 1 << 11, /* with QUALIFIED: the first argument may also be an ID */
 };
 
 struct verb_row {

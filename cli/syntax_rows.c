@@ -25,7 +25,7 @@ enum {
     SHOWS = ASKS | TAKES_WATCH,
     LISTS = SHOWS | TAKES_SORT,
     PROMPTS = ASKS | TAKES_YES,
-    OF_IDS = QUALIFIED | BY_ID,
+    OF_IDS = QUALIFIED | NO_NAME,
     IMAGES = QUALIFIED | OF_IMAGES,
 };
 
@@ -169,7 +169,8 @@ static const struct verb_row verbs[] = {
  .run = verb_result, .details = IDS,
  OPTIONS(OPT("wait", NULL, "Wait until the invocation has finished"),
          OPT("timeout", "TIME", "Time limit of --wait"))},
-{"logs", NULL, "NAME|ID", ASKS | QUALIFIED, "Print the logs of a function, instance or invocation",
+{"logs", NULL, "NAME|ID", ASKS | QUALIFIED | NAME_OR_ID,
+ "Print the logs of a function, instance or invocation",
  "greet --since 10m --follow", .run = verb_logs,
  .details = "Merges running and exited instances by time, and says on stderr what it leaves out. "
             "-o json prints one object per line.",
@@ -185,7 +186,8 @@ static const struct verb_row verbs[] = {
  LIST("instances", "no instances", "instance", "function", "node", "state", "origin",
       "?canary", "?sandbox", "calls=running", "?connections", "memory=memory_bytes"),
  .request.listing.tell = cells_of_instances},
-{"why", NULL, "[NAME]", LISTS | QUALIFIED, "Explain the scheduler's decisions", "greet",
+{"why", NULL, "[NAME]", LISTS | QUALIFIED | NAME_OR_ID, "Explain the scheduler's decisions",
+ "greet",
  .details = "NAME is a function, node, instance, invocation or pool/NAME. The present state "
             "comes first, and then past decisions, newest last. A repeated decision is one line "
             "with a count. For an instance that cannot be placed, shows what each node lacks.",
@@ -767,7 +769,7 @@ static const struct verb_row verbs[] = {
 {"access", "revoke", "BINDING", ASKS, "Revoke a role binding immediately", "42",
  ACTION("access.end", "revoked")},
 {"access", "end", .alias_of = "access revoke"},
-{"access", "list", "[USER]", LISTS, "List role bindings", "bob",
+{"access", "list", "[USER]", LISTS | QUALIFIED | NO_NAME, "List role bindings", "bob",
  LIST("bindings", "no bindings", "binding=id", "user", "role", "scope", "?until=until_ms", "?by",
       "?reason")},
 {"access", "review", "", LISTS, "List bindings and API tokens with their last use and review",
@@ -834,7 +836,7 @@ static const struct verb_row verbs[] = {
  .details = "Use it for the dashboard of skep-web, for the client libraries, or as the password of "
             "a web function. It ends with your certificate.",
  OPTIONS(OPT("for", "TIME", "Lifetime of the token (default 8h, maximum 24h)"))},
-{"token", "list", "", LISTS, "List API tokens and their last use", "--sort until",
+{"token", "list", "", LISTS | QUALIFIED, "List API tokens and their last use", "--sort until",
  LIST("api_tokens", "no tokens", "token", "role", "scope", "state", "by", "until=until_ms",
       "used=used_ms", "user", "overlap_until=overlap_until_ms")},
 {"token", "revoke", "NAME", ASKS, "Revoke an API token immediately", "ci",

@@ -118,10 +118,6 @@ static void commit_tell(struct deployment *d, bool deployed, json_t *rows)
         rows, json_pack("{s:s, s:s, s:I, s:s*}", "name", d->spec.name, "revision", d->revision,
                         "index", (json_int_t)d->index, "url", d->spec.web ? url : NULL));
     if (!deployed) {
-        if (d->cli->options.no_wait != 0 && !d->cli->json) {
-            (void)printf("%s: the release of revision %.12s has begun; see skep release status\n",
-                         d->spec.name, d->revision);
-        }
         return;
     }
     if (!d->cli->json) {
@@ -210,6 +206,11 @@ static int deploy(struct deployment *d, bool leaves_some)
     code = waits && !d->staged ? releases_wait(d, current) : code;
     for (size_t i = 0; i < count; i++) {
         deployment_select(d, i);
+        if (code == CLI_DONE && d->cli->options.no_wait != 0 &&
+            (d->staged || d->spec.release_steps_count > 0)) {
+            (void)fprintf(stderr, "skep: not waiting for the release; see skep release status %s\n",
+                          d->spec.name);
+        }
         code = current[i] ? first_failure(code, start_wait_for_deploy(d)) : code;
     }
     return code;

@@ -139,10 +139,19 @@ int verb_invocation_list(struct cli *cli)
 static int shown_print(struct cli *cli, struct cli_answer *answer)
 {
     enum { MATCHES_MAX = 10 }; /* of the leader */
+    char whole[ID_STRING_BYTES];
+    const char *name = cli->args[0];
     int code = CLI_DONE;
-    struct id128 id;
-    if (cli->options.in != NULL &&
-        !invocation_find(cli, answer->client, cli->args[0], &id, &code)) {
+    if (cli->options.in != NULL) {
+        struct id128 id;
+        if (!invocation_find(cli, answer->client, name, &id, &code)) {
+            return code;
+        }
+        id_format(id, INVOCATION_PREFIX, whole);
+        name = whole;
+    }
+    if (!cli_records(cli, answer->client, cli->request->query, name, &answer->arena,
+                     &answer->records, &code)) {
         return code;
     }
     if (cli->request->listing.columns == NULL && answer->records.rows_count >= MATCHES_MAX) {
@@ -153,5 +162,5 @@ static int shown_print(struct cli *cli, struct cli_answer *answer)
 
 int verb_invocation_show(struct cli *cli)
 {
-    return cli_query_then(cli, cli->request->query, cli->args[0], shown_print, NULL);
+    return cli_connect_then(cli, shown_print, NULL);
 }

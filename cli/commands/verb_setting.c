@@ -55,13 +55,5 @@ static int all_print(struct cli *cli, struct cli_answer *answer)
 
 int verb_setting_list(struct cli *cli)
 {
-    if (cli->options.all == 0) {
-        return cli_forward(cli);
-    }
-    int code = CLI_DONE;
-    struct cli_answer answer = {.client = cli_connect(cli, &code)};
-    code = answer.client != NULL ? all_print(cli, &answer) : code;
-    arena_close(&answer.arena);
-    client_close(answer.client);
-    return code;
+    return cli->options.all != 0 ? cli_connect_then(cli, all_print, NULL) : cli_forward(cli);
 }

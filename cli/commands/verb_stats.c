@@ -5,8 +5,9 @@
 
 enum { ROWS_MAX = 1000, SELECTIONS_VERSION = 10 };
 
-static int rows_print(struct cli *cli, const struct query *q, struct cli_answer *answer)
+static int rows_print(struct cli *cli, struct cli_answer *answer)
 {
+    const struct query *q = answer->data;
     struct errmsg msg = {.text = ""};
     const struct status s =
         cli_records_query(answer->client, *q, &answer->arena, &answer->records, &msg);
@@ -41,10 +42,5 @@ int verb_stats(struct cli *cli)
     if (q.range_ms == 0) {
         return cli_usage("--since: must be from 1m to 168h");
     }
-    int code = CLI_DONE;
-    struct cli_answer answer = {.client = cli_connect(cli, &code)};
-    code = answer.client != NULL ? rows_print(cli, &q, &answer) : code;
-    arena_close(&answer.arena);
-    client_close(answer.client);
-    return code;
+    return cli_connect_then(cli, rows_print, &q);
 }

@@ -20,10 +20,5 @@ static int explain(struct cli *cli, struct cli_answer *answer)
 
 int verb_why(struct cli *cli)
 {
-    int code = CLI_DONE;
-    struct cli_answer answer = {.client = cli_connect(cli, &code)};
-    code = answer.client != NULL ? explain(cli, &answer) : code;
-    arena_close(&answer.arena);
-    client_close(answer.client);
-    return code;
+    return cli_connect_then(cli, explain, NULL);
 }

@@ -86,6 +86,7 @@ struct cli {
     struct json_t *above; /* in a builder: the workspaces above the directory; may be NULL */
     bool without_modules; /* in a builder: each node_modules was sent empty */
     bool connected;       /* a client was opened by a context */
+    bool has_name;        /* The first argument is a name that --in has gone into. */
     bool of_images;       /* OF_IMAGES */
     uint64_t told_ms;     /* see cli_tell_waiting */
     const struct cli_request *request;
@@ -146,6 +147,8 @@ struct cli_answer {
 typedef int (*cli_then)(struct cli *cli, struct cli_answer *answer);
 int cli_query_then(struct cli *cli, const char *what, const char *name, cli_then then,
                    const void *data);
+/* The same for a function that asks by itself: it gets the client, and no records. */
+int cli_connect_then(struct cli *cli, cli_then then, const void *data);
 /* Asks it over a connection that is there; the answer's records are borrowed from the arena. False
  * when that failed, which was printed then, with *code set. */
 bool cli_records(struct cli *cli, struct client *c, const char *what, const char *name,

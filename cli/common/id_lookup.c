@@ -24,6 +24,8 @@ struct lookup {
     char found[SHOWN_MAX][ID_STRING_BYTES];
     size_t count;
     bool more;
+    bool elsewhere; /* A match is in another namespace. */
+    bool is_whole;
 };
 
 static void row_take(struct lookup *l, const struct source *from, const struct record *row)
@@ -33,8 +35,11 @@ static void row_take(struct lookup *l, const struct source *from, const struct r
     struct name space;
     qname_namespace(function, &space);
     if (!status_is_ok(id_parse(text, from->prefix, &id, NULL)) ||
-        !short_id_matches(&l->wanted, id) ||
-        (l->in != NULL && (function[0] == '\0' || strcmp(space.text, l->in) != 0))) {
+        !short_id_matches(&l->wanted, id)) {
+        return;
+    }
+    if (l->in != NULL && (function[0] == '\0' || strcmp(space.text, l->in) != 0)) {
+        l->elsewhere = l->elsewhere || function[0] != '\0';
         return;
     }
     for (size_t i = 0; i < l->count; i++) {
@@ -55,6 +60,7 @@ static struct status source_search(struct lookup *l, struct client *c, const str
     struct records rows = {.rows_count = 0};
     const struct query q = {.what = from->query,
                             .name = from == sources ? l->text : "",
+                            .space = l->is_whole ? NULL : l->in,
                             .limit = strcmp(from->query, "failures") == 0 ? FAILURES_MAX : 0};
     const struct status s = cli_records_query(c, q, &a, &rows, msg);
     for (size_t i = 0; status_is_ok(s) && i < rows.rows_count; i++) {
@@ -115,16 +121,22 @@ struct status id_lookup_subject(const struct cli *cli, struct client *c, const c
 {
     struct lookup l = {.text = *subject, .in = cli->options.in};
     struct id128 id;
-    /* A whole ID may be of a call or an instance that no list has any more. */
-    if (!short_id_is_no_name(l.text) || status_is_ok(id_parse(l.text, l.text[0], &id, NULL)) ||
-        !short_id_parse(l.text, l.text[0], &l.wanted)) {
+    if (!short_id_is_no_name(l.text) || !short_id_parse(l.text, l.text[0], &l.wanted)) {
+        return status_ok();
+    }
+    l.is_whole = status_is_ok(id_parse(l.text, l.text[0], &id, NULL));
+    if (l.is_whole && l.in == NULL) {
         return status_ok();
     }
     for (const struct source *from = sources; from < sources + sizeof sources / sizeof sources[0];
          from++) {
         const struct status s =
             from->prefix == l.text[0] ? source_search(&l, c, from, msg) : status_ok();
-        TRY(s.code == STATUS_NOT_FOUND ? status_ok() : s);
+        TRY(s.code == STATUS_NOT_FOUND || (l.is_whole && s.code == STATUS_DENIED) ? status_ok()
+                                                                                  : s);
+    }
+    if (l.is_whole && !l.elsewhere) { /* It may be of a call or an instance that no list has. */
+        return status_ok();
     }
     TRY(lookup_end(&l, msg));
     *subject = memcpy(whole, l.found[0], ID_STRING_BYTES);

@@ -7,8 +7,10 @@
 static bool row_is_in(const struct cli *cli, const struct record *row)
 {
     const char *space = record_value(row, "namespace"), *name = record_value(row, "function");
+    space = space[0] != '\0' ? space : record_value(row, "scope");
     if (space[0] != '\0') {
-        return strcmp(space, cli->options.in) == 0;
+        const size_t size = strcspn(space, "/");
+        return size == strlen(cli->options.in) && strncmp(space, cli->options.in, size) == 0;
     }
     struct name own;
     name = name[0] != '\0' ? name : record_value(row, "name");
@@ -21,7 +23,7 @@ void cli_rows_select(const struct cli *cli, struct records *r)
 {
     size_t kept = 0;
     for (size_t i = 0; i < r->rows_count; i++) {
-        if (cli->options.in == NULL || cli->argc > 0 || row_is_in(cli, &r->rows[i])) {
+        if (cli->options.in == NULL || cli->has_name || row_is_in(cli, &r->rows[i])) {
             r->rows[kept++] = r->rows[i];
         }
     }

@@ -371,6 +371,16 @@ int cli_query_then(struct cli *cli, const char *what, const char *name, cli_then
     return code;
 }
 
+int cli_connect_then(struct cli *cli, cli_then then, const void *data)
+{
+    int code = CLI_DONE;
+    struct cli_answer answer = {.client = cli_connect(cli, &code), .data = data};
+    code = answer.client != NULL ? then(cli, &answer) : code;
+    arena_close(&answer.arena);
+    client_close(answer.client);
+    return code;
+}
+
 /* Prints what an action made, such as a token, or that it is done. */
 static void reply_print(const struct cli *cli, const struct admin *asked, const struct reply *r,
                         const char *done)
@@ -379,8 +389,13 @@ static void reply_print(const struct cli *cli, const struct admin *asked, const 
     char *detail = mem_must(mem_zalloc(1, r->detail.size + 1));
     memcpy(detail, r->detail.data == NULL ? (const uint8_t *)"" : r->detail.data, r->detail.size);
     (void)snprintf(index, sizeof index, "%" PRIu64, r->index);
-    (void)snprintf(text, sizeof text, "%s%s%s", done, r->message[0] != '\0' ? ": " : "",
-                   r->message);
+    const bool warns = strncmp(r->message, "warning: ", strlen("warning: ")) == 0;
+    const char *said = warns ? "" : r->message;
+    if (warns) {
+        output_text(stderr, r->message);
+        (void)fputc('\n', stderr);
+    }
+    (void)snprintf(text, sizeof text, "%s%s%s", done, said[0] != '\0' ? ": " : "", said);
     struct pair fields[] = {{.key = "action", .value = asked->action},
                             {.key = "name", .value = asked->name},
                             {.key = "message", .value = r->message},

@@ -128,11 +128,12 @@ static void job_shown(const struct core *c, struct table *t, const struct job *j
     family_put(c, t, j);
 }
 
-/* name: an ID or a short form of an ID. */
-static struct status jobs_named(const struct core *c, const char *name,
+/* q->name: an ID, or a short form, which matches only in q->space. */
+static struct status jobs_named(const struct core *c, const struct query *q,
                                 const struct job *found[PREFIX_ROWS_MAX], size_t *count,
                                 struct errmsg *msg)
 {
+    const char *name = q->name;
     if (strlen(name) >= PREFIX_TEXT) {
         return status_fail(msg, STATUS_INVALID, "%.40s is not an invocation id", name);
     }
@@ -141,7 +142,8 @@ static struct status jobs_named(const struct core *c, const char *name,
         found[0] = jobs_find(&c->catalog.jobs, id);
         *count = found[0] != NULL && gate_sees(c, found[0]->function->name);
     } else {
-        const struct job_search wanted = {.function = "", .state = "", .prefix = name};
+        const struct job_search wanted = {
+            .function = "", .state = "", .prefix = name, .space = q->space};
         *count = job_search(c, &wanted, c->catalog.jobs.jobs, found, PREFIX_ROWS_MAX);
     }
     return *count > 0
@@ -156,7 +158,7 @@ struct status find_job(const struct core *c, const char *name, const struct job 
 {
     const struct job *found[PREFIX_ROWS_MAX] = {NULL};
     size_t count = 0;
-    TRY(jobs_named(c, name, found, &count, msg));
+    TRY(jobs_named(c, &(struct query){.name = name}, found, &count, msg));
     *out = found[0];
     return count == 1 ? status_ok()
                       : status_fail(msg, STATUS_INVALID,
@@ -169,7 +171,7 @@ struct status ask_invocation(const struct core *c, const struct query *q, struct
 {
     const struct job *found[PREFIX_ROWS_MAX];
     size_t count = 0;
-    TRY(jobs_named(c, q->name, found, &count, msg));
+    TRY(jobs_named(c, q, found, &count, msg));
     for (size_t i = 0; i < count; i++) {
         job_shown(c, t, found[i]);
     }

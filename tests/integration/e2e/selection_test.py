@@ -1,6 +1,7 @@
 """How commands select their objects: namespaces, short IDs, long lists, and the settings that hold."""
 
 import json
+import pathlib
 
 from cluster import FAILED, USAGE, ClusterCase, wait_for
 
@@ -31,10 +32,13 @@ class Selection(ClusterCase):
         for command in ("function list", "function failures", "function changes", "ps", "why", "invocation list", "dead list", "schedule list", "secret list"):
             for space, name in ("shop", "shop/cart"), ("default", "cart"):
                 found = {row.get("function", row.get("name")) for row in self.cluster.rows(*command.split(), "--in", space)}
-                self.assertEqual(found - {"bulk"}, {name}, command)
+                self.assertEqual(found - {"bulk", "slow", "absent", "unfinished"}, {name}, command)
             said = self.cluster.skep(*command.split(), "--in", "shpo", check=False).stderr
             self.assertRegex(said, b"no namespace .*is named shpo", command)
         self.assertEqual([row["function"] for row in self.cluster.rows("function", "failures", "cart", "--namespace", "shop")], ["shop/cart"])
+        self.cluster.skep("token", "create", "ci", "--in", "shop/cart")
+        self.assertEqual([row["token"] for row in self.cluster.rows("token", "list", "--in", "shop")], ["ci"])
+        self.assertEqual({row["scope"].partition("/")[0] for row in self.cluster.rows("access", "list", "dev", "--in", "shop")}, {"shop"})
         self.assertEqual(self.cluster.skep("cache", "list", "--in", "shop").stderr, b"")
 
     def test_every_command_takes_the_short_forms_of_an_id(self):
@@ -50,6 +54,11 @@ class Selection(ClusterCase):
         self.fails(USAGE, "logs", "i-...", says="is ambiguous; it matches i-")
         self.assertIn(instance.encode(), cluster.skep("logs", "i-...", "--in", "shop").stdout)
         self.fails(FAILED, "dead", "purge", whole, "--in", "default", "--yes", says="no invocation matches .* in namespace default")
+        for command in "logs", "why":
+            self.fails(FAILED, command, whole, "--in", "default", says="no invocation matches .* in namespace default")
+            cluster.skep(command, whole, "--in", "shop")
+        self.assertEqual([row["invocation"] for row in cluster.rows("invocation", "show", "v-0", "--in", "shop")], [whole])
+        self.assertEqual(cluster.rows("invocation", "attempts", "v-0", "--in", "shop")[0]["instance"], instance)
         self.fails(FAILED, "why", "v-...ZZZZZZZZ", says="no invocation matches")
 
     def test_a_logged_traceback_has_only_the_functions_frames(self):
@@ -85,6 +94,15 @@ class Selection(ClusterCase):
         self.fails(USAGE, "invocation", "list", "--state", "failed", says="not queued, delayed")
         self.assertIn(b"more invocations may match", cluster.skep("invocation", "show", "v-01").stderr)
 
+    def test_no_wait_keeps_the_canary_release(self):
+        folder = pathlib.Path(self.cluster.folder, "slow")
+        folder.mkdir()
+        (folder / "skep.yaml").write_text("name: slow\ncommand: [cat]\n")
+        self.cluster.skep("deploy", folder, "--no-trial")
+        (folder / "more").touch()
+        self.assertIn(b"see skep release status slow", self.cluster.skep("deploy", folder, "--canary", "10%", "--no-wait").stderr)
+        self.cluster.skep("release", "abort", "slow", "--in", "default")
+
     def test_a_setting_has_the_value_that_holds(self):
         cluster = self.cluster
 
@@ -92,8 +110,8 @@ class Selection(ClusterCase):
             row = cluster.rows("setting", "get", key)[0]
             return row["value"], row["source"]
 
-        self.assertIn(b"no namespace is named shpo", cluster.skep("setting", "set", "namespace.shpo.gpus", "0").stdout)
-        self.assertEqual(cluster.skep("setting", "set", "namespace.shop.gpus", "0").stdout, b"set\n")
+        self.assertIn(b"no namespace is named shpo", cluster.skep("setting", "set", "namespace.shpo.gpus", "0").stderr)
+        self.assertEqual(cluster.skep("setting", "set", "namespace.shop.gpus", "0").stderr, b"")
         cluster.skep("setting", "set", "namespaces.running", "70")
         cluster.skep("setting", "set", "tenant.default.weight", "2")
         self.assertEqual([value(key) for key in ("namespace.shop.gpus", "namespace.shop.running", "namespace.shop.images", "tenant.a.b.weight")],

@@ -338,12 +338,13 @@ static void name_with_in_means_the_name_in_that_namespace(void **state)
     for (EACH_ROW(row)) {
         const struct verb_row *v = syntax_resolve(row);
         require(!is_namespaced(v) || (v->flags & QUALIFIED) != 0, v, "does not take --in");
-        if ((v->flags & QUALIFIED) == 0 || (v->flags & BY_ID) != 0 || v->args[0] == '\0') {
+        if ((v->flags & QUALIFIED) == 0 || (v->flags & NO_NAME) != 0 || v->args[0] == '\0') {
             continue;
         }
         const char *const cases[][3] = {
             {"cart", "--in shop", "shop/cart"},
             {"cart", "--namespace shop", "shop/cart"},
+            {"i-...1", "--in shop", (v->flags & NAME_OR_ID) != 0 ? "i-...1" : "shop/i-...1"},
             {"shop/cart", "--in shop", "shop/cart"},
             {"cart", "--in default", (v->flags & OF_IMAGES) != 0 ? "default/cart" : "cart"},
             {"shop/cart", "--in sho", NULL},
