@@ -1,5 +1,5 @@
-/* skep cancel, output delete, dead redrive and dead purge: an action on one durable invocation or on
- * many. */
+/* skep cancel, output delete, dead redrive and dead purge: an action on one durable invocation or
+ * on many. */
 #include "cli/common/durable.h"
 
 #include <jansson.h>

@@ -1,5 +1,5 @@
-/* skep invocation list, show and attempts, and their counterparts for dead letters. The leader gives
- * a list in pages, in the order of the spawns. */
+/* skep invocation list, show and attempts, and their counterparts for dead letters. The leader
+ * gives a list in pages, in the order of the spawns. */
 #include "cli/common/cli.h"
 
 #include "cli/common/id_lookup.h"

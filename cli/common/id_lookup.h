@@ -1,5 +1,5 @@
-/* Resolves the short forms of IDs (common/short_id.h) for every command that takes an ID. With --in,
- * only that namespace's IDs count.
+/* Resolves the short forms of IDs (common/short_id.h) for every command that takes an ID. With
+ * --in, only that namespace's IDs count.
  *
  * Thread: one. */
 #ifndef CLI_COMMON_ID_LOOKUP_H

@@ -1,5 +1,5 @@
-/* The steps by which skep cluster up gives a new node the tools for builds in the cluster: pip, npm,
- * skopeo and micromamba. A node is of use without them, so a failure is only a warning.
+/* The steps by which skep cluster up gives a new node the tools for builds in the cluster: pip,
+ * npm, skopeo and micromamba. A node is of use without them, so a failure is only a warning.
  *
  * Thread: one, blocking. */
 #ifndef CLI_REMOTE_BUILD_TOOLS_H

@@ -96,8 +96,8 @@ NODISCARD struct status setting_check(const char *key, const char *value, struct
 
 /* Every key, with NAME in place of a name; NULL after the last. */
 const char *setting_key(size_t at);
-/* What holds while the key is not set, for display: a value, "", or one of the words auto, never and
- * unlimited. INVALID, with the list of keys. */
+/* What holds while the key is not set, for display: a value, "", or one of the words auto, never
+ * and unlimited. INVALID, with the list of keys. */
 NODISCARD struct status setting_default(const char *key, const char **out, struct errmsg *msg);
 
 /* The value as it is stored: amounts in a form that schedulers of every version read, in out; other

@@ -63,7 +63,7 @@ def compare(page, what, code, page_has):
 def settings(code):
     table = re.search(r"\bsettings\[\] = {(.*?)\n};", code, re.S).group(1)
     names = dict(re.findall(r'^#define (\w+) ("[^"]*")$', code, re.M))
-    for row in re.findall(r"{([^{}]*),\s*\w+}", table):
+    for row in re.findall(r"{([^{},]*),[^{}]*}", table):
         yield joined(re.sub(r"\b[A-Z_]+\b", lambda m: names[m.group(0)], row))
 
 
