@@ -33,6 +33,7 @@ USERS = (
     (r"docs/examples/(go|rust|node|java|chromium|libreoffice)/", ("--examples",)),
     (r"deploy/((build-packages|apt-repository)\.sh$|debian/)", ("--packages",)),
     (r"deploy/archive/install$", ("--dev",)),  # It is for hosts with systemd, which the tests boot.
+    (r"deploy/mkdocs_hooks\.py$", ("--dev",)),  # Only MkDocs runs it, which --dev installs.
     (r"deploy/|docs/", ()),
     (r"", ("--run", "--gvisor")),
 )
