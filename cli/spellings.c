@@ -10,7 +10,7 @@ static const struct {
     {"status", NULL, "cluster", "status"}, {"invocation", "cancel", "cancel", NULL},
     {"invocation", "logs", "logs", NULL},  {"invocation", "result", "result", NULL},
     {"function", "call", "call", NULL},    {"function", "deploy", "deploy", NULL},
-    {"function", "logs", "logs", NULL},    {"dead", "input", "invocation", "input"},
+    {"function", "logs", "logs", NULL},
 };
 
 /* Second words, for each noun that lacks them. */
