@@ -2,6 +2,7 @@
 #include "cli/common/builder_files.h"
 #include "cli/packages/python.h"
 
+#include <fnmatch.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -97,6 +98,21 @@ static const char *first_word(struct build *b, const char *text)
                       text + quoted);
 }
 
+/* A directory of an index has a directory for each package. */
+static bool has_packages(struct build *b, const char *folder)
+{
+    static const char *const patterns[] = {"*.whl", "*.tar*", "*.tgz", "*.zip", "*.html"};
+    const struct words entries = build_list(b, folder);
+    bool found = false;
+    for (size_t i = 0; i < entries.count && !found; i++) {
+        found = access(build_text(b, "%s/index.html", entries.items[i]), F_OK) == 0;
+        for (size_t k = 0; k < sizeof patterns / sizeof patterns[0]; k++) {
+            found = found || fnmatch(patterns[k], strrchr(entries.items[i], '/') + 1, 0) == 0;
+        }
+    }
+    return found;
+}
+
 /* pip passes over a missing source of packages, and would install those of the index instead. */
 static struct status source_check(struct build *b, const char *source)
 {
@@ -108,7 +124,7 @@ static struct status source_check(struct build *b, const char *source)
     struct stat st;
     const bool is_there = (path[0] == '/' || !build_is_outside(path)) &&
                           stat(build_path(b, path), &st) == 0 &&
-                          (!S_ISDIR(st.st_mode) || build_list(b, build_path(b, path)).count > 0);
+                          (!S_ISDIR(st.st_mode) || has_packages(b, build_path(b, path)));
     return is_there || strstr(path, "://") != NULL || strstr(path, "${") != NULL
                ? status_ok()
                : status_fail(b->msg, STATUS_INVALID, "%s has no packages; " BUILD_NOT_SENT, source);

@@ -104,6 +104,7 @@ class Packages(BuilderCase):
         for source, ignored in ("wheels", "wheels/"), ("wheels", "*.whl"), ("../wheels", ""):
             folder = self.project("own", "{python: requirements.txt}", {"requirements.txt": f"-f {source}\nbase\n", ".skepignore": ignored})
             write_wheel(folder / source, "base", "2.0")
+            (folder / source / "README").touch()
             self.refused(FAILED, folder, says="wheels has no packages; the cluster gets nothing that is outside")
         (folder / "requirements.txt").write_text("-f wheels\nbase\n")
         write_wheel(folder / "wheels", "base", "2.0")
