@@ -495,8 +495,14 @@ class Scheduled(SchedulingCase):
         cluster.skep("setting", "set", "backup.since", "2020-01-01T00:00:00Z")
         self.configure(f'{{every: 48h, to: "file:{folder}"}}')
         wait_for(lambda: cluster.metric("skep_backups_removed_total") >= 2, "old backups were removed")
-        made_before = f"dev-{now:%Y%m%dT%H%M%SZ}"  # The leader may add a backup without payloads at any time.
-        left = [n for n in os.listdir(folder) if n.endswith(".skepbackup") and (n < made_before or ".no-payloads." not in n)]
+        made_before = f"dev-{now:%Y%m%dT%H%M%SZ}"
+
+        def backups():
+            return [n for n in os.listdir(folder) if n.endswith(".skepbackup")]
+
+        # The planted files are empty, so the leader finds them damaged and does not wait 48 hours.
+        wait_for(lambda: [n for n in backups() if n > made_before and ".no-payloads." not in n], "a backup replaces the damaged backups", 60)
+        left = [n for n in backups() if n < made_before]
         self.assertEqual(sorted(left), sorted([names[1], names[6], without]))
         self.assertIn('event="backups are kept for 7 days only"', cluster.log("s1"))
 
