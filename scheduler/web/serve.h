@@ -65,9 +65,10 @@ void serve_sandbox_wait(struct exchange *x);
 void serve_outcomes(struct exchange *x);
 void serve_releases(struct exchange *x);
 
-/* serve_parts.c: stores a part, or on a route without a body deletes the upload; an output. */
+/* serve_parts.c: stores a part, or on a route without a body deletes the upload; an invocation's
+ * "input" or "output", as the route's `what` says. */
 void serve_part_put(struct exchange *x);
-void serve_output(struct exchange *x);
+void serve_payload(struct exchange *x);
 
 /* serve_logs.c, serve_events.c */
 void serve_logs(struct exchange *x);

@@ -1,8 +1,10 @@
-/* Payloads in parts (proto/part_list.h): the parts of an upload, and an output as bytes. A request
- * holds at most one part. */
+/* Payloads in parts (proto/part_list.h): the parts of an upload, and an input or output as bytes.
+ * A request holds at most one part. */
 #include "scheduler/web/serve.h"
 
 #include "proto/part_list.h"
+
+#include <string.h>
 
 enum {
     PART_SEND_MS = 10 * 60 * 1000, /* for the client to take one part */
@@ -41,7 +43,7 @@ void serve_part_put(struct exchange *x)
     exchange_ask(x, &m, on_part_put);
 }
 
-/* ---- Outputs ---- */
+/* ---- Inputs and outputs ---- */
 
 struct download {
     uint64_t bytes;
@@ -52,9 +54,11 @@ struct download {
 
 static struct message question_of(const struct exchange *x, uint32_t number)
 {
-    return (struct message){
-        .type = MESSAGE_OUTCOME_QUERY,
-        .outcome_query = {.invocation = x->id, .takes_parts = true, .part = number}};
+    return (struct message){.type = MESSAGE_OUTCOME_QUERY,
+                            .outcome_query = {.invocation = x->id,
+                                              .takes_parts = true,
+                                              .part = number,
+                                              .input = strcmp(x->route->what, "input") == 0}};
 }
 
 static void download_abort(struct exchange *x)
@@ -153,7 +157,7 @@ static void on_output(struct upstream_request *e, const struct message *m)
     }
 }
 
-void serve_output(struct exchange *x)
+void serve_payload(struct exchange *x)
 {
     const struct message m = question_of(x, (uint32_t)params_number(&x->params, PARAM_NUMBER, 0));
     exchange_ask(x, &m, on_output);

@@ -68,10 +68,47 @@ static void outcome_shorten(struct outcome *o, uint32_t output_max)
     }
 }
 
+/* An input travels as the output of an invocation that is done, like each of its parts. */
+static void input_send(struct core *c, const struct outcome_asker *to, const struct job *j)
+{
+    if (j->state == INVOCATION_DONE || j->state == INVOCATION_CANCELED) {
+        outcome_fail(c, to->peer, to->request, STATUS_NOT_FOUND,
+                     j->state == INVOCATION_DONE
+                         ? "the invocation is done, so its input was deleted"
+                         : "the invocation was canceled, so its input was deleted");
+        return;
+    }
+    if (to->part != 0) {
+        const struct message part = {.request = to->request,
+                                     .outcome_query = {.part = to->part, .input = true}};
+        payload_parts_send(c, to->peer, &part, j);
+        return;
+    }
+    struct arena a = {0};
+    struct state_job s;
+    jobs_content(&c->catalog.jobs, j, &a, &s);
+    struct message m = {.type = MESSAGE_OUTCOME,
+                        .request = to->request,
+                        .outcome = {.code = STATUS_OK,
+                                    .invocation = j->id,
+                                    .function = s.function,
+                                    .state = INVOCATION_DONE,
+                                    .output = s.payload,
+                                    .output_ref = s.payload_ref,
+                                    .output_bytes = s.payload_bytes}};
+    outcome_shorten(&m.outcome, to->output_max);
+    c->env.send(c->env.data, to->peer, &m);
+    arena_close(&a);
+}
+
 /* j NULL: the invocation is not known. */
 static void outcome_send(struct core *c, const struct outcome_asker *to, const struct job *j)
 {
     if (outcome_refuse(c, to, j)) {
+        return;
+    }
+    if (to->input) {
+        input_send(c, to, j);
         return;
     }
     struct arena a = {0};
@@ -246,9 +283,15 @@ void outcomes_receive(struct core *c, struct core_time now, uint64_t peer, const
     const struct outcome_asker asker = {.peer = peer,
                                         .request = m->request,
                                         .output_max = output_max_of(&m->outcome_query),
+                                        .part = m->outcome_query.part,
+                                        .input = m->outcome_query.input,
                                         .admitted = j != NULL};
-    if (m->outcome_query.input) {
-        outcome_fail(c, peer, m->request, STATUS_DENIED, "only its attempt can read an input");
+    if (asker.input && p->who.role == ROLE_AGENT) { /* nested_gate.c answers for its own. */
+        outcome_fail(c, peer, m->request, STATUS_DENIED, "a function can read only its own input");
+        return;
+    }
+    if (asker.input && j != NULL) {
+        outcome_send(c, &asker, j); /* An input never changes: true whoever leads. */
         return;
     }
     if (j != NULL && j->state == INVOCATION_DONE && m->outcome_query.part != 0) {

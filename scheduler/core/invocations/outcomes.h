@@ -1,4 +1,4 @@
-/* Clients that ask for the outcome of a durable invocation, or wait for it. */
+/* Clients that ask for the outcome or the input of a durable invocation, or wait for its end. */
 #ifndef SCHEDULER_CORE_INVOCATIONS_OUTCOMES_H
 #define SCHEDULER_CORE_INVOCATIONS_OUTCOMES_H
 
@@ -23,6 +23,8 @@ struct waiter {
 struct outcome_asker {
     uint64_t peer, request;
     uint32_t output_max; /* of the query */
+    uint32_t part;       /* the same */
+    bool input;          /* the same */
     bool admitted;       /* the peer was allowed to read the outcome when it asked */
 };
 

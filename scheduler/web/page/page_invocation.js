@@ -1,4 +1,4 @@
-// One invocation: a durable one with its attempts and its output, or a call, of which the leader
+// One invocation: a durable one with its attempts and its input or output, or a call, of which the leader
 // knows only if it failed. Both have a log.
 
 import * as actions from "./actions.js";
@@ -18,7 +18,7 @@ import * as route from "./route.js";
 import { cut } from "./text.js";
 import * as view from "./view.js";
 
-const OUTPUT_BYTES_SHOWN = 64 << 10;
+const BYTES_SHOWN = 64 << 10;
 const TONES = { running: "info", done: "good", failed: "bad", lost: "warn" };
 
 const path = (id, part) => `${route.api("invocations", id)}/${part}`;
@@ -46,40 +46,42 @@ function attemptsCard(v) {
     ], rows, (a) => a.attempt));
 }
 
-// The text of an output; null if it is not text. The beginning of a longer one may end inside a character.
-async function loadOutput(address) {
-  const bytes = await api.getStart(address, OUTPUT_BYTES_SHOWN);
+// The text of an input or output; null if it is not text. The beginning of a longer one may end inside a character.
+async function loadText(address) {
+  const bytes = await api.getStart(address, BYTES_SHOWN);
   try {
-    return { text: new TextDecoder("utf-8", { fatal: true }).decode(bytes, { stream: bytes.byteLength === OUTPUT_BYTES_SHOWN }) };
+    return { text: new TextDecoder("utf-8", { fatal: true }).decode(bytes, { stream: bytes.byteLength === BYTES_SHOWN }) };
   } catch {
     return { text: null };
   }
 }
 
-// Reading an output is audited, so it is fetched only on request, and once.
-function outputCard(v) {
-  const address = path(v.invocation, "output");
-  const size = h("small", format.bytes(v.output_bytes));
-  if (lacksFor("payload.read", v)) return parts.card("Output", size, parts.lacks("payload.read"));
-  const answer = view.get("output") && live.asked(address, { everyMs: Infinity, load: loadOutput });
+// title: "Input" or "Output". Reading it is audited, so it is fetched only on request, and once.
+function payloadCard(v, title, bytes) {
+  const which = title.toLowerCase();
+  const address = path(v.invocation, which);
+  const size = h("small", format.bytes(bytes));
+  if (lacksFor("payload.read", v)) return parts.card(title, size, parts.lacks("payload.read"));
+  const answer = view.get(which) && live.asked(address, { everyMs: Infinity, load: loadText });
   const text = answer?.data?.text;
-  return parts.card("Output", size,
+  return parts.card(title, size,
     parts.toolbar(
-      h("button.plain", { type: "button", "aria-expanded": String(Boolean(answer)), onclick: () => view.set("output", !answer) },
-        answer ? "Hide output" : "Show output"),
-      downloadButton(() => address, `${v.invocation}-output.dat`)),
+      h("button.plain", { type: "button", "aria-expanded": String(Boolean(answer)), onclick: () => view.set(which, !answer) },
+        `${answer ? "Hide" : "Show"} ${which}`),
+      downloadButton(() => address, `${v.invocation}-${which}.dat`)),
     answer && !answer.data && parts.missing(answer, "payload.read"),
-    text === null && parts.quiet("The output is not text. Download it instead."),
-    text === "" && parts.quiet("The output is empty."),
+    text === null && parts.quiet(`The ${which} is not text. Download it instead.`),
+    text === "" && parts.quiet(`The ${which} is empty.`),
     text && h("pre.output", { tabindex: 0, role: "group", "aria-label": "Text" }, text),
-    text && v.output_bytes > OUTPUT_BYTES_SHOWN && parts.quiet(`These are the first ${format.bytes(OUTPUT_BYTES_SHOWN)}. The download has all.`));
+    text && bytes > BYTES_SHOWN && parts.quiet(`These are the first ${format.bytes(BYTES_SHOWN)}. The download has all.`));
 }
 
 function durable(v) {
   return [
     parts.heading(v.invocation, { back: "Invocations", beside: state(v), actions: buttons(actions.cancel(v), actions.redrive(v)) }),
     v.message && errorCard(v.state === "canceled" ? "Canceled" : `Last error: ${v.code}`, v.message),
-    v.state === "done" && outputCard(v),
+    v.state === "done" && payloadCard(v, "Output", v.output_bytes),
+    !["done", "canceled"].includes(v.state) && v.payload_bytes > 0 && payloadCard(v, "Input", v.payload_bytes),
     attemptsCard(v),
     log(v.invocation, { version: `${v.state} ${v.attempts}`, attempts: v.attempts }),
     h("div.columns",

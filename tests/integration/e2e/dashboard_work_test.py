@@ -429,6 +429,18 @@ class DashboardWork(DashboardCase):
         self.assertEqual(json.loads(b.downloaded(f"dev-{done}-output.dat")), MARKUP)
         self.check_pages({f"#/invocations/{done}": [MARKUP]})
 
+    def test_the_input_of_a_dead_letter_is_read_on_request_and_audited(self) -> None:
+        b = self.browser
+        dead = self.spawned("shop/task", f"fail {MARKUP}", "dead")
+        self.sign_in("developer", "shop", f"#/invocations/{dead}")
+        b.shows("[aria-label=Input]", "You lack the permission payload.read")
+        self.sign_in("payload-reader", "shop", f"#/invocations/{dead}")
+        b.click("button", "Show input")
+        b.shows(".output", f'"fail {MARKUP}"')
+        records = wait_for(lambda: [row for row in self.cluster.rows("audit", "list", "--action", "outcome_query") if dead in row["object"]], "it is audited")
+        self.assertEqual([row["who"] for row in records], ["user/token.payload-reader-shop"])
+        self.check_pages({f"#/invocations/{dead}": [f'"fail {MARKUP}"']})
+
     def test_a_function_whose_calls_all_failed_shows_each_with_its_log(self) -> None:
         b = self.browser
         self.deploy("lab/once", 1, scaling="{idle: 1s}")

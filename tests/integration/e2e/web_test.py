@@ -123,6 +123,7 @@ class WebTest(WebCase):
         ids = [api.ok("POST", f"{path}/spawn", b"a")["invocation"], api.ok("POST", f"{path}/spawns", {"items": [{}]})["items"][0]["invocation"]]
         self.assertEqual([api.ok("GET", f"/invocations/{i}/result?wait_ms=30000")["state"] for i in ids], ["done", "done"])
         self.assertEqual(api.ask("GET", f"/api/v1/invocations/{ids[0]}/output").body, b"a")
+        self.refused(404, "NOT_FOUND", "its input was deleted", "GET", f"/invocations/{ids[0]}/input")
         api.ok("PUT", f"{path}/parts?upload=mine&number=2", b"end")
         self.refused(400, "INVALID", "part 1 of 2 was not uploaded", "POST", f"{path}/spawn?upload=mine&upload_bytes={(4 << 20) + 3}")
         api.ok("DELETE", f"{path}/parts?upload=mine")
@@ -226,6 +227,7 @@ class WebTest(WebCase):
         self.assertEqual(api.ask("GET", "/healthz", token="").json, {"code": "OK"})
         api.ok("GET", "/openapi.json", token="")
         self.a_failure_leads_to_its_attempt_and_lines()
+        self.a_dead_letter_has_its_input_at_any_size()
         self.the_audit_log_is_paged_backwards()
         self.assertEqual(api.ok("GET", "/schedules?namespace=team")["items"], [])
         self.assertEqual(api.ok("GET", "/status")["state"], "ok")
@@ -299,6 +301,19 @@ class WebTest(WebCase):
         self.refused(403, "DENIED", "audit.read", "GET", "/audit", token=owner)
         own = self.api.ok("GET", "/namespaces/team/audit?newest=true&action=function.deploy", token=owner)["items"]
         self.assertEqual(own, [row for row in forwards[::-1] if row["object"].startswith("team/")])
+
+    def a_dead_letter_has_its_input_at_any_size(self):
+        api, part = self.api, 4 << 20
+        self.cluster.deploy_files("refuser", {}, command="[/bin/false]", retries="{max: 0}", resources="{cpu: 50m, memory: 32Mi}")
+        for data in (b"", b"\xff\0order", os.urandom(1 << 20), os.urandom(part + 5)):
+            dead = self.cluster.skep("spawn", "refuser", "-", input=data).stdout.decode().strip()
+            self.assertEqual(api.ok("GET", f"/invocations/{dead}/result?wait_ms=30000")["state"], "dead")
+            answer = api.ask("GET", f"/api/v1/invocations/{dead}/input")
+            self.assertTrue((answer.status, answer.body) == (200, data), (len(data), answer.body[:200]))
+        self.assertEqual(api.ask("GET", f"/api/v1/invocations/{dead}/input?number=2").body, data[part:])
+        self.refused(403, "DENIED", "payload.read", "GET", f"/invocations/{dead}/input", token=self.token("no-inputs", "developer", "default"))
+        self.cluster.skep("dead", "purge", "--function", "refuser", "--yes")
+        self.cluster.skep("function", "delete", "refuser", "--yes")
 
     def a_sandbox_is_created_and_called(self):
         self.cluster.deploy_files("held", {}, command="[/bin/cat]", resources="{cpu: 50m, memory: 16Mi}")

@@ -43,6 +43,40 @@ static void a_root_gets_no_data_of_a_private_namespace_by_any_request(void **sta
     assert_true(read_log(w, NOBODY, "a/f", (struct id128){0}));
 }
 
+static bool read_input(struct world *w, uint64_t peer, unsigned invocation)
+{
+    return pass(w, peer,
+                &(struct message){
+                    .type = MESSAGE_OUTCOME_QUERY,
+                    .request = 7,
+                    .outcome_query = {.invocation = invocation_n(w, invocation), .input = true}});
+}
+
+/* v3 is alice's own, and waits behind v2. */
+static void an_input_is_read_by_who_may_read_the_outcome(void **state)
+{
+    struct world *w = *state;
+    user_spawn(w, ALICE, 3,
+               &(struct spawn){.function = "hidden/f", .payload = bytes_of("hidden-input", 12)});
+    grant(w, "nobody", "root", "cluster");
+    assert_true(read_input(w, NOBODY, 3));
+    assert_non_null(strstr(w->text, "hidden-input"));
+    hidden_becomes_private(w);
+    (void)read_input(w, NOBODY, 3);
+    assert_non_null(strstr(w->text, "outcome 7 DENIED"));
+    (void)read_input(w, OLGA, 3);
+    assert_non_null(strstr(w->text, "outcome 7 NOT_FOUND no such durable invocation"));
+    grant(w, "olga", "developer", "hidden");
+    assert_false(read_input(w, OLGA, 3));
+
+    grant(w, "olga", "payload-reader", "hidden");
+    w->hold = true;
+    assert_false(read_input(w, OLGA, 3));
+    expect(w, ""); /* The audit record is not committed yet. */
+    world_commit(w);
+    assert_non_null(strstr(w->text, "hidden-input"));
+}
+
 static void the_images_of_a_private_namespace_are_its_members_alone(void **state)
 {
     struct world *w = *state;
@@ -134,6 +168,7 @@ int main(void)
         WITH(setup_report, a_root_gets_no_data_of_a_private_namespace_by_any_request),
         WITH(setup, permissions_has_a_row_for_each_scope_that_differs),
         WITH(setup, no_instance_id_leads_around_a_private_namespace),
+        WITH(setup, an_input_is_read_by_who_may_read_the_outcome),
         WITH(setup, the_images_of_a_private_namespace_are_its_members_alone),
         WITH(setup_report, an_outsider_deploys_no_caller_of_a_private_function),
         WITH(setup, the_narrowest_binding_has_its_use_noted_once_a_day),

@@ -155,6 +155,35 @@ static void a_dead_letter_keeps_its_parts_until_it_is_purged(void **state)
     assert_false(named(w, 10) || named(w, 11));
 }
 
+static void user_input_get(struct world *w, unsigned invocation, uint32_t number)
+{
+    ask(w, 1,
+        (struct message){.type = MESSAGE_OUTCOME_QUERY,
+                         .outcome_query = {.invocation = invocation_n(w, invocation),
+                                           .takes_parts = true,
+                                           .part = number,
+                                           .input = true}});
+}
+
+static void a_user_reads_an_input_until_it_is_deleted(void **state)
+{
+    struct world *w = *state;
+    w->final = true;
+    spawn(w, 1, "order");
+    agent_durable_result(w, 1, 2, 1, 1, STATUS_FAILED, "no");
+    user_input_get(w, 2, 0);
+    said(w, "order\n");
+    upload(w, "a", 10);
+    spawn_upload(w, 1, "a", "");
+    user_input_get(w, 3, 2);
+    said(w, "outcome 7 v3 done OK");
+    user_input_get(w, 3, 3);
+    said(w, "NOT_FOUND the invocation's payload has no such part");
+    agent_durable_result(w, 1, 3, 1, 1, STATUS_OK, "out");
+    user_input_get(w, 3, 0);
+    said(w, "NOT_FOUND the invocation is done, so its input was deleted");
+}
+
 static void a_spawn_needs_all_parts_of_its_own_upload(void **state)
 {
     struct world *w = *state;
@@ -224,7 +253,7 @@ static void an_abandoned_upload_is_deleted(void **state)
     core_check(w->core);
 }
 
-static void only_its_attempt_reads_an_input(void **state)
+static void an_agent_reads_only_the_input_of_its_attempt(void **state)
 {
     struct world *w = *state;
     upload(w, "a", 10);
@@ -240,8 +269,6 @@ static void only_its_attempt_reads_an_input(void **state)
     said(w, "UNAVAILABLE");
     input_get(w, OTHER_AGENT, 2, 2);
     said(w, "UNAVAILABLE");
-    input_get(w, 1, 2, 2);
-    said(w, "DENIED");
 }
 
 static void an_output_is_that_of_the_attempt_that_succeeds(void **state)
@@ -438,11 +465,12 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(an_input_is_named_from_its_upload_until_it_is_done),
         TEST(a_dead_letter_keeps_its_parts_until_it_is_purged),
+        TEST(a_user_reads_an_input_until_it_is_deleted),
         TEST(a_spawn_needs_all_parts_of_its_own_upload),
         TEST(a_part_can_be_repeated_but_not_changed),
         TEST(a_key_compares_the_content_of_uploads),
         TEST(an_abandoned_upload_is_deleted),
-        TEST(only_its_attempt_reads_an_input),
+        TEST(an_agent_reads_only_the_input_of_its_attempt),
         TEST(an_output_is_that_of_the_attempt_that_succeeds),
         TEST(a_result_without_its_parts_runs_again),
         TEST(a_later_attempt_replaces_the_parts_of_a_lost_attempt),
