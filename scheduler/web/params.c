@@ -59,6 +59,8 @@ const struct param_row param_rows[PARAMS_COUNT] = {
                            "Call only this revision: the current or the canary revision.", NULL},
     [PARAM_CANARY] = {"revision", PARAM_IS_TEXT, 1, 2 * DIGEST_BYTES,
                       "Fail unless the canary revision's digest begins with these digits.", NULL},
+    [PARAM_SCHEDULE] = {"schedule", PARAM_IS_TEXT, 1, NAME_BYTES_MAX,
+                        "The schedule's name. Default: the function's only schedule.", NULL},
     [PARAM_STEP] = {"step", PARAM_IS_BOOL, 0, 1, "Go only to the next step.", NULL},
     [PARAM_APPLICATION] = {"application", PARAM_IS_BOOL, 0, 1,
                            "Undo the last deploy of the function's manifest, in all its functions.",

@@ -64,6 +64,7 @@ enum param {
     PARAM_HANDLER,
     PARAM_SANDBOX,
     PARAM_INSTANCE,
+    PARAM_SCHEDULE,
     PARAM_TRACEPARENT, /* These two headers are never refused: request_trace.h reads them. */
     PARAM_TRACESTATE,
     PARAM_KEY, /* other headers from here on */

@@ -108,6 +108,9 @@ const struct route routes[] = {
           LIST(FUNCTION_CHANGE)),
     ROUTE("GET", ROUTE_ROOT "/schedules", "listSchedules", "List schedules",
           serve_list, .what = "schedules", .params = OF_FUNCTIONS, LIST(SCHEDULE)),
+    ROUTE("POST", FUNCTION "/schedules/run", "runSchedule", "Run a schedule now",
+          serve_schedule_run, .what = "schedule.run", .params = PARAM_BIT(SCHEDULE), ONE(SPAWNED),
+          .status = 202, .headers = "Location"),
 
     ROUTE("GET", ROUTE_ROOT "/invocations", "listInvocations", "List durable invocations",
           serve_invocations, .what = "invocations", LIST(INVOCATION),

@@ -54,6 +54,7 @@ void serve_call(struct exchange *x);
 void serve_spawn(struct exchange *x);
 void serve_sandbox(struct exchange *x);
 void serve_sandbox_call(struct exchange *x);
+void serve_schedule_run(struct exchange *x);
 void serve_spawns(struct exchange *x);
 
 /* serve_stream.c: a call whose output is sent as it comes. False: Accept does not ask for that. */

@@ -125,6 +125,17 @@ static struct status spawn_fill(struct exchange *x, const struct params *p, stru
     return s->key[0] != '\0' ? status_ok() : key_make(x, &s->key, msg);
 }
 
+static void spawned_answer(struct exchange *x, const char *id, bool existing)
+{
+    char location[sizeof ROUTE_ROOT "/invocations/" + ID_STRING_BYTES];
+    (void)snprintf(location, sizeof location, ROUTE_ROOT "/invocations/%s", id);
+    json_out_begin(&x->json, NULL, '{');
+    json_out_text(&x->json, "invocation", id);
+    json_out_bool(&x->json, "existing", existing);
+    json_out_end(&x->json, '}');
+    exchange_json(x, &(struct http_header){"location", location}, 1);
+}
+
 static void on_spawn(struct upstream_request *e, const struct message *m)
 {
     struct exchange *x = e->data;
@@ -134,15 +145,9 @@ static void on_spawn(struct upstream_request *e, const struct message *m)
         exchange_problem(x, &p);
         return;
     }
-    char id[ID_STRING_BYTES], location[sizeof ROUTE_ROOT "/invocations/" + ID_STRING_BYTES];
+    char id[ID_STRING_BYTES];
     id_format(m->spawn_reply.invocation, INVOCATION_PREFIX, id);
-    (void)snprintf(location, sizeof location, ROUTE_ROOT "/invocations/%s", id);
-    json_out_begin(&x->json, NULL, '{');
-    json_out_text(&x->json, "invocation", id);
-    json_out_bool(&x->json, "existing",
-                  m->spawn_reply.existing && (x->params.given & PARAM_BIT(KEY)) != 0);
-    json_out_end(&x->json, '}');
-    exchange_json(x, &(struct http_header){"location", location}, 1);
+    spawned_answer(x, id, m->spawn_reply.existing && (x->params.given & PARAM_BIT(KEY)) != 0);
 }
 
 void serve_spawn(struct exchange *x)
@@ -183,6 +188,26 @@ void serve_sandbox(struct exchange *x)
     }
     x->params.texts[PARAM_KEY] = m.spawn.key;
     exchange_ask(x, &m, on_spawn);
+}
+
+/* ---- A schedule's run: an action, which has no key, and so is not sent twice. ---- */
+
+static void on_schedule_run(struct upstream_request *e, const struct message *m)
+{
+    struct exchange *x = e->data;
+    if (exchange_expect(x, m, MESSAGE_REPLY)) {
+        spawned_answer(x, m->reply.message, false);
+    }
+}
+
+void serve_schedule_run(struct exchange *x)
+{
+    struct pair schedule = {.key = "schedule", .value = params_text(&x->params, PARAM_SCHEDULE)};
+    const struct message m = {
+        .type = MESSAGE_ADMIN,
+        .admin = {
+            .action = x->route->what, .name = x->name.text, .args = &schedule, .args_count = 1}};
+    exchange_ask(x, &m, on_schedule_run);
 }
 
 /* ---- Many: all are read before the first is sent, so that a wrong body makes none. ---- */

@@ -163,6 +163,7 @@
     A("function.rollback", FUNCTION_DEPLOY, ROLLBACK, APPLIED, COMMAND(make_function_rollback))    \
     A("function.scale", FUNCTION_DEPLOY, SCALE, APPLIED, COMMAND(make_function_scale))             \
     A("function.restart", FUNCTION_DEPLOY, NAMED, APPLIED, COMMAND(make_function_restart))         \
+    A("schedule.run", FUNCTION_DEPLOY, NAMED, NOTED, CORE(schedules_run))                          \
     A("builder.prepare", FUNCTION_DEPLOY, BUILDER, APPLIED, SERVER(builder_functions_prepare))     \
     A("release.promote", FUNCTION_DEPLOY, PROMOTE, APPLIED, COMMAND(make_release_promote))         \
     A("release.abort", FUNCTION_DEPLOY, NAMED, APPLIED, COMMAND(make_release_abort))               \

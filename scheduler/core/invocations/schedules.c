@@ -3,10 +3,14 @@
  *
  * After an outage the latest missed time is made up for, and up to catch_up earlier ones; the
  * others are left out, so that nobody gets a wave. A hold (the setting work.hold) is an outage in
- * this, and so is a full queue. */
+ * this, and so is a full queue.
+ *
+ * A run that a user requests is an extra time of its schedule, so `overlap` holds for it too. */
 #include "scheduler/core/invocations/schedules.h"
 
 #include "common/share.h"
+#include "scheduler/core/access/access_rows.h"
+#include "scheduler/core/access/function_names.h"
 #include "scheduler/core/base/clock.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/base/memory_room.h"
@@ -46,16 +50,15 @@ static void key_write(const struct schedule_spec *k, uint64_t at_ms, char out[KE
     }
 }
 
-/* False: a bound refuses the spawn, and the time stays due. */
-static bool fire(struct core *c, struct core_time now, const struct catalog_function *f,
-                 const struct schedule_spec *k, uint64_t at_ms)
+/* The command has no invocation yet, and borrows `key`. */
+static struct command spawn_make(const struct core *c, struct core_time now, const char *function,
+                                 const struct schedule_spec *k, uint64_t at_ms, char key[KEY_BYTES])
 {
-    char key[KEY_BYTES];
     key_write(k, at_ms, key);
-    struct command cmd = {
+    return (struct command){
         .type = COMMAND_SPAWN,
         .by = "",
-        .command_spawn = {.function = f->name,
+        .command_spawn = {.function = function,
                           .tenant = JOB_SCHEDULES_TENANT,
                           .key = key,
                           .payload = k->payload,
@@ -65,6 +68,14 @@ static bool fire(struct core *c, struct core_time now, const struct catalog_func
                           .ttl_ms = SPAWN_TTL_MS_DEFAULT,
                           .schedule = k->name,
                           .schedule_at_ms = at_ms}};
+}
+
+/* False: a bound refuses the spawn, and the time stays due. */
+static bool fire(struct core *c, struct core_time now, const struct catalog_function *f,
+                 const struct schedule_spec *k, uint64_t at_ms)
+{
+    char key[KEY_BYTES];
+    struct command cmd = spawn_make(c, now, f->name, k, at_ms, key);
     struct errmsg msg;
     if (!status_is_ok(
             work_bounds_spawn(c, now, &cmd.command_spawn, &(struct core_storing){0}, &msg))) {
@@ -195,25 +206,33 @@ static void fire_alone(struct core *c, struct core_time now, const struct catalo
     }
 }
 
-static void look(struct core *c, struct core_time now, const struct catalog_function *f,
-                 const struct schedule_spec *k, uint32_t pending_max)
+/* Writes the times that should fire now, the latest last, and returns how many. */
+static size_t times_to_fire(const struct core *c, struct core_time now,
+                            const struct catalog_function *f, const struct schedule_spec *k,
+                            uint64_t due[MANIFEST_CATCH_UP_MAX + 1])
 {
     struct schedule_times times;
     if (!schedule_times_read(k, &times)) {
-        return;
+        return 0;
     }
     uint64_t since = durable_schedule_since(c, f, k);
     if (strcmp(k->overlap, "skip") == 0) {
         const struct job *last;
         uint64_t ended_ms = last_ended_ms(c, f, k, &last);
         if (ended_ms == UINT64_MAX) {
-            return;
+            return 0;
         }
         since = ended_ms > since ? ended_ms - 1 : since; /* Skipped, whoever leads. */
     }
     size_t keep = 1 + (k->catch_up < MANIFEST_CATCH_UP_MAX ? k->catch_up : MANIFEST_CATCH_UP_MAX);
+    return times_due(&times, since, durable_wall_ms(c, now), keep, due);
+}
+
+static void look(struct core *c, struct core_time now, const struct catalog_function *f,
+                 const struct schedule_spec *k, uint32_t pending_max)
+{
     uint64_t due[MANIFEST_CATCH_UP_MAX + 1];
-    size_t count = times_due(&times, since, durable_wall_ms(c, now), keep, due);
+    const size_t count = times_to_fire(c, now, f, k, due);
     if (runs_alone(k) && count > 0) {
         fire_alone(c, now, f, k, due[count - 1]);
         return;
@@ -243,7 +262,8 @@ static void namespace_serve(struct core *c, struct core_time now, struct namespa
     struct function_state *first = n->schedules_next != NULL ? n->schedules_next : n->functions;
     n->schedules_next = NULL;
     for (struct function_state *f = first; f != NULL;) {
-        for (size_t i = 0; f->current != NULL && i < f->current->spec.schedules_count; i++) {
+        const bool looks = f->current != NULL && !f->schedule_proposed;
+        for (size_t i = 0; looks && i < f->current->spec.schedules_count; i++) {
             look(c, now, catalog_function_find(&c->catalog, f->name),
                  &f->current->spec.schedules[i], pending_max);
         }
@@ -275,5 +295,122 @@ void durable_schedules(struct core *c, struct core_time now)
             memcpy(c->schedules_next, n->name.text, sizeof c->schedules_next);
             return;
         }
+    }
+}
+
+/* ---- Runs on request ---- */
+
+struct requested_run {
+    struct core *core;
+    uint64_t peer, request;
+    struct name function;
+};
+
+static void run_done(void *data, struct status s, const char *message, uint64_t index)
+{
+    struct requested_run *r = data;
+    struct function_state *f = function_state_find(r->core, r->function.text);
+    char id[ID_STRING_BYTES];
+    if (f != NULL) {
+        f->schedule_proposed = false;
+    }
+    if (status_is_ok(s)) {
+        id_format(core_applied_invocation(r->core, index), INVOCATION_PREFIX, id);
+        message = id;
+    }
+    send_reply(r->core, r->peer, r->request, s.code, message);
+    mem_free(r);
+}
+
+/* name "": the function's only schedule. NULL: the message says why there is none. */
+static const struct schedule_spec *schedule_find(const struct function_spec *spec, const char *name,
+                                                 struct status *s, struct errmsg *msg)
+{
+    for (size_t i = 0; i < spec->schedules_count; i++) {
+        if (name[0] == '\0' ? spec->schedules_count == 1
+                            : strcmp(spec->schedules[i].name, name) == 0) {
+            return &spec->schedules[i];
+        }
+    }
+    const bool several = name[0] == '\0' && spec->schedules_count > 1;
+    *s = status_fail(msg, several ? STATUS_INVALID : STATUS_NOT_FOUND,
+                     "%s has %s; see skep schedule list %s", spec->name,
+                     several           ? "several schedules, so name one"
+                     : name[0] == '\0' ? "no schedule"
+                                       : "no such schedule",
+                     spec->name);
+    return NULL;
+}
+
+/* The run becomes the schedule's last time, which would drop an earlier time that is still due. */
+static struct status run_check(const struct core *c, struct core_time now,
+                               const struct function_state *soft, const struct schedule_spec *k,
+                               struct errmsg *msg)
+{
+    const struct catalog_function *f = catalog_function_find(&c->catalog, soft->name);
+    uint64_t due[MANIFEST_CATCH_UP_MAX + 1];
+    const struct job *last;
+    if (durable_hold(c) != NULL) {
+        char held[REASON_BYTES_MAX];
+        durable_hold_text(c, held);
+        return status_fail(msg, STATUS_CONFLICT, "%s", held);
+    }
+    if (runs_alone(k) && (last_ended_ms(c, f, k, &last) == UINT64_MAX || still_runs(c, f, last))) {
+        char id[ID_STRING_BYTES];
+        id_format(last->id, INVOCATION_PREFIX, id);
+        return status_fail(msg, STATUS_CONFLICT,
+                           "schedule %s has overlap: %s, and its run %s has not finished; wait for "
+                           "it, or cancel it",
+                           k->name, k->overlap, id);
+    }
+    if (soft->schedule_proposed || times_to_fire(c, now, f, k, due) > 0 ||
+        durable_wall_ms(c, now) <= jobs_last_fired(&c->catalog.jobs, f->name, k->name)) {
+        return status_fail(msg, STATUS_CONFLICT,
+                           "a scheduled run of %s is due or just starting; try again", f->name);
+    }
+    return status_ok();
+}
+
+static struct status run_propose(struct core *c, struct core_time now, const struct peer *p,
+                                 const struct message *m, struct errmsg *msg)
+{
+    struct function_state *f = function_state_find(c, m->admin.name);
+    if (f == NULL || f->current == NULL) {
+        return function_unknown(c, m->admin.name, SEE_FUNCTION_LIST, msg);
+    }
+    struct status s = status_ok();
+    const struct schedule_spec *k =
+        schedule_find(&f->current->spec, arg_find(&m->admin, "schedule"), &s, msg);
+    if (k == NULL) {
+        return s;
+    }
+    TRY(run_check(c, now, f, k, msg));
+    char key[KEY_BYTES];
+    struct command cmd = spawn_make(c, now, f->name, k, durable_wall_ms(c, now), key);
+    TRY(work_bounds_spawn(c, now, &cmd.command_spawn, &(struct core_storing){0}, msg));
+    struct requested_run *r = mem_alloc(sizeof *r);
+    if (r == NULL) {
+        return status_fail(msg, STATUS_LIMIT, "the scheduler is out of memory");
+    }
+    *r = (struct requested_run){.core = c, .peer = p->handle, .request = m->request};
+    (void)snprintf(r->function.text, sizeof r->function.text, "%s", f->name);
+    cmd.command_spawn.invocation = core_new_id(c, now);
+    f->schedule_proposed = true;
+    core_submit_work(c, now, &cmd, p->who.name.text, run_done, r);
+    return status_ok();
+}
+
+/* The reply's message is the invocation's ID. */
+void schedules_run(struct core *c, struct core_time now, uint64_t peer, const struct message *m)
+{
+    const struct peer *p = peer_find(c, peer);
+    if (p == NULL || c->refuses_work) {
+        send_not_leader(c, peer, m);
+        return;
+    }
+    struct errmsg msg = {.text = ""};
+    const struct status s = run_propose(c, now, p, m, &msg);
+    if (!status_is_ok(s)) {
+        send_reply(c, peer, m->request, s.code, msg.text);
     }
 }

@@ -134,6 +134,7 @@ struct function_state {
     struct obstacles obstacles;
     struct queue_timeouts timeouts;
     struct failing_calls failing;
+    bool schedule_proposed; /* a run of schedules_run, which is not applied yet */
     struct outages outages;
     struct function_route route;
     struct usage *usage;   /* NULL: it was not used */

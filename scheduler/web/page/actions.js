@@ -115,6 +115,13 @@ export const resetScale = (f) => Boolean(f.scale_overrides) && action("Reset sca
   send: () => send("function.scale", f.name, { reset: true }, `Reset the scaling of ${f.name}.`),
 });
 
+export const runSchedule = (s) => action("Run now", `${s.schedule} of ${s.function}`, deployer(s.function), {
+  title: `Run ${s.schedule} now?`,
+  facts: [["Function", s.function], ["Schedule", s.schedule], ["Cron", mono(s.cron)]],
+  effect: "One extra invocation is spawned with the schedule's payload. The scheduled times stay as they are.",
+  send: () => send("schedule.run", s.function, { schedule: s.schedule }, (invocation) => `Spawned ${invocation}.`),
+});
+
 // ---- Releases ----
 
 const releaseFacts = (r) => [["Function", r.function], ["New revision", [revision(r.revision), ` has ${r.share_milli / 10} % of the calls`]],

@@ -305,6 +305,18 @@ class DashboardWork(DashboardCase):
         self.confirm("Promoted")
         self.assertEqual(self.function("shop/next")["revision"], promoted)
 
+    def test_run_a_schedule_now(self) -> None:
+        self.sign_in("invoker", "lab", "#/schedules")
+        self.is_disabled("Run now", "function.deploy")
+        self.assertEqual(self.api("invoker", "lab").ask("POST", "/api/v1/namespaces/lab/functions/task/schedules/run").status, 403)
+        self.sign_in("developer", "lab", "#/schedules")
+        self.ask("Run now", "Run yearly now?", "lab/task")
+        self.confirm("Spawned v-")
+        (run,) = (row["invocation"] for row in self.cluster.rows("invocation", "list", "lab/task") if row["tenant"] == "schedules")
+        wait_for(lambda: self.invocation(run)["state"] == "done", "it has run")
+        wait_for(lambda: "user/token.developer-lab" in self.audited("schedule.run", "lab/task"), "it is audited")
+        self.browser.shows(ROWS, " ago")
+
     def test_drain_and_uncordon(self) -> None:
         self.addCleanup(self.cluster.skep, "node", "uncordon", "n2")
         self.sign_in("developer", "cluster", "#/nodes/n2")

@@ -107,7 +107,7 @@ class WebTest(WebCase):
     def use_function(self, name, space, path):
         api = self.api
         self.deploy(name, CODE + "# before")
-        self.deploy(name)
+        self.deploy(name, schedules='[{name: yearly, cron: "@yearly", payload: tick}]')
         self.assertIn(name, [row["name"] for row in api.ok("GET", f"{space}/functions")["items"]])
         self.assertEqual(self.call(b"say first\n", path), b"say first\n")
         self.assertEqual(api.ok("GET", path).keys(), self.cluster.rows("function", "show", name)[0].keys())
@@ -124,6 +124,9 @@ class WebTest(WebCase):
         self.assertEqual([api.ok("GET", f"/invocations/{i}/result?wait_ms=30000")["state"] for i in ids], ["done", "done"])
         self.assertEqual(api.ask("GET", f"/api/v1/invocations/{ids[0]}/output").body, b"a")
         self.refused(404, "NOT_FOUND", "its input was deleted", "GET", f"/invocations/{ids[0]}/input")
+        scheduled = api.ok("POST", f"{path}/schedules/run?schedule=yearly")["invocation"]
+        self.assertEqual(api.ok("GET", f"/invocations/{scheduled}/result?wait_ms=30000")["output"], "tick")
+        self.refused(404, "NOT_FOUND", "no such schedule", "POST", f"{path}/schedules/run?schedule=daily")
         api.ok("PUT", f"{path}/parts?upload=mine&number=2", b"end")
         self.refused(400, "INVALID", "part 1 of 2 was not uploaded", "POST", f"{path}/spawn?upload=mine&upload_bytes={(4 << 20) + 3}")
         api.ok("DELETE", f"{path}/parts?upload=mine")

@@ -183,6 +183,79 @@ static void every_schedule_has_its_turn(void **state)
     }
 }
 
+static void run_now(struct world *w, const char *schedule, const char *answer)
+{
+    forget_lines(w);
+    user_admin(w, 7, "schedule.run", "f", "schedule", schedule);
+    if (strstr(w->text, answer) == NULL) {
+        fail_msg("no \"%s\" in:\n%s", answer, w->text);
+    }
+}
+
+static void expect_runs(struct world *w, unsigned count)
+{
+    char rows[32];
+    (void)snprintf(rows, sizeof rows, "records 9 OK rows=%u\n", count);
+    forget_lines(w);
+    user_query(w, 9, "invocations", "f");
+    assert_non_null(strstr(w->text, rows));
+}
+
+static void a_run_on_request_is_one_extra_time(void **state)
+{
+    struct world *w = *state;
+    struct schedule_spec every;
+    schedule_with(w, &every, "");
+    run_now(w, "tock", "NOT_FOUND f has no such schedule");
+    run_now(w, "tick", "reply 7 OK v-");
+    run_now(w, "tick", "CONFLICT a scheduled run of f is due or just starting");
+    world_run(w, 100);
+    run_now(w, "", "reply 7 OK v-");
+    expect_runs(w, 2);
+    expect_records(w, "tenant=schedules");
+    expect_records(w, "payload_bytes=1 ");
+    world_run(w, 11000);
+    expect_runs(w, 3);
+}
+
+static void a_run_on_request_needs_a_name_among_several(void **state)
+{
+    struct world *w = *state;
+    run_now(w, "", "NOT_FOUND f has no schedule");
+    struct schedule_spec two[] = {{.name = "a", .cron = "@daily"}, {.name = "b", .cron = "@daily"}};
+    w->spec.schedules = two;
+    w->spec.schedules_count = 2;
+    deploy_with(w, 0);
+    run_now(w, "", "INVALID f has several schedules");
+    run_now(w, "b", "reply 7 OK v-");
+}
+
+static void a_run_on_request_overlaps_no_other(void **state)
+{
+    struct world *w = *state;
+    struct schedule_spec every;
+    schedule_with(w, &every, "skip");
+    w->hold = true;
+    run_now(w, "", "");
+    run_now(w, "", "CONFLICT");
+    world_run(w, 11000); /* A time comes while the run is not committed. */
+    w->hold = false;
+    world_commit(w);
+    world_run(w, 2000);
+    run_now(w, "", "CONFLICT schedule tick has overlap: skip, and its run v-");
+    expect_runs(w, 1);
+}
+
+static void a_run_on_request_drops_no_missed_time(void **state)
+{
+    struct world *w = *state;
+    struct schedule_spec every;
+    schedule_with(w, &every, "");
+    w->now.unix_ms += 10000;
+    w->now.mono_us += 10000000;
+    run_now(w, "", "CONFLICT a scheduled run of f is due");
+}
+
 #define LED(name) cmocka_unit_test_setup_teardown(name, world_setup_led, world_teardown)
 
 int main(void)
@@ -197,6 +270,10 @@ int main(void)
         LED(a_schedule_that_comes_back_makes_up_for_nothing),
         LED(deploying_the_same_again_shifts_no_schedule),
         LED(every_schedule_has_its_turn),
+        LED(a_run_on_request_is_one_extra_time),
+        LED(a_run_on_request_needs_a_name_among_several),
+        LED(a_run_on_request_overlaps_no_other),
+        LED(a_run_on_request_drops_no_missed_time),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
