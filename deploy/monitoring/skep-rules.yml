@@ -151,21 +151,19 @@ groups:
   - name: skep-functions
     rules:
       - alert: SkepFunctionNeedsYou
-        expr: max without (daemon, role) (skep_function_alert) > 0
+        expr: max without (daemon, role) (skep_function_alert{kind!="calls_fail"}) > 0
         for: 5m
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.function }} has the alert {{ $labels.kind }}"
           command: "skep why {{ $labels.function }}"
       - alert: SkepFunctionFails
-        expr: >
-          sum without (daemon, role, outcome) (rate(skep_function_calls_total{outcome!="ok"}[5m]))
-          / sum without (daemon, role, outcome) (rate(skep_function_calls_total[5m])) > 0.05
-        for: 10m
+        expr: max without (daemon, role, kind) (skep_function_alert{kind="calls_fail"}) > 0
+        for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $value | humanizePercentage }} of the calls to {{ $labels.function }} fail"
-          command: "skep logs {{ $labels.function }}"
+          summary: "The current revision of {{ $labels.function }} fails too many calls"
+          command: "skep function failures {{ $labels.function }}"
       - alert: SkepCallsWait
         expr: max without (daemon, role) (skep_function_calls_queued) > 0
         for: 10m

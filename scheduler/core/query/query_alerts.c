@@ -1,7 +1,11 @@
-/* The alerts as rows of `skep alerts` and `skep why`. */
+/* The alerts as rows of `skep alerts` and `skep why`, and a function's health. */
 #include "scheduler/core/base/answer_table.h"
 #include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/model/functions.h"
 #include "scheduler/core/query/query_internal.h"
+#include "scheduler/core/scaling/allocation.h"
+#include "scheduler/core/scaling/crash_loops.h"
+#include "scheduler/core/scaling/trials.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -11,8 +15,11 @@ enum { ALERT_ID_BYTES = 2 * (NAME_BYTES_MAX + 1) };
 static void alert_row(const struct core *c, struct table *t, enum alert_kind kind,
                       const struct alert *a)
 {
-    char id[ALERT_ID_BYTES] = "", text[ALERT_TEXT_BYTES];
-    memcpy(text, a->text, sizeof text);
+    char id[ALERT_ID_BYTES] = "", text[2 * ALERT_TEXT_BYTES];
+    /* The alert keeps no quote, which would need its own retention and permission. */
+    const char *error = kind == ALERT_CALLS_FAIL ? failure_quote(c, t, a->object) : "";
+    (void)snprintf(text, sizeof text, "%s%s%s", a->text, error[0] != '\0' ? "; last error: " : "",
+                   error);
     if (kind == ALERT_START_FAILS) {
         gate_cut_words(c, a->object, text);
     }
@@ -52,6 +59,57 @@ struct status alerts_list(const struct core *c, const struct query *q, struct ta
         }
     }
     return status_ok();
+}
+
+/* For those who may not read all alerts. The last pass is at most seconds old. */
+struct status ask_function_alerts(const struct core *c, const struct query *q, struct table *t,
+                                  struct errmsg *msg)
+{
+    TRY(query_selection_check(c, q, msg));
+    for (enum alert_kind kind = 0; kind < ALERT_KINDS; kind++) {
+        for (const struct alert *a = c->alerts.of_kind[kind]; a != NULL; a = a->hh.next) {
+            if (a->of_function && alert_has_lasted(kind, a->since_us, t->now) &&
+                query_selects(c, q, a->object)) {
+                alert_row(c, t, kind, a);
+            }
+        }
+    }
+    return status_ok();
+}
+
+/* It asks the rules of the alerts, and not their table, which is bounded. */
+static const char *health_of(const struct core *c, struct core_time now,
+                             const struct function_state *f)
+{
+    char ignored[REASON_BYTES_MAX];
+    if (trial_fails(c, now, f)) {
+        return alert_kind_name(ALERT_START_FAILS);
+    }
+    if (failing_calls_found(now, f)) {
+        return alert_kind_name(ALERT_CALLS_FAIL);
+    }
+    if (crash_loop_explain(now, f, ignored)) {
+        return alert_kind_name(ALERT_CRASH_LOOP);
+    }
+    if (allocation_is_short(f) || (f->pending_us != 0 && f->obstacles.never)) {
+        return "waiting";
+    }
+    if (f->queued + f->named + f->jobs->waiting > 0 && function_serving(f) >= f->bounds.max) {
+        return "at_limit";
+    }
+    if (f->jobs->dead > 0) {
+        return alert_kind_name(ALERT_DEAD_LETTERS);
+    }
+    if (f->side->starting > 0 && function_serving(f) == 0) {
+        return "starting";
+    }
+    return f->instances_count > 0 ? "healthy" : "idle";
+}
+
+void put_health(const struct core *c, struct table *t, const struct function_state *f)
+{
+    put(t, "health", VALUE_TEXT,
+        f == NULL || f->current == NULL ? "idle" : health_of(c, t->now, f));
 }
 
 void alerts_explain(const struct core *c, const char *object, struct table *t)

@@ -7,6 +7,9 @@
 #include "scheduler/state/values/function_spec.h"
 
 #include <stdlib.h>
+#include <string.h>
+
+enum { QUOTED_BYTES_MAX = 200 };
 
 struct found {
     const char *function;
@@ -39,6 +42,39 @@ static const char *message_of(const struct core *c, const struct found *f, struc
     jobs_content(&c->catalog.jobs, j, a, &content);
     const struct attempt_record *r = attempt_record_find(&content, f->failure->attempt);
     return r == NULL ? "" : r->message;
+}
+
+/* Only a call that ran has a revision. */
+static const struct failure *last_of_revision(const struct activity *a, const struct digest *id)
+{
+    const struct failure_entry *e = a->failures.entries;
+    for (uint32_t k = 0; k < a->failures.count; k++) {
+        e = e->prev;
+        if (e->failure.code != STATUS_CANCELED && digest_compare(&e->failure.revision, id) == 0) {
+            return &e->failure;
+        }
+    }
+    return NULL;
+}
+
+const char *failure_quote(const struct core *c, struct table *t, const char *function)
+{
+    const struct catalog_function *f = catalog_function_find(&c->catalog, function);
+    const struct activity *a = activity_find(c, ACTIVITY_FUNCTION, function);
+    const struct failure *last = f == NULL || a == NULL ? NULL : last_of_revision(a, &f->current);
+    if (last == NULL || quote_has_expired(c, t->now, last->time_ms) ||
+        !gate_reads_words(c, function)) {
+        return "";
+    }
+    struct arena scratch = {0};
+    const char *message = message_of(c, &(struct found){function, last, 0}, &scratch);
+    size_t size = strcspn(message, "\r\n");
+    while (size > QUOTED_BYTES_MAX || (size > 0 && (message[size] & 0xc0) == 0x80)) {
+        size--; /* The cut must not split a UTF-8 character. */
+    }
+    const char *line = arena_text(&t->arena, message, size);
+    arena_close(&scratch);
+    return line == NULL ? "" : gate_error_shown(c, function, line);
 }
 
 static void failure_row(const struct core *c, struct table *t, const struct found *found)

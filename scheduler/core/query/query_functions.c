@@ -31,6 +31,7 @@ static void function_row(const struct core *c, struct table *t, const struct cat
     if (r->spec.web) {
         put_bool(t, "public", spec_is_public(&r->spec));
     }
+    put_health(c, t, soft);
 }
 
 /* What became of the start of the current revision, and which one serves meanwhile. */

@@ -90,6 +90,10 @@ void why_web(const struct core *c, const char *function, struct table *t);
 /* query_functions.c: the alert calls_fail, for those who may not read alerts. f may be NULL. */
 void put_calls_fail(const struct core *c, struct table *t, const struct function_state *f);
 
+/* query_failures.c: the first line of the last error of the function's current revision; "" if none
+ * is kept, or the asker may not read it. It lies in the table's arena. */
+const char *failure_quote(const struct core *c, struct table *t, const char *function);
+
 /* query_changes.c: who deployed the revision, and who last rolled back to it. */
 void put_revision_authors(struct table *t, const struct catalog_function *f,
                           const struct catalog_revision *r);
@@ -111,6 +115,8 @@ void family_put(const struct core *c, struct table *t, const struct job *j);
 void why_family(const struct core *c, const char *name, struct table *t);
 
 /* query_alerts.c */
+/* The field health: the worst that is true of the function now. f may be NULL. */
+void put_health(const struct core *c, struct table *t, const struct function_state *f);
 /* Fills the answer to the query "alerts" with what the last pass found. */
 NODISCARD struct status alerts_list(const struct core *c, const struct query *q, struct table *t,
                                     struct errmsg *msg);

@@ -16,7 +16,10 @@ enum {
     RECOVERED_ONE_IN = 3, /* calls may fail when the alert ends: fewer than raise it */
     /* A busy function fails some calls in a row by chance, but not for so long. */
     STREAK_US = 10000000,
-    BLAME_FACTOR = 4, /* by which a revision must fail more often than the one before */
+    MINUTE_US = 60000000,
+    MINUTE_ONE_IN = 20, /* calls that fail are too many in a minute */
+    MINUTES_MIN = 2,    /* of those in a row; a single burst of failures passes by itself */
+    BLAME_FACTOR = 4,   /* by which a revision must fail more often than the one before */
     DAY_MS = 24 * 3600 * 1000,
     SHOWN = 12, /* digits of a revision in texts */
 };
@@ -49,6 +52,32 @@ static bool has_recovered(const struct failing_calls *k)
            RECOVERED_ONE_IN * recent_failures(k) <= k->recent_count;
 }
 
+static struct failing_minutes minutes_at(struct core_time now, struct failing_minutes m)
+{
+    const uint64_t age_us = now.mono_us - m.since_us;
+    if (age_us < MINUTE_US) {
+        return m;
+    }
+    if (age_us >= 2 * (uint64_t)MINUTE_US || m.failed < FAILURES_MIN ||
+        MINUTE_ONE_IN * (uint64_t)m.failed < m.count) {
+        return (struct failing_minutes){0};
+    }
+    return (struct failing_minutes){.since_us = m.since_us + MINUTE_US,
+                                    .last_count = m.count,
+                                    .last_failed = m.failed,
+                                    .ended = m.ended + 1};
+}
+
+static void minutes_note(struct core_time now, struct failing_minutes *m, bool failed)
+{
+    *m = minutes_at(now, *m);
+    if (m->ended == 0 && m->failed == 0) {
+        *m = (struct failing_minutes){.since_us = now.mono_us};
+    }
+    m->count++;
+    m->failed += failed;
+}
+
 void failing_calls_note(struct core_time now, const struct attempt *a, const struct instance *i,
                         enum status_code code)
 {
@@ -63,6 +92,7 @@ void failing_calls_note(struct core_time now, const struct attempt *a, const str
     k->current.failed += failed;
     k->recent = k->recent << 1 | failed;
     k->recent_count += k->recent_count < RECENT_MAX;
+    minutes_note(now, &k->minutes, failed);
     if (failed) {
         k->failed_us = now.mono_us;
         k->failed_code = code;
@@ -72,6 +102,8 @@ void failing_calls_note(struct core_time now, const struct attempt *a, const str
     k->succeeded_us = now.mono_us;
     if (k->raised && has_recovered(k)) {
         k->raised = false;
+        /* Many successes in a row end an outage. Otherwise a share of the calls still fails. */
+        k->minutes = streak(~k->recent) >= SUCCESSES_MIN ? (struct failing_minutes){0} : k->minutes;
         k->recent = 0;
         k->recent_count = SUCCESSES_MIN;
     }
@@ -96,12 +128,16 @@ void failing_calls_changed(struct function_state *f)
 
 /* ---- Judging ---- */
 
-bool failing_calls_found(struct core_time now, const struct function_state *f)
+static bool most_fail(struct core_time now, const struct failing_calls *k)
 {
-    const struct failing_calls *k = &f->failing;
     const bool lasts =
         streak(k->recent) >= FAILURES_MIN && now.mono_us - k->succeeded_us >= STREAK_US;
     return (k->raised || lasts) && now.mono_us - k->failed_us < DAY_MS * UINT64_C(1000);
+}
+
+bool failing_calls_found(struct core_time now, const struct function_state *f)
+{
+    return most_fail(now, &f->failing) || minutes_at(now, f->failing.minutes).ended >= MINUTES_MIN;
 }
 
 /* A canary also stands behind the current revision, but has not been current. */
@@ -146,7 +182,10 @@ bool failing_calls_explain(const struct core *c, struct core_time now,
     }
     const struct failing_calls *k = &f->failing;
     char revision[DIGEST_STRING_BYTES], blame[64] = "";
-    out->failures = k->raised ? recent_failures(k) : streak(k->recent);
+    const struct failing_minutes m = minutes_at(now, k->minutes);
+    const bool most = most_fail(now, k);
+    out->failures = !most ? m.last_failed : k->raised ? recent_failures(k) : streak(k->recent);
+    const uint32_t count = !most ? m.last_count : k->raised ? k->recent_count : out->failures;
     out->rollback = rollback_target(c, f);
     if (out->rollback == NULL) {
         (void)snprintf(out->command, sizeof out->command, "skep logs %s", f->name);
@@ -157,10 +196,10 @@ bool failing_calls_explain(const struct core *c, struct core_time now,
         (void)snprintf(out->command, sizeof out->command,
                        "skep function rollback %s --revision %.*s", f->name, SHOWN, revision);
     }
-    (void)snprintf(
-        out->text, sizeof out->text, "%u of its last %u calls failed, the last with %s%s",
-        out->failures, k->raised ? k->recent_count : out->failures,
-        k->failed_code == STATUS_OK ? "an HTTP status of 500 or more" : status_name(k->failed_code),
-        blame);
+    (void)snprintf(out->text, sizeof out->text, "%u of %s%u calls failed%s, the last with %s%s",
+                   out->failures, most ? "its last " : "", count, most ? "" : " in a minute",
+                   k->failed_code == STATUS_OK ? "an HTTP status of 500 or more"
+                                               : status_name(k->failed_code),
+                   blame);
     return true;
 }

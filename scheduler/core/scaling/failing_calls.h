@@ -1,6 +1,6 @@
-/* Whether a function's current revision fails most of its calls, and whether its deploy is to
- * blame. Only invocations that ran count, so a lack of capacity is no failure here. The results are
- * soft state: a new leader begins without any. */
+/* Whether a function's current revision fails most of its calls, or a share of them for minutes,
+ * and whether its deploy is to blame. Only invocations that ran count, so a lack of capacity is no
+ * failure here. The results are soft state: a new leader begins without any. */
 #ifndef SCHEDULER_CORE_SCALING_FAILING_CALLS_H
 #define SCHEDULER_CORE_SCALING_FAILING_CALLS_H
 
@@ -12,6 +12,14 @@ struct call_results {
     uint64_t count, failed;
 };
 
+/* Consecutive minutes with too many failures, counted from a failure. All zeros: none has begun. */
+struct failing_minutes {
+    uint64_t since_us; /* of the open minute */
+    uint32_t count, failed;
+    uint32_t last_count, last_failed; /* of the minute before it */
+    uint32_t ended;                   /* how many minutes came before it */
+};
+
 /* All zeros: nothing has run. */
 struct failing_calls {
     struct call_results current;
@@ -19,6 +27,7 @@ struct failing_calls {
     uint64_t recent;            /* a bit for each result, the newest lowest; 1: it failed */
     uint32_t recent_count;
     bool raised; /* most of `recent` had failed, and the calls have not recovered since */
+    struct failing_minutes minutes;
     uint64_t succeeded_us, failed_us; /* the last of each; 0: none */
     enum status_code failed_code;     /* OK: the response had an HTTP status of 500 or more */
 };

@@ -1,5 +1,5 @@
-// "Alerts": what is wrong now, why, and the action or command that fixes it. It is the leader's alerts,
-// and functions whose calls often fail. Users who may not read alerts get those of their functions from their rows.
+// "Alerts": what is wrong now, why, and the action or command that fixes it. The leader decides all of it.
+// Users who may not read all alerts get those of their functions.
 
 import * as actions from "./actions.js";
 import { button } from "./buttons.js";
@@ -10,10 +10,8 @@ import * as live from "./live.js";
 import { command, functionLink, linker, nodeLink, poolLink } from "./parts.js";
 import * as route from "./route.js";
 import { cut } from "./text.js";
-import { failsOften } from "./usage.js";
 
 const EXPLAINED_MAX = 5; // needs for which the leader is asked more
-const NO_ROOM_MS = 30000; // as the alert no_room
 
 // By an alert's kind: its tone, what its object is, and what is said of that.
 const KINDS = new Map(Object.entries({
@@ -53,7 +51,7 @@ const KINDS = new Map(Object.entries({
   pool_join_fails: ["bad", "pool", "has machines that do not join"],
   namespace_full: ["warn", "namespace", "the namespace has reached a limit"],
   start_fails: ["bad", "function", "does not start"],
-  calls_fail: ["bad", "function", "fails most of its calls"],
+  calls_fail: ["bad", "function", "fails too many calls"],
   release_rolled_back: ["warn", "function", "had its release rolled back"],
   crash_loop: ["bad", "function", "keeps crashing"],
   never_fits: ["bad", "function", "fits on no node"],
@@ -83,35 +81,20 @@ function ofAlert(alert) {
   return alert.object ? { ...alert, tone, about, title } : { ...alert, tone, about: "cluster", title: "And more" };
 }
 
-function ofFailures(f) {
-  const { lately_failures: failures, lately_calls: calls, failed_code: code, failed_ms: at } = f.used;
-  return {
-    kind: "calls_fail_often", tone: "bad", about: "function", object: f.name, title: `fails ${format.percent(failures / calls)} of its calls`,
-    text: `${format.count(failures)} of ${format.count(calls)} in the last minute; the last failed with ${code} ${format.age(at)} ago.`,
-    command: `skep ${code === "FAILED" || code === "CRASHED" ? "logs" : "why"} ${f.name}`,
-  };
-}
-
-function ownAlerts(f) {
-  const alert = (kind, text, verb) => ofAlert({ kind, object: f.name, text, count: f.dead, command: `skep ${verb} ${f.name}` });
-  const { start_fails: fails, start_why: why, no_room_ms: waited, never_fits: never } = f.used;
-  return [
-    f.used.calls_fail && ofAlert({ kind: "calls_fail", object: f.name, text: f.used.calls_fail_why, command: f.used.calls_fail_command }),
-    fails && alert("start_fails", why || "The last start failed.", "logs"),
-    (never || waited >= NO_ROOM_MS) && alert(never ? "never_fits" : "no_room", why, "why"),
-    f.dead > 0 && alert("dead_letters", `${format.plural(f.dead, "dead letter")}.`, "dead redrive --function"),
-  ].filter(Boolean);
+// Undefined or null until they are known.
+function alertRows() {
+  const all = live.topic("alerts");
+  if (!all.denied) return all.rows;
+  return live.topic("functions").denied ? [] : live.queried("function_alerts").data?.items;
 }
 
 // The worst first; null until it is known. functions: as usage.js has them.
 export function needs(functions) {
-  const alerts = live.topic("alerts");
+  const alerts = alertRows();
   const own = live.topic("functions").denied ? [] : functions;
-  if (!own || (!alerts.rows && !alerts.denied)) return null;
-  const raised = alerts.rows?.map(ofAlert) ?? own.flatMap(ownAlerts);
-  const failing = new Set(raised.filter((need) => need.kind === "calls_fail").map((need) => need.object));
+  if (!own || !alerts) return null;
   const byName = new Map(own.map((f) => [f.name, f]));
-  return [...raised, ...own.filter((f) => failsOften(f) && !failing.has(f.name)).map(ofFailures)]
+  return alerts.map(ofAlert)
     .map((need) => ({ ...need, function: need.about === "function" && byName.get(need.object) }))
     .sort((a, b) => TONES.indexOf(a.tone) - TONES.indexOf(b.tone) || a.object.localeCompare(b.object));
 }
@@ -165,7 +148,6 @@ function linkOf({ kind, object }) {
   return {
     dead_letters: ["list them", route.to("invocations", "", { state: "dead", function: object })],
     calls_fail: ["failed calls", tab("failures")],
-    calls_fail_often: ["failed calls", tab("failures")],
     start_fails: ["log", tab("log")],
     crash_loop: ["log", tab("log")],
     release_rolled_back: ["details", tab("deploys")],
@@ -187,8 +169,13 @@ export function needList(all) {
     return h("li.need", { key: `${need.kind}/${need.object}`, class: need.tone },
       h("div",
         h("h3", titleOf(need), h("small", notes.filter(Boolean).map((note) => [" · ", note]))),
-        (more.lines ?? [need.text]).map((line) => h("p", cut(plain(line), { characters: 200, draw: linked }))),
+        (more.lines ?? [need.text]).map((line) => h("p", cut(plain(line), { characters: 300, draw: linked }))),
         cure && command(cure)),
       action && button(action));
   }));
 }
+
+// One line that opens to the list, for a page whose content needs the space.
+export const foldedNeeds = (all) => all.length > 0 && h("details.folded",
+  h("summary", h("b.toned", { class: all[0].tone }, format.plural(all.length, "alert")), `: ${all.map((need) => need.title).join(", ")}`),
+  needList(all));

@@ -8,7 +8,7 @@ import { h } from "./dom.js";
 import * as format from "./format.js";
 import * as live from "./live.js";
 import { logCard } from "./log_card.js";
-import { needList } from "./needs.js";
+import { foldedNeeds, needList } from "./needs.js";
 import { failuresCard } from "./page_failures.js";
 import { instanceTable } from "./page_instance.js";
 import { changesCard, releaseCard } from "./page_releases.js";
@@ -136,14 +136,14 @@ export function oneFunction({ name, filters, needs }) {
   const answer = live.asked(route.functionApi(name));
   const revisions = newestFirst(revisionsOf(name).data?.items ?? []);
   if (!answer.data) return [parts.heading(name, { back: "Functions" }), parts.missing(answer, "function.read")];
-  const f = usage.judged(answer.data, usage.usedRows().data?.items.find((row) => row.name === answer.data.name));
+  const f = usage.joined(answer.data, usage.usedRows().data?.items.find((row) => row.name === answer.data.name));
   const [shown, , content, ranged] = TABS.find(([value]) => value === filters.tab) ?? TABS[0];
   return [
     parts.heading(f.name, {
       back: "Functions", beside: parts.badge(f.tone, f.state), below: traits(f),
       actions: buttons(actions.scale(f), actions.resetScale(f), actions.restart(f), actions.rollBack(f, revisions), actions.rollBackApplication(f)),
     }),
-    needList((needs ?? []).filter((need) => need.about === "function" && need.object === f.name)),
+    (content === summary ? needList : foldedNeeds)((needs ?? []).filter((need) => need.about === "function" && need.object === f.name)),
     h("div.tabs",
       h("nav", { "aria-label": "Parts of the function" }, TABS.map(([tab, title]) =>
         h("a", { key: tab, href: route.to("functions", f.name, { tab }), "aria-current": tab === shown && "page" }, title))),

@@ -7,31 +7,28 @@ import * as live from "./live.js";
 import { badge, functionLink, quiet, table } from "./parts.js";
 import { api } from "./route.js";
 
-const FAILING_SHARE = 0.05;
-const FAILING_CALLS = 3; // in the last minute: fewer are no pattern
-const UNUSED = { calls: 0, failures: 0, lately_calls: 0, lately_failures: 0, lately_ms: 1, trend: "" };
+const UNUSED = { calls: 0, failures: 0, lately_calls: 0, lately_ms: 1, trend: "" };
 
-export const failsOften = ({ used }) => used.lately_failures >= Math.max(FAILING_CALLS, FAILING_SHARE * used.lately_calls);
-
-// The first that holds is a function's state. The worst come first.
-const STATES = [
-  ["does not start", "bad", (f) => f.used.start_fails],
-  ["failing", "bad", (f) => f.used.calls_fail || failsOften(f) || f.failed === 1],
-  ["waiting", "warn", (f) => f.used.never_fits || f.used.no_room_ms > 0],
-  ["at its limit", "warn", (f) => f.waiting > 0 && f.serving >= f.used.scale_max],
-  ["dead letters", "warn", (f) => f.dead > 0],
-  ["failed lately", "warn", (f) => f.failed >= 0.5],
-  ["starting", "info", (f) => f.starting > 0 && f.serving === 0],
-  ["healthy", "good", (f) => f.instances > 0],
-  ["idle", "idle", () => true],
+// The leader's words for a function's health, the worst first: [health, text, tone]. The last row stands for any other word.
+const HEALTHS = [
+  ["start_fails", "does not start", "bad"],
+  ["calls_fail", "failing", "bad"],
+  ["crash_loop", "crashing", "bad"],
+  ["waiting", "waiting", "warn"],
+  ["at_limit", "at its limit", "warn"],
+  ["dead_letters", "dead letters", "warn"],
+  ["starting", "starting", "info"],
+  ["healthy", "healthy", "good"],
+  ["idle", "idle", "idle"],
+  [null, "unknown", "idle"],
 ];
 
-export function judged(row, used = UNUSED) {
+export function joined(row, used = UNUSED) {
   const f = { ...row, used, waiting: row.queued + (used.durable_waiting ?? 0) };
   f.rate = (1000 * used.lately_calls) / used.lately_ms;
   f.failed = used.calls > 0 ? used.failures / used.calls : 0;
-  f.rank = STATES.findIndex(([, , holds]) => holds(f));
-  [f.state, f.tone] = STATES[f.rank];
+  f.rank = HEALTHS.findIndex(([health]) => health === row.health || health === null);
+  [, f.state, f.tone] = HEALTHS[f.rank];
   return f;
 }
 
@@ -41,7 +38,7 @@ export const usedRows = () => live.asked(api("recent/functions"),
 // All functions that the token sees; null until they are known.
 export function functions() {
   const used = new Map((usedRows().data?.items ?? []).map((row) => [row.name, row]));
-  return live.topic("functions").rows?.map((row) => judged(row, used.get(row.name))) ?? null;
+  return live.topic("functions").rows?.map((row) => joined(row, used.get(row.name))) ?? null;
 }
 
 const byName = (a, b) => (a.name < b.name ? -1 : 1);
@@ -75,7 +72,7 @@ export function functionTable(rows, { sortable = false } = {}) {
       cell: (f) => f.used.calls > 0 && sparkline(f.used.trend.split(" ").map(Number), f.tone === "bad" ? "bad" : "good") },
     { title: "Calls/s", sort: "calls", class: "number", cell: (f) => or(f.rate, format.number) },
     { title: "Failed", sort: "failed", class: "number",
-      cell: (f) => or(f.failed, (share) => h("span", { class: share >= FAILING_SHARE && "bad toned" }, format.percent(share))) },
+      cell: (f) => or(f.failed, (share) => h("span", { class: f.health === "calls_fail" && "bad toned" }, format.percent(share))) },
     { title: "p50", sort: "p50", class: "number wide", cell: (f) => or(f.used.p50_us, format.duration) },
     { title: "p99", sort: "p99", class: "number wide", cell: (f) => or(f.used.p99_us, format.duration) },
     { title: "Instances", sort: "instances", class: "wide", cell: instances },

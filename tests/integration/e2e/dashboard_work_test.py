@@ -456,19 +456,26 @@ class DashboardWork(DashboardCase):
     def test_a_function_whose_calls_all_failed_shows_each_with_its_log(self) -> None:
         b = self.browser
         self.deploy("lab/once", 1, scaling="{idle: 1s}")
-        for payload in ("fail first", "fail " + "y" * 600):
+        for payload in ("fail first 1", "fail first 22", "fail " + "y" * 600):
             self.cluster.skep("call", "lab/once", "--data", json.dumps(payload), check=False)
             wait_for(lambda: not self.cluster.ps("lab/once"), "its instance has exited")
         self.sign_in("viewer", "lab", "#/failures?function=lab/once")
-        b.shows(ROWS, "FAILED")
+        b.shows(ROWS, "FAILED", "3 times")
+        self.go("#/")
+        b.shows(".needs", "lab/once fails too many calls")
         self.assertNotIn("ValueError", b.text("main"))
 
         self.sign_in("developer", "lab", "#/functions/lab/once")
         b.shows(".title", "failing")
-        b.shows(".tiles", "2 failed (100 %)", "s, in 15 min")
+        b.shows(".tiles", "3 failed (100 %)", "s, in 15 min")
+        b.shows(".needs", "last error: ValueError: fail yyy")
         b.shows(".log", "got fail first", "got fail yyy")
         b.click(".tabs a", "Failed calls")
-        b.shows(ROWS, "ValueError: fail first", "ValueError: fail yyy")
+        b.shows(ROWS, "ValueError: fail first 22", "2 times", "ValueError: fail yyy")
+        b.shows(".folded", "1 alert: fails too many calls")
+        self.assertNotRegex(b.text("main"), "last error|fail first 1")
+        b.click(f"{ROWS} button", "2 times")
+        b.shows(ROWS, "fail first 1")
         self.assertNotIn("y" * 130, b.text(ROWS))
         b.click(f"{ROWS} button", "Show all")
         b.shows(ROWS, "y" * 130)
@@ -476,6 +483,10 @@ class DashboardWork(DashboardCase):
         b.shows("main", "failed call", "ValueError: fail first")
         b.shows(".log", "got fail first")
         self.assertNotIn("yyy", b.text(".log"))
+
+        self.deploy("lab/once", 2)
+        self.go("#/functions/lab/once")
+        wait_for(lambda: re.search("healthy|idle", b.text(".title")) and not b.text(".needs"), "the fix ends it")
 
     def test_resources_over_time_with_gaps_before_the_cluster_began(self) -> None:
         b = self.browser

@@ -115,9 +115,9 @@ class Prometheus(ClusterCase):
             return self.series(query["SkepFunctionFails"])
 
         self.assertEqual([s["metric"]["function"] for s in wait_for(failing, "the rule for failing calls")], ["divide"])
-        wait_for(lambda: failing() and len(self.series(query["SkepFunctionNeedsYou"])) > 1, "the alert for failing calls")
+        self.assertIn("calls_fail/divide", [row["alert"] for row in self.cluster.rows("alerts")])
         self.assertCountEqual([(s["metric"]["function"], s["metric"]["kind"]) for s in self.series(query["SkepFunctionNeedsYou"])],
-                              [("divide", "calls_fail"), ("divide", "dead_letters")])
+                              [("divide", "dead_letters")])
         self.assertNotIn("dead_letters", [s["metric"]["kind"] for s in self.series(query["SkepNeedsYou"])])
         self.assertCountEqual([s["metric"]["daemon"] for s in self.series("skep_certificate_expiry_time_seconds > time()")], ["s1", "n1", "w1"])
         build = self.cluster.rows("version")[0]["build"]

@@ -1,6 +1,8 @@
 /* The alert calls_fail, on the function a/f. */
 #include "tests/unit/scheduler/gate_world.h"
 
+#include "scheduler/state/access_private.h"
+
 #define ROLLBACK_TO(revision) "skep function rollback a/f --revision " revision "ab00000000"
 
 /* One call after another, each of which ends with the code. */
@@ -27,12 +29,14 @@ static void deploy(struct world *w, unsigned revision)
     world_run(w, 100);
 }
 
-/* command NULL: there is no alert. */
+/* command NULL: there is no alert. The function's health must agree. */
 static void expect_alert(struct world *w, const char *command)
 {
+    assert_true(ask(w, OLGA, "functions", "a/f"));
+    assert_int_equal(strstr(w->records, "health=calls_fail") != NULL, command != NULL);
+    assert_null(strstr(w->records, "own words"));
     assert_true(ask(w, ALICE, "alerts", ""));
     assert_int_equal(strstr(w->records, "calls_fail/a/f") != NULL, command != NULL);
-    assert_null(strstr(w->records, "own words"));
     expect_records(w, command == NULL ? "" : command);
 }
 
@@ -155,6 +159,96 @@ static void the_retries_of_one_invocation_count_once(void **state)
     expect_alert(w, NULL);
 }
 
+/* No two failures follow each other. */
+static void minute(struct world *w, unsigned failures, unsigned successes)
+{
+    for (unsigned k = 0; k < failures + successes; k++) {
+        w->invocations.count = 0; /* The world can name only a few. */
+        calls(w, 1, k < 2 * failures && k % 2 == 0 ? STATUS_FAILED : STATUS_OK);
+    }
+    world_run(w, 60000);
+}
+
+static void a_share_that_fails_for_two_minutes_raises_it(void **state)
+{
+    struct world *w = *state;
+    w->spec.idle_ms = 3600000;
+    deploy(w, 3);
+    calls(w, 10, STATUS_OK);
+    minute(w, 3, 57);
+    expect_alert(w, NULL);
+    minute(w, 3, 57);
+    expect_alert(w, "3 of 60 calls failed in a minute, the last with FAILED");
+    minute(w, 3, 58);
+    expect_alert(w, NULL);
+    minute(w, 2, 2);
+    minute(w, 3, 10);
+    expect_alert(w, NULL);
+    minute(w, 3, 10);
+    expect_alert(w, "skep logs a/f");
+    deploy(w, 4);
+    expect_alert(w, NULL);
+}
+
+static void only_who_may_read_the_error_gets_its_quote(void **state)
+{
+    struct world *w = *state;
+    calls(w, 3, STATUS_FAILED);
+    expect_alert(w, "the last with FAILED; last error: own words ");
+    grant(w, "nobody", "viewer", "a");
+    assert_true(ask(w, NOBODY, "function_alerts", ""));
+    expect_records(w, "calls_fail/a/f");
+    assert_null(strstr(w->records, "own words"));
+    assert_null(strstr(w->records, "hidden"));
+
+    ALICE_DOES(w, CLUSTER_VERSION, cluster_version, .version = ACCESS_VERSION_REVIEWS);
+    ALICE_DOES(w, NAMESPACE_SET, namespace_set, .name = "a", .is_private = "yes", .gvisor = "");
+    expect_alert(w, "skep logs a/f");
+    assert_null(strstr(w->records, "own words"));
+    assert_true(ask(w, OLGA, "function_alerts", "a/f"));
+    expect_records(w, "last error: own words ");
+}
+
+static void a_quote_is_one_line_of_whole_characters(void **state)
+{
+    struct world *w = *state;
+    char error[256];
+    (void)snprintf(error, sizeof error, "%0199d\xc3\xa4", 7);
+    const char *const errors[] = {"first\nsecond", error};
+    const char *const quotes[] = {"last error: first command=", "007 command="};
+    calls(w, 3, STATUS_FAILED);
+    for (size_t k = 0; k < COUNT(errors); k++) {
+        assert_true(call(w, OLGA, 1, "a/f"));
+        agent_result(w, 1, w->invocations.count, 1, w->instances.count, STATUS_FAILED, errors[k]);
+        expect_alert(w, quotes[k]);
+    }
+}
+
+static void health_is_the_worst_that_is_true(void **state)
+{
+    struct world *w = *state;
+    assert_true(ask(w, ALICE, "function", "a/f"));
+    expect_records(w, "health=idle");
+    assert_true(call(w, OLGA, 1, "a/f"));
+    world_run(w, 50);
+    assert_true(ask(w, ALICE, "function", "a/f"));
+    expect_records(w, "health=starting");
+    agent_ready(w, 1, w->instances.count);
+    assert_true(ask(w, ALICE, "function", "a/f"));
+    expect_records(w, "health=healthy");
+    assert_true(call(w, OLGA, 2, "a/f"));
+    assert_true(ask(w, ALICE, "function", "a/f"));
+    expect_records(w, "health=at_limit");
+    assert_true(ask(w, ALICE, "function", "hidden/f"));
+    expect_records(w, "health=dead_letters");
+    w->spec.cpu_millis = 2 * WORLD_CPU;
+    w->spec.scale_min = 1;
+    world_deploy(w, "a/huge", 5);
+    world_run(w, 1000);
+    assert_true(ask(w, ALICE, "function", "a/huge"));
+    expect_records(w, "health=waiting");
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
@@ -168,6 +262,10 @@ int main(void)
         TEST(after_a_fix_that_fails_too_the_rollback_skips_the_broken_revision),
         TEST(calls_that_were_canceled_do_not_count),
         TEST(the_retries_of_one_invocation_count_once),
+        TEST(a_share_that_fails_for_two_minutes_raises_it),
+        TEST(only_who_may_read_the_error_gets_its_quote),
+        TEST(a_quote_is_one_line_of_whole_characters),
+        TEST(health_is_the_worst_that_is_true),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
