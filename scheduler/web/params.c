@@ -61,6 +61,12 @@ const struct param_row param_rows[PARAMS_COUNT] = {
                       "Fail unless the canary revision's digest begins with these digits.", NULL},
     [PARAM_SCHEDULE] = {"schedule", PARAM_IS_TEXT, 1, NAME_BYTES_MAX,
                         "The schedule's name. Default: the function's only schedule.", NULL},
+    [PARAM_FROM] = {"from", PARAM_IS_TEXT, 1, 2 * DIGEST_BYTES,
+                    "A revision's digest or a prefix of it. Default: that of a rollback.", NULL},
+    [PARAM_TO] = {"to", PARAM_IS_TEXT, 1, 2 * DIGEST_BYTES,
+                  "A revision's digest or a prefix of it. Default: the current revision or, "
+                  "without `from`, the canary revision.",
+                  NULL},
     [PARAM_STEP] = {"step", PARAM_IS_BOOL, 0, 1, "Go only to the next step.", NULL},
     [PARAM_APPLICATION] = {"application", PARAM_IS_BOOL, 0, 1,
                            "Undo the last deploy of the function's manifest, in all its functions.",

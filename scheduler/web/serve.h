@@ -13,6 +13,7 @@ void serve_one(struct exchange *x);
 void serve_list(struct exchange *x);
 void serve_audit(struct exchange *x);
 void serve_recent(struct exchange *x);
+void serve_diff(struct exchange *x);
 void serve_sorted(struct exchange *x);
 void serve_invocations(struct exchange *x);
 void serve_action(struct exchange *x);

@@ -160,6 +160,14 @@ void serve_recent(struct exchange *x)
     question_send(x, &m, on_list);
 }
 
+void serve_diff(struct exchange *x)
+{
+    struct message m = question_of(x);
+    m.query.after = params_text(&x->params, PARAM_FROM);
+    m.query.object = params_text(&x->params, PARAM_TO);
+    question_send(x, &m, on_list);
+}
+
 static void on_audit(struct upstream_request *e, const struct message *m)
 {
     struct exchange *x = e->data;

@@ -39,6 +39,8 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
     [SHAPE_REVISION] = {.name = "Revision", .states = "unknown untried failed served",
         TEXTS = "revision state? by? rollback_by?", NUMBERS = "index time_ms rollback_ms?",
         BOOLS = "current canary? rolled_back? rollback_target?"},
+    [SHAPE_SETTING] = {.name = "Setting", TEXTS = "key value", BOOLS = "sensitive"},
+    [SHAPE_DIFFERENCE] = {.name = "Difference", TEXTS = "key change from to", BOOLS = "sensitive"},
     [SHAPE_CANARY_RELEASE] = {.name = "CanaryRelease",
         .states = "starting running held promoting rolling_back promoted rolled_back superseded",
         TEXTS = "function state revision old_revision current_revision share steps by ended_by "

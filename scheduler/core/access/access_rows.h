@@ -84,6 +84,8 @@
     A("function", FUNCTION_READ, NAMED, NONE, QUERY(ask_function))                                 \
     A("function_settings", FUNCTION_DEPLOY, NAMED, COUNTED, QUERY(ask_function_settings))          \
     A("function_alerts", FUNCTION_READ, NAMED, NONE, QUERY(ask_function_alerts))                   \
+    A("function_manifest", FUNCTION_READ, NAMED, NONE, QUERY(ask_function_manifest))               \
+    A("function_diff", FUNCTION_READ, NAMED, NONE, QUERY(ask_function_diff))                       \
     A("function_fit", FUNCTION_READ, NAMED, NONE, QUERY(ask_function_fit))                         \
     A("history", FUNCTION_READ, NAMED, NONE, QUERY(ask_history))                                   \
     A("changes", FUNCTION_READ, NAMED, NONE, QUERY(ask_changes))                                   \

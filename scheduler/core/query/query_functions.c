@@ -3,6 +3,7 @@
 #include "common/manifest/web.h"
 #include "scheduler/core/access/function_names.h"
 #include "scheduler/core/access/gate.h"
+#include "scheduler/core/access/revision_rights.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/revision_notes.h"
 #include "scheduler/core/query/query_internal.h"
@@ -192,6 +193,95 @@ struct status ask_function_settings(const struct core *c, const struct query *q,
         put(t, "key", VALUE_TEXT, s->path);
         put(t, "value", VALUE_TEXT, s->value);
         put_bool(t, "sensitive", s->hidden);
+    }
+    return status_ok();
+}
+
+/* The row of the manifest's table that has the setting; NULL: the setting is the code. */
+static const struct manifest_key *key_of(const struct manifest_setting *s)
+{
+    for (const struct manifest_key *k = manifest_keys; k->path != NULL; k++) {
+        const size_t size = strlen(k->path);
+        const bool has_entries = k->kind == MANIFEST_PAIRS || k->kind == MANIFEST_RECORDS;
+        if (strncmp(s->path, k->path, size) == 0 &&
+            (s->path[size] == '\0' || (has_entries && strchr(".[", s->path[size]) != NULL))) {
+            return k;
+        }
+    }
+    return NULL;
+}
+
+/* Unlike shows_outside, it hides the entries of a list whose length is shown. */
+static bool setting_shows_outside(const struct manifest_key *k)
+{
+    return k->kind == MANIFEST_NUMBER || k->kind == MANIFEST_SWITCH ||
+           (shows_outside(k) && k->number_field == NULL);
+}
+
+/* The settings of the current revision. A sensitive one has no value. */
+struct status ask_function_manifest(const struct core *c, const struct query *q, struct table *t,
+                                    struct errmsg *msg)
+{
+    const struct catalog_function *f;
+    struct manifest_setting *s;
+    TRY(find_function(c, q->name, &f, msg));
+    TRY(manifest_settings(&catalog_current(f)->spec, &t->arena, &s));
+    const struct access_scope scope = access_scope_of(f->name);
+    const bool whole = gate_reads_code(c, &scope);
+    for (const struct manifest_key *before = NULL; s != NULL; s = s->next) {
+        const struct manifest_key *k = key_of(s);
+        /* The names of entries are private too, so one row stands for all of a key. */
+        const bool withheld = k != NULL && !whole && !setting_shows_outside(k);
+        if (k != NULL && !(withheld && k == before)) {
+            row_begin(t);
+            put(t, "key", VALUE_TEXT, withheld ? k->path : s->path);
+            put(t, "value", VALUE_TEXT, withheld || s->hidden ? "" : s->value);
+            put_bool(t, "sensitive", withheld || s->hidden);
+        }
+        before = k;
+    }
+    return status_ok();
+}
+
+static void change_row(struct table *t, const struct manifest_change *change)
+{
+    row_begin(t);
+    put(t, "key", VALUE_TEXT, change->path);
+    put(t, "change", VALUE_TEXT,
+        change->before == NULL  ? "added"
+        : change->after == NULL ? "removed"
+                                : "changed");
+    put(t, "from", VALUE_TEXT, change->hidden || change->before == NULL ? "" : change->before);
+    put(t, "to", VALUE_TEXT, change->hidden || change->after == NULL ? "" : change->after);
+    put_bool(t, "sensitive", change->hidden);
+}
+
+/* From the revision q->after, by default that of a rollback, to q->object, by default the current
+ * one. */
+struct status ask_function_diff(const struct core *c, const struct query *q, struct table *t,
+                                struct errmsg *msg)
+{
+    const struct catalog_function *f;
+    TRY(find_function(c, q->name, &f, msg));
+    const struct access_scope scope = access_scope_of(f->name);
+    if (!gate_reads_code(c, &scope)) {
+        return status_fail(msg, STATUS_DENIED,
+                           "only members of a private namespace can compare its revisions");
+    }
+    const struct catalog_revision *from = NULL, *to = catalog_current(f);
+    if (query_has(q->object)) {
+        TRY(revision_choose(c, f, q->object, &to, msg));
+    } else if (!query_has(q->after) && catalog_canary(f) != NULL) {
+        to = catalog_canary(f); /* A rollback would keep the current revision. */
+    }
+    TRY(revision_choose(c, f, query_has(q->after) ? q->after : "", &from, msg));
+    struct manifest_setting *before, *after;
+    struct manifest_change *change;
+    TRY(manifest_settings(&from->spec, &t->arena, &before));
+    TRY(manifest_settings(&to->spec, &t->arena, &after));
+    TRY(manifest_diff(before, after, &t->arena, &change));
+    for (; change != NULL; change = change->next) {
+        change_row(t, change);
     }
     return status_ok();
 }

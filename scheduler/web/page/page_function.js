@@ -8,6 +8,7 @@ import { h } from "./dom.js";
 import * as format from "./format.js";
 import * as live from "./live.js";
 import { logCard } from "./log_card.js";
+import { differenceCard, settingsCard } from "./manifest.js";
 import { foldedNeeds, needList } from "./needs.js";
 import { failuresCard } from "./page_failures.js";
 import { instanceTable } from "./page_instance.js";
@@ -93,25 +94,8 @@ function resources(f) {
   ];
 }
 
-function settings(f) {
-  return parts.card("Settings", null, parts.facts([
-    ["Runs", h("code", f.command || f.server || f.handler || "its image's entry point")],
-    ["Login", f.web_login],
-    ["Image", f.image],
-    ["Instances", `${f.effective_min ?? f.scale_min} to ${f.effective_max ?? f.scale_max}, concurrency ${f.concurrency}`],
-    ["Buffer", f.effective_buffer > 0 && format.plural(f.effective_buffer, "idle instance")],
-    ["Overrides", f.scale_overrides],
-    ["Queue", format.plural(f.queue_max, "call")],
-    ["Retries", f.retries_max],
-    ["GPUs", f.gpu_count > 0 && `${f.gpu_count} ${f.gpu_model}`],
-    ["Isolation", f.isolation],
-    ["Snapshot", f.snapshot],
-    ["Data class", f.data_class],
-    ["Egress", f.egress],
-    ["Required labels", f.require],
-    ["Environment", f.env_names],
-    ["Schedules", f.schedule_list],
-  ]), parts.command(`skep function show ${f.name}`));
+function deploys(f) {
+  return [lastRelease(f), revisionsCard(f), differenceCard(f, newestFirst(revisionsOf(f.name).data?.items ?? [])), changesCard({ function: f.name })];
 }
 
 // [value, title, content, whether it has a time range]
@@ -120,8 +104,8 @@ const TABS = [
   ["log", "Log", (f) => log(f, true)],
   ["failures", "Failed calls", (f) => failuresCard({ function: f.name })],
   ["resources", "Resources", resources, true],
-  ["deploys", "Deploys", (f) => [lastRelease(f), revisionsCard(f), changesCard({ function: f.name })]],
-  ["settings", "Settings", settings],
+  ["deploys", "Deploys", deploys],
+  ["settings", "Settings", settingsCard],
 ];
 
 function traits(f) {

@@ -121,8 +121,7 @@ export function field(filter, label, { whole = false } = {}) {
 }
 
 // choices: [value, text]; the value "" is no filter.
-export function choice(filter, label, choices) {
-  const chosen = route.current().filters[filter] ?? "";
+export function choice(filter, label, choices, chosen = route.current().filters[filter] ?? "") {
   const all = choices.some(([value]) => value === chosen) ? choices : [...choices, [chosen, chosen]];
   return h("select.field", {
     key: filter, name: filter, "aria-label": label, value: chosen,

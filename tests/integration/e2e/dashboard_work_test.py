@@ -409,6 +409,24 @@ class DashboardWork(DashboardCase):
         b.click(".log a")
         b.shows("main", "stays on its node", "got fail")
 
+    def test_settings_and_the_difference_between_revisions(self) -> None:
+        b, card = self.browser, "section[aria-label=Difference]"
+        first = self.deploy("shop/diff", 1, timeout="11s")
+        self.deploy("shop/diff", 2, timeout="22s", env="{MODE: classified}")
+        self.deploy("shop/diff", 3, timeout="33s", env="{MODE: changed-too}", secrets="[key]")
+        self.sign_in("viewer", "shop", "#/functions/shop/diff")
+        b.click(".tabs a", "Settings")
+        b.shows(".settings", "timeout\n33s", "secrets[0].name\nkey", "env.MODE\nhidden")
+        b.paste("[name=q]", "secrets")
+        wait_for(lambda: "timeout" not in b.text(".settings"), "the others are left out")
+        b.click(".tabs a", "Deploys")
+        b.shows(card, "22s", "33s", "env.MODE", "code")
+        self.assertNotRegex(b.text("main"), "classified|changed-too|11s")
+        b.click("[name=from] option", first[:8])
+        b.shows(card, "11s", "33s")
+        self.cluster.deploy_files("shop/diff", {}, command=json.dumps(["/bin/echo", MARKUP]), **SMALL)
+        self.check_pages({f"#/functions/shop/diff?tab={tab}": [MARKUP] for tab in ("settings", "deploys")})
+
     def test_a_log_that_breaks_off_says_why(self) -> None:
         self.addCleanup(self.browser.ask, "POST", "/refresh")
         end = "event: end\ndata: " + json.dumps({"code": "UNAVAILABLE", "message": "its node is lost"}) + "\n\n"

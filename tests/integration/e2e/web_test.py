@@ -131,6 +131,11 @@ class WebTest(WebCase):
         self.refused(400, "INVALID", "part 1 of 2 was not uploaded", "POST", f"{path}/spawn?upload=mine&upload_bytes={(4 << 20) + 3}")
         api.ok("DELETE", f"{path}/parts?upload=mine")
         self.assertEqual(api.ok("GET", f"{path}/revisions")["items"], self.cluster.rows("function", "history", name))
+        self.assertIn({"key": "scaling.concurrency", "value": "4", "sensitive": False}, api.ok("GET", f"{path}/settings")["items"])
+        first, second = (row["revision"] for row in api.ok("GET", f"{path}/revisions")["items"])
+        for query, change in (("", "added"), (f"?from={second[:8]}&to={first}", "removed")):
+            self.assertLessEqual({("code", "changed"), ("schedules[0].cron", change)},
+                                 {(row["key"], row["change"]) for row in api.ok("GET", f"{path}/diff{query}")["items"]})
 
         api.ok("POST", f"{path}/scale?max=7&buffer=0&for_ms=3600000")
         self.cluster.skep("function", "scale", name, "--min", "0")

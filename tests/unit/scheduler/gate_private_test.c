@@ -77,6 +77,56 @@ static void an_input_is_read_by_who_may_read_the_outcome(void **state)
     assert_non_null(strstr(w->text, "hidden-input"));
 }
 
+static void deploy_with_env(struct world *w, unsigned revision, const char *mode)
+{
+    struct pair env[] = {{.key = "FIRST", .value = "same"}, {.key = "MODE", .value = mode}};
+    w->spec.env = env;
+    w->spec.env_count = COUNT(env);
+    world_deploy(w, "hidden/f", revision);
+    w->spec.env_count = 0;
+}
+
+static bool compare(struct world *w, uint64_t peer, const char *from, const char *to)
+{
+    return pass(
+        w, peer,
+        &(struct message){
+            .type = MESSAGE_QUERY,
+            .request = 7,
+            .query = {.what = "function_diff", .name = "hidden/f", .after = from, .object = to}});
+}
+
+static void settings_and_their_differences_have_no_sensitive_value(void **state)
+{
+    struct world *w = *state;
+    w->spec.timeout_ms = 5000;
+    deploy_with_env(w, 3, "sensitive-1");
+    w->spec.timeout_ms = 7000;
+    deploy_with_env(w, 4, "sensitive-2");
+    assert_true(ask(w, ALICE, "function_manifest", "hidden/f"));
+    expect_records(w, "key=timeout value=7s sensitive=false\n");
+    expect_records(w, "key=env.MODE value= sensitive=true\n");
+    assert_true(compare(w, ALICE, "03", ""));
+    assert_string_equal(w->records, "key=timeout change=changed from=5s to=7s sensitive=false\n"
+                                    "key=env.MODE change=changed from= to= sensitive=true\n");
+    assert_true(compare(w, ALICE, "03", "02"));
+    expect_records(w, "key=env.FIRST change=removed from= to= sensitive=true\n");
+    assert_true(compare(w, ALICE, "ff", ""));
+    assert_non_null(strstr(w->text, "NOT_FOUND rows=0 function hidden/f has no such revision"));
+
+    hidden_becomes_private(w);
+    assert_true(ask(w, ALICE, "function_manifest", "hidden/f"));
+    expect_records(w, "key=timeout value=7s sensitive=false\n");
+    expect_records(w, "key=handler value= sensitive=true\n");
+    expect_records(w, "key=env value= sensitive=true\n");
+    assert_null(strstr(w->records, "MODE"));
+    assert_true(compare(w, ALICE, "03", ""));
+    assert_non_null(strstr(w->text, "DENIED rows=0 only members"));
+    grant(w, "olga", "viewer", "hidden");
+    assert_true(compare(w, OLGA, "03", ""));
+    expect_records(w, "key=env.MODE");
+}
+
 static void the_images_of_a_private_namespace_are_its_members_alone(void **state)
 {
     struct world *w = *state;
@@ -169,6 +219,7 @@ int main(void)
         WITH(setup, permissions_has_a_row_for_each_scope_that_differs),
         WITH(setup, no_instance_id_leads_around_a_private_namespace),
         WITH(setup, an_input_is_read_by_who_may_read_the_outcome),
+        WITH(setup, settings_and_their_differences_have_no_sensitive_value),
         WITH(setup, the_images_of_a_private_namespace_are_its_members_alone),
         WITH(setup_report, an_outsider_deploys_no_caller_of_a_private_function),
         WITH(setup, the_narrowest_binding_has_its_use_noted_once_a_day),
