@@ -153,6 +153,7 @@ skep_library(scheduler_core
     query/query_recent.c
     query/query_releases.c
     query/query_reviews.c
+    query/query_sandboxes.c
     query/query_scale.c
     query/query_secrets.c
     query/query_series.c

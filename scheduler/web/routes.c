@@ -49,6 +49,8 @@ const struct route routes[] = {
           "Spawn an invocation that holds a new instance", serve_sandbox,
           .params = PARAM_BIT(HANDLER) | PARAM_BIT(TIMEOUT_MS) | PARAM_BIT(PRIORITY) |
                     PARAM_BIT(KEY), ONE(SPAWNED), .status = 202, .headers = "Location"),
+    ROUTE("GET", ROUTE_ROOT "/sandboxes", "listSandboxes", "List open sandboxes and shells",
+          serve_sorted, .what = "sandboxes", .params = PAGED | OF_FUNCTIONS, LIST(SANDBOX)),
     ROUTE("GET", INVOCATION "/sandbox", "getSandbox", "Wait until a sandbox has its instance",
           serve_sandbox_wait, .params = PARAM_BIT(WAIT_MS), ONE(OUTCOME)),
     ROUTE("POST", FUNCTION "/sandboxes/call", "callSandbox", "Call the instance of your sandbox",

@@ -60,6 +60,9 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
                 "parent_function? children? trace_id? sandbox?",
         NUMBERS = "priority attempts crashes payload_bytes output_bytes created_ms not_before_ms "
                   "deadline_ms ended_ms expires_ms children_count?"},
+    [SHAPE_SANDBOX] = {.name = "Sandbox", .states = "waiting running ending",
+        TEXTS = "invocation function tenant sandbox state instance node",
+        NUMBERS = "created_ms memory_bytes"},
     [SHAPE_OUTCOME] = {.name = "Outcome", .states = "unknown queued done dead canceled",
         TEXTS = "invocation function tenant state code message key node held blocked? "
                 "output_base64? instance?",

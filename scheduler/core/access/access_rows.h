@@ -107,6 +107,7 @@
     A("invocation", FUNCTION_READ, SOMEWHERE, NONE, QUERY(ask_invocation))                         \
     A("attempts", FUNCTION_READ, SOMEWHERE, NONE, QUERY(ask_attempts))                             \
     A("dead", FUNCTION_READ, NAMED, NONE, QUERY(ask_dead))                                         \
+    A("sandboxes", FUNCTION_READ, NAMED, NONE, QUERY(ask_sandboxes))                               \
     A("schedules", FUNCTION_READ, NAMED, NONE, QUERY(ask_schedules))                               \
     A("secrets", FUNCTION_READ, NAMED, NONE, QUERY(ask_secrets))                                   \
     A("secret_status", FUNCTION_READ, NAMED, NONE, QUERY(ask_secret_status))                       \

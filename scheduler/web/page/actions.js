@@ -35,6 +35,14 @@ export const cancel = (v) => !v.ended_ms && action("Cancel", v.invocation, lacks
   send: ({ reason }) => send("invocation.cancel", v.invocation, { reason }, `Canceled ${v.invocation}.`),
 });
 
+export const endSandbox = (s) => action("End", s.invocation, lacksFor("invocation.change", s) && "invocation.change", {
+  title: "End this sandbox?", verb: "End sandbox", danger: true,
+  facts: [...invocationFacts(s), ["Owner", s.tenant]],
+  effect: "Its instance is killed, with all commands in it. Files outside volumes are lost.",
+  fields: [REASON],
+  send: ({ reason }) => send("invocation.cancel", s.invocation, { reason }, `Ended ${s.invocation}.`),
+});
+
 const changer = (name) => lacks("invocation.change", name) && "invocation.change";
 
 export const redrive = (v) => v.state === "dead" && action("Redrive", v.invocation, changer(v.function), {

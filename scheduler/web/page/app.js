@@ -26,8 +26,10 @@ import { nodeList, oneNode } from "./page_nodes.js";
 import { overview } from "./page_overview.js";
 import { onePool, poolList } from "./page_pools.js";
 import { releaseList } from "./page_releases.js";
+import { sandboxList } from "./page_sandboxes.js";
 import { scheduleList } from "./page_schedules.js";
 import { secretList } from "./page_secrets.js";
+import { volumeList } from "./page_volumes.js";
 import { oneVuln, vulnList } from "./page_vulns.js";
 import { command, heading, quiet } from "./parts.js";
 import * as route from "./route.js";
@@ -47,6 +49,8 @@ const PAGES = [
   { page: "failures", title: "Failed calls", daily: true, all: failureList, icon: `${CIRCLE}M7.5 7.5l5 5M12.5 7.5l-5 5` },
   { page: "releases", title: "Releases", all: releaseList, icon: "M3 16h4v-4h4V8h4V4h2" },
   { page: "schedules", title: "Schedules", all: scheduleList, icon: "M3 5h14v12H3zM3 9h14M7 3v3M13 3v3" },
+  { page: "sandboxes", title: "Sandboxes", all: sandboxList, icon: "M2.5 4h15v12h-15zM6 8l2.5 2L6 12M11 12.5h3" },
+  { page: "volumes", title: "Volumes", all: volumeList, icon: "M4 5c0-3 12-3 12 0s-12 3-12 0v10c0 3 12 3 12 0V5M4 10c0 3 12 3 12 0" },
   { page: "secrets", title: "Secrets", all: secretList, icon: "M6.5 10a3.5 3.5 0 1 0 .01 0zM9 11l8-8M14 6l2.5 2.5" },
   { page: "images", title: "Images", all: imageList, icon: "M10 3l7.5 4-7.5 4-7.5-4zM2.5 12.5l7.5 4 7.5-4" },
   { page: "instances", one: oneInstance },

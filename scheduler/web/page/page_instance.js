@@ -14,7 +14,7 @@ export function instanceTable(instances, where) {
   if (instances.length === 0) return parts.quiet("No instances are running.");
   const [rows, pager] = parts.paged(instances);
   return [parts.table("Instances", [
-    { title: "Instance", cell: (i) => parts.instanceLink(i.instance) },
+    { title: "Instance", cell: (i) => [parts.instanceLink(i.instance), i.sandbox && h("small", " sandbox")] },
     where,
     { title: "State", cell: (i) => parts.badge(TONES[i.state] ?? "idle", i.state) },
     { title: "Revision", class: "wide", cell: (i) => [parts.revision(i.revision), i.canary && [" ", h("small", "canary")]] },

@@ -87,6 +87,7 @@ function durable(v) {
     h("div.columns",
       parts.card("Details", null, parts.facts([
         ["Function", parts.functionLink(v.function)],
+        ["Sandbox", v.sandbox],
         ["Held", v.held],
         ["Spawned by", v.tenant],
         ["Parent", v.parent && parts.invocationLink(v.parent)],

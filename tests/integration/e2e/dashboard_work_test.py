@@ -317,6 +317,22 @@ class DashboardWork(DashboardCase):
         wait_for(lambda: "user/token.developer-lab" in self.audited("schedule.run", "lab/task"), "it is audited")
         self.browser.shows(ROWS, " ago")
 
+    def test_a_sandbox_is_listed_in_its_namespace_and_ended(self) -> None:
+        b = self.browser
+        self.deploy("shop/box", 1)
+        sandbox = self.api("developer", "shop").ok("POST", "/namespaces/shop/functions/box/sandboxes?handler=true")["invocation"]
+        self.sign_in("developer", "lab", "#/sandboxes")
+        b.shows("main", "No open sandbox")
+        self.sign_in("viewer", "shop", "#/sandboxes")
+        b.shows(ROWS, "shop/box", "token.developer-shop", "running", " on n")
+        self.is_disabled("End", "invocation.change")
+        self.sign_in("developer", "shop", "#/sandboxes")
+        self.check_pages({"#/sandboxes": ["shop/box"]})
+        self.ask("End", sandbox, "instance is killed")
+        self.confirm("Ended")
+        b.shows("main", "No open sandbox")
+        self.assertEqual(self.invocation(sandbox)["state"], "canceled")
+
     def test_drain_and_uncordon(self) -> None:
         self.addCleanup(self.cluster.skep, "node", "uncordon", "n2")
         self.sign_in("developer", "cluster", "#/nodes/n2")
@@ -426,6 +442,15 @@ class DashboardWork(DashboardCase):
         b.shows(card, "11s", "33s")
         self.cluster.deploy_files("shop/diff", {}, command=json.dumps(["/bin/echo", MARKUP]), **SMALL)
         self.check_pages({f"#/functions/shop/diff?tab={tab}": [MARKUP] for tab in ("settings", "deploys")})
+
+    def test_a_shared_volume_has_the_functions_that_mount_it(self) -> None:
+        self.deploy("lab/writer", 1, volumes="{/data: {shared: models, write: yes}}")
+        self.deploy("lab/reader", 1, volumes="{/data: {shared: models, write: no}}")
+        self.sign_in("viewer", "shop", "#/volumes")
+        self.browser.shows("main", "No mounted volume")
+        self.sign_in("viewer", "lab", "#/volumes")
+        self.browser.shows(f"{ROWS}:only-child", "models", "lab/writer writable", "lab/reader read-only")
+        self.check_pages({"#/volumes": ["models"]})
 
     def test_a_log_that_breaks_off_says_why(self) -> None:
         self.addCleanup(self.browser.ask, "POST", "/refresh")
@@ -594,6 +619,7 @@ class DashboardWork(DashboardCase):
         self.cluster.skep("call", "shop/task", "--data", json.dumps(f"fail {MARKUP}"), check=False)
         of_functions = {"#/functions": ["shop/task"], "#/invocations": ["Durable"], "#/failures": [f"fail {MARKUP}"], "#/releases": ["deployed"],
                         "#/schedules": ["Asia/Tokyo"], "#/secrets": ["shop/key"], "#/images": ["tiny"], "#/events": ["shop/task"],
+                        "#/sandboxes": ["Sandboxes"], "#/volumes": ["Volumes"],
                         "#/vulnerabilities": ["No scan"], "#/functions/shop/task?tab=settings": ["yearly"],
                         "#/functions/shop/task?tab=deploys": ["current"], "#/functions/shop/task?tab=resources": ["Startup time"]}
         self.token("viewer", "lab")

@@ -170,6 +170,22 @@ static void an_older_agent_gets_no_hold(void **state)
     expect_records(w, "too old");
 }
 
+static void open_holds_are_listed_with_their_instances(void **state)
+{
+    struct world *w = *state;
+    have_held(w, 1, "a");
+    hold_spawn(w, "b");
+    spawn(w, 8, "no hold");
+    user_query(w, 9, "sandboxes", "");
+    has(w, "records 9 OK rows=2\n");
+    expect_records(w, "sandbox=handler state=running");
+    expect_records(w, "node=n1");
+    expect_records(w, "state=waiting");
+    user_on_invocation(w, 10, "invocation.cancel", 1);
+    user_query(w, 11, "sandboxes", "f");
+    has(w, "records 11 OK rows=1\n");
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
 
 int main(void)
@@ -181,6 +197,7 @@ int main(void)
         TEST(an_ended_hold_frees_its_key_but_not_from_the_limit),
         TEST(leaving_sandboxes_count_against_the_quota),
         TEST(an_older_agent_gets_no_hold),
+        TEST(open_holds_are_listed_with_their_instances),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,0 +1,35 @@
+/* The query `sandboxes`: the holds that have not ended (docs/internals/holds.md). */
+#include "proto/holds.h"
+#include "scheduler/core/model/instances.h"
+#include "scheduler/core/model/nodes.h"
+#include "scheduler/core/query/query_internal.h"
+
+static void sandbox_row(struct table *t, const struct job *j)
+{
+    const struct instance *i = hold_instance(j);
+    row_begin(t);
+    put_id(t, "invocation", j->id, INVOCATION_PREFIX);
+    put(t, "function", VALUE_TEXT, j->function->name);
+    put(t, "tenant", VALUE_TEXT, j->tenant->name);
+    put(t, "sandbox", VALUE_TEXT, hold_kind_name(j->function->hold));
+    put(t, "state", VALUE_TEXT, i != NULL ? "running" : j->has_held ? "ending" : "waiting");
+    put_number(t, "created_ms", j->created_ms);
+    put_id_or_none(t, "instance", i != NULL ? i->id : (struct id128){0}, INSTANCE_PREFIX);
+    put(t, "node", VALUE_TEXT, i != NULL ? i->node->name : "");
+    put_number(t, "memory_bytes", i != NULL ? i->usage.memory_bytes : 0);
+}
+
+struct status ask_sandboxes(const struct core *c, const struct query *q, struct table *t,
+                            struct errmsg *msg)
+{
+    TRY(query_selection_check(c, q, msg));
+    const struct job_function *f = c->catalog.jobs.functions;
+    for (; f != NULL; f = jobs_function_next(f)) {
+        const bool listed = f->hold != HOLD_NONE && query_selects(c, q, f->name);
+        const struct job *j = listed ? f->lists[JOB_LIST_QUEUED] : NULL;
+        for (; j != NULL; j = j->list_next) {
+            sandbox_row(t, j);
+        }
+    }
+    return status_ok();
+}

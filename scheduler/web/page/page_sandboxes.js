@@ -1,0 +1,32 @@
+// Open sandboxes and shells, newest first. Each is a durable invocation that holds an instance.
+
+import * as actions from "./actions.js";
+import { button } from "./buttons.js";
+import { h } from "./dom.js";
+import * as format from "./format.js";
+import * as live from "./live.js";
+import * as parts from "./parts.js";
+import * as route from "./route.js";
+
+const TONES = { running: "good", waiting: "warn" };
+
+export function sandboxList() {
+  const answer = live.asked(route.api("sandboxes"), { all: "skep ps" });
+  const heading = parts.heading("Sandboxes", { below: "Each sandbox, shell or remote deploy holds an instance for its owner." });
+  if (!answer.data) return [heading, parts.missing(answer, "function.read")];
+  const all = answer.data.items.filter((s) => route.shows(s.function) && parts.matches(s.function, s.tenant));
+  return [
+    heading,
+    parts.toolbar(parts.field("q", "Function or owner")),
+    parts.listCard("Sandboxes", [
+      { title: "Sandbox", cell: (s) => [parts.invocationLink(s.invocation), h("small.wide", ` ${s.sandbox}`)] },
+      { title: "Function", cell: (s) => parts.functionLink(s.function) },
+      { title: "Owner", class: "text", cell: (s) => s.tenant },
+      { title: "State", cell: (s) => parts.badge(TONES[s.state] ?? "idle", s.state) },
+      { title: "Instance", class: "wide whole", cell: (s) => s.instance && [parts.instanceLink(s.instance), " on ", parts.nodeLink(s.node)] },
+      { title: "Memory", class: "number wide", cell: (s) => (s.memory_bytes > 0 ? format.bytes(s.memory_bytes) : format.NOTHING) },
+      { title: "Created", class: "number wide", cell: (s) => parts.ago(s.created_ms) },
+      { title: "Action", class: "number", cell: (s) => button(actions.endSandbox(s)) },
+    ], all.reverse(), (s) => s.invocation, "No open sandbox matches."),
+  ];
+}
