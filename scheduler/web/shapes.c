@@ -207,7 +207,8 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
         TEXTS = "namespace owners opened?", BOOLS = "private? gvisor?",
         NUMBERS = "functions created_ms weight? share_percent? fair_share_percent? "
                   "cpu_reserved_millis? cpu_quota_millis? memory_reserved_bytes? "
-                  "memory_quota_bytes? gpu_reserved_millis? gpu_quota_millis? opened_ms?"},
+                  "memory_quota_bytes? gpu_reserved_millis? gpu_quota_millis? opened_ms? "
+                  "cpu_requested_millis?"},
     [SHAPE_AUDIT] = {.name = "AuditRecord",
         TEXTS = "who serial address action object detail code",
         NUMBERS = "number time_ms index count"},

@@ -337,6 +337,9 @@ static void put_capacity(struct table *t, struct namespace_capacity n)
     put_quota(t, "memory_quota_bytes", n.memory_quota_bytes);
     put_number(t, "gpu_reserved_millis", n.gpu_millis);
     put_quota(t, "gpu_quota_millis", n.gpu_quota_millis);
+    /* Unlike a node's, cpu_reserved_millis includes idle instances. Clients read it, so it
+     * stays. */
+    put_number(t, "cpu_requested_millis", n.cpu_millis);
 }
 
 static void put_switches(const struct core *c, struct table *t, const struct access_scope *space)

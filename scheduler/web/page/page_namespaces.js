@@ -21,7 +21,8 @@ function quotaBar(name, used, quota, text) {
 function bars(n) {
   return [
     bar("Share", meter([n.share_percent / n.fair_share_percent, "info"]), `${n.share_percent} %`, `${n.fair_share_percent} %`),
-    quotaBar("CPU", n.cpu_reserved_millis, n.cpu_quota_millis, thousandths),
+    h("small", "Requested"),
+    quotaBar("CPU", n.cpu_requested_millis ?? n.cpu_reserved_millis, n.cpu_quota_millis, thousandths),
     quotaBar("Memory", n.memory_reserved_bytes, n.memory_quota_bytes, format.bytes),
     (n.gpu_reserved_millis > 0 || n.gpu_quota_millis !== undefined) && quotaBar("GPUs", n.gpu_reserved_millis, n.gpu_quota_millis, thousandths),
   ];
@@ -43,7 +44,7 @@ export function namespaceList() {
   const [shown, pager] = parts.paged(answer.data.items.filter((n) => route.shows(`${n.namespace}/`) && parts.matches(n.namespace)));
   return [
     parts.heading("Namespaces", {
-      below: "The bars compare a namespace's part of the cluster with its fair share, and its reserved resources with its quotas.",
+      below: "The bars compare a namespace's part of the cluster with its fair share, and what its instances request, idle ones too, with its quotas.",
     }),
     parts.toolbar(parts.field("q", "Find a namespace")),
     shown.length === 0 && parts.quiet("No namespace matches."),

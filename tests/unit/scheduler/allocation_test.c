@@ -190,6 +190,7 @@ static void namespaces_share_by_weight_however_many_functions_they_have(void **s
     ask(l, "namespace", "one");
     expect_records(l->world, "weight=3 share_percent=75 fair_share_percent=75 "
                              "cpu_reserved_millis=750 memory_reserved_bytes=15 gpu");
+    expect_records(l->world, "cpu_requested_millis=750");
 }
 
 /* Two places are left for three instances. If the third of `small` paid for the second of `wide`,
