@@ -308,6 +308,7 @@ int verb_pool_run(struct cli *cli);
 int verb_pool_set(struct cli *cli);
 int verb_pool_show(struct cli *cli);
 int verb_result(struct cli *cli);
+int verb_invocation_input(struct cli *cli);
 int verb_retention_status(struct cli *cli);
 int verb_retention_verify(struct cli *cli);
 int verb_run_folder(struct cli *cli);

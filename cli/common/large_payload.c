@@ -227,14 +227,15 @@ struct status spawn_input_send(struct spawn_input *in, struct client *c, struct 
 
 /* ---- Downloading ---- */
 
-static struct status part_write(struct client *c, const struct outcome *o, uint32_t number,
-                                FILE *to, struct errmsg *msg)
+static struct status part_write(struct client *c, const struct outcome *o, bool input,
+                                uint32_t number, FILE *to, struct errmsg *msg)
 {
     struct arena a = {0};
     struct message answer;
     const struct message m = {
         .type = MESSAGE_OUTCOME_QUERY,
-        .outcome_query = {.invocation = o->invocation, .takes_parts = true, .part = number}};
+        .outcome_query = {
+            .invocation = o->invocation, .takes_parts = true, .part = number, .input = input}};
     struct status s = client_ask(c, &m, CLIENT_REQUEST_MS, &a, &answer, msg);
     if (status_is_ok(s)) {
         const char *text, *leader;
@@ -252,18 +253,19 @@ static struct status part_write(struct client *c, const struct outcome *o, uint3
     return s;
 }
 
-struct status large_output_write(struct client *c, const struct outcome *o, FILE *to,
-                                 struct errmsg *msg)
+struct status large_payload_write(struct client *c, const struct outcome *o, bool input, FILE *to,
+                                  struct errmsg *msg)
 {
     const uint32_t count = payload_parts_count(o->output_bytes);
     for (uint32_t number = 1; number <= count && ferror(to) == 0; number++) {
         const uint64_t until_ns = uv_hrtime() + CLIENT_REQUEST_MS * UINT64_C(1000000);
-        struct status s = part_write(c, o, number, to, msg);
+        struct status s = part_write(c, o, input, number, to, msg);
         while ((s.code == STATUS_UNAVAILABLE || s.code == STATUS_LIMIT) && uv_hrtime() < until_ns) {
             client_pause(c, AGAIN_MS);
-            s = part_write(c, o, number, to, msg);
+            s = part_write(c, o, input, number, to, msg);
         }
-        TRY(status_prefix(msg, s, "the output is incomplete: part %u of %u", number, count));
+        TRY(status_prefix(msg, s, "the %s is incomplete: part %u of %u", input ? "input" : "output",
+                          number, count));
     }
     return status_ok();
 }

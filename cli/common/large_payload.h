@@ -28,9 +28,9 @@ NODISCARD struct status spawn_input_send(struct spawn_input *in, struct client *
 /* Deletes the upload, if there is one, after the spawn was refused. */
 void spawn_input_drop(const struct spawn_input *in, struct client *c, const char *function);
 
-/* Writes the large output of an invocation that is done. A write error ends the download, and stays
- * in `to` for the caller to report. */
-NODISCARD struct status large_output_write(struct client *c, const struct outcome *o, FILE *to,
-                                           struct errmsg *msg);
+/* Writes the large output, or input, whose size the outcome has. A write error ends the download,
+ * and stays in `to` for the caller to report. */
+NODISCARD struct status large_payload_write(struct client *c, const struct outcome *o, bool input,
+                                            FILE *to, struct errmsg *msg);
 
 #endif

@@ -216,7 +216,7 @@ int outcome_print(struct cli *cli, struct client *c, struct id128 id, uint64_t w
         *told = answered && outcome_of(&answer, &s, &text);
         last = !answered || wait_ms == 0 || now_us() >= until_us || !outcome_passes(&answer, s);
         if (*told && !cli->json && payload_is_large(answer.outcome.output_bytes)) {
-            s = large_output_write(c, &answer.outcome, stdout, &msg);
+            s = large_payload_write(c, &answer.outcome, false, stdout, &msg);
             *told = status_is_ok(s);
             code = *told ? CLI_DONE : cli_fail(s, msg.text);
         } else if (last) {

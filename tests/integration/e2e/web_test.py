@@ -126,6 +126,7 @@ class WebTest(WebCase):
         self.refused(404, "NOT_FOUND", "its input was deleted", "GET", f"/invocations/{ids[0]}/input")
         scheduled = api.ok("POST", f"{path}/schedules/run?schedule=yearly")["invocation"]
         self.assertEqual(api.ok("GET", f"/invocations/{scheduled}/result?wait_ms=30000")["output"], "tick")
+        self.assertRegex(self.cluster.skep("schedule", "run", name, "--schedule", "yearly").stdout.decode(), "^spawned: v-")
         self.refused(404, "NOT_FOUND", "no such schedule", "POST", f"{path}/schedules/run?schedule=daily")
         api.ok("PUT", f"{path}/parts?upload=mine&number=2", b"end")
         self.refused(400, "INVALID", "part 1 of 2 was not uploaded", "POST", f"{path}/spawn?upload=mine&upload_bytes={(4 << 20) + 3}")
@@ -316,6 +317,7 @@ class WebTest(WebCase):
         for data in (b"", b"\xff\0order", os.urandom(1 << 20), os.urandom(part + 5)):
             dead = self.cluster.skep("spawn", "refuser", "-", input=data).stdout.decode().strip()
             self.assertEqual(api.ok("GET", f"/invocations/{dead}/result?wait_ms=30000")["state"], "dead")
+            self.assertTrue(self.cluster.skep("invocation", "input", dead).stdout == data, len(data))
             answer = api.ask("GET", f"/api/v1/invocations/{dead}/input")
             self.assertTrue((answer.status, answer.body) == (200, data), (len(data), answer.body[:200]))
         self.assertEqual(api.ask("GET", f"/api/v1/invocations/{dead}/input?number=2").body, data[part:])
