@@ -13,6 +13,7 @@ void serve_one(struct exchange *x);
 void serve_list(struct exchange *x);
 void serve_audit(struct exchange *x);
 void serve_recent(struct exchange *x);
+void serve_diff(struct exchange *x);
 void serve_sorted(struct exchange *x);
 void serve_invocations(struct exchange *x);
 void serve_action(struct exchange *x);
@@ -54,6 +55,7 @@ void serve_call(struct exchange *x);
 void serve_spawn(struct exchange *x);
 void serve_sandbox(struct exchange *x);
 void serve_sandbox_call(struct exchange *x);
+void serve_schedule_run(struct exchange *x);
 void serve_spawns(struct exchange *x);
 
 /* serve_stream.c: a call whose output is sent as it comes. False: Accept does not ask for that. */
@@ -65,9 +67,10 @@ void serve_sandbox_wait(struct exchange *x);
 void serve_outcomes(struct exchange *x);
 void serve_releases(struct exchange *x);
 
-/* serve_parts.c: stores a part, or on a route without a body deletes the upload; an output. */
+/* serve_parts.c: stores a part, or on a route without a body deletes the upload; an invocation's
+ * "input" or "output", as the route's `what` says. */
 void serve_part_put(struct exchange *x);
-void serve_output(struct exchange *x);
+void serve_payload(struct exchange *x);
 
 /* serve_logs.c, serve_events.c */
 void serve_logs(struct exchange *x);

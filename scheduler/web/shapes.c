@@ -24,7 +24,7 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
         .fields[SHAPE_IS_OBJECTS] = "servers security"},
 
     [SHAPE_FUNCTION] = {.name = "Function",
-        TEXTS = "name runtime revision",
+        TEXTS = "name runtime revision health?",
         NUMBERS = "index instances ready starting queued durable_queued durable_running dead "
                   "serving",
         BOOLS = "public?"},
@@ -39,6 +39,8 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
     [SHAPE_REVISION] = {.name = "Revision", .states = "unknown untried failed served",
         TEXTS = "revision state? by? rollback_by?", NUMBERS = "index time_ms rollback_ms?",
         BOOLS = "current canary? rolled_back? rollback_target?"},
+    [SHAPE_SETTING] = {.name = "Setting", TEXTS = "key value", BOOLS = "sensitive"},
+    [SHAPE_DIFFERENCE] = {.name = "Difference", TEXTS = "key change from to", BOOLS = "sensitive"},
     [SHAPE_CANARY_RELEASE] = {.name = "CanaryRelease",
         .states = "starting running held promoting rolling_back promoted rolled_back superseded",
         TEXTS = "function state revision old_revision current_revision share steps by ended_by "
@@ -58,6 +60,9 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
                 "parent_function? children? trace_id? sandbox?",
         NUMBERS = "priority attempts crashes payload_bytes output_bytes created_ms not_before_ms "
                   "deadline_ms ended_ms expires_ms children_count?"},
+    [SHAPE_SANDBOX] = {.name = "Sandbox", .states = "waiting running ending",
+        TEXTS = "invocation function tenant sandbox state instance node",
+        NUMBERS = "created_ms memory_bytes"},
     [SHAPE_OUTCOME] = {.name = "Outcome", .states = "unknown queued done dead canceled",
         TEXTS = "invocation function tenant state code message key node held blocked? "
                 "output_base64? instance?",
@@ -202,7 +207,8 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
         TEXTS = "namespace owners opened?", BOOLS = "private? gvisor?",
         NUMBERS = "functions created_ms weight? share_percent? fair_share_percent? "
                   "cpu_reserved_millis? cpu_quota_millis? memory_reserved_bytes? "
-                  "memory_quota_bytes? gpu_reserved_millis? gpu_quota_millis? opened_ms?"},
+                  "memory_quota_bytes? gpu_reserved_millis? gpu_quota_millis? opened_ms? "
+                  "cpu_requested_millis?"},
     [SHAPE_AUDIT] = {.name = "AuditRecord",
         TEXTS = "who serial address action object detail code",
         NUMBERS = "number time_ms index count"},

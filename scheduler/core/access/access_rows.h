@@ -83,6 +83,9 @@
     A("functions", FUNCTION_READ, NAMED, NONE, QUERY(ask_functions))                               \
     A("function", FUNCTION_READ, NAMED, NONE, QUERY(ask_function))                                 \
     A("function_settings", FUNCTION_DEPLOY, NAMED, COUNTED, QUERY(ask_function_settings))          \
+    A("function_alerts", FUNCTION_READ, NAMED, NONE, QUERY(ask_function_alerts))                   \
+    A("function_manifest", FUNCTION_READ, NAMED, NONE, QUERY(ask_function_manifest))               \
+    A("function_diff", FUNCTION_READ, NAMED, NONE, QUERY(ask_function_diff))                       \
     A("function_fit", FUNCTION_READ, NAMED, NONE, QUERY(ask_function_fit))                         \
     A("history", FUNCTION_READ, NAMED, NONE, QUERY(ask_history))                                   \
     A("changes", FUNCTION_READ, NAMED, NONE, QUERY(ask_changes))                                   \
@@ -104,6 +107,7 @@
     A("invocation", FUNCTION_READ, SOMEWHERE, NONE, QUERY(ask_invocation))                         \
     A("attempts", FUNCTION_READ, SOMEWHERE, NONE, QUERY(ask_attempts))                             \
     A("dead", FUNCTION_READ, NAMED, NONE, QUERY(ask_dead))                                         \
+    A("sandboxes", FUNCTION_READ, NAMED, NONE, QUERY(ask_sandboxes))                               \
     A("schedules", FUNCTION_READ, NAMED, NONE, QUERY(ask_schedules))                               \
     A("secrets", FUNCTION_READ, NAMED, NONE, QUERY(ask_secrets))                                   \
     A("secret_status", FUNCTION_READ, NAMED, NONE, QUERY(ask_secret_status))                       \
@@ -163,6 +167,7 @@
     A("function.rollback", FUNCTION_DEPLOY, ROLLBACK, APPLIED, COMMAND(make_function_rollback))    \
     A("function.scale", FUNCTION_DEPLOY, SCALE, APPLIED, COMMAND(make_function_scale))             \
     A("function.restart", FUNCTION_DEPLOY, NAMED, APPLIED, COMMAND(make_function_restart))         \
+    A("schedule.run", FUNCTION_DEPLOY, NAMED, NOTED, CORE(schedules_run))                          \
     A("builder.prepare", FUNCTION_DEPLOY, BUILDER, APPLIED, SERVER(builder_functions_prepare))     \
     A("release.promote", FUNCTION_DEPLOY, PROMOTE, APPLIED, COMMAND(make_release_promote))         \
     A("release.abort", FUNCTION_DEPLOY, NAMED, APPLIED, COMMAND(make_release_abort))               \

@@ -35,6 +35,14 @@ export const cancel = (v) => !v.ended_ms && action("Cancel", v.invocation, lacks
   send: ({ reason }) => send("invocation.cancel", v.invocation, { reason }, `Canceled ${v.invocation}.`),
 });
 
+export const endSandbox = (s) => action("End", s.invocation, lacksFor("invocation.change", s) && "invocation.change", {
+  title: "End this sandbox?", verb: "End sandbox", danger: true,
+  facts: [...invocationFacts(s), ["Owner", s.tenant]],
+  effect: "Its instance is killed, with all commands in it. Files outside volumes are lost.",
+  fields: [REASON],
+  send: ({ reason }) => send("invocation.cancel", s.invocation, { reason }, `Ended ${s.invocation}.`),
+});
+
 const changer = (name) => lacks("invocation.change", name) && "invocation.change";
 
 export const redrive = (v) => v.state === "dead" && action("Redrive", v.invocation, changer(v.function), {
@@ -113,6 +121,13 @@ export const resetScale = (f) => Boolean(f.scale_overrides) && action("Reset sca
   effect: `The manifest's values apply again: ${format.count(f.scale_min)} to ${format.plural(f.scale_max, "instance")}.`,
   changed: () => scalingChange(f),
   send: () => send("function.scale", f.name, { reset: true }, `Reset the scaling of ${f.name}.`),
+});
+
+export const runSchedule = (s) => action("Run now", `${s.schedule} of ${s.function}`, deployer(s.function), {
+  title: `Run ${s.schedule} now?`,
+  facts: [["Function", s.function], ["Schedule", s.schedule], ["Cron", mono(s.cron)]],
+  effect: "One extra invocation is spawned with the schedule's payload. The scheduled times stay as they are.",
+  send: () => send("schedule.run", s.function, { schedule: s.schedule }, (invocation) => `Spawned ${invocation}.`),
 });
 
 // ---- Releases ----

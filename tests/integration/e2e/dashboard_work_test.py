@@ -305,6 +305,34 @@ class DashboardWork(DashboardCase):
         self.confirm("Promoted")
         self.assertEqual(self.function("shop/next")["revision"], promoted)
 
+    def test_run_a_schedule_now(self) -> None:
+        self.sign_in("invoker", "lab", "#/schedules")
+        self.is_disabled("Run now", "function.deploy")
+        self.assertEqual(self.api("invoker", "lab").ask("POST", "/api/v1/namespaces/lab/functions/task/schedules/run").status, 403)
+        self.sign_in("developer", "lab", "#/schedules")
+        self.ask("Run now", "Run yearly now?", "lab/task")
+        self.confirm("Spawned v-")
+        (run,) = (row["invocation"] for row in self.cluster.rows("invocation", "list", "lab/task") if row["tenant"] == "schedules")
+        wait_for(lambda: self.invocation(run)["state"] == "done", "it has run")
+        wait_for(lambda: "user/token.developer-lab" in self.audited("schedule.run", "lab/task"), "it is audited")
+        self.browser.shows(ROWS, " ago")
+
+    def test_a_sandbox_is_listed_in_its_namespace_and_ended(self) -> None:
+        b = self.browser
+        self.deploy("shop/box", 1)
+        sandbox = self.api("developer", "shop").ok("POST", "/namespaces/shop/functions/box/sandboxes?handler=true")["invocation"]
+        self.sign_in("developer", "lab", "#/sandboxes")
+        b.shows("main", "No open sandbox")
+        self.sign_in("viewer", "shop", "#/sandboxes")
+        b.shows(ROWS, "shop/box", "token.developer-shop", "running", " on n")
+        self.is_disabled("End", "invocation.change")
+        self.sign_in("developer", "shop", "#/sandboxes")
+        self.check_pages({"#/sandboxes": ["shop/box"]})
+        self.ask("End", sandbox, "instance is killed")
+        self.confirm("Ended")
+        b.shows("main", "No open sandbox")
+        self.assertEqual(self.invocation(sandbox)["state"], "canceled")
+
     def test_drain_and_uncordon(self) -> None:
         self.addCleanup(self.cluster.skep, "node", "uncordon", "n2")
         self.sign_in("developer", "cluster", "#/nodes/n2")
@@ -397,6 +425,33 @@ class DashboardWork(DashboardCase):
         b.click(".log a")
         b.shows("main", "stays on its node", "got fail")
 
+    def test_settings_and_the_difference_between_revisions(self) -> None:
+        b, card = self.browser, "section[aria-label=Difference]"
+        first = self.deploy("shop/diff", 1, timeout="11s")
+        self.deploy("shop/diff", 2, timeout="22s", env="{MODE: classified}")
+        self.deploy("shop/diff", 3, timeout="33s", env="{MODE: changed-too}", secrets="[key]")
+        self.sign_in("viewer", "shop", "#/functions/shop/diff")
+        b.click(".tabs a", "Settings")
+        b.shows(".settings", "timeout\n33s", "secrets[0].name\nkey", "env.MODE\nhidden")
+        b.paste("[name=q]", "secrets")
+        wait_for(lambda: "timeout" not in b.text(".settings"), "the others are left out")
+        b.click(".tabs a", "Deploys")
+        b.shows(card, "22s", "33s", "env.MODE", "code")
+        self.assertNotRegex(b.text("main"), "classified|changed-too|11s")
+        b.click("[name=from] option", first[:8])
+        b.shows(card, "11s", "33s")
+        self.cluster.deploy_files("shop/diff", {}, command=json.dumps(["/bin/echo", MARKUP]), **SMALL)
+        self.check_pages({f"#/functions/shop/diff?tab={tab}": [MARKUP] for tab in ("settings", "deploys")})
+
+    def test_a_shared_volume_has_the_functions_that_mount_it(self) -> None:
+        self.deploy("lab/writer", 1, volumes="{/data: {shared: models, write: yes}}")
+        self.deploy("lab/reader", 1, volumes="{/data: {shared: models, write: no}}")
+        self.sign_in("viewer", "shop", "#/volumes")
+        self.browser.shows("main", "No mounted volume")
+        self.sign_in("viewer", "lab", "#/volumes")
+        self.browser.shows(f"{ROWS}:only-child", "models", "lab/writer writable", "lab/reader read-only")
+        self.check_pages({"#/volumes": ["models"]})
+
     def test_a_log_that_breaks_off_says_why(self) -> None:
         self.addCleanup(self.browser.ask, "POST", "/refresh")
         end = "event: end\ndata: " + json.dumps({"code": "UNAVAILABLE", "message": "its node is lost"}) + "\n\n"
@@ -429,22 +484,41 @@ class DashboardWork(DashboardCase):
         self.assertEqual(json.loads(b.downloaded(f"dev-{done}-output.dat")), MARKUP)
         self.check_pages({f"#/invocations/{done}": [MARKUP]})
 
+    def test_the_input_of_a_dead_letter_is_read_on_request_and_audited(self) -> None:
+        b = self.browser
+        dead = self.spawned("shop/task", f"fail {MARKUP}", "dead")
+        self.sign_in("developer", "shop", f"#/invocations/{dead}")
+        b.shows("[aria-label=Input]", "You lack the permission payload.read")
+        self.sign_in("payload-reader", "shop", f"#/invocations/{dead}")
+        b.click("button", "Show input")
+        b.shows(".output", f'"fail {MARKUP}"')
+        records = wait_for(lambda: [row for row in self.cluster.rows("audit", "list", "--action", "outcome_query") if dead in row["object"]], "it is audited")
+        self.assertEqual([row["who"] for row in records], ["user/token.payload-reader-shop"])
+        self.check_pages({f"#/invocations/{dead}": [f'"fail {MARKUP}"']})
+
     def test_a_function_whose_calls_all_failed_shows_each_with_its_log(self) -> None:
         b = self.browser
         self.deploy("lab/once", 1, scaling="{idle: 1s}")
-        for payload in ("fail first", "fail " + "y" * 600):
+        for payload in ("fail first 1", "fail first 22", "fail " + "y" * 600):
             self.cluster.skep("call", "lab/once", "--data", json.dumps(payload), check=False)
             wait_for(lambda: not self.cluster.ps("lab/once"), "its instance has exited")
         self.sign_in("viewer", "lab", "#/failures?function=lab/once")
-        b.shows(ROWS, "FAILED")
+        b.shows(ROWS, "FAILED", "3 times")
+        self.go("#/")
+        b.shows(".needs", "lab/once fails too many calls")
         self.assertNotIn("ValueError", b.text("main"))
 
         self.sign_in("developer", "lab", "#/functions/lab/once")
         b.shows(".title", "failing")
-        b.shows(".tiles", "2 failed (100 %)", "s, in 15 min")
+        b.shows(".tiles", "3 failed (100 %)", "s, in 15 min")
+        b.shows(".needs", "last error: ValueError: fail yyy")
         b.shows(".log", "got fail first", "got fail yyy")
         b.click(".tabs a", "Failed calls")
-        b.shows(ROWS, "ValueError: fail first", "ValueError: fail yyy")
+        b.shows(ROWS, "ValueError: fail first 22", "2 times", "ValueError: fail yyy")
+        b.shows(".folded", "1 alert: fails too many calls")
+        self.assertNotRegex(b.text("main"), "last error|fail first 1")
+        b.click(f"{ROWS} button", "2 times")
+        b.shows(ROWS, "fail first 1")
         self.assertNotIn("y" * 130, b.text(ROWS))
         b.click(f"{ROWS} button", "Show all")
         b.shows(ROWS, "y" * 130)
@@ -452,6 +526,10 @@ class DashboardWork(DashboardCase):
         b.shows("main", "failed call", "ValueError: fail first")
         b.shows(".log", "got fail first")
         self.assertNotIn("yyy", b.text(".log"))
+
+        self.deploy("lab/once", 2)
+        self.go("#/functions/lab/once")
+        wait_for(lambda: re.search("healthy|idle", b.text(".title")) and not b.text(".needs"), "the fix ends it")
 
     def test_resources_over_time_with_gaps_before_the_cluster_began(self) -> None:
         b = self.browser
@@ -541,6 +619,7 @@ class DashboardWork(DashboardCase):
         self.cluster.skep("call", "shop/task", "--data", json.dumps(f"fail {MARKUP}"), check=False)
         of_functions = {"#/functions": ["shop/task"], "#/invocations": ["Durable"], "#/failures": [f"fail {MARKUP}"], "#/releases": ["deployed"],
                         "#/schedules": ["Asia/Tokyo"], "#/secrets": ["shop/key"], "#/images": ["tiny"], "#/events": ["shop/task"],
+                        "#/sandboxes": ["Sandboxes"], "#/volumes": ["Volumes"],
                         "#/vulnerabilities": ["No scan"], "#/functions/shop/task?tab=settings": ["yearly"],
                         "#/functions/shop/task?tab=deploys": ["current"], "#/functions/shop/task?tab=resources": ["Startup time"]}
         self.token("viewer", "lab")

@@ -107,7 +107,7 @@ class WebTest(WebCase):
     def use_function(self, name, space, path):
         api = self.api
         self.deploy(name, CODE + "# before")
-        self.deploy(name)
+        self.deploy(name, schedules='[{name: yearly, cron: "@yearly", payload: tick}]')
         self.assertIn(name, [row["name"] for row in api.ok("GET", f"{space}/functions")["items"]])
         self.assertEqual(self.call(b"say first\n", path), b"say first\n")
         self.assertEqual(api.ok("GET", path).keys(), self.cluster.rows("function", "show", name)[0].keys())
@@ -123,10 +123,20 @@ class WebTest(WebCase):
         ids = [api.ok("POST", f"{path}/spawn", b"a")["invocation"], api.ok("POST", f"{path}/spawns", {"items": [{}]})["items"][0]["invocation"]]
         self.assertEqual([api.ok("GET", f"/invocations/{i}/result?wait_ms=30000")["state"] for i in ids], ["done", "done"])
         self.assertEqual(api.ask("GET", f"/api/v1/invocations/{ids[0]}/output").body, b"a")
+        self.refused(404, "NOT_FOUND", "its input was deleted", "GET", f"/invocations/{ids[0]}/input")
+        scheduled = api.ok("POST", f"{path}/schedules/run?schedule=yearly")["invocation"]
+        self.assertEqual(api.ok("GET", f"/invocations/{scheduled}/result?wait_ms=30000")["output"], "tick")
+        self.assertRegex(self.cluster.skep("schedule", "run", name, "--schedule", "yearly").stdout.decode(), "^spawned: v-")
+        self.refused(404, "NOT_FOUND", "no such schedule", "POST", f"{path}/schedules/run?schedule=daily")
         api.ok("PUT", f"{path}/parts?upload=mine&number=2", b"end")
         self.refused(400, "INVALID", "part 1 of 2 was not uploaded", "POST", f"{path}/spawn?upload=mine&upload_bytes={(4 << 20) + 3}")
         api.ok("DELETE", f"{path}/parts?upload=mine")
         self.assertEqual(api.ok("GET", f"{path}/revisions")["items"], self.cluster.rows("function", "history", name))
+        self.assertIn({"key": "scaling.concurrency", "value": "4", "sensitive": False}, api.ok("GET", f"{path}/settings")["items"])
+        first, second = (row["revision"] for row in api.ok("GET", f"{path}/revisions")["items"])
+        for query, change in (("", "added"), (f"?from={second[:8]}&to={first}", "removed")):
+            self.assertLessEqual({("code", "changed"), ("schedules[0].cron", change)},
+                                 {(row["key"], row["change"]) for row in api.ok("GET", f"{path}/diff{query}")["items"]})
 
         api.ok("POST", f"{path}/scale?max=7&buffer=0&for_ms=3600000")
         self.cluster.skep("function", "scale", name, "--min", "0")
@@ -226,6 +236,7 @@ class WebTest(WebCase):
         self.assertEqual(api.ask("GET", "/healthz", token="").json, {"code": "OK"})
         api.ok("GET", "/openapi.json", token="")
         self.a_failure_leads_to_its_attempt_and_lines()
+        self.a_dead_letter_has_its_input_at_any_size()
         self.the_audit_log_is_paged_backwards()
         self.assertEqual(api.ok("GET", "/schedules?namespace=team")["items"], [])
         self.assertEqual(api.ok("GET", "/status")["state"], "ok")
@@ -300,11 +311,26 @@ class WebTest(WebCase):
         own = self.api.ok("GET", "/namespaces/team/audit?newest=true&action=function.deploy", token=owner)["items"]
         self.assertEqual(own, [row for row in forwards[::-1] if row["object"].startswith("team/")])
 
+    def a_dead_letter_has_its_input_at_any_size(self):
+        api, part = self.api, 4 << 20
+        self.cluster.deploy_files("refuser", {}, command="[/bin/false]", retries="{max: 0}", resources="{cpu: 50m, memory: 32Mi}")
+        for data in (b"", b"\xff\0order", os.urandom(1 << 20), os.urandom(part + 5)):
+            dead = self.cluster.skep("spawn", "refuser", "-", input=data).stdout.decode().strip()
+            self.assertEqual(api.ok("GET", f"/invocations/{dead}/result?wait_ms=30000")["state"], "dead")
+            self.assertTrue(self.cluster.skep("invocation", "input", dead).stdout == data, len(data))
+            answer = api.ask("GET", f"/api/v1/invocations/{dead}/input")
+            self.assertTrue((answer.status, answer.body) == (200, data), (len(data), answer.body[:200]))
+        self.assertEqual(api.ask("GET", f"/api/v1/invocations/{dead}/input?number=2").body, data[part:])
+        self.refused(403, "DENIED", "payload.read", "GET", f"/invocations/{dead}/input", token=self.token("no-inputs", "developer", "default"))
+        self.cluster.skep("dead", "purge", "--function", "refuser", "--yes")
+        self.cluster.skep("function", "delete", "refuser", "--yes")
+
     def a_sandbox_is_created_and_called(self):
         self.cluster.deploy_files("held", {}, command="[/bin/cat]", resources="{cpu: 50m, memory: 16Mi}")
         for path in ("/functions/held", "/namespaces/default/functions/held"):
             sandbox = self.api.ok("POST", f"{path}/sandboxes?handler=true")["invocation"]
             instance = wait_for(lambda: self.api.ok("GET", f"/invocations/{sandbox}/sandbox?wait_ms=5000").get("instance"), "its instance")
+            self.assertEqual([(row["invocation"], row["instance"]) for row in self.api.ok("GET", "/sandboxes?function=held")["items"]], [(sandbox, instance)])
             call = f"{path}/sandboxes/call?sandbox={sandbox}&instance={instance}"
             self.assertEqual(self.api.ask("POST", f"/api/v1{call}", b"x").body, b"x")
             self.api.ok("DELETE", f"/invocations/{sandbox}")
