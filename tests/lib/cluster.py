@@ -585,6 +585,28 @@ class Cluster:
         with open(os.path.join(self.data, "dev.state"), "a", encoding="ascii") as f:
             f.write(f"{kind} {name} {pid} {_started(pid)} {port}\n")
 
+    def join_scheduler(self, name, machine=None, config=""):
+        """A scheduler joins with a token and runs, with further lines of configuration; it is not a member yet. Returns its address."""
+        machine = machine or name
+        folder, address = os.path.join(self.data, machine), f"127.0.0.1:{free_ports(1)[0]}"
+        token = self.skep("ca", "token", "--role", "scheduler", "--name", name).stdout
+        joined = run([os.path.join(self.programs, "skep-scheduler"), "join", "--token-file", "-", "--name", name, "--address", address,
+                      "--data", os.path.join(folder, "data"), "--config-out", os.path.join(folder, "config.yaml"),
+                      "--cluster-key", f"file:{self.data}/cluster.key"], input=token)
+        assert joined.returncode == DONE, joined.stderr
+        with open(os.path.join(folder, "config.yaml"), "a", encoding="utf-8") as f:
+            f.write(config)
+        self.adopt("scheduler", machine, self.spawn_daemon("scheduler", machine), address.rpartition(":")[2])
+        return address
+
+    def add_to_context(self, address, instead_of=None):
+        """Gives skep a further scheduler's address. Commands may run meanwhile."""
+        with open(self.contexts, encoding="utf-8") as f:
+            text = f.read().replace(f"  - {instead_of}\n", "").replace("  schedulers:\n", f"  schedulers:\n  - {address}\n")
+        with tempfile.NamedTemporaryFile("w", encoding="utf-8", dir=self.folder, delete=False) as f:
+            f.write(text)
+        os.rename(f.name, self.contexts)
+
     def spawn_daemon(self, kind, name):
         """Starts a daemon from DATA/NAME/config.yaml; returns its process id."""
         folder = os.path.join(self.data, name)

@@ -8,24 +8,14 @@ import subprocess
 import threading
 import unittest
 
-from cluster import BIN, DONE, FAILED, UNREACHABLE, USAGE, Caller, Cluster, ClusterCase, free_ports, run, wait_for
+from cluster import DONE, FAILED, UNREACHABLE, USAGE, Caller, Cluster, ClusterCase, free_ports, wait_for
 
 
 class JoiningCase(ClusterCase):
     """A cluster that grows by schedulers that join with a token."""
 
     def join(self, name, machine=None):
-        """A scheduler joins with a token and runs; it is not a member yet. Returns its address."""
-        cluster, machine = self.cluster, machine or name
-        folder, address = os.path.join(cluster.data, machine), f"127.0.0.1:{free_ports(1)[0]}"
-        token = cluster.skep("ca", "token", "--role", "scheduler", "--name", name).stdout
-        joined = run([os.path.join(BIN, "skep-scheduler"), "join", "--token-file", "-", "--name", name, "--address", address,
-                      "--data", os.path.join(folder, "data"), "--config-out", os.path.join(folder, "config.yaml"),
-                      "--cluster-key", f"file:{cluster.data}/cluster.key"], input=token)
-        self.assertEqual(joined.returncode, 0, joined.stderr)
-        pid = cluster.spawn_daemon("scheduler", machine)
-        cluster.adopt("scheduler", machine, pid, address.rpartition(":")[2])
-        return address
+        return self.cluster.join_scheduler(name, machine)
 
     def add(self, name, address):
         self.cluster.skep("cluster", "add", name, "--address", address)

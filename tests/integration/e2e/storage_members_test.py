@@ -39,10 +39,7 @@ class Growing(cluster_test.JoiningCase):
 
     def start(self, name):
         address = self.join(name)
-        with open(self.cluster.contexts, "r+", encoding="utf-8") as f:
-            text = f.read().replace("  schedulers:\n", f"  schedulers:\n  - {address}\n")
-            f.seek(0)
-            f.write(text)
+        self.cluster.add_to_context(address)
         return address
 
 
