@@ -26,6 +26,7 @@ struct plan {
     char revision[DIGEST_STRING_BYTES];
     bool changed;
     bool code_unknown; /* skep.yaml may be all that differs between the packages */
+    enum { FILES_UNKNOWN, FILES_SAME, FILES_CHANGED } files; /* except skep.yaml */
     struct manifest_change *changes;
     const char *fits;      /* node, pool, never or unknown */
     const char *pools;     /* what the pools can do for it; may be empty */
@@ -88,10 +89,14 @@ static bool code_is_unknown(const struct plan *p, const struct manifest_setting 
 static struct status changes_find(struct plan *p)
 {
     struct records rows;
-    struct manifest_setting *after;
+    struct manifest_setting *after, *files;
     struct buffer digests = {0};
     TRY(manifest_settings(&p->spec, &p->arena, &after));
-    struct status s = manifest_digests_write(after, &digests);
+    TRY(manifest_files_setting(&p->spec, &p->arena, &files));
+    if (files != NULL) {
+        files->next = after;
+    }
+    struct status s = manifest_digests_write(files != NULL ? files : after, &digests);
     const struct query query = {
         .what = "function_settings", .name = p->spec.name, .after = (const char *)digests.data};
     bool answered = status_is_ok(s) && status_is_ok(ask(p, query, &rows, &p->unknown));
@@ -118,7 +123,14 @@ static struct status changes_find(struct plan *p)
                            : c->after;
         }
     }
-    p->code_unknown = code_is_unknown(p, before);
+    const char *same = record_value(rows.rows, "same_files");
+    p->files = same[0] == '\0'             ? FILES_UNKNOWN
+               : strcmp(same, "true") == 0 ? FILES_SAME
+                                           : FILES_CHANGED;
+    if (p->files == FILES_SAME) {
+        manifest_diff_drop_code(&p->changes);
+    }
+    p->code_unknown = p->files == FILES_UNKNOWN && code_is_unknown(p, before);
     return status_ok();
 }
 
@@ -331,7 +343,8 @@ static void change_print(const struct plan *p, const struct manifest_change *c)
                     stdout);
     } else if (is_code(c->path)) {
         (void)printf(": changed%s",
-                     p->deployment->manifest_packed
+                     p->files == FILES_SAME ? " (only a comment or the layout of skep.yaml)"
+                     : p->files == FILES_UNKNOWN && p->deployment->manifest_packed
                          ? " (a source file, or a comment or the layout of skep.yaml)"
                          : "");
     } else if (strstr(c->path, "].zone_exceptions") != NULL) {

@@ -220,9 +220,18 @@ static struct status code_pack(struct deployment *d, bool whole, struct errmsg *
     for (size_t i = 0; i < d->code->files.count && d->omitted.size > 0; i++) {
         TRY(package_json_decode(d, &d->code->files.entries[i]));
     }
+    d->code->files.undigested = MANIFEST_FILE;
     TRY(package_pack(&d->code->package, &d->code->files, msg));
     TRY(inventory_make(d));
     return chunk_list_of_package(&d->code->package, &d->code->chunks, msg);
+}
+
+/* leader_knows would refuse the field for an older leader. */
+static void files_digest_fit(struct deployment *d)
+{
+    const bool known = d->client != NULL && client_leader_reads(d->client) >= FILES_DIGEST_VERSION;
+    d->spec.files_digest =
+        known ? bytes_of(d->code->package.files.v, DIGEST_BYTES) : (struct bytes){0};
 }
 
 void deployment_code_choose(struct deployment *d)
@@ -230,6 +239,7 @@ void deployment_code_choose(struct deployment *d)
     d->code = &d->codes[needs_modules(d, &d->spec)];
     d->spec.chunks = bytes_of(d->code->chunks.digests, d->code->chunks.count * DIGEST_BYTES);
     d->spec.package_bytes = d->code->chunks.bytes;
+    files_digest_fit(d);
 }
 
 struct status deployment_pack(struct deployment *d, struct errmsg *msg)
@@ -461,6 +471,7 @@ static bool spec_fit(struct deployment *d, int *code)
         spec_web_defaults_add(&d->spec, d->manifest.concurrency_implied[d->functions[d->at].place]);
     }
     d->spec.idle_auto = d->spec.idle_auto && client_leader_reads(d->client) >= IDLE_AUTO_VERSION;
+    files_digest_fit(d);
     return leader_knows(d, code);
 }
 

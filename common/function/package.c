@@ -4,18 +4,41 @@
 #include "common/file.h"
 #include "common/formats/archive_lib.h"
 #include "common/mem.h"
+#include "common/store/digest.h"
 
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
 
 /* ---- Packing ---- */
 
+/* files NULL: the entry does not count. */
+static struct status files_add(struct digester *files, struct bytes part, struct errmsg *msg)
+{
+    return files == NULL || status_is_ok(digester_add(files, part))
+               ? status_ok()
+               : status_fail(msg, STATUS_NOMEM, "out of memory");
+}
+
+static struct status files_add_head(struct digester *files, const struct package_entry *e,
+                                    mode_t mode, struct errmsg *msg)
+{
+    char numbers[48];
+    const char *target = e->target != NULL ? e->target : "";
+    (void)snprintf(numbers, sizeof numbers, "%o %" PRIu64, mode, e->size);
+    TRY(files_add(files, bytes_of(e->path, strlen(e->path) + 1), msg));
+    TRY(files_add(files, bytes_of(target, strlen(target) + 1), msg));
+    return files_add(files, bytes_of(numbers, strlen(numbers) + 1), msg);
+}
+
 /* The file's bytes, of which there must be as many as the walk saw. */
 static struct status data_write(struct archive *a, const struct package_list *list,
-                                const struct package_entry *e, struct errmsg *msg)
+                                const struct package_entry *e, struct digester *files,
+                                struct errmsg *msg)
 {
     enum { PIECE_BYTES = 64 << 10 };
     AUTO_CLOSE int fd = openat(list->root, e->path, O_RDONLY | O_NOFOLLOW | O_CLOEXEC | O_NONBLOCK);
@@ -39,21 +62,25 @@ static struct status data_write(struct archive *a, const struct package_list *li
         if (archive_write_data(a, piece, (size_t)got) != got) {
             return package_fail(msg, STATUS_IO, e->path, archive_error_string(a));
         }
+        TRY(files_add(files, bytes_of(piece, (size_t)got), msg));
         left -= (uint64_t)got;
     }
 }
 
 static struct status entry_write(struct archive *a, const struct package_list *list,
-                                 const struct package_entry *e, struct errmsg *msg)
+                                 const struct package_entry *e, struct digester *files,
+                                 struct errmsg *msg)
 {
+    const bool executable = S_ISDIR(e->mode) || S_ISLNK(e->mode) || (e->mode & 0111) != 0;
+    const mode_t permissions = executable ? 0755 : 0644;
+    TRY(files_add_head(files, e, (e->mode & S_IFMT) | permissions, msg));
     struct archive_entry *ae = archive_entry_new();
     if (ae == NULL) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
-    bool executable = S_ISDIR(e->mode) || S_ISLNK(e->mode) || (e->mode & 0111) != 0;
     archive_entry_set_pathname(ae, e->path);
     archive_entry_set_filetype(ae, e->mode & S_IFMT);
-    archive_entry_set_perm(ae, executable ? 0755 : 0644);
+    archive_entry_set_perm(ae, permissions);
     archive_entry_set_size(ae, (int64_t)e->size);
     archive_entry_set_mtime(ae, 0, 0);
     archive_entry_set_uid(ae, 0);
@@ -66,16 +93,17 @@ static struct status entry_write(struct archive *a, const struct package_list *l
                           : package_fail(msg, STATUS_IO, e->path, archive_error_string(a));
     if (status_is_ok(s) && e->content != NULL) {
         const bool whole = archive_write_data(a, e->content, e->size) == (ssize_t)e->size;
-        s = whole ? s : package_fail(msg, STATUS_IO, e->path, archive_error_string(a));
+        s = whole ? files_add(files, bytes_of(e->content, e->size), msg)
+                  : package_fail(msg, STATUS_IO, e->path, archive_error_string(a));
     } else if (status_is_ok(s) && S_ISREG(e->mode)) {
-        s = data_write(a, list, e, msg);
+        s = data_write(a, list, e, files, msg);
     }
     archive_entry_free(ae);
     return s;
 }
 
 static struct status archive_write_all(struct archive *a, const struct package_list *list, int out,
-                                       struct errmsg *msg)
+                                       struct digester *files, struct errmsg *msg)
 {
     /* hdrcharset=BINARY: names travel as they are, whatever the locale. */
     if (archive_write_set_format_pax_restricted(a) != ARCHIVE_OK ||
@@ -87,7 +115,9 @@ static struct status archive_write_all(struct archive *a, const struct package_l
         return status_fail(msg, STATUS_IO, "start the archive: %s", archive_error_string(a));
     }
     for (size_t i = 0; i < list->count; i++) {
-        TRY(entry_write(a, list, &list->entries[i], msg));
+        const struct package_entry *e = &list->entries[i];
+        const bool counts = list->undigested == NULL || strcmp(e->path, list->undigested) != 0;
+        TRY(entry_write(a, list, e, counts ? files : NULL, msg));
     }
     return archive_write_close(a) == ARCHIVE_OK
                ? status_ok()
@@ -102,7 +132,13 @@ struct status package_pack(struct package *out, const struct package_list *list,
     if (a == NULL) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
-    struct status s = archive_write_all(a, list, fd, msg);
+    struct digester digester = {0};
+    struct digest files;
+    struct status s = archive_write_all(a, list, fd, &digester, msg);
+    if (status_is_ok(s) && !status_is_ok(digester_finish(&digester, &files))) {
+        s = status_fail(msg, STATUS_NOMEM, "out of memory");
+    }
+    digester_close(&digester);
     (void)archive_write_free(a);
     TRY(s);
     struct stat st;
@@ -113,8 +149,10 @@ struct status package_pack(struct package *out, const struct package_list *list,
         return status_fail(msg, STATUS_LIMIT, "%s: the package has more than %d MiB", list->path,
                            PACKAGE_BYTES_MAX >> 20);
     }
-    *out = (struct package){
-        .fd = fd_steal(&fd), .size = (uint64_t)st.st_size, .entries_count = list->count};
+    *out = (struct package){.fd = fd_steal(&fd),
+                            .size = (uint64_t)st.st_size,
+                            .entries_count = list->count,
+                            .files = files};
     return status_ok();
 }
 

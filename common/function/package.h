@@ -11,6 +11,7 @@
 
 #include "common/buffer.h"
 #include "common/function/package_list.h"
+#include "common/ids.h"
 #include "common/status.h"
 
 #include <stdint.h>
@@ -20,6 +21,7 @@ struct package {
     int fd; /* read with pread from 0 */
     uint64_t size;
     size_t entries_count;
+    struct digest files; /* of the entries' paths, modes and contents */
 };
 
 /* Packs the listed files. CONFLICT for a file whose size has changed, LIMIT, NOT_FOUND, DENIED, IO,

@@ -41,8 +41,9 @@ enum manifest_flag {
 };
 
 enum { MANIFEST_REWRITE_BYTES = 512 };
-enum { IDLE_AUTO_VERSION = 7 }; /* of the cluster; before it, auto means 60 s */
-enum { TMP_EXEC_VERSION = 9 };  /* of the cluster; before it, a GPU does not imply tmp_exec */
+enum { FILES_DIGEST_VERSION = 19 }; /* of the cluster */
+enum { IDLE_AUTO_VERSION = 7 };     /* of the cluster; before it, auto means 60 s */
+enum { TMP_EXEC_VERSION = 9 };      /* of the cluster; before it, a GPU does not imply tmp_exec */
 
 /* The defaults of a function with a GPU. */
 enum { MANIFEST_GPU_PROCESSES_DEFAULT = 4096, MANIFEST_GPU_MEMORY_MIB_DEFAULT = 4096 };

@@ -10,6 +10,7 @@ struct status manifest_revision(const struct function_spec *spec, struct digest 
     /* A manifest without scaling.idle has the same revision in every cluster version. */
     struct function_spec named = *spec;
     named.idle_auto = false;
+    named.files_digest = (struct bytes){0};
     spec_release_clear(&named);
     TRY(function_spec_encode(&named, &encoded));
     const struct bytes whole = bytes_of(encoded.data, encoded.size);

@@ -161,6 +161,15 @@ struct status manifest_settings(const struct function_spec *spec, struct arena *
     return status_ok();
 }
 
+struct status manifest_files_setting(const struct function_spec *spec, struct arena *a,
+                                     struct manifest_setting **out)
+{
+    struct lister l = {.spec = spec, .arena = a, .end = out};
+    *out = NULL;
+    return spec->files_digest.size == 0 ? status_ok()
+                                        : setting_add(&l, "files", spec->files_digest, true);
+}
+
 struct status manifest_digests_write(const struct manifest_setting *settings, struct buffer *out)
 {
     for (const struct manifest_setting *s = settings; s != NULL; s = s->next) {
@@ -232,4 +241,14 @@ struct status manifest_diff(const struct manifest_setting *before,
     }
     *out = first;
     return status_ok();
+}
+
+void manifest_diff_drop_code(struct manifest_change **changes)
+{
+    for (struct manifest_change **c = changes; *c != NULL; c = &(*c)->next) {
+        if (strcmp((*c)->path, MANIFEST_SETTING_CODE) == 0) {
+            *c = c == changes && (*c)->next == NULL ? *c : (*c)->next;
+            return;
+        }
+    }
 }

@@ -30,6 +30,11 @@ struct manifest_setting {
 NODISCARD struct status manifest_settings(const struct function_spec *spec, struct arena *a,
                                           struct manifest_setting **out);
 
+/* The hidden setting that stands for the package without skep.yaml. It is in no list of
+ * manifest_settings. *out is NULL if the revision was stored without that digest. NOMEM. */
+NODISCARD struct status manifest_files_setting(const struct function_spec *spec, struct arena *a,
+                                               struct manifest_setting **out);
+
 /* A digest would let its reader guess the value offline. So the client sends the digests of its own
  * hidden values, and the leader only confirms those that match: one guess per key and request. */
 enum { MANIFEST_DIGESTS_BYTES_MAX = 32 << 10 };
@@ -50,5 +55,9 @@ struct manifest_change {
 NODISCARD struct status manifest_diff(const struct manifest_setting *before,
                                       const struct manifest_setting *after, struct arena *a,
                                       struct manifest_change **out);
+
+/* For two revisions whose files are equal except for skep.yaml: a changed key explains why their
+ * packages differ, so the change of the code is removed. Without a changed key it stays. */
+void manifest_diff_drop_code(struct manifest_change **changes);
 
 #endif

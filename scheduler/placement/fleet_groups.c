@@ -104,10 +104,11 @@ static struct shape shape_of(struct tags *t, const struct function_spec *spec)
 static struct ask ask_of(struct tags *t, const struct function_spec *spec,
                          const struct digest *revision, const struct digest *image)
 {
-    /* An agent need not know schedules or these scaling keys, so they exclude no older agent. */
+    /* An agent need not know these fields, so they exclude no older agent. */
     struct function_spec read = *spec;
     read.schedules_count = 0;
     read.idle_auto = false;
+    read.files_digest = (struct bytes){0};
     read.warm = "";
     read.scale_buffer = 0;
     struct ask a = {.shape = shape_of(t, spec),

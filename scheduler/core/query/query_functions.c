@@ -175,7 +175,7 @@ struct status ask_function_settings(const struct core *c, const struct query *q,
                                     struct errmsg *msg)
 {
     const struct catalog_function *f;
-    struct manifest_setting *s;
+    struct manifest_setting *s, *files;
     const char *digests = q->after != NULL ? q->after : "";
     const struct access_scope scope = access_scope_of(q->name);
     if (!gate_may(c, MAY(FUNCTION_READ), &scope)) {
@@ -187,12 +187,17 @@ struct status ask_function_settings(const struct core *c, const struct query *q,
                            MANIFEST_DIGESTS_BYTES_MAX);
     }
     TRY(manifest_settings(&catalog_current(f)->spec, &t->arena, &s));
+    TRY(manifest_files_setting(&catalog_current(f)->spec, &t->arena, &files));
     manifest_settings_conceal(s, digests);
+    manifest_settings_conceal(files, digests);
     for (; s != NULL; s = s->next) {
         row_begin(t);
         put(t, "key", VALUE_TEXT, s->path);
         put(t, "value", VALUE_TEXT, s->value);
         put_bool(t, "sensitive", s->hidden);
+        if (files != NULL) {
+            put_bool(t, "same_files", files->value[0] != '\0');
+        }
     }
     return status_ok();
 }
@@ -280,6 +285,10 @@ struct status ask_function_diff(const struct core *c, const struct query *q, str
     TRY(manifest_settings(&from->spec, &t->arena, &before));
     TRY(manifest_settings(&to->spec, &t->arena, &after));
     TRY(manifest_diff(before, after, &t->arena, &change));
+    if (to->spec.files_digest.size > 0 &&
+        bytes_equal(from->spec.files_digest, to->spec.files_digest)) {
+        manifest_diff_drop_code(&change);
+    }
     for (; change != NULL; change = change->next) {
         change_row(t, change);
     }

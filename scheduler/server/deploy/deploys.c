@@ -517,6 +517,10 @@ static struct status deploy_fill(struct server *s, const struct session *from,
     if (core_cluster_version(s->core) < IDLE_AUTO_VERSION) {
         job->spec.idle_auto = false;
     }
+    if (core_cluster_version(s->core) < FILES_DIGEST_VERSION ||
+        job->spec.files_digest.size != DIGEST_BYTES) {
+        job->spec.files_digest = (struct bytes){0};
+    }
     TRY(layers_check(core_catalog(s->core), job, msg));
     if (job->spec.image[0] != '\0') {
         /* A name means what it means now; the revision is bound to that version. */

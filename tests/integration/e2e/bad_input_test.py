@@ -74,7 +74,7 @@ class BadInput(ClusterCase):
         self.assertEqual((same["changed"], same["changes"], same["revision"]), (False, [], same["current_revision"]))
         self.assertTrue(other["changed"])
         self.assertEqual([tuple(change.values()) for change in other["changes"]],
-                         [("timeout", "changed", "5m", "20s"), ("env.MODE", "added", None, None), ("code", "unknown", None, None)])
+                         [("timeout", "changed", "5m", "20s"), ("env.MODE", "added", None, None)])
 
     def test_manifests_with_errors(self):
         folder = self.folder()
@@ -139,8 +139,12 @@ class BadInput(ClusterCase):
 
         changes("")
         self.assertEqual(changes(""), {})
-        self.assertEqual(changes("timeout: 9s"), {"timeout": "changed", "code": "unknown"})
-        self.assertEqual(changes("timeout: 9s\nenv: {A: x, B: y}"), {"env.A": "added", "env.B": "added", "code": "unknown"})
+        self.assertEqual(changes("timeout: 9s"), {"timeout": "changed"})
+        self.assertEqual(changes("timeout: 9s # a comment"), {"code": "changed"})
+        for mode, timeout in ((0o755, "8s"), (0o644, "9s")):
+            os.chmod(os.path.join(folder, "main.py"), mode)
+            self.assertEqual(changes(f"timeout: {timeout}"), {"timeout": "changed", "code": "changed"})
+        self.assertEqual(changes("timeout: 9s\nenv: {A: x, B: y}"), {"env.A": "added", "env.B": "added"})
         self.assertEqual(changes("timeout: 9s\nenv: {A: x, B: z}"), {"env.B": "changed"})
         with open(os.path.join(folder, "main.py"), "a", encoding="ascii") as f:
             f.write("\n")
