@@ -19,7 +19,6 @@ CLONE_NEWNET = 0x40000000
 GUIDES = {path.stem: path for path in sorted((ROOT / "docs/guides").glob("*.md"))}
 
 NOT_TYPED = {
-    "cron": "has no transcript",
     "dashboard": "needs a browser",
     "deploy-from-any-machine": "needs a package registry",
     "model-servers": "needs a package registry; e2e_model_servers runs its manifest and its client",
