@@ -1,9 +1,11 @@
 """Disks are lost, damaged and wiped: what a majority had is never lost, and there is a way back from each."""
 
+import contextlib
 import glob
 import os
 import re
 import shutil
+import socket
 
 from cluster import BIN, DONE, FAILED, UNREACHABLE, ClusterCase, free_ports, run, wait_for
 
@@ -43,8 +45,24 @@ class Disaster(ClusterCase):
         done = self.scheduler("wipe", name, "--yes", *options)
         self.assertEqual(done.returncode, DONE, done.stderr)
 
-    def add(self, name):
-        self.cluster.skep("cluster", "add", name, "--address", self.cluster.address(name), timeout=120)
+    def await_start(self, address):
+        """The leader gives a new member only a few seconds to answer, and a start can take longer."""
+        host, port = address.split(":")
+
+        def serves():
+            """The port opens before the log does. Only the event loop closes a connection."""
+            with contextlib.suppress(OSError), socket.create_connection((host, port), REJOINS_SECONDS) as probe:
+                probe.shutdown(socket.SHUT_WR)
+                probe.recv(1)
+                return True
+            return False
+
+        wait_for(serves, f"a scheduler serves at {address}", REJOINS_SECONDS)
+
+    def add(self, name, address=None):
+        address = address or self.cluster.address(name)
+        self.await_start(address)
+        self.cluster.skep("cluster", "add", name, "--address", address, timeout=120)
 
     def dies(self, name):
         """Starts a scheduler that cannot run; returns what it says."""
@@ -136,7 +154,7 @@ class Disaster(ClusterCase):
         leader = cluster.elected()
         configure(leader, cluster.address(leader))
         cluster.restart("s9")
-        cluster.skep("cluster", "add", "s9", "--address", f"127.0.0.1:{port}", timeout=120)
+        self.add("s9", f"127.0.0.1:{port}")
         wait_for(lambda: "s9" in self.voters(), "s9 votes", REJOINS_SECONDS)
         cluster.skep("cluster", "remove", "s9", "--yes")
         cluster.kill("s9")
@@ -153,6 +171,7 @@ class Disaster(ClusterCase):
         self.fails(UNREACHABLE, "cluster", "add", name, "--address", cluster.address(name), timeout=90, says="does not catch up")
         self.assertEqual(len(self.voters()), 2)
         cluster.restart(name)
+        self.await_start(cluster.address(name))
         cluster.skep("cluster", "promote", name, timeout=120)
         wait_for(lambda: name in self.voters(), f"{name} votes again", REJOINS_SECONDS)
 
