@@ -9,7 +9,7 @@ import subprocess
 import threading
 import sys
 
-from cluster import BIN, FAILED, HOLD, UNKNOWN, USAGE, ClusterCase, spawn, wait_for
+from cluster import BIN, DONE, FAILED, HOLD, UNKNOWN, USAGE, ClusterCase, spawn, wait_for
 
 ECHO = "def handle(payload: bytes):\n    return payload[::-1]\n"
 PICKY = HOLD + """
@@ -394,7 +394,14 @@ class Durable(ClusterCase):
 
         done = wait_for(lambda: len(fired()) >= 2 and fired(), "the schedule fired twice")
         self.assertEqual(self.result(done[0]["invocation"]).stdout, b"kcot")
-        self.cluster.skep("function", "delete", "clock", "--yes")
+
+        def deleted():
+            """The schedule goes on, and an unfinished run prevents the deletion."""
+            answer = self.cluster.skep("function", "delete", "clock", "--yes", check=False)
+            self.assertTrue(answer.returncode == DONE or b"have not finished" in answer.stderr, answer.stderr)
+            return answer.returncode == DONE
+
+        wait_for(deleted, "the function is deleted between two runs", 60)
 
     def test_a_schedule_plans_a_prewarm(self):
         self.cluster.deploy_python("yearly", ECHO, schedules='[{name: tick, cron: "@yearly"}]', scaling="{warm: low}")
@@ -413,6 +420,10 @@ class Survival(ClusterCase):
     @classmethod
     def prepare(cls):
         cls.cluster.deploy_python("slow", HELD, scaling="{max: 4}")
+
+    def setUp(self):
+        """The majority after a kill includes the scheduler that the previous test has restarted."""
+        self.cluster.skep("cluster", "status", "--wait", "--timeout", "80s", timeout=90)
 
     def test_what_was_promised_is_done_when_the_leader_is_killed(self):
         lines = b"".join(b"a%d\n" % i for i in range(300))
