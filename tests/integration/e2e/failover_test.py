@@ -128,6 +128,17 @@ class Failover(ClusterCase):
         cluster.restart(name)
         self.assertNotIn(FRAME_DATA, kinds)
 
+
+class Planned(ClusterCase):
+    """With the stable election timeout, since the test must know which scheduler has taken a call."""
+
+    SCHEDULERS = 3
+
+    @classmethod
+    def prepare(cls):
+        cls.cluster.deploy_example("hello")
+        cls.cluster.call("hello")
+
     def test_planned_changes_fail_no_call(self):
         cluster = self.cluster
         cluster.deploy_python("long", HOLD + "def handle(gate):\n    hold(gate)\n    return gate\n", timeout="10m")
