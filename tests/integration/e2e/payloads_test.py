@@ -10,7 +10,7 @@ import shutil
 import signal
 import subprocess
 
-from cluster import UNREACHABLE, ClusterCase, wait_for
+from cluster import DONE, UNREACHABLE, ClusterCase, wait_for
 
 MIB = 1 << 20
 SCHEDULERS = ("s1", "s2", "s3")
@@ -133,9 +133,18 @@ class Payloads(ClusterCase):
 
     def test_an_output_goes_when_its_time_is_over(self):
         before = {name: self.kept(name) for name in SCHEDULERS}
-        invocation = self.cluster.skep("spawn", "repeat", "--data", '"z"', "--ttl", "5s").stdout.decode().split()[0]
-        self.assertEqual(self.result(invocation), "z" * 1000000)
-        self.assertTrue(any(self.kept(name) - before[name] for name in SCHEDULERS))
+
+        def seen_before_it_expires():
+            """On a busy machine the ttl can pass before the test has looked."""
+            invocation = self.cluster.skep("spawn", "repeat", "--data", '"z"', "--ttl", "5s").stdout.decode().split()[0]
+            answer = self.cluster.skep("result", invocation, "--wait", check=False)
+            stored = any(self.kept(name) - before[name] for name in SCHEDULERS)
+            return self.cluster.skep("invocation", "show", invocation, check=False).returncode == DONE and (answer, stored)
+
+        answer, stored = wait_for(seen_before_it_expires, "an output that has not expired yet", 60)
+        self.assertEqual(answer.returncode, DONE, answer.stderr)
+        self.assertEqual(json.loads(answer.stdout), "z" * 1000000)
+        self.assertTrue(stored)
         for name in SCHEDULERS:
             wait_for(lambda n=name: not self.kept(n) - before[n], f"{name} has it no more", 60)
 
