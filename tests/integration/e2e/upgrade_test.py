@@ -1,6 +1,7 @@
 """Upgrades: program by program, and back, while the cluster serves; then the cluster's version rises, and what the new version
 brought may be used. The earlier programs (BEFORE) read version 1 alone, those of this build one more, and the NEXT ones yet another one."""
 
+import contextlib
 import glob
 import json
 import os
@@ -14,7 +15,7 @@ import tempfile
 import threading
 import unittest
 
-from cluster import BIN, DENIED, DONE, FAILED, UNKNOWN, UNREACHABLE, USAGE, ClusterCase, cmdline, free_ports, run, spawn, wait_for
+from cluster import BIN, DENIED, DONE, FAILED, UNKNOWN, UNREACHABLE, USAGE, ClusterCase, cmdline, free_ports, pid_alive, run, spawn, wait_for
 
 VERSIONS = os.environ.get("SKEP_VERSIONS", "")
 BEFORE, NEXT = os.path.join(VERSIONS, "before"), os.path.join(VERSIONS, "next")
@@ -97,8 +98,12 @@ class Rolling(ClusterCase):
 
     def replace(self, name, programs):
         """Stops a daemon, unless it has ended, and starts it from another folder."""
-        if self.cluster.data in cmdline(self.cluster.pid(name)):
-            self.cluster.kill(name, signal.SIGTERM)
+        pid = self.cluster.pid(name)
+        # A scheduler that cannot read its snapshot may be exiting now. It loses its command line before it has ended.
+        if self.cluster.data in cmdline(pid):
+            with contextlib.suppress(ProcessLookupError):
+                self.cluster.kill(name, signal.SIGTERM)
+        wait_for(lambda: cmdline(pid) or not pid_alive(pid), f"{name} has ended")
         self.cluster.programs_of[name] = programs
         self.cluster.restart(name)
 
