@@ -46,8 +46,12 @@ def _read(source: skep._Connection, is_chunked: bool) -> bytes:
     return skep._run(source.take(len(source.unread))) if source.unread or skep._run(source.fill()) else b""
 
 
+def is_id(name: str) -> bool:
+    return re.fullmatch(r"[iv]-[0-9A-Z]{26}", name) is not None
+
+
 def _path(client: skep.Client, name: str) -> str:
-    if re.fullmatch(r"[iv]-[0-9A-Z]{26}", name):
+    if is_id(name):
         return f"/{'instances' if name[0] == 'i' else 'invocations'}/{name}/logs"
     return client.function(api.plain_name(name))._path + "/logs"
 

@@ -90,11 +90,14 @@ def _parser() -> tuple[argparse.ArgumentParser, Mapping[str, argparse.ArgumentPa
     parser.add_argument("--version", action="version", version=f"skep-client {skep.__version__}")
     commands = parser.add_subparsers(title="commands", metavar="COMMAND", required=True)
 
-    def command(name: str, run: Callable[[argparse.Namespace], int], summary: str, *, named: bool = True) -> Callable[..., object]:
+    def command(name: str, run: Callable[[argparse.Namespace], int], summary: str, *, named: bool = True, what: str = "a function") -> Callable[..., object]:
         added = commands.add_parser(name, help=summary, description=summary[0].upper() + summary[1:] + ".", allow_abbrev=False)
         added.set_defaults(run=run)
+        if name == "secret":
+            added.add_argument("verb", choices=["set"])
         if named:
-            added.add_argument("name", metavar="NAME", help="a function, as NAME or NAMESPACE/NAME")
+            added.add_argument("name", metavar="NAME", help=f"{what}, as NAME or NAMESPACE/NAME")
+            added.add_argument("--in", "--namespace", dest="namespace", metavar="NAMESPACE", help="the namespace of NAME")
         return added.add_argument
 
     add = command("login", login.run, "log in by single sign-on, or save an API token", named=False)
@@ -121,9 +124,9 @@ def _parser() -> tuple[argparse.ArgumentParser, Mapping[str, argparse.ArgumentPa
     add("-t", "--timeout", metavar="TIME", type=_duration, help="time limit of the call")
     add("--revision", metavar="DIGEST", help="call only this revision")
 
-    add = command("logs", logs.run, "print the log of a function, or of an instance or invocation by its ID")
-    add("--follow", action="store_true", help="keep printing new lines")
-    add("--lines", metavar="N", type=int, help="print only the last N lines")
+    add = command("logs", logs.run, "print the log of a function, or of an instance or invocation by its ID", what="an ID, or a function")
+    add("-f", "--follow", action="store_true", help="keep printing new lines")
+    add("-n", "--lines", metavar="N", type=int, help="print only the last N lines")
     add("--since", metavar="TIME", type=_duration, help="print only the lines of this last duration, such as 10m")
     add("--grep", metavar="TEXT", help="search all retained lines for this text")
     add("-o", "--output", choices=["json"])
@@ -132,9 +135,7 @@ def _parser() -> tuple[argparse.ArgumentParser, Mapping[str, argparse.ArgumentPa
     add("--revision", metavar="DIGEST", help="the revision or its first digits (default: what served before)")
     add("--application", action="store_true", help="undo the last deploy of its manifest, in all functions")
 
-    add = command("secret", _secret_set, "store a new version of a secret", named=False)
-    add("verb", choices=["set"])
-    add("name", metavar="NAME", help="the secret, as NAME or NAMESPACE/NAME")
+    add = command("secret", _secret_set, "store a new version of a secret", what="the secret")
     add("-f", "--file", required=True, help="a file with the value; - is standard input")
 
     for name, run, summary in (("shell", shell.run_shell, "open a shell"), ("exec", shell.run_exec, "run a command")):
@@ -158,6 +159,11 @@ def _parse(words: list[str]) -> argparse.Namespace:
         args.command = args.command + words[end + 1:]
         if not args.command:
             parser.error("exec needs a command")
+    if getattr(args, "namespace", None) is not None and not logs.is_id(args.name):
+        namespace, _, name = args.name.rpartition("/")
+        if namespace not in ("", args.namespace):
+            parser.error(f"{args.name} is not in the namespace {args.namespace} of --in")
+        args.name = f"{args.namespace}/{name}"
     return args
 
 

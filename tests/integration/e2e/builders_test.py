@@ -58,6 +58,9 @@ class Authors(BuilderCase):
             t.type("exit 7\n", "exit")
             self.assertEqual(t.process.wait(COMMAND_SECONDS), 7)
         windows.skep("call", "cart", code=DENIED)
+        self.assertEqual(windows.skep("call", "cart", "--in", "shop", "-d", '"1"').stdout, b"1")
+        self.assertEqual(windows.skep("secret", "set", "db", "--namespace", "shop", "-f", "-", input=b"x").stdout, b"secret shop/db has version 2\n")
+        self.assertIn(b"is not in the namespace", windows.skep("logs", "shop/cart", "--in", "other", code=USAGE).stderr)
         self.assertIn(b"\xe9?", windows.skep("deploy", "é✓", code=USAGE).stderr)
 
     def test_a_shell_has_a_raw_terminal_and_logs_are_followed(self):
