@@ -164,6 +164,15 @@ groups:
         annotations:
           summary: "The current revision of {{ $labels.function }} fails too many calls"
           command: "skep function failures {{ $labels.function }}"
+      - alert: SkepCallsRejected
+        expr: >
+          sum without (daemon, role, outcome) (rate(skep_function_calls_total{outcome=~"limit|unknown"}[5m]))
+          / sum without (daemon, role, outcome) (rate(skep_function_calls_total[5m])) > 0.05
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the calls to {{ $labels.function }} are rejected or lost"
+          command: "skep function failures {{ $labels.function }}"
       - alert: SkepCallsWait
         expr: max without (daemon, role) (skep_function_calls_queued) > 0
         for: 10m
