@@ -355,7 +355,7 @@ static const struct verb_row verbs[] = {
  LIST("dead", "no dead letters", "invocation", "function", "tenant", "tries=attempts",
       "ended=ended_ms", "code", "message")},
 {"dead", "show", "ID", SHOWS | OF_IDS, "Show a dead letter", "v-01MAMNY8", SHOW("invocation"),
- .run = verb_invocation_show},
+ .run = verb_invocation_show, .details = "skep invocation input ID prints its input."},
 {"dead", "redrive", "[ID|-]", ASKS | OF_IDS, "Queue a dead letter again", "--function resize",
  .details = IDS, ACTION("dead.redrive", "queued again"), .run = verb_invocation_act,
  OPTIONS(OPT("function", "NAME", "Queue the dead letters of this function"), WHOLE_BACKLOG)},
@@ -487,7 +487,8 @@ static const struct verb_row verbs[] = {
 {"cluster", "remove", "NAME", PROMPTS, "Remove a scheduler", "s2",
  .confirm = "Remove scheduler %s?", ACTION("cluster.remove", "removed"),
  .details = "Waits up to 30 s until a quorum of the other schedulers has all code, images and "
-            "payloads. A dead scheduler is removed without that, with a warning.",
+            "payloads. A dead scheduler is removed without that, with a warning. Its "
+            "certificates stay valid: see skep ca revoke.",
  OPTIONS(SENT("force", NULL, "Even if no healthy quorum would remain", .flag_value = "yes"))},
 {"cluster", "transfer", "[NAME]", ASKS, "Transfer leadership to another scheduler", "s3",
  ACTION("cluster.transfer", "transferred")},

@@ -372,11 +372,12 @@ static void print_restored(const struct restore_run *r)
     const bool access = r->kind == RESTORE_SAME_CA;
     fields[COUNT + 2] = (struct pair){
         .key = "access_restored", .value = access ? "true" : "false", .value_kind = 2};
-    (void)output_done(r->cli, fields, COUNT + 3,
-                      "restored %" PRIu64 " functions (%" PRIu64 " revisions) and %" PRIu64
-                      " invocations, %" PRIu64 " of them queued, from cluster %s at index %" PRIu64,
-                      s->functions, s->revisions, s->jobs, s->queued, r->file.header.cluster,
-                      r->file.header.index);
+    (void)output_done(
+        r->cli, fields, COUNT + 3,
+        "restored %" PRIu64 " function%s (%" PRIu64 " revision%s) and %" PRIu64
+        " invocation%s, %" PRIu64 " of them queued, from cluster %s at index %" PRIu64,
+        s->functions, s->functions == 1 ? "" : "s", s->revisions, s->revisions == 1 ? "" : "s",
+        s->jobs, s->jobs == 1 ? "" : "s", s->queued, r->file.header.cluster, r->file.header.index);
     if (held && !r->cli->json) {
         (void)puts("durable work and schedules are held until " HOLD_FREE);
     }

@@ -293,8 +293,10 @@ static struct status order_check(struct injector *j, const struct drill *d, stru
         return status_fail(msg, STATUS_UNSUPPORTED, "%s applies only to schedulers", d->fault);
     }
     if ((j->config.allow >> kind & 1) == 0) {
-        return status_fail(msg, STATUS_DENIED, "%s is not in drill.allow of %s", d->fault,
-                           j->config.file);
+        return status_fail(
+            msg, STATUS_DENIED,
+            "%s is not in drill.allow of %s, which allow_faults in a cluster file sets", d->fault,
+            j->config.file);
     }
     if (kind == FAULT_DISK_FULL && j->config.free_bytes_min == 0) {
         return status_fail(msg, STATUS_UNSUPPORTED,

@@ -365,8 +365,8 @@ static struct status run_check(const struct core *c, struct core_time now,
     }
     if (soft->schedule_proposed || times_to_fire(c, now, f, k, due) > 0 ||
         durable_wall_ms(c, now) <= jobs_last_fired(&c->catalog.jobs, f->name, k->name)) {
-        return status_fail(msg, STATUS_CONFLICT,
-                           "a scheduled run of %s is due or just starting; try again", f->name);
+        return status_fail(msg, STATUS_CONFLICT, "a run of %s is due or just starting; try again",
+                           f->name);
     }
     return status_ok();
 }

@@ -135,7 +135,7 @@ static void on_revoked(void *data, struct status status, const char *message, ui
 {
     struct revoking *r = data;
     session_reply_detail(r->server, r->client, r->request, status,
-                         status_is_ok(status) ? "the cluster does not know that name" : message,
+                         status_is_ok(status) ? "that name is not in use in the cluster" : message,
                          index, bytes_of(NULL, 0));
     mem_free(r);
 }

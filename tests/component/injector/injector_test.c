@@ -86,7 +86,8 @@ static void a_refusal_names_the_key_and_the_file(void **state)
     config.allow = 1 << FAULT_NET_CUT;
     reopen(&config);
     assert_refused(order("process.kill", 1, 0),
-                   "process.kill is not in drill.allow of /etc/skep/scheduler.yaml");
+                   "process.kill is not in drill.allow of /etc/skep/scheduler.yaml, which "
+                   "allow_faults in a cluster file sets");
     config = scheduler;
     config.free_bytes_min = 0;
     reopen(&config);

@@ -155,7 +155,7 @@ class Restored(unittest.TestCase):
 
         second.start()
         answer = second.skep("backup", "restore", saved, "--yes", "--no-hold", *options).stdout.decode()
-        self.assertIn("restored 1 functions (1 revisions) and 3 invocations, 2 of them queued, from cluster dev", answer)
+        self.assertIn("restored 1 function (1 revision) and 3 invocations, 2 of them queued, from cluster dev", answer)
         self.assertEqual(json.loads(second.call("echo", '"after"')), "after")
         self.assertEqual(json.loads(second.skep("result", done).stdout), "before")
         self.assertEqual(json.loads(second.skep("result", queued[0], "--wait").stdout), "small")

@@ -167,7 +167,7 @@ class Security(ClusterCase):
             self.fails(USAGE, "ca", "revoke", slip, "--yes")
             self.fails(USAGE, "ca", "revoke", slip, "--yes", "--unseen")
         self.assertNotIn("rob", str(self.revoked()))
-        self.assertIn(b"revoked: the cluster does not know that name", cluster.skep("ca", "revoke", "user/somebody-else", "--yes").stdout)
+        self.assertIn(b"revoked: that name is not in use in the cluster", cluster.skep("ca", "revoke", "user/somebody-else", "--yes").stdout)
         cluster.skep("ca", "revoke", "user/robetr", "--yes", "--unseen")
         cluster.skep("ca", "revoke", "user/robert", "--yes")
 

@@ -208,7 +208,7 @@ static void a_run_on_request_is_one_extra_time(void **state)
     schedule_with(w, &every, "");
     run_now(w, "tock", "NOT_FOUND f has no such schedule");
     run_now(w, "tick", "reply 7 OK v-");
-    run_now(w, "tick", "CONFLICT a scheduled run of f is due or just starting");
+    run_now(w, "tick", "CONFLICT a run of f is due or just starting");
     world_run(w, 100);
     run_now(w, "", "reply 7 OK v-");
     expect_runs(w, 2);
@@ -253,7 +253,7 @@ static void a_run_on_request_drops_no_missed_time(void **state)
     schedule_with(w, &every, "");
     w->now.unix_ms += 10000;
     w->now.mono_us += 10000000;
-    run_now(w, "", "CONFLICT a scheduled run of f is due");
+    run_now(w, "", "CONFLICT a run of f is due");
 }
 
 #define LED(name) cmocka_unit_test_setup_teardown(name, world_setup_led, world_teardown)
