@@ -14,6 +14,7 @@
 #include "common/manifest/packages.h"
 #include "common/manifest/release.h"
 #include "common/manifest/web.h"
+#include "common/store/digest.h"
 #include "common/vuln/package_search.h"
 #include "proto/need.h"
 #include "proto/nested.h"
@@ -195,6 +196,24 @@ static void code_close(struct deployment_code *code)
     buffer_close(&code->inventory);
 }
 
+static struct status digest_take(void *digester, struct bytes part)
+{
+    return digester_add(digester, part);
+}
+
+static struct status files_pack(struct deployment_code *code, struct errmsg *msg)
+{
+    struct digester digester = {0};
+    const struct package_tap tap = {
+        .except = MANIFEST_FILE, .take = digest_take, .data = &digester};
+    struct status s = package_pack(&code->package, &code->files, &tap, msg);
+    if (status_is_ok(s) && !status_is_ok(digester_finish(&digester, &code->files_digest))) {
+        s = status_fail(msg, STATUS_NOMEM, "out of memory");
+    }
+    digester_close(&digester);
+    return s;
+}
+
 static struct status code_pack(struct deployment *d, bool whole, struct errmsg *msg)
 {
     d->code = &d->codes[whole];
@@ -220,8 +239,7 @@ static struct status code_pack(struct deployment *d, bool whole, struct errmsg *
     for (size_t i = 0; i < d->code->files.count && d->omitted.size > 0; i++) {
         TRY(package_json_decode(d, &d->code->files.entries[i]));
     }
-    d->code->files.undigested = MANIFEST_FILE;
-    TRY(package_pack(&d->code->package, &d->code->files, msg));
+    TRY(files_pack(d->code, msg));
     TRY(inventory_make(d));
     return chunk_list_of_package(&d->code->package, &d->code->chunks, msg);
 }
@@ -231,7 +249,7 @@ static void files_digest_fit(struct deployment *d)
 {
     const bool known = d->client != NULL && client_leader_reads(d->client) >= FILES_DIGEST_VERSION;
     d->spec.files_digest =
-        known ? bytes_of(d->code->package.files.v, DIGEST_BYTES) : (struct bytes){0};
+        known ? bytes_of(d->code->files_digest.v, DIGEST_BYTES) : (struct bytes){0};
 }
 
 void deployment_code_choose(struct deployment *d)

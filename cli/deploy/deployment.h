@@ -51,7 +51,8 @@ struct deployment_code {
     struct package_list files;
     struct package package;
     struct chunk_list chunks;
-    struct buffer inventory; /* of the files */
+    struct buffer inventory;    /* of the files */
+    struct digest files_digest; /* of the files except skep.yaml */
 };
 
 struct deployment_choice {

@@ -120,7 +120,7 @@ static struct status archive_make(struct remote *r, struct errmsg *msg)
         .forced = builder_reads_ignored};
     struct package_list files;
     TRY(package_list_open(&files, d->folder, &without, msg));
-    const struct status s = package_pack(&r->archive, &files, msg);
+    const struct status s = package_pack(&r->archive, &files, NULL, msg);
     package_list_close(&files);
     return s;
 }

@@ -4,7 +4,6 @@
 #include "common/file.h"
 #include "common/formats/archive_lib.h"
 #include "common/mem.h"
-#include "common/store/digest.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -16,28 +15,27 @@
 
 /* ---- Packing ---- */
 
-/* files NULL: the entry does not count. */
-static struct status files_add(struct digester *files, struct bytes part, struct errmsg *msg)
+static struct status tap_feed(const struct package_tap *tap, struct bytes part, struct errmsg *msg)
 {
-    return files == NULL || status_is_ok(digester_add(files, part))
+    return tap == NULL || status_is_ok(tap->take(tap->data, part))
                ? status_ok()
                : status_fail(msg, STATUS_NOMEM, "out of memory");
 }
 
-static struct status files_add_head(struct digester *files, const struct package_entry *e,
-                                    mode_t mode, struct errmsg *msg)
+static struct status tap_head(const struct package_tap *tap, const struct package_entry *e,
+                              mode_t mode, struct errmsg *msg)
 {
     char numbers[48];
     const char *target = e->target != NULL ? e->target : "";
     (void)snprintf(numbers, sizeof numbers, "%o %" PRIu64, mode, e->size);
-    TRY(files_add(files, bytes_of(e->path, strlen(e->path) + 1), msg));
-    TRY(files_add(files, bytes_of(target, strlen(target) + 1), msg));
-    return files_add(files, bytes_of(numbers, strlen(numbers) + 1), msg);
+    TRY(tap_feed(tap, bytes_of(e->path, strlen(e->path) + 1), msg));
+    TRY(tap_feed(tap, bytes_of(target, strlen(target) + 1), msg));
+    return tap_feed(tap, bytes_of(numbers, strlen(numbers) + 1), msg);
 }
 
 /* The file's bytes, of which there must be as many as the walk saw. */
 static struct status data_write(struct archive *a, const struct package_list *list,
-                                const struct package_entry *e, struct digester *files,
+                                const struct package_entry *e, const struct package_tap *tap,
                                 struct errmsg *msg)
 {
     enum { PIECE_BYTES = 64 << 10 };
@@ -62,18 +60,18 @@ static struct status data_write(struct archive *a, const struct package_list *li
         if (archive_write_data(a, piece, (size_t)got) != got) {
             return package_fail(msg, STATUS_IO, e->path, archive_error_string(a));
         }
-        TRY(files_add(files, bytes_of(piece, (size_t)got), msg));
+        TRY(tap_feed(tap, bytes_of(piece, (size_t)got), msg));
         left -= (uint64_t)got;
     }
 }
 
 static struct status entry_write(struct archive *a, const struct package_list *list,
-                                 const struct package_entry *e, struct digester *files,
+                                 const struct package_entry *e, const struct package_tap *tap,
                                  struct errmsg *msg)
 {
     const bool executable = S_ISDIR(e->mode) || S_ISLNK(e->mode) || (e->mode & 0111) != 0;
     const mode_t permissions = executable ? 0755 : 0644;
-    TRY(files_add_head(files, e, (e->mode & S_IFMT) | permissions, msg));
+    TRY(tap_head(tap, e, (e->mode & S_IFMT) | permissions, msg));
     struct archive_entry *ae = archive_entry_new();
     if (ae == NULL) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
@@ -93,17 +91,17 @@ static struct status entry_write(struct archive *a, const struct package_list *l
                           : package_fail(msg, STATUS_IO, e->path, archive_error_string(a));
     if (status_is_ok(s) && e->content != NULL) {
         const bool whole = archive_write_data(a, e->content, e->size) == (ssize_t)e->size;
-        s = whole ? files_add(files, bytes_of(e->content, e->size), msg)
+        s = whole ? tap_feed(tap, bytes_of(e->content, e->size), msg)
                   : package_fail(msg, STATUS_IO, e->path, archive_error_string(a));
     } else if (status_is_ok(s) && S_ISREG(e->mode)) {
-        s = data_write(a, list, e, files, msg);
+        s = data_write(a, list, e, tap, msg);
     }
     archive_entry_free(ae);
     return s;
 }
 
 static struct status archive_write_all(struct archive *a, const struct package_list *list, int out,
-                                       struct digester *files, struct errmsg *msg)
+                                       const struct package_tap *tap, struct errmsg *msg)
 {
     /* hdrcharset=BINARY: names travel as they are, whatever the locale. */
     if (archive_write_set_format_pax_restricted(a) != ARCHIVE_OK ||
@@ -116,15 +114,16 @@ static struct status archive_write_all(struct archive *a, const struct package_l
     }
     for (size_t i = 0; i < list->count; i++) {
         const struct package_entry *e = &list->entries[i];
-        const bool counts = list->undigested == NULL || strcmp(e->path, list->undigested) != 0;
-        TRY(entry_write(a, list, e, counts ? files : NULL, msg));
+        const bool tapped = tap != NULL && strcmp(e->path, tap->except) != 0;
+        TRY(entry_write(a, list, e, tapped ? tap : NULL, msg));
     }
     return archive_write_close(a) == ARCHIVE_OK
                ? status_ok()
                : status_fail(msg, STATUS_IO, "end the archive: %s", archive_error_string(a));
 }
 
-struct status package_pack(struct package *out, const struct package_list *list, struct errmsg *msg)
+struct status package_pack(struct package *out, const struct package_list *list,
+                           const struct package_tap *tap, struct errmsg *msg)
 {
     TRY(archive_load(msg));
     AUTO_CLOSE int fd = memfd_create("skep-package", MFD_CLOEXEC);
@@ -132,13 +131,7 @@ struct status package_pack(struct package *out, const struct package_list *list,
     if (a == NULL) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
-    struct digester digester = {0};
-    struct digest files;
-    struct status s = archive_write_all(a, list, fd, &digester, msg);
-    if (status_is_ok(s) && !status_is_ok(digester_finish(&digester, &files))) {
-        s = status_fail(msg, STATUS_NOMEM, "out of memory");
-    }
-    digester_close(&digester);
+    struct status s = archive_write_all(a, list, fd, tap, msg);
     (void)archive_write_free(a);
     TRY(s);
     struct stat st;
@@ -149,10 +142,8 @@ struct status package_pack(struct package *out, const struct package_list *list,
         return status_fail(msg, STATUS_LIMIT, "%s: the package has more than %d MiB", list->path,
                            PACKAGE_BYTES_MAX >> 20);
     }
-    *out = (struct package){.fd = fd_steal(&fd),
-                            .size = (uint64_t)st.st_size,
-                            .entries_count = list->count,
-                            .files = files};
+    *out = (struct package){
+        .fd = fd_steal(&fd), .size = (uint64_t)st.st_size, .entries_count = list->count};
     return status_ok();
 }
 
@@ -160,7 +151,7 @@ struct status package_open(struct package *out, const char *folder, struct errms
 {
     struct package_list list;
     TRY(package_list_open(&list, folder, NULL, msg));
-    struct status s = package_pack(out, &list, msg);
+    struct status s = package_pack(out, &list, NULL, msg);
     package_list_close(&list);
     return s;
 }

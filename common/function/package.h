@@ -11,7 +11,6 @@
 
 #include "common/buffer.h"
 #include "common/function/package_list.h"
-#include "common/ids.h"
 #include "common/status.h"
 
 #include <stdint.h>
@@ -21,13 +20,19 @@ struct package {
     int fd; /* read with pread from 0 */
     uint64_t size;
     size_t entries_count;
-    struct digest files; /* of the entries' paths, modes and contents */
 };
 
-/* Packs the listed files. CONFLICT for a file whose size has changed, LIMIT, NOT_FOUND, DENIED, IO,
- * NOMEM; the message names the path. *out is written only on success. */
+/* Gets the path, mode and content of each entry while it is packed, to make a digest of them. */
+struct package_tap {
+    const char *except; /* the path of an entry that it does not get */
+    struct status (*take)(void *data, struct bytes part); /* fails only with NOMEM */
+    void *data;
+};
+
+/* Packs the listed files. tap may be NULL. CONFLICT for a file whose size has changed, LIMIT,
+ * NOT_FOUND, DENIED, IO, NOMEM; the message names the path. *out is written only on success. */
 NODISCARD struct status package_pack(struct package *out, const struct package_list *list,
-                                     struct errmsg *msg);
+                                     const struct package_tap *tap, struct errmsg *msg);
 /* Lists the folder and packs it. */
 NODISCARD struct status package_open(struct package *out, const char *folder, struct errmsg *msg);
 void package_close(struct package *p);

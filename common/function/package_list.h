@@ -30,7 +30,6 @@ struct package_list {
     size_t count;
     uint64_t bytes;         /* of the files */
     struct buffer warnings; /* see struct ignore */
-    const char *undigested; /* borrowed: NULL, or a path that package.files does not cover */
 };
 
 struct package_omissions {

@@ -43,7 +43,7 @@ static void what_is_left_out_travels_by_no_name(void **state)
     struct package_list list;
     assert_true(status_is_ok(
         package_list_open(&list, f.path, &(struct package_omissions){.file = "skep.yaml"}, &msg)));
-    assert_true(status_is_ok(package_pack(&p, &list, &msg)));
+    assert_true(status_is_ok(package_pack(&p, &list, NULL, &msg)));
     package_list_close(&list);
     assert_int_equal(p.entries_count, 3);
     char *text = mem_must(mem_zalloc(1, p.size));
