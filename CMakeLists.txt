@@ -13,6 +13,7 @@ if(NOT CMAKE_BUILD_TYPE)
 endif()
 
 set(SKEP_SANITIZE "" CACHE STRING "Sanitizers to build with: address,undefined or thread; empty for none")
+option(SKEP_UBSAN_MESSAGES "Describe undefined behavior instead of trapping; processes start more slowly" OFF)
 option(SKEP_FUZZ "Build the fuzz targets with libFuzzer (clang)" OFF)
 option(SKEP_COVERAGE "Build with coverage counters" OFF)
 

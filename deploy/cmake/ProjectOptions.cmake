@@ -29,6 +29,11 @@ endif()
 if(SKEP_SANITIZE MATCHES "address")
   # Tests start skep thousands of times, and relocating the sanitizers' tables takes a third of each start.
   target_link_options(project_options INTERFACE $<$<STREQUAL:$<TARGET_PROPERTY:TYPE>,EXECUTABLE>:-no-pie>)
+  # The same checks without their messages, whose data is most of what each process registers at its start and scans for leaks at its exit.
+  # With handle_sigill=1, the address sanitizer reports undefined behavior as ILL, with the stack.
+  if(NOT SKEP_UBSAN_MESSAGES)
+    target_compile_options(project_options INTERFACE -fsanitize-undefined-trap-on-error)
+  endif()
 endif()
 if(SKEP_COVERAGE)
   target_compile_options(project_options INTERFACE --coverage)
