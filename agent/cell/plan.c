@@ -136,7 +136,8 @@ static bool has_dir(const struct builder *b, const char *path, size_t size)
 {
     for (size_t i = 0; i < b->plan.count; i++) {
         const struct step *s = &b->plan.steps[i];
-        if (s->kind == STEP_DIR && strncmp(s->path, path, size) == 0 && s->path[size] == '\0') {
+        if (s->kind == STEP_DIR && strnlen(s->path, size + 1) == size &&
+            memcmp(s->path, path, size) == 0) {
             return true;
         }
     }
