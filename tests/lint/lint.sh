@@ -5,6 +5,20 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
+# These take half of the time, so they run beside the others.
+general_linters() {
+    local bad=0 modules scripts
+    tests/lint/format.sh || bad=1
+    mapfile -t modules < <(tests/lint/files.sh python)
+    flake8 "${modules[@]}" || bad=1
+    mypy --strict --python-version 3.9 --no-error-summary --cache-dir build/mypy clients/python proto/generate.py deploy/mkdocs_hooks.py cli/*/programs || bad=1
+    mapfile -t scripts < <(tests/lint/files.sh shell)
+    shellcheck --external-sources "${scripts[@]}" || bad=1
+    return "$bad"
+}
+general_linters &
+linters=$!
+
 bad=0
 selftest=$(python3 tests/lint/selftest.py 2>&1) || {
     echo "$selftest" >&2
@@ -16,7 +30,6 @@ python3 tests/lint/docs.py || bad=1
 python3 tests/lint/metrics_page.py || bad=1
 python3 tests/lint/words.py || bad=1
 python3 -B tests/lint/tier_members.py || bad=1
-tests/lint/format.sh || bad=1
 
 site=$(mktemp -d)
 trap 'rm -rf "$site"' EXIT
@@ -26,10 +39,6 @@ built=$(PYTHONDONTWRITEBYTECODE=1 mkdocs build --strict --site-dir "$site" 2>&1)
     bad=1
 }
 
-mapfile -t modules < <(tests/lint/files.sh python)
-flake8 "${modules[@]}" || bad=1
-mypy --strict --python-version 3.9 --no-error-summary --cache-dir build/mypy clients/python proto/generate.py deploy/mkdocs_hooks.py cli/*/programs || bad=1
 tsc --noEmit --strict --target es2022 --skipDefaultLibCheck clients/node/skep.d.mts || bad=1
-mapfile -t scripts < <(tests/lint/files.sh shell)
-shellcheck --external-sources "${scripts[@]}" || bad=1
+wait "$linters" || bad=1
 exit "$bad"

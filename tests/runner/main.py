@@ -67,11 +67,11 @@ def run_whole_preset(session: Session, preset: str) -> None:
     if preset in ("tsan", "fuzz"):
         for tier in session.tiers.values():
             if preset in tier.patterns:
-                session.run_preset(tier, preset)
+                session.run_preset([tier], preset)
     else:
         everything = Tier("all", "", {preset: ["*", "!soak"]})
         session.tiers = {everything.name: everything}
-        session.run_preset(everything, preset)
+        session.run_preset([everything], preset)
 
 
 def run_as_root() -> int:
@@ -122,8 +122,8 @@ def main() -> int:
     if os.getcwd().startswith("/tmp/") and chosen != [all_tiers["quick"]]:
         print("warning: the snapshot tests mount their own /tmp, and fail in a checkout below /tmp")
     if session.install(sorted({option for tier in chosen for option in tier.install})):
-        for tier in chosen:
-            session.run_tier(tier)
+        for together in [chosen[:1], chosen[1:]] if options.ci else [[tier] for tier in chosen]:
+            session.run_tiers(together)
     return session.finish()
 
 

@@ -152,13 +152,22 @@ class Retries(unittest.TestCase):
 class EmptyTiers(unittest.TestCase):
     def passes(self, only):
         with mock.patch("presets.tests_of", return_value=TESTS[:-1]), contextlib.redirect_stdout(io.StringIO()):
-            return session.Session(TIERS, retries=False, only=only).run_tier(TIERS["vm"])
+            return session.Session(TIERS, retries=False, only=only).run_tiers([TIERS["vm"]])
 
     def test_a_tier_whose_tests_are_missing_fails(self):
         self.assertFalse(self.passes(only=None))
 
     def test_only_may_leave_a_tier_empty(self):
         self.assertTrue(self.passes(only="arena"))
+
+
+class SharedRuns(unittest.TestCase):
+    def test_tiers_that_run_together_share_one_ctest_in_each_preset(self):
+        with mock.patch("presets.tests_of", return_value=TESTS), mock.patch("presets.build", return_value=True), \
+                mock.patch("presets.run_tests", return_value=presets.Results()) as run, contextlib.redirect_stdout(io.StringIO()):
+            session.Session(TIERS, retries=False, only=None).run_tiers([TIERS["ci"], TIERS["vm"]])
+        self.assertEqual([(preset, [test.name for test in tests]) for (preset, tests), _ in run.call_args_list],
+                         [("release", ["slow_one", "cell", "vm"]), ("asan", ["e2e_web"])])
 
 
 class Interrupts(unittest.TestCase):

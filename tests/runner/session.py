@@ -80,7 +80,8 @@ class Session:
         self.measured.update({(preset, name): seconds for name, seconds in results.passed.items()})
         return not results.failed
 
-    def run_preset(self, tier: Tier, preset: str) -> None:
+    def prepare_preset(self, tier: Tier, preset: str) -> list[Test]:
+        """Builds, runs the tier's commands, and returns the tests that can run."""
         commands = tier.commands if preset == "release" and self.only is None else {}
         tests: list[Test] = []
 
@@ -92,18 +93,22 @@ class Session:
             return not (tests or commands) or presets.build(preset, tier.build.get(preset), tests)
 
         if not self.prepare(f"{tier.name}: build {preset}", build):
-            return
+            return []
         for name, line in commands.items():
             self.command(f"{tier.name}: {name}", line)
-        if tests:
-            self.step(f"{tier.name}: test {preset}", lambda: self.test(preset, tests))
+        return tests
 
-    def run_tier(self, tier: Tier) -> bool:
-        """A step that fails does not stop the others. Returns whether all of them passed."""
+    def run_preset(self, together: Sequence[Tier], preset: str) -> None:
+        tests = [test for tier in together for test in self.prepare_preset(tier, preset)]
+        if tests:
+            self.step(f"{' and '.join(tier.name for tier in together)}: test {preset}", lambda: self.test(preset, tests))
+
+    def run_tiers(self, together: Sequence[Tier]) -> bool:
+        """The tiers share one run of ctest in each preset, so the waits of one overlap the work of another. A step that fails does not stop the others.
+        Returns whether all of them passed."""
         failed_before = len(self.failed)
         for preset in tiers.PRESETS:
-            if preset in tier.patterns or (preset == "release" and tier.commands):
-                self.run_preset(tier, preset)
+            self.run_preset([tier for tier in together if preset in tier.patterns or (preset == "release" and tier.commands)], preset)
         return len(self.failed) == failed_before
 
     def finish(self) -> int:
