@@ -156,13 +156,25 @@ static void put_cell(FILE *to, const char *key, const struct cell *c, bool colou
 
 /* ---- Lines and tables ---- */
 
+/* How much of the key is its label: all but the unit, unless that is the key of another field. */
+static size_t label_width(const struct record *r, const struct pair *p)
+{
+    const size_t width = p->value_kind == 1 ? readable_key(p->key) : strlen(p->key);
+    for (const struct pair *other = r->fields; other < r->fields + r->fields_count; other++) {
+        if (strlen(other->key) == width && memcmp(other->key, p->key, width) == 0) {
+            return strlen(p->key);
+        }
+    }
+    return width;
+}
+
 static void output_lines(FILE *to, const struct record *r)
 {
     bool colours = has_colours(to);
     uint64_t now = now_ms();
     for (size_t i = 0; i < r->fields_count; i++) {
         const struct pair *p = &r->fields[i];
-        size_t width = p->value_kind == 1 ? readable_key(p->key) : strlen(p->key);
+        size_t width = label_width(r, p);
         struct cell c;
         cell_fill(&c, p, now, false);
         put_safe(to, bytes_of(p->key, width), false);

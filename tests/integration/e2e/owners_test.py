@@ -89,6 +89,7 @@ class Owners(ClusterCase):
         self.assertIn(b"dev gave dev the role payload-reader", self.cluster.skep("function", "list", "--context", "dana").stderr)
         self.assertEqual(len(self.rows("dana", "audit", "list", "--in", "clinic", "--action", "namespace.opened")), 1)
         self.assertIn("private_opened/clinic", str(self.cluster.rows("alerts")))
+        self.assertRegex(self.cluster.skep("namespace", "show", "clinic").stdout.decode(), r"\nopened_ms .*\nopened +dev gave")
 
 
 if __name__ == "__main__":
