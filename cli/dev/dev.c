@@ -16,6 +16,7 @@
 #include "cli/dev/dev_supervisor.h"
 #include "cli/dev/dev_web.h"
 
+#include "cli/client/health.h"
 #include "cli/dev/dev_volumes.h"
 #include "common/clock.h"
 #include "proto/node_checks.h"
@@ -108,6 +109,22 @@ static void wait_version(struct client *c)
     }
 }
 
+/* A quorum makes nodes ready too, while the last scheduler is still catching up. */
+static void wait_healthy(const struct client *c)
+{
+    enum health_state state = HEALTH_UNKNOWN;
+    for (uint64_t until = clock_now_ms(clock_real()) + VERSION_MS;
+         state < HEALTH_DATA_LOST && clock_now_ms(clock_real()) < until;) {
+        struct health h;
+        health_ask(&h, c, HEALTH_ASK_MS, 0);
+        state = h.state;
+        health_close(&h);
+        if (state < HEALTH_DATA_LOST) {
+            dev_process_pause();
+        }
+    }
+}
+
 static struct status wait_ready(const struct dev *d, struct cli *cli, struct errmsg *msg)
 {
     const struct context *k = NULL;
@@ -138,6 +155,9 @@ static struct status wait_ready(const struct dev *d, struct cli *cli, struct err
         }
         if (ready) {
             wait_version(c);
+            if (d->schedulers > 1) {
+                wait_healthy(c);
+            }
             s = status_ok();
             break;
         }
