@@ -1189,7 +1189,8 @@ class Client:
                     if self._tls:
                         await connection.secure(self._tls, self._host)
                 except ssl.SSLCertVerificationError as error:
-                    raise Invalid(f"{self.url}: its certificate is not trusted: {error.verify_message}; set SKEP_CA to the CA certificate file") from None
+                    where = "--ca" if self._settings.ca_source == "--ca" else "SKEP_CA"
+                    raise Invalid(f"{self.url}: its certificate is not trusted: {error.verify_message}; set {where} to the CA certificate file") from None
                 except OSError as error:
                     failure = error
                     continue

@@ -90,11 +90,12 @@ def _parser() -> tuple[argparse.ArgumentParser, Mapping[str, argparse.ArgumentPa
     parser.add_argument("--version", action="version", version=f"skep-client {skep.__version__}")
     commands = parser.add_subparsers(title="commands", metavar="COMMAND", required=True)
 
-    def command(name: str, run: Callable[[argparse.Namespace], int], summary: str, *, named: bool = True, what: str = "a function") -> Callable[..., object]:
+    def command(name: str, run: Callable[[argparse.Namespace], int], summary: str, *, named: bool = True, what: str = "a function",
+                verb: str = "") -> Callable[..., object]:
         added = commands.add_parser(name, help=summary, description=summary[0].upper() + summary[1:] + ".", allow_abbrev=False)
         added.set_defaults(run=run)
-        if name == "secret":
-            added.add_argument("verb", choices=["set"])
+        if verb:
+            added.add_argument("verb", choices=[verb])
         if named:
             added.add_argument("name", metavar="NAME", help=f"{what}, as NAME or NAMESPACE/NAME")
             added.add_argument("--in", "--namespace", dest="namespace", metavar="NAMESPACE", help="the namespace of NAME")
@@ -135,7 +136,7 @@ def _parser() -> tuple[argparse.ArgumentParser, Mapping[str, argparse.ArgumentPa
     add("--revision", metavar="DIGEST", help="the revision or its first digits (default: what served before)")
     add("--application", action="store_true", help="undo the last deploy of its manifest, in all functions")
 
-    add = command("secret", _secret_set, "store a new version of a secret", what="the secret")
+    add = command("secret", _secret_set, "store a new version of a secret", what="the secret", verb="set")
     add("-f", "--file", required=True, help="a file with the value; - is standard input")
 
     for name, run, summary in (("shell", shell.run_shell, "open a shell"), ("exec", shell.run_exec, "run a command")):

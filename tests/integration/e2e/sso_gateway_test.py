@@ -131,6 +131,7 @@ class Credentials(GatewayCase):
     def test_python_alone_logs_in(self):
         for laptop, pastes in (Laptop(tempfile.mkdtemp(dir=self.folder)), False), (Laptop(tempfile.mkdtemp(dir=self.folder), like_windows=True), True):
             self.assertIn(b"python -m skep login", laptop.skep("get", "whoami", code=USAGE).stderr)
+            self.assertIn(b"set --ca to", laptop.skep("login", self.url, code=USAGE).stderr)
             with laptop.start("login", self.url, "--ca", self.ca, "--no-browser", stdin=subprocess.PIPE) as process:
                 self.addCleanup(process.kill)
                 back = self.provider.sign_in(next(line for line in process.stderr if line.startswith(b"http")).decode().strip(), "pia", "devs", "phr")
