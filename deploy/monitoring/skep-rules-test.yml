@@ -186,3 +186,18 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page}
             exp_annotations: {summary: No node accepts work, command: skep node list}
+
+  - name: calls that are rejected for ten minutes open a ticket
+    interval: 1m
+    input_series:
+      - {series: 'skep_function_calls_total{daemon="s1", role="scheduler", function="busy", outcome="ok"}', values: 0+90x20}
+      - {series: 'skep_function_calls_total{daemon="s1", role="scheduler", function="busy", outcome="limit"}', values: 0+10x20}
+      - {series: 'skep_function_calls_total{daemon="s1", role="scheduler", function="calm", outcome="ok"}', values: 0+99x20}
+      - {series: 'skep_function_calls_total{daemon="s1", role="scheduler", function="calm", outcome="limit"}', values: 0+1x20}
+    alert_rule_test:
+      - {alertname: SkepCallsRejected, eval_time: 9m, exp_alerts: []}
+      - alertname: SkepCallsRejected
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: ticket, function: busy}
+            exp_annotations: {summary: 10% of the calls to busy are rejected or lost, command: skep function failures busy}

@@ -358,6 +358,8 @@ static void a_revision_that_does_not_start_is_one(void **state)
     world_deploy(w, "g", 2);
     starts_end(w, STATUS_CRASHED, 10000);
     expect_listed(w, "start_fails/g", "does not start: its words command=skep logs g ");
+    user_query(w, 70, "function", "g");
+    expect_records(w, "health=start_fails");
     for (unsigned failed = w->instances.count; w->instances.count == failed;) {
         run(w, 500);
     }

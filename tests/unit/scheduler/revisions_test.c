@@ -449,6 +449,7 @@ static void a_crash_loop_backs_off_until_an_instance_lasts(void **state)
     struct world *w = *state;
     crash_loop(w);
     ask(w, "alerts", "alert=crash_loop/f");
+    ask(w, "functions", "health=crash_loop");
     ask(w, "why", "10 instances in a row exited within 30 s");
     (void)next_start(w, NULL);
     agent_ready(w, 1, w->instances.count);
