@@ -313,6 +313,17 @@ static void firewalls_tell(struct up *u)
     }
 }
 
+/* "healthy" judges only the schedulers. */
+static void alerts_tell(struct up *u)
+{
+    struct records alerts;
+    if (status_is_ok(cluster_view_ask(&u->view, "alerts", "", &alerts, NULL)) &&
+        alerts.rows_count > 0) {
+        rolling_say(u->known.cluster, "alerts: %zu, such as %s; see skep alerts", alerts.rows_count,
+                    record_value(alerts.rows, "alert"));
+    }
+}
+
 static int cluster_test(struct up *u, struct survey *s)
 {
     struct errmsg msg = {.text = ""};
@@ -330,6 +341,7 @@ static int cluster_test(struct up *u, struct survey *s)
         return cli_fail(st, msg.text);
     }
     rolling_say(u->known.cluster, "%s: %s", health_name(s->health.state), s->health.why);
+    alerts_tell(u);
     firewalls_tell(u);
     return CLI_DONE;
 }
