@@ -222,10 +222,12 @@ class Remote(ClusterCase):
 
         hosts.drop("n1", "fail-join")
         cluster.deploy_python("fails", "def handle(_): raise ValueError", retries="{max: 0}")
-        cluster.skep("spawn", "fails", "--data", "")
+        dead = cluster.skep("spawn", "fails", "--data", "").stdout.decode().strip()
         wait_for(lambda: cluster.rows("alerts"), "a dead letter raises an alert")
         said = cluster.skep(*up, "--schedulers", "s1,s2,s3", "--agents", "n1", **self.options).stderr
         self.assertRegex(said, rb"dev: alerts: \d, such as \w+.*; see skep alerts")
+        cluster.skep("dead", "purge", dead, "--yes")
+        cluster.skep("function", "delete", "fails", "--yes")
         self.assertEqual(hosts.events(), ["n1 join n1"])
         self.assertIn(b"test call succeeded", said)
         self.assertEqual(len(re.findall(r":\d+", read(hosts.environ["SKEP_CONTEXTS"]))), 3)
