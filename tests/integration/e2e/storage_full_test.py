@@ -110,6 +110,7 @@ class LargeOutputs(ClusterCase):
         with open(os.path.join(cluster.data, "s1", "config.yaml"), "a", encoding="ascii") as f:
             f.write("limits: {payloads: 48Mi}\n")
         cluster.restart("s1")
+        cluster.elected()
         cluster.deploy_python("noise", self.NOISE, scaling="{min: 2}", retries="{max: 0}")
         waiting = {cluster.skep("spawn", "noise", "--data", n).stdout.decode().split()[0] for n in "12"}
         while waiting:
