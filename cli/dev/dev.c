@@ -8,6 +8,7 @@
  *
  * Root has every wall of cells unless --walls-not-needed names it. Another user, who may not make
  * control groups, has those that stand, and is told what is weaker. */
+#include "cli/client/health.h"
 #include "cli/common/cli.h"
 #include "cli/dev/dev_config.h"
 #include "cli/dev/dev_context.h"
@@ -16,7 +17,6 @@
 #include "cli/dev/dev_supervisor.h"
 #include "cli/dev/dev_web.h"
 
-#include "cli/client/health.h"
 #include "cli/dev/dev_volumes.h"
 #include "common/clock.h"
 #include "proto/node_checks.h"
