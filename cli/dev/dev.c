@@ -87,41 +87,36 @@ static bool is_founded(const struct record *r)
             strcmp(record_value(r, "access_mode"), "off") != 0);
 }
 
-/* Two of three schedulers make nodes ready, but a new cluster has its version only once the third
- * is there; until then it refuses the keys that later versions brought. A cluster from an earlier
- * build waits for `skep cluster finalize`, so the wait is short. */
-static void wait_version(struct client *c)
+static bool lacks_version(struct client *c)
 {
     const struct message m = {.type = MESSAGE_QUERY, .query = {.what = "cluster", .name = ""}};
-    bool waits = true;
-    for (uint64_t until = clock_now_ms(clock_real()) + VERSION_MS;
-         waits && clock_now_ms(clock_real()) < until;) {
-        struct arena a = {0};
-        struct message answer;
-        struct errmsg ignored = {.text = ""};
-        waits = status_is_ok(client_ask(c, &m, 2000, &a, &answer, &ignored)) &&
-                answer.type == MESSAGE_RECORDS && answer.records.rows_count > 0 &&
-                !is_founded(&answer.records.rows[0]);
-        arena_close(&a);
-        if (waits) {
-            dev_process_pause();
-        }
-    }
+    struct arena a = {0};
+    struct message answer;
+    struct errmsg ignored = {.text = ""};
+    const bool lacks = status_is_ok(client_ask(c, &m, 2000, &a, &answer, &ignored)) &&
+                       answer.type == MESSAGE_RECORDS && answer.records.rows_count > 0 &&
+                       !is_founded(&answer.records.rows[0]);
+    arena_close(&a);
+    return lacks;
 }
 
-/* A quorum makes nodes ready too, while the last scheduler is still catching up. */
-static void wait_healthy(const struct client *c)
+static bool lacks_member(struct client *c)
 {
-    enum health_state state = HEALTH_UNKNOWN;
-    for (uint64_t until = clock_now_ms(clock_real()) + VERSION_MS;
-         state < HEALTH_DATA_LOST && clock_now_ms(clock_real()) < until;) {
-        struct health h;
-        health_ask(&h, c, HEALTH_ASK_MS, 0);
-        state = h.state;
-        health_close(&h);
-        if (state < HEALTH_DATA_LOST) {
-            dev_process_pause();
-        }
+    struct health h;
+    health_ask(&h, c, HEALTH_ASK_MS, 0);
+    const bool lacks = h.state < HEALTH_DATA_LOST;
+    health_close(&h);
+    return lacks;
+}
+
+/* Two of three schedulers make nodes ready. But a new cluster has its version, and accepts the keys
+ * of later versions, only once the third has joined, and is healthy once that has caught up. A
+ * cluster from an earlier build waits for `skep cluster finalize`, so the wait is short. */
+static void wait_while(bool (*lacks)(struct client *), struct client *c)
+{
+    const uint64_t until = clock_now_ms(clock_real()) + VERSION_MS;
+    while (lacks(c) && clock_now_ms(clock_real()) < until) {
+        dev_process_pause();
     }
 }
 
@@ -154,9 +149,9 @@ static struct status wait_ready(const struct dev *d, struct cli *cli, struct err
             c = NULL;
         }
         if (ready) {
-            wait_version(c);
+            wait_while(lacks_version, c);
             if (d->schedulers > 1) {
-                wait_healthy(c);
+                wait_while(lacks_member, c);
             }
             s = status_ok();
             break;
