@@ -201,3 +201,74 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, function: busy}
             exp_annotations: {summary: 10% of the calls to busy are rejected or lost, command: skep function failures busy}
+
+  - name: a short outage is quiet, and a long outage is reported
+    interval: 1m
+    input_series:
+      - {series: 'up{job="skep", instance="web:443"}', values: 1 0 1x3 0x20}
+      - {series: 'up{job="other", instance="db:9100"}', values: 0x25}
+      - {series: 'skep_daemon_up{daemon="n1", role="agent"}', values: 1 0x2 1 0x20}
+      - {series: 'skep_daemon_up{daemon="n2", role="agent"}', values: 1x25}
+    alert_rule_test:
+      - {alertname: SkepDoesNotAnswer, eval_time: 7m, exp_alerts: []}
+      - {alertname: SkepDaemonDown, eval_time: 9m, exp_alerts: []}
+      - alertname: SkepDoesNotAnswer
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {severity: page, job: skep, instance: "web:443"}
+            exp_annotations:
+              summary: "web:443 cannot be scraped: the cluster has no leader, skep-web is down, or the API token has expired"
+              command: skep cluster status
+      - alertname: SkepDaemonDown
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {severity: ticket, daemon: n1, role: agent}
+            exp_annotations: {summary: The agent n1 does not respond to the leader, command: skep alerts}
+
+  - name: missing data and queued calls keep their duration across a leader change
+    interval: 1m
+    input_series:
+      - {series: 'skep_alert{daemon="s1", role="scheduler", kind="scheduler_incomplete"}', values: 1x4 0x60}
+      - {series: 'skep_alert{daemon="s2", role="scheduler", kind="scheduler_incomplete"}', values: 0x4 1x60}
+      - {series: 'skep_function_calls_queued{daemon="s1", role="scheduler", function="slow"}', values: 7x4 0x60}
+      - {series: 'skep_function_calls_queued{daemon="s2", role="scheduler", function="slow"}', values: 0x4 9x60}
+    alert_rule_test:
+      - {alertname: SkepCallsWait, eval_time: 9m, exp_alerts: []}
+      - {alertname: SkepSchedulerLacksData, eval_time: 59m, exp_alerts: []}
+      - alertname: SkepCallsWait
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {severity: ticket, function: slow}
+            exp_annotations: {summary: 9 calls to slow are waiting for an instance, command: skep why slow}
+      - alertname: SkepSchedulerLacksData
+        eval_time: 60m
+        exp_alerts:
+          - exp_labels: {severity: page, kind: scheduler_incomplete}
+            exp_annotations: {summary: "A scheduler has lacked code, images or payloads for an hour", command: skep cluster status}
+
+  - name: changed egress rules are a ticket for an hour
+    interval: 1m
+    input_series:
+      - {series: 'skep_agent_egress_restores_total{daemon="n1", role="agent"}', values: 0x4 1x70}
+    alert_rule_test:
+      - {alertname: SkepEgressRulesChanged, eval_time: 4m, exp_alerts: []}
+      - alertname: SkepEgressRulesChanged
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {severity: ticket, daemon: n1, role: agent}
+            exp_annotations: {summary: Another program changed the egress firewall rules on n1, command: skep node show n1}
+      - {alertname: SkepEgressRulesChanged, eval_time: 66m, exp_alerts: []}
+
+  - name: a disk is almost full only if the agent cannot evict enough
+    interval: 1m
+    input_series:
+      - {series: 'skep_node_disk_free_bytes{daemon="n1", role="agent"}', values: 104857600x15}
+      - {series: 'skep_agent_disk_evictable_bytes{daemon="n1", role="agent"}', values: 2147483648x15}
+      - {series: 'skep_node_disk_free_bytes{daemon="n2", role="agent"}', values: 104857600x15}
+    alert_rule_test:
+      - {alertname: SkepDiskAlmostFull, eval_time: 9m, exp_alerts: []}
+      - alertname: SkepDiskAlmostFull
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {severity: ticket, daemon: n2, role: agent}
+            exp_annotations: {summary: n2 has 100MiB free for its data directory, command: skep node show n2}
