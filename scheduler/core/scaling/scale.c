@@ -14,6 +14,7 @@
 #include "scheduler/core/model/node_snapshots.h"
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/scaling/demand.h"
+#include "scheduler/core/scaling/drain.h"
 #include "scheduler/core/scaling/instance_states.h"
 #include "scheduler/core/scaling/release_runs.h"
 #include "scheduler/core/scaling/release_starts.h"
@@ -120,6 +121,9 @@ static struct instance *start(struct core *c, struct core_time now, struct funct
                                       .gpus_count = spec->gpu_count,
                                       .gpu_share_millis = spec->gpu_share_millis};
     const bool may_surge = f->next == f->canary && f->release->may_surge;
+    /* Placement may use the node before a round has seen its drain end. The instance would count as
+     * leaving, and ask for a successor. */
+    drain_look(c, now, n);
     const struct core_time began = {.unix_ms = log_start_ms(c, now, f->name)};
     struct instance *i = instance_new(c, now, f, n, core_new_id(c, began), &claim);
     i->leaving.awaited = n->drain.on;

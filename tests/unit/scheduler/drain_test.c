@@ -124,6 +124,26 @@ static void a_start_on_the_node_is_taken_back(void **state)
     expect(w, "a1 stop i1 the node is draining\na2 start i2 f\n");
 }
 
+/* A restore from memory is ready long before the next round. */
+static void an_instance_that_starts_right_after_an_uncordon_stays(void **state)
+{
+    struct world *w = *state;
+    agent_close(w, 1);
+    agent_open(w, 1);
+    agent_register(w, 1, &(struct node_register){.processors = 1});
+    forget_lines(w);
+    have_warm(w);
+    drain(w, NULL, NULL);
+    world_run(w, 100);
+    agent_ended(w, 1, 1, STATUS_OK, "");
+    user_admin(w, 90, "node.uncordon", "n1", NULL, NULL);
+    forget_lines(w);
+    user_call(w, 1, 2, "f", "a", 0);
+    agent_ready(w, 1, 2);
+    world_run(w, 100);
+    expect(w, "a1 start i2 f\na1 invoke v2.1 i2 a\n");
+}
+
 static void nobody_waits_for_what_cannot_come(void **state)
 {
     struct world *w = *state;
@@ -389,6 +409,7 @@ int main(void)
         LED(scaling_min_holds_through_a_drain),
         LED(what_nobody_needs_stops_at_once),
         LED(a_start_on_the_node_is_taken_back),
+        LED(an_instance_that_starts_right_after_an_uncordon_stays),
         LED(nobody_waits_for_what_cannot_come),
         LED(nobody_waits_long_for_room),
         LED(at_the_deadline_calls_are_unknown_and_durable_attempts_made_again),
