@@ -12,7 +12,11 @@
 #include <string.h>
 
 /* These are limits, not reservations. A CUDA context takes some hundred MiB of host memory. */
+#ifdef __SANITIZE_ADDRESS__
+#define MEMORY_BYTES (UINT64_C(32) << 40) /* Without a cgroup, the shadow memory counts too. */
+#else
 #define MEMORY_BYTES (UINT64_C(256) << 20)
+#endif
 #define GPU_MEMORY_BYTES (UINT64_C(2) << 30)
 enum { CPU_MILLIS = 1000, GPU_PROCESSES_MAX = 512 };
 
