@@ -15,7 +15,7 @@ SLOWEST_SHOWN = 10
 
 # A failure that may be a fault of the product is never retried: a sanitizer's report, a failed CHECK, or a theme that looks for lost work.
 PRODUCT_FAULT = re.compile(r"Sanitizer|runtime error:|: check failed: |event=fatal")
-LOST_WORK_THEMES = {"e2e_backup", "e2e_disaster", "e2e_durable", "e2e_failover", "e2e_hold", "e2e_payloads", "e2e_upgrade"}
+LOST_WORK_THEMES = {"e2e_backup", "e2e_disaster", "e2e_durable", "e2e_failover", "e2e_formats", "e2e_hold", "e2e_payloads", "e2e_upgrade"}
 
 
 def may_retry(test: Test, output: str) -> bool:

@@ -7,25 +7,18 @@ import json
 import os
 import random
 import re
-import shutil
 import signal
 import subprocess
-import tarfile
-import tempfile
 import threading
-import unittest
 
+import formats_test
 from cluster import BIN, DENIED, DONE, FAILED, UNKNOWN, UNREACHABLE, USAGE, ClusterCase, cmdline, free_ports, pid_alive, run, spawn, wait_for
+from formats_test import BEFORE, LATEST, NEXT, PLACEMENT, Files
 
-VERSIONS = os.environ.get("SKEP_VERSIONS", "")
-BEFORE, NEXT = os.path.join(VERSIONS, "before"), os.path.join(VERSIONS, "next")
-with open(os.path.join(os.path.dirname(__file__), "../../../proto/version.h"), encoding="utf-8") as header:
-    LATEST = int(re.findall(r"VERSION_LATEST = (\d+)", header.read())[0])
 SPEAKS = {BEFORE: "1", BIN: f"1-{LATEST}", NEXT: f"1-{LATEST + 1}"}
 SNAPSHOT_ENTRIES = 1024  # after how many entries (at the most half as many more) a snapshot is due
 BATCH = 2 * SNAPSHOT_ENTRIES
 CONNECTED_SECONDS = 30
-PLACEMENT = ("gpu_share_millis", "prefer", "spread", "anti_affinity", "priority")  # what `function show` tells of version 4
 # Only a login would contact the issuer.
 OF_VERSION_8 = (("namespace", "create", "clinic", "--private"), ("namespace", "set", "clinic", "--gvisor", "yes"),
                 ("sso", "set", "--issuer", "https://id.example.com", "--client", "skep"),
@@ -434,402 +427,8 @@ class ToTheNextVersion(Rolling):
         self.assertEqual(sorted(self.members()), list(self.NAMES))
 
 
-class Files(unittest.TestCase):
-    """The data folder of a cluster's only scheduler, with a state snapshot and a log behind it, as an earlier build kept it. Its clock was
-    in 2090, so that the results in it do not expire."""
-
-    VERSION, CLUSTER, SEAL = 0, "", ""
-    FUNCTIONS, SETTINGS, SCHEDULES = ("greet",), (), ("0 0 1 1 *",)
-    STATES = ("done", "done", "done", "delayed")
-
-    def setUp(self):
-        self.folder = tempfile.mkdtemp(prefix="skep-e2e.")
-        self.addCleanup(shutil.rmtree, self.folder)
-        self.environ = {**os.environ, "SKEP_CONTEXTS": os.path.join(self.folder, "contexts.yaml")}
-        with tarfile.open(os.path.join(os.path.dirname(os.path.abspath(__file__)), f"version_{self.VERSION}.tar.xz")) as tar:
-            tar.extractall(self.folder)
-        address = f"127.0.0.1:{free_ports(1)[0]}"
-        for args in (("init",), ("issue", "scheduler", "s1", "--out", "s1"), ("issue", "user", "dev", "--out", "user")):
-            self.skep("ca", *args, "--cluster", self.CLUSTER, "--dir", "ca")
-        self.write("scheduler.yaml", f"""{{cluster: {self.CLUSTER}, id: s1, {self.SEAL.replace("FOLDER", self.folder)} listen: "{address}", data: {self.folder}/data,
-            ca: {self.folder}/s1/ca.crt, cert: {self.folder}/s1/cert.pem, key: {self.folder}/s1/key.pem,
-            raft: {{free_min: 0B, ballast: 0B}}, peers: [{{id: s1, address: "{address}"}}]}}""")
-        self.write("contexts.yaml", f"""{{current: old, contexts: [{{name: old, schedulers: ["{address}"],
-            ca: {self.folder}/user/ca.crt, cert: {self.folder}/user/cert.pem, key: {self.folder}/user/key.pem}}]}}""")
-
-    def write(self, name, text):
-        with open(os.path.join(self.folder, name), "w", encoding="utf-8", opener=lambda p, f: os.open(p, f, 0o600)) as f:
-            f.write(text)
-
-    def skep(self, *args, programs=BIN):
-        done = run([os.path.join(programs, "skep"), *args], env=self.environ, cwd=self.folder)
-        self.assertEqual(done.returncode, DONE, done.stderr)
-        return done.stdout.decode()
-
-    def rows(self, *args):
-        return json.loads(self.skep(*args, "-o", "json"))
-
-    def start(self, programs):
-        with open(os.path.join(self.folder, "log"), "ab") as log:
-            process = spawn([os.path.join(programs, "skep-scheduler"), "--config", os.path.join(self.folder, "scheduler.yaml")],
-                            stdout=log, stderr=log, cwd=self.folder)
-        self.addCleanup(process.wait)
-        self.addCleanup(process.kill)
-        return process
-
-    def serve(self, programs):
-        process = self.start(programs)
-
-        def leads():
-            answer = run([os.path.join(BIN, "skep"), "cluster", "status", "-o", "json"], env=self.environ)
-            return process.poll() is not None or (answer.returncode == DONE and any(r["leader"] for r in json.loads(answer.stdout)))
-
-        wait_for(leads, "the scheduler leads")
-        self.assertIsNone(process.returncode, self.log())
-        return process
-
-    def log(self):
-        with open(os.path.join(self.folder, "log"), encoding="utf-8") as f:
-            return f.read()
-
-    def end(self, process):
-        process.terminate()
-        self.assertEqual(process.wait(60), 0, self.log())
-
-    def is_whole(self, interval):
-        jobs = self.rows("invocation", "list")
-        self.assertEqual([job["state"] for job in jobs], list(self.STATES))
-        self.assertEqual([self.skep("result", job["invocation"]) for job in jobs[:3]], ['"hello, one"', '"hello, two"', '"hello, three"'])
-        self.assertEqual([row["name"] for row in self.rows("function", "list")], list(self.FUNCTIONS))
-        self.assertEqual([row["cron"] for row in self.rows("schedule", "list")], list(self.SCHEDULES))
-        settings = {row["key"]: row["value"] for row in self.rows("setting", "list") if not row["key"].startswith("backup.")}
-        self.assertEqual(settings, {"tenant.dev.weight": "3", "isolation.interval": interval, **dict(self.SETTINGS)})
-        # Its key still names the invocation.
-        self.assertEqual(self.skep("spawn", "greet", "--data", '{"name": "one"}', "--key", "key-one").strip(), jobs[0]["invocation"])
-
-    def version(self):
-        return self.rows("cluster", "status")[0]["cluster_version"]
-
-
-class FilesOfVersionOne(Files):
-    """Of commit 3dd103e (0.1.0)."""
-
-    VERSION, CLUSTER = 1, "old"
-
-    def test_they_are_read_and_written_until_the_switch_and_read_after_it(self):
-        process = self.serve(BIN)
-        self.is_whole("7m")
-        self.assertEqual(self.version(), 1)
-        self.skep("setting", "set", "isolation.interval", "8m")
-        self.end(process)
-        # Back to an earlier program, which reads what this one wrote.
-        process = self.serve(BEFORE)
-        self.is_whole("8m")
-        self.end(process)
-        process = self.serve(BIN)
-        self.assertEqual(self.skep("cluster", "finalize"), f"the cluster has version {LATEST} (it had 1)\n")
-        self.is_whole("8m")
-        self.end(process)
-        process = self.serve(BIN)
-        self.assertEqual(self.version(), LATEST)
-        self.is_whole("8m")
-        self.end(process)
-        # There is no way back any more, and the earlier program says so.
-        process = self.start(BEFORE)
-        self.assertNotEqual(process.wait(60), 0)
-        self.assertIn("a later version of Skep", self.log())
-        process = self.serve(BIN)
-        self.is_whole("8m")
-        self.end(process)
-
-
-class FilesOfVersionThree(Files):
-    """Made by version_files.py. They are sealed, and one input lies beside the log."""
-
-    VERSION, CLUSTER, SEAL = 3, "dev", 'seal: {cluster_key: "file:FOLDER/cluster.key"},'
-
-    def test_they_are_read(self):
-        for _ in range(2):
-            process = self.serve(BIN)
-            self.is_whole("7m")
-            self.assertGreaterEqual(self.version(), self.VERSION)
-            # A backup takes each payload.
-            saved = os.path.join(self.folder, "saved")
-            self.skep("backup", "create", saved)
-            self.assertIn("payloads               1\n", self.skep("backup", "verify", saved, "--cluster-key", f"file:{self.folder}/cluster.key"))
-            os.remove(saved)
-            self.end(process)
-
-
-class FilesOfVersionFour(FilesOfVersionThree):
-    """They have the keys of placement, too."""
-
-    VERSION = 4
-    FUNCTIONS, SETTINGS = ("greet", "placed"), (("placement.policy", "best-fit"),)
-
-    def is_whole(self, interval):
-        super().is_whole(interval)
-        (shown,) = self.rows("function", "show", "placed")
-        self.assertEqual([shown[key] for key in PLACEMENT], [250, "zone=a", "zone", "greet", 7])
-
-
-class FilesOfVersionFive(FilesOfVersionFour):
-    """They have access, secrets and an audit log, too."""
-
-    VERSION = 5
-    FUNCTIONS = ("greet", "placed", "team/keeper")
-    USERS = (("dev", "person", "active", "root@cluster"), ("olga", "person", "active", "owner@team"),
-             ("sam", "person", "suspended", "support@team"), ("eve", "emergency", "active", ""))
-    TOKENS = (("dev", "cluster"), ("ci", "team"))
-
-    def is_whole(self, interval):
-        super().is_whole(interval)
-        self.assertEqual(self.rows("cluster", "status")[0]["access_mode"], "enforce")
-        self.assertEqual([(row["user"], row["kind"], row["state"], row["roles"]) for row in self.rows("user", "list")], list(self.USERS))
-        self.assertEqual(self.rows("role", "list")[-1]["may"], "function.read,log.read")
-        self.assertEqual([(row["token"], row["scope"]) for row in self.rows("token", "list")], list(self.TOKENS))
-        self.assertEqual([row["version"] for row in self.rows("secret", "list", "team/db")], [1, 2])
-        with tempfile.TemporaryDirectory(dir=self.folder) as parent:
-            self.skep("audit", "export", "--to", f"{parent}/export")
-            self.skep("audit", "verify", f"{parent}/export", "--ca", "user/ca.crt")
-        self.assertIn("access.grant", self.skep("audit", "list", "--object", "sam"))
-
-
-class FilesOfVersionSix(FilesOfVersionFive):
-    """They also have a backup schedule, a released output, a removed user, and API tokens of one name in two namespaces."""
-
-    VERSION = 6
-    STATES = (*FilesOfVersionFive.STATES, "done")
-    SETTINGS = (*FilesOfVersionFive.SETTINGS, ("namespaces.queued", "500"))
-    USERS = (*FilesOfVersionFive.USERS, ("rita", "person", "revoked", ""))
-    TOKENS = (*FilesOfVersionFive.TOKENS, ("ci", "default"))
-
-    def is_whole(self, interval):
-        super().is_whole(interval)
-        (schedule,) = self.rows("backup", "schedule")
-        self.assertEqual((schedule["to"], schedule["keep"]), ("file:/proc/self/cwd/backups", 3))
-        result = run([os.path.join(BIN, "skep"), "result", self.rows("invocation", "list")[4]["invocation"]], env=self.environ)
-        self.assertEqual(result.returncode, FAILED)
-        self.assertIn(b"released", result.stderr)
-        self.assertIn("its name was revoked", self.skep("ca", "list"))
-
-
-class FilesOfVersionSeven(FilesOfVersionSix):
-    """They also have a revision that was rolled back, a rotated token, scaling overrides, a weight and quotas, the new scaling keys, a
-    time zone with exceptions, node pools with a reusable token and machines, and a node's label."""
-
-    VERSION = 7
-    FUNCTIONS = (*FilesOfVersionSix.FUNCTIONS, "team/tuned")
-    SCHEDULES = (*FilesOfVersionSix.SCHEDULES, "30 9 15 8 *")
-    SETTINGS = (*FilesOfVersionSix.SETTINGS, ("namespace.team.weight", "4"), ("namespace.team.cpu", "8"), ("namespace.team.memory", "16Gi"),
-                ("namespace.team.gpus", "2"), ("placement.reclaim_after", "1h"), ("schedulers.stop_timeout", "2m"))
-
-    def is_whole(self, interval):
-        super().is_whole(interval)
-        (shown,) = self.rows("function", "show", "team/tuned")
-        self.assertEqual([shown[key] for key in ("idle_setting", "warm", "scale_buffer", "effective_buffer", "effective_max")],
-                         ["auto", "high", 1, 2, 7])
-        self.assertEqual([row["token"] for row in self.rows("token", "list") if row.get("overlap_until_ms")], ["ci"])
-        history = self.rows("function", "history", "team/tuned")
-        self.assertEqual([(row["current"], row["state"], row["rolled_back"]) for row in history], [(True, "untried", False), (False, "untried", True)])
-        self.assertEqual([row["state"] for row in self.rows("function", "history", "greet")], ["served"])
-        self.assertEqual(self.rows("schedule", "list")[-1]["timezone"], "Africa/Casablanca")
-        self.assertEqual([(row["name"], row["kind"], row["max"], row["machines"]) for row in self.rows("pool", "list")],
-                         [("gpu", "managed", 4, 0), ("group", "external", 9, 2)])
-        gpu = self.rows("pool", "show", "gpu")[0]
-        self.assertEqual((gpu["state"], gpu["gpus"], gpu["options"]), ("paused", 2, "type=large"))
-        tokens, _ = json.JSONDecoder().raw_decode(self.skep("ca", "list", "-o", "json"))  # The revocations follow as a second array.
-        self.assertEqual([(row["uses"], row["uses_max"]) for row in tokens if row.get("pool") == "group"], [(2, 5)])
-        self.assertIn("rack=3", self.rows("node", "show", "n1")[0]["labels"])
-
-
-class FilesOfVersionEight(FilesOfVersionSeven):
-    """They also have single sign-on, a private namespace, an access review, encrypted code, an image of a namespace, inventories with
-    findings, and an invocation that a function spawned."""
-
-    VERSION = 8
-    IMAGES = ("team/base",)
-    FUNCTIONS = (*FilesOfVersionSeven.FUNCTIONS, "team/weaver")
-    STATES = (*FilesOfVersionSeven.STATES, "done", "delayed")
-    SETTINGS = (*FilesOfVersionSeven.SETTINGS, ("seal.required", "yes"), ("access.review_every", "720h"), ("vuln.high", "240h"),
-                ("namespace.team.images", "1Gi"))
-    USERS = (FilesOfVersionSeven.USERS[0], ("olga", "person", "active", "owner@team,owner@clinic,owner@vault"), *FilesOfVersionSeven.USERS[2:],
-             ("pia", "person", "active", "log-reader@clinic"), ("group.ops", "group", "active", "viewer@team"))
-
-    def is_whole(self, interval):
-        super().is_whole(interval)
-        spaces = [self.rows("namespace", "show", name)[0] for name in ("clinic", "vault")]
-        self.assertEqual([(row["private"], row["gvisor"]) for row in spaces], [(True, False), (False, True)])
-        self.assertIn("dev gave pia the role log-reader", self.skep("audit", "list", "--action", "namespace.opened"))
-        self.assertEqual([(row["user"], row["reviewed_by"]) for row in self.rows("access", "review") if row["reviewed_by"]], [("pia", "dev")])
-        self.assertEqual(self.rows("sso", "show")[0]["issuer"], "https://id.example.com")
-        self.assertEqual([(row["group"], row["role"], row["scope"]) for row in self.rows("sso", "groups")], [("group.ops", "viewer", "team")])
-        self.assertEqual([(row["user"], row["subject"]) for row in self.rows("sso", "users")], [("pia", "id-pia")])
-        parent, child = (row["invocation"] for row in self.rows("invocation", "list")[5:7])
-        (shown,) = self.rows("invocation", "show", child)
-        self.assertEqual((shown["parent"], shown["parent_function"]), (parent, "team/weaver"))
-        self.assertEqual([row["name"] for row in self.rows("image", "list")], list(self.IMAGES))
-        self.assertEqual({row["kind"] for row in self.rows("vuln", "inventory") if row["packages"]}, {"node", "image", "function"})
-        findings = {row["id"]: row for row in self.rows("vuln", "list", "--all")}
-        self.assertEqual({cve: (row["namespace"], row["package"], row["severity"], row["state"]) for cve, row in findings.items()},
-                         {"CVE-2020-1": ("team", "shed", "high", "open"), "CVE-2020-3": ("team", "moth-ball", "low", "excepted")})
-        wait_for(lambda: [row["encrypted"] for row in self.rows("key", "status") if row["kind"] == "scheduler"] == [True], "the code is encrypted")
-
-
-class FilesOfVersionNine(FilesOfVersionEight):
-    """They also have a web function, a domain, a function with batches and an unfinished upload."""
-
-    VERSION = 9
-    FUNCTIONS = (*FilesOfVersionEight.FUNCTIONS, "team/zine", "team/zoom", "team/model", "team/zulu")
-
-    def is_whole(self, interval):
-        super().is_whole(interval)
-        self.assertLessEqual({"web_paths": "/zine", "web_idle_ms": 120000, "public": False}.items(), self.rows("function", "show", "team/zine")[0].items())
-        self.assertIn("http.server", self.rows("function", "show", "team/zulu")[0]["server"])
-        self.assertEqual([(row["name"], row["namespace"]) for row in self.rows("domain", "list")], [("zine.example.org", "team")])
-        keys = {"python": "python3", "arguments": "named", "batch_max": 4, "batch_wait_ms": 5, "tmp_exec": True, "interfaces": True}
-        self.assertLessEqual(keys.items(), self.rows("function", "show", "team/zoom")[0].items())
-        self.assertEqual([row["used"] for row in self.rows("namespace", "usage", "default") if row["resource"] == "uploads"], [1])
-        model = self.rows("function", "show", "team/model")[0]
-        self.assertEqual((model["volumes"], model["disk_bytes"], model["egress"]), ("/models (cache weights, 1Gi)", 1 << 30, "internet"))
-
-
-class FilesOfVersionTen(FilesOfVersionNine):
-    """They also have a held and an aborted canary release, a restart, who made these changes, trace contexts, and the record of an attempt."""
-
-    VERSION = 10
-    FUNCTIONS = (*FilesOfVersionNine.FUNCTIONS, "tried", "undone")
-    STATES = (*FilesOfVersionNine.STATES, "done", "delayed")
-
-    def is_whole(self, interval):
-        super().is_whole(interval)
-        tried, undone = self.rows("release", "status")[:2]
-        self.assertEqual((tried["steps"], tried["step"], tried["hold"], tried["by"]), ("0%,25%", 2, True, "user/dev"))
-        self.assertIn((tried["state"], tried["cause"]), (("held", ""), ("rolled_back", "capacity")))  # No node runs here.
-        self.assertEqual((undone["state"], undone["cause"], undone["calls"] + undone["old_calls"]), ("rolled_back", "user", 1))
-        self.assertGreater(self.rows("function", "show", "undone")[0]["restarted_ms"], undone["moved_ms"])
-        self.assertEqual([(row["action"], row["by"]) for row in self.rows("function", "changes", "undone")],
-                         [(action, "user/dev") for action in ("restart", "abort", "deploy", "deploy")])
-        done, delayed = self.rows("invocation", "list")[7:9]
-        self.assertEqual((done["trace_id"], delayed["trace_id"]), ("7" * 32, "7" * 32))
-        self.assertEqual([(row["state"], row["node"]) for row in self.rows("invocation", "attempts", done["invocation"])], [("done", "n1")])
-
-
-class FilesOfVersionEleven(FilesOfVersionTen):
-    """They also have the functions' domain, and a data key that has re-encrypted the chunks."""
-
-    VERSION = 11
-    SETTINGS = (*FilesOfVersionTen.SETTINGS, ("functions.domain", "fn.example.org"))
-
-
-class FilesOfVersionTwelve(FilesOfVersionEleven):
-    """They also have a server with a readiness path, affinity, connections and a grace period for its streams."""
-
-    VERSION = 12
-    FUNCTIONS = (*FilesOfVersionEleven.FUNCTIONS, "web")
-
-    def is_whole(self, interval):
-        super().is_whole(interval)
-        (row,) = self.rows("function", "show", "web")
-        self.assertEqual([row[key] for key in ("web_ready", "web_affinity", "web_connections", "stream_grace_ms")], ["/index.html", True, 900, 45000])
-
-
-class FilesOfVersionThirteen(FilesOfVersionTwelve):
-    """They also have an application of two functions, which was deployed twice."""
-
-    VERSION = 13
-    FUNCTIONS = (*FilesOfVersionTwelve.FUNCTIONS, "yarn", "yard")
-
-    def is_whole(self, interval):
-        super().is_whole(interval)
-        self.assertEqual(self.rows("function", "show", "yard")[0]["deployed_with"], "yarn")
-        self.assertEqual([(row["state"], row["steps"]) for row in self.rows("release", "status")[2:]], [("promoted", "")] * 2)
-
-
-class FilesOfVersionFourteen(FilesOfVersionThirteen):
-    """They also have a pool's template."""
-
-    VERSION = 14
-    SETTINGS = (*FilesOfVersionThirteen.SETTINGS, ("pools.replace_before", "2027-01-31T08:30:00Z"))
-
-    def is_whole(self, interval):
-        super().is_whole(interval)
-        (group,) = self.rows("pool", "show", "group")
-        self.assertEqual((group["cpu_millis"], group["disk_bytes"]), (3000, 100 << 20))
-
-
-class FilesOfVersionFifteen(FilesOfVersionFourteen):
-    """They also have a function's binding, a personal token, and the list of users' certificates."""
-
-    VERSION = 15
-    FUNCTIONS = (*FilesOfVersionFourteen.FUNCTIONS, "zebra")
-    USERS = (*FilesOfVersionFourteen.USERS, ("function.zebra", "function", "active", "invoker@team/later"))
-
-    def is_whole(self, interval):
-        super().is_whole(interval)
-        self.assertIn("function.zebra", [row["user"] for row in self.rows("access", "who", "function.call", "team/later")])
-        self.assertIn("dev", [row["user"] for row in self.rows("ca", "list", "certificates")])
-
-
-class FilesOfVersionSixteen(FilesOfVersionFifteen):
-    """The function's binding also names its revision, calls.offline_for is set, and a dead letter has its last lines."""
-
-    VERSION = 16
-    SETTINGS = (*FilesOfVersionFifteen.SETTINGS, ("calls.offline_for", "20m"), ("namespaces.logs", "node"))
-    FUNCTIONS = (*FilesOfVersionFifteen.FUNCTIONS, "zero")
-    STATES = (*FilesOfVersionFifteen.STATES, "dead")
-
-    def is_whole(self, interval):
-        super().is_whole(interval)
-        self.assertIn("last words", self.skep("logs", self.rows("invocation", "list")[self.STATES.index("dead")]["invocation"]))
-
-
-class FilesOfVersionSeventeen(FilesOfVersionSixteen):
-    """They also have a shared volume, the term of an attempt's lease, and a layer with its build key."""
-
-    VERSION = 17
-    IMAGES = (*FilesOfVersionSixteen.IMAGES, "default/packages.python")
-    SETTINGS = (*FilesOfVersionSixteen.SETTINGS, ("volumes.shared", "/mnt/skep"))
-    FUNCTIONS = (*FilesOfVersionSixteen.FUNCTIONS, "zone")
-    STATES = (*FilesOfVersionSixteen.STATES, "done")
-
-    def is_whole(self, interval):
-        super().is_whole(interval)
-        (zone,) = self.rows("function", "show", "zone")
-        self.assertRegex(zone["layers"], "packages.python@sha256")
-        self.assertRegex(zone["volumes"], "/data.*shared.data")
-
-
-class FilesOfVersionEighteen(FilesOfVersionSeventeen):
-    """They also have a function with sandboxes and terminals, and a hold that has ended."""
-
-    VERSION = 18
-    FUNCTIONS = (*FilesOfVersionSeventeen.FUNCTIONS, "zoo")
-    STATES = (*FilesOfVersionSeventeen.STATES, "canceled")
-
-    def is_whole(self, interval):
-        super().is_whole(interval)
-        (zoo,) = self.rows("function", "show", "zoo")
-        self.assertEqual((zoo["sandbox_max"], zoo["sandbox_idle_ms"], zoo["terminal"]), (3, 60000, True))
-        self.assertEqual([row["sandbox"] for row in self.rows("invocation", "list", "zoo")], ["exec"])
-
-
-class FilesOfVersionNineteen(FilesOfVersionEighteen):
-    """They also have builders, and a layer that the cluster has built."""
-
-    VERSION = 19
-    FUNCTIONS = (*FilesOfVersionEighteen.FUNCTIONS, "skep.deploy", "skep.build", "skep.install")
-    STATES = (*FilesOfVersionEighteen.STATES, "canceled", "canceled", "canceled")
-    SETTINGS = (*FilesOfVersionEighteen.SETTINGS, ("builder.disk", "256Mi"), ("builder.env.PIP_RETRIES", "1"))
-
-    def is_whole(self, interval):
-        super().is_whole(interval)
-        self.assertIn("yes", [row["built_in_cluster"] for row in self.rows("image", "list")])
-        self.assertEqual([row["sandbox"] for row in self.rows("invocation", "list", "skep.install")], ["exec"])
-
-
 class FromVersionTwelve(Files):
-    VERSION, CLUSTER, SEAL = FilesOfVersionTwelve.VERSION, FilesOfVersionTwelve.CLUSTER, FilesOfVersionTwelve.SEAL
+    VERSION, CLUSTER, SEAL = formats_test.FilesOfVersionTwelve.VERSION, formats_test.FilesOfVersionTwelve.CLUSTER, formats_test.FilesOfVersionTwelve.SEAL
 
     def test_functions_become_an_application_only_after_the_switch(self) -> None:
         def deploy(program):
@@ -853,7 +452,7 @@ class FromVersionTwelve(Files):
 
 
 class FromVersionEleven(Files):
-    VERSION, CLUSTER, SEAL = FilesOfVersionEleven.VERSION, FilesOfVersionEleven.CLUSTER, FilesOfVersionEleven.SEAL
+    VERSION, CLUSTER, SEAL = formats_test.FilesOfVersionEleven.VERSION, formats_test.FilesOfVersionEleven.CLUSTER, formats_test.FilesOfVersionEleven.SEAL
 
     def test_the_keys_of_version_12_wait_for_the_switch_and_its_defaults_refuse_nothing(self) -> None:
         os.mkdir(os.path.join(self.folder, "site"))
@@ -875,7 +474,7 @@ class FromVersionEleven(Files):
 
 
 class FromVersionTen(Files):
-    VERSION, CLUSTER, SEAL = FilesOfVersionTen.VERSION, FilesOfVersionTen.CLUSTER, FilesOfVersionTen.SEAL
+    VERSION, CLUSTER, SEAL = formats_test.FilesOfVersionTen.VERSION, formats_test.FilesOfVersionTen.CLUSTER, formats_test.FilesOfVersionTen.SEAL
 
     def test_version_11_waits_for_the_switch_and_both_kinds_of_backup_verify(self) -> None:
         commands = (("setting", "set", "functions.domain", "fn.example.org"), ("key", "reencrypt"))
@@ -907,7 +506,7 @@ class FromVersionTen(Files):
 
 
 class RestartFromVersionNine(Files):
-    VERSION, CLUSTER, SEAL = FilesOfVersionNine.VERSION, FilesOfVersionNine.CLUSTER, FilesOfVersionNine.SEAL
+    VERSION, CLUSTER, SEAL = formats_test.FilesOfVersionNine.VERSION, formats_test.FilesOfVersionNine.CLUSTER, formats_test.FilesOfVersionNine.SEAL
 
     def test_a_restart_waits_for_the_switch_and_outlives_its_leader(self) -> None:
         restart = ("function", "restart", "greet", "--at-once")
@@ -925,7 +524,7 @@ class RestartFromVersionNine(Files):
 
 
 class FromVersionNine(Files):
-    VERSION, CLUSTER, SEAL = FilesOfVersionNine.VERSION, FilesOfVersionNine.CLUSTER, FilesOfVersionNine.SEAL
+    VERSION, CLUSTER, SEAL = formats_test.FilesOfVersionNine.VERSION, formats_test.FilesOfVersionNine.CLUSTER, formats_test.FilesOfVersionNine.SEAL
 
     def test_a_canary_release_waits_for_the_switch_and_outlives_its_leader(self) -> None:
         os.mkdir(os.path.join(self.folder, "next"))
@@ -955,7 +554,7 @@ class FromVersionNine(Files):
 
 
 class FromVersionEight(Files):
-    VERSION, CLUSTER, SEAL = FilesOfVersionEight.VERSION, FilesOfVersionEight.CLUSTER, FilesOfVersionEight.SEAL
+    VERSION, CLUSTER, SEAL = formats_test.FilesOfVersionEight.VERSION, formats_test.FilesOfVersionEight.CLUSTER, formats_test.FilesOfVersionEight.SEAL
     KEYS = ("web: {}", "volumes: {/weights: {cache: weights, size: 1Gi}}", "resources: {disk: 1Gi}", "resources: {tmp_exec: true}",
             "network: {egress: internet}", "network: {interfaces: true}", "arguments: named", "batch: {max: 4}")
 
@@ -1002,7 +601,7 @@ class FromVersionEight(Files):
 
 
 class FromVersionSeven(Files):
-    VERSION, CLUSTER, SEAL = FilesOfVersionSeven.VERSION, FilesOfVersionSeven.CLUSTER, FilesOfVersionSeven.SEAL
+    VERSION, CLUSTER, SEAL = formats_test.FilesOfVersionSeven.VERSION, formats_test.FilesOfVersionSeven.CLUSTER, formats_test.FilesOfVersionSeven.SEAL
 
     def test_version_8_waits_for_the_switch_and_a_custom_role_keeps_its_name(self) -> None:
         os.mkdir(os.path.join(self.folder, "caller"))
@@ -1025,7 +624,7 @@ class FromVersionSeven(Files):
 
 
 class FromVersionSix(Files):
-    VERSION, CLUSTER, SEAL = FilesOfVersionSix.VERSION, FilesOfVersionSix.CLUSTER, FilesOfVersionSix.SEAL
+    VERSION, CLUSTER, SEAL = formats_test.FilesOfVersionSix.VERSION, formats_test.FilesOfVersionSix.CLUSTER, formats_test.FilesOfVersionSix.SEAL
 
     def test_a_rollback_reaches_a_revision_from_before_the_switch(self) -> None:
         os.mkdir(os.path.join(self.folder, "next"))

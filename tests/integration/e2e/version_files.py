@@ -1,4 +1,4 @@
-"""Makes version_N.tar.xz, by which upgrade_test.py knows that later builds still read what this one keeps: the data folder of a cluster's
+"""Makes version_N.tar.xz, by which formats_test.py knows that later builds still read what this one keeps: the data folder of a cluster's
 only scheduler, sealed, with a state snapshot, a log behind it, and payloads beside the log. Run it when a version of the cluster is complete:
 
     PYTHONPATH=tests/lib SKEP_BIN=build/release/bin python3 tests/integration/e2e/version_files.py
