@@ -383,7 +383,8 @@ struct status manifest_move(struct function_spec *spec, const char *space, struc
 /* A shared volume is writable unless the file says otherwise. */
 static void volumes_resolve(const struct loader *l, struct function_spec *spec)
 {
-    for (struct volume_use *v = spec->volumes; v < spec->volumes + spec->volumes_count; v++) {
+    for (size_t i = 0; i < spec->volumes_count; i++) {
+        struct volume_use *v = &spec->volumes[i];
         const struct yamlnode *entry = yamlnode_child(yamldoc_find(l->doc, "volumes"), v->path);
         const struct yamlnode *write = yamlnode_child(entry, "write");
         v->write = v->write || (volume_is_shared(v) && (write == NULL || write->empty));
