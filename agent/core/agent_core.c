@@ -572,7 +572,7 @@ void agent_core_heartbeat(struct agent_core *c, uint64_t now_us, const struct he
     core_gateways_heartbeat(c, now_us);
 }
 
-void agent_core_tick(struct agent_core *c, uint64_t now_us)
+static void tick_pass(struct agent_core *c, uint64_t now_us)
 {
     if (now_us >= core_records_due_us(c)) {
         core_records_flush(c, now_us);
@@ -587,6 +587,13 @@ void agent_core_tick(struct agent_core *c, uint64_t now_us)
     core_due(c, core_holds_tick(c, now_us));
     core_due(c, core_instances_tick(c, now_us));
     core_results_flush(c, now_us);
+}
+
+/* The result or record of a call that times out in the first pass may be due at once. */
+void agent_core_tick(struct agent_core *c, uint64_t now_us)
+{
+    tick_pass(c, now_us);
+    tick_pass(c, now_us);
 }
 
 uint64_t agent_core_next_us(const struct agent_core *c)
