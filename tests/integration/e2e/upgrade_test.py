@@ -427,8 +427,12 @@ class ToTheNextVersion(Rolling):
         self.assertEqual(sorted(self.members()), list(self.NAMES))
 
 
+def fixture_of(files):
+    return files.VERSION, files.CLUSTER, files.SEAL
+
+
 class FromVersionTwelve(Files):
-    VERSION, CLUSTER, SEAL = formats_test.FilesOfVersionTwelve.VERSION, formats_test.FilesOfVersionTwelve.CLUSTER, formats_test.FilesOfVersionTwelve.SEAL
+    VERSION, CLUSTER, SEAL = fixture_of(formats_test.FilesOfVersionTwelve)
 
     def test_functions_become_an_application_only_after_the_switch(self) -> None:
         def deploy(program):
@@ -452,7 +456,7 @@ class FromVersionTwelve(Files):
 
 
 class FromVersionEleven(Files):
-    VERSION, CLUSTER, SEAL = formats_test.FilesOfVersionEleven.VERSION, formats_test.FilesOfVersionEleven.CLUSTER, formats_test.FilesOfVersionEleven.SEAL
+    VERSION, CLUSTER, SEAL = fixture_of(formats_test.FilesOfVersionEleven)
 
     def test_the_keys_of_version_12_wait_for_the_switch_and_its_defaults_refuse_nothing(self) -> None:
         os.mkdir(os.path.join(self.folder, "site"))
@@ -474,7 +478,7 @@ class FromVersionEleven(Files):
 
 
 class FromVersionTen(Files):
-    VERSION, CLUSTER, SEAL = formats_test.FilesOfVersionTen.VERSION, formats_test.FilesOfVersionTen.CLUSTER, formats_test.FilesOfVersionTen.SEAL
+    VERSION, CLUSTER, SEAL = fixture_of(formats_test.FilesOfVersionTen)
 
     def test_version_11_waits_for_the_switch_and_both_kinds_of_backup_verify(self) -> None:
         commands = (("setting", "set", "functions.domain", "fn.example.org"), ("key", "reencrypt"))
@@ -506,7 +510,7 @@ class FromVersionTen(Files):
 
 
 class RestartFromVersionNine(Files):
-    VERSION, CLUSTER, SEAL = formats_test.FilesOfVersionNine.VERSION, formats_test.FilesOfVersionNine.CLUSTER, formats_test.FilesOfVersionNine.SEAL
+    VERSION, CLUSTER, SEAL = fixture_of(formats_test.FilesOfVersionNine)
 
     def test_a_restart_waits_for_the_switch_and_outlives_its_leader(self) -> None:
         restart = ("function", "restart", "greet", "--at-once")
@@ -524,7 +528,7 @@ class RestartFromVersionNine(Files):
 
 
 class FromVersionNine(Files):
-    VERSION, CLUSTER, SEAL = formats_test.FilesOfVersionNine.VERSION, formats_test.FilesOfVersionNine.CLUSTER, formats_test.FilesOfVersionNine.SEAL
+    VERSION, CLUSTER, SEAL = fixture_of(formats_test.FilesOfVersionNine)
 
     def test_a_canary_release_waits_for_the_switch_and_outlives_its_leader(self) -> None:
         os.mkdir(os.path.join(self.folder, "next"))
@@ -554,7 +558,7 @@ class FromVersionNine(Files):
 
 
 class FromVersionEight(Files):
-    VERSION, CLUSTER, SEAL = formats_test.FilesOfVersionEight.VERSION, formats_test.FilesOfVersionEight.CLUSTER, formats_test.FilesOfVersionEight.SEAL
+    VERSION, CLUSTER, SEAL = fixture_of(formats_test.FilesOfVersionEight)
     KEYS = ("web: {}", "volumes: {/weights: {cache: weights, size: 1Gi}}", "resources: {disk: 1Gi}", "resources: {tmp_exec: true}",
             "network: {egress: internet}", "network: {interfaces: true}", "arguments: named", "batch: {max: 4}")
 
@@ -601,7 +605,7 @@ class FromVersionEight(Files):
 
 
 class FromVersionSeven(Files):
-    VERSION, CLUSTER, SEAL = formats_test.FilesOfVersionSeven.VERSION, formats_test.FilesOfVersionSeven.CLUSTER, formats_test.FilesOfVersionSeven.SEAL
+    VERSION, CLUSTER, SEAL = fixture_of(formats_test.FilesOfVersionSeven)
 
     def test_version_8_waits_for_the_switch_and_a_custom_role_keeps_its_name(self) -> None:
         os.mkdir(os.path.join(self.folder, "caller"))
@@ -624,7 +628,7 @@ class FromVersionSeven(Files):
 
 
 class FromVersionSix(Files):
-    VERSION, CLUSTER, SEAL = formats_test.FilesOfVersionSix.VERSION, formats_test.FilesOfVersionSix.CLUSTER, formats_test.FilesOfVersionSix.SEAL
+    VERSION, CLUSTER, SEAL = fixture_of(formats_test.FilesOfVersionSix)
 
     def test_a_rollback_reaches_a_revision_from_before_the_switch(self) -> None:
         os.mkdir(os.path.join(self.folder, "next"))
