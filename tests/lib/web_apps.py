@@ -40,10 +40,11 @@ class Site:
 class WebSocket(contextlib.AbstractContextManager):
     """A client of a Site that sends short messages, and answers pings while it reads."""
 
-    def __init__(self, site, cookie="", path="/"):
+    def __init__(self, site, cookie="", path="/", **headers):
         self.socket = socket.create_connection(("127.0.0.1", site.port), RESPONSE_SECONDS)
         self.file = self.socket.makefile("rb")
-        self.socket.sendall(f"GET {path} HTTP/1.1\r\nHost: {site.host}\r\nCookie: {cookie}\r\nConnection: upgrade\r\nUpgrade: websocket\r\n"
+        more = "".join(f"{name}: {value}\r\n" for name, value in headers.items())
+        self.socket.sendall(f"GET {path} HTTP/1.1\r\nHost: {site.host}\r\nCookie: {cookie}\r\n{more}Connection: upgrade\r\nUpgrade: websocket\r\n"
                             "Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n\r\n".encode())
         head = list(iter(lambda: self.file.readline().strip(), b""))
         assert b" 101 " in head[0], head

@@ -224,6 +224,7 @@ static void list_get(struct core *c, struct core_time now, const struct peer *p,
     const struct web_list_get *get = &m->web_list_get;
     struct gateway *g = gateway_put(c, p);
     said_keep(g, get->gateway);
+    bits_give(c);
     const bool waits = get->after[0] == '\0' && get->index == list_index(c, get->domains);
     g->waits[get->domains] =
         (struct gateway_wait){.request = waits ? m->request : 0,

@@ -39,6 +39,12 @@ bool gateway_routes_subscribe(struct core *c, uint64_t gateway, struct function_
     return bit != 0;
 }
 
+bool gateway_routes_are_refused(const struct core *c, uint64_t gateway)
+{
+    const struct gateway *g = gateways_find(c, gateway);
+    return g != NULL && g->bit == 0;
+}
+
 void gateway_routes_permit(struct core *c, struct core_time now, uint64_t peer,
                            const struct message *m)
 {

@@ -36,8 +36,9 @@ void routed_calls_assign(struct core *c, struct core_time now, struct attempt *a
     struct route_instance place = {.instance = i->id, .boot = i->node->boot, .key = i->key};
     struct permit permit = permits_judge(c, now, p, a->function->name);
     struct invoke filled = *v;
+    (void)gateway_routes_subscribe(c, p->carrier, a->function);
     /* Only the leader can report the phases of the start that a call of the API has waited for. */
-    if (!gateway_routes_subscribe(c, p->carrier, a->function) ||
+    if (gateway_routes_are_refused(c, p->carrier) ||
         (a->waited && a->stream.kind != ITEM_KIND_HTTP)) {
         place.key = 0;
     }

@@ -9,6 +9,7 @@ import unittest
 
 from cluster import ClusterCase, free_ports, wait_for
 from continuity import Clients, await_routing, deploy
+from web_apps import WebSocket
 
 SCHEDULERS = ("s1", "s2", "s3")
 
@@ -29,8 +30,11 @@ class Routing(ClusterCase):
     def setUp(self):
         await_routing(self.cluster, self.site)
 
+    def unused_token(self, name):
+        return {"Authorization": "Bearer " + self.cluster.rows("token", "create", name, "--role", "invoker", "--in", "team")[0]["token"]}
+
     def token(self, name):
-        token = {"Authorization": "Bearer " + self.cluster.rows("token", "create", name, "--role", "invoker", "--in", "team")[0]["token"]}
+        token = self.unused_token(name)
         await_routing(self.cluster, self.private, **token)
         return token
 
@@ -48,6 +52,15 @@ class Routing(ClusterCase):
                 self.cluster.restart(name)
             self.cluster.elected()
 
+    @contextlib.contextmanager
+    def frozen_leader(self):
+        pid = self.cluster.pid(self.cluster.elected())
+        os.kill(pid, signal.SIGSTOP)
+        try:
+            yield
+        finally:
+            os.kill(pid, signal.SIGCONT)
+
     def test_nothing_fails_when_the_leader_dies_or_freezes(self):
         with Clients(self.site) as clients:
             leader = self.cluster.elected()
@@ -55,16 +68,21 @@ class Routing(ClusterCase):
             clients.progress()
             self.cluster.restart(leader)
             await_routing(self.cluster, self.site)
-            pid = self.cluster.pid(self.cluster.elected())
-            os.kill(pid, signal.SIGSTOP)
-            try:
+            with self.frozen_leader():
                 for _ in range(4):
                     clients.progress()
-            finally:
-                os.kill(pid, signal.SIGCONT)
             await_routing(self.cluster, self.site)
             wait_for(lambda: self.cluster.metric("skep_stream_items_total", self.cluster.elected()) > 0, "the leader counts the items")
         self.await_no_slot_in_use()
+
+    def test_a_connection_that_a_new_leader_has_placed_outlasts_that_leader(self):
+        self.token("warm")
+        token = self.unused_token("asks")  # Without a permit, the gateway must ask.
+        with self.frozen_leader():
+            socket = self.enterContext(WebSocket(self.private, **token))
+        with self.without_schedulers():
+            socket.send(b"still there")
+            self.assertEqual(socket.frame()[1], b"still there")
 
     def test_known_callers_are_served_without_any_scheduler_and_counted_afterwards(self):
         token = self.token("offline")
