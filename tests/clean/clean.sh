@@ -101,7 +101,7 @@ for i in "${!suites[@]}"; do
         echo "clean ${suites[i]}: passed"
     else
         failed=1
-        tail -n 60 "$folder/${suites[i]}" >&2
+        grep -av ' Passed ' "$folder/${suites[i]}" | tail -n 200 >&2
         echo "clean ${suites[i]}: FAILED with $status" >&2
     fi
 done
