@@ -45,7 +45,7 @@ class Host:
         environment = dict(os.environ)
         if self.clock:
             # The library's locks are kept where it thinks they are private to a process tree: /dev/shm is our own.
-            environment |= {"LD_PRELOAD": FAKETIME, "FAKETIME_TIMESTAMP_FILE": self.clock, "FAKETIME_CACHE_DURATION": "1",
+            environment |= {"LD_PRELOAD": FAKETIME, "FAKETIME_TIMESTAMP_FILE": self.clock, "FAKETIME_CACHE_DURATION": "0",
                             "FAKETIME_DONT_FAKE_MONOTONIC": "1", "DONT_FAKE_MONOTONIC": "1", "NO_FAKE_STAT": "1"}
         program = os.path.join(BIN, f"skep-{self.kind}")
         args = self.hosts.network.inside(self.name, program, "--config", os.path.join(self.folder, "config.yaml"))
