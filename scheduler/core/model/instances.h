@@ -60,6 +60,7 @@ struct instance {
     uint64_t lent_us, unlent_us; /* when it last lent its CPU, and took it back; 0: never */
     bool cpu_lent;               /* it has released its CPU because it waits */
     bool pause_renewed;          /* set while preemption.c updates the pauses of a claim */
+    bool counts_as_gone;         /* false outside of a search in headroom.c */
     bool reported;               /* the registration being taken names it */
     /* set while its READY event is handled: calls that it gets meanwhile have waited for it */
     bool just_ready;

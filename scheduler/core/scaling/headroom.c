@@ -141,30 +141,50 @@ static bool is_for_root_alone(const struct search *s)
     return (s->holders & HOLDERS_IDLE) != 0;
 }
 
+static void victims_mark(const struct headroom_check *k, bool gone)
+{
+    for (size_t n = 0; n < k->gone_count; n++) {
+        k->gone[n].instance->counts_as_gone = gone;
+    }
+}
+
+static bool is_gone(const struct instance *i)
+{
+    return i->counts_as_gone || i->holding == HOLDING_NONE;
+}
+
+/* A function keeps its oldest instances for scaling.min. The victims of a plan come last, since a
+ * surplus instance takes over from a victim. */
 static bool is_within_min(const struct instance *i)
 {
     uint32_t left = i->holding == HOLDING_STAYING ? i->function->bounds.min : 0;
-    const struct instance *each = i->function->instances;
-    for (; left > 0 && each != i; each = each->next) {
-        left -= each->holding == HOLDING_STAYING;
+    const bool gone = is_gone(i);
+    bool older = true;
+    for (const struct instance *each = i->function->instances;
+         each != NULL && left > 0 && (older || gone); each = each->next) {
+        older = older && each != i;
+        const bool precedes = is_gone(each) == gone ? older : gone;
+        left -= precedes && each->holding == HOLDING_STAYING;
     }
     return left > 0;
-}
-
-static bool is_gone(const struct headroom_check *k, const struct instance *i)
-{
-    for (size_t n = 0; n < k->gone_count; n++) {
-        if (k->gone[n].instance == i) {
-            return true;
-        }
-    }
-    return i->holding == HOLDING_NONE;
 }
 
 static bool is_minimum(const struct search *s, const struct instance *i)
 {
     const struct function_state *root = s->check->function, *g = i->function;
     return g != root && g->priority >= s->priority && is_within_min(i);
+}
+
+bool headroom_eviction_moves_minimum(const struct core *c, const struct instance *i,
+                                     const struct function_state *f)
+{
+    if (i->function->bounds.min == 0 || function_surplus(i->function) == 0) {
+        return false;
+    }
+    struct search s = {.check = &(struct headroom_check){.core = c, .function = f}};
+    family_find(&s);
+    s.priority = lowest_priority(&s);
+    return is_minimum(&s, i);
 }
 
 static bool is_canary(const struct search *s, const struct instance *i)
@@ -240,7 +260,7 @@ static bool is_held(const struct search *s, const struct instance *i)
             const bool returns = kinds[k].kind == HOLDERS_MINIMUMS &&
                                  i->function->priority < s->check->function->priority &&
                                  !in_family(s, i->function, 1);
-            return is_for_root_alone(s) || returns || !is_gone(s->check, i);
+            return is_for_root_alone(s) || returns || !is_gone(i);
         }
     }
     return false;
@@ -385,7 +405,7 @@ static bool has_instance(const struct search *s, const struct function_state *f)
 static bool is_for_only_instance(const struct headroom_check *k)
 {
     const struct instance *i = k->function->instances;
-    while (i != NULL && is_gone(k, i)) {
+    while (i != NULL && is_gone(i)) {
         i = i->next;
     }
     return i == NULL;
@@ -458,6 +478,7 @@ static bool search_fits(struct search s)
     if (in_quota && family_fits_quota(&s)) {
         return true;
     }
+    victims_mark(k, true);
     for (const struct function_state *g = in_quota ? k->function->space->functions : NULL;
          g != NULL; g = g->space_next) {
         for (const struct instance *i = g->instances; i != NULL; i = i->next, s.steps++) {
@@ -465,6 +486,7 @@ static bool search_fits(struct search s)
         }
     }
     const bool fits = function_fits(&s, k->function);
+    victims_mark(k, false);
     k->steps += s.steps + s.visits;
     return fits;
 }

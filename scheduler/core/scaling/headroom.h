@@ -34,6 +34,11 @@ struct headroom_check {
 bool headroom_on_node(struct headroom_check *k, const struct node *n);
 bool headroom_in_quota(struct headroom_check *k);
 
+/* Whether scaling.min protects the instance from f's callees, and would protect another instance
+ * after its eviction. Headroom must apply to f. */
+bool headroom_eviction_moves_minimum(const struct core *c, const struct instance *i,
+                                     const struct function_state *f);
+
 /* Whether g calls f, directly or through other functions. */
 bool headroom_descends(const struct core *c, const struct function_state *f,
                        const struct function_state *g);

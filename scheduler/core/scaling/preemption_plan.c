@@ -14,7 +14,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { TRIMMED_MAX = 256 }; /* a larger plan is not searched for needless victims */
+enum {
+    TRIMMED_MAX = 256, /* a larger plan is not searched for needless victims */
+    MINIMUMS_TRIED_MAX = 8,
+};
 
 struct planner {
     const struct claimant *claimant;
@@ -211,6 +214,54 @@ static void choose(const struct planner *p, const struct victim *candidates, siz
     }
 }
 
+/* Overwrites the candidates. Without a plan, ready_us is PREEMPTION_NEVER. */
+static struct preemption_plan plan_of(const struct planner *p, struct victim *v, size_t count)
+{
+    struct preemption_plan best = {.ready_us = PREEMPTION_NEVER};
+    choose(p, v, count, &best);
+    /* The first choice may have relied on more instances of one function than it can lose. */
+    if (best.ready_us > 0 && best.count != 1 && is_enough(p, v, count)) {
+        qsort(v, count, sizeof *v, victim_compare);
+        choose(p, v, assess(p, v, count, true), &best);
+        *p->steps += count;
+    }
+    return best;
+}
+
+/* An eviction can move a function's minimum to the node that the claimant's callee needs, so more
+ * victims can be worse than fewer. This plan takes such victims only as they are needed. There is
+ * none if it would spare nothing. */
+static struct preemption_plan plan_sparing_minimums(const struct planner *p,
+                                                    const struct victim *candidates, size_t count)
+{
+    const struct claimant *k = p->claimant;
+    struct preemption_plan plan = {.ready_us = PREEMPTION_NEVER};
+    if (p->scope->node == NULL || !headroom_applies(k->function)) {
+        return plan;
+    }
+    struct victim *v = mem_must(mem_alloc((count + 1) * sizeof *v));
+    size_t taken = 0, spared = count; /* The spared candidates are at the end. */
+    for (size_t n = 0; n < count; n++) {
+        const bool moves =
+            headroom_eviction_moves_minimum(k->core, candidates[n].instance, k->function);
+        v[moves ? --spared : taken++] = candidates[n];
+    }
+    qsort(v + spared, count - spared, sizeof *v, victim_compare);
+    for (size_t n = spared; n < count && n < spared + MINIMUMS_TRIED_MAX && !is_enough(p, v, taken);
+         n++) {
+        struct headroom_check headroom = {
+            .core = k->core, .function = k->function, .gone = v, .gone_count = taken + 1};
+        v[taken] = v[n];
+        taken += headroom_on_node(&headroom, p->scope->node);
+        *p->steps += headroom.steps;
+    }
+    if (taken < count) {
+        plan = plan_of(p, v, taken);
+    }
+    mem_free(v);
+    return plan;
+}
+
 bool preemption_plan_open(struct preemption_plan *out, const struct claimant *k,
                           struct capacity_scope *scope, uint64_t *steps)
 {
@@ -221,13 +272,14 @@ bool preemption_plan_open(struct preemption_plan *out, const struct claimant *k,
                               .holds = mem_must(mem_alloc(size * sizeof(struct fleet_hold *)))};
     struct victim *v = mem_must(mem_alloc(size * sizeof *v));
     const size_t count = assess(&p, v, candidates_list(&p, v), false);
-    struct preemption_plan best = {.ready_us = PREEMPTION_NEVER};
-    choose(&p, v, count, &best);
-    /* The first choice may have relied on more instances of one function than it can lose. */
-    if (best.ready_us > 0 && best.count != 1 && is_enough(&p, v, count)) {
-        qsort(v, count, sizeof *v, victim_compare);
-        choose(&p, v, assess(&p, v, count, true), &best);
-        *steps += count;
+    struct preemption_plan sparing = plan_sparing_minimums(&p, v, count);
+    struct preemption_plan best = plan_of(&p, v, count);
+    if (sparing.ready_us != PREEMPTION_NEVER &&
+        (best.ready_us == PREEMPTION_NEVER || preemption_plan_compare(&sparing, &best) < 0)) {
+        preemption_plan_close(&best);
+        best = sparing;
+    } else {
+        preemption_plan_close(&sparing);
     }
     *steps += size;
     mem_free(v);
