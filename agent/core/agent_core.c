@@ -67,6 +67,16 @@ void core_send_all(struct agent_core *c, const struct message *m)
     }
 }
 
+/* An adopted HTTP request counts as a connection until its gateway has said what it is. Otherwise,
+ * the leader would scale out for WebSockets. */
+static bool is_connection(const struct core_attempt *a)
+{
+    if (a->instance->hold != HOLD_NONE) {
+        return !a->durable;
+    }
+    return a->handed ? a->is_http : a->stream != NULL && a->is_get;
+}
+
 /* Those that run, and those whose result the leader will have next: it would give them up for
  * lost. */
 static size_t register_attempts(const struct agent_core *c, struct attempt_report *out)
@@ -80,8 +90,8 @@ static size_t register_attempts(const struct agent_core *c, struct attempt_repor
             .durable = a->durable,
             .instance = a->instance->id,
             .stream = a->stream != NULL && a->verdict == STATUS_OK,
-            .connection =
-                a->instance->hold != HOLD_NONE ? !a->durable : a->stream != NULL && a->is_get,
+            .connection = is_connection(a),
+            .canceled = a->verdict != STATUS_OK,
             .routed = a->routed,
             .lease_us = a->lease_us,
         };

@@ -27,22 +27,14 @@ enum {
     SWEEP_FUNCTIONS = 64,       /* at each tick */
 };
 
-bool gateway_routes_subscribe(struct core *c, uint64_t gateway, struct function_state *f)
+bool gateway_routes_subscribe(struct core *c, const struct gateway *g, struct function_state *f)
 {
-    const struct gateway *g = gateways_find(c, gateway);
-    const uint32_t bit = g == NULL ? 0 : g->bit;
-    if ((f->route.gateways & bit) != bit) {
-        f->route.gateways |= bit;
-        f->route.unsent |= bit;
+    if ((f->route.gateways & g->bit) != g->bit) {
+        f->route.gateways |= g->bit;
+        f->route.unsent |= g->bit;
         function_wake(c, f);
     }
-    return bit != 0;
-}
-
-bool gateway_routes_are_refused(const struct core *c, uint64_t gateway)
-{
-    const struct gateway *g = gateways_find(c, gateway);
-    return g != NULL && g->bit == 0;
+    return g->bit != 0;
 }
 
 void gateway_routes_permit(struct core *c, struct core_time now, uint64_t peer,
@@ -59,13 +51,15 @@ void gateway_routes_permit(struct core *c, struct core_time now, uint64_t peer,
         send_reply(c, peer, m->request, STATUS_DENIED, "only skep-web may ask for permits");
         return;
     }
+    const struct gateway *g = gateways_find(c, peer);
     struct peer *callers = mem_must(mem_zalloc(get->keys_count + 1, sizeof *callers));
     for (size_t k = 0; k < get->keys_count; k++) {
         struct function_state *f = function_state_find(c, get->keys[k].function);
         permits[k] = permits_judge_token(c, now, &get->keys[k], &callers[k]);
         permits[k].valid_ms = f != NULL && f->current != NULL ? permits[k].valid_ms : 0;
-        if (permits[k].valid_ms > 0 && f != NULL && gateway_routes_subscribe(c, peer, f)) {
-            f->route.unsent |= gateways_find(c, peer)->bit; /* It may have dropped the route. */
+        if (permits[k].valid_ms > 0 && f != NULL && g != NULL &&
+            gateway_routes_subscribe(c, g, f)) {
+            f->route.unsent |= g->bit; /* It may have dropped the route. */
             function_wake(c, f);
         }
     }

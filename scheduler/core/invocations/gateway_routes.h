@@ -17,11 +17,10 @@ struct function_route {
     uint64_t waited_us;        /* when work last waited, until the route opens again; else 0 */
 };
 
-/* False: the peer is no gateway that routes. */
-bool gateway_routes_subscribe(struct core *c, uint64_t gateway, struct function_state *f);
-/* Whether the gateway must relay its calls. A gateway that has not announced itself yet need not:
- * its asks can reach a new leader first. */
-bool gateway_routes_are_refused(const struct core *c, uint64_t gateway);
+struct gateway;
+
+/* Sends the gateway the function's route from now on. False: the gateway must relay its calls. */
+bool gateway_routes_subscribe(struct core *c, const struct gateway *g, struct function_state *f);
 /* Answers a permits_get. */
 void gateway_routes_permit(struct core *c, struct core_time now, uint64_t peer,
                            const struct message *m);

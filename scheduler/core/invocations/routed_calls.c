@@ -4,6 +4,7 @@
 #include "proto/routed.h"
 #include "scheduler/core/access/audit.h"
 #include "scheduler/core/access/gate.h"
+#include "scheduler/core/access/gateways.h"
 #include "scheduler/core/access/permits.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/invocations/ancestors.h"
@@ -36,10 +37,11 @@ void routed_calls_assign(struct core *c, struct core_time now, struct attempt *a
     struct route_instance place = {.instance = i->id, .boot = i->node->boot, .key = i->key};
     struct permit permit = permits_judge(c, now, p, a->function->name);
     struct invoke filled = *v;
-    (void)gateway_routes_subscribe(c, p->carrier, a->function);
+    /* A gateway's ask can reach a new leader before its announcement does. */
+    const struct gateway *g = gateways_find(c, p->carrier);
+    const bool relays = g != NULL && !gateway_routes_subscribe(c, g, a->function);
     /* Only the leader can report the phases of the start that a call of the API has waited for. */
-    if (gateway_routes_are_refused(c, p->carrier) ||
-        (a->waited && a->stream.kind != ITEM_KIND_HTTP)) {
+    if (relays || (a->waited && a->stream.kind != ITEM_KIND_HTTP)) {
         place.key = 0;
     }
     a->stream.http_status = a->stream.kind == ITEM_KIND_HTTP ? 200 : 0;
@@ -102,13 +104,14 @@ static void tries_count(struct core *c, const char *function, const struct call_
 }
 
 /* The stop was decided before the record came. The agent lets the call finish, and the stop must
- * not be repeated by force. */
+ * not be repeated by force. It is sent again, since it may have been lost with a connection. */
 static void stop_put_off(struct core *c, struct instance *i)
 {
     if (i->state == INSTANCE_STOPPING && !i->forced && i->function->current != NULL) {
         i->state = INSTANCE_READY;
         i->ending = true;
         i->node->stopping--;
+        instance_send_stop(c, i->node->peer, i->id, false, "its stop was put off for a call");
         instance_changed(c, i);
     }
 }
@@ -168,14 +171,19 @@ static void result_take(struct core *c, struct core_time now, const struct node 
     dispatch_result(c, now, n->peer, &result);
 }
 
+static void grant_begin(struct core *c, struct attempt *a)
+{
+    a->routed = ROUTED_BEGUN;
+    a->turn = ancestors_turn_key(peer_find(c, a->peer)->who.name.text);
+    attempt_part_from_peer(c, a);
+    deadline_set(c, a, a->due_us);
+}
+
 static void events_take(struct core *c, struct core_time now, struct attempt *a,
                         const struct call_record *r)
 {
     if ((r->events & CALL_BEGUN) != 0 && a->routed == ROUTED_ASSIGNED) {
-        a->routed = ROUTED_BEGUN;
-        a->turn = ancestors_turn_key(peer_find(c, a->peer)->who.name.text);
-        attempt_part_from_peer(c, a);
-        deadline_set(c, a, a->due_us);
+        grant_begin(c, a);
     }
     /* Its agent had adopted it, and has heard from its gateway since. */
     if ((r->events & CALL_BEGUN) != 0 && a->due_us < due_us_of(now, r)) {
@@ -217,6 +225,22 @@ static void sum_take(struct core *c, struct core_time now, const struct call_rec
     }
 }
 
+/* A gateway chooses the ID of a try, and so must not get that of other work. a is the attempt with
+ * that ID, or NULL. */
+static bool is_other_work(const struct core *c, const struct attempt *a, const struct instance *i,
+                          struct id128 invocation, uint32_t attempt)
+{
+    return a != NULL ? a->routed < ROUTED_ASSIGNED || a->instance != i || a->attempt != attempt
+                     : jobs_find(&c->catalog.jobs, invocation) != NULL;
+}
+
+/* Slots that are assigned and not yet refused can double the count. No honest agent exceeds
+ * that. */
+static bool may_run_more(const struct instance *i)
+{
+    return i->inflight + i->foreign < 2 * (i->concurrency + i->connections_max);
+}
+
 void routed_calls_record(struct core *c, struct core_time now, struct node *n,
                          const struct call_record *r)
 {
@@ -233,23 +257,13 @@ void routed_calls_record(struct core *c, struct core_time now, struct node *n,
         (is_known || function_state_find(c, r->function) != NULL)) {
         tries_count(c, is_known ? i->function->name : r->function, r);
     }
-    if (!is_known) {
+    if (!is_known || is_other_work(c, a, i, r->invocation, r->attempt)) {
         return;
     }
-    /* A gateway chooses the ID of a try, and so must not get that of other work. */
-    const bool is_other =
-        a != NULL ? a->routed < ROUTED_ASSIGNED || a->instance != i || a->attempt != r->attempt
-                  : jobs_find(&c->catalog.jobs, r->invocation) != NULL;
-    if (is_other) {
-        return;
-    }
-    /* Slots that are assigned and not yet refused can double the count. No honest agent exceeds
-     * that. */
     const bool enters = a == NULL && (r->events & CALL_BEGUN) != 0 &&
                         i->state != INSTANCE_STARTING &&
-                        i->inflight + i->foreign < 2 * (i->concurrency + i->connections_max);
+                        (instance_foreign_take(i, r->invocation, r->attempt) || may_run_more(i));
     if (enters) {
-        (void)instance_foreign_take(i, r->invocation, r->attempt);
         a = try_enter(c, now, i, r);
     }
     if (a != NULL) {
@@ -269,5 +283,43 @@ void routed_calls_record(struct core *c, struct core_time now, struct node *n,
     }
     if ((r->events & CALL_ENDED) != 0) {
         result_take(c, now, n, a, r);
+    }
+}
+
+/* ---- Registrations ---- */
+
+static void call_adopt(struct core *c, struct instance *i, const struct attempt_report *r)
+{
+    struct attempt *a = attempt_find(c, r->invocation);
+    if (is_other_work(c, a, i, r->invocation, r->attempt)) {
+        return;
+    }
+    if (a != NULL && a->routed == ROUTED_ASSIGNED && r->canceled) {
+        routed_calls_drop(c, a);
+        a = NULL;
+    } else if (a != NULL && a->routed == ROUTED_ASSIGNED) {
+        grant_begin(c, a);
+    }
+    if (a != NULL || i->state == INSTANCE_STARTING || !may_run_more(i)) {
+        return;
+    }
+    if (!r->canceled) {
+        stop_put_off(c, i);
+    }
+    instance_foreign_add(i, r);
+    i->foreigners->prev->canceled = r->canceled;
+    instance_refile(c, i);
+}
+
+void routed_calls_adopt(struct core *c, struct core_time now, struct node *n,
+                        const struct node_register *r)
+{
+    for (size_t k = 0; k < r->attempts_count; k++) {
+        const struct attempt_report *call = &r->attempts[k];
+        struct instance *i = call->routed ? instance_find(c, call->instance) : NULL;
+        if (i != NULL && i->node == n && i->function->hold == HOLD_NONE) {
+            n->routed_us = now.mono_us;
+            call_adopt(c, i, call);
+        }
     }
 }

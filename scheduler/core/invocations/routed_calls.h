@@ -25,5 +25,10 @@ void routed_calls_drop(struct core *c, struct attempt *a);
 /* Takes one record of the node's agent. */
 void routed_calls_record(struct core *c, struct core_time now, struct node *n,
                          const struct call_record *r);
+/* Counts the routed calls that a registration lists, until their records come. A call that is
+ * canceled, or that no gateway resumes, has a record only when its handler ends. The node's
+ * instances must have no routed foreigners. */
+void routed_calls_adopt(struct core *c, struct core_time now, struct node *n,
+                        const struct node_register *r);
 
 #endif

@@ -271,7 +271,7 @@ void nodes_register(struct core *c, struct core_time now, uint64_t peer, const s
         return;
     }
     if (n->registered) {
-        reports_take_routed(c, n, &m->node_register);
+        reports_take_routed(c, now, n, &m->node_register);
         return;
     }
     if (m->node_register.cpu_millis == 0 || m->node_register.memory_bytes == 0) {

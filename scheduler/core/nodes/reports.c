@@ -199,7 +199,6 @@ static void sync_attempts(struct core *c, struct core_time now, struct node *n,
         struct instance *i = instance_find(c, r->attempts[k].instance);
         const struct attempt *w = attempt_find(c, r->attempts[k].invocation);
         bool ours = w != NULL && w->instance == i;
-        /* A record of each routed call follows. */
         const bool known = i != NULL && i->node == n;
         if ((known && ours) || r->attempts[k].routed ||
             (known && durable_adopt(c, now, i, &r->attempts[k]))) {
@@ -221,16 +220,8 @@ static void sync_attempts(struct core *c, struct core_time now, struct node *n,
     mem_free(canceled);
 }
 
-static bool is_listed(const struct node_register *r, const struct foreign *f)
-{
-    size_t k = 0;
-    while (k < r->attempts_count && id_compare(r->attempts[k].invocation, f->invocation) != 0) {
-        k++;
-    }
-    return k < r->attempts_count;
-}
-
-void reports_take_routed(struct core *c, struct node *n, const struct node_register *r)
+void reports_take_routed(struct core *c, struct core_time now, struct node *n,
+                         const struct node_register *r)
 {
     mark_attempts(c, n, r);
     for (struct instance *i = n->instances; i != NULL; i = i->node_next) {
@@ -244,13 +235,13 @@ void reports_take_routed(struct core *c, struct node *n, const struct node_regis
             }
         }
         DL_FOREACH_SAFE(i->foreigners, f, after) {
-            if (f->routed && !is_listed(r, f) &&
-                instance_foreign_take(i, f->invocation, f->attempt)) {
+            if (f->routed && instance_foreign_take(i, f->invocation, f->attempt)) {
                 instance_refile(c, i);
                 function_wake(c, i->function);
             }
         }
     }
+    routed_calls_adopt(c, now, n, r);
 }
 
 void reports_take(struct core *c, struct core_time now, struct node *n,
@@ -280,5 +271,6 @@ void reports_take(struct core *c, struct core_time now, struct node *n,
         }
     }
     sync_attempts(c, now, n, r);
+    routed_calls_adopt(c, now, n, r);
     holds_node_synced(c, now, n);
 }

@@ -8,7 +8,8 @@
 void reports_take(struct core *c, struct core_time now, struct node *n,
                   const struct node_register *r);
 /* A repeated registration follows a gap in the agent's records. It frees the slots of the routed
- * calls that have ended meanwhile. */
-void reports_take_routed(struct core *c, struct node *n, const struct node_register *r);
+ * calls that have ended meanwhile, and counts those that have begun. */
+void reports_take_routed(struct core *c, struct core_time now, struct node *n,
+                         const struct node_register *r);
 
 #endif

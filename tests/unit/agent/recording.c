@@ -57,6 +57,17 @@ static void note_stream(struct recording *r, const struct message *m)
     }
 }
 
+static void note_routed(struct recording *r, const struct node_register *n)
+{
+    for (size_t k = 0; k < n->attempts_count; k++) {
+        const struct attempt_report *a = &n->attempts[k];
+        if (a->routed) {
+            note(r, " [%s%s]", a->canceled ? "canceled " : "",
+                 a->connection ? "connection" : "call");
+        }
+    }
+}
+
 static bool on_send(void *data, uint64_t peer, const struct message *m)
 {
     struct recording *r = data;
@@ -72,6 +83,7 @@ static bool on_send(void *data, uint64_t peer, const struct message *m)
         assert_int_equal(m->node_register.unix_ms, CLOCK_MS);
         note(r, "node_register instances=%zu attempts=%zu", m->node_register.instances_count,
              m->node_register.attempts_count);
+        note_routed(r, &m->node_register);
         if (m->node_register.stopped_calls_count > 0) {
             note(r, " stopped=%zu", m->node_register.stopped_calls_count);
         }

@@ -200,6 +200,19 @@ static void and_fails_anywhere_else(void **state)
     assert_null(strstr(r->text, "credit"));
 }
 
+static void a_registration_describes_the_calls_that_have_no_record(void **state)
+{
+    struct recording *r = *state;
+    const struct attempt_report adopted = {
+        .invocation = invocation_n(2), .attempt = 1, .instance = instance_n(1), .routed = true};
+    hear(r, try_of(1));
+    hear(r, (struct message){.type = MESSAGE_CANCEL,
+                             .cancel = {.invocation = invocation_n(1), .attempt = 1}});
+    assert_true(status_is_ok(agent_core_adopt_attempt(r->core, r->now_us, &adopted, 60000, true)));
+    receive_lead(r, LEADER, TERM + 1, 1000);
+    assert_non_null(strstr(r->text, "attempts=2 [canceled call] [connection]"));
+}
+
 int main(void)
 {
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, recording_teardown)
@@ -212,6 +225,7 @@ int main(void)
         TEST(a_stream_is_handed_over_only_when_nothing_is_on_its_way),
         TEST(an_adopted_stream_continues_where_its_gateway_is),
         TEST(and_fails_anywhere_else),
+        TEST(a_registration_describes_the_calls_that_have_no_record),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -68,6 +68,7 @@ static void message_is(enum message_type type, const char *hex)
         for (size_t i = 0; i < m.node_register.attempts_count; i++) {
             m.node_register.attempts[i].stream = m.node_register.attempts[i].connection = false;
             m.node_register.attempts[i].routed = false;
+            m.node_register.attempts[i].canceled = false;
             m.node_register.attempts[i].lease_us = 0;
         }
         m.node_register.no_cells = "";
