@@ -186,6 +186,10 @@ static bool env_send(void *data, uint64_t peer, const struct message *m)
             i->ending = true;
         }
     }
+    if ((m->type == MESSAGE_CALL_RECORDS || m->type == MESSAGE_NODE_REGISTER) &&
+        peer == agent_core_leader(a->core)) {
+        instances_reported(a);
+    }
     if (streamers_lose(w, m)) {
         return true;
     }

@@ -28,6 +28,8 @@ struct run {
     uint32_t hop;
     struct errand *errand;
     uint64_t began_us, deadline_us;
+    /* When its agent reported a gateway's try; UINT64_MAX: not yet. 0: a leader has placed it. */
+    uint64_t reported_us;
     uint32_t items_sent;
     struct item_flow flow;
     bool routed, is_handed; /* as in an attempt's slot */

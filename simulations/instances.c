@@ -109,29 +109,54 @@ static void on_started(struct world *w, void *data, uint64_t arg)
     agent_instance_ready(a, i);
 }
 
-bool instance_needs_cpu(const struct instance_run *i)
+/* Ignores the tries that were reported after until_us. */
+static bool needs_cpu(const struct instance_run *i, uint64_t until_us)
 {
     const struct run *r = i->runs;
-    while (r != NULL && (r->finished || handler_callee(r) != NULL)) {
+    while (r != NULL && (r->finished || handler_callee(r) != NULL || r->reported_us > until_us)) {
         r = r->next;
     }
     return !i->gone &&
            (r != NULL || !id_is_zero(i->held.invocation) || (!i->ready && !i->stopping));
 }
 
-uint32_t instances_cpu(const struct agent *a)
+bool instance_needs_cpu(const struct instance_run *i)
+{
+    return needs_cpu(i, UINT64_MAX);
+}
+
+static uint32_t cpu_sum(const struct agent *a, uint64_t until_us)
 {
     uint32_t cpu_millis = 0;
     for (const struct instance_run *i = a->instances; i != NULL; i = i->next) {
-        cpu_millis += instance_needs_cpu(i) ? i->cpu_millis : 0;
+        cpu_millis += needs_cpu(i, until_us) ? i->cpu_millis : 0;
     }
     return cpu_millis;
+}
+
+uint32_t instances_cpu(const struct agent *a)
+{
+    return cpu_sum(a, UINT64_MAX);
+}
+
+uint32_t instances_cpu_heard(const struct agent *a)
+{
+    return cpu_sum(a, a->endpoint->peer_heard_us - 1);
+}
+
+void instances_reported(struct agent *a)
+{
+    for (struct instance_run *i = a->instances; i != NULL; i = i->next) {
+        for (struct run *r = i->runs; r != NULL; r = r->next) {
+            r->reported_us = r->reported_us == UINT64_MAX ? world_now(a->world) : r->reported_us;
+        }
+    }
 }
 
 /* Instances that wake may overbook the CPU, but a start may not. */
 static void check_capacity(const struct agent *a)
 {
-    if (instances_cpu(a) > a->cpu_millis || a->memory_used > a->memory_bytes) {
+    if (instances_cpu_heard(a) > a->cpu_millis || a->memory_used > a->memory_bytes) {
         world_fail(a->world, "%s is over its capacity: %u of %u millis, %llu of %llu bytes",
                    a->name, instances_cpu(a), a->cpu_millis, (unsigned long long)a->memory_used,
                    (unsigned long long)a->memory_bytes);
@@ -398,6 +423,7 @@ static struct run *run_new(struct agent *a, struct instance_run *i, const struct
                       .attempt = m->attempt,
                       .attempt_term = a->sender_term,
                       .routed = m->key != 0,
+                      .reported_us = m->key != 0 && !m->assigned ? UINT64_MAX : 0,
                       .versions = manifests_versions(w, i->function, &i->revision),
                       .began_us = world_now(w),
                       .deadline_us = world_now(w) + (uint64_t)m->timeout_ms * MS_US};

@@ -30,6 +30,11 @@ const struct run *run_root(const struct run *r);
 bool instance_needs_cpu(const struct instance_run *i);
 /* The CPU of those instances. */
 uint32_t instances_cpu(const struct agent *a);
+/* The same as far as the sender of the agent's last message could know. A gateway's try can wake an
+ * idle instance while a start is on its way. */
+uint32_t instances_cpu_heard(const struct agent *a);
+/* The agent tells its leader what runs. */
+void instances_reported(struct agent *a);
 void instances_free(struct agent *a);
 
 /* agents.c: into the core, when there is one. */

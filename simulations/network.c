@@ -15,7 +15,8 @@ enum frame_kind { FRAME_HELLO, FRAME_DATA, FRAME_CLOSE };
 
 struct frame {
     struct frame *prev, *next;
-    uint64_t due_us;
+    uint64_t sent_us, due_us;
+    uint64_t heard_us; /* becomes the receiver's peer_heard_us */
     enum frame_kind kind;
     size_t size;
     uint8_t data[];
@@ -173,6 +174,9 @@ static void push(struct connection *c, int side, enum frame_kind kind, struct by
     }
     struct world *w = c->network->world;
     struct frame *f = mem_must(mem_zalloc(1, sizeof *f + payload.size));
+    const struct frame *unheard = c->stream[1 - side].frames;
+    f->sent_us = world_now(w);
+    f->heard_us = unheard != NULL ? unheard->sent_us : f->sent_us;
     f->kind = kind;
     f->size = payload.size;
     if (payload.size > 0) {
@@ -215,6 +219,7 @@ static void take_frame(struct connection *c, int to, const struct frame *f)
         break;
     case FRAME_DATA:
         CHECK(e->open);
+        e->endpoint->peer_heard_us = f->heard_us;
         events->message(events->data, handle_of(c, to), peer, bytes_of(f->data, f->size));
         break;
     case FRAME_CLOSE:

@@ -39,6 +39,8 @@ struct endpoint {
     uint64_t epoch; /* of the process behind it */
     uint64_t paused_until_us;
     uint64_t lag_us; /* added to the delay of all it sends and is sent */
+    /* The sender of the last message had received what this endpoint sent it before this time. */
+    uint64_t peer_heard_us;
     struct endpoint_events events;
     void *owner;
 };

@@ -94,7 +94,7 @@ static bool gpu_has_room(const struct agent *a, size_t gpu, const struct functio
 /* What keeps another instance off the machine; NULL: nothing. gpus: which it may have, as bits. */
 static const char *obstacle(const struct agent *a, const struct function *f, uint32_t gpus)
 {
-    if (instances_cpu(a) + f->cpu_millis > a->cpu_millis ||
+    if (instances_cpu_heard(a) + f->cpu_millis > a->cpu_millis ||
         a->memory_used + ((uint64_t)f->memory_mib << 20) > a->memory_bytes) {
         return "above its capacity";
     }
