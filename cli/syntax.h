@@ -39,7 +39,7 @@ enum verb_flag {
     /* It is refused with SKEP_URL, which all commands without TAKES_CONTEXT ignore. */
     NEEDS_CERTIFICATE = 1 << 6,
     TAKES_LOGIN = 1 << 7, /* except with the personal token of skep login */
-    NO_NAME = 1 << 8, /* with QUALIFIED: the first argument is no such name, but an ID or a user */
+    NO_NAME = 1 << 8,     /* with QUALIFIED: the first argument is something else, such as an ID */
     OF_IMAGES = 1 << 9,   /* with QUALIFIED: a plain name is the cluster's, not default's */
     INTERNAL = 1 << 10,   /* Only skep itself runs the command, so no list of commands has it. */
     NAME_OR_ID = 1 << 11, /* with QUALIFIED: the first argument may also be an ID */

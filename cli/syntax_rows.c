@@ -74,6 +74,7 @@ static const struct verb_option common[] = {
     OPT("plan", NULL, "Check the hosts and print what would be done")
 #define IDS "With - as the ID, the IDs are read from stdin."
 #define WHOLE_BACKLOG OPT("all", NULL, "With --function: do not stop after 1,000")
+#define EXERCISE_IN "--in applies to --function and --except."
 #define EXERCISE_CHOICES OPT("function", "NAME", "Fail or slow this function, not the probe"),     \
     OPT("check", "COMMAND", "Run this command each second; exit code 0 is success (repeatable)"), \
     OPT("except", "FUNCTION", "Do not evaluate this function (repeatable)"),                       \
@@ -88,6 +89,9 @@ static const struct verb_option common[] = {
 #define FINDINGS SENT("reason", "TEXT", "Why (required)", .missing = "--reason TEXT is required"), \
     SENT("package", "NAME", "Only in this package"),                                               \
     SENT("in", "SCOPE", "Only in this namespace, or cluster for nodes and shared images")
+#define FINDINGS_IN OPT("in", "SCOPE",                                                             \
+    "Only this namespace, or cluster for nodes and shared images")
+#define SCOPE_IN OPT("in", "SCOPE", "The same as the argument SCOPE")
 #define NO_WAIT OPT("no-wait", NULL, "Return after the commit, without waiting for instances")
 #define LIMITS OPT("limit", "N", "Most rows to print (default 1,000)"),                            \
     OPT("all", NULL, "Print all rows")
@@ -273,9 +277,10 @@ static const struct verb_row verbs[] = {
 {"domain", "list", "", LISTS | QUALIFIED, "List custom domains", "--sort expires",
  LIST("domains", "no domains", "name", "namespace", "functions", "certificate",
       "?expires=expires_ms")},
-{"domain", "remove", "HOST", PROMPTS, "Remove a custom domain with its certificate",
+{"domain", "remove", "HOST", PROMPTS | QUALIFIED | NO_NAME,
+ "Remove a custom domain with its certificate",
  "shop.example.org", .confirm = "Remove domain %s? Its functions stop answering there.",
- ACTION("domain.remove", "removed")},
+ ACTION("domain.remove", "removed"), .run = verb_domain_remove},
 {"image", "import", "NAME SOURCE", ASKS | IMAGES, "Import a root file system for functions",
  "tools ./tools.tar", .run = verb_image_import,
  .details = "SOURCE is an OCI layout, an OCI or Docker archive, a directory, or docker://NAME. "
@@ -411,27 +416,29 @@ static const struct verb_row verbs[] = {
          OPT("duration", "TIME", "Length of the benchmark (default 5s)"),
          OPT("payload", "BYTES", "Payload size (default 256, also for 0)"))},
 
-{"exercise", "plan", "NAME|FILE", ASKS | NEEDS_CERTIFICATE,
+{"exercise", "plan", "NAME|FILE", ASKS | NEEDS_CERTIFICATE | QUALIFIED | NO_NAME,
  "Show an exercise's targets and guards; change nothing",
- "leader-killed", .details = "Exits with 6 if a guard would refuse the run.",
+ "leader-killed", .details = "Exits with 6 if a guard would refuse the run. " EXERCISE_IN,
  .run = verb_exercise_plan, OPTIONS(EXERCISE_CHOICES)},
-{"exercise", "run", "NAME|FILE", PROMPTS | NEEDS_CERTIFICATE,
+{"exercise", "run", "NAME|FILE", PROMPTS | NEEDS_CERTIFICATE | QUALIFIED | NO_NAME,
  "Cause an exercise's faults, and measure what holds",
  "leader-killed --yes", .run = verb_exercise_run,
  .details = "Needs no confirmation on a cluster of skep dev. Exits with 0 for passed, 1 for failed "
-            "or aborted, 5 for not measured, and 6 for refused.",
+            "or aborted, 5 for not measured, and 6 for refused. " EXERCISE_IN,
  OPTIONS(EXERCISE_CHOICES,
          OPT("out", "DIR", "Directory for the reports (default ~/.local/state/skep/exercises)"))},
 {"exercise", "stop", "", ASKS | NEEDS_CERTIFICATE,
  "End the running exercise's faults, even without a quorum",
  "--context prod", .run = verb_exercise_stop},
-{"exercise", "list", "", LISTS, "List exercises with their last verdicts", "-o json",
+{"exercise", "list", "", LISTS | QUALIFIED, "List exercises with their last verdicts", "-o json",
  .run = verb_exercise_list,
  LIST("exercises", "no exercises", "name", "?function", "state", "?by", "?began=since_ms",
       "?due=due_ms", "?overdue", "?why")},
-{"exercise", "forget", "NAME", ASKS, "Delete an exercise's record, and with it its alerts",
- "zone-lost", ACTION("exercise.forget", "forgotten"),
- OPTIONS(GIVEN("function", "NAME", "The function that the record shows"))},
+{"exercise", "forget", "NAME", ASKS | QUALIFIED | NO_NAME,
+ "Delete an exercise's record, and with it its alerts",
+ "zone-lost", ACTION("exercise.forget", "forgotten"), .run = verb_exercise_forget,
+ .details = "--in applies to --function.",
+ OPTIONS(OPT("function", "NAME", "The function that the record shows"))},
 {"exercise", "shadow", "TASK", INTERNAL, "Run a rehearsal's shadow cluster", "majority-lost",
  .details = "Only skep exercise run starts this command.", .run = verb_exercise_shadow,
  OPTIONS(OPT("file", "FILE", "Backup to restore"), BACKUP_KEY, SHADOW_DIR)},
@@ -661,10 +668,9 @@ static const struct verb_row verbs[] = {
  .run = verb_vuln_list,
  LIST("vulns", "no findings", "id", "advisory", "package", "?namespace", "severity", "state",
       "due=due_ms", "fixed", "affects"),
- OPTIONS(OPT("all", NULL, "Include closed findings"),
-         OPT("in", "SCOPE", "Only this namespace, or cluster for nodes and shared images"))},
+ OPTIONS(OPT("all", NULL, "Include closed findings"), FINDINGS_IN)},
 {"vuln", "show", "ID", SHOWS, "Show the findings of a vulnerability", "CVE-2024-0727",
- SHOW("vuln")},
+ SHOW("vuln"), .run = verb_vuln_show, OPTIONS(FINDINGS_IN)},
 {"vuln", "status", "", SHOWS, "Show the last scan, counts and deadlines", "-o json",
  SHOW("vuln_status")},
 {"vuln", "inventory", "", LISTS, "List what a scan covers, and what has no inventory",
@@ -730,7 +736,7 @@ static const struct verb_row verbs[] = {
          GIVEN("scopes", "SCOPE,...", "Scopes (default: profile, email and groups, if offered)"),
          GIVEN("port", "N", "Port of the redirect URI on 127.0.0.1 (default 53111)"))},
 {"sso", "show", "", SHOWS, "Show the options of single sign-on", "-o json", SHOW("sso")},
-{"sso", "groups", "", LISTS, "List the roles of the provider's groups", "--sort role",
+{"sso", "groups", "", LISTS | QUALIFIED, "List the roles of the provider's groups", "--sort role",
  LIST("sso_groups", "no groups", "group", "role", "scope", "members", "binding", "reason")},
 {"sso", "users", "", LISTS, "List the linked users and their last logins", "--sort user",
  LIST("sso_users", "no linked users", "user", "subject", "?email", "groups", "strength",
@@ -793,11 +799,11 @@ static const struct verb_row verbs[] = {
               .missing = "--reason TEXT is required"),
          SENT("self", NULL, "Confirm your own access, if nobody else can", .flag_value = "yes"))},
 {"access", "who", "PERMISSION [SCOPE]", ASKS | TAKES_SORT, "List the users who have a permission",
- "log.read shop", .details = SCOPES, .run = verb_access_who,
+ "log.read shop", .details = SCOPES, .run = verb_access_who, OPTIONS(SCOPE_IN),
  LIST("access_who", "no user has that permission", "user", "role", "scope", "?until=until_ms",
       "binding", "?group")},
 {"access", "can", "USER PERMISSION [SCOPE]", ASKS, "Check whether a user has a permission",
- "bob log.read shop/cart", .run = verb_access_can,
+ "bob log.read shop/cart", .run = verb_access_can, OPTIONS(SCOPE_IN),
  .details = "Names the binding that grants the permission, or exits with code 1. " SCOPES},
 {"access", "mode", "[off|report|enforce]", ASKS, "Show or set the access control (RBAC) mode",
  "enforce", ACTION("access.mode", "set"), .run = verb_access_mode,

@@ -11,13 +11,18 @@ static const char *or_empty(const char *text)
     return text == NULL ? "" : text;
 }
 
-/* The arguments with blanks between them, as questions of several words take them. False: they are
- * too long, which was said. */
-static bool words_join(const struct cli *cli, char out[WORDS_BYTES])
+/* The arguments with blanks between them, as questions of several words take them. --in stands for
+ * the argument at scope_at. False: a usage error was printed. */
+static bool words_join(const struct cli *cli, int scope_at, char out[WORDS_BYTES])
 {
+    const char *in = cli->options.in;
     size_t used = 0;
-    for (int i = 0; i < cli->argc; i++) {
-        const char *word = cli->args[i];
+    if (in != NULL && cli->argc > scope_at) {
+        (void)cli_usage("give either SCOPE or --in");
+        return false;
+    }
+    for (int i = 0; i < cli->argc + (in != NULL); i++) {
+        const char *word = i == cli->argc && in != NULL ? in : cli->args[i];
         if (word[0] == '\0' || strchr(word, ' ') != NULL || used + strlen(word) + 2 > WORDS_BYTES) {
             (void)cli_usage("argument %d is not a name, permission or scope", i + 1);
             return false;
@@ -96,7 +101,7 @@ int verb_access_review(struct cli *cli)
 int verb_access_who(struct cli *cli)
 {
     char words[WORDS_BYTES];
-    return words_join(cli, words)
+    return words_join(cli, 1, words)
                ? cli_query(cli, cli->request->query, words, &cli->request->listing)
                : CLI_USAGE;
 }
@@ -117,8 +122,8 @@ static int can_print(struct cli *cli, struct cli_answer *answer)
 int verb_access_can(struct cli *cli)
 {
     char words[WORDS_BYTES];
-    return words_join(cli, words) ? cli_query_then(cli, "access_can", words, can_print, NULL)
-                                  : CLI_USAGE;
+    return words_join(cli, 2, words) ? cli_query_then(cli, "access_can", words, can_print, NULL)
+                                     : CLI_USAGE;
 }
 
 /* ---- The mode ---- */

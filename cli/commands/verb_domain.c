@@ -1,4 +1,4 @@
-/* skep domain add: the key goes to the leader once, and no command reads it back. */
+/* skep domain add and remove. A key goes to the leader once, and no command reads it back. */
 #include "cli/common/cli.h"
 
 #include "common/function/web_address.h"
@@ -43,4 +43,24 @@ int verb_domain_add(struct cli *cli)
     buffer_close(&chain);
     buffer_close(&key);
     return code;
+}
+
+static int namespace_check(struct cli *cli, struct cli_answer *answer)
+{
+    struct errmsg msg = {.text = ""};
+    cli_rows_select(cli, &answer->records);
+    if (records_find(&answer->records, "name", cli->args[0]) != NULL) {
+        return CLI_DONE;
+    }
+    const struct status s = status_fail(&msg, STATUS_NOT_FOUND, "namespace %s has no domain %s",
+                                        cli->options.in, cli->args[0]);
+    return cli_fail(s, msg.text);
+}
+
+int verb_domain_remove(struct cli *cli)
+{
+    const int code = cli->options.in == NULL
+                         ? CLI_DONE
+                         : cli_query_then(cli, "domains", "", namespace_check, NULL);
+    return code == CLI_DONE ? cli_forward(cli) : code;
 }

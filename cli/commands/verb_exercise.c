@@ -206,7 +206,34 @@ static int list_print(struct cli *cli, struct cli_answer *answer)
     return status_is_ok(s) ? output_list(cli->json, r, l->columns, l->none) : cli_fail(s, msg.text);
 }
 
+/* Only a run for a function belongs to a namespace. */
+static int namespace_list_print(struct cli *cli, struct cli_answer *answer)
+{
+    struct records *r = &answer->records;
+    size_t kept = 0;
+    for (size_t i = 0; i < r->rows_count; i++) {
+        if (!record_is(&r->rows[i], "function", "")) {
+            r->rows[kept++] = r->rows[i];
+        }
+    }
+    r->rows_count = kept;
+    cli_rows_select(cli, r);
+    records_sort_first(r);
+    return cli_listing_print(cli, &cli->request->listing, answer);
+}
+
 int verb_exercise_list(struct cli *cli)
 {
-    return cli_query_then(cli, cli->request->query, "", list_print, NULL);
+    return cli_query_then(cli, cli->request->query, "",
+                          cli->options.in == NULL ? list_print : namespace_list_print, NULL);
+}
+
+int verb_exercise_forget(struct cli *cli)
+{
+    struct pair function = {.key = "function", .value = cli->options.function};
+    if (cli->options.in != NULL && function.value == NULL) {
+        return cli_usage("--in needs --function");
+    }
+    return cli_admin(cli, cli->request->action, cli->args[0], &function, function.value != NULL,
+                     cli->request->done);
 }

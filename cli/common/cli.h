@@ -285,9 +285,11 @@ int verb_dev_status(struct cli *cli);
 int verb_dev_stop(struct cli *cli);
 int verb_dev_supervise(struct cli *cli);
 int verb_domain_add(struct cli *cli);
+int verb_domain_remove(struct cli *cli);
 int verb_evidence_export(struct cli *cli);
 int verb_evidence_verify(struct cli *cli);
 int verb_exec(struct cli *cli);
+int verb_exercise_forget(struct cli *cli);
 int verb_exercise_list(struct cli *cli);
 int verb_exercise_plan(struct cli *cli);
 int verb_exercise_run(struct cli *cli);
@@ -353,5 +355,6 @@ int verb_volume_put(struct cli *cli);
 int verb_why(struct cli *cli);
 int verb_vuln_list(struct cli *cli);
 int verb_vuln_scan(struct cli *cli);
+int verb_vuln_show(struct cli *cli);
 
 #endif

@@ -219,12 +219,20 @@ static struct status checks_set(struct exercise *e, const char *commands, struct
     return status_ok();
 }
 
-static struct status excepted_set(struct exercise *e, const char *list, struct errmsg *msg)
+/* in: the namespace of the names that have none; may be NULL. */
+static struct status excepted_set(struct exercise *e, const char *list, const char *in,
+                                  struct errmsg *msg)
 {
     struct name checked;
     char *rest = mem_must(arena_text(&e->arena, list, strlen(list)));
     while (rest != NULL) {
-        const char *name = qname_strip_default(strsep(&rest, ","));
+        char qualified[2 * sizeof checked.text];
+        const char *name = strsep(&rest, ",");
+        if (in != NULL && strchr(name, '/') == NULL) {
+            (void)snprintf(qualified, sizeof qualified, "%s/%s", in, name);
+            name = mem_must(arena_text(&e->arena, qualified, strlen(qualified)));
+        }
+        name = qname_strip_default(name);
         TRY(qname_parse("--except", name, strlen(name), &checked, msg));
         if (e->excepted_count == EXERCISE_NAMES_MAX) {
             return status_fail(msg, STATUS_INVALID, "--except: at most %d functions",
@@ -237,8 +245,13 @@ static struct status excepted_set(struct exercise *e, const char *list, struct e
 
 struct status exercise_adjust(struct exercise *e, const struct options *o, struct errmsg *msg)
 {
+    if (o->in != NULL && o->function == NULL && o->except == NULL) {
+        return status_fail(
+            msg, STATUS_INVALID,
+            "--in needs --function or --except; it does not confine the faults to a namespace");
+    }
     TRY(o->check == NULL ? status_ok() : checks_set(e, o->check, msg));
-    TRY(o->except == NULL ? status_ok() : excepted_set(e, o->except, msg));
+    TRY(o->except == NULL ? status_ok() : excepted_set(e, o->except, o->in, msg));
     TRY(o->function == NULL ? status_ok() : function_set(e, o->function, msg));
     TRY(o->node == NULL ? status_ok() : node_set(e, o->node, msg));
     TRY(o->zone == NULL ? status_ok() : zone_set(e, o->zone, msg));

@@ -225,10 +225,8 @@ static int by_urgency(const void *a, const void *b)
                       : strcmp(record_value(a, "finding"), record_value(b, "finding"));
 }
 
-static int list_print(struct cli *cli, struct cli_answer *answer)
+static void findings_select(struct records *r, const char *in)
 {
-    const char *in = cli->options.in;
-    struct records *r = &answer->records;
     size_t kept = 0;
     for (size_t i = 0; i < r->rows_count; i++) {
         if (in == NULL ||
@@ -237,8 +235,14 @@ static int list_print(struct cli *cli, struct cli_answer *answer)
         }
     }
     r->rows_count = kept;
-    if (kept > 0) {
-        qsort(r->rows, kept, sizeof r->rows[0], by_urgency);
+}
+
+static int list_print(struct cli *cli, struct cli_answer *answer)
+{
+    struct records *r = &answer->records;
+    findings_select(r, cli->options.in);
+    if (r->rows_count > 0) {
+        qsort(r->rows, r->rows_count, sizeof r->rows[0], by_urgency);
     }
     return cli_listing_print(cli, &cli->request->listing, answer);
 }
@@ -246,4 +250,21 @@ static int list_print(struct cli *cli, struct cli_answer *answer)
 int verb_vuln_list(struct cli *cli)
 {
     return cli_query_then(cli, "vulns", cli->options.all != 0 ? "all" : "", list_print, NULL);
+}
+
+static int show_print(struct cli *cli, struct cli_answer *answer)
+{
+    struct errmsg msg = {.text = ""};
+    findings_select(&answer->records, cli->options.in);
+    if (cli->options.in != NULL && answer->records.rows_count == 0) {
+        const struct status s = status_fail(&msg, STATUS_NOT_FOUND, "%s has no finding in %s",
+                                            cli->args[0], cli->options.in);
+        return cli_fail(s, msg.text);
+    }
+    return cli_listing_print(cli, &cli->request->listing, answer);
+}
+
+int verb_vuln_show(struct cli *cli)
+{
+    return cli_query_then(cli, cli->request->query, cli->args[0], show_print, NULL);
 }

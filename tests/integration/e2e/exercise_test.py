@@ -129,6 +129,23 @@ class Exercises(ClusterCase):
         report = self.run_file(FAILED, path, "--check", f"{os.path.join(c.programs, 'skep')} spawn mail --data 1")
         self.assertRegex(report["why"], "^dead is")
 
+    def test_in_selects_the_namespace_of_the_function(self):
+        c = self.cluster
+        c.skep("namespace", "create", "shop")
+        c.deploy_python("shop/cart", "def handle(x): return x", resources="{cpu: 100m}")
+        self.addCleanup(c.skep, "function", "delete", "shop/cart", "--yes")
+        path = self.write("cart-fails", "{fault: calls.fail, on: 'function:other', share: 100%, for: 1s}", "load: {before: 0s, after: 0s}\ncriteria: {dead: 0}")
+        self.run_file(UNKNOWN, path, "--function", "cart", "--in", "shop")  # Without traffic, nothing is measured.
+
+        def listed(space):
+            return [(row["name"], row["function"]) for row in c.rows("exercise", "list", "--in", space)]
+
+        self.assertEqual(listed("shop"), [("cart-fails", "shop/cart")])
+        self.assertLessEqual(set(listed("default")), {("mail", "mail")})
+        self.fails(USAGE, "exercise", "forget", "cart-fails", "--in", "shop", says="--in needs --function")
+        c.skep("exercise", "forget", "cart-fails", "--function", "cart", "--in", "shop")
+        self.assertEqual(listed("shop"), [])
+
     def test_a_bad_file_and_a_failing_guard_change_nothing(self):
         self.fails(USAGE, "exercise", "run", self.write("bad", "{fault: net.cut, on: {}, for: 1s}"), says=r"bad.yaml:2: .*empty selector")
         self.fails(USAGE, "exercise", "plan", "leader-kiled", says="did you mean leader-killed")

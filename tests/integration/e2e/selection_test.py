@@ -41,6 +41,20 @@ class Selection(ClusterCase):
         self.assertEqual({row["scope"].partition("/")[0] for row in self.cluster.rows("access", "list", "dev", "--in", "shop")}, {"shop"})
         self.assertEqual(self.cluster.skep("cache", "list", "--in", "shop").stderr, b"")
 
+    def test_in_guards_the_removal_of_a_domain(self):
+        self.cluster.skep("domain", "add", "www.shop.test", "--in", "shop")
+        self.fails(FAILED, "domain", "remove", "www.shop.test", "--in", "default", "--yes", says="namespace default has no domain www.shop.test")
+        self.fails(USAGE, "domain", "remove", "www.shop.test", "--in", "", "--yes")
+        self.cluster.skep("domain", "remove", "www.shop.test", "--in", "shop", "--yes")
+        self.assertEqual(self.cluster.rows("domain", "list"), [])
+
+    def test_in_is_the_scope_of_a_question_about_access(self):
+        self.cluster.skep("access", "grant", "dana", "developer", "--in", "shop")
+        self.cluster.skep("access", "can", "dana", "log.read", "--in", "shop")
+        self.fails(FAILED, "access", "can", "dana", "log.read", "--in", "default")
+        self.assertIn("dana", [row["user"] for row in self.cluster.rows("access", "who", "log.read", "--in", "shop")])
+        self.fails(USAGE, "access", "who", "log.read", "cart", "--in", "shop", says="either SCOPE or --in")
+
     def test_every_command_takes_the_short_forms_of_an_id(self):
         cluster, whole = self.cluster, self.dead["shop/cart"]
         instance = cluster.ps("shop/cart")[0]["instance"]

@@ -84,6 +84,9 @@ class Vulns(ClusterCase):
         self.assertEqual([(f["package"], f["namespace"], f["affects"], (f["due_ms"] - f["found_ms"]) // HOUR_MS) for f in first.values()],
                          [("shed", "", "image base", 720), ("moth-ball", "shop", "function shop/f", 2160)])
 
+        self.assertEqual([f["package"] for f in c.rows("vuln", "show", "CVE-2020-3", "--in", "shop")], ["moth-ball"])
+        self.fails(FAILED, "vuln", "show", "CVE-2020-3", "--in", "cluster", says="has no finding in cluster")
+
         outsider = self.user("olga", "developer@default")
         self.assertEqual(list(self.findings(env=outsider)), ["CVE-2020-1"])
         self.assertEqual(len(self.findings(env=self.user("sam", "viewer@shop"))), 2)

@@ -135,11 +135,24 @@ static void a_named_function_replaces_the_load(void **state)
     assert_true(e.criteria[CRITERION_DEAD].set);
 }
 
+static void in_qualifies_the_plain_names_of_except(void **state)
+{
+    char names[] = "cart,lab/task,default/greet", in[] = "shop";
+    const struct options o = {.except = names, .in = in};
+    (void)state;
+    shipped_load("leader-killed");
+    assert_true(status_is_ok(exercise_adjust(&e, &o, &msg)));
+    assert_int_equal(e.excepted_count, 3);
+    assert_string_equal(e.excepted[0], "shop/cart");
+    assert_string_equal(e.excepted[1], "lab/task");
+    assert_string_equal(e.excepted[2], "greet");
+}
+
 static void an_option_without_an_effect_is_refused(void **state)
 {
     char word[] = "b", share[] = "5%", scale[] = "2";
-    const struct options each[] = {
-        {.function = word}, {.node = word}, {.zone = word}, {.share = share}, {.scale = scale}};
+    const struct options each[] = {{.function = word}, {.node = word},   {.zone = word},
+                                   {.share = share},   {.scale = scale}, {.in = word}};
     (void)state;
     shipped_load("leader-killed");
     for (size_t i = 0; i < sizeof each / sizeof each[0]; i++) {
@@ -155,6 +168,7 @@ int main(void)
         cmocka_unit_test_teardown(steps_are_bounded, teardown),
         cmocka_unit_test_teardown(each_shipped_file_parses_and_has_its_name, teardown),
         cmocka_unit_test_teardown(a_named_function_replaces_the_load, teardown),
+        cmocka_unit_test_teardown(in_qualifies_the_plain_names_of_except, teardown),
         cmocka_unit_test_teardown(an_option_without_an_effect_is_refused, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

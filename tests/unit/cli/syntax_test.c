@@ -312,6 +312,13 @@ static bool is_namespaced(const struct verb_row *v)
             return true;
         }
     }
+    const struct verb_option *o;
+    for (size_t i = 0; (o = syntax_option(v, i)) != NULL; i++) {
+        /* deploy and run select a function of a manifest. */
+        if (strcmp(o->name, "function") == 0 && !has_word(" deploy run ", v->noun)) {
+            return true;
+        }
+    }
     return v->args[0] != '\0' && has_word(" call spawn result logs why shell exec bench function "
                                           "secret image volume invocation dead ",
                                           v->noun);
