@@ -53,6 +53,15 @@ static int64_t firm_limit_us(const struct claimant *k, const struct victim *v,
     return victim_attempt_limit_us(k, a->job == NULL ? &alone : v, a);
 }
 
+/* The time of a stream begins to run only when its instance closes. Its grace period begins only
+ * when the plan has nothing longer to wait for. */
+static bool streams_time_runs(const struct claimant *k, const struct victim *v)
+{
+    const struct instance *i = v->instance;
+    const bool in_grace = leaving_deadline_us(k->now, i) <= k->now.mono_us + i->stream_grace_us;
+    return i->leaving.closed_us != 0 && (in_grace || !v->ends_streams);
+}
+
 /* Names the attempt of the victims that may take longest. Run times predict an end too badly to
  * tell a user, so the text gives the attempt's limit. False: this leader knows of no attempt. */
 static bool say_attempt(struct line *l, const struct claimant *k, const struct preemption_plan *p)
@@ -61,8 +70,7 @@ static bool say_attempt(struct line *l, const struct claimant *k, const struct p
     int64_t last_us = 0;
     for (const struct victim *v = p->victims; v < p->victims + p->count; v++) {
         for (const struct attempt *a = v->instance->attempts; a != NULL; a = a->next) {
-            /* The time of a stream begins to run only when its instance closes. */
-            const bool open = stream_has_begun(&a->stream) && v->instance->leaving.closed_us == 0;
+            const bool open = stream_has_begun(&a->stream) && !streams_time_runs(k, v);
             const int64_t left_us = open ? 0 : firm_limit_us(k, v, a);
             last = left_us > last_us ? a : last;
             last_us = left_us > last_us ? left_us : last_us;

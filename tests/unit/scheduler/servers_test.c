@@ -901,6 +901,25 @@ static void a_new_leader_counts_and_ends_the_connections_that_it_finds(void **st
     assert_true(said("i1 the stream was ended"));
 }
 
+static void why_promises_no_grace_period_behind_the_call_of_a_former_leader(void **state)
+{
+    const struct attempt_report former = {.invocation = {7, 1}, .attempt = 1};
+    (void)state;
+    serve(2, 1, 1);
+    instance_foreign_add(stream_begin(send_get(), EVENTS)->instance, &former);
+    world_run(w, TIMEOUT_MS / 2);
+    w->spec.priority = 9;
+    w->spec.memory_bytes = WORLD_MEMORY;
+    world_deploy(w, "urgent", 1);
+    world_run(w, 1000);
+    user_query(w, 1, "why", "urgent");
+    expect_records(w, "waits for an attempt of f to end");
+    result_send(former.invocation, instance_n(w, 1), STATUS_OK);
+    world_run(w, 10500);
+    user_query(w, 1, "why", "urgent");
+    expect_records(w, "has at most 20 s left");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -950,6 +969,7 @@ int main(void)
         TEST(a_deploy_does_not_block_calls_behind_one_long_job),
         TEST(a_drain_ends_a_websocket_after_the_timeout),
         TEST(a_new_leader_counts_and_ends_the_connections_that_it_finds),
+        TEST(why_promises_no_grace_period_behind_the_call_of_a_former_leader),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
