@@ -208,10 +208,10 @@ void attempt_abandon(struct core *c, struct attempt *a, const char *reason)
     const struct attempt_report left = {.invocation = a->id,
                                         .attempt = a->attempt,
                                         .connection = a->connection,
+                                        .canceled = true,
                                         .routed = a->routed == ROUTED_BEGUN};
     attempt_leave(a);
     instance_foreign_add(i, &left);
-    i->foreigners->prev->canceled = true;
     c->env.send(c->env.data, i->node->peer, &m);
 }
 

@@ -307,7 +307,6 @@ static void call_adopt(struct core *c, struct instance *i, const struct attempt_
         stop_put_off(c, i);
     }
     instance_foreign_add(i, r);
-    i->foreigners->prev->canceled = r->canceled;
     instance_refile(c, i);
 }
 

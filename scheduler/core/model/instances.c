@@ -45,6 +45,7 @@ void instance_foreign_add(struct instance *i, const struct attempt_report *r)
     f->attempt = r->attempt;
     f->stream = r->stream;
     f->routed = r->routed;
+    f->canceled = r->canceled;
     DL_APPEND(i->foreigners, f);
     i->foreign++;
     i->function->slots++;

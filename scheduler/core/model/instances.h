@@ -18,7 +18,7 @@ struct foreign {
     bool stream;     /* it has sent items, and has not been canceled */
     bool connection; /* it counts in instance.connections */
     bool routed;     /* its end comes as a record */
-    bool canceled;   /* by this leader, which repeats that if the agent has not heard it */
+    bool canceled;   /* by this leader, which may repeat that; if routed, also by its agent */
     struct foreign *prev, *next;
 };
 
