@@ -101,6 +101,7 @@ class OidcProviderTest(LoginCase):
         self.cluster.skep("token", "create", "ci", "--role", "invoker", "--in", "shop", env=env)
         self.assertIn("alice", [row["user"] for row in self.cluster.rows("access", "who", "log.read", "shop") if "group" in row])
         self.assertEqual({row["scope"] for row in self.cluster.rows("sso", "groups", "--in", "shop")}, {"shop"})
+        self.assertEqual(self.cluster.rows("sso", "groups", "--in", "default"), [])
         self.assertIn(b"through group.shop-devs--", self.cluster.skep("access", "can", "alice", "log.read", "shop").stdout)
         self.assertIn("strength=acr:phr;amr:hwk,user", wait_for(lambda: self.audited("alice"), "the login's record")[0]["detail"])
         self.fails(DENIED, "ca", "renew", env=env, says="only from skep login")

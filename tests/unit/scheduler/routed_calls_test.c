@@ -186,6 +186,27 @@ static void a_canceled_call_does_not_protect_its_instance(void **state)
     assert_false(instance_runs_calls(i));
 }
 
+static void a_node_cannot_list_calls_in_the_instance_of_another(void **state)
+{
+    struct world *w = *state;
+    struct attempt_report calls[] = {call_of(w, (struct id128){1, 1}),
+                                     call_of(w, (struct id128){1, 2})};
+    calls[1].instance = instance_n(w, 2); /* It does not exist. */
+    agent_up(w, 2);
+    agent_register(w, 2, &(struct node_register){.attempts = calls, .attempts_count = 2});
+    expect_running(w, "running=0 ");
+}
+
+static void a_listed_call_does_not_get_the_id_of_a_spawn(void **state)
+{
+    struct world *w = *state;
+    user_spawn(w, 1, 2, &(struct spawn){.delay_ms = TIMEOUT_MS});
+    struct attempt_report call = call_of(w, invocation_n(w, w->invocations.count));
+    assert_non_null(jobs_find(&w->core->catalog.jobs, call.invocation));
+    register_with(w, &call, 1);
+    expect_running(w, "running=0 ");
+}
+
 static void a_silent_node_keeps_its_routed_calls(void **state)
 {
     struct world *w = *state;
@@ -317,6 +338,8 @@ int main(void)
         TEST(a_listed_call_puts_off_a_stop),
         TEST(a_canceled_call_does_not_put_off_a_stop),
         TEST(a_canceled_call_does_not_protect_its_instance),
+        TEST(a_node_cannot_list_calls_in_the_instance_of_another),
+        TEST(a_listed_call_does_not_get_the_id_of_a_spawn),
         TEST(a_silent_node_keeps_its_routed_calls),
         TEST(an_agent_cannot_fill_the_leader),
         TEST(a_node_hears_of_rights_although_no_gateway_reaches_the_leader),
