@@ -1,0 +1,185 @@
+/* Trees of invocations during canary releases. */
+#include "tests/unit/scheduler/tree_kit.h"
+
+/* Deploys an application in which front calls leaf. */
+static void application_deploy(unsigned front, unsigned leaf, uint32_t memory, bool canary)
+{
+    DEPLOY("leaf", leaf, .memory = memory, .application = front, .canary = canary);
+    DEPLOY("front", front, .memory = memory, .calls = {{"leaf"}}, .application = front,
+           .functions = 2, .canary = canary);
+    settle();
+}
+
+static const struct catalog_function *function_of(const char *name)
+{
+    return catalog_function_find(core_catalog(w->core), name);
+}
+
+static void admin(const char *action, const char *key)
+{
+    forget_lines(w);
+    user_admin(w, 1, action, "front", key, "true");
+    assert_true(said("u1 reply 1 OK"));
+}
+
+/* An old root runs. Two idle canaries and a higher priority fill the rest of the node. */
+static void canaries_fill_the_node(void)
+{
+    application_deploy(1, 1, 200, false);
+    user_calls("front", NULL);
+    application_deploy(2, 2, 200, true);
+    DEPLOY("other", .memory = 400, .min = 1, .priority = HIGH);
+    settle();
+    assert_int_equal(instances("other"), 1);
+    assert_int_equal(instances("front"), 2);
+    assert_int_equal(function_state_find(w->core, "leaf")->canary->ready, 1);
+}
+
+static void an_idle_canary_yields_to_a_child_of_the_old_side(void **state)
+{
+    (void)state;
+    canaries_fill_the_node();
+    calls(running("front"), "leaf");
+    assert_non_null(attempt_on("leaf", 1));
+}
+
+static void an_idle_canary_yields_also_while_it_is_promoted(void **state)
+{
+    (void)state;
+    canaries_fill_the_node();
+    admin("release.promote", NULL);
+    calls(running("front"), "leaf");
+    assert_non_null(attempt_on("leaf", 1));
+    finish(running("leaf"));
+    finish(running("front"));
+    for (int k = 0; k < 5; k++) {
+        settle(); /* Now the canary replaces the last old instance. */
+    }
+    assert_null(function_state_find(w->core, "front")->canary);
+}
+
+static void an_awaited_old_side_starts_before_its_canary(void **state)
+{
+    (void)state;
+    DEPLOY("child", .memory = 300);
+    DEPLOY("parent", .memory = 300, .calls = {{"child"}});
+    DEPLOY("busy", .memory = 600, .priority = HIGH, .idle_ms = 1);
+    user_calls("parent", NULL);
+    user_calls("busy", NULL);
+    DEPLOY("child", 2, .memory = 300, .canary = true);
+    calls(running("parent"), "child");
+    settle(); /* If the sides took turns, it would now be the canary's. */
+    slow = 2;
+    finish(running("busy"));
+    assert_non_null(attempt_on("child", 1));
+    assert_int_equal(function_state_find(w->core, "child")->instances->side->id.v[0], 1);
+}
+
+static void a_canary_does_not_count_against_the_quota_of_a_first_child(void **state)
+{
+    (void)state;
+    set("namespace.default.memory", "60");
+    application_deploy(1, 1, 30, false);
+    user_calls("front", NULL);
+    application_deploy(2, 1, 30, true);
+    user_calls("front", "02");
+    assert_non_null(attempt_on("front", 2));
+    calls(attempt_on("front", 1), "leaf");
+    assert_non_null(running("leaf"));
+}
+
+static void a_child_of_the_old_side_evicts_by_its_inherited_priority_beside_a_canary(void **state)
+{
+    (void)state;
+    DEPLOY("child", .memory = 300);
+    DEPLOY("parent", .memory = 300, .priority = HIGH, .calls = {{"child"}});
+    DEPLOY("other", .memory = 300, .min = 1);
+    user_calls("parent", NULL);
+    DEPLOY("child", 2, .memory = 300, .canary = true);
+    user_calls("child", "02");
+    assert_int_equal(instances("other"), 1);
+    calls(running("parent"), "child");
+    assert_non_null(attempt_on("child", 1));
+}
+
+/* core_check, in settle, compares each instance's watch with the time that is due. */
+static void a_release_ends_beside_an_instance_of_an_unchanged_member(void **state)
+{
+    (void)state;
+    application_deploy(1, 1, 100, false);
+    user_calls("front", NULL);
+    calls(running("front"), "leaf");
+    application_deploy(2, 1, 100, true);
+    admin("release.promote", NULL);
+    core_check(w->core);
+    settle();
+    assert_string_equal(release_state_name(&function_of("front")->release->record), "promoting");
+    finish(running("leaf"));
+    finish(running("front"));
+    assert_int_equal(function_of("front")->release->record.state, RELEASE_DONE);
+}
+
+static void a_rollback_includes_a_function_whose_starts_had_failed(void **state)
+{
+    (void)state;
+    broken = 11;
+    application_deploy(1, 11, 100, false);
+    user_calls("leaf", NULL);
+    application_deploy(2, 12, 100, false);
+    assert_int_equal(function_of("leaf")->current.v[0], 12);
+    admin("function.rollback", "application");
+    assert_int_equal(function_of("front")->current.v[0], 1);
+    assert_int_equal(function_of("leaf")->current.v[0], 11);
+}
+
+/* A restarted agent reports a former leader's attempt without its side. */
+static void an_adopted_root_keeps_the_side_of_its_children(void **state)
+{
+    (void)state;
+    application_deploy(1, 1, 100, false);
+    DEPLOY("leaf", 2, .memory = 100, .application = 2, .canary = true);
+    DEPLOY("front", 1, .memory = 100, .calls = {{"leaf"}}, .application = 2, .functions = 2,
+           .canary = true);
+    user_spawns("front");
+    struct attempt *root = attempt_find(w->core, running("front")->id);
+    assert_int_not_equal(root->release.tag.release, 0);
+    root->release.tag.canary = true;
+    (void)awaits(root, "leaf", 0);
+    assert_non_null(attempt_on("leaf", 2));
+    finish(attempt_on("leaf", 2));
+    root->release.tag = (struct release_tag){0};
+    root->attempt_term--;
+    calls(root, "leaf");
+    assert_non_null(attempt_on("leaf", 2));
+}
+
+static void why_names_scaling_max_for_children_of_the_old_side(void **state)
+{
+    (void)state;
+    DEPLOY("leaf", .max = 1, .application = 1);
+    DEPLOY("front", .calls = {{"leaf"}}, .application = 1, .functions = 2);
+    user_calls("front", NULL);
+    DEPLOY("leaf", 2, .max = 1, .application = 2, .canary = true);
+    DEPLOY("front", 2, .calls = {{"leaf"}}, .application = 2, .functions = 2, .canary = true);
+    calls(attempt_on("front", 1), "leaf");
+    calls(attempt_on("front", 1), "leaf");
+    user_query(w, 9, "why", "leaf");
+    expect_records(w, "scaling.max (1) holds back the work of leaf");
+}
+
+int main(void)
+{
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
+    const struct CMUnitTest tests[] = {
+        TEST(an_idle_canary_yields_to_a_child_of_the_old_side),
+        TEST(an_idle_canary_yields_also_while_it_is_promoted),
+        TEST(an_awaited_old_side_starts_before_its_canary),
+        TEST(a_canary_does_not_count_against_the_quota_of_a_first_child),
+        TEST(a_child_of_the_old_side_evicts_by_its_inherited_priority_beside_a_canary),
+        TEST(a_release_ends_beside_an_instance_of_an_unchanged_member),
+        TEST(a_rollback_includes_a_function_whose_starts_had_failed),
+        TEST(an_adopted_root_keeps_the_side_of_its_children),
+        TEST(why_names_scaling_max_for_children_of_the_old_side),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
