@@ -74,8 +74,11 @@ static const char *slot_obstacle(const struct core *c, const struct function_sta
     if (f->obstacles.quota) {
         return headroom_is_stuck(c, f, true) ? quota_text : NULL;
     }
+    const bool evicts = f->claim.target != NULL || f->claim.granted > 0;
     const bool grows = f->obstacles.booting || f->obstacles.boot_ms != 0;
-    return !grows && headroom_is_stuck(c, f, false) ? capacity_text : NULL;
+    return !grows && (headroom_is_stuck(c, f, false) || (!evicts && headroom_callee_is_stuck(c, f)))
+               ? capacity_text
+               : NULL;
 }
 
 static bool is_reached(uint32_t running, uint32_t max)

@@ -16,6 +16,7 @@
 #include "scheduler/core/scaling/fair_share.h"
 #include "scheduler/core/scaling/headroom.h"
 #include "scheduler/core/scaling/instance_health.h"
+#include "scheduler/core/scaling/moves.h"
 #include "scheduler/core/scaling/obstacles.h"
 #include "scheduler/core/scaling/restarts.h"
 #include "scheduler/core/scaling/revision_records.h"
@@ -89,6 +90,7 @@ struct function_state {
     uint32_t priority;     /* the same, or a higher one that it inherits: awaited.h */
     struct awaited awaited;
     struct headroom headroom;
+    struct moves moves;
     /* scaling.min, max and buffer with their overrides. Read these, never those of the spec. */
     struct scale_bounds bounds;
     struct scale_buffer buffer;

@@ -20,7 +20,7 @@ enum holders {
     HOLDERS_MINIMUMS = 1 << 0,  /* those that the scaling.min of other functions keeps */
     HOLDERS_HIGHER = 1 << 1,    /* those of higher priorities */
     HOLDERS_ANCESTORS = 1 << 2, /* those of the functions that call the root */
-    HOLDERS_PARENTS = 1 << 3,   /* those of all functions that call others, and of canaries */
+    HOLDERS_PARENTS = 1 << 3,   /* those of all callers and canaries, and those that move */
     HOLDERS_OLD = 1 << 4,       /* the root's own that are leaving */
     /* With these, the search is for the root alone, beside the instances as they are now. */
     HOLDERS_IDLE = 1 << 5,  /* idle ones that scaling.min keeps */
@@ -155,9 +155,12 @@ static bool is_gone(const struct instance *i)
 
 /* A function keeps its oldest instances for scaling.min. The victims of a plan come last, since a
  * surplus instance takes over from a victim. */
-static bool is_within_min(const struct instance *i)
+bool headroom_is_within_min(const struct instance *i)
 {
     uint32_t left = i->holding == HOLDING_STAYING ? i->function->bounds.min : 0;
+    if (i->function->instances_count <= left) {
+        return true;
+    }
     const bool gone = is_gone(i);
     bool older = true;
     for (const struct instance *each = i->function->instances;
@@ -172,7 +175,7 @@ static bool is_within_min(const struct instance *i)
 static bool is_minimum(const struct search *s, const struct instance *i)
 {
     const struct function_state *root = s->check->function, *g = i->function;
-    return g != root && g->priority >= s->priority && is_within_min(i);
+    return g != root && g->priority >= s->priority && headroom_is_within_min(i);
 }
 
 bool headroom_eviction_moves_minimum(const struct core *c, const struct instance *i,
@@ -230,11 +233,36 @@ static bool is_ancestor(const struct search *s, const struct instance *i)
     return is_parent(s, i) && headroom_descends(s->check->core, s->check->function, i->function);
 }
 
+/* Its replacement may not have a place yet, which a new parent could take. */
+static bool is_moving(const struct search *s, const struct instance *i)
+{
+    (void)s;
+    return i->leaving.ordered == LEAVE_CHILD;
+}
+
+/* Whether an instance on another node could take over from this one for scaling.min. */
+static bool has_surplus_elsewhere(const struct instance *i)
+{
+    uint32_t staying = 0;
+    for (const struct instance *each = i->function->instances; each != NULL; each = each->next) {
+        if (each->holding == HOLDING_STAYING && ++staying > i->function->bounds.min &&
+            each->node != i->node) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static bool is_kept_idle(const struct search *s, const struct instance *i)
 {
     const struct function_state *root = s->check->function, *g = i->function;
-    return i->shelf != SHELF_NONE && g->bounds.min > 0 && function_surplus(g) == 0 &&
-           g->priority >= root->priority && headroom_yield(s->check->core, i, root) == YIELD_NOT;
+    if (i->shelf == SHELF_NONE || g->bounds.min == 0 || is_moving(s, i) ||
+        g->priority < root->priority || headroom_yield(s->check->core, i, root) != YIELD_NOT) {
+        return false;
+    }
+    return function_surplus(g) == 0 ||
+           ((s->holders & HOLDERS_STUCK) != 0 && g->space == root->space && !rollout_is_on(g) &&
+            headroom_is_within_min(i) && (s->in_quota || !has_surplus_elsewhere(i)));
 }
 
 static bool is_stuck(const struct search *s, const struct instance *i)
@@ -253,6 +281,7 @@ static bool is_held(const struct search *s, const struct instance *i)
         {HOLDERS_PARENTS, is_parent},     {HOLDERS_PARENTS, is_canary},
         {HOLDERS_IDLE, is_kept_idle},     {HOLDERS_STUCK, is_stuck},
         {HOLDERS_ANCESTORS, is_ancestor}, {HOLDERS_OLD, is_old},
+        {HOLDERS_PARENTS, is_moving},
     };
     for (size_t k = 0; k < sizeof kinds / sizeof kinds[0]; k++) {
         if ((s->holders & kinds[k].kind) != 0 && kinds[k].includes(s, i)) {
@@ -278,7 +307,7 @@ static struct resources held_by(const struct search *s, const struct instance *i
     const bool lends = !is_for_root_alone(s) && lends_cpu(s, i->function);
     const int64_t free_millis = s->in_quota ? r.lent_cpu_millis : r.idle_cpu_millis;
     /* An idle instance keeps its part of the quota, and nothing may evict this one. */
-    const bool keeps = !i->node->idle_frees_cpu || (s->in_quota && is_within_min(i));
+    const bool keeps = !i->node->idle_frees_cpu || (s->in_quota && headroom_is_within_min(i));
     const bool lent_for_now = lends && s->in_quota && keeps;
     r.cpu_millis -= lends && !keeps ? r.cpu_millis : lent_for_now ? 0 : free_millis;
     return r;
@@ -504,6 +533,13 @@ static bool fits_quota_without_cpu(struct headroom_check *k, uint32_t holders)
         (struct search){.check = k, .holders = holders, .in_quota = true, .ignores_cpu = true});
 }
 
+static uint32_t holders_lasting(const struct function_state *f)
+{
+    return f->awaited.most.recursive   ? HOLDERS_MINIMUMS | HOLDERS_PARENTS
+           : awaited_lacks_instance(f) ? HOLDERS_MINIMUMS | HOLDERS_ANCESTORS
+                                       : HOLDERS_MINIMUMS;
+}
+
 /* The rule is waived where waiting would be in vain. A child's first instance cannot wait for its
  * ancestors to leave, nor can any instance in a recursion. A higher priority may stay for good, so
  * a first instance needs only the capacity that would be left without it. */
@@ -516,9 +552,7 @@ static bool is_allowed(struct headroom_check *k, bool in_quota, const struct nod
         return true;
     }
     const bool recursive = f->awaited.most.recursive;
-    const uint32_t lasting = recursive                   ? parents
-                             : awaited_lacks_instance(f) ? HOLDERS_MINIMUMS | HOLDERS_ANCESTORS
-                                                         : HOLDERS_MINIMUMS;
+    const uint32_t lasting = holders_lasting(f);
     struct headroom_check other = {.core = k->core, .function = f};
     const bool waived = !tree_fits(&other, lasting, in_quota, NULL) ||
                         ((recursive || revision_state_staying(f->next) == 0) &&
@@ -527,8 +561,12 @@ static bool is_allowed(struct headroom_check *k, bool in_quota, const struct nod
     /* A tree can run on lent CPU, so a small CPU quota waives nothing for memory and GPUs. */
     const bool allowed = waived && (!in_quota || !fits_quota_without_cpu(&other, lasting) ||
                                     fits_quota_without_cpu(k, parents));
+    /* Moves may still take the minimums out of the callees' way. */
+    const bool waits =
+        allowed && !in_quota && moves_are_pending(k->core, f) &&
+        tree_fits(&other, (lasting & ~(uint32_t)HOLDERS_MINIMUMS) | HOLDERS_HIGHER, false, NULL);
     k->steps += other.steps;
-    return allowed;
+    return allowed && !waits;
 }
 
 bool headroom_on_node(struct headroom_check *k, const struct node *n)
@@ -542,6 +580,12 @@ bool headroom_in_quota(struct headroom_check *k)
     const bool unlimited = limits[QUOTA_CPU] == QUOTA_NONE && limits[QUOTA_MEMORY] == QUOTA_NONE &&
                            limits[QUOTA_GPUS] == QUOTA_NONE;
     return unlimited || is_allowed(k, true, NULL);
+}
+
+const struct function_state *headroom_lacking(struct headroom_check *k)
+{
+    const uint32_t all = HOLDERS_MINIMUMS | HOLDERS_PARENTS | HOLDERS_HIGHER;
+    return headroom_applies(k->function) && !tree_fits(k, all, false, NULL) ? k->lacking : NULL;
 }
 
 bool headroom_fits_alone(const struct core *c, const struct function_state *f)
@@ -572,6 +616,14 @@ bool headroom_is_stuck(const struct core *c, const struct function_state *f, boo
     struct headroom_check k = {.core = c, .function = f};
     return !tree_fits(&k, HOLDERS_IDLE | HOLDERS_STUCK, in_quota, NULL) && k.steps < STEPS_MAX &&
            tree_fits(&k, HOLDERS_IDLE, in_quota, NULL);
+}
+
+bool headroom_callee_is_stuck(const struct core *c, const struct function_state *f)
+{
+    struct headroom_check k = {.core = c, .function = f};
+    const struct function_state *callee = headroom_lacking(&k);
+    return callee != NULL && tree_fits(&k, holders_lasting(f) | HOLDERS_HIGHER, false, NULL) &&
+           headroom_is_stuck(c, callee, false);
 }
 
 static uint32_t depth_below(struct search *s, const struct function_state *f)

@@ -33,7 +33,12 @@ struct headroom_check {
 /* Whether the function's next instance may start on that node, or within its quota. */
 bool headroom_on_node(struct headroom_check *k, const struct node *n);
 bool headroom_in_quota(struct headroom_check *k);
+/* The callee that would not fit, on whichever node that instance started. NULL: all fit, or the
+ * instance itself does not. */
+const struct function_state *headroom_lacking(struct headroom_check *k);
 
+/* Whether the instance counts as one of those that its function's scaling.min keeps. */
+bool headroom_is_within_min(const struct instance *i);
 /* Whether scaling.min protects the instance from f's callees, and would protect another instance
  * after its eviction. Headroom must apply to f. */
 bool headroom_eviction_moves_minimum(const struct core *c, const struct instance *i,
@@ -60,5 +65,7 @@ bool headroom_is_taken_by_old(struct headroom_check *k);
 /* Whether only instances that are stuck (nested_deadlocks.h) keep the function's next instance
  * from the nodes, or from its quota. */
 bool headroom_is_stuck(const struct core *c, const struct function_state *f, bool in_quota);
+/* Whether that instance is held back for a callee that such instances keep from the nodes. */
+bool headroom_callee_is_stuck(const struct core *c, const struct function_state *f);
 
 #endif

@@ -94,7 +94,8 @@ static bool has_taken_over(const struct function_state *f, uint32_t enough)
 {
     const struct handover *h = &f->handover;
     return h->ready >= enough ||
-           (h->ready > 0 && f->side->starting == 0 && (quota_is_full(f) || h->takes_headroom));
+           (h->ready > 0 && f->side->starting == 0 && !moves_lack_replacement(f) &&
+            (quota_is_full(f) || h->takes_headroom));
 }
 
 /* Only a rollout that has no victim to wait for is stuck. The search is too dear for each round. */

@@ -175,7 +175,7 @@ static bool node_find_free(struct core *c, struct core_time now, struct function
     f->headroom.callee.text[0] = '\0';
     while (needed < HEADROOM_NODES_MAX && fleet_choose(c->fleet, f->group, now.mono_us, out)) {
         struct node *n = fleet_node_owner(out->node);
-        found = !node_is_reserved(c, now, n, f);
+        found = !node_is_reserved(c, now, n, f) && !moves_vacate(c, f, n);
         if (found && headroom_applies(f) && !leaves_headroom(c, f, n)) {
             found = false;
             needed++;

@@ -35,6 +35,7 @@ struct claimant claimant_of(const struct core *c, struct core_time now,
         .function = f,
         .next = {fair_share_rank_next(c, f, SHARE_COMPUTE), fair_share_rank_next(c, f, SHARE_GPU)},
         .waited_us = f->claim.since_us == 0 ? 0 : since(now, f->claim.since_us),
+        .moves = moves_lack_replacement(f),
         .starved = has_none && function_demand(c, f) > 0};
 }
 
@@ -82,8 +83,8 @@ static void view_own(const struct claimant *k, const struct instance *i, struct 
         f->next == f->canary && i->side == f->side
             ? i->state == INSTANCE_READY && release_starts_may_evict(f) && !is_last_old(f)
             : i->holding == HOLDING_LEAVING;
-    /* A new instance in the same place would overbook the node in the same way. */
-    const bool must_move = i->leaving.ordered == LEAVE_CPU;
+    /* A new instance in the same place would overbook the node, or block the child, again. */
+    const bool must_move = i->leaving.ordered == LEAVE_CPU || i->leaving.ordered == LEAVE_CHILD;
     v->replaceable = yields && !must_move && !k->spares_own && !f->replacing;
     /* An instance that fails may only have had bad inputs, so it gets the time to succeed. */
     v->prefers_others =
@@ -135,7 +136,7 @@ static struct preemption_view view_of(const struct claimant *k, const struct ins
                                 .forecast = keep_warm_is_forecast(k->core, k->now, i) &&
                                             !awaits_dispatch(k->core, g),
                                 .waited_us = k->waited_us,
-                                .starved = k->starved,
+                                .starved = k->starved || k->moves,
                                 .starvation_wait_us = starvation_wait_us(k)};
     if (g->canary != NULL && i->holding == HOLDING_STAYING) { /* Neither side replaces the other. */
         v.siblings = revision_state_staying(i->side) - (i->counted != 0);
@@ -386,6 +387,10 @@ struct victim victim_assess(const struct claimant *k, struct instance *i)
     if (!view.same_function && awaited_blocks(k->now, f, i) &&
         (i->function->priority >= f->own_priority ||
          function_demand(k->core, f) <= f->awaited.waits)) {
+        v.ready_us = PREEMPTION_NEVER;
+    }
+    /* A parent may be waiting for the move, and another minimum could end in the child's way. */
+    if (k->moves && (i->waiting > 0 || (view.priority_order <= 0 && headroom_is_within_min(i)))) {
         v.ready_us = PREEMPTION_NEVER;
     }
     if (v.ready_us != PREEMPTION_NEVER) {

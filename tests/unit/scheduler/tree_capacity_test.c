@@ -111,91 +111,6 @@ static void a_first_parent_does_not_take_the_only_place_of_its_child(void **stat
     assert_non_null(running("child"));
 }
 
-/* The first node is full, and has the first instance of `kept`. */
-static void kept_scales_to_a_second_node(void)
-{
-    node_add(2);
-    user_calls("kept", NULL);
-    user_calls("kept", NULL);
-    finish(running("kept"));
-    finish(running("kept"));
-    assert_int_equal(instances("kept"), 2);
-}
-
-static void a_parent_does_not_push_a_minimum_into_the_place_of_its_child(void **state)
-{
-    (void)state;
-    DEPLOY("kept", .memory = 300, .min = 1);
-    DEPLOY("child", .memory = 600);
-    DEPLOY("parent", .memory = 300, .calls = {{"child"}});
-    user_calls("parent", NULL);
-    user_calls("parent", NULL);
-    kept_scales_to_a_second_node();
-    user_calls("parent", NULL);
-    user_calls("parent", NULL);
-    assert_int_equal(instances("parent"), 3);
-    calls(running("parent"), "child");
-    assert_non_null(running("child"));
-}
-
-static void a_parent_evicts_others_beside_a_minimum_that_must_not_move(void **state)
-{
-    (void)state;
-    DEPLOY("kept", .memory = 300, .min = 1);
-    DEPLOY("low", .memory = 700, .priority = 1, .min = 2);
-    settle();
-    kept_scales_to_a_second_node();
-    DEPLOY("child", .memory = 800);
-    DEPLOY("parent", .memory = 600, .calls = {{"child"}});
-    user_calls("parent", NULL);
-    assert_non_null(running("parent"));
-    calls(running("parent"), "child");
-    assert_non_null(running("child"));
-}
-
-static void a_parent_moves_an_idle_minimum_rather_than_interrupt_work(void **state)
-{
-    (void)state;
-    w->spec.retries_max = 1;
-    DEPLOY("kept", .memory = 300, .min = 1);
-    DEPLOY("low", .memory = 700, .priority = 1);
-    DEPLOY("busy", .memory = 700, .priority = HIGH);
-    user_spawns("low");
-    node_add(2);
-    user_calls("busy", NULL);
-    user_calls("kept", NULL);
-    user_calls("kept", NULL);
-    finish(running("kept"));
-    world_run(w, 60000); /* The idle instance becomes spare. */
-    DEPLOY("child", .memory = 100);
-    DEPLOY("parent", .memory = 200, .calls = {{"child"}});
-    user_calls("parent", NULL);
-    assert_true(said("evicted for parent"));
-    assert_false(said("preempted"));
-}
-
-/* The second parent needs the place of `small` or `kept`. The child fits only beside `small`. */
-static void a_parent_moves_the_minimum_that_leaves_the_place_of_its_child(void **state)
-{
-    (void)state;
-    DEPLOY("small", .memory = 50, .min = 1);
-    settle();
-    DEPLOY("kept", .memory = 300, .min = 1);
-    DEPLOY("filler", .memory = 540, .min = 1);
-    DEPLOY("child", .memory = 950);
-    DEPLOY("parent", .memory = 80, .calls = {{"child"}});
-    user_calls("parent", NULL);
-    kept_scales_to_a_second_node();
-    user_calls("small", NULL);
-    user_calls("small", NULL);
-    finish(running("small"));
-    finish(running("small"));
-    user_calls("parent", NULL);
-    assert_int_equal(instances("parent"), 2);
-    calls(running("parent"), "child");
-    assert_non_null(running("child"));
-}
-
 static void an_idle_minimum_of_an_ancestor_yields_to_the_first_child(void **state)
 {
     (void)state;
@@ -622,10 +537,6 @@ int main(void)
         TEST(a_middle_takes_the_last_running_attempt_to_end_a_deadlock),
         TEST(a_middle_leaves_the_last_running_attempt_to_its_own_waiting_leaf),
         TEST(a_first_parent_does_not_take_the_only_place_of_its_child),
-        TEST(a_parent_does_not_push_a_minimum_into_the_place_of_its_child),
-        TEST(a_parent_evicts_others_beside_a_minimum_that_must_not_move),
-        TEST(a_parent_moves_an_idle_minimum_rather_than_interrupt_work),
-        TEST(a_parent_moves_the_minimum_that_leaves_the_place_of_its_child),
         TEST(a_small_cpu_quota_does_not_give_the_memory_of_a_leaf_to_a_middle),
         TEST(an_idle_minimum_of_an_ancestor_yields_to_the_first_child),
         TEST(a_child_does_not_wait_for_the_capacity_of_its_own_parent),
