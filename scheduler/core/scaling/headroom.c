@@ -22,9 +22,10 @@ enum holders {
     HOLDERS_ANCESTORS = 1 << 2, /* those of the functions that call the root */
     HOLDERS_PARENTS = 1 << 3,   /* those of all callers and canaries, and those that move */
     HOLDERS_OLD = 1 << 4,       /* the root's own that are leaving */
+    HOLDERS_WARM = 1 << 5,      /* a descendant's idle instance, which keeps its node */
     /* With these, the search is for the root alone, beside the instances as they are now. */
-    HOLDERS_IDLE = 1 << 5,  /* idle ones that scaling.min keeps */
-    HOLDERS_STUCK = 1 << 6, /* those whose attempts are all stuck */
+    HOLDERS_IDLE = 1 << 6,  /* idle ones that scaling.min keeps */
+    HOLDERS_STUCK = 1 << 7, /* those whose attempts are all stuck */
 };
 
 /* The search for a place for each function on a path, on the nodes or within the quota. */
@@ -207,13 +208,13 @@ static bool is_old(const struct search *s, const struct instance *i)
     return i->function == s->check->function && i->holding == HOLDING_LEAVING;
 }
 
-static bool is_first_idle(const struct instance *i)
+static const struct instance *first_idle(const struct function_state *f)
 {
-    const struct instance *first = i->function->instances;
-    while (first != i && first->shelf == SHELF_NONE) {
-        first = first->next;
+    const struct instance *i = f->instances;
+    while (i != NULL && i->shelf == SHELF_NONE) {
+        i = i->next;
     }
-    return first == i;
+    return i;
 }
 
 /* The search finds a place for each descendant, which stands for one of its idle instances. The
@@ -222,7 +223,7 @@ static bool is_first_idle(const struct instance *i)
 static bool is_parent(const struct search *s, const struct instance *i)
 {
     const struct function_state *g = i->function;
-    const bool moves = in_family(s, g, 1) && i->shelf != SHELF_NONE && is_first_idle(i);
+    const bool moves = in_family(s, g, 1) && i->shelf != SHELF_NONE && first_idle(g) == i;
     const bool replaced = is_old(s, i) && (s->root_runs || (s->in_quota && !i->leaving.closed) ||
                                            g->slots + g->queued + g->jobs->waiting == 0);
     return headroom_applies(g) && !moves && !replaced;
@@ -464,6 +465,18 @@ static bool is_held_on_nodes(const struct search *s, const struct function_state
     return serves && is_for_only_instance(s->check);
 }
 
+/* A call goes to the callee's idle instance, even if another node would suit the rest of the path
+ * better. NULL: the callee may run anywhere. */
+static const struct node *warm_node(const struct search *s, const struct function_state *f)
+{
+    const struct instance *i =
+        (s->holders & HOLDERS_WARM) != 0 && headroom_applies(f) ? first_idle(f) : NULL;
+    return i != NULL && !is_gone(i) && i->side == f->next && i->holding == HOLDING_STAYING &&
+                   may_run(s, f, i->node)
+               ? i->node
+               : NULL;
+}
+
 /* A callee needs no place if it keeps an instance, or cannot meet the root's instance. */
 static bool function_fits(struct search *s, const struct function_state *f)
 {
@@ -481,8 +494,12 @@ static bool function_fits(struct search *s, const struct function_state *f)
     if (s->in_quota || (f != root && (is_kept || is_apart))) {
         return place_try(s, f, NULL, !is_kept && !is_apart, &tries);
     }
-    return f == root && s->start != NULL ? place_try(s, f, s->start, true, &tries)
-                                         : nodes_try(s, f);
+    if (f == root) {
+        return s->start != NULL ? place_try(s, f, s->start, true, &tries) : nodes_try(s, f);
+    }
+    /* Others may have taken the CPU of the idle instance, which then has to move. */
+    const struct node *n = warm_node(s, f);
+    return (n != NULL && place_try(s, f, n, true, &tries)) || (tries == 0 && nodes_try(s, f));
 }
 
 /* Most namespaces are far from their quota, and then need no pass over their instances. */
@@ -533,6 +550,23 @@ static bool fits_quota_without_cpu(struct headroom_check *k, uint32_t holders)
         (struct search){.check = k, .holders = holders, .in_quota = true, .ignores_cpu = true});
 }
 
+/* A first instance and scaling.min do not wait for a callee's idle instance to stop, which may take
+ * long. */
+static bool leaves_headroom(struct headroom_check *k, bool in_quota, const struct node *n)
+{
+    const uint32_t all = HOLDERS_MINIMUMS | HOLDERS_PARENTS | HOLDERS_HIGHER;
+    if (tree_fits(k, all | HOLDERS_WARM, in_quota, n)) {
+        return true;
+    }
+    struct headroom_check anywhere = {.core = k->core, .function = k->function};
+    const int64_t staying = revision_state_staying(k->function->next);
+    const bool fits = !in_quota && (staying == 0 || staying < k->function->bounds.min) &&
+                      tree_fits(k, all, false, n) &&
+                      !tree_fits(&anywhere, all | HOLDERS_WARM, false, NULL);
+    k->steps += anywhere.steps;
+    return fits;
+}
+
 static uint32_t holders_lasting(const struct function_state *f)
 {
     return f->awaited.most.recursive   ? HOLDERS_MINIMUMS | HOLDERS_PARENTS
@@ -548,7 +582,7 @@ static bool is_allowed(struct headroom_check *k, bool in_quota, const struct nod
     const struct function_state *f = k->function;
     const uint32_t parents = HOLDERS_MINIMUMS | HOLDERS_PARENTS;
     k->lacking = NULL;
-    if (!headroom_applies(f) || tree_fits(k, parents | HOLDERS_HIGHER, in_quota, n)) {
+    if (!headroom_applies(f) || leaves_headroom(k, in_quota, n)) {
         return true;
     }
     const bool recursive = f->awaited.most.recursive;

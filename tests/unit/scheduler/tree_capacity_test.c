@@ -111,6 +111,23 @@ static void a_first_parent_does_not_take_the_only_place_of_its_child(void **stat
     assert_non_null(running("child"));
 }
 
+/* The leaf needs a whole node, so the parents must share the node of the idle middle. */
+static void parents_expect_an_idle_middle_to_stay_on_its_node(void **state)
+{
+    (void)state;
+    node_add(2);
+    DEPLOY("leaf", .memory = 900);
+    DEPLOY("middle", .memory = 200, .calls = {{"leaf"}});
+    DEPLOY("parent", .memory = 300, .calls = {{"middle"}});
+    user_calls("middle", NULL);
+    finish(running("middle"));
+    user_calls("parent", NULL);
+    user_calls("parent", NULL);
+    calls(running("parent"), "middle");
+    calls(running("middle"), "leaf");
+    assert_non_null(running("leaf"));
+}
+
 static void an_idle_minimum_of_an_ancestor_yields_to_the_first_child(void **state)
 {
     (void)state;
@@ -537,6 +554,7 @@ int main(void)
         TEST(a_middle_takes_the_last_running_attempt_to_end_a_deadlock),
         TEST(a_middle_leaves_the_last_running_attempt_to_its_own_waiting_leaf),
         TEST(a_first_parent_does_not_take_the_only_place_of_its_child),
+        TEST(parents_expect_an_idle_middle_to_stay_on_its_node),
         TEST(a_small_cpu_quota_does_not_give_the_memory_of_a_leaf_to_a_middle),
         TEST(an_idle_minimum_of_an_ancestor_yields_to_the_first_child),
         TEST(a_child_does_not_wait_for_the_capacity_of_its_own_parent),

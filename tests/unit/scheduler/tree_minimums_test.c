@@ -585,6 +585,43 @@ static void a_move_evicts_no_minimum_of_another_namespace(void **state)
     child_runs_after_a_move_of("kept");
 }
 
+/* ---- Idle middles ---- */
+
+static void a_middle_idles_on_n1(uint32_t leaf_memory, uint32_t cpu)
+{
+    DEPLOY("leaf", .memory = leaf_memory);
+    DEPLOY("child", .memory = 200, .cpu = cpu, .priority = HIGH, .calls = {{"leaf"}});
+    scale_out("child", 1);
+}
+
+static void a_parent_reaches_its_minimum_beside_an_idle_middle(void **state)
+{
+    (void)state;
+    a_middle_idles_on_n1(900, 0);
+    node_add(2);
+    start_on(2);
+    DEPLOY("kept", .memory = 200, .min = 1);
+    start_on(0);
+    DEPLOY("parent", .memory = 100, .min = 3, .calls = {{"child"}});
+    settle();
+    assert_int_equal(instances("parent"), 3);
+}
+
+static void parents_scale_out_although_a_minimum_has_the_cpu_of_their_middle(void **state)
+{
+    (void)state;
+    const uint32_t cpu = (uint32_t)w->core->nodes->cpu_millis;
+    a_middle_idles_on_n1(100, cpu / 2);
+    DEPLOY("kept", .cpu = cpu / 4 * 3, .min = 1);
+    user_calls("kept", NULL);
+    node_add(2);
+    DEPLOY("parent", .memory = 100, .calls = {{"child"}});
+    user_calls("parent", NULL);
+    user_calls("parent", NULL);
+    assert_int_equal(instances("parent"), 2);
+    assert_int_equal(instances("child"), 1);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
@@ -620,6 +657,8 @@ int main(void)
         TEST(a_function_does_not_refill_the_node_that_it_leaves),
         TEST(a_move_evicts_no_minimum_of_another_namespace),
         TEST(a_child_waits_for_its_share_of_the_minimum_of_another_namespace),
+        TEST(a_parent_reaches_its_minimum_beside_an_idle_middle),
+        TEST(parents_scale_out_although_a_minimum_has_the_cpu_of_their_middle),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
