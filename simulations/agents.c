@@ -3,6 +3,7 @@
 #include "proto/version.h"
 #include "simulations/checks.h"
 #include "simulations/contention.h"
+#include "simulations/errands.h"
 #include "simulations/gateways.h"
 #include "simulations/handlers.h"
 #include "simulations/instances.h"
@@ -157,6 +158,10 @@ static void lie_about_result(struct agent *a, uint64_t peer)
                                    .attempt_term = i->runs->attempt_term,
                                    .code = i->runs->errand != NULL ? STATUS_FAILED : STATUS_OK,
                                    .durable = i->runs->errand != NULL};
+        if (i->runs->errand != NULL && i->runs->attempt_term < a->term_heard &&
+            other->term_heard < a->term_heard) {
+            i->runs->errand->lied_about = true;
+        }
     } else {
         m.result = (struct result){.invocation = {world_random(w), world_random(w)},
                                    .attempt = 1,

@@ -243,6 +243,8 @@ static void check_died(struct errands *l, const struct errand *e, const char *me
     if (e->again && !excused) {
         world_fail(w, "errand %" PRIu64 ", which was restored, died: %s", e->number, message);
     }
+    /* Until its node has registered, a new leader cannot know where an attempt runs. */
+    excused = excused || (e->lied_about && message[0] == '\0');
     const uint64_t node_faults = FEATURE_BIT(AGENT_CRASHES) | FEATURE_BIT(NODE_LOSSES) |
                                  FEATURE_BIT(AGENT_PAUSES) | FEATURE_BIT(POWER_FAILURES) |
                                  FEATURE_BIT(PARTITIONS) | FEATURE_BIT(RESETS);

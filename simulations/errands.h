@@ -41,6 +41,7 @@ struct errand {
     bool acknowledged;
     bool reported;           /* shares.h: a leader has heard of its success */
     bool harmed;             /* a disk has lost its input, or an output */
+    bool lied_about;         /* another node has told a later leader that its attempt failed */
     bool again;              /* it was queued in a backup, and runs again */
     struct id128 invocation; /* zero: not known */
     uint32_t cancels;        /* asked for */
