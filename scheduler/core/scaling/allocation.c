@@ -238,18 +238,3 @@ bool allocation_is_short(const struct function_state *f)
     return f->obstacles.never || held == 0 || held < f->bounds.min || rollout_wanted(f) > 0 ||
            f->claim.target != NULL || (f->next == f->canary && f->canary->instances == 0);
 }
-
-void allocation_holdings_changed(struct core *c, const struct instance *i)
-{
-    struct function_state *f = i->function;
-    f->claim.recheck_us = 0;
-    if (i->holding == HOLDING_STAYING) {
-        quota_watch(c, f->space);
-        return;
-    }
-    c->allocation.released = true;
-    if (f->claim.since_us != 0 && f->claim.since_us < c->round_us &&
-        holdings_total(f->share.held).instances == 0) {
-        f->claim.since_us = c->round_us; /* It has had its time slice, and goes to the back. */
-    }
-}

@@ -29,7 +29,5 @@ void allocation_start_failed(struct function_state *f, struct node *n);
 /* Whether f waits for capacity that it needs to serve at all, or has a right to. False for a
  * backlog that has its share. */
 bool allocation_is_short(const struct function_state *f);
-/* The instance now counts differently in its function's holdings. */
-void allocation_holdings_changed(struct core *c, const struct instance *i);
 
 #endif

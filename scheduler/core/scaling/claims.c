@@ -360,6 +360,21 @@ void claim_fulfilled(struct core *c, struct function_state *f, struct node *n)
     }
 }
 
+void claim_holdings_changed(struct core *c, const struct instance *i)
+{
+    struct function_state *f = i->function;
+    f->claim.recheck_us = 0;
+    if (i->holding == HOLDING_STAYING) {
+        quota_watch(c, f->space);
+        return;
+    }
+    c->allocation.released = true;
+    if (f->claim.since_us != 0 && f->claim.since_us < c->round_us &&
+        holdings_total(f->share.held).instances == 0) {
+        f->claim.since_us = c->round_us; /* It has had its time slice, and goes to the back. */
+    }
+}
+
 void claims_forget_node(struct core *c, struct node *n)
 {
     struct capacity_scope *s = &n->scope;

@@ -67,6 +67,8 @@ void claim_withdraw(struct core *c, struct function_state *f);
 void claim_close(struct core *c, struct function_state *f);
 /* An instance of f has started on the node. */
 void claim_fulfilled(struct core *c, struct function_state *f, struct node *n);
+/* The instance now counts differently in its function's holdings. */
+void claim_holdings_changed(struct core *c, const struct instance *i);
 /* Releases the grants that f has not used in time. */
 void claim_expire(struct core_time now, struct function_state *f);
 

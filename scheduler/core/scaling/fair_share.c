@@ -161,7 +161,7 @@ void fair_share_count(struct core *c, struct instance *i)
     holdings_add(f->share.held, i, 1);
     holdings_add(f->space->share.held, i, 1);
     fair_share_follow(c, f);
-    allocation_holdings_changed(c, i);
+    claim_holdings_changed(c, i);
 }
 
 void fair_share_release_cpu(const struct core *c, struct instance *i, bool released)
