@@ -3,7 +3,6 @@
 enum {
     SLICE_STARTS = 10, /* so that restarts take a tenth of the capacity at most */
     SLICE_US_MIN = 1000000,
-    SLICE_US_MAX = 300000000,
     SPARE_IDLE_US = 5000000,
     SPARE_LAST_IDLE_US = 30000000,
     REPLACE_WAIT_US = 2000000,
@@ -32,7 +31,7 @@ static struct preemption_verdict keep(enum preemption_rule rule)
 
 int64_t preemption_time_slice_us(int64_t start_us)
 {
-    return smaller(larger(SLICE_STARTS * start_us, SLICE_US_MIN), SLICE_US_MAX);
+    return smaller(larger(SLICE_STARTS * start_us, SLICE_US_MIN), PREEMPTION_SLICE_US_MAX);
 }
 
 static bool is_spare(const struct preemption_view *v)

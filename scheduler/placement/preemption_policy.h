@@ -12,6 +12,7 @@
 /* How long a function without an instance waits before it exceeds its namespace's share, and how
  * often a namespace may do so. */
 enum { PREEMPTION_STARVATION_US = 60000000 };
+enum { PREEMPTION_SLICE_US_MAX = 300000000 };
 
 enum preemption_rule {
     /* The candidate may be evicted, because it ... */

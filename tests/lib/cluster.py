@@ -635,12 +635,12 @@ class ClusterCase(unittest.TestCase):
 
     SCHEDULERS, AGENTS, PROGRAMS = 1, 2, BIN
     ELECTION_TIMEOUT, GVISOR = STABLE_ELECTION_TIMEOUT, False
-    POOL, ENCRYPTED = None, True
+    POOL, ENCRYPTED, GPUS = None, True, 0
     cluster = None
 
     @classmethod
     def setUpClass(cls):
-        cls.cluster = Cluster(cls.SCHEDULERS, cls.AGENTS, cls.PROGRAMS, gvisor=cls.GVISOR, pool=cls.POOL, encrypted=cls.ENCRYPTED,
+        cls.cluster = Cluster(cls.SCHEDULERS, cls.AGENTS, cls.PROGRAMS, gvisor=cls.GVISOR, pool=cls.POOL, encrypted=cls.ENCRYPTED, gpus=cls.GPUS,
                               election_timeout=cls.ELECTION_TIMEOUT if cls.SCHEDULERS > 1 else None)
         cls.addClassCleanup(cls._clean)
         cls.cluster.start()

@@ -126,6 +126,12 @@ static inline bool instance_has_slot(const struct instance *i)
     return instance_slots_used(i) + i->withheld < i->concurrency && !i->spent;
 }
 
+/* Whether it leaves its node for a child: scaling/moves.h. */
+static inline bool instance_is_moving(const struct instance *i)
+{
+    return i->leaving.ordered == LEAVE_CHILD;
+}
+
 /* Unlike other work, the calls to a held instance go on after a deploy and during a drain. */
 static inline bool instance_takes_held_calls(const struct instance *i)
 {

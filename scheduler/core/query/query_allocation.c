@@ -100,8 +100,7 @@ static void say_grace(struct line *l, const struct claimant *k, const struct vic
     line_say(l, "at least %" PRId64 " s %s%s", seconds(v->verdict.grace_us),
              v->verdict.rule == PREEMPT_REPLACED
                  ? "for other capacity, before it may evict an old instance of "
-             : v->verdict.rule == PREEMPT_OVER_SHARE || v->verdict.rule == PREEMPT_SPARE
-                 ? "for a start to end, before it may evict the only ready instance of "
+             : v->hands_over ? "for a start to end, before it may evict the serving instance of "
              : v->verdict.rule == PREEMPT_STARVATION
                  ? "because its namespace has its share, before it may evict an instance of "
                  : "for the time slice of the only instance of ",

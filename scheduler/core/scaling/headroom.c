@@ -235,10 +235,10 @@ static bool is_ancestor(const struct search *s, const struct instance *i)
 }
 
 /* Its replacement may not have a place yet, which a new parent could take. */
-static bool is_moving(const struct search *s, const struct instance *i)
+static bool holds_while_moving(const struct search *s, const struct instance *i)
 {
     (void)s;
-    return i->leaving.ordered == LEAVE_CHILD;
+    return instance_is_moving(i);
 }
 
 /* Whether an instance on another node could take over from this one for scaling.min. */
@@ -257,7 +257,7 @@ static bool has_surplus_elsewhere(const struct instance *i)
 static bool is_kept_idle(const struct search *s, const struct instance *i)
 {
     const struct function_state *root = s->check->function, *g = i->function;
-    if (i->shelf == SHELF_NONE || g->bounds.min == 0 || is_moving(s, i) ||
+    if (i->shelf == SHELF_NONE || g->bounds.min == 0 || instance_is_moving(i) ||
         g->priority < root->priority || headroom_yield(s->check->core, i, root) != YIELD_NOT) {
         return false;
     }
@@ -278,11 +278,11 @@ static bool is_held(const struct search *s, const struct instance *i)
         enum holders kind;
         bool (*includes)(const struct search *s, const struct instance *i);
     } kinds[] = {
-        {HOLDERS_MINIMUMS, is_minimum},   {HOLDERS_HIGHER, is_higher},
-        {HOLDERS_PARENTS, is_parent},     {HOLDERS_PARENTS, is_canary},
-        {HOLDERS_IDLE, is_kept_idle},     {HOLDERS_STUCK, is_stuck},
-        {HOLDERS_ANCESTORS, is_ancestor}, {HOLDERS_OLD, is_old},
-        {HOLDERS_PARENTS, is_moving},
+        {HOLDERS_MINIMUMS, is_minimum},        {HOLDERS_HIGHER, is_higher},
+        {HOLDERS_PARENTS, is_parent},          {HOLDERS_PARENTS, is_canary},
+        {HOLDERS_IDLE, is_kept_idle},          {HOLDERS_STUCK, is_stuck},
+        {HOLDERS_ANCESTORS, is_ancestor},      {HOLDERS_OLD, is_old},
+        {HOLDERS_PARENTS, holds_while_moving},
     };
     for (size_t k = 0; k < sizeof kinds / sizeof kinds[0]; k++) {
         if ((s->holders & kinds[k].kind) != 0 && kinds[k].includes(s, i)) {

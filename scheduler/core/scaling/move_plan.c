@@ -58,7 +58,7 @@ static bool may_evict(const struct claimant *k, struct instance *i)
         return false;
     }
     const struct victim v = victim_assess(k, i);
-    return i->leaving.ordered == LEAVE_CHILD || v.ready_us != PREEMPTION_NEVER ||
+    return instance_is_moving(i) || v.ready_us != PREEMPTION_NEVER ||
            v.verdict.rule == KEEP_STARTING;
 }
 

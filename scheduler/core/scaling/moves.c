@@ -15,12 +15,11 @@ enum {
     STALLED_US = 3000000,
     RETRY_US = 10000000, /* after a failure; long enough for a deadlock to be reported */
     PLANS_MAX = 4,       /* in a row: placement may put a replacement in the child's way again */
+    /* A namespace's searches get a quarter of the core's effort. A child's first search may run further ahead of that, so that other children's repeated searches cannot prevent it. */
+    SPACE_STEPS_A_MS = EFFORT_STEPS_A_MS / 4,
+    AHEAD_US = 1000000,
+    FIRST_AHEAD_US = 4000000,
 };
-
-static bool is_moving(const struct instance *i)
-{
-    return i->leaving.ordered == LEAVE_CHILD;
-}
 
 static const struct instance *first_candidate(const struct function_state *f)
 {
@@ -39,7 +38,7 @@ static struct function_state *child_find(const struct core *c, const struct func
 bool moves_vacate(const struct core *c, const struct function_state *f, const struct node *n)
 {
     const struct instance *i = first_candidate(f);
-    while (i != NULL && !(is_moving(i) && i->node == n)) {
+    while (i != NULL && !(instance_is_moving(i) && i->node == n)) {
         i = i->next;
     }
     return i != NULL && (rollout_serves(i) || (child_find(c, f) != NULL &&
@@ -49,7 +48,7 @@ bool moves_vacate(const struct core *c, const struct function_state *f, const st
 bool moves_lack_replacement(const struct function_state *f)
 {
     const struct instance *i = first_candidate(f);
-    while (i != NULL && !(is_moving(i) && rollout_serves(i))) {
+    while (i != NULL && !(instance_is_moving(i) && rollout_serves(i))) {
         i = i->next;
     }
     return i != NULL && revision_state_staying(f->side) < f->bounds.min;
@@ -88,6 +87,14 @@ static void move_order(struct core *c, struct core_time now, struct function_sta
     leaving_order(c, i, LEAVE_CHILD, true);
 }
 
+static void search_pay(struct core *c, struct core_time now, struct namespace_state *s,
+                       uint64_t steps)
+{
+    const uint64_t from_us = s->moves_paid_us > now.mono_us ? s->moves_paid_us : now.mono_us;
+    s->moves_paid_us = from_us + steps * 1000 / SPACE_STEPS_A_MS;
+    effort_spend(&c->effort, steps);
+}
+
 void moves_search(struct core *c, struct core_time now, struct function_state *f)
 {
     struct moves *m = &f->moves;
@@ -96,8 +103,10 @@ void moves_search(struct core *c, struct core_time now, struct function_state *f
     }
     /* A child that is only held back for its callee could start at once if nothing can move. */
     const uint64_t delay_us = f->headroom.callee.text[0] != '\0' ? 0 : SEARCH_EVERY_US;
+    const uint64_t ahead_us = m->no_plan_us < f->claim.since_us ? FIRST_AHEAD_US : AHEAD_US;
     if (!awaited_lacks_instance(f) || f->claim.granted > 0 || now.mono_us < m->search_us ||
-        now.mono_us - f->claim.since_us < delay_us || !quota_allows(c, f)) {
+        now.mono_us - f->claim.since_us < delay_us || !quota_allows(c, f) ||
+        f->space->moves_paid_us > now.mono_us + ahead_us) {
         return;
     }
     const bool grows = f->obstacles.booting || f->obstacles.boot_ms != 0;
@@ -112,13 +121,13 @@ void moves_search(struct core *c, struct core_time now, struct function_state *f
     m->plans += plan.count > 0;
     m->no_plan_us = plan.count == 0 ? now.mono_us : 0;
     m->search_us = now.mono_us + SEARCH_EVERY_US;
-    effort_spend(&c->effort, plan.steps);
+    search_pay(c, now, f->space, plan.steps);
 }
 
 void moves_look(struct core *c, struct core_time now, struct instance *i)
 {
     struct function_state *g = i->function;
-    if (!is_moving(i) || g->current == NULL) {
+    if (!instance_is_moving(i) || g->current == NULL) {
         return;
     }
     if (i->state != INSTANCE_READY || !rollout_serves(i)) {

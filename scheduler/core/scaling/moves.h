@@ -22,8 +22,8 @@ struct moves {
     uint32_t plans;      /* that it has ordered in a row */
 };
 
-/* Orders the moves that f's first instance needs, if parents wait for that instance. Spends the
- * core's effort. */
+/* Orders the moves that f's first instance needs, if parents wait for that instance. A namespace
+ * spends a bounded part of the core's effort on that. */
 void moves_search(struct core *c, struct core_time now, struct function_state *f);
 /* Cancels the instance's move if its replacement cannot start, or if the child no longer waits. */
 void moves_look(struct core *c, struct core_time now, struct instance *i);

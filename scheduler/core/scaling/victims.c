@@ -84,7 +84,7 @@ static void view_own(const struct claimant *k, const struct instance *i, struct 
             ? i->state == INSTANCE_READY && release_starts_may_evict(f) && !is_last_old(f)
             : i->holding == HOLDING_LEAVING;
     /* A new instance in the same place would overbook the node, or block the child, again. */
-    const bool must_move = i->leaving.ordered == LEAVE_CPU || i->leaving.ordered == LEAVE_CHILD;
+    const bool must_move = i->leaving.ordered == LEAVE_CPU || instance_is_moving(i);
     v->replaceable = yields && !must_move && !k->spares_own && !f->replacing;
     /* An instance that fails may only have had bad inputs, so it gets the time to succeed. */
     v->prefers_others =
@@ -344,6 +344,35 @@ static bool serves_alone(const struct instance *i)
            function_serving(i->function) == 1;
 }
 
+/* A start that is overdue is expected to take as long again. */
+static int64_t start_left_us(struct core_time now, const struct function_state *f)
+{
+    const struct instance *newest = f->instances->prev;
+    const int64_t usual_us = f->times.start_us > 0 ? f->times.start_us : UNKNOWN_ATTEMPT_US_MIN;
+    const int64_t age_us = newest->state == INSTANCE_STARTING ? since(now, newest->created_us) : 0;
+    return age_us > usual_us ? age_us : usual_us;
+}
+
+/* How long an eviction waits for the instance that takes over the victim's work. A start can hang,
+ * so it holds a claimant without an instance no longer than a time slice could. */
+static int64_t takeover_left_us(const struct claimant *k, const struct victim *v,
+                                const struct preemption_view *view)
+{
+    const enum preemption_rule rule = v->verdict.rule;
+    const bool by_rank =
+        rule == PREEMPT_OVER_SHARE || rule == PREEMPT_TIME_SLICE || rule == PREEMPT_STARVATION;
+    const bool within_min =
+        rule == PREEMPT_SPARE && view->scale_min > 0 && view->priority_order <= 0;
+    const bool awaits_successor =
+        instance_is_moving(v->instance) || (view->siblings > 0 && serves_alone(v->instance));
+    if (!(by_rank || within_min) || !awaits_successor) {
+        return 0;
+    }
+    const int64_t start_us = start_left_us(k->now, v->instance->function);
+    const int64_t limit_us = PREEMPTION_SLICE_US_MAX - k->waited_us;
+    return k->starved && limit_us < start_us ? limit_us : start_us;
+}
+
 struct victim victim_assess(const struct claimant *k, struct instance *i)
 {
     struct victim v = {.instance = i, .verdict = {.rule = PREEMPT_STOPPING}};
@@ -371,12 +400,9 @@ struct victim victim_assess(const struct claimant *k, struct instance *i)
     }
     v.paused = i->paused_for == k->function;
     v.verdict = preemption_policy_decide(&view);
-    const bool needs_sibling =
-        v.verdict.rule == PREEMPT_OVER_SHARE ||
-        (v.verdict.rule == PREEMPT_SPARE && view.scale_min > 0 && view.priority_order <= 0);
-    if (needs_sibling && serves_alone(i)) {
-        v.verdict.grace_us = view.start_us > 0 ? view.start_us : UNKNOWN_ATTEMPT_US_MIN;
-    }
+    const int64_t takeover_us = takeover_left_us(k, &v, &view);
+    v.hands_over = takeover_us > v.verdict.grace_us;
+    v.verdict.grace_us = v.hands_over ? takeover_us : v.verdict.grace_us;
     v.ready_us = v.verdict.grace_us;
     if (v.verdict.rule == PREEMPT_SPARE) {
         v.excess = (double)view.idle_us;
@@ -392,6 +418,9 @@ struct victim victim_assess(const struct claimant *k, struct instance *i)
     /* A parent may be waiting for the move, and another minimum could end in the child's way. */
     if (k->moves && (i->waiting > 0 || (view.priority_order <= 0 && headroom_is_within_min(i)))) {
         v.ready_us = PREEMPTION_NEVER;
+    }
+    if (k->moves && takeover_us > 0 && i->side->starting == 0) {
+        v.ready_us = PREEMPTION_NEVER; /* Two moves could wait for each other's capacity. */
     }
     if (v.ready_us != PREEMPTION_NEVER) {
         wait_for_attempts(k, &v, &view);

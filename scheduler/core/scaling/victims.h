@@ -27,6 +27,7 @@ struct victim {
     bool outranked;    /* it ranks after the claimant's next instance */
     bool ends_streams; /* the claimant may end its streams, after their grace period */
     bool paused;       /* for this claimant */
+    bool hands_over;   /* its grace period is the wait for the instance that takes over */
     int64_t ready_us;  /* until it can be evicted; 0: now; PREEMPTION_NEVER */
     int64_t lost_us;   /* the run time of its attempts, which an eviction now would lose */
     double excess;     /* of otherwise equal victims, the one with the most is evicted first */

@@ -84,6 +84,20 @@ async def handle_async(p):
     return {**everything(), "together": await together()}
 """
 
+AWAITING = """
+import skep
+def handle(p):
+    hold("spawn")
+    return skep.function("square").spawn(3).result()
+"""
+
+SLOW_ON_NODE = """
+if os.environ["SKEP_NODE"] == "%s":
+    hold("start")
+def handle(p):
+    pass
+"""
+
 EVERYTHING = {
     "background": [9, True, 16, 25],
     "call": 9, "threads": [n * n for n in range(8)], "map": [9, 1, 4], "large": [True, True], "failed": "Failed: ValueError: as asked",
@@ -191,6 +205,33 @@ class Nested(ClusterCase):
         self.assertEqual((self.shown(parent)["attempts"], self.shown(parent)["children_count"]), (1, 1001))
         log = self.cluster.skep("logs", "square", "--tail", "100000").stdout.decode()
         self.assertEqual([n for n in range(1000, 2001) if log.count(f"input {n}.") != 1], [1500])
+
+
+class Moves(ClusterCase):
+    SCHEDULERS, GPUS = 3, 4
+
+    def test_a_minimum_of_another_namespace_serves_while_it_moves_through_a_leader_change(self):
+        cluster = self.cluster
+        cluster.skep("namespace", "create", "team")
+        cluster.deploy_python("square", CHILD, resources="{gpu: {count: 3}}")
+        cluster.deploy_python("parent", HOLD + AWAITING, calls="[square]", resources="{gpu: {count: 2}}", timeout="10m")
+        parent = cluster.skep("spawn", "parent").stdout.decode().strip()
+        wait_for(lambda: cluster.holding("parent", "spawn"), "the parent runs")
+        node = cluster.ps("parent")[0]["node"]
+        cluster.skep("node", "cordon", node)
+        cluster.deploy_python("team/kept", HOLD + SLOW_ON_NODE % node, resources="{gpu: {count: 2}}", scaling="{min: 1}")
+        old = cluster.call_json("team/kept")["instance"]
+        cluster.skep("node", "uncordon", node)
+
+        cluster.release("parent", "spawn")
+        wait_for(lambda: cluster.holding("team/kept", "start"), "the replacement starts")
+        cluster.transfer(cluster.followers()[0])
+        wait_for(lambda: b"for a start to end" in cluster.skep("why", "square").stdout, "the child waits for the replacement")
+        self.assertEqual(cluster.call_json("team/kept")["instance"], old)
+
+        cluster.release("team/kept", "start")
+        self.assertEqual(cluster.skep("result", parent, "--wait").stdout.strip(), b"9")
+        self.assertEqual([row["node"] for row in cluster.ps("team/kept")], [node])
 
 
 if __name__ == "__main__":

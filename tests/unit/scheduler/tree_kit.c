@@ -104,6 +104,47 @@ void settle(void)
     }
 }
 
+void leader_change(void)
+{
+    enum { REPORTS_MAX = 16 };
+    static struct instance_report reports[WORLD_AGENTS_MAX][REPORTS_MAX];
+    static struct attempt_report attempts[WORLD_AGENTS_MAX][REPORTS_MAX];
+    struct node_register nodes[WORLD_AGENTS_MAX];
+    unsigned count = 0;
+    for (const struct node *n = w->core->nodes; n != NULL; n = n->hh.next, count++) {
+        struct node_register *r = &nodes[count];
+        *r = (struct node_register){
+            .idle_frees_cpu = true, .instances = reports[count], .attempts = attempts[count]};
+        for (const struct instance *i = n->instances; i != NULL; i = i->node_next) {
+            const struct function_spec *spec = &i->function->current->spec;
+            const struct attempt *a = i->attempts;
+            assert_true(r->instances_count < REPORTS_MAX);
+            r->instances[r->instances_count++] =
+                (struct instance_report){.instance = i->id,
+                                         .revision = i->side->id,
+                                         .function = spec->name,
+                                         .state = i->state,
+                                         .cpu_millis = spec->cpu_millis,
+                                         .memory_bytes = spec->memory_bytes,
+                                         .concurrency = 1,
+                                         .message = ""};
+            if (a != NULL) {
+                r->attempts[r->attempts_count++] =
+                    (struct attempt_report){.invocation = a->id,
+                                            .attempt = a->attempt,
+                                            .instance = i->id,
+                                            .attempt_term = a->attempt_term,
+                                            .durable = a->job != NULL};
+            }
+        }
+    }
+    world_follow(w, "");
+    world_lead(w, WORLD_TERM);
+    for (unsigned n = 0; n < count; n++) {
+        agent_register(w, n + 1, &nodes[n]);
+    }
+}
+
 bool said(const char *text)
 {
     return strstr(w->text, text) != NULL;

@@ -51,6 +51,8 @@ void receive(uint64_t peer, struct message m);
 bool agents_step(void);
 /* Runs until a deadlock would have been reported. */
 void settle(void);
+/* The leader forgets all that is not replicated, and the agents report what they run. */
+void leader_change(void);
 bool said(const char *text);
 uint32_t instances(const char *name);
 /* The attempt on the function's oldest busy instance of that revision, or of any for 0. */

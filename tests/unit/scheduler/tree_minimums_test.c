@@ -125,6 +125,13 @@ static void pass_a_minute(void)
     }
 }
 
+static void pass_minutes(int count)
+{
+    for (int k = 0; k < count; k++) {
+        pass_a_minute();
+    }
+}
+
 static void parents_call(void)
 {
     for (const struct instance *i = first("parent"); i != NULL; i = i->next) {
@@ -585,6 +592,164 @@ static void a_move_evicts_no_minimum_of_another_namespace(void **state)
     child_runs_after_a_move_of("kept");
 }
 
+/* The parent is durable, and its child fits only on n2. */
+static void another_namespace_moves_slowly(uint32_t memory)
+{
+    apply((struct command){.type = COMMAND_NAMESPACE_PUT,
+                           .command_namespace_put = {.name = "team", .owner = "user2"}});
+    DEPLOY("child", .memory = 1);
+    DEPLOY("parent", .memory = 500, .calls = {{"child"}});
+    user_spawns("parent");
+    node_add(2);
+    DEPLOY("child", 2, .memory = 700);
+    start_on(2);
+    DEPLOY("team/kept", KEPT, .memory = memory, .min = 1);
+    start_on(0);
+    slow = KEPT;
+    (void)awaits(running("parent"), "child", 0);
+    assert_int_equal(instances("team/kept"), 2);
+}
+
+static void kept_serves_until_its_start_ends(void)
+{
+    pass_minutes(4);
+    user_query(w, 9, "why", "child");
+    expect_records(w, instance_is_moving(first("team/kept")) ? "to move to other nodes"
+                                                             : "for a start to end");
+    assert_int_equal(function_serving(first("team/kept")->function), 1);
+    slow = 0;
+    settle();
+    child_runs_after_a_move_of("team/kept");
+}
+
+static void a_slow_move_of_another_namespace_is_not_evicted(void **state)
+{
+    (void)state;
+    another_namespace_moves_slowly(400);
+    kept_serves_until_its_start_ends();
+}
+
+static void a_new_leader_waits_for_a_move_of_equal_rank(void **state)
+{
+    (void)state;
+    another_namespace_moves_slowly(500);
+    leader_change();
+    kept_serves_until_its_start_ends();
+}
+
+static void a_new_leader_waits_for_a_move_of_an_earlier_rank(void **state)
+{
+    (void)state;
+    another_namespace_moves_slowly(400);
+    leader_change();
+    kept_serves_until_its_start_ends();
+}
+
+static void a_hanging_move_of_another_namespace_holds_a_child_for_five_minutes(void **state)
+{
+    (void)state;
+    another_namespace_moves_slowly(400);
+    pass_minutes(5);
+    assert_non_null(running("child"));
+}
+
+static void a_new_leader_waits_five_minutes_for_a_hanging_move(void **state)
+{
+    (void)state;
+    another_namespace_moves_slowly(500);
+    leader_change();
+    settle();
+    pass_minutes(5);
+    assert_non_null(running("child"));
+}
+
+static void a_minimum_stays_if_the_node_of_its_replacement_is_lost(void **state)
+{
+    (void)state;
+    scale_in_leaves_the_minimum_on_n2();
+    const struct id128 old = first("kept")->id;
+    slow = KEPT;
+    parents_call();
+    assert_int_equal(instances("kept"), 2);
+    agent_close(w, 1);
+    pass_a_minute();
+    assert_memory_equal(&first("kept")->id, &old, sizeof old);
+    assert_false(instance_is_leaving(first("kept")));
+}
+
+/* Starts of 10 s give `kept` a time slice of over a minute. A kill puts it back on n2. */
+static void a_function_moves_once_per_time_slice(void **state)
+{
+    (void)state;
+    scale_in_leaves_the_minimum_on_n2();
+    struct function_state *kept = first("kept")->function;
+    calls(running("parent"), "child");
+    child_runs_after_a_move_of("kept");
+    finish(running("child"));
+    start_on(2);
+    instance_kill(w->core, w->now, function_state_find(w->core, "child")->instances, "a test");
+    instance_kill(w->core, w->now, kept->instances, "a test");
+    start_on(0);
+    kept->times.start_us = 10000000;
+    parents_call();
+    assert_string_equal(first("kept")->node->name, "n2");
+    pass_minutes(2);
+    forget_lines(w);
+    parents_call();
+    child_runs_after_a_move_of("kept");
+}
+
+static void nothing_moves_while_a_pool_can_add_a_machine(void **state)
+{
+    (void)state;
+    scale_in_leaves_the_minimum_on_n2();
+    struct pair size[] = {{.key = "max", .value = "1"},
+                          {.key = "cpu", .value = "1"},
+                          {.key = "memory", .value = "1000"}};
+    receive(1, (struct message){
+                   .type = MESSAGE_ADMIN,
+                   .request = ++requests,
+                   .admin = {.action = "pool.set", .name = "pool", .args = size, .args_count = 3}});
+    receive(1,
+            (struct message){
+                .type = MESSAGE_QUERY,
+                .request = ++requests,
+                .query = {.what = "pool_orders", .name = "pool", .state = "runner", .limit = 1}});
+    parents_call();
+    assert_false(said("deadlock"));
+    assert_string_equal(first("kept")->node->name, "n2");
+    assert_false(instance_is_leaving(first("kept")));
+}
+
+static void a_minimum_serves_if_its_quota_fills_during_the_move(void **state)
+{
+    (void)state;
+    a_move_waits_for_a_call_on_n1();
+    const struct id128 old = first("kept")->id;
+    set("namespace.default.memory", "1550");
+    pass_a_minute();
+    assert_memory_equal(&first("kept")->id, &old, sizeof old);
+    assert_true(instance_usable(first("kept")));
+    finish(running("other"));
+    settle();
+    assert_int_equal(function_serving(first("kept")->function), 1);
+    assert_true(said("deadlock")); /* The quota has no space for the child. */
+}
+
+static void a_namespace_searches_for_moves_within_its_own_budget(void **state)
+{
+    (void)state;
+    scale_in_leaves_the_minimum_on_n2();
+    struct namespace_state *space = first("kept")->function->space;
+    const uint64_t paid_us = space->moves_paid_us = w->now.mono_us + 5000000;
+    call_send(running("parent"), "child");
+    world_run(w, 900);
+    assert_false(instance_is_moving(first("kept")));
+    settle();
+    child_runs_after_a_move_of("kept");
+    assert_true(space->moves_paid_us > paid_us);
+}
+
 /* ---- Idle middles ---- */
 
 static void a_middle_idles_on_n1(uint32_t leaf_memory, uint32_t cpu)
@@ -657,6 +822,16 @@ int main(void)
         TEST(a_function_does_not_refill_the_node_that_it_leaves),
         TEST(a_move_evicts_no_minimum_of_another_namespace),
         TEST(a_child_waits_for_its_share_of_the_minimum_of_another_namespace),
+        TEST(a_slow_move_of_another_namespace_is_not_evicted),
+        TEST(a_new_leader_waits_for_a_move_of_equal_rank),
+        TEST(a_new_leader_waits_for_a_move_of_an_earlier_rank),
+        TEST(a_hanging_move_of_another_namespace_holds_a_child_for_five_minutes),
+        TEST(a_new_leader_waits_five_minutes_for_a_hanging_move),
+        TEST(a_minimum_stays_if_the_node_of_its_replacement_is_lost),
+        TEST(a_function_moves_once_per_time_slice),
+        TEST(nothing_moves_while_a_pool_can_add_a_machine),
+        TEST(a_minimum_serves_if_its_quota_fills_during_the_move),
+        TEST(a_namespace_searches_for_moves_within_its_own_budget),
         TEST(a_parent_reaches_its_minimum_beside_an_idle_middle),
         TEST(parents_scale_out_although_a_minimum_has_the_cpu_of_their_middle),
     };
