@@ -137,6 +137,7 @@ static struct preemption_view view_of(const struct claimant *k, const struct ins
                                             !awaits_dispatch(k->core, g),
                                 .waited_us = k->waited_us,
                                 .starved = k->starved || k->moves,
+                                .awaited = awaited_lacks_instance(f),
                                 .starvation_wait_us = starvation_wait_us(k)};
     if (g->canary != NULL && i->holding == HOLDING_STAYING) { /* Neither side replaces the other. */
         v.siblings = revision_state_staying(i->side) - (i->counted != 0);

@@ -544,6 +544,35 @@ static void why_names_a_caller_without_a_parent_as_an_instance(void **state)
     expect_records(w, "decision=parent: an instance (parent)\n");
 }
 
+/* Returns whether the parent's child gets the place of an instance of `idle` in 0.5 s. */
+static bool a_child_soon_evicts(const char *idle)
+{
+    DEPLOY(idle, .memory = 600);
+    DEPLOY("child", .memory = 600);
+    DEPLOY("parent", .memory = 100, .calls = {{"child"}});
+    user_calls("parent", NULL);
+    user_calls(idle, NULL);
+    function_state_find(w->core, idle)->times.start_us = 200000;
+    result_send(running(idle));
+    call_send(running("parent"), "child");
+    world_run(w, 500);
+    return said("evicted");
+}
+
+static void a_child_waits_one_start_time_for_an_idle_instance(void **state)
+{
+    (void)state;
+    assert_true(a_child_soon_evicts("sibling"));
+}
+
+static void a_child_waits_longer_for_an_idle_instance_of_another_namespace(void **state)
+{
+    (void)state;
+    apply((struct command){.type = COMMAND_NAMESPACE_PUT,
+                           .command_namespace_put = {.name = "team", .owner = "user2"}});
+    assert_false(a_child_soon_evicts("team/other"));
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
@@ -579,6 +608,8 @@ int main(void)
         TEST(a_draining_node_that_the_child_may_use_is_no_deadlock),
         TEST(an_idle_instance_that_is_being_replaced_is_no_deadlock),
         TEST(why_names_a_caller_without_a_parent_as_an_instance),
+        TEST(a_child_waits_one_start_time_for_an_idle_instance),
+        TEST(a_child_waits_longer_for_an_idle_instance_of_another_namespace),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
