@@ -15,7 +15,8 @@ enum {
     STALLED_US = 3000000,
     RETRY_US = 10000000, /* after a failure; long enough for a deadlock to be reported */
     PLANS_MAX = 4,       /* in a row: placement may put a replacement in the child's way again */
-    /* A namespace's searches get a quarter of the core's effort. A child's first search may run further ahead of that, so that other children's repeated searches cannot prevent it. */
+    /* A namespace's searches get a quarter of the core's effort. A child's first search may
+     * run further ahead of that, so that other children's repeated searches cannot prevent it. */
     SPACE_STEPS_A_MS = EFFORT_STEPS_A_MS / 4,
     AHEAD_US = 1000000,
     FIRST_AHEAD_US = 4000000,

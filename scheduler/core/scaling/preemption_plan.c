@@ -63,7 +63,7 @@ static size_t candidates_list(const struct planner *p, struct victim *out)
 static void exclude_all(const struct planner *p, const struct victim *v, size_t count, bool gone)
 {
     for (size_t k = 0; k < count; k++) {
-        fair_share_exclude(p->claimant->core, v[k].instance, gone);
+        victim_exclude(p->claimant->core, v[k].instance, gone);
     }
 }
 

@@ -224,7 +224,7 @@ static bool plan_has(const struct preemption_plan *p, const struct instance *i)
 static void exclude_victims(const struct claimant *k, const struct preemption_plan *p, bool gone)
 {
     for (size_t n = 0; n < p->count; n++) {
-        fair_share_exclude(k->core, p->victims[n].instance, gone);
+        victim_exclude(k->core, p->victims[n].instance, gone);
     }
 }
 
@@ -238,12 +238,12 @@ static bool quota_plan_protects(const struct claimant *k, const struct preemptio
         struct instance *i = node->victims[n].instance;
         if (!plan_has(quota, i)) {
             protects = protects || victim_assess(k, i).ready_us == PREEMPTION_NEVER;
-            fair_share_exclude(k->core, i, true);
+            victim_exclude(k->core, i, true);
         }
     }
     for (size_t n = 0; n < node->count; n++) {
         if (!plan_has(quota, node->victims[n].instance)) {
-            fair_share_exclude(k->core, node->victims[n].instance, false);
+            victim_exclude(k->core, node->victims[n].instance, false);
         }
     }
     exclude_victims(k, quota, false);

@@ -338,11 +338,20 @@ static bool is_kept_by_gpus(const struct claimant *k, const struct instance *i)
     return !k->starved && i->gpus > 0 && i->function->space == k->function->space;
 }
 
+void victim_exclude(const struct core *c, const struct instance *i, bool gone)
+{
+    struct function_state *f = i->function;
+    fair_share_exclude(c, i, gone);
+    if (i->state == INSTANCE_READY && !is_stopping(i) && i->side != f->canary) {
+        f->serving_excluded = gone ? f->serving_excluded + 1 : f->serving_excluded - 1;
+    }
+}
+
 /* Whether the function's other instances are all starting, and so cannot take over yet. */
 static bool serves_alone(const struct instance *i)
 {
     return i->state == INSTANCE_READY && i->side->starting > 0 &&
-           function_serving(i->function) == 1;
+           function_serving(i->function) == i->function->serving_excluded + 1;
 }
 
 /* A start that is overdue is expected to take as long again. */

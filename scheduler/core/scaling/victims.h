@@ -38,6 +38,8 @@ struct claimant claimant_of(const struct core *c, struct core_time now,
 /* How the instance and the claimant are compared. */
 enum share_kind victim_share_kind(const struct claimant *k, const struct instance *i);
 struct victim victim_assess(const struct claimant *k, struct instance *i);
+/* Makes victim_assess treat the instance as evicted, or as present again. */
+void victim_exclude(const struct core *c, const struct instance *i, bool gone);
 /* The longest that an attempt of the victim can still delay the eviction: until its timeout, or
  * until it may be interrupted. At most 0 once that time has come. */
 int64_t victim_attempt_limit_us(const struct claimant *k, const struct victim *v,

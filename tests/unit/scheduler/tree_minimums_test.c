@@ -750,6 +750,24 @@ static void a_namespace_searches_for_moves_within_its_own_budget(void **state)
     assert_true(space->moves_paid_us > paid_us);
 }
 
+static void one_plan_does_not_evict_all_ready_instances_beside_a_start(void **state)
+{
+    (void)state;
+    w->spec.queue_max = 100;
+    DEPLOY("kept", KEPT, .memory = 400, .min = 1, .max = 3);
+    scale_out("kept", 2);
+    node_add(2);
+    DEPLOY("high", .memory = 500, .min = 1, .priority = HIGH);
+    slow = KEPT;
+    scale_out("kept", 3);
+    DEPLOY("large", .memory = 700);
+    user_calls("large", NULL);
+    assert_true(function_serving(first("kept")->function) > 0);
+    slow = 0;
+    settle();
+    assert_non_null(running("large"));
+}
+
 /* ---- Idle middles ---- */
 
 static void a_middle_idles_on_n1(uint32_t leaf_memory, uint32_t cpu)
@@ -832,6 +850,7 @@ int main(void)
         TEST(nothing_moves_while_a_pool_can_add_a_machine),
         TEST(a_minimum_serves_if_its_quota_fills_during_the_move),
         TEST(a_namespace_searches_for_moves_within_its_own_budget),
+        TEST(one_plan_does_not_evict_all_ready_instances_beside_a_start),
         TEST(a_parent_reaches_its_minimum_beside_an_idle_middle),
         TEST(parents_scale_out_although_a_minimum_has_the_cpu_of_their_middle),
     };
