@@ -1,5 +1,6 @@
 """Configures and builds a CMake preset, and runs some of its tests with ctest."""
 
+import contextlib
 import functools
 import json
 import math
@@ -9,7 +10,7 @@ import re
 import subprocess
 import sys
 import xml.etree.ElementTree
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 
 import skips
@@ -41,7 +42,7 @@ def tests_of(preset: str) -> list[Test]:
     tests = []
     for row in json.loads(listing.stdout)["tests"]:
         properties = {each["name"]: each["value"] for each in row.get("properties", [])}
-        tests.append(Test(row["name"], tuple(properties.get("LABELS", ())), int(properties.get("TIMEOUT", 0))))
+        tests.append(Test(row["name"], tuple(properties.get("LABELS", ())), int(properties.get("TIMEOUT", 0)), int(properties.get("PROCESSORS", 1))))
     return tests
 
 
@@ -62,6 +63,14 @@ def build(preset: str, targets: Sequence[str] | None, tests: Sequence[Test]) -> 
         if hits := re.search(r"Hits: *(\d+) */ *(\d+)", stats):
             print(f"ccache had {hits[1]} of {hits[2]} compilations")
     return built
+
+
+@contextlib.contextmanager
+def building_ahead(preset: str) -> Iterator[None]:
+    """Builds the whole preset with the CPU time that the block leaves idle, and waits for it. A later build() reports the errors."""
+    script = f"cmake --preset {preset} && cmake --build --preset {preset}"
+    with subprocess.Popen(["chrt", "--idle", "0", "sh", "-c", script], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL):
+        yield
 
 
 def launcher(preset: str) -> list[str]:
@@ -98,8 +107,8 @@ def run_tests(preset: str, tests: Sequence[Test]) -> Results:
     """A skip that tests/skips.txt does not allow is a failure, and so is anything that the tests leave behind."""
     directory = pathlib.Path(f"build/{preset}/Testing").absolute()
     (directory / "Temporary").mkdir(parents=True, exist_ok=True)
-    # ctest starts the longest tests first, by this file. The timeout stands in for the duration.
-    known = "".join(f"{test.name} 1 {1 if test.is_short() else test.timeout_s}\n" for test in tests)
+    # ctest starts the longest tests first, by this file.
+    known = "".join(f"{test.name} 1 {test.cost()}\n" for test in tests)
     (directory / "Temporary/CTestCostData.txt").write_text(known + "---\n", encoding="utf-8")
     report = directory / "junit.xml"
     report.unlink(missing_ok=True)

@@ -164,10 +164,15 @@ class EmptyTiers(unittest.TestCase):
 class SharedRuns(unittest.TestCase):
     def test_tiers_that_run_together_share_one_ctest_in_each_preset(self):
         with mock.patch("presets.tests_of", return_value=TESTS), mock.patch("presets.build", return_value=True), \
+                mock.patch("presets.building_ahead") as ahead, \
                 mock.patch("presets.run_tests", return_value=presets.Results()) as run, contextlib.redirect_stdout(io.StringIO()):
             session.Session(TIERS, retries=False, only=None).run_tiers([TIERS["ci"], TIERS["vm"]])
         self.assertEqual([(preset, [test.name for test in tests]) for (preset, tests), _ in run.call_args_list],
                          [("release", ["slow_one", "cell", "vm"]), ("asan", ["e2e_web"])])
+        ahead.assert_called_once_with("asan")
+
+    def test_a_test_with_several_processors_starts_before_its_equals(self):
+        self.assertGreater(Test("escape", timeout_s=900, processors=2).cost(), Test("e2e_web", timeout_s=900).cost())
 
 
 class Interrupts(unittest.TestCase):

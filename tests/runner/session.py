@@ -1,5 +1,6 @@
 """One run of tests/run.sh: its steps with their times, and the count of what passed, failed and was skipped."""
 
+import contextlib
 import os
 import re
 import shlex
@@ -100,8 +101,14 @@ class Session:
 
     def run_preset(self, together: Sequence[Tier], preset: str) -> None:
         tests = [test for tier in together for test in self.prepare_preset(tier, preset)]
+        asan_follows = preset == "release" and self.only is None and any("asan" in tier.patterns for tier in together)
+
+        def run() -> bool:
+            with presets.building_ahead("asan") if asan_follows else contextlib.nullcontext():
+                return self.test(preset, tests)
+
         if tests:
-            self.step(f"{' and '.join(tier.name for tier in together)}: test {preset}", lambda: self.test(preset, tests))
+            self.step(f"{' and '.join(tier.name for tier in together)}: test {preset}", run)
 
     def run_tiers(self, together: Sequence[Tier]) -> bool:
         """The tiers share one run of ctest in each preset, so the waits of one overlap the work of another. A step that fails does not stop the others.

@@ -14,12 +14,14 @@ class Test:
     name: str
     labels: tuple[str, ...] = ()
     timeout_s: int = 0
+    processors: int = 1
 
     def matches(self, pattern: str) -> bool:
         return set(pattern[1:].split("+")) <= set(self.labels) if pattern.startswith("@") else fnmatch.fnmatchcase(self.name, pattern)
 
-    def is_short(self) -> bool:
-        return "unit" in self.labels or "fuzz" in self.labels
+    def cost(self) -> int:
+        """The timeout stands in for the duration. A test that needs several of ctest's slots gets them only at the beginning, or alone at the end."""
+        return 1 if "unit" in self.labels else 2 if "fuzz" in self.labels else self.timeout_s * self.processors
 
 
 @dataclass
