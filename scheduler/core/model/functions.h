@@ -91,7 +91,7 @@ struct function_state {
     struct awaited awaited;
     struct headroom headroom;
     struct moves moves;
-    uint32_t serving_excluded; /* serving instances that the plan being made evicts: victims.h */
+    int32_t serving_excluded[2]; /* by victim_exclude; the second counts those of the canary */
     /* scaling.min, max and buffer with their overrides. Read these, never those of the spec. */
     struct scale_bounds bounds;
     struct scale_buffer buffer;

@@ -342,24 +342,41 @@ void victim_exclude(const struct core *c, const struct instance *i, bool gone)
 {
     struct function_state *f = i->function;
     fair_share_exclude(c, i, gone);
-    if (i->state == INSTANCE_READY && !is_stopping(i) && i->side != f->canary) {
-        f->serving_excluded = gone ? f->serving_excluded + 1 : f->serving_excluded - 1;
+    if (i->state == INSTANCE_READY && !is_stopping(i)) {
+        f->serving_excluded[i->side == f->canary] += gone ? 1 : -1;
     }
+}
+
+/* The instances that serve on its side of a release, without the victims of the plan so far. */
+static int64_t serving_left(const struct instance *i)
+{
+    const struct function_state *f = i->function;
+    const bool canary = i->side == f->canary;
+    const int64_t serving = canary ? i->side->ready - i->side->leaving : function_serving(f);
+    return serving - f->serving_excluded[canary];
 }
 
 /* Whether the function's other instances are all starting, and so cannot take over yet. */
 static bool serves_alone(const struct instance *i)
 {
-    return i->state == INSTANCE_READY && i->side->starting > 0 &&
-           function_serving(i->function) == i->function->serving_excluded + 1;
+    return i->state == INSTANCE_READY && i->side->starting > 0 && serving_left(i) == 1;
+}
+
+static bool awaits_successor(const struct instance *i, const struct preemption_view *view)
+{
+    return (instance_is_moving(i) && serving_left(i) <= view->scale_min) ||
+           (view->siblings > 0 && serves_alone(i));
 }
 
 /* A start that is overdue is expected to take as long again. */
 static int64_t start_left_us(struct core_time now, const struct function_state *f)
 {
-    const struct instance *newest = f->instances->prev;
+    const struct instance *i = f->instances;
+    while (i != NULL && i->state != INSTANCE_STARTING) {
+        i = i->next;
+    }
     const int64_t usual_us = f->times.start_us > 0 ? f->times.start_us : UNKNOWN_ATTEMPT_US_MIN;
-    const int64_t age_us = newest->state == INSTANCE_STARTING ? since(now, newest->created_us) : 0;
+    const int64_t age_us = i != NULL ? since(now, i->created_us) : 0;
     return age_us > usual_us ? age_us : usual_us;
 }
 
@@ -373,14 +390,12 @@ static int64_t takeover_left_us(const struct claimant *k, const struct victim *v
         rule == PREEMPT_OVER_SHARE || rule == PREEMPT_TIME_SLICE || rule == PREEMPT_STARVATION;
     const bool within_min =
         rule == PREEMPT_SPARE && view->scale_min > 0 && view->priority_order <= 0;
-    const bool awaits_successor =
-        instance_is_moving(v->instance) || (view->siblings > 0 && serves_alone(v->instance));
-    if (!(by_rank || within_min) || !awaits_successor) {
+    if (!(by_rank || within_min) || !awaits_successor(v->instance, view)) {
         return 0;
     }
     const int64_t start_us = start_left_us(k->now, v->instance->function);
     const int64_t limit_us = PREEMPTION_SLICE_US_MAX - k->waited_us;
-    return k->starved && limit_us < start_us ? limit_us : start_us;
+    return view->starved && limit_us < start_us ? limit_us : start_us;
 }
 
 struct victim victim_assess(const struct claimant *k, struct instance *i)
@@ -429,8 +444,9 @@ struct victim victim_assess(const struct claimant *k, struct instance *i)
     if (k->moves && (i->waiting > 0 || (view.priority_order <= 0 && headroom_is_within_min(i)))) {
         v.ready_us = PREEMPTION_NEVER;
     }
-    if (k->moves && takeover_us > 0 && i->side->starting == 0) {
-        v.ready_us = PREEMPTION_NEVER; /* Two moves could wait for each other's capacity. */
+    const struct capacity_scope *wanted = i->function->claim.target;
+    if (k->moves && takeover_us > 0 && wanted != NULL && moves_vacate(k->core, f, wanted->node)) {
+        v.ready_us = PREEMPTION_NEVER; /* Two moves would wait for each other's capacity. */
     }
     if (v.ready_us != PREEMPTION_NEVER) {
         wait_for_attempts(k, &v, &view);
