@@ -67,10 +67,14 @@ def build(preset: str, targets: Sequence[str] | None, tests: Sequence[Test]) -> 
 
 @contextlib.contextmanager
 def building_ahead(preset: str) -> Iterator[None]:
-    """Builds the whole preset with the CPU time that the block leaves idle, and waits for it. A later build() reports the errors."""
-    script = f"cmake --preset {preset} && cmake --build --preset {preset}"
-    with subprocess.Popen(["chrt", "--idle", "0", "sh", "-c", script], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL):
-        yield
+    """Builds the preset with the CPU time that the block leaves idle. A later build() does the rest, and reports the errors."""
+    configure(preset)
+    command = ["chrt", "--idle", "0", "ninja", "-j2", "-C", f"build/{preset}"]
+    with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as ninja:
+        try:
+            yield
+        finally:
+            ninja.terminate()
 
 
 def launcher(preset: str) -> list[str]:
