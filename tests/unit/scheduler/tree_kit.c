@@ -242,3 +242,32 @@ void finish(const struct attempt *a)
     result_send(a);
     settle();
 }
+
+void kept_scales_to_a_second_node(void)
+{
+    node_add(2);
+    user_calls("kept", NULL);
+    user_calls("kept", NULL);
+    finish(running("kept"));
+    finish(running("kept"));
+    assert_int_equal(instances("kept"), 2);
+}
+
+void start_on(unsigned node)
+{
+    settle();
+    user_admin(w, ++requests, node == 2 ? "node.cordon" : "node.uncordon", "n1", NULL, NULL);
+    user_admin(w, ++requests, node == 1 ? "node.cordon" : "node.uncordon", "n2", NULL, NULL);
+    world_commit(w);
+}
+
+void scale_out(const char *name, int count)
+{
+    for (int k = 0; k < count; k++) {
+        user_calls(name, NULL);
+    }
+    for (int k = 0; k < count; k++) {
+        finish(running(name));
+    }
+    assert_int_equal(instances(name), count);
+}

@@ -67,5 +67,10 @@ void calls(const struct attempt *parent, const char *name);
 struct id128 awaits(const struct attempt *parent, const char *name, uint32_t priority);
 void result_send(const struct attempt *a);
 void finish(const struct attempt *a);
+/* The first node is full, and has the first instance of `kept`. */
+void kept_scales_to_a_second_node(void);
+/* Further instances start on that node of the two, or on either for 0. */
+void start_on(unsigned node);
+void scale_out(const char *name, int count);
 
 #endif
