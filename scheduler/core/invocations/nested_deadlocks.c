@@ -258,9 +258,21 @@ static struct deadlock_end *failure_new(struct check *k, struct core_time now,
     return f;
 }
 
+/* A move may free the capacity, so the parent is not due before a search for moves has run. */
+static void search_await(struct check *k, struct core_time now, struct nested_parent *p)
+{
+    struct queued q;
+    if (queued_wait(p, &q) != NULL && obstacle_of(k, &q) == capacity_text &&
+        moves_search_is_overdue(k->core, q.function, p->stuck_us)) {
+        p->delayed_us = q.function->moves.needed_us = now.mono_us;
+    }
+}
+
 static bool is_due(struct core_time now, const struct nested_parent *p, uint64_t later_ms)
 {
-    return p->stuck_us != 0 && now.mono_us - p->stuck_us >= (NESTED_DEADLOCK_MS + later_ms) * 1000;
+    return p->stuck_us != 0 &&
+           now.mono_us - p->stuck_us >= (NESTED_DEADLOCK_MS + later_ms) * 1000 &&
+           now.mono_us - p->delayed_us > later_ms * 1000;
 }
 
 /* Whether the instance's attempts may all run again. */
@@ -372,6 +384,7 @@ void nested_deadlocks_break(struct core *c, struct core_time now)
         p->stuck_us = !p->stuck || changed ? 0 : p->stuck_us != 0 ? p->stuck_us : now.mono_us;
         if (p->stuck_us != 0) {
             overdraw_allow(&k, p);
+            search_await(&k, now, p);
         }
     }
     struct instance *interrupted = interruption_choose(&k, now);

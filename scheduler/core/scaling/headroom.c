@@ -261,6 +261,10 @@ static bool is_kept_idle(const struct search *s, const struct instance *i)
         g->priority < root->priority || headroom_yield(s->check->core, i, root) != YIELD_NOT) {
         return false;
     }
+    if ((s->holders & HOLDERS_STUCK) != 0 && !s->in_quota && g->priority == root->priority &&
+        moves_may_be_adopted(s->check->core, g)) {
+        return false;
+    }
     return function_surplus(g) == 0 ||
            ((s->holders & HOLDERS_STUCK) != 0 && g->space == root->space && !rollout_is_on(g) &&
             headroom_is_within_min(i) && (s->in_quota || !has_surplus_elsewhere(i)));

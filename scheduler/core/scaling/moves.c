@@ -6,12 +6,14 @@
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/scaling/move_plan.h"
+#include "scheduler/placement/preemption_policy.h"
 
 #include <string.h>
 
 enum {
     SEARCH_EVERY_US = 500000,
-    PENDING_US = 1500000, /* for a search that lacks effort */
+    PENDING_US = 1500000,  /* for a search that lacks the core's effort */
+    DELAYED_US = 30000000, /* the longest wait for a search */
     STALLED_US = 3000000,
     RETRY_US = 10000000, /* after a failure; long enough for a deadlock to be reported */
     PLANS_MAX = 4,       /* in a row: placement may put a replacement in the child's way again */
@@ -60,10 +62,30 @@ bool moves_are_awaited(struct core_time now, const struct function_state *f)
     return f->moves.awaited_us != 0 && now.mono_us - f->moves.awaited_us < SEARCH_EVERY_US;
 }
 
+bool moves_may_be_adopted(const struct core *c, const struct function_state *f)
+{
+    return f->moves.adopted_us != 0 &&
+           c->round_us < f->moves.adopted_us + PREEMPTION_SLICE_US_MAX && f->current != NULL &&
+           f->canary == NULL && !headroom_applies(f) && f->side->starting > 0 &&
+           revision_state_staying(f->side) > f->bounds.min;
+}
+
+bool moves_search_is_overdue(const struct core *c, const struct function_state *f,
+                             uint64_t since_us)
+{
+    return awaited_lacks_instance(f) && f->claim.granted == 0 && f->moves.no_plan_us < since_us &&
+           c->round_us >= f->moves.search_us && c->round_us < since_us + DELAYED_US;
+}
+
 bool moves_are_pending(const struct core *c, const struct function_state *f)
 {
     const struct moves *m = &f->moves;
     const uint64_t since_us = m->awaited_us > f->claim.since_us ? m->awaited_us : f->claim.since_us;
+    /* To hold a child back costs effort in each round, so the core must have some to spare. */
+    if (f->space->moves_paid_us > c->round_us + AHEAD_US && effort_allows(&c->effort, true) &&
+        moves_search_is_overdue(c, f, since_us)) {
+        return true;
+    }
     return awaited_lacks_instance(f) &&
            (f->claim.since_us == 0 ||
             (m->no_plan_us < since_us && c->round_us < since_us + PENDING_US));
@@ -104,7 +126,8 @@ void moves_search(struct core *c, struct core_time now, struct function_state *f
     }
     /* A child that is only held back for its callee could start at once if nothing can move. */
     const uint64_t delay_us = f->headroom.callee.text[0] != '\0' ? 0 : SEARCH_EVERY_US;
-    const uint64_t ahead_us = m->no_plan_us < f->claim.since_us ? FIRST_AHEAD_US : AHEAD_US;
+    const bool is_first = m->no_plan_us < f->claim.since_us || m->no_plan_us < m->needed_us;
+    const uint64_t ahead_us = is_first ? FIRST_AHEAD_US : AHEAD_US;
     if (!awaited_lacks_instance(f) || f->claim.granted > 0 || now.mono_us < m->search_us ||
         now.mono_us - f->claim.since_us < delay_us || !quota_allows(c, f) ||
         f->space->moves_paid_us > now.mono_us + ahead_us) {

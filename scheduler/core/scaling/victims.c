@@ -362,9 +362,12 @@ static bool serves_alone(const struct instance *i)
     return i->state == INSTANCE_READY && i->side->starting > 0 && serving_left(i) == 1;
 }
 
-static bool awaits_successor(const struct instance *i, const struct preemption_view *view)
+static bool awaits_successor(const struct core *c, const struct instance *i,
+                             const struct preemption_view *view)
 {
-    return (instance_is_moving(i) && serving_left(i) <= view->scale_min) ||
+    const bool may_be_moving = instance_is_moving(i) ||
+                               (i->state == INSTANCE_READY && moves_may_be_adopted(c, i->function));
+    return (may_be_moving && serving_left(i) <= view->scale_min) ||
            (view->siblings > 0 && serves_alone(i));
 }
 
@@ -390,7 +393,7 @@ static int64_t takeover_left_us(const struct claimant *k, const struct victim *v
         rule == PREEMPT_OVER_SHARE || rule == PREEMPT_TIME_SLICE || rule == PREEMPT_STARVATION;
     const bool within_min =
         rule == PREEMPT_SPARE && view->scale_min > 0 && view->priority_order <= 0;
-    if (!(by_rank || within_min) || !awaits_successor(v->instance, view)) {
+    if (!(by_rank || within_min) || !awaits_successor(k->core, v->instance, view)) {
         return 0;
     }
     const int64_t start_us = start_left_us(k->now, v->instance->function);

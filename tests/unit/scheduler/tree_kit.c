@@ -202,6 +202,18 @@ void calls(const struct attempt *parent, const char *name)
     settle();
 }
 
+void wait_send(const struct attempt *parent, struct id128 child)
+{
+    struct caller from = {.invocation = parent->id, .instance = parent->instance->id};
+    const uint64_t agent = parent->instance->node->peer;
+    receive(agent, (struct message){.type = MESSAGE_OUTCOME_QUERY,
+                                    .request = NESTED_REQUEST | ++requests,
+                                    .outcome_query = {.invocation = child,
+                                                      .wait_ms = LONG_MS,
+                                                      .caller = &from,
+                                                      .caller_count = 1}});
+}
+
 struct id128 awaits(const struct attempt *parent, const char *name, uint32_t priority)
 {
     struct caller from = {.invocation = parent->id, .instance = parent->instance->id};
@@ -215,12 +227,7 @@ struct id128 awaits(const struct attempt *parent, const char *name, uint32_t pri
                                               .caller = &from,
                                               .caller_count = 1}});
     assert_int_equal(w->invocations.count, n);
-    receive(agent, (struct message){.type = MESSAGE_OUTCOME_QUERY,
-                                    .request = NESTED_REQUEST | ++requests,
-                                    .outcome_query = {.invocation = invocation_n(w, n),
-                                                      .wait_ms = LONG_MS,
-                                                      .caller = &from,
-                                                      .caller_count = 1}});
+    wait_send(parent, invocation_n(w, n));
     settle();
     return invocation_n(w, n);
 }

@@ -63,6 +63,7 @@ void user_calls(const char *name, const char *revision);
 void user_spawns(const char *name);
 void call_send(const struct attempt *parent, const char *name);
 void calls(const struct attempt *parent, const char *name);
+void wait_send(const struct attempt *parent, struct id128 child);
 /* The parent spawns a child and waits for it. Returns the child. */
 struct id128 awaits(const struct attempt *parent, const char *name, uint32_t priority);
 void result_send(const struct attempt *a);

@@ -116,6 +116,24 @@ static void one_plan_does_not_evict_all_ready_instances_beside_a_start(void **st
     assert_non_null(running("large"));
 }
 
+/* One victim frees a node, but the quota needs two. */
+static void a_quota_does_not_evict_all_ready_instances_beside_a_start(void **state)
+{
+    (void)state;
+    w->spec.queue_max = 100;
+    node_add(2);
+    node_add(3);
+    DEPLOY("kept", 2, .memory = 600, .min = 1, .max = 3);
+    scale_out("kept", 2);
+    slow = 2;
+    scale_out("kept", 3);
+    set("namespace.default.memory", "1800");
+    DEPLOY("large", .memory = 700);
+    user_calls("large", NULL);
+    assert_non_null(running("large"));
+    assert_int_equal(function_serving(function_state_find(w->core, "kept")), 1);
+}
+
 /* ---- Idle middles ---- */
 
 static void a_middle_idles_on_n1(uint32_t leaf_memory, uint32_t cpu)
@@ -163,6 +181,7 @@ int main(void)
         TEST(a_parent_moves_the_minimum_that_leaves_the_place_of_its_child),
         TEST(a_parent_evicts_many_minimums_at_once),
         TEST(one_plan_does_not_evict_all_ready_instances_beside_a_start),
+        TEST(a_quota_does_not_evict_all_ready_instances_beside_a_start),
         TEST(a_parent_reaches_its_minimum_beside_an_idle_middle),
         TEST(parents_scale_out_although_a_minimum_has_the_cpu_of_their_middle),
     };

@@ -1,28 +1,7 @@
 /* Moves of instances that scaling.min keeps, for a child that parents wait for. */
-#include "tests/unit/scheduler/tree_kit.h"
+#include "tests/unit/scheduler/move_kit.h"
 
 #include "scheduler/core/scaling/instance_states.h"
-
-enum { KEPT = 7 }; /* the revision of the functions that move */
-
-static const struct instance *first(const char *name)
-{
-    return function_state_find(w->core, name)->instances;
-}
-
-static void pass_a_minute(void)
-{
-    for (int ms = 0; ms < 60000; ms += SETTLE_MS) {
-        settle();
-    }
-}
-
-static void pass_minutes(int count)
-{
-    for (int k = 0; k < count; k++) {
-        pass_a_minute();
-    }
-}
 
 static void parents_call(void)
 {
@@ -71,14 +50,6 @@ static void filler_stops(void)
     DEPLOY("filler", 2, .memory = 1, .idle_ms = 1);
     pass_a_minute();
     assert_int_equal(instances("filler"), 0);
-}
-
-static void child_runs_after_a_move_of(const char *name)
-{
-    assert_non_null(running("child"));
-    assert_false(said("deadlock"));
-    assert_int_equal(instances(name), 1);
-    assert_string_equal(first(name)->node->name, "n1");
 }
 
 static void a_minimum_moves_after_scale_in(void **state)
@@ -464,77 +435,6 @@ static void a_move_evicts_no_minimum_of_another_namespace(void **state)
     child_runs_after_a_move_of("kept");
 }
 
-/* The parent is durable, and its child fits only on n2. */
-static void another_namespace_moves_slowly(uint32_t memory)
-{
-    apply((struct command){.type = COMMAND_NAMESPACE_PUT,
-                           .command_namespace_put = {.name = "team", .owner = "user2"}});
-    DEPLOY("child", .memory = 1);
-    DEPLOY("parent", .memory = 500, .calls = {{"child"}});
-    user_spawns("parent");
-    node_add(2);
-    DEPLOY("child", 2, .memory = 700);
-    start_on(2);
-    DEPLOY("team/kept", KEPT, .memory = memory, .min = 1);
-    start_on(0);
-    slow = KEPT;
-    (void)awaits(running("parent"), "child", 0);
-    assert_int_equal(instances("team/kept"), 2);
-}
-
-static void kept_serves_until_its_start_ends(void)
-{
-    pass_minutes(4);
-    user_query(w, 9, "why", "child");
-    expect_records(w, instance_is_moving(first("team/kept")) ? "to move to other nodes"
-                                                             : "for a start to end");
-    assert_int_equal(function_serving(first("team/kept")->function), 1);
-    slow = 0;
-    settle();
-    child_runs_after_a_move_of("team/kept");
-}
-
-static void a_slow_move_of_another_namespace_is_not_evicted(void **state)
-{
-    (void)state;
-    another_namespace_moves_slowly(400);
-    kept_serves_until_its_start_ends();
-}
-
-static void a_new_leader_waits_for_a_move_of_equal_rank(void **state)
-{
-    (void)state;
-    another_namespace_moves_slowly(500);
-    leader_change();
-    kept_serves_until_its_start_ends();
-}
-
-static void a_new_leader_waits_for_a_move_of_an_earlier_rank(void **state)
-{
-    (void)state;
-    another_namespace_moves_slowly(400);
-    leader_change();
-    kept_serves_until_its_start_ends();
-}
-
-static void a_hanging_move_of_another_namespace_holds_a_child_for_five_minutes(void **state)
-{
-    (void)state;
-    another_namespace_moves_slowly(400);
-    pass_minutes(5);
-    assert_non_null(running("child"));
-}
-
-static void a_new_leader_waits_five_minutes_for_a_hanging_move(void **state)
-{
-    (void)state;
-    another_namespace_moves_slowly(500);
-    leader_change();
-    settle();
-    pass_minutes(5);
-    assert_non_null(running("child"));
-}
-
 static void a_minimum_stays_if_the_node_of_its_replacement_is_lost(void **state)
 {
     (void)state;
@@ -622,6 +522,69 @@ static void a_namespace_searches_for_moves_within_its_own_budget(void **state)
     assert_true(space->moves_paid_us > paid_us);
 }
 
+static void namespace_owes_seconds(uint64_t seconds)
+{
+    first("kept")->function->space->moves_paid_us = w->now.mono_us + seconds * 1000000;
+}
+
+static void a_search_that_waits_for_its_namespace_causes_no_deadlock(void **state)
+{
+    (void)state;
+    scale_in_leaves_the_minimum_on_n2();
+    namespace_owes_seconds(15);
+    parents_call();
+    pass_a_minute();
+    child_runs_after_a_move_of("kept");
+}
+
+static void a_search_that_waits_for_the_leader_causes_no_deadlock(void **state)
+{
+    (void)state;
+    scale_in_leaves_the_minimum_on_n2();
+    call_send(running("parent"), "child");
+    world_run(w, 2 * STEP_MS);
+    effort_spend(&w->core->effort, (uint64_t)15000 * EFFORT_STEPS_A_MS);
+    parents_call();
+    pass_a_minute();
+    child_runs_after_a_move_of("kept");
+}
+
+static void an_earlier_search_in_vain_causes_no_deadlock(void **state)
+{
+    (void)state;
+    scale_in_leaves_the_minimum_on_n2();
+    start_on(2);
+    calls(running("parent"), "child");
+    assert_false(instance_is_moving(first("kept")));
+    namespace_owes_seconds(15);
+    start_on(0);
+    parents_call();
+    pass_a_minute();
+    child_runs_after_a_move_of("kept");
+}
+
+static void a_middle_waits_for_a_delayed_search(void **state)
+{
+    (void)state;
+    a_minimum_takes_the_place_of_a_leaf(300, 750);
+    namespace_owes_seconds(15);
+    parents_call();
+    pass_a_minute();
+    child_runs_after_a_move_of("kept");
+}
+
+static void a_search_that_never_runs_hides_no_deadlock(void **state)
+{
+    (void)state;
+    scale_in_leaves_the_minimum_on_n2();
+    namespace_owes_seconds(3600);
+    parents_call();
+    world_run(w, 24000);
+    assert_false(said("deadlock"));
+    settle();
+    assert_true(said("deadlock"));
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
@@ -652,16 +615,16 @@ int main(void)
         TEST(a_function_does_not_refill_the_node_that_it_leaves),
         TEST(a_child_waits_for_its_share_of_the_minimum_of_another_namespace),
         TEST(a_move_evicts_no_minimum_of_another_namespace),
-        TEST(a_slow_move_of_another_namespace_is_not_evicted),
-        TEST(a_new_leader_waits_for_a_move_of_equal_rank),
-        TEST(a_new_leader_waits_for_a_move_of_an_earlier_rank),
-        TEST(a_hanging_move_of_another_namespace_holds_a_child_for_five_minutes),
-        TEST(a_new_leader_waits_five_minutes_for_a_hanging_move),
         TEST(a_minimum_stays_if_the_node_of_its_replacement_is_lost),
         TEST(a_function_moves_once_per_time_slice),
         TEST(nothing_moves_while_a_pool_can_add_a_machine),
         TEST(a_minimum_serves_if_its_quota_fills_during_the_move),
         TEST(a_namespace_searches_for_moves_within_its_own_budget),
+        TEST(a_search_that_waits_for_its_namespace_causes_no_deadlock),
+        TEST(a_search_that_waits_for_the_leader_causes_no_deadlock),
+        TEST(an_earlier_search_in_vain_causes_no_deadlock),
+        TEST(a_middle_waits_for_a_delayed_search),
+        TEST(a_search_that_never_runs_hides_no_deadlock),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
