@@ -304,7 +304,7 @@ class Volumes(VolumeCase):
 
     def test_the_least_recently_used_cache_is_evicted_and_a_used_one_never(self):
         for name in ("old", "new", "third"):
-            self.deploy(name, f"{{/c: {{cache: {name}, size: 90Mi}}}}")
+            self.deploy(name, f"{{/c: {{cache: {name}, size: 90Mi}}}}", scaling="{min: 1}")  # An idle instance would be evicted for `large`.
             self.do(name, "")
             if name != "third":
                 self.delete(name)
@@ -313,6 +313,7 @@ class Volumes(VolumeCase):
         self.why("large", "too little disk left")
         self.deploy("huge", resources=", disk: 1Gi")
         self.why("huge", "capacity.disk of 256Mi")
+        self.assertIn("third", self.caches())
 
     def test_a_deleted_cache_is_replaced_under_its_function(self):
         self.deploy("a", "{/c: {cache: spoiled, size: 16Mi}}")
