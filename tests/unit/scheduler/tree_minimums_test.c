@@ -116,22 +116,34 @@ static void one_plan_does_not_evict_all_ready_instances_beside_a_start(void **st
     assert_non_null(running("large"));
 }
 
-/* One victim frees a node, but the quota needs two. */
-static void a_quota_does_not_evict_all_ready_instances_beside_a_start(void **state)
+/* ---- Evictions for both a quota and a node ---- */
+
+/* Either instance of `kept` frees the quota, but `large` may start only on that node. */
+static void one_eviction_frees_the_quota_and(unsigned node)
 {
-    (void)state;
-    w->spec.queue_max = 100;
-    node_add(2);
-    node_add(3);
-    DEPLOY("kept", 2, .memory = 600, .min = 1, .max = 3);
-    scale_out("kept", 2);
-    slow = 2;
-    scale_out("kept", 3);
-    set("namespace.default.memory", "1800");
+    DEPLOY("kept", .memory = 600, .min = 1);
+    kept_scales_to_a_second_node();
+    start_on(node);
+    set("namespace.default.memory", "1300");
     DEPLOY("large", .memory = 700);
+    const struct function_state *kept = function_state_find(w->core, "kept");
+    const struct id128 other = node == 1 ? kept->instances->next->id : kept->instances->id;
     user_calls("large", NULL);
     assert_non_null(running("large"));
-    assert_int_equal(function_serving(function_state_find(w->core, "kept")), 1);
+    assert_int_equal(function_serving(kept), 1);
+    assert_memory_equal(&kept->instances->id, &other, sizeof other);
+}
+
+static void one_eviction_frees_the_quota_and_the_first_node(void **state)
+{
+    (void)state;
+    one_eviction_frees_the_quota_and(1);
+}
+
+static void one_eviction_frees_the_quota_and_the_second_node(void **state)
+{
+    (void)state;
+    one_eviction_frees_the_quota_and(2);
 }
 
 /* ---- Idle middles ---- */
@@ -181,7 +193,8 @@ int main(void)
         TEST(a_parent_moves_the_minimum_that_leaves_the_place_of_its_child),
         TEST(a_parent_evicts_many_minimums_at_once),
         TEST(one_plan_does_not_evict_all_ready_instances_beside_a_start),
-        TEST(a_quota_does_not_evict_all_ready_instances_beside_a_start),
+        TEST(one_eviction_frees_the_quota_and_the_first_node),
+        TEST(one_eviction_frees_the_quota_and_the_second_node),
         TEST(a_parent_reaches_its_minimum_beside_an_idle_middle),
         TEST(parents_scale_out_although_a_minimum_has_the_cpu_of_their_middle),
     };

@@ -563,6 +563,24 @@ static void an_earlier_search_in_vain_causes_no_deadlock(void **state)
     child_runs_after_a_move_of("kept");
 }
 
+/* The debt stands for other children's searches. 3 s is between AHEAD_US and FIRST_AHEAD_US. */
+static void the_search_for_a_stuck_parent_passes_repeated_searches(void **state)
+{
+    (void)state;
+    scale_in_leaves_the_minimum_on_n2();
+    start_on(2);
+    calls(running("parent"), "child");
+    namespace_owes_seconds(15);
+    start_on(0);
+    parents_call();
+    assert_false(instance_is_moving(first("kept")));
+    for (int second = 0; second < 5; second++) {
+        namespace_owes_seconds(3);
+        world_run(w, 1000);
+    }
+    assert_true(instance_is_moving(first("kept")));
+}
+
 static void a_middle_waits_for_a_delayed_search(void **state)
 {
     (void)state;
@@ -623,6 +641,7 @@ int main(void)
         TEST(a_search_that_waits_for_its_namespace_causes_no_deadlock),
         TEST(a_search_that_waits_for_the_leader_causes_no_deadlock),
         TEST(an_earlier_search_in_vain_causes_no_deadlock),
+        TEST(the_search_for_a_stuck_parent_passes_repeated_searches),
         TEST(a_middle_waits_for_a_delayed_search),
         TEST(a_search_that_never_runs_hides_no_deadlock),
     };

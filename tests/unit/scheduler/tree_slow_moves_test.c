@@ -144,6 +144,23 @@ static void a_new_leader_waits_five_minutes_for_a_hanging_move(void **state)
     assert_non_null(running("child"));
 }
 
+static void an_adopted_start_counts_as_a_move_for_five_minutes(void **state)
+{
+    (void)state;
+    DEPLOY("kept", KEPT, .memory = 100, .min = 1);
+    user_spawns("kept");
+    slow = KEPT;
+    user_spawns("kept");
+    leader_change();
+    const struct function_state *kept = first("kept")->function;
+    pass_minutes(4);
+    assert_true(moves_may_be_adopted(w->core, kept));
+    pass_minutes(2);
+    assert_int_equal(kept->side->starting, 1);
+    assert_int_equal(instances("kept"), 2);
+    assert_false(moves_may_be_adopted(w->core, kept));
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
@@ -157,6 +174,7 @@ int main(void)
         TEST(a_start_after_the_adopted_start_is_no_move),
         TEST(a_hanging_move_of_another_namespace_holds_a_child_for_five_minutes),
         TEST(a_new_leader_waits_five_minutes_for_a_hanging_move),
+        TEST(an_adopted_start_counts_as_a_move_for_five_minutes),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
