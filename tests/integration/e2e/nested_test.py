@@ -2,11 +2,13 @@
 
 import json
 import os
+import time
 import unittest
 
 from cluster import HOLD, ClusterCase, run, wait_for
 
 RUNSC = "/usr/bin/runsc"
+DEADLOCK_SECONDS = 2  # NESTED_DEADLOCK_MS
 CHILD = HOLD + """
 def handle(p):
     if isinstance(p, bytes):
@@ -219,19 +221,22 @@ class Moves(ClusterCase):
         wait_for(lambda: cluster.holding("parent", "spawn"), "the parent runs")
         node = cluster.ps("parent")[0]["node"]
         cluster.skep("node", "cordon", node)
-        cluster.deploy_python("team/kept", HOLD + SLOW_ON_NODE % node, resources="{gpu: {count: 2}}", scaling="{min: 1}")
+        cluster.deploy_python("team/kept", HOLD + SLOW_ON_NODE % node, resources="{gpu: {count: 2}}", scaling="{min: 1}", startup_timeout="10m")
         old = cluster.call_json("team/kept")["instance"]
         cluster.skep("node", "uncordon", node)
 
         cluster.release("parent", "spawn")
         wait_for(lambda: cluster.holding("team/kept", "start"), "the replacement starts")
-        cluster.transfer(cluster.followers()[0])
-        wait_for(lambda: b"for a start to end" in cluster.skep("why", "square").stdout, "the child waits for the replacement")
+        cluster.kill(cluster.elected())
+        wait_for(lambda: b"for a start to end" in cluster.skep("why", "square", check=False).stdout, "the child waits for the replacement")
+        wait_for(lambda: b"waits for children" in cluster.skep("why", parent, check=False).stdout, "the parent waits at the new leader")
+        time.sleep(2 * DEADLOCK_SECONDS)  # A false deadlock would end the parent's wait in this time.
         self.assertEqual(cluster.call_json("team/kept")["instance"], old)
 
         cluster.release("team/kept", "start")
         self.assertEqual(cluster.skep("result", parent, "--wait").stdout.strip(), b"9")
         self.assertEqual([row["node"] for row in cluster.ps("team/kept")], [node])
+        self.assertEqual(cluster.rows("invocation", "show", parent)[0]["attempts"], 1)
 
 
 if __name__ == "__main__":
