@@ -2,13 +2,11 @@
 
 import json
 import os
-import time
 import unittest
 
 from cluster import HOLD, ClusterCase, run, wait_for
 
 RUNSC = "/usr/bin/runsc"
-DEADLOCK_SECONDS = 2  # NESTED_DEADLOCK_MS
 CHILD = HOLD + """
 def handle(p):
     if isinstance(p, bytes):
@@ -91,6 +89,12 @@ import skep
 def handle(p):
     hold("spawn")
     return skep.function("square").spawn(3).result()
+"""
+
+CALLS_ITSELF = """
+import skep
+def handle(p):
+    return skep.function("stuck").call(p)
 """
 
 SLOW_ON_NODE = """
@@ -215,6 +219,7 @@ class Moves(ClusterCase):
     def test_a_minimum_of_another_namespace_serves_while_it_moves_through_a_leader_change(self):
         cluster = self.cluster
         cluster.skep("namespace", "create", "team")
+        cluster.deploy_python("stuck", CALLS_ITSELF, calls="[stuck]", scaling="{max: 1}")
         cluster.deploy_python("square", CHILD, resources="{gpu: {count: 3}}")
         cluster.deploy_python("parent", HOLD + AWAITING, calls="[square]", resources="{gpu: {count: 2}}", timeout="10m")
         parent = cluster.skep("spawn", "parent").stdout.decode().strip()
@@ -230,7 +235,8 @@ class Moves(ClusterCase):
         cluster.kill(cluster.elected())
         wait_for(lambda: b"for a start to end" in cluster.skep("why", "square", check=False).stdout, "the child waits for the replacement")
         wait_for(lambda: b"waits for children" in cluster.skep("why", parent, check=False).stdout, "the parent waits at the new leader")
-        time.sleep(2 * DEADLOCK_SECONDS)  # A false deadlock would end the parent's wait in this time.
+        # This real deadlock begins later, so the leader would break a false deadlock of the parent first.
+        self.assertIn(b"deadlock", cluster.skep("call", "stuck", "--data", "1", check=False).stderr)
         self.assertEqual(cluster.call_json("team/kept")["instance"], old)
 
         cluster.release("team/kept", "start")
