@@ -34,8 +34,9 @@ struct search {
     uint32_t holders;
     bool in_quota;
     bool ignores_cpu;
-    bool root_runs;                                  /* it needs no further instance */
-    const struct node *start;                        /* of the root's instance; NULL: any */
+    bool preempts;            /* descendants get the capacity of the instances that they outrank */
+    bool root_runs;           /* it needs no further instance */
+    const struct node *start; /* of the root's instance; NULL: any */
     const struct function_state *family[FAMILY_MAX]; /* the root, and then its descendants */
     size_t family_count;
     uint32_t priority; /* the lowest that one of them has while the root waits for it */
@@ -46,7 +47,7 @@ struct search {
     } path[NESTED_DEPTH_MAX + 1];
     size_t depth;
     struct resources quota_held;
-    uint32_t visits, steps;
+    uint32_t visits, steps, preemption_steps;
 };
 
 /* ---- Callees ---- */
@@ -340,6 +341,55 @@ static bool is_within(const struct search *s, struct resources r, struct resourc
             r.gpu_millis <= limit.gpu_millis);
 }
 
+/* The priority of the path's last function, without what it inherits from the root. */
+static uint32_t last_priority(const struct search *s)
+{
+    uint32_t priority = 0;
+    for (size_t k = 1; k < s->depth; k++) {
+        const struct function_state *f = s->path[k].function;
+        if (f->space != s->path[k - 1].function->space && priority > MANIFEST_PRIORITY_DEFAULT) {
+            priority = MANIFEST_PRIORITY_DEFAULT;
+        }
+        priority = f->own_priority > priority ? f->own_priority : priority;
+    }
+    return priority;
+}
+
+/* Whether the path's last function can preempt an instance that the root cannot evict. A caller of
+ * that function may come to wait for it, but the root's first instance does not wait for a caller's
+ * scaling.min, which may stay for good. */
+static bool last_preempts(struct search *s, const struct instance *i)
+{
+    const struct core *c = s->check->core;
+    const struct function_state *root = s->check->function, *g = i->function;
+    if (!s->preempts || g->priority >= last_priority(s) || on_path(s, g)) {
+        return false;
+    }
+    const bool minimum = is_minimum(s, i);
+    if (!minimum && g->priority <= s->priority) {
+        return false;
+    }
+    s->preemption_steps += headroom_applies(g);
+    if (!headroom_descends(c, s->path[s->depth - 1].function, g)) {
+        return true;
+    }
+    return minimum && (root->awaited.waits == 0 || !headroom_descends(c, root, g)) &&
+           ((s->holders & HOLDERS_PARENTS) == 0 || revision_state_staying(root->next) == 0);
+}
+
+static struct resources quota_preempted(struct search *s)
+{
+    struct resources r = {0};
+    for (const struct function_state *g = s->check->function->space->functions;
+         g != NULL && s->preemption_steps++ < STEPS_MAX; g = g->space_next) {
+        for (const struct instance *i = g->instances; i != NULL; i = i->next) {
+            r = resources_add(r, held_by(s, i), last_preempts(s, i));
+        }
+        s->preemption_steps += g->instances_count;
+    }
+    return r;
+}
+
 /* Whether the last function of the path fits where it was put. */
 static bool last_fits(struct search *s)
 {
@@ -347,13 +397,15 @@ static bool last_fits(struct search *s)
     struct resources r = path_request(s, n);
     if (s->in_quota) {
         const int64_t *limits = s->check->function->space->quota.limits;
-        return is_within(s, resources_add(r, s->quota_held, 1),
-                         (struct resources){.cpu_millis = limits[QUOTA_CPU],
-                                            .memory_bytes = limits[QUOTA_MEMORY],
-                                            .gpu_millis = limits[QUOTA_GPUS]});
+        const struct resources quota = {.cpu_millis = limits[QUOTA_CPU],
+                                        .memory_bytes = limits[QUOTA_MEMORY],
+                                        .gpu_millis = limits[QUOTA_GPUS]};
+        r = resources_add(r, s->quota_held, 1);
+        return is_within(s, r, quota) ||
+               (s->preempts && is_within(s, resources_add(r, quota_preempted(s), -1), quota));
     }
     for (const struct instance *i = n->instances; i != NULL; i = i->node_next) {
-        r = resources_add(r, held_by(s, i), 1);
+        r = resources_add(r, held_by(s, i), !last_preempts(s, i));
     }
     s->steps += n->instances_count;
     return is_within(s, r,
@@ -519,12 +571,25 @@ static bool family_fits_quota(const struct search *s)
            r.gpu_millis <= n->quota.limits[QUOTA_GPUS];
 }
 
+static bool has_higher_descendant(const struct search *s)
+{
+    size_t k = 1;
+    while (k < s->family_count && s->family[k]->own_priority <= s->priority) {
+        k++;
+    }
+    return k < s->family_count;
+}
+
+/* A search that preempts fails at once if no descendant could preempt a minimum. */
 static bool search_fits(struct search s)
 {
     struct headroom_check *k = s.check;
     const bool in_quota = s.in_quota;
     family_find(&s);
     s.priority = in_quota ? k->function->priority : lowest_priority(&s);
+    if (s.preempts && !has_higher_descendant(&s)) {
+        return false;
+    }
     if (in_quota && family_fits_quota(&s)) {
         return true;
     }
@@ -537,7 +602,7 @@ static bool search_fits(struct search s)
     }
     const bool fits = function_fits(&s, k->function);
     victims_mark(k, false);
-    k->steps += s.steps + s.visits;
+    k->steps += s.steps + s.preemption_steps + s.visits;
     return fits;
 }
 
@@ -546,6 +611,13 @@ static bool tree_fits(struct headroom_check *k, uint32_t holders, bool in_quota,
 {
     return search_fits(
         (struct search){.check = k, .holders = holders, .in_quota = in_quota, .start = start});
+}
+
+static bool fits_with_preemption(struct headroom_check *k, uint32_t holders, bool in_quota)
+{
+    return tree_fits(k, holders, in_quota, NULL) ||
+           search_fits((struct search){
+               .check = k, .holders = holders, .in_quota = in_quota, .preempts = true});
 }
 
 static bool fits_quota_without_cpu(struct headroom_check *k, uint32_t holders)
@@ -578,6 +650,35 @@ static uint32_t holders_lasting(const struct function_state *f)
                                        : HOLDERS_MINIMUMS;
 }
 
+/* A tree that does not fit beside the minimums can still run if its descendants preempt them.
+ * Returns whether the root's new instance would prevent that. A child's first instance does not
+ * wait for other parents here, since those may be stuck. */
+static bool blocks_preemption(struct search s)
+{
+    const struct function_state *f = s.check->function;
+    struct headroom_check other = {.core = s.check->core, .function = f};
+    s.preempts = true;
+    s.holders = holders_lasting(f);
+    struct search alone = s;
+    alone.check = &other;
+    alone.start = NULL;
+    if (s.holders == HOLDERS_MINIMUMS) {
+        s.holders |= HOLDERS_PARENTS | (revision_state_staying(f->next) > 0 ? HOLDERS_HIGHER : 0U);
+    }
+    const bool blocks = search_fits(alone) && !search_fits(s);
+    s.check->steps += other.steps;
+    return blocks;
+}
+
+/* A tree can run on lent CPU, so a small CPU quota waives nothing for memory and GPUs. */
+static bool is_allowed_without_cpu(struct headroom_check *k, struct headroom_check *other)
+{
+    return fits_quota_without_cpu(other, holders_lasting(k->function))
+               ? fits_quota_without_cpu(k, HOLDERS_MINIMUMS | HOLDERS_PARENTS)
+               : !blocks_preemption(
+                     (struct search){.check = k, .in_quota = true, .ignores_cpu = true});
+}
+
 /* The rule is waived where waiting would be in vain. A child's first instance cannot wait for its
  * ancestors to leave, nor can any instance in a recursion. A higher priority may stay for good, so
  * a first instance needs only the capacity that would be left without it. */
@@ -592,13 +693,13 @@ static bool is_allowed(struct headroom_check *k, bool in_quota, const struct nod
     const bool recursive = f->awaited.most.recursive;
     const uint32_t lasting = holders_lasting(f);
     struct headroom_check other = {.core = k->core, .function = f};
-    const bool waived = !tree_fits(&other, lasting, in_quota, NULL) ||
-                        ((recursive || revision_state_staying(f->next) == 0) &&
-                         !tree_fits(&other, lasting | HOLDERS_HIGHER, in_quota, NULL) &&
-                         tree_fits(k, parents, in_quota, n));
-    /* A tree can run on lent CPU, so a small CPU quota waives nothing for memory and GPUs. */
-    const bool allowed = waived && (!in_quota || !fits_quota_without_cpu(&other, lasting) ||
-                                    fits_quota_without_cpu(k, parents));
+    const bool waived =
+        tree_fits(&other, lasting, in_quota, NULL)
+            ? (recursive || revision_state_staying(f->next) == 0) &&
+                  !tree_fits(&other, lasting | HOLDERS_HIGHER, in_quota, NULL) &&
+                  tree_fits(k, parents, in_quota, n)
+            : !blocks_preemption((struct search){.check = k, .in_quota = in_quota, .start = n});
+    const bool allowed = waived && (!in_quota || is_allowed_without_cpu(k, &other));
     /* Moves may still take the minimums out of the callees' way. */
     const bool waits =
         allowed && !in_quota && moves_are_pending(k->core, f) &&
@@ -629,8 +730,8 @@ const struct function_state *headroom_lacking(struct headroom_check *k)
 bool headroom_fits_alone(const struct core *c, const struct function_state *f)
 {
     struct headroom_check k = {.core = c, .function = f};
-    return tree_fits(&k, HOLDERS_MINIMUMS | HOLDERS_ANCESTORS, false, NULL) &&
-           tree_fits(&k, HOLDERS_MINIMUMS | HOLDERS_ANCESTORS, true, NULL);
+    return fits_with_preemption(&k, HOLDERS_MINIMUMS | HOLDERS_ANCESTORS, false) &&
+           fits_with_preemption(&k, HOLDERS_MINIMUMS | HOLDERS_ANCESTORS, true);
 }
 
 static bool is_taken_by_old(struct headroom_check *k, bool in_quota)
@@ -639,7 +740,8 @@ static bool is_taken_by_old(struct headroom_check *k, bool in_quota)
                        .holders = HOLDERS_MINIMUMS | HOLDERS_PARENTS,
                        .in_quota = in_quota,
                        .root_runs = true};
-    const bool fits_without = search_fits(s);
+    s.preempts = !search_fits(s);
+    const bool fits_without = !s.preempts || search_fits(s);
     s.holders |= HOLDERS_OLD;
     return fits_without && !search_fits(s);
 }

@@ -4,7 +4,8 @@
  * A function with `calls` starts an instance only if every path of its callees still fits beside
  * the instances that a child could not evict: those of parents, of higher priorities, and those
  * that scaling.min keeps. Then the parent that has started last can always finish. The rule does
- * not apply if the path would not fit without the parents either. */
+ * not apply if the path would not fit without the parents either, even after the callees have
+ * preempted the minimums that they outrank. */
 #ifndef SCHEDULER_CORE_SCALING_HEADROOM_H
 #define SCHEDULER_CORE_SCALING_HEADROOM_H
 

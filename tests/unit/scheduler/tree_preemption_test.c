@@ -1,0 +1,195 @@
+/* Trees that fit only if a child preempts a scaling.min that its parent cannot preempt. A node has
+ * 1000 bytes of memory. */
+#include "tests/unit/scheduler/tree_kit.h"
+
+enum { LOW = 1, MEDIUM = 5 };
+
+static void quota_of_one_node(void)
+{
+    node_add(2);
+    set("namespace.default.memory", "1000");
+}
+
+static void tree_deploy(uint32_t child_memory, uint32_t child_priority)
+{
+    DEPLOY("kept", .memory = 400, .min = 1, .priority = MEDIUM);
+    DEPLOY("child", .memory = child_memory, .priority = child_priority);
+    DEPLOY("parent", .memory = 200, .priority = LOW, .calls = {{"child"}});
+    settle();
+}
+
+static uint32_t parents_for_three_calls(void)
+{
+    for (int k = 0; k < 3; k++) {
+        user_calls("parent", NULL);
+    }
+    return instances("parent");
+}
+
+static void tree_finishes(void)
+{
+    calls(running("parent"), "child");
+    finish(running("child"));
+    finish(running("parent"));
+    assert_false(said("deadlock"));
+}
+
+static void parents_leave_the_node_for_the_child(void **state)
+{
+    (void)state;
+    tree_deploy(800, HIGH);
+    assert_int_equal(parents_for_three_calls(), 1);
+    tree_finishes();
+}
+
+static void parents_leave_the_quota_for_the_child(void **state)
+{
+    (void)state;
+    quota_of_one_node();
+    tree_deploy(800, HIGH);
+    assert_int_equal(parents_for_three_calls(), 1);
+    tree_finishes();
+}
+
+static void as_many_parents_start_as_fit_beside_the_child(void **state)
+{
+    (void)state;
+    tree_deploy(600, HIGH);
+    assert_int_equal(parents_for_three_calls(), 2);
+    tree_finishes();
+}
+
+static void parents_do_not_wait_for_a_child_that_cannot_preempt(void **state)
+{
+    (void)state;
+    tree_deploy(800, MEDIUM);
+    assert_int_equal(parents_for_three_calls(), 3);
+}
+
+static void a_minimum_with_calls_does_not_keep_the_first_parent_waiting(void **state)
+{
+    (void)state;
+    quota_of_one_node();
+    tree_deploy(800, HIGH);
+    DEPLOY("small");
+    DEPLOY("kept", 2, .memory = 200, .min = 2, .priority = MEDIUM, .calls = {{"small"}});
+    settle();
+    assert_int_equal(parents_for_three_calls(), 1);
+    tree_finishes();
+}
+
+static void a_second_function_waits_for_the_first_tree(void **state)
+{
+    (void)state;
+    tree_deploy(800, HIGH);
+    DEPLOY("second", .memory = 200, .priority = LOW, .calls = {{"child"}});
+    user_calls("parent", NULL);
+    user_calls("second", NULL);
+    assert_int_equal(instances("second"), 0);
+    tree_finishes();
+    settle();
+    assert_non_null(running("second"));
+}
+
+static void a_leaf_preempts_with_the_priority_of_the_middle_function(void **state)
+{
+    (void)state;
+    tree_deploy(700, LOW);
+    DEPLOY("middle", .memory = 100, .priority = HIGH, .calls = {{"child"}});
+    DEPLOY("parent", 2, .memory = 200, .priority = LOW, .calls = {{"middle"}});
+    assert_int_equal(parents_for_three_calls(), 1);
+    calls(running("parent"), "middle");
+    calls(running("middle"), "child");
+    assert_non_null(running("child"));
+}
+
+/* The CPU of "busy" and the child exceeds the quota, whatever the parents do. */
+static void a_small_cpu_quota_does_not_waive_the_memory(void **state)
+{
+    (void)state;
+    quota_of_one_node();
+    set("namespace.default.cpu", "500m");
+    tree_deploy(700, HIGH);
+    DEPLOY("busy", .cpu = 300, .min = 1, .priority = HIGH);
+    DEPLOY("child", 2, .cpu = 300, .memory = 700, .priority = HIGH);
+    assert_int_equal(parents_for_three_calls(), 1);
+}
+
+static void a_parent_is_interrupted_after_the_child_has_grown(void **state)
+{
+    (void)state;
+    w->spec.retries_max = 1;
+    tree_deploy(100, HIGH);
+    user_spawns("parent");
+    user_spawns("parent");
+    DEPLOY("child", 2, .memory = 800, .priority = HIGH);
+    const struct instance *first = running("parent")->instance;
+    call_send(first->attempts, "child");
+    calls(first->next->attempts, "child");
+    assert_false(said("deadlock"));
+    assert_non_null(running("child"));
+}
+
+static void a_rolling_update_ends_with_fewer_parents_than_the_minimum(void **state)
+{
+    (void)state;
+    tree_deploy(800, HIGH);
+    for (unsigned revision = 2; revision <= 3; revision++) {
+        DEPLOY("parent", revision, .memory = 200, .min = 2, .priority = LOW, .calls = {{"child"}});
+        settle();
+        assert_int_equal(instances("parent"), 1);
+        assert_int_equal(function_state_find(w->core, "parent")->side->ready, 1);
+    }
+}
+
+static void
+a_busy_parent_that_the_child_outranks_does_not_keep_the_first_parent_waiting(void **state)
+{
+    (void)state;
+    tree_deploy(800, HIGH);
+    DEPLOY("small");
+    DEPLOY("web", .memory = 100, .priority = MEDIUM, .calls = {{"small"}});
+    user_calls("web", NULL);
+    assert_int_equal(parents_for_three_calls(), 1);
+}
+
+static void the_minimum_of_another_caller_counts_against_further_parents(void **state)
+{
+    (void)state;
+    tree_deploy(600, HIGH);
+    DEPLOY("second", .memory = 200, .min = 1, .priority = LOW, .calls = {{"child"}});
+    settle();
+    assert_int_equal(parents_for_three_calls(), 1);
+    tree_finishes();
+}
+
+static void a_function_that_the_child_does_not_outrank_counts_against_further_parents(void **state)
+{
+    (void)state;
+    tree_deploy(600, HIGH);
+    DEPLOY("busy", .memory = 200, .priority = HIGH);
+    user_calls("busy", NULL);
+    assert_int_equal(parents_for_three_calls(), 1);
+    tree_finishes();
+}
+
+int main(void)
+{
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
+    const struct CMUnitTest tests[] = {
+        TEST(parents_leave_the_node_for_the_child),
+        TEST(parents_leave_the_quota_for_the_child),
+        TEST(as_many_parents_start_as_fit_beside_the_child),
+        TEST(parents_do_not_wait_for_a_child_that_cannot_preempt),
+        TEST(a_minimum_with_calls_does_not_keep_the_first_parent_waiting),
+        TEST(a_second_function_waits_for_the_first_tree),
+        TEST(a_leaf_preempts_with_the_priority_of_the_middle_function),
+        TEST(a_small_cpu_quota_does_not_waive_the_memory),
+        TEST(a_parent_is_interrupted_after_the_child_has_grown),
+        TEST(a_rolling_update_ends_with_fewer_parents_than_the_minimum),
+        TEST(a_busy_parent_that_the_child_outranks_does_not_keep_the_first_parent_waiting),
+        TEST(the_minimum_of_another_caller_counts_against_further_parents),
+        TEST(a_function_that_the_child_does_not_outrank_counts_against_further_parents),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
