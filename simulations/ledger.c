@@ -51,12 +51,25 @@ bool ledger_node_is_empty(const struct agent *a)
     return i == NULL;
 }
 
-static bool would_fit(const struct agent *a, const struct function *f, uint32_t priority)
+static bool runs_ancestor(const struct instance_run *i, const struct kin *k)
+{
+    for (; k != NULL && k->awaited_us != 0 && k->parent->owner != NULL; k = run_kin(k->parent)) {
+        if (k->parent->owner == i) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The ancestors of `child`, which may be NULL, stay and lend their CPU. */
+static bool would_fit(const struct agent *a, const struct function *f, uint32_t priority,
+                      const struct kin *child)
 {
     uint64_t cpu_millis = f->tree.cpu_millis, memory_mib = f->tree.memory_mib, gpus = f->tree.gpus;
     for (const struct instance_run *i = a->instances; i != NULL; i = i->next) {
-        if (!i->gone && function_top_priority(i->function) >= priority) {
-            cpu_millis += i->cpu_millis;
+        const bool outranks = function_top_priority(i->function) >= priority;
+        if (!i->gone && (outranks || runs_ancestor(i, child))) {
+            cpu_millis += outranks ? i->cpu_millis : 0;
             memory_mib += i->function->memory_mib;
             gpus += i->function->gpu_count;
         }
@@ -84,16 +97,35 @@ static bool quota_allows(const struct world *w, const struct function *f)
             (quota->quota_memory_mib == 0 || memory_mib <= quota->quota_memory_mib));
 }
 
-const struct agent *ledger_node_for(const struct world *w, const struct function *f,
-                                    uint32_t priority)
+static const struct agent *node_find(const struct world *w, const struct function *f,
+                                     uint32_t priority, const struct kin *child)
 {
     for (uint32_t n = 0; n < w->agents->count; n++) {
         const struct agent *a = &w->agents->each[n];
-        if (a != w->ledger->draining && would_fit(a, f, priority)) {
+        if (a != w->ledger->draining && would_fit(a, f, priority, child)) {
             return quota_allows(w, f) ? a : NULL;
         }
     }
     return NULL;
+}
+
+const struct agent *ledger_node_for(const struct world *w, const struct function *f,
+                                    uint32_t priority)
+{
+    return node_find(w, f, priority, NULL);
+}
+
+bool ledger_can_preempt(const struct world *w, const struct function_record *r)
+{
+    const struct function *f = r->function;
+    for (uint64_t k = w->ledger->first_call; k < w->clients->calls_count; k++) {
+        const struct request *call = w->clients->calls[k];
+        if (call->function == f && ledger_call_waits(call) &&
+            node_find(w, f, f->priority, &call->kin) != NULL) {
+            return true;
+        }
+    }
+    return r->min > 0 && ledger_node_for(w, f, f->priority) != NULL;
 }
 
 bool ledger_is_recent(const struct world *w, uint64_t at_us)

@@ -69,6 +69,9 @@ bool ledger_node_is_empty(const struct agent *a);
  * and all of it must be within the quotas. NULL: none. */
 const struct agent *ledger_node_for(const struct world *w, const struct function *f,
                                     uint32_t priority);
+/* Whether there is such a node at the function's priority, for its minimum or for a waiting call. A
+ * child does not preempt the instances of its own ancestors. */
+bool ledger_can_preempt(const struct world *w, const struct function_record *r);
 /* Another function of at least that priority that has lately wanted an instance. NULL: none. */
 const struct function *ledger_rival(const struct world *w, const struct function *f,
                                     uint32_t priority);

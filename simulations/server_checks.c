@@ -359,8 +359,7 @@ static void preemption_check(struct world *w, const struct function_record *r, s
     const struct function *f = r->function;
     const bool lacks = r->ready + r->starting == 0 && (r->waiting_us != 0 || r->min > 0);
     bool streams = false;
-    if (!lacks || ledger_rival(w, f, f->priority) != NULL ||
-        ledger_node_for(w, f, f->priority) == NULL) {
+    if (!lacks || ledger_rival(w, f, f->priority) != NULL || !ledger_can_preempt(w, r)) {
         k->outranks_us = k->victims_ms = 0;
         return;
     }
