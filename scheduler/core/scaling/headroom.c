@@ -26,6 +26,7 @@ enum holders {
     /* With these, the search is for the root alone, beside the instances as they are now. */
     HOLDERS_IDLE = 1 << 6,  /* idle ones that scaling.min keeps */
     HOLDERS_STUCK = 1 << 7, /* those whose attempts are all stuck */
+    HOLDERS_BUSY = 1 << 8,  /* busy ones that the scaling.min of a higher priority keeps */
 };
 
 /* The search for a place for each function on a path, on the nodes or within the quota. */
@@ -271,6 +272,16 @@ static bool is_kept_idle(const struct search *s, const struct instance *i)
             headroom_is_within_min(i) && (s->in_quota || !has_surplus_elsewhere(i)));
 }
 
+/* A higher priority's scaling.min stays after its current work, and frees only the node's CPU. */
+static bool is_kept_busy(const struct search *s, const struct instance *i)
+{
+    const struct function_state *g = i->function;
+    return (s->holders & HOLDERS_BUSY) != 0 && i->state == INSTANCE_READY &&
+           i->shelf == SHELF_NONE && i->holding == HOLDING_STAYING && i->side == g->side &&
+           g->bounds.min > 0 && g->own_priority > s->check->function->priority &&
+           function_surplus(g) == 0 && !headroom_applies(g);
+}
+
 static bool is_stuck(const struct search *s, const struct instance *i)
 {
     (void)s;
@@ -309,6 +320,11 @@ static bool lends_cpu(const struct search *s, const struct function_state *f)
 
 static struct resources held_by(const struct search *s, const struct instance *i)
 {
+    if (is_kept_busy(s, i)) {
+        struct resources kept = instance_resources(i);
+        kept.cpu_millis = s->in_quota || !i->node->idle_frees_cpu ? kept.cpu_millis : 0;
+        return kept;
+    }
     struct resources r = is_held(s, i) ? instance_resources(i) : (struct resources){0};
     const bool lends = !is_for_root_alone(s) && lends_cpu(s, i->function);
     const int64_t free_millis = s->in_quota ? r.lent_cpu_millis : r.idle_cpu_millis;
@@ -365,15 +381,15 @@ static bool last_preempts(struct search *s, const struct instance *i)
     if (!s->preempts || g->priority >= last_priority(s) || on_path(s, g)) {
         return false;
     }
-    const bool minimum = is_minimum(s, i);
-    if (!minimum && g->priority <= s->priority) {
+    const bool kept = is_minimum(s, i) || is_canary(s, i);
+    if (!kept && g->priority <= s->priority) {
         return false;
     }
     s->preemption_steps += headroom_applies(g);
     if (!headroom_descends(c, s->path[s->depth - 1].function, g)) {
         return true;
     }
-    return minimum && (root->awaited.waits == 0 || !headroom_descends(c, root, g)) &&
+    return kept && (root->awaited.waits == 0 || !headroom_descends(c, root, g)) &&
            ((s->holders & HOLDERS_PARENTS) == 0 || revision_state_staying(root->next) == 0);
 }
 
@@ -751,19 +767,26 @@ bool headroom_is_taken_by_old(struct headroom_check *k)
     return is_taken_by_old(k, false) || is_taken_by_old(k, true);
 }
 
-bool headroom_is_stuck(const struct core *c, const struct function_state *f, bool in_quota)
+static bool is_stuck_beside(const struct core *c, const struct function_state *f, uint32_t holders,
+                            bool in_quota)
 {
     struct headroom_check k = {.core = c, .function = f};
-    return !tree_fits(&k, HOLDERS_IDLE | HOLDERS_STUCK, in_quota, NULL) && k.steps < STEPS_MAX &&
-           tree_fits(&k, HOLDERS_IDLE, in_quota, NULL);
+    return !tree_fits(&k, holders | HOLDERS_STUCK, in_quota, NULL) && k.steps < STEPS_MAX &&
+           tree_fits(&k, holders, in_quota, NULL);
 }
 
+bool headroom_is_stuck(const struct core *c, const struct function_state *f, bool in_quota)
+{
+    return is_stuck_beside(c, f, HOLDERS_IDLE | HOLDERS_BUSY, in_quota);
+}
+
+/* The callee has not inherited its priority yet, so it may still outrank a busy minimum. */
 bool headroom_callee_is_stuck(const struct core *c, const struct function_state *f)
 {
     struct headroom_check k = {.core = c, .function = f};
     const struct function_state *callee = headroom_lacking(&k);
     return callee != NULL && tree_fits(&k, holders_lasting(f) | HOLDERS_HIGHER, false, NULL) &&
-           headroom_is_stuck(c, callee, false);
+           is_stuck_beside(c, callee, HOLDERS_IDLE, false);
 }
 
 static uint32_t depth_below(struct search *s, const struct function_state *f)

@@ -1,5 +1,4 @@
-/* Trees that fit only if a child preempts a scaling.min that its parent cannot preempt. A node has
- * 1000 bytes of memory. */
+/* Trees beside a scaling.min that the parent cannot preempt. A node has 1000 bytes of memory. */
 #include "tests/unit/scheduler/tree_kit.h"
 
 enum { LOW = 1, MEDIUM = 5 };
@@ -173,6 +172,104 @@ static void a_function_that_the_child_does_not_outrank_counts_against_further_pa
     tree_finishes();
 }
 
+static void child_waits_beside_a_busy_function(uint32_t min)
+{
+    DEPLOY("busy", .memory = 400, .min = min, .priority = HIGH);
+    DEPLOY("child", .memory = 100);
+    DEPLOY("parent", .memory = 300, .calls = {{"child"}});
+    user_calls("busy", NULL);
+    user_calls("parent", NULL);
+    DEPLOY("child", 2, .memory = 500);
+    calls(running("parent"), "child");
+}
+
+static void a_busy_higher_minimum_does_not_hide_a_deadlock(void **state)
+{
+    (void)state;
+    child_waits_beside_a_busy_function(1);
+    assert_true(said("deadlock: child cannot start"));
+}
+
+static void a_busy_higher_minimum_does_not_hide_a_deadlock_in_the_quota(void **state)
+{
+    (void)state;
+    quota_of_one_node();
+    child_waits_beside_a_busy_function(1);
+    assert_true(said("hold the quota of its namespace"));
+}
+
+static void a_child_waits_for_a_higher_priority_without_a_minimum(void **state)
+{
+    (void)state;
+    child_waits_beside_a_busy_function(0);
+    assert_false(said("deadlock"));
+}
+
+static void a_child_waits_for_the_cpu_of_a_busy_higher_minimum(void **state)
+{
+    (void)state;
+    DEPLOY("child", .memory = 600);
+    DEPLOY("parent", .memory = 600, .calls = {{"child"}});
+    user_calls("parent", NULL);
+    node_add(2);
+    start_on(2);
+    DEPLOY("busy", .cpu = (uint32_t)w->core->nodes->cpu_millis, .min = 1, .max = 1,
+           .priority = HIGH);
+    start_on(0);
+    user_calls("busy", NULL);
+    calls(running("parent"), "child");
+    assert_int_equal(instances("child"), 0);
+    assert_false(said("deadlock"));
+    finish(running("busy"));
+    assert_non_null(running("child"));
+}
+
+static void a_canary_that_the_child_outranks_does_not_keep_the_first_parent_waiting(void **state)
+{
+    (void)state;
+    DEPLOY("kept", .memory = 300, .min = 1);
+    DEPLOY("kept", 2, .memory = 300, .min = 1, .canary = true);
+    DEPLOY("child", .memory = 800, .priority = HIGH);
+    DEPLOY("parent", .memory = 200, .calls = {{"child"}});
+    settle();
+    user_calls("kept", NULL);
+    user_calls("kept", "02");
+    assert_int_equal(instances("kept"), 2);
+    assert_int_equal(parents_for_three_calls(), 1);
+}
+
+static void a_child_that_would_not_fit_without_its_parent_stays_queued(void **state)
+{
+    (void)state;
+    DEPLOY("busy", .memory = 400, .min = 1, .priority = HIGH);
+    DEPLOY("child", .memory = 700);
+    DEPLOY("parent", .memory = 400, .calls = {{"child"}});
+    user_calls("busy", NULL);
+    user_calls("parent", NULL);
+    calls(running("parent"), "child");
+    assert_false(said("deadlock"));
+    node_add(2);
+    settle();
+    assert_non_null(running("child"));
+}
+
+static void a_busy_minimum_that_the_leaf_will_outrank_is_no_deadlock(void **state)
+{
+    (void)state;
+    DEPLOY("busy", .memory = 300, .min = 1, .max = 1, .priority = MEDIUM);
+    DEPLOY("leaf", .memory = 600, .priority = LOW);
+    DEPLOY("middle", .memory = 100, .calls = {{"leaf"}});
+    DEPLOY("root", .memory = 200, .priority = HIGH - 1, .calls = {{"middle"}});
+    DEPLOY("small");
+    DEPLOY("web", .memory = 200, .priority = HIGH, .calls = {{"small"}});
+    user_calls("busy", NULL);
+    user_calls("root", NULL);
+    user_calls("web", NULL);
+    calls(running("root"), "middle");
+    assert_int_equal(instances("middle"), 0);
+    assert_false(said("deadlock"));
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
@@ -190,6 +287,13 @@ int main(void)
         TEST(a_busy_parent_that_the_child_outranks_does_not_keep_the_first_parent_waiting),
         TEST(the_minimum_of_another_caller_counts_against_further_parents),
         TEST(a_function_that_the_child_does_not_outrank_counts_against_further_parents),
+        TEST(a_busy_higher_minimum_does_not_hide_a_deadlock),
+        TEST(a_busy_higher_minimum_does_not_hide_a_deadlock_in_the_quota),
+        TEST(a_child_waits_for_a_higher_priority_without_a_minimum),
+        TEST(a_child_waits_for_the_cpu_of_a_busy_higher_minimum),
+        TEST(a_canary_that_the_child_outranks_does_not_keep_the_first_parent_waiting),
+        TEST(a_child_that_would_not_fit_without_its_parent_stays_queued),
+        TEST(a_busy_minimum_that_the_leaf_will_outrank_is_no_deadlock),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
