@@ -451,11 +451,21 @@ void server_checks_start_stopped(struct world *w, const struct instance_run *i)
     }
 }
 
+/* The leader learns of a gateway's own call only when the agent's report arrives. */
+static uint32_t load_known(const struct world *w, const struct instance_run *i)
+{
+    uint32_t load = i->running;
+    for (const struct run *r = i->runs; r != NULL; r = r->next) {
+        load -= !r->finished && r->reported_us > world_now(w) - NETWORK_MS * MS_US;
+    }
+    return load;
+}
+
 void server_checks_dispatched(struct world *w, struct instance_run *i, bool tried)
 {
     /* A gateway that sends a call without asking knows only its own calls. */
-    if (invariants_apply(w, world_now(w)) && i->running >= 2 && !tried &&
+    if (invariants_apply(w, world_now(w)) && load_known(w, i) >= 2 && !tried &&
         ledger_record(w, i->function)->min >= 2) {
-        world_after(w, NETWORK_MS * MS_US, balance_check, i, i->running);
+        world_after(w, NETWORK_MS * MS_US, balance_check, i, load_known(w, i));
     }
 }
