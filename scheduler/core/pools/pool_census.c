@@ -43,6 +43,7 @@ struct tally {
     uint64_t lending;        /* of those: they wait for children, and have lent their CPU */
     uint64_t youngest_us;    /* the age of the latest attempt that runs; 0: none runs */
     uint64_t draining_slots; /* in use on draining nodes */
+    uint64_t draining_load;  /* of those: they would count as load without the drain */
 };
 
 static uint64_t smaller(uint64_t a, uint64_t b)
@@ -146,6 +147,14 @@ static bool use_of(const struct pool_census *s, const struct instance *i, bool f
            (*use < PLAN_WARM || (i->holding == HOLDING_STAYING && (*use == PLAN_WARM || spreads)));
 }
 
+/* Waiting parents and replaced instances are no load. If a drain made them count, the forecast
+ * would take each removal of a machine for growth, and add a machine again. */
+static bool is_load_without_drain(const struct pool_census *s, const struct instance *i)
+{
+    const enum leave_reason reason = leaving_reason(i);
+    return !is_lending(s, i) && (reason == LEAVE_NONE || reason == LEAVE_DRAIN);
+}
+
 static struct tally tally_of(const struct pool_census *s, struct core_time now,
                              const struct function_state *f)
 {
@@ -158,7 +167,9 @@ static struct tally tally_of(const struct pool_census *s, struct core_time now,
         enum plan_use use;
         t.counted += use_of(s, i, is_busy(i), &use);
         if (!stays_on_node(i)) {
-            t.draining_slots += i->holding == HOLDING_NONE ? 0 : i->inflight + i->foreign;
+            const uint64_t slots = i->holding == HOLDING_NONE ? 0 : i->inflight + i->foreign;
+            t.draining_slots += slots;
+            t.draining_load += is_load_without_drain(s, i) ? slots : 0;
         } else if (is_busy(i)) {
             t.busy++;
             t.starting += i->state == INSTANCE_STARTING;
@@ -246,12 +257,14 @@ static void demand_count(struct pool_census *s, const struct function_state *f,
     const bool for_snapshot = f->trial_start.state == TRIAL_START_FOR_SNAPSHOT;
     const uint64_t floor = larger(larger(scale_buffer_floor(f), replacing), for_snapshot);
     const uint64_t needed = larger(larger(working, t->staying_busy), smaller(floor, max));
+    const uint64_t moving_load = (t->draining_load + concurrency - 1) / concurrency;
+    const uint64_t no_load = t->lending + smaller(moving - moving_load, working - running);
     need->each = need->pools == 0 ? 0 : machine_share(p, f);
-    need->working = (uint32_t)less(working, t->lending);
+    need->working = (uint32_t)less(working, no_load);
     need->reserved = (uint32_t)(needed - working);
     /* Work that a limit holds back would hold back the work for spare instances too. */
     need->max =
-        (uint32_t)less(f->jobs->waiting > durable_demand(s->core, f) ? working : max, t->lending);
+        (uint32_t)less(f->jobs->waiting > durable_demand(s->core, f) ? working : max, no_load);
     load->work += need->working * need->each;
     need->brief = running > 0 && needed == working &&
                   run_us_of(f, t) < pool_boot_ms(p) * 1000 / BRIEF_RUNS_MIN;

@@ -7,7 +7,9 @@
 #include "proto/codec.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
+#include "scheduler/core/model/nodes.h"
 #include "scheduler/core/pools/pool_census.h"
+#include "scheduler/core/pools/pool_sizing.h"
 #include "scheduler/core/scaling/idle_cpu.h"
 #include "scheduler/core/scaling/trial_starts.h"
 
@@ -163,6 +165,52 @@ static void parents_that_lend_their_cpu_bring_no_machine(void **state)
     world_run(provider.world, 1000);
     assert_int_equal(counts("cpu").all, 1);
     assert_int_equal(workload_held(provider.load, parent), 8);
+}
+
+static double load_after_a_while(void)
+{
+    const struct world *w = provider.world;
+    run(20000);
+    return pool_sizing_figures(w->core, w->now, catalog_pool_find(&w->core->catalog, "cpu")).load;
+}
+
+static void a_drain_does_not_turn_a_waiting_parent_into_load(void **state)
+{
+    (void)state;
+    struct core *c = provider.world->core;
+    pool_create("cpu", "3");
+    add((struct load){.name = "parent", .cpu = 500, .ms = LONG_MS, .backlog = 1});
+    run(10000);
+    struct instance *i = function_state_find(c, "parent")->instances;
+    i->waiting = 1;
+    idle_cpu_lend(c, i);
+    assert_float_equal(load_after_a_while(), 0, 0.01);
+    user_admin(provider.world, 900, "node.drain", i->node->name, NULL, NULL);
+    assert_float_equal(load_after_a_while(), 0, 0.01);
+    assert_int_equal(i->node->mode, NODE_MODE_DRAINING);
+    i->waiting = 0;
+    idle_cpu_take_back(c, i);
+    assert_float_equal(load_after_a_while(), 0.5, 0.01);
+}
+
+static void a_drain_does_not_turn_a_replaced_revision_into_load(void **state)
+{
+    (void)state;
+    struct world *w = provider.world;
+    pool_create("cpu", "3");
+    add((struct load){.name = "work", .cpu = 500, .ms = LONG_MS, .backlog = 1});
+    run(10000);
+    const struct instance *i = function_state_find(w->core, "work")->instances;
+    struct function_spec spec = i->function->current->spec;
+    struct command deploy = {.type = COMMAND_DEPLOY,
+                             .by = "user/user1",
+                             .time_ms = w->now.unix_ms,
+                             .command_deploy = {.spec = &spec, .revision = world_revision(200)}};
+    assert_true(status_is_ok(world_apply(w, &deploy)));
+    const double before = load_after_a_while();
+    user_admin(w, 900, "node.drain", i->node->name, NULL, NULL);
+    assert_float_equal(load_after_a_while(), before, 0.01);
+    assert_int_equal(i->node->mode, NODE_MODE_DRAINING);
 }
 
 static void capacity_that_is_left_for_a_callee_is_not_the_parents(void **state)
@@ -513,6 +561,8 @@ int main(void)
         TEST(a_rolling_update_of_a_full_pool_adds_no_machine),
         TEST(a_revision_that_does_not_start_gets_one_machine),
         TEST(parents_that_lend_their_cpu_bring_no_machine),
+        TEST(a_drain_does_not_turn_a_waiting_parent_into_load),
+        TEST(a_drain_does_not_turn_a_replaced_revision_into_load),
         TEST(capacity_that_is_left_for_a_callee_is_not_the_parents),
         TEST(recurring_bursts_hold_their_machines_until_they_end),
         TEST(the_next_pool_takes_what_the_first_cannot),
