@@ -245,5 +245,29 @@ class Moves(ClusterCase):
         self.assertEqual(cluster.rows("invocation", "show", parent)[0]["attempts"], 1)
 
 
+class Preemption(ClusterCase):
+    SCHEDULERS, AGENTS, GPUS = 3, 1, 4
+
+    def test_parents_leave_capacity_for_a_child_that_preempts_a_minimum_through_a_leader_change(self):
+        cluster = self.cluster
+        cluster.skep("namespace", "create", "team")
+        # A minimum with one GPU would preempt the parent in turn.
+        cluster.deploy_python("team/kept", CHILD, resources="{gpu: {count: 2}}", scaling="{min: 1}")
+        wait_for(lambda: cluster.ps("team/kept"), "the minimum has its GPUs")
+        cluster.deploy_python("square", CHILD, resources="{gpu: {count: 3}}", placement="{priority: 9}", scaling="{idle: 1s}")
+        cluster.deploy_python("parent", HOLD + AWAITING, calls="[square]", resources="{gpu: {count: 1}}", placement="{priority: 1}", timeout="10m")
+        parents = [cluster.skep("spawn", "parent").stdout.decode().strip() for _ in range(3)]
+        wait_for(lambda: cluster.holding("parent", "spawn"), "a parent runs")
+        cluster.kill(cluster.elected())
+        wait_for(lambda: b"square" in cluster.skep("why", "parent", check=False).stdout, "the other parents wait because of the child")
+        self.assertEqual(len(cluster.ps("parent")), 1)
+
+        cluster.release("parent", "spawn")
+        for parent in parents:
+            self.assertEqual(cluster.skep("result", parent, "--wait").stdout.strip(), b"9")
+            self.assertEqual(cluster.rows("invocation", "show", parent)[0]["attempts"], 1)
+        wait_for(lambda: cluster.ps("team/kept"), "the minimum returns")
+
+
 if __name__ == "__main__":
     unittest.main()

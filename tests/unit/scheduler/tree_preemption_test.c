@@ -58,6 +58,41 @@ static void as_many_parents_start_as_fit_beside_the_child(void **state)
     tree_finishes();
 }
 
+static void a_new_leader_leaves_the_node_for_the_child(void **state)
+{
+    (void)state;
+    tree_deploy(800, HIGH);
+    for (int k = 0; k < 3; k++) {
+        user_spawns("parent");
+    }
+    leader_change();
+    settle();
+    assert_int_equal(instances("parent"), 1);
+    for (int k = 0; k < 3; k++) {
+        tree_finishes();
+    }
+}
+
+static void parents_fill_all_nodes_but_the_node_for_the_child(void **state)
+{
+    (void)state;
+    enum { NODES = WORLD_AGENTS_MAX, PARENTS = 30 };
+    for (unsigned n = 2; n <= NODES; n++) {
+        node_add(n);
+    }
+    DEPLOY("kept", .memory = 600, .min = NODES, .max = NODES, .priority = MEDIUM);
+    DEPLOY("child", .memory = 800, .priority = HIGH);
+    DEPLOY("parent", .memory = 200, .max = PARENTS, .priority = LOW, .calls = {{"child"}});
+    settle();
+    for (int k = 0; k < PARENTS; k++) {
+        user_spawns("parent");
+    }
+    assert_int_equal(instances("parent"), 2 * NODES - 1);
+    for (int k = 0; k < PARENTS; k++) {
+        tree_finishes();
+    }
+}
+
 static void parents_do_not_wait_for_a_child_that_cannot_preempt(void **state)
 {
     (void)state;
@@ -100,6 +135,23 @@ static void a_leaf_preempts_with_the_priority_of_the_middle_function(void **stat
     calls(running("parent"), "middle");
     calls(running("middle"), "child");
     assert_non_null(running("child"));
+}
+
+static void parents_wait_for_a_leaf_of_another_namespace_only_if_it_can_preempt(void **state)
+{
+    (void)state;
+    apply((struct command){.type = COMMAND_NAMESPACE_PUT,
+                           .command_namespace_put = {.name = "shop", .owner = "user2"}});
+    DEPLOY("kept", .memory = 400, .min = 1, .priority = MEDIUM);
+    DEPLOY("shop/leaf", .memory = 700, .priority = HIGH);
+    DEPLOY("middle", .memory = 100, .priority = HIGH, .calls = {{"shop/leaf"}});
+    DEPLOY("parent", .memory = 200, .priority = LOW, .calls = {{"middle"}});
+    settle();
+    assert_int_equal(parents_for_three_calls(), 1);
+    /* The leaf inherits at most MEDIUM, the default priority. */
+    DEPLOY("shop/leaf", 2, .memory = 700, .priority = LOW);
+    settle();
+    assert_int_equal(instances("parent"), 3);
 }
 
 /* The CPU of "busy" and the child exceeds the quota, whatever the parents do. */
@@ -277,10 +329,13 @@ int main(void)
         TEST(parents_leave_the_node_for_the_child),
         TEST(parents_leave_the_quota_for_the_child),
         TEST(as_many_parents_start_as_fit_beside_the_child),
+        TEST(a_new_leader_leaves_the_node_for_the_child),
+        TEST(parents_fill_all_nodes_but_the_node_for_the_child),
         TEST(parents_do_not_wait_for_a_child_that_cannot_preempt),
         TEST(a_minimum_with_calls_does_not_keep_the_first_parent_waiting),
         TEST(a_second_function_waits_for_the_first_tree),
         TEST(a_leaf_preempts_with_the_priority_of_the_middle_function),
+        TEST(parents_wait_for_a_leaf_of_another_namespace_only_if_it_can_preempt),
         TEST(a_small_cpu_quota_does_not_waive_the_memory),
         TEST(a_parent_is_interrupted_after_the_child_has_grown),
         TEST(a_rolling_update_ends_with_fewer_parents_than_the_minimum),
