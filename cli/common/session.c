@@ -218,15 +218,21 @@ bool cli_ask(struct cli *cli, struct client *c, const struct message *m, uint32_
     return true;
 }
 
-bool cli_leader_find(struct client *c, uint32_t timeout_ms, int *code)
+static struct status leader_find(struct client *c, uint32_t timeout_ms, struct errmsg *msg)
 {
     struct arena a = {0};
     struct message answer;
-    struct errmsg msg = {.text = ""};
     /* What it answers does not count: a leader of an earlier version knows no such question. */
     const struct message m = {.type = MESSAGE_QUERY, .query = {.what = "whoami", .name = ""}};
-    struct status s = client_ask(c, &m, timeout_ms, &a, &answer, &msg);
+    struct status s = client_ask(c, &m, timeout_ms, &a, &answer, msg);
     arena_close(&a);
+    return s;
+}
+
+bool cli_leader_find(struct client *c, uint32_t timeout_ms, int *code)
+{
+    struct errmsg msg = {.text = ""};
+    const struct status s = leader_find(c, timeout_ms, &msg);
     *code = status_is_ok(s) ? *code : cli_fail(s, msg.text);
     return status_is_ok(s);
 }
@@ -259,6 +265,13 @@ bool cli_upload(struct client *c, bool (*upload)(void *data, int *code), void *d
     }
 }
 
+/* Whether the leader may have to scan disks or list a bucket before it answers. */
+static bool query_is_slow(const struct query *q)
+{
+    return strcmp(q->what, "backups") == 0 || strcmp(q->what, "retention") == 0 ||
+           strcmp(q->what, "retention_verify") == 0;
+}
+
 /* An answer that is too large for one message is no failure: *out has its count of pages. */
 static struct status records_ask(struct client *c, const struct query *q, struct arena *a,
                                  struct records *out, struct errmsg *msg)
@@ -266,7 +279,11 @@ static struct status records_ask(struct client *c, const struct query *q, struct
     struct message answer;
     const char *text, *leader;
     const struct message m = {.type = MESSAGE_QUERY, .query = *q};
-    TRY(client_ask(c, &m, CLIENT_CONNECT_MS, a, &answer, msg));
+    const bool slow = query_is_slow(q);
+    if (slow) {
+        TRY(leader_find(c, CLIENT_CONNECT_MS, msg)); /* Without a leader, fail as early as usual. */
+    }
+    TRY(client_ask(c, &m, slow ? CLIENT_REQUEST_MS : CLIENT_CONNECT_MS, a, &answer, msg));
     bool records = answer.type == MESSAGE_RECORDS;
     bool paged = records && answer.records.code == STATUS_LIMIT && q->pages == 0 &&
                  answer.records.pages > 0 && answer.records.pages <= PAGES_MAX;

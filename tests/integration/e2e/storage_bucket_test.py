@@ -1,5 +1,6 @@
-"""Backups in buckets: refused schedules, versioning, and an instance role from a mock metadata service."""
+"""Backups in buckets: refused schedules, versioning, a slow server, and an instance role from a mock metadata service."""
 
+import concurrent.futures
 import http.server
 import json
 import os
@@ -15,6 +16,7 @@ from cluster import DONE, FAILED, USAGE, ClusterCase, wait_for
 from s3_server import WEED, Bucket, RealBucket
 
 TARGET = "s3://backups/skep"
+LEADER_WAIT_S = 10  # CLIENT_CONNECT_MS
 ROLES = "/latest/meta-data/iam/security-credentials/"
 
 
@@ -101,6 +103,28 @@ class RealServer(BucketCase):
             if row.findtext("{*}IsLatest") == "false":
                 bucket.request("DELETE", row.findtext("{*}Key"), {"versionId": row.findtext("{*}VersionId")})
         self.expect_no_versions()
+
+
+class SlowServer(BucketCase):
+    def test_commands_wait_longer_for_the_bucket_than_for_a_leader(self) -> None:
+        cluster = self.cluster
+        bucket = self.enterContext(Bucket("backups", "AKIATEST", "secret"))
+        keys, export = pathlib.Path(cluster.folder, "keys"), pathlib.Path(cluster.folder, "export")
+        keys.write_text("aws_access_key_id = AKIATEST\naws_secret_access_key = secret\n", "utf-8")
+        cluster.skep("backup", "schedule", TARGET, "--endpoint", bucket.endpoint, "--credentials", str(keys))
+        wait_for(lambda: b".since-" in cluster.skep("backup", "list").stdout, "a backup with invocations")
+        web = json.loads(pathlib.Path(cluster.contexts).with_name("web.json").read_text("utf-8"))
+        https = {**cluster.environ, "SKEP_URL": web["url"], "SKEP_TOKEN": web["token"], "SKEP_CA": f"{cluster.data}/ca/ca.crt"}
+
+        with concurrent.futures.ThreadPoolExecutor(8) as pool, bucket.lock:
+            commands = [pool.submit(cluster.skep, *words.split(), env=env)
+                        for words in ("retention verify", "retention status", "backup list") for env in (cluster.environ, https)]
+            exported = pool.submit(cluster.skep, "evidence", "export", "--to", str(export))
+            time.sleep(LEADER_WAIT_S + 3)
+        for command in commands:
+            with self.subTest():
+                self.assertIn(b".skepbackup", command.result().stdout)
+        self.assertNotIn(b"left out", exported.result().stderr)
 
 
 class Metadata(http.server.BaseHTTPRequestHandler):
