@@ -253,12 +253,13 @@ class Preemption(ClusterCase):
         cluster.skep("namespace", "create", "team")
         # A minimum with one GPU would preempt the parent in turn.
         cluster.deploy_python("team/kept", CHILD, resources="{gpu: {count: 2}}", scaling="{min: 1}")
-        wait_for(lambda: cluster.ps("team/kept"), "the minimum has its GPUs")
+        old = cluster.call_json("team/kept", "2")["instance"]
         cluster.deploy_python("square", CHILD, resources="{gpu: {count: 3}}", placement="{priority: 9}", scaling="{idle: 1s}")
         cluster.deploy_python("parent", HOLD + AWAITING, calls="[square]", resources="{gpu: {count: 1}}", placement="{priority: 1}", timeout="10m")
         parents = [cluster.skep("spawn", "parent").stdout.decode().strip() for _ in range(3)]
         wait_for(lambda: cluster.holding("parent", "spawn"), "a parent runs")
         cluster.kill(cluster.elected())
+        wait_for(lambda: cluster.ps("parent"), "the agent reports to the new leader")
         wait_for(lambda: b"square" in cluster.skep("why", "parent", check=False).stdout, "the other parents wait because of the child")
         self.assertEqual(len(cluster.ps("parent")), 1)
 
@@ -266,7 +267,7 @@ class Preemption(ClusterCase):
         for parent in parents:
             self.assertEqual(cluster.skep("result", parent, "--wait").stdout.strip(), b"9")
             self.assertEqual(cluster.rows("invocation", "show", parent)[0]["attempts"], 1)
-        wait_for(lambda: cluster.ps("team/kept"), "the minimum returns")
+        self.assertNotEqual(cluster.call_json("team/kept", "2")["instance"], old)
 
 
 if __name__ == "__main__":
