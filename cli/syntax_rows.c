@@ -64,6 +64,8 @@ static const struct verb_option common[] = {
 #define BACKUPS "BACKUP is a file, a listed name, latest, or s3://BUCKET/PREFIX[/NAME]."
 #define ON_NODE OPTIONS(OPT("node", "NAME", "Only on this node", .send = SEND_IF_GIVEN)),          \
     .request.timeout_ms = CORE_SNAPSHOT_ORDER_MS + 10000 /* The leader answers for silent nodes. */
+/* The leader may wait 30 s for copies of the data, and then 60 s for another change. */
+#define MEMBER_CHANGE .request.timeout_ms = 100 * 1000
 #define OF_NODE OPTIONS(OPT("node", "NAME", "Only on this node")), .run = verb_snapshot_query
 #define ARCHIVE_URL                                                                                \
     OPT("archive-url", "URL", "Archive to install; after a final /, that of the cluster's build"), \
@@ -486,13 +488,13 @@ static const struct verb_row verbs[] = {
          OPT("no-test", NULL, "Omit the nodes' checks and the test call"),
          OPT("timeout", "TIME", "Time to become healthy after a restart (default 5m)"))},
 {"cluster", "add", "NAME", ASKS, "Add a scheduler that has joined", "s4 --address 10.0.0.4:7400",
- ACTION("cluster.add", "added"),
+ ACTION("cluster.add", "added"), MEMBER_CHANGE,
  OPTIONS(SENT("address", "HOST:PORT", "Address of the new scheduler (required)",
               .missing = "--address HOST:PORT is required: where the new scheduler listens"))},
 {"cluster", "promote", "NAME", ASKS, "Promote a scheduler to a voter", "s4",
- ACTION("cluster.promote", "promoted")},
+ ACTION("cluster.promote", "promoted"), MEMBER_CHANGE},
 {"cluster", "remove", "NAME", PROMPTS, "Remove a scheduler", "s2",
- .confirm = "Remove scheduler %s?", ACTION("cluster.remove", "removed"),
+ .confirm = "Remove scheduler %s?", ACTION("cluster.remove", "removed"), MEMBER_CHANGE,
  .details = "Waits up to 30 s until a quorum of the other schedulers has all code, images and "
             "payloads. A dead scheduler is removed without that, with a warning. Its "
             "certificates stay valid: see skep ca revoke.",

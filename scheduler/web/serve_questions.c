@@ -400,6 +400,7 @@ static void action_send(struct exchange *x, const char *index)
             args[m.admin.args_count++] = all[i];
         }
     }
+    x->upstream_request.patient = true; /* cache.delete waits for every node. */
     exchange_ask(x, &m, on_action);
 }
 

@@ -90,6 +90,7 @@ void serve_query(struct exchange *x)
     struct errmsg msg = {.text = ""};
     struct message *m = exchange_part(x, sizeof *m, NULL);
     if (m != NULL) {
+        x->upstream_request.patient = true;
         admitted_ask(x, query_read(x, m, &msg), m, &msg, on_records);
     }
 }
