@@ -50,6 +50,7 @@ enum {
     CHECK_MS = 3600 * 1000, /* between two checks of the newest CHECKED_MAX backups */
     CHECKED_MAX = 100,
     QUERIES_MAX = 16,
+    QUERY_WAIT_MS = 10 * 1000, /* from the start of a running backup */
     ROW_FIELDS = 6,
     TEXT_BYTES = 32
 };
@@ -694,6 +695,10 @@ void schedule_tick(struct backups *b, uint64_t now_us)
     struct backup_schedule *c = b->schedule;
     if (!core_is_leader(b->server->core)) {
         c->refused_us = 0;
+    }
+    /* An upload can take hours. It leaves alone the listing that preceded it. */
+    if (c->step == STEP_MAKING && now_us >= c->begun_us + (uint64_t)QUERY_WAIT_MS * 1000) {
+        answer_all(c);
     }
     if (c->step != STEP_IDLE || b->server->stopping) {
         return;

@@ -14,9 +14,11 @@ from xml.etree import ElementTree
 
 from cluster import DONE, FAILED, USAGE, ClusterCase, wait_for
 from s3_server import WEED, Bucket, RealBucket
+from web import Api
 
 TARGET = "s3://backups/skep"
 LEADER_WAIT_S = 10  # CLIENT_CONNECT_MS
+GATEWAY_WAIT_S = 30  # UPSTREAM_ANSWER_MS
 ROLES = "/latest/meta-data/iam/security-credentials/"
 
 
@@ -106,25 +108,59 @@ class RealServer(BucketCase):
 
 
 class SlowServer(BucketCase):
+    def setUp(self) -> None:
+        super().setUp()
+        self.bucket = self.enterContext(Bucket("backups", "AKIATEST", "secret"))
+        keys = pathlib.Path(self.cluster.folder, "keys")
+        keys.write_text("aws_access_key_id = AKIATEST\naws_secret_access_key = secret\n", "utf-8")
+        self.options = ["--endpoint", self.bucket.endpoint, "--credentials", str(keys)]
+        self.cluster.skep("backup", "schedule", TARGET, *self.options)
+        self.addCleanup(self.cluster.skep, "backup", "unschedule", "--yes")
+        wait_for(lambda: b".since-" in self.cluster.skep("backup", "list").stdout, "a backup with invocations")
+        web = json.loads(pathlib.Path(self.cluster.contexts).with_name("web.json").read_text("utf-8"))
+        self.gateway = {"SKEP_URL": web["url"], "SKEP_TOKEN": web["token"], "SKEP_CA": f"{self.cluster.data}/ca/ca.crt"}
+
+    def expect_waiting(self, requests, seconds: int) -> None:
+        ended = concurrent.futures.wait(requests, seconds, concurrent.futures.FIRST_COMPLETED).done
+        self.assertEqual([request.result() for request in ended], [], "a request ended before the bucket answered")
+
     def test_commands_wait_longer_for_the_bucket_than_for_a_leader(self) -> None:
         cluster = self.cluster
-        bucket = self.enterContext(Bucket("backups", "AKIATEST", "secret"))
-        keys, export = pathlib.Path(cluster.folder, "keys"), pathlib.Path(cluster.folder, "export")
-        keys.write_text("aws_access_key_id = AKIATEST\naws_secret_access_key = secret\n", "utf-8")
-        cluster.skep("backup", "schedule", TARGET, "--endpoint", bucket.endpoint, "--credentials", str(keys))
-        wait_for(lambda: b".since-" in cluster.skep("backup", "list").stdout, "a backup with invocations")
-        web = json.loads(pathlib.Path(cluster.contexts).with_name("web.json").read_text("utf-8"))
-        https = {**cluster.environ, "SKEP_URL": web["url"], "SKEP_TOKEN": web["token"], "SKEP_CA": f"{cluster.data}/ca/ca.crt"}
-
-        with concurrent.futures.ThreadPoolExecutor(8) as pool, bucket.lock:
-            commands = [pool.submit(cluster.skep, *words.split(), env=env)
-                        for words in ("retention verify", "retention status", "backup list") for env in (cluster.environ, https)]
-            exported = pool.submit(cluster.skep, "evidence", "export", "--to", str(export))
-            time.sleep(LEADER_WAIT_S + 3)
+        with concurrent.futures.ThreadPoolExecutor(8) as pool, self.bucket.lock:
+            # `retention status` waits because this cluster has had no scan yet.
+            commands = [pool.submit(cluster.skep, *words.split(), env=env) for words in ("retention verify", "retention status", "backup list")
+                        for env in (cluster.environ, {**cluster.environ, **self.gateway})]
+            exported = pool.submit(cluster.skep, "evidence", "export", "--to", f"{cluster.folder}/export")
+            self.expect_waiting([*commands, exported], LEADER_WAIT_S + 3)
         for command in commands:
             with self.subTest():
                 self.assertIn(b".skepbackup", command.result().stdout)
         self.assertNotIn(b"left out", exported.result().stderr)
+
+    def test_the_gateway_waits_for_a_slow_query(self) -> None:
+        api = Api(*self.gateway.values())
+        with concurrent.futures.ThreadPoolExecutor() as pool, self.bucket.lock:
+            listed = pool.submit(api.ok, "GET", "/queries/backups")
+            self.expect_waiting([listed], GATEWAY_WAIT_S + 3)
+        self.assertEqual(len(listed.result()["items"]), 2)
+
+    def test_the_list_does_not_wait_for_the_end_of_a_long_backup(self) -> None:
+        uploading, released = threading.Event(), threading.Event()
+
+        class HeldUploads(dict):
+            def __setitem__(self, key: str, body: bytes) -> None:
+                if key.endswith(".skepbackup"):
+                    uploading.set()
+                    released.wait(120)
+                super().__setitem__(key, body)
+
+        before = self.cluster.rows("backup", "list")
+        self.bucket.objects = HeldUploads(self.bucket.objects)
+        self.addCleanup(released.set)
+        self.cluster.skep("backup", "schedule", TARGET, *self.options, "--every", "1s")
+        wait_for(uploading.is_set, "the next backup's upload")
+        self.assertEqual(self.cluster.rows("backup", "list"), before)
+        self.assertFalse(self.alert("backup_fails"))
 
 
 class Metadata(http.server.BaseHTTPRequestHandler):
