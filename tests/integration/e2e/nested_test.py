@@ -267,6 +267,7 @@ class Preemption(ClusterCase):
         for parent in parents:
             self.assertEqual(cluster.skep("result", parent, "--wait").stdout.strip(), b"9")
             self.assertEqual(cluster.rows("invocation", "show", parent)[0]["attempts"], 1)
+        wait_for(lambda: cluster.ps("team/kept"), "the minimum returns without a call")
         self.assertNotEqual(cluster.call_json("team/kept", "2")["instance"], old)
 
 
