@@ -357,7 +357,7 @@ class Snapshots(ClusterCase):
         for path in glob.glob(os.path.join(self.cluster.data, "n1", "data", "snapshots", "*.chunks")):
             with open(path, "r+b") as f:
                 f.seek(os.path.getsize(path) // 2)
-                f.write(b"damage" * 100)
+                f.write(b"damage" * 1000)  # Up to 4 KiB of padding follow each chunk.
         self.cluster.restart("n1")
         answer = self.cluster.call_json("lasting")
         self.assertEqual((answer["origin"], answer["output"]), ("cold", cold["output"]))
