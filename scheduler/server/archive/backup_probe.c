@@ -85,6 +85,7 @@ struct status backup_probe_start(struct server *s, const struct config_backup *t
                                .data = data,
                                .deadline_us = server_now(s).mono_us + PROBE_US,
                                .offload = {.work = on_thread, .done = on_probed, .data = p}};
+    p->status = status_fail(&p->msg, STATUS_UNAVAILABLE, "cannot start a thread");
     const struct status started = offload_start(&p->offload, s->loop, msg);
     if (!status_is_ok(started)) {
         mem_free(p);

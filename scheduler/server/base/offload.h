@@ -19,8 +19,8 @@ struct offload {
     bool joined;
 };
 
-/* Starts `work` on a thread of its own. UNAVAILABLE when no thread can be made; `done` is not
- * called then. */
+/* Starts `work` on a thread of its own. After UNAVAILABLE, `done` is not called. If only the thread
+ * cannot be created, `done` is called without `work`: preset the work's result to a failure. */
 NODISCARD struct status offload_start(struct offload *o, uv_loop_t *loop, struct errmsg *msg);
 /* Makes the loop call `awake` soon; called from the thread. */
 void offload_wake(struct offload *o);
