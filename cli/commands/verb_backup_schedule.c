@@ -9,22 +9,6 @@ static const char *given(const char *option)
     return option == NULL ? "" : option;
 }
 
-/* Returns the answer's status without printing a failure; msg has its text. */
-static struct status query(struct client *c, const char *what, struct arena *a, struct records *out,
-                           struct errmsg *msg)
-{
-    const struct message m = {.type = MESSAGE_QUERY, .query = {.what = what, .name = ""}};
-    struct message answer;
-    const char *text, *leader;
-    TRY(client_ask(c, &m, CLIENT_REQUEST_MS, a, &answer, msg));
-    struct status s = client_answer_status(&answer, &text, &leader);
-    if (!status_is_ok(s)) {
-        return status_fail(msg, s.code, "%s", text);
-    }
-    *out = answer.type == MESSAGE_RECORDS ? answer.records : (struct records){.rows_count = 0};
-    return s;
-}
-
 static void warn(const char *before, const char *text, const char *after)
 {
     (void)fprintf(stderr, "skep: warning: %s", before);
@@ -37,7 +21,7 @@ static const char *target_before(struct client *c, struct arena *a)
 {
     struct errmsg msg;
     struct records r;
-    return status_is_ok(query(c, "backup_schedule", a, &r, &msg)) && r.rows_count > 0
+    return status_is_ok(cli_records_ask(c, "backup_schedule", "", a, &r, &msg)) && r.rows_count > 0
                ? record_value(&r.rows[0], "to")
                : "";
 }
@@ -68,7 +52,7 @@ static int schedule_set(struct cli *cli, struct client *c, const struct config_b
     const char *before =
         cli_leader_find(c, CLIENT_CONNECT_MS, &code) ? target_before(c, &former) : NULL;
     if (before != NULL && cli_ask(cli, c, &m, CLIENT_REQUEST_MS, &a, &answer, &code)) {
-        bool reachable = status_is_ok(query(c, "backups", &a, &listed, &msg));
+        bool reachable = status_is_ok(cli_records_ask(c, "backups", "", &a, &listed, &msg));
         struct pair fields[] = {
             {.key = "to", .value = b->to},
             {.key = "reachable", .value = reachable ? "true" : "false", .value_kind = 2}};

@@ -12,7 +12,7 @@
 
 enum {
     REMOVALS_MAX = 16,
-    WAIT_MS = 30 * 1000, /* for data and calls; clients wait a minute */
+    WAIT_MS = 30 * 1000, /* for data and calls; clients wait longer */
 };
 
 struct removal {
