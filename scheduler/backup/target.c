@@ -641,6 +641,13 @@ struct status target_remove(struct target *t, const char *name, struct errmsg *m
     return t->folder != NULL ? folder_remove(t, name, msg) : s3_remove(t->s3, name, msg);
 }
 
+static struct status backup_remove(struct target *t, const struct target_entry *e,
+                                   struct errmsg *msg)
+{
+    return atomic_load(t->canceled) ? status_fail(msg, STATUS_CANCELED, "the removal was canceled")
+                                    : target_remove(t, e->name, msg);
+}
+
 /* The backup of that kind that must go next; NULL: none must. */
 static struct target_entry *one_too_many(const struct target *t, const struct target_list *own,
                                          bool payloads, size_t keep, const char *stored)
@@ -671,7 +678,7 @@ struct status target_retain(struct target *t, struct target_list *l, uint64_t si
         if (e == NULL) {
             return status_ok();
         }
-        TRY(target_remove(t, e->name, msg));
+        TRY(backup_remove(t, e, msg));
         l->count--;
         own.count--;
         memmove(e, e + 1, (l->count - (size_t)(e - l->items)) * sizeof *e);
@@ -691,7 +698,7 @@ struct status target_expire(struct target *t, struct target_list *l, uint64_t si
         if (i - 1 == kept || !e->payloads || over_ms > now_ms) {
             continue;
         }
-        TRY(target_remove(t, e->name, msg));
+        TRY(backup_remove(t, e, msg));
         memmove(e, e + 1, (l->count - i) * sizeof *e);
         l->count--;
     }

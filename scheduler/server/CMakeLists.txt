@@ -29,6 +29,7 @@ skep_library(scheduler_server
     archive/audit_shelf.c
     archive/backup_chunks.c
     archive/backup_fetch.c
+    archive/backup_list.c
     archive/backup_make.c
     archive/backup_probe.c
     archive/backup_schedule.c

@@ -149,6 +149,8 @@ void serve_list(struct exchange *x)
 {
     struct message m = question_of(x);
     m.query.limit = (x->route->params & PARAM_BIT(LIMIT)) != 0 ? (uint32_t)limit_of(x) : 0;
+    /* The leader limits the time for listing a bucket. */
+    x->upstream_request.patient = strcmp(m.query.what, "backups") == 0;
     question_send(x, &m, on_list);
 }
 
@@ -400,7 +402,8 @@ static void action_send(struct exchange *x, const char *index)
             args[m.admin.args_count++] = all[i];
         }
     }
-    x->upstream_request.patient = true; /* cache.delete waits for every node. */
+    /* The deletion of a cache waits for every node. */
+    x->upstream_request.patient = strcmp(m.admin.action, "cache.delete") == 0;
     exchange_ask(x, &m, on_action);
 }
 

@@ -11,6 +11,7 @@ docs.aws.amazon.com/AmazonS3/latest/API/sig-v4-header-based-auth.html describes 
         bucket.token = "x"  # of temporary credentials: requests must bring it
         bucket.checksums = "required"   # as with Object Lock; "unknown": x-amz-checksum-* is refused, as by older services
         bucket.delete_markers = True    # as with versioning, for credentials that cannot list versions
+        bucket.before_request = f       # f(method, path) may block, and delays only that request
 
 It is as strict as the strictest service: what is signed must be there, and all that S3 gives a meaning must be signed.
 """
@@ -129,6 +130,7 @@ class _Handler(http.server.BaseHTTPRequestHandler):
         if name != bucket.name:
             self._answer(404, b"<Error><Code>NoSuchBucket</Code></Error>")
             return
+        bucket.before_request(self.command, self.path)
         with bucket.lock:
             if bucket.failing:
                 self._answer(503, b"<Error><Code>SlowDown</Code><Message>busy</Message></Error>")
@@ -202,6 +204,7 @@ class Bucket:
         self.uploads, self.failing_parts, self.failing_completion = {}, 0, False
         self.token, self.checksums, self.delete_markers = "", "", False
         self.lock = threading.Lock()
+        self.before_request = lambda method, path: None
         self._server = http.server.ThreadingHTTPServer((address, 0), _Handler)
         self._server.daemon_threads = True
         self._server.bucket = self

@@ -28,7 +28,6 @@
 #include "common/log.h"
 #include "common/mem.h"
 #include "scheduler/backup/target.h"
-#include "scheduler/core/access/access_rows.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/cluster/retention_watch.h"
 #include "scheduler/server/archive/backup_settings.h"
@@ -36,7 +35,6 @@
 #include "scheduler/server/base/offload.h"
 #include "scheduler/state/settings.h"
 
-#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -49,10 +47,7 @@ enum {
     MOMENT_MS = 1000,
     CHECK_MS = 3600 * 1000, /* between two checks of the newest CHECKED_MAX backups */
     CHECKED_MAX = 100,
-    QUERIES_MAX = 16,
-    QUERY_WAIT_MS = 10 * 1000, /* from the start of a running backup */
-    ROW_FIELDS = 6,
-    TEXT_BYTES = 32
+    LIST_DELAY_US = 10 * 1000 * 1000,
 };
 
 enum schedule_step {
@@ -84,11 +79,6 @@ static const char *const failure_events[FAILURES] = {
     [FAILED_CHECK] = "kept backups are damaged",
 };
 
-/* A user who asks what there is; answered by the next look. */
-struct waiting {
-    uint64_t session, request;
-};
-
 struct backup_schedule {
     struct backups *b;
     struct config_backup config; /* `to` NULL: no schedule. Changes only in STEP_IDLE */
@@ -100,14 +90,15 @@ struct backup_schedule {
     uint64_t newest_ms; /* of this cluster's newest in the target; 0: not known */
     uint64_t try_us;    /* when to try the target next */
     bool empty_told;
-    atomic_bool canceled;
+    atomic_bool canceled;       /* the current step */
     uint64_t look_us;           /* when to look next */
     uint64_t tidy_us;           /* when to remove old ones next */
     uint64_t refused_us;        /* since when it cannot be made; 0: it was not tried, or was made */
     struct retention retention; /* changes only while no thread runs */
     bool twin;                  /* the one under way, or else the last one, is a twin */
-    struct waiting waiting[QUERIES_MAX];
-    size_t waiting_count;
+    uint64_t settled_us;        /* when it was last idle, or ended a listing or a complete backup */
+    uint64_t changed_us;        /* when the schedule last changed */
+    bool outdated;              /* `config` has yet to follow that change */
     /* What the thread works on and leaves. */
     struct object_actor actor; /* of the last backup that was started */
     bool empty;                /* the cluster */
@@ -115,6 +106,7 @@ struct backup_schedule {
     uint64_t now_ms;
     uint64_t elsewhere_ms; /* of the leader's own newest, if nobody shares the target; or 0 */
     uint64_t stay_ms;      /* of target_stay */
+    uint32_t keep;         /* may be newer than config.keep */
     uint64_t made_ms;
     char name[TARGET_NAME_BYTES];
     uint64_t bytes;
@@ -140,6 +132,9 @@ static struct status look(struct backup_schedule *c, struct target *t)
 static struct status sweep_after(struct backup_schedule *c, struct target *t,
                                  struct object_actor actor, struct status removal)
 {
+    if (atomic_load(&c->canceled)) {
+        return removal;
+    }
     const struct status s = object_store_sweep(t, actor, status_is_ok(removal) ? &c->msg : NULL);
     return status_is_ok(removal) ? s : removal;
 }
@@ -148,7 +143,7 @@ static struct status retain(struct backup_schedule *c, struct target *t)
 {
     TRY(look(c, t));
     size_t before = c->list.count;
-    struct status s = target_retain(t, &c->list, c->since_ms, c->config.keep, c->name, &c->msg);
+    struct status s = target_retain(t, &c->list, c->since_ms, c->keep, c->name, &c->msg);
     c->removed = before - c->list.count;
     return sweep_after(c, t, c->actor, s);
 }
@@ -202,66 +197,12 @@ static void on_thread(void *data)
     const bool checks =
         (c->step == STEP_TIDYING && c->now_ms - c->checked_ms >= CHECK_MS - RETRY_MS) ||
         (c->step == STEP_RETAINING && c->damage.text[0] != '\0');
-    if (t != NULL && c->leader && checks && (status_is_ok(s) || c->list.count > 0)) {
+    if (t != NULL && c->leader && checks && !atomic_load(&c->canceled) &&
+        (status_is_ok(s) || c->list.count > 0)) {
         kept_check(c, t);
     }
     target_close(t);
     c->status = s;
-}
-
-/* ---- Answers ---- */
-
-static void records_send(struct backup_schedule *c, struct session *to, uint64_t request)
-{
-    struct arena a = {0};
-    struct record *rows = arena_zalloc(&a, c->list.count + 1, sizeof *rows);
-    size_t count = 0;
-    for (; rows != NULL && count < c->list.count; count++) {
-        const struct target_entry *e = &c->list.items[count];
-        struct pair *p = arena_zalloc(&a, ROW_FIELDS, sizeof *p);
-        char *texts = arena_alloc(&a, 4 * TEXT_BYTES);
-        if (p == NULL || texts == NULL) {
-            break;
-        }
-        (void)snprintf(texts, TEXT_BYTES, "%" PRIu64, e->index);
-        (void)snprintf(texts + TEXT_BYTES, TEXT_BYTES, "%" PRIu64, e->bytes);
-        (void)snprintf(texts + 2 * TEXT_BYTES, TEXT_BYTES, "%" PRIu64, e->time_ms);
-        date_format(e->time_ms, texts + 3 * TEXT_BYTES);
-        p[0] = (struct pair){.key = "name", .value = e->name};
-        p[1] = (struct pair){.key = "time", .value = texts + 3 * TEXT_BYTES};
-        p[2] = (struct pair){.key = "time_ms", .value = texts + 2 * TEXT_BYTES, .value_kind = 1};
-        p[3] = (struct pair){.key = "index", .value = texts, .value_kind = 1};
-        p[4] = (struct pair){.key = "bytes", .value = texts + TEXT_BYTES, .value_kind = 1};
-        p[5] = (struct pair){.key = "payloads", .value = e->payloads ? "yes" : "no"};
-        rows[count] = (struct record){.fields = p, .fields_count = ROW_FIELDS};
-    }
-    const struct message m = {
-        .type = MESSAGE_RECORDS,
-        .request = request,
-        .records = {.message = "", .leader = "", .rows = rows, .rows_count = count}};
-    if (rows == NULL || count < c->list.count) {
-        session_records_fail(c->b->server, to, request, STATUS_NOMEM, "out of memory");
-    } else {
-        session_send(c->b->server, to, &m);
-    }
-    arena_close(&a);
-}
-
-static void answer_all(struct backup_schedule *c)
-{
-    struct server *s = c->b->server;
-    if (!backup_settings_are(s, &c->config)) {
-        return; /* They get the list of the new target. */
-    }
-    for (size_t i = 0; i < c->waiting_count; i++) {
-        struct session *to = session_find(s, c->waiting[i].session);
-        if (to != NULL && status_is_ok(c->status)) {
-            records_send(c, to, c->waiting[i].request);
-        } else if (to != NULL) {
-            session_records_fail(s, to, c->waiting[i].request, c->status.code, c->msg.text);
-        }
-    }
-    c->waiting_count = 0;
 }
 
 /* ---- Whose they are ---- */
@@ -383,7 +324,7 @@ static void failed(struct backup_schedule *c, enum failed_step step, struct stat
 static void damage_report(struct backup_schedule *c)
 {
     succeeded(c, FAILED_CHECK);
-    if (c->leader && c->damage.text[0] != '\0') {
+    if (c->leader && c->damage.text[0] != '\0' && !atomic_load(&c->canceled)) {
         failed(c, FAILED_CHECK, status_of(STATUS_CORRUPT), c->damage.text);
     }
 }
@@ -405,6 +346,37 @@ static void run(struct backup_schedule *c, enum schedule_step step, void (*done)
     if (!status_is_ok(offload_start(&c->offload, b->server->loop, &c->msg))) {
         done(c);
     }
+}
+
+/* The complete backup follows a twin at once, so users' listings keep waiting. */
+static void settled_note(struct backup_schedule *c)
+{
+    if (!c->twin && backup_settings_are(c->b->server, &c->config)) {
+        c->settled_us = server_now(c->b->server).mono_us;
+    }
+}
+
+static bool text_equal(const char *a, const char *b)
+{
+    return a == NULL || b == NULL ? a == b : strcmp(a, b) == 0;
+}
+
+/* A step can take hours. It must not go on in a former target, or remove backups that a new
+ * schedule keeps. */
+static void step_follow(struct backup_schedule *c)
+{
+    if (backup_settings_are(c->b->server, &c->config) && c->keep == c->config.keep) {
+        return;
+    }
+    struct config_backup next;
+    backup_settings_copy(c->b->server, &next);
+    if (!text_equal(next.to, c->config.to) || !text_equal(next.endpoint, c->config.endpoint) ||
+        (c->step == STEP_RETAINING && next.keep > c->keep)) {
+        schedule_stop(c->b);
+    } else if (c->step == STEP_MAKING) {
+        c->keep = next.keep;
+    }
+    config_backup_close(&next);
 }
 
 static void on_stored(void *data)
@@ -434,7 +406,7 @@ static void on_stored(void *data)
     damage_report(c);
     look_after(c, c->begun_us, c->twin ? 0 : c->config.every_ms);
     c->step = STEP_IDLE;
-    answer_all(c);
+    settled_note(c);
     backups_ended(b);
 }
 
@@ -443,6 +415,13 @@ static void on_made(void *data, const struct made *made)
     struct backup_schedule *c = data;
     struct backups *b = c->b;
     c->making = NULL;
+    if (!atomic_load(&c->canceled)) {
+        step_follow(c);
+    }
+    if (atomic_load(&c->canceled)) {
+        LOG_INFO("scheduled backup canceled", LOG_STR("to", c->config.to),
+                 LOG_STR("name", c->name));
+    }
     if (!status_is_ok(made->status)) {
         b->failed += made->status.code != STATUS_CANCELED;
         failed(c, FAILED_STORE, made->status, made->why);
@@ -580,7 +559,7 @@ static void on_looked(void *data)
     if (!status_is_ok(c->status)) {
         failed(c, FAILED_LIST, c->status, c->msg.text);
     }
-    answer_all(c);
+    settled_note(c);
     if (status_is_ok(c->status) && core_is_leader(c->b->server->core) &&
         !atomic_load(&c->canceled) && backup_settings_are(c->b->server, &c->config)) {
         make_when_due(c);
@@ -664,7 +643,9 @@ static void changes_follow(struct backup_schedule *c)
         config_warn(&c->config);
         c->twin = false;
     }
-    if (changed || (leader && !c->leader)) {
+    c->keep = c->config.keep;
+    c->outdated = false;
+    if (atomic_exchange(&c->canceled, false) || changed || (leader && !c->leader)) {
         memset(c->failures, 0, sizeof c->failures);
         c->damage.text[0] = '\0';
         c->newest_damaged = false;
@@ -696,17 +677,18 @@ void schedule_tick(struct backups *b, uint64_t now_us)
     if (!core_is_leader(b->server->core)) {
         c->refused_us = 0;
     }
-    /* An upload can take hours. It leaves alone the listing that preceded it. */
-    if (c->step == STEP_MAKING && now_us >= c->begun_us + (uint64_t)QUERY_WAIT_MS * 1000) {
-        answer_all(c);
+    if (!backup_settings_are(b->server, &c->config) && !c->outdated) {
+        c->outdated = true;
+        c->changed_us = now_us;
+    }
+    if (c->step != STEP_IDLE) {
+        step_follow(c);
     }
     if (c->step != STEP_IDLE || b->server->stopping) {
         return;
     }
     changes_follow(c);
     if (c->config.to == NULL) {
-        c->status = status_fail(&c->msg, STATUS_NOT_FOUND, BACKUP_SETTINGS_NONE);
-        answer_all(c);
         return;
     }
     const struct retention r = core_retention(b->server->core);
@@ -717,7 +699,7 @@ void schedule_tick(struct backups *b, uint64_t now_us)
     }
     if (now_us >= c->try_us) {
         run(c, STEP_TRYING, on_tried);
-    } else if (c->waiting_count > 0 || (core_is_leader(b->server->core) && now_us >= c->look_us)) {
+    } else if (core_is_leader(b->server->core) && now_us >= c->look_us) {
         if (!is_founding_second(b->server)) {
             run(c, STEP_LOOKING, on_looked);
         }
@@ -727,21 +709,25 @@ void schedule_tick(struct backups *b, uint64_t now_us)
         if (may) {
             run(c, STEP_TIDYING, on_tidied);
         }
+    } else {
+        c->settled_us = now_us;
     }
 }
 
-/* Lists the backups in the target. */
-void backups_query(struct server *s, struct session *from, const struct message *m)
+bool schedule_delays_list(const struct backups *b, uint64_t asked_us, uint64_t now_us)
 {
-    struct backups *b = s->backups;
+    const struct backup_schedule *c = b->schedule;
+    const uint64_t busy_us = c->settled_us > c->changed_us ? c->settled_us : c->changed_us;
+    return !b->server->stopping && c->settled_us < asked_us &&
+           now_us < (busy_us < asked_us ? busy_us : asked_us) + LIST_DELAY_US;
+}
+
+void schedule_listed(struct backups *b, const struct target_list *list)
+{
     struct backup_schedule *c = b->schedule;
-    if (c->waiting_count == QUERIES_MAX) {
-        session_records_fail(s, from, m->request, STATUS_LIMIT,
-                             "too many concurrent requests; try again");
-    } else {
-        c->waiting[c->waiting_count++] =
-            (struct waiting){.session = from->handle, .request = m->request};
-        schedule_tick(b, 0);
+    const bool fails = c->failures[FAILED_LIST][0] != '\0' || c->failures[FAILED_STORE][0] != '\0';
+    if (c->step == STEP_IDLE && (fails || list == NULL || list->count != c->list.count)) {
+        c->look_us = 0;
     }
 }
 

@@ -399,6 +399,7 @@ void backups_tick(struct server *s, uint64_t now_us)
     }
     backup_settings_tick(s, now_us);
     schedule_tick(s->backups, now_us);
+    backup_listings_tick(s, now_us);
     backup_probes_tick(s, now_us);
     backup_versions_tick(s, now_us);
     report(s);
@@ -422,6 +423,7 @@ void backups_stop(struct server *s, void (*stopped)(struct server *s))
         read_drop(r);
     }
     schedule_stop(b);
+    backup_listings_stop(s);
     backup_probes_tick(s, UINT64_MAX);
     backup_versions_stop(s);
     if (b->under_way == 0) {

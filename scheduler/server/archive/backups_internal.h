@@ -1,8 +1,9 @@
-/* State and functions that backups.c, backup_schedule.c and backup_settings.c share. */
+/* State and functions that backups.c and the backup_*.c files share. */
 #ifndef SCHEDULER_SERVER_ARCHIVE_BACKUPS_INTERNAL_H
 #define SCHEDULER_SERVER_ARCHIVE_BACKUPS_INTERNAL_H
 
 #include "scheduler/core/cluster/recovery_watch.h"
+#include "scheduler/server/archive/backup_list.h"
 #include "scheduler/server/archive/backup_make.h"
 #include "scheduler/server/archive/backup_probe.h"
 #include "scheduler/server/archive/backup_versions.h"
@@ -19,6 +20,7 @@ struct backups {
     struct id128 restore;
     struct backup_schedule *schedule;
     struct backup_probe *probes;
+    struct backup_listing *listings;
     struct backup_versions versions;
     uint64_t section_us; /* the section is not copied before this; 0: never checked */
     uint64_t changed_by; /* the number of the last request that changed the schedule */
@@ -36,8 +38,14 @@ void backups_ended(struct backups *b);
 /* backup_schedule.c */
 NODISCARD struct status schedule_open(struct backups *b, struct errmsg *msg);
 void schedule_close(struct backups *b);
-void schedule_stop(struct backups *b);
+void schedule_stop(struct backups *b); /* Cancels the current step. */
 void schedule_tick(struct backups *b, uint64_t now_us);
 void schedule_report(const struct backups *b, struct backup_report *out);
+/* Whether a user's listing should wait for the schedule's current work. Only the first 10 s of that
+ * work delay listings. */
+bool schedule_delays_list(const struct backups *b, uint64_t asked_us, uint64_t now_us);
+/* Takes the result of a user's listing, or NULL for a failure. The schedule checks the target again
+ * if the target has changed, fails, or may have been repaired. */
+void schedule_listed(struct backups *b, const struct target_list *list);
 
 #endif

@@ -19,6 +19,8 @@ from web import Api
 TARGET = "s3://backups/skep"
 LEADER_WAIT_S = 10  # CLIENT_CONNECT_MS
 GATEWAY_WAIT_S = 30  # UPSTREAM_ANSWER_MS
+LISTINGS_MAX = 16
+FAILURES = "skep_backup_store_failures_total"
 ROLES = "/latest/meta-data/iam/security-credentials/"
 
 
@@ -140,27 +142,94 @@ class SlowServer(BucketCase):
     def test_the_gateway_waits_for_a_slow_query(self) -> None:
         api = Api(*self.gateway.values())
         with concurrent.futures.ThreadPoolExecutor() as pool, self.bucket.lock:
-            listed = pool.submit(api.ok, "GET", "/queries/backups")
-            self.expect_waiting([listed], GATEWAY_WAIT_S + 3)
-        self.assertEqual(len(listed.result()["items"]), 2)
+            lists = [pool.submit(api.ok, "GET", path) for path in ("/queries/backups", "/cluster/backups")]
+            self.expect_waiting(lists, GATEWAY_WAIT_S + 3)
+        self.assertEqual([len(listed.result()["items"]) for listed in lists], [2, 2])
 
-    def test_the_list_does_not_wait_for_the_end_of_a_long_backup(self) -> None:
-        uploading, released = threading.Event(), threading.Event()
+    def test_a_list_names_a_target_that_does_not_answer(self) -> None:
+        with self.bucket.lock:
+            answer = self.cluster.skep("backup", "list", check=False, timeout=100)
+        self.assertNotEqual(answer.returncode, DONE)
+        self.assertIn(b"the backup target did not respond in time", answer.stderr)
 
-        class HeldUploads(dict):
-            def __setitem__(self, key: str, body: bytes) -> None:
-                if key.endswith(".skepbackup"):
-                    uploading.set()
-                    released.wait(120)
-                super().__setitem__(key, body)
+    def hold(self, is_held) -> tuple[threading.Event, threading.Event]:
+        """Holds the requests that is_held(method, path) selects. Returns the events that a request arrived, and that releases them."""
+        arrived, released = threading.Event(), threading.Event()
 
-        before = self.cluster.rows("backup", "list")
-        self.bucket.objects = HeldUploads(self.bucket.objects)
+        def before_request(method: str, path: str) -> None:
+            if is_held(method, path):
+                arrived.set()
+                released.wait(120)
+
+        self.bucket.before_request = before_request
         self.addCleanup(released.set)
-        self.cluster.skep("backup", "schedule", TARGET, *self.options, "--every", "1s")
-        wait_for(uploading.is_set, "the next backup's upload")
-        self.assertEqual(self.cluster.rows("backup", "list"), before)
+        return arrived, released
+
+    def hold_backup(self, held_method: str) -> threading.Event:
+        arrived, released = self.hold(lambda method, path: method == held_method and path.endswith(".skepbackup"))
+        self.cluster.skep("backup", "schedule", TARGET, *self.options, "--every", "3s", "--keep", "1")
+        wait_for(arrived.is_set, f"the next backup's {held_method}")
+        return released
+
+    def names(self) -> set[str]:
+        return {row["name"] for row in self.cluster.rows("backup", "list")}
+
+    def test_a_long_upload_blocks_no_list_and_follows_a_new_keep(self) -> None:
+        before = self.names()
+        released = self.hold_backup("PUT")
+        self.assertEqual(self.names(), before)
+        self.cluster.skep("backup", "schedule", TARGET, *self.options, "--keep", "5")
+        self.assertEqual(self.names(), before)
+        stored = self.logged("stored")
+        released.set()
+        wait_for(lambda: self.logged("stored") > stored, "the upload ends")
+        self.assertGreater(self.names(), before)
         self.assertFalse(self.alert("backup_fails"))
+
+    def logged(self, outcome: str) -> int:
+        return self.cluster.log("s1").count(f"scheduled backup {outcome}")
+
+    def test_a_long_removal_blocks_no_list_and_ends_for_a_higher_keep(self) -> None:
+        before, failures = self.names(), self.cluster.metric(FAILURES)
+        self.hold_backup("DELETE")
+        self.assertGreater(self.names(), before)
+        stored = self.logged("stored")
+        self.cluster.skep("backup", "schedule", TARGET, *self.options, "--keep", "5")
+        wait_for(lambda: self.logged("stored") > stored, "the removal ends")
+        self.assertEqual(self.cluster.metric(FAILURES), failures)
+
+    def test_a_new_target_cancels_the_upload(self) -> None:
+        failures = self.cluster.metric(FAILURES)
+        self.hold_backup("PUT")
+        directory = pathlib.Path(self.cluster.folder, "new")
+        directory.mkdir()
+        answer = self.cluster.skep("backup", "schedule", f"file:{directory}", "-o", "json")
+        self.assertIs(json.loads(answer.stdout)[0]["reachable"], True)
+        wait_for(lambda: len(self.names()) == 2, "backups in the new target")
+        self.assertEqual(self.names(), {path.name for path in directory.glob("*.skepbackup")})
+        self.assertEqual(self.cluster.metric(FAILURES), failures)
+
+    def test_unschedule_cancels_the_upload(self) -> None:
+        self.hold_backup("PUT")
+        canceled = self.logged("canceled")
+        self.cluster.skep("backup", "unschedule", "--yes")
+        self.fails(FAILED, "backup", "list", says="no scheduled backups are configured")
+        wait_for(lambda: self.logged("canceled") > canceled, "the upload ends")
+        self.cluster.skep("backup", "schedule", TARGET, *self.options)  # The cleanup needs a schedule.
+
+    def test_abandoned_lists_free_their_slots(self) -> None:
+        before = self.names()
+        arrived, _ = self.hold(lambda method, path: "list-type" in path)
+        for _ in range(LISTINGS_MAX):
+            arrived.clear()
+            with self.cluster.start_skep("backup", "list") as client:
+                try:
+                    wait_for(arrived.is_set, "the listing")
+                finally:
+                    client.kill()
+        self.hold(lambda method, path: False)
+        wait_for(lambda: self.cluster.skep("backup", "list", check=False).returncode == DONE, "a free slot")
+        self.assertEqual(self.names(), before)
 
 
 class Metadata(http.server.BaseHTTPRequestHandler):
