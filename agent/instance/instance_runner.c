@@ -33,7 +33,7 @@ static void result_tell(struct instance *i, uint64_t token, enum status_code cod
                         const char *message, struct bytes output, uint64_t arg)
 {
     const struct attempt_slot *slot = attempt_file_find(&i->attempts, token);
-    if (slot == NULL) {
+    if (slot == NULL || i->end_told) {
         return;
     }
     const bool in_parts = code == STATUS_OK && (arg & RUNNER_KIND_MASK) == RUNNER_KIND_IN_PARTS;
@@ -329,6 +329,10 @@ static void parked_take(struct instance *i, const struct runner_frame *f)
 
 static void on_frame(void *data, const struct runner_frame *frame)
 {
+    const struct instance *i = data;
+    if (i->end_told) {
+        return; /* If the agent ended the instance, its runner can write until it is killed. */
+    }
     if (frame->type == RUNNER_RESULT) {
         result_take(data, frame);
     } else if (frame->type == RUNNER_ITEM || frame->type == RUNNER_CREDIT) {
@@ -348,7 +352,6 @@ static void on_frame(void *data, const struct runner_frame *frame)
     } else if (frame->type == RUNNER_WARM) {
         instance_gpus_warm(data);
     } else if (frame->type == RUNNER_BUSY) {
-        const struct instance *i = data;
         if (i->meta.hold != HOLD_NONE) {
             i->table->events.busy(i->table->events.data, i->id);
         }
