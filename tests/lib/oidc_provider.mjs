@@ -1,7 +1,7 @@
 // An OpenID provider for tests, on loopback: node oidc_provider.mjs MODULES PORT CERT KEY [REDIRECT_URI...]. MODULES has the npm package oidc-provider.
 // Its sign-in form asks who the user is, the user's groups, and the strength. Each start has new signing keys.
 // POST /spoil with {claims, alg, replay} changes the next ID token.
-import { createHmac, generateKeyPairSync, sign } from "node:crypto";
+import { createHmac, createPrivateKey, createPublicKey, generateKeyPairSync, sign } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { createServer } from "node:https";
 import { createRequire } from "node:module";
@@ -9,8 +9,10 @@ import { json } from "node:stream/consumers";
 
 const [modules, port, cert, key, ...redirects] = process.argv.slice(2);
 const { default: Provider } = await import(createRequire(`${modules}/`).resolve("oidc-provider"));
-const rsa = generateKeyPairSync("rsa", { modulusLength: 2048 }), ec = generateKeyPairSync("ec", { namedCurve: "P-256" });
-const jwk = (pair, kid) => ({ ...pair.privateKey.export({ format: "jwk" }), kid: `${kid}-${process.pid}` });
+// The keys pass through PEM. Node.js 20 deadlocks if it garbage-collects the job that generated a key while it exports that key as a JWK.
+const generateKey = (type, options) => createPrivateKey(generateKeyPairSync(type, { ...options, privateKeyEncoding: { type: "pkcs8", format: "pem" } }).privateKey);
+const rsa = generateKey("rsa", { modulusLength: 2048 }), ec = generateKey("ec", { namedCurve: "P-256" });
+const jwk = (key, kid) => ({ ...key.export({ format: "jwk" }), kid: `${kid}-${process.pid}` });
 const client = redirects.length > 0 ? { redirect_uris: redirects } : { application_type: "native", redirect_uris: ["http://127.0.0.1/login"] };
 const accounts = new Map();
 const address = process.env.ADDRESS;
@@ -30,8 +32,8 @@ const provider = new Provider(`https://${address}:${port}`, {
 const decode = (part) => JSON.parse(Buffer.from(part, "base64url"));
 const encode = (value) => Buffer.from(JSON.stringify(value)).toString("base64url");
 const signers = {
-  RS256: (text) => sign("sha256", Buffer.from(text), rsa.privateKey).toString("base64url"),
-  HS256: (text) => createHmac("sha256", rsa.publicKey.export({ type: "spki", format: "pem" })).update(text).digest("base64url"),
+  RS256: (text) => sign("sha256", Buffer.from(text), rsa).toString("base64url"),
+  HS256: (text) => createHmac("sha256", createPublicKey(rsa).export({ type: "spki", format: "pem" })).update(text).digest("base64url"),
   none: () => "",
 };
 let spoil = null, lastToken = null;
