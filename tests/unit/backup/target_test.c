@@ -397,6 +397,22 @@ static void twins_take_no_place_of_whole_backups(void **state)
     target_list_close(&list);
 }
 
+static void a_canceled_target_removes_no_backup(void **state)
+{
+    struct place *p = *state;
+    struct target_list list;
+    put_on_day(p, 1, true);
+    put_on_day(p, 2, true);
+    assert_int_equal(target_list(p->target, &list, NULL).code, STATUS_OK);
+    atomic_store(&p->canceled, true);
+    assert_int_equal(target_retain(p->target, &list, 0, 1, "", NULL).code, STATUS_CANCELED);
+    assert_int_equal(target_expire(p->target, &list, 0, when_ms + 30 * DAY_MS, 0, NULL).code,
+                     STATUS_CANCELED);
+    atomic_store(&p->canceled, false);
+    target_list_close(&list);
+    holds(p, "21");
+}
+
 /* The backup that was to follow the twin could not be stored. */
 static void a_twin_does_not_replace_the_last_whole_backup(void **state)
 {
@@ -788,6 +804,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(what_another_scheduler_writes_is_left_to_it, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(the_newest_stay, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_canceled_target_removes_no_backup, setup, teardown),
         cmocka_unit_test_setup_teardown(one_of_the_future_makes_way_for_what_was_stored_now, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(a_newer_one_of_another_scheduler_stays, setup, teardown),
