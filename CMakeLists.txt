@@ -1,6 +1,8 @@
 # A folder is a target that lists its sources and what it may link; a broken dependency rule fails to link.
 cmake_minimum_required(VERSION 3.25)
-project(skep VERSION 0.1.0 LANGUAGES C)
+file(STRINGS VERSION release LIMIT_COUNT 1)
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS VERSION)
+project(skep VERSION ${release} LANGUAGES C)
 
 set(CMAKE_C_STANDARD 11)
 set(CMAKE_C_EXTENSIONS ON)
