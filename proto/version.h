@@ -53,8 +53,9 @@
  * tokens, verified email addresses, the list of users' certificates, missed patch deadlines. 16:
  * a function's binding names its revisions, routed calls, the logs of dead letters, logs in the
  * journal. 17: the keys of layers, install scripts, images in registries, shared volumes, the
- * leases of attempts. 18: holds, resources.terminal. 19: deploys and builds in the cluster. */
-enum { VERSION_LATEST = 19 };
+ * leases of attempts. 18: holds, resources.terminal. 19: deploys and builds in the cluster.
+ * 20: limits above requests, stacks of layers, models as packages. */
+enum { VERSION_LATEST = 20 };
 
 struct version_range {
     uint32_t min, max;

@@ -263,7 +263,7 @@ static struct status spec_write(struct instance *i, const struct start *s, const
     char root[CELL_STRING_BYTES_MAX];
     net_paths_of(i, s->spec, netns, resolv);
     root_of(i, root);
-    _Static_assert(LAYER_KINDS == 3, "the place below lists each layer");
+    _Static_assert(LAYER_KINDS == 5, "the place below lists each layer");
     char layers[LAYER_KINDS][IMAGE_STORE_PATH_BYTES];
     for (enum layer_kind kind = 0; kind < LAYER_KINDS; kind++) {
         layers[kind][0] = '\0';
@@ -283,7 +283,7 @@ static struct status spec_write(struct instance *i, const struct start *s, const
         .code = code,
         .runners = t->config.runners,
         .root = root,
-        .layers = {layers[0], layers[1], layers[2]},
+        .layers = {layers[0], layers[1], layers[2], layers[3], layers[4]},
         .etc = t->config.etc,
         .node = t->config.node,
         .cgroup = i->meta.cgroup,

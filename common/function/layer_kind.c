@@ -6,12 +6,16 @@ const struct layer_place layer_places[LAYER_KINDS] = {
     [LAYER_PYTHON] = {"python", LAYER_PYTHON_FOLDER, LAYER_PYTHON_FOLDER "/bin"},
     [LAYER_NPM] = {"npm", "/node_modules", "/node_modules/.bin"},
     [LAYER_CONDA] = {"conda", LAYER_CONDA_FOLDER, LAYER_CONDA_FOLDER "/bin"},
+    [LAYER_MODELS] = {"models", LAYER_MODELS_FOLDER, NULL},
+    [LAYER_FILES] = {"files", LAYER_FILES_FOLDER, NULL},
 };
 
 enum layer_kind layer_kind_find(const char *name)
 {
+    const size_t size = strcspn(name, ".");
     enum layer_kind kind = 0;
-    while (kind < LAYER_KINDS && strcmp(layer_places[kind].name, name) != 0) {
+    while (kind < LAYER_KINDS && (strncmp(layer_places[kind].name, name, size) != 0 ||
+                                  layer_places[kind].name[size] != '\0')) {
         kind++;
     }
     return kind;

@@ -432,7 +432,7 @@ const struct manifest_key manifest_keys[] = {
      .expected = "a list of npm packages, such as [better-sqlite3]",
      .text_field = "packages_scripts",
      .help = "npm packages whose install scripts run during the deploy."},
-    {LIST("layers", PAIRS, layers, 0, LAYER_KINDS), .flags = KEY_DERIVED | KEY_FIELD_OPTIONAL,
+    {LIST("layers", PAIRS, layers, 0, LAYERS_MAX), .flags = KEY_DERIVED | KEY_FIELD_OPTIONAL,
      .check_pair = packages_layer_check, .text_field = "layers"},
 
     {NUMBER("resources.cpu", cpu_millis, CPU, 10, 1024000), .stored = {1, 1024000},

@@ -17,7 +17,7 @@
 enum {
     CATALOG_IMAGES_MAX = 1000, /* versions of all shared names; see also image_quota.h */
     CATALOG_IMAGE_REF_BYTES = NAME_BYTES_MAX + 1 + IMAGE_REF_BYTES,
-    SPEC_IMAGES_MAX = 1 + LAYER_KINDS,
+    SPEC_IMAGES_MAX = 1 + LAYERS_MAX,
 };
 
 struct catalog;

@@ -57,9 +57,9 @@ static void start_send(struct core *c, struct instance *i, struct text *gpus)
     struct secret_value secrets[MANIFEST_SECRETS_MAX];
     const struct catalog_image *image =
         images_find_pinned(&c->catalog.images, spec.name, spec.image);
-    struct image_spec layers[LAYER_KINDS] = {0};
-    struct pair layer_sources[LAYER_KINDS] = {0};
-    const size_t layers_count = spec.layers_count < LAYER_KINDS ? spec.layers_count : LAYER_KINDS;
+    struct image_spec layers[LAYERS_MAX] = {0};
+    struct pair layer_sources[LAYERS_MAX] = {0};
+    const size_t layers_count = spec.layers_count < LAYERS_MAX ? spec.layers_count : LAYERS_MAX;
     for (size_t k = 0; k < layers_count; k++) {
         const char *pin = spec.layers[k].value;
         const struct catalog_image *layer = images_find_pinned(&c->catalog.images, spec.name, pin);
