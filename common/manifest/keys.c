@@ -432,6 +432,13 @@ const struct manifest_key manifest_keys[] = {
      .expected = "a list of npm packages, such as [better-sqlite3]",
      .text_field = "packages_scripts",
      .help = "npm packages whose install scripts run during the deploy."},
+    {LIST("packages.models", TEXTS, packages_models, 0, LAYERS_MAX), .flags = KEY_FIELD_OPTIONAL,
+     .bytes_max = PACKAGES_TEXT_BYTES_MAX, .check = packages_entry_check,
+     .expected = "a list of models, such as [sentence-transformers/all-MiniLM-L6-v2]",
+     .text_field = "packages_models",
+     .help = "Models of the Hugging Face Hub, or directories with weights."},
+    {SWITCH("packages.isolated", packages_isolated),
+     .help = "Hides the node's Python packages from the function."},
     {LIST("layers", PAIRS, layers, 0, LAYERS_MAX), .flags = KEY_DERIVED | KEY_FIELD_OPTIONAL,
      .check_pair = packages_layer_check, .text_field = "layers"},
 
