@@ -10,6 +10,7 @@
 #include "common/json_buffer.h"
 #include "common/mem.h"
 
+#include <ctype.h>
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -113,6 +114,40 @@ void build_note(struct build *b, const char *text)
 {
     b->notes = build_text(b, "%swarning: packages.%s: %s\n", b->notes != NULL ? b->notes : "",
                           b->ecosystem->name, text);
+}
+
+static bool has_part(const struct build *b, const char *name)
+{
+    size_t i = 0;
+    while (i < b->parts_count && strcmp(b->parts[i].name, name) != 0) {
+        i++;
+    }
+    return i < b->parts_count;
+}
+
+void build_part_add(struct build *b, const char *label, const char *identity, const char *recipe)
+{
+    char stem[BUILD_PART_LABEL_BYTES_MAX + 1] = "";
+    size_t size = 0;
+    for (; *label != '\0' && size < BUILD_PART_LABEL_BYTES_MAX; label++) {
+        if (isalnum((unsigned char)*label)) {
+            stem[size++] = (char)tolower((unsigned char)*label);
+        } else if (size > 0 && stem[size - 1] != '-') {
+            stem[size++] = '-';
+        }
+    }
+    size -= size > 0 && stem[size - 1] == '-';
+    const char *first = size > 0 ? build_text(b, "%.*s", (int)size, stem) : "part", *name = first;
+    for (unsigned n = 2; has_part(b, name); n++) {
+        name = build_text(b, "%s-%u", first, n);
+    }
+    struct build_part *parts =
+        mem_must(arena_zalloc(&b->project->arena, b->parts_count + 1, sizeof *parts));
+    for (size_t i = 0; i < b->parts_count; i++) {
+        parts[i] = b->parts[i];
+    }
+    parts[b->parts_count++] = (struct build_part){name, identity, recipe};
+    b->parts = parts;
 }
 
 char *build_json_text(struct build *b, const json_t *value)

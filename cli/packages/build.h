@@ -19,7 +19,7 @@
 #define BUILD_NOT_SENT                                                                             \
     "the cluster gets nothing that is outside the directory, or that .skepignore excludes"
 
-enum { BUILD_FILE_BYTES_MAX = 32 << 20 };
+enum { BUILD_FILE_BYTES_MAX = 32 << 20, BUILD_PART_LABEL_BYTES_MAX = 40 };
 
 /* Arguments of a tool, or packages. A NULL follows the last. */
 struct words {
@@ -51,6 +51,13 @@ struct native_lock {
     bool required;       /* a lock file of Skep's is no substitute */
 };
 
+/* Files that become a layer of their own, which is stacked with the layer of the build's tree. */
+struct build_part {
+    const char *name;     /* PART in the layer's key */
+    const char *identity; /* determines the files; a layer with this identity is reused */
+    const char *recipe;   /* for ecosystem.part_make; NULL: the files are split from the tree */
+};
+
 struct build {
     struct project *project;
     const struct ecosystem *ecosystem;
@@ -80,6 +87,10 @@ struct build {
     const char *tree;  /* work/tree; install creates it, or names an archive here instead */
     const char *notes; /* warnings for each deploy of the layer: build_note */
     bool inferior;     /* another machine may build a better layer, and must not reuse this one */
+    /* install may set this program, which then compiles the bytecode of each layer that is built */
+    const char *python;
+    struct build_part *parts; /* build_part_add */
+    size_t parts_count;
 };
 
 struct ecosystem {
@@ -88,6 +99,7 @@ struct ecosystem {
     bool keeps_tree;    /* a later build runs programs of the tree */
     bool lock_is_whole; /* the lock and the variant determine the layer, without the inputs */
     bool is_image;      /* the tree is a container image */
+    bool runs_no_tool;  /* a builder needs no installer for it */
     struct status (*inputs)(struct build *b);
     /* Compares the inputs that the lock itself records with the present inputs. May be NULL. */
     bool (*lock_is_stale)(struct build *b, const char *lock);
@@ -98,6 +110,9 @@ struct ecosystem {
     /* Whether another function's lock of the same `asked` has what Skep adds. May be NULL. */
     bool (*lock_serves)(struct build *b, const char *lock);
     struct status (*install)(struct build *b);
+    /* Adds a part's files to an existing directory. It may run in another process than install,
+     * after `inputs` and with the same b->lock and b->work. NULL if install adds no parts. */
+    struct status (*part_make)(struct build *b, const char *recipe, const char *tree);
     /* Tells later builds of the lock. tree: in the cache. May be NULL. */
     void (*announce)(struct build *b, const char *tree);
 };
@@ -120,6 +135,8 @@ struct words build_lines(struct build *b, const char *text);
 void build_input(struct build *b, const char *text);
 void build_variant(struct build *b, const char *text);
 void build_note(struct build *b, const char *text);
+/* The label may be any text. It gives the part a valid and unique name. */
+void build_part_add(struct build *b, const char *label, const char *identity, const char *recipe);
 /* With sorted keys. */
 char *build_json_text(struct build *b, const json_t *value);
 /* MAJOR.MINOR of a text that begins with a version; NULL for any other text. */
