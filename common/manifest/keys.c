@@ -433,7 +433,7 @@ const struct manifest_key manifest_keys[] = {
      .text_field = "packages_scripts",
      .help = "npm packages whose install scripts run during the deploy."},
     {LIST("packages.models", TEXTS, packages_models, 0, LAYERS_MAX), .flags = KEY_FIELD_OPTIONAL,
-     .bytes_max = PACKAGES_TEXT_BYTES_MAX, .check = packages_entry_check,
+     .bytes_max = PACKAGES_TEXT_BYTES_MAX, .check = packages_model_check,
      .expected = "a list of models, such as [sentence-transformers/all-MiniLM-L6-v2]",
      .text_field = "packages_models",
      .help = "Models of the Hugging Face Hub, or directories with weights."},

@@ -15,7 +15,7 @@ const char *packages_file(const struct text *list, size_t count)
 bool packages_are_named(const struct function_spec *s)
 {
     return s->packages_python_count > 0 || s->packages_conda_count > 0 ||
-           s->packages_npm_count > 0 || packages_make_image(s);
+           s->packages_npm_count > 0 || s->packages_models_count > 0 || packages_make_image(s);
 }
 
 bool packages_make_image(const struct function_spec *s)
@@ -73,15 +73,85 @@ struct status packages_entry_check(const char *text, struct errmsg *msg)
     return status_ok();
 }
 
-struct status packages_layer_check(const char *kind, const char *image, struct errmsg *msg)
+const char *packages_model_folder(const char *entry, size_t *size)
+{
+    if (strncmp(entry, "./", 2) != 0) {
+        return NULL;
+    }
+    const char *path = entry + 2;
+    *size = strlen(path);
+    *size -= *size > 0 && path[*size - 1] == '/';
+    return path;
+}
+
+/* Skips up to parts_max names with slashes between them. NULL: one of them is not a name. */
+static const char *names_skip(const char *at, size_t parts_max)
+{
+    for (size_t parts = 1; strspn(at, ALPHANUMERICS "_") > 0; parts++, at++) {
+        at += strspn(at, ALPHANUMERICS "._-+");
+        if (*at != '/' || parts == parts_max) {
+            return at;
+        }
+    }
+    return NULL;
+}
+
+/* Without empty parts, "." and "..". */
+static bool is_plain_path(const char *at)
+{
+    do {
+        const size_t size = strcspn(at, "/");
+        if (size <= 2 && strspn(at, ".") == size) {
+            return false;
+        }
+        at += size + (at[size] == '/');
+    } while (*at != '\0');
+    return true;
+}
+
+/* The errors do not quote a URL, which may hold a token. */
+struct status packages_model_check(const char *text, struct errmsg *msg)
+{
+    char quoted[QUOTE_STRING_BYTES];
+    size_t size;
+    const char *folder = packages_model_folder(text, &size);
+    text_quote(text, strlen(text), quoted);
+    if (strstr(text, "://") != NULL) {
+        return status_fail(msg, STATUS_INVALID, "is a URL; write the model's name, as OWNER/NAME");
+    }
+    if (text[0] == '.' || text[0] == '/' || text[0] == '~') {
+        return folder != NULL && is_plain_path(folder)
+                   ? status_ok()
+                   : status_fail(
+                         msg, STATUS_INVALID,
+                         "\"%s\" is not a directory below the function's, such as ./weights",
+                         quoted);
+    }
+    const char *end = names_skip(text, 2);
+    end = end != NULL && *end == '@' ? names_skip(end + 1, SIZE_MAX) : end;
+    return end != NULL && (*end == '\0' || *end == ' ') && strpbrk(end, "\t\r\n") == NULL
+               ? status_ok()
+               : status_fail(msg, STATUS_INVALID,
+                             "\"%s\" is neither OWNER/NAME[@REVISION] [PATTERN...] nor ./DIRECTORY",
+                             quoted);
+}
+
+static bool layer_key_is(const char *key)
+{
+    const char *dot = strchr(key, '.');
+    const size_t size = dot != NULL ? strspn(dot + 1, "abcdefghijklmnopqrstuvwxyz0123456789-") : 0;
+    return layer_kind_find(key) != LAYER_KINDS && strlen(key) <= NAME_BYTES_MAX &&
+           (dot == NULL || (size > 0 && dot[1 + size] == '\0'));
+}
+
+struct status packages_layer_check(const char *key, const char *image, struct errmsg *msg)
 {
     struct image_ref ref;
     TRY(image_ref_parse(image, &ref, msg));
-    return layer_kind_find(kind) != LAYER_KINDS && ref.pinned && ref.space.text[0] == '\0' &&
+    return layer_key_is(key) && ref.pinned && ref.space.text[0] == '\0' &&
                    !digest_is_zero(&ref.digest)
                ? status_ok()
-               : status_fail(msg, STATUS_INVALID,
-                             "is not python, conda or npm with NAME@sha256:DIGEST");
+               : status_fail(msg, STATUS_INVALID, "is not KIND[.PART] with NAME@sha256:DIGEST");
 }
 
 struct status packages_built_check(const struct function_spec *s, struct errmsg *msg)
@@ -89,6 +159,10 @@ struct status packages_built_check(const struct function_spec *s, struct errmsg 
     size_t lacking[LAYER_KINDS] = {[LAYER_PYTHON] = s->packages_python_count,
                                    [LAYER_NPM] = s->packages_npm_count,
                                    [LAYER_CONDA] = s->packages_conda_count};
+    for (size_t i = 0, size; i < s->packages_models_count; i++) {
+        const bool is_folder = packages_model_folder(s->packages_models[i].text, &size) != NULL;
+        lacking[is_folder ? LAYER_FILES : LAYER_MODELS]++;
+    }
     if (s->image_source_count > 0 && strchr(s->image, '@') == NULL) {
         return status_fail(msg, STATUS_INVALID, "image: was not copied; deploy with skep deploy");
     }
@@ -97,7 +171,8 @@ struct status packages_built_check(const struct function_spec *s, struct errmsg 
         for (size_t i = 0; i < s->layers_count; i++) {
             lacking[kind] = layer_kind_find(s->layers[i].key) == kind ? 0 : lacking[kind];
         }
-        key = lacking[kind] > 0 ? layer_places[kind].name : key;
+        key =
+            lacking[kind] > 0 ? layer_places[kind == LAYER_FILES ? LAYER_MODELS : kind].name : key;
     }
     return key == NULL ? status_ok()
                        : status_fail(msg, STATUS_INVALID,

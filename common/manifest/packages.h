@@ -22,12 +22,16 @@ bool packages_are_named(const struct function_spec *spec);
 /* Whether the deploy builds the function's root image. */
 bool packages_make_image(const struct function_spec *spec);
 bool registry_reference_is(const char *text);
+/* An entry of packages.models is NAME[@REVISION] [PATTERN...] or ./DIRECTORY. Returns the
+ * directory, whose path has *size bytes; NULL for a model of the hub. */
+const char *packages_model_folder(const char *entry, size_t *size);
 
 /* Checks of the key table. INVALID. */
 NODISCARD struct status registry_reference_check(const char *text, struct errmsg *msg);
 NODISCARD struct status packages_script_check(const char *text, struct errmsg *msg);
 NODISCARD struct status packages_entry_check(const char *text, struct errmsg *msg);
-NODISCARD struct status packages_layer_check(const char *kind, const char *image,
+NODISCARD struct status packages_model_check(const char *text, struct errmsg *msg);
+NODISCARD struct status packages_layer_check(const char *key, const char *image,
                                              struct errmsg *msg);
 /* INVALID if the spec names packages for which it has no layer. */
 NODISCARD struct status packages_built_check(const struct function_spec *spec, struct errmsg *msg);
