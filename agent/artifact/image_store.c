@@ -24,7 +24,7 @@ enum { SCRUB_SLICE_BYTES = 16 << 20 };
 
 /* KEPT (a file, not mounted) -> FETCHING -> MOUNTING -> MOUNTED -> UNMOUNTING -> KEPT.
  * A complete file is not fetched. A failure leads back to KEPT. A fetch that waits for disk space
- * is PAUSED. An evicted image goes from KEPT to REMOVING. */
+ * or for other fetches is PAUSED. An evicted image goes from KEPT or MOUNTED to REMOVING. */
 enum image_state {
     IMAGE_KEPT,
     IMAGE_PAUSED,
@@ -50,6 +50,7 @@ struct image {
     uint64_t removed_bytes; /* what the running removal frees */
     struct disk_use use;
     uint32_t refs; /* A damaged image may be held while it is not mounted. */
+    bool stays_mounted;
     struct image_wait *waits;
     /* From the last start that waited for it; lists is empty before. */
     struct buffer lists;
@@ -187,8 +188,8 @@ static void on_work(uv_work_t *work)
         w->status = image_file_unmount(i->store->folder, &i->id, &w->msg);
         break;
     case WORK_REMOVE:
+        w->status = image_file_unmount(i->store->folder, &i->id, &w->msg);
         image_file_evict(i->store->folder, &i->id);
-        w->status = status_ok();
         break;
     case WORK_SCRUB:
         w->status = range_check(w, &i->scrub, i->scrubbed_bytes, i->scrub_bytes);
@@ -268,10 +269,33 @@ static struct status fetch_start(struct image *i, struct errmsg *msg)
     return status_ok();
 }
 
+static uint32_t fetches_of(const struct image_store *s, const void *start)
+{
+    uint32_t count = 0;
+    for (const struct image *i = s->images; i != NULL; i = i->hh.next) {
+        for (const struct image_wait *w = i->waits; i->fetch != NULL && w != NULL; w = w->next) {
+            count += w->start == start;
+        }
+    }
+    return count;
+}
+
+/* The limit is per start, so that each start makes progress. Another agent answers only one window
+ * of questions, and the rest would go to the schedulers. */
+static bool fetch_must_wait(const struct image *i)
+{
+    const uint32_t fetches_max = i->source[0] != '\0' ? 1 : IMAGE_STORE_FETCHES_MAX;
+    bool busy = i->waits != NULL;
+    for (const struct image_wait *w = i->waits; busy && w != NULL; w = w->next) {
+        busy = fetches_of(i->store, w->start) >= fetches_max;
+    }
+    return busy || disk_budget_must_wait(i->store->budget, STORED_IMAGE);
+}
+
 /* Mounts a complete file, and fetches any other. */
 static struct status provide(struct image *i, struct errmsg *msg)
 {
-    if (!is_complete(i) && disk_budget_must_wait(i->store->budget, STORED_IMAGE)) {
+    if (!is_complete(i) && fetch_must_wait(i)) {
         i->state = IMAGE_PAUSED;
         return status_ok();
     }
@@ -294,6 +318,24 @@ static void provide_or_tell(struct image *i)
     }
 }
 
+static void kept(struct image *i)
+{
+    i->state = IMAGE_KEPT;
+    if (i->waits != NULL || (i->file == FILE_DAMAGED && i->lists.size > 0)) {
+        provide_or_tell(i);
+    }
+}
+
+static void fetches_resume(void *data)
+{
+    const struct image_store *s = data;
+    for (struct image *i = s->images; i != NULL; i = i->hh.next) {
+        if (i->state == IMAGE_PAUSED) {
+            kept(i);
+        }
+    }
+}
+
 static void on_fetched(void *data, struct status s, const char *message)
 {
     struct image *i = data;
@@ -307,14 +349,32 @@ static void on_fetched(void *data, struct status s, const char *message)
     } else {
         back_to_kept(i, s, message);
     }
+    fetches_resume(i->store);
 }
 
-/* Unmounts an image that nobody holds, or that is damaged. */
+/* Unmounts an image that is not needed, or that is damaged. */
 static void maybe_unmount(struct image *i)
 {
-    if (i->state == IMAGE_MOUNTED && (i->refs == 0 || i->file == FILE_DAMAGED) &&
-        !i->store->closing && status_is_ok(work_start(i, WORK_UNMOUNT, 0))) {
+    const bool needed = i->refs > 0 || (i->stays_mounted && is_complete(i));
+    if (i->state == IMAGE_MOUNTED && (!needed || i->file == FILE_DAMAGED) && !i->store->closing &&
+        status_is_ok(work_start(i, WORK_UNMOUNT, 0))) {
         i->state = IMAGE_UNMOUNTING;
+    }
+}
+
+/* Unmounts the least recently used of too many idle images. */
+static void idle_mounts_limit(struct image_store *s)
+{
+    struct image *oldest = NULL;
+    uint32_t count = 0;
+    for (struct image *i = s->images; i != NULL; i = i->hh.next) {
+        if (i->state == IMAGE_MOUNTED && i->refs == 0) {
+            oldest = count++ == 0 || i->use.used_ms < oldest->use.used_ms ? i : oldest;
+        }
+    }
+    if (count > IMAGE_STORE_IDLE_MOUNTS_MAX) {
+        oldest->stays_mounted = false;
+        maybe_unmount(oldest);
     }
 }
 
@@ -330,6 +390,7 @@ static void mount_ended(struct image *i, const struct work *w)
             tell(i, status_ok(), "");
         }
         maybe_unmount(i);
+        idle_mounts_limit(i->store);
     } else if (w->status.code != STATUS_UNSUPPORTED && !i->again) {
         /* The file is lost or damaged. It is fetched once more. */
         LOG_WARN("fetching an image again", LOG_STR("why", w->msg.text));
@@ -338,14 +399,6 @@ static void mount_ended(struct image *i, const struct work *w)
         provide_or_tell(i);
     } else {
         back_to_kept(i, w->status, w->msg.text);
-    }
-}
-
-static void kept(struct image *i)
-{
-    i->state = IMAGE_KEPT;
-    if (i->waits != NULL || (i->file == FILE_DAMAGED && i->lists.size > 0)) {
-        provide_or_tell(i);
     }
 }
 
@@ -467,7 +520,8 @@ static void on_work_done(uv_work_t *work, int status)
 
 static bool is_unused(const struct image *i)
 {
-    return i->state == IMAGE_KEPT && i->refs == 0 && i != i->store->scrubbed;
+    return (i->state == IMAGE_KEPT || i->state == IMAGE_MOUNTED) && i->refs == 0 &&
+           i != i->store->scrubbed;
 }
 
 /* In the sparse vault, a part file without a fetch takes only the space that was written. */
@@ -534,21 +588,11 @@ static void budget_evict(void *data, const struct disk_item *item)
     }
 }
 
-static void budget_resume(void *data)
-{
-    const struct image_store *s = data;
-    for (struct image *i = s->images; i != NULL; i = i->hh.next) {
-        if (i->state == IMAGE_PAUSED) {
-            kept(i);
-        }
-    }
-}
-
 void image_store_use_budget(struct image_store *s, struct disk_budget *budget)
 {
     s->budget = budget;
     disk_budget_attach(budget, STORED_IMAGE,
-                       (struct disk_store){s, budget_list, budget_evict, budget_resume});
+                       (struct disk_store){s, budget_list, budget_evict, fetches_resume});
 }
 
 /* The function that brings an image into use is charged for it. i is NULL for a new image. */
@@ -587,6 +631,7 @@ static struct status wanted_keep(struct image *i, const struct image_wanted *w)
         i->file = FILE_INCOMPLETE;
     }
     i->bytes = w->lists.bytes;
+    i->stays_mounted = w->stays_mounted;
     i->content_chunks = w->lists.content_chunks;
     i->lists.size = 0;
     return buffer_append(&i->lists, w->lists.digests.data, w->lists.digests.size);
@@ -613,6 +658,8 @@ struct status image_store_get(struct image_store *s, const struct image_wanted *
     struct image *i = image_find(s, &w->digest);
     *here = i != NULL && i->state == IMAGE_MOUNTED && i->file != FILE_DAMAGED;
     if (*here) {
+        TRY(i->refs == 0 ? budget_admit(s, i, w, msg) : status_ok());
+        i->stays_mounted = w->stays_mounted;
         i->refs++;
         scrub_want(i);
         return status_ok();
@@ -626,11 +673,15 @@ struct status image_store_get(struct image_store *s, const struct image_wanted *
     }
     disk_use_note(&i->use, is_coming(i) ? NULL : w->function);
     scrub_want(i);
-    if (i->state == IMAGE_KEPT) {
-        TRY(status_prefix(msg, provide(i, msg), "image"));
+    DL_APPEND(i->waits, wait);
+    if (i->state == IMAGE_KEPT || i->state == IMAGE_PAUSED) {
+        const struct status provided = provide(i, msg);
+        if (!status_is_ok(provided)) {
+            DL_DELETE(i->waits, wait);
+            return status_prefix(msg, provided, "image");
+        }
     }
     maybe_unmount(i);
-    DL_APPEND(i->waits, wait);
     return status_ok();
 }
 
@@ -673,6 +724,7 @@ void image_store_put(struct image_store *s, const struct digest *image)
         CHECK(i->refs > 0);
         i->refs--;
         maybe_unmount(i);
+        idle_mounts_limit(s);
     }
 }
 

@@ -4,6 +4,8 @@
  *     get: fetched (image_fetch.h) -> mounted -> all who wait are told
  *     the last one lets go -> unmounted; the file stays until the disk budget evicts it
  *
+ * A layer stays mounted while it is idle, so that a start from zero waits for no mounts.
+ *
  * A file that an earlier agent process left is mounted at once, or taken over as it is mounted,
  * and then scrubbed: read in the background and compared with its digest. If it is damaged, its
  * holders are told, it is unmounted, and the damaged chunks are fetched again. A small file is
@@ -29,6 +31,8 @@ enum {
     IMAGE_STORE_TRIES_MAX = 16,           /* failed questions in a row, of one fetch */
     IMAGE_STORE_YIELD_MS_MAX = 60 * 1000, /* for which a scrub leaves the disk to starts */
     IMAGE_STORE_SMALL_BYTES = 64 << 20,   /* A check before the mount delays a start little. */
+    IMAGE_STORE_FETCHES_MAX = 4,          /* at a time, for one start */
+    IMAGE_STORE_IDLE_MOUNTS_MAX = 128,    /* Each new sandbox copies the node's mounts. */
     IMAGE_STORE_IMAGES_MAX = 1024,
     IMAGE_STORE_PATH_BYTES = 4096,
 };
@@ -50,6 +54,7 @@ struct image_env {
 struct image_wait {
     void (*done)(void *data, struct status s, const char *message);
     void *data;
+    const void *start; /* the same for all images of one start */
     struct image_wait *prev, *next;
 };
 
@@ -59,6 +64,7 @@ struct image_wanted {
     struct image_lists lists;
     const struct pair *source; /* an agent that has the image; NULL: none is known */
     const char *function;      /* is charged for the space */
+    bool stays_mounted;        /* while it is idle, with its page cache */
 };
 
 /* Opens DATA/images. bytes_max is the cap in the disk budget. IO, DENIED, LIMIT, NOMEM. */

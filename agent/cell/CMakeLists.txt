@@ -9,6 +9,7 @@ skep_library(cell_builder
     clock.c
     confine.c
     launch.c
+    layer_stack.c
     plan.c
     root_scan.c
     supervisor.c

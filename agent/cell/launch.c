@@ -462,7 +462,8 @@ static bool blank_fits(const struct cell_spec *blank, const struct cell_spec *sp
                 strcmp(blank->cgroup, spec->cgroup) == 0 && netns_fits(blank, spec) &&
                 blank->uid == spec->uid && blank->gpu == spec->gpu && spec->secret_files == 0 &&
                 blank->walls_not_needed == spec->walls_not_needed && blank->devices_count == 0 &&
-                spec->devices_count == 0 && blank->mounts_count == spec->mounts_count;
+                spec->devices_count == 0 && blank->mounts_count == spec->mounts_count &&
+                blank->layers_count == 0 && spec->layers_count == 0;
     for (size_t i = 0; fits && i < spec->mounts_count; i++) {
         fits = strcmp(blank->mounts[i].target, spec->mounts[i].target) == 0 &&
                spec->mounts[i].volume == 0;

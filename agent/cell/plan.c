@@ -1,5 +1,6 @@
 #include "agent/cell/plan.h"
 
+#include "agent/cell/layer_stack.h"
 #include "common/check.h"
 #include "common/mem.h"
 
@@ -79,6 +80,21 @@ static uint32_t add_tree(struct builder *b, const char *source, uint32_t flags)
     return tree;
 }
 
+static uint32_t add_mount(struct builder *b, const struct cell_spec *spec, size_t index)
+{
+    const struct cell_mount *m = &spec->mounts[index];
+    if (!layer_stack_is_needed(spec, m)) {
+        return add_tree(b, m->source, STEP_ALLOW_EXEC);
+    }
+    const uint32_t tree = (uint32_t)b->plan.trees_count++;
+    add(b, (struct step){.kind = STEP_OPEN_STACK,
+                         .path = m->target,
+                         .tree = tree,
+                         .value = index,
+                         .spec = spec});
+    return tree;
+}
+
 static uint32_t add_volume(struct builder *b, const struct cell_mount *m, int inherited)
 {
     const uint32_t tree = (uint32_t)b->plan.trees_count++;
@@ -121,8 +137,8 @@ static void add_sources(struct builder *b, const struct cell_spec *spec,
     }
     for (size_t i = 0; i < spec->mounts_count; i++) {
         const struct cell_mount *m = &spec->mounts[i];
-        trees->mounts[i] = m->volume != 0 ? add_volume(b, m, facts->volumes.fds[i])
-                                          : add_tree(b, m->source, STEP_ALLOW_EXEC);
+        trees->mounts[i] =
+            m->volume != 0 ? add_volume(b, m, facts->volumes.fds[i]) : add_mount(b, spec, i);
     }
     for (size_t i = 0; i < DEVICES_COUNT; i++) {
         trees->devices[i] = add_tree(b, text(b, "/dev/%s", devices[i]), STEP_ALLOW_DEVICE);

@@ -34,6 +34,7 @@ enum {
     X(UNSHARE_CGROUP, "cgroup namespace")                                                          \
     X(PRIVATE_MOUNTS, "private mounts")                                                            \
     X(OPEN_TREE, "open_tree")                                                                      \
+    X(OPEN_STACK, "mount the overlay of")                                                          \
     X(IDENTITY, "become the cell's user")                                                          \
     X(KEYRING, "session keyring")                                                                  \
     X(NEW_ROOT, "new root")                                                                        \
@@ -88,8 +89,9 @@ struct step {
     uint32_t flags;   /* enum step_flags */
     int resource;     /* RLIMIT; OPEN_TREE: an inherited mount, or 0 */
     uint64_t value;   /* RLIMIT: the hard limit; FILTER: the cell's memory */
-    uint32_t cpu_millis; /* FILTER: the cell's quota */
-    uint32_t soft;       /* RLIMIT: the soft limit; 0: the same as the hard limit */
+    uint32_t cpu_millis;          /* FILTER: the cell's quota */
+    uint32_t soft;                /* RLIMIT: the soft limit; 0: the same as the hard limit */
+    const struct cell_spec *spec; /* OPEN_STACK, where `value` is the index of the mount */
 };
 
 enum step_flags {

@@ -5,6 +5,7 @@
 #include "agent/cell/common/landlock.h"
 #include "agent/cell/common/program_search.h"
 #include "agent/cell/filter/filter.h"
+#include "agent/cell/layer_stack.h"
 #include "agent/cell/sentry/sentry.h"
 #include "common/check.h"
 #include "common/file.h"
@@ -100,6 +101,16 @@ static int do_OPEN_TREE(struct builder *b, const struct step *s)
     attributes.attr_set |= (s->flags & STEP_ALLOW_DEVICE) == 0 ? MOUNT_ATTR_NODEV : 0;
     return errno_of(
         mount_setattr(fd, "", AT_EMPTY_PATH | AT_RECURSIVE, &attributes, sizeof attributes));
+}
+
+/* The top directory serves as a temporary mount point. It may also be a layer of another stack. */
+static int do_OPEN_STACK(struct builder *b, const struct step *s)
+{
+    const struct cell_mount *top = &s->spec->mounts[s->value];
+    const struct step copy = {.path = top->source, .tree = s->tree, .flags = STEP_ALLOW_EXEC};
+    int error = layer_stack_mount(s->spec, top, top->source);
+    error = error != 0 ? error : do_OPEN_TREE(b, &copy);
+    return error != 0 ? error : errno_of(umount2(top->source, MNT_DETACH));
 }
 
 static int do_IDENTITY(struct builder *b, const struct step *s)
@@ -608,6 +619,10 @@ void walls_report_text(const struct walls_report *report, char *out, size_t size
     int path_size = (int)strnlen(report->path, sizeof report->path);
     if (report->step == STEP_SEARCH) {
         (void)snprintf(out, size, "%.*s " PROGRAM_NOT_FOUND_TEXT, path_size, report->path);
+        return;
+    }
+    if (report->step == STEP_OPEN_STACK && report->error == ENODEV) {
+        (void)snprintf(out, size, "the node's kernel has no overlayfs; run modprobe overlay there");
         return;
     }
     (void)snprintf(out, size, "step %s%s%.*s: %s", name, path_size > 0 ? " " : "", path_size,

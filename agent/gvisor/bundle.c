@@ -1,5 +1,6 @@
 #include "agent/gvisor/bundle.h"
 
+#include "agent/cell/layer_stack.h"
 #include "agent/cell/root_scan.h"
 #include "common/cleanup.h"
 #include "common/file.h"
@@ -194,7 +195,7 @@ static struct status entry_put(int root_fd, const struct root_entry *e, struct c
     return status_ok();
 }
 
-/* The sandbox's first process attaches the volume to this directory (sandbox.c). */
+/* The sandbox's first process attaches the volume or stack to this directory (sandbox.c). */
 static struct status volume_put(int root_fd, const struct cell_mount *m, size_t index,
                                 struct config *c, struct errmsg *msg)
 {
@@ -205,7 +206,7 @@ static struct status volume_put(int root_fd, const struct cell_mount *m, size_t 
     }
     (void)snprintf(options, sizeof options, "bind,%s,nosuid,nodev%s",
                    (m->volume & CELL_VOLUME_WRITE) != 0 ? "rw" : "ro",
-                   (m->volume & CELL_VOLUME_EXEC) != 0 ? "" : ",noexec");
+                   m->volume == 0 || (m->volume & CELL_VOLUME_EXEC) != 0 ? "" : ",noexec");
     mount_add(c, "bind", source, m->target, options);
     return point_make(root_fd, m->target, ENTRY_DIR, NULL, msg);
 }
@@ -216,7 +217,7 @@ static struct status mounts_put(int root_fd, const struct cell_spec *spec, struc
     for (size_t i = 0; i < spec->mounts_count; i++) {
         const struct cell_mount *m = &spec->mounts[i];
         struct stat st;
-        if (m->volume != 0) {
+        if (m->volume != 0 || layer_stack_is_needed(spec, m)) {
             TRY(volume_put(root_fd, m, i, c, msg));
             continue;
         }

@@ -1,5 +1,6 @@
 #include "agent/gvisor/sandbox.h"
 
+#include "agent/cell/layer_stack.h"
 #include "agent/cell/volume_tree.h"
 #include "agent/gvisor/bundle.h"
 #include "agent/gvisor/late_close.h"
@@ -63,6 +64,7 @@ static struct status ends_open(struct ends *e, struct errmsg *msg)
 
 /* The command line and the files in memory, made before the clone. */
 struct command {
+    const struct cell_spec *cell;
     struct buffer config;
     struct buffer spec;
     struct buffer binds;
@@ -203,6 +205,20 @@ static bool volumes_attach(const struct volume_trees *volumes)
     return true;
 }
 
+static bool stacks_mount(const struct cell_spec *spec)
+{
+    int error = 0;
+    for (size_t i = 0; error == 0 && i < spec->mounts_count; i++) {
+        char name[32];
+        (void)snprintf(name, sizeof name, BUNDLE_VOLUME, i);
+        if (layer_stack_is_needed(spec, &spec->mounts[i])) {
+            error = layer_stack_mount(spec, &spec->mounts[i], name);
+        }
+    }
+    errno = error;
+    return error == 0;
+}
+
 static _Noreturn void child(struct ends *e, int channel_fd, int image_fd, const struct command *c)
 {
     char go = 0;
@@ -225,6 +241,9 @@ static _Noreturn void child(struct ends *e, int channel_fd, int image_fd, const 
     }
     if (!volumes_attach(&c->volumes)) {
         child_fail("mount volumes");
+    }
+    if (!stacks_mount(c->cell)) {
+        child_fail("mount the overlay of the layers");
     }
     if (!memory_make(c)) {
         child_fail("files in memory");
@@ -327,7 +346,7 @@ struct status sandbox_start(const struct cell_spec *spec, int channel_fd, int im
                             struct cgroup *cgroup, struct sandbox *out, struct errmsg *msg)
 {
     CHECK(cgroup->count == 0);
-    struct command command = {.args = {NULL}};
+    struct command command = {.cell = spec};
     struct ends ends = {{-1, -1}, {-1, -1}, {-1, -1}};
     if (geteuid() != 0) {
         return status_fail(msg, STATUS_DENIED, "step runsc: needs root, and the agent runs as %u",

@@ -36,7 +36,7 @@ struct instance_how {
     const struct cell_restore *files; /* NULL: none, or what the function's snapshot gives */
 };
 
-enum { INSTANCE_IMAGES = LAYER_KINDS + 1 }; /* the layers by kind, then the root */
+enum { INSTANCE_IMAGES = LAYERS_MAX + 1 }; /* the layers of instance_meta, then the root */
 
 struct instance_image {
     struct instance *instance;
@@ -237,6 +237,9 @@ void instance_take_up(struct instance *i);
 NODISCARD struct status instance_images_check(const struct start *s, struct errmsg *msg);
 NODISCARD struct status instance_images_get(struct instance *i, const struct start *s,
                                             struct errmsg *msg);
+/* Sets the place's layers, which then lie in the instance's arena. NOMEM. */
+NODISCARD struct status instance_images_place(struct instance *i, const struct function_spec *spec,
+                                              struct instance_place *place);
 /* An image that has arrived counts in full. */
 struct fetch_progress instance_images_progress(struct instance *i);
 void instance_images_forget(struct instance *i);

@@ -34,6 +34,16 @@ struct spec_parts {
     char env_text[CELL_ENV_MAX][MANIFEST_ENV_KEY_BYTES_MAX + MANIFEST_ENV_VALUE_BYTES_MAX + 2];
 };
 
+static bool has_layer(const struct instance_place *place, enum layer_kind kind)
+{
+    for (size_t k = 0; k < place->layers_count; k++) {
+        if (layer_kind_find(place->layers[k].key) == kind) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static bool env_has(const struct spec_parts *p, const char *key)
 {
     size_t size = strlen(key);
@@ -147,6 +157,23 @@ static struct status env_add_missing(struct spec_parts *p, const struct pair *pa
     return status_ok();
 }
 
+/* Adds the image's variables, and those for the Hugging Face client. A function's models override
+ * its image's cache. Without egress, the client would retry each missing file for many seconds. */
+static struct status image_and_hub_env_fill(struct spec_parts *p, const struct start *s,
+                                            const struct instance_place *place, struct errmsg *msg)
+{
+    const struct pair cache = {.key = "HF_HUB_CACHE", .value = LAYER_MODELS_FOLDER};
+    const struct pair offline = {.key = "HF_HUB_OFFLINE", .value = "1"};
+    if (has_layer(place, LAYER_MODELS)) {
+        TRY(env_add_missing(p, &cache, 1, msg));
+        TRY(env_add_missing(p, &offline, 1, msg));
+    }
+    TRY(image_env_fill(p, s, msg));
+    return s->spec->egress_count == 0 && !env_has(p, "HF_ENDPOINT")
+               ? env_add_missing(p, &offline, 1, msg)
+               : status_ok();
+}
+
 /* How the Python runner calls the handler. */
 static struct status handler_env_fill(struct spec_parts *p, const struct function_spec *f,
                                       struct errmsg *msg)
@@ -245,7 +272,7 @@ static struct status env_fill(struct spec_parts *p, const struct start *s,
         TRY(env_add(p, "SKEP_GPU_SHARE", share, msg));
     }
     TRY(env_add_missing(p, ours, sizeof ours / sizeof ours[0], msg));
-    TRY(image_env_fill(p, s, msg));
+    TRY(image_and_hub_env_fill(p, s, place, msg));
     TRY(env_add_missing(p, defaults, sizeof defaults / sizeof defaults[0], msg));
     return place->gpu != NULL ? gpu_env_fill(p, place->gpu, msg) : status_ok();
 }
@@ -276,9 +303,28 @@ static struct status net_fill(struct spec_parts *p, const struct instance_place 
                      "the resolver's target", msg);
 }
 
-static bool has_layer(const struct instance_place *place, enum layer_kind kind)
+/* The first layer of a kind becomes the mount, unless the code is there. An overlay refuses the
+ * same directory twice, and the lower one would add nothing. */
+static struct status layer_add(struct cell_spec *spec, const char *source, const char *target,
+                               struct errmsg *msg)
 {
-    return place->layers[kind] != NULL && place->layers[kind][0] != '\0';
+    _Static_assert((int)LAYERS_MAX <= (int)CELL_LAYERS_MAX, "a cell takes a function's layers");
+    bool below = false;
+    for (size_t i = 0; i < spec->mounts_count + spec->layers_count; i++) {
+        const struct cell_mount *m =
+            i < spec->mounts_count ? &spec->mounts[i] : &spec->layers[i - spec->mounts_count];
+        if (strcmp(m->target, target) == 0 && strcmp(m->source, source) == 0) {
+            return status_ok();
+        }
+        below = below || strcmp(m->target, target) == 0;
+    }
+    if (!below && spec->mounts_count == CELL_MOUNTS_MAX) {
+        return status_fail(msg, STATUS_LIMIT, "more than %d mounts", CELL_MOUNTS_MAX);
+    }
+    struct cell_mount *m =
+        below ? &spec->layers[spec->layers_count++] : &spec->mounts[spec->mounts_count++];
+    TRY(text_fill(m->source, sizeof m->source, source, "a layer's path", msg));
+    return text_fill(m->target, sizeof m->target, target, "its target", msg);
 }
 
 /* After env_fill. */
@@ -286,16 +332,14 @@ static struct status layers_fill(struct spec_parts *p, const struct instance_pla
                                  struct errmsg *msg)
 {
     for (enum layer_kind kind = LAYER_KINDS; kind-- > 0;) {
-        if (!has_layer(place, kind)) {
-            continue;
+        for (size_t k = 0; k < place->layers_count; k++) {
+            if (layer_kind_find(place->layers[k].key) == kind) {
+                TRY(layer_add(&p->spec, place->layers[k].value, layer_places[kind].folder, msg));
+            }
         }
-        if (p->spec.mounts_count == CELL_MOUNTS_MAX) {
-            return status_fail(msg, STATUS_LIMIT, "more than %d mounts", CELL_MOUNTS_MAX);
+        if (has_layer(place, kind) && layer_places[kind].programs != NULL) {
+            TRY(env_extend(p, "PATH", layer_places[kind].programs, true, msg));
         }
-        struct cell_mount *m = &p->mounts[p->spec.mounts_count++];
-        TRY(text_fill(m->source, sizeof m->source, place->layers[kind], "a layer's path", msg));
-        TRY(text_fill(m->target, sizeof m->target, layer_places[kind].folder, "its target", msg));
-        TRY(env_extend(p, "PATH", layer_places[kind].programs, true, msg));
     }
     if (has_layer(place, LAYER_CONDA) && !env_has(p, "CONDA_PREFIX")) {
         TRY(env_add(p, "CONDA_PREFIX", LAYER_CONDA_FOLDER, msg));
@@ -543,10 +587,13 @@ struct status instance_files_write(const char *folder, const struct start *s,
     p->mounts =
         mem_zalloc(gpus ? CELL_MOUNTS_MAX : MOUNTS_PLAIN + place->volumes_count, sizeof *p->mounts);
     p->devices = gpus ? mem_zalloc(CELL_DEVICES_MAX, sizeof *p->devices) : NULL;
-    struct status status = p->mounts == NULL || (gpus && p->devices == NULL)
-                               ? status_fail(msg, STATUS_NOMEM, "out of memory")
-                               : spec_write(p, s, place, meta->uid, &fd, msg);
+    p->spec.layers = mem_zalloc(place->layers_count, sizeof *p->spec.layers);
+    struct status status =
+        p->mounts == NULL || p->spec.layers == NULL || (gpus && p->devices == NULL)
+            ? status_fail(msg, STATUS_NOMEM, "out of memory")
+            : spec_write(p, s, place, meta->uid, &fd, msg);
     mem_free(p->mounts);
+    mem_free(p->spec.layers);
     mem_free(p->devices);
     mem_wipe(p, sizeof *p);
     mem_free(p);

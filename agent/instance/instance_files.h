@@ -32,12 +32,14 @@ struct instance_meta {
     uint32_t cpu_millis;
     uint64_t memory_bytes;
     uint64_t timeout_ms;
-    uint64_t stop_grace_ms;              /* from SIGTERM to SIGKILL */
-    char cgroup[256];                    /* empty: without */
-    uint32_t uid;                        /* as in cell_spec; 0 in files that lack it */
-    bool restored;                       /* made from a snapshot: its runner must hear RESTORED */
-    struct digest image;                 /* zero: without */
-    struct digest layers[LAYER_KINDS];   /* the same */
+    uint64_t stop_grace_ms;           /* from SIGTERM to SIGKILL */
+    char cgroup[256];                 /* empty: without */
+    uint32_t uid;                     /* as in cell_spec; 0 in files that lack it */
+    bool restored;                    /* made from a snapshot: its runner must hear RESTORED */
+    struct digest image;              /* zero: without */
+    struct digest layers[LAYERS_MAX]; /* zero from layers_count on */
+    uint8_t layer_kinds[LAYERS_MAX];  /* enum layer_kind */
+    size_t layers_count;
     char gpus[GPUS_MAX][GPU_TEXT_BYTES]; /* uuids of the devices that the instance holds */
     size_t gpus_count;
     uint32_t gpu_share_millis; /* of its device; 0: it holds its devices whole */
@@ -50,14 +52,15 @@ struct instance_meta {
 
 /* The places of everything that a cell is made of. */
 struct instance_place {
-    const char *code;                /* folder of the unpacked revision */
-    const char *runners;             /* folder of the runners */
-    const char *etc;                 /* as in cell_spec, or NULL */
-    const char *root;                /* root file system, or NULL */
-    const char *layers[LAYER_KINDS]; /* where each is mounted; NULL or empty: none */
-    const char *node;                /* hostname of the cell */
-    const char *cgroup;              /* as in cell_spec; empty: without */
-    wall_set walls_not_needed;       /* as in cell_spec */
+    const char *code;          /* folder of the unpacked revision */
+    const char *runners;       /* folder of the runners */
+    const char *etc;           /* as in cell_spec, or NULL */
+    const char *root;          /* root file system, or NULL */
+    const struct pair *layers; /* each one's key and directory, from top to bottom */
+    size_t layers_count;
+    const char *node;          /* hostname of the cell */
+    const char *cgroup;        /* as in cell_spec; empty: without */
+    wall_set walls_not_needed; /* as in cell_spec */
     uint64_t io_bps;
     const char *netns;  /* as in cell_spec; NULL or empty: one of the cell's own */
     const char *resolv; /* file that is its /etc/resolv.conf; NULL or empty: none */

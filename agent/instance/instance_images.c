@@ -2,12 +2,13 @@
  * by the image store, and held until the instance is gone. */
 #include "agent/instance/instance.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 /* Zero: the instance has no image in that slot. */
 static const struct digest *digest_in(const struct instance *i, size_t slot)
 {
-    return slot < LAYER_KINDS ? &i->meta.layers[slot] : &i->meta.image;
+    return slot < LAYERS_MAX ? &i->meta.layers[slot] : &i->meta.image;
 }
 
 static void waiting_update(struct instance *i)
@@ -39,16 +40,20 @@ static struct status pinned_check(const char *text, struct errmsg *msg)
 struct status instance_images_check(const struct start *s, struct errmsg *msg)
 {
     const struct function_spec *f = s->spec;
-    bool seen[LAYER_KINDS] = {false};
+    if (f->layers_count > LAYERS_MAX) {
+        return status_fail(msg, STATUS_INVALID, "layers: more than %d", LAYERS_MAX);
+    }
     if (s->layers_count != f->layers_count || s->layer_sources_count != f->layers_count) {
         return status_fail(msg, STATUS_INVALID, "layers: the start does not describe each layer");
     }
     for (size_t k = 0; k < f->layers_count; k++) {
-        const enum layer_kind kind = layer_kind_find(f->layers[k].key);
-        if (kind == LAYER_KINDS || seen[kind]) {
-            return status_fail(msg, STATUS_INVALID, "layers: an unknown or repeated kind");
+        bool good = layer_kind_find(f->layers[k].key) != LAYER_KINDS;
+        for (size_t other = 0; good && other < k; other++) {
+            good = strcmp(f->layers[other].key, f->layers[k].key) != 0;
         }
-        seen[kind] = true;
+        if (!good) {
+            return status_fail(msg, STATUS_INVALID, "layers: an unknown kind or a repeated key");
+        }
         TRY(pinned_check(f->layers[k].value, msg));
     }
     return f->image == NULL || f->image[0] == '\0' ? status_ok() : pinned_check(f->image, msg);
@@ -60,8 +65,10 @@ static struct status image_get(struct instance *i, size_t slot, struct image_wan
     struct instance_image *image = &i->images[slot];
     bool here = false;
     wanted.digest = *digest_in(i, slot);
+    wanted.stays_mounted = slot < LAYERS_MAX;
     wanted.function = i->meta.function.text;
-    *image = (struct instance_image){.instance = i, .wait = {.done = on_image, .data = image}};
+    *image = (struct instance_image){.instance = i,
+                                     .wait = {.done = on_image, .data = image, .start = i}};
     TRY(image_store_get(i->table->config.images, &wanted, &image->wait, &here, msg));
     image->waiting = !here;
     image->held = here;
@@ -76,7 +83,7 @@ struct status instance_images_get(struct instance *i, const struct start *s, str
             .lists = image_lists_stored(s->image_bytes, s->image_lists, s->image_content_lists,
                                         s->image_content_chunks),
             .source = s->image_sources_count > 0 ? &s->image_sources[0] : NULL};
-        TRY(image_get(i, LAYER_KINDS, root, msg));
+        TRY(image_get(i, LAYERS_MAX, root, msg));
     }
     for (size_t k = 0; k < s->layers_count; k++) {
         const struct pair *source = &s->layer_sources[k];
@@ -84,8 +91,36 @@ struct status instance_images_get(struct instance *i, const struct start *s, str
             .lists = image_lists_stored(s->layers[k].bytes, s->layers[k].lists,
                                         s->layers[k].content_lists, s->layers[k].content_chunks),
             .source = source->key != NULL && source->key[0] != '\0' ? source : NULL};
-        TRY(image_get(i, layer_kind_find(s->spec->layers[k].key), layer, msg));
+        TRY(image_get(i, k, layer, msg));
     }
+    return status_ok();
+}
+
+static int greater_key_first(const void *a, const void *b)
+{
+    return strcmp(((const struct pair *)b)->key, ((const struct pair *)a)->key);
+}
+
+struct status instance_images_place(struct instance *i, const struct function_spec *spec,
+                                    struct instance_place *place)
+{
+    if (spec->layers_count == 0) {
+        return status_ok();
+    }
+    struct pair *layers = arena_zalloc(&i->arena, spec->layers_count, sizeof *layers);
+    for (size_t k = 0; k < spec->layers_count; k++) {
+        char path[IMAGE_STORE_PATH_BYTES];
+        image_store_root(i->table->config.images, digest_in(i, k), path);
+        const size_t size = strlen(path) + 1;
+        char *copy = arena_zalloc(&i->arena, size, 1);
+        if (layers == NULL || copy == NULL) {
+            return status_of(STATUS_NOMEM);
+        }
+        layers[k] = (struct pair){.key = spec->layers[k].key, .value = memcpy(copy, path, size)};
+    }
+    qsort(layers, spec->layers_count, sizeof *layers, greater_key_first);
+    place->layers = layers;
+    place->layers_count = spec->layers_count;
     return status_ok();
 }
 
@@ -196,7 +231,7 @@ bool instance_table_is_scrubbing(const struct instance_table *t, const struct st
     struct instance_meta meta;
     instance_meta_of(s, "", &meta);
     for (size_t slot = 0; slot < INSTANCE_IMAGES; slot++) {
-        const struct digest *image = slot < LAYER_KINDS ? &meta.layers[slot] : &meta.image;
+        const struct digest *image = slot < LAYERS_MAX ? &meta.layers[slot] : &meta.image;
         if (!digest_is_zero(image) && image_store_is_scrubbing(t->config.images, image)) {
             return true;
         }

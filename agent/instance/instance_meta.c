@@ -34,11 +34,12 @@ void instance_meta_of(const struct start *s, const char *cgroup, struct instance
         (void)!status_is_ok(image_ref_parse(s->spec->image, &ref, NULL));
     }
     out->image = ref.digest;
-    for (size_t i = 0; i < s->spec->layers_count; i++) {
+    for (size_t i = 0; i < s->spec->layers_count && i < LAYERS_MAX; i++) {
         const enum layer_kind kind = layer_kind_find(s->spec->layers[i].key);
         if (kind != LAYER_KINDS &&
             status_is_ok(image_ref_parse(s->spec->layers[i].value, &ref, NULL))) {
-            out->layers[kind] = ref.digest;
+            out->layer_kinds[out->layers_count] = (uint8_t)kind;
+            out->layers[out->layers_count++] = ref.digest;
         }
     }
     for (size_t i = 0; i < s->gpus_count && i < GPUS_MAX; i++) {
@@ -57,18 +58,24 @@ static bool unusual_put(json_t *root, const char *key, uint64_t value, uint64_t 
     return value == usual || json_object_set_new(root, key, json_integer((json_int_t)value)) == 0;
 }
 
-/* A key for each layer that the instance has. */
+/* A key for each kind of layer that the instance has, with a list of digests. A single layer is
+ * written without the list, so that agents before version 20 can adopt the instance. */
 static bool layers_put(json_t *root, const struct instance_meta *m)
 {
-    for (enum layer_kind kind = 0; kind < LAYER_KINDS; kind++) {
-        char text[DIGEST_STRING_BYTES];
-        digest_format(&m->layers[kind], text);
-        if (!digest_is_zero(&m->layers[kind]) &&
-            json_object_set_new(root, layer_places[kind].name, json_string(text)) != 0) {
-            return false;
+    bool good = true;
+    for (enum layer_kind kind = 0; good && kind < LAYER_KINDS; kind++) {
+        json_t *list = json_array();
+        for (size_t k = 0; good && k < m->layers_count; k++) {
+            char text[DIGEST_STRING_BYTES];
+            digest_format(&m->layers[k], text);
+            good = m->layer_kinds[k] != kind || json_array_append_new(list, json_string(text)) == 0;
         }
+        json_t *value = json_array_size(list) > 1 ? list : json_array_get(list, 0);
+        good =
+            good && (value == NULL || json_object_set(root, layer_places[kind].name, value) == 0);
+        json_decref(list);
     }
-    return true;
+    return good;
 }
 
 /* Left out when there are none, like the values above. */
@@ -122,7 +129,7 @@ struct status instance_meta_encode(const struct instance_meta *m, struct buffer 
 struct meta_texts {
     const char *instance, *revision, *function, *cgroup;
     const char *image; /* NULL: written by an agent that had none */
-    const char *layers[LAYER_KINDS];
+    const json_t *layers[LAYER_KINDS];
     json_int_t concurrency, cpu_millis, memory_bytes, timeout_ms, uid, stop_grace_ms,
         gpu_share_millis, hold, idle_ms;
     const json_t *gpus;    /* NULL: an agent of before wrote it */
@@ -141,6 +148,21 @@ static struct status gpus_of_texts(const json_t *gpus, struct instance_meta *m, 
             return status_fail(msg, STATUS_INVALID, "gpus: not a device name");
         }
         (void)snprintf(m->gpus[m->gpus_count++], GPU_TEXT_BYTES, "%s", json_string_value(uuid));
+    }
+    return status_ok();
+}
+
+static struct status layers_of_texts(const json_t *value, enum layer_kind kind,
+                                     struct instance_meta *m, struct errmsg *msg)
+{
+    const bool list = json_is_array(value);
+    for (size_t k = 0; k < (list ? json_array_size(value) : 1); k++) {
+        const char *text = json_string_value(list ? json_array_get(value, k) : value);
+        if (m->layers_count == LAYERS_MAX) {
+            return status_fail(msg, STATUS_INVALID, "more than %d layers", LAYERS_MAX);
+        }
+        TRY(digest_parse(text != NULL ? text : "", &m->layers[m->layers_count], msg));
+        m->layer_kinds[m->layers_count++] = (uint8_t)kind;
     }
     return status_ok();
 }
@@ -178,7 +200,7 @@ static struct status meta_of_texts(const struct meta_texts *t, struct instance_m
     TRY(digest_parse(t->revision, &m.revision, msg));
     TRY(t->image == NULL ? status_ok() : digest_parse(t->image, &m.image, msg));
     for (enum layer_kind k = 0; k < LAYER_KINDS; k++) {
-        TRY(t->layers[k] == NULL ? status_ok() : digest_parse(t->layers[k], &m.layers[k], msg));
+        TRY(t->layers[k] == NULL ? status_ok() : layers_of_texts(t->layers[k], k, &m, msg));
     }
     TRY(qname_parse("function", t->function, strlen(t->function), &m.function, msg));
     if (t->concurrency < 1 || t->concurrency > ATTEMPT_FILE_SLOTS_MAX || t->cpu_millis < 0 ||
@@ -207,14 +229,16 @@ struct status instance_meta_decode(struct bytes json, struct instance_meta *out,
     struct meta_texts t = {.stop_grace_ms = MANIFEST_STOP_GRACE_MS_DEFAULT};
     if (root == NULL ||
         json_unpack_ex(root, &error, JSON_STRICT,
-                       "{ss ss ss sI sI sI sI ss s?I s?s s?o s?b s?I s?I s?s s?s s?s s?o s?I s?I}",
+                       "{ss ss ss sI sI sI sI ss s?I s?s s?o s?b s?I s?I "
+                       "s?o s?o s?o s?o s?o s?o s?I s?I}",
                        "instance", &t.instance, "revision", &t.revision, "function", &t.function,
                        "concurrency", &t.concurrency, "cpu_millis", &t.cpu_millis, "memory_bytes",
                        &t.memory_bytes, "timeout_ms", &t.timeout_ms, "cgroup", &t.cgroup, "uid",
                        &t.uid, "image", &t.image, "gpus", &t.gpus, "restored", &t.restored,
                        "stop_grace_ms", &t.stop_grace_ms, "gpu_share_millis", &t.gpu_share_millis,
                        "python", &t.layers[LAYER_PYTHON], "npm", &t.layers[LAYER_NPM], "conda",
-                       &t.layers[LAYER_CONDA], "volumes", &t.volumes, "hold", &t.hold, "idle_ms",
+                       &t.layers[LAYER_CONDA], "models", &t.layers[LAYER_MODELS], "files",
+                       &t.layers[LAYER_FILES], "volumes", &t.volumes, "hold", &t.hold, "idle_ms",
                        &t.idle_ms) != 0) {
         json_decref(root);
         return status_fail(msg, STATUS_CORRUPT, "meta.json: %.200s", error.text);

@@ -263,14 +263,6 @@ static struct status spec_write(struct instance *i, const struct start *s, const
     char root[CELL_STRING_BYTES_MAX];
     net_paths_of(i, s->spec, netns, resolv);
     root_of(i, root);
-    _Static_assert(LAYER_KINDS == 5, "the place below lists each layer");
-    char layers[LAYER_KINDS][IMAGE_STORE_PATH_BYTES];
-    for (enum layer_kind kind = 0; kind < LAYER_KINDS; kind++) {
-        layers[kind][0] = '\0';
-        if (!digest_is_zero(&i->meta.layers[kind])) {
-            image_store_root(t->config.images, &i->meta.layers[kind], layers[kind]);
-        }
-    }
     instance_spec_close(i);
     TRY(instance_secrets_write(i, s, msg));
     if (sealed) {
@@ -283,7 +275,6 @@ static struct status spec_write(struct instance *i, const struct start *s, const
         .code = code,
         .runners = t->config.runners,
         .root = root,
-        .layers = {layers[0], layers[1], layers[2], layers[3], layers[4]},
         .etc = t->config.etc,
         .node = t->config.node,
         .cgroup = i->meta.cgroup,
@@ -307,6 +298,7 @@ static struct status spec_write(struct instance *i, const struct start *s, const
         meta.revision = (struct digest){{0}};
     }
     struct status written = instance_volumes_place(i, s->spec, &place);
+    written = status_is_ok(written) ? instance_images_place(i, s->spec, &place) : written;
     if (status_is_ok(written)) {
         written = instance_files_write(i->folder, s, &place, &meta, &i->spec_fd, msg);
     }
@@ -628,9 +620,9 @@ static struct status disk_check(const struct instance_table *t, const struct sta
     }
     TRY(instance_images_check(s, msg));
     instance_meta_of(s, "", &meta);
-    struct digest ids[2 + LAYER_KINDS] = {s->revision, meta.image};
+    struct digest ids[2 + LAYERS_MAX] = {s->revision, meta.image};
     memcpy(&ids[2], meta.layers, sizeof meta.layers);
-    return disk_budget_expect(t->config.budget, ids, sizeof ids / sizeof ids[0], msg);
+    return disk_budget_expect(t->config.budget, ids, 2 + meta.layers_count, msg);
 }
 
 struct status instance_start_as(struct instance_table *t, const struct start *s,

@@ -358,7 +358,8 @@ struct status instance_table_left_behind(const struct instance_table *t, struct 
         if (i->left_behind) {
             TRY(buffer_append(digests, &i->meta.revision, sizeof i->meta.revision));
             TRY(buffer_append(digests, &i->meta.image, sizeof i->meta.image));
-            TRY(buffer_append(digests, i->meta.layers, sizeof i->meta.layers));
+            TRY(buffer_append(digests, i->meta.layers,
+                              i->meta.layers_count * sizeof i->meta.layers[0]));
         }
     }
     return status_ok();

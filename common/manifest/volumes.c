@@ -44,7 +44,7 @@ static const char *reserved_by(const char *path)
         }
     }
     for (enum layer_kind kind = 0; kind < LAYER_KINDS; kind++) {
-        if (overlap(path, layer_places[kind].folder)) {
+        if (kind != LAYER_MODELS && overlap(path, layer_places[kind].folder)) {
             return layer_places[kind].folder;
         }
     }
@@ -92,6 +92,15 @@ struct status volumes_root_check(const char *text, struct errmsg *msg)
                              SHARED_ROOT_BYTES_MAX);
 }
 
+static bool has_models(const struct function_spec *s)
+{
+    bool found = s->packages_models_count > 0;
+    for (size_t i = 0; i < s->layers_count && !found; i++) {
+        found = layer_kind_find(s->layers[i].key) == LAYER_MODELS;
+    }
+    return found;
+}
+
 static struct status entry_rules(const struct function_spec *s, size_t at, struct errmsg *msg)
 {
     const struct volume_use *v = &s->volumes[at];
@@ -114,6 +123,11 @@ static struct status entry_rules(const struct function_spec *s, size_t at, struc
     if (cache && v->write) {
         return status_fail(msg, STATUS_INVALID,
                            "write belongs with directory; a cache is always writable");
+    }
+    if (overlap(v->path, LAYER_MODELS_FOLDER) && has_models(s)) {
+        return status_fail(msg, STATUS_INVALID,
+                           "packages.models needs " LAYER_MODELS_FOLDER
+                           "; choose another path, such as /data");
     }
     TRY(cache ? cache_qualify(s->name, v->cache, &name, msg) : status_ok());
     for (const struct volume_use *other = s->volumes; other < v; other++) {

@@ -82,6 +82,7 @@ enum {
     CELL_ETC_BYTES_MAX = 1024,
     CELL_PLATFORM_BYTES_MAX = 16,
     CELL_MOUNTS_MAX = 256,
+    CELL_LAYERS_MAX = 64,
     CELL_DEVICES_MAX = 96,
     CELL_FILES_SOFT = 1024, /* open files; select(2) takes no higher descriptor */
     CELL_FILES_MAX = 65536,
@@ -148,6 +149,10 @@ struct cell_spec {
     char etc[CELL_ETC_BYTES_MAX];
     struct cell_mount *mounts; /* code at /app, runners at /opt/skep */
     size_t mounts_count;
+    /* Directories that lie below the mount with the same target, from top to bottom
+     * (agent/cell/layer_stack.h). */
+    struct cell_mount *layers;
+    size_t layers_count;
     /* Character devices: source is the node outside, target its path in the cell, below /dev. The
      * cell reaches them with the rights that the node gives to everybody. */
     struct cell_mount *devices;

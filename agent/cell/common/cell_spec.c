@@ -19,6 +19,7 @@ enum field_kind {
     FIELD_ARGS,
     FIELD_ENV,
     FIELD_MOUNTS,
+    FIELD_LAYERS,
     FIELD_DEVICES,
     FIELD_WALLS
 };
@@ -53,6 +54,7 @@ static const struct field fields[] = {
     TEXT_FIELD(root, false),
     TEXT_FIELD(etc, false),
     LIST_FIELD(mounts, FIELD_MOUNTS, false, CELL_MOUNTS_MAX),
+    LIST_FIELD(layers, FIELD_LAYERS, false, CELL_LAYERS_MAX),
     LIST_FIELD(devices, FIELD_DEVICES, false, CELL_DEVICES_MAX),
     NUMBER_FIELD(gpu, FIELD_U32, false, 1, 1),
     NUMBER_FIELD(restore, FIELD_U32, false, 1, 1),
@@ -128,6 +130,7 @@ void cell_spec_close(struct cell_spec *spec)
     mem_free(spec->args);
     mem_free(spec->env);
     mem_free(spec->mounts);
+    mem_free(spec->layers);
     mem_free(spec->devices);
     mem_wipe(spec, sizeof *spec);
 }
@@ -223,6 +226,10 @@ static struct status field_encode(json_t *object, const struct cell_spec *spec,
         return set_texts(object, f->key, spec->env, spec->env_count, msg);
     case FIELD_MOUNTS:
         return set_mounts(object, f->key, spec->mounts, spec->mounts_count, msg);
+    case FIELD_LAYERS:
+        return spec->layers_count == 0
+                   ? status_ok()
+                   : set_mounts(object, f->key, spec->layers, spec->layers_count, msg);
     case FIELD_DEVICES:
         return set_mounts(object, f->key, spec->devices, spec->devices_count, msg);
     case FIELD_WALLS:
@@ -414,6 +421,8 @@ static struct status field_decode(const struct field *f, const json_t *value, st
         return texts_decode(f, value, &out->env, &out->env_count, msg);
     case FIELD_MOUNTS:
         return mounts_decode(f, value, &out->mounts, &out->mounts_count, msg);
+    case FIELD_LAYERS:
+        return mounts_decode(f, value, &out->layers, &out->layers_count, msg);
     case FIELD_DEVICES:
         return mounts_decode(f, value, &out->devices, &out->devices_count, msg);
     case FIELD_WALLS:
@@ -476,6 +485,27 @@ static struct status mounts_check(const struct cell_spec *spec, struct errmsg *m
                 return status_fail(msg, STATUS_INVALID,
                                    "mounts[%zu].target: %.128s is listed twice", i, m->target);
             }
+        }
+    }
+    return status_ok();
+}
+
+static struct status layers_check(const struct cell_spec *spec, struct errmsg *msg)
+{
+    for (size_t i = 0; i < spec->layers_count; i++) {
+        const struct cell_mount *layer = &spec->layers[i];
+        size_t top = 0;
+        while (top < spec->mounts_count && strcmp(spec->mounts[top].target, layer->target) != 0) {
+            top++;
+        }
+        if (!path_is_plain(layer->source)) {
+            return status_fail(msg, STATUS_INVALID, "layers[%zu].source: not a plain path: %.128s",
+                               i, layer->source);
+        }
+        if (top == spec->mounts_count || spec->mounts[top].volume != 0 || layer->volume != 0) {
+            return status_fail(msg, STATUS_INVALID,
+                               "layers[%zu].target: not a read-only mount: %.128s", i,
+                               layer->target);
         }
     }
     return status_ok();
@@ -570,6 +600,7 @@ static struct status spec_check(const struct cell_spec *spec, struct errmsg *msg
         return status_fail(msg, STATUS_INVALID, "netns: not a plain path: %.128s", spec->netns);
     }
     TRY(devices_check(spec, msg));
+    TRY(layers_check(spec, msg));
     return mounts_check(spec, msg);
 }
 

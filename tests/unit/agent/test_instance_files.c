@@ -146,10 +146,10 @@ static void variables_of_an_image_have_their_place(void **state)
     assert_true(status_is_ok(s));
     struct cell_spec cell;
     read_spec(&cell);
-    static const char *const there[] = {"COLOUR=red",   "PATH=/opt/bin:/bin",
-                                        "HOME=/tmp",    "EMPTY=",
-                                        "SKEP_NODE=n1", "SKEP_MEMORY=67108864",
-                                        "LANG=C.UTF-8", "NODE_OPTIONS=--max-old-space-size=48"};
+    static const char *const there[] = {
+        "COLOUR=red",       "PATH=/opt/bin:/bin", "HOME=/tmp",
+        "EMPTY=",           "SKEP_NODE=n1",       "SKEP_MEMORY=67108864",
+        "HF_HUB_OFFLINE=1", "LANG=C.UTF-8",       "NODE_OPTIONS=--max-old-space-size=48"};
     for (size_t i = 0; i < sizeof there / sizeof there[0]; i++) {
         assert_true(has_env(&cell, there[i]));
     }
