@@ -1,6 +1,5 @@
 #include "agent/agent_internal.h"
 
-#include "agent/artifact/image_file.h"
 #include "agent/cell/common/walls_probe.h"
 #include "agent/precedence.h"
 #include "common/check.h"
@@ -161,16 +160,6 @@ static void tick_egress(struct agent *a)
     egress_tick(a->egress, uv_now(a->loop));
 }
 
-static bool images_able(struct agent *a)
-{
-    bool able = status_is_ok(image_file_able(&a->no_images));
-    if (!able) {
-        LOG_WARN("cannot mount images: functions with an image cannot run on this node",
-                 LOG_STR("why", a->no_images.text));
-    }
-    return able;
-}
-
 static struct status open_core(struct agent *a, struct errmsg *msg)
 {
     for (size_t i = 0; i < a->config->labels_count && i < CONFIG_LABELS_MAX; i++) {
@@ -195,7 +184,6 @@ static struct status open_core(struct agent *a, struct errmsg *msg)
         .walls_not_needed = a->config->walls_not_needed,
         .interruptible = walls_probe_interruptible(),
         .egress = egress_able(a->egress, &why),
-        .no_images = images_able(a) ? NULL : a->no_images.text,
     };
     dispatch_term_heard(a, &config);
     const struct agent_env env = dispatch_core(a);

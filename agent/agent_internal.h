@@ -63,7 +63,6 @@ struct agent {
     struct egress *egress;
     struct image_store *images;
     struct volume_store *volumes;
-    struct errmsg no_images; /* why there can be none */
     struct instance_table *instances;
     struct log_tail log_tail;
     struct self_check *self_check;

@@ -7,7 +7,6 @@
 
 #include "agent/artifact/disk_probe.h"
 #include "agent/artifact/ephemeral_fs.h"
-#include "agent/artifact/image_file.h"
 #include "common/check.h"
 #include "common/cleanup.h"
 #include "common/log.h"
@@ -242,10 +241,6 @@ static void probes_retry(struct agent *a)
     gvisor_retry(a->gvisor);
     egress_retry(a->egress);
     volume_store_retry(a->volumes);
-    if (a->no_images.text[0] != '\0' && status_is_ok(image_file_able(NULL))) {
-        a->no_images.text[0] = '\0';
-        LOG_INFO("images can be mounted");
-    }
 }
 
 void repair_tick(struct agent *a)
@@ -255,8 +250,7 @@ void repair_tick(struct agent *a)
     if (backoff_take(&r->probes, uv_now(a->loop), PROBE_PAUSE_MS_MAX)) {
         probes_retry(a);
     }
-    agent_core_abilities(a->core, egress_able(a->egress, &why),
-                         a->no_images.text[0] != '\0' ? a->no_images.text : NULL);
+    agent_core_abilities(a->core, egress_able(a->egress, &why), NULL);
     if (r->checking) {
         return;
     }

@@ -1,10 +1,13 @@
 #include "agent/artifact/image_file.h"
 
+#include "agent/artifact/ephemeral_fs.h"
+#include "agent/artifact/erofs_unpack.h"
 #include "agent/artifact/loop_device.h"
 #include "common/check.h"
 #include "common/cleanup.h"
 #include "common/file.h"
 #include "common/function/image_ref.h"
+#include "common/function/package.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -214,13 +217,90 @@ void image_file_evict(const char *folder, const struct digest *image)
     }
 }
 
+/* ---- The unpacked copy ---- */
+
+struct copying {
+    struct image_copy *copy;
+    const char *disk;
+    uint64_t bytes_max;
+};
+
+static struct status copy_admit(void *data, uint64_t bytes, struct errmsg *msg)
+{
+    const struct copying *c = data;
+    if (c->copy->canceled) {
+        return status_fail(msg, STATUS_CANCELED, "canceled");
+    }
+    if (c->copy->bytes + bytes > c->bytes_max) {
+        return status_fail(
+            msg, STATUS_UNSUPPORTED,
+            "its many small files would take over %llu MiB; it needs an agent that mounts images",
+            (unsigned long long)c->bytes_max >> 20);
+    }
+    c->copy->bytes += bytes;
+    return ephemeral_fs_room(c->disk, bytes, msg);
+}
+
+static int directory_make(const char *path)
+{
+    return mkdir(path, 0700) == 0 ? open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
+                                  : -1;
+}
+
+static struct status copy_make(const char *folder, const struct digest *image, struct copying *c,
+                               struct errmsg *msg)
+{
+    char path[IMAGE_FILE_PATH_BYTES];
+    struct stat st;
+    AUTO_CLOSE int file = file_open(folder, image, "erofs", O_RDONLY);
+    if (file < 0 || fstat(file, &st) != 0) {
+        return fail("its file", "open", errno, msg);
+    }
+    c->bytes_max = (uint64_t)st.st_size * IMAGE_COPY_FACTOR_MAX + IMAGE_COPY_EXTRA_BYTES_MAX;
+    image_file_path(folder, image, "mnt", path);
+    AUTO_CLOSE int root = directory_make(path);
+    image_file_path(folder, image, "links", path);
+    AUTO_CLOSE int links = root < 0 ? -1 : directory_make(path);
+    if (links < 0) {
+        return fail(folder, "make a directory in", errno, msg);
+    }
+    TRY(erofs_unpack(&(struct erofs_unpacking){file, root, links, copy_admit, c}, msg));
+    TRY(package_remove(path, msg));
+    (void)posix_fadvise(file, 0, 0, POSIX_FADV_DONTNEED);
+    image_file_path(folder, image, "copied", path);
+    return file_write_path(AT_FDCWD, path, O_CREAT | O_EXCL, 0600, bytes_of("", 0))
+               ? status_ok()
+               : fail(path, "make", errno, msg);
+}
+
+struct status image_file_unpack(const char *folder, const struct digest *image, const char *disk,
+                                struct image_copy *copy, struct errmsg *msg)
+{
+    TRY(image_file_unmount(folder, image, msg));
+    copy->bytes = 0;
+    const struct status s =
+        copy_make(folder, image, &(struct copying){.copy = copy, .disk = disk}, msg);
+    if (!status_is_ok(s)) {
+        (void)!status_is_ok(image_file_unmount(folder, image, NULL));
+        copy->bytes = 0;
+    }
+    return status_prefix(msg, s, "unpack");
+}
+
+bool image_file_unpacked(const char *folder, const struct digest *image)
+{
+    char path[IMAGE_FILE_PATH_BYTES];
+    image_file_path(folder, image, "copied", path);
+    return access(path, F_OK) == 0;
+}
+
 /* ---- The mount ---- */
 
 bool image_file_mounted(const char *folder, const struct digest *image)
 {
     char path[IMAGE_FILE_PATH_BYTES];
     image_file_path(folder, image, "mnt", path);
-    return path_is_mounted(path);
+    return path_is_mounted(path) || (image_file_unpacked(folder, image) && access(path, F_OK) == 0);
 }
 
 static struct status fail_mount(const char *path, int error, struct errmsg *msg)
@@ -287,12 +367,16 @@ static struct status unmount(const char *at, struct errmsg *msg)
     if (path_is_mounted(at) && umount2(at, MNT_DETACH | UMOUNT_NOFOLLOW) != 0) {
         return fail(at, "unmount", errno, msg);
     }
-    return rmdir(at) == 0 || errno == ENOENT ? status_ok() : fail(at, "remove", errno, msg);
+    return package_remove(at, msg);
 }
 
 struct status image_file_unmount(const char *folder, const struct digest *image, struct errmsg *msg)
 {
     char at[IMAGE_FILE_PATH_BYTES];
+    image_file_path(folder, image, "copied", at);
+    (void)unlink(at);
+    image_file_path(folder, image, "links", at);
+    (void)!status_is_ok(package_remove(at, NULL));
     image_file_path(folder, image, "mnt", at);
     return unmount(at, msg);
 }

@@ -5,6 +5,8 @@
  *     DATA/images/DIGEST.chunks   see image_sharing.h
  *     DATA/images/DIGEST.gone     evicted by an older agent; removed when the store opens
  *     DATA/images/DIGEST.mnt/     where it is mounted, read-only, nodev, nosuid; one mount an image
+ *     DATA/images/DIGEST.copied   DIGEST.mnt is a complete unpacked copy, which serves as the mount
+ *     DATA/images/DIGEST.links/   temporary names, while it is unpacked
  *
  * Thread: any, blocking; no shared state. */
 #ifndef AGENT_ARTIFACT_IMAGE_FILE_H
@@ -16,6 +18,7 @@
 #include "common/store/digest.h"
 #include "common/store/image_map.h"
 
+#include <stdatomic.h>
 #include <stdint.h>
 
 enum { IMAGE_FILE_PATH_BYTES = 4096 };
@@ -66,9 +69,27 @@ NODISCARD struct status image_file_able(struct errmsg *msg);
  * UNSUPPORTED when this process may not mount, or the kernel has no erofs. */
 NODISCARD struct status image_file_mount(const char *folder, const struct digest *image,
                                          struct errmsg *msg);
-/* OK when it is not mounted. The folder of the mount is removed. */
+
+/* Small files take more space unpacked: at most this multiple of the image, and the extra. */
+enum { IMAGE_COPY_FACTOR_MAX = 4, IMAGE_COPY_EXTRA_BYTES_MAX = 256 << 20 };
+
+/* Another thread may watch and cancel an unpacking. */
+struct image_copy {
+    _Atomic uint64_t bytes; /* the disk space so far */
+    atomic_bool canceled;
+};
+/* Unpacks the complete file where it would be mounted, and leaves the reserve free on the disk of
+ * the directory `disk`. The copy is not synced: like a mount, it must not be used after a reboot.
+ * CANCELED, and the errors of erofs_unpack; nothing is left then. */
+NODISCARD struct status image_file_unpack(const char *folder, const struct digest *image,
+                                          const char *disk, struct image_copy *copy,
+                                          struct errmsg *msg);
+bool image_file_unpacked(const char *folder, const struct digest *image);
+
+/* OK when it is not mounted. The folder of the mount, or the unpacked copy, is removed. */
 NODISCARD struct status image_file_unmount(const char *folder, const struct digest *image,
                                            struct errmsg *msg);
+/* Whether it is mounted or unpacked. */
 bool image_file_mounted(const char *folder, const struct digest *image);
 /* Removes the file, whole or part. */
 void image_file_evict(const char *folder, const struct digest *image);

@@ -23,8 +23,8 @@
 enum { SCRUB_SLICE_BYTES = 16 << 20 };
 
 /* KEPT (a file, not mounted) -> FETCHING -> MOUNTING -> MOUNTED -> UNMOUNTING -> KEPT.
- * A complete file is not fetched. A failure leads back to KEPT. A fetch that waits for disk space
- * or for other fetches is PAUSED. An evicted image goes from KEPT or MOUNTED to REMOVING. */
+ * A complete file is not fetched. A failure leads back to KEPT. A fetch or unpacking that waits
+ * for disk space or for its turn is PAUSED. An evicted image goes from KEPT or MOUNTED to REMOVING. */
 enum image_state {
     IMAGE_KEPT,
     IMAGE_PAUSED,
@@ -51,6 +51,7 @@ struct image {
     struct disk_use use;
     uint32_t refs; /* A damaged image may be held while it is not mounted. */
     bool stays_mounted;
+    struct image_copy copy; /* 0 bytes: it is not unpacked */
     struct image_wait *waits;
     /* From the last start that waited for it; lists is empty before. */
     struct buffer lists;
@@ -87,6 +88,7 @@ struct image_store {
     uint64_t number_last;
     struct image *scrubbed; /* a slice of it is on the pool */
     bool starting;
+    bool unpacks; /* the next image probably cannot be mounted */
     struct image_watcher watcher;
     bool closing;
 };
@@ -169,11 +171,16 @@ static struct status range_check(struct work *w, struct digester *d, uint64_t fr
 
 static struct status mount_checked(struct work *w)
 {
-    const struct image *i = w->image;
+    struct image *i = w->image;
     struct digester d = {0};
     const struct status s = w->until == 0 ? status_ok() : range_check(w, &d, 0, w->until);
     digester_close(&d);
-    return status_is_ok(s) ? image_file_mount(i->store->folder, &i->id, &w->msg) : s;
+    TRY(s);
+    const struct status mounted = image_file_mount(i->store->folder, &i->id, &w->msg);
+    return mounted.code != STATUS_UNSUPPORTED
+               ? mounted
+               : image_file_unpack(i->store->folder, &i->id, i->store->data_folder, &i->copy,
+                                   &w->msg);
 }
 
 static void on_work(uv_work_t *work)
@@ -292,10 +299,19 @@ static bool fetch_must_wait(const struct image *i)
     return busy || disk_budget_must_wait(i->store->budget, STORED_IMAGE);
 }
 
+static bool unpack_must_wait(const struct image_store *s)
+{
+    uint32_t count = 0;
+    for (const struct image *i = s->images; i != NULL; i = i->hh.next) {
+        count += i->state == IMAGE_MOUNTING;
+    }
+    return count >= IMAGE_STORE_UNPACKS_MAX || disk_budget_must_wait(s->budget, STORED_IMAGE);
+}
+
 /* Mounts a complete file, and fetches any other. */
 static struct status provide(struct image *i, struct errmsg *msg)
 {
-    if (!is_complete(i) && fetch_must_wait(i)) {
+    if (is_complete(i) ? i->store->unpacks && unpack_must_wait(i->store) : fetch_must_wait(i)) {
         i->state = IMAGE_PAUSED;
         return status_ok();
     }
@@ -326,7 +342,7 @@ static void kept(struct image *i)
     }
 }
 
-static void fetches_resume(void *data)
+static void paused_resume(void *data)
 {
     const struct image_store *s = data;
     for (struct image *i = s->images; i != NULL; i = i->hh.next) {
@@ -349,7 +365,7 @@ static void on_fetched(void *data, struct status s, const char *message)
     } else {
         back_to_kept(i, s, message);
     }
-    fetches_resume(i->store);
+    paused_resume(i->store);
 }
 
 /* Unmounts an image that is not needed, or that is damaged. */
@@ -368,7 +384,7 @@ static void idle_mounts_limit(struct image_store *s)
     struct image *oldest = NULL;
     uint32_t count = 0;
     for (struct image *i = s->images; i != NULL; i = i->hh.next) {
-        if (i->state == IMAGE_MOUNTED && i->refs == 0) {
+        if (i->state == IMAGE_MOUNTED && i->refs == 0 && i->copy.bytes == 0) {
             oldest = count++ == 0 || i->use.used_ms < oldest->use.used_ms ? i : oldest;
         }
     }
@@ -382,6 +398,8 @@ static void mount_ended(struct image *i, const struct work *w)
 {
     if (status_is_ok(w->status)) {
         i->state = IMAGE_MOUNTED;
+        i->store->unpacks = i->copy.bytes > 0;
+        i->stays_mounted = i->stays_mounted || i->copy.bytes > 0;
         i->file = w->until > 0 ? FILE_CHECKED : i->file;
         if (i->file != FILE_DAMAGED) {
             for (const struct image_wait *k = i->waits; k != NULL; k = k->next) {
@@ -391,7 +409,8 @@ static void mount_ended(struct image *i, const struct work *w)
         }
         maybe_unmount(i);
         idle_mounts_limit(i->store);
-    } else if (w->status.code != STATUS_UNSUPPORTED && !i->again) {
+    } else if (w->status.code != STATUS_UNSUPPORTED && w->status.code != STATUS_LIMIT &&
+               !i->again) {
         /* The file is lost or damaged. It is fetched once more. */
         LOG_WARN("fetching an image again", LOG_STR("why", w->msg.text));
         i->file = FILE_INCOMPLETE;
@@ -506,12 +525,14 @@ static void on_work_done(uv_work_t *work, int status)
         slice_ended(i, &w);
     } else if (w.kind == WORK_MOUNT) {
         mount_ended(i, &w);
+        paused_resume(i->store);
     } else if (w.kind == WORK_REMOVE && i->waits == NULL) {
         image_free(i);
     } else {
         if (!status_is_ok(w.status)) {
             LOG_WARN("cannot unmount an image", LOG_STR("why", w.msg.text));
         }
+        i->copy.bytes = 0;
         kept(i);
     }
 }
@@ -548,6 +569,12 @@ static bool is_coming(const struct image *i)
     return i->state == IMAGE_PAUSED || i->state == IMAGE_FETCHING || i->waits != NULL;
 }
 
+/* Until a copy is complete, it is expected to be as large as the image. */
+static uint64_t copy_pending_bytes(const struct image *i, uint64_t copied)
+{
+    return i->store->unpacks && is_coming(i) && copied < i->bytes ? i->bytes - copied : 0;
+}
+
 static void budget_list(void *data, struct disk_listing *out)
 {
     struct image_store *s = data;
@@ -556,6 +583,8 @@ static void budget_list(void *data, struct disk_listing *out)
     out->count_max = IMAGE_STORE_IMAGES_MAX - IMAGE_STORE_IMAGES_MAX / 8; /* Removals take time. */
     for (struct image *i = s->images; i != NULL; i = i->hh.next) {
         const uint64_t allocated = allocated_bytes(i), bytes = is_coming(i) ? i->bytes : allocated;
+        const uint64_t copied = i->state == IMAGE_REMOVING ? 0 : i->copy.bytes;
+        const uint64_t uncopied = copy_pending_bytes(i, copied);
         if (i->state == IMAGE_REMOVING) {
             disk_listing_add(out, (struct disk_item){.kind = STORED_IMAGE,
                                                      .bytes = i->removed_bytes,
@@ -566,8 +595,8 @@ static void budget_list(void *data, struct disk_listing *out)
                                                      .id = i->id,
                                                      .record = i,
                                                      .use = &i->use,
-                                                     .bytes = bytes,
-                                                     .pending_bytes = bytes - allocated,
+                                                     .bytes = bytes + copied + uncopied,
+                                                     .pending_bytes = bytes - allocated + uncopied,
                                                      .capped_bytes = bytes,
                                                      .in_use = !is_unused(i)});
         }
@@ -592,7 +621,7 @@ void image_store_use_budget(struct image_store *s, struct disk_budget *budget)
 {
     s->budget = budget;
     disk_budget_attach(budget, STORED_IMAGE,
-                       (struct disk_store){s, budget_list, budget_evict, fetches_resume});
+                       (struct disk_store){s, budget_list, budget_evict, paused_resume});
 }
 
 /* The function that brings an image into use is charged for it. i is NULL for a new image. */
@@ -601,7 +630,9 @@ static struct status budget_admit(struct image_store *s, struct image *i,
 {
     const uint64_t allocated = i == NULL ? 0 : allocated_bytes(i);
     const uint64_t bytes = w->lists.bytes > allocated ? w->lists.bytes - allocated : 0;
-    const struct disk_request request = {STORED_IMAGE, w->function, bytes, bytes};
+    const bool copies = s->unpacks && (i == NULL || i->state != IMAGE_MOUNTED);
+    const struct disk_request request = {STORED_IMAGE, w->function,
+                                         bytes + (copies ? w->lists.bytes : 0), bytes};
     if (i == NULL) {
         return HASH_COUNT(s->images) < IMAGE_STORE_IMAGES_MAX
                    ? disk_budget_admit(s->budget, &request, msg)
@@ -656,10 +687,15 @@ struct status image_store_get(struct image_store *s, const struct image_wanted *
                            "image: the scheduler sent an invalid size or chunk list");
     }
     struct image *i = image_find(s, &w->digest);
+    if (i != NULL && i->state == IMAGE_MOUNTED && i->refs == 0 &&
+        !image_file_mounted(s->folder, &i->id)) {
+        i->state = IMAGE_KEPT; /* Somebody has cleaned up the cache. */
+        i->copy.bytes = 0;
+    }
     *here = i != NULL && i->state == IMAGE_MOUNTED && i->file != FILE_DAMAGED;
     if (*here) {
         TRY(i->refs == 0 ? budget_admit(s, i, w, msg) : status_ok());
-        i->stays_mounted = w->stays_mounted;
+        i->stays_mounted = w->stays_mounted || i->copy.bytes > 0;
         i->refs++;
         scrub_want(i);
         return status_ok();
@@ -693,7 +729,10 @@ struct fetch_progress image_store_progress(const struct image_store *s, const st
     }
     const uint64_t done = i->fetch != NULL ? image_fetch_done_bytes(i->fetch) : 0;
     /* Progress must not go back, and a complete file may yet fail to mount. */
-    return (struct fetch_progress){i->file == FILE_CHECKED ? i->bytes : done, i->bytes};
+    const uint64_t fetched = i->file == FILE_CHECKED ? i->bytes : done;
+    const uint64_t copied = i->state == IMAGE_MOUNTING ? i->copy.bytes : 0;
+    const uint64_t both = (fetched + (copied < i->bytes ? copied : i->bytes)) / 2;
+    return (struct fetch_progress){s->unpacks ? both : fetched, i->bytes};
 }
 
 void image_store_forget(struct image_store *s, const struct digest *image, struct image_wait *wait)
@@ -757,6 +796,9 @@ static struct status name_take(struct image_store *s, const char *name, struct e
         image_file_path(s->folder, &id, "gone", path);
         (void)unlink(path);
     }
+    if (image_file_name_is(name, "mnt", &id) && !image_file_mounted(s->folder, &id)) {
+        (void)!status_is_ok(image_file_unmount(s->folder, &id, NULL)); /* an unfinished copy */
+    }
     const bool whole = image_file_name_is(name, "erofs", &id);
     if (!whole && !image_file_name_is(name, "part", &id)) {
         return status_ok();
@@ -772,6 +814,7 @@ static struct status name_take(struct image_store *s, const char *name, struct e
     i->use.used_ms = (uint64_t)st.st_mtime * 1000;
     i->file = whole ? FILE_FOUND : FILE_INCOMPLETE;
     i->state = whole && image_file_mounted(s->folder, &id) ? IMAGE_MOUNTED : IMAGE_KEPT;
+    i->copy.bytes = i->state == IMAGE_MOUNTED && image_file_unpacked(s->folder, &id) ? i->bytes : 0;
     return status_ok();
 }
 
@@ -830,6 +873,12 @@ struct status image_store_open(struct image_store **out, uv_loop_t *loop, const 
     *s = (struct image_store){.loop = loop, .env = *env, .bytes_max = bytes_max};
     (void)snprintf(s->data_folder, sizeof s->data_folder, "%s/images", data);
     s->folder = s->data_folder;
+    struct errmsg why = {.text = ""};
+    s->unpacks = !status_is_ok(image_file_able(&why));
+    if (s->unpacks) {
+        LOG_INFO("images are unpacked, which takes twice their disk space",
+                 LOG_STR("why", why.text));
+    }
     struct status st = folder_scan(s, msg);
     if (!status_is_ok(st)) {
         free_all(s);
@@ -847,6 +896,7 @@ void image_store_close(struct image_store *s)
     s->closing = true;
     s->works++; /* A fetch may end at once. */
     for (struct image *i = s->images; i != NULL; i = i->hh.next) {
+        i->copy.canceled = true;
         if (i->fetch != NULL) {
             image_fetch_cancel(i->fetch);
         }

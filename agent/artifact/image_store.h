@@ -5,6 +5,7 @@
  *     the last one lets go -> unmounted; the file stays until the disk budget evicts it
  *
  * A layer stays mounted while it is idle, so that a start from zero waits for no mounts.
+ * A node that cannot mount an image unpacks it instead. The copy counts as the mount, and stays too.
  *
  * A file that an earlier agent process left is mounted at once, or taken over as it is mounted,
  * and then scrubbed: read in the background and compared with its digest. If it is damaged, its
@@ -32,6 +33,7 @@ enum {
     IMAGE_STORE_YIELD_MS_MAX = 60 * 1000, /* for which a scrub leaves the disk to starts */
     IMAGE_STORE_SMALL_BYTES = 64 << 20,   /* A check before the mount delays a start little. */
     IMAGE_STORE_FETCHES_MAX = 4,          /* at a time, for one start */
+    IMAGE_STORE_UNPACKS_MAX = 2,          /* at a time; each occupies a thread of the pool */
     IMAGE_STORE_IDLE_MOUNTS_MAX = 128,    /* Each new sandbox copies the node's mounts. */
     IMAGE_STORE_IMAGES_MAX = 1024,
     IMAGE_STORE_PATH_BYTES = 4096,

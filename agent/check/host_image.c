@@ -2,12 +2,15 @@
 
 #include "agent/artifact/image_file.h"
 #include "agent/check/program/check_program.h"
+#include "common/cleanup.h"
 #include "common/folders.h"
 #include "common/host_programs.h"
 
 #include <dlfcn.h>
+#include <errno.h>
 #include <gnu/lib-names.h>
 #include <stdio.h>
+#include <sys/mount.h>
 #include <unistd.h>
 
 static const struct digest image_name = {{0}};
@@ -44,7 +47,23 @@ static struct status root_fill(const char *root, struct errmsg *msg)
     return file_copy(root, "/lib64/" LD_SO, msg);
 }
 
-static void image_mount(struct host_rig *rig, struct check_result *r)
+static const char *mount_fix(void)
+{
+    return geteuid() != 0
+               ? "run the agent as root"
+               : "install the kernel's erofs module (Ubuntu: linux-modules-extra-$(uname -r)), and "
+                 "run modprobe -a erofs loop; a container must be privileged";
+}
+
+/* Unlike /proc/filesystems, this loads a module. Without root, the answer is unknown. */
+static bool overlay_is_missing(void)
+{
+    AUTO_CLOSE int context = fsopen("overlay", FSOPEN_CLOEXEC);
+    return context < 0 && errno == ENODEV;
+}
+
+/* no_mount gets the reason if the image is unpacked instead. */
+static void image_mount(struct host_rig *rig, struct check_result *r, struct errmsg *no_mount)
 {
     char root[HOST_RIG_DIRECTORY_BYTES + 8], file[IMAGE_FILE_PATH_BYTES];
     struct errmsg msg = {""};
@@ -60,10 +79,15 @@ static void image_mount(struct host_rig *rig, struct check_result *r)
                      (const char *[]){host_mkfs_erofs(own), "--quiet", "-x-1", file, root, NULL},
                      NULL, NULL, r);
     check_result_suggest(r, "install erofs-utils");
-    if (r->passed && (!status_is_ok(image_file_able(&msg)) ||
-                      !status_is_ok(image_file_mount(rig->directory, &image_name, &msg)))) {
+    struct status s = r->passed ? image_file_mount(rig->directory, &image_name, &msg) : status_ok();
+    if (s.code == STATUS_UNSUPPORTED) {
+        struct image_copy copy = {0};
+        *no_mount = msg;
+        s = image_file_unpack(rig->directory, &image_name, rig->directory, &copy, &msg);
+    }
+    if (!status_is_ok(s)) {
         check_result_set(r, false, msg.text);
-        check_result_suggest(r, "run modprobe -a erofs loop; a container must be privileged");
+        check_result_suggest(r, mount_fix());
     }
 }
 
@@ -72,7 +96,8 @@ void host_image_check(struct host_rig *rig)
     struct check_result r = {.passed = false};
     char mounted[IMAGE_FILE_PATH_BYTES];
     image_file_path(rig->directory, &image_name, "mnt", mounted);
-    image_mount(rig, &r);
+    struct errmsg no_mount = {""};
+    image_mount(rig, &r, &no_mount);
     if (r.passed) {
         host_rig_cell(rig, (struct check_order){.steps = CHECK_STEPS_NONE, .own.root = mounted},
                       &r);
@@ -81,7 +106,20 @@ void host_image_check(struct host_rig *rig)
     if (r.passed) {
         (void)snprintf(rig->image, sizeof rig->image, "%s", mounted);
     }
-    host_rig_report(rig, "image", "", HOST_FAILED, &r);
+    if (r.passed && overlay_is_missing()) {
+        check_result_set(&r, false, "the kernel has no overlayfs, which joins a function's layers");
+        check_result_suggest(&r, "install the kernel's overlay module, and run modprobe overlay");
+    }
+    const bool unpacks = r.passed && no_mount.text[0] != '\0';
+    if (unpacks) {
+        char text[CHECK_TEXT_BYTES];
+        (void)snprintf(text, sizeof text,
+                       "images work, but are unpacked and take twice their disk space (%.300s)",
+                       no_mount.text);
+        check_result_set(&r, false, text);
+        check_result_suggest(&r, mount_fix());
+    }
+    host_rig_report(rig, "image", "", unpacks ? HOST_WARNING : HOST_FAILED, &r);
 }
 
 void host_image_unmount(struct host_rig *rig)

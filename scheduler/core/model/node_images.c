@@ -6,6 +6,8 @@
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/model/nodes.h"
 
+#include <string.h>
+
 static bool digest_of_pin(const char *pin, struct digest *out)
 {
     struct image_ref ref;
@@ -25,6 +27,12 @@ bool node_image_of(const struct function_spec *spec, struct digest *out)
 
 uint32_t node_images_version(const struct core *c, const struct function_spec *spec)
 {
+    for (size_t k = 0; k < spec->layers_count; k++) {
+        const char *key = spec->layers[k].key;
+        if (strchr(key, '.') != NULL || layer_kind_find(key) > LAYER_CONDA) {
+            return LAYER_STACKS_VERSION;
+        }
+    }
     struct catalog_image *images[SPEC_IMAGES_MAX];
     for (size_t k = images_of_spec(&c->catalog.images, spec, images); k > 0; k--) {
         if (images[k - 1]->spec.bytes > IMAGE_FIXED_BYTES_MAX) {
