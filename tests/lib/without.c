@@ -1,11 +1,11 @@
 /* Runs a command as if the machine lacked something, without touching the machine:
  *
- *     without THING [THING...] -- COMMAND...     landlock, userns, cgroups, killable or ptrace
+ *     without THING [THING...] -- COMMAND...     landlock, userns, cgroups, killable, ptrace, erofs
  *
  * landlock: its system calls do not exist (a seccomp filter that children inherit). userns:
  * unshare(2) with CLONE_NEWUSER is refused. cgroups: in a mount namespace of the command's own no
  * controller is mounted. killable: seccomp(2) lacks WAIT_KILLABLE_RECV, as before Linux 5.19.
- * ptrace: it is refused. */
+ * ptrace: it is refused. erofs: a mount with the arguments of an image finds no such filesystem. */
 #include <errno.h>
 #include <linux/filter.h>
 #include <linux/seccomp.h>
@@ -61,6 +61,21 @@ static int without_ptrace(void)
     return refuse_flags(SYS_ptrace, 0, ~0U, EPERM);
 }
 
+static int without_erofs(void)
+{
+    struct sock_filter code[] = {
+        BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, nr)),
+        BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, SYS_mount, 0, 5),
+        BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, args[3])),
+        BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, MS_RDONLY | MS_NODEV | MS_NOSUID, 0, 3),
+        BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, args[4])),
+        BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, 0, 0, 1),
+        BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ERRNO | ENODEV),
+        BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW),
+    };
+    return filter(code, sizeof code / sizeof code[0]);
+}
+
 static int without_userns(void)
 {
     return refuse_flags(SYS_unshare, 0, CLONE_NEWUSER, EPERM);
@@ -79,7 +94,7 @@ static const struct {
     int (*run)(void);
 } things[] = {
     {"landlock", without_landlock}, {"userns", without_userns}, {"cgroups", without_cgroups},
-    {"killable", without_killable}, {"ptrace", without_ptrace},
+    {"killable", without_killable}, {"ptrace", without_ptrace}, {"erofs", without_erofs},
 };
 
 int main(int argc, char **argv)

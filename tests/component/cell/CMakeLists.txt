@@ -16,7 +16,7 @@ target_compile_definitions(cell_harness
     CELL_GUEST="$<TARGET_FILE:cell_guest>")
 add_dependencies(cell_harness skep-cell cell_guest)
 
-skep_test(cell_run_test SOURCES cell_run_test.c LINK cell_harness LABELS sandbox)
+skep_test(cell_run_test SOURCES cell_run_test.c LINK cell_harness skep_function_files LABELS sandbox)
 skep_test(cell_same_test SOURCES same_test.c LINK cell_harness LABELS sandbox)
 target_compile_definitions(cell_same_test PRIVATE SAME_GUEST="$<TARGET_FILE:cell_same_guest>")
 add_dependencies(cell_same_test cell_same_guest)

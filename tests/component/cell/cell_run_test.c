@@ -8,6 +8,7 @@
 
 #include "agent/cell/common/cell_usage.h"
 #include "agent/cell/common/refusal_line.h"
+#include "common/function/package.h"
 #include "tests/component/cell/harness.h"
 
 #include <arpa/inet.h>
@@ -19,6 +20,7 @@
 #include <sched.h>
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
 #include <sys/mman.h>
@@ -618,6 +620,38 @@ static void the_driver_of_a_gpu_is_asked_itself(void **state)
     }
 }
 
+/* Each layer has a link of its own, and one that all have. */
+static void the_most_layers_form_one_read_only_directory(void **state)
+{
+    (void)state;
+    static struct cell_mount all[1 + CELL_LAYERS_MAX];
+    static char shell[] = "/bin/sh", option[] = "-c",
+                script[] = "cd /stack; echo $(ls | wc -l) links, top $(readlink same); mkdir new";
+    char folder[] = "/tmp/skep-stack,a:b.XXXXXX";
+    assert_non_null(mkdtemp(folder));
+    for (size_t k = 0; k <= CELL_LAYERS_MAX; k++) {
+        (void)snprintf(all[k].source, sizeof all[k].source, "%s/%zu", folder, k);
+        (void)snprintf(all[k].target, sizeof all[k].target, "/stack");
+        const char *name = all[k].source + sizeof folder;
+        assert_int_equal(mkdir(all[k].source, 0755), 0);
+        const int fd = open(all[k].source, O_RDONLY | O_CLOEXEC);
+        assert_true(symlinkat(name, fd, name) == 0 && symlinkat(name, fd, "same") == 0);
+        (void)close(fd);
+    }
+    struct harness h;
+    harness_open(&h, "", NULL);
+    h.spec.args = (char *[]){shell, option, script};
+    h.spec.args_count = 3;
+    h.spec.mounts = all;
+    h.spec.layers = all + 1;
+    h.spec.layers_count = CELL_LAYERS_MAX;
+    harness_run(&h);
+    assert_true(status_is_ok(package_remove(folder, NULL)));
+    assert_true(harness_log_has(&h, "66 links, top 0\n"));
+    assert_true(harness_log_has(&h, "Read-only file system"));
+    harness_close(&h);
+}
+
 static int log_count(const struct harness *h, const char *text)
 {
     int count = 0;
@@ -710,6 +744,7 @@ int main(void)
         cmocka_unit_test(odd_opens_are_served_as_outside),
         cmocka_unit_test(memory_files_keep_their_bytes_in_other_cells),
         cmocka_unit_test(the_driver_of_a_gpu_is_asked_itself),
+        cmocka_unit_test(the_most_layers_form_one_read_only_directory),
         cmocka_unit_test(many_cells_leave_nothing),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -299,6 +299,54 @@ static void the_next_try_of_a_fetch_evicts_for_a_full_disk(void **state)
     assert_false(image_store_has(t->store, &other));
 }
 
+static void an_idle_layer_stays_mounted_until_it_is_evicted(void **state)
+{
+    struct storing *t = *state;
+    const struct digest layer = t->image.digest;
+    bool here = false;
+    need_mounts();
+    assert_true(status_is_ok(disk_budget_open(&t->budget, &t->nodes.loop, t->data)));
+    image_store_use_budget(t->store, t->budget);
+    t->wanted.stays_mounted = true;
+    get(t);
+    image_store_put(t->store, &layer);
+    assert_true(status_is_ok(image_store_get(t->store, &t->wanted, &t->wait, &here, NULL)));
+    assert_true(here);
+    image_store_put(t->store, &layer);
+    build_with_weights(t, KIT_MIB);
+    spare_bytes = t->wanted.lists.bytes - 1;
+    get(t);
+    NODES_UNTIL(&t->nodes, image_store_is_idle(t->store));
+    assert_false(image_store_has(t->store, &layer));
+    assert_false(image_file_mounted(image_store_folder(t->store), &layer));
+}
+
+static void on_counted(void *data, struct status s, const char *message)
+{
+    (void)s;
+    (void)message;
+    ++*(unsigned *)data;
+}
+
+/* The digests are made up, so each fetch fails at its end, and the next one begins. */
+static void a_start_fetches_a_few_images_at_a_time(void **state)
+{
+    enum { IMAGES = IMAGE_STORE_FETCHES_MAX + 3 };
+    struct storing *t = *state;
+    struct image_wait waits[IMAGES];
+    unsigned ended = 0;
+    bool here;
+    for (unsigned k = 0; k < IMAGES; k++) {
+        /* The last image is for another start, which does not wait for the first. */
+        waits[k] = (struct image_wait){
+            .done = on_counted, .data = &ended, .start = k + 1 < IMAGES ? t : NULL};
+        t->wanted.digest.v[0]++;
+        assert_true(status_is_ok(image_store_get(t->store, &t->wanted, &waits[k], &here, NULL)));
+    }
+    assert_int_equal(t->count, IMAGE_STORE_FETCHES_MAX + 1);
+    NODES_UNTIL(&t->nodes, ended == IMAGES);
+}
+
 static void on_damaged(void *data, const struct digest *image)
 {
     struct storing *t = data;
@@ -370,6 +418,8 @@ int main(void)
         STORE_TEST(a_lost_or_damaged_file_is_fetched_again),
         STORE_TEST(a_new_version_takes_its_chunks_from_the_old_one),
         STORE_TEST(the_next_try_of_a_fetch_evicts_for_a_full_disk),
+        STORE_TEST(an_idle_layer_stays_mounted_until_it_is_evicted),
+        STORE_TEST(a_start_fetches_a_few_images_at_a_time),
         STORE_TEST(a_small_image_is_repaired_before_its_mount),
         STORE_TEST(a_large_image_is_mounted_at_once_and_repaired_by_its_scrub),
     };

@@ -10,3 +10,7 @@ skep_fuzz(image_fetch_fuzz
   SOURCES image_fetch_fuzz.c
   LINK agent_artifact fuzz_folder
   CORPUS ${corpus}/image_fetch_fuzz)
+skep_fuzz(erofs_unpack_fuzz
+  SOURCES erofs_unpack_fuzz.c
+  LINK agent_artifact fuzz_folder
+  CORPUS ${corpus}/erofs_unpack_fuzz)

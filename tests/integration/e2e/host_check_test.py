@@ -64,6 +64,7 @@ class HostCheck(unittest.TestCase):
         self.expect(rows["cell"], "failed", "seccomp filter", "Linux 5.19")
         self.assertEqual([rows[name]["result"] for name in ("image", "snapshot", "cuda-host 0")], ["skipped", "skipped", "passed"])
         self.expect(self.check(without="ptrace")["snapshot"], "failed", "not permitted", "ptrace_scope")
+        self.expect(self.check(without="erofs")["image"], "warning", "unpacked", "linux-modules-extra")
         self.environ["PATH"] = str(self.root)
         self.expect(self.check()["image"], "failed", "mkfs.erofs", "erofs-utils")
         self.config.write_text("gpu: {discovery: sometimes}\n")

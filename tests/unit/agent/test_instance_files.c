@@ -158,6 +158,40 @@ static void variables_of_an_image_have_their_place(void **state)
     cell_spec_close(&cell);
 }
 
+static void layers_of_a_kind_form_a_stack(void **state)
+{
+    (void)state;
+    const struct pair layers[] = {{.key = "python.c", .value = "/c"},
+                                  {.key = "python.b", .value = "/c"},
+                                  {.key = "python", .value = "/a"},
+                                  {.key = "models", .value = "/m"},
+                                  {.key = "files.w", .value = "/w"}};
+    struct function_spec spec = spec_of("python", "thumb.py:resize");
+    struct pair env = {.key = "HF_HUB_OFFLINE", .value = "0"};
+    struct text of_image = {"HF_HUB_CACHE=/root"};
+    spec.env = &env;
+    spec.env_count = 1;
+    const struct start s = {
+        .instance = {7 << 16, 9}, .spec = &spec, .image_env = &of_image, .image_env_count = 1};
+    struct instance_place with = place;
+    with.layers = layers;
+    with.layers_count = sizeof layers / sizeof layers[0];
+    struct instance_meta meta;
+    instance_meta_of(&s, "", &meta);
+    assert_true(status_is_ok(instance_files_write(folder, &s, &with, &meta, &spec_fd, NULL)));
+    struct cell_spec cell;
+    read_spec(&cell);
+    assert_int_equal(cell.mounts_count, 4);
+    assert_string_equal(cell.mounts[2].target, "/opt/models");
+    assert_string_equal(cell.mounts[3].source, "/c");
+    assert_int_equal(cell.layers_count, 2);
+    assert_string_equal(cell.layers[0].target, "/app");
+    assert_string_equal(cell.layers[1].source, "/a");
+    assert_true(has_env(&cell, "HF_HUB_CACHE=/opt/models"));
+    assert_false(has_env(&cell, "HF_HUB_OFFLINE=1"));
+    cell_spec_close(&cell);
+}
+
 /* The folder is on a disk. */
 static void only_the_facts_are_in_the_folder(void **state)
 {
@@ -367,6 +401,32 @@ static void meta_that_is_none_is_refused(void **state)
     buffer_close(&json);
 }
 
+#define ONE_LAYER "\"npm\":\"1111111111111111111111111111111111111111111111111111111111111111\""
+
+static void meta_keeps_a_single_layer_as_older_agents_do(void **state)
+{
+    (void)state;
+    struct instance_meta m, back;
+    struct buffer json = {0};
+    const char *old = META("1", "," ONE_LAYER);
+    assert_true(status_is_ok(instance_meta_decode(bytes_of(old, strlen(old)), &m, NULL)));
+    assert_int_equal(m.layers_count, 1);
+    for (; m.layers_count < LAYERS_MAX; m.layers_count++) {
+        m.layer_kinds[m.layers_count] = LAYER_FILES;
+        m.layers[m.layers_count].v[0] = (uint8_t)m.layers_count;
+    }
+    assert_true(status_is_ok(instance_meta_encode(&m, &json)));
+    assert_non_null(memmem(json.data, json.size, ONE_LAYER, strlen(ONE_LAYER)));
+    assert_true(status_is_ok(instance_meta_decode(bytes_of(json.data, json.size), &back, NULL)));
+    assert_memory_equal(back.layers, m.layers, sizeof m.layers);
+    json.size--;
+    assert_true(status_is_ok(buffer_printf(&json, ",\"conda\":\"%064d\"}", 1)));
+    assert_int_equal(instance_meta_decode(bytes_of(json.data, json.size), &back, NULL).code,
+                     STATUS_CORRUPT);
+    expect_corrupt(META("1", ",\"python\":[1]"));
+    buffer_close(&json);
+}
+
 static void meta_has_a_limit(void **state)
 {
     (void)state;
@@ -393,6 +453,8 @@ int main(void)
         T(a_command_of_too_many_words_is_refused),
         T(meta_reads_back),
         T(meta_that_is_none_is_refused),
+        T(meta_keeps_a_single_layer_as_older_agents_do),
+        T(layers_of_a_kind_form_a_stack),
         T(meta_has_a_limit),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -645,6 +645,40 @@ static void functions_with_an_image_go_where_it_can_be_mounted(void **state)
     forget_lines(w);
 }
 
+static void a_stack_of_layers_waits_for_an_agent_that_knows_stacks(void **state)
+{
+    struct world *w = *state;
+    static const uint8_t list[DIGEST_BYTES];
+    static char ref[IMAGE_REF_BYTES];
+    static struct pair layer = {.key = "python.torch", .value = ref};
+    struct image_spec image = {.name = "packages.python",
+                               .space = "default",
+                               .digest = {{1}},
+                               .bytes = IMAGE_CHUNK_BYTES,
+                               .lists = bytes_of(list, sizeof list),
+                               .workdir = ""};
+    const struct command put = {.type = COMMAND_IMAGE_PUT, .command_image_put = {.spec = &image}};
+    assert_int_equal(world_apply(w, &put).code, STATUS_OK);
+    image_ref_format(image.name, &image.digest, ref);
+    w->spec.layers = &layer;
+    w->spec.layers_count = 1;
+    world_deploy(w, "p", 2);
+    set_mode(w, "node.cordon");
+    agent_open(w, 2);
+    core_agent_speaks(w->core, 102, LAYER_STACKS_VERSION - 1);
+    agent_register_empty(w, 2);
+    forget_lines(w);
+    user_call(w, 1, 1, "p", "", 0);
+    expect(w, "");
+    user_query(w, 7, "why", "p");
+    expect_records(w, "1 with an agent that is too old");
+    agent_open(w, 3);
+    core_agent_speaks(w->core, 103, LAYER_STACKS_VERSION);
+    agent_register_empty(w, 3);
+    assert_non_null(strstr(w->text, "a3 start i1 p\n"));
+    forget_lines(w);
+}
+
 static void a_node_gains_images_and_egress_by_a_heartbeat(void **state)
 {
     struct world *w = *state;
@@ -923,6 +957,7 @@ int main(void)
         LED(functions_with_an_image_go_where_it_can_be_mounted),
         LED(a_node_gets_work_once_it_has_started_a_cell),
         LED(a_node_gains_images_and_egress_by_a_heartbeat),
+        LED(a_stack_of_layers_waits_for_an_agent_that_knows_stacks),
         LED(a_start_elsewhere_is_told_who_has_the_image),
         cmocka_unit_test_setup_teardown(a_new_leader_waits_while_reports_go_on_coming,
                                         world_setup_led, world_teardown),
